@@ -73,7 +73,7 @@ func TestStatusOfOwnNode(t *testing.T) {
 		t.Errorf("the socket is left: %v", err)
 	}
 	expectContains(t, ask().mustFail(t, exitFailed), "no node runs in "+dir)
-	expectContains(t, with(elsewhere, "--ready").mustFail(t, exitFailed), other) // as today, if no node is there
+	expectContains(t, with(elsewhere, "--ready").mustFail(t, exitFailed), "no node runs in "+dir) // others do not answer for it
 }
 
 // A node that cannot have a socket says so once, and runs.

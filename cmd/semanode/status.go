@@ -34,7 +34,8 @@ It exits with 0 if there is a leader, and with 1 if there is none.
 With --data-dir it asks the node that runs in that directory, on this machine or
 in this container. That needs no address, no certificate and no token, only the
 right to write to the directory. --endpoints and $SEMANODE_ENDPOINTS count more
-than $SEMANODE_DATA_DIR does.
+than $SEMANODE_DATA_DIR does. If only that is set, and no node runs there, the
+default endpoint is asked.
 
 --ready is for health checks: the exit code is 1 also if that node should not be
 sent calls now, and the reason is the last line. $SEMANODE_ENDPOINTS does not
@@ -68,7 +69,9 @@ func (s *statusCmd) run(cmd *cobra.Command) error {
 		return usagef("--ready is about the node in --data-dir: name that, and no --endpoints")
 	case s.dataDir != "" && (own == fromFlag || endpoints == fromDefault || s.ready):
 		err := s.askOwn(cmd)
-		if none := (*ownNodeError)(nil); own == fromFlag || !errors.As(err, &none) { // the variable may be meant for a node that does not run now
+		// The variable may be meant for a node that does not run now, as in a container with "semanode dev".
+		// Then the default endpoint is asked, which is on this machine.
+		if none := (*ownNodeError)(nil); own == fromFlag || endpoints != fromDefault || !errors.As(err, &none) {
 			return err
 		}
 	}
