@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/asynclog"
 )
 
@@ -155,9 +156,12 @@ func (n *Node) resign() {
 	if n.raft.State() != raft.Leader || len(n.raft.GetConfiguration().Configuration().Servers) < 2 {
 		return
 	}
-	if _, err := n.handOver(context.Background(), ""); err != nil {
+	next, err := n.handOver(context.Background(), "")
+	if err != nil {
 		n.log.Info("leadership was not handed over; the others will elect", "error", err)
+		return
 	}
+	n.log.Info("leadership was handed over", "to", member.NodeID(next.ID))
 }
 
 // stopServers stops taking calls, and gives those under way up to drainTimeout to finish.

@@ -87,6 +87,7 @@ func TestDev(t *testing.T) {
 	if out, code := shell(t, "curl -sSf http://"+at+"/"); code != 0 || !strings.Contains(out, "<html") {
 		t.Errorf("no page: %s", out)
 	}
+	dockertest.Docker(t, "exec", dev, "semanode", "status", "--ready") // the health check
 	stopped(t, dev)
 }
 
@@ -252,6 +253,9 @@ func TestCluster(t *testing.T) {
 	dockertest.Docker(t, "exec", "-d", nodes[0], "semanode", "acquire", "held", "--wait", "10m")
 	leader := status(nodes[0])
 	stopped(t, leader)
+	if out := logs(t, leader); !strings.Contains(out, "leadership was handed over") {
+		t.Errorf("the others were left to miss their leader:\n%s", out)
+	}
 	dockertest.Docker(t, "start", leader)
 	ready(leader)
 
