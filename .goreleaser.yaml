@@ -86,6 +86,7 @@ nfpms:
 sboms:
   - artifacts: archive
     args: [$artifact, --output, spdx-json=$document]
+    env: [SYFT_CHECK_FOR_APP_UPDATE=false]
 
 checksum:
   name_template: SHA256SUMS

@@ -5,14 +5,14 @@ module github.com/semanode/sema/deploy
 go 1.26.0
 
 require (
-	github.com/cert-manager/cert-manager v1.21.3
-	github.com/google/go-containerregistry v0.22.1
+	github.com/cert-manager/cert-manager v1.21.3 // types by which manifests are decoded strictly, as with those of Prometheus and k8s.io
+	github.com/google/go-containerregistry v0.22.1 // makes images without Docker
 	github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring v0.95.2
 	github.com/semanode/sema v0.0.0
-	golang.org/x/crypto/x509roots/fallback v0.0.0-20261202032733-168022f7de66
+	golang.org/x/crypto/x509roots/fallback v0.0.0-20261202032733-168022f7de66 // the certificates in the image
 	k8s.io/api v0.37.2
 	k8s.io/apimachinery v0.37.2
-	sigs.k8s.io/kustomize/api v0.21.2
+	sigs.k8s.io/kustomize/api v0.21.2 // builds the manifests as kubectl does
 	sigs.k8s.io/kustomize/kyaml v0.21.2
 	sigs.k8s.io/yaml v1.6.0
 )

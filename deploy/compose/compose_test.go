@@ -1,6 +1,7 @@
 package compose_test
 
 import (
+	"os/exec"
 	"testing"
 	"time"
 
@@ -10,7 +11,11 @@ import (
 // TestHolds upgrades a cluster, and then does to its containers what happens to containers. A job
 // keeps its lock all the while, and clients outside take another one in turns.
 func TestHolds(t *testing.T) {
-	p := newProject(t)
+	command := []string{"docker-compose"} // Debian's is the oldest that has to work
+	if _, err := exec.LookPath(command[0]); err != nil {
+		command = []string{"docker", "compose"}
+	}
+	p := newProject(t, command...)
 	p.compose("up", "-d", "cert-nodes", "cert-client", "prometheus")
 	p.withOldNodes().compose("up", "-d", "--no-deps", "n1", "n2", "n3")
 	c := p.client()

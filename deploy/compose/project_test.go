@@ -26,18 +26,15 @@ const name = "sema-test" // of the project, beside one that somebody uses
 // project is the cluster of compose.yaml.
 type project struct {
 	*testing.T
-	command []string // docker compose, or docker-compose where there is no other
+	command []string // docker compose, or docker-compose
 	image   string
 	files   string // compose.yaml, and what changes it
 	certs   string // directory with the client's certificate
 }
 
-func newProject(t *testing.T) *project {
+func newProject(t *testing.T, command ...string) *project {
 	t.Helper()
-	p := &project{T: t, command: []string{"docker", "compose"}, image: makeImages(t), files: "compose.yaml:testdata/images.yaml", certs: t.TempDir()}
-	if exec.Command("docker", "compose", "version").Run() != nil {
-		p.command = []string{"docker-compose"}
-	}
+	p := &project{T: t, command: command, image: makeImages(t), files: "compose.yaml:testdata/images.yaml", certs: t.TempDir()}
 	t.Cleanup(func() {
 		p.compose("--profile", "job", "--profile", "monitoring", "down", "-v", "-t", "0", "--remove-orphans")
 	})
@@ -51,15 +48,20 @@ func newProject(t *testing.T) *project {
 
 // withOldNodes returns the same project with nodes of the oldest supported version.
 func (p project) withOldNodes() *project {
+	makeOldImage(p.T)
 	p.image = oldImage
 	p.files += ":testdata/founders.yaml"
 	return &p
 }
 
+func (p *project) env() []string {
+	return append(os.Environ(), "COMPOSE_PROJECT_NAME="+name, "COMPOSE_FILE="+p.files, "SEMA_IMAGE="+p.image)
+}
+
 func (p *project) compose(args ...string) string {
 	p.Helper()
 	cmd := exec.Command(p.command[0], append(p.command[1:], args...)...)
-	cmd.Env = append(os.Environ(), "COMPOSE_PROJECT_NAME="+name, "COMPOSE_FILE="+p.files, "SEMA_IMAGE="+p.image)
+	cmd.Env = p.env()
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		p.Fatalf("%s: %v\n%s", cmd, err, out)
@@ -179,7 +181,7 @@ type job struct {
 func (p *project) startJob(c *client.Client) *job {
 	p.Helper()
 	j := &job{project: p}
-	p.compose("run", "-d", "--no-deps", "job", "busybox", "sleep", "600")
+	p.compose("run", "-d", "--no-deps", "job", "sh", "-c", "sleep 600")
 	dockertest.Until(p, func() error {
 		info, err := c.Get(p.Context(), "nightly-backup")
 		j.token = info.Token

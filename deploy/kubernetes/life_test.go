@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/deploy/internal/docpage"
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
@@ -94,7 +95,6 @@ type host struct {
 	t        *testing.T
 	dir      string
 	registry string
-	text     string // of the page
 }
 
 func newHost(t *testing.T) *host {
@@ -105,11 +105,7 @@ func newHost(t *testing.T) *host {
 		}
 		t.Skip("no Kubernetes: try deploy/with-kubernetes")
 	}
-	text, err := os.ReadFile("../../docs/kubernetes.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	h := &host{t: t, dir: t.TempDir(), registry: registry, text: string(text)}
+	h := &host{t: t, dir: t.TempDir(), registry: registry}
 	for _, dir := range []string{"base", "components", "example"} {
 		if err := os.CopyFS(h.path("deploy/kubernetes/"+dir), os.DirFS(dir)); err != nil {
 			t.Fatal(err)
@@ -128,21 +124,9 @@ func newHost(t *testing.T) *host {
 func (h *host) path(name string) string { return filepath.Join(h.dir, name) }
 
 // page returns the commands of a section, a text for each block.
-func (h *host) page(section string) (blocks []string) {
+func (h *host) page(section string) []string {
 	h.t.Helper()
-	_, rest, found := strings.Cut(h.text, "# "+section+"\n")
-	if !found {
-		h.t.Fatalf("the page has no section %q", section)
-	}
-	rest, _, _ = strings.Cut(rest, "\n#")
-	for {
-		var block string
-		if _, rest, found = strings.Cut(rest, "```sh\n"); !found {
-			return blocks
-		}
-		block, rest, _ = strings.Cut(rest, "```\n")
-		blocks = append(blocks, block)
-	}
+	return docpage.Commands(h.t, "../../docs/kubernetes.md", section)
 }
 
 // run types commands. The test fails if one does.

@@ -26,20 +26,10 @@ type built struct {
 // packages builds them. It skips the test where something is missing, or fails with $SEMA_REQUIRE_DOCKER.
 func packages(t *testing.T) built {
 	t.Helper()
-	dockertest.Need(t)
-	var missing []error
-	for _, program := range []string{"goreleaser", "dpkg-deb"} {
-		_, err := exec.LookPath(program)
-		missing = append(missing, err)
-	}
+	dockertest.Need(t, "goreleaser", "syft", "dpkg-deb")
 	debian := os.Getenv("SEMA_DEBIAN")
 	if debian == "" {
-		missing = append(missing, errors.New("$SEMA_DEBIAN names no machine: see deploy/packages/machine"))
-	}
-	if err := errors.Join(missing...); err != nil && os.Getenv("SEMA_REQUIRE_DOCKER") != "" {
-		t.Fatal(err)
-	} else if err != nil {
-		t.Skip(err)
+		dockertest.Missing(t, "$SEMA_DEBIAN names no machine: see deploy/packages/machine")
 	}
 	b := built{dir: t.TempDir()}
 	if err := b.make(); err != nil {
@@ -73,7 +63,7 @@ func (b *built) make() error {
 	if err := command("goreleaser", "check", root+"/.goreleaser.yaml"); err != nil {
 		return err
 	}
-	if err := command("make", "-C", root, "packages", "RELEASE=--skip=archive,sbom,validate --config="+file); err != nil {
+	if err := command("make", "-C", root, "packages", "RELEASE=--skip=validate --config="+file); err != nil {
 		return err
 	}
 	for pattern, path := range map[string]*string{"*.deb": &b.deb, "*.rpm": &b.rpm, "semanode_linux_*/semanode": &b.binary} {
@@ -156,6 +146,7 @@ const configure = `printf 'id: n1\nraft-addr: 127.0.0.1:7373\ngrpc-addr: 127.0.0
 func TestPackages(t *testing.T) {
 	b := packages(t)
 	t.Run("binary", func(t *testing.T) { t.Parallel(); sameBinary(t, b) })
+	t.Run("archive", func(t *testing.T) { t.Parallel(); archive(t, b) })
 	t.Run("deb", func(t *testing.T) { t.Parallel(); debLife(t, b) })
 	t.Run("by hand", func(t *testing.T) { t.Parallel(); overHandmade(t, b) })
 	t.Run("rpm", func(t *testing.T) { t.Parallel(); rpmLife(t, b) })
@@ -167,6 +158,23 @@ func sameBinary(t *testing.T, b built) {
 		t.Fatal(err)
 	}
 	if err := command("cmp", b.dir+"/semanode", b.binary); err != nil {
+		t.Error(err)
+	}
+}
+
+// The archive has the program and what belongs to it, the SBOM its modules, and each file has a checksum.
+func archive(t *testing.T, b built) {
+	err := command("sh", "-exc", `cd "$1/dist"
+		sha256sum *.deb *.rpm *.tar.gz *.sbom.json | sort >"$2/sums"
+		sort SHA256SUMS | diff - "$2/sums"
+		grep -q pkg:golang/github.com/hashicorp/raft@ *.sbom.json
+		tar -xzf *.tar.gz -C "$2" --strip-components 1
+		cd "$2"
+		cmp semanode "$3"
+		./semanode version
+		ls LICENCES semanode.yaml man/man1/semanode-lock.1.gz completion/semanode.bash completion/_semanode completion/semanode.fish`,
+		"sh", b.dir, t.TempDir(), b.binary)
+	if err != nil {
 		t.Error(err)
 	}
 }

@@ -13,17 +13,26 @@ import (
 	"time"
 )
 
-// Need skips a test where no Docker engine answers. With $SEMA_REQUIRE_DOCKER it fails.
-func Need(t testing.TB) {
+// Need calls [Missing] unless a Docker engine answers and these programs are installed.
+func Need(t testing.TB, programs ...string) {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), "docker", "version").CombinedOutput()
-	if err == nil {
-		return
+	if out, err := exec.CommandContext(t.Context(), "docker", "version").CombinedOutput(); err != nil {
+		Missing(t, fmt.Sprintf("no Docker engine: try deploy/with-docker: %v\n%s", err, out))
 	}
+	for _, program := range programs {
+		if _, err := exec.LookPath(program); err != nil {
+			Missing(t, err.Error()+": .ci/run says where it comes from")
+		}
+	}
+}
+
+// Missing skips a test for which this machine lacks something. With $SEMA_REQUIRE_DOCKER it fails.
+func Missing(t testing.TB, what string) {
+	t.Helper()
 	if os.Getenv("SEMA_REQUIRE_DOCKER") != "" {
-		t.Fatalf("no Docker engine: %v\n%s", err, out)
+		t.Fatal(what)
 	}
-	t.Skip("no Docker engine: try deploy/with-docker")
+	t.Skip(what)
 }
 
 const tag = "semanode:test"

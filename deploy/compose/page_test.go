@@ -1,0 +1,109 @@
+package compose_test
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema/deploy/internal/dockertest"
+	"github.com/semanode/sema/deploy/internal/docpage"
+)
+
+// TestPage types what docs/containers.md says of Compose, from the first start until nothing is left.
+func TestPage(t *testing.T) {
+	dockertest.Need(t)
+	if out, err := exec.Command("docker", "compose", "version").CombinedOutput(); err != nil {
+		dockertest.Missing(t, "the page is for Compose 2 or later: "+string(out))
+	}
+	sh := newShell(newProject(t, "docker", "compose"))
+
+	sh.prints("leader", "cd ../..\n"+sh.page("Three nodes with Docker Compose"))
+	dockertest.Docker(t, "cp", sh.container("n1")+":/semanode", sh.dir)
+	onHost := sh.page("From the host")
+	sh.prints("nobody else does this", onHost)
+	sh.prints("backing up under token 2\nunder token 3\n", sh.page("A job in a container"))
+
+	_, readme, _ := strings.Cut(docpage.Commands(t, "../../README.md", "Use it from the shell")[0], "\n\n") // without its addresses
+	sh.run(`printf '#!/bin/sh\necho "$0 has run"\n' | tee backup.sh >export.sh; chmod +x backup.sh export.sh`)
+	sh.prints("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(readme, "--token 42", "--token 7", 1))
+
+	sh.run(onHost + "semanode acquire kept --owner accounting --timeout 1h")
+	sh.run(sh.page("Monitoring"))
+
+	sh.run("docker tag $SEMA_IMAGE $SEMA_IMAGE-next")
+	sh.image += "-next"
+	sh.run(sh.page("Upgrading"))
+	sh.prints(strings.Repeat(sh.image+"\n", 3), "docker compose ps --format '{{.Image}}' n1 n2 n3")
+
+	sh.run("docker compose rm -sf n3; docker volume rm " + name + "_n3; docker compose up -d --no-deps n3")
+	sh.run(sh.page("A lost volume"))
+	sh.ready("n3")
+
+	sh.run(sh.page("Backup and restore"))
+	sh.prints("accounting", "docker compose exec n3 semanode get kept")
+
+	before := sh.run("cat certs/jobs.pem")
+	sh.run(sh.page("Certificates"))
+	sh.prints("accounting", onHost+"semanode get kept")
+	if sh.run("cat certs/jobs.pem") == before {
+		t.Error("the certificate of clients was not renewed")
+	}
+
+	sh.run(sh.page("Stopping"))
+	for _, kind := range []string{"container ls -a", "volume ls", "network ls"} {
+		if left := sh.run("docker " + kind + " -q --filter label=com.docker.compose.project=" + name); left != "" {
+			t.Errorf("docker %s still shows\n%s", kind, left)
+		}
+	}
+}
+
+// shell is where somebody types the commands of the page: a copy of deploy/compose.
+type shell struct {
+	*project
+	dir string
+}
+
+func newShell(p *project) shell {
+	p.Helper()
+	deploy := filepath.Join(p.TempDir(), "deploy")
+	for _, dir := range []string{"compose", "prometheus", "grafana"} {
+		if err := os.CopyFS(filepath.Join(deploy, dir), os.DirFS("../"+dir)); err != nil {
+			p.Fatal(err)
+		}
+	}
+	return shell{p, filepath.Join(deploy, "compose")}
+}
+
+// page returns the commands of a section, for the volumes of the test and not of a cluster that somebody uses.
+func (sh shell) page(section string) string {
+	sh.Helper()
+	return strings.ReplaceAll(strings.Join(docpage.Commands(sh, "../../docs/containers.md", section), ""), "sema_", name+"_")
+}
+
+// run types commands, and returns their standard output. The test fails if one does.
+func (sh shell) run(commands string) string {
+	sh.Helper()
+	ctx, cancel := context.WithTimeout(sh.Context(), 2*time.Minute)
+	defer cancel()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(ctx, "sh", "-ec", commands)
+	cmd.Dir, cmd.Stderr, cmd.WaitDelay = sh.dir, &stderr, time.Second
+	cmd.Env = append(sh.env(), "PATH="+sh.dir+":"+os.Getenv("PATH"))
+	out, err := cmd.Output()
+	if err != nil {
+		sh.Fatalf("%s\n%v\n%s%s", commands, err, out, &stderr)
+	}
+	return string(out)
+}
+
+// prints types commands whose output has to contain a text.
+func (sh shell) prints(want, commands string) {
+	sh.Helper()
+	if out := sh.run(commands); !strings.Contains(out, want) {
+		sh.Errorf("%s\nprints\n%s\nand not %q", commands, out, want)
+	}
+}

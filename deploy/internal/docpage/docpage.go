@@ -1,0 +1,35 @@
+// Package docpage reads commands from the documentation, so that tests type what people are told to.
+package docpage
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var block = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```\n")
+var output = regexp.MustCompile(`(?m)^(?:\$ |.*\n)`) // of a console: prompts, and lines without one
+
+// Commands returns the commands under a heading of a Markdown file, a text for each block. The test
+// fails if there are none.
+func Commands(t testing.TB, file, heading string) (blocks []string) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(text), "# "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	for _, match := range block.FindAllStringSubmatch(section, -1) {
+		language, commands := match[1], match[2]
+		if language == "console" {
+			commands = output.ReplaceAllString(commands, "")
+		}
+		blocks = append(blocks, commands)
+	}
+	if blocks == nil {
+		t.Fatalf("%s has no commands under %q", file, heading)
+	}
+	return blocks
+}
