@@ -221,6 +221,7 @@ func (c *Conn) run() {
 	c.doubted.Store(false)
 	received, asked := c.received.Load(), uint64(0) // asked is begun as it was when the node was asked last
 	for since := askEvery; ; {                      // checks since then
+		c.measure()
 		select {
 		case <-c.life.Done():
 			return
@@ -253,6 +254,18 @@ func (c *Conn) run() {
 		if asked, since = begun, 0; !c.answers(patience) {
 			c.closeSilent(current)
 		}
+	}
+}
+
+// measure asks a node that was slow to greet, once for each connection. It may only have been starting,
+// and would keep its extra time until its first silence, which is when that time counts.
+func (c *Conn) measure() {
+	conn := c.current.Load()
+	if conn == nil || !conn.slowGreeting.Swap(false) || failpoint.On(failpoint.SilentNodes) {
+		return
+	}
+	if !c.answers(time.Duration(c.patience.Load())) {
+		c.closeSilent(conn)
 	}
 }
 

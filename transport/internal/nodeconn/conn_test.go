@@ -120,17 +120,39 @@ func TestSilentConnections(t *testing.T) {
 	})
 }
 
-// The time allowed for an answer depends on how far away the node is. That is measured during the
-// connection's first exchange of messages, and again with each answer.
+// farWire is a connection on which all that is written takes its time.
+type farWire struct {
+	net.Conn
+	delay time.Duration
+}
+
+func (w farWire) Write(b []byte) (int, error) {
+	<-time.After(w.delay)
+	return w.Conn.Write(b)
+}
+
+// The time allowed for an answer depends on how far away the node is. One that is near and only greets
+// late, as while it starts, gets no more than others, also if it is never silent.
 func TestTimeoutsGrowWithTheDistance(t *testing.T) {
+	if patience := patienceAfterSlowGreeting(t, 150*time.Millisecond); patience < time.Second {
+		t.Errorf("a node that is far away has %v to answer", patience)
+	}
+	if patience := patienceAfterSlowGreeting(t, 0); patience != minPatience {
+		t.Errorf("a node that is near has %v to answer, want %v", patience, minPatience)
+	}
+}
+
+func patienceAfterSlowGreeting(t *testing.T, delay time.Duration) (patience time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		lis, server := bufconn.Listen(1<<16), grpc.NewServer()
 		healthv1.RegisterHealthServer(server, new(slowNode))
 		served := make(chan error, 1)
 		go func() { served <- server.Serve(lis) }()
-		conn, err := New("passthrough:///node", insecure.NewCredentials(), nil, grpc.WithContextDialer(Timed(func(ctx context.Context, _ string) (net.Conn, error) {
+		maxWait := func(context.Context) time.Duration { return time.Minute }
+		conn, err := New("passthrough:///node", insecure.NewCredentials(), maxWait, grpc.WithContextDialer(Timed(func(ctx context.Context, _ string) (net.Conn, error) {
 			<-time.After(300 * time.Millisecond)
-			return lis.DialContext(ctx)
+			raw, err := lis.DialContext(ctx)
+			return farWire{raw, delay}, err
 		})))
 		if err != nil {
 			t.Fatal(err)
@@ -138,14 +160,11 @@ func TestTimeoutsGrowWithTheDistance(t *testing.T) {
 		if _, err := healthv1.NewHealthClient(conn).Check(t.Context(), new(healthv1.HealthCheckRequest)); err != nil {
 			t.Error(err)
 		}
-		if patience := time.Duration(conn.patience.Load()); patience < time.Second {
-			t.Errorf("a node that took 300ms to connect to has %v to answer", patience)
-		}
-		if alive, patience := conn.answers(time.Second), time.Duration(conn.patience.Load()); !alive || patience != minPatience {
-			t.Errorf("after it answered at once (%v), it has %v for the next answer", alive, patience)
-		}
+		conn.wg.Wait() // until the connection is no longer checked
+		patience = time.Duration(conn.patience.Load())
 		_ = conn.Close()
 		server.Stop()
 		<-served
 	})
+	return patience
 }

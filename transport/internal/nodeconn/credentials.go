@@ -3,6 +3,7 @@ package nodeconn
 import (
 	"context"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/credentials"
@@ -34,6 +35,8 @@ type watchedConn struct {
 	owner  *Conn
 	dialed time.Time
 	spoken bool // something has come in; of the goroutine that reads
+
+	slowGreeting atomic.Bool // until the node is asked, which shows whether it is far away or was only busy
 }
 
 // Read implements [net.Conn].
@@ -52,7 +55,9 @@ func (c *watchedConn) Read(b []byte) (int, error) {
 // greeted is called when the first bytes come in. A node that is far away or busy takes long to
 // send them, and is given more time to answer later.
 func (c *watchedConn) greeted() {
-	c.owner.patience.Store(int64(min(max(minPatience, 4*time.Since(c.dialed)), maxPatience)))
+	patience := min(max(minPatience, 4*time.Since(c.dialed)), maxPatience)
+	c.slowGreeting.Store(patience > minPatience)
+	c.owner.patience.Store(int64(patience))
 	c.owner.current.Store(c)
 	c.owner.silent.Store(false)
 }
