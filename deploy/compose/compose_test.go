@@ -2,6 +2,7 @@ package compose_test
 
 import (
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -67,4 +68,9 @@ func TestHolds(t *testing.T) {
 		job.stillHolds(c)
 	}
 	p.isMonitored()
+	for line := range strings.Lines(p.compose("logs", "n1", "n2", "n3")) {
+		if strings.Contains(line, "[ERROR]") {
+			t.Errorf("nobody has to act, and a node logs %s", line)
+		}
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -253,8 +254,8 @@ func (m *Mux) logRefusal(tracked *muxConn, err error) {
 	if errors.Is(err, refusals[codeStarting]) || errors.Is(err, refusals[codeNoMember]) {
 		return // usual while a cluster starts; if this node stays outside, it logs why
 	}
-	if errors.Is(err, io.EOF) {
-		return // it has sent nothing: others only look whether this process listens, as nodes do when the leader is silent
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
+		return // it has hung up: it was killed or paused, or only looked whether this process listens
 	}
 	m.log.Warn("turned away a connection to the raft port", "from", tracked.RemoteAddr(), "reason", err)
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"strings"
 	"sync"
@@ -180,5 +181,30 @@ func TestRenewedPeerTLS(t *testing.T) {
 	}
 	if err := dialBothWays(m, old); err == nil {
 		t.Fatal("the authority from before is believed")
+	}
+}
+
+// Nodes that are killed or paused break off their handshakes. They were not turned away.
+func TestHangingUpIsNoRefusal(t *testing.T) {
+	m, log := newTLSMux(t, pkitest.New(t).Config(nil))
+	dial := func() *net.TCPConn {
+		conn, err := net.DialTCP("tcp", nil, m.Addr().(*net.TCPAddr))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return conn
+	}
+	closed, reset := dial(), dial()
+	if err := errors.Join(closed.Close(), reset.SetLinger(0), reset.Close()); err != nil {
+		t.Fatal(err)
+	}
+	stranger := dial()
+	defer stranger.Close()
+	if _, err := io.WriteString(stranger, strings.Repeat("nonsense", 20)); err != nil {
+		t.Fatal(err)
+	}
+	waitUntil(t, "the stranger is logged", func() bool { return strings.Contains(log.String(), stranger.LocalAddr().String()) })
+	if strings.Count(log.String(), "turned away") != 1 {
+		t.Errorf("not only the stranger is logged:\n%s", log)
 	}
 }
