@@ -192,6 +192,9 @@ func (m *Mux) accept() {
 	for backoff := 5 * time.Millisecond; ; {
 		raw, err := m.cfg.Listener.Accept()
 		if err != nil {
+			if m.isClosing() { // first, because the select below takes either case if both are ready
+				return
+			}
 			select {
 			case <-m.closing:
 				return
@@ -245,11 +248,18 @@ func (m *Mux) serve(tracked *muxConn, place *list.Element) {
 	}
 }
 
-func (m *Mux) logRefusal(tracked *muxConn, err error) {
+func (m *Mux) isClosing() bool {
 	select {
 	case <-m.closing:
-		return
+		return true
 	default:
+		return false
+	}
+}
+
+func (m *Mux) logRefusal(tracked *muxConn, err error) {
+	if m.isClosing() {
+		return
 	}
 	if errors.Is(err, refusals[codeStarting]) || errors.Is(err, refusals[codeNoMember]) {
 		return // usual while a cluster starts; if this node stays outside, it logs why
