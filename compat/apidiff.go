@@ -3,7 +3,7 @@
 // Apidiff lists the changes between two versions of a module that can break programs that import
 // it.
 //
-//	go run -modfile=tools/go.mod compat/apidiff.go OLD NEW
+//	go run -modfile=tools/go.mod compat/apidiff.go OLD... NEW
 //
 // OLD and NEW are directories with the sources of the module. It uses golang.org/x/exp/apidiff. The
 // command of that package loads all dependencies again for each package, which takes five times as
@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"go/types"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -23,11 +24,11 @@ import (
 )
 
 func main() {
-	if len(os.Args) != 3 {
-		fmt.Fprintln(os.Stderr, "usage: apidiff OLD NEW")
+	if len(os.Args) < 3 {
+		fmt.Fprintln(os.Stderr, "usage: apidiff OLD... NEW")
 		os.Exit(2)
 	}
-	missing, err := compare(os.Args[1], os.Args[2])
+	missing, err := compare(os.Args[1:len(os.Args)-1], os.Args[len(os.Args)-1])
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "apidiff:", err)
 		os.Exit(2)
@@ -43,30 +44,39 @@ func main() {
 // rising is a constant that tells what a build knows. It rises with each version, and its name stays.
 const rising = "github.com/semanode/sema/fsm: Level: value changed"
 
-// compare returns the incompatible changes.
-func compare(oldDir, newDir string) (missing []string, err error) {
-	before, err := importable(oldDir)
-	if err != nil {
-		return nil, err
-	}
+// compare returns the incompatible changes, each prefixed with the name of the old version's directory.
+func compare(oldDirs []string, newDir string) (missing []string, err error) {
 	after, err := importable(newDir)
 	if err != nil {
 		return nil, err
 	}
+	for _, dir := range oldDirs {
+		before, err := importable(dir)
+		if err != nil {
+			return nil, err
+		}
+		for _, change := range incompatible(before, after) {
+			missing = append(missing, filepath.Base(dir)+": "+change)
+		}
+	}
+	return missing, nil
+}
+
+func incompatible(before, after map[string]*types.Package) (changes []string) {
 	for path, old := range before {
 		now := after[path]
 		if now == nil {
-			missing = append(missing, path+": package removed")
+			changes = append(changes, path+": package removed")
 			continue
 		}
 		for _, c := range apidiff.Changes(old, now).Changes {
 			if message := path + ": " + c.Message; !c.Compatible && !strings.HasPrefix(message, rising) {
-				missing = append(missing, message)
+				changes = append(changes, message)
 			}
 		}
 	}
-	slices.Sort(missing)
-	return missing, nil
+	slices.Sort(changes)
+	return changes
 }
 
 // importable returns the packages of the module in dir that other modules can import.

@@ -24,7 +24,7 @@ func newCallers(t *testing.T, sema semav1.SemaClient) callers {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return caller{t, sema, name, strings.TrimSpace(string(token))}
+		return caller{t: t, sema: sema, name: name, token: strings.TrimSpace(string(token))}
 	}
 	return callers{t, as("alice", "operator"), as("bob", "operator"), as("carol", "operator"), as("dave", "operator"), as("ci", "ci")}
 }
@@ -53,14 +53,23 @@ func (c callers) line(retry bool) (carol, dave <-chan uint64) {
 }
 
 // list returns all holds and lines, without the times at which the holds expire, as those change.
-func (c callers) list() *semav1.ListResponse {
+func (c callers) list(of release) *semav1.ListResponse {
 	c.t.Helper()
-	r, err := c.alice.sema.List(c.alice.context(), &semav1.ListRequest{Line: 10})
+	request := &semav1.ListRequest{Line: 10}
+	if of.sharing {
+		request.Holders = 10
+	}
+	r, err := c.alice.sema.List(c.alice.context(), request)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	for _, info := range r.GetInfos() {
 		info.ExpiresAt = nil
+	}
+	for _, holders := range r.GetHolders() {
+		for _, info := range holders.GetInfos() {
+			info.ExpiresAt = nil
+		}
 	}
 	return r
 }

@@ -24,6 +24,8 @@ type caller struct {
 	sema  semav1.SemaClient
 	name  string // 16 bytes or fewer
 	token string // one that the access file lists
+
+	options *semav1.Terms // nil for an exclusive lock
 }
 
 // dial connects to the client port of a node.
@@ -50,10 +52,18 @@ func (c caller) attempt(seq uint64, retry bool) *semav1.Attempt {
 	return &semav1.Attempt{Client: id, Seq: seq, LowestOpen: 1, Retry: retry}
 }
 
+// timeout returns the TTL field of a request. A request with options carries its TTL in them instead.
+func (c caller) timeout() *durationpb.Duration {
+	if c.options != nil {
+		return nil
+	}
+	return durationpb.New(week)
+}
+
 // acquire sends the client's acquire with the number seq. With retry, it repeats an earlier one.
 func (c caller) acquire(name string, seq uint64, retry bool) (*semav1.Info, error) {
-	r, err := c.sema.Acquire(c.context(), &semav1.AcquireRequest{Name: name, Owner: c.name, Timeout: durationpb.New(week),
-		Attempt: c.attempt(seq, retry)})
+	r, err := c.sema.Acquire(c.context(), &semav1.AcquireRequest{Name: name, Owner: c.name, Timeout: c.timeout(),
+		Terms: c.options, Attempt: c.attempt(seq, retry)})
 	return r.GetInfo(), err
 }
 
@@ -79,8 +89,8 @@ func (c caller) release(name string, token uint64) {
 // there. The channel gets the token once the hold is granted.
 func (c caller) waits(name string, retry bool) (place uint32, granted <-chan uint64) {
 	c.t.Helper()
-	stream, err := c.sema.Wait(c.context(), &semav1.WaitRequest{Name: name, Owner: c.name, Timeout: durationpb.New(week),
-		Attempt: c.attempt(1, retry), Positions: true})
+	stream, err := c.sema.Wait(c.context(), &semav1.WaitRequest{Name: name, Owner: c.name, Timeout: c.timeout(),
+		Terms: c.options, Attempt: c.attempt(1, retry), Positions: true})
 	if err != nil {
 		c.t.Fatal(err)
 	}

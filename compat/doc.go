@@ -1,4 +1,4 @@
-// Package compat has only tests and tools. They check that programs, clients and data of the oldest
-// supported version (the commit named in the script check) still work with this one, and that all
-// code compiles on other systems (typecheck.go).
+// Package compat contains only tests and tools. They check that programs, clients and data of every
+// released version still work with this one (see the script check), and that all code compiles for
+// other operating systems (typecheck.go).
 package compat

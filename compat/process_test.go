@@ -12,16 +12,6 @@ import (
 	"time"
 )
 
-// oldProgram is a semanode of the oldest supported version, which the script check builds.
-var oldProgram = os.Getenv("SEMA_OLD_PROGRAM")
-
-func needOldProgram(t *testing.T) {
-	t.Helper()
-	if oldProgram == "" {
-		t.Skip("compat/check builds the old program for this test, and sets SEMA_OLD_PROGRAM")
-	}
-}
-
 // process is a running semanode.
 type process struct {
 	t      *testing.T

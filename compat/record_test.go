@@ -10,8 +10,10 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,24 +23,28 @@ import (
 	"github.com/semanode/sema/internal/loopback"
 )
 
-var record = flag.Bool("record", false, "write testdata anew, with the old program")
+var record = flag.String("record", "", "regenerate the test data of the release with this `commit`")
 
-// TestRecord writes testdata. Run it with "compat/check record".
+// TestRecord writes testdata. Run it with "compat/check record COMMIT".
 func TestRecord(t *testing.T) {
-	if !*record {
-		t.Skip("only with -record")
+	i := slices.IndexFunc(releases, func(r release) bool { return r.commit == *record })
+	if i < 0 {
+		t.Skip("needs -record with the commit of a release")
 	}
-	needOldProgram(t)
-	t.Run("files", recordFiles) // a subtest, because it changes the working directory
+	r, oldProgram := releases[i], releases[i].program(t)
+	if i == 0 { // All releases use the tokens and certificates of the first one.
+		t.Run("files", func(t *testing.T) { recordFiles(t, oldProgram) }) // a subtest, because it changes the working directory
+	}
+	backup := filepath.Join(r.testdata, "joined-boltdb.backup")
 
 	for _, store := range []string{"boltdb", "wal"} {
-		founded := newOldNode(t, "n1")
+		founded := newOldNode(t, r, "n1")
 		founded.serve("--peers", "n1="+founded.raft, "--log-store", store)
 		founded.fill("founded-" + store)
 		founded.pack("founded-" + store)
 	}
 
-	first, joined := newOldNode(t, "n1"), newOldNode(t, "n2")
+	first, joined := newOldNode(t, r, "n1"), newOldNode(t, r, "n2")
 	first.serve("--peers", "n1="+first.raft)
 	joined.serve("--join", first.raft, "--log-store", "boltdb", "--access-file", "testdata/access.yaml")
 	eventually(t, "n2 has a vote", func() bool {
@@ -48,21 +54,24 @@ func TestRecord(t *testing.T) {
 	command(t, oldProgram, append(operator, "remove", "n1")...)
 	joined.awaitLimits()
 	joined.fill("joined-boltdb")
-	command(t, oldProgram, append(operator, "snapshot", "save", "testdata/joined-boltdb.backup", "--force")...)
+	command(t, oldProgram, append(operator, "snapshot", "save", backup, "--force")...)
 	joined.pack("joined-boltdb")
 
-	restored := newOldNode(t, "n1")
-	command(t, oldProgram, "snapshot", "restore", "testdata/joined-boltdb.backup", "--id", "n1", "--data-dir", restored.dir, "--peers", "n1="+restored.raft)
+	restored := newOldNode(t, r, "n1")
+	command(t, oldProgram, "snapshot", "restore", backup, "--id", "n1", "--data-dir", restored.dir, "--peers", "n1="+restored.raft)
 	restored.serve("--access-file", "testdata/access.yaml")
 	c := newCallers(t, dial(t, restored.grpc))
 	c.line(true)
+	if r.sharing {
+		c.queueForPool(true)
+	}
 	c.bob.has("behind the snapshot", 2, false)
 	restored.list("restored-wal", c)
 	restored.pack("restored-wal")
 }
 
 // recordFiles writes the files that users create with commands of the program.
-func recordFiles(t *testing.T) {
+func recordFiles(t *testing.T, oldProgram string) {
 	t.Helper()
 	text := "identities:\n"
 	for _, identity := range []string{"operator", "ci"} {
@@ -141,17 +150,18 @@ func write(t *testing.T, file, text string) {
 // oldNode is a node of the old program whose data directory is recorded.
 type oldNode struct {
 	t                   *testing.T
+	release             release
 	id, dir, raft, grpc string
 	process             *process
 }
 
-func newOldNode(t *testing.T, id string) *oldNode {
-	return &oldNode{t: t, id: id, dir: filepath.Join(t.TempDir(), id), raft: loopback.FreeAddr(), grpc: loopback.FreeAddr()}
+func newOldNode(t *testing.T, r release, id string) *oldNode {
+	return &oldNode{t: t, release: r, id: id, dir: filepath.Join(t.TempDir(), id), raft: loopback.FreeAddr(), grpc: loopback.FreeAddr()}
 }
 
 func (n *oldNode) serve(more ...string) {
 	n.t.Helper()
-	n.process = start(n.t, oldProgram, append([]string{"serve", "--id", n.id, "--data-dir", n.dir, "--raft-addr", n.raft, "--grpc-addr", n.grpc}, more...)...)
+	n.process = start(n.t, n.release.program(n.t), append([]string{"serve", "--id", n.id, "--data-dir", n.dir, "--raft-addr", n.raft, "--grpc-addr", n.grpc}, more...)...)
 }
 
 // fill makes the calls of [callers.fill] and records the list of holds afterwards.
@@ -159,6 +169,9 @@ func (n *oldNode) fill(name string) {
 	n.t.Helper()
 	c := newCallers(n.t, dial(n.t, n.grpc))
 	c.fill()
+	if n.release.sharing {
+		c.fillSharing()
+	}
 	n.list(name, c)
 }
 
@@ -186,17 +199,26 @@ func (n *oldNode) awaitLimits() {
 func (n *oldNode) list(name string, c callers) {
 	n.t.Helper()
 	var text bytes.Buffer // protojson varies its white space on purpose
-	if err := json.Indent(&text, []byte(protojson.Format(c.list())), "", "  "); err != nil {
+	if err := json.Indent(&text, []byte(protojson.Format(c.list(n.release))), "", "  "); err != nil {
 		n.t.Fatal(err)
 	}
-	write(n.t, "testdata/"+name+".json", text.String()+"\n")
+	write(n.t, filepath.Join(n.release.testdata, name+".json"), text.String()+"\n")
 }
 
 // pack kills the node and records its data directory.
 func (n *oldNode) pack(name string) {
 	n.t.Helper()
 	n.process.stop(os.Kill)
-	out, err := os.Create("testdata/" + name + ".tar.gz")
+	err := filepath.WalkDir(n.dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type() == fs.ModeSocket { // tar cannot store sockets
+			return os.Remove(path)
+		}
+		return err
+	})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	out, err := os.Create(filepath.Join(n.release.testdata, name+".tar.gz"))
 	if err != nil {
 		n.t.Fatal(err)
 	}

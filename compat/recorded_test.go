@@ -14,10 +14,10 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// recorded lists the data directories in testdata, which a node of the oldest supported version
-// left when it was killed. Each belongs to a cluster with one node, after the calls of
-// [callers.fill]. Beside NAME.tar.gz, NAME.json has the list of holds and lines that the old node
-// returned.
+// recorded lists the data directories that a killed node of each release left behind. Each belongs to
+// a single-node cluster after the calls of [callers.fill] and, if the release supports them, those of
+// [callers.fillSharing]. NAME.tar.gz is the directory, and NAME.json lists the locks and queues that
+// the old node reported.
 var recorded = []struct {
 	name, node string
 	identities bool // an access file was in force, so the log has entries of level 2
@@ -28,23 +28,34 @@ var recorded = []struct {
 	{"restored-wal", "n1", true},    // 2, and there is a snapshot
 }
 
-// TestRecordedDirectories starts nodes with data directories of the oldest supported version.
+// TestRecordedDirectories starts nodes on the data directories of each release.
 func TestRecordedDirectories(t *testing.T) {
 	t.Parallel()
-	for _, r := range recorded {
-		t.Run(r.name, func(t *testing.T) {
+	for _, from := range releases {
+		for _, r := range recorded {
+			t.Run(from.commit+"/"+r.name, func(t *testing.T) {
+				t.Parallel()
+				dir := t.TempDir()
+				unpack(t, filepath.Join(from.testdata, r.name+".tar.gz"), dir)
+				checkDirectory(t, from, dir, r.node, r.name, r.identities)
+			})
+		}
+	}
+}
+
+// TestRecordedBackup restores the backup that each release took of joined-boltdb.
+func TestRecordedBackup(t *testing.T) {
+	t.Parallel()
+	for _, from := range releases {
+		t.Run(from.commit, func(t *testing.T) {
 			t.Parallel()
-			dir := t.TempDir()
-			unpack(t, filepath.Join("testdata", r.name+".tar.gz"), dir)
-			checkDirectory(t, dir, r.node, r.name, r.identities)
+			checkBackup(t, from)
 		})
 	}
 }
 
-// TestRecordedBackup restores a backup that the oldest supported version took of joined-boltdb.
-func TestRecordedBackup(t *testing.T) {
-	t.Parallel()
-	file, err := os.Open("testdata/joined-boltdb.backup")
+func checkBackup(t *testing.T, from release) {
+	file, err := os.Open(filepath.Join(from.testdata, "joined-boltdb.backup"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,12 +65,12 @@ func TestRecordedBackup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkDirectory(t, dir, "n1", "joined-boltdb", true)
+	checkDirectory(t, from, dir, "n1", "joined-boltdb", true)
 }
 
 // checkDirectory starts a node with a data directory and checks that nothing is missing: holds,
 // lines, tokens, answers that clients may ask for again, and the owner of each hold.
-func checkDirectory(t *testing.T, dir, node, list string, identities bool) {
+func checkDirectory(t *testing.T, from release, dir, node, list string, identities bool) {
 	t.Helper()
 	cfg := cluster.Config{ID: node, DataDir: dir, RaftAddr: "127.0.0.1:0", GRPCAddr: "127.0.0.1:0", ElectionTimeout: 50 * time.Millisecond,
 		WaiterGrace: time.Hour} // the waiting clients may be slow to return
@@ -79,15 +90,18 @@ func checkDirectory(t *testing.T, dir, node, list string, identities bool) {
 	c := newCallers(t, dial(t, n.GRPCAddr()))
 
 	var want semav1.ListResponse
-	text, err := os.ReadFile(filepath.Join("testdata", list+".json"))
+	text, err := os.ReadFile(filepath.Join(from.testdata, list+".json"))
 	if err == nil {
 		err = protojson.Unmarshal(text, &want)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := c.list(); !proto.Equal(got, &want) {
+	if got := c.list(from); !proto.Equal(got, &want) {
 		t.Fatalf("holds and lines are\n%v, want\n%v", protojson.Format(got), protojson.Format(&want))
 	}
 	c.check(&want, identities)
+	if from.sharing {
+		c.checkSharing()
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,28 +13,30 @@ import (
 	"github.com/semanode/sema/internal/loopback"
 )
 
-// TestRollingUpgrade replaces the old program by this one on three nodes, one after the other,
-// while clients of both versions hold locks and wait in line. Several can hold at once as soon as all
-// nodes are new. Until then whoever asks for that is refused, and told which nodes to upgrade. To
-// watch, one new node is enough.
+// TestRollingUpgrade replaces each release with this version on three nodes, one node at a time, while
+// clients of both versions hold locks and wait in a queue.
+//
+// If the release has shared locks, they work throughout. Otherwise they work once all nodes are upgraded,
+// and until then the error names a node to upgrade. One upgraded node is enough for watching.
 func TestRollingUpgrade(t *testing.T) {
-	needOldProgram(t)
-	program := filepath.Join(t.TempDir(), "semanode")
-	command(t, "go", "build", "-o", program, "../cmd/semanode")
-	t.Run("plain", func(t *testing.T) {
-		t.Parallel()
-		rollingUpgrade(t, program, nil, nil)
-	})
-	t.Run("TLS", func(t *testing.T) { // with the recorded certificates, token and access file
-		t.Parallel()
-		rollingUpgrade(t, program, []string{"--tls-cert", "testdata/config/n1.pem", "--tls-key", "testdata/config/n1-key.pem",
-			"--peer-tls-ca", "testdata/config/ca.pem", "--access-file", "testdata/access.yaml"},
-			[]string{"--tls-ca", "testdata/config/ca.pem", "--tls-server-name", "node.sema", "--token-file", "testdata/operator.token"})
-	})
+	t.Parallel()
+	for _, from := range releases {
+		t.Run(from.commit+"/plain", func(t *testing.T) {
+			t.Parallel()
+			rollingUpgrade(t, from, nil, nil)
+		})
+		t.Run(from.commit+"/TLS", func(t *testing.T) { // with the recorded certificates, token and access file
+			t.Parallel()
+			rollingUpgrade(t, from, []string{"--tls-cert", "testdata/config/n1.pem", "--tls-key", "testdata/config/n1-key.pem",
+				"--peer-tls-ca", "testdata/config/ca.pem", "--access-file", "testdata/access.yaml"},
+				[]string{"--tls-ca", "testdata/config/ca.pem", "--tls-server-name", "node.sema", "--token-file", "testdata/operator.token"})
+		})
+	}
 }
 
-func rollingUpgrade(t *testing.T, program string, node, client []string) {
-	c := &mixed{t: t, node: node, client: client}
+func rollingUpgrade(t *testing.T, from release, node, client []string) {
+	oldProgram, program := from.program(t), currentProgram(t)
+	c := &mixed{t: t, from: from, node: node, client: client}
 	for i := range c.programs {
 		c.dirs[i], c.raft[i], c.grpc[i] = t.TempDir(), loopback.FreeAddr(), loopback.FreeAddr()
 	}
@@ -53,10 +54,30 @@ func rollingUpgrade(t *testing.T, program string, node, client []string) {
 		turns = append(turns, c.queue(by, "turn"))
 		eventually(t, "one more waits in line", func() bool { return c.get("turn").Waiting == i+1 })
 	}
-	before := map[string]hold{"old": c.get("old"), "new": c.get("new"), "turn": c.get("turn")}
+	held := []string{"old", "new", "turn"}
+	if from.sharing {
+		eventually(t, "the leader has enabled feature level 3", func() bool {
+			return exec.Command(oldProgram, c.args("lock", "pool", "--permits", "2", "--", "true")...).Run() == nil
+		})
+		locks = append(locks, c.lock(oldProgram, "pool", "--permits", "2"), c.lock(program, "pool", "--permits", "2"))
+		held = append(held, "pool")
+	}
+	if from.http && client == nil { // The recorded certificate is not valid for the nodes' IP address.
+		holder := c.queuePython("python")
+		holder.ready()
+		locks, held = append(locks, holder), append(held, "python")
+		turns = append(turns, c.queuePython("turn"))
+		eventually(t, "the Python client is queued", func() bool { return c.get("turn").Waiting == len(turns)-1 })
+	}
+	before := map[string]hold{}
+	for _, name := range held {
+		before[name] = c.get(name)
+	}
 
-	if out, err := exec.Command(program, c.args("watch")...).CombinedOutput(); err == nil || !strings.Contains(string(out), "upgrade") {
-		t.Errorf("nodes that tell no changes: %v\n%s", err, out)
+	if from.watch {
+		c.watch(program)
+	} else if out, err := exec.Command(program, c.args("watch")...).CombinedOutput(); err == nil || !advisesUpgrade(out) {
+		t.Errorf("watch on nodes that do not support it: %v\n%s", err, out)
 	}
 
 	last := before["turn"].token()
@@ -73,9 +94,10 @@ func rollingUpgrade(t *testing.T, program string, node, client []string) {
 		}
 		c.makeLeader(step.leader)
 		c.share(program)
-		watch := launch(t, program, c.args("watch", "old")...)
-		watch.ready() // whichever node is new has told it
-		watch.stop(syscall.SIGTERM)
+		c.watch(program)
+		if from.watch {
+			c.watch(oldProgram)
+		}
 		for _, by := range []string{oldProgram, program} {
 			token := c.run(by, "lock", "next", "--", "printenv", "SEMA_TOKEN")
 			if n, err := strconv.ParseUint(token, 10, 64); err != nil || n <= last {
@@ -116,6 +138,7 @@ func rollingUpgrade(t *testing.T, program string, node, client []string) {
 // mixed is a cluster whose nodes run two versions.
 type mixed struct {
 	t                *testing.T
+	from             release
 	node, client     []string // flags
 	dirs, raft, grpc [3]string
 	programs         [3]string
@@ -145,24 +168,44 @@ func (c *mixed) run(program string, args ...string) string {
 
 // queue starts a lock command, which waits in line and then keeps the lock. It writes a line when
 // it has it.
-func (c *mixed) queue(program, name string) *process {
+func (c *mixed) queue(program, name string, flags ...string) *process {
 	c.t.Helper()
-	return launch(c.t, program, c.args("lock", name, "--timeout", "20s", "--", "sh", "-c", "echo mine; exec sleep 600")...)
+	args := slices.Concat([]string{"lock", name, "--timeout", "20s"}, flags, []string{"--", "sh", "-c", "echo mine; exec sleep 600"})
+	return launch(c.t, program, c.args(args...)...)
 }
 
-func (c *mixed) lock(program, name string) *process {
+// queuePython is like queue, but uses the Python package of the release.
+func (c *mixed) queuePython(name string) *process {
 	c.t.Helper()
-	p := c.queue(program, name)
+	return launch(c.t, python, pythonArgs("hold.py", c.from.pythonPath(c.t), strings.Join(c.grpc[:], ","), name)...)
+}
+
+// watch checks that the watch command receives the current state.
+func (c *mixed) watch(program string) {
+	c.t.Helper()
+	p := start(c.t, program, c.args("watch", "old")...)
+	p.stop(syscall.SIGTERM)
+}
+
+// advisesUpgrade reports whether an error mentions upgrading in any form. The exit code does not
+// distinguish this error from others.
+func advisesUpgrade(output []byte) bool {
+	return strings.Contains(strings.ToLower(string(output)), "upgrad")
+}
+
+func (c *mixed) lock(program, name string, flags ...string) *process {
+	c.t.Helper()
+	p := c.queue(program, name, flags...)
 	p.ready()
 	return p
 }
 
-// share asks each node for what only new ones know.
+// share requests two shared locks through each node.
 func (c *mixed) share(program string) {
 	c.t.Helper()
 	var old []string
 	for i := range c.programs {
-		if c.programs[i] == oldProgram {
+		if c.programs[i] != program && !c.from.sharing {
 			old = append(old, fmt.Sprint("n", i+1))
 		}
 	}
@@ -181,7 +224,7 @@ func (c *mixed) share(program string) {
 		out, err := exec.Command(program, args...).CombinedOutput()
 		// The answer names an old node, or else the one that was asked.
 		told := strings.Contains(string(out), addr) || slices.ContainsFunc(old, func(id string) bool { return strings.Contains(string(out), id) })
-		if err == nil || !strings.Contains(string(out), "upgrade") || !told {
+		if err == nil || !advisesUpgrade(out) || !told {
 			c.t.Errorf("through n%d, with %v old: %v\n%s", i+1, old, err, out)
 		}
 	}
@@ -215,7 +258,7 @@ func (h hold) token() uint64 {
 
 func (c *mixed) get(name string) (h hold) {
 	c.t.Helper()
-	if err := json.Unmarshal([]byte(c.run(oldProgram, "get", name, "-o", "json")), &h); err != nil {
+	if err := json.Unmarshal([]byte(c.run(c.from.program(c.t), "get", name, "-o", "json")), &h); err != nil {
 		c.t.Fatal(err)
 	}
 	return h

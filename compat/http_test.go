@@ -1,0 +1,230 @@
+package compat_test
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"mime"
+	"net/http"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema/internal/loopback"
+)
+
+// httpCall is one request of httpScenario.
+type httpCall struct {
+	identity string // in testdata/access.yaml; empty for an unauthenticated request
+	request  string // method, target and body, separated by spaces
+	status   int
+}
+
+// httpScenario uses every route and every request field. It runs on an empty node, so the tokens count from 1.
+var httpScenario = []httpCall{
+	{"operator", `POST /v1/acquire {"name":"a","owner":"alice","timeout":"10m","attempt":"x1"}`, 200},
+	{"operator", `POST /v1/acquire {"name":"a","owner":"alice","timeout":"10m","attempt":"x1"}`, 200},
+	{"operator", `POST /v1/acquire {"name":"a","owner":"bob"}`, 409},
+	{"operator", `POST /v1/touch {"name":"a","token":"1"}`, 200},
+	{"operator", `POST /v1/touch {"name":"a","token":"99"}`, 409},
+	{"operator", `GET /v1/get?name=a`, 200},
+	{"operator", `POST /v1/release {"name":"a","token":"1"}`, 200},
+	{"operator", `POST /v1/release {"name":"a","token":"99"}`, 409},
+	{"operator", `POST /v1/acquire {"name":"a","owner":"alice","timeout":"10m","attempt":"x1"}`, 410},
+	{"operator", `GET /v1/get?name=a`, 200},
+
+	// Defaults, and force-release.
+	{"operator", `POST /v1/acquire {"name":"b"}`, 200},
+	{"operator", `POST /v1/force-release {"name":"b","token":"99"}`, 409},
+	{"operator", `POST /v1/force-release {"name":"b","token":"2"}`, 200},
+	{"operator", `POST /v1/force-release {"name":"b","token":"2"}`, 404},
+
+	// Numbered attempts, as client libraries send them.
+	{"operator", `POST /v1/acquire {"name":"c","timeout":"10m","client":"lib","attempt":"1","lowestOpen":1}`, 200},
+	{"operator", `POST /v1/acquire {"name":"c","timeout":"10m","client":"lib","attempt":"1","lowestOpen":1,"retry":true}`, 200},
+	{"operator", `POST /v1/release {"name":"c","client":"lib","attempt":"1","lowestOpen":1}`, 200},
+	{"operator", `POST /v1/release {"name":"c","client":"lib","attempt":"2","lowestOpen":2}`, 409},
+	{"operator", `POST /v1/acquire {"name":"c","client":"lib","attempt":"2","lowestOpen":2}`, 409},
+
+	// Permits, shared locks and a minimum hold time.
+	{"operator", `POST /v1/acquire {"name":"s/pool","owner":"one","timeout":"10m","permits":3}`, 200},
+	{"operator", `POST /v1/acquire {"name":"s/pool","owner":"two","timeout":"10m","permits":3,"weight":2}`, 200},
+	{"operator", `POST /v1/acquire {"name":"s/pool","owner":"full","permits":3}`, 409},
+	{"operator", `POST /v1/acquire {"name":"s/doc","owner":"one","timeout":"10m","shared":true}`, 200},
+	{"operator", `POST /v1/acquire {"name":"s/doc","owner":"two","timeout":"10m","shared":true}`, 200},
+	{"operator", `POST /v1/acquire {"name":"s/daily","timeout":"10m","atLeast":"9m"}`, 200},
+	{"operator", `POST /v1/release {"name":"s/daily","token":"8"}`, 200},
+	{"operator", `GET /v1/list?prefix=s/`, 200},
+	{"operator", `GET /v1/list?prefix=s/&after=s/daily&line=5`, 200},
+	{"operator", `GET /v1/list?prefix=none/`, 200},
+	{"operator", `GET /v1/watch?prefix=s/`, 200},
+
+	// A numbered waiter keeps its queue position for 5 seconds after the response.
+	{"operator", `POST /v1/acquire {"name":"s/doc","owner":"writer","wait":"1s","client":"lib","attempt":"3","lowestOpen":3}`, 409},
+	{"operator", `GET /v1/get?name=s/doc&line=5`, 200},
+
+	{"operator", `GET /v1/status`, 200},
+
+	// Errors.
+	{"operator", `POST /v1/acquire {"name":"a","timeout":"1 minute"}`, 400},
+	{"operator", `POST /v1/acquire {"name":"a","timeuot":"1m"}`, 400},
+	{"operator", `POST /v1/acquire {"name":""}`, 400},
+	{"operator", `POST /v1/acquire {`, 400},
+	{"operator", `POST /v1/acquire {"name":"` + strings.Repeat("x", 20_000) + `"}`, 413},
+	{"operator", `GET /v1/get?name=a&line=-1`, 400},
+	{"operator", `GET /v1/no-such-path`, 404},
+	{"operator", `GET /v1/acquire`, 405},
+	{"", `POST /v1/acquire {"name":"a"}`, 401},
+	{"ci", `POST /v1/acquire {"name":"a"}`, 403},
+	{"ci", `POST /v1/acquire {"name":"ci/1","timeout":"10m"}`, 200},
+	{"ci", `POST /v1/acquire {"name":"ci/2","timeout":"10m"}`, 200},
+	{"ci", `POST /v1/acquire {"name":"ci/3","timeout":"10m"}`, 429},
+}
+
+// TestHTTPResponses sends the same requests to a released node and a current one. The current node must return the
+// same status, headers and JSON values. It may add fields.
+func TestHTTPResponses(t *testing.T) {
+	t.Parallel()
+	forHTTPReleases(t, func(t *testing.T, r release) {
+		oldNode, newNode := startNode(t, r.program(t)), startNode(t, currentProgram(t))
+		for _, addr := range []string{oldNode, newNode} {
+			eventually(t, "the leader has enabled feature level 3", func() bool {
+				// This attempt was canceled in advance, so it does not use up a token.
+				const attempt = `"name":"probe","client":"probe","attempt":"1","lowestOpen":1`
+				send(t, addr, httpCall{identity: "operator", request: `POST /v1/release {` + attempt + `}`})
+				return send(t, addr, httpCall{identity: "operator", request: `POST /v1/acquire {"shared":true,` + attempt + `}`}).status == 409
+			})
+		}
+		for _, call := range httpScenario {
+			want, got := send(t, oldNode, call), send(t, newNode, call)
+			if want.status != call.status {
+				t.Fatalf("%.120s: the released node returned %v, but the scenario expects status %d", call.request, want, call.status)
+			}
+			for _, difference := range compareResponses(want, got) {
+				t.Errorf("%.120s: %s", call.request, difference)
+			}
+		}
+	})
+}
+
+// startNode starts a single-node cluster with the recorded access file and returns its client address.
+func startNode(t *testing.T, program string, flags ...string) string {
+	t.Helper()
+	raft, addr := loopback.FreeAddr(), loopback.FreeAddr()
+	start(t, program, append([]string{"serve", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", raft, "--grpc-addr", addr,
+		"--peers", "n1=" + raft, "--access-file", "testdata/access.yaml"}, flags...)...)
+	return addr
+}
+
+type httpResponse struct {
+	status int
+	header http.Header
+	body   any // decoded JSON; for an event stream, that of the first event
+}
+
+func send(t *testing.T, addr string, call httpCall) httpResponse {
+	t.Helper()
+	method, rest, _ := strings.Cut(call.request, " ")
+	target, body, _ := strings.Cut(rest, " ")
+	request, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+target, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if call.identity != "" {
+		token, err := os.ReadFile(filepath.Join("testdata", call.identity+".token"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+	}
+	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	response, err := client.Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+
+	var text io.Reader = response.Body
+	if mediaType(response.Header) == "text/event-stream" {
+		for lines := bufio.NewScanner(response.Body); lines.Scan(); {
+			if data, ok := strings.CutPrefix(lines.Text(), "data: "); ok {
+				text = strings.NewReader(data)
+				break
+			}
+		}
+	}
+	result := httpResponse{status: response.StatusCode, header: response.Header}
+	if err := json.NewDecoder(text).Decode(&result.body); err != nil {
+		t.Fatalf("%.120s: status %d with an invalid body: %v", call.request, result.status, err)
+	}
+	return result
+}
+
+func mediaType(header http.Header) string {
+	name, _, _ := mime.ParseMediaType(header.Get("Content-Type")) // empty if the header is invalid
+	return name
+}
+
+func compareResponses(want, got httpResponse) (differences []string) {
+	if got.status != want.status {
+		return []string{fmt.Sprintf("status is %d, was %d; body: %v", got.status, want.status, got.body)}
+	}
+	if now, was := mediaType(got.header), mediaType(want.header); now != was {
+		differences = append(differences, fmt.Sprintf("content type is %q, was %q", now, was))
+	}
+	for _, name := range []string{"Allow", "Retry-After", "WWW-Authenticate"} {
+		if want.header.Get(name) != "" && got.header.Get(name) == "" {
+			differences = append(differences, "header "+name+" is missing")
+		}
+	}
+	return append(differences, compareJSON("body", "", want.body, got.body)...)
+}
+
+// variableFields are the JSON fields whose values are prose or differ between runs. Only their types are compared.
+var variableFields = []string{
+	"message", "clusterId", "term", "commitIndex", "appliedIndex", "raftAddr", "grpcAddr", "access",
+	"stateBytes", "stateLimitBytes", "waitingLimit", "diskFreeBytes", "diskNeededBytes",
+}
+
+// compareJSON reports the parts of want that are missing or different in got. Both are values of the named field.
+func compareJSON(path, field string, want, got any) (differences []string) {
+	changed := []string{fmt.Sprintf("%s is %#v, was %#v", path, got, want)}
+	if reflect.TypeOf(want) != reflect.TypeOf(got) {
+		return changed
+	}
+	switch want := want.(type) {
+	case map[string]any:
+		for _, key := range slices.Sorted(maps.Keys(want)) {
+			if key != "warnings" { // depends on the machine
+				differences = append(differences, compareJSON(path+"."+key, key, want[key], got.(map[string]any)[key])...)
+			}
+		}
+		return differences
+	case []any:
+		if len(want) != len(got.([]any)) {
+			return changed
+		}
+		for i := range want {
+			differences = append(differences, compareJSON(fmt.Sprintf("%s[%d]", path, i), field, want[i], got.([]any)[i])...)
+		}
+		return differences
+	}
+	// The node's count of waiters depends on how soon it notices that a request has ended.
+	variable := slices.Contains(variableFields, field) || strings.HasSuffix(path, ".room.waiting")
+	if want == got || variable || isTime(want) && isTime(got) {
+		return nil
+	}
+	return changed
+}
+
+func isTime(value any) bool {
+	text, _ := value.(string)
+	_, err := time.Parse(time.RFC3339Nano, text)
+	return err == nil
+}

@@ -1,0 +1,163 @@
+package compat_test
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestHTTPOpenAPI checks that a client generated from a release's OpenAPI document is still valid for the document
+// that a current node serves.
+func TestHTTPOpenAPI(t *testing.T) {
+	t.Parallel()
+	forHTTPReleases(t, func(t *testing.T, r release) {
+		call := httpCall{request: "GET /v1/openapi.json"}
+		d := openAPIDiff{
+			t:        t,
+			released: asObject(send(t, startNode(t, r.program(t)), call).body),
+			current:  asObject(send(t, startNode(t, currentProgram(t)), call).body),
+		}
+		if d.released["paths"] == nil {
+			t.Fatalf("the released node returned no OpenAPI document: %v", d.released)
+		}
+		for _, key := range []string{"paths", "servers", "security"} {
+			d.compare(key, d.released[key], d.current[key], true)
+		}
+		const schemes, schemas = "#/components/securitySchemes", "#/components/schemas"
+		d.compare(schemes, lookUp(d.released, schemes), lookUp(d.current, schemes), true)
+		for name := range lookUp(d.released, schemas) { // Generators derive type names from these.
+			if lookUp(d.current, schemas)[name] == nil {
+				t.Errorf("schema %s was removed", name)
+			}
+		}
+	})
+}
+
+type object = map[string]any
+
+// asObject returns nil if value is not a JSON object.
+func asObject(value any) object {
+	o, _ := value.(object)
+	return o
+}
+
+// asArray returns nil if value is not a JSON array.
+func asArray(value any) []any {
+	a, _ := value.([]any)
+	return a
+}
+
+// lookUp returns the object that a reference such as "#/components/schemas/Hold" points to.
+func lookUp(document object, reference string) object {
+	for _, key := range strings.Split(reference, "/")[1:] {
+		document = asObject(document[key])
+	}
+	return document
+}
+
+// resolve follows value if it is a reference.
+func resolve(document object, value any) any {
+	if reference, ok := asObject(value)["$ref"].(string); ok {
+		return lookUp(document, reference)
+	}
+	return value
+}
+
+// openAPIDiff reports incompatible changes between two OpenAPI documents as test errors.
+type openAPIDiff struct {
+	t                 *testing.T
+	released, current object
+}
+
+// compare compares the same element of both documents. It is part of a request if inRequest is set, and otherwise part
+// of a response.
+func (d openAPIDiff) compare(path string, was, now any, inRequest bool) {
+	was, now = resolve(d.released, was), resolve(d.current, now)
+	switch {
+	case now == nil:
+		d.t.Errorf("%s was removed", path)
+	case asObject(was) != nil && strings.HasSuffix(path, " properties"): // The keys are field names, not keywords.
+		for name, schema := range asObject(was) {
+			d.compare(path+" "+name, schema, asObject(now)[name], inRequest)
+		}
+	case asObject(was) != nil:
+		d.compareKeywords(path, asObject(was), asObject(now), inRequest)
+	case asArray(was) != nil: // Enums and lists of alternatives may grow.
+		for _, element := range asArray(was) {
+			if !slices.ContainsFunc(asArray(now), func(e any) bool { return reflect.DeepEqual(e, element) }) {
+				d.t.Errorf("%s no longer contains %v", path, element)
+			}
+		}
+	case was != now:
+		d.t.Errorf("%s is %v, was %v", path, now, was)
+	}
+}
+
+func (d openAPIDiff) compareKeywords(path string, was, now object, inRequest bool) {
+	keywords := maps.Clone(was)
+	maps.Copy(keywords, now)
+	for _, key := range slices.Sorted(maps.Keys(keywords)) {
+		path, was, now := path+" "+key, was[key], now[key]
+		switch key {
+		case "description", "summary", "title", "example", "examples", "tags":
+		case "parameters":
+			d.compareParameters(path, asArray(was), asArray(now))
+		case "required":
+			d.compareRequired(path, was, now, inRequest)
+		case "minimum", "minLength", "minItems", "maximum", "maxLength", "maxItems":
+			before, wasLimited := was.(float64)
+			after, isLimited := now.(float64)
+			if strings.HasPrefix(key, "min") {
+				before, after = -before, -after
+			}
+			if inRequest && isLimited && (!wasLimited || after < before) {
+				d.t.Errorf("%s is %v, which is stricter than %v", path, now, was)
+			}
+		default:
+			if was != nil {
+				d.compare(path, was, now, inRequest && key != "responses")
+			} else if inRequest && (key == "enum" || key == "pattern") {
+				d.t.Errorf("%s is a new restriction", path)
+			}
+		}
+	}
+}
+
+// compareRequired checks that a request requires nothing new, and that a response still has all that it guaranteed.
+func (d openAPIDiff) compareRequired(path string, was, now any, inRequest bool) {
+	all, subset, problem := was, now, "is now required"
+	if !inRequest {
+		all, subset, problem = now, was, "is no longer guaranteed"
+	}
+	if subset == true && all != true {
+		d.t.Errorf("%s: it %s", path, problem)
+	}
+	for _, name := range asArray(subset) {
+		if !slices.Contains(asArray(all), name) {
+			d.t.Errorf("%s: %v %s", path, name, problem)
+		}
+	}
+}
+
+func (d openAPIDiff) compareParameters(path string, was, now []any) {
+	byName := func(document object, parameters []any) object {
+		named := object{}
+		for _, p := range parameters {
+			p = resolve(document, p)
+			named[fmt.Sprint(asObject(p)["name"])] = p
+		}
+		return named
+	}
+	before, after := byName(d.released, was), byName(d.current, now)
+	for name, parameter := range before {
+		d.compare(path+" "+name, parameter, after[name], true)
+	}
+	for name, parameter := range after {
+		if before[name] == nil && asObject(parameter)["required"] == true {
+			d.t.Errorf("%s %s is new and required", path, name)
+		}
+	}
+}

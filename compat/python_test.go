@@ -1,0 +1,55 @@
+package compat_test
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+var python = cmp.Or(os.Getenv("PYTHON"), "python3")
+
+// currentPythonPath is the directory that contains the Python package of this checkout.
+const currentPythonPath = "../python"
+
+// pythonArgs returns the interpreter's arguments for a script in the directory python. The script imports semanode
+// from packagePath, and cannot see installed packages.
+func pythonArgs(script, packagePath string, args ...string) []string {
+	const run = `import runpy, sys
+_, path, *sys.argv = sys.argv
+sys.path.insert(0, path)
+runpy.run_path(sys.argv[0], run_name="__main__")`
+	return append([]string{"-I", "-S", "-B", "-c", run, packagePath, filepath.Join("python", script)}, args...)
+}
+
+// TestPythonAPI checks that the package still has the public API of each release.
+func TestPythonAPI(t *testing.T) {
+	t.Parallel()
+	forHTTPReleases(t, func(t *testing.T, r release) {
+		released := filepath.Join(t.TempDir(), "api.json")
+		write(t, released, command(t, python, pythonArgs("api.py", r.pythonPath(t), "describe")...))
+		command(t, python, pythonArgs("api.py", currentPythonPath, "check", released)...)
+	})
+}
+
+// TestPythonProgram runs a program that uses only the released API, with each combination of package and node that
+// involves this version.
+func TestPythonProgram(t *testing.T) {
+	t.Parallel()
+	forHTTPReleases(t, func(t *testing.T, r release) {
+		for _, c := range []struct{ name, packagePath, node string }{
+			{"released package, current node", r.pythonPath(t), currentProgram(t)},
+			{"current package, released node", currentPythonPath, r.program(t)},
+			{"current package, current node", currentPythonPath, currentProgram(t)},
+		} {
+			t.Run(c.name, func(t *testing.T) {
+				t.Parallel()
+				certs := t.TempDir()
+				command(t, c.node, "cert", "ca", "--dir", certs)
+				command(t, c.node, "cert", "node", "n1", "--dir", certs, "--host", "127.0.0.1")
+				addr := startNode(t, c.node, "--tls-cert", filepath.Join(certs, "n1.pem"), "--tls-key", filepath.Join(certs, "n1-key.pem"))
+				command(t, python, pythonArgs("program.py", c.packagePath, "https://"+addr, filepath.Join(certs, "ca.pem"), "testdata")...)
+			})
+		}
+	})
+}

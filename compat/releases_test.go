@@ -1,0 +1,63 @@
+package compat_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// release is a released version that this one must stay compatible with.
+type release struct {
+	commit   string
+	testdata string // directory of the data that the release wrote
+	sharing  bool   // has feature level 3: permits, shared locks and minimum hold times
+	watch    bool
+	http     bool // has the HTTP API and the Python package
+}
+
+var releases = []release{
+	{commit: "787eaa9", testdata: "testdata"},
+	{commit: "aff331e", testdata: "testdata/aff331e", sharing: true, watch: true, http: true},
+}
+
+// program returns the path of the release's binary.
+func (r release) program(t *testing.T) string {
+	t.Helper()
+	return prepared(t, r.commit, "semanode")
+}
+
+// pythonPath returns the directory that contains the release's Python package.
+func (r release) pythonPath(t *testing.T) string {
+	t.Helper()
+	return prepared(t, r.commit, "python")
+}
+
+// currentProgram returns the path of the binary built from this checkout.
+func currentProgram(t *testing.T) string {
+	t.Helper()
+	return prepared(t, "current", "semanode")
+}
+
+// prepared returns the path of a file that the script check has unpacked or built. It skips the
+// test if the script did not start it.
+func prepared(t *testing.T, version, name string) string {
+	t.Helper()
+	dir := os.Getenv("SEMA_RELEASES")
+	if dir == "" {
+		t.Skip("needs the released binaries: run compat/check")
+	}
+	return filepath.Join(dir, version, name)
+}
+
+// forHTTPReleases runs a parallel subtest for each release that has the HTTP API.
+func forHTTPReleases(t *testing.T, test func(*testing.T, release)) {
+	t.Helper()
+	for _, r := range releases {
+		if r.http {
+			t.Run(r.commit, func(t *testing.T) {
+				t.Parallel()
+				test(t, r)
+			})
+		}
+	}
+}
