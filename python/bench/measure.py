@@ -1,0 +1,103 @@
+"""Usage: measure.py {sema,redis} PORT {threads,tasks} WORKERS SECONDS
+
+Takes one measurement for compare.py and prints it as JSON. All workers share one client. Each acquires and releases
+a lock of its own in a loop, after one untimed cycle that opens the connections.
+"""
+
+import asyncio
+import json
+import sys
+import threading
+import time
+import uuid
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+TTL = 30
+
+LockFactory = Callable[[str], Any]
+"""Returns a lock for `with` or `async with`."""
+
+
+def sema_locks(port: int) -> LockFactory:
+    import semanode  # from PYTHONPATH, which selects the version
+
+    client = semanode.Client(f"http://127.0.0.1:{port}")
+    return lambda name: client.lock(name, timeout=TTL)
+
+
+def redis_locks(port: int, *, asynchronous: bool) -> LockFactory:
+    import redis
+    import redis.asyncio
+
+    client = (redis.asyncio.Redis if asynchronous else redis.Redis)(host="127.0.0.1", port=port)
+    return lambda name: client.lock(name, timeout=TTL)
+
+
+class Stopwatch:
+    """Measures elapsed time and the CPU time of all threads in this process."""
+
+    def __init__(self, seconds: float) -> None:
+        self._seconds = seconds
+        self.restart()
+
+    def restart(self) -> None:
+        self._start, self._cpu_start = time.perf_counter(), time.process_time()
+
+    def expired(self) -> bool:
+        return time.perf_counter() - self._start >= self._seconds
+
+    def result(self, cycles: int) -> dict[str, float]:
+        elapsed, cpu = time.perf_counter() - self._start, time.process_time() - self._cpu_start
+        return {"cycles_per_second": cycles / elapsed, "cpu_per_cycle": cpu / cycles}
+
+
+def run_threads(lock: LockFactory, names: list[str], seconds: float) -> dict[str, float]:
+    stopwatch = Stopwatch(seconds)
+    warmed_up = threading.Barrier(len(names), stopwatch.restart)
+
+    def work(name: str) -> int:
+        try:
+            with lock(name):
+                pass
+        finally:  # The other threads must not wait forever for one that has failed.
+            warmed_up.wait()
+        cycles = 0
+        while not cycles or not stopwatch.expired():
+            with lock(name):
+                cycles += 1
+        return cycles
+
+    with ThreadPoolExecutor(len(names)) as pool:
+        return stopwatch.result(sum(pool.map(work, names)))
+
+
+async def run_tasks(lock: LockFactory, names: list[str], seconds: float) -> dict[str, float]:
+    async def work(name: str, stopwatch: Stopwatch) -> int:
+        cycles = 0
+        while not cycles or not stopwatch.expired():
+            async with lock(name):
+                cycles += 1
+        return cycles
+
+    async def run(stopwatch: Stopwatch) -> dict[str, float]:
+        return stopwatch.result(sum(await asyncio.gather(*(work(name, stopwatch) for name in names))))
+
+    await run(Stopwatch(0))
+    return await run(Stopwatch(seconds))
+
+
+def main(service: str, port: str, model: str, workers: str, seconds: str) -> None:
+    lock = sema_locks(int(port)) if service == "sema" else redis_locks(int(port), asynchronous=model == "tasks")
+    prefix = uuid.uuid4().hex[:8]
+    names = [f"{prefix}/{i}" for i in range(int(workers))]
+    if model == "tasks":
+        result = asyncio.run(run_tasks(lock, names, float(seconds)))
+    else:
+        result = run_threads(lock, names, float(seconds))
+    print(json.dumps(result))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,95 @@
+"""The application code that the servers and process pools under test run.
+
+Workers and the test coordinate through files in the working directory, which works under every concurrency model.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+import traceback
+from pathlib import Path
+from typing import Any
+
+import semanode
+
+client = semanode.Client()
+
+if name := os.environ.get("LOCK_AT_IMPORT"):
+    with client.lock(name):  # as an application does to run its migrations
+        pass
+
+
+def run(request: dict[str, Any]) -> dict[str, Any]:
+    """Run one operation and return its result or error in a form that JSON can encode."""
+    publish(f"{request['id']}.started", str(os.getpid()))
+    try:
+        return {"value": OPERATIONS[request["operation"]](client, **request["arguments"])}
+    except Exception as error:
+        return {"error": type(error).__name__, "traceback": traceback.format_exc()}
+
+
+def publish(file: str, text: str) -> None:
+    """Create a file atomically, so that the test never reads it half written."""
+    Path(f"{file}.tmp").write_text(text)
+    os.replace(f"{file}.tmp", file)
+
+
+def sleep_until(file: str) -> None:
+    while not os.path.exists(file):
+        time.sleep(0.01)
+
+
+def compute_until(file: str) -> None:
+    """Run Python code without ever yielding to another greenlet."""
+    while not os.path.exists(file):
+        sum(i * i for i in range(500_000))
+
+
+def acquire(client: semanode.Client, name: str, wait: float | None = None) -> int:
+    with client.lock(name, wait=wait) as lock:
+        return lock.token
+
+
+def hold(client: semanode.Client, name: str, ttl: float, compute: bool = False) -> int:
+    """Hold a lock until the file "finish" exists."""
+    with client.lock(name, timeout=ttl) as lock:
+        (compute_until if compute else sleep_until)("finish")
+        lock.check()
+        return lock.token
+
+
+def contend(client: semanode.Client, name: str, rounds: int) -> int:
+    """Once the file "go" exists, take a lock repeatedly and append each token to "tokens". Return the process ID."""
+    sleep_until("go")
+    for _ in range(rounds):
+        with client.lock(name) as lock:
+            os.mkdir("critical-section")  # raises FileExistsError if there is a second holder
+            with open("tokens", "a") as tokens:
+                print(lock.token, file=tokens)
+            time.sleep(0.005)
+            os.rmdir("critical-section")
+    return os.getpid()
+
+
+def query_database(client: semanode.Client, name: str) -> list[int]:
+    """Run a Django query under a lock and after it. Django rejects queries in a thread that runs an event loop."""
+    import django
+    from django.conf import settings
+    from django.db import connection
+
+    if not settings.configured:
+        settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
+        django.setup()
+
+    def select(number: int) -> int:
+        with connection.cursor() as cursor:
+            cursor.execute("select %s", [number])
+            return int(cursor.fetchone()[0])
+
+    with client.lock(name):
+        under = select(1)
+    return [under, select(2)]
+
+
+OPERATIONS = {operation.__name__: operation for operation in (acquire, hold, contend, query_database)}

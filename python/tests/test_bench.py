@@ -1,0 +1,19 @@
+"""The benchmark runs to its end. How fast the clients are is not checked here."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+from servers.harness import require
+
+CHECKOUT = Path(__file__).parents[2]
+
+
+def test_benchmark_reports_every_client_and_workload(semanode: Path) -> None:
+    require(modules=["redis"], programs=["redis-server"])
+    options = ["--semanode", semanode, "--baseline", CHECKOUT / "compat/aff331e.tar.gz", "--rounds=1", "--seconds=0"]
+    output = subprocess.check_output([sys.executable, CHECKOUT / "python/bench/compare.py", *options], text=True)
+
+    _, _, *rows = [line.split(" | ") for line in output.splitlines() if line.startswith("|")]
+    assert [row[1] for row in rows] == ["current", "baseline", "redis-py"] * 3
+    assert "appendfsync always" in output
