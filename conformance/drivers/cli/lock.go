@@ -1,0 +1,98 @@
+//go:build linux
+
+package main
+
+import (
+	"bufio"
+	"context"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/semanode/sema/conformance/protocol"
+)
+
+// Exit codes of "semanode lock".
+const (
+	exitNotAcquired = 75
+	exitLost        = 76
+	exitTerminated  = 128 + int(syscall.SIGTERM)
+)
+
+type cli struct {
+	semanode, self string // paths of the executables
+	endpoints      []string
+}
+
+// Run implements [protocol.Client].
+func (c cli) Run(ctx context.Context, a *protocol.Acquisition) protocol.Event {
+	var stderr strings.Builder
+	cmd := exec.Command(c.semanode, c.args(a.Command)...)
+	cmd.Stderr = &stderr
+	stdin, err := cmd.StdinPipe()
+	if err != nil {
+		return failed(err)
+	}
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		return failed(err)
+	}
+	if err := cmd.Start(); err != nil {
+		return failed(err)
+	}
+	defer context.AfterFunc(ctx, func() { _ = cmd.Process.Signal(syscall.SIGTERM) })()
+	go func() {
+		<-a.Leave
+		_ = stdin.Close()
+	}()
+
+	last := followBlock(bufio.NewReader(stdout), a)
+	_ = cmd.Wait() // the exit status is in cmd.ProcessState
+	ended := protocol.Event{Outcome: outcome(cmd.ProcessState), Confirmed: last, At: last, Error: stderr.String()}
+	if ended.Outcome == protocol.Lost {
+		a.Lost()
+	}
+	return ended
+}
+
+func (c cli) args(cmd protocol.Command) []string {
+	args := []string{
+		"lock", cmd.Name, "--quiet",
+		"--endpoints", strings.Join(c.endpoints, ","),
+		"--owner", cmd.Owner,
+		"--timeout", cmd.TTL.Duration().String(),
+	}
+	if cmd.Wait != nil {
+		args = append(args, "--wait", cmd.Wait.Duration().String())
+	}
+	if cmd.Permits != 0 {
+		args = append(args, "--permits", strconv.Itoa(cmd.Permits))
+	}
+	if cmd.AtLeast != 0 {
+		args = append(args, "--at-least", cmd.AtLeast.Duration().String())
+	}
+	return append(args, "--", c.self, blockArg)
+}
+
+func outcome(state *os.ProcessState) protocol.Outcome {
+	if state.Sys().(syscall.WaitStatus).Signal() == syscall.SIGTERM { // before it installed its signal handler
+		return protocol.Canceled
+	}
+	switch state.ExitCode() {
+	case 0:
+		return protocol.Released
+	case exitNotAcquired:
+		return protocol.Busy
+	case exitLost:
+		return protocol.Lost
+	case exitTerminated:
+		return protocol.Canceled
+	}
+	return protocol.Failed
+}
+
+func failed(err error) protocol.Event {
+	return protocol.Event{Outcome: protocol.Failed, Error: err.Error()}
+}

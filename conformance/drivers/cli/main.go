@@ -1,0 +1,43 @@
+//go:build linux
+
+// Cli is the conformance driver for "semanode lock".
+//
+// Usage:
+//
+//	cli PATH-OF-SEMANODE
+//
+// Each acquisition is one run of "semanode lock". The command that runs under the lock is this program again, with
+// the argument -block.
+package main
+
+import (
+	"log"
+	"os"
+
+	"github.com/semanode/sema/conformance/protocol"
+)
+
+const blockArg = "-block"
+
+func main() {
+	if len(os.Args) != 2 {
+		log.Fatal("usage: cli PATH-OF-SEMANODE")
+	}
+	if os.Args[1] == blockArg {
+		runBlock()
+		return
+	}
+	self, err := os.Executable()
+	if err != nil {
+		log.Fatal(err)
+	}
+	server := protocol.Server{
+		Features: []protocol.Feature{protocol.FeatureCancel},
+		Open: func(endpoints []string) (protocol.Client, error) {
+			return cli{semanode: os.Args[1], self: self, endpoints: endpoints}, nil
+		},
+	}
+	if err := server.Serve(os.Stdin, os.Stdout); err != nil {
+		log.Fatal(err)
+	}
+}

@@ -1,0 +1,59 @@
+"""Runs each acquisition as an `async with` block in its own task."""
+
+import asyncio
+import threading
+import time
+
+import semanode
+
+from driver import Driver
+from protocol import CHECK_INTERVAL, Acquisition
+
+BUSY_BEFORE_CANCEL = 0.005
+"""Seconds for which the event loop is blocked before a cancellation, so that a grant can arrive unprocessed."""
+
+
+class AsyncioDriver(Driver):
+    features = (*Driver.features, "cancel")
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._loop = asyncio.new_event_loop()
+        self._tasks: dict[str, asyncio.Task[None]] = {}
+        self._leave: dict[str, asyncio.Event] = {}
+        threading.Thread(target=self._loop.run_forever, daemon=True).start()
+
+    def start(self, acquisition: Acquisition) -> None:
+        self._loop.call_soon_threadsafe(self._start, acquisition)
+
+    def release(self, id: str) -> None:
+        self._loop.call_soon_threadsafe(lambda: self._leave[id].set())
+
+    def cancel(self, id: str) -> None:
+        self._loop.call_soon_threadsafe(self._cancel, id)
+
+    def _start(self, acquisition: Acquisition) -> None:
+        leave = self._leave[acquisition.id] = asyncio.Event()
+        task = self._tasks[acquisition.id] = self._loop.create_task(_run(acquisition, leave))
+        # A callback also covers a task that is cancelled before its first step.
+        task.add_done_callback(lambda _: _report(acquisition, task))
+
+    def _cancel(self, id: str) -> None:
+        time.sleep(BUSY_BEFORE_CANCEL)
+        self._tasks[id].cancel()
+
+
+async def _run(acquisition: Acquisition, leave: asyncio.Event) -> None:
+    async with acquisition.lock:
+        acquisition.entered()
+        while not leave.is_set():
+            acquisition.check()  # only records the time: after a loss, the client has to cancel this task
+            await asyncio.sleep(CHECK_INTERVAL)
+        acquisition.leaving()
+
+
+def _report(acquisition: Acquisition, task: asyncio.Task[None]) -> None:
+    error = asyncio.CancelledError() if task.cancelled() else task.exception()
+    if isinstance(error, semanode.LockLost):
+        acquisition.lost()
+    acquisition.ended(error)

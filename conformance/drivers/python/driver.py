@@ -1,0 +1,67 @@
+"""The command loop that the threads driver and the asyncio driver share."""
+
+import abc
+import copy
+
+import semanode
+
+import clock
+from protocol import Acquisition, Command, commands, emit
+
+
+class Driver(abc.ABC):
+    """Executes commands on the main thread. A subclass decides where blocks run."""
+
+    features: tuple[str, ...] = ("in-process", "slew", "copy", "share")
+
+    def __init__(self) -> None:
+        self._clients: dict[str, semanode.Client] = {}
+        self._shared_locks: dict[str, semanode.Lock] = {}
+
+    @abc.abstractmethod
+    def start(self, acquisition: Acquisition) -> None:
+        """Acquire the lock and run its block in the background."""
+
+    @abc.abstractmethod
+    def release(self, id: str) -> None:
+        """Make a block end."""
+
+    def cancel(self, id: str) -> None:
+        """Interrupt an acquire or its block. Only drivers with the feature "cancel" implement it."""
+        raise NotImplementedError
+
+    def serve(self) -> None:
+        emit("ready", features=self.features)
+        for command in commands():
+            match command["op"]:
+                case "open":
+                    self._clients[command["client"]] = semanode.Client(command["endpoints"])
+                case "copy":
+                    self._clients[command["client"]] = _copy(self._clients[command["from"]])
+                case "acquire":
+                    self.start(Acquisition(command["id"], self._lock(command)))
+                case "release":
+                    self.release(command["id"])
+                case "cancel":
+                    self.cancel(command["id"])
+                case "slew":
+                    emit("slewed", lag=clock.slew(command.get("ppm", 0)))
+                case op:
+                    raise ValueError(f"unsupported command {op!r}")
+
+    def _lock(self, command: Command) -> semanode.Lock:
+        lock = self._clients[command["client"]].lock(
+            command["name"],
+            owner=command["owner"],
+            timeout=command["ttl"] / 1e6,
+            wait=command["wait"] / 1e6 if "wait" in command else None,
+            permits=command.get("permits", 1),
+            at_least=command.get("atLeast", 0) / 1e6,
+        )
+        return self._shared_locks.setdefault(command["object"], lock) if "object" in command else lock
+
+
+def _copy(client: semanode.Client) -> semanode.Client:
+    """Copy a client by the same protocol that pickle uses."""
+    client.close().result()  # the first release cannot copy open connections
+    return copy.deepcopy(client)

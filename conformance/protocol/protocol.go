@@ -1,0 +1,103 @@
+// Package protocol defines the messages between the conformance suite and a driver.
+//
+// The suite writes one [Command] per line to the driver's standard input, and the driver writes one [Event] per line
+// to its standard output, both as JSON. conformance/README.md is the specification.
+package protocol
+
+import "time"
+
+// Micros is a duration, or a reading of CLOCK_MONOTONIC, in microseconds.
+type Micros int64
+
+// ToMicros converts a duration to its wire form.
+func ToMicros(d time.Duration) Micros { return Micros(d.Microseconds()) }
+
+// Duration converts m from its wire form.
+func (m Micros) Duration() time.Duration { return time.Duration(m) * time.Microsecond }
+
+// Op is the type of a command.
+type Op string
+
+// The commands.
+const (
+	OpOpen    Op = "open"    // create a client
+	OpCopy    Op = "copy"    // copy a client; requires FeatureCopy
+	OpAcquire Op = "acquire" // acquire a lock and enter its block
+	OpRelease Op = "release" // leave the block
+	OpCancel  Op = "cancel"  // interrupt the acquire, or leave the block; requires FeatureCancel
+	OpSlew    Op = "slew"    // change the rate of the client's clock; requires FeatureSlew
+)
+
+// Command is a message from the suite to a driver.
+type Command struct {
+	Op     Op     `json:"op"`
+	ID     string `json:"id,omitempty"`     // acquire, release, cancel: identifies the acquisition
+	Client string `json:"client,omitempty"` // open, copy: the new client; acquire: the client to use
+
+	Endpoints []string `json:"endpoints,omitempty"` // open
+	From      string   `json:"from,omitempty"`      // copy: the original client
+
+	Name    string  `json:"name,omitempty"`
+	Owner   string  `json:"owner,omitempty"`
+	TTL     Micros  `json:"ttl,omitempty"`
+	Wait    *Micros `json:"wait,omitempty"` // nil waits without limit, zero tries once
+	Permits int     `json:"permits,omitempty"`
+	AtLeast Micros  `json:"atLeast,omitempty"` // minimum hold time
+	Object  string  `json:"object,omitempty"`  // acquires with the same value share a lock object; requires FeatureShare
+
+	PPM int `json:"ppm,omitempty"` // slew: parts per million by which the clock runs slow
+}
+
+// EventType is the type of an event.
+type EventType string
+
+// The events.
+const (
+	EventReady    EventType = "ready"    // the driver's first message
+	EventAcquired EventType = "acquired" // the block was entered
+	EventLost     EventType = "lost"     // the client notified the block that the lock is lost
+	EventEnded    EventType = "ended"    // the last event of every acquisition
+	EventSlewed   EventType = "slewed"   // the response to OpSlew
+)
+
+// Event is a message from a driver to the suite.
+type Event struct {
+	Type EventType `json:"event"`
+	ID   string    `json:"id,omitempty"`
+
+	Features []Feature `json:"features,omitempty"` // ready
+
+	Token uint64 `json:"token,omitempty,string"` // acquired
+	At    Micros `json:"at,omitempty"`           // acquired, ended: read inside the block, at its start or its end
+
+	Outcome   Outcome `json:"outcome,omitempty"`   // ended
+	Confirmed Micros  `json:"confirmed,omitempty"` // ended: read before the last successful check of the lock
+	Error     string  `json:"error,omitempty"`     // ended: for the log only
+
+	Lag Micros `json:"lag,omitempty"` // slewed: how far behind the last reading of the slewed clock was
+}
+
+// Outcome is the result of an acquisition as the client reported it to the program.
+type Outcome string
+
+// The outcomes.
+const (
+	Released    Outcome = "released"    // the block ended and the client reported no loss
+	Lost        Outcome = "lost"        // the client reported that the lock was lost
+	Busy        Outcome = "busy"        // the lock was not acquired in time
+	Unavailable Outcome = "unavailable" // the cluster did not respond in time
+	Canceled    Outcome = "canceled"    // OpCancel interrupted the acquire or the block
+	Failed      Outcome = "failed"      // any other error
+)
+
+// Feature is an optional capability of a driver. The suite skips scenarios that require a missing one.
+type Feature string
+
+// The features.
+const (
+	FeatureInProcess Feature = "in-process" // the block runs in the client's process and can check the lock
+	FeatureCancel    Feature = "cancel"     // a pending acquire can be interrupted
+	FeatureSlew      Feature = "slew"       // the driver can slew the clock that the client reads
+	FeatureCopy      Feature = "copy"       // a client can be copied
+	FeatureShare     Feature = "share"      // concurrent blocks can share a lock object
+)
