@@ -1,0 +1,87 @@
+//go:build linux
+
+package conformance
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/semanode/sema/conformance/internal/driver"
+	"github.com/semanode/sema/conformance/protocol"
+)
+
+// client is an instance of the client under test, inside a driver process.
+type client struct {
+	scene  *scene
+	driver *driver.Driver
+	id     string
+}
+
+// options are the options of an acquire. The zero value waits without limit for an exclusive lock with longTTL.
+type options struct {
+	ttl     time.Duration
+	wait    time.Duration
+	tryOnce bool
+	permits int
+	atLeast time.Duration
+	owner   string // the acquisition's ID if empty
+	object  string
+}
+
+// newClient opens a client in the scene's first driver process.
+func (s *scene) newClient() *client { return s.newClientIn(s.driver) }
+
+func (s *scene) newClientIn(d *driver.Driver) *client {
+	c := &client{scene: s, driver: d, id: s.uniqueID("client")}
+	s.must(d.Send(protocol.Command{Op: protocol.OpOpen, Client: c.id, Endpoints: s.cluster.Endpoints()}))
+	return c
+}
+
+// copy returns a copy of the client, made by the means of its language.
+func (c *client) copy() *client {
+	clone := &client{scene: c.scene, driver: c.driver, id: c.scene.uniqueID("copy")}
+	c.scene.must(c.driver.Send(protocol.Command{Op: protocol.OpCopy, Client: clone.id, From: c.id}))
+	return clone
+}
+
+// acquire starts an acquisition and returns without waiting for it.
+func (c *client) acquire(name string, opts options) *acquisition {
+	s, id := c.scene, c.scene.uniqueID("acquire")
+	cmd := protocol.Command{
+		Op:      protocol.OpAcquire,
+		ID:      id,
+		Client:  c.id,
+		Name:    name,
+		Owner:   cmp.Or(opts.owner, id),
+		TTL:     protocol.ToMicros(cmp.Or(opts.ttl, longTTL)),
+		Permits: opts.permits,
+		AtLeast: protocol.ToMicros(opts.atLeast),
+		Object:  opts.object,
+	}
+	if opts.tryOnce || opts.wait > 0 {
+		wait := protocol.ToMicros(opts.wait)
+		cmd.Wait = &wait
+	}
+	a := s.newAcquisition(cmd)
+	a.send = func(op protocol.Op) { s.must(c.driver.Send(protocol.Command{Op: op, ID: id})) }
+	s.must(c.driver.Acquire(cmd, a.record))
+	return a
+}
+
+// rival starts an exclusive acquisition by the suite itself, over HTTP at the observer node. No fault applies to it.
+// It produces the same events as a driver, so the checks treat both alike.
+func (s *scene) rival(name string) *acquisition {
+	node, id := s.cluster.Observer(), s.uniqueID("rival")
+	a := s.newAcquisition(protocol.Command{ID: id, Client: id, Owner: id, Name: name, TTL: protocol.ToMicros(longTTL)})
+	a.send = func(protocol.Op) {
+		token, left := a.awaitAcquired().token(), protocol.Now()
+		s.must(node.Release(s.ctx, name, token))
+		a.record(protocol.Event{Type: protocol.EventEnded, Outcome: protocol.Released, At: left})
+	}
+	s.tasks.Go(func() {
+		token, err := node.Acquire(s.ctx, name, id)
+		s.must(err)
+		a.record(protocol.Event{Type: protocol.EventAcquired, Token: token, At: protocol.Now()})
+	})
+	return a
+}

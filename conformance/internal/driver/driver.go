@@ -1,0 +1,148 @@
+//go:build linux
+
+// Package driver runs a driver process and implements the suite's side of the protocol.
+package driver
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/semanode/sema/conformance/internal/poll"
+	"github.com/semanode/sema/conformance/internal/proc"
+	"github.com/semanode/sema/conformance/protocol"
+)
+
+// Config describes how to start a driver.
+type Config struct {
+	Name string
+	Args []string // the executable and its arguments
+	Env  []string // added to the environment
+}
+
+// Driver is a running driver process. Its methods are safe for concurrent use.
+type Driver struct {
+	*proc.Process
+	features []protocol.Feature
+	replies  chan protocol.Event // events that belong to no acquisition
+	done     chan struct{}       // closed when the driver's output ends
+	err      error               // why it ended; valid once done is closed
+
+	sendMu  sync.Mutex
+	encoder *json.Encoder
+
+	handlers sync.Map // from the ID of an acquisition to its func(protocol.Event)
+}
+
+// Start starts a driver and waits until it is ready. The caller must call Close, unless there is an error.
+func Start(ctx context.Context, cfg Config, logPath string) (*Driver, error) {
+	cmd := proc.Command(cfg.Args[0], cfg.Args[1:]...)
+	cmd.Env = append(cmd.Env, cfg.Env...)
+	stdin, err := cmd.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	process, err := proc.Start(cmd, logPath)
+	if err != nil {
+		return nil, fmt.Errorf("start driver: %w", err)
+	}
+	d := &Driver{
+		Process: process,
+		replies: make(chan protocol.Event, 1),
+		done:    make(chan struct{}),
+		encoder: json.NewEncoder(stdin),
+	}
+	go func() {
+		defer close(d.done)
+		d.err = d.dispatch(stdout)
+	}()
+	ready, err := d.reply(ctx, protocol.EventReady)
+	if err != nil {
+		d.Close()
+		return nil, fmt.Errorf("start driver: %w", err)
+	}
+	d.features = ready.Features
+	return d, nil
+}
+
+// Close kills the driver.
+func (d *Driver) Close() {
+	d.Kill()
+	<-d.done
+}
+
+// Wait blocks until the driver exits or violates the protocol, and returns the reason.
+func (d *Driver) Wait() error {
+	<-d.done
+	return d.err
+}
+
+// Supports reports whether the driver has a feature.
+func (d *Driver) Supports(f protocol.Feature) bool { return slices.Contains(d.features, f) }
+
+// Send sends a command.
+func (d *Driver) Send(cmd protocol.Command) error {
+	d.sendMu.Lock()
+	defer d.sendMu.Unlock()
+	return d.encoder.Encode(cmd)
+}
+
+// Acquire sends an acquire command and passes its events to handle, which must not block.
+func (d *Driver) Acquire(cmd protocol.Command, handle func(protocol.Event)) error {
+	d.handlers.Store(cmd.ID, handle)
+	return d.Send(cmd)
+}
+
+// Slew makes the client's clock run slow by ppm parts per million, and returns how far behind it is so far.
+func (d *Driver) Slew(ctx context.Context, ppm int) (lag time.Duration, err error) {
+	if err := d.Send(protocol.Command{Op: protocol.OpSlew, PPM: ppm}); err != nil {
+		return 0, err
+	}
+	slewed, err := d.reply(ctx, protocol.EventSlewed)
+	return slewed.Lag.Duration(), err
+}
+
+func (d *Driver) reply(ctx context.Context, want protocol.EventType) (protocol.Event, error) {
+	ctx, cancel := context.WithTimeout(ctx, poll.Patience)
+	defer cancel()
+	select {
+	case event := <-d.replies:
+		if event.Type != want {
+			return event, fmt.Errorf("the driver sent %q, want %q", event.Type, want)
+		}
+		return event, nil
+	case <-d.done:
+		return protocol.Event{}, d.err
+	case <-ctx.Done():
+		return protocol.Event{}, fmt.Errorf("wait for %q from the driver: %w", want, ctx.Err())
+	}
+}
+
+func (d *Driver) dispatch(output io.Reader) error {
+	for decoder := json.NewDecoder(output); ; {
+		var event protocol.Event
+		if err := decoder.Decode(&event); errors.Is(err, io.EOF) {
+			return errors.New("the driver exited")
+		} else if err != nil {
+			return fmt.Errorf("read from the driver: %w", err)
+		}
+		if handle, ok := d.handlers.Load(event.ID); ok {
+			handle.(func(protocol.Event))(event)
+			continue
+		}
+		select {
+		case d.replies <- event:
+		default:
+			return fmt.Errorf("unexpected event from the driver: %+v", event)
+		}
+	}
+}

@@ -1,0 +1,149 @@
+//go:build linux
+
+package nodes
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/semanode/sema/conformance/internal/poll"
+)
+
+// Lock is the state of a lock in the cluster.
+type Lock struct {
+	Holders []Holder `json:"holders"`
+	Queue   []Waiter `json:"line"`
+}
+
+// Holder is a client that holds a lock.
+type Holder struct {
+	Owner     string    `json:"owner"`
+	Token     uint64    `json:"holderToken,string"`
+	RenewedAt time.Time `json:"updatedAt"`
+}
+
+// Waiter is a client in the queue of a lock.
+type Waiter struct {
+	Owner string `json:"owner"`
+}
+
+// Get returns the state of a lock.
+func (n *Node) Get(ctx context.Context, name string) (Lock, error) {
+	var lock Lock
+	err := n.call(ctx, "get?line=100&name="+url.QueryEscape(name), nil, &lock)
+	return lock, err
+}
+
+// Acquire waits for an exclusive lock with a TTL of one hour, and returns its token. It retries across leader changes.
+func (n *Node) Acquire(ctx context.Context, name, owner string) (uint64, error) {
+	request := fields{"name": name, "owner": owner, "timeout": "1h", "wait": "1h", "attempt": rand.Text()}
+	var grant struct {
+		Token uint64 `json:"token,string"`
+	}
+	for {
+		err := n.call(ctx, "acquire", request, &grant)
+		if statusCode(err) < http.StatusInternalServerError || ctx.Err() != nil {
+			return grant.Token, err
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+}
+
+// Release releases a lock. It retries across leader changes, and succeeds if the lock is no longer held.
+func (n *Node) Release(ctx context.Context, name string, token uint64) error {
+	return n.end(ctx, "release", name, token)
+}
+
+// ForceRelease is like Release, for another client's lock.
+func (n *Node) ForceRelease(ctx context.Context, name string, token uint64) error {
+	return n.end(ctx, "force-release", name, token)
+}
+
+func (n *Node) end(ctx context.Context, path, name string, token uint64) error {
+	return poll.Until(ctx, func(ctx context.Context) error {
+		err := n.call(ctx, path, fields{"name": name, "token": strconv.FormatUint(token, 10)}, nil)
+		if code := statusCode(err); code == http.StatusConflict || code == http.StatusNotFound {
+			return nil
+		}
+		return err
+	})
+}
+
+// Status is one node's view of the cluster.
+type Status struct {
+	Leader       string // the ID of the leader, or "" if the node can reach none
+	Waiting      int    // calls that wait at this node
+	WaitingLimit int    // how many of them fit into its memory
+}
+
+// Status returns the node's view of the cluster.
+func (n *Node) Status(ctx context.Context) (Status, error) {
+	var response struct {
+		Nodes []struct {
+			ID     string
+			Leader bool
+			Room   struct{ Waiting, WaitingLimit int }
+		}
+	}
+	var status Status
+	err := n.call(ctx, "status", nil, &response)
+	for _, node := range response.Nodes {
+		if node.Leader {
+			status.Leader = node.ID
+		}
+		if node.ID == n.ID {
+			status.Waiting, status.WaitingLimit = node.Room.Waiting, node.Room.WaitingLimit
+		}
+	}
+	return status, err
+}
+
+type fields map[string]any
+
+// call sends one HTTP request directly to the node, bypassing its proxy. It is a GET if request is nil.
+func (n *Node) call(ctx context.Context, path string, request fields, response any) error {
+	method, body := http.MethodGet, []byte(nil)
+	if request != nil {
+		method = http.MethodPost
+		body, _ = json.Marshal(request) // only strings, numbers and booleans
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.clientAddr+"/v1/"+path, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	resp, err := n.transport.RoundTrip(req)
+	if err != nil {
+		return fmt.Errorf("%s at %s: %w", path, n.ID, err)
+	}
+	defer resp.Body.Close()
+	switch body, err := io.ReadAll(resp.Body); {
+	case err != nil:
+		return fmt.Errorf("%s at %s: %w", path, n.ID, err)
+	case resp.StatusCode != http.StatusOK:
+		return fmt.Errorf("%s at %s: %w: %s", path, n.ID, statusError(resp.StatusCode), body)
+	case response != nil:
+		return json.Unmarshal(body, response)
+	}
+	return nil
+}
+
+// statusError is an HTTP status other than 200.
+type statusError int
+
+func (e statusError) Error() string { return "HTTP status " + strconv.Itoa(int(e)) }
+
+// statusCode returns the HTTP status in err, or zero.
+func statusCode(err error) int {
+	var status statusError
+	errors.As(err, &status)
+	return int(status)
+}

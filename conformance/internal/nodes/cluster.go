@@ -1,0 +1,171 @@
+//go:build linux
+
+// Package nodes runs a cluster of semanode processes on loopback and injects faults into it.
+//
+// Each node has two proxies: one for its peers and one for the client under test. The suite itself uses the HTTP
+// API directly, so network faults never affect what it observes.
+package nodes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+
+	"github.com/semanode/sema/conformance/internal/poll"
+	"github.com/semanode/sema/conformance/internal/proc"
+	"github.com/semanode/sema/conformance/internal/proxy"
+	"github.com/semanode/sema/internal/loopback"
+)
+
+// Config describes a cluster.
+type Config struct {
+	Semanode string // path of the executable
+	Dir      string // for data directories and logs
+	Size     int
+}
+
+// Cluster is a running cluster.
+type Cluster struct {
+	nodes   []*Node // the target is first, the observer last
+	fillers sync.WaitGroup
+}
+
+// Node is a member of a cluster.
+type Node struct {
+	ID string
+	// Proxy carries all traffic between this node and the client under test.
+	Proxy *proxy.Proxy
+
+	clientAddr, raftAddr string // behind the proxies
+	raftProxy            *proxy.Proxy
+	process              *proc.Process
+	transport            http.Transport
+}
+
+// Start starts a cluster and waits until it grants locks. The caller must call Close, unless there is an error.
+func Start(ctx context.Context, cfg Config) (*Cluster, error) {
+	c := &Cluster{}
+	if err := c.start(ctx, cfg); err != nil {
+		c.Close()
+		return nil, fmt.Errorf("start cluster: %w", err)
+	}
+	return c, nil
+}
+
+func (c *Cluster) start(ctx context.Context, cfg Config) error {
+	var peers []string
+	for i := range cfg.Size {
+		n := &Node{ID: fmt.Sprint("n", i+1), clientAddr: freeAddr(), raftAddr: freeAddr()}
+		c.nodes = append(c.nodes, n)
+		if err := n.listen(); err != nil {
+			return err
+		}
+		peers = append(peers, n.ID+"="+n.raftProxy.Addr())
+	}
+	for _, n := range c.nodes {
+		if err := n.start(cfg, peers); err != nil {
+			return err
+		}
+	}
+	for _, n := range c.nodes {
+		// A shared lock is granted only after the leader has enabled the current feature level.
+		probe := fields{"name": "ready", "shared": true, "timeout": "1h"}
+		if err := poll.Until(ctx, func(ctx context.Context) error { return n.call(ctx, "acquire", probe, nil) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// freeAddr reserves an address. It excludes forks meanwhile, because a child would inherit the socket that probes the
+// port and keep the port busy until its exec.
+func freeAddr() string {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return loopback.FreeAddr()
+}
+
+func (n *Node) listen() (err error) {
+	if n.Proxy, err = proxy.Listen(freeAddr(), n.clientAddr); err != nil {
+		return err
+	}
+	n.raftProxy, err = proxy.Listen(freeAddr(), n.raftAddr)
+	return err
+}
+
+func (n *Node) start(cfg Config, peers []string) (err error) {
+	cmd := proc.Command(cfg.Semanode, "serve",
+		"--id", n.ID,
+		"--data-dir", filepath.Join(cfg.Dir, n.ID),
+		"--peers", strings.Join(peers, ","),
+		"--raft-addr", n.raftAddr,
+		"--raft-advertise", n.raftProxy.Addr(),
+		"--grpc-addr", n.clientAddr,
+		"--grpc-advertise", n.Proxy.Addr(), // a client that follows the leader must not bypass the proxy
+		"--max-memory", "64MB", // the minimum, so that a few hundred waiters fill the node
+	)
+	n.process, err = proc.Start(cmd, filepath.Join(cfg.Dir, n.ID+".log"))
+	return err
+}
+
+// Close kills the nodes and closes their proxies.
+func (c *Cluster) Close() {
+	for _, n := range c.nodes {
+		if n.process != nil {
+			n.process.Kill()
+		}
+		for _, p := range []*proxy.Proxy{n.Proxy, n.raftProxy} {
+			if p != nil {
+				p.Close()
+			}
+		}
+		n.transport.CloseIdleConnections()
+	}
+	c.fillers.Wait()
+}
+
+// Target returns the node that faults apply to. It is the first of the Endpoints.
+func (c *Cluster) Target() *Node { return c.nodes[0] }
+
+// Observer returns the node that the suite uses. It differs from the target unless the cluster has only one node.
+func (c *Cluster) Observer() *Node { return c.nodes[len(c.nodes)-1] }
+
+// Endpoints returns the addresses for the client under test.
+func (c *Cluster) Endpoints() []string {
+	var addrs []string
+	for _, n := range c.nodes {
+		addrs = append(addrs, n.Proxy.Addr())
+	}
+	return addrs
+}
+
+// Role is the Raft role of a node.
+type Role string
+
+// The roles.
+const (
+	Leader   Role = "leader"
+	Follower Role = "follower"
+)
+
+// SelectTarget makes a node with the given role the target. Call it before any other use of the cluster.
+func (c *Cluster) SelectTarget(ctx context.Context, role Role) error {
+	return poll.Until(ctx, func(ctx context.Context) error {
+		status, err := c.Observer().Status(ctx)
+		if err != nil {
+			return err
+		}
+		if status.Leader == "" {
+			return errors.New("the cluster has no leader")
+		}
+		i := slices.IndexFunc(c.nodes, func(n *Node) bool { return (n.ID == status.Leader) == (role == Leader) })
+		c.nodes[0], c.nodes[i] = c.nodes[i], c.nodes[0]
+		return nil
+	})
+}

@@ -1,0 +1,81 @@
+package proxy
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+	"time"
+)
+
+// headStart limits how long a request waits for the response to its copy. Some data never gets a response.
+const headStart = 500 * time.Millisecond
+
+// mirror records the requests of a connection and copies them to a second connection on demand. The copy starts at
+// the first byte, so it is valid in any protocol without encryption.
+type mirror struct {
+	proxy     *Proxy
+	responded chan struct{} // signaled after each response
+
+	mu       sync.Mutex
+	conn     net.Conn // nil until the first flush
+	pending  []byte
+	received []byte
+}
+
+func newMirror(p *Proxy) *mirror { return &mirror{proxy: p, responded: make(chan struct{}, 1)} }
+
+func (m *mirror) record(data []byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.pending = append(m.pending, data...)
+}
+
+// flush sends the requests that were recorded since the last flush. It ignores errors: the caller notices them as
+// missing responses.
+func (m *mirror) flush() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.conn == nil {
+		conn, err := net.Dial("tcp", m.proxy.target)
+		if err != nil {
+			return
+		}
+		m.conn = conn
+		context.AfterFunc(m.proxy.ctx, func() { _ = conn.Close() })
+		m.proxy.wg.Go(func() { m.receive(conn) })
+	}
+	_, _ = m.conn.Write(m.pending)
+	m.pending = nil
+}
+
+func (m *mirror) flushAndAwaitResponse() {
+	m.flush()
+	select {
+	case <-m.responded:
+	case <-time.After(headStart):
+	}
+}
+
+func (m *mirror) responses() []byte {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.received)
+}
+
+func (m *mirror) receive(conn net.Conn) {
+	buf := make([]byte, 4<<10)
+	for {
+		n, err := conn.Read(buf)
+		if err != nil {
+			return
+		}
+		m.mu.Lock()
+		m.received = append(m.received, buf[:n]...)
+		m.mu.Unlock()
+		select {
+		case m.responded <- struct{}{}:
+		default:
+		}
+	}
+}

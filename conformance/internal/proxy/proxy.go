@@ -1,0 +1,99 @@
+// Package proxy is a TCP proxy that injects network faults.
+//
+// It treats traffic as bytes, so the same faults apply to HTTP, gRPC and Raft. A request is data from the side that
+// dialed, and a response is data from the target.
+package proxy
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+)
+
+// Proxy forwards connections to one target. Its methods are safe for concurrent use.
+type Proxy struct {
+	listener net.Listener
+	target   string
+	ctx      context.Context // canceled by Close
+	cancel   context.CancelFunc
+	wg       sync.WaitGroup
+
+	mu     sync.Mutex
+	conns  []*conn // including closed ones, for Replay
+	active *Injection
+}
+
+// Listen starts a proxy from addr to target.
+func Listen(addr, target string) (*Proxy, error) {
+	listener, err := net.Listen("tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	p := &Proxy{listener: listener, target: target}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.wg.Go(p.accept)
+	return p, nil
+}
+
+// Addr returns the address on which the proxy listens.
+func (p *Proxy) Addr() string { return p.listener.Addr().String() }
+
+// Close closes all connections and waits for the proxy's goroutines.
+func (p *Proxy) Close() {
+	p.cancel()
+	_ = p.listener.Close()
+	p.wg.Wait()
+}
+
+// Disconnect closes all current connections and returns how many were open. Stalled data is lost.
+// If a fault is restricted to some connections, only those are closed.
+func (p *Proxy) Disconnect() (open int) {
+	in := p.injection()
+	for _, c := range p.connections() {
+		if c.ctx.Err() == nil && (in == nil || in.selects(c)) {
+			c.close()
+			open++
+		}
+	}
+	return open
+}
+
+// Replay sends every request since the proxy started to the target again, over new connections. It returns the
+// responses that have arrived for the copies, and can be called repeatedly to collect more: no data is copied twice.
+func (p *Proxy) Replay() (responses []byte) {
+	for _, c := range p.connections() {
+		c.mirror.flush()
+		responses = append(responses, c.mirror.responses()...)
+	}
+	return responses
+}
+
+func (p *Proxy) connections() []*conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.conns)
+}
+
+func (p *Proxy) accept() {
+	for {
+		client, err := p.listener.Accept()
+		if err != nil {
+			return
+		}
+		p.wg.Go(func() { p.serve(client) })
+	}
+}
+
+func (p *Proxy) serve(client net.Conn) {
+	server, err := net.Dial("tcp", p.target)
+	if err != nil {
+		_ = client.Close()
+		return
+	}
+	c := newConn(p, client, server)
+	p.mu.Lock()
+	p.conns = append(p.conns, c)
+	p.mu.Unlock()
+	c.run()
+}

@@ -1,0 +1,94 @@
+//go:build linux
+
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/semanode/sema/conformance/internal/nodes"
+	"github.com/semanode/sema/conformance/internal/proxy"
+	"github.com/semanode/sema/conformance/protocol"
+)
+
+// awaitLock waits until the cluster's state of a lock satisfies a condition, and returns that state.
+func (s *scene) awaitLock(name, want string, satisfied func(nodes.Lock) bool) (lock nodes.Lock) {
+	s.eventually(func(ctx context.Context) (err error) {
+		if lock, err = s.cluster.Observer().Get(ctx, name); err == nil && !satisfied(lock) {
+			return fmt.Errorf("lock %q is %+v, want %s", name, lock, want)
+		}
+		return err
+	})
+	return lock
+}
+
+// lockState returns the cluster's current state of a lock.
+func (s *scene) lockState(name string) nodes.Lock {
+	return s.awaitLock(name, "any state", func(nodes.Lock) bool { return true })
+}
+
+// awaitFree waits until a lock has neither holders nor waiters.
+func (s *scene) awaitFree(name string) {
+	s.awaitLock(name, "it free: it has leaked", func(l nodes.Lock) bool { return len(l.Holders)+len(l.Queue) == 0 })
+}
+
+// awaitQueued waits until the acquisition is in the cluster's queue. From then on, the FIFO check applies to it.
+func (a *acquisition) awaitQueued() *acquisition {
+	a.scene.awaitLock(a.Name, a.ID+" in the queue", func(l nodes.Lock) bool {
+		if closed(a.ended) {
+			a.scene.must(a.endedEarly("wait"))
+		}
+		return slices.Contains(l.Queue, nodes.Waiter{Owner: a.Owner})
+	})
+	a.update(func(o *observations) { o.queued = protocol.Now() })
+	return a
+}
+
+// awaitRenewed waits until the cluster records another renewal of an exclusive lock.
+func (a *acquisition) awaitRenewed() {
+	renewedAt := func(l nodes.Lock) time.Time {
+		if closed(a.lost) || len(l.Holders) != 1 || l.Holders[0].Token != a.token() {
+			a.scene.failf("%s lost its lock instead of renewing it: the lock is %+v", a.ID, l)
+		}
+		return l.Holders[0].RenewedAt
+	}
+	before := renewedAt(a.scene.lockState(a.Name))
+	a.scene.awaitLock(a.Name, "a renewal", func(l nodes.Lock) bool { return !renewedAt(l).Equal(before) })
+}
+
+// requireQueue watches a queue for a period and fails if it ever differs from the given waiters.
+func (s *scene) requireQueue(period time.Duration, waiters ...*acquisition) {
+	const interval = 500 * time.Millisecond
+	var want []nodes.Waiter
+	for _, a := range waiters {
+		want = append(want, nodes.Waiter{Owner: a.Owner})
+	}
+	for end := time.Now().Add(period); ; s.sleep(interval) {
+		if got := s.lockState(waiters[0].Name).Queue; !slices.Equal(got, want) {
+			s.failf("a waiter lost its queue position: the queue is %v, want %v", got, want)
+		}
+		if time.Now().After(end) {
+			return
+		}
+	}
+}
+
+// awaitHit waits until a network fault has affected traffic.
+func (s *scene) awaitHit(fault *proxy.Injection) {
+	s.eventually(func(context.Context) error {
+		if fault.Hits() == 0 {
+			return errors.New("the network fault has not affected any traffic")
+		}
+		return nil
+	})
+}
+
+// requireHolder requires that the acquisition is the only holder of its lock in the cluster.
+func (s *scene) requireHolder(a *acquisition) {
+	if lock := s.lockState(a.Name); len(lock.Holders) != 1 || lock.Holders[0].Token != a.token() {
+		s.failf("lock %q is %+v, want it held by %s with token %d", a.Name, lock, a.ID, a.token())
+	}
+}

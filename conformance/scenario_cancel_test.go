@@ -1,0 +1,73 @@
+//go:build linux
+
+package conformance
+
+import (
+	"time"
+
+	"github.com/semanode/sema/conformance/protocol"
+)
+
+// In these scenarios a program gives up an acquire. The leak check verifies that nothing stays locked.
+
+const cancelRounds = 12
+
+// cancelAtRandom cancels acquires at random moments around their grant, both for a free lock and in the queue.
+func cancelAtRandom(atLeast time.Duration) func(*scene) {
+	return func(s *scene) {
+		c, interrupted := s.newClient(), 0
+		settle := func(a *acquisition) {
+			a.awaitOutcome(protocol.Canceled, protocol.Released)
+			if !closed(a.acquired) {
+				interrupted++
+			} else if atLeast > 0 {
+				a.forceRelease() // the block has started, so the minimum hold time rightly applies
+			}
+		}
+		for round := range cancelRounds {
+			// Each round doubles the window, or starts over, to cover both fast and busy machines.
+			window := time.Millisecond << (round % 6)
+
+			direct := c.acquire(s.uniqueID(job), options{atLeast: atLeast})
+			s.sleep(s.random(window))
+			settle(direct.cancel())
+
+			blocker := s.rival(s.uniqueID(job)).awaitAcquired()
+			queued := c.acquire(blocker.Name, options{atLeast: atLeast}).awaitQueued()
+			releaseDelay, cancelDelay := s.random(window), s.random(window)
+			s.concurrently(
+				func() { s.sleep(releaseDelay); blocker.release() },
+				func() { s.sleep(cancelDelay); queued.cancel() },
+			)
+			settle(queued)
+		}
+		if interrupted == 0 {
+			s.failf("no cancellation arrived before its block started")
+		}
+	}
+}
+
+// cancelDuringGrant cancels a waiter with a minimum hold time after the cluster has granted it the lock and before the
+// response arrives.
+func cancelDuringGrant(s *scene) {
+	waiter := s.stallGrant(options{atLeast: longTTL})
+	waiter.cancel().awaitOutcome(protocol.Canceled)
+	s.network().Heal()
+}
+
+// waitExpiresAtRandom releases a lock at about the moment at which its waiter gives up.
+func waitExpiresAtRandom(s *scene) {
+	const wait, window = 300 * time.Millisecond, 60 * time.Millisecond
+	c := s.newClient()
+	for round := range cancelRounds {
+		blocker := s.rival(s.uniqueID(job)).awaitAcquired()
+		waiter := c.acquire(blocker.Name, options{wait: wait}).leave()
+		if round == 0 {
+			waiter.awaitOutcome(protocol.Busy, protocol.Unavailable) // proves that the wait does expire
+		} else {
+			s.sleep(wait - window/2 + s.random(window))
+		}
+		blocker.release()
+		waiter.awaitOutcome(protocol.Released, protocol.Busy, protocol.Unavailable)
+	}
+}

@@ -1,0 +1,85 @@
+//go:build linux
+
+package conformance
+
+import (
+	"time"
+
+	"github.com/semanode/sema/conformance/internal/nodes"
+	"github.com/semanode/sema/conformance/protocol"
+)
+
+// scenario is one black-box test. Each run has its own cluster and driver processes, and ends with the checks in
+// checks_test.go.
+type scenario struct {
+	name string
+	run  func(*scene)
+	// target is the role of the node that faults apply to, in a cluster of three. If empty, the cluster has one node.
+	target nodes.Role
+	// requires lists the features without which the scenario is skipped.
+	requires features
+	// expectedFailures has, by driver name, the known bug that makes the scenario fail.
+	expectedFailures map[string]string
+}
+
+type features = []protocol.Feature
+
+// scenarios lists the slowest first, so that the others run while those wait.
+var scenarios = []scenario{
+	{name: "FullNode", run: fullNode},
+	{name: "LeaderCutOff", run: nodeFailure((*nodes.Cluster).CutOff), target: nodes.Leader},
+	{name: "FollowerCutOff", run: nodeFailure((*nodes.Cluster).CutOff), target: nodes.Follower},
+	{name: "LeaderPaused", run: nodeFailure((*nodes.Cluster).Pause), target: nodes.Leader},
+	{name: "FollowerPaused", run: nodeFailure((*nodes.Cluster).Pause), target: nodes.Follower},
+	{name: "LeaderKilled", run: nodeFailure((*nodes.Cluster).Kill), target: nodes.Leader},
+	{name: "FollowerKilled", run: nodeFailure((*nodes.Cluster).Kill), target: nodes.Follower},
+
+	{name: "SlewedClock", run: slewedClock, requires: features{protocol.FeatureSlew}},
+	{name: "PartitionedHolder", run: partitionedHolder},
+	{name: "PausedHolder", run: pausedHolder},
+	{name: "ReleaseRetriedAfterLoss", run: releaseRetriedAfterLoss},
+	{name: "ForcedRelease", run: forcedRelease},
+
+	{name: "ExpiredGrant", run: expiredGrant},
+	{name: "LostAcquireRequest", run: lostAcquire(stallRequests)},
+	{name: "LostAcquireResponse", run: lostAcquire(stallResponses)},
+	{name: "LostGrant", run: lostGrant},
+	{name: "LostReleaseRequest", run: lostRelease(stallRequests)},
+	{name: "LostReleaseResponse", run: lostRelease(stallResponses)},
+	{
+		name: "DuplicatedRequest", run: duplicatedRequest,
+		expectedFailures: map[string]string{"python-threads": ownLockRejects, "python-asyncio": ownLockRejects},
+	},
+	{name: "DuplicatedResponse", run: duplicatedResponse},
+	{name: "ReplayedRequests", run: replayedRequests},
+
+	{name: "CancelAtRandom", run: cancelAtRandom(0), requires: features{protocol.FeatureCancel}},
+	{
+		name: "CancelAtRandomWithMinimumHold", run: cancelAtRandom(longTTL),
+		// If a signal stops a separate process early, the driver cannot tell whether the block had started.
+		requires: features{protocol.FeatureCancel, protocol.FeatureInProcess},
+	},
+	{name: "CancelDuringGrant", run: cancelDuringGrant, requires: features{protocol.FeatureCancel}},
+	{name: "WaitExpiresAtRandom", run: waitExpiresAtRandom},
+
+	{name: "Mutex", run: contention(1)},
+	{name: "Semaphore", run: contention(3)},
+	{name: "MutexAcrossFailover", run: contentionAcrossFailover, target: nodes.Leader},
+	{name: "FIFO", run: fifo},
+	{name: "MinimumHold", run: minimumHold},
+	{name: "CopiedClient", run: copiedClient, requires: features{protocol.FeatureCopy}},
+	{name: "SharedLockObject", run: sharedLockObject, requires: features{protocol.FeatureShare}},
+}
+
+// ownLockRejects is a known bug in the node.
+const ownLockRejects = "over HTTP, the node rejects the repetition of a numbered acquire because of that acquire's own lock"
+
+const (
+	// longTTL is the default. It outlasts every scenario, so expiry cannot hide a leaked lock.
+	longTTL = time.Hour
+	// shortTTL is for locks that a scenario lets expire.
+	shortTTL = 4 * time.Second
+)
+
+// job is the name of the lock in scenarios that need only one.
+const job = "job"

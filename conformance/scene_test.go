@@ -1,0 +1,159 @@
+//go:build linux
+
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema/conformance/internal/driver"
+	"github.com/semanode/sema/conformance/internal/nodes"
+	"github.com/semanode/sema/conformance/internal/poll"
+	"github.com/semanode/sema/conformance/protocol"
+)
+
+// scene is one run of a scenario with one driver. Its methods stop the scenario at the first failure, so scenarios
+// handle no errors. They are safe for concurrent use, but must not run on the test's own goroutine.
+type scene struct {
+	t       *testing.T
+	ctx     context.Context // canceled with the first failure
+	fail    context.CancelCauseFunc
+	dir     string
+	began   protocol.Micros
+	cluster *nodes.Cluster
+	config  driver.Config
+	driver  *driver.Driver // the first driver process
+	serial  atomic.Int64
+	tasks   sync.WaitGroup
+
+	mu           sync.Mutex
+	rand         *rand.Rand
+	acquisitions []*acquisition
+}
+
+// test runs the scenario and reports its result.
+func (sc scenario) test(t *testing.T, semanode string, config driver.Config) {
+	s := &scene{t: t, dir: t.TempDir(), began: protocol.Now(), config: config, rand: rand.New(rand.NewPCG(*seed, 0))}
+	s.ctx, s.fail = context.WithCancelCause(t.Context())
+	t.Cleanup(func() {
+		s.tasks.Wait()
+		if t.Failed() {
+			s.printLogs()
+		}
+	})
+
+	if err := s.try(func() { s.driver = s.startDriver() }); err != nil {
+		t.Fatal(err)
+	}
+	for _, feature := range sc.requires {
+		if !s.driver.Supports(feature) {
+			t.Skipf("not applicable: the driver lacks the feature %q (see README.md)", feature)
+		}
+	}
+	if err := s.try(func() { s.startCluster(semanode, sc.target) }); err != nil {
+		t.Fatal(err)
+	}
+
+	err := s.try(func() {
+		sc.run(s)
+		s.checkNoLeaks()
+	})
+	err = errors.Join(err, s.checkHistory())
+	switch bug, expected := sc.expectedFailures[config.Name]; {
+	case expected && err != nil:
+		t.Skipf("expected failure: %s\n%v", bug, err)
+	case expected:
+		t.Logf("passed although it is marked as an expected failure: %s", bug)
+	case err != nil:
+		t.Errorf("%v\n\n%s", err, s.timeline())
+	}
+}
+
+func (s *scene) startCluster(semanode string, target nodes.Role) {
+	config := nodes.Config{Semanode: semanode, Dir: s.dir, Size: 1}
+	if target != "" {
+		config.Size = 3
+	}
+	cluster, err := nodes.Start(s.ctx, config)
+	s.must(err)
+	s.t.Cleanup(cluster.Close)
+	s.cluster = cluster
+	if target != "" {
+		s.must(cluster.SelectTarget(s.ctx, target))
+	}
+}
+
+// startDriver starts another process of the driver under test.
+func (s *scene) startDriver() *driver.Driver {
+	d, err := driver.Start(s.ctx, s.config, filepath.Join(s.dir, s.uniqueID("driver")+".log"))
+	s.must(err)
+	s.t.Cleanup(d.Close)
+	s.tasks.Go(func() { s.fail(d.Wait()) })
+	return d
+}
+
+// try runs each function in its own goroutine, waits for all of them and returns the scene's first failure.
+func (s *scene) try(fs ...func()) error {
+	var wg sync.WaitGroup
+	for _, f := range fs {
+		wg.Go(f)
+	}
+	wg.Wait()
+	return context.Cause(s.ctx)
+}
+
+// concurrently runs functions concurrently and waits for all of them.
+func (s *scene) concurrently(fs ...func()) { s.must(s.try(fs...)) }
+
+// must fails the scene and ends the calling goroutine unless err is nil.
+func (s *scene) must(err error) {
+	if err != nil {
+		s.fail(err)
+		runtime.Goexit()
+	}
+}
+
+func (s *scene) failf(format string, args ...any) { s.must(fmt.Errorf(format, args...)) }
+
+// eventually waits until check returns nil.
+func (s *scene) eventually(check func(context.Context) error) { s.must(poll.Until(s.ctx, check)) }
+
+// sleep is for delays that are an input of a scenario. To wait for a result, use eventually.
+func (s *scene) sleep(d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-s.ctx.Done():
+		s.must(context.Cause(s.ctx))
+	}
+}
+
+// random returns a seeded random duration in [0, limit).
+func (s *scene) random(limit time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Duration(s.rand.Float64() * float64(limit))
+}
+
+func (s *scene) uniqueID(prefix string) string { return fmt.Sprintf("%s-%d", prefix, s.serial.Add(1)) }
+
+// printLogs prints the end of the log of each node and driver.
+func (s *scene) printLogs() {
+	const maxLines = 15
+	paths, _ := filepath.Glob(filepath.Join(s.dir, "*.log"))
+	for _, path := range paths {
+		if log, _ := os.ReadFile(path); len(log) > 0 {
+			lines := strings.Split(strings.TrimSpace(string(log)), "\n")
+			s.t.Logf("%s:\n%s", filepath.Base(path), strings.Join(lines[max(0, len(lines)-maxLines):], "\n"))
+		}
+	}
+}
