@@ -1,7 +1,7 @@
 # The commands of the README, for people and for CI.
 tool = go tool -modfile=tools/go.mod
 
-.PHONY: build image image-layout packages release reproducible test postgres page bench size race chaos verdicts disk failpoint lint vulncheck generate fuzz ci
+.PHONY: build image image-layout packages release reproducible test conformance postgres page bench size race chaos verdicts disk failpoint lint vulncheck generate fuzz ci
 
 # A static binary. The same commit makes the same bytes, wherever and whenever. Sources
 # without their history have to be told what they are: VERSION=v1.2.3 COMMIT=… DATE=….
@@ -58,6 +58,12 @@ reproducible:
 
 test:
 	go test ./...
+
+# Tests all clients against real nodes under faults, RUNS times. CONFORMANCE has more flags, such as
+# CONFORMANCE='-v -drivers go'; see conformance/README.md.
+RUNS ?= 1
+conformance:
+	go test ./conformance -count=$(RUNS) -timeout 0 -drivers all $(CONFORMANCE)
 
 # The fencing recipes against a PostgreSQL that the tests start; skipped without one.
 postgres:
