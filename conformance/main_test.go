@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	driverNames   = flag.String("drivers", "", `built-in drivers to test: "all", or a list of go, cli, python-threads, python-asyncio`)
+	driverNames   = flag.String("drivers", "", `drivers to test: "all", or a list of go, cli, python-threads, python-asyncio`)
 	driverCommand = flag.String("driver-command", "", "command line of an external driver to test")
 	python        = flag.String("python", "python3", "Python interpreter, 3.11 or later")
 	pythonPath    = flag.String("python-path", "../python", "directory that contains the Python package semanode")

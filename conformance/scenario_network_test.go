@@ -93,6 +93,9 @@ func lostRelease(stall proxy.Fault) func(*scene) {
 		holder := s.newClient().acquire(job, options{}).awaitAcquired()
 		fault := s.network().Inject(stall)
 		holder.leave()
+		if stall.Requests == proxy.Forward {
+			s.awaitFree(job) // the retry must find the lock already released
+		}
 		s.awaitHit(fault)
 		s.dropStalled()
 
@@ -100,15 +103,18 @@ func lostRelease(stall proxy.Fault) func(*scene) {
 	}
 }
 
-// duplicatedRequest: a single try succeeds although a copy of its request reaches the node first.
-func duplicatedRequest(s *scene) {
-	fault := s.network().Inject(onlyMarked(proxy.Fault{Requests: proxy.Duplicate}))
-	a := s.newClient().acquire(job, options{tryOnce: true, owner: marked})
-	s.awaitHit(fault)
-	s.network().Heal()
+// duplicatedAcquire: an acquire succeeds although a copy of its request reaches the node first.
+func duplicatedAcquire(opts options) func(*scene) {
+	opts.owner = marked
+	return func(s *scene) {
+		fault := s.network().Inject(onlyMarked(proxy.Fault{Requests: proxy.Duplicate}))
+		a := s.newClient().acquire(job, opts)
+		s.awaitHit(fault)
+		s.network().Heal()
 
-	s.requireHolder(a.awaitAcquired())
-	a.release()
+		s.requireHolder(a.awaitAcquired())
+		a.release()
+	}
 }
 
 // duplicatedResponse: a client does not take the copy of a grant for the response to a later request.

@@ -18,8 +18,8 @@ type scenario struct {
 	target nodes.Role
 	// requires lists the features without which the scenario is skipped.
 	requires features
-	// expectedFailures has, by driver name, the known bug that makes the scenario fail.
-	expectedFailures map[string]string
+	// expectedFailure describes a known bug that makes the scenario fail. Such a failure is reported as a skip.
+	expectedFailure string
 }
 
 type features = []protocol.Feature
@@ -46,9 +46,10 @@ var scenarios = []scenario{
 	{name: "LostGrant", run: lostGrant},
 	{name: "LostReleaseRequest", run: lostRelease(stallRequests)},
 	{name: "LostReleaseResponse", run: lostRelease(stallResponses)},
+	{name: "DuplicatedWait", run: duplicatedAcquire(options{})},
 	{
-		name: "DuplicatedRequest", run: duplicatedRequest,
-		expectedFailures: map[string]string{"python-threads": ownLockRejects, "python-asyncio": ownLockRejects},
+		name: "DuplicatedTry", run: duplicatedAcquire(options{tryOnce: true}),
+		expectedFailure: "the leader rejects an exact copy of a numbered acquire because of that acquire's own lock",
 	},
 	{name: "DuplicatedResponse", run: duplicatedResponse},
 	{name: "ReplayedRequests", run: replayedRequests},
@@ -70,9 +71,6 @@ var scenarios = []scenario{
 	{name: "CopiedClient", run: copiedClient, requires: features{protocol.FeatureCopy}},
 	{name: "SharedLockObject", run: sharedLockObject, requires: features{protocol.FeatureShare}},
 }
-
-// ownLockRejects is a known bug in the node.
-const ownLockRejects = "over HTTP, the node rejects the repetition of a numbered acquire because of that acquire's own lock"
 
 const (
 	// longTTL is the default. It outlasts every scenario, so expiry cannot hide a leaked lock.

@@ -69,10 +69,10 @@ func (sc scenario) test(t *testing.T, semanode string, config driver.Config) {
 		s.checkNoLeaks()
 	})
 	err = errors.Join(err, s.checkHistory())
-	switch bug, expected := sc.expectedFailures[config.Name]; {
-	case expected && err != nil:
+	switch bug := sc.expectedFailure; {
+	case bug != "" && err != nil:
 		t.Skipf("expected failure: %s\n%v", bug, err)
-	case expected:
+	case bug != "":
 		t.Logf("passed although it is marked as an expected failure: %s", bug)
 	case err != nil:
 		t.Errorf("%v\n\n%s", err, s.timeline())

@@ -4,7 +4,11 @@ import (
 	"context"
 	"net"
 	"slices"
+	"time"
 )
+
+// headStart is how long a duplicated request is delayed, so that the target handles its copy first.
+const headStart = 300 * time.Millisecond
 
 type direction int
 
@@ -23,7 +27,7 @@ type conn struct {
 }
 
 func newConn(p *Proxy, client, server net.Conn) *conn {
-	c := &conn{proxy: p, client: client, server: server, mirror: newMirror(p)}
+	c := &conn{proxy: p, client: client, server: server, mirror: &mirror{proxy: p}}
 	c.ctx, c.close = context.WithCancel(p.ctx)
 	return c
 }
@@ -69,7 +73,8 @@ func (c *conn) apply(dir direction, data []byte) []byte {
 		case <-c.ctx.Done():
 		}
 	case action == Duplicate && dir == request:
-		c.mirror.flushAndAwaitResponse()
+		c.mirror.flush()
+		time.Sleep(headStart)
 	case action == Duplicate && dir == response:
 		return slices.Repeat(data, 2)
 	}

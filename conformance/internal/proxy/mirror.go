@@ -5,25 +5,18 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"time"
 )
-
-// headStart limits how long a request waits for the response to its copy. Some data never gets a response.
-const headStart = 500 * time.Millisecond
 
 // mirror records the requests of a connection and copies them to a second connection on demand. The copy starts at
 // the first byte, so it is valid in any protocol without encryption.
 type mirror struct {
-	proxy     *Proxy
-	responded chan struct{} // signaled after each response
+	proxy *Proxy
 
 	mu       sync.Mutex
 	conn     net.Conn // nil until the first flush
 	pending  []byte
 	received []byte
 }
-
-func newMirror(p *Proxy) *mirror { return &mirror{proxy: p, responded: make(chan struct{}, 1)} }
 
 func (m *mirror) record(data []byte) {
 	m.mu.Lock()
@@ -49,14 +42,6 @@ func (m *mirror) flush() {
 	m.pending = nil
 }
 
-func (m *mirror) flushAndAwaitResponse() {
-	m.flush()
-	select {
-	case <-m.responded:
-	case <-time.After(headStart):
-	}
-}
-
 func (m *mirror) responses() []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -73,9 +58,5 @@ func (m *mirror) receive(conn net.Conn) {
 		m.mu.Lock()
 		m.received = append(m.received, buf[:n]...)
 		m.mu.Unlock()
-		select {
-		case m.responded <- struct{}{}:
-		default:
-		}
 	}
 }
