@@ -1,6 +1,7 @@
-"""Builds the package, with the standard library alone, so that pip needs no index for it (PEP 517 and 660).
+"""A build backend (PEP 517 and 660) that uses only the standard library, so that pip needs no package index.
 
-The usual back ends would have to be fetched first. The same source makes the same bytes, wherever and whenever.
+Builds are reproducible. This file must also run on unsupported versions of Python, because pip needs the metadata
+to report that the version is too old.
 """
 
 from __future__ import annotations
@@ -9,13 +10,14 @@ import base64
 import gzip
 import hashlib
 import io
+import re
 import tarfile
-import tomllib
 import zipfile
 from pathlib import Path
 
 HERE = Path(__file__).parent
-PROJECT = tomllib.loads((HERE / "pyproject.toml").read_text("utf-8"))["project"]
+# The strings of [project], the first table. tomllib needs Python 3.11.
+PROJECT = dict(re.findall(r'^([\w-]+) = "(.*)"$', (HERE / "pyproject.toml").read_text("utf-8").split("\n\n")[0], re.M))
 NAME = f"{PROJECT['name']}-{PROJECT['version']}"
 METADATA = f"""\
 Metadata-Version: 2.1
@@ -33,19 +35,19 @@ def build_wheel(wheel_directory: str, config_settings: object = None, metadata_d
 
 
 def build_editable(wheel_directory: str, config_settings: object = None, metadata_directory: object = None) -> str:
-    """Write a wheel that refers to this directory, so that changes here count at once."""
+    """Write a wheel that refers to this directory, so that edits take effect without a new install."""
     return _write_wheel(wheel_directory, {"semanode.pth": f"{HERE}\n".encode()})
 
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
-    """Write what a wheel is built from, and return its name."""
+    """Write the source distribution, and return its name."""
     files = {"PKG-INFO": METADATA, **_package()}
     for name in ("build_backend.py", "pyproject.toml"):
         files[name] = (HERE / name).read_bytes()
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w", format=tarfile.PAX_FORMAT) as tar:
         for name, content in sorted(files.items()):
-            member = tarfile.TarInfo(f"{NAME}/{name}")  # of root, from 1970
+            member = tarfile.TarInfo(f"{NAME}/{name}")  # owned by root, dated 1970
             member.size = len(content)
             tar.addfile(member, io.BytesIO(content))
     archive = Path(sdist_directory, f"{NAME}.tar.gz")
@@ -64,9 +66,9 @@ def _write_wheel(directory: str, files: dict[str, bytes]) -> str:
     record = [f"{name},sha256={_digest(content)},{len(content)}\n" for name, content in files.items()]
     files[f"{about}/RECORD"] = "".join([*record, f"{about}/RECORD,,\n"]).encode()
     wheel = Path(directory, f"{NAME}-py3-none-any.whl")
-    with zipfile.ZipFile(wheel, "w") as archive:  # not packed: versions of zlib differ
+    with zipfile.ZipFile(wheel, "w") as archive:  # uncompressed, because versions of zlib differ
         for name, content in files.items():
-            member = zipfile.ZipInfo(name)  # from 1980
+            member = zipfile.ZipInfo(name)  # dated 1980
             member.external_attr = 0o100644 << 16
             archive.writestr(member, content)
     return wheel.name

@@ -1,4 +1,4 @@
-"""Distributed locks and semaphores that Sema keeps.
+"""Distributed locks and semaphores: the client for Sema.
 
     import semanode
 
@@ -6,7 +6,7 @@
     with client.lock("report") as lock:
         ...
 
-Everything that a client does is for coroutines and for threads.
+Every operation works in both threads and coroutines.
 """
 
 from semanode._client import Client
@@ -18,18 +18,21 @@ from semanode._errors import (
     LockLost,
     NotHeld,
     OutcomeUnknown,
+    SelfDeadlock,
     SemaError,
     Unauthenticated,
     Unavailable,
     Upgrading,
 )
-from semanode._lock import Lock
-from semanode._model import Change, EndedHold, Hold, Semaphore, Status, Terms, Waiter
+from semanode._lock import Lock, current_lock
+from semanode._loss import LossEvent
+from semanode._model import Change, ClusterStatus, EndedHold, Hold, NodeStatus, Semaphore, Status, Terms, Waiter
 from semanode._service import SemaphoreInfo, SemaphoreService, SemaphoreStatusEnu
 
 __all__ = [
     "Change",
     "Client",
+    "ClusterStatus",
     "Denied",
     "EndedHold",
     "Hold",
@@ -38,8 +41,11 @@ __all__ = [
     "Lock",
     "LockHeld",
     "LockLost",
+    "LossEvent",
+    "NodeStatus",
     "NotHeld",
     "OutcomeUnknown",
+    "SelfDeadlock",
     "SemaError",
     "Semaphore",
     "SemaphoreInfo",
@@ -51,4 +57,5 @@ __all__ = [
     "Unavailable",
     "Upgrading",
     "Waiter",
+    "current_lock",
 ]

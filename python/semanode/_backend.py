@@ -1,82 +1,112 @@
-"""The seam between locks and clusters: what a cluster can do, once, for one caller.
-
-A Backend is used from the loop of the input and output thread only. There are two: a cluster over HTTP, and one in
-memory for tests.
-"""
+"""The interface between locks and a cluster. It has two implementations: HTTP, and memory for tests."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, Hashable
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Protocol
 
-from semanode._model import Change, Hold, Semaphore, Status, Terms
+from semanode._limits import Limits
+from semanode._model import Change, ClusterStatus, Hold, Semaphore, Status, Terms
+
+CALL_TIME = 10.0
+"""How long a call is retried by default, in seconds."""
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """The lock that a caller wants."""
+
+    name: str
+    owner: str
+    ttl: timedelta
+    terms: Terms = Terms()
 
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """One acquire of a client, however often it is sent. See "For libraries" in docs/http.md."""
+    """The idempotency key of one acquire. docs/http.md describes the fields."""
 
     client: str
     number: int
     lowest_open: int
-    again: bool = False
-    """It was sent in an earlier call. So it is a retry from the first try on."""
+    retry: bool = False
+    """An earlier call with this key may have taken effect."""
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The answer to an acquire."""
+    """The response to an acquire."""
 
     status: Status
     hold: Hold | None = None
-    """The caller's own, if the status is ACQUIRED. Otherwise whose hold is in the way, or was; None if nobody's is."""
+    """The caller's grant if the status is ACQUIRED. Otherwise the current or previous holder, if that is known."""
     waiting: int = 0
     nodes: tuple[str, ...] = field(default=(), compare=False)
-    """Who has said it, for errors."""
+    """The nodes that were tried, for error messages."""
 
 
 class Backend(Protocol):
-    """Every call ends within a time of its own, and raises a SemaError if it fails.
+    """The operations of a cluster. Only the I/O thread calls them.
 
-    It is repeated, at other nodes too, until it has an answer or that time is over. If the caller is cancelled,
-    whatever was sent may still be carried out.
+    A call is retried, on any node, until it has a response or `within` seconds have passed. It raises a SemaError if
+    it fails. A request may still take effect after its call was cancelled.
     """
 
-    async def acquire(
-        self, name: str, owner: str, timeout: timedelta, terms: Terms, attempt: Attempt, wait: timedelta
-    ) -> Outcome:
-        """Make an attempt.
+    @property
+    def limits(self) -> Limits:
+        """The connection limits that all clients of this cluster in the process share."""
 
-        With a wait, it stands in line for so long, and keeps its place for some seconds after that, until it is sent
-        again or undone. `OutcomeUnknown` and `Unavailable` leave it open whether it holds: undo it, or send it again.
-        `NotHeld` means that it had its hold, and that this has ended, or that it was undone before.
+    @property
+    def identity(self) -> Hashable:
+        """A value that is equal for backends that reach the same cluster with the same credentials."""
+
+    @property
+    def short_wait(self) -> float:
+        """A wait, in seconds, that is usually just long enough to join a queue."""
+
+    def clock(self) -> float:
+        """Return seconds since an arbitrary point, at the rate at which locks expire."""
+
+    async def acquire(self, request: Request, attempt: Attempt, wait: float = 0, within: float = CALL_TIME) -> Outcome:
+        """Acquire a lock, waiting in its queue for up to `wait` seconds. `within` is in addition to `wait`.
+
+        The cluster keeps the queue position for a few seconds after the call, so that the attempt can be sent again.
+        After `OutcomeUnknown`, send the attempt again or undo it. `NotHeld` means that the attempt was undone, or that
+        its lock has already ended.
         """
 
-    async def undo(self, name: str, attempt: Attempt) -> None:
-        """End what an attempt has acquired, and its place in line. It acquires nothing any more."""
+    async def undo(self, name: str, attempt: Attempt, within: float = CALL_TIME) -> None:
+        """Remove an attempt's queue position or lock, ignoring the minimum hold time. It can never acquire again."""
 
-    async def touch(self, name: str, token: int, within: timedelta | None = None) -> Hold:
-        """Let the timeout of a hold start again. Raises `NotHeld` if it has ended.
+    async def renew(self, name: str, token: int, within: float = CALL_TIME) -> Hold:
+        """Restart the TTL of a lock. Raises `NotHeld` if the lock has ended."""
 
-        `within` says after which time the answer is of no use any more, so that other nodes are asked early enough.
+    async def release(self, name: str, token: int, within: float = CALL_TIME) -> bool:
+        """Release a lock. Raises `NotHeld` if the lock had ended before the call.
+
+        Returns True if the cluster confirmed the release. Returns False if a retry found the lock gone, which does not
+        show whether an earlier try released it or it had been lost.
         """
-
-    async def release(self, name: str, token: int) -> None:
-        """End a hold. Raises `NotHeld` if it has ended."""
 
     async def force_release(self, name: str, token: int) -> Hold:
-        """End somebody else's hold, and return it."""
+        """Release another client's lock, and return it."""
 
-    async def get(self, name: str, line: int) -> Semaphore:
-        """Tell who holds, and the first who wait in line."""
+    async def get(self, name: str, line: int, within: float = CALL_TIME) -> Semaphore:
+        """Return the holders of a name and its first `line` waiters."""
+
+    async def locked(self, name: str) -> bool:
+        """Report whether a name has a holder whose lock has not expired."""
 
     async def list(self, prefix: str, after: str, line: int) -> tuple[list[Semaphore], str]:
-        """Return the next semaphores that are held, and where to go on, "" at the end."""
+        """Return a page of held locks and the `after` of the next page, which is "" after the last page."""
 
-    def watch(self, prefix: str) -> AsyncIterator[Change]:
-        """Tell all that there is, then each change, for as long as the caller reads."""
+    def watch(self, prefix: str) -> AsyncGenerator[Change, None]:
+        """Yield the current state, then each change."""
+
+    async def status(self) -> ClusterStatus:
+        """Return the state of the nodes."""
 
     async def close(self) -> None:
-        """Close all connections."""
+        """Close all connections. Later calls open new ones."""

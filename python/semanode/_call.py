@@ -1,86 +1,141 @@
-"""One call: how it is written over HTTP, and what its answers mean. See docs/http.md."""
+"""One call over HTTP: the encoding of its request and the meaning of its response. See docs/http.md."""
 
 from __future__ import annotations
 
+import asyncio
 import json
 import math
 from collections.abc import AsyncGenerator, Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any, Generic, TypeVar
 from urllib.parse import urlencode
 
 from semanode import _wire
-from semanode._errors import Denied, InvalidRequest, LimitReached, NotHeld, SemaError, Unauthenticated, Upgrading
-from semanode._http import MAX_BODY, HTTPError, Response
+from semanode._backend import CALL_TIME
+from semanode._errors import (
+    Denied,
+    InvalidRequest,
+    LimitReached,
+    NotHeld,
+    OutcomeUnknown,
+    SemaError,
+    Unauthenticated,
+    Unavailable,
+    Upgrading,
+)
+from semanode._response import MAX_BODY, REFUSED, HTTPError, Response
 
 T = TypeVar("T")
 
-CALL_TIME = 10.0
-"""How long a call is repeated until it has an answer, in seconds. What it waits in line comes on top of that."""
-MIN_WAIT = 0.1
-"""An attempt that waits is never sent without any wait: that would end it for good if somebody else holds."""
+SHORT_WAIT = 0.05
+"""The shortest wait that is sent. Without any wait, a refusal would end the attempt and its queue position."""
 STREAM_SILENCE = 40.0
-"""Nodes say something every 15 seconds to those who watch, even if there is no news."""
+"""A watch has failed if it is silent for this long. Nodes send a comment every 15 seconds."""
+
+_encode = json.JSONEncoder(ensure_ascii=False).encode
 
 
-@dataclass(frozen=True, slots=True)
-class Request(Generic[T]):
-    """One call, however often it is sent."""
+@dataclass(slots=True)
+class Call(Generic[T]):
+    """A request, and the record of its tries."""
 
     method: str
     path: str
     fields: Mapping[str, object]
     read: Callable[[dict[str, Any]], T]
     name: str = ""
-    """The semaphore, for errors."""
-    time: float = CALL_TIME
+    """The lock, for error messages."""
+    slots: asyncio.Semaphore | None = None
+    """Bounds the connections. None if the caller has reserved one."""
+    within: float = CALL_TIME
     wait: float = 0.0
-    numbered: bool = False
-    """Its fields have an attempt, and say if that was sent before."""
+    urgent: bool = False
+    """The request keeps or ends a lock, so it must not wait for the program's token function."""
+
+    maybe_applied: bool = False
+    """An earlier try may have taken effect."""
+    failures: dict[str, str] = field(default_factory=dict)
+    """The last failure of each node that was tried."""
+    node: str = ""
+    """The node of the current try, or the one that responded."""
+    date: str = ""
+    """The Date header of the response."""
 
     @property
-    def changes(self) -> bool:
-        """Whether it matters if it was carried out."""
+    def writes(self) -> bool:
         return self.method == "POST"
 
-    def encode(self, *, wait: float = 0.0, repeated: bool = False) -> tuple[str, bytes]:
-        """Return the target and the body."""
+    def target(self) -> str:
+        return self.path if self.writes or not self.fields else f"{self.path}?{urlencode(self.fields)}"
+
+    def body(self, wait: float) -> bytes:
+        """Encode the body of a try that waits for `wait` seconds."""
+        if not self.writes:
+            return b""
         fields = dict(self.fields)
-        if not self.changes:
-            return f"{self.path}?{urlencode(fields)}", b""
-        if self.wait:
-            fields["wait"] = _wire.duration(timedelta(milliseconds=math.ceil(1000 * max(MIN_WAIT, wait))))
-        if self.numbered and repeated:
+        if self.wait:  # a retry gets longer, in case the cluster was too slow for the first try
+            fields["wait"] = f"{math.ceil(1000 * max(wait, SHORT_WAIT * (2 if self.failures else 1)))}ms"
+        if self.maybe_applied and self.path == "/v1/acquire":
             fields["retry"] = True
-        return self.path, json.dumps(fields, ensure_ascii=False).encode()
+        return _encode(fields).encode()
+
+    def nodes(self) -> list[str]:
+        """Describe the nodes that were tried. The one that responded is last."""
+        responded = [self.node] if self.node else []
+        return [f"{name}: {why}" for name, why in self.failures.items() if name != self.node] + responded
+
+    def no_response(self) -> SemaError:
+        """Return the error for a call whose time is up."""
+        if self.node:
+            self.failures.setdefault(self.node, "no response in time")
+            self.maybe_applied, self.node = self.maybe_applied or self.writes, ""
+        if self.maybe_applied:
+            return OutcomeUnknown(
+                "no response, so the request may have taken effect", name=self.name, nodes=self.nodes()
+            )
+        text = "no node completed the request in time"
+        if set(self.failures.values()) == {REFUSED}:
+            text = 'no node is listening: check the endpoints, or start a local cluster with "semanode dev"'
+        return Unavailable(text, name=self.name, nodes=self.nodes())
 
 
 class Failed(Exception):
-    """A try that says nothing about the call itself: the next one may have an answer."""
+    """One try has failed, and another one may succeed."""
 
     def __init__(
         self,
         message: str,
         *,
-        effect: bool,
+        maybe_applied: bool,
         stale: bool = False,
         avoid: bool = True,
         everywhere: bool = False,
-        after: float = 0.0,
+        retry_after: float = 0.0,
     ) -> None:
         super().__init__(message)
-        self.effect = effect
-        """The call may have been carried out."""
+        self.maybe_applied = maybe_applied
         self.stale = stale
-        """Only the connection was too old. The next one will do."""
+        """Only the connection was too old."""
         self.avoid = avoid
-        """It is the node's fault."""
+        """The node is at fault, so later calls should prefer another."""
         self.everywhere = everywhere
-        """Each node would say the same now."""
-        self.after = after
-        """In how many seconds to come again, if every node has failed."""
+        """Every node would fail in the same way."""
+        self.retry_after = retry_after
+        """The pause before the next round of tries, in seconds."""
 
+    @staticmethod
+    def of(err: HTTPError) -> Failed:
+        text = next((hint for sign, hint in _TLS_HINTS.items() if sign in str(err)), str(err))
+        return Failed(text, maybe_applied=err.sent, stale=err.stale)
+
+
+_TLS_HINTS = {
+    "WRONG_VERSION_NUMBER": "the node does not use TLS: use http://, or omit ca",
+    "CERTIFICATE_REQUIRED": "the node requires a client certificate: pass cert and key",
+    "issuer certificate": "the node's certificate is from an unknown CA: check ca",
+    "self-signed": "the node's certificate is from an unknown CA: check ca",
+}
 
 _ERRORS: dict[str, type[SemaError]] = {
     "INVALID": InvalidRequest,
@@ -93,42 +148,48 @@ _ERRORS: dict[str, type[SemaError]] = {
     "NO_SUCH_PATH": Upgrading,
     "METHOD_NOT_ALLOWED": Upgrading,
 }
-"""What the cluster says of a call, by its code. Nothing was changed then."""
+"""The error codes that are final. A request that gets one has had no effect."""
 
 
-def read_answer(response: Response, text: bytes, request: Request[T]) -> T:
-    """Read an answer. Only what a node has said counts as one: a proxy does not know what has become of the call."""
+def read_response(response: Response, text: bytes, call: Call[T]) -> T:
+    """Interpret a response. Only a node's response counts, because a proxy cannot know the outcome."""
     try:
-        answer = json.loads(text)
-        if response.status == 200 or response.status == 409 and "error" not in answer:
-            return _wire.read(answer, request.read)
-        code, message = str(answer["error"]["code"]), str(answer["error"]["message"])
+        body = json.loads(text)
+        if response.status == 200 or response.status == 409 and "error" not in body:
+            call.date = response.headers.get("date", "")
+            return _wire.read(body, call.read)
+        code, message = str(body["error"]["code"]), str(body["error"]["message"])
     except (ValueError, LookupError, TypeError) as err:
-        raise Failed(f"status {response.status}, and not by the word of a node: {text[:80]!r}", effect=True) from err
-    retry_after = response.headers.get("retry-after", "")
-    after = int(retry_after) if retry_after.isdecimal() else 0
+        why = f"HTTP status {response.status} with a body that is not from a node: {text[:80]!r}"
+        raise Failed(why, maybe_applied=True) from err
+    header = response.headers.get("retry-after", "")
+    after = int(header) if header.isdecimal() and len(header) < 10 else 0
     if code == "LIMIT":
-        raise LimitReached(message, name=request.name, retry_after=timedelta(seconds=after) if after else None)
+        raise LimitReached(message, name=call.name, retry_after=timedelta(seconds=after) if after else None)
     if code in _ERRORS:
-        raise _ERRORS[code](message, name=request.name)
-    unchanged = code in ("NOT_LEADER", "OVERLOADED", "CLOSED") and not request.wait  # or else it may stand in line
+        raise _ERRORS[code](message, name=call.name)
+    no_effect = code in ("NOT_LEADER", "OVERLOADED", "CLOSED") and not call.wait  # a waiter may be in the queue
     raise Failed(
-        f"{code}: {message}", effect=not unchanged, avoid=code == "CLOSED", everywhere=code == "OVERLOADED", after=after
+        f"{code}: {message}",
+        maybe_applied=not no_effect,
+        avoid=code == "CLOSED",
+        everywhere=code == "OVERLOADED",
+        retry_after=after,
     )
 
 
 async def read_events(response: Response) -> AsyncGenerator[tuple[str, bytes], None]:
-    """Return the kind and the data of each server-sent event."""
+    """Yield the type and data of each server-sent event."""
     kind, data = "", b""
-    begun: list[bytes] = []  # of the current line
+    partial_line: list[bytes] = []
     while piece := await response.read_some(STREAM_SILENCE):
-        begun.append(piece)
+        partial_line.append(piece)
         if b"\n" not in piece:
-            if sum(map(len, begun)) > MAX_BODY:
-                raise Failed(f"an event has more than {MAX_BODY} bytes", effect=False)
+            if sum(map(len, partial_line)) > MAX_BODY:
+                raise Failed(f"an event has more than {MAX_BODY} bytes", maybe_applied=False)
             continue
-        *lines, rest = b"".join(begun).split(b"\n")
-        begun = [rest]
+        *lines, rest = b"".join(partial_line).split(b"\n")
+        partial_line = [rest]
         for line in lines:
             name, _, value = line.partition(b": ")
             if name == b"event":
@@ -138,17 +199,3 @@ async def read_events(response: Response) -> AsyncGenerator[tuple[str, bytes], N
             elif not line and data:
                 yield kind, data
                 kind, data = "", b""
-
-
-_REASONS = {
-    "WRONG_VERSION_NUMBER": "it does not speak TLS: write http://, or leave out ca",
-    "CERTIFICATE_REQUIRED": "it wants a certificate: give cert and key",
-    "issuer certificate": "its certificate is of another authority than ca has",
-    "self-signed": "its certificate is of another authority than ca has",
-}
-"""What common errors of TLS mean, by a part of their text."""
-
-
-def reason(err: HTTPError) -> str:
-    """Return why there is no answer."""
-    return next((reason for sign, reason in _REASONS.items() if sign in str(err)), str(err))

@@ -1,36 +1,40 @@
-"""The client: locks, and who holds them."""
+"""The client, which creates locks and inspects the cluster."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Sequence
-from datetime import timedelta
-from os import PathLike
-from typing import TYPE_CHECKING
+import asyncio
+import inspect
+from collections.abc import AsyncGenerator, Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any, Self, TypeVar
 
-from semanode import _background
-from semanode._background import Answer, Stream
-from semanode._cluster import connect
-from semanode._errors import InvalidRequest
-from semanode._lock import Lock
+from semanode import _arguments, _decorator, _process, _settings
+from semanode._arguments import Seconds
+from semanode._backend import Backend, Request
+from semanode._cluster import Cluster
+from semanode._credentials import Path
+from semanode._errors import InvalidRequest, LockHeld, LockLost, Unavailable
+from semanode._lock import Lock, Options
 from semanode._model import Terms
-from semanode._session import Request, Session
+from semanode._results import Answer, Stream
+from semanode._session import Deadline, Session
 
 if TYPE_CHECKING:
-    from semanode._backend import Backend
-    from semanode._model import Change, Hold, Semaphore
+    from semanode._model import Change, ClusterStatus, Hold, Semaphore
 
-Seconds = float | timedelta
-"""Durations are seconds, or a timedelta."""
-Path = str | PathLike[str]
+F = TypeVar("F", bound=Callable[..., Any])
+
+DEFAULT_TTL = 30
 
 
 class Client:
-    """A client of a cluster. It is for all threads, event loops and forked processes, and needs no `close()`.
+    """A client of one cluster. All threads, event loops and forked processes of a program may share it.
 
-    Without endpoints it asks the environment, as the program `semanode` does: SEMANODE_ENDPOINTS and others.
+    Settings that are not passed come from the environment variables of the `semanode` command, such as
+    SEMANODE_ENDPOINTS. A client can be pickled or copied. The copy has the same settings and is a separate caller.
 
-    Everything serves both, coroutines and threads: `async with` and `with`, `async for` and `for`, and what is awaited
-    in a coroutine has a `result()` in a thread:
+    Every method serves both coroutines and threads:
 
         semaphore = await client.get("report")
         semaphore = client.get("report").result()
@@ -47,80 +51,164 @@ class Client:
         token_file: Path | None = None,
         backend: Backend | None = None,
     ) -> None:
-        """Nothing is sent yet. `backend` is for tests: see `semanode.testing`."""
+        """Check the settings without connecting. `backend` is reserved for `semanode.testing`."""
+        self._target = backend or _settings.read(endpoints, ca, cert, key, token, token_file)
+        self._sessions: dict[_process.Process, Session] = {}
+        self._session()
 
-        def new_backend() -> Backend:
-            return backend or connect(endpoints, ca=ca, cert=cert, key=key, token=token, token_file=token_file)
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "_sessions": {}}
 
-        self._connect = new_backend
-        self._sessions = {_background.generation: Session(self._connect())}
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close().result()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
 
     def _session(self) -> Session:
-        """Return the session of this process. Connections and numbers of attempts cannot be shared with a parent."""
-        generation = _background.generation
-        if generation not in self._sessions:
-            self._sessions.setdefault(generation, Session(self._connect()))
-        return self._sessions[generation]
+        """Return the session of this process. Those of ancestors are kept so that they are never finalized here."""
+        process = _process.current()
+        if process not in self._sessions:
+            backend = Cluster(self._target) if isinstance(self._target, _settings.Settings) else self._target
+            self._sessions.setdefault(process, Session(backend))
+        return self._sessions[process]
 
     def lock(
         self,
         name: str,
         *,
         owner: str | None = None,
-        timeout: Seconds = 30,
+        timeout: Seconds = DEFAULT_TTL,
         wait: Seconds | None = None,
         permits: int = 1,
         weight: int = 1,
         shared: bool = False,
         at_least: Seconds = 0,
+        ttl: Seconds | None = None,
+        reentrant: bool = False,
+        wind_down: Seconds = 0,
+        on_lost: Callable[[LockLost], object] | None = None,
     ) -> Lock:
-        """Return a lock for `async with` or `with`, or as a decorator for a function that must run alone.
+        """Return a lock without acquiring it. Durations are seconds or a `timedelta`.
 
-        `owner` tells people who holds, HOST:PID without it. `timeout` is how long others have to wait after this
-        process has died: meanwhile the lock is renewed. `wait` is how long to wait in line while somebody else holds:
-        None for as long as it takes, 0 not at all; then `LockHeld` is raised.
-
-        With `permits=4`, four can hold at once who ask for the same, and `weight` is how many permits this one takes.
-        With `shared` any number can, as readers do. `at_least` is how long others are kept out even if the work is done
-        earlier.
+        Args:
+            name: Identifies the lock in the cluster.
+            owner: Describes the holder to other clients. The default is HOST:PID.
+            ttl: How long the lock outlives a holder that has died. The default is 30 seconds.
+            timeout: Another name for `ttl`.
+            wait: The longest wait before `LockHeld` is raised. None waits indefinitely, and 0 does not wait.
+            permits: The permit limit of a counting semaphore.
+            weight: How many permits this holder takes.
+            shared: Acquire a shared (read) lock.
+            at_least: The minimum hold time, which applies even if the lock is released earlier.
+            reentrant: Let a thread or task that holds the lock through this client enter it again.
+            wind_down: Report a loss this long before another client can acquire the lock. At most half the TTL.
+            on_lost: Called with the error, in a thread of its own, when the lock is lost.
         """
-        if wait is not None and _seconds(wait) < 0:
-            raise InvalidRequest(f"wait is {wait}, and has to be 0 or more, or None", name=name)
-        terms = Terms(permits, weight, shared, timedelta(seconds=_seconds(at_least)))
-        request = Request(name, owner or "", timedelta(seconds=_seconds(timeout)), terms)
-        return Lock(self._session, request, None if wait is None else _seconds(wait))
+        name, owner = _arguments.text("name", name), _arguments.text("owner", owner or "")
+        if ttl is not None and timeout != DEFAULT_TTL:
+            raise InvalidRequest("ttl and timeout are the same setting: to limit the wait, use wait", name=name)
+        ttl = _arguments.duration("timeout", timeout) if ttl is None else _arguments.duration("ttl", ttl)
+        wind_down = _arguments.seconds("wind_down", wind_down)
+        if wind_down and not 0 < wind_down <= ttl.total_seconds() / 2:
+            raise InvalidRequest(f"wind_down must be between 0 and half the TTL, not {wind_down:g} s", name=name)
+        if on_lost is not None and (not callable(on_lost) or inspect.iscoroutinefunction(on_lost)):
+            raise InvalidRequest("on_lost must be a plain function: in a coroutine, use lost.wait_async()", name=name)
+        request = Request(name, owner, ttl, Terms(permits, weight, shared, _arguments.duration("at_least", at_least)))
+        return Lock(self, Options(request, _arguments.wait("wait", wait), reentrant, wind_down, on_lost))
+
+    def synchronized(self, name: str | Callable[..., str], **options: Any) -> Callable[[F], F]:
+        """Return a decorator that computes the lock name from the arguments of each call.
+
+        `name` is a format string with the function's parameter names, such as "accounts/{account.id}", or a function
+        that takes the same arguments. `options` are those of `lock`. Use `current_lock` to get the token.
+        """
+        template = self.lock("" if callable(name) else name, **options)._options
+
+        def decorator(function: F) -> F:
+            name_of = name if callable(name) else _decorator.name_template(name, function)
+
+            def lock_for(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Lock:
+                request = replace(template.request, name=_arguments.text("name", name_of(*args, **kwargs)))
+                return Lock(self, replace(template, request=request))
+
+            return _decorator.decorate(function, lock_for)
+
+        return decorator
 
     def get(self, name: str, *, line: int = 0) -> Answer[Semaphore]:
-        """Tell who holds a semaphore, and the first `line` of those who wait."""
-        return Answer(self._session().backend.get(name, line))
+        """Return the holders of a lock and the first `line` waiters in its queue."""
+        return Answer(partial(self._session().backend.get, _arguments.text("name", name), line))
 
     def list(self, prefix: str = "", *, line: int = 0) -> Stream[Semaphore]:
-        """Tell all semaphores that are held, in the order of their names."""
-        backend = self._session().backend
-
-        async def pages() -> AsyncIterator[Semaphore]:
-            after = ""
-            while True:
-                page, after = await backend.list(prefix, after, line)
-                for semaphore in page:
-                    yield semaphore
-                if not after:
-                    return
-
-        return Stream(pages())
+        """Iterate over the held locks whose names begin with `prefix`, in name order."""
+        return Stream(_list(self._session().backend, _arguments.text("prefix", prefix), line))
 
     def watch(self, prefix: str = "") -> Stream[Change]:
-        """Tell all that there is, then each change, for as long as the caller reads."""
-        return Stream(self._session().backend.watch(prefix))
+        """Yield the current state of the locks whose names begin with `prefix`, then each change."""
+        return Stream(self._session().backend.watch(_arguments.text("prefix", prefix)))
+
+    def wait_until_free(self, name: str, *, wait: Seconds | None = None) -> Answer[None]:
+        """Wait until a lock is free or all its holders have expired, without acquiring it.
+
+        Raises `LockHeld` after `wait` seconds. Another client may acquire the lock at any moment after this returns.
+        """
+        name, deadline = _arguments.text("name", name), Deadline.after(_arguments.wait("wait", wait))
+        return Answer(partial(_wait_until_free, self._session().backend, name, deadline))
 
     def force_release(self, name: str, token: int) -> Answer[Hold]:
-        """End somebody else's hold, which has this token, and return it. Raises `NotHeld` if it had ended before."""
-        return Answer(self._session().backend.force_release(name, token))
+        """Release another client's lock by its token, and return it. Raises `NotHeld` if it had already ended."""
+        return Answer(partial(self._session().backend.force_release, _arguments.text("name", name), token))
+
+    def status(self) -> Answer[ClusterStatus]:
+        """Return the nodes of the cluster and its leader. This works without a leader."""
+        return Answer(self._session().backend.status)
 
     def close(self) -> Answer[None]:
-        """Close the connections to the cluster. Locks that are held have to be left before."""
-        return Answer(self._session().backend.close())
+        """Close the connections. This is optional and releases no locks. The client reconnects if it is used again."""
+        return Answer(self._session().backend.close)
 
 
-def _seconds(duration: Seconds) -> float:
-    return duration.total_seconds() if isinstance(duration, timedelta) else duration
+async def _list(backend: Backend, prefix: str, line: int) -> AsyncGenerator[Semaphore, None]:
+    after = ""
+    while True:
+        page, after = await backend.list(prefix, after, line)
+        for semaphore in page:
+            yield semaphore
+        if not after:
+            return
+
+
+async def _wait_until_free(backend: Backend, name: str, deadline: Deadline) -> None:
+    """Poll, because a watch would need a connection for each waiter and does not report expiry."""
+    pause = 0.01
+    expiry: dict[Hold, float] = {}  # a renewal changes the Hold
+    while True:
+        sent = backend.clock()
+        try:
+            semaphore = await backend.get(name, 0, deadline.within())
+        except Unavailable:
+            if deadline.passed():
+                raise
+            continue
+        expiry = {hold: expiry.get(hold) or backend.clock() + _lifetime(hold) for hold in semaphore.holders}
+        if semaphore.holding == len(expiry) and all(at <= sent for at in expiry.values()):
+            return
+        if deadline.passed():
+            holder = semaphore.holders[0]
+            raise LockHeld(f"held by {holder.owner!r}", name=name, holder=holder, waiting=semaphore.waiting)
+        await asyncio.sleep(min(pause, deadline.left()))
+        pause = min(2 * pause, 0.5)
+
+
+def _lifetime(hold: Hold) -> float:
+    """Return the longest time for which a lock can last without a renewal, in seconds."""
+    if hold.expires_at and hold.updated_at:
+        return max(hold.timeout, hold.expires_at - hold.updated_at).total_seconds()
+    return max(hold.timeout, hold.terms.at_least).total_seconds()

@@ -1,36 +1,55 @@
-"""The clock by which holds end. Times are in seconds since some fixed point."""
+"""The clocks of the client. Times are seconds since an arbitrary point.
+
+Libraries that freeze time replace `time.monotonic` wherever a module refers to it, and leave these clocks running.
+"""
 
 from __future__ import annotations
 
-import asyncio
 import sys
 import time
+from collections.abc import Callable
+from functools import partial
+
+monotonic: Callable[[], float]
+"""The clock of timers. NTP may slew it, and it may stop while the machine is suspended."""
 
 if sys.platform == "linux":
+    monotonic = partial(time.clock_gettime, time.CLOCK_MONOTONIC)
+    _raw = partial(time.clock_gettime, time.CLOCK_MONOTONIC_RAW)
+    _boottime = partial(time.clock_gettime, time.CLOCK_BOOTTIME)
+    _PRECISION = 0.001
+    _suspended = 0.0
 
     def now() -> float:
-        """Return the time. It goes on while the machine is suspended, when `time.monotonic` stands still."""
-        return time.clock_gettime(time.CLOCK_BOOTTIME)
+        """Return the time for leases, which is never slewed and includes suspensions.
+
+        No single clock has both properties. CLOCK_BOOTTIME and CLOCK_MONOTONIC are slewed alike, so their difference
+        is the time spent suspended.
+        """
+        global _suspended
+        while True:
+            before, boottime = monotonic(), _boottime()
+            if abs(boottime - before - _suspended) < 2 * _PRECISION:
+                return _raw() + _suspended
+            if monotonic() - before <= _PRECISION:  # otherwise this thread was preempted between the readings
+                _suspended = boottime - before
 
 elif sys.platform == "darwin":
-
-    def now() -> float:
-        """Return the time. It goes on while the machine is suspended, when `time.monotonic` stands still."""
-        return time.clock_gettime(time.CLOCK_MONOTONIC)
-
+    monotonic = partial(time.clock_gettime, time.CLOCK_MONOTONIC)
+    now = partial(time.clock_gettime, time.CLOCK_MONOTONIC_RAW)  # includes suspensions here
 else:
-    now = time.monotonic
-    """On Windows it goes on while the machine is suspended."""
-
-_STEP = 1.0
+    monotonic = now = partial(time.monotonic)  # includes suspensions on Windows
 
 
-def nap(until: float) -> float:
-    """Return for how long to sleep before the next look at this clock: timers stand still during a suspension."""
-    return max(0.0, min(until - now(), _STEP))
+def lease_duration(ttl: float) -> float:
+    """Return how long a holder may rely on a lock: the TTL less a margin for clock drift and scheduling delays."""
+    return ttl - (ttl / 100 + 0.01)
 
 
-async def sleep_until(when: float) -> None:
-    """Sleep until this clock says so."""
-    while now() < when:  # noqa: ASYNC110, there is no event to wait for
-        await asyncio.sleep(nap(when))
+def timer_delay(until: float) -> float:
+    """Return how long a timer may sleep before `now` has to be compared with `until` again.
+
+    Timers stop during a suspension, and NTP may slow them by a tenth.
+    """
+    left = max(0.0, until - now())
+    return min(1.0, left * 0.9 if left > 0.01 else left)

@@ -1,97 +1,156 @@
-"""How a client shows who it is, and knows the nodes: by files that may be replaced at any time."""
+"""Access tokens and TLS files, which may be replaced while the program runs."""
 
 from __future__ import annotations
 
+import asyncio
+import encodings.utf_16_be  # noqa: F401, otherwise the I/O thread might have to import these
+import encodings.utf_16_le  # noqa: F401
 import os
 import re
 import ssl
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import Generic, TypeVar
 
+from semanode import _clock, _native
 from semanode._errors import InvalidRequest, Unauthenticated
+from semanode._promise import Promise
 
 T = TypeVar("T")
 Path = str | os.PathLike[str]
+TokenSource = Callable[[bool], Awaitable[str]]
+"""Returns the access token. The argument is true for a request that cannot wait, such as a renewal."""
+
+TOKEN_FILE_GRACE = 10.0
+"""How long the last token is used while its file is missing or incomplete, in seconds."""
+TOKEN_FUNCTION_PATIENCE = 0.02
+"""How long a request that cannot wait waits for the token function before it uses the last token, in seconds."""
 
 _TOKEN = re.compile(r"sema_[\w-]{48}", re.ASCII)
 
 
 class _Watched(Generic[T]):
-    """What files say: they are read again when they have changed.
+    """A value that is read from files, and read again when they change.
 
-    While they are missing or wrong, their last content counts for `grace` seconds: somebody may be writing them.
+    While the files are missing or invalid, the last value is used for `grace` seconds, since they may be half written.
     """
 
     def __init__(self, paths: Sequence[Path], read: Callable[[], T], grace: float) -> None:
         self._paths, self._read, self._grace = paths, read, grace
-        self._seen = self._look()
+        self._version = self._stat()
         self._value = read()
-        self._good = time.monotonic()
+        self._last_valid = _clock.monotonic()
 
     def __call__(self) -> T:
         try:
-            now = self._look()
-            if now != self._seen:
+            version = self._stat()
+            if version != self._version:
                 self._value = self._read()
-                self._seen = now
-            self._good = time.monotonic()
+                self._version = version
+            self._last_valid = _clock.monotonic()
         except (OSError, ValueError):
-            if time.monotonic() - self._good > self._grace:
+            if _clock.monotonic() - self._last_valid > self._grace:
                 raise
         return self._value
 
-    def _look(self) -> list[tuple[int, int, int]]:
+    def _stat(self) -> list[tuple[int, int, int]]:
         return [(s.st_ino, s.st_size, s.st_mtime_ns) for s in map(os.stat, self._paths)]
 
 
-def check_token(text: str) -> str:
-    """Return an access token without the white space around it. An error must not repeat it."""
-    token = text.strip()
-    if not _TOKEN.fullmatch(token):
-        raise InvalidRequest(
-            'the access token is none that "semanode token new" has made: sema_ and 48 characters, complete'
-        )
-    return token
+def check_token(text: object) -> str:
+    """Return an access token without surrounding white space. The error does not repeat the token."""
+    if not isinstance(text, str) or not _TOKEN.fullmatch(text.strip()):
+        raise InvalidRequest('invalid access token: expected sema_ and 48 characters, from "semanode token new"')
+    return text.strip()
 
 
-def from_file(path: Path) -> Callable[[], str]:
-    """Return a function that returns the access token in a file."""
+def token_source(token: str | Callable[[], str] | None, token_file: str | None) -> TokenSource | None:
+    """Return the source of the access token, or None if there is no token."""
+    if token_file:
+        return _from_file(token_file)
+    if callable(token):
+        return _TokenFunction(token).get
 
+    async def constant(urgent: bool) -> str:
+        return str(token)
+
+    return constant if token else None
+
+
+def _from_file(path: str) -> TokenSource:
     def read() -> str:
-        with open(path, encoding="utf-8-sig") as file:
-            return check_token(file.read(4096))
+        with open(path, "rb") as file:
+            return check_token(_decode(file.read(4096)))
 
     try:
-        watched = _Watched([path], read, grace=10)
+        watched = _Watched([path], read, TOKEN_FILE_GRACE)
     except (OSError, ValueError) as err:
-        raise InvalidRequest(f"the token file cannot be used: {_without_path(err)}") from None
+        raise InvalidRequest(f"cannot read the token file: {_without_path(err)}") from None
 
-    def token() -> str:
+    async def token(urgent: bool) -> str:
         try:
             return watched()
         except (OSError, ValueError) as err:
-            raise Unauthenticated(f"the token file cannot be used any more: {_without_path(err)}") from None
+            raise Unauthenticated(f"cannot read the token file: {_without_path(err)}") from None
 
     return token
 
 
+def _decode(data: bytes) -> str:
+    """Decode UTF-8 or UTF-16, with or without a byte order mark. The text must begin with an ASCII character."""
+    encoding = "utf-8"
+    if data[:2] == b"\xff\xfe" or data[1:2] == b"\0":
+        encoding = "utf-16-le"
+    elif data[:2] == b"\xfe\xff" or data[:1] == b"\0":
+        encoding = "utf-16-be"
+    return data.decode(encoding, errors="replace").removeprefix("\ufeff")
+
+
 def _without_path(err: Exception) -> str:
-    """Return an error without the name of the file: people sometimes give the token itself in its place."""
+    """Describe an error without the file name, because users sometimes pass the token itself as the name."""
     return err.strerror if isinstance(err, OSError) and err.strerror else str(err)
 
 
-def tls(ca: Path | None, cert: Path | None, key: Path | None) -> Callable[[], ssl.SSLContext]:
-    """Return a function that returns what TLS needs for a connection. Without `ca`, the machine's authorities count."""
+class _TokenFunction:
+    """Calls the program's token function in another thread, because it may block. Concurrent requests share a call."""
 
-    if key and not cert:
-        raise InvalidRequest("key is given without the certificate that it belongs to: give cert, too")
+    def __init__(self, function: Callable[[], str]) -> None:
+        self._function = function
+        self._call: Promise[str] | None = None
+        self._started = 0.0
+        self._last: str | None = None
+
+    async def get(self, urgent: bool) -> str:
+        if self._call is None or self._call.done:
+            new: Promise[str] = Promise()
+            _native.start_thread(lambda: self._run(new))
+            self._call, self._started = new, _clock.monotonic()
+        call = self._call
+        if urgent and self._last:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._started + TOKEN_FUNCTION_PATIENCE - _clock.monotonic()):
+                    await call
+            return self._last
+        await call
+        return call.result()
+
+    def _run(self, call: Promise[str]) -> None:
+        try:
+            self._last = token = check_token(self._function())
+        except BaseException as error:
+            call.reject(error)
+        else:
+            call.resolve(token)
+
+
+def tls(ca: Path | None, cert: Path | None, key: Path | None) -> Callable[[], ssl.SSLContext]:
+    """Return a function that returns the context for a new connection. Without `ca`, the system's CAs are trusted."""
 
     def read() -> ssl.SSLContext:
         context = ssl.create_default_context(cafile=ca)
         context.set_alpn_protocols(["http/1.1"])
         if cert is not None:
-            context.load_cert_chain(cert, key, password="")  # or else OpenSSL would ask on the terminal
+            context.load_cert_chain(cert, key, password="")  # otherwise OpenSSL would prompt on the terminal
         return context
 
     try:
@@ -99,4 +158,4 @@ def tls(ca: Path | None, cert: Path | None, key: Path | None) -> Callable[[], ss
     except (OSError, ValueError) as err:
         files = ", ".join(f"{name} {path}" for name, path in (("ca", ca), ("cert", cert), ("key", key)) if path)
         why = os.strerror(err.errno).lower() if isinstance(err, FileNotFoundError | PermissionError) else err
-        raise InvalidRequest(f"the files for TLS cannot be used ({files}): {why}") from err
+        raise InvalidRequest(f"cannot load the TLS files ({files}): {why}") from err

@@ -1,9 +1,9 @@
-"""What can go wrong. Every error is a SemaError."""
+"""The exceptions of this package. All of them derive from SemaError and can be pickled."""
 
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -12,75 +12,90 @@ if TYPE_CHECKING:
 
 
 class SemaError(Exception):
-    """The base of all errors of this package."""
+    """The base class of all errors of this package."""
 
     def __init__(self, message: str, *, name: str = "", nodes: Sequence[str] = ()) -> None:
         super().__init__(message)
         self.name = name
-        """The semaphore, "" if the error is not about one."""
+        """The name of the lock, or "" if the error does not concern one."""
         self.nodes = tuple(nodes)
-        """The nodes that were asked, with what each has said."""
+        """The nodes that the client tried, each with the reason why it failed."""
 
     def __str__(self) -> str:
         text = super().__str__()
         if self.name and repr(self.name) not in text:
             text = f"{self.name!r}: {text}"
         if self.nodes:
-            text = f"{text} (asked {'; '.join(self.nodes)})"
+            text = f"{text} (tried {'; '.join(self.nodes)})"
         return text
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # The default calls __init__ without the keyword arguments.
+        return _blank, (type(self),), {"args": self.args, **vars(self)}
+
+
+def _blank(kind: type[SemaError]) -> SemaError:
+    return kind.__new__(kind) if not issubclass(kind, OSError) else OSError.__new__(kind)
 
 
 class LockHeld(SemaError):
-    """Somebody else holds it, and did until the time for waiting was over."""
+    """Another holder had the lock for the whole wait."""
 
     def __init__(
         self, message: str, *, name: str, holder: Hold | None = None, waiting: int = 0, nodes: Sequence[str] = ()
     ) -> None:
         super().__init__(message, name=name, nodes=nodes)
         self.holder = holder
-        """Who holds it, None if the caller may not know."""
+        """The current holder, or None if the caller lacks permission to read it."""
         self.waiting = waiting
-        """How many wait in line."""
+        """The number of waiters in the queue."""
+
+
+class SelfDeadlock(LockHeld, RuntimeError):
+    """The caller would wait for a lock that cannot be released while it waits.
+
+    The holder is the same thread or task, or a `semanode lock` command that runs this program.
+    """
 
 
 class LockLost(SemaError):
-    """The hold has ended, or may have, before the work was done. Somebody else may hold it now."""
+    """The lock was lost, or may have been lost, before the work finished. Another client may hold it now."""
 
 
 class NotHeld(SemaError):
-    """There is no such hold, or there is none any more."""
+    """The caller does not hold the lock, or no longer holds it."""
 
 
 class InvalidRequest(SemaError, ValueError):
-    """An argument is wrong: the message says which, and what it may be."""
+    """An argument or setting is invalid. The message names it and the accepted values."""
 
 
 class Unauthenticated(SemaError):
-    """The cluster does not know who asks: it wants a certificate or a token."""
+    """The cluster requires a valid client certificate or access token."""
 
 
 class Denied(SemaError):
-    """The caller lacks a right."""
+    """The caller lacks a permission."""
 
 
 class LimitReached(SemaError):
-    """A limit of the caller or of the cluster is reached."""
+    """The request exceeds a limit of the caller or of the cluster."""
 
     def __init__(
         self, message: str, *, name: str = "", nodes: Sequence[str] = (), retry_after: timedelta | None = None
     ) -> None:
         super().__init__(message, name=name, nodes=nodes)
         self.retry_after = retry_after
-        """When it makes sense to ask again, None if that is not known."""
+        """How long to wait before a retry, or None if that is unknown."""
 
 
 class Unavailable(SemaError, ConnectionError):
-    """No node could do it within the time. Nothing has changed."""
+    """No node completed the request in time. The request had no effect."""
 
 
 class OutcomeUnknown(SemaError):
-    """The answer was lost, so it may or may not have been done."""
+    """No response arrived in time, so the request may or may not have taken effect."""
 
 
 class Upgrading(SemaError):
-    """Some node is of a version that does not know this yet."""
+    """A node runs a version that does not support the request yet."""

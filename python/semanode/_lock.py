@@ -1,325 +1,338 @@
-"""The lock, as users have it."""
+"""The lock that programs use."""
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import functools
-import inspect
-import logging
 import os
 import socket
-from collections.abc import Callable, Coroutine
-from concurrent import futures
-from concurrent.futures import Future
-from dataclasses import replace
-from datetime import timedelta
-from types import TracebackType
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+import sys
+import weakref
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+from types import FrameType, TracebackType
+from typing import TYPE_CHECKING, Any, TypeVar
 
-from semanode import _background, _clock
-from semanode._errors import LockLost, NotHeld, SemaError
+from semanode import _arguments, _caller, _deadlock, _decorator, _runtime
+from semanode._arguments import Seconds
+from semanode._backend import Request
+from semanode._caller import Caller, Entry
+from semanode._deadlock import Enclosing
+from semanode._errors import InvalidRequest, LockHeld, LockLost, NotHeld, SelfDeadlock
+from semanode._lease import Lease
+from semanode._loss import CancelOnLoss, LossEvent, call_on_loss
+from semanode._model import Hold
+from semanode._promise import DONE, Promise
+from semanode._results import Answer
+from semanode._session import Deadline, Grant, Session
 
 if TYPE_CHECKING:
-    from semanode._backend import Backend
-    from semanode._model import Hold
-    from semanode._session import Request, Session
-
-log = logging.getLogger("semanode")
+    from semanode._client import Client
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-RELEASE_WITHIN = 5.0
-UNDO_WITHIN = 1.0
-"""How long somebody who gives up waits until all is given back. It goes on after that."""
 
+@dataclass(frozen=True, slots=True)
+class Options:
+    """The validated arguments of `Client.lock`."""
 
-renewed: set[Keeper] = set()
-"""Those that hold. It is for the loop of the background thread, and for `semanode.testing`."""
-
-
-class Keeper:
-    """One hold, from before it is acquired until it is released.
-
-    A task of the background loop acquires and renews it. It does not notice if those who wait for it go away, so
-    nothing can be lost on the way to them: whoever has made a keeper has to call `leave`.
-    """
-
-    def __init__(
-        self,
-        backend: Backend,
-        acquire: Coroutine[Any, Any, tuple[Hold, float]],
-        on_lost: Callable[[Keeper], None] = lambda _: None,
-        *,
-        renew: bool = True,
-    ) -> None:
-        """`acquire` returns a hold and the time from which it counts. `on_lost` is called in the background thread."""
-        self.backend = backend
-        self._on_lost = on_lost
-        self._renew = renew
-        self._generation = _background.generation
-        self._until = 0.0
-        self._lost = False
-        self._trouble: Exception | None = None
-        self.hold: Hold | None = None
-        self.held: Future[None] = _background.promise()
-        """Is done when it holds, or has failed to."""
-        _background.loop().call_soon_threadsafe(self._start, acquire)
-
-    @property
-    def lost(self) -> bool:
-        """Whether somebody else may hold it by now. This never turns back.
-
-        It asks the clock, because the background thread may not have run since the time was over. In a forked process
-        it is always true: the parent may release it at any time.
-        """
-        if _clock.now() >= self._until or self._generation != _background.generation:
-            self._lost = True
-        return self._lost
-
-    def why(self, name: str) -> LockLost:
-        """Return the error for a lost hold."""
-        nodes = self._trouble.nodes if isinstance(self._trouble, SemaError) else ()
-        if self._generation != _background.generation:
-            error = LockLost("it belongs to the process from which this one was forked", name=name)
-        elif isinstance(self._trouble, NotHeld):
-            error = LockLost("its hold was ended, by force or because its time was over", name=name, nodes=nodes)
-        else:
-            error = LockLost("it could not be renewed in time", name=name, nodes=nodes)
-        error.__cause__ = self._trouble
-        return error
-
-    def lose(self, why: NotHeld) -> None:
-        """Take the hold as lost. This is for the loop of the background thread."""
-        self._trouble, self._lost = why, True
-        self._touching.cancel()
-
-    def leave(self) -> Future[bool]:
-        """Stop everything, and release the hold. The result is whether it was held until then."""
-        if self._generation != _background.generation:
-            done = _background.promise()
-            done.set_result(False)
-            return done
-        return _background.errand(self._leave())
-
-    def _start(self, acquire: Coroutine[Any, Any, tuple[Hold, float]]) -> None:
-        self._task = asyncio.create_task(self._keep(acquire))
-
-    async def _keep(self, acquire: Coroutine[Any, Any, tuple[Hold, float]]) -> None:
-        try:
-            hold, since = await acquire
-        except BaseException as error:
-            self.held.set_exception(error)
-            return
-        self._extend(hold, since)
-        if not self._renew:
-            self.held.set_result(None)
-            return
-        self._touching = asyncio.create_task(self._touch(hold, since))
-        renewed.add(self)
-        self.held.set_result(None)
-        try:
-            while not self.lost:
-                await asyncio.wait({self._touching}, timeout=_clock.nap(self._until))
-        finally:
-            renewed.discard(self)
-            self._touching.cancel()
-        self._on_lost(self)
-
-    def _extend(self, hold: Hold, since: float) -> None:
-        """Count the timeout from `since`, less a margin for clocks that differ and threads that are late."""
-        timeout = hold.timeout.total_seconds()
-        self.hold, self._until, self._trouble = hold, since + timeout * 0.99 - 0.01, None
-
-    async def _touch(self, hold: Hold, since: float) -> None:
-        """Renew the hold at each third of its timeout, until it has ended."""
-        timeout = hold.timeout.total_seconds()
-        while True:
-            await _clock.sleep_until(since + timeout / 3)
-            began = _clock.now()
-            within = (self._until - began) * 0.95  # so that the nodes that did not answer are known before it is lost
-            try:
-                touched = await self.backend.touch(hold.name, hold.token, timedelta(seconds=within))
-            except NotHeld as error:
-                self._trouble, self._lost = error, True
-                return
-            except Exception as error:
-                self._trouble = error
-                await asyncio.sleep(timeout / 20)
-            else:
-                since, hold = began, replace(touched, terms=hold.terms)
-                if not self.lost:  # a late answer does not revive it
-                    self._extend(hold, since)
-
-    async def _leave(self) -> bool:
-        lost = self.lost
-        self._task.cancel()
-        await asyncio.wait({self._task})
-        if self.hold is None:
-            return False
-        try:
-            async with asyncio.timeout(RELEASE_WITHIN):
-                await self.backend.release(self.hold.name, self.hold.token)
-        except NotHeld as error:
-            self._trouble = error
-            return False
-        except (SemaError, TimeoutError) as error:
-            log.warning("could not release %r, which others get after its timeout: %s", self.hold.name, error)
-            return not lost
-        return True
+    request: Request
+    wait: float | None = None
+    reentrant: bool = False
+    wind_down: float = 0
+    on_lost: Callable[[LockLost], object] | None = None
 
 
 class Lock:
-    """A lock that is renewed from the beginning of a `with` or `async with` block to its end.
+    """A distributed lock, which is renewed for as long as it is held. `Client.lock` creates one.
 
-    If it is lost before the end, an `async with` block is cancelled, and raises `LockLost`. A `with` block cannot be
-    stopped from outside, so it asks with `check()`. If somebody else may have held before its end, it raises `LockLost`
-    there, too.
+    Use it with `with`, with `async with`, as a decorator, or through `acquire` and `release`. Threads and tasks may
+    share one object: each entry is a separate acquire with its own token. A copy of the object holds nothing.
 
-    As a decorator it makes each call of a function, or of a coroutine function, such a block. A lock is for one block
-    at a time.
+    If the lock is lost, an `async with` block is cancelled and raises `LockLost`. A `with` block cannot be interrupted,
+    so it should call `check`, or use `lost` or the `on_lost` callback. It raises `LockLost` at its end if another client
+    may have held the lock in the meantime.
     """
 
-    def __init__(self, session: Callable[[], Session], request: Request, wait: float | None) -> None:
-        self._session = session
-        self._request = request
-        self._wait = wait
-        self._keeper: Keeper | None = None
-        self._task: asyncio.Task[Any] | None = None  # whose block it is, for as long as that may be cancelled
-        self._cancelling = 0  # how often others had cancelled the task before
-        self._cancelled = False  # by this lock
+    def __init__(self, client: Client, options: Options) -> None:
+        self._client = client
+        self._options = options
+        self._entries: dict[Entry, CancelOnLoss | None] = {}
+        """The active entries, oldest first."""
+        self._users: weakref.WeakSet[object] = weakref.WeakSet()
+        """The threads and tasks that have called `acquire`."""
 
     def __repr__(self) -> str:
         return f"<Lock {self.name!r}>"
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Lock, (self._client, self._options)
+
     @property
     def name(self) -> str:
-        """The semaphore's name."""
-        return self._request.name
+        """The name of the lock."""
+        return self._options.request.name
+
+    # The state of the caller's entry.
 
     def check(self) -> None:
-        """Raise `LockLost` if somebody else may hold it by now, by the clock, even right after a pause."""
-        keeper = self._held()
-        if keeper.lost:
-            raise keeper.why(self.name)
+        """Raise `LockLost` if the lock is lost. This reads the clock, so it is correct even right after a pause."""
+        lease = self._entry().lease
+        if lease.lost:
+            raise lease.loss()
+
+    @property
+    def lost(self) -> LossEvent:
+        """An event that is set when the lock is lost."""
+        return LossEvent(self._entry().lease)
 
     @property
     def hold(self) -> Hold:
-        """All that the cluster has said of the hold, as of its last touch."""
-        return cast("Hold", self._held().hold)
+        """The grant, as of its last renewal."""
+        return self._entry().lease.hold
 
     @property
     def token(self) -> int:
-        """Send it with each write under the lock, so that the resource can refuse those that come too late."""
+        """The fencing token. Send it with every write, so that the resource can reject writes of earlier holders."""
         return self.hold.token
 
     @property
     def fence(self) -> str:
-        """What belongs in each write in place of the token if several may hold at once."""
+        """The value to send instead of the token if the lock can have several holders."""
         return self.hold.fence
 
     @property
     def slots(self) -> tuple[int, ...]:
-        """Which of the permits it has, from 0 on. Nobody else has them meanwhile."""
+        """The numbers of the permits that the caller holds, starting at 0."""
         return self.hold.slots
 
-    def _held(self) -> Keeper:
-        if self._keeper is None or self._keeper.hold is None:
-            raise NotHeld("this lock is not held: it is only within its block", name=self.name)
-        return self._keeper
+    def owned(self) -> bool:
+        """Report whether the calling thread or task holds the lock through this object and has not lost it."""
+        caller = Caller.current()
+        return any(entry.caller == caller and not entry.lease.lost for entry in self._in_context())
 
-    def _begin(self, on_lost: Callable[[Keeper], None] = lambda _: None) -> Keeper:
-        if self._keeper is not None:
-            raise RuntimeError(f"{self!r} is in use: each block needs a lock of its own, from client.lock()")
-        session, request = self._session(), self._request
-        if not request.owner:
-            request = replace(request, owner=f"{socket.gethostname()}:{os.getpid()}")
-        self._keeper = Keeper(session.backend, self._acquire(session, request), on_lost)
-        return self._keeper
+    async def owned_async(self) -> bool:
+        """The same as `owned`, which never blocks."""
+        return self.owned()
 
-    def _acquire(self, session: Session, request: Request) -> Coroutine[Any, Any, tuple[Hold, float]]:
-        return session.acquire(request, self._wait)
+    def locked(self) -> bool:
+        """Report whether any client holds the lock. This sends a request, and the result may be out of date at once."""
+        return self._locked().result()
 
-    def _end(self) -> Future[bool]:
-        keeper, self._keeper = cast(Keeper, self._keeper), None
-        return keeper.leave()
+    async def locked_async(self) -> bool:
+        """The same as `locked`, for coroutines."""
+        return await self._locked()
+
+    def _locked(self) -> Answer[bool]:
+        return Answer(partial(self._client._session().backend.locked, self.name))
+
+    # Explicit acquire and release.
+
+    def acquire(self, blocking: bool = True, timeout: Seconds | None = None) -> bool:
+        """Acquire the lock. Return False if another holder had it for the whole wait.
+
+        `timeout` is the longest wait, as in `threading.Lock`, and -1 means no limit. The default is the `wait` of
+        `Client.lock`. With `blocking=False` the call does not wait.
+        """
+        wait = self._explicit_wait(blocking, timeout)
+        try:
+            self._enter(wait, None)
+        except LockHeld as error:
+            if wait != 0 and isinstance(error, SelfDeadlock):
+                raise
+            return False
+        return True
+
+    async def acquire_async(self, blocking: bool = True, timeout: Seconds | None = None) -> bool:
+        """The same as `acquire`, for coroutines. Unlike `async with`, it does not cancel the task after a loss."""
+        wait = self._explicit_wait(blocking, timeout)
+        try:
+            await self._enter_async(wait, None)
+        except LockHeld as error:
+            if wait != 0 and isinstance(error, SelfDeadlock):
+                raise
+            return False
+        return True
+
+    def release(self) -> None:
+        """Release the lock. Raises `NotHeld` if it is not held, and `LockLost` if it was lost before.
+
+        Another thread or task may release a lock from `acquire`, unless it has called `acquire` on this object itself.
+        """
+        self._exit(self._entry_to_release(), None)
+
+    async def release_async(self) -> None:
+        """The same as `release`, for coroutines."""
+        await self._exit_async(self._entry_to_release(), None)
+
+    def _explicit_wait(self, blocking: bool, timeout: Seconds | None) -> float | None:
+        self._users.add(Caller.current().key)
+        if not blocking:
+            if timeout not in (None, -1):
+                raise InvalidRequest("timeout cannot be combined with blocking=False", name=self.name)
+            return 0
+        if timeout is None:
+            return self._options.wait
+        return None if timeout == -1 else _arguments.wait("timeout", timeout)
+
+    # Blocks and decorators.
 
     def __enter__(self) -> Lock:
-        keeper = self._begin()
-        try:
-            keeper.held.result()
-            self.check()
-        except BaseException:  # KeyboardInterrupt, too
-            futures.wait([self._end()], UNDO_WITHIN)
-            raise
+        self._enter(self._options.wait, sys._getframe(1))
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        keeper = self._held()
-        if not self._end().result() and kind is None:
-            raise keeper.why(self.name)
+        self._exit(self._entry_of_block(sys._getframe(1)), kind)
 
     async def __aenter__(self) -> Lock:
-        loop = asyncio.get_running_loop()
-
-        def on_lost(keeper: Keeper) -> None:
-            with contextlib.suppress(RuntimeError):  # the loop is closed
-                loop.call_soon_threadsafe(self._cancel, keeper)
-
-        keeper = self._begin(on_lost)
-        try:
-            await self._wait_for(keeper)
-            self.check()
-        except BaseException:
-            await asyncio.wait({asyncio.wrap_future(self._end())}, timeout=UNDO_WITHIN)
-            raise
-        self._task, self._cancelled = asyncio.current_task(), False
-        self._cancelling = self._task.cancelling() if self._task else 0
+        entry = await self._enter_async(self._options.wait, sys._getframe(1))
+        if entry.caller.task:
+            self._entries[entry] = CancelOnLoss(entry.lease, entry.caller.task)
         return self
-
-    async def _wait_for(self, keeper: Keeper) -> None:
-        await asyncio.wrap_future(keeper.held)
-
-    def _cancel(self, keeper: Keeper) -> None:
-        """Cancel the block, unless it has ended, or another one has begun."""
-        if self._keeper is keeper and self._task:
-            self._cancelled = True
-            self._task.cancel(f"the lock {self.name!r} was lost")
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        keeper, task, cancelled = self._held(), self._task, self._cancelled
-        left, self._task = self._end(), None  # from here on it cannot be cancelled by this lock
-        if cancelled and task:
-            # As in asyncio.timeout: if others have cancelled the task, too, that is theirs to handle.
-            if task.uncancel() <= self._cancelling and kind in (None, asyncio.CancelledError):
-                raise keeper.why(self.name)
-        if not await asyncio.wrap_future(left) and kind is None:
-            raise keeper.why(self.name)
+        await self._exit_async(self._entry_of_block(sys._getframe(1)), kind)
 
     def __call__(self, function: F) -> F:
-        """Let each call of a function have a lock of its own."""
-        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-            raise TypeError(f"{function.__qualname__} is a generator, which would run after its lock was released")
+        """Decorate a function or coroutine function, so that each call holds the lock."""
+        return _decorator.decorate(function, lambda args, kwargs: self)
 
-        def lock() -> Lock:
-            return Lock(self._session, self._request, self._wait)
+    # Entering.
 
-        if inspect.iscoroutinefunction(function):
+    def _enter(self, wait: float | None, frame: FrameType | None) -> Entry:
+        entry = self._new_entry(wait, frame, blocking=True)
+        try:
+            if not entry.lease.acquired.done:
+                entry.lease.acquired.start().wait()
+            return self._activate(entry)
+        except BaseException:  # including KeyboardInterrupt and the exceptions that stop a greenlet
+            self._abandon(entry).wait()
+            raise
 
-            @functools.wraps(function)
-            async def call_async(*args: Any, **kwargs: Any) -> Any:
-                async with lock():
-                    return await function(*args, **kwargs)
+    async def _enter_async(self, wait: float | None, frame: FrameType | None) -> Entry:
+        entry = self._new_entry(wait, frame, blocking=False)
+        lease, loop = entry.lease, asyncio.get_running_loop()
+        try:
+            if not lease.acquired.done:
+                lease.acquired.subscribe(lambda: loop.is_closed() and lease.abandon())  # this task will never resume
+                lease.acquired.start()
+                await self._wait_for(lease)
+            return self._activate(entry)
+        except BaseException as error:
+            abandoned = self._abandon(entry)
+            if not isinstance(error, GeneratorExit):
+                await abandoned
+            raise
 
-            return cast(F, call_async)
+    def _new_entry(self, wait: float | None, frame: FrameType | None, *, blocking: bool) -> Entry:
+        caller, session, request = Caller.current(), self._client._session(), self._options.request
+        if self._options.reentrant:
+            for outer in _caller.in_context():
+                if outer.caller == caller and outer.lease.session is session and self._can_reenter(outer.lock):
+                    return Entry(self, outer.lease, caller, frame, outer.siblings)
+        if not request.owner:
+            request = Request(request.name, f"{socket.gethostname()}:{os.getpid()}", request.ttl, request.terms)
+        leases = _caller.blocked_by(caller, self.name, blocking=blocking)
+        enclosing = Enclosing(leases, _deadlock.enclosing_commands(self.name))
+        acquire = partial(self._acquire, session, request, Deadline.after(wait), enclosing)
+        return Entry(self, Lease(session, request, acquire, wind_down=self._options.wind_down), caller, frame, set())
 
-        @functools.wraps(function)
-        def call(*args: Any, **kwargs: Any) -> Any:
-            with lock():
-                return function(*args, **kwargs)
+    def _can_reenter(self, outer: Lock) -> bool:
+        if not outer._options.reentrant or outer.name != self.name:
+            return False
+        held, wanted = outer._options.request.terms, self._options.request.terms
+        return wanted.at_least <= held.at_least and replace(wanted, at_least=held.at_least) == held
 
-        return cast(F, call)
+    async def _acquire(self, session: Session, request: Request, deadline: Deadline, enclosing: Enclosing) -> Grant:
+        """Acquire on the I/O thread. A subclass may extend this and `_wait_for` to report progress."""
+        if enclosing:
+            return await _deadlock.acquire(session, request, deadline, enclosing)
+        return await session.acquire(request, deadline)
+
+    async def _wait_for(self, lease: Lease) -> None:
+        await lease.acquired
+
+    def _activate(self, entry: Entry) -> Entry:
+        lease = entry.lease
+        lease.acquired.result()
+        if lease.lost:
+            raise lease.loss()
+        if self._options.on_lost and len(entry.siblings) == 1:
+            call_on_loss(lease, self._options.on_lost)
+        self._entries[entry] = None
+        entry.activate()
+        return entry
+
+    def _abandon(self, entry: Entry) -> Promise[bool]:
+        """End an entry whose work never began."""
+        self._entries.pop(entry, None)
+        return entry.lease.abandon() if entry.close() else DONE
+
+    # Leaving. `kind` is the type of the exception that ends the work, which takes precedence over LockLost.
+
+    def _exit(self, entry: Entry, kind: type[BaseException] | None) -> None:
+        released = self._leave(entry)
+        if not released.done and _runtime.can_wait():
+            released.wait()
+        if kind is None and not entry.lease.was_intact:
+            raise entry.lease.loss()
+
+    async def _exit_async(self, entry: Entry, kind: type[BaseException] | None) -> None:
+        canceller = self._entries.get(entry)
+        cancelled_by_loss = canceller is not None and canceller.disarm()
+        released = self._leave(entry)
+        if cancelled_by_loss and kind in (None, asyncio.CancelledError):
+            raise entry.lease.loss()
+        if asyncio._get_running_loop() and _runtime.can_wait():  # not if the garbage collector closes the coroutine
+            await released
+        if kind is None and not entry.lease.was_intact:
+            raise entry.lease.loss()
+
+    def _leave(self, entry: Entry) -> Promise[bool]:
+        try:
+            del self._entries[entry]
+        except KeyError:
+            raise NotHeld("another thread has released the lock", name=self.name) from None
+        return entry.lease.release() if entry.close() else DONE
+
+    # Finding the caller's entry.
+
+    def _in_context(self) -> list[Entry]:
+        return [entry for entry in _caller.in_context() if entry.lock is self]
+
+    def _entry(self) -> Entry:
+        """Return the innermost entry of the current context, or else the only grant of this object."""
+        if entries := self._in_context():
+            return entries[-1]
+        entries = list(self._entries)
+        if not entries:
+            raise NotHeld("the lock is not held: enter its block or call acquire() first", name=self.name)
+        if any(entry.lease is not entries[0].lease for entry in entries):
+            text = "several threads or tasks hold this lock object, and the caller is none of them"
+            raise NotHeld(f"{text}: pass the token to it, or use one object for each holder", name=self.name)
+        return entries[-1]
+
+    def _entry_of_block(self, frame: FrameType) -> Entry:
+        """Return the entry that a `with` statement began. A generator may resume it in another thread or task."""
+        for entry in reversed(list(self._entries)):
+            if entry.frame is frame:
+                return entry
+        return self._entry()
+
+    def _entry_to_release(self) -> Entry:
+        entry, caller = self._entry(), Caller.current()
+        # A caller whose own acquire failed, or that releases twice, must not release the lock of the current holder.
+        if entry.caller != caller and (entry.frame or caller.key in self._users):
+            raise NotHeld("another thread or task holds the lock", name=self.name)
+        return entry
+
+
+def current_lock() -> Lock:
+    """Return the lock that the calling code entered last, for example through a decorator. Raises `NotHeld` if none."""
+    if entries := _caller.in_context():
+        return entries[-1].lock
+    raise NotHeld("the calling code holds no lock")

@@ -1,219 +1,218 @@
-"""A cluster in memory, for tests: the answers and the order of real nodes, without a network, files or failures."""
+"""An in-memory `Backend` for tests. It gives the responses of real nodes, and never fails."""
 
 from __future__ import annotations
 
 import asyncio
-import threading
-import time
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncGenerator, Collection, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from typing import NoReturn
 
-from semanode._backend import Attempt, Outcome
+from semanode import _clock, _limits
+from semanode._attempts import MAX_OPEN
+from semanode._backend import CALL_TIME, Attempt, Outcome, Request
 from semanode._errors import InvalidRequest, NotHeld
-from semanode._model import Change, EndedHold, Hold, Semaphore, Status, Terms, Waiter
-from semanode._semaphore import MAX_BESIDE, Held, Request, SemaphoreState, Ticket, validate, validate_text
+from semanode._model import Change, ClusterStatus, EndedHold, Hold, NodeStatus, Semaphore, Status, Waiter
+from semanode._semaphore import MAX_LISTED, AttemptID, Held, SemaphoreState, Ticket, validate, validate_text
 
-MAX_OPEN_ATTEMPTS = 1024
 MAX_ENDED = 1000
-"""How many ended holds are kept for somebody who watches. Who is further behind begins again."""
+"""How many ended locks are kept for a watcher. A watcher that falls further behind restarts."""
 PAGE = 1000
 LINGER = timedelta(seconds=5)
-"""How long a place in line is kept whose owner does not ask."""
+"""How long a queue position is kept between two requests of its waiter."""
 
 
 @dataclass(slots=True)
 class _Client:
-    """What is remembered of a client: how those attempts ended whose answers it may still wait for."""
+    """The results of the attempts that a client may still retry."""
 
     lowest_open: int = 1
     outcomes: dict[int, tuple[Status, Hold | None]] = field(default_factory=dict)
 
 
 class _Listener:
-    """Somebody who waits for changes, in any loop. They come from any thread."""
+    """A watcher or waiter that is notified of changes to names with a prefix."""
 
     def __init__(self, prefix: str) -> None:
         self.prefix = prefix
-        self._loop = asyncio.get_running_loop()
-        self._event = asyncio.Event()
         self.names: set[str] = set()
         self.ended: list[EndedHold] = []
+        self._event = asyncio.Event()
 
-    def tell(self, name: str) -> None:
+    def notify(self, name: str) -> None:
         self.names.add(name)
-        if not self._loop.is_closed():
-            self._loop.call_soon_threadsafe(self._event.set)
+        self._event.set()
 
-    async def wait(self, longest: timedelta | None) -> None:
-        """Wait until something has changed, or the time is over."""
-        try:
-            async with asyncio.timeout(None if longest is None else max(0.0, longest.total_seconds())):
+    async def wait(self, timeout: float | None) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
                 await self._event.wait()
-        except TimeoutError:
-            pass
         self._event.clear()
 
 
 class Memory:
-    """A `Backend` that keeps semaphores in this process.
+    """Any number of clients may share it, from one event loop.
 
-    Any number of clients may use one, from any loop. Its time is that of `clock`, in seconds, and what `advance` has
-    added. Holds grow old by it; how long somebody waits in line is real time.
+    Locks expire by its own clock, which `advance` moves. Waits take real time.
     """
 
-    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
-        self._clock = clock
-        self._began = datetime.now(UTC) - timedelta(seconds=clock())
-        self._lock = threading.RLock()  # guards what follows
+    short_wait = 0.001
+    identity = None
+
+    def __init__(self) -> None:
+        self._epoch = datetime.now(UTC)
+        self._offset = -_clock.monotonic()
         self._semaphores: dict[str, SemaphoreState] = {}
         self._clients: dict[str, _Client] = {}
         self._listeners: set[_Listener] = set()
         self._last_token = 0
+        self._limits: _limits.Limits | None = None
 
-    # What tests do with it.
+    def __deepcopy__(self, memo: object) -> Memory:
+        return self
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a FakeCluster cannot be pickled, because its locks exist only in this process")
+
+    # The controls for tests.
 
     def now(self) -> datetime:
         """Return the time of the cluster."""
-        return self._began + timedelta(seconds=self._clock())
+        return self._epoch + timedelta(seconds=self.clock())
 
     def advance(self, by: timedelta, keep: Collection[int] = ()) -> None:
-        """Let time pass at once. The holds with the tokens in `keep` are touched meanwhile."""
+        """Move the clock forward. The locks with the tokens in `keep` are renewed meanwhile."""
         if by < timedelta():
-            raise InvalidRequest(f"time does not go back: {by}")
-        with self._lock:
-            self._began += by
-            for semaphore in self._semaphores.values():
-                for held in semaphore.holds:
-                    if held.hold.token in keep and not held.finished:
-                        self._touch(held)
-            for name in list(self._semaphores):
-                self._settle(name)
-
-    def lose(self, name: str, token: int = 0) -> Hold:
-        """End a hold, the oldest if there is no token, as if it had not been touched in time."""
-        with self._lock:
-            held = self._find(name, token) if token else self._settle(name).first()
-            if held is None:
-                raise NotHeld("nobody holds it", name=name)
-            self._end(name, held, forced=False)
-            return held.hold
-
-    # The calls of a Backend.
-
-    async def acquire(
-        self, name: str, owner: str, timeout: timedelta, terms: Terms, attempt: Attempt, wait: timedelta
-    ) -> Outcome:
-        owner = owner or "127.0.0.1"  # as nodes do
-        validate(name, owner, timeout, terms)
-        request = Request(name, owner, timeout, terms, (attempt.client, attempt.number))
-        with self._lock:
-            outcome = self._repeated(request, self._admit(name, attempt), wait)
-            if outcome is not None:
-                return outcome
-            if wait <= timedelta():
-                return self._try(request)
-            ticket = self._ticket(request)
-            if ticket is None:
-                ticket = Ticket(request, self.now())
-                self._settle(name).line.append(ticket)
-                self._tell(name)
-            ticket.asking += 1
-        with self._listen(name) as listener:
-            try:
-                return await self._stand_in_line(ticket, wait, listener)
-            finally:
-                with self._lock:
-                    ticket.asking -= 1
-                    ticket.left = self.now()
-
-    async def undo(self, name: str, attempt: Attempt) -> None:
-        validate_text("name", name, 512)
-        with self._lock:
-            client = self._clients.setdefault(attempt.client, _Client())
-            if attempt.number >= client.lowest_open:
-                self._admit(name, attempt).outcomes.setdefault(attempt.number, (Status.RELEASED_IN_THE_MEAN_TIME, None))
-            semaphore, by = self._settle(name), (attempt.client, attempt.number)
-            semaphore.line = [t for t in semaphore.line if t.request.attempt != by]
-            for held in [h for h in semaphore.holds if h.attempt == by and not h.finished]:
-                semaphore.holds.remove(held)
-            self._tell(name)
+            raise InvalidRequest(f"time cannot move backward: {by}")
+        self._offset += by.total_seconds()
+        for semaphore in self._semaphores.values():
+            for held in semaphore.holds:
+                if held.hold.token in keep and not held.finished:
+                    self._renew(held)
+        for name in list(self._semaphores):
             self._settle(name)
 
-    async def touch(self, name: str, token: int, within: timedelta | None = None) -> Hold:
-        with self._lock:
-            held = self._find(name, token)
-            if held is None or held.finished:
-                raise _not_held(name)
-            self._touch(held)
-            return held.hold
+    def lose(self, name: str, token: int = 0) -> Hold:
+        """End a lock as if it had expired. Without a token, end the oldest one."""
+        held = self._find(name, token) if token else self._settle(name).first()
+        if held is None:
+            raise NotHeld("the lock is not held", name=name)
+        self._end(name, held, forced=False)
+        return held.hold
 
-    async def release(self, name: str, token: int) -> None:
-        with self._lock:
-            held = self._find(name, token)
-            if held is None:
-                raise _not_held(name)
-            if held.until <= self.now():
-                self._settle(name).holds.remove(held)
-                self._settle(name)
-            elif not held.finished:
-                held.finished, held.deadline = True, held.until
-                held.hold = replace(held.hold, expires_at=held.until)
-            self._tell(name)
+    # The methods of a Backend.
+
+    @property
+    def limits(self) -> _limits.Limits:
+        self._limits = _limits.shared(id(self))  # looked up each time, because a forked child has another loop
+        return self._limits
+
+    def clock(self) -> float:
+        return _clock.monotonic() + self._offset
+
+    async def acquire(self, request: Request, attempt: Attempt, wait: float = 0, within: float = CALL_TIME) -> Outcome:
+        request = replace(request, owner=request.owner or "127.0.0.1")  # as nodes do
+        validate(request)
+        name, by = request.name, (attempt.client, attempt.number)
+        self._admit(name, attempt)
+        if outcome := self._decided(name, by, waits=wait > 0):
+            return outcome
+        if wait <= 0:
+            return self._try(request, by)
+        ticket = self._ticket(name, by)
+        if ticket is None:
+            ticket = Ticket(request, by, self.now())
+            self._settle(name).queue.append(ticket)
+            self._notify(name)
+        ticket.calls += 1
+        try:
+            return await self._wait(ticket, wait)
+        finally:
+            ticket.calls -= 1
+            ticket.left = self.now()
+
+    async def undo(self, name: str, attempt: Attempt, within: float = CALL_TIME) -> None:
+        validate_text("name", name, 512)
+        client = self._clients.setdefault(attempt.client, _Client())
+        if attempt.number >= client.lowest_open:
+            self._admit(name, attempt).outcomes.setdefault(attempt.number, (Status.RELEASED_IN_THE_MEAN_TIME, None))
+        semaphore, by = self._settle(name), (attempt.client, attempt.number)
+        semaphore.queue = [t for t in semaphore.queue if t.attempt != by]
+        semaphore.holds = [h for h in semaphore.holds if h.attempt != by or h.finished]
+        self._notify(name)
+        self._settle(name)
+
+    async def renew(self, name: str, token: int, within: float = CALL_TIME) -> Hold:
+        held = self._find(name, token)
+        if held is None or held.finished:
+            raise _not_held(name)
+        self._renew(held)
+        return held.hold
+
+    async def release(self, name: str, token: int, within: float = CALL_TIME) -> bool:
+        held = self._find(name, token)
+        if held is None:
+            raise _not_held(name)
+        if held.until <= self.now():
+            self._settle(name).holds.remove(held)
+            self._settle(name)
+        elif not held.finished:
+            held.finished, held.deadline = True, held.until
+            held.hold = replace(held.hold, expires_at=held.until)
+        self._notify(name)
+        return True
 
     async def force_release(self, name: str, token: int) -> Hold:
-        with self._lock:
-            held = self._find(name, token)
-            if held is None:
-                raise _not_held(name)
-            self._end(name, held, forced=True)
-            return held.hold
+        held = self._find(name, token)
+        if held is None:
+            raise _not_held(name)
+        self._end(name, held, forced=True)
+        return held.hold
 
-    async def get(self, name: str, line: int) -> Semaphore:
+    async def get(self, name: str, line: int, within: float = CALL_TIME) -> Semaphore:
         validate_text("name", name, 512)
-        with self._lock:
-            return self._describe(name, line)
+        return self._describe(name, line)
+
+    async def locked(self, name: str) -> bool:
+        validate_text("name", name, 512)
+        return any(held.deadline > self.now() for held in self._settle(name).holds)
 
     async def list(self, prefix: str, after: str, line: int) -> tuple[list[Semaphore], str]:
-        with self._lock:
-            for name in list(self._semaphores):
-                self._settle(name)
-            names = sorted(n for n, s in self._semaphores.items() if s.holds and n.startswith(prefix) and n > after)
-            page = names[:PAGE]
-            return [self._describe(n, line) for n in page], page[-1] if len(names) > PAGE else ""
+        for name in list(self._semaphores):
+            self._settle(name)
+        names = sorted(n for n, s in self._semaphores.items() if s.holds and n.startswith(prefix) and n > after)
+        page = names[:PAGE]
+        return [self._describe(n, line) for n in page], page[-1] if len(names) > PAGE else ""
 
-    async def watch(self, prefix: str) -> AsyncIterator[Change]:
+    async def watch(self, prefix: str) -> AsyncGenerator[Change, None]:
         with self._listen(prefix) as listener:
             while True:
-                with self._lock:
-                    listener.names.clear()
-                    listener.ended.clear()
-                    held = sorted(n for n, s in self._semaphores.items() if s.holds and n.startswith(prefix))
-                    change = Change(
-                        restart=True, semaphores=tuple(self._describe(n, MAX_BESIDE) for n in held), synced=True
-                    )
+                listener.names.clear()
+                listener.ended.clear()
+                held = sorted(n for n, s in self._semaphores.items() if s.holds and n.startswith(prefix))
+                change = Change(True, tuple(self._describe(n, MAX_LISTED) for n in held), synced=True)
                 while len(change.ended) <= MAX_ENDED:
                     if change != Change():
                         yield change
                     await listener.wait(None)
-                    with self._lock:
-                        changed = tuple(self._describe(n, MAX_BESIDE) for n in sorted(listener.names))
-                        change = Change(semaphores=changed, ended=tuple(listener.ended))
-                        listener.names.clear()
-                        listener.ended.clear()
+                    changed = tuple(self._describe(n, MAX_LISTED) for n in sorted(listener.names))
+                    change = Change(semaphores=changed, ended=tuple(listener.ended))
+                    listener.names.clear()
+                    listener.ended.clear()
+
+    async def status(self) -> ClusterStatus:
+        return ClusterStatus("fake", (NodeStatus("n1", "", leader=True, state="leader", term=1),))
 
     async def close(self) -> None:
-        """Do nothing: other clients may use it."""
+        """Do nothing, because other clients may share this backend."""
 
-    # All that follows is called with the lock, but _listen and _stand_in_line.
+    # The state machine.
 
     def _admit(self, name: str, attempt: Attempt) -> _Client:
-        """Refuse attempts whose client has its answer already, and forget the answers that it says it has."""
-        if not 1 <= attempt.lowest_open <= attempt.number < attempt.lowest_open + MAX_OPEN_ATTEMPTS:
-            raise InvalidRequest(
-                f"attempt {attempt.number} does not go with the lowest open one, {attempt.lowest_open}", name=name
-            )
+        """Reject an attempt below the client's lowest open one, and forget the results below it."""
+        if not 1 <= attempt.lowest_open <= attempt.number < attempt.lowest_open + MAX_OPEN:
+            raise InvalidRequest(f"attempt {attempt.number} does not fit lowestOpen {attempt.lowest_open}", name=name)
         client = self._clients.setdefault(attempt.client, _Client())
         if attempt.lowest_open > client.lowest_open:
             client.lowest_open = attempt.lowest_open
@@ -222,153 +221,148 @@ class Memory:
             raise _finished(name)
         return client
 
-    def _repeated(self, request: Request, client: _Client, wait: timedelta) -> Outcome | None:
-        """Answer an attempt that was decided before."""
-        semaphore = self._settle(request.name)
+    def _decided(self, name: str, by: AttemptID, *, waits: bool) -> Outcome | None:
+        """Return the result of an attempt that has one already."""
+        semaphore = self._settle(name)
         for held in semaphore.holds:
-            if held.attempt == request.attempt and not held.finished:
-                held.untold = None
+            if held.attempt == by and not held.finished:
+                held.unclaimed = None
                 return Outcome(Status.ACQUIRED, held.hold)
-        status, hold = client.outcomes.get(request.attempt[1], (None, None))
-        if status is Status.ACQUIRED or status is Status.RELEASED_IN_THE_MEAN_TIME and wait > timedelta():
-            raise _finished(request.name)
-        return None if status is None else Outcome(status, hold, len(semaphore.line))
+        status, hold = self._clients[by[0]].outcomes.get(by[1], (None, None))
+        if status is Status.ACQUIRED or status is Status.RELEASED_IN_THE_MEAN_TIME and waits:
+            raise _finished(name)
+        return None if status is None else Outcome(status, hold, len(semaphore.queue))
 
-    def _try(self, request: Request) -> Outcome:
+    def _try(self, request: Request, by: AttemptID) -> Outcome:
         """Decide an acquire that does not wait."""
         semaphore = self._settle(request.name)
-        if not semaphore.line:
+        if not semaphore.queue:
             if semaphore.fits(request.terms):
-                return Outcome(Status.ACQUIRED, self._grant(request).hold)
-            overdue = semaphore.in_the_way(request.terms, self.now())
-            for held in overdue:
+                return Outcome(Status.ACQUIRED, self._grant(request, by).hold)
+            expired = semaphore.expired_blockers(request.terms, self.now())
+            for held in expired:
                 self._end(request.name, held, forced=False)
-            if overdue:
-                self._record(request, Status.FORCED_RELEASED, overdue[0].hold)
-                return Outcome(Status.FORCED_RELEASED, overdue[0].hold)
+            if expired:
+                self._record(by, Status.FORCED_RELEASED, expired[0].hold)
+                return Outcome(Status.FORCED_RELEASED, expired[0].hold)
         return self._refuse(request.name)
 
     def _refuse(self, name: str) -> Outcome:
         semaphore = self._settle(name)
         first = semaphore.first()
-        return Outcome(Status.OWNED_BY_SOMEONE_ELSE, first.hold if first else None, len(semaphore.line))
+        return Outcome(Status.OWNED_BY_SOMEONE_ELSE, first.hold if first else None, len(semaphore.queue))
 
-    async def _stand_in_line(self, ticket: Ticket, wait: timedelta, listener: _Listener) -> Outcome:
-        request, over = ticket.request, time.monotonic() + wait.total_seconds()
-        while True:
-            with self._lock:
-                self._settle(request.name)
-                if self._ticket(request) is None:  # granted, or undone
-                    outcome = self._repeated(request, self._clients[request.attempt[0]], wait)
-                    return outcome or self._refuse(request.name)
-                left = timedelta(seconds=over - time.monotonic())
-                if left <= timedelta():
-                    return self._refuse(request.name)
-                left = min([left, *(at - self.now() for at in self._next(request.name))])
-            await listener.wait(left)
+    async def _wait(self, ticket: Ticket, wait: float) -> Outcome:
+        name, end = ticket.request.name, _clock.monotonic() + wait
+        with self._listen(name) as listener:
+            while self._ticket(name, ticket.attempt):
+                left = end - _clock.monotonic()
+                if left <= 0:
+                    return self._refuse(name)
+                await listener.wait(min([left, *((at - self.now()).total_seconds() for at in self._timers(name))]))
+        return self._decided(name, ticket.attempt, waits=True) or self._refuse(name)
 
-    def _next(self, name: str) -> Iterator[datetime]:
-        """Tell when somebody in line may get in, or out, because time has passed."""
+    def _timers(self, name: str) -> Iterator[datetime]:
+        """Yield the future times at which the queue may move without a request."""
         semaphore, now = self._semaphores[name], self.now()
-        ends: Iterable[datetime | None] = [
+        times: Iterable[datetime | None] = [
             *(h.deadline for h in semaphore.holds),
-            *(h.untold and h.untold + LINGER for h in semaphore.holds),
-            *(t.left + LINGER for t in semaphore.line if t.left and not t.asking),
+            *(h.unclaimed and h.unclaimed + LINGER for h in semaphore.holds),
+            *(t.left + LINGER for t in semaphore.queue if t.left and not t.calls),
         ]
-        return (at for at in ends if at and at > now)
+        return (at for at in times if at and at > now)
 
     def _settle(self, name: str) -> SemaphoreState:
-        """Do what is due: end what is over, forget who has gone, and let in who is next."""
+        """Remove finished locks and departed waiters, then grant to the front of the queue."""
         semaphore, now = self._semaphores.setdefault(name, SemaphoreState()), self.now()
-        gone = [t for t in semaphore.line if not t.asking and t.left and t.left + LINGER <= now]
-        over = [h for h in semaphore.holds if h.finished and h.until <= now or h.untold and h.untold + LINGER <= now]
-        if gone or over:
-            semaphore.line = [t for t in semaphore.line if t not in gone]
+        cutoff = now - LINGER
+        departed = [t for t in semaphore.queue if not t.calls and t.left and t.left <= cutoff]
+        over = [h for h in semaphore.holds if h.finished and h.until <= now or h.unclaimed and h.unclaimed <= cutoff]
+        if departed or over:
+            semaphore.queue = [t for t in semaphore.queue if t not in departed]
             semaphore.holds = [h for h in semaphore.holds if h not in over]
-            self._tell(name)
-        while semaphore.line:
-            ticket = semaphore.line[0]
-            for held in semaphore.in_the_way(ticket.request.terms, now):
+            self._notify(name)
+        while semaphore.queue:
+            ticket = semaphore.queue[0]
+            for held in semaphore.expired_blockers(ticket.request.terms, now):
                 semaphore.holds.remove(held)
-                self._note_end(held, forced=False)
+                self._report_end(held, forced=False)
             if not semaphore.fits(ticket.request.terms):
                 break
-            semaphore.line.pop(0)
-            self._grant(ticket.request).untold = None if ticket.asking else now
+            semaphore.queue.pop(0)
+            self._grant(ticket.request, ticket.attempt).unclaimed = None if ticket.calls else now
         return semaphore
 
-    def _grant(self, request: Request) -> Held:
+    def _grant(self, request: Request, by: AttemptID) -> Held:
         self._last_token += 1
-        held = self._semaphores[request.name].grant(request, self._last_token, self.now())
-        self._record(request, Status.ACQUIRED, held.hold)
-        self._tell(request.name)
+        held = self._semaphores[request.name].grant(request, by, self._last_token, self.now())
+        self._record(by, Status.ACQUIRED, held.hold)
+        self._notify(request.name)
         return held
 
-    def _record(self, request: Request, status: Status, hold: Hold) -> None:
-        client, number = request.attempt
+    def _record(self, by: AttemptID, status: Status, hold: Hold) -> None:
+        client, number = by
         if number >= self._clients[client].lowest_open:
             self._clients[client].outcomes[number] = (status, hold)
 
-    def _touch(self, held: Held) -> None:
+    def _renew(self, held: Held) -> None:
         now = self.now()
         held.deadline = max(held.deadline, now + held.hold.timeout)
-        held.untold = None
+        held.unclaimed = None
         held.hold = replace(held.hold, expires_at=held.deadline, updated_at=now)
 
     def _end(self, name: str, held: Held, *, forced: bool) -> None:
-        """End a hold against the wish of its holder, and let in who is next."""
+        """End a lock that its holder has not released."""
         self._semaphores[name].holds.remove(held)
-        self._note_end(held, forced=forced)
+        self._report_end(held, forced=forced)
         self._settle(name)
 
-    def _note_end(self, held: Held, *, forced: bool) -> None:
+    def _report_end(self, held: Held, *, forced: bool) -> None:
         hold = held.hold
         if forced or not held.finished:
             ended = EndedHold(hold.name, hold.owner, hold.token, forced, self.now())
             for listener in self._listeners:
                 if hold.name.startswith(listener.prefix) and len(listener.ended) <= MAX_ENDED:
                     listener.ended.append(ended)
-        self._tell(hold.name)
+        self._notify(hold.name)
 
     def _find(self, name: str, token: int) -> Held | None:
         validate_text("name", name, 512)
         if token < 1:
-            raise InvalidRequest(f"token is {token}, and has to be that of a hold", name=name)
+            raise InvalidRequest(f"invalid token {token}: must be the token of a lock", name=name)
         return next((h for h in self._settle(name).holds if h.hold.token == token), None)
 
-    def _ticket(self, request: Request) -> Ticket | None:
-        return next((t for t in self._settle(request.name).line if t.request.attempt == request.attempt), None)
+    def _ticket(self, name: str, by: AttemptID) -> Ticket | None:
+        return next((t for t in self._settle(name).queue if t.attempt == by), None)
 
     def _describe(self, name: str, line: int) -> Semaphore:
         semaphore = self._settle(name)
         return Semaphore(
             name,
-            tuple(h.hold for h in semaphore.holds[:MAX_BESIDE]),
+            tuple(h.hold for h in semaphore.holds[:MAX_LISTED]),
             len(semaphore.holds),
-            tuple(Waiter(i, t.request.owner, t.since) for i, t in enumerate(semaphore.line[:line], 1)),
-            len(semaphore.line),
+            tuple(Waiter(i, t.request.owner, t.since) for i, t in enumerate(semaphore.queue[:line], 1)),
+            len(semaphore.queue),
         )
 
-    def _tell(self, name: str) -> None:
+    def _notify(self, name: str) -> None:
         for listener in self._listeners:
             if name.startswith(listener.prefix):
-                listener.tell(name)
+                listener.notify(name)
 
     @contextmanager
     def _listen(self, prefix: str) -> Iterator[_Listener]:
         listener = _Listener(prefix)
-        with self._lock:
-            self._listeners.add(listener)
+        self._listeners.add(listener)
         try:
             yield listener
         finally:
-            with self._lock:
-                self._listeners.discard(listener)
+            self._listeners.discard(listener)
 
 
 def _not_held(name: str) -> NotHeld:
-    return NotHeld("there is no hold with this token, or not any more: whoever had it must stop its work", name=name)
+    return NotHeld("no lock with this token is held: its holder must stop working", name=name)
 
 
 def _finished(name: str) -> NotHeld:
-    return NotHeld("this attempt has had its hold, and that has ended: make a new one to acquire again", name=name)
+    return NotHeld("the lock of this attempt has ended: use a new attempt to acquire again", name=name)

@@ -1,14 +1,15 @@
-"""What the cluster tells of semaphores. All of it is immutable."""
+"""The values that the cluster returns. All of them are immutable and can be pickled."""
 
 from __future__ import annotations
 
 import enum
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 
 class Status(enum.Enum):
-    """The answers to an acquire, as the protocol calls them."""
+    """The result of an acquire request, as the protocol names it."""
 
     ACQUIRED = "ACQUIRED"
     RELEASED_IN_THE_MEAN_TIME = "RELEASED_IN_THE_MEAN_TIME"
@@ -18,82 +19,123 @@ class Status(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """Beside whom somebody may hold. Without any, a hold is an exclusive lock."""
+    """The sharing options of a lock. The defaults describe an exclusive lock."""
 
     permits: int = 1
-    """How many permits may be taken at once, the own ones included."""
+    """The permit limit: how many permits all holders together may take."""
     weight: int = 1
-    """How many of them the hold takes."""
+    """The number of permits that this holder takes."""
     shared: bool = False
-    """It tolerates any number of others that are shared, too, as readers do."""
+    """Whether this is a shared (read) lock, which any number of other shared holders may have concurrently."""
     at_least: timedelta = timedelta()
-    """How long it lasts even if it is released earlier."""
+    """The minimum hold time: the lock stays held this long even if it is released earlier."""
+
+
+def fit_together(holders: Collection[Terms]) -> bool:
+    """Report whether all of these may hold one lock concurrently. The smallest permit limit applies."""
+    limits = [terms.permits for terms in holders if not terms.shared]
+    return not limits or sum(terms.weight for terms in holders) <= min(limits)
 
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """Somebody's hold of a semaphore. The times are for people: clocks of machines differ."""
+    """One grant of a lock. Its timestamps come from the cluster's wall clock and are only informational."""
 
     name: str
     owner: str
     token: int
-    """Rises with each hold, so that a resource can refuse writes of earlier ones. 0: the caller may not know it."""
+    """The fencing token, which increases with every grant. It is 0 if the caller lacks permission to read it."""
     timeout: timedelta
+    """The TTL."""
     expires_at: datetime | None = None
     created_at: datetime | None = None
     updated_at: datetime | None = None
-    """When it was last touched."""
+    """The time of the last renewal."""
     slots: tuple[int, ...] = ()
-    """Which of the permits it has, from 0 on. Nobody else has them meanwhile."""
+    """The numbers of the permits that it holds, starting at 0. No concurrent holder has the same numbers."""
     fence: str = ""
-    """What a resource compares in place of the token if several hold at once."""
+    """The value that a resource checks instead of the token if the lock has several holders."""
     terms: Terms = Terms()
 
 
 @dataclass(frozen=True, slots=True)
 class Waiter:
-    """Somebody who waits in line."""
+    """A request in the queue of a lock."""
 
     position: int
-    """1 is next."""
+    """The queue position. The waiter at position 1 is served next."""
     owner: str
     since: datetime
 
 
 @dataclass(frozen=True, slots=True)
 class Semaphore:
-    """Who holds a name, and who waits for it."""
+    """The holders and the queue of one name."""
 
     name: str
     holders: tuple[Hold, ...] = ()
-    """The oldest first, at most 100."""
+    """Up to 100 holders, oldest first."""
     holding: int = 0
-    """How many hold. 0: it is free."""
+    """The number of holders. It is 0 if the lock is free."""
     line: tuple[Waiter, ...] = ()
+    """The front of the queue, as many waiters as were requested."""
     waiting: int = 0
-    """How many wait in line."""
+    """The number of waiters."""
 
 
 @dataclass(frozen=True, slots=True)
 class EndedHold:
-    """A hold that ended otherwise than by its holder's wish."""
+    """A lock that expired or was released by force."""
 
     name: str
     owner: str
     token: int
     forced: bool
-    """By an administrator. Otherwise its time was over."""
+    """True if it was released by force, False if it expired."""
     at: datetime
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One step of a watch: first all that there is, in one or several, then what has changed."""
+    """One event of a watch. The first events carry the current state, and later ones carry changes."""
 
     restart: bool = False
-    """What was told before counts no more. All of it is told again, up to `synced`."""
+    """The watcher must discard its state. The whole state follows, up to the event with `synced`."""
     semaphores: tuple[Semaphore, ...] = ()
-    """Each replaces what was told of its name."""
+    """Each entry replaces the watcher's state for that name."""
     ended: tuple[EndedHold, ...] = ()
     synced: bool = False
-    """All that there was has been told."""
+    """The watcher now has the whole state."""
+
+
+@dataclass(frozen=True, slots=True)
+class NodeStatus:
+    """The state of one node."""
+
+    id: str
+    address: str
+    """The address at which the node serves clients."""
+    leader: bool
+    state: str
+    """The Raft state, or "unreachable"."""
+    raft_address: str = ""
+    term: int = 0
+    commit_index: int = 0
+    applied_index: int = 0
+    error: str = ""
+    """Why the node is unreachable."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterStatus:
+    """The state of the cluster, as one node sees it."""
+
+    cluster_id: str
+    nodes: tuple[NodeStatus, ...]
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def leader(self) -> NodeStatus | None:
+        """The leader with the highest term, or None if there is no leader."""
+        leaders = [node for node in self.nodes if node.leader]
+        return max(leaders, key=lambda node: node.term) if leaders else None

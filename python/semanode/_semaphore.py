@@ -1,4 +1,4 @@
-"""One semaphore of the cluster in memory: who holds it, who waits, and who may hold beside whom."""
+"""One lock of the in-memory cluster: its holders, its queue and the grant rule."""
 
 from __future__ import annotations
 
@@ -7,99 +7,87 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
+from semanode._backend import Request
 from semanode._errors import InvalidRequest
-from semanode._model import Hold, Terms
+from semanode._model import Hold, Terms, fit_together
 
 MAX_PERMITS = 10_000
-MAX_BESIDE = 100
-"""How many other holders a fence names, and how many holders are told of a semaphore."""
-MIN_TIMEOUT, MAX_TIMEOUT = timedelta(milliseconds=100), timedelta(days=7)
+MAX_LISTED = 100
+"""How many other holders a fence names, and how many holders a response lists."""
+MIN_TTL, MAX_TTL = timedelta(milliseconds=100), timedelta(days=7)
 
 
-@dataclass(frozen=True, slots=True)
-class Request:
-    """An acquire, as it stands in line and behind a hold."""
-
-    name: str
-    owner: str
-    timeout: timedelta
-    terms: Terms
-    attempt: tuple[str, int]
+AttemptID = tuple[str, int]
 
 
 @dataclass(slots=True)
 class Held:
-    """A hold, and what only the cluster knows of it."""
+    """A grant, with the state that only the cluster has."""
 
     hold: Hold
     deadline: datetime
-    attempt: tuple[str, int]
+    attempt: AttemptID
     until: datetime
-    """The end of its least duration."""
+    """The end of the minimum hold time."""
     finished: bool = False
-    """It was released before that."""
-    untold: datetime | None = None
-    """When it was granted to somebody who did not ask just then, and does not know of it yet."""
-
-    @property
-    def weight(self) -> int:
-        return self.hold.terms.weight
+    """It was released before `until`."""
+    unclaimed: datetime | None = None
+    """The time of the grant, if its waiter had no request in progress and has not returned since."""
 
     @property
     def identity(self) -> int:
-        """What a resource knows the holder by: the first number of its fence."""
+        """The number by which a resource identifies the holder: the first one of its fence."""
         return int(self.hold.fence.split(",")[0])
 
 
 @dataclass(slots=True)
 class Ticket:
-    """A place in line."""
+    """A waiter in the queue."""
 
     request: Request
+    attempt: AttemptID
     since: datetime
-    asking: int = 0
-    """How many calls wait for it now: a repeated one may come before the first has ended."""
+    calls: int = 0
+    """The number of calls that wait for it. A retry may arrive before the first call has ended."""
     left: datetime | None = None
-    """When the last of them ended."""
+    """When the last call ended."""
 
 
 @dataclass(slots=True)
 class SemaphoreState:
     holds: list[Held] = field(default_factory=list)
-    """In the order of their grants."""
-    line: list[Ticket] = field(default_factory=list)
+    """Oldest first."""
+    queue: list[Ticket] = field(default_factory=list)
 
     def fits(self, terms: Terms, without: Collection[int] = ()) -> bool:
-        """Tell whether somebody may hold beside all who hold now: the strictest of them counts."""
-        stay = [h for h in self.holds if h.hold.token not in without]
-        limits = [t.permits for t in [terms, *(h.hold.terms for h in stay)] if not t.shared]
-        return not limits or terms.weight + sum(h.weight for h in stay) <= min(limits)
+        """Report whether a request can be granted, ignoring the holders with the tokens in `without`."""
+        return fit_together([terms, *(h.hold.terms for h in self.holds if h.hold.token not in without)])
 
-    def in_the_way(self, terms: Terms, now: datetime) -> list[Held]:
-        """Return the overdue holds that have to end to let somebody in: no more than it takes, none if it is no use."""
-        overdue = sorted((h for h in self.holds if not h.finished and h.deadline <= now), key=lambda h: h.deadline)
-        for count in range(len(overdue) + 1):
-            if self.fits(terms, {h.hold.token for h in overdue[:count]}):
-                return overdue[:count]
+    def expired_blockers(self, terms: Terms, now: datetime) -> list[Held]:
+        """Return the fewest expired locks whose removal lets a request in, or none if that does not suffice."""
+        expired = sorted((h for h in self.holds if not h.finished and h.deadline <= now), key=lambda h: h.deadline)
+        for count in range(len(expired) + 1):
+            if self.fits(terms, {h.hold.token for h in expired[:count]}):
+                return expired[:count]
         return []
 
     def first(self) -> Held | None:
-        """Return the oldest hold, but one that was released only if all are."""
+        """Return the oldest holder, preferring those that have not released."""
         return next((h for h in self.holds if not h.finished), self.holds[0] if self.holds else None)
 
-    def grant(self, request: Request, token: int, now: datetime) -> Held:
-        """Add a hold, with the lowest slots that nobody has, and a fence that names all who work beside it."""
+    def grant(self, request: Request, attempt: AttemptID, token: int, now: datetime) -> Held:
+        """Add a holder, with the lowest free slots and a fence that names all concurrent holders."""
         taken = {slot for h in self.holds for slot in h.hold.slots}
         free = (slot for slot in range(MAX_PERMITS) if slot not in taken)
-        beside = [h.identity for h in self.holds if not h.finished]
-        fence = [min(beside)] if len(beside) > MAX_BESIDE else sorted({token, *beside}, reverse=True)
+        concurrent = [h.identity for h in self.holds if not h.finished]
+        fence = [min(concurrent)] if len(concurrent) > MAX_LISTED else sorted({token, *concurrent}, reverse=True)
         until = now + request.terms.at_least
-        deadline = max(now + request.timeout, until)
+        deadline = max(now + request.ttl, until)
         hold = Hold(
             name=request.name,
             owner=request.owner,
             token=token,
-            timeout=request.timeout,
+            timeout=request.ttl,
             expires_at=deadline,
             created_at=now,
             updated_at=now,
@@ -107,38 +95,36 @@ class SemaphoreState:
             fence=",".join(map(str, fence)),
             terms=request.terms,
         )
-        held = Held(hold, deadline, request.attempt, until)
+        held = Held(hold, deadline, attempt, until)
         self.holds.append(held)
         return held
 
 
-def validate(name: str, owner: str, timeout: timedelta, terms: Terms) -> None:
-    """Raise `InvalidRequest` if a cluster would refuse such an acquire."""
-    validate_text("name", name, 512)
-    validate_text("owner", owner, 256)
+def validate(request: Request) -> None:
+    """Raise `InvalidRequest` if a cluster would reject the request."""
+    validate_text("name", request.name, 512)
+    validate_text("owner", request.owner, 256)
+    ttl, terms = request.ttl, request.terms
     rules = [
-        (MIN_TIMEOUT <= timeout <= MAX_TIMEOUT, f"timeout is {timeout}, and may be 100 ms to 7 days"),
-        (1 <= terms.permits <= MAX_PERMITS, f"permits is {terms.permits}, and may be 1 to {MAX_PERMITS}"),
-        (not terms.shared or terms.permits == 1, "permits do not go with shared, which tolerates any number"),
-        (1 <= terms.weight <= MAX_PERMITS, f"weight is {terms.weight}, and may be 1 to {MAX_PERMITS}"),
-        (
-            terms.shared or terms.weight <= terms.permits,
-            f"weight is {terms.weight}, and may be the permits, {terms.permits}, at most",
-        ),
-        (timedelta() <= terms.at_least <= MAX_TIMEOUT, f"at_least is {terms.at_least}, and may be up to 7 days"),
+        (MIN_TTL <= ttl <= MAX_TTL, f"invalid timeout {ttl}: the TTL must be between 100 ms and 7 days"),
+        (1 <= terms.permits <= MAX_PERMITS, f"invalid permits {terms.permits}: must be between 1 and {MAX_PERMITS}"),
+        (not terms.shared or terms.permits == 1, "permits cannot be combined with shared, which has no limit"),
+        (1 <= terms.weight <= MAX_PERMITS, f"invalid weight {terms.weight}: must be between 1 and {MAX_PERMITS}"),
+        (terms.shared or terms.weight <= terms.permits, f"invalid weight {terms.weight}: must not exceed permits"),
+        (timedelta() <= terms.at_least <= MAX_TTL, f"invalid at_least {terms.at_least}: must be at most 7 days"),
     ]
-    for fulfilled, fault in rules:
-        if not fulfilled:
-            raise InvalidRequest(fault, name=name)
+    for valid, message in rules:
+        if not valid:
+            raise InvalidRequest(message, name=request.name)
 
 
 def validate_text(field: str, text: str, longest: int) -> None:
-    """Raise `InvalidRequest` unless a text may be a name or an owner."""
+    """Raise `InvalidRequest` unless the text is valid as a name or owner."""
     try:
         size = len(text.encode())
     except UnicodeEncodeError:
         size = 0
     if not 1 <= size <= longest or any(unicodedata.category(c) == "Cc" for c in text):
         raise InvalidRequest(
-            f"{field} is {text[:64]!r}, and has to be 1 to {longest} bytes of UTF-8 without control characters"
+            f"invalid {field} {text[:64]!r}: must be 1 to {longest} bytes of UTF-8 without control characters"
         )

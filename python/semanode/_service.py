@@ -2,45 +2,45 @@
 
 from __future__ import annotations
 
-import asyncio
 import enum
 import inspect
 import math
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
-from semanode import _background, _clock
-from semanode._backend import Outcome
-from semanode._client import Client, Path
-from semanode._errors import InvalidRequest, NotHeld, OutcomeUnknown, SemaError, Unavailable
-from semanode._lock import UNDO_WITHIN, Keeper, Lock
-from semanode._model import Hold, Status, Terms
-from semanode._session import PIECE, Request, Session
-
-if TYPE_CHECKING:
-    from semanode._backend import Backend
+from semanode import _arguments, _clock, _process, _runtime
+from semanode._backend import CALL_TIME, Backend, Outcome, Request
+from semanode._client import Client
+from semanode._credentials import Path
+from semanode._errors import Denied, InvalidRequest, NotHeld, OutcomeUnknown
+from semanode._isolate import ReportingLock
+from semanode._lease import Lease
+from semanode._lock import Lock, Options
+from semanode._model import Hold, Status
+from semanode._promise import Promise
+from semanode._results import Answer
+from semanode._session import Deadline, Grant, Session
 
 T = TypeVar("T")
 
-SHORTEST_SLEEP = 0.1
-
 
 class SemaphoreStatusEnu(enum.Enum):
-    """The answers to an acquire.
+    """The result of an acquire.
 
-    Programs bring their own copy of this enum. Its members are equal to those here of the same value, from both sides,
-    and are found in a dict by them.
+    A program may have its own copy of this enum. Members with the same value compare and hash as equal.
     """
 
     ACQUIRED = 1
-    """It is yours."""
+    """The caller holds the semaphore."""
     RELEASE_IN_THE_MEAN_TIME = 2
-    """It was released just now. It is not yours: try again at once."""
+    """The semaphore was released just now. The caller does not hold it, and should retry at once."""
     OWNED_BY_SOMEONE_ELSE = 3
+    """Another owner holds the semaphore."""
     FORCED_RELEASE = 4
-    """The last owner did not come back in time, and this call ended its hold. It is not yours: try again at once."""
+    """This call removed an expired lock. The caller does not hold the semaphore, and should retry at once."""
 
     RELEASED_IN_THE_MEAN_TIME = 2  # noqa: PIE796, the protocol's name
     FORCED_RELEASED = 4  # noqa: PIE796
@@ -51,13 +51,13 @@ class SemaphoreStatusEnu(enum.Enum):
         return NotImplemented
 
     def __hash__(self) -> int:
-        return hash(self.name)  # as every Enum has it
+        return hash(self.name)  # the same hash as any other Enum
 
 
 if TYPE_CHECKING:
 
     class AnyStatus(Any):  # type: ignore[misc]
-        """A member of `SemaphoreStatusEnu`, which type checkers accept for one of a program's own enum, too."""
+        """A member of `SemaphoreStatusEnu`, which type checkers also accept as a member of a program's own enum."""
 
         name: str
         value: int
@@ -72,10 +72,7 @@ else:
 
 @dataclass(frozen=True)
 class SemaphoreInfo:
-    """A semaphore that somebody holds, or has held until just now.
-
-    The times are for people: clocks of machines differ.
-    """
+    """The current or previous holder of a semaphore. The timestamps are only informational."""
 
     status: AnyStatus
     name: str
@@ -85,24 +82,28 @@ class SemaphoreInfo:
     create_date_utc: datetime
     update_date_utc: datetime
     token: int = 0
-    """If it is yours: rises with each hold, so that a resource can refuse writes of earlier ones."""
+    """The fencing token if the caller holds the semaphore, and otherwise 0."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Own:
-    """A hold of a service object."""
+    """A lock that a service object has acquired."""
 
     token: int
-    ended: float
-    """When it has ended for sure, unless it is touched."""
+    valid_until: float
+    """The end of its lease."""
+    forget_after: float
+    """A time by which it has certainly expired, unless it is renewed."""
+    maybe_released: bool = False
+    """A release that was sent during the lease had an unknown outcome."""
 
 
 class SemaphoreService:
-    """Acquires semaphores by their names, for one process.
+    """Acquires semaphores by name.
 
-    The cluster knows a hold by its token, not by its name. So `touch_semaphore_async` and `release_semaphore_async`
-    work with the object that has acquired, in all threads and event loops of its process. Another object needs the
-    token first: see `adopt`.
+    The cluster identifies a lock by its token, which this object remembers. `touch_semaphore_async` and
+    `release_semaphore_async` therefore work through the object that acquired, in any thread or event loop of its
+    process. Any other object, including a copy, must `adopt` the token first.
     """
 
     def __init__(
@@ -115,56 +116,94 @@ class SemaphoreService:
         token: str | Callable[[], str] | None = None,
         token_file: Path | None = None,
         status_enum: type[enum.Enum] = SemaphoreStatusEnu,
+        give_up_after_timeout: bool = False,
         backend: Backend | None = None,
     ) -> None:
-        """The arguments are those of `Client`. Nothing is sent yet.
+        """Take the arguments of `Client`, and two more.
 
-        A program that brings its own copy of `SemaphoreStatusEnu`, and compares by `is`, gives it here.
+        Args:
+            status_enum: The program's own copy of `SemaphoreStatusEnu`, if it compares members with `is`.
+            give_up_after_timeout: Make `isolate_work_async` raise `LockHeld` after waiting for its `timeout`, as the
+                specification describes. By default `timeout` is only the TTL, and the wait has no limit.
         """
         self.client = Client(endpoints, ca=ca, cert=cert, key=key, token=token, token_file=token_file, backend=backend)
-        """For all that the specification does not have."""
+        """The underlying client, for features that the specification lacks."""
         self._status_enum = status_enum
-        self._own: dict[str, _Own] = {}
-        self._most = 1000  # how many of them there are before the ended ones are looked for
+        self._give_up = give_up_after_timeout
+        self._own_by_process: dict[_process.Process, dict[str, _Own]] = {}
+        self._prune_at = 1000
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "_own_by_process": {}}
 
     async def acquire_semaphore_async(self, name: str, owner: str, timeout: timedelta) -> SemaphoreInfo:
-        """Try to acquire a semaphore, once. Only the status ACQUIRED means that it is yours.
+        """Try once to acquire a semaphore. The caller holds it only if the status is ACQUIRED.
 
-        Then it is until the timeout is over, counted from before this call. Touch it earlier to keep it.
+        `timeout` is the TTL, counted from before this call. The lock is not renewed: use `touch_semaphore_async`.
         """
-        session, request = self.client._session(), Request(name, owner, timeout, Terms())
-        keeper = Keeper(session.backend, _try(session, request), renew=False)
+        session, request = self.client._session(), _request(name, owner, timeout)
+        lease = Lease(session, request, partial(_try_once, session, request), renew=False)
         try:
-            await asyncio.wrap_future(keeper.held)
+            await lease.acquired.start()
+            lease.acquired.result()
         except _Refused as refused:
             return self._to_info(refused.outcome, request)
-        except BaseException:  # whoever is cancelled does not learn whether it was acquired
-            await asyncio.wait({asyncio.wrap_future(keeper.leave())}, timeout=UNDO_WITHIN)
+        except BaseException:  # a cancelled caller never learns whether it has the lock
+            await lease.abandon()
             raise
-        assert keeper.hold
-        self._note(keeper.hold)
-        return self._to_info(Outcome(Status.ACQUIRED, keeper.hold), request)
+        assert lease.grant
+        self._remember(lease.hold, lease.grant.since)
+        return self._to_info(Outcome(Status.ACQUIRED, lease.hold), request)
 
     async def touch_semaphore_async(self, name: str) -> None:
-        """Let the timeout start again. Raises `NotHeld` if the hold has ended: then stop the work."""
-        self._note(await _background.run(self._backend.touch(name, self._token(name, "touch"))))
+        """Renew the lock. Raises `NotHeld` if it has ended, in which case the work must stop."""
+        own = self._own.get(name := _arguments.text("name", name))
+        if own is None:
+            raise _not_acquired(name, "touch")
+        since = _clock.now()
+        self._remember(await Answer(partial(self._backend.renew, name, own.token)), since)
 
     async def release_semaphore_async(self, name: str) -> None:
-        """Let others have the semaphore.
+        """Release a semaphore. Without a lock to release, this returns normally if the semaphore is free.
 
-        Raises `NotHeld` if that has no effect, because it was not acquired through this object, or because the hold has
-        ended before.
+        Raises `NotHeld` if another owner holds the semaphore, or if the caller's own lock was lost.
         """
-        token = self._token(name, "release")
+        own = self._own.get(name := _arguments.text("name", name))
+        if own is None:
+            try:
+                if not (await self.client.get(name)).holding:
+                    return
+            except Denied:  # the caller may not find out
+                pass
+            raise _not_acquired(name, "release")
+        released: Promise[None] = Promise()
+        _runtime.clean_up(partial(self._release, name, own, _clock.now() < own.valid_until, released), CALL_TIME)
+        await released
+        released.result()
+
+    async def _release(self, name: str, own: _Own, valid: bool, released: Promise[None]) -> None:
+        """Release on the I/O thread, which continues if the caller is cancelled."""
         try:
-            await asyncio.wrap_future(_background.errand(self._backend.release(name, token)))
-        except NotHeld:
-            self._forget(name, token)
-            raise
-        self._forget(name, token)
+            try:
+                confirmed = await self._backend.release(name, own.token)
+            except NotHeld:
+                if not own.maybe_released:
+                    raise
+                confirmed = False
+            if not (confirmed or valid or own.maybe_released):
+                raise NotHeld("the lock may have expired before it was released", name=name)
+        except Exception as error:
+            if isinstance(error, NotHeld):
+                self._forget(name, own.token)
+            elif isinstance(error, OutcomeUnknown) and valid and self._own.get(name) is own:
+                self._own[name] = replace(own, maybe_released=True)
+            released.reject(error)
+        else:
+            self._forget(name, own.token)
+            released.resolve(None)
 
     async def get_semaphore_async(self, name: str) -> SemaphoreInfo | None:
-        """Tell who holds a semaphore. None: nobody does."""
+        """Return the holder of a semaphore, or None if it is free."""
         holders = (await self.client.get(name)).holders
         own = self._own.get(name)
         for hold in holders:
@@ -203,39 +242,47 @@ class SemaphoreService:
         notify: Callable[[str], None] | None = None,
         sleep_between_attempts: timedelta = timedelta(seconds=15),
     ) -> Any:
-        """Acquire a semaphore, do the work, release the semaphore, and return what the work has returned.
+        """Acquire a semaphore, run the work, release the semaphore, and return the result of the work.
 
-        Meanwhile the hold is renewed. If it is lost nevertheless, the work is cancelled, and `LockLost` raised.
+        `timeout` is the TTL. It limits the wait only if the service was created with `give_up_after_timeout=True`.
+        The lock is renewed during the work. If it is lost, the work is cancelled and `LockLost` is raised.
 
-        While somebody else holds it, this waits in line, first come, first served. `notify` is told why, in one line,
-        at once and then after each `sleep_between_attempts`.
+        While another owner holds the semaphore, the call waits in its queue. `notify` gets a line of text at once, and
+        another one after each `sleep_between_attempts`.
         """
-        if sleep_between_attempts < timedelta():
-            raise InvalidRequest(f"sleep_between_attempts is {sleep_between_attempts}, and has to be 0 or more")
-        request = Request(semaphore_name, owner, timeout, Terms())
-        async with _IsolatingLock(self.client._session, request, sleep_between_attempts, notify) as lock:
-            self._note(lock.hold)
+        interval = _arguments.seconds("sleep_between_attempts", sleep_between_attempts)
+        if interval < 0:
+            raise InvalidRequest(f"sleep_between_attempts must be 0 or more, not {sleep_between_attempts}")
+        request = _request(semaphore_name, owner, timeout)
+        options = Options(request, wait=request.ttl.total_seconds() if self._give_up else None)
+        lock = ReportingLock(self.client, options, notify, interval) if notify else Lock(self.client, options)
+        async with lock:
+            self._own[request.name] = _Own(lock.token, math.inf, math.inf)
             try:
                 result = work_async()
                 return await result if inspect.isawaitable(result) else result
             finally:
-                self._forget(semaphore_name, lock.token)
+                self._forget(request.name, lock.token)
 
     def adopt(self, name: str, token: int) -> None:
-        """Let this object touch and release a hold of another one, of another process too.
+        """Let this object renew and release a lock that another object or process acquired.
 
-        The token is that of the `SemaphoreInfo` with which it was acquired.
+        `token` comes from the `SemaphoreInfo` of the acquire.
         """
-        self._own[name] = _Own(token, math.inf)
+        self._own[_arguments.text("name", name)] = _Own(token, -math.inf, math.inf)
+
+    @property
+    def _own(self) -> dict[str, _Own]:
+        return self._own_by_process.setdefault(_process.current(), {})
 
     @property
     def _backend(self) -> Backend:
         return self.client._session().backend
 
     def _to_info(self, outcome: Outcome, request: Request | None = None) -> SemaphoreInfo:
-        """Return what is known. Of a hold that has ended in the meantime there may be nothing: then its times are now."""
+        """Convert an outcome. If the holder is unknown, the timestamps are the current time."""
         now = datetime.now(UTC)
-        hold = outcome.hold or Hold(request.name if request else "", "", 0, request.timeout if request else timedelta())
+        hold = outcome.hold or Hold(request.name if request else "", "", 0, request.ttl if request else timedelta())
         created = hold.created_at or now
         return SemaphoreInfo(
             status=cast(AnyStatus, self._status_enum(SemaphoreStatusEnu[outcome.status.name].value)),
@@ -248,105 +295,45 @@ class SemaphoreService:
             token=hold.token if outcome.status is Status.ACQUIRED else 0,
         )
 
-    def _note(self, hold: Hold) -> None:
-        """Remember the token of a hold. Those who let their holds run out do not say so."""
-        now = _clock.now()
-        if len(self._own) >= self._most:
-            self._own = {name: own for name, own in list(self._own.items()) if own.ended > now}
-            self._most = 1000 + 2 * len(self._own)
-        self._own[hold.name] = _Own(hold.token, now + 2 * hold.timeout.total_seconds())
+    def _remember(self, hold: Hold, since: float) -> None:
+        """Record a lock, and occasionally drop the records of locks that were left to expire."""
+        now, ttl, own = _clock.now(), hold.timeout.total_seconds(), self._own
+        if len(own) >= self._prune_at:
+            for name, old in list(own.items()):
+                if old.forget_after <= now:
+                    self._forget(name, old.token)
+            self._prune_at = 1000 + 2 * len(own)
+        own[hold.name] = _Own(hold.token, since + _clock.lease_duration(ttl), now + 2 * ttl)
 
     def _forget(self, name: str, token: int) -> None:
         if (own := self._own.get(name)) and own.token == token:
-            del self._own[name]
+            self._own.pop(name, None)
 
-    def _token(self, name: str, verb: str) -> int:
-        if own := self._own.get(name):
-            return own.token
-        raise NotHeld(
-            f"cannot {verb} what this SemaphoreService has not acquired, or has released already: {verb} it with the "
-            "object that has acquired it, or give its SemaphoreInfo.token to adopt() of this one first",
-            name=name,
-        )
+
+def _request(name: str, owner: str, timeout: timedelta) -> Request:
+    return Request(
+        _arguments.text("name", name), _arguments.text("owner", owner or ""), _arguments.duration("timeout", timeout)
+    )
+
+
+def _not_acquired(name: str, verb: str) -> NotHeld:
+    return NotHeld(
+        f"cannot {verb} a semaphore that this SemaphoreService does not hold: use the object that acquired it, or pass "
+        "its SemaphoreInfo.token to adopt() first",
+        name=name,
+    )
 
 
 class _Refused(Exception):
-    """An acquire was answered, and not with a hold."""
+    """The response to an acquire was not a grant."""
 
     def __init__(self, outcome: Outcome) -> None:
         super().__init__(outcome)
         self.outcome = outcome
 
 
-async def _try(session: Session, request: Request) -> tuple[Hold, float]:
-    outcome, since = await session.attempt(request)
-    if outcome.status is Status.ACQUIRED and outcome.hold:
-        return outcome.hold, since
-    raise _Refused(outcome)
-
-
-class _IsolatingLock(Lock):
-    """A lock that tells why it is not acquired yet."""
-
-    def __init__(
-        self, session: Callable[[], Session], request: Request, sleep: timedelta, notify: Callable[[str], None] | None
-    ) -> None:
-        super().__init__(session, request, None)
-        self._sleep = max(SHORTEST_SLEEP, sleep.total_seconds())
-        self._notify = notify or (lambda line: None)
-        self._piece = min(PIECE, self._sleep) if notify else PIECE
-        self._loop = asyncio.get_running_loop()
-        self._news: asyncio.Queue[Outcome | SemaError | None] = asyncio.Queue()
-
-    async def _acquire(self, session: Session, request: Request) -> tuple[Hold, float]:
-        """Try at once, and then wait in line. This runs in the background loop."""
-        until, told = None, -math.inf
-
-        def tell(news: Outcome | SemaError) -> None:
-            nonlocal told
-            if _tries_again_at_once(news) or _clock.now() >= told + 0.9 * self._sleep:
-                told = _clock.now()
-                self._loop.call_soon_threadsafe(self._news.put_nowait, news)
-
-        while True:
-            try:
-                outcome, since = await session.attempt(request, until, piece=self._piece, told=tell)
-            except (Unavailable, OutcomeUnknown) as error:
-                tell(error)
-                until = math.inf
-                continue
-            if outcome.status is Status.ACQUIRED and outcome.hold:
-                return outcome.hold, since
-            tell(outcome)
-            until = None if _tries_again_at_once(outcome) else math.inf
-
-    async def _wait_for(self, keeper: Keeper) -> None:
-        """Pass on what there is to tell until it is acquired. So an error of `notify` ends the wait."""
-        held = asyncio.wrap_future(keeper.held)
-        held.add_done_callback(lambda _: self._news.put_nowait(None))
-        try:
-            while news := await self._news.get():
-                self._notify(_describe(self.name, news, self._sleep))
-            await held
-        finally:
-            held.cancel()
-
-
-def _tries_again_at_once(after: Outcome | SemaError) -> bool:
-    return isinstance(after, Outcome) and after.status is not Status.OWNED_BY_SOMEONE_ELSE
-
-
-def _describe(name: str, news: Outcome | SemaError, sleep: float) -> str:
-    """Return the line for people."""
-    if isinstance(news, SemaError):
-        return f"{name!r} could not be acquired yet, still trying: {news}"
-    hold = news.hold
-    owner = repr(hold.owner) if hold else "somebody else"
-    match news.status:
-        case Status.OWNED_BY_SOMEONE_ELSE:
-            since = f" since {hold.created_at:%H:%M:%S}Z" if hold and hold.created_at else ""
-            return f"{name!r} is held by {owner}{since}; waiting in line, next report in {sleep:g} s"
-        case Status.FORCED_RELEASED:
-            return f"{name!r} was left by {owner}, who did not come back in time; trying again at once"
-        case _:
-            return f"{name!r} was released in the meantime; trying again at once"
+async def _try_once(session: Session, request: Request) -> Grant:
+    result = await session.try_once(request, Deadline.after(0))
+    if isinstance(result, Outcome):
+        raise _Refused(result)
+    return result

@@ -1,164 +1,293 @@
-"""Acquires: each is an attempt with a number, sent until it has an answer, and undone if nobody wants it any more."""
+"""Acquiring: each attempt is sent until it has a result, and undone if its caller gives up."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import math
-import uuid
-from collections.abc import Callable
-from dataclasses import dataclass, field, replace
-from datetime import timedelta
-from typing import TYPE_CHECKING
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
 
-from semanode import _background, _clock
-from semanode._backend import Attempt, Backend, Outcome
-from semanode._errors import LockHeld, NotHeld, OutcomeUnknown, SemaError, Unavailable
-from semanode._model import Status, Terms
+from semanode import _clock, _log, _queue, _runtime
+from semanode._attempts import Attempts
+from semanode._backend import CALL_TIME, Attempt, Backend, Outcome, Request
+from semanode._errors import LimitReached, LockHeld, NotHeld, OutcomeUnknown, SemaError, Unavailable
+from semanode._model import Hold, Status
+from semanode._promise import Promise
 
-if TYPE_CHECKING:
-    from semanode._model import Hold
-
-log = logging.getLogger("semanode")
-
-MAX_OPEN = 1024
-"""How many numbers the cluster remembers of a client, from the lowest open one on."""
-PIECE = 20.0
-"""A wait is sent in pieces of so many seconds, because a node that hangs would not be noticed otherwise."""
-UNDO_WITHIN = 5.0
-MAX_ENDED = 3
-"""So often in a row may a hold end before its grant is known. Then something else is wrong."""
+MAX_WAIT_PER_REQUEST = 20.0
+"""A longer wait is sent as several requests, so that proxies do not time out and a dead waiter leaves the queue."""
+POLL_INTERVAL = 1.0
+"""The pause between the requests of a waiter without a connection. The cluster keeps its position for 5 seconds."""
+RESPONSE_TIME = 0.5
+"""How long after the end of a wait the response may arrive."""
+MIN_TIME_LIMIT = 1.0
+"""The time that even the shortest wait has for connecting and for its response."""
+UNDO_PATIENCE = 1.0
+"""How long a caller that gives up waits for the undo, which then continues in the background."""
+MAX_UNDO_TIME = 600.0
+MAX_EXPIRED_GRANTS = 3
+"""An acquire fails if this many of its grants expire before the client can renew them."""
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
-    """What somebody wants to hold."""
+class Grant:
+    """An acquired lock."""
 
-    name: str
-    owner: str
-    timeout: timedelta
-    terms: Terms
+    hold: Hold
+    since: float
+    """A time of `_clock.now` that is not later than the start of the TTL."""
+    attempt: Attempt
+
+
+@dataclass(frozen=True, slots=True)
+class Deadline:
+    """The end of a wait, and the latest time for its response, as times of `_clock.monotonic`."""
+
+    wait: float
+    response: float
+
+    @staticmethod
+    def after(wait: float | None) -> Deadline:
+        now = _clock.monotonic()
+        if wait is None:
+            return Deadline(math.inf, math.inf)
+        return Deadline(now + wait, now + (max(wait + RESPONSE_TIME, MIN_TIME_LIMIT) if wait else CALL_TIME))
+
+    def left(self) -> float:
+        return self.wait - _clock.monotonic()
+
+    def passed(self) -> bool:
+        return self.left() <= 0
+
+    def within(self, wait: float = 0) -> float:
+        """Return the time limit for a call that first waits for `wait` seconds."""
+        return min(CALL_TIME, self.response - _clock.monotonic() - wait)
 
 
 @dataclass(slots=True)
-class _Numbers:
-    """The attempts of one client, as the cluster counts clients."""
+class _Acquire:
+    """The state of one acquire, which may need several attempts."""
 
-    client: str = field(default_factory=lambda: uuid.uuid4().hex)
-    next: int = 1
-    open: dict[int, None] = field(default_factory=dict)
-    """Whose answers are awaited, in ascending order."""
-
-    def lowest_open(self) -> int:
-        return next(iter(self.open), self.next)
+    request: Request
+    deadline: Deadline
+    needs_undo: bool = False
+    """The current attempt may have a queue position or the lock."""
+    expired_grants: int = 0
 
 
 class Session:
-    """The acquires of one process. It is for the loop of the background thread."""
+    """The acquires of one client in one process. Only the I/O thread uses it.
+
+    A method that fails or is cancelled leaves neither a lock nor a queue position behind.
+    """
 
     def __init__(self, backend: Backend) -> None:
         self.backend = backend
-        self._numbers: dict[str, _Numbers] = {}
+        self._attempts = Attempts()
 
-    async def acquire(self, request: Request, wait: float | None) -> tuple[Hold, float]:
-        """Return a hold, and the time from which its timeout counts. Leave nothing behind if it fails or is cancelled.
+    async def acquire(self, request: Request, deadline: Deadline) -> Grant:
+        """Acquire a lock, or raise `LockHeld` at the deadline. After the deadline it only tries, without queueing."""
+        acquire = _Acquire(request, deadline)
+        if deadline.passed():
+            result = await self._try(acquire)
+        else:
+            with _queue.enter(self.backend, request) as ticket:
+                result = await self._wait(acquire, ticket)
+        if isinstance(result, Grant):
+            return result
+        holder = repr(result.hold.owner) if result.hold else "another client"
+        raise LockHeld(
+            f"held by {holder}", name=request.name, holder=result.hold, waiting=result.waiting, nodes=result.nodes
+        )
 
-        `LockHeld` is raised if somebody else holds for as many seconds as `wait` says. None is for as long as it takes.
-        """
-        until = math.inf if wait is None else _clock.now() + wait if wait > 0 else None
-        ended = 0
-        while True:
-            outcome, since = await self.attempt(request, until)
-            match outcome:
-                case Outcome(Status.ACQUIRED, hold) if hold:
-                    return hold, since
-                case Outcome(Status.OWNED_BY_SOMEONE_ELSE, holder, waiting, nodes):
-                    by = f"{holder.owner!r} holds it" if holder else "somebody else holds it"
-                    raise LockHeld(by, name=request.name, holder=holder, waiting=waiting, nodes=nodes)
-                case Outcome(Status.RELEASED_IN_THE_MEAN_TIME, None):
-                    ended += 1
-            if ended == MAX_ENDED:
-                raise Unavailable("its timeout is over before the answers arrive: take a longer one", name=request.name)
+    async def try_once(self, request: Request, deadline: Deadline) -> Grant | Outcome:
+        """Make one attempt without waiting. The outcome of a refusal may have any status but ACQUIRED."""
+        return await self._attempt(_Acquire(request, deadline), self._send)
 
-    async def attempt(
-        self,
-        request: Request,
-        until: float | None = None,
-        *,
-        piece: float = PIECE,
-        told: Callable[[Outcome | SemaError], None] = lambda _: None,
-    ) -> tuple[Outcome, float]:
-        """Make one attempt, which waits in line if `until` says how long. Also return from when on its hold counts.
+    def undo(self, request: Request, attempt: Attempt) -> Promise[bool]:
+        """Remove an attempt's queue position or lock, retrying for about as long as that lock could last."""
 
-        If its hold has ended before the answer arrived, the outcome is RELEASED_IN_THE_MEAN_TIME of nobody. `told`
-        learns after each piece of the wait who still holds, or why there was no answer.
-        """
-        attempt, since = self._begin(), _clock.now()
-        try:
-            outcome = await self._send(request, attempt, until, piece, told)
-            if outcome.hold and outcome.status is Status.ACQUIRED:
-                if _clock.now() - since > request.timeout.total_seconds() / 3:  # it may be as old as that
-                    since = _clock.now()
-                    outcome = replace(outcome, hold=await self.backend.touch(request.name, outcome.hold.token))
-            elif until is not None:
-                await self._undo(request.name, attempt)  # its place in line is kept otherwise
-        except NotHeld:
-            outcome = Outcome(Status.RELEASED_IN_THE_MEAN_TIME)
-        except BaseException as error:
-            undone = _background.errand(self._undo(request.name, attempt))
-            if isinstance(error, asyncio.CancelledError):
-                await asyncio.wrap_future(undone)
-            raise
-        self._end(attempt)
-        return outcome, since
-
-    async def _send(
-        self,
-        request: Request,
-        attempt: Attempt,
-        until: float | None,
-        piece: float,
-        told: Callable[[Outcome | SemaError], None],
-    ) -> Outcome:
-        """Send an attempt until it has its answer, or the time for waiting is over."""
-        wait = 0.0
-        while True:
-            if until is not None:
-                wait = min(piece, max(0.01, until - _clock.now()))
+        async def undo() -> None:
+            lifetime = max(request.ttl, request.terms.at_least).total_seconds()
             try:
-                outcome = await self.backend.acquire(
-                    request.name, request.owner, request.timeout, request.terms, attempt, timedelta(seconds=wait)
-                )
-                if until is None or outcome.status is not Status.OWNED_BY_SOMEONE_ELSE or _clock.now() >= until:
-                    return outcome
-                told(outcome)
-                attempt = replace(attempt, again=False)
-            except (Unavailable, OutcomeUnknown) as error:
-                if until is None or _clock.now() >= until:
+                await self.backend.undo(request.name, attempt, min(lifetime + CALL_TIME, MAX_UNDO_TIME))
+            except Exception as error:
+                _log.log(logging.WARNING, "could not undo an acquire of %r, which will expire: %s", request.name, error)
+            finally:
+                self._attempts.end(attempt)
+
+        return _runtime.clean_up(undo, UNDO_PATIENCE)
+
+    async def _try(self, acquire: _Acquire) -> Grant | Outcome:
+        """Make attempts without waiting, until one is granted or finds a holder."""
+        while not _is_final(result := await self._attempt(acquire, self._send)):
+            pass
+        return result
+
+    async def _wait(self, acquire: _Acquire, ticket: _queue.Ticket) -> Grant | Outcome:
+        """Wait in the local queue, then in the cluster's queue."""
+        deadline = acquire.deadline
+        if not ticket.admitted.done():
+            try:
+                async with _timeout_at(deadline.wait):
+                    await ticket.admitted
+            except TimeoutError:
+                return await self._last_try(acquire, ticket.queue)
+        if not ticket.connected:  # a free lock must not wait for the polls of other names
+            try:
+                if isinstance(result := await self._try(acquire), Grant) or deadline.passed():
+                    return result
+            except (Unavailable, OutcomeUnknown):
+                if deadline.passed():
                     raise
-                log.warning("still trying to acquire %r: %s", request.name, error)
-                told(error)
-                attempt = replace(attempt, again=True)
+        while not _is_final(result := await self._attempt(acquire, partial(self._send_waiting, ticket))):
+            if deadline.passed():
+                return await self._try(acquire)
+        return result
 
-    def _begin(self) -> Attempt:
-        numbers = next((n for n in self._numbers.values() if n.next - n.lowest_open() < MAX_OPEN), None)
-        if numbers is None:  # an attempt stays open for long, such as one that waits
-            numbers = _Numbers()
-            self._numbers[numbers.client] = numbers
-        number = numbers.next
-        numbers.next += 1
-        numbers.open[number] = None
-        return Attempt(numbers.client, number, numbers.lowest_open())
+    async def _last_try(self, acquire: _Acquire, queue: _queue.Queue) -> Grant | Outcome:
+        """Finish a wait that ended in the local queue. Only the cluster can show that the lock is held."""
+        terms, deadline = acquire.request.terms, acquire.deadline
 
-    def _end(self, attempt: Attempt) -> None:
-        self._numbers[attempt.client].open.pop(attempt.number, None)
+        def recent_refusal() -> Outcome | None:
+            refused, at, outcome = queue.refusal or (None, 0.0, None)
+            return outcome if refused == terms and at > deadline.wait - RESPONSE_TIME / 2 else None
 
-    async def _undo(self, name: str, attempt: Attempt) -> None:
-        """Give back what an attempt has acquired, if it has. If that cannot be done, the cluster ends it by itself."""
+        if refusal := recent_refusal():
+            return refusal
         try:
-            async with asyncio.timeout(UNDO_WITHIN):
-                await self.backend.undo(name, attempt)
-        except (SemaError, TimeoutError) as error:
-            log.info("could not undo an acquire of %r, which may hold until its timeout: %s", name, error)
+            async with _timeout_at(deadline.response):
+                await queue.last_try.acquire()
+        except TimeoutError:
+            if refusal := recent_refusal():
+                return refusal
+            raise Unavailable("no node responded in time", name=acquire.request.name) from None
+        try:
+            if refusal := recent_refusal():
+                return refusal
+            if isinstance(result := await self._try(acquire), Outcome):
+                queue.refusal = terms, _clock.monotonic(), result
+            return result
         finally:
-            self._end(attempt)
+            queue.last_try.release()
+
+    async def _attempt(
+        self, acquire: _Acquire, send: Callable[[_Acquire, Attempt], Awaitable[Outcome]]
+    ) -> Grant | Outcome:
+        """Make one attempt. If it has ended before its response arrived, the status is RELEASED_IN_THE_MEAN_TIME."""
+        attempt, since = self._attempts.begin(), _clock.now()
+        acquire.needs_undo = False
+        result: Grant | Outcome
+        try:
+            result = outcome = await send(acquire, attempt)
+            if outcome.status is Status.ACQUIRED and outcome.hold:
+                acquire.needs_undo = True
+                result = await self._refresh(acquire, Grant(outcome.hold, since, attempt))
+                acquire.needs_undo = False
+        except NotHeld:
+            result, acquire.needs_undo = Outcome(Status.RELEASED_IN_THE_MEAN_TIME), False
+        except BaseException as error:
+            if isinstance(error, SemaError) and not isinstance(error, OutcomeUnknown) and not acquire.needs_undo:
+                self._attempts.end(attempt)
+            elif not isinstance(error, GeneratorExit):
+                undone = self.undo(acquire.request, attempt)
+                if isinstance(error, asyncio.CancelledError):
+                    await undone
+            raise
+        if acquire.needs_undo:  # the cluster would keep the queue position for a few seconds
+            with suppress(TimeoutError):
+                async with _timeout_at(acquire.deadline.response):
+                    await self.undo(acquire.request, attempt)
+        else:
+            self._attempts.end(attempt)
+        return result
+
+    async def _refresh(self, acquire: _Acquire, grant: Grant) -> Grant:
+        """Renew a grant that may be old, because the cluster may have made it at any time during the wait."""
+        request = acquire.request
+        while _clock.now() - grant.since > request.ttl.total_seconds() / 3:
+            since = _clock.now()
+            try:
+                hold = await self.backend.renew(request.name, grant.hold.token, acquire.deadline.within())
+            except (Unavailable, OutcomeUnknown):
+                if acquire.deadline.passed():
+                    raise
+            except NotHeld:
+                acquire.expired_grants += 1
+                if acquire.expired_grants < MAX_EXPIRED_GRANTS:
+                    raise
+                text = "the lock expires before the response arrives: use a longer TTL"
+                raise Unavailable(text, name=request.name) from None
+            else:
+                return Grant(replace(hold, terms=request.terms), since, grant.attempt)
+        return grant
+
+    async def _send(self, acquire: _Acquire, attempt: Attempt) -> Outcome:
+        return await self.backend.acquire(acquire.request, attempt, 0, acquire.deadline.within())
+
+    async def _send_waiting(self, ticket: _queue.Ticket, acquire: _Acquire, attempt: Attempt) -> Outcome:
+        """Send an attempt repeatedly, which keeps its queue position, until it is granted or the wait is over."""
+        deadline = acquire.deadline
+        while True:
+            try:
+                outcome = await self._send_next(ticket, acquire, attempt)
+            except (Unavailable, OutcomeUnknown) as error:
+                acquire.needs_undo |= isinstance(error, OutcomeUnknown)
+                if deadline.passed():
+                    raise
+                _log.log(logging.WARNING, "still trying to acquire %r: %s", acquire.request.name, error)
+                attempt = replace(attempt, retry=acquire.needs_undo)
+            except LimitReached:
+                # A full node rejects new waiters and keeps spare memory for retries. The flag is not set on every
+                # request, because then a caller without permission to read would not learn that the lock is held.
+                if not acquire.needs_undo or attempt.retry and deadline.passed():
+                    raise
+                if attempt.retry:
+                    await asyncio.sleep(min(POLL_INTERVAL, deadline.left()))
+                attempt = replace(attempt, retry=True)
+            else:
+                if outcome and outcome.status is not Status.OWNED_BY_SOMEONE_ELSE:
+                    return outcome
+                acquire.needs_undo = True
+                if outcome:
+                    if deadline.passed():
+                        return outcome
+                    ticket.confirm()
+                    attempt = replace(attempt, retry=False)
+
+    async def _send_next(self, ticket: _queue.Ticket, acquire: _Acquire, attempt: Attempt) -> Outcome | None:
+        """Send the next request of a wait. Return None if it was interrupted."""
+        deadline, short = acquire.deadline, self.backend.short_wait
+
+        def send(wait: float) -> Awaitable[Outcome]:
+            return self.backend.acquire(acquire.request, attempt, wait, deadline.within(wait))
+
+        left = deadline.left()
+        if left <= short or ticket.connect() and ticket.hurried:
+            return await send(short)
+        timeout = _timeout_at(math.inf if ticket.connected else deadline.wait)
+        try:
+            async with timeout:
+                if ticket.connected:
+                    with ticket.interruptible(timeout, not_before=_clock.monotonic() + short):
+                        return await send(min(left, MAX_WAIT_PER_REQUEST))
+                if acquire.needs_undo and not attempt.retry:
+                    await asyncio.sleep(POLL_INTERVAL)
+                async with self.backend.limits.polls:
+                    return await send(short)
+        except TimeoutError:
+            if not timeout.expired():  # raised by the program's token function
+                raise
+            return None
+
+
+def _is_final(result: Grant | Outcome) -> bool:
+    """Report whether a result is a grant or names a holder. After any other result, the lock may be free."""
+    return isinstance(result, Grant) or result.status is Status.OWNED_BY_SOMEONE_ELSE
+
+
+def _timeout_at(when: float) -> asyncio.Timeout:
+    return asyncio.timeout_at(None if when == math.inf else when)

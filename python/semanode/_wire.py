@@ -1,4 +1,4 @@
-"""The values of docs/http.md in JSON, in both directions. What is missing or wrong in an answer is a ValueError."""
+"""Converts between the model and the JSON of docs/http.md. A missing or invalid field is a ValueError."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 from semanode._backend import Outcome
 from semanode._errors import InvalidRequest
-from semanode._model import Change, EndedHold, Hold, Semaphore, Status, Terms, Waiter
+from semanode._model import Change, ClusterStatus, EndedHold, Hold, NodeStatus, Semaphore, Status, Terms, Waiter
 
 T = TypeVar("T")
 
@@ -17,36 +17,36 @@ _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6,
 _PART = re.compile(r"([0-9]+(?:\.[0-9]*)?)(h|ms|m|s|us|µs|ns)")
 
 
-def read(answer: object, as_: Callable[[dict[str, Any]], T]) -> T:
-    """Read an answer. A ValueError means that no node has said it, or one of another version."""
-    if not isinstance(answer, dict):
-        raise ValueError("no JSON object")
+def read(response: object, convert: Callable[[dict[str, Any]], T]) -> T:
+    """Convert a response. A ValueError means that it is not from a node of a known version."""
+    if not isinstance(response, dict):
+        raise ValueError("not a JSON object")
     try:
-        return as_(answer)
+        return convert(response)
     except (KeyError, TypeError, AttributeError, OverflowError) as err:
-        raise ValueError(f"an answer that this version does not know: {err!r}") from err
+        raise ValueError(f"unexpected response: {err!r}") from err
 
 
 def duration(of: timedelta) -> str:
-    """Return a duration as nodes read it."""
-    for unit, text in ((timedelta(seconds=1), "s"), (timedelta(milliseconds=1), "ms")):
-        if not of % unit:
-            return f"{of // unit}{text}"
-    return f"{of // timedelta(microseconds=1)}us"
+    """Format a duration for a request."""
+    if not of.microseconds:
+        return f"{of.days * 86400 + of.seconds}s"
+    microseconds = of // timedelta(microseconds=1)
+    return f"{microseconds}us" if microseconds % 1000 else f"{microseconds // 1000}ms"
 
 
 def to_duration(text: str) -> timedelta:
     """Read a duration such as 1h0m0.5s."""
     parts = _PART.findall(text)
     if not parts or "".join(number + unit for number, unit in parts) != text:
-        raise ValueError(f"{text!r} is no duration")
+        raise ValueError(f"invalid duration {text!r}")
     return timedelta(seconds=sum(float(number) * _UNITS[unit] for number, unit in parts))
 
 
 def from_terms(terms: Terms) -> dict[str, object]:
-    """Return the fields of an acquire that say beside whom it may hold, but for those that say what is usual."""
-    if terms.permits == 0 or terms.weight == 0:  # nodes take that for the usual 1
-        raise InvalidRequest("permits and weight have to be 1 or more")
+    """Return the request fields for the sharing options, without those that have their default."""
+    if terms.permits == 0 or terms.weight == 0:  # nodes would treat 0 as the default, 1
+        raise InvalidRequest("permits and weight must be 1 or more")
     fields: dict[str, object] = {}
     if terms.permits != 1:
         fields["permits"] = terms.permits
@@ -64,7 +64,7 @@ def _time(text: str | None) -> datetime | None:
 
 
 def to_hold(of: dict[str, Any], name: str = "") -> Hold:
-    """Read a hold: the caller's own, or somebody else's, whose token has another name."""
+    """Read a lock. The token of another client's lock is called holderToken."""
     return Hold(
         name=name or of["name"],
         owner=of.get("owner", ""),
@@ -82,14 +82,14 @@ def to_hold(of: dict[str, Any], name: str = "") -> Hold:
 
 
 def to_own_hold(of: dict[str, Any]) -> Hold:
-    """Read the hold that the caller has. Nothing else has a "token"."""
+    """Read a grant to the caller, the only response that has a "token"."""
     if Status(of["status"]) is not Status.ACQUIRED or int(of["token"]) <= 0:
-        raise ValueError("the answer is no hold")
+        raise ValueError("the response is not a grant")
     return to_hold(of)
 
 
 def to_outcome(of: dict[str, Any]) -> Outcome:
-    """Read the answer to an acquire."""
+    """Read the response to an acquire."""
     status = Status(of["status"])
     if status is Status.ACQUIRED:
         return Outcome(status, to_own_hold(of))
@@ -108,19 +108,19 @@ def to_outcome(of: dict[str, Any]) -> Outcome:
 
 
 def to_semaphore(of: dict[str, Any]) -> Semaphore:
-    """Read who holds a name, and who waits."""
+    """Read the holders and the queue of a name."""
     name = of["name"]
     line = tuple(Waiter(w["position"], w["owner"], datetime.fromisoformat(w["since"])) for w in of.get("line", ()))
     return Semaphore(name, tuple(to_hold(h, name) for h in of["holders"]), of["holding"], line, of["waiting"])
 
 
 def to_page(of: dict[str, Any]) -> tuple[list[Semaphore], str]:
-    """Read a page of a list, and where the next one begins."""
+    """Read a page of a list and the start of the next page."""
     return [to_semaphore(s) for s in of["semaphores"]], of.get("next", "")
 
 
 def to_change(of: dict[str, Any]) -> Change:
-    """Read a step of a watch."""
+    """Read an event of a watch."""
     return Change(
         restart=of.get("restart", False),
         semaphores=tuple(to_semaphore(s) for s in of.get("semaphores", ())),
@@ -132,3 +132,22 @@ def to_change(of: dict[str, Any]) -> Change:
         ),
         synced=of.get("synced", False),
     )
+
+
+def to_status(of: dict[str, Any]) -> ClusterStatus:
+    """Read the status of a cluster."""
+    nodes = tuple(
+        NodeStatus(
+            id=node["id"],
+            address=node["grpcAddr"],
+            leader=node["leader"],
+            state=node["state"],
+            raft_address=node["raftAddr"],
+            term=node["term"],
+            commit_index=node["commitIndex"],
+            applied_index=node["appliedIndex"],
+            error=node.get("error", ""),
+        )
+        for node in of["nodes"]
+    )
+    return ClusterStatus(of["clusterId"], nodes, tuple(of.get("warnings", ())))

@@ -1,4 +1,4 @@
-"""A cluster in memory, for tests of code that takes locks.
+"""An in-memory cluster for testing code that takes locks.
 
     from semanode.testing import FakeCluster
 
@@ -8,68 +8,76 @@
             with pytest.raises(semanode.LockHeld):
                 write_report(fake.client())
 
-It needs no network, no files and no time to start, and gives the answers of real nodes, with which it shares its tests.
-It does not fail as they may: to see what code does then, start some with `semanode dev`.
+It needs no network, files or startup time, and passes the same contract tests as real nodes. It never fails over: to
+test failures, start real nodes with `semanode dev`.
 """
 
 from __future__ import annotations
 
-from datetime import timedelta
 from enum import Enum
 
-from semanode import _background
-from semanode._client import Client, Seconds
+from semanode import _arguments
+from semanode._arguments import Seconds
+from semanode._client import Client
 from semanode._errors import NotHeld
-from semanode._lock import Keeper, renewed
+from semanode._lease import Lease, renewing
 from semanode._memory import Memory
 from semanode._model import Hold
+from semanode._results import Answer
 from semanode._service import SemaphoreService, SemaphoreStatusEnu
 
 __all__ = ["FakeCluster"]
 
 
 class FakeCluster:
-    """A cluster of its own for each test. All clients and services from here see the same semaphores."""
+    """An isolated cluster for one test. All its clients and services see the same locks.
+
+    Libraries that freeze time do not affect it. Use `advance` to let locks expire.
+    """
 
     def __init__(self) -> None:
-        """There is nothing to close."""
+        """Create an empty cluster, which does not need to be closed."""
         self._memory = Memory()
 
     def client(self) -> Client:
-        """Return another client."""
+        """Return a new client."""
         return Client(backend=self._memory)
 
-    def service(self, status_enum: type[Enum] = SemaphoreStatusEnu) -> SemaphoreService:
-        """Return another service, as a process of its own would have it."""
-        return SemaphoreService(status_enum=status_enum, backend=self._memory)
+    def service(
+        self, status_enum: type[Enum] = SemaphoreStatusEnu, *, give_up_after_timeout: bool = False
+    ) -> SemaphoreService:
+        """Return a new service, as a separate process would have."""
+        return SemaphoreService(
+            status_enum=status_enum, give_up_after_timeout=give_up_after_timeout, backend=self._memory
+        )
 
     def advance(self, by: Seconds) -> None:
-        """Let time pass in the cluster, at once. The test's own clocks and timers do not notice.
+        """Move the cluster's clock forward. The test's own clocks and timers do not change.
 
-        Holds run out that nobody touches, and end when somebody wants them. Locks stand, because they are renewed.
+        Locks that are being renewed stay held. Others expire, and end when another client requests them.
         """
+        duration = _arguments.duration("by", by)
 
         async def advance() -> None:
-            self._memory.advance(by if isinstance(by, timedelta) else timedelta(seconds=by), keep=self._renewed())
+            self._memory.advance(duration, keep=self._leases())
 
-        _background.run(advance()).result()
+        Answer(advance).result()
 
     def lose(self, name: str) -> Hold:
-        """End a hold, the oldest if there are several, as if its holder had not been heard of for too long.
+        """End a lock as if it had expired. If the name has several holders, the oldest one loses it.
 
-        A lock knows of that when this returns: `check()` raises `LockLost`, and an `async with` block is cancelled.
+        When this returns, the holder's `check()` raises `LockLost`, and its `async with` block is being cancelled.
         """
 
         async def lose() -> Hold:
             holders = (await self._memory.get(name, 0)).holders
             if not holders:
-                raise NotHeld("nobody holds it, so it cannot be lost", name=name)
-            if keeper := self._renewed().get(holders[0].token):
-                keeper.lose(NotHeld("a test has ended it", name=name))
+                raise NotHeld("the lock is not held, so it cannot be lost", name=name)
+            if lease := self._leases().get(holders[0].token):
+                lease.lose(NotHeld("a test ended the lock", name=name))
             return self._memory.lose(name, holders[0].token)
 
-        return _background.run(lose()).result()
+        return Answer(lose).result()
 
-    def _renewed(self) -> dict[int, Keeper]:
-        """Return the locks that are held here, by their tokens."""
-        return {k.hold.token: k for k in renewed if k.hold and k.backend is self._memory}
+    def _leases(self) -> dict[int, Lease]:
+        return {lease.hold.token: lease for lease in renewing if lease.session.backend is self._memory}

@@ -9,6 +9,9 @@ from pathlib import Path
 
 import pytest
 from nodes import Nodes
+from support import Network
+
+from semanode import Client
 
 
 @pytest.fixture(scope="session")
@@ -54,3 +57,13 @@ def tls_cluster(_tls_nodes: Nodes) -> Iterator[Nodes]:
 def name(request: pytest.FixtureRequest) -> str:
     """A semaphore that no other test uses."""
     return str(request.node.nodeid)
+
+
+@pytest.fixture
+def network() -> Network:
+    return Network()
+
+
+@pytest.fixture
+def client(network: Network) -> Client:
+    return Client(backend=network)

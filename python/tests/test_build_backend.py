@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import subprocess
 import sys
@@ -73,3 +74,11 @@ build_backend.build_wheel(sys.argv[1])
     subprocess.run([sys.executable, "-c", build, another], cwd=copy, env={"TZ": "Asia/Tokyo"}, check=True)
     assert (another / source.name).read_bytes() == source.read_bytes()
     assert (another / wheel.name).read_bytes() == wheel.read_bytes()
+
+
+def test_metadata_is_available_without_tomllib(tmp_path: Path) -> None:
+    """Python 3.10 lacks tomllib. Its pip must get the metadata, so that it can report the version in one line."""
+    script = "import sys; sys.modules['tomllib'] = None; import build_backend; print(build_backend.METADATA.decode())"
+    metadata = subprocess.run([sys.executable, "-c", script], cwd=PACKAGE, capture_output=True, text=True).stdout
+    assert "Name: semanode\n" in metadata and "Requires-Python: >=3.11\n" in metadata
+    ast.parse((PACKAGE / "build_backend.py").read_text("utf-8"), feature_version=(3, 7))

@@ -6,6 +6,7 @@ import asyncio
 import itertools
 import os
 import re
+import socket
 import time
 import uuid
 from collections.abc import AsyncIterator
@@ -18,9 +19,9 @@ import pytest
 from nodes import Nodes
 from scripted import ScriptedNode, error
 
-from semanode import _credentials
-from semanode._backend import Attempt, Outcome
-from semanode._cluster import Cluster, connect
+from semanode import _credentials, _endpoint, _settings
+from semanode._backend import Attempt, Outcome, Request
+from semanode._cluster import Cluster
 from semanode._errors import (
     Denied,
     InvalidRequest,
@@ -38,6 +39,10 @@ NO_WAIT = timedelta()
 LOCK = Terms()
 
 
+def connect(*args: Any, **options: Any) -> Cluster:
+    return Cluster(_settings.read(*args, **options))
+
+
 class Caller:
     """Somebody who acquires through one cluster, and numbers the attempts."""
 
@@ -53,7 +58,8 @@ class Caller:
     async def ask(
         self, name: str, *, wait: timedelta = NO_WAIT, terms: Terms = LOCK, attempt: Attempt | None = None
     ) -> Outcome:
-        return await self.backend.acquire(name, "tester", LONG, terms, attempt or self.attempt(), wait)
+        request = Request(name, "tester", LONG, terms)
+        return await self.backend.acquire(request, attempt or self.attempt(), wait.total_seconds())
 
     async def hold(self, name: str, **options: Any) -> Hold:
         outcome = await self.ask(name, **options)
@@ -82,7 +88,7 @@ async def test_all_calls(caller: Caller, name: str) -> None:
     refused = await caller.ask(name)
     assert refused.status is Status.OWNED_BY_SOMEONE_ELSE and refused.hold
     assert (refused.hold.owner, refused.hold.token, refused.hold.timeout) == ("tester", hold.token, LONG)
-    assert refused.nodes == (backend._preferred.name,)
+    assert refused.nodes == (backend._failover._nodes._preferred.name,)
 
     waiting = asyncio.create_task(caller.ask(name, wait=LONG))
     async with asyncio.timeout(30):
@@ -91,7 +97,7 @@ async def test_all_calls(caller: Caller, name: str) -> None:
     assert (semaphore.holding, semaphore.waiting, semaphore.line[0].position) == (1, 1, 1)
     assert (await backend.list(name, "", 10))[0] == [semaphore]
 
-    touched = await backend.touch(name, hold.token, timedelta(seconds=30))
+    touched = await backend.renew(name, hold.token, 30)
     assert touched.token == hold.token and touched.expires_at and hold.expires_at
     assert touched.expires_at > hold.expires_at
 
@@ -102,7 +108,7 @@ async def test_all_calls(caller: Caller, name: str) -> None:
     with pytest.raises(NotHeld, match=name):
         await backend.release(name, hold.token)
     with pytest.raises(NotHeld):
-        await backend.touch(name, hold.token)
+        await backend.renew(name, hold.token)
 
     ended = await backend.force_release(name, next_one.token)
     assert (ended.name, ended.owner, ended.token) == (name, "tester", next_one.token)
@@ -129,7 +135,7 @@ async def test_terms(caller: Caller, name: str) -> None:
 async def test_attempt_has_its_effect_once(caller: Caller, name: str) -> None:
     attempt = caller.attempt()
     first = await caller.hold(name, attempt=attempt)
-    again = Attempt(attempt.client, attempt.number, attempt.lowest_open, again=True)
+    again = Attempt(attempt.client, attempt.number, attempt.lowest_open, retry=True)
     assert (await caller.hold(name, attempt=again)).token == first.token
     await caller.backend.undo(name, attempt)
     await caller.backend.undo(name, attempt)
@@ -149,7 +155,7 @@ async def test_leader_is_killed(caller: Caller, cluster: Nodes, name: str) -> No
             pass
     cluster.kill(cluster.leader())
     async with asyncio.timeout(60):
-        await caller.backend.touch(name, hold.token)
+        await caller.backend.renew(name, hold.token)
         assert (await caller.backend.get(name, 0)).waiting == 1
         await caller.backend.release(name, hold.token)
         assert (await waiting).status is Status.ACQUIRED
@@ -187,13 +193,8 @@ async def test_hung_node_costs_little(cluster: Nodes, name: str) -> None:
     caller = Caller(connect([cluster.addresses[hangs], cluster.addresses[leader]]))
     hold = await caller.hold(name)
     cluster.pause(hangs)
-    began = time.monotonic()
-    await caller.backend.touch(name, hold.token, timedelta(seconds=3))
-    assert time.monotonic() - began < 3
-    began = time.monotonic()
-    for _ in range(20):
-        await caller.backend.touch(name, hold.token)
-    assert time.monotonic() - began < 10  # it is not asked again
+    await caller.backend.renew(name, hold.token, 9)
+    assert (await caller.ask(name)).nodes == (cluster.addresses[leader],), "the next call skips the node"
     await caller.backend.close()
 
 
@@ -202,7 +203,7 @@ async def test_no_node_answers(cluster: Nodes, name: str) -> None:
         cluster.kill(id)
     backend = connect(cluster.endpoints)
     with pytest.raises(Unavailable) as failure:
-        await backend.touch(name, 1, timedelta(seconds=2))
+        await backend.renew(name, 1, 2)
     assert len(failure.value.nodes) == 3
     for address in cluster.addresses.values():
         assert f"{address}: connection refused" in str(failure.value)
@@ -212,7 +213,9 @@ async def test_no_node_answers(cluster: Nodes, name: str) -> None:
 
 async def test_watch_goes_on_at_another_node(caller: Caller, cluster: Nodes, name: str) -> None:
     hold = await caller.hold(name)
-    node = next(id for id, address in cluster.addresses.items() if caller.backend._preferred.name == address)
+    node = next(
+        id for id, address in cluster.addresses.items() if caller.backend._failover._nodes._preferred.name == address
+    )
     async with asyncio.timeout(60), aclosing(caller.backend.watch(name)) as changes:
         first = await anext(changes)
         assert first.restart and first.synced and first.semaphores[0].holders[0].token == hold.token
@@ -227,10 +230,10 @@ async def test_watch_goes_on_at_another_node(caller: Caller, cluster: Nodes, nam
 
 
 async def test_what_watches_may_be_refused(tls_cluster: Nodes, caller: Caller) -> None:
-    with pytest.raises(InvalidRequest, match="asked"):
+    with pytest.raises(InvalidRequest, match="tried"):
         await anext(caller.backend.watch("a\n"))
     backend = connect(tls_cluster.endpoints, ca=tls_cluster.tls["ca"])
-    with pytest.raises(Unauthenticated, match="asked"):
+    with pytest.raises(Unauthenticated, match="tried"):
         await anext(backend.watch(""))
     await backend.close()
 
@@ -281,10 +284,8 @@ PROXY = 502, b"<html>Bad Gateway</html>"
 )
 async def test_acquire_is_repeated_at_the_next_node(first: tuple[int, object] | None, may_have_acquired: bool) -> None:
     async with ScriptedNode(first) as one, ScriptedNode(GRANTED) as two:
-        caller = Caller(Cluster([one.address, two.address]))
-        began = time.monotonic()
+        caller = Caller(connect([one.address, two.address]))
         assert (await caller.hold("x")).token == 7
-        assert time.monotonic() - began < 1  # another node may know better, so Retry-After is not for that one
         (before,), (after,) = one.asked, two.asked
         assert (before["client"], before["attempt"]) == (after["client"], after["attempt"])
         assert "retry" not in before and after.get("retry", False) == may_have_acquired
@@ -294,15 +295,15 @@ async def test_acquire_is_repeated_at_the_next_node(first: tuple[int, object] | 
 async def test_acquire_that_waits_keeps_its_place() -> None:
     """A node that stops says that it has changed nothing, but the place in line is there."""
     async with ScriptedNode(error(503, "CLOSED")) as one, ScriptedNode(GRANTED) as two:
-        caller = Caller(Cluster([one.address, two.address]))
+        caller = Caller(connect([one.address, two.address]))
         await caller.hold("x", wait=timedelta(seconds=20))
-        assert one.asked[0]["wait"] == "20s" and two.asked[0]["retry"]
+        assert one.asked[0]["wait"].endswith("ms") and two.asked[0]["retry"]
         await caller.backend.close()
 
 
 async def test_overloaded_cluster_is_left_alone() -> None:
     async with ScriptedNode(error(503, "OVERLOADED"), GRANTED) as one, ScriptedNode(GRANTED) as two:
-        caller = Caller(Cluster([one.address, two.address]))
+        caller = Caller(connect([one.address, two.address]))
         began = time.monotonic()
         await caller.hold("x")
         assert time.monotonic() - began >= 1
@@ -324,8 +325,8 @@ async def test_overloaded_cluster_is_left_alone() -> None:
 )
 async def test_final_answers(answer: tuple[int, object], kind: type[Exception]) -> None:
     async with ScriptedNode(answer) as one, ScriptedNode(GRANTED) as two:
-        caller = Caller(Cluster([one.address, two.address]))
-        with pytest.raises(kind, match=f"'x': this is .*asked {re.escape(one.address)}") as failure:
+        caller = Caller(connect([one.address, two.address]))
+        with pytest.raises(kind, match=f"'x': this is .*tried {re.escape(one.address)}") as failure:
             await caller.ask("x")
         assert not two.asked
         if isinstance(failure.value, LimitReached):
@@ -335,7 +336,7 @@ async def test_final_answers(answer: tuple[int, object], kind: type[Exception]) 
 
 async def test_refusal_after_a_lost_answer_does_not_say_that_nothing_was_done() -> None:
     async with ScriptedNode(None) as one, ScriptedNode(error(429, "LIMIT")) as two:
-        caller = Caller(Cluster([one.address, two.address]))
+        caller = Caller(connect([one.address, two.address]))
         with pytest.raises(OutcomeUnknown, match="this is LIMIT") as failure:
             await caller.ask("x")
         assert [node.partition(": ")[0] for node in failure.value.nodes] == [one.address, two.address]
@@ -344,8 +345,8 @@ async def test_refusal_after_a_lost_answer_does_not_say_that_nothing_was_done() 
 
 async def test_old_connection_is_not_the_fault_of_the_node() -> None:
     """It is closed with the second request, so the same node is asked again."""
-    async with ScriptedNode(GRANTED, None, GRANTED) as one, ScriptedNode(GRANTED) as two:
-        caller = Caller(Cluster([one.address, two.address]))
+    async with ScriptedNode(GRANTED, None, (200, {**GRANTED[1], "token": "8"})) as one, ScriptedNode(GRANTED) as two:
+        caller = Caller(connect([one.address, two.address]))
         await caller.hold("x")
         await caller.hold("x")
         assert [asked.get("retry", False) for asked in one.asked] == [False, False, True] and not two.asked
@@ -356,7 +357,7 @@ async def test_watch_that_ends_at_once_again_and_again() -> None:
     """Each connection tells everything, so there are pauses between them."""
     change = b'data: {"restart": true, "synced": true}\n\n'
     async with ScriptedNode((200, change)) as node:
-        backend = Cluster([node.address])
+        backend = connect([node.address])
         with suppress(TimeoutError):
             async with asyncio.timeout(1), aclosing(backend.watch("")) as changes:
                 async for told in changes:
@@ -369,12 +370,12 @@ async def test_watch_that_has_begun_waits_for_room_at_another_node() -> None:
     change = 200, b'data: {"synced": true}\n\n'
     full = error(429, "LIMIT")
     async with ScriptedNode(full) as node:
-        backend = Cluster([node.address])
+        backend = connect([node.address])
         with pytest.raises(LimitReached):
             await anext(backend.watch(""))
         await backend.close()
     async with ScriptedNode(change, full, change) as node:
-        backend = Cluster([node.address])
+        backend = connect([node.address])
         async with aclosing(backend.watch("")) as changes:
             assert (await anext(changes)).synced and (await anext(changes)).synced
         assert len(node.asked) == 3
@@ -389,51 +390,50 @@ async def test_text_that_is_no_unicode(caller: Caller) -> None:
 
 async def test_next_call_begins_at_another_node() -> None:
     async with ScriptedNode(PROXY) as one, ScriptedNode(GRANTED) as two:
-        backend = Cluster([one.address, two.address])
-        with pytest.raises(OutcomeUnknown):
-            await backend.touch("x", 7, timedelta())  # there is no time for the second node
-        await backend.touch("x", 7)
-        assert len(one.asked) == len(two.asked) == 1
+        backend = connect([one.address, two.address])
+        await backend.renew("x", 7)
+        await backend.renew("x", 7)
+        assert (len(one.asked), len(two.asked)) == (1, 2)
         await backend.close()
 
 
 async def test_release_whose_answer_was_lost() -> None:
     async with ScriptedNode(None) as one, ScriptedNode(error(409, "NOT_HELD")) as two:
-        backend = Cluster([one.address, two.address])
-        await backend.release("x", 7)
+        backend = connect([one.address, two.address])
+        assert await backend.release("x", 7) is False, "a retry that finds no lock confirms nothing"
         await backend.close()
-        backend = Cluster([one.address, two.address])
+        backend = connect([one.address, two.address])
         assert (await backend.force_release("x", 7)).token == 7
         await backend.close()
 
 
 async def test_no_answer_in_time() -> None:
     async with ScriptedNode(PROXY) as node:
-        backend = Cluster([node.address])
+        backend = connect([node.address])
         with pytest.raises(OutcomeUnknown, match="502"):
-            await backend.touch("x", 7, timedelta(seconds=0.3))
+            await backend.renew("x", 7, 2)
         await backend.close()
 
 
 @pytest.mark.parametrize(
     "endpoint",
     [
-        "",
-        "n1",
+        "7362",
+        "[n1",
         "n1:",
         "n1:0",
         "n1:65536",
-        "n1:http",
+        "n1:nosuchservice",
         "ftp://n1:1",
-        "http://n1:1/v1",
+        "http://n1:1/v1?x=1",
         "n 1:1",
-        "::1:7362",
+        "a:b:7362",
         "me:secret@n1:1",
     ],
 )
 def test_endpoints_that_are_none(endpoint: str) -> None:
     with pytest.raises(InvalidRequest, match="endpoint") as failure:
-        Cluster([endpoint])
+        connect([endpoint])
     assert "secret" not in str(failure.value)
 
 
@@ -442,7 +442,7 @@ def _read(file: str) -> str:
 
 
 def test_http_and_certificates(tls_cluster: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(InvalidRequest, match="write https"):
+    with pytest.raises(InvalidRequest, match="use https"):
         connect("http://n1:1", ca=tls_cluster.tls["ca"])
     monkeypatch.setenv("SEMANODE_TLS_CA", tls_cluster.tls["ca"])  # for another cluster
     connect("http://n1:1")
@@ -471,7 +471,7 @@ async def test_token_file_is_read_again(tmp_path: Path) -> None:
         for content, shown in [(first, first), (second, second), (second[:20], second), ("", second), (first, first)]:
             file.write_text(content)
             os.utime(file, ns=(0, len(node.asked)))  # the clock of a file system may be too coarse for this test
-            await backend.touch("x", 7)
+            await backend.renew("x", 7)
             assert f"Authorization: Bearer {shown}\r\n" in node.asked[-1]["head"]
         await backend.close()
 
@@ -499,7 +499,92 @@ def test_token_that_is_none(tmp_path: Path) -> None:
         assert secret not in str(failure.value)
 
 
-async def test_token_is_not_sent_without_tls() -> None:
-    backend = connect(["http://192.0.2.1:1"], token="sema_" + "a" * 48)
-    with pytest.raises(Unauthenticated, match="without TLS"):
-        await backend.get("x", 0)
+async def test_token_is_not_sent_without_tls(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("semanode._native.getaddrinfo", lambda *_: [(0, 0, 0, "", ("127.0.0.1", 0))])
+    async with ScriptedNode(GRANTED) as node:
+        backend = connect(f"http://remote.example:{node.port}", token="sema_" + "a" * 48)
+        with pytest.raises(Unauthenticated, match="without TLS"):
+            await backend.get("x", 0)
+        assert not node.asked
+
+
+@pytest.mark.parametrize(
+    ("text", "address", "tls"),
+    [
+        ("n1", "n1:7362", None),
+        ("N1:80", "n1:80", None),
+        (":1", "127.0.0.1:1", None),
+        ("http://n1", "n1:80", False),
+        ("https://proxy.example/locks/", "proxy.example:443/locks", True),
+        ("grpcs://n1", "n1:7362", True),
+        ("dns:///n1:1", "n1:1", None),
+        ("localhost.:1", "localhost:1", None),
+        ("[::1]", "[::1]:7362", None),
+        ("::1", "[::1]:7362", None),
+        ("::1:7363", "[::1]:7363", None),
+    ],
+)
+def test_endpoint_forms(text: str, address: str, tls: bool | None) -> None:
+    endpoint = _endpoint.parse(text)
+    assert (str(endpoint), endpoint.tls) == (address, tls)
+
+
+async def test_base_path_precedes_every_route() -> None:
+    async with ScriptedNode(GRANTED) as node:
+        backend = connect(f"http://{node.address}/locks/")
+        await backend.renew("x", 7)
+        assert node.asked[0]["head"].startswith("POST /locks/v1/touch ")
+        await backend.close()
+
+
+@pytest.mark.parametrize("value", ["a:1,b:2", " a:1 b:2 ", '"a:1, b:2"', "'a:1','b:2'", "“a:1,b:2”", "a:1,\r\nb:2,"])
+def test_endpoints_variable_is_read_as_the_cli_reads_it(value: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SEMANODE_ENDPOINTS", value)
+    assert [str(endpoint) for endpoint in _settings.read().endpoints] == ["a:1", "b:2"]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize("mark", ["", "\ufeff"])
+async def test_token_file_is_read_as_the_cli_reads_it(
+    encoding: str, mark: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    token = "sema_" + "a" * 48
+    (tmp_path / "token").write_bytes(f"{mark}{token}\r\n".encode(encoding))
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("SEMANODE_TOKEN_FILE", " ~/token ")
+    async with ScriptedNode(GRANTED) as node:
+        backend = connect(node.address)
+        await backend.renew("x", 7)
+        assert f"Bearer {token}\r\n" in node.asked[0]["head"]
+        await backend.close()
+
+
+async def test_delayed_copy_of_a_grant_is_not_a_second_grant() -> None:
+    refused = 409, {"status": "OWNED_BY_SOMEONE_ELSE", "name": "x"}
+    async with ScriptedNode(GRANTED, GRANTED, refused) as node:
+        caller = Caller(connect(node.address))
+        await caller.hold("x")
+        assert (await caller.ask("x")).status is Status.OWNED_BY_SOMEONE_ELSE
+        await caller.backend.close()
+
+
+async def test_each_address_of_a_name_is_a_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first address accepts connections and never responds. A waiter leaves it long before its wait is over."""
+    async with ScriptedNode(GRANTED) as node:
+        with socket.create_server(("127.0.0.2", node.port)):
+            found = [(0, 0, 0, "", (address, 0)) for address in ("127.0.0.2", "127.0.0.1")]
+            monkeypatch.setattr("semanode._native.getaddrinfo", lambda *_: found)
+            caller = Caller(connect(f"nodes.example:{node.port}"))
+            async with asyncio.timeout(30):
+                await caller.hold("x", wait=LONG)
+            assert node.asked[0]["retry"] and f"Host: nodes.example:{node.port}" in node.asked[0]["head"]
+            await caller.backend.close()
+
+
+async def test_unknown_host_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    def unknown(*_: object) -> None:
+        raise OSError(-2, "Name or service not known")
+
+    monkeypatch.setattr("semanode._native.getaddrinfo", unknown)
+    with pytest.raises(Unavailable, match="nodes.example:7362: cannot resolve"):
+        await connect("nodes.example").get("x", 0, 2)

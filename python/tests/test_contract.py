@@ -12,8 +12,9 @@ from typing import Any, TypeVar
 
 import pytest
 
-from semanode._backend import Attempt, Backend, Outcome
-from semanode._cluster import connect
+from semanode import _settings
+from semanode._backend import Attempt, Backend, Outcome, Request
+from semanode._cluster import Cluster
 from semanode._errors import InvalidRequest, NotHeld
 from semanode._memory import Memory
 from semanode._model import EndedHold, Semaphore, Status, Terms
@@ -46,7 +47,8 @@ class Caller:
         name: str = "",
     ) -> Outcome:
         attempt = attempt or self.attempt()
-        return await self.backend.acquire(name or self.name, self.owner, timeout, terms, attempt, wait)
+        request = Request(name or self.name, self.owner, timeout, terms)
+        return await self.backend.acquire(request, attempt, wait.total_seconds())
 
     async def hold(self, terms: Terms = LOCK, *, timeout: timedelta = LONG, name: str = "") -> int:
         """Acquire what is free, and return the token."""
@@ -79,7 +81,7 @@ async def until(what: str, look: Callable[[], Coroutine[Any, Any, T]], right: Ca
 async def backend(request: pytest.FixtureRequest) -> AsyncIterator[Backend]:
     backend: Backend = Memory()
     if request.param == "nodes":
-        backend = connect(request.getfixturevalue("cluster").endpoints)
+        backend = Cluster(_settings.read(request.getfixturevalue("cluster").endpoints))
     yield backend
     await backend.close()
 
@@ -133,7 +135,7 @@ async def test_what_has_ended(backend: Backend, anna: Caller, ben: Caller) -> No
     token = await anna.hold()
     await backend.release(anna.name, token)
     for free in (True, False):
-        for call in (backend.touch, backend.release, backend.force_release):
+        for call in (backend.renew, backend.release, backend.force_release):
             with pytest.raises(NotHeld):
                 await call(anna.name, token)
         if free:
@@ -143,7 +145,7 @@ async def test_what_has_ended(backend: Backend, anna: Caller, ben: Caller) -> No
 async def test_an_overdue_hold_ends_when_somebody_wants_it(backend: Backend, anna: Caller, ben: Caller) -> None:
     token = await anna.hold(timeout=SHORT)
     await asyncio.sleep(2 * SHORT.total_seconds())
-    hold = await backend.touch(anna.name, token)  # nobody has asked for it
+    hold = await backend.renew(anna.name, token)  # nobody has asked for it
     assert hold.expires_at and hold.token == token
 
     outcome = await ben.try_until_free()
@@ -164,7 +166,7 @@ async def test_touching_starts_the_timeout_again(backend: Backend, anna: Caller)
     last: datetime = outcome.hold.expires_at
 
     async def touch() -> datetime | None:
-        return (await backend.touch(anna.name, token)).expires_at
+        return (await backend.renew(anna.name, token)).expires_at
 
     await until("a later end", touch, lambda end: end is not None and end > last)
 
@@ -172,7 +174,7 @@ async def test_touching_starts_the_timeout_again(backend: Backend, anna: Caller)
 async def test_an_attempt_has_its_effect_once(backend: Backend, anna: Caller, ben: Caller) -> None:
     attempt = anna.attempt()
     token = token_of(await anna.acquire(attempt=attempt))
-    again = Attempt(attempt.client, attempt.number, attempt.lowest_open, again=True)
+    again = Attempt(attempt.client, attempt.number, attempt.lowest_open, retry=True)
     for wait in (NO_WAIT, PATIENT):
         assert token_of(await anna.acquire(attempt=again, wait=wait)) == token
     await backend.undo(anna.name, attempt)
@@ -228,7 +230,7 @@ async def test_a_place_in_line_is_kept_between_two_calls(backend: Backend, anna:
 
 async def test_a_wait_whose_answer_was_lost_is_answered_in_time(anna: Caller, ben: Caller) -> None:
     """It learns who holds, as if it had not been sent before."""
-    token, attempt = await anna.hold(), replace(ben.attempt(), again=True)
+    token, attempt = await anna.hold(), replace(ben.attempt(), retry=True)
     async with asyncio.timeout(9):  # less than a call without an answer takes
         refused = await ben.acquire(wait=SOON, attempt=attempt)
     assert refused.status is Status.OWNED_BY_SOMEONE_ELSE and refused.hold and refused.hold.token == token
@@ -278,7 +280,7 @@ async def test_overdue_holds_end_only_if_that_is_of_use(backend: Backend, anna: 
     await asyncio.sleep(2 * SHORT.total_seconds())
     assert (await ben.acquire()).status is Status.OWNED_BY_SOMEONE_ELSE
     await ben.hold(READER)
-    await backend.touch(anna.name, overdue)
+    await backend.renew(anna.name, overdue)
 
 
 async def test_no_more_overdue_holds_end_than_it_takes(backend: Backend, anna: Caller, ben: Caller) -> None:
@@ -288,7 +290,7 @@ async def test_no_more_overdue_holds_end_than_it_takes(backend: Backend, anna: C
     outcome = await ben.acquire(two)
     assert outcome.status is Status.FORCED_RELEASED and outcome.hold and outcome.hold.token == first
     await ben.hold(two)
-    await backend.touch(anna.name, second)
+    await backend.renew(anna.name, second)
 
 
 async def test_who_works_is_told_before_who_has_released(backend: Backend, anna: Caller, ben: Caller) -> None:
@@ -304,7 +306,7 @@ async def test_at_least(backend: Backend, anna: Caller, ben: Caller) -> None:
     for _ in range(2):
         await backend.release(anna.name, token)
     with pytest.raises(NotHeld):
-        await backend.touch(anna.name, token)
+        await backend.renew(anna.name, token)
     assert (await ben.acquire()).status is Status.OWNED_BY_SOMEONE_ELSE
     token_of(await ben.try_until_free())
 
@@ -375,3 +377,26 @@ async def test_what_is_wrong_is_refused(
     with pytest.raises(InvalidRequest, match=fault):
         await wrong(anna)
     assert (await anna.backend.get(anna.name, 0)).holding == 0
+
+
+async def test_locked_ignores_an_expired_lock(backend: Backend, anna: Caller) -> None:
+    assert not await backend.locked(anna.name)
+    token = await anna.hold()
+    assert await backend.locked(anna.name)
+    await backend.release(anna.name, token)
+    await anna.hold(timeout=SHORT)
+    await until("the lock has expired", lambda: backend.locked(anna.name), lambda locked: not locked)
+    assert (await backend.get(anna.name, 0)).holding == 1
+
+
+async def test_undo_ends_a_minimum_hold_time_after_later_attempts(backend: Backend, anna: Caller) -> None:
+    attempt = anna.attempt()
+    token_of(await anna.acquire(Terms(at_least=LONG), attempt=attempt))
+    await anna.hold(name=anna.name + "/later")  # raises the lowest open number
+    await backend.undo(anna.name, attempt)
+    assert (await backend.get(anna.name, 0)).holding == 0
+
+
+async def test_status_names_the_leader(backend: Backend) -> None:
+    status = await until("a leader", backend.status, lambda status: status.leader is not None)
+    assert status.cluster_id and status.leader in status.nodes and status.leader.state == "leader"

@@ -10,14 +10,21 @@ from contextlib import asynccontextmanager
 import pytest
 from scripted import Script, Server, answering
 
-from semanode import _http
-from semanode._http import HTTPError, Origin, Silence
+from semanode import _response
+from semanode._endpoint import Endpoint
+from semanode._http import Origin
+from semanode._limits import Limits
+from semanode._response import HTTPError, Silence
+
+
+def origin_of(server: Server, **options) -> Origin:
+    return Origin(Endpoint("127.0.0.1", server.port, None), "127.0.0.1", Limits(1024), **options)
 
 
 @asynccontextmanager
 async def serving(script: Script) -> AsyncIterator[tuple[Origin, Server]]:
     async with Server(script) as server:
-        origin = Origin("127.0.0.1", server.port)
+        origin = origin_of(server)
         try:
             yield origin, server
         finally:
@@ -25,7 +32,7 @@ async def serving(script: Script) -> AsyncIterator[tuple[Origin, Server]]:
 
 
 async def ask(origin: Origin, method: str = "GET", *, answer: float = 10, body: float = 10) -> tuple[int, bytes]:
-    async with origin.request(method, "/x", {"X": "y"}, connect=10, answer=answer) as response:
+    async with origin.request(method, "/x", {"X": "y"}, connect=10, respond=answer) as response:
         return response.status, await response.read(body)
 
 
@@ -114,7 +121,7 @@ async def test_old_connection_that_is_closed_at_the_moment_of_a_request() -> Non
 )
 async def test_half_an_answer(answer: bytes) -> None:
     async with serving(answering(answer, then_close=True)) as (origin, _):
-        with pytest.raises(HTTPError, match="closed the connection") as failure:
+        with pytest.raises(HTTPError, match="connection closed") as failure:
             await ask(origin)
         assert failure.value.sent and not failure.value.stale
     async with serving(answering(answer)) as (origin, _):
@@ -143,7 +150,7 @@ async def test_half_an_answer(answer: bytes) -> None:
 async def test_what_is_no_answer(answer: bytes) -> None:
     async with serving(answering(answer)) as (origin, server):
         for _ in range(2):
-            with pytest.raises(HTTPError, match="no answer in HTTP/1.1") as failure:
+            with pytest.raises(HTTPError, match="invalid HTTP/1.1") as failure:
                 await ask(origin)
             assert failure.value.sent
         assert server.connections == 2
@@ -151,7 +158,7 @@ async def test_what_is_no_answer(answer: bytes) -> None:
 
 @pytest.mark.parametrize("head", [b"Content-Length: 6", b"Transfer-Encoding: chunked"])
 async def test_body_that_is_too_large(head: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_http, "MAX_BODY", 5)
+    monkeypatch.setattr(_response, "MAX_BODY", 5)
     answer = (
         b"HTTP/1.1 200 OK\r\n" + head + b"\r\n\r\n" + (b"hello!" if b"Length" in head else b"3\r\nhel\r\n3\r\nlo!\r\n")
     )
@@ -170,9 +177,9 @@ async def test_nobody_listens() -> None:
 
 async def test_tls_handshake_has_no_answer() -> None:
     async with serving(answering()) as (_, server):
-        origin = Origin("127.0.0.1", server.port, ssl.create_default_context)
-        with pytest.raises(Silence, match="no connection") as failure:
-            async with origin.request("GET", "/", {}, connect=0.05, answer=10):
+        origin = origin_of(server, tls=ssl.create_default_context)
+        with pytest.raises(Silence, match="timed out") as failure:
+            async with origin.request("GET", "/", {}, connect=0.05, respond=10):
                 pass
         assert not failure.value.sent
         async with asyncio.timeout(10):
@@ -190,7 +197,7 @@ async def test_body_comes_in_pieces() -> None:
 
     read = asyncio.Event()
     async with serving(script) as (origin, _):
-        async with origin.request("GET", "/", {}, connect=10, answer=10) as response:
+        async with origin.request("GET", "/", {}, connect=10, respond=10) as response:
             assert await response.read_some(10) == b"a"
             read.set()
             assert await response.read_some(10) == b"b"
@@ -217,43 +224,17 @@ async def test_cancelled_request_leaves_no_connection() -> None:
             await gone.wait()
 
 
-async def test_hanging_up_ends_what_has_no_answer() -> None:
-    async with serving(answering(LENGTH, b"")) as (origin, _):
-        await ask(origin)
-        request = asyncio.create_task(ask(origin, answer=1000))
-        while not origin._unanswered:
-            await asyncio.sleep(0)
-        origin.hang_up()
-        with pytest.raises(Silence):
-            await request
+async def test_connection_with_unread_data_is_not_reused() -> None:
+    """Otherwise a duplicated response would answer the next request."""
+    stale = LENGTH.replace(b"hello", b"stale")
+    async with serving(answering(LENGTH + stale)) as (origin, server):
+        assert [await ask(origin) for _ in range(2)] == [(200, b"hello")] * 2
+        assert server.connections == 2
 
 
 async def test_a_request_is_one_request() -> None:
     async with serving(answering(LENGTH)) as (origin, server):
         with pytest.raises(ValueError, match="more than one line"):
-            async with origin.request("GET", "/", {"X": "a\r\nY: b"}, connect=10, answer=10):
+            async with origin.request("GET", "/", {"X": "a\r\nY: b"}, connect=10, respond=10):
                 pass
         assert server.connections == 0
-
-
-async def test_name_with_several_addresses(monkeypatch: pytest.MonkeyPatch) -> None:
-    """One that does not answer is the last to be asked the next time."""
-    async with serving(answering(LENGTH, b"", LENGTH)) as (_, server):
-        found = [(0, 0, 0, "", (address, 0)) for address in ("127.0.0.2", "127.0.0.1")]
-        monkeypatch.setattr("socket.getaddrinfo", lambda *_, **__: found)
-        origin = Origin("nodes.example", server.port)
-        assert await ask(origin) == (200, b"hello")  # nobody listens at the first address
-        assert await origin._addresses.get() == ["127.0.0.1", "127.0.0.2"]
-        with pytest.raises(Silence):
-            await ask(origin, answer=0.05)
-        assert await origin._addresses.get() == ["127.0.0.2", "127.0.0.1"]
-        origin.close()
-
-
-async def test_name_that_is_not_known(monkeypatch: pytest.MonkeyPatch) -> None:
-    def unknown(*_: object, **__: object) -> None:
-        raise OSError(-2, "Name or service not known")
-
-    monkeypatch.setattr("socket.getaddrinfo", unknown)
-    with pytest.raises(HTTPError, match="no address of nodes.example"):
-        await ask(Origin("nodes.example", 80))

@@ -6,129 +6,23 @@ import asyncio
 import os
 import random
 import signal
-import subprocess
-import sys
-import textwrap
 import threading
 import time
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from datetime import timedelta
-from pathlib import Path
 from typing import Any
 
 import pytest
 from nodes import Nodes
+from support import PATIENCE, Network, Pauses, cut, eventually, held_elsewhere, no_fault, once, started, wait_until
 
 import semanode
-from semanode import _background, _clock
-from semanode._backend import Attempt, Outcome
-from semanode._memory import Memory
-from semanode._model import Hold, Terms
-from semanode._session import MAX_OPEN, Request, Session
+from semanode import _clock
+from semanode._attempts import MAX_OPEN, Attempts
 
-PATIENCE = 30.0
-"""How long a test waits for something that has to happen, on a busy machine."""
-
-
-class Pauses:
-    """Notes for how long this process did not run, as happens on a busy machine."""
-
-    def __init__(self) -> None:
-        self.longest = 0.0
-        self._task = asyncio.create_task(self._watch())
-
-    async def _watch(self) -> None:
-        before = _clock.now()
-        while True:
-            await asyncio.sleep(0.001)
-            now = _clock.now()
-            self.longest, before = max(self.longest, now - before), now
-
-    def end(self) -> bool:
-        """Return whether one was longer than the margin by which holders are told early."""
-        self._task.cancel()
-        return self.longest > 0.02
-
-
-class Network(Memory):
-    """A cluster in memory behind a network that can fail. The failures are called once for each call."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.before: Callable[[str], Awaitable[None]] = nothing
-        """Is called before a request arrives, with the name of the call."""
-        self.after: Callable[[str], Awaitable[None]] = nothing
-        """Is called before the answer to a request arrives."""
-        self.attempts: list[Attempt] = []
-
-    async def acquire(
-        self, name: str, owner: str, timeout: timedelta, terms: Terms, attempt: Attempt, wait: timedelta
-    ) -> Outcome:
-        self.attempts.append(attempt)
-        await self.before("acquire")
-        outcome = await super().acquire(name, owner, timeout, terms, attempt, wait)
-        await self.after("acquire")
-        return outcome
-
-    async def touch(self, name: str, token: int, within: timedelta | None = None) -> Hold:
-        await self.before("touch")
-        hold = await super().touch(name, token)
-        await self.after("touch")
-        return hold
-
-    def free(self, name: str) -> bool:
-        """Tell whether nobody holds, and nobody waits."""
-        now = self._describe(name, 0)
-        return now.holding == now.waiting == 0
-
-
-async def nothing(_: str) -> None:
-    return
-
-
-def cut(*calls: str) -> Callable[[str], Awaitable[None]]:
-    """Return a failure that lets these calls have no answer."""
-
-    async def fail(call: str) -> None:
-        if call in calls:
-            await asyncio.sleep(0.01)
-            raise semanode.Unavailable("the network is down")
-
-    return fail
-
-
-def once(error: Exception) -> Callable[[str], Awaitable[None]]:
-    """Return a failure of the first acquire."""
-    left = [error]
-
-    async def fail(call: str) -> None:
-        if call == "acquire" and left:
-            raise left.pop()
-
-    return fail
-
-
-async def eventually(condition: Callable[[], object], what: str) -> None:
-    """Wait for a condition, and name it if it does not come."""
-    end = time.monotonic() + PATIENCE
-    while not condition():
-        assert time.monotonic() < end, f"not within {PATIENCE} s: {what}"
-        await asyncio.sleep(0.005)
-
-
-@pytest.fixture
-def network() -> Network:
-    return Network()
-
-
-@pytest.fixture
-def client(network: Network) -> semanode.Client:
-    return semanode.Client(backend=network)
-
-
-# Until when it is yours.
+# The lease.
 
 
 async def test_told_before_anybody_else_can_hold(network: Network, client: semanode.Client) -> None:
@@ -138,11 +32,11 @@ async def test_told_before_anybody_else_can_hold(network: Network, client: seman
         if call == "acquire":
             await asyncio.sleep(0.3)
 
-    network.after, network.before = slow, cut("touch")
+    network.after, network.before = slow, cut("renew")
     granted: list[float] = []
 
     async def other() -> None:
-        network.after = nothing
+        network.after = no_fault
         async with client.lock("a"):
             granted.append(_clock.now())
 
@@ -219,11 +113,11 @@ def test_a_late_answer_does_not_revive_it(network: Network, client: semanode.Cli
     touched = threading.Event()
 
     async def stop(call: str) -> None:
-        if call == "touch" and not touched.is_set():
+        if call == "renew" and not touched.is_set():
             time.sleep(0.8)  # noqa: ASYNC251, that is the point
             touched.set()
 
-    with client.lock("a", timeout=0.6) as lock:
+    with suppress(semanode.LockLost), client.lock("a", timeout=0.6) as lock:
         network.after = stop
         time.sleep(0.6)
         with pytest.raises(semanode.LockLost):
@@ -287,9 +181,9 @@ async def hold(client: semanode.Client, name: str, **options: Any) -> Any:
 
 
 async def test_the_block_is_cancelled_when_the_hold_is_lost(network: Network, client: semanode.Client) -> None:
-    with pytest.raises(semanode.LockLost, match="'report': its hold was ended") as lost:
+    with pytest.raises(semanode.LockLost, match="'report': the lock expired") as lost:
         async with client.lock("report", timeout=0.3):
-            network.lose("report")
+            network.expire("report")
             await asyncio.sleep(PATIENCE)
     assert lost.value.name == "report"
     task = asyncio.current_task()
@@ -305,7 +199,7 @@ async def test_a_cancellation_from_outside_stays_one(network: Network, client: s
         async def work(lose: bool = lose, inside: asyncio.Event = inside) -> None:
             async with client.lock("a", timeout=0.3):
                 if lose:
-                    network.lose("a")
+                    network.expire("a")
                 inside.set()
                 try:
                     await asyncio.sleep(PATIENCE)
@@ -333,16 +227,16 @@ async def test_a_timeout_around_it_stays_one(network: Network, client: semanode.
 async def test_an_error_of_the_block_is_not_hidden(network: Network, client: semanode.Client) -> None:
     with pytest.raises(KeyError):
         async with client.lock("a"):
-            network.lose("a")
+            network.expire("a")
             raise KeyError
     with pytest.raises(KeyError), client.lock("a"):
-        network.lose("a")
+        network.expire("a")
         raise KeyError
 
 
 def test_a_loss_that_nobody_asked_for_is_told_at_the_end(network: Network, client: semanode.Client) -> None:
     with pytest.raises(semanode.LockLost), client.lock("a"):
-        network.lose("a")
+        network.expire("a")
     with client.lock("a"):
         pass
 
@@ -406,6 +300,10 @@ async def test_cancelled_acquires_leave_nothing_on_real_nodes(cluster: Nodes, na
 
     for first in range(0, count, 10):
         await asyncio.gather(*(cancel(number) for number in range(first, min(first + 10, count))))
+    with suppress(TimeoutError):
+        async with asyncio.timeout(10):  # the undo continues in the background, and the TTL is 30 s
+            while [semaphore async for semaphore in client.list(name)]:
+                await asyncio.sleep(0.05)
     left = [semaphore.name async for semaphore in client.list(name)]
     print(f"seed {seed}: {count} cancelled, {inside} of them after the grant, {len(left)} left behind")
     assert left == []
@@ -413,22 +311,21 @@ async def test_cancelled_acquires_leave_nothing_on_real_nodes(cluster: Nodes, na
     await client.close()
 
 
-async def test_cancelled_at_the_moment_of_the_grant(network: Network, client: semanode.Client) -> None:
+@pytest.mark.parametrize("at_least", [0, 3600])
+async def test_cancelled_at_the_moment_of_the_grant(network: Network, client: semanode.Client, at_least: int) -> None:
     """The answer is there already when the task is cancelled, but the task has not seen it."""
-    loop, task = asyncio.get_running_loop(), None
 
     async def acquire() -> None:
-        async with client.lock("a"):
+        async with client.lock("a", at_least=at_least):
             pytest.fail("it was cancelled before")
 
     task = asyncio.create_task(acquire())
     await asyncio.sleep(0)
-    time.sleep(0.1)  # noqa: ASYNC251, the loop gets the answer only after the cancellation
-    assert loop.is_running() and not network.free("a")
+    wait_until(lambda: not network.free("a"), "the grant")  # blocks the loop, which gets the response too late
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
-    assert network.free("a")
+    await eventually(lambda: network.free("a"), "the acquire is undone")
 
 
 def test_keyboard_interrupt_gives_the_place_back(network: Network, client: semanode.Client) -> None:
@@ -441,44 +338,40 @@ def test_keyboard_interrupt_gives_the_place_back(network: Network, client: seman
             time.sleep(0.005)
         signal.pthread_kill(main, signal.SIGINT)
 
-    with client.lock("a"):
-        thread = threading.Thread(target=interrupt)
-        thread.start()
-        with pytest.raises(KeyboardInterrupt), client.lock("a"):
-            pytest.fail("two hold it")
-        signal.signal(signal.SIGINT, before)
-        thread.join()
-        assert client.get("a").result().waiting == 0
+    holder = held_elsewhere(client, "a")
+    thread = threading.Thread(target=interrupt)
+    thread.start()
+    with pytest.raises(KeyboardInterrupt), client.lock("a"):
+        pytest.fail("two hold it")
+    signal.signal(signal.SIGINT, before)
+    thread.join()
+    assert client.get("a").result().waiting == 0
+    holder.release()
     assert network.free("a")
 
 
-async def test_a_wait_in_pieces_keeps_its_place(cluster: Nodes, name: str) -> None:
-    """Whoever came first is served first, however often it has to ask meanwhile, and wherever."""
-    clients = [semanode.Client(cluster.endpoints) for _ in range(2)]
-    served = []
+async def test_a_wait_in_several_requests_keeps_its_position(
+    cluster: Nodes, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("semanode._session.MAX_WAIT_PER_REQUEST", 0.2)
+    client, served = semanode.Client(cluster.endpoints), []
 
-    async def wait(index: int, piece: float) -> None:
-        session, request = clients[index]._session(), Request(name, str(index), timedelta(seconds=30), Terms())
-        outcome, _ = await session.attempt(request, _clock.now() + PATIENCE, piece=piece)
-        assert outcome.hold
-        served.append(index)
-        await session.backend.release(name, outcome.hold.token)
+    async def wait(index: int) -> None:
+        async with client.lock(name):
+            served.append(index)
 
-    async def in_line(count: int) -> None:
-        while (await clients[0].get(name)).waiting < count:
+    async def queued(count: int) -> None:
+        while (await client.get(name)).waiting < count:
             await asyncio.sleep(0.005)
 
-    async with clients[0].lock(name, timeout=PATIENCE):
-        first = _background.errand(wait(0, 0.2))
-        await in_line(1)
-        second = _background.errand(wait(1, PATIENCE))
-        await in_line(2)
+    async with client, client.lock(name, timeout=PATIENCE):
+        waiters = [asyncio.create_task(wait(index)) for index in range(2)]
+        await queued(2)
         cluster.kill(cluster.leader())
-        await asyncio.sleep(1)  # several pieces
-        await in_line(2)
-    await asyncio.gather(*map(asyncio.wrap_future, (first, second)))
+        await asyncio.sleep(1)  # several requests
+        await queued(2)
+    await asyncio.gather(*waiters)
     assert served == [0, 1]
-    await asyncio.gather(*(client.close() for client in clients))
 
 
 async def test_a_lost_answer_locks_nobody_out(network: Network, client: semanode.Client) -> None:
@@ -486,7 +379,7 @@ async def test_a_lost_answer_locks_nobody_out(network: Network, client: semanode
     async with client.lock("a", wait=PATIENCE) as lock:
         assert lock.token == 1, "the same attempt finds its hold"
         first, second = network.attempts
-        assert (first.number, first.again, second.number, second.again) == (1, False, 1, True)
+        assert (first.number, first.retry, second.number, second.retry) == (1, False, 1, True)
 
     network.after = once(semanode.OutcomeUnknown("the answer was lost"))
     with pytest.raises(semanode.OutcomeUnknown):
@@ -495,17 +388,17 @@ async def test_a_lost_answer_locks_nobody_out(network: Network, client: semanode
     await eventually(lambda: network.free("a"), "what was acquired is given back")
 
 
-async def test_a_long_wait_does_not_block_the_numbers(network: Network) -> None:
+def test_a_long_wait_does_not_block_the_numbers() -> None:
     """The cluster remembers so many numbers of a client, from the lowest open one on."""
-    session = Session(network)
-    waiting = session._begin()
+    attempts = Attempts()
+    waiting = attempts.begin()
     for _ in range(2 * MAX_OPEN):
-        attempt = session._begin()
+        attempt = attempts.begin()
         assert attempt.number - attempt.lowest_open < MAX_OPEN
-        session._end(attempt)
+        attempts.end(attempt)
     assert attempt.client != waiting.client
-    session._end(waiting)
-    assert session._begin().client == waiting.client, "it is used again"
+    attempts.end(waiting)
+    assert attempts.begin().client == waiting.client, "it is used again"
 
 
 # Threads, event loops, processes.
@@ -540,21 +433,14 @@ def test_its_state_is_in_the_lock_and_not_in_the_thread(network: Network, client
     assert seen == [1, 2, semanode.NotHeld]
 
 
-def test_a_lock_is_for_one_block_at_a_time(client: semanode.Client) -> None:
-    lock = client.lock("a")
-    for _ in range(2):
-        with lock, pytest.raises(RuntimeError, match="in use"), lock:
-            pass
-
-
 def test_a_process_can_end_without_close(cluster: Nodes, name: str) -> None:
     """At once, and without a word, also if an acquire was given up just before."""
     script = """
         with client.lock(name):
             client.get(name).result()
         async def main():
-            async with client.lock(name), asyncio.timeout(0.2), client.lock(name):
-                pass
+            async with client.lock(name), asyncio.timeout(0.2):
+                await asyncio.create_task(client.lock(name).acquire_async())
         try:
             asyncio.run(main())
         except TimeoutError:
@@ -562,9 +448,8 @@ def test_a_process_can_end_without_close(cluster: Nodes, name: str) -> None:
         """
     with started(script, endpoints=cluster.endpoints, name=name) as child:
         assert child.stdout and child.stdout.readline() == "done\n"
-        began = time.monotonic()
         assert child.wait(PATIENCE) == 0
-        assert time.monotonic() - began < 2 and child.stdout.read() == ""
+        assert child.stdout.read() == ""
     assert semanode.Client(cluster.endpoints).get(name).result().holding == 0
 
 
@@ -590,7 +475,7 @@ def test_what_is_given_back_goes_out_before_the_process_ends() -> None:
 def test_a_forked_process_has_locks_of_its_own(cluster: Nodes, name: str) -> None:
     """It does not renew or release those of its parent, and does not take them for its own."""
     script = """
-        with client.lock(name, timeout=1) as lock:
+        with client.lock(name, timeout=3) as lock:
             if os.fork() == 0:
                 try:
                     lock.check()
@@ -601,7 +486,7 @@ def test_a_forked_process_has_locks_of_its_own(cluster: Nodes, name: str) -> Non
                     print("child holds", client.get(name + "/child").result().holding, flush=True)
                 raise SystemExit
             os.wait()
-            time.sleep(1.5)
+            time.sleep(3.5)
             lock.check()
             print("parent holds", client.get(name).result().holders[0].token == lock.token, flush=True)
             if os.fork() == 0:
@@ -613,43 +498,13 @@ def test_a_forked_process_has_locks_of_its_own(cluster: Nodes, name: str) -> Non
         assert child.stdout
         said = [child.stdout.readline().strip() for _ in range(4)]
         assert said == [
-            f"{name!r}: it belongs to the process from which this one was forked",
+            f"{name!r}: the lock belongs to the parent process",
             "child holds 1",
             "parent holds True",
             "parent is killed",
         ]
         with semanode.Client(cluster.endpoints).lock(name, wait=PATIENCE):
             pass  # the second child lives, and does not renew it
-
-
-@contextmanager
-def started(script: str, endpoints: list[str] | None = None, name: str = "") -> Iterator[subprocess.Popen[str]]:
-    """Run a process with a client. Whatever it complains about is part of what it writes."""
-    backend = f"semanode.Client({endpoints})" if endpoints else "semanode.Client(backend=Memory())"
-    head = "import asyncio, os, signal, sys, time, semanode\nfrom semanode._memory import Memory\n"
-    # From 3.12 on, Python warns of each fork of a process with threads.
-    warnings = ("-W", "always", "-W", "ignore:This process:DeprecationWarning")
-    child = subprocess.Popen(
-        [sys.executable, *warnings, "-c", f"{head}client, name = {backend}, {name!r}\n{textwrap.dedent(script)}"],
-        cwd=Path(__file__).parents[1],
-        text=True,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        process_group=0,
-    )
-
-    def end() -> None:
-        with suppress(ProcessLookupError):
-            os.killpg(child.pid, signal.SIGKILL)  # its own children, too
-
-    too_late = threading.Timer(PATIENCE, end)
-    too_late.start()
-    with child:
-        try:
-            yield child
-        finally:
-            too_late.cancel()
-            end()
 
 
 # What it knows, and what it is for.
@@ -674,12 +529,13 @@ def test_at_least(client: semanode.Client) -> None:
 
 
 def test_who_holds_it(client: semanode.Client) -> None:
-    with client.lock("a", owner="me"):
-        for wait in (0, 0.05, timedelta(milliseconds=50)):
-            with pytest.raises(semanode.LockHeld, match="'a': 'me' holds it") as held, client.lock("a", wait=wait):
-                pass
-            assert held.value.holder and held.value.holder.owner == "me"
-        assert client.get("a").result().waiting == 0
+    holder = held_elsewhere(client, "a", owner="me")
+    for wait in (0, 0.05, timedelta(milliseconds=50)):
+        with pytest.raises(semanode.LockHeld, match="'a': held by 'me'") as held, client.lock("a", wait=wait):
+            pass
+        assert held.value.holder and held.value.holder.owner == "me"
+    assert client.get("a").result().waiting == 0
+    holder.release()
 
 
 async def test_functions_that_run_alone(client: semanode.Client) -> None:

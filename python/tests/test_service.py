@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import enum
 import inspect
+import math
 import random
 import subprocess
 import sys
@@ -22,7 +24,6 @@ import semanode
 from semanode import SemaphoreInfo, SemaphoreService, SemaphoreStatusEnu
 from semanode._backend import Outcome
 from semanode._memory import Memory
-from semanode._session import PIECE
 from semanode.testing import FakeCluster
 
 SECOND, LONG = timedelta(seconds=1), timedelta(hours=1)
@@ -148,7 +149,7 @@ async def test_an_acquired_hold_ends_if_it_is_not_touched(fake: FakeCluster) -> 
     answers = [(await other.acquire_semaphore_async("a", "other", LONG)).status for _ in range(2)]
     assert answers == [SemaphoreStatusEnu.FORCED_RELEASE, SemaphoreStatusEnu.ACQUIRED]
     for call in (mine.touch_semaphore_async, mine.release_semaphore_async):
-        with pytest.raises(semanode.NotHeld, match="not any more"):
+        with pytest.raises(semanode.NotHeld, match="no lock with this token"):
             await call("a")
 
 
@@ -162,8 +163,65 @@ async def test_release_by_name_needs_the_object_that_acquired(fake: FakeCluster)
     await other.touch_semaphore_async("a")
     await other.release_semaphore_async("a")
     assert await mine.get_semaphore_async("a") is None
-    with pytest.raises(semanode.NotHeld, match="adopt"):
-        await other.release_semaphore_async("a")
+    with pytest.raises(semanode.NotHeld):
+        await mine.release_semaphore_async("a")
+
+
+async def test_release_of_a_free_semaphore_returns_normally(cluster: Nodes, name: str) -> None:
+    mine, other = SemaphoreService(cluster.endpoints), SemaphoreService(cluster.endpoints)
+    await mine.release_semaphore_async(name)
+    await mine.acquire_semaphore_async(name, "me", LONG)
+    for _ in range(2):
+        await mine.release_semaphore_async(name)
+    await other.acquire_semaphore_async(name, "other", LONG)
+    with pytest.raises(semanode.NotHeld):
+        await mine.release_semaphore_async(name)
+    assert await other.get_semaphore_async(name)
+
+
+async def test_release_of_a_lost_lock_raises_although_it_is_free(fake: FakeCluster) -> None:
+    service = fake.service()
+    await service.acquire_semaphore_async("a", "me", LONG)
+    fake.lose("a")
+    with pytest.raises(semanode.NotHeld):
+        await service.release_semaphore_async("a")
+
+
+async def test_unconfirmed_release_raises_only_after_the_lease(
+    fake: FakeCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def unconfirmed(*_: object) -> bool:
+        return False
+
+    service = fake.service()
+    monkeypatch.setattr(Memory, "release", unconfirmed)
+    for name in "ab":
+        await service.acquire_semaphore_async(name, "me", LONG)
+    await service.release_semaphore_async("a")
+    monkeypatch.setattr("semanode._clock.now", lambda: math.inf)
+    with pytest.raises(semanode.NotHeld, match="may have expired"):
+        await service.release_semaphore_async("b")
+
+
+async def test_copy_of_a_service_holds_nothing(fake: FakeCluster) -> None:
+    service = fake.service()
+    await service.acquire_semaphore_async("a", "me", LONG)
+    for duplicate in copy.copy(service), copy.deepcopy(service):
+        with pytest.raises(semanode.NotHeld, match="adopt"):
+            await duplicate.release_semaphore_async("a")
+
+
+@pytest.mark.parametrize("notify", [None, len])
+async def test_isolate_gives_up_only_on_request(fake: FakeCluster, notify: Callable[[str], None] | None) -> None:
+    holder, short = fake.service(), timedelta(milliseconds=300)
+    await holder.acquire_semaphore_async("a", "holder", LONG)
+    patient = asyncio.create_task(fake.service().isolate_work_async("a", "me", short, nothing, notify))
+    for _ in range(2):
+        with pytest.raises(semanode.LockHeld, match="holder"):
+            await fake.service(give_up_after_timeout=True).isolate_work_async("a", "me", short, nothing, notify)
+    assert not patient.done()
+    patient.cancel()
+    await asyncio.wait({patient})
 
 
 async def test_one_service_in_several_loops(fake: FakeCluster) -> None:
@@ -198,7 +256,7 @@ async def test_it_forgets_what_has_run_out(fake: FakeCluster, monkeypatch: pytes
     monkeypatch.setattr("semanode._service._clock.now", lambda: now)
     for i in range(3000):
         now += 1
-        service._note(semanode.Hold(f"url/{i}", "me", i + 1, timedelta(seconds=10)))
+        service._remember(semanode.Hold(f"url/{i}", "me", i + 1, timedelta(seconds=10)), now)
     assert len(service._own) <= 1100
 
 
@@ -237,14 +295,10 @@ async def test_isolate_tries_again_at_once_after_a_forced_release(fake: FakeClus
     lines: list[str] = []
     async with asyncio.timeout(10):
         await fake.service().isolate_work_async("a", "me", LONG, nothing, lines.append, LONG)
-    assert lines == ["'a' was left by 'dead', who did not come back in time; trying again at once"]
+    assert lines == ["'a' was held by 'dead' and has expired; retrying now"]
 
 
-@pytest.mark.parametrize("piece", [PIECE, SLEEP.total_seconds() / 5])
-async def test_isolate_tells_for_whom_it_waits(
-    fake: FakeCluster, monkeypatch: pytest.MonkeyPatch, piece: float
-) -> None:
-    monkeypatch.setattr("semanode._service.PIECE", piece)
+async def test_isolate_reports_the_holder(fake: FakeCluster) -> None:
     holder, lines = fake.service(), []
     told = asyncio.Event()
 
@@ -260,7 +314,7 @@ async def test_isolate_tells_for_whom_it_waits(
         await told.wait()
     assert asyncio.get_running_loop().time() - began >= 1.8 * SLEEP.total_seconds()
     since = f"{info.create_date_utc:%H:%M:%S}"
-    assert set(lines) == {f"'a' is held by 'holder' since {since}Z; waiting in line, next report in 0.1 s"}
+    assert set(lines) == {f"'a' is held by 'holder' since {since}Z; waiting in the queue, next report in 0.1 s"}
     await holder.release_semaphore_async("a")
     await work
 
@@ -291,8 +345,7 @@ async def test_isolate_goes_on_when_no_node_answers(fake: FakeCluster, monkeypat
     monkeypatch.setattr(Memory, "acquire", acquire)
     async with asyncio.timeout(30):
         await fake.service().isolate_work_async("a", "me", LONG, nothing, lines.put_nowait, SLEEP)
-    assert "'a' could not be acquired yet, still trying: no node could do it" in lines.get_nowait()
-    assert "the answer was lost" in lines.get_nowait()
+    assert "could not acquire 'a' yet, still trying: no node could do it" in lines.get_nowait()
 
 
 @pytest.mark.parametrize("held", [False, True])

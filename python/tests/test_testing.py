@@ -61,7 +61,7 @@ async def test_a_block_is_cancelled_when_its_lock_is_lost(fake: FakeCluster) -> 
 
 
 def test_what_cannot_be(fake: FakeCluster) -> None:
-    with pytest.raises(semanode.NotHeld, match="nobody holds"):
+    with pytest.raises(semanode.NotHeld, match="not held"):
         fake.lose("a")
     with pytest.raises(semanode.InvalidRequest, match="back"):
         fake.advance(-1)

@@ -1,0 +1,111 @@
+"""Identifies the thread, greenlet or task that enters a lock, and tracks the locks that it holds."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from contextvars import ContextVar
+from dataclasses import dataclass
+from types import FrameType
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from semanode import _native
+from semanode._lease import Lease
+
+if TYPE_CHECKING:
+    from semanode._lock import Lock
+
+
+class _Thread:
+    """Represents a thread. Thread IDs are unsuitable because they are reused."""
+
+    def __init__(self) -> None:
+        self.task_entries: dict[Entry, None] = {}
+        """The locks that asyncio tasks in this thread hold or wait for."""
+
+
+_local = _native.local()
+
+
+class Caller(NamedTuple):
+    thread: _Thread
+    greenlet: object
+    """None for the main greenlet of a thread."""
+    task: asyncio.Task[Any] | None
+
+    @staticmethod
+    def current() -> Caller:
+        try:
+            thread = _local.thread
+        except AttributeError:
+            thread = _local.thread = _Thread()
+        getcurrent = getattr(sys.modules.get("greenlet"), "getcurrent", None)
+        greenlet = getcurrent() if getcurrent else None
+        if greenlet is not None and greenlet.parent is None:
+            greenlet = None
+        loop = asyncio._get_running_loop()
+        return Caller(thread, greenlet, asyncio.current_task(loop) if loop else None)
+
+    @property
+    def key(self) -> object:
+        """The innermost of the three, which supports weak references."""
+        return self.task or (self.thread if self.greenlet is None else self.greenlet)
+
+
+_entered: ContextVar[tuple[Entry, ...]] = ContextVar("semanode entries", default=())
+
+
+@dataclass(eq=False, slots=True)
+class Entry:
+    """One `with` block or `acquire()` call of a lock. Reentrant entries share a lease."""
+
+    lock: Lock
+    lease: Lease
+    caller: Caller
+    frame: FrameType | None
+    """The frame of the `with` statement, or None for `acquire()`."""
+    siblings: set[Entry]
+    """The open entries of the lease, including this one."""
+    active: bool = False
+
+    def __post_init__(self) -> None:
+        self.siblings.add(self)
+        if self.caller.task:
+            self.caller.thread.task_entries[self] = None
+
+    def activate(self) -> None:
+        """Record that the caller holds the lock."""
+        self.active = True
+        _entered.set((*in_context(), self))
+
+    def close(self) -> bool:
+        """End the entry, and report whether it was the last one of its lease."""
+        self.active, self.frame = False, None
+        self.caller.thread.task_entries.pop(self, None)
+        if self in _entered.get():
+            _entered.set(tuple(in_context()))
+        self.siblings.discard(self)
+        return not self.siblings
+
+
+def in_context() -> list[Entry]:
+    """Return the active entries of the current context, outermost first.
+
+    A task inherits the entries of the task that created it. A pooled thread that a framework runs in a new context for
+    each request does not see the entries of other requests.
+    """
+    return [entry for entry in _entered.get() if entry.active]
+
+
+def blocked_by(caller: Caller, name: str, *, blocking: bool) -> list[Lease]:
+    """Return the leases of a name that cannot be released while the caller waits."""
+    entries = [
+        entry
+        for entry in in_context()
+        if entry.lease.request.name == name
+        and entry.caller[:2] == caller[:2]
+        and entry.caller.task in (caller.task, None)  # None: the holder started the caller's event loop
+    ]
+    if blocking and caller.task:  # the wait stops every task of the event loop
+        entries += [entry for entry in list(caller.thread.task_entries) if entry.lease.request.name == name]
+    return list(dict.fromkeys(entry.lease for entry in entries))

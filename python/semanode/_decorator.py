@@ -1,0 +1,141 @@
+"""Runs functions under a lock, including functions whose work begins only after they have returned."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import inspect
+import re
+import string
+import sys
+from collections.abc import Callable, Coroutine, Iterator
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from semanode._errors import InvalidRequest
+
+if TYPE_CHECKING:
+    from semanode._lock import Lock
+
+F = TypeVar("F", bound=Callable[..., Any])
+LockFor = Callable[[tuple[Any, ...], dict[str, Any]], "Lock"]
+"""Returns the lock for a call with these arguments."""
+
+_CONTEXT_MANAGERS = (contextlib.AbstractContextManager, contextlib.AbstractAsyncContextManager)
+
+
+def decorate(function: F, lock_for: LockFor) -> F:
+    """Return a function that holds a lock for the work of each call."""
+    if _is_generator_function(function):
+        raise _generator_error(function)
+    if inspect.iscoroutinefunction(function):
+
+        @functools.wraps(function)
+        async def call_async(*args: Any, **kwargs: Any) -> Any:
+            return await _call_async(lock_for(args, kwargs), function, lambda: function(*args, **kwargs))
+
+        return cast(F, call_async)
+
+    wraps_coroutine = any(map(inspect.iscoroutinefunction, _layers(function, closures=False)))
+
+    @functools.wraps(function)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        # Outside an event loop, the wrapper may run the coroutine itself, for example with asyncio.run.
+        run = _call_async if wraps_coroutine and asyncio._get_running_loop() else _call
+        return run(lock_for(args, kwargs), function, lambda: function(*args, **kwargs))
+
+    return cast(F, call)
+
+
+def _call(lock: Lock, function: object, work: Callable[[], Any]) -> Any:
+    entry = lock._enter(lock._options.wait, sys._getframe())
+    try:
+        result = _reject_generator(function, work())
+    except BaseException as error:
+        lock._exit(entry, type(error))
+        raise
+    if inspect.iscoroutine(result):
+        # The coroutine may never be awaited, so it acquires the lock for itself. A release would start the minimum
+        # hold time and keep it out.
+        lock._abandon(entry).wait()
+        return _await_later(lock, function, result)
+    lock._exit(entry, None)
+    return result
+
+
+async def _call_async(lock: Lock, function: object, work: Callable[[], Any]) -> Any:
+    async with lock:
+        result = work()
+        if inspect.isawaitable(result):
+            result = await result
+        if inspect.iscoroutine(result):
+            return _await_later(lock, function, result)
+        return _reject_generator(function, result)
+
+
+async def _await_later(lock: Lock, function: object, work: Coroutine[Any, Any, Any]) -> Any:
+    with contextlib.closing(work):
+        return await _call_async(lock, function, lambda: work)
+
+
+def _reject_generator(function: object, result: Any) -> Any:
+    """Raise if a wrapper has passed on the unstarted work of a generator function. A wrapper may also consume it."""
+    lazy = result
+    if type(result).__module__ == "contextlib" and isinstance(result, _CONTEXT_MANAGERS):
+        lazy = getattr(result, "gen", None)
+    if inspect.isgenerator(lazy) or inspect.isasyncgen(lazy):
+        if any(map(_is_generator_function, _layers(function, closures=True))):
+            raise _generator_error(function)
+    return result
+
+
+def _layers(function: object, *, closures: bool) -> Iterator[object]:
+    """Yield a callable and the callables that it wraps. `closures` also finds wrappers without `functools.wraps`."""
+    seen: dict[int, object] = {}
+    pending = [function]
+    while pending and len(seen) < 100:
+        layer = pending.pop()
+        if not callable(layer) or isinstance(layer, type) or id(layer) in seen:
+            continue
+        seen[id(layer)] = layer
+        yield layer
+        pending.append(getattr(layer, "__wrapped__", None))
+        if isinstance(layer, functools.partial):
+            pending.append(layer.func)
+        elif inspect.ismethod(layer):
+            pending.append(layer.__func__)
+        elif not inspect.isroutine(layer):
+            pending.append(type(layer).__call__)
+            pending += getattr(layer, "__dict__", {}).values() if closures else ()
+        elif closures:
+            for cell in getattr(layer, "__closure__", None) or ():
+                with contextlib.suppress(ValueError):  # the cell is empty
+                    pending.append(cell.cell_contents)
+
+
+def _is_generator_function(function: object) -> bool:
+    return inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
+
+
+def _generator_error(function: object) -> TypeError:
+    text = "is a generator, which would run after the lock was released: use a with block inside it"
+    return TypeError(f"{_name(function)} {text}")
+
+
+def _name(function: object) -> str:
+    return getattr(function, "__qualname__", repr(function))
+
+
+def name_template(template: str, function: Callable[..., Any]) -> Callable[..., str]:
+    """Return a function that formats a lock name from the arguments of a call of `function`."""
+    signature = inspect.signature(function)
+    for _, field, _, _ in string.Formatter().parse(template):
+        if field is not None and re.split(r"[.\[]", field)[0] not in signature.parameters:
+            raise InvalidRequest(f"the lock name {template!r} uses {{{field}}}, which {_name(function)} does not take")
+
+    def name(*args: Any, **kwargs: Any) -> str:
+        bound = signature.bind(*args, **kwargs)
+        bound.apply_defaults()
+        return template.format_map(bound.arguments)
+
+    return name

@@ -1,0 +1,246 @@
+"""Sends calls to the nodes of a cluster. Every node accepts every call, so a failed try moves on to the next node."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import random
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing, asynccontextmanager, nullcontext
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, TypeVar
+
+from semanode import _clock, _credentials, _limits, _log
+from semanode._backend import CALL_TIME
+from semanode._call import Call, Failed, read_events, read_response
+from semanode._errors import Denied, InvalidRequest, LimitReached, NotHeld, OutcomeUnknown, SemaError, Unauthenticated
+from semanode._model import Change
+from semanode._nodes import Node, Nodes
+from semanode._response import HTTPError
+from semanode._settings import Settings
+
+T = TypeVar("T")
+
+TRY_TIME, MIN_TRY_TIME = 2.0, 0.1
+"""The time limit for one node. A try gets at most half of the remaining time, which leaves time for another node."""
+FIRST_PAUSE, MAX_PAUSE = 0.025, 1.0
+"""The pause after a failure is random, up to a limit that doubles each time."""
+MAX_RETRY_AFTER = 5.0
+FIRST_PROBE_AFTER, FIRST_PROBE_TIME, PROBE_INTERVAL = 0.5, 1.0, 1.0
+"""A waiter must leave a failed node before the cluster drops its queue position, which takes 5 seconds."""
+
+_random = random.SystemRandom()  # the program may have seeded the global generator, and a fork would copy another
+
+
+@dataclass(slots=True)
+class _Round:
+    """The nodes that have failed since the last time that all of them had."""
+
+    failed: set[Node] = field(default_factory=set)
+    pause: float = FIRST_PAUSE
+
+
+class Failover:
+    """Apart from the constructor, it belongs to one event loop."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._endpoints = frozenset(settings.endpoints)
+        self._nodes = Nodes(settings)
+        self._token = _credentials.token_source(settings.token, settings.token_file)
+        self._may_read = True
+
+    @cached_property
+    def limits(self) -> _limits.Limits:
+        return _limits.shared(self._endpoints)
+
+    async def close(self) -> None:
+        self._nodes.close()
+        await asyncio.sleep(0)  # the loop closes the sockets in its next iteration
+
+    async def send(self, call: Call[T]) -> T:
+        """Send a call until it has a response or its time is up."""
+        wait_until = _clock.monotonic() + call.wait
+        deadline, is_retry, tries = wait_until + call.within, call.maybe_applied, _Round()
+        limit = asyncio.timeout_at(deadline)
+        try:
+            async with limit:
+                while True:
+                    headers = await self._headers(call.urgent)
+                    async with call.slots or nullcontext():
+                        node = await self._pick(call, tries)
+                        try:
+                            result = await self._try(node, call, headers, wait_until, deadline)
+                        except Failed as err:
+                            pause = self._note_failure(node, err, call, tries)
+                        else:
+                            assert node
+                            self._nodes.prefer(node)
+                            return result
+                    await asyncio.sleep(pause)
+        except TimeoutError:
+            if not limit.expired():  # raised by the program's token function
+                raise
+            raise call.no_response() from None
+        except UnicodeEncodeError:
+            raise InvalidRequest("a string cannot be encoded as UTF-8", name=call.name) from None
+        except SemaError as err:
+            err.nodes = err.nodes or tuple(call.nodes())
+            if isinstance(err, NotHeld) or is_retry or not call.maybe_applied:
+                raise
+            text = f"an earlier try may have taken effect, and the retry failed: {err.args[0]}"
+            raise OutcomeUnknown(text, name=call.name, nodes=err.nodes) from err
+
+    async def watch(self, call: Call[Change]) -> AsyncGenerator[Change, None]:
+        """Yield the events of a watch. Once it has delivered the whole state, it fails over without a time limit."""
+        tries, deadline = _Round(), _clock.monotonic() + CALL_TIME
+        while True:
+            headers = await self._headers(urgent=False)
+            node, began = await self._pick(call, tries), _clock.monotonic()
+            try:
+                async with aclosing(self._watch(node, call, headers)) as changes:
+                    async for change in changes:
+                        if change.synced:
+                            deadline = math.inf
+                        yield change
+                raise Failed("the node ended the watch", maybe_applied=False)
+            except Failed as err:
+                if _clock.monotonic() - began > MAX_PAUSE:  # otherwise back off: each connection resends the state
+                    tries = _Round()
+                pause = self._note_failure(node, err, call, tries)
+                if _clock.monotonic() + pause >= deadline:
+                    raise call.no_response() from None
+            except UnicodeEncodeError:
+                raise InvalidRequest("the prefix cannot be encoded as UTF-8") from None
+            except SemaError as err:
+                err.nodes = tuple(call.nodes())
+                if not isinstance(err, LimitReached) or not err.retry_after or deadline < math.inf:
+                    raise
+                # All watchers of a failed node arrive at the others at the same time.
+                pause = min(err.retry_after.total_seconds(), MAX_RETRY_AFTER) + _random.random()
+            await asyncio.sleep(pause)
+
+    async def _headers(self, urgent: bool) -> dict[str, str]:
+        headers = {"User-Agent": "semanode-python"}
+        if self._token:
+            headers["Authorization"] = f"Bearer {await self._token(urgent)}"
+        return headers
+
+    async def _pick(self, call: Call[Any], tries: _Round) -> Node | None:
+        node = await self._nodes.pick(tries.failed, self.limits)
+        if node and self._token and not node.confidential:
+            raise Unauthenticated(f"refusing to send the access token to {node.name} without TLS: use https://")
+        call.node = node.name if node else ""
+        return node
+
+    def _note_failure(self, node: Node | None, err: Failed, call: Call[Any], tries: _Round) -> float:
+        """Record a failed try, and return the pause before the next one."""
+        call.maybe_applied, call.node = call.maybe_applied or err.maybe_applied and call.writes, ""
+        for endpoint in self._nodes.unresolved():
+            call.failures[str(endpoint)] = "cannot resolve the host name"
+        if node:
+            call.failures[node.name] = str(err)
+            _log.log(logging.DEBUG, "%s %s failed at %s: %s", call.method, call.path, node.name, str(err))
+            if err.stale:
+                return 0
+            tries.failed.add(node)
+            if err.avoid:
+                self._nodes.avoid(node)
+        pause, tries.pause = _random.uniform(0, tries.pause), min(2 * tries.pause, MAX_PAUSE)
+        if err.everywhere or self._nodes.all_in(tries.failed):
+            tries.failed.clear()
+            pause += min(err.retry_after, MAX_PAUSE if call.wait else MAX_RETRY_AFTER)
+        return pause
+
+    async def _try(
+        self, node: Node | None, call: Call[T], headers: dict[str, str], wait_until: float, deadline: float
+    ) -> T:
+        if node is None:
+            raise Failed("no address", maybe_applied=False)
+        now = _clock.monotonic()
+        limit = min(TRY_TIME, max(MIN_TRY_TIME, (deadline - now) / 2))
+        respond = max(0.0, wait_until - now) + TRY_TIME if call.wait else limit
+
+        def body() -> bytes:
+            return call.body(wait_until - _clock.monotonic())
+
+        try:
+            async with (
+                self._probed(node, call.name) if call.wait > FIRST_PROBE_AFTER else nullcontext(),
+                node.origin.request(call.method, call.target(), headers, body, connect=limit, respond=respond) as reply,
+            ):
+                text = await reply.read(limit if call.writes else CALL_TIME)  # a list may be long
+        except HTTPError as err:
+            raise Failed.of(err) from err
+        return read_response(reply, text, call)
+
+    async def _watch(
+        self, node: Node | None, call: Call[Change], headers: dict[str, str]
+    ) -> AsyncGenerator[Change, None]:
+        if node is None:
+            raise Failed("no address", maybe_applied=False)
+        try:
+            async with node.origin.request("GET", call.target(), headers, connect=TRY_TIME, respond=TRY_TIME) as reply:
+                if reply.status != 200:
+                    read_response(reply, await reply.read(TRY_TIME), call)
+                async with aclosing(read_events(reply)) as events:
+                    async for kind, data in events:
+                        if kind == "error":
+                            raise Failed(data.decode(errors="replace"), maybe_applied=False)
+                        yield read_response(reply, data, call)
+        except HTTPError as err:
+            raise Failed.of(err) from err
+
+    # A waiting request gets no response, so it cannot show that its node hangs or has lost the leader.
+
+    @asynccontextmanager
+    async def _probed(self, node: Node, name: str) -> AsyncIterator[None]:
+        """Fail the enclosed wait as soon as a probe of its node fails."""
+        loop = asyncio.get_running_loop()
+
+        def start_probing() -> None:
+            node.probe = loop.create_task(self._keep_probing(node))
+
+        try:
+            async with asyncio.timeout(None) as interrupt:
+                node.probe = node.probe or loop.call_later(FIRST_PROBE_AFTER, start_probing)
+                node.waits[interrupt] = name
+                try:
+                    yield
+                finally:
+                    del node.waits[interrupt]
+                    if not node.waits and node.probe:
+                        node.probe.cancel()
+                        node.probe = None
+        except TimeoutError as err:
+            raise Failed("the node does not respond, or cannot reach a leader", maybe_applied=True) from err
+
+    async def _keep_probing(self, node: Node) -> None:
+        within = FIRST_PROBE_TIME
+        while True:
+            async with self.limits.probes:
+                healthy = await self._probe(node, next(iter(node.waits.values())), within)
+            if not healthy:
+                for interrupt in node.waits:
+                    if not interrupt.expired():
+                        interrupt.reschedule(0)
+            within = TRY_TIME
+            await asyncio.sleep(PROBE_INTERVAL)
+
+    async def _probe(self, node: Node, name: str, within: float) -> bool:
+        """Report whether a node can reach a leader, by a request that only the leader answers."""
+        if self._may_read:
+            call = Call("GET", "/v1/get", {"name": name}, len)
+        else:  # a waiter is permitted to renew, and no lock has this token
+            call = Call("POST", "/v1/touch", {"name": name, "token": str(2**63 - 1)}, len)
+        try:
+            headers = await self._headers(urgent=True)
+            await self._try(node, call, headers, 0, _clock.monotonic() + 2 * within)
+        except Failed as err:
+            return err.stale or err.everywhere
+        except Denied:
+            self._may_read = False
+        except Exception:  # a rejection, or an error of the token source, is no evidence against the node
+            pass
+        return True

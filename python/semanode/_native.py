@@ -1,0 +1,78 @@
+"""Operating system threads, sockets and selectors that monkey patching does not affect.
+
+gevent and eventlet replace these parts of the standard library with cooperative versions, before or after this
+package is imported. Renewal must continue while a greenlet computes, so the I/O thread uses private copies of the
+modules. Neither library patches `_socket`.
+"""
+
+from __future__ import annotations
+
+import _socket
+import builtins
+import encodings.idna  # noqa: F401, otherwise the I/O thread would import it for the first host name
+import importlib
+import importlib.util
+import sys
+import threading
+import weakref
+from collections.abc import Callable
+from types import ModuleType
+from typing import TYPE_CHECKING, Any
+
+
+def _private_copy(name: str, **imports: ModuleType) -> ModuleType:
+    """Load a module again, outside `sys.modules`. `imports` replaces modules that it imports."""
+    spec = importlib.import_module(name).__spec__
+    assert spec and spec.loader
+    module = importlib.util.module_from_spec(spec)
+
+    def import_module(name: str, *args: Any) -> ModuleType:
+        return imports.get(name) or __import__(name, *args)
+
+    if imports:
+        vars(module)["__builtins__"] = {**vars(builtins), "__import__": import_module}
+    spec.loader.exec_module(module)
+    return module
+
+
+if TYPE_CHECKING:
+    import _thread as thread
+    import selectors as selectors
+    from socket import socket as _Socket
+    from threading import local as local
+else:
+    thread = _private_copy("_thread")
+    selectors = _private_copy("selectors", select=_private_copy("select"))
+    _Socket = _socket.socket
+    local = thread._local
+
+allocate_lock = thread.allocate_lock
+get_ident = thread.get_ident
+start_hidden_thread = thread.start_new_thread
+"""Starts a daemon thread that `threading.enumerate` does not list."""
+getaddrinfo = _socket.getaddrinfo
+
+_sockets: weakref.WeakSet[Socket] = weakref.WeakSet()
+
+
+class Socket(_Socket):
+    """A non-blocking socket that `close_sockets` can find."""
+
+    def __init__(self, family: int = -1, kind: int = -1, proto: int = -1, fileno: int | None = None) -> None:
+        super().__init__(family, kind, proto, fileno)
+        self.setblocking(False)
+        _sockets.add(self)
+
+
+def close_sockets() -> None:
+    """Close the sockets that a forked child inherited, so that nodes notice when the parent exits."""
+    for socket in list(_sockets):
+        socket.close()
+
+
+def start_thread(function: Callable[[], object]) -> None:
+    """Run a function that may block in a new daemon thread of the operating system."""
+    if "gevent" in sys.modules or "eventlet" in sys.modules:
+        start_hidden_thread(function, ())
+    else:  # code that calls threading.current_thread() would leave a dummy behind for a hidden thread
+        threading.Thread(target=function, name="semanode", daemon=True).start()

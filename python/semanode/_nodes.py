@@ -1,0 +1,98 @@
+"""The nodes of a cluster, and the choice of the next one to try. Each address of a name counts as a node."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection
+from dataclasses import dataclass, field
+
+from semanode import _credentials
+from semanode._endpoint import Endpoint
+from semanode._http import Origin
+from semanode._limits import Limits
+from semanode._resolve import Addresses
+from semanode._settings import Settings
+
+LOOKUP_PATIENCE = 1.0
+"""How long a request waits for the first lookup of a name before it tries the other endpoints, in seconds."""
+MAX_ADDRESS_AGE, MAX_ADDRESS_AGE_AFTER_FAILURE = 60.0, 1.0
+
+
+@dataclass(eq=False, slots=True)
+class Node:
+    name: str
+    """Identifies the node in error messages."""
+    origin: Origin
+    confidential: bool
+    """The connection uses TLS or stays on this machine."""
+    waits: dict[asyncio.Timeout, str] = field(default_factory=dict)
+    """The time limit and lock name of each request that waits at this node."""
+    probe: asyncio.TimerHandle | asyncio.Task[None] | None = None
+    """Checks the node while requests wait there."""
+
+
+class Nodes:
+    """Prefers the node that responded last. Apart from the constructor, it belongs to one event loop."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._has_tls_files = bool(settings.ca or settings.cert)
+        needs_tls = self._has_tls_files or any(endpoint.tls for endpoint in settings.endpoints)
+        self._tls = _credentials.tls(settings.ca, settings.cert, settings.key) if needs_tls else None
+        self._server_name = settings.server_name
+        self._addresses = {endpoint: Addresses(endpoint.host) for endpoint in settings.endpoints}
+        self._nodes: dict[tuple[Endpoint, str], Node] = {}
+        self._preferred: Node | None = None
+        self._updated = float("-inf")
+
+    def unresolved(self) -> list[Endpoint]:
+        return [endpoint for endpoint, addresses in self._addresses.items() if not addresses.known]
+
+    async def pick(self, failed: Collection[Node], limits: Limits) -> Node | None:
+        """Return the preferred node or the next one that has not failed. Return None if no name has an address."""
+        now = asyncio.get_running_loop().time()
+        if self._preferred and not failed and now - self._updated < MAX_ADDRESS_AGE_AFTER_FAILURE:
+            return self._preferred
+        await self._update(MAX_ADDRESS_AGE_AFTER_FAILURE if failed or not self._nodes else MAX_ADDRESS_AGE, limits)
+        self._updated = now
+        nodes = self._in_order()
+        return next((node for node in nodes if node not in failed), nodes[0] if nodes else None)
+
+    def all_in(self, failed: Collection[Node]) -> bool:
+        return all(node in failed for node in self._nodes.values())
+
+    def prefer(self, node: Node) -> None:
+        self._preferred = node
+
+    def avoid(self, node: Node) -> None:
+        """Make later calls try this node last."""
+        for addresses in self._addresses.values():  # the node may have moved
+            addresses.refresh(MAX_ADDRESS_AGE_AFTER_FAILURE)
+        nodes = self._in_order()
+        if nodes and nodes[0] is node:
+            self._preferred = nodes[1 % len(nodes)]
+
+    def close(self) -> None:
+        for node in self._nodes.values():
+            node.origin.close()
+
+    def _in_order(self) -> list[Node]:
+        nodes = list(self._nodes.values())
+        first = nodes.index(self._preferred) if self._preferred in nodes else 0
+        return nodes[first:] + nodes[:first]
+
+    async def _update(self, max_age: float, limits: Limits) -> None:
+        """Bring the nodes in line with the addresses. It waits for lookups only if no node is known yet."""
+        for addresses in self._addresses.values():
+            addresses.refresh(max_age)
+        if not self._nodes and (lookups := [a.lookup for a in self._addresses.values() if a.lookup]):
+            await asyncio.wait(lookups, timeout=LOOKUP_PATIENCE)
+        keys = [(endpoint, address) for endpoint, addresses in self._addresses.items() for address in addresses.known]
+        self._nodes = {key: self._nodes.get(key) or self._new_node(*key, limits) for key in keys}
+        if self._preferred not in self._nodes.values():
+            self._preferred = None
+
+    def _new_node(self, endpoint: Endpoint, address: str, limits: Limits) -> Node:
+        secure = self._has_tls_files if endpoint.tls is None else endpoint.tls
+        origin = Origin(endpoint, address, limits, self._tls if secure else None, self._server_name)
+        name = str(endpoint) if address == endpoint.host else f"{endpoint} ({address})"
+        return Node(name, origin, secure or endpoint.is_loopback)

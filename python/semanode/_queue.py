@@ -1,0 +1,132 @@
+"""The local queue, which decides when each waiter of this process joins the cluster's queue.
+
+Waiters for one name join one at a time, because concurrent requests could arrive in any order. Only shared waiters
+that follow each other join concurrently, since they are granted together.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import OrderedDict
+from collections.abc import Hashable, Iterator
+from contextlib import contextmanager
+
+from semanode._backend import Backend, Outcome, Request
+from semanode._limits import Limits
+from semanode._model import Terms
+
+
+class Ticket:
+    """One waiter, from its arrival in the local queue until it has the lock or gives up."""
+
+    __slots__ = ("_interrupt", "admitted", "connected", "hurried", "queue", "shared")
+
+    def __init__(self, queue: Queue, shared: bool) -> None:
+        self.queue = queue
+        self.shared = shared
+        self.admitted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        """Done when the waiter may send requests."""
+        self.connected = False
+        """The waiter may keep a connection open. Otherwise it has to poll."""
+        self.hurried = False
+        """The next waiter is held up until this one is known to be in the cluster's queue."""
+        self._interrupt: tuple[asyncio.Timeout, float] | None = None
+
+    def connect(self) -> bool:
+        """Reserve a connection if one is available, and report whether the waiter has one."""
+        limits = self.queue.limits
+        if not self.connected and limits.waits < limits.max_waits:
+            limits.waits += 1
+            self.connected = True
+        return self.connected
+
+    @contextmanager
+    def interruptible(self, timeout: asyncio.Timeout, not_before: float) -> Iterator[None]:
+        """Let `hurry` expire the timeout of a long wait."""
+        self._interrupt = timeout, not_before
+        try:
+            yield
+        finally:
+            self._interrupt = None
+
+    def hurry(self) -> None:
+        """Request a short wait instead of a long one, because only a response confirms a queue position."""
+        self.hurried = True
+        if self._interrupt:
+            (timeout, when), self._interrupt = self._interrupt, None
+            timeout.reschedule(when)
+
+    def confirm(self) -> None:
+        """Record that the waiter has a position in the cluster's queue."""
+        self.hurried = False
+        self.queue.confirm(self)
+
+
+class Queue:
+    """The waiters of this process for one name."""
+
+    def __init__(self, limits: Limits) -> None:
+        self.limits = limits
+        self.last_try = asyncio.Lock()
+        """Serializes the final requests of waiters whose time is up, so that they can share `refusal`."""
+        self.refusal: tuple[Terms, float, Outcome] | None = None
+        """The latest refusal of such a request, with its time."""
+        self.size = 0
+        self._local: OrderedDict[Ticket, None] = OrderedDict()
+        self._joining: set[Ticket] = set()
+        self._admitted: set[Ticket] = set()
+
+    def add(self, ticket: Ticket) -> None:
+        self.size += 1
+        self._local[ticket] = None
+        self._admit()
+
+    def confirm(self, ticket: Ticket) -> None:
+        self._joining.discard(ticket)
+        self._admit()
+
+    def remove(self, ticket: Ticket) -> None:
+        self.size -= 1
+        self._local.pop(ticket, None)
+        self._admitted.discard(ticket)
+        self.limits.waits -= ticket.connected
+        self.confirm(ticket)
+
+    def _admit(self) -> None:
+        while self._local:
+            ticket = next(iter(self._local))
+            if ticket.admitted.cancelled():  # it has given up
+                del self._local[ticket]
+                continue
+            if self._admitted and self.limits.waits >= self.limits.max_waits // 2:
+                return  # the other half is reserved for the first waiter of each name
+            if self._joining and not (ticket.shared and next(iter(self._joining)).shared):
+                for earlier in self._joining:
+                    earlier.hurry()
+                return
+            del self._local[ticket]
+            self._joining.add(ticket)
+            self._admitted.add(ticket)
+            ticket.connect()
+            ticket.admitted.set_result(None)
+
+
+_queues: dict[Hashable, Queue] = {}
+
+
+@contextmanager
+def enter(backend: Backend, request: Request) -> Iterator[Ticket]:
+    """Put a request into the local queue for its name. Clients with the same settings share the queue."""
+    limits = backend.limits
+    key = limits, backend.identity, request.name
+    queue = _queues.get(key)
+    if queue is None:
+        queue = _queues[key] = Queue(limits)
+    ticket = Ticket(queue, request.terms.shared)
+    queue.add(ticket)
+    try:
+        yield ticket
+    finally:
+        queue.remove(ticket)
+        if not queue.size:
+            del _queues[key]

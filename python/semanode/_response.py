@@ -1,0 +1,156 @@
+"""Reads HTTP/1.1 responses from an asyncio stream."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+import re
+import ssl
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+MAX_HEAD = 64 << 10
+"""The size limit for the status line and headers of a response, in bytes."""
+MAX_BODY = 64 << 20
+"""The size limit for a body that is read whole. A page of a list with long queues can have several megabytes."""
+REFUSED = os.strerror(errno.ECONNREFUSED).lower()
+"""The text of the error for a refused connection."""
+
+
+class HTTPError(Exception):
+    """There is no valid response."""
+
+    def __init__(self, message: str, *, sent: bool, stale: bool = False) -> None:
+        super().__init__(message)
+        self.sent = sent
+        """The request may have reached the server."""
+        self.stale = stale
+        """The connection had been used before, and the server has probably closed it for being idle."""
+
+
+class Silence(HTTPError):
+    """The server did not respond in time."""
+
+
+class _Malformed(Exception):
+    """The data is not HTTP/1.1."""
+
+
+class Response:
+    """A response whose body has not been read yet."""
+
+    def __init__(self, reader: asyncio.StreamReader, method: str, head: bytes) -> None:
+        line, *fields = head.decode("latin-1").removesuffix("\r\n\r\n").split("\r\n")
+        version, _, rest = line.partition(" ")
+        if version not in ("HTTP/1.1", "HTTP/1.0") or not re.match(r"[1-5][0-9][0-9]\b", rest):
+            raise _Malformed(f"{line[:40]!r}")
+        self.status = int(rest[:3])
+        self.headers = _read_headers(fields)
+        """The names are in lower case."""
+        self.keep_alive = version == "HTTP/1.1" and "close" not in self.headers.get("connection", "").lower()
+        """Another request may follow on the connection."""
+        self.ended = method == "HEAD" or self.status in (204, 304)
+        """The whole body has been read."""
+        self.body = b""
+        """The result of `read`."""
+        self._reader = reader
+        self._chunked = self.headers.get("transfer-encoding", "").lower() == "chunked"
+        self._left: int | None = 0
+        """The unread size of the body or of its current chunk. None if the body ends with the connection."""
+        if self.ended or self._chunked:
+            return
+        length = self.headers.get("content-length")
+        if length is None:
+            self.keep_alive, self._left = False, None
+        else:
+            self._left = _read_size(length, 10)
+            self.ended = self._left == 0
+
+    async def read_some(self, within: float) -> bytes:
+        """Return the next piece of the body as soon as it arrives, or b"" at the end."""
+        with as_http_error(begun=True):
+            async with asyncio.timeout(within):
+                return await self._read_some()
+
+    async def read(self, within: float) -> bytes:
+        """Return the whole body."""
+        pieces, size = [], 0
+        with as_http_error(begun=True):
+            async with asyncio.timeout(within):
+                while piece := await self._read_some():
+                    size += len(piece)
+                    if size > MAX_BODY:
+                        raise _Malformed(f"the body has more than {MAX_BODY} bytes")
+                    pieces.append(piece)
+        self.body = b"".join(pieces)
+        return self.body
+
+    async def _read_some(self) -> bytes:
+        if self._chunked and self._left == 0 and not self.ended:
+            self._left = _read_size((await self._read_line()).partition(";")[0], 16)
+            if self._left == 0:
+                while await self._read_line():
+                    pass  # trailers
+                self.ended = True
+        if self.ended:
+            return b""
+        piece = await self._reader.read(MAX_HEAD if self._left is None else min(self._left, MAX_HEAD))
+        if self._left is None:
+            self.ended = not piece
+            return piece
+        if not piece:
+            raise EOFError
+        self._left -= len(piece)
+        if self._left == 0 and not self._chunked:
+            self.ended = True
+        elif self._left == 0 and await self._read_line():
+            raise _Malformed("a chunk is longer than its declared size")
+        return piece
+
+    async def _read_line(self) -> str:
+        return (await self._reader.readuntil(b"\r\n"))[:-2].decode("latin-1")
+
+
+def _read_headers(lines: list[str]) -> dict[str, str]:
+    headers: dict[str, str] = {}
+    for line in lines:
+        name, colon, value = line.partition(":")
+        if not colon:
+            raise _Malformed(f"invalid header {line[:40]!r}")
+        name, value = name.strip().lower(), value.strip()
+        headers[name] = f"{headers[name]}, {value}" if name in headers else value
+    return headers
+
+
+def _read_size(text: str, base: int) -> int:
+    if not re.fullmatch("[0-9]{1,15}" if base == 10 else "[0-9A-Fa-f]{1,15}", text.strip()):
+        raise _Malformed(f"invalid length {text[:40]!r}")
+    return int(text, base)
+
+
+@contextmanager
+def as_http_error(*, begun: bool = False, stale: bool = False) -> Iterator[None]:
+    """Convert the errors of a request that has been sent. `begun` means that the response has begun."""
+    try:
+        yield
+    except TimeoutError as err:
+        raise Silence("incomplete response" if begun else "no response in time", sent=True) from err
+    except (OSError, EOFError) as err:
+        why = "connection closed before the end of the response" if isinstance(err, EOFError) else describe(err)
+        raise HTTPError(why, sent=True, stale=stale) from err
+    except (_Malformed, asyncio.LimitOverrunError) as err:
+        raise HTTPError(f"invalid HTTP/1.1 response: {err}", sent=True) from err
+
+
+def describe(err: Exception) -> str:
+    """Describe a connection error."""
+    if isinstance(err, ssl.SSLCertVerificationError):
+        return f"invalid certificate: {err.verify_message}"
+    if isinstance(err, ssl.SSLError):
+        return f"TLS: {err.reason or err}"
+    if isinstance(err, OSError) and err.errno:
+        return os.strerror(err.errno).lower()  # asyncio replaces the text
+    if isinstance(err, OSError) and err.strerror:
+        return err.strerror
+    return str(err) or type(err).__name__

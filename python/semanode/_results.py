@@ -1,0 +1,88 @@
+"""The results of client calls, which both threads and coroutines can consume."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
+from typing import Any, Generic, TypeVar
+
+from semanode._runtime import Job
+
+T = TypeVar("T")
+
+
+class Answer(Generic[T]):
+    """The result of a call in progress. Await it in a coroutine, or call `result()` in a thread."""
+
+    def __init__(self, call: Callable[[], Awaitable[T]]) -> None:
+        self._job = Job(call).start()
+
+    def __await__(self) -> Generator[Any, None, T]:
+        self._reject_inherited()
+        try:
+            yield from self._job.__await__()
+        finally:
+            self._job.cancel()
+        return self._job.result()
+
+    def result(self) -> T:
+        """Block until the call has finished, and return its result. In a coroutine this blocks the event loop."""
+        self._reject_inherited()
+        try:
+            self._job.wait()
+        finally:
+            self._job.cancel()
+        return self._job.result()
+
+    def _reject_inherited(self) -> None:
+        if not self._job.done and self._job.inherited:
+            raise RuntimeError("this call belongs to the parent process: repeat it after the fork")
+
+
+class Stream(Generic[T]):
+    """An iterator for both `for` and `async for`.
+
+    A step that is cancelled or interrupted loses nothing: the next step returns its item. After a step has raised an
+    error, every later step raises that error again.
+    """
+
+    def __init__(self, items: AsyncGenerator[T, None]) -> None:
+        self._items = items
+        self._step: Job[T] | None = None
+        self._consumed = False
+
+    def __iter__(self) -> Stream[T]:
+        return self
+
+    def __aiter__(self) -> Stream[T]:
+        return self
+
+    def __next__(self) -> T:
+        self._pending_step().wait()
+        try:
+            return self._consume()
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+    async def __anext__(self) -> T:
+        await self._pending_step()
+        return self._consume()
+
+    def __del__(self) -> None:
+        # If no step is pending, asyncio closes the generator on the loop that started it.
+        if self._step and not sys.is_finalizing():
+            self._step.cancel()
+
+    def _pending_step(self) -> Job[T]:
+        if self._step and self._step.inherited:
+            raise RuntimeError("this iterator belongs to the parent process: create a new one after the fork")
+        if self._step is None or self._consumed:
+            self._step, self._consumed = Job(self._items.__anext__).start(), False
+        return self._step
+
+    def _consume(self) -> T:
+        if self._step is None or self._consumed or not self._step.done:
+            raise RuntimeError("several threads or tasks read this iterator at the same time")
+        item = self._step.result()
+        self._consumed = True
+        return item

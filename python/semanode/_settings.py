@@ -1,0 +1,83 @@
+"""The connection settings of a client. Arguments take precedence over the variables of the `semanode` command."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+
+from semanode import _credentials, _endpoint
+from semanode._credentials import Path
+from semanode._endpoint import Endpoint
+from semanode._errors import InvalidRequest
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """Plain data, so that a client can be pickled. Paths are absolute."""
+
+    endpoints: tuple[Endpoint, ...]
+    ca: str | None = None
+    cert: str | None = None
+    key: str | None = None
+    server_name: str | None = None
+    token: str | Callable[[], str] | None = field(default=None, repr=False)
+    token_file: str | None = None
+
+    def __deepcopy__(self, memo: object) -> Settings:
+        return self
+
+
+def read(
+    endpoints: str | Sequence[str] | None = None,
+    ca: Path | None = None,
+    cert: Path | None = None,
+    key: Path | None = None,
+    token: str | Callable[[], str] | None = None,
+    token_file: Path | None = None,
+) -> Settings:
+    """Combine the arguments of `Client` with the environment."""
+    given = endpoints or _variable("SEMANODE_ENDPOINTS") or "127.0.0.1"
+    if isinstance(given, str):
+        given = [_unquote(part) for part in _unquote(given).replace(",", " ").split()]
+    parsed = tuple(dict.fromkeys(map(_endpoint.parse, given)))
+    if not parsed:
+        raise InvalidRequest("no endpoint was given: pass the address of at least one node")
+    plaintext = all(endpoint.tls is False for endpoint in parsed)
+    if endpoints is None or not plaintext:
+        ca = ca or _variable("SEMANODE_TLS_CA")
+        cert, key = cert or _variable("SEMANODE_TLS_CERT"), key or _variable("SEMANODE_TLS_KEY")
+    if plaintext and (ca or cert or key):
+        raise InvalidRequest("ca, cert and key have no effect because all endpoints begin with http://: use https://")
+    if key and not cert:
+        raise InvalidRequest("key was given without its certificate: pass cert as well")
+    if not token and not token_file:
+        token_file, token = _variable("SEMANODE_TOKEN_FILE"), _variable("SEMANODE_AUTH_TOKEN")
+    if token_file or not token:
+        token = None
+    elif not callable(token):
+        token = _credentials.check_token(token)
+    server_name = _variable("SEMANODE_TLS_SERVER_NAME")
+    return Settings(parsed, _path(ca), _path(cert), _path(key), server_name, token, _path(token_file))
+
+
+def _variable(name: str) -> str | None:
+    return _unquote(os.environ.get(name, "")) or None
+
+
+def _unquote(value: str) -> str:
+    """Remove the spaces and quotes that remain when no shell reads a value, as with `docker run --env-file`."""
+    value = value.strip()
+    for quotes in ('""', "''", "“”", "‘’"):
+        inner = value[1:-1]
+        if len(value) > 1 and value[0] + value[-1] == quotes and not set(inner) & set(quotes):
+            return inner.strip()
+    return value
+
+
+def _path(path: Path | None) -> str | None:
+    """Expand ~, and make the path independent of the working directory, which servers change."""
+    if not path:
+        return None
+    expanded = os.fspath(path) if os.path.lexists(path) else os.path.expanduser(path)
+    return expanded if os.path.isabs(expanded) else os.path.join(os.getcwd(), expanded)

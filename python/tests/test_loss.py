@@ -1,0 +1,170 @@
+"""A lost lock is reported, whatever the program's own code and the machine's clocks do."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import queue
+import sys
+import threading
+from contextlib import suppress
+
+import pytest
+from scripted import ScriptedNode, error
+from support import PATIENCE, Network, cut, output_of, wait_until
+
+import semanode
+from semanode import _clock
+from semanode.testing import FakeCluster
+
+
+def grant(ttl: str):
+    return 200, {"status": "ACQUIRED", "name": "a", "owner": "me", "token": "7", "timeout": ttl}
+
+
+def skip_ahead(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
+    now = _clock.now
+    monkeypatch.setattr(_clock, "now", lambda: now() + seconds)
+
+
+@pytest.mark.parametrize(
+    ("lapsed", "responses", "raises"),
+    [
+        (True, [(200, {"released": True})], False),
+        (True, [None, (200, {"released": True})], False),
+        (True, [None, error(409, "NOT_HELD")], True),
+        (True, [error(403, "DENIED")], True),
+        (False, [None, error(409, "NOT_HELD")], False),
+        (False, [error(409, "NOT_HELD")], True),
+    ],
+)
+async def test_only_a_confirmed_release_excuses_a_lapsed_lease(monkeypatch, lapsed, responses, raises) -> None:
+    def work(client):
+        try:
+            with client.lock("a", ttl=3600):
+                if lapsed:
+                    skip_ahead(monkeypatch, 3600)
+        except semanode.LockLost:
+            return True
+        return False
+
+    async with ScriptedNode(grant("1h"), *responses) as node, semanode.Client(node.address) as client:
+        assert await asyncio.to_thread(work, client) == raises
+
+
+async def test_blocked_token_function_does_not_stop_renewal() -> None:
+    unblock, calls = threading.Event(), []
+
+    def token():
+        calls.append(None)
+        if len(calls) > 1:
+            unblock.wait(PATIENCE)
+        return "sema_" + "a" * 48
+
+    responses = grant("3s"), grant("3s"), error(409, "NOT_HELD")
+    async with ScriptedNode(*responses) as node, semanode.Client(node.address, token=token) as client:
+        with pytest.raises(semanode.LockLost, match="expired or was released"):
+            async with client.lock("a", ttl=3):
+                await asyncio.sleep(PATIENCE)
+        unblock.set()
+
+
+async def test_blocked_log_handler_does_not_delay_the_report() -> None:
+    unblock, finished = threading.Event(), []
+
+    class Handler(logging.Handler):
+        def emit(self, record):
+            finished.append(unblock.wait(PATIENCE))
+
+    logger, handler = logging.getLogger("semanode"), Handler()
+    logger.addHandler(handler)
+    logger.setLevel(logging.DEBUG)
+    try:
+        responses = grant("3s"), error(503, "NOT_LEADER"), error(409, "NOT_HELD")
+        async with ScriptedNode(*responses) as node, semanode.Client(node.address) as client:
+            with pytest.raises(semanode.LockLost):
+                async with client.lock("a", ttl=3):
+                    await asyncio.sleep(2 * PATIENCE)
+        assert not finished
+    finally:
+        unblock.set()
+        wait_until(lambda: finished, "the handler gets the message")
+        logger.removeHandler(handler)
+        logger.setLevel(logging.NOTSET)
+
+
+def test_event_and_callback_report_a_loss() -> None:
+    fake, reports, unblock = FakeCluster(), queue.SimpleQueue(), threading.Event()
+
+    def on_lost(error):
+        reports.put(error.name)
+        unblock.wait(PATIENCE)
+
+    client = fake.client()
+    with client.lock("kept", on_lost=on_lost) as kept:
+        released = kept.lost
+        for name in "ab":  # the first callback still blocks when the second one is due
+            with pytest.raises(semanode.LockLost), client.lock(name, on_lost=on_lost) as lock:
+                assert not lock.lost.is_set() and not lock.lost.wait(0.01)
+                threading.Thread(target=fake.lose, args=[name]).start()
+                assert lock.lost.wait(PATIENCE) and reports.get(timeout=PATIENCE / 2) == name
+    unblock.set()
+    assert not released.wait() and reports.empty()
+
+
+async def test_explicit_acquire_reports_a_loss_without_cancelling() -> None:
+    fake = FakeCluster()
+    lock = fake.client().lock("a")
+    assert await lock.acquire_async() and await lock.owned_async() and await lock.locked_async()
+    fake.lose("a")
+    assert await lock.lost.wait_async() and not await lock.owned_async()
+    with pytest.raises(semanode.LockLost):
+        await lock.release_async()
+
+
+@pytest.mark.parametrize(("wind_down", "lease"), [(0, 989.99), (300, 689.99)])
+def test_lease_ends_before_the_ttl(network: Network, client: semanode.Client, monkeypatch, wind_down, lease) -> None:
+    now = [0.0]
+    monkeypatch.setattr(_clock, "now", lambda: now[0])
+    network.before = cut("renew")
+    with client.lock("a", ttl=1000, wind_down=wind_down) as lock:
+        now[0] = lease - 0.001
+        lock.check()
+        now[0] = lease + 0.001
+        assert lock.lost.is_set()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems have one suitable clock")
+def test_lease_clock_ignores_slewing_and_counts_suspensions() -> None:
+    prelude = """
+        import time
+        clocks = {time.CLOCK_MONOTONIC: 0.0, time.CLOCK_BOOTTIME: 50.0, time.CLOCK_MONOTONIC_RAW: 7.0}
+        time.clock_gettime = clocks.get
+        """
+    script = """
+        began = semanode._clock.now()
+        for monotonic, boottime, raw in (90, 90, 100), (0, 1000, 0):
+            clocks[time.CLOCK_MONOTONIC] += monotonic
+            clocks[time.CLOCK_BOOTTIME] += boottime
+            clocks[time.CLOCK_MONOTONIC_RAW] += raw
+            print(semanode._clock.now() - began)
+        """
+    assert output_of(script, prelude=prelude).split() == ["100.0", "1100.0"]
+
+
+def test_lock_of_a_closed_event_loop_is_given_up(network: Network, client: semanode.Client) -> None:
+    loop, lock = asyncio.new_event_loop(), client.lock("a")
+    with client.lock("a"):
+        waiter = lock.acquire_async()
+        thread = threading.Thread(target=loop.run_until_complete, args=[_start(waiter)])
+        thread.start()
+        thread.join()
+        wait_until(lambda: network.state("a").waiting, "the coroutine waits")
+        loop.close()
+    wait_until(lambda: network.free("a"), "the grant is undone")
+    with suppress(RuntimeError):
+        waiter.close()
+
+
+async def _start(coroutine) -> None:
+    coroutine.send(None)

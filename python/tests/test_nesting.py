@@ -1,0 +1,139 @@
+"""A lock inside itself: an error by default, and counted with reentrant=True."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from nodes import Nodes
+from support import PATIENCE, Network, eventually, held_elsewhere
+
+import semanode
+from semanode.testing import FakeCluster
+
+
+@pytest.mark.parametrize("wait", [None, 0, 3600])
+def test_same_thread_raises(network: Network, client: semanode.Client, wait) -> None:
+    with client.lock("a", wait=wait) as outer:
+        for inner in outer, semanode.Client(backend=network).lock("a", wait=wait):
+            with pytest.raises(semanode.SelfDeadlock) as error, inner:
+                pytest.fail("entered twice")
+            assert isinstance(error.value, semanode.LockHeld) and error.value.holder.token == outer.token
+        assert not outer.acquire(blocking=False)
+    assert network.free("a")
+
+
+async def test_same_task_raises_and_another_task_waits(client: semanode.Client) -> None:
+    async def enter():
+        async with client.lock("a") as lock:
+            return lock.token
+
+    async with client.lock("a"):
+        with pytest.raises(semanode.SelfDeadlock):
+            await enter()
+        child = asyncio.create_task(enter())
+        while not (await client.get("a")).waiting:
+            pass
+    assert await child == 2
+
+
+async def test_blocking_the_loop_of_the_holder_raises(network: Network, client: semanode.Client) -> None:
+    async def hold():
+        async with client.lock("a"):
+            await asyncio.Event().wait()
+
+    holder = asyncio.create_task(hold())
+    await eventually(lambda: not network.free("a"), "the task holds the lock")
+    with pytest.raises(semanode.SelfDeadlock), client.lock("a"):
+        pass
+    holder.cancel()
+    await asyncio.wait({holder})
+
+
+def test_event_loop_inside_a_block_raises(client: semanode.Client) -> None:
+    def outer():
+        with client.lock("a"):
+            asyncio.run(client.lock("a").acquire_async())
+
+    with ThreadPoolExecutor(1) as thread, pytest.raises(semanode.SelfDeadlock):
+        thread.submit(outer).result()
+
+
+def test_only_a_request_that_cannot_fit_raises(client: semanode.Client) -> None:
+    with client.lock("a", permits=2), client.lock("a", permits=2):
+        with pytest.raises(semanode.SelfDeadlock), client.lock("a", permits=2):
+            pass
+    with client.lock("b", shared=True), client.lock("b", shared=True):
+        with pytest.raises(semanode.SelfDeadlock), client.lock("b"):
+            pass
+
+
+async def test_reader_behind_a_waiting_writer_raises(network: Network, client: semanode.Client) -> None:
+    async with client.lock("a", shared=True):
+        writer = asyncio.create_task(client.lock("a").acquire_async())
+        await eventually(lambda: network.state("a").waiting, "the writer waits")
+        with pytest.raises(semanode.SelfDeadlock, match="behind"):
+            await client.lock("a", shared=True).acquire_async()
+        writer.cancel()
+        await asyncio.wait({writer})
+
+
+def test_same_name_in_another_cluster_is_no_deadlock() -> None:
+    one, other = FakeCluster().client(), FakeCluster().client()
+    holder = held_elsewhere(other, "a")
+    with one.lock("a"):
+        assert not other.lock("a").acquire(timeout=0.2)
+    holder.release()
+
+
+def test_under_the_lock_command(cluster: Nodes, name: str) -> None:
+    script = f"""
+import sys
+sys.path.insert(0, {str(Path(__file__).parents[1])!r})
+import semanode
+client = semanode.Client({cluster.endpoints})
+with client.lock({name + "/other"!r}):
+    for name in {name!r}, {name + "/inner"!r}:
+        try:
+            client.lock(name).acquire(timeout={PATIENCE})
+        except semanode.SelfDeadlock:
+            print("deadlock")
+"""
+    endpoints = ("--endpoints", ",".join(cluster.addresses.values()), "--quiet", "--")
+    inner = (str(cluster.binary), "lock", name + "/inner", *endpoints, sys.executable, "-c", script)
+    assert cluster.run("lock", name, *endpoints, *inner).split() == ["deadlock"] * 2
+
+
+def test_reentrant_is_counted_per_thread(network: Network, client: semanode.Client) -> None:
+    lock = client.lock("a", reentrant=True)
+    with lock, ThreadPoolExecutor(1) as other:
+        with client.lock("a", reentrant=True) as inner:
+            assert lock.acquire() and inner.token == lock.token == 1
+            lock.release()
+        assert lock.owned() and network.state("a").holding == 1
+        assert not other.submit(lock.acquire, False).result()
+        with pytest.raises(semanode.SelfDeadlock), client.lock("a"):
+            pass
+    assert network.free("a") and not lock.owned()
+
+
+async def test_reentrant_is_counted_per_task(network: Network, client: semanode.Client) -> None:
+    lock = client.lock("a", reentrant=True)
+    async with lock, lock:
+        assert not await asyncio.create_task(lock.acquire_async(blocking=False))
+    assert network.free("a")
+
+
+async def test_loss_ends_every_level_of_a_reentrant_lock() -> None:
+    fake = FakeCluster()
+    lock = fake.client().lock("a", reentrant=True)
+    with pytest.raises(semanode.LockLost):
+        async with lock, lock:
+            fake.lose("a")
+            with pytest.raises(semanode.LockLost):
+                lock.acquire()
+            await asyncio.sleep(PATIENCE)
+    assert asyncio.current_task().cancelling() == 0

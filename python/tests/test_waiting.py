@@ -1,0 +1,162 @@
+"""Waiters are served in order, use a bounded number of connections, and give up on time."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import sys
+
+import pytest
+from nodes import Nodes
+from scripted import ScriptedNode, error
+from support import PATIENCE, Network, eventually, held_elsewhere, output_of
+
+import semanode
+from semanode.testing import FakeCluster
+
+FILE_LIMIT = "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (%d, %d))"
+REFUSED = 409, {"status": "OWNED_BY_SOMEONE_ELSE", "name": "a", "holder": "other"}
+GRANTED = 200, {"status": "ACQUIRED", "name": "a", "owner": "me", "token": "7", "timeout": "30s"}
+
+linux = pytest.mark.skipif(sys.platform != "linux", reason="counts the files in /proc")
+
+
+@linux
+def test_ten_thousand_tasks_are_served_in_order(cluster: Nodes, name: str) -> None:
+    script = """
+        async def main():
+            served, files = [], 0
+            async def work(number):
+                nonlocal files
+                async with client.lock(name, permits=4) as lock:
+                    served.append((lock.token, number))
+                    if number % 100 == 0:
+                        files = max(files, len(os.listdir("/proc/self/fd")))
+            async with client.lock(name, ttl=9) as first:
+                tasks = [asyncio.create_task(work(number)) for number in range(10_000)]
+                before = first.hold
+                while first.hold == before:  # it is renewed while the others wait
+                    await asyncio.sleep(0.1)
+                async with client.lock(name + "/other"):
+                    pass
+            await asyncio.gather(*tasks)
+            print([number for _, number in sorted(served)] == list(range(10_000)), files < 512)
+        asyncio.run(main())
+        """
+    assert output_of(script, cluster.endpoints, name, prelude=FILE_LIMIT % (1024, 1024), patience=240) == "True True"
+
+
+@linux
+def test_busy_names_do_not_block_other_names(cluster: Nodes, name: str) -> None:
+    """There are more busy names than files, and each task has a client of its own."""
+    script = f"""
+        async def main():
+            async def enter(name):
+                async with semanode.Client({cluster.endpoints}).lock(name):
+                    pass
+            held = [client.lock(f"{{name}}/{{number}}", ttl=300) for number in range(200)]
+            for lock in held:
+                await lock.acquire_async()
+            waiters = [asyncio.create_task(enter(lock.name)) for lock in held]
+            while not (await client.get(held[-1].name)).waiting:
+                await asyncio.sleep(0.1)
+            await enter(name + "/free")
+            await held.pop().release_async()
+            await waiters.pop()  # it has no connection of its own
+            print(len(os.listdir("/proc/self/fd")) < 96, any(waiter.done() for waiter in waiters))
+            for lock in held:
+                await lock.release_async()
+            await asyncio.gather(*waiters)
+        asyncio.run(main())
+        """
+    assert output_of(script, cluster.endpoints, name, prelude=FILE_LIMIT % (128, 128), patience=120) == "True False"
+
+
+async def test_waiters_join_the_queue_in_order(network: Network, client: semanode.Client) -> None:
+    delays = [0.05, 0.02]
+
+    async def slow_at_first(_):
+        await asyncio.sleep(delays.pop(0) if delays else 0)
+
+    async def enter(owner):
+        async with semanode.Client(backend=network).lock("a", owner=owner):
+            pass
+
+    async with client.lock("a"):
+        network.before = slow_at_first
+        waiters = [asyncio.create_task(enter(owner)) for owner in "abcde"]
+        await eventually(lambda: network.state("a").waiting == 5, "all have joined")
+        assert "".join(waiter.owner for waiter in network.state("a").line) == "abcde"
+    await asyncio.gather(*waiters)
+
+
+async def test_wait_that_ends_in_the_local_queue_names_the_holder(client: semanode.Client) -> None:
+    async def give_up():
+        with pytest.raises(semanode.LockHeld, match="'other'"):
+            async with client.lock("a", wait=0.2):
+                pass
+
+    async with client.lock("a", owner="other"):
+        await asyncio.gather(*(give_up() for _ in range(200)))
+
+
+@pytest.mark.parametrize("listens", [False, True])
+async def test_unreachable_cluster_is_never_reported_as_held(listens: bool) -> None:
+    """The waits end before an ordinary call, which started earlier and has a longer time limit."""
+
+    async def give_up():
+        with pytest.raises((semanode.Unavailable, semanode.OutcomeUnknown)):
+            await client.lock("a", ttl=0.1).acquire_async(timeout=0.3)
+
+    with socket.socket() as server:
+        server.bind(("127.0.0.1", 0))
+        if listens:
+            server.listen()
+        async with semanode.Client(f"127.0.0.1:{server.getsockname()[1]}") as client:
+            ordinary = asyncio.ensure_future(client.lock("b", ttl=0.1).acquire_async(blocking=False))
+            await asyncio.gather(*(give_up() for _ in range(20)))
+            assert not ordinary.done()
+            with pytest.raises((semanode.Unavailable, semanode.OutcomeUnknown)):
+                await ordinary
+            # The port stays ours until the undos have given up.
+            await eventually(lambda: not semanode._runtime.loop().cleanups, "the background work ends")
+
+
+async def test_waiter_keeps_its_position_at_a_full_node() -> None:
+    responses = REFUSED, error(429, "LIMIT"), GRANTED, (200, {"released": True})
+    async with ScriptedNode(*responses) as node, semanode.Client(node.address) as client, client.lock("a"):
+        assert [(sent["attempt"], sent.get("retry")) for sent in node.asked] == [("1", None), ("1", None), ("1", True)]
+
+
+async def test_new_waiter_at_a_full_node_is_rejected() -> None:
+    async with ScriptedNode(error(429, "LIMIT")) as node, semanode.Client(node.address) as client:
+        with pytest.raises(semanode.LimitReached):
+            await client.lock("a").acquire_async()
+        assert len(node.asked) == 1
+
+
+async def test_wait_until_free(client: semanode.Client) -> None:
+    await client.wait_until_free("a")
+    holder = held_elsewhere(client, "a", owner="other")
+    with pytest.raises(semanode.LockHeld, match="other"):
+        await client.wait_until_free("a", wait=0.05)
+    free = client.wait_until_free("a", wait=PATIENCE)
+    holder.release()
+    await free
+
+
+async def test_wait_until_free_follows_expiry_and_minimum_hold_time() -> None:
+    fake = FakeCluster()
+    client = fake.client()
+    await fake.service().acquire_semaphore_async("dead", "dead", 60)
+    with client.lock("minimum", ttl=1, at_least=3600), client.lock("renewed", ttl=60):
+        pass
+    with client.lock("renewed", ttl=60):
+        waits = {name: asyncio.ensure_future(client.wait_until_free(name)) for name in ("dead", "minimum", "renewed")}
+        await client.get("dead")
+        fake.advance(61)
+        await asyncio.wait_for(waits["dead"], PATIENCE)
+        await client.get("dead")
+        assert not waits["minimum"].done() and not waits["renewed"].done()
+    fake.advance(3600)
+    await asyncio.wait_for(asyncio.gather(*waits.values()), PATIENCE)
