@@ -42,7 +42,7 @@ the answer cannot be printed, the hold is released again.`
 func newAcquireCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "acquire NAME",
-		Short: "Take a semaphore, or show who has it",
+		Short: "Acquire a lock and print its fencing token",
 		Long:  acquireHelp,
 		Example: `  semanode acquire nightly-report --owner backup@host7 --timeout 1m
   semanode acquire nightly-report --wait 10s
@@ -53,9 +53,9 @@ func newAcquireCmd() *cobra.Command {
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	a := acquisition{}
-	cmd.Flags().StringVar(&a.owner, "owner", "", "who takes it: text for people (default USER@HOST:PID)")
-	cmd.Flags().DurationVar(&a.timeout, "timeout", sema.DefaultTimeout, "how long the hold lasts without a touch,\n100ms to 168h")
-	cmd.Flags().DurationVar(&a.wait, "wait", 0, "how long to wait in line if somebody else has it")
+	cmd.Flags().StringVar(&a.owner, "owner", "", "label that identifies the holder (default USER@HOST:PID)")
+	addTTL(cmd, &a.timeout)
+	cmd.Flags().DurationVar(&a.wait, "wait", 0, "how long to wait in the queue; 0 tries once")
 	a.terms = addTerms(cmd)
 	a.request = addRequest(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -68,15 +68,15 @@ func newBenchCmd() *cobra.Command {
 	for _, mode := range load.Modes() {
 		b.mode.among = append(b.mode.among, string(mode))
 	}
-	addChoice(cmd, &b.mode, "mode", "m", "`WHAT` the workers do")
-	cmd.Flags().IntVarP(&b.config.Workers, "workers", "w", 64, fmt.Sprintf("how many workers at once, 1 to %d", load.MaxWorkers))
+	addChoice(cmd, &b.mode, "mode", "m", "`MODE` of the workload")
+	cmd.Flags().IntVarP(&b.config.Workers, "workers", "w", 64, fmt.Sprintf("number of concurrent workers, 1 to %d", load.MaxWorkers))
 	cmd.Flags().DurationVarP(&b.config.Duration, "duration", "d", 10*time.Second, "how long to measure, at most 24h")
-	cmd.Flags().DurationVar(&b.config.Warmup, "warmup", 2*time.Second, "how long to work before measuring")
-	cmd.Flags().Float64Var(&b.config.Rate, "rate", 0, "how `MANY` cycles per second, over all workers\n(default as many as possible)")
-	cmd.Flags().IntVar(&b.clients, "clients", 1, fmt.Sprintf("how many clients the workers share, 1 to %d", maxBenchClients))
-	cmd.Flags().DurationVar(&b.hold, "timeout", sema.DefaultTimeout, "timeout of the holds, in case this process dies,\n100ms to 168h")
+	cmd.Flags().DurationVar(&b.config.Warmup, "warmup", 2*time.Second, "how long to run before measuring")
+	cmd.Flags().Float64Var(&b.config.Rate, "rate", 0, "start `N` cycles per second in total (default no limit)")
+	cmd.Flags().IntVar(&b.clients, "clients", 1, fmt.Sprintf("number of clients that the workers share, 1 to %d", maxBenchClients))
+	addTTL(cmd, &b.hold)
 	b.terms = addPermits(cmd)
-	cmd.Flags().IntVar(&b.processors, "processors", 0, "use `N` processors; 0: half of them, or $GOMAXPROCS if set")
+	cmd.Flags().IntVar(&b.processors, "processors", 0, "use `N` CPUs; 0 means half of them, or $GOMAXPROCS if set")
 	cmd.Flags().BoolVarP(&b.quiet, "quiet", "q", false, "do not report progress")
 	b.request = addRequest(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return b.run(cmd) }

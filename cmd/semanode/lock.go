@@ -103,7 +103,7 @@ than the time from one run to the next.`
 func newLockCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lock NAME [flags] [--] CMD ARGS...",
-		Short: "Run a command while holding a semaphore",
+		Short: "Run a command while holding a lock",
 		Long:  lockHelp,
 		Example: `  semanode lock nightly-report --timeout 1m -- ./report.sh --full
   semanode lock deploy --wait 0 -- make deploy || echo "somebody else is at it"
@@ -112,11 +112,11 @@ func newLockCmd() *cobra.Command {
   semanode lock report --wait 0 --at-least 30s -- ./report.sh`,
 	}
 	l := lock{}
-	cmd.Flags().DurationVar(&l.timeout, "timeout", sema.DefaultTimeout, "how long others wait if this process dies,\n100ms to 168h")
-	cmd.Flags().DurationVar(&l.wait, "wait", 0, "longest wait in line; 0 tries once (default no limit)")
-	cmd.Flags().DurationVar(&l.windDown, "wind-down", 0, "how long before the hold can be lost to stop the command,\n10ms to half the timeout (default a third of it)")
-	cmd.Flags().StringVar(&l.owner, "owner", "", "who takes it: text for people (default USER@HOST:PID)")
-	cmd.Flags().BoolVarP(&l.quiet, "quiet", "q", false, "do not report the wait in line, nor that somebody else\nholds it: the exit code tells")
+	addTTL(cmd, &l.timeout)
+	cmd.Flags().DurationVar(&l.wait, "wait", 0, "how long to wait in the queue; 0 tries once (default no limit)")
+	cmd.Flags().DurationVar(&l.windDown, "wind-down", 0, "time reserved for stopping the command before the lock expires, 10ms to half the TTL (default a third)")
+	cmd.Flags().StringVar(&l.owner, "owner", "", "label that identifies the holder (default USER@HOST:PID)")
+	cmd.Flags().BoolVarP(&l.quiet, "quiet", "q", false, "do not report waiting or a busy lock")
 	l.terms = addTerms(cmd)
 	r := request{timeout: singleTryTimeout}
 	r.addEndpoints(cmd)

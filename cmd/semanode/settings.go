@@ -58,9 +58,12 @@ func settle(cmd *cobra.Command, env func(string) string) error {
 	cmd.SetContext(context.WithValue(cmd.Context(), settingsKey{}, s))
 	flags := cmd.Flags()
 	var faults []error
+	hasTTL := ttlGiven(flags)
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Changed {
 			faults = append(faults, s.reread(f))
+		} else if hasTTL && (f.Name == ttlFlag || f.Name == timeoutFlag) {
+			return // the other name is on the command line, which overrides this one's variable too
 		} else if name := envName(f.Name); flagOnly(cmd, f.Name) == "" && env(name) != "" {
 			faults = append(faults, s.set(flags, f, env(name), "$"+name))
 		}
@@ -68,7 +71,7 @@ func settle(cmd *cobra.Command, env func(string) string) error {
 	if config := flags.Lookup(configFlag); config != nil && config.Value.String() != "" {
 		faults = append(faults, s.load(flags, config.Value.String()))
 	}
-	faults = append(faults, s.checkSecure(flags))
+	faults = append(faults, s.checkSecure(flags), mergeTTL(flags))
 	if err := errors.Join(faults...); err != nil {
 		return usageError{err}
 	}
@@ -152,6 +155,9 @@ func (s *settings) locate(err error) error {
 	var invalid *sema.InvalidError
 	if !errors.As(err, &invalid) {
 		return err
+	}
+	if invalid.Field == timeoutFlag && s.places[ttlFlag] != "" {
+		invalid.Field = ttlFlag // report the name that the user wrote
 	}
 	field, _, _ := strings.Cut(strings.ToLower(invalid.Field), "[") // such as Endpoints[0] of the client's configuration, which is from --endpoints
 	err = s.explain(err, field)

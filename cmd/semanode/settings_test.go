@@ -106,6 +106,7 @@ func TestEveryFlagHasAVariable(t *testing.T) {
 			case !set && f.Value.String() != before:
 				t.Errorf("%s --%s went from %q to %q", cmd.CommandPath(), f.Name, before, f.Value)
 			}
+			f.Changed = false // otherwise the next settle treats it as given on the command line
 		})
 	}
 	if seen < 50 {

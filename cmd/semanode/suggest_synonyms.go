@@ -50,7 +50,7 @@ var commandSynonyms = map[string]map[string]string{
 // flagSynonyms has the same for flags. Only flags that the command has are suggested, so a word
 // can stand for different flags of different commands.
 var flagSynonyms = map[string]string{
-	"timeout":         "ttl lease lease-ttl expiry expire expires expiration duration t",
+	"ttl":             "lease lease-ttl expiry expire expires expiration duration t",
 	"wait":            "wait-timeout lock-timeout wait-time max-wait block blocking w",
 	"permits":         "permit limit max max-holders max-parallel slots count capacity size semaphore",
 	"weight":          "units amount",
