@@ -26,7 +26,7 @@ const (
 func newCertCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cert",
-		Short: "Make certificates for nodes and clients",
+		Short: "Create TLS certificates for nodes and clients",
 		Long: `Cert makes the certificates of a cluster: a certificate authority (CA), and with
 it one certificate for each node and each client. If you have a CA of your own,
 you can use that instead.
@@ -60,17 +60,17 @@ type certFlags struct {
 
 func addCertFlags(cmd *cobra.Command, validity time.Duration) *certFlags {
 	f := &certFlags{}
-	cmd.Flags().StringVar(&f.dir, "dir", ".", "`DIR` for the files, and where the CA's are; made if missing")
-	cmd.Flags().DurationVar(&f.validity, "validity", validity, "how long the certificate is valid, 1m or more")
-	cmd.Flags().BoolVar(&f.force, "force", false, "replace existing files, to renew")
-	cmd.Flags().BoolVar(&f.keep, "keep", false, "leave files that exist as they are, and succeed; but renew a certificate that lacks a --host, or whose last third has begun")
+	cmd.Flags().StringVar(&f.dir, "dir", ".", "output `DIR`, created if missing")
+	cmd.Flags().DurationVar(&f.validity, "validity", validity, "certificate lifetime, 1m or more")
+	cmd.Flags().BoolVar(&f.force, "force", false, "overwrite existing files")
+	cmd.Flags().BoolVar(&f.keep, "keep", false, "keep existing files, but renew a certificate that lacks a --host or is in the last third of its lifetime")
 	return f
 }
 
 func (f *certFlags) addAuthority(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.ca, "ca", "", "`FILE` with the CA's certificate (default DIR/ca.pem)")
-	cmd.Flags().StringVar(&f.caKey, "ca-key", "", "`FILE` with the CA's key (default DIR/ca-key.pem)")
-	cmd.Flags().BoolVar(&f.withCA, "with-ca", false, "put a copy of the CA's certificate into DIR, so that it has all that a node or client needs")
+	cmd.Flags().StringVar(&f.ca, "ca", "", "CA certificate `FILE` (default DIR/ca.pem)")
+	cmd.Flags().StringVar(&f.caKey, "ca-key", "", "CA key `FILE` (default DIR/ca-key.pem)")
+	cmd.Flags().BoolVar(&f.withCA, "with-ca", false, "also copy the CA certificate into DIR")
 }
 
 func (f *certFlags) validate() error {
@@ -83,13 +83,13 @@ func (f *certFlags) validate() error {
 func newCertCACmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ca",
-		Short: "Make a certificate authority (CA)",
+		Short: "Create a certificate authority (CA)",
 		Long: `Ca makes a certificate authority: ca.pem, which nodes and clients trust, and its
 key, ca-key.pem, which signs certificates. Make one for each cluster.`,
 		Example: `  semanode cert ca`,
 		Args:    cobra.NoArgs,
 	}
-	name := cmd.Flags().String("name", "sema", "`NAME` of the CA, for people")
+	name := cmd.Flags().String("name", "sema", "display `NAME` of the CA")
 	f := addCertFlags(cmd, caYears)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := f.validate(); err != nil {
@@ -113,7 +113,7 @@ key, ca-key.pem, which signs certificates. Make one for each cluster.`,
 func newCertNodeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node NAME --host HOST ...",
-		Short: "Make a node's certificate",
+		Short: "Create a node certificate",
 		Long: `Node makes the certificate of a node, NAME.pem, and its key, NAME-key.pem, for
 serve's --tls-cert and --tls-key.
 
@@ -122,7 +122,7 @@ if there are several. localhost and node.sema are always included.`,
 		Example: `  semanode cert node n1 --host 10.0.0.1 --host n1.example.com`,
 		Args:    cobra.ExactArgs(1),
 	}
-	hosts := cmd.Flags().StringSlice("host", nil, "`HOST` at which clients reach the node; may be repeated")
+	hosts := cmd.Flags().StringSlice("host", nil, "`HOST` that clients use to reach the node; repeatable")
 	f := addCertFlags(cmd, oneYear)
 	f.addAuthority(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -144,7 +144,7 @@ if there are several. localhost and node.sema are always included.`,
 func newCertClientCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "client NAME",
-		Short: "Make a client's certificate",
+		Short: "Create a client certificate",
 		Long: `Client makes the certificate of a client, NAME.pem, and its key, NAME-key.pem.
 NAME becomes its common name, by which access rules can recognise the client.`,
 		Example: `  semanode cert client nightly-jobs`,

@@ -20,7 +20,7 @@ import (
 func newCertShowCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show FILE",
-		Short: "Show what is in a certificate",
+		Short: "Show the details of a certificate",
 		Long: `Show prints the certificates in a file: whose they are, what they are for, how
 long they are valid, and whether nodes would accept them as a node's.`,
 		Example: `  semanode cert show n1.pem
@@ -28,7 +28,7 @@ long they are valid, and whether nodes would accept them as a node's.`,
 		Args: cobra.ExactArgs(1),
 	}
 	output := choice{"text", []string{"text", "json"}}
-	addChoice(cmd, &output, "output", "o", "`FORMAT` of the answer")
+	addChoice(cmd, &output, "output", "o", "output `FORMAT`")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		certs, err := readCertificates(args[0])
 		if err != nil {

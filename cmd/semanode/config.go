@@ -30,13 +30,13 @@ func newConfigCmd() *cobra.Command {
 
 // addConfig adds the flag that names a config file.
 func addConfig(cmd *cobra.Command) {
-	cmd.Flags().String(configFlag, "", "`FILE` with settings, whose keys are these flags; flags and\nvariables override it")
+	cmd.Flags().String(configFlag, "", "YAML config `FILE`; flags and environment variables override it")
 }
 
 func newConfigCheckCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check [FILE]",
-		Short: "Check the settings that serve would use",
+		Short: "Validate the settings that serve would use",
 		Long: `Check reads the settings exactly as serve does: from the file, the environment
 and the flags. It opens no port and does not look at the data directory.
 
@@ -49,7 +49,7 @@ SEMANODE_ variables that are no setting.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	output := choice{"text", []string{"text", "json"}}
-	addChoice(cmd, &output, "output", "o", "`FORMAT` of the answer")
+	addChoice(cmd, &output, "output", "o", "output `FORMAT`")
 	serve := newServeCmd()
 	serve.Flags().SortFlags = false
 	cmd.Flags().AddFlagSet(serve.Flags()) // the same flags, so that values apply to both
@@ -134,7 +134,7 @@ func shown(f *pflag.Flag) string {
 func newConfigExampleCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "example",
-		Short: "Print a config file with every setting in it, commented out",
+		Short: "Print an example config file",
 		Long: `Example prints a config file for serve, with every setting, its meaning and its
 default, all commented out. Uncomment what you want to change.`,
 		Example: `  semanode config example > semanode.yaml`,

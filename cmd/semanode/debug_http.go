@@ -41,8 +41,8 @@ type debugAddrs struct {
 
 func addDebugFlags(cmd *cobra.Command) *debugAddrs {
 	var o debugAddrs
-	cmd.Flags().StringVar(&o.metricsAddr, "metrics-addr", "", "`HOST:PORT` to serve /metrics, /livez and /readyz over HTTP,\nsuch as 127.0.0.1:7390 (default off)")
-	cmd.Flags().StringVar(&o.pprofAddr, "pprof-addr", "", "`HOST:PORT` on loopback to serve /debug/pprof/, such as\n127.0.0.1:7391 (default off)")
+	cmd.Flags().StringVar(&o.metricsAddr, "metrics-addr", "", "`HOST:PORT` for /metrics, /livez and /readyz, such as\n127.0.0.1:7390 (default off)")
+	cmd.Flags().StringVar(&o.pprofAddr, "pprof-addr", "", "loopback `HOST:PORT` for /debug/pprof/, such as 127.0.0.1:7391\n(default off)")
 	return &o
 }
 

@@ -22,7 +22,7 @@ func newDemoCmd() *cobra.Command {
 	var d demo
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Watch a cluster lose its leader",
+		Short: "Demonstrate a leader failover under load",
 		Long: `Demo starts a cluster in this process and lets workers compete for one
 semaphore. Each of them does work that goes wrong if two do it at once. Half way
 through, the leader is killed.
@@ -38,10 +38,10 @@ would go wrong if two did it in the same slot.`,
   semanode demo --permits 3`,
 		Args: cobra.NoArgs,
 	}
-	cmd.Flags().DurationVar(&d.duration, "duration", 8*time.Second, "how long the workers work, 1s or more")
-	cmd.Flags().IntVar(&d.workers, "workers", 5, "how many workers compete, 1 to 100")
-	cmd.Flags().IntVar(&d.nodes, "nodes", 3, "how many nodes, 3 to 9")
-	cmd.Flags().IntVar(&d.permits, "permits", 1, "let `N` work at once, 1 to 100")
+	cmd.Flags().DurationVar(&d.duration, "duration", 8*time.Second, "how long to run, 1s or more")
+	cmd.Flags().IntVar(&d.workers, "workers", 5, "number of workers, 1 to 100")
+	cmd.Flags().IntVar(&d.nodes, "nodes", 3, "number of nodes, 3 to 9")
+	cmd.Flags().IntVar(&d.permits, "permits", 1, "allow `N` concurrent holders, 1 to 100")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		switch {
 		case d.duration < time.Second:

@@ -19,7 +19,7 @@ import (
 func newDevCmd(name string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dev",
-		Short: "Run a cluster on this machine, to try things out",
+		Short: "Run a local cluster for development",
 		Long: `Dev runs a whole cluster in one process and prints how to reach it. It is for
 trying things out and for tests: all nodes share one process and one disk, so
 nothing is safe in it.
@@ -37,7 +37,7 @@ with the same directory continues from there.`,
   docker run --rm -p 127.0.0.1:7362:7362 semanode dev`,
 		Args: cobra.NoArgs,
 	}
-	nodes := cmd.Flags().Int("nodes", 3, "how many nodes, 1 to 9")
+	nodes := cmd.Flags().Int("nodes", 3, "number of nodes, 1 to 9")
 	dataDir := cmd.Flags().String("data-dir", "", "keep the state in `DIR`")
 	listen := cmd.Flags().String("listen", localHost, "`IP` address to listen on for clients; 0.0.0.0 for all")
 	log := addLogging(cmd, "off")

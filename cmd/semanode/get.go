@@ -15,7 +15,7 @@ import (
 func newGetCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get NAME",
-		Short: "Show who holds a semaphore",
+		Short: "Show a lock's holders and waiters",
 		Long: `Get prints who holds the semaphore, since when and until when, and who waits in
 line for it. It exits with 3 if nobody holds it.
 
@@ -32,10 +32,10 @@ but may be out of date.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	stale := cmd.Flags().Bool("stale", false, "ask one node for its own state, which may be out of date")
-	token := addToken(cmd, "describe the hold with this `number`")
+	stale := cmd.Flags().Bool("stale", false, "read one node's local state, which may be out of date")
+	token := addToken(cmd, "show the holder with this token `number`")
 	line, holders := addLine(cmd), addHolders(cmd)
-	after := cmd.Flags().Uint64("holders-after", 0, "show the holders that come after the one with this `token`")
+	after := cmd.Flags().Uint64("holders-after", 0, "list the holders after this `token`")
 	r := addRequest(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return r.ask(cmd, func(ctx context.Context, c *client.Client) error {
@@ -63,9 +63,9 @@ const holdersFlag = "holders"
 
 // addHolders adds a flag. If it is given, exclusive locks are described in the same way as others.
 func addHolders(cmd *cobra.Command) *int {
-	return cmd.Flags().Int(holdersFlag, 10, "how many of those who hold it together to show, at most 1000")
+	return cmd.Flags().Int(holdersFlag, 10, "number of holders to show, at most 1000")
 }
 
 func addLine(cmd *cobra.Command) *int {
-	return cmd.Flags().Int("line", 10, "how many of those waiting in line to show, at most 1000")
+	return cmd.Flags().Int("line", 10, "number of waiters to show, at most 1000")
 }

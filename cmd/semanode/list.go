@@ -15,7 +15,7 @@ import (
 func newListCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list [PREFIX]",
-		Short: "List the semaphores that are held",
+		Short: "List the locks that are held",
 		Long: `List prints the semaphores that are held, or those whose names start with
 PREFIX, in order of name, and who waits in line for them. If several hold the
 same, it shows the oldest first, and the others below.
@@ -28,7 +28,7 @@ It reads page by page, so it may miss a hold that comes or goes meanwhile. The
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var req transport.ListRequest
-	cmd.Flags().BoolVar(&req.Stale, "stale", false, "ask one node for its own state, which may be out of date")
+	cmd.Flags().BoolVar(&req.Stale, "stale", false, "read one node's local state, which may be out of date")
 	line, holders := addLine(cmd), addHolders(cmd)
 	r := addRequest(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -16,7 +16,7 @@ var logStores = []string{string(cluster.WAL), string(cluster.BoltDB)}
 func newLogStoreCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "log-store",
-		Short: "Move a stopped node's log to another store",
+		Short: "Convert a stopped node's log to another store",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return usagef("log-store needs a command: convert")
@@ -29,7 +29,7 @@ func newLogStoreCmd() *cobra.Command {
 func newConvertCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "convert --data-dir DIR --to STORE",
-		Short: "Move a stopped node's log to another store",
+		Short: "Convert a stopped node's log to another store",
 		Long: `Convert moves the log in a node's data directory to another store. Stop the node
 first; the others go on meanwhile, as long as they are a majority.
 
@@ -44,7 +44,7 @@ raft.db keeps the node's votes with either store, and does not shrink.`,
 	}
 	dir := cmd.Flags().String("data-dir", "", "data `DIR` of the node")
 	to := choice{among: logStores}
-	addChoice(cmd, &to, "to", "", "`STORE` to move the log to")
+	addChoice(cmd, &to, "to", "", "target log `STORE`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *dir == "" || to.value == "" {
 			return usagef("convert needs --data-dir and --to")

@@ -51,7 +51,7 @@ would then stand still. --force does it anyway.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	force := cmd.Flags().Bool("force", false, "remove it even if the others are no majority")
+	force := cmd.Flags().Bool("force", false, "remove the node even if the cluster loses its quorum")
 	r := addRequest(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return r.ask(cmd, func(ctx context.Context, c *client.Client) error {
@@ -67,7 +67,7 @@ would then stand still. --force does it anyway.`,
 func newTransferLeadershipCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "transfer-leadership [ID]",
-		Short: "Make another node lead",
+		Short: "Transfer leadership to another node",
 		Long: `Transfer-leadership makes the node with this ID the leader, or without an ID the
 node whose log is furthest, and prints the new leader. Calls wait for some
 milliseconds meanwhile.`,

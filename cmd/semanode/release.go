@@ -16,7 +16,7 @@ import (
 func newReleaseCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "release {NAME {--token N | --force} | --force --prefix P}",
-		Short: "Release a semaphore",
+		Short: "Release a lock",
 		Long: `Release ends the hold with this token. It is no error if the semaphore is free
 already. If somebody else has it by now, nothing changes and the exit code is 3.
 
@@ -38,8 +38,8 @@ again ends the others.`,
 		Args:              releaseArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	token := addToken(cmd, "the hold's token, the `number` that acquire printed")
-	force := cmd.Flags().Bool("force", false, "end the hold, whoever has it")
+	token := addToken(cmd, "token `number` that acquire printed")
+	force := cmd.Flags().Bool("force", false, "release the lock regardless of its holder")
 	var many prefixRelease
 	many.addFlags(cmd)
 	r := addRequest(cmd)

@@ -27,9 +27,9 @@ type prefixRelease struct {
 }
 
 func (m *prefixRelease) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&m.prefix, "prefix", "", "with --force: end all holds on names that start with `P`;\n'' for all that there are")
-	cmd.Flags().BoolVar(&m.yes, "yes", false, "with --prefix: do not ask")
-	cmd.Flags().BoolVar(&m.dryRun, "dry-run", false, "with --prefix: only say how many holds these are")
+	cmd.Flags().StringVar(&m.prefix, "prefix", "", "with --force, release all locks whose names start with `P`; '' matches all")
+	cmd.Flags().BoolVar(&m.yes, "yes", false, "with --prefix, skip the confirmation")
+	cmd.Flags().BoolVar(&m.dryRun, "dry-run", false, "with --prefix, only count the matching locks")
 }
 
 func (m *prefixRelease) run(cmd *cobra.Command, force bool) error {

@@ -36,18 +36,18 @@ type request struct {
 func addRequest(cmd *cobra.Command) *request {
 	r := &request{output: choice{"text", []string{"text", "json"}}}
 	r.addEndpoints(cmd)
-	cmd.Flags().DurationVar(&r.timeout, "rpc-timeout", 10*time.Second, "how long to try before giving up")
-	addChoice(cmd, &r.output, "output", "o", "`FORMAT` of the answer")
+	cmd.Flags().DurationVar(&r.timeout, "rpc-timeout", 10*time.Second, "how long to retry a request")
+	addChoice(cmd, &r.output, "output", "o", "output `FORMAT`")
 	return r
 }
 
 // addEndpoints adds the flags for the addresses of nodes and for TLS.
 func (r *request) addEndpoints(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&r.endpoints, "endpoints", defaultEndpoint,
-		"nodes to ask, `HOST:PORT,...`; one that answers is\nenough")
+		"node addresses, `HOST:PORT,...`; one reachable node is enough")
 	r.tls.add(cmd)
-	cmd.Flags().StringVar(&r.tokenFile, "token-file", "", "`FILE` with your access token, read again when it changes;\nwithout it, the token in $"+authTokenEnv)
-	cmd.Flags().BoolVar(&r.proxy, "use-proxy", false, "connect through the web proxy of $HTTPS_PROXY, as $NO_PROXY\nallows; without it, no proxy is used")
+	cmd.Flags().StringVar(&r.tokenFile, "token-file", "", "access token `FILE`, reloaded on change; overrides $"+authTokenEnv)
+	cmd.Flags().BoolVar(&r.proxy, "use-proxy", false, "connect through $HTTPS_PROXY, subject to $NO_PROXY")
 }
 
 // connect returns a client of the cluster. It does not wait for a connection.

@@ -19,10 +19,10 @@ func (t *requestTLS) add(cmd *cobra.Command) {
 		to          *string
 		name, usage string
 	}{
-		{&t.ca, "tls-ca", "use TLS; `FILE` with the CA certificate that the nodes'\ncertificates must come from"},
-		{&t.cert, "tls-cert", "`FILE` with your client certificate, if the nodes ask for one"},
-		{&t.key, "tls-key", "`FILE` with the key of the client certificate"},
-		{&t.serverName, "tls-server-name", "`NAME` to expect in the nodes' certificates instead of the\nhost; node.sema is in all of them"},
+		{&t.ca, "tls-ca", "enable TLS and verify the nodes against this CA `FILE`"},
+		{&t.cert, "tls-cert", "client certificate `FILE`, if the nodes require one"},
+		{&t.key, "tls-key", "client key `FILE`"},
+		{&t.serverName, "tls-server-name", "`NAME` to verify instead of the host; every node certificate includes node.sema"},
 	} {
 		cmd.Flags().StringVar(f.to, f.name, "", f.usage)
 	}

@@ -79,7 +79,7 @@ type serveFlags struct {
 func newServeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "serve --id ID --data-dir DIR --raft-addr HOST:PORT --grpc-addr HOST:PORT --peers LIST",
-		Short:   "Run one node",
+		Short:   "Run one node of a cluster",
 		Long:    serveHelp,
 		Example: serveExample,
 		Args:    cobra.NoArgs,
@@ -92,23 +92,23 @@ func newServeCmd() *cobra.Command {
 
 func (s *serveFlags) add(cmd *cobra.Command) {
 	cfg, flags := &s.cfg, cmd.Flags()
-	flags.StringVar(&cfg.ID, "id", "", "the node's `ID`, which never changes: 1 to 64 of a-z A-Z 0-9 . _ -")
+	flags.StringVar(&cfg.ID, "id", "", "permanent node `ID`: 1 to 64 of a-z A-Z 0-9 . _ -")
 	flags.StringVar(&cfg.DataDir, "data-dir", "", "`DIR` for the node's log, votes and snapshots")
 	flags.StringVar(&cfg.RaftAddr, "raft-addr", "", "`HOST:PORT` to listen on for other nodes")
 	flags.StringVar(&cfg.GRPCAddr, "grpc-addr", "", "`HOST:PORT` to listen on for clients")
-	flags.StringVar(&cfg.GRPCAdvertise, "grpc-advertise", "", "`HOST:PORT` at which clients reach --grpc-addr,\nif it is another one")
-	addChoice(cmd, &s.page, "page", "", "`WHEN` browsers get a page at --grpc-addr that shows the cluster;\n"+pageLocal+" means if only this machine can connect there")
-	flags.StringVar(&s.peers, "peers", "", "all founding nodes with their raft addresses,\n`ID=HOST:PORT,...`")
-	flags.StringVar(&s.join, "join", "", "join the cluster that has these raft addresses,\n`HOST:PORT,...`, instead of --peers; one that answers is enough.\nWith both, a node that is not among --peers joins, and so does one\nwhose cluster exists and whose disk is empty")
-	flags.StringVar(&cfg.RaftAdvertise, "raft-advertise", "", "`HOST:PORT` at which other nodes reach --raft-addr, if it is\nnot the one in --peers")
-	flags.StringVar(&cfg.ClusterName, "cluster-name", "", "`NAME` of the cluster, to tell apart clusters with the same peers")
+	flags.StringVar(&cfg.GRPCAdvertise, "grpc-advertise", "", "`HOST:PORT` that clients connect to, if it differs from --grpc-addr")
+	addChoice(cmd, &s.page, "page", "", "`WHEN` to serve the web UI at --grpc-addr;\n"+pageLocal+" means only on a loopback address")
+	flags.StringVar(&s.peers, "peers", "", "initial members and their Raft addresses, `ID=HOST:PORT,...`")
+	flags.StringVar(&s.join, "join", "", "Raft addresses of a cluster to join, `HOST:PORT,...`; one reachable\nnode is enough")
+	flags.StringVar(&cfg.RaftAdvertise, "raft-advertise", "", "`HOST:PORT` that other nodes connect to, if it differs from the\naddress in --peers")
+	flags.StringVar(&cfg.ClusterName, "cluster-name", "", "`NAME` that distinguishes clusters with the same peers")
 	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", cluster.ElectionTimeout,
-		"how long the leader may be silent before\nanother one is elected")
+		"how long the leader may be silent before an election starts")
 	s.secure = addServeTLS(cmd, cfg)
-	flags.StringVar(&cfg.AccessFile, "access-file", "", "`FILE` that says who may do what, see docs/security.md; it is read\nagain when it changes. Without it, everybody may do everything")
-	addChoice(cmd, &s.store, "log-store", "", "`STORE` of the log, for a new --data-dir (default "+string(cluster.DefaultLogStore)+";\nan existing one keeps its own)")
-	flags.IntVar(&s.processors, "processors", 0, "use `N` processors; 0: half of them, all with a large heap,\nor $GOMAXPROCS if set")
-	flags.Var((*size)(&cfg.MaxMemory), "max-memory", "the node may use `SIZE` of memory, such as 400MB or 2GiB; by default\nthe least of $GOMEMLIMIT, its control group's limit and the machine's")
+	flags.StringVar(&cfg.AccessFile, "access-file", "", "access control `FILE`, reloaded on change; without it, every client\nhas all permissions")
+	addChoice(cmd, &s.store, "log-store", "", "log `STORE` for a new --data-dir (default "+string(cluster.DefaultLogStore)+";\nan existing directory keeps its store)")
+	flags.IntVar(&s.processors, "processors", 0, "use `N` CPUs; 0 means $GOMAXPROCS if set, otherwise half of them,\nor all when the heap is large")
+	flags.Var((*size)(&cfg.MaxMemory), "max-memory", "memory limit `SIZE`, such as 400MB or 2GiB (default the smallest of\n$GOMEMLIMIT, the cgroup limit and the machine's memory)")
 	s.debug = addDebugFlags(cmd)
 	s.log = addLogging(cmd, "info")
 	addConfig(cmd)
@@ -281,8 +281,8 @@ func addLogging(cmd *cobra.Command, level string) *logging {
 		level:  choice{level, []string{"trace", "debug", "info", "warn", "error", "off"}},
 		format: choice{"text", []string{"text", "json"}},
 	}
-	addChoice(cmd, &l.level, "log-level", "", "lowest `LEVEL` to log")
-	addChoice(cmd, &l.format, "log-format", "", "`FORMAT` of the log")
+	addChoice(cmd, &l.level, "log-level", "", "minimum log `LEVEL`")
+	addChoice(cmd, &l.format, "log-format", "", "log `FORMAT`")
 	return l
 }
 

@@ -32,14 +32,14 @@ type serveTLS struct {
 func addServeTLS(cmd *cobra.Command, cfg *cluster.Config) *serveTLS {
 	flags := cmd.Flags()
 	t := &serveTLS{}
-	flags.StringVar(&t.cert, "tls-cert", "", "use TLS with clients; `FILE` with the certificate to show them")
-	flags.StringVar(&t.key, "tls-key", "", "`FILE` with the key of --tls-cert")
-	flags.StringVar(&t.clientCA, "tls-client-ca", "", "`FILE` with the CA that clients need a certificate from. Without it\nany client can connect. With --access-file a token will do, too; a\nclient with neither is allowed nothing")
-	flags.StringVar(&t.peerCA, "peer-tls-ca", "", "use TLS between nodes; `FILE` with the CA that nodes need a\ncertificate from. Nobody else can connect to --raft-addr")
-	flags.StringVar(&t.peerCert, "peer-tls-cert", "", "`FILE` with the certificate to show other nodes; it needs the name\nnode.sema (default --tls-cert)")
-	flags.StringVar(&t.peerKey, "peer-tls-key", "", "`FILE` with the key of --peer-tls-cert (default --tls-key)")
-	flags.BoolVar(&cfg.Insecure, "insecure", false, "allow other machines to connect without TLS: whoever reaches\nthe ports may do everything")
-	flags.BoolVar(&cfg.InsecureTokens, "insecure-tokens", false, "accept tokens from other machines without TLS, although they can be\nread on the way; --insecure does not include this")
+	flags.StringVar(&t.cert, "tls-cert", "", "enable TLS for clients with this certificate `FILE`")
+	flags.StringVar(&t.key, "tls-key", "", "key `FILE` for --tls-cert")
+	flags.StringVar(&t.clientCA, "tls-client-ca", "", "require client certificates signed by this CA `FILE`; with\n--access-file, a client may present an access token instead")
+	flags.StringVar(&t.peerCA, "peer-tls-ca", "", "enable mutual TLS between nodes and verify them against this CA `FILE`")
+	flags.StringVar(&t.peerCert, "peer-tls-cert", "", "certificate `FILE` presented to other nodes; must include the name\nnode.sema (default --tls-cert)")
+	flags.StringVar(&t.peerKey, "peer-tls-key", "", "key `FILE` for --peer-tls-cert (default --tls-key)")
+	flags.BoolVar(&cfg.Insecure, "insecure", false, "allow remote connections without TLS; anyone who can reach the ports\nhas full access")
+	flags.BoolVar(&cfg.InsecureTokens, "insecure-tokens", false, "accept access tokens from remote clients without TLS, which exposes\nthem to eavesdropping; not implied by --insecure")
 	return t
 }
 

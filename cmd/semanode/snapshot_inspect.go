@@ -18,16 +18,16 @@ import (
 func newSnapshotInspectCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect FILE",
-		Short: "Check a backup, and show what is in it",
+		Short: "Verify a backup and show its contents",
 		Long: `Inspect reads and checks a whole backup, as a restore does, and shows what is in
 it. It needs as much memory as a node with the same holds.`,
 		Example: `  semanode snapshot inspect sema.backup
   semanode snapshot inspect sema.backup --holds -o json | jq '.semaphores[].name'`,
 		Args: cobra.ExactArgs(1),
 	}
-	holds := cmd.Flags().Bool("holds", false, "list all holds, too")
+	holds := cmd.Flags().Bool("holds", false, "also list the locks in the backup")
 	output := choice{"text", []string{"text", "json"}}
-	addChoice(cmd, &output, "output", "o", "`FORMAT` of the answer")
+	addChoice(cmd, &output, "output", "o", "output `FORMAT`")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		machine := fsm.New()
 		summary, err := readBackup(args[0], machine)

@@ -32,7 +32,7 @@ Run it as the user that serve runs as: only the owner can read the files.`
 func newSnapshotRestoreCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE --id ID --data-dir DIR --peers LIST",
-		Short: "Make a new cluster from a backup, node by node",
+		Short: "Restore a backup to one node of a new cluster",
 		Long:  restoreHelp,
 		Example: `  semanode snapshot restore sema.backup --id n1 --data-dir /var/lib/semanode \
     --peers n1=10.0.0.1:7373,n2=10.0.0.2:7373,n3=10.0.0.3:7373`,
@@ -40,17 +40,17 @@ func newSnapshotRestoreCmd() *cobra.Command {
 	}
 	var cfg cluster.RestoreConfig
 	flags := cmd.Flags()
-	flags.StringVar(&cfg.ID, "id", "", "the node's `ID`, one of --peers")
+	flags.StringVar(&cfg.ID, "id", "", "node `ID`, one of --peers")
 	flags.StringVar(&cfg.DataDir, "data-dir", "", "data `DIR` of the node, empty or missing")
-	peers := flags.String("peers", "", "nodes of the new cluster with their raft ports,\n`ID=HOST:PORT,...`")
-	name := flags.String("cluster-name", "", "`NAME` of the new cluster, the same as for serve (default\nthat of the old one)")
+	peers := flags.String("peers", "", "members of the new cluster and their Raft addresses, `ID=HOST:PORT,...`")
+	name := flags.String("cluster-name", "", "`NAME` of the new cluster, as given to serve (default the old name)")
 	store := choice{among: logStores}
-	addChoice(cmd, &store, "log-store", "", "`STORE` of the log (default "+string(cluster.DefaultLogStore)+")")
-	flags.Uint64Var(&cfg.Generation, "generation", 0, "`NUMBER` above that of every restore before. 0 chooses it:\nright for the first restore, and for a backup of the\ncluster that was restored last")
-	flags.BoolVar(&cfg.DropHolds, "drop-holds", false, "begin without holds, and without those who wait")
-	flags.StringArrayVar(&cfg.DropPrefixes, "drop-prefix", nil, "begin without holds on names that start with `P`, and\nwithout those who wait for them; may be repeated")
+	addChoice(cmd, &store, "log-store", "", "log `STORE` (default "+string(cluster.DefaultLogStore)+")")
+	flags.Uint64Var(&cfg.Generation, "generation", 0, "`NUMBER` higher than that of every earlier restore; 0 derives it from the backup")
+	flags.BoolVar(&cfg.DropHolds, "drop-holds", false, "omit all locks and waiters")
+	flags.StringArrayVar(&cfg.DropPrefixes, "drop-prefix", nil, "omit the locks and waiters whose names start with `P`; repeatable")
 	output := choice{"text", []string{"text", "json"}}
-	addChoice(cmd, &output, "output", "o", "`FORMAT` of the answer")
+	addChoice(cmd, &output, "output", "o", "output `FORMAT`")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if cfg.Peers, err = cluster.ParsePeers(*peers); err != nil {
 			return err

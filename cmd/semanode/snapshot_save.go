@@ -35,11 +35,11 @@ index: "semanode snapshot inspect" shows both.`,
 		Args: cobra.ExactArgs(1),
 	}
 	var s saving
-	cmd.Flags().BoolVar(&s.force, "force", false, "replace FILE if it exists")
-	cmd.Flags().BoolVar(&s.stale, "stale", false, "back up one node's own state, which may be out of date;\nneeds no leader")
-	cmd.Flags().StringVar(&s.dir, "data-dir", "", "back up the data `DIR` of a stopped node instead")
+	cmd.Flags().BoolVar(&s.force, "force", false, "overwrite FILE if it exists")
+	cmd.Flags().BoolVar(&s.stale, "stale", false, "back up one node's local state, which needs no leader but may be out of date")
+	cmd.Flags().StringVar(&s.dir, "data-dir", "", "back up the data `DIR` of a stopped node")
 	s.request = addRequest(cmd)
-	cmd.Flags().Lookup("rpc-timeout").Usage = "how long to try to begin the backup"
+	cmd.Flags().Lookup("rpc-timeout").Usage = "how long to wait for the backup to start"
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if s.dir != "" && (s.stale || settingsOf(cmd).place("endpoints") == fromFlag) {
 			return usagef("--data-dir asks nobody: leave out --stale and --endpoints")

@@ -14,7 +14,7 @@ import (
 func newStatusCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the nodes of the cluster, and which one leads",
+		Short: "Show the state of each node",
 		Long: `Status prints every node of the cluster: whether it leads, follows or is
 unreachable, and how far its log is committed and applied. All of it is as the
 first node that answers sees it.
@@ -46,8 +46,8 @@ count then, as other nodes would answer for this one.`,
 		Args: cobra.NoArgs,
 	}
 	s := &statusCmd{request: addRequest(cmd)}
-	cmd.Flags().StringVar(&s.dataDir, "data-dir", "", "ask the node that runs in `DIR`")
-	cmd.Flags().BoolVar(&s.ready, "ready", false, "exit with 0 only if that node is ready for calls, too")
+	cmd.Flags().StringVar(&s.dataDir, "data-dir", "", "query the local node that uses this data `DIR`")
+	cmd.Flags().BoolVar(&s.ready, "ready", false, "exit with 1 unless that node is ready for requests")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return s.run(cmd) }
 	return cmd
 }

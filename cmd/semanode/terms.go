@@ -24,16 +24,16 @@ type termsFlags struct {
 // addTerms adds all of them to a command.
 func addTerms(cmd *cobra.Command) *termsFlags {
 	t := addPermits(cmd)
-	t.flags.IntVar(&t.weight, "weight", 1, "take `N` of the permits")
-	t.flags.DurationVar(&t.atLeast, "at-least", 0, "keep others out for this long, even if it is released sooner")
+	t.flags.IntVar(&t.weight, "weight", 1, "acquire `N` of the permits")
+	t.flags.DurationVar(&t.atLeast, "at-least", 0, "minimum hold time, even if the lock is released sooner")
 	return t
 }
 
 // addPermits adds those that say how many may hold at once.
 func addPermits(cmd *cobra.Command) *termsFlags {
 	t := &termsFlags{weight: 1, flags: cmd.Flags()}
-	t.flags.IntVar(&t.permits, "permits", 1, "let `N` hold at once, this one included")
-	t.flags.BoolVar(&t.shared, "shared", false, "let any number hold at once who say this, too")
+	t.flags.IntVar(&t.permits, "permits", 1, "allow up to `N` concurrent holders")
+	t.flags.BoolVar(&t.shared, "shared", false, "acquire a shared (read) lock")
 	return t
 }
 

@@ -13,7 +13,7 @@ import (
 func newTokenCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",
-		Short: "Make access tokens",
+		Short: "Create access tokens",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			return usagef("token needs a command: new")
@@ -26,7 +26,7 @@ func newTokenCmd() *cobra.Command {
 func newTokenNewCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "new NAME",
-		Short: "Make an access token for an identity",
+		Short: "Create an access token for an identity",
 		Long: `New makes a random access token and writes it to the FILE of --out, which only
 you can read, or else prints it to stdout. It is stored nowhere else. To stderr
 it prints the token's hash, which belongs in the access file.
@@ -39,7 +39,7 @@ switch the client to the new token, and then remove the old hash.`,
 		DisableFlagsInUseLine: true,
 	}
 	out := cmd.Flags().String("out", "", "write the token to `FILE`, with mode 0600")
-	force := cmd.Flags().Bool("force", false, "replace FILE if it exists")
+	force := cmd.Flags().Bool("force", false, "overwrite FILE if it exists")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !access.ValidName(args[0]) {
 			return usagef("invalid name %q: want 1 to %d of a-z A-Z 0-9 . _ - @ / :", args[0], access.MaxIdentityBytes)

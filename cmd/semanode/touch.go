@@ -12,7 +12,7 @@ import (
 func newTouchCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "touch NAME --token N",
-		Short: "Extend a hold by another full timeout",
+		Short: "Renew a lock for another TTL",
 		Long: `Touch moves the deadline of a hold to a full timeout from now. That also works
 after the deadline, as long as nobody else has taken the semaphore.
 
@@ -21,7 +21,7 @@ It exits with 3 if the hold is gone. Stop the work that was done under it.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	token := addToken(cmd, "the hold's token, the `number` that acquire printed")
+	token := addToken(cmd, "token `number` that acquire printed")
 	r := addRequest(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *token == 0 {

@@ -24,7 +24,7 @@ import (
 func newUICmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ui",
-		Short: "Show the cluster in a browser",
+		Short: "Open the web UI in a browser",
 		Long: `Ui opens a page that shows the nodes, who holds what and who waits, as it
 changes. There one can also release by force.
 
@@ -40,8 +40,8 @@ To see it from another machine, choose a port and let ssh forward it:
 		Args: cobra.NoArgs,
 	}
 	u := ui{}
-	cmd.Flags().IntVar(&u.port, "port", 0, "listen at port `N` of 127.0.0.1; 0: a free one")
-	noBrowser := cmd.Flags().Bool("no-browser", false, "only print the address")
+	cmd.Flags().IntVar(&u.port, "port", 0, "listen on port `N` of 127.0.0.1; 0 picks a free port")
+	noBrowser := cmd.Flags().Bool("no-browser", false, "print the URL without opening a browser")
 	r := &request{timeout: 10 * time.Second}
 	r.addEndpoints(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -70,7 +70,7 @@ built from. The date is that of the commit, unless the build was given another.`
 		Args: cobra.NoArgs,
 	}
 	output := choice{"text", []string{"text", "json"}}
-	addChoice(cmd, &output, "output", "o", "`FORMAT` of the answer")
+	addChoice(cmd, &output, "output", "o", "output `FORMAT`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return printer{cmd.OutOrStdout(), output.value == "json"}.build(thisBuild())
 	}

@@ -36,7 +36,7 @@ is 0 if it is free, and 3 if it is still held after --wait.`
 func newWatchCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "watch [PREFIX]",
-		Short: "Show who takes and releases semaphores, as it happens",
+		Short: "Stream changes to locks",
 		Long:  watchHelp,
 		Example: `  semanode watch
   semanode watch reports/ -o json | jq --unbuffered -r '.ended[]? | .name + " " + .owner'
@@ -44,7 +44,7 @@ func newWatchCmd() *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	untilFree := cmd.Flags().Bool("until-free", false, "end when nobody holds the semaphore of this name")
+	untilFree := cmd.Flags().Bool("until-free", false, "exit when the named lock is free")
 	wait := cmd.Flags().Duration("wait", 0, "with --until-free, how long to wait (default no limit)")
 	r := addRequest(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
