@@ -1,5 +1,5 @@
-// Package page has the page that shows a cluster in a browser. It is plain HTML, CSS and JavaScript modules, served as
-// they are, which use the routes of package httpapi.
+// Package page serves the web UI. The UI consists of plain HTML, CSS and JavaScript modules that need no build step and
+// call the routes of package httpapi.
 package page
 
 import (
@@ -20,7 +20,7 @@ var files embed.FS
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// Handler returns the handler for the page at / and its files below /page/.
+// Handler returns a handler that serves the web UI at / and its assets under /page/.
 func Handler() http.Handler {
 	served := map[string]file{}
 	entries, err := files.ReadDir("static")

@@ -31,7 +31,7 @@ rules:
 	c.hold(c.client(0), "nightly", "alice")
 
 	p := open(t, c.url(0))
-	p.shows("#notices", "This cluster asks who you are. Run “semanode ui”")
+	p.shows("#notices", "This cluster requires authentication. Run “semanode ui”")
 
 	semanode := filepath.Join(dir, "semanode")
 	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", semanode, "./cmd/semanode")
@@ -47,13 +47,13 @@ rules:
 		return p
 	}
 	p = askToRelease(reader)
-	p.shows("#release-error", "You may not release this by force", "reader")
+	p.shows("#release-error", "You do not have permission to force-release this lock", "reader")
 	p.press("#release-cancel")
 	p.shows("#semaphores", "nightly", "alice")
 
 	p = askToRelease(operator)
-	p.shows("#ended", "nightly", "released by force", "alice")
-	p.shows("#count", "Nothing is held.")
+	p.shows("#ended", "nightly", "force-released", "alice")
+	p.shows("#count", "No locks are held.")
 }
 
 // startUI starts "semanode ui" and returns the address that it prints.

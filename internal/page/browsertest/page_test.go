@@ -24,8 +24,8 @@ func TestLive(t *testing.T) {
 	other := c.client(0)
 	p := open(t, c.url(0))
 	p.shows("#connection", "Live")
-	p.shows("#count", "Nothing is held.")
-	p.shows("#nodes", "leads")
+	p.shows("#count", "No locks are held.")
+	p.shows("#nodes", "leader")
 
 	token := c.hold(other, "nightly", "alice")
 	p.shows("#semaphores", "nightly", "alice", "59 min")
@@ -47,7 +47,7 @@ func TestLive(t *testing.T) {
 	}
 	p.shows("#semaphores", "short", "carol")
 	c.hold(other, "short", "dave") // ends the overdue hold
-	p.shows("#ended", "short", "ran out", "was held by carol")
+	p.shows("#ended", "short", "expired", "was held by carol")
 }
 
 // The page goes on with the nodes that are left, and with its own node when that comes back.
@@ -59,15 +59,15 @@ func TestLeaderIsKilled(t *testing.T) {
 	p := open(t, c.url(page))
 	p.shows("#nodes .leader", c.all[leader].ID())
 	c.all[leader].Kill()
-	p.shows("#nodes .gone", c.all[leader].ID(), "does not answer", "connection refused")
+	p.shows("#nodes .gone", c.all[leader].ID(), "unreachable", "connection refused")
 	c.hold(c.client(page), "afterwards", "alice")
 	p.shows("#semaphores", "afterwards", "alice")
-	p.shows("#nodes .leader", "leads")
+	p.shows("#nodes .leader", "leader")
 	p.shows("#connection", "Live")
 
 	c.start(leader)
 	c.all[page].Kill()
-	p.shows("#notices", "The node that serves this page does not answer.")
+	p.shows("#notices", "The node that serves the web UI is not responding.")
 	c.start(page)
 	p.shows("#connection", "Live")
 	c.hold(c.client(page), "again", "bob")
@@ -101,15 +101,15 @@ func TestSearch(t *testing.T) {
 		c.hold(c.client(0), name, "alice")
 	}
 	p := open(t, c.url(0))
-	p.shows("#count", "3 held.")
+	p.shows("#count", "3 locks.")
 	p.do(chromedp.SendKeys("#prefix", "backup/"))
-	p.shows("#count", "2 held under “backup/”.")
+	p.shows("#count", "2 locks with prefix “backup/”.")
 	c.hold(c.client(0), "backup/c", "alice")
 	c.hold(c.client(0), "elsewhere", "alice")
-	p.shows("#count", "3 held under “backup/”.")
+	p.shows("#count", "3 locks with prefix “backup/”.")
 	p.until(`!document.getElementById('semaphores').textContent.match('deploy|elsewhere')`)
 	p.do(chromedp.Reload())
-	p.shows("#count", "3 held under “backup/”.")
+	p.shows("#count", "3 locks with prefix “backup/”.")
 }
 
 // Of more holds than it can follow, the page shows the first, and finds the others.
@@ -118,13 +118,13 @@ func TestManyHolds(t *testing.T) {
 	c := startNodes(t, 1, "")
 	c.holdMany(c.client(0), 10_200, func(i int) string { return fmt.Sprintf("job/%05d", i) })
 	p := open(t, c.url(0))
-	p.shows("#count", "The first 100. To see others, type how their names begin.")
+	p.shows("#count", "Showing the first 100 locks. Filter by prefix to find others.")
 	p.until(`document.querySelectorAll('#semaphores tr').length === 100`)
-	p.shows("#ended-note", "What ends is shown only while each change is followed")
+	p.shows("#ended-note", "This list requires live updates")
 	p.press("#more")
 	p.until(`document.querySelectorAll('#semaphores tr').length === 200`)
 	p.do(chromedp.SendKeys("#prefix", "job/1019"))
-	p.shows("#count", "10 held under “job/1019”.")
+	p.shows("#count", "10 locks with prefix “job/1019”.")
 	p.shows("#connection", "Live")
 }
 
@@ -135,13 +135,13 @@ func TestManyTabs(t *testing.T) {
 	var tabs []tab
 	for range 7 {
 		p := open(t, c.url(0))
-		p.shows("#count", "Nothing is held.")
+		p.shows("#count", "No locks are held.")
 		tabs = append(tabs, p)
 	}
 	c.hold(c.client(0), "nightly", "alice")
 	for i, p := range tabs {
 		p.shows("#semaphores", "nightly", "alice")
-		p.shows("#connection", map[bool]string{true: "Live", false: "Every few seconds"}[i < 4])
+		p.shows("#connection", map[bool]string{true: "Live", false: "Polling"}[i < 4])
 	}
 }
 
@@ -153,11 +153,11 @@ func TestKeyboard(t *testing.T) {
 	c.hold(by, "a", "alice")
 	c.hold(by, "nightly", "bob")
 	p := open(t, c.url(0))
-	p.shows("#count", "2 held.")
+	p.shows("#count", "2 locks.")
 	p.do(slash)
 	p.focused("prefix")
 	p.types("night")
-	p.shows("#count", "1 held under “night”.")
+	p.shows("#count", "1 lock with prefix “night”.")
 	p.types(kb.Tab)
 	p.types(kb.Enter)
 	p.shows("#semaphores .details", "bob")
@@ -165,12 +165,12 @@ func TestKeyboard(t *testing.T) {
 	p.types(kb.Enter)
 	p.focused("release-cancel")
 	p.types(kb.Escape)
-	p.until(`document.activeElement.getAttribute('aria-label') === 'Release nightly, held by bob, by force'`)
+	p.until(`document.activeElement.getAttribute('aria-label') === 'Force-release nightly, held by bob'`)
 	p.types(kb.Enter)
 	p.types(kb.Tab)
 	p.focused("release-confirm")
 	p.types(kb.Enter)
-	p.shows("#ended", "nightly", "released by force")
+	p.shows("#ended", "nightly", "force-released")
 	p.focused("prefix")
 	if _, err := by.Get(t.Context(), "nightly"); !errors.Is(err, sema.ErrNotFound) {
 		t.Errorf("after the release: %v", err)
@@ -190,13 +190,13 @@ func TestAccessibilityTree(t *testing.T) {
 	c.hold(c.client(0), "nightly", "alice")
 	for name, width := range map[string]int64{"wide": 1200, "phone": 390} {
 		p := open(t, c.url(0), chromedp.EmulateViewport(width, 844))
-		p.shows("#nodes", "leads")
+		p.shows("#nodes", "leader")
 		p.press("#semaphores button")
 		p.shows("#semaphores .details", "alice")
 		found := p.accessible()
 		for _, want := range []string{
-			"heading: Sema", "heading: Nodes", "heading: n1", "searchbox: Names that start with", "table: Semaphores",
-			"columnheader: Held by", "rowheader: nightly", "button: nightly", "button: Release nightly, held by alice, by force", "status: ",
+			"heading: Sema", "heading: Nodes", "heading: n1", "searchbox: Filter by prefix", "table: Locks",
+			"columnheader: Held by", "rowheader: nightly", "button: nightly", "button: Force-release nightly, held by alice", "status: ",
 		} {
 			if !strings.Contains(found, "\n"+want) {
 				t.Errorf("%s: no %q in %s", name, want, found)

@@ -50,8 +50,8 @@ function drawEnded() {
     createEnded,
     (item, e) => setText(item.lastElementChild, `${duration(between(e.at))} ago`),
   );
-  const nothing = ended.length > 0 ? '' : `Nothing since ${clock(began)}, when this page was opened.`;
-  setText(byID('ended-note'), semaphores.tooMuch ? 'What ends is shown only while each change is followed: of up to 10,000 names, and in up to four tabs.' : nothing);
+  const nothing = ended.length > 0 ? '' : `None since you opened this tab at ${clock(began)}.`;
+  setText(byID('ended-note'), semaphores.tooMuch ? 'This list requires live updates, which are limited to 10,000 locks and four tabs. Filter by prefix or close other tabs.' : nothing);
 }
 
 /** @param {Ended} ended */
@@ -59,7 +59,7 @@ const createEnded = (ended) => element(
   'li',
   '',
   element('bdi', 'name', readable(ended.name)),
-  element('span', ended.forced ? 'forced' : 'ran-out', ended.forced ? 'released by force' : 'ran out'),
+  element('span', ended.forced ? 'forced' : 'ran-out', ended.forced ? 'force-released' : 'expired'),
   element('small', '', 'was held by ', element('bdi', '', readable(ended.owner))),
   element('time'),
 );
@@ -68,7 +68,7 @@ function drawConnection() {
   const connection = byID('connection');
   const unreachable = nodes.refusal?.code === 'UNREACHABLE';
   connection.className = unreachable ? 'lost' : semaphores.followed ? 'live' : '';
-  setText(connection, unreachable ? 'No answer, trying again' : semaphores.followed ? 'Live' : semaphores.known ? 'Every few seconds' : semaphores.refusal ? 'Refused' : 'Connecting…');
+  setText(connection, unreachable ? 'Disconnected, retrying' : semaphores.followed ? 'Live' : semaphores.known ? 'Polling' : semaphores.refusal ? 'Request rejected' : 'Connecting…');
   byID('nodes').parentElement.hidden = !nodes.known;
   byID('semaphores-section').hidden = byID('ended-section').hidden = !semaphores.known && semaphores.refusal !== null;
   const notices = [...new Set(problems())];
@@ -79,15 +79,15 @@ function problems() {
   const found = [];
   for (const refusal of [nodes.refusal, semaphores.refusal]) {
     if (refusal?.code === 'UNAUTHENTICATED') {
-      found.push(throughCommand ? refusal.message : 'This cluster asks who you are. Run “semanode ui”, which opens this page with your certificate or token.');
+      found.push(throughCommand ? refusal.message : 'This cluster requires authentication. Run “semanode ui” to open the web UI with your certificate or access token.');
     } else if (refusal && refusal.code !== 'UNREACHABLE') {
       found.push(refusal.message);
     }
   }
   if (nodes.refusal?.code === 'UNREACHABLE') {
-    found.push(throughCommand ? '“semanode ui” does not answer. Has it ended?' : 'The node that serves this page does not answer. What you see may have changed.');
+    found.push(throughCommand ? '“semanode ui” is not responding. Check that it is still running.' : 'The node that serves the web UI is not responding. The data shown may be out of date.');
   } else if (nodes.known && !nodes.leader) {
-    found.push('No node leads. Until one does, nobody can acquire or release.');
+    found.push('The cluster has no leader. Clients cannot acquire or release locks until one is elected.');
   }
   return [...found, ...(nodes.status.warnings ?? [])];
 }

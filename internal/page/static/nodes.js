@@ -68,7 +68,7 @@ function updateNode(item, node, nodes) {
   const gone = Boolean(node.error);
   const leads = node === nodes.leader;
   item.className = gone ? 'gone' : leads ? 'leader' : '';
-  setText(state, gone ? 'does not answer' : leads ? 'leads' : node.state === 'follower' ? 'follows' : node.state);
+  setText(state, gone ? 'unreachable' : leads ? 'leader' : node.state);
   setText(lag, node.error || [lagText(node, nodes.committed), ...roomTexts(node)].filter(Boolean).join(' · '));
   setText(address, node.grpcAddr);
 }
@@ -88,7 +88,7 @@ function roomTexts({ room }) {
     return [];
   }
   return [
-    room.stateLimitBytes > 0 && room.stateBytes > 0.8 * room.stateLimitBytes ? `memory ${Math.round((100 * room.stateBytes) / room.stateLimitBytes)} % full` : '',
+    room.stateLimitBytes > 0 && room.stateBytes > 0.8 * room.stateLimitBytes ? `memory ${Math.round((100 * room.stateBytes) / room.stateLimitBytes)}% full` : '',
     room.diskNeededBytes > 0 && room.diskFreeBytes < room.diskNeededBytes ? 'disk full' : '',
   ];
 }

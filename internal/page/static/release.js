@@ -50,12 +50,12 @@ function explain(error) {
   const { code, message } = error instanceof Refusal ? error : new Refusal('', String(error));
   switch (code) {
     case 'DENIED':
-      return `You may not release this by force: ${message}`;
+      return `You do not have permission to force-release this lock: ${message}`;
     case 'NOT_HELD':
     case 'NOT_FOUND':
-      return 'This hold has ended already.';
+      return 'This holder no longer holds the lock.';
     case 'UNREACHABLE':
-      return 'No answer came, so it may have been released or not.';
+      return 'The server did not respond. The lock may or may not have been released.';
     default:
       return message;
   }

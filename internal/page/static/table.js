@@ -29,16 +29,17 @@ export function drawSemaphores(semaphores, redraw) {
 /** @param {Semaphores} semaphores @param {number} all @param {number} shown */
 function countText(semaphores, all, shown) {
   if (!semaphores.known) {
-    return semaphores.refusal ? '' : 'Asking…';
+    return semaphores.refusal ? '' : 'Loading…';
   }
-  const under = semaphores.prefix ? ` under “${readable(semaphores.prefix)}”` : '';
+  const under = semaphores.prefix ? ` with prefix “${readable(semaphores.prefix)}”` : '';
   if (all === 0) {
-    return `Nothing is held${under}.`;
+    return `No locks${under} are held.`;
   }
   if (semaphores.more) {
-    return `The first ${shown}${under}. To see others, type how their names begin.`;
+    return `Showing the first ${shown} locks${under}. Filter by prefix to find others.`;
   }
-  return shown < all ? `The first ${shown} of ${all.toLocaleString()}${under}.` : `${all.toLocaleString()} held${under}.`;
+  const locks = `${all.toLocaleString()} ${all === 1 ? 'lock' : 'locks'}${under}.`;
+  return shown < all ? `Showing the first ${shown} of ${locks}` : locks;
 }
 
 /** @param {string} className @param {string} label for narrow screens, where the table has no head */
@@ -90,7 +91,7 @@ const isOverdue = (holder) => !holder.finished && now() - Date.parse(holder.expi
 /** @param {Holder} holder */
 function timeLeft(holder) {
   if (isOverdue(holder)) {
-    return 'overdue';
+    return 'expired';
   }
   return duration(Math.max(0, Date.parse(holder.expiresAt) - now()));
 }
@@ -110,8 +111,8 @@ function updateDetails(row, s) {
   syncChildren(holders, s.holders, (h) => h.holderToken, (h) => createHolder(s.name, h), updateHolder);
   syncChildren(line, s.line ?? [], (w) => `${w.since} ${w.owner}`, createWaiter, updateWaiter);
   const unseen = [
-    [s.holding - s.holders.length, 'more hold it'],
-    [s.waiting - (s.line?.length ?? 0), 'more wait'],
+    [s.holding - s.holders.length, 'more holding'],
+    [s.waiting - (s.line?.length ?? 0), 'more waiting'],
   ].filter(([n]) => Number(n) > 0);
   setText(rest, unseen.map(([n, what]) => `${n.toLocaleString()} ${what}`).join(', '));
 }
@@ -120,14 +121,14 @@ function updateDetails(row, s) {
 function createHolder(name, holder) {
   const release = element('button', 'danger', 'Release…');
   release.type = 'button';
-  release.setAttribute('aria-label', `Release ${readable(name)}, held by ${readable(holder.owner)}, by force`);
+  release.setAttribute('aria-label', `Force-release ${readable(name)}, held by ${readable(holder.owner)}`);
   release.addEventListener('click', () => askToRelease(name, holder));
   return element('li', '', element('div', '', element('bdi', '', readable(holder.owner)), element('small')), release);
 }
 
 /** @param {HTMLLIElement} item @param {Holder} holder */
 function updateHolder(item, holder) {
-  const facts = [`since ${clock(holder.createdAt)}`, `${holder.finished ? 'released, but kept' : isOverdue(holder) ? 'overdue since' : 'until'} ${clock(holder.expiresAt)}`];
+  const facts = [`since ${clock(holder.createdAt)}`, `${holder.finished ? 'released, minimum hold time until' : isOverdue(holder) ? 'expired at' : 'until'} ${clock(holder.expiresAt)}`];
   if (holder.slots?.length && (holder.permits ?? 1) > 1) {
     facts.push(`${holder.slots.length > 1 ? 'slots' : 'slot'} ${holder.slots.join(', ')}`);
   }
@@ -142,4 +143,4 @@ function updateHolder(item, holder) {
 const createWaiter = (waiter) => element('li', '', element('bdi', '', readable(waiter.owner)), element('small'));
 
 /** @param {HTMLLIElement} item @param {Waiter} waiter */
-const updateWaiter = (item, waiter) => setText(item.children[1], `waits for ${duration(between(waiter.since))}`);
+const updateWaiter = (item, waiter) => setText(item.children[1], `waiting for ${duration(between(waiter.since))}`);
