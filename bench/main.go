@@ -115,6 +115,6 @@ func write(data report.Data, out string, stdout io.Writer) error {
 			return err
 		}
 	}
-	fmt.Fprintf(stdout, "%s\n%s\nwritten to %s\n", data.CycleRatios(), data.OtherRatios(), out)
+	fmt.Fprintf(stdout, "%s\n%s\n%s\nwritten to %s\n", data.Setups(), data.CycleRatios(), data.OtherRatios(), out)
 	return nil
 }

@@ -71,12 +71,12 @@ func measure(ctx context.Context, o options, log io.Writer) (_ report.Data, err 
 func (b *bench) find(ctx context.Context) error {
 	for _, p := range peer.All(peer.Config{Scratch: b.dir, Semanode: b.semanode, SemaFlags: b.semaFlags, Waiters: b.waiters}) {
 		if !b.wants(p.Name()) {
-			b.data.Absent = append(b.data.Absent, p.Name()+" was not asked for")
+			b.data.Absent = append(b.data.Absent, p.Name()+" was not selected")
 			continue
 		}
 		about, err := p.Find(ctx)
 		if errors.Is(err, peer.ErrAbsent) {
-			b.say("left out: %v", err)
+			b.say("skipped: %v", err)
 			b.data.Absent = append(b.data.Absent, err.Error())
 			continue
 		}

@@ -16,7 +16,7 @@ const trailingLogs = 10240
 // once, and once if the other nodes no longer have the entries that it missed, so that it needs a
 // snapshot.
 func (b *bench) away(ctx context.Context, f *fleet) error {
-	t := b.table("A node that comes back", "", "until it knows the leader and serves", "until it has all entries")
+	t := b.table("Node restart", "", "time to serve", "time to catch up")
 	follower, err := f.follower(ctx)
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func (b *bench) away(ctx context.Context, f *fleet) error {
 	if err := f.Node(follower).Kill(); err != nil {
 		return err
 	}
-	if err := restart("killed and started again at once"); err != nil {
+	if err := restart("killed and restarted immediately"); err != nil {
 		return err
 	}
 	if err := f.Node(follower).Kill(); err != nil {
@@ -51,7 +51,7 @@ func (b *bench) away(ctx context.Context, f *fleet) error {
 		return errors.Join(err, f.Node(follower).Start())
 	}
 	had := f.newest(follower)
-	if err := restart(fmt.Sprintf("away for %s entries, caught up by a snapshot", count(int(missed)))); err != nil {
+	if err := restart(fmt.Sprintf("%s entries behind, needs a snapshot", count(int(missed)))); err != nil {
 		return err
 	}
 	if now := f.newest(follower); now <= had {

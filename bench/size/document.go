@@ -59,16 +59,16 @@ func (d document) Where() string {
 		return stat.Figure(s.P50.Seconds()*1000) + " / " + stat.Figure(s.P99.Seconds()*1000) + " ms"
 	}
 	t := table{header: []string{"", ""}}
-	t.add("processor", d.Machine.CPU)
+	t.add("CPU", d.Machine.CPU)
 	t.add("cores", fmt.Sprint(d.Machine.Cores))
 	t.add("memory", fmt.Sprintf("%d GB", d.Machine.MemoryGB))
 	t.add("kernel", d.Machine.Kernel)
-	t.add("file system of the data", d.Machine.FileSystem)
-	t.add("writing 4 kB and fdatasync, p50 / p99, before", sync(d.Before))
-	t.add("the same, after", sync(d.After))
+	t.add("file system", d.Machine.FileSystem)
+	t.add("4 kB write and fdatasync before the run, p50 / p99", sync(d.Before))
+	t.add("after the run", sync(d.After))
 	t.add("Go", d.Machine.Go)
 	t.add("Sema", d.Version)
-	t.add("day", d.Day)
+	t.add("date", d.Day)
 	return t.String()
 }
 

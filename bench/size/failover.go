@@ -25,7 +25,7 @@ func (b *bench) leadersKilled(ctx context.Context, few, many *fleet) error {
 			took[j] = append(took[j], d.Seconds())
 		}
 	}
-	t := b.table("A leader that is killed", "", "beside "+count(few.holds), "beside "+count(many.holds))
+	t := b.table("Failover by number of locks", "", count(few.holds)+" held", count(many.holds)+" held")
 	t.add(fmt.Sprintf("SIGKILL to the next grant, %d times", b.failover), stat.Of(took[0]).Text(" s"), stat.Of(took[1]).Text(" s"))
 	return nil
 }

@@ -85,10 +85,10 @@ func (b *bench) fill(ctx context.Context, f *fleet) error {
 	if err != nil {
 		return err
 	}
-	t := b.table("Holds that stand", "", "")
-	t.add("made by one client, "+count(fillers)+" at a time", count(int(float64(f.holds)/took.Seconds()))+" per second, all in "+seconds(took))
-	t.add("memory of the leader, resident, before and then", megabytes(before.leader)+", "+megabytes(after.leader))
-	t.add("memory of a follower, likewise", megabytes(before.follower)+", "+megabytes(after.follower))
+	t := b.table("Idle locks", "", "")
+	t.add("acquired by one client, "+count(fillers)+" at a time", count(int(float64(f.holds)/took.Seconds()))+"/s, total "+seconds(took))
+	t.add("leader RSS before, after", megabytes(before.leader)+", "+megabytes(after.leader))
+	t.add("follower RSS before, after", megabytes(before.follower)+", "+megabytes(after.follower))
 	return nil
 }
 

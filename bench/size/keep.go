@@ -30,14 +30,14 @@ const (
 // handlesKept measures one client that keeps many locks alive.
 func (b *bench) handlesKept(ctx context.Context) error {
 	return b.keep(ctx, keeping{
-		title: "Locks of one client", locks: b.handles, clients: 1, timeout: sema.DefaultTimeout,
+		title: fmt.Sprintf("Renewing %s locks from one client", count(b.handles)), locks: b.handles, clients: 1, timeout: sema.DefaultTimeout,
 	})
 }
 
 // touched measures many holds that are each touched every 30 s.
 func (b *bench) touched(ctx context.Context) error {
 	return b.keep(ctx, keeping{
-		title: fmt.Sprintf("%s holds, each touched every %v", count(b.holds), touchEvery), locks: b.holds, clients: touchers, timeout: 3 * touchEvery,
+		title: fmt.Sprintf("Renewing %s locks every %v", count(b.holds), touchEvery), locks: b.holds, clients: touchers, timeout: 3 * touchEvery,
 	})
 }
 
@@ -87,18 +87,18 @@ func (b *bench) keep(ctx context.Context, k keeping) (err error) {
 	}
 	lost, soonest := health(held, k.timeout)
 	t := b.table(k.title, "", "")
-	t.add("acquired", fmt.Sprintf("%s per second, all in %s", count(int(float64(k.locks)/filled.Seconds())), seconds(filled)))
-	t.add("lost, in "+seconds(use.wall), count(lost))
-	t.add("nearest to being lost, of a timeout of "+k.timeout.String(), seconds(soonest))
+	t.add("acquired", fmt.Sprintf("%s/s, total %s", count(int(float64(k.locks)/filled.Seconds())), seconds(filled)))
+	t.add("locks lost in "+seconds(use.wall), count(lost))
+	t.add("least time left of a TTL of "+k.timeout.String(), seconds(soonest))
 	t.add("log entries", fmt.Sprintf("%s per second", count(int(float64(use.entries)/use.wall.Seconds()))))
 	cores := func(d time.Duration) string { return stat.Figure(d.Seconds() / use.wall.Seconds()) }
 	all := use.nodes.leader + use.nodes.follower + use.client
-	t.add("processor time: leader, both followers, client", cores(use.nodes.leader)+", "+cores(use.nodes.follower)+", "+cores(use.client))
-	t.add(fmt.Sprintf("together, and of the machine's %d cores", runtime.NumCPU()),
+	t.add("cores used: leader, both followers, client", cores(use.nodes.leader)+", "+cores(use.nodes.follower)+", "+cores(use.client))
+	t.add(fmt.Sprintf("total cores used, share of %d cores", runtime.NumCPU()),
 		fmt.Sprintf("%s, %s %%", cores(all), stat.Figure(100*all.Seconds()/use.wall.Seconds()/float64(runtime.NumCPU()))))
-	t.add("memory, resident: leader, follower, client", megabytes(use.memory.leader)+", "+megabytes(use.memory.follower)+", "+megabytes(use.own))
-	t.add("heap of the client for each lock", stat.Figure(handle)+" bytes")
-	t.add(fmt.Sprintf("an acquire and a release beside it, %d per second: p50, p99, longest", probeRate),
+	t.add("RSS: leader, follower, client", megabytes(use.memory.leader)+", "+megabytes(use.memory.follower)+", "+megabytes(use.own))
+	t.add("client heap per lock", stat.Figure(handle)+" bytes")
+	t.add(fmt.Sprintf("concurrent cycles, %d per second: p50, p99, max", probeRate),
 		fmt.Sprintf("%s ms, %s ms, %s ms", stat.Figure(use.probe.P50Ms), stat.Figure(use.probe.P99Ms), stat.Figure(use.probe.MaxMs)))
 	b.say("leader %s, followers %s, client %s cores; %d lost, nearest %s; cycles p50 %.3g ms, p99 %.3g ms",
 		cores(use.nodes.leader), cores(use.nodes.follower), cores(use.client), lost, seconds(soonest), use.probe.P50Ms, use.probe.P99Ms)

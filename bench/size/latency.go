@@ -14,11 +14,11 @@ import (
 
 // latency measures cycles in clusters with few and with many holds, in turn.
 func (b *bench) latency(ctx context.Context, fleets []*fleet) error {
-	header := []string{"an acquire and a release"}
+	header := []string{"cycles"}
 	for _, f := range fleets {
-		header = append(header, "beside "+count(f.holds))
+		header = append(header, count(f.holds)+" held")
 	}
-	t := b.table("Latency beside holds", append(header, "ratio, last to first")...)
+	t := b.table("Latency by number of locks", append(header, "last / first")...)
 	for _, workers := range []int{1, 64} {
 		p50, p99, rate := make([][]float64, len(fleets)), make([][]float64, len(fleets)), make([][]float64, len(fleets))
 		for round := range b.rounds {
@@ -35,8 +35,8 @@ func (b *bench) latency(ctx context.Context, fleets []*fleet) error {
 		for _, row := range []struct {
 			what, unit string
 			of         [][]float64
-		}{{"p50", " ms", p50}, {"p99", " ms", p99}, {"cycles per second", "", rate}} {
-			cells := []string{fmt.Sprintf("%d at a time: %s", workers, row.what)}
+		}{{"p50", " ms", p50}, {"p99", " ms", p99}, {"cycles/s", "", rate}} {
+			cells := []string{fmt.Sprintf("concurrency %d: %s", workers, row.what)}
 			for i := range fleets {
 				cells = append(cells, stat.Of(row.of[i]).Text(row.unit))
 			}

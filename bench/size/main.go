@@ -77,14 +77,14 @@ func parse(args []string, usage io.Writer) (options, error) {
 	var o options
 	flags := flag.NewFlagSet("size", flag.ContinueOnError)
 	flags.SetOutput(usage)
-	only := flags.String("only", "", "what to measure, of "+strings.Join(parts, ",")+"; all if empty")
-	flags.IntVar(&o.holds, "holds", 1_000_000, "how many are many")
-	flags.IntVar(&o.handles, "handles", 100_000, "locks that one client keeps alive")
-	flags.DurationVar(&o.window, "window", 90*time.Second, "how long locks are kept alive while it is measured")
-	flags.IntVar(&o.rounds, "rounds", 5, "how often latency is measured")
-	flags.IntVar(&o.failover, "failover", 5, "how often each leader is killed")
-	flags.StringVar(&o.out, "out", "../docs/benchmarks.md", "document to write, or to replace a part of; empty: print it")
-	flags.StringVar(&o.dir, "dir", os.TempDir(), "where the data goes: not a file system in memory")
+	only := flags.String("only", "", "parts to measure, from "+strings.Join(parts, ",")+" (default all)")
+	flags.IntVar(&o.holds, "holds", 1_000_000, "number of locks in the large cluster")
+	flags.IntVar(&o.handles, "handles", 100_000, "number of locks that a single client renews")
+	flags.DurationVar(&o.window, "window", 90*time.Second, "duration of each renewal measurement")
+	flags.IntVar(&o.rounds, "rounds", 5, "number of latency rounds")
+	flags.IntVar(&o.failover, "failover", 5, "number of times to kill each leader")
+	flags.StringVar(&o.out, "out", "../docs/benchmarks.md", "document to create or update; if empty, print to stdout")
+	flags.StringVar(&o.dir, "dir", os.TempDir(), "data directory; must not be an in-memory file system")
 	flags.StringVar(&o.semanode, "semanode", "", "binary to measure; built from the repository if empty")
 	if err := flags.Parse(args); err != nil {
 		return o, err

@@ -28,7 +28,7 @@ func TestSize(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range []string{"## Holds that stand", "| SIGKILL to the next grant, 1 times | ", "## Locks of one client", "## 2,000 holds, each touched every 30s", "| lost, in 1.", "| processor | "} {
+	for _, text := range []string{"## Idle locks", "| SIGKILL to the next grant, 1 times | ", "## Renewing 100 locks from one client", "## Renewing 2,000 locks every 30s", "| locks lost in 1.", "| CPU | "} {
 		if !bytes.Contains(page, []byte(text)) {
 			t.Errorf("the page does not show %q:\n%s", text, page)
 		}

@@ -61,15 +61,15 @@ func (b *bench) snapshot(ctx context.Context, f *fleet) error {
 	if len(beside) == 0 || len(apart) == 0 {
 		return fmt.Errorf("%d cycles beside the leader's snapshot, %d apart", len(beside), len(apart))
 	}
-	t := b.table("A snapshot in a running node", "", "")
+	t := b.table("Snapshots under load", "", "")
 	var times []string
 	for i, one := range taken {
 		times = append(times, fmt.Sprintf("%s (%s)", seconds(one.took()), map[bool]string{true: "leader", false: "follower"}[i == leader]))
 	}
-	t.add("written in", strings.Join(times, ", "))
-	t.add("its size", megabytes(taken[leader].size))
-	t.add("cycles beside the leader's: p50, p99, longest of "+count(len(beside)), quantiles(beside))
-	t.add("cycles while nobody writes one: p50, p99, longest of "+count(len(apart)), quantiles(apart))
+	t.add("write time", strings.Join(times, ", "))
+	t.add("snapshot size", megabytes(taken[leader].size))
+	t.add("cycles during the leader's snapshot: p50, p99, max of "+count(len(beside)), quantiles(beside))
+	t.add("cycles outside snapshots: p50, p99, max of "+count(len(apart)), quantiles(apart))
 	b.say("snapshots written in %v; cycles beside: %s; apart: %s", times, quantiles(beside), quantiles(apart))
 	return nil
 }

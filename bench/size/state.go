@@ -28,15 +28,15 @@ func (b *bench) state(ctx context.Context) error {
 		return err
 	}
 	all := parseBenchmarks(text)
-	stalls := b.table("Stalls of Apply", "1,000,000 holds, milliseconds", "without a snapshot: p50", "p99", "max", "while one is written: p50", "p99", "max", "processor time, without: p50", "max", "while one is written: p50", "max")
-	sizes := b.table("The state machine", "1,000,000 holds", "memory of a hold", "snapshot, with Apply beside it", "its size", "restoring it from disk")
-	for _, of := range []struct{ clients, title string }{{"1", "of one client"}, {"1000000", "of as many clients"}} {
-		for _, load := range []struct{ name, title string }{{"touch", "touches"}, {"cycle", "releases and acquires"}} {
+	stalls := b.table("Apply latency", "ms per entry", "p50", "p99", "max", "during snapshot: p50", "p99", "max", "CPU p50", "max", "CPU during snapshot: p50", "max")
+	sizes := b.table("State machine size", "1,000,000 locks", "memory per lock", "snapshot under load", "snapshot size", "restore")
+	for _, of := range []struct{ clients, title string }{{"1", "one client"}, {"1000000", "client per lock"}} {
+		for _, load := range []struct{ name, title string }{{"touch", "renewals"}, {"cycle", "cycles"}} {
 			m := all["BenchmarkStall/clients="+of.clients+"/"+load.name]
 			if m == nil {
 				return fmt.Errorf("no benchmark of %s of %s clients in:\n%s", load.name, of.clients, text)
 			}
-			row := []string{load.title + ", holds " + of.title}
+			row := []string{load.title + ", " + of.title}
 			for _, unit := range []string{"quiet-p50-ms", "quiet-p99-ms", "quiet-max-ms", "snapshot-p50-ms", "snapshot-p99-ms", "snapshot-max-ms",
 				"quiet-p50-cpu-ms", "quiet-max-cpu-ms", "snapshot-p50-cpu-ms", "snapshot-max-cpu-ms"} {
 				row = append(row, stat.Figure(m[unit]))

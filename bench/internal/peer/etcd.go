@@ -33,10 +33,10 @@ func TunedEtcd() Peer { return &etcd{tuned: true} }
 func (*etcd) Name() string { return "etcd" }
 
 func (e *etcd) Find(context.Context) (About, error) {
-	about := About{Name: "etcd", Version: version.Version, Settings: "three processes of the embedded server, which is the program's code; settings: default"}
+	about := About{Name: "etcd", Version: version.Version, Settings: "three processes running the embedded server; default settings"}
 	if e.tuned {
 		about.Name = "etcd, tuned"
-		about.Settings += ", but an election timeout of 400 ms and a heartbeat of 40 ms"
+		about.Settings += ", except election timeout 400 ms and heartbeat 40 ms"
 	}
 	return about, nil
 }
@@ -106,9 +106,9 @@ var etcdSetups = []struct {
 	clients int
 	all     bool
 }{
-	{"one client of the leader", 1, false},
-	{"four clients of the leader", 4, false},
-	{"one client of all three", 1, true},
+	{"one shared client, leader", 1, false},
+	{"four shared clients, leader", 4, false},
+	{"one shared client, all nodes", 1, true},
 }
 
 // Ways implements [Running].

@@ -55,7 +55,7 @@ func (p *postgres) Find(ctx context.Context) (About, error) {
 	if err != nil {
 		return About{}, err
 	}
-	return About{Name: "PostgreSQL", Version: strings.TrimPrefix(text, "postgres (PostgreSQL) "), Settings: "one server, no replica; fsync and synchronous_commit on; otherwise default, but for as many connections as are used"}, nil
+	return About{Name: "PostgreSQL", Version: strings.TrimPrefix(text, "postgres (PostgreSQL) "), Settings: "one server, no replica; fsync and synchronous_commit on; otherwise default, except for the connection limit"}, nil
 }
 
 // unprivileged returns a user for the server if this process runs as root, which PostgreSQL refuses
@@ -145,8 +145,8 @@ func (r *postgresRunning) Ways(mode load.Mode) []Way {
 		return nil
 	case load.Handoff:
 		return []Way{
-			{"PostgreSQL, row lock", "a connection for each worker", r.dedicated(newPostgresTx)},
-			{"PostgreSQL, advisory lock", "a connection for each worker", r.dedicated(newPostgresAdvisory)},
+			{"PostgreSQL, row lock", "connection per worker", r.dedicated(newPostgresTx)},
+			{"PostgreSQL, advisory lock", "connection per worker", r.dedicated(newPostgresAdvisory)},
 		}
 	default:
 		return []Way{

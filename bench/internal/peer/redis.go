@@ -81,14 +81,14 @@ func (r *redisRunning) Ways(mode load.Mode) []Way {
 		return nil
 	case load.Handoff:
 		return []Way{
-			{column, "asking again after 1 ms", r.pooled(redisPolls(time.Millisecond))},
-			{column, "asking again after 10 ms", r.pooled(redisPolls(10 * time.Millisecond))},
+			{column, "polling every 1 ms", r.pooled(redisPolls(time.Millisecond))},
+			{column, "polling every 10 ms", r.pooled(redisPolls(10 * time.Millisecond))},
 			{column, "woken by BLPOP", r.pooled(func(l redisTry) load.Locker { return &redisWoken{redisTry: l} })},
 		}
 	}
 	plain := func(l redisTry) load.Locker { return &l }
 	return []Way{
-		{column, "a connection for each worker", r.pooled(plain)},
+		{column, "connection per worker", r.pooled(plain)},
 		{column + ", pipelined", "automatic pipelining", r.pipelined(plain)},
 	}
 }

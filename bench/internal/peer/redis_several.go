@@ -81,7 +81,7 @@ func kindOf(w load.Mode, worker int) redisKind {
 
 // several returns the ways to run a workload in which several hold.
 func (r *redisRunning) several(w load.Mode) []Way {
-	const column = "Redis, as Redisson does it"
+	const column = "Redis, Redisson-style"
 	open := func(every time.Duration) func(context.Context, int) (*Access, error) {
 		return func(_ context.Context, workers int) (*Access, error) {
 			c := r.client(workers + 1)
@@ -101,8 +101,8 @@ func (r *redisRunning) several(w load.Mode) []Way {
 	}
 	return []Way{
 		{column, "woken by a message", open(0)},
-		{column, "asking again after 1 ms", open(time.Millisecond)},
-		{column, "asking again after 10 ms", open(10 * time.Millisecond)},
+		{column, "polling every 1 ms", open(time.Millisecond)},
+		{column, "polling every 10 ms", open(10 * time.Millisecond)},
 	}
 }
 

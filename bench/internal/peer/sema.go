@@ -33,7 +33,7 @@ func (*semaPeer) Name() string { return "sema" }
 
 // Find builds semanode from the repository that this module belongs to.
 func (s *semaPeer) Find(ctx context.Context) (About, error) {
-	about := About{Name: "Sema", Version: "of " + s.binary, Settings: "three processes; settings: default"}
+	about := About{Name: "Sema", Version: "of " + s.binary, Settings: "three processes; default settings"}
 	if len(s.flags) > 0 {
 		about.Settings += " and " + strings.Join(s.flags, " ")
 	}
@@ -118,7 +118,7 @@ func (r *semaRunning) Ways(mode load.Mode) []Way {
 	if mode == workload.HTTP {
 		return httpWays("Sema", r.endpoints, r.Leader, r.crashed, newSemaOverHTTP)
 	}
-	return []Way{{Column: "Sema", Note: "one client", Open: func(context.Context, int) (*Access, error) {
+	return []Way{{Column: "Sema", Note: "one shared client", Open: func(context.Context, int) (*Access, error) {
 		c, err := r.client()
 		if err != nil {
 			return nil, err

@@ -49,15 +49,15 @@ func (d Data) Where() string {
 	}
 	return table{
 		{"", ""},
-		{"processor", d.Machine.CPU},
+		{"CPU", d.Machine.CPU},
 		{"cores", fmt.Sprint(d.Machine.Cores)},
 		{"memory", memory},
 		{"kernel", d.Machine.Kernel},
-		{"file system of the data", d.Machine.FileSystem},
-		{"writing 4 kB and fdatasync, p50 / p99, before", sync(d.Before.P50, d.Before.P99)},
-		{"the same, after", sync(d.After.P50, d.After.P99)},
+		{"file system", d.Machine.FileSystem},
+		{"4 kB write and fdatasync before the run, p50 / p99", sync(d.Before.P50, d.Before.P99)},
+		{"after the run", sync(d.After.P50, d.After.P99)},
 		{"Go", d.Machine.Go},
-		{"day", d.Day},
+		{"date", d.Day},
 	}.String()
 }
 
@@ -65,10 +65,10 @@ func (d Data) Where() string {
 func (d Data) Warnings() string {
 	var lines []string
 	if d.Machine.Volatile() {
-		lines = append(lines, "The data was in memory ("+d.Machine.FileSystem+"): no write had to last, and the figures mean nothing.")
+		lines = append(lines, "The data was in memory ("+d.Machine.FileSystem+"), so writes were not durable and the results are invalid.")
 	}
 	for _, a := range d.Absent {
-		lines = append(lines, "Left out: "+a+".")
+		lines = append(lines, "Skipped: "+a+".")
 	}
 	for _, f := range d.Failures {
 		lines = append(lines, "Failed: "+f)

@@ -65,7 +65,7 @@ func wantLine(t *testing.T, text, line string) {
 func TestTables(t *testing.T) {
 	d := data()
 	tests := []struct{ text, line string }{
-		{d.CycleRatios(), "| cycles/s: Sema against | 1 worker | 64 |"},
+		{d.CycleRatios(), "| Sema's rate relative to | 1 worker | 64 |"},
 		{d.CycleRatios(), "| etcd | 2.50× (2.00 to 3.00) | 2.75× (2.50 to 3.00) |"}, // computed per round, with the better setup
 		{d.Cycles(), "| Sema | 350 (300 to 400) | 11,000 (10,000 to 12,000) |"},
 		{d.Cycles(), "| etcd | 150 (100 to 200) | 4,000 |"},
@@ -81,7 +81,7 @@ func TestTables(t *testing.T) {
 		{d.Failover(), "| etcd | 2.00 | 0.500× | – | – |"},
 		{d.Setups(), "| etcd: tuned | – | 4,000 | – | – | – | – | – |"},
 		{d.What(), "| Sema | v9 | default |"},
-		{d.Where(), "| writing 4 kB and fdatasync, p50 / p99, before | 0.130 / 1.00 ms |"},
+		{d.Where(), "| 4 kB write and fdatasync before the run, p50 / p99 | 0.130 / 1.00 ms |"},
 	}
 	for _, tt := range tests {
 		wantLine(t, tt.text, tt.line)
@@ -108,8 +108,8 @@ func TestWarnings(t *testing.T) {
 	d.Failures = []string{"poll of etcd: it\nended"}
 	d.Runs[0].Errors, d.Runs[0].ErrorTexts = 7, []string{"too late"}
 	for _, line := range []string{
-		"- The data was in memory (tmpfs): no write had to last, and the figures mean nothing.",
-		"- Left out: redis-server: not installed.",
+		"- The data was in memory (tmpfs), so writes were not durable and the results are invalid.",
+		"- Skipped: redis-server: not installed.",
 		"- Failed: poll of etcd: it ended",
 		"- cycle, 1 workers, Sema (one), round 2: 7 of 307 failed: too late",
 	} {

@@ -49,7 +49,7 @@ func (d Data) workerHeads(first string) []string {
 
 // CycleRatios compares cycles per second: Sema's divided by those of each other column.
 func (d Data) CycleRatios() string {
-	t := table{d.workerHeads("cycles/s: Sema against")}
+	t := table{d.workerHeads("Sema's rate relative to")}
 	for _, column := range d.columns(load.Cycle) {
 		if column == Ours {
 			continue
@@ -65,7 +65,7 @@ func (d Data) CycleRatios() string {
 
 // OtherRatios compares the workloads that were measured with a single number of workers.
 func (d Data) OtherRatios() string {
-	t := table{{"Sema against", "grants/s of one lock", "refusals/s of a busy semaphore"}}
+	t := table{{"Sema's rate relative to", "grants/s of one lock", "rejections/s of a busy lock"}}
 	for _, column := range d.columns(load.Handoff, load.Poll) {
 		if column == Ours {
 			continue
@@ -86,7 +86,7 @@ func (d Data) Cycles() string {
 
 // Latencies returns how long a cycle takes.
 func (d Data) Latencies() string {
-	return d.perWorkers("p50 / p99 of a cycle, ms", latency)
+	return d.perWorkers("cycle p50 / p99, ms", latency)
 }
 
 func latency(c cell) string {
@@ -114,7 +114,7 @@ func orNone(c cell, show func(cell) string) string {
 
 // Handoff returns the results for one lock that all workers wait for.
 func (d Data) Handoff() string {
-	t := table{{"", "grants/s", "of them to another worker, %", "p50 / p99 / max of the wait, ms"}}
+	t := table{{"", "grants/s", "to a different worker, %", "wait p50 / p99 / max, ms"}}
 	for _, column := range d.columns(load.Handoff) {
 		c := d.best(load.Handoff, d.Settings.Waiters, column)
 		t = append(t, []string{column, c.sum(perSecond).Text(""), stat.Figure(c.sum(passed).Median), latency(c) + " / " + stat.Figure(c.sum(longest).Median)})
@@ -124,8 +124,8 @@ func (d Data) Handoff() string {
 
 // Several returns the results for one semaphore that several may hold.
 func (d Data) Several() string {
-	eight := fmt.Sprintf("%d at a time: grants/s", workload.AtATime)
-	t := table{{"", eight, "Sema over it", "readers and a writer: grants/s", "Sema over it", "the writer's, of these"}}
+	eight := fmt.Sprintf("%d permits: grants/s", workload.AtATime)
+	t := table{{"", eight, "Sema's ratio", "read-write: grants/s", "Sema's ratio", "writer grants/s"}}
 	for _, column := range d.columns(workload.Permits, workload.Readers) {
 		row := []string{column}
 		for _, w := range []load.Mode{workload.Permits, workload.Readers} {
@@ -154,7 +154,7 @@ func (d Data) ownCycles(c cell, column string) string {
 
 // OverHTTP returns the cycles per second over HTTP.
 func (d Data) OverHTTP() string {
-	t := table{{"", "cycles/s over HTTP", "Sema over it", "p50 / p99, ms", "against its own client"}}
+	t := table{{"", "cycles/s", "Sema's ratio", "p50 / p99, ms", "relative to native client"}}
 	for _, column := range d.columns(workload.HTTP) {
 		c, ratio := d.best(workload.HTTP, d.Settings.Waiters, column), none
 		if column != Ours {
@@ -167,7 +167,7 @@ func (d Data) OverHTTP() string {
 
 // Poll returns the rate of refusals, and how many log entries they cost.
 func (d Data) Poll() string {
-	t := table{{"", "refusals/s", "p50 / p99, ms", "against its own cycles/s", "log entries per 1,000 refusals"}}
+	t := table{{"", "rejections/s", "p50 / p99, ms", "relative to own cycles/s", "log entries per 1,000"}}
 	for _, column := range d.columns(load.Poll) {
 		c := d.best(load.Poll, d.Settings.Waiters, column)
 		t = append(t, []string{column, c.sum(perSecond).Text(""), latency(c), d.ownCycles(c, column), entries(c)})
@@ -190,7 +190,7 @@ func entries(c cell) string {
 
 // Failover returns how long nobody could acquire anything after the leader was stopped.
 func (d Data) Failover() string {
-	t := table{{"", "killed: p50 (min to max), s", "Sema's p50 over it", "told to stop: p50 (min to max), s", "Sema's p50 over it"}}
+	t := table{{"", "SIGKILL, s", "Sema's ratio", "SIGTERM, s", "Sema's ratio"}}
 	var columns []string
 	for _, o := range d.Outages {
 		if !slices.Contains(columns, o.Column) {
