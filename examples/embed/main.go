@@ -1,4 +1,7 @@
-// Embed runs a node of a cluster inside this process, and takes a lock through it.
+// Embed runs a single-node cluster inside this process and acquires a lock from it.
+//
+// Set GRPCAddr in the node's configuration to serve other processes too, and Logger to get the node's
+// log. An address that other machines can reach requires TLS; see docs/security.md.
 package main
 
 import (
@@ -11,26 +14,27 @@ import (
 )
 
 func main() {
-	ctx := context.Background()
-	node, err := cluster.Open(ctx, cluster.Config{
-		ID:       "n1",
-		DataDir:  "sema-data",
-		RaftAddr: "127.0.0.1:7373",
-		Peers:    []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:7373"}}, // a cluster of one: list all founding nodes here
-	})
-	if err != nil {
+	if err := run(context.Background(), "127.0.0.1:7373"); err != nil {
 		log.Fatal(err)
 	}
-	defer node.Close() // hands leadership over first
+}
 
-	c := node.Client() // calls this node without a network
+func run(ctx context.Context, addr string) error {
+	node, err := cluster.Open(ctx, cluster.Config{
+		ID: "n1", DataDir: "sema-data", RaftAddr: addr,
+		Peers: []cluster.Peer{{ID: "n1", Addr: addr}},
+	})
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+
+	c := node.Client() // calls the node in process
 	defer c.Close()
 	lock, err := c.Lock(ctx, "nightly-report", client.LockOptions{})
 	if err != nil {
-		log.Fatal(err)
+		return err
 	}
 	fmt.Println("holding under token", lock.Token())
-	if err := lock.Unlock(ctx); err != nil {
-		log.Print(err)
-	}
+	return lock.Unlock(ctx)
 }

@@ -1,5 +1,5 @@
-// Leader is a service of which one copy leads, and all know which. Run "semanode dev" beside it and this program in
-// several terminals, end the one that leads, and look at the others.
+// Leader demonstrates leader election. Start "semanode dev", run this program in several terminals, and
+// stop the replica that is the leader: another replica takes over, and all of them log the change.
 package main
 
 import (
@@ -16,29 +16,29 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	c, err := client.New(client.Config{Endpoints: []string{"127.0.0.1:7362"}}) // one living node is enough
+	c, err := client.New(client.Config{Endpoints: []string{"127.0.0.1:7362"}}) // one reachable node is enough
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer c.Close()
 
-	me := fmt.Sprintf("copy %d", os.Getpid()) // or the address at which the others reach this copy
+	me := fmt.Sprintf("replica %d", os.Getpid()) // or the address of this replica
 	go func() {
-		err := followLeader(ctx, c, func(leader string) { log.Printf("%q leads", leader) })
-		log.Print("nobody tells who leads any more: ", err)
+		err := followLeader(ctx, c, func(leader string) { log.Printf("the leader is %q", leader) })
+		log.Print("stopped watching the leader: ", err)
 	}()
 	err = campaign(ctx, c, me, func(ctx context.Context, token uint64) {
-		log.Printf("%s leads under token %d, for a minute", me, token)
+		log.Printf("%s is the leader for one minute, with token %d", me, token)
 		select {
-		case <-ctx.Done(): // it leads no more
-		case <-time.After(time.Minute): // it steps down, and the next in line leads
+		case <-ctx.Done(): // leadership was lost
+		case <-time.After(time.Minute): // step down; the next waiter takes over
 		}
 	})
 	log.Print(err)
 }
 
-// campaign waits until this copy of the service leads, calls lead, and begins anew when that returns. lead steps down by
-// returning. It has to return when its context ends, because another copy may lead then.
+// campaign waits until this replica is the leader, calls lead, and rejoins the queue when lead returns.
+// lead must return when its context is canceled, because another replica may then become the leader.
 func campaign(ctx context.Context, c *client.Client, me string, lead func(ctx context.Context, token uint64)) error {
 	for {
 		lock, err := c.Lock(ctx, "billing/leader", client.LockOptions{Owner: me, Timeout: 10 * time.Second})
@@ -47,13 +47,14 @@ func campaign(ctx context.Context, c *client.Client, me string, lead func(ctx co
 		}
 		lead(lock.Context(), lock.Token())
 		if err := lock.Unlock(ctx); err != nil {
-			log.Printf("%s may have lost the lead before it stepped down: %v", me, err)
+			log.Printf("%s may have lost leadership before stepping down: %v", me, err)
 		}
 	}
 }
 
-// followLeader calls told with the owner that leads, at first and whenever that changes: "" if nobody does.
-func followLeader(ctx context.Context, c *client.Client, told func(leader string)) error {
+// followLeader calls notify with the current leader, and again after each change. The name is empty while
+// there is no leader.
+func followLeader(ctx context.Context, c *client.Client, notify func(leader string)) error {
 	var view client.View
 	last, known := "", false
 	for change, err := range c.Watch(ctx, "billing/leader") {
@@ -61,16 +62,16 @@ func followLeader(ctx context.Context, c *client.Client, told func(leader string
 			return err
 		}
 		if !view.Apply(change) {
-			continue // the rest is still to come
+			continue // the view is not complete yet
 		}
 		leader := ""
 		if holders := view.Get("billing/leader").Holders; len(holders) > 0 {
 			leader = holders[0].Owner
 		}
 		if leader != last || !known {
-			told(leader)
+			notify(leader)
 		}
 		last, known = leader, true
 	}
-	return nil // not reached: a watch ends with an error
+	return nil // not reached: a watch always ends with an error
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/sematest"
 )
 
-// One candidate leads at a time, and all are told which.
+// Only one candidate is the leader at a time, and a watcher sees every change.
 func TestLeaderElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := sematest.New(t)
@@ -21,20 +21,20 @@ func TestLeaderElection(t *testing.T) {
 		var running sync.WaitGroup
 		defer running.Wait()
 		defer cancel()
-		var told []string
+		var seen []string
 		running.Go(func() {
-			if err := followLeader(ctx, locks.Client, func(leader string) { told = append(told, leader) }); !errors.Is(err, context.Canceled) {
+			if err := followLeader(ctx, locks.Client, func(leader string) { seen = append(seen, leader) }); !errors.Is(err, context.Canceled) {
 				t.Errorf("the watch ended: %v", err)
 			}
 		})
 		synctest.Wait()
-		var leader atomic.Value // the context of who leads, or led last
+		var leader atomic.Value // the context of the most recent leader
 		for _, me := range []string{"a", "b"} {
 			c := locks.NewClient()
 			running.Go(func() {
 				err := campaign(ctx, c, me, func(ctx context.Context, _ uint64) {
 					if before := leader.Swap(&ctx); before != nil && (*before.(*context.Context)).Err() == nil {
-						t.Error("two lead at a time")
+						t.Error("two leaders at the same time")
 					}
 					select {
 					case <-ctx.Done():
@@ -47,11 +47,11 @@ func TestLeaderElection(t *testing.T) {
 			})
 			synctest.Wait()
 		}
-		time.Sleep(90 * time.Second) // a has stepped down, and waits in line again
+		time.Sleep(90 * time.Second) // a has stepped down and rejoined the queue
 		locks.Lose("billing/leader")
 		synctest.Wait()
-		if want := []string{"", "a", "b", "a"}; !slices.Equal(told, want) {
-			t.Errorf("told %q, want %q", told, want)
+		if want := []string{"", "a", "b", "a"}; !slices.Equal(seen, want) {
+			t.Errorf("observed leaders %q, want %q", seen, want)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-// Lock does a piece of work while it holds a lock. Run "semanode dev" beside it.
+// Lock does some work while it holds a lock. Start "semanode dev" first.
 package main
 
 import (
@@ -9,15 +9,17 @@ import (
 	"github.com/semanode/sema/client"
 )
 
+var endpoints = []string{"127.0.0.1:7362"} // one reachable node is enough
+
 func main() {
-	c, err := client.New(client.Config{Endpoints: []string{"127.0.0.1:7362"}}) // one living node is enough
+	c, err := client.New(client.Config{Endpoints: endpoints})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer c.Close()
 
 	ctx := context.Background()
-	lock, err := c.Lock(ctx, "nightly-report", client.LockOptions{}) // waits in line
+	lock, err := c.Lock(ctx, "nightly-report", client.LockOptions{}) // waits in the queue
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -25,12 +27,12 @@ func main() {
 		log.Print(err)
 	}
 	if err := lock.Unlock(ctx); err != nil {
-		log.Print(err) // the lock was lost, or stands until its timeout
+		log.Print(err) // the lock was lost, or stays held until its TTL expires
 	}
 }
 
-// writeReport stops when ctx ends, because the lock is lost then, and sends the token
-// with every write.
+// writeReport must send token with every write, and stop when ctx is canceled,
+// which means that the lock is lost.
 func writeReport(ctx context.Context, token uint64) error {
 	fmt.Println("writing under token", token)
 	return context.Cause(ctx)

@@ -1,5 +1,5 @@
-// Tls takes a lock from nodes that use TLS and require a client certificate. "semanode cert ca" and
-// "semanode cert client nightly-jobs" create the files.
+// Tls acquires a lock from a cluster that requires mutual TLS. Create the certificates with
+// "semanode cert ca" and "semanode cert client nightly-jobs".
 package main
 
 import (
@@ -15,15 +15,15 @@ var endpoints = []string{"10.0.0.1:7362", "10.0.0.2:7362", "10.0.0.3:7362"}
 
 func main() {
 	files, err := tlsfiles.Open(tlsfiles.Config{
-		Use:  tlsfiles.Client, // without it, they are checked as those of a server
+		Use:  tlsfiles.Client, // the default validates the files as a server's
 		CA:   "ca.pem",
-		Cert: "nightly-jobs.pem", // leave out both if the nodes ask for no certificate
+		Cert: "nightly-jobs.pem", // omit Cert and Key if the nodes require no client certificate
 		Key:  "nightly-jobs-key.pem",
 	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer files.Close() // until then, renewed files are used without a restart
+	defer files.Close()
 
 	c, err := client.New(client.Config{Endpoints: endpoints, Credentials: files.Credentials("")})
 	if err != nil {

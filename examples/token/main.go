@@ -1,5 +1,5 @@
-// Token takes a lock from nodes that have an access file. The client says who it is by a token,
-// which "semanode token new nightly" makes, and not by a certificate.
+// Token acquires a lock from a cluster with access control, and authenticates with an access token
+// instead of a certificate. Create the token with "semanode token new nightly".
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 var endpoints = []string{"10.0.0.1:7362", "10.0.0.2:7362", "10.0.0.3:7362"}
 
 func main() {
-	files, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Client, CA: "ca.pem"}) // tokens are sent with TLS only
+	files, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Client, CA: "ca.pem"}) // access tokens require TLS
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func main() {
 	c, err := client.New(client.Config{
 		Endpoints:   endpoints,
 		Credentials: files.Credentials(""),
-		TokenSource: client.TokenFile("nightly.token"), // read again when it changes; or Token: os.Getenv("...")
+		TokenSource: client.TokenFile("nightly.token"), // reloaded when the file changes
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -36,9 +36,9 @@ func main() {
 	lock, err := c.Lock(ctx, "nightly-report", client.LockOptions{})
 	switch {
 	case errors.Is(err, sema.ErrUnauthenticated):
-		log.Fatal("the nodes do not know this token: ", err)
+		log.Fatal("the cluster rejected the access token: ", err)
 	case errors.Is(err, sema.ErrDenied):
-		log.Fatal("the access file gives no right to this lock: ", err)
+		log.Fatal("no permission to acquire this lock: ", err)
 	case err != nil:
 		log.Fatal(err)
 	}

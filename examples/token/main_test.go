@@ -26,8 +26,8 @@ rules:
 	defer control.Close()
 	endpoint, node := tlsnode.Serve(t, control)
 	endpoints = []string{endpoint}
-	main() // ends the process if anything fails
+	main() // exits the process on any error
 	if len(node.Requests()) == 0 || node.Holder("nightly-report").Token != 0 {
-		t.Errorf("it asked %d times, and holds %+v", len(node.Requests()), node.Holder("nightly-report"))
+		t.Errorf("got %d requests and holder %+v, want at least one request and no holder", len(node.Requests()), node.Holder("nightly-report"))
 	}
 }

@@ -1,4 +1,4 @@
-// Package tlsnode is a node with TLS for the examples to run against.
+// Package tlsnode provides a TLS node for the tests of the examples.
 package tlsnode
 
 import (

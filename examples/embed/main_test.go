@@ -1,0 +1,14 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/semanode/sema/internal/loopback"
+)
+
+func TestEmbeddedNodeGrantsLock(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := run(t.Context(), loopback.FreeAddr()); err != nil {
+		t.Fatal(err)
+	}
+}
