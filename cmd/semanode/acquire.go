@@ -13,42 +13,35 @@ import (
 	"github.com/semanode/sema/client"
 )
 
-const acquireHelp = `Acquire tries once to take the semaphore, or waits in line for it with --wait.
-It prints one of four answers:
+const acquireHelp = `Acquire tries once to acquire a lock, or waits in the queue with --wait. The
+lock stays held until you release it or its TTL expires. Renew it with "semanode
+touch", not with a second acquire, or use "semanode lock", which renews it for
+you. Acquire prints one of four statuses:
 
-  ACQUIRED                   It is yours until the timeout; the token proves it.
-  OWNED_BY_SOMEONE_ELSE      Somebody else has it: who, since when, until when.
-  FORCED_RELEASED            An expired hold was ended. The semaphore is free,
-                             but not yours: try again.
-  RELEASED_IN_THE_MEAN_TIME  An expired hold was just released: try again.
+  ACQUIRED                   You hold the lock. Keep the token.
+  OWNED_BY_SOMEONE_ELSE      Another client holds it, or --wait ran out.
+  FORCED_RELEASED            An expired holder was removed. Try again.
+  RELEASED_IN_THE_MEAN_TIME  An expired holder just released it. Try again.
 
-The exit code is 0 for ACQUIRED and 3 for the others. If a wait ends without
-success, the answer is OWNED_BY_SOMEONE_ELSE. If a command under "semanode lock"
-waits here for the same semaphore, it would wait for itself: that is an error,
-with exit code 77.
+With --permits, --weight, --shared or --at-least, the output includes your slots
+and the fence value to send with each write. In JSON, "token" is present only if
+you hold the lock; another holder's token is "holderToken". Check the exit code
+before you use the output. If the output cannot be written, acquire releases the
+lock.
 
-You cannot extend a hold by acquiring it again: use touch, or use lock, which
-keeps the hold while a command runs.
-
-With --permits, --weight, --shared and --at-least it is no exclusive lock:
-"semanode lock --help" says how they work together. The answer then has the
-hold's slots, numbers that no other holder has, and its fence, which belongs in
-every write to what the semaphore protects.
-
-In scripts, check the exit code before you pipe the answer anywhere. In JSON,
-"token" is there only if the hold is yours; somebody else's is "holderToken". If
-the answer cannot be printed, the hold is released again.`
+Exit codes: 0 ACQUIRED, 3 any other status, 77 the wait would deadlock with an
+enclosing "semanode lock", 1 failure, 2 usage error.` + docsLink + "docs/cli.md"
 
 func newAcquireCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "acquire NAME",
 		Short: "Acquire a lock and print its fencing token",
 		Long:  acquireHelp,
-		Example: `  semanode acquire nightly-report --owner backup@host7 --timeout 1m
+		Example: `  semanode acquire nightly-report --owner backup@host7 --ttl 1m
   semanode acquire nightly-report --wait 10s
   semanode acquire gpu --permits 4 -o json | jq '.slots[0]'
-  answer=$(semanode acquire nightly-report -o json) || exit
-  token=$(jq -r .token <<<"$answer")`,
+  result=$(semanode acquire nightly-report -o json) || exit
+  token=$(jq -r .token <<<"$result")`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -95,7 +88,7 @@ func (a *acquisition) run(ctx context.Context, cmd *cobra.Command, c *client.Cli
 		info, err = service.Acquire(ctx, name, a.owner, a.timeout)
 	}
 	if errors.Is(err, sema.ErrOutcomeUnknown) {
-		return fmt.Errorf("%w\nget tells whether %q is held; unless it is touched, it becomes free again %v after it was acquired", err, name, max(a.timeout, a.terms.atLeast))
+		return fmt.Errorf("%w\nrun \"semanode get\" to check whether %q is held; unless renewed, it expires %v after it was acquired", err, name, max(a.timeout, a.terms.atLeast))
 	}
 	if err != nil {
 		return err
@@ -111,7 +104,7 @@ func (a *acquisition) run(ctx context.Context, cmd *cobra.Command, c *client.Cli
 
 // takeBack ends a hold that could not be printed: nobody has its token.
 func (a *acquisition) takeBack(cmd *cobra.Command, service sema.Service, info sema.Info, unprinted error) error {
-	unprinted = fmt.Errorf("the answer could not be printed: %w", unprinted)
+	unprinted = fmt.Errorf("cannot print the result: %w", unprinted)
 	if info.Status != sema.Acquired {
 		return unprinted
 	}
@@ -124,9 +117,9 @@ func (a *acquisition) takeBack(cmd *cobra.Command, service sema.Service, info se
 		end = s.Undo
 	}
 	if err := end(ctx, info.Name); err != nil {
-		return fmt.Errorf("%w\nnor could %q be released, which was acquired: %w", unprinted, info.Name, err)
+		return fmt.Errorf("%w\n%q was acquired and could not be released: %w", unprinted, info.Name, err)
 	}
-	return fmt.Errorf("%w\n%q was acquired, and is released again", unprinted, info.Name)
+	return fmt.Errorf("%w\n%q was acquired and has been released again", unprinted, info.Name)
 }
 
 // waitInLine acquires, and waits for that as long as --wait says. It says once what it waits for.
@@ -157,5 +150,5 @@ func (a *acquisition) waitInLine(ctx context.Context, cmd *cobra.Command, c *cli
 
 // inLine tells people what they wait for.
 func inLine(p sema.Place) string {
-	return fmt.Sprintf("%s; waiting in line, number %d", heldBy(p.Holder), p.Position)
+	return fmt.Sprintf("%s; waiting in the queue at position %d", heldBy(p.Holder), p.Position)
 }

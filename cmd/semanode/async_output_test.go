@@ -60,7 +60,7 @@ func TestServeWithUnreadOutput(t *testing.T) {
 				t.Errorf("it ended with %d", r.code)
 			}
 			if read {
-				expectContains(t, <-text, "semanode: starting", "semanode: leading", "semanode: stopping", "no longer leading")
+				expectContains(t, <-text, "semanode: starting", "semanode: became the leader", "semanode: stopping", "no longer the leader")
 			}
 		})
 	}

@@ -14,44 +14,26 @@ import (
 	"github.com/semanode/sema/internal/tuning"
 )
 
-const benchHelp = `Bench puts load on a cluster and measures throughput and latency. The mode is
-what all workers do, over and over:
+const benchHelp = `Bench generates load and reports throughput and latency (p50, p99 and max, in
+milliseconds). Each worker repeats one cycle, chosen with --mode:
 
-  cycle    acquire and release a semaphore of the worker's own
-  handoff  wait in line for one semaphore that all want, and release it at once;
-           the latency is that of the wait
-  poll     try to acquire a semaphore that somebody else holds, and be refused
-  touch    touch a semaphore that the worker holds
-  mixed    in turn: 4 cycles, 3 touches, 2 polls, 1 get of what is polled
+  cycle    acquire and release its own lock
+  handoff  queue for one contended lock and release it; latency is the wait
+  poll     try to acquire a lock that another client holds
+  touch    renew a lock that it holds
+  mixed    in turn: 4 cycles, 3 renewals, 2 polls and 1 get, each one cycle
 
-Each of these is one cycle in cyclesPerSecond.
+Without --rate, workers run back to back. That finds the maximum throughput but
+understates latency, because a stall counts only once per worker. With --rate,
+latency is measured from each cycle's scheduled start, as independent clients
+would see it. Choose a rate well below the maximum, and enough workers that some
+are always idle. Latency excludes the warm-up, failed cycles ("errors") and
+scheduled cycles that never started ("unfinished").
 
-With --permits 8, eight workers at a time hold the one semaphore of handoff, and
-with --shared all of them. In the modes cycle and touch, each worker's own holds
-have these terms. In the others somebody has to be refused, so they have none.
-
-Without --rate each worker starts its next cycle as soon as the last one is
-done. That finds the most that the cluster can do. It makes the latency look
-better than it is: while the cluster stalls nobody asks, so a stall counts once
-per worker.
-
-With --rate, cycles are due at fixed times, and latency counts from when a cycle
-was due, even if all workers were busy then. That is the latency that
-independent callers see. Choose a rate well below the most, and more workers
-than are ever busy. Cycles that were due but had not begun at the end are
-reported as unfinished, and are not in the latency.
-
-Latency is in milliseconds: median (p50), 99th percentile (p99) and longest
-(max). Failed cycles count as errors and nowhere else. The --warmup does not
-count.
-
-All workers share one client, as the goroutines of a program would, unless
---clients says more. The semaphores are named "bench/" and something random, and
-are released at the end. --rpc-timeout limits the wait for the first answer, for
-calls still under way at the end, and for the release.
-
-Progress goes to stderr and the result to stdout. Ctrl-C ends it early, with the
-result so far and exit code 1.`
+--permits and --shared apply to the cycle, handoff and touch modes. Lock names
+start with "bench/", and the locks are released at the end. --rpc-timeout limits
+the first request, the requests in flight at the end, and that release. Progress
+goes to stderr. Ctrl-C prints the result so far and exits with 1.` + docsLink + "docs/benchmarks.md"
 
 func newBenchCmd() *cobra.Command {
 	cmd := &cobra.Command{
@@ -103,13 +85,13 @@ type bench struct {
 func (b *bench) validate() error {
 	var clients, patience, refuses error
 	if b.clients < 1 || b.clients > min(max(b.config.Workers, 1), maxBenchClients) {
-		clients = &sema.InvalidError{Field: "clients", Value: strconv.Itoa(b.clients), Limit: fmt.Sprintf("1 to %d, and no more than workers", maxBenchClients)}
+		clients = &sema.InvalidError{Field: "clients", Value: strconv.Itoa(b.clients), Limit: fmt.Sprintf("1 to %d, and at most --workers", maxBenchClients)}
 	}
 	if b.request.timeout <= 0 || b.request.timeout > load.MaxDuration {
 		patience = &sema.InvalidError{Field: "rpc-timeout", Value: b.request.timeout.String(), Limit: fmt.Sprintf("more than 0, at most %v", load.MaxDuration)}
 	}
 	if terms := b.terms.terms(); !terms.Exclusive() && (b.config.Mode == load.Poll || b.config.Mode == load.Mixed) {
-		refuses = invalid("mode", b.config.Mode, "cycle, handoff or touch with --permits and --shared: others are refused what somebody holds alone")
+		refuses = invalid("mode", b.config.Mode, "cycle, handoff or touch when --permits or --shared is set: the other modes need an exclusive lock")
 	}
 	return errors.Join(b.config.Validate(), clients, validateProcessors(b.processors), sema.ValidateTimeout(b.hold), b.terms.validate(), refuses, patience)
 }
@@ -176,7 +158,7 @@ func (b *bench) verdict(ctx context.Context, r load.Result) error {
 	case r.Cycles > 0 && r.Samples > 0:
 		return nil
 	case r.Cycles == 0 && r.Errors > 0:
-		return fmt.Errorf("nothing was measured: %d failed, such as: %s", r.Errors, r.ErrorTexts[0])
+		return fmt.Errorf("nothing was measured: %d cycles failed, for example: %s", r.Errors, r.ErrorTexts[0])
 	}
-	return fmt.Errorf("there is no latency: no %s began and ended while it was measured; try a longer --duration", b.config.Mode)
+	return fmt.Errorf("no latency samples: no %s started and finished during the measurement; use a longer --duration", b.config.Mode)
 }

@@ -25,12 +25,12 @@ func (p printer) bench(r benchJSON) error {
 	}
 	t := p.table()
 	t.row("mode:", string(r.Mode))
-	t.row("workers:", fmt.Sprintf("%d, of %s", r.Workers, counted(r.Clients, "client")))
+	t.row("workers:", fmt.Sprintf("%d, sharing %s", r.Workers, counted(r.Clients, "client")))
 	if terms := (sema.Terms{Permits: r.Permits, Shared: r.Shared}); !terms.Exclusive() {
 		t.row("each holds:", describeTerms(terms))
 	}
 	if r.Rate > 0 {
-		t.row("rate:", number(r.Rate)+" due per second")
+		t.row("rate:", number(r.Rate)+" scheduled per second")
 	}
 	t.row("cycles:", fmt.Sprintf("%d in %ss", r.Cycles, number(r.Seconds)))
 	t.row("cycles/s:", fmt.Sprintf("%.1f", r.CyclesPerSecond))
@@ -45,7 +45,7 @@ func (p printer) bench(r benchJSON) error {
 	}
 	unfinished := strconv.FormatInt(r.Unfinished, 10)
 	if r.Unfinished > 0 {
-		unfinished += fmt.Sprintf(", the oldest for %s ms; they are in no latency", number(r.UnfinishedOldestMs))
+		unfinished += fmt.Sprintf(", the oldest overdue by %s ms; not included in the latency", number(r.UnfinishedOldestMs))
 	}
 	t.row("unfinished:", unfinished)
 	return t.Flush()

@@ -77,7 +77,7 @@ func TestBench(t *testing.T) {
 	}
 
 	r = people.result()
-	expectContains(t, r.stdout, "mode:        cycle\n", "workers:     30, of 2 clients\n", "rate:        20 due per second\n", " in 4s\n",
+	expectContains(t, r.stdout, "mode:        cycle\n", "workers:     30, sharing 2 clients\n", "rate:        20 scheduled per second\n", " in 4s\n",
 		"cycles/s:    ", "p50:         ", " ms\n", "errors:      0\n", "unfinished:  ")
 	if !regexp.MustCompile(`(?m)^ +[1-9]\.\ds  \d+ cycles/s, 0 errors$`).MatchString(r.stderr) {
 		t.Errorf("it does not tell how it goes: %q", r.stderr)
@@ -103,7 +103,7 @@ func TestBenchWhileTheClusterDies(t *testing.T) {
 	if got := parseBenchResult(t, r.stdout); r.code != exitFailed || got.Cycles == 0 {
 		t.Errorf("%+v", r)
 	}
-	expectContains(t, r.stderr, "left behind until its timeout: \"bench/", "(and 2 more)", "; interrupted after")
+	expectContains(t, r.stderr, "locks remain until their TTL expires: \"bench/", "(and 2 more)", "; interrupted after")
 }
 
 func TestBenchWithoutACluster(t *testing.T) {
@@ -111,7 +111,7 @@ func TestBenchWithoutACluster(t *testing.T) {
 	p := start(t, "bench", "--rpc-timeout", "3s", "--endpoints", dead)
 	t.Parallel() // other tests run while it tries
 	r := p.result()
-	expectContains(t, r.mustFail(t, exitFailed), "no leader found", dead, "nothing listens there")
+	expectContains(t, r.mustFail(t, exitFailed), "no leader found", dead, "nothing is listening at this address")
 	if r.stdout != "" {
 		t.Errorf("printed %q", r.stdout)
 	}

@@ -27,21 +27,19 @@ func newCertCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cert",
 		Short: "Create TLS certificates for nodes and clients",
-		Long: `Cert makes the certificates of a cluster: a certificate authority (CA), and with
-it one certificate for each node and each client. If you have a CA of your own,
-you can use that instead.
+		Long: `Cert creates a certificate authority (CA) for a cluster and issues certificates
+for its nodes and clients. You can use your own CA instead.
 
-A node's certificate has the DNS name node.sema, for server and client use.
-Nodes recognise each other by that name: give it to nobody else.
-
-Whoever has the CA's key can add a node. Keep it off the nodes.`,
+Nodes authenticate each other by the DNS name node.sema, in a certificate that
+is valid for both server and client use. Issue that name to nodes only. The CA
+key is enough to add a node to the cluster, so do not store it on the nodes.` + docsLink + "docs/security.md#certificates",
 		Example: `  semanode cert ca
   semanode cert node n1 --host 10.0.0.1 --host n1.example.com
   semanode cert client nightly-jobs
   semanode cert show n1.pem`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("cert needs a command: ca, node, client or show")
+			return usagef("cert requires a subcommand: ca, node, client or show")
 		},
 	}
 	addTo(cmd, "", newCertCACmd(), newCertNodeCmd(), newCertClientCmd(), newCertShowCmd())
@@ -84,8 +82,8 @@ func newCertCACmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ca",
 		Short: "Create a certificate authority (CA)",
-		Long: `Ca makes a certificate authority: ca.pem, which nodes and clients trust, and its
-key, ca-key.pem, which signs certificates. Make one for each cluster.`,
+		Long: `Create a certificate authority: ca.pem, which nodes and clients trust, and its
+signing key, ca-key.pem. Use a separate CA for each cluster.` + docsLink + "docs/security.md#certificates",
 		Example: `  semanode cert ca`,
 		Args:    cobra.NoArgs,
 	}
@@ -114,11 +112,12 @@ func newCertNodeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node NAME --host HOST ...",
 		Short: "Create a node certificate",
-		Long: `Node makes the certificate of a node, NAME.pem, and its key, NAME-key.pem, for
-serve's --tls-cert and --tls-key.
+		Long: `Create a node certificate, NAME.pem, and its key, NAME-key.pem, for the
+--tls-cert and --tls-key flags of "semanode serve".
 
---host is an IP address or DNS name at which clients reach the node. Repeat it
-if there are several. localhost and node.sema are always included.`,
+Pass --host for each IP address or DNS name that clients use to reach the node.
+The certificate always includes localhost and node.sema. The CA is read from
+--dir unless you set --ca and --ca-key. To renew a certificate, add --force.` + docsLink + "docs/security.md#certificates",
 		Example: `  semanode cert node n1 --host 10.0.0.1 --host n1.example.com`,
 		Args:    cobra.ExactArgs(1),
 	}
@@ -145,8 +144,9 @@ func newCertClientCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "client NAME",
 		Short: "Create a client certificate",
-		Long: `Client makes the certificate of a client, NAME.pem, and its key, NAME-key.pem.
-NAME becomes its common name, by which access rules can recognise the client.`,
+		Long: `Create a client certificate, NAME.pem, and its key, NAME-key.pem. NAME becomes
+the common name, which identifies the client in the access file. The CA is read
+from --dir unless you set --ca and --ca-key.` + docsLink + "docs/security.md#certificates",
 		Example: `  semanode cert client nightly-jobs`,
 		Args:    cobra.ExactArgs(1),
 	}
@@ -164,7 +164,7 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 		return err
 	}
 	if !fileName(r.Name) || r.Name == caName || strings.HasSuffix(r.Name, "-key") {
-		return &sema.InvalidError{Field: "name", Value: r.Name, Limit: "1 to 64 of a-z A-Z 0-9 . _ - @, not " + strconv.Quote(caName) + ", and no -key at the end, as keys' files have"}
+		return &sema.InvalidError{Field: "name", Value: r.Name, Limit: "1 to 64 of a-z A-Z 0-9 . _ - @, not " + strconv.Quote(caName) + ", and not ending in -key, which is reserved for key files"}
 	}
 	if f.ca == "" {
 		f.ca = filepath.Join(f.dir, caName+".pem")
@@ -189,7 +189,7 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 	}
 	authority, err := readAuthority(f.ca, f.caKey)
 	if err != nil {
-		return fmt.Errorf("the authority (semanode cert ca makes one): %w", err)
+		return fmt.Errorf("cannot load the CA (create one with \"semanode cert ca\"): %w", err)
 	}
 	r.From, r.To = pki.Valid(f.validity)
 	pair, err := authority.Issue(r)
@@ -200,7 +200,7 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 		return err
 	}
 	if end := authority.Cert.NotAfter; r.To.After(end) {
-		cmd.PrintErrf("semanode: it is valid until %s only, as its authority is\n", end.UTC().Format(time.RFC3339))
+		cmd.PrintErrf("semanode: the certificate is valid only until %s, when its CA expires\n", end.UTC().Format(time.RFC3339))
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (f *certFlags) keeps(name string) (bool, error) {
 	case len(there) == 2 && f.keep:
 		return true, nil
 	}
-	return false, usagef("%s exists: --force replaces it", there[0])
+	return false, usagef("%s already exists: use --force to overwrite it", there[0])
 }
 
 // isGood reports whether a certificate can be kept, or is to be renewed because it lacks a host, or the last
@@ -63,7 +63,7 @@ func (f *certFlags) isGood(cmd *cobra.Command, r pki.Request) (bool, error) {
 	path, key := f.paths(r.Name)
 	pair, err := tls.LoadX509KeyPair(path, key)
 	if err != nil {
-		return false, usagef("%s with %s: %w: --force replaces them", path, key, err)
+		return false, usagef("cannot load %s with key %s: %w; use --force to overwrite them", path, key, err)
 	}
 	cert := pair.Leaf
 	ca, err := os.ReadFile(f.ca)
@@ -72,7 +72,7 @@ func (f *certFlags) isGood(cmd *cobra.Command, r pki.Request) (bool, error) {
 		roots.AppendCertsFromPEM(textfile.Plain(ca))
 		_, err = cert.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: cert.NotAfter, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 		if err != nil {
-			return false, usagef("%s is of another authority than %s: --force replaces it", path, f.ca)
+			return false, usagef("%s was not issued by the CA in %s: use --force to overwrite it", path, f.ca)
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return false, err
@@ -86,7 +86,7 @@ func (f *certFlags) isGood(cmd *cobra.Command, r pki.Request) (bool, error) {
 		return true, nil
 	}
 	if _, err := readAuthority(f.ca, f.caKey); err != nil && left > 0 && !lacks {
-		cmd.PrintErrf("semanode: %s ends at %s, and cannot be renewed here: %v\n", path, cert.NotAfter.UTC().Format(time.RFC3339), err)
+		cmd.PrintErrf("semanode: %s expires at %s and cannot be renewed without the CA: %v\n", path, cert.NotAfter.UTC().Format(time.RFC3339), err)
 		return true, nil
 	}
 	return false, nil
@@ -117,11 +117,11 @@ func (f *certFlags) copyCA(cmd *cobra.Command) error {
 	ca, readErr := os.ReadFile(f.ca)
 	switch {
 	case readErr != nil:
-		return fmt.Errorf("the authority (semanode cert ca makes one): %w", readErr)
+		return fmt.Errorf("cannot load the CA (create one with \"semanode cert ca\"): %w", readErr)
 	case err == nil && bytes.Equal(old, ca): // also if it is the same file
 		return printPath(cmd, path)
 	case err == nil && !f.force:
-		return usagef("%s exists, and is another authority than %s: --force replaces it", path, f.ca)
+		return usagef("%s already exists and differs from the CA in %s: use --force to overwrite it", path, f.ca)
 	}
 	if err := os.MkdirAll(f.dir, 0o755); err != nil {
 		return err
@@ -147,7 +147,7 @@ func (f *certFlags) write(cmd *cobra.Command, name string, pair pki.Pair) error 
 		return err
 	}
 	if err := writeWhole(cert, pair.Cert, 0o644); err != nil {
-		return fmt.Errorf("%w; its key is in %s already, and needs it: make both again", err, key)
+		return fmt.Errorf("%w; the new key %s has no matching certificate: run the command again with --force", err, key)
 	}
 	return f.print(cmd, name)
 }

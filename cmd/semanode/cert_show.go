@@ -21,8 +21,8 @@ func newCertShowCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show FILE",
 		Short: "Show the details of a certificate",
-		Long: `Show prints the certificates in a file: whose they are, what they are for, how
-long they are valid, and whether nodes would accept them as a node's.`,
+		Long: `Show prints the subject, names, usage and validity period of each certificate in
+a PEM file, and whether the cluster would accept it as a node certificate.`,
 		Example: `  semanode cert show n1.pem
   semanode cert show ca.pem -o json`,
 		Args: cobra.ExactArgs(1),
@@ -59,7 +59,7 @@ func readCertificates(path string) (certs []*x509.Certificate, err error) {
 		certs = append(certs, c)
 	}
 	if len(certs) == 0 {
-		return nil, fmt.Errorf("%s: %w", path, errors.New("it has no certificate in PEM"))
+		return nil, fmt.Errorf("%s: %w", path, errors.New("no PEM certificate found"))
 	}
 	return certs, nil
 }

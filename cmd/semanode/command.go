@@ -95,7 +95,7 @@ func notStarted(name string, err error) error {
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		return &exitError{code: exitNotFound, cause: fmt.Errorf("%s: %w%s", name, err, notProgram(name))}
 	}
-	return &exitError{code: exitNotExecutable, cause: fmt.Errorf("%s cannot be run: %w", name, err)}
+	return &exitError{code: exitNotExecutable, cause: fmt.Errorf("cannot execute %s: %w", name, err)}
 }
 
 // notProgram returns what to append to the error about a missing program, if it is something that only a
@@ -104,7 +104,7 @@ func notProgram(name string) string {
 	shells := strings.Fields(". [[ alias bg cd command eval exec export fg function if for set shopt source trap ulimit umask unset until wait while")
 	switch {
 	case strings.ContainsAny(name, " =;&|<>(){}") || slices.Contains(shells, name):
-		return "; a shell would know it: sh -c 'COMMANDS'"
+		return "; to use shell syntax or builtins, run sh -c 'COMMANDS'"
 	case dashHint(name) != "":
 		return "; " + dashHint(name)
 	}

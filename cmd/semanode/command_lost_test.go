@@ -37,8 +37,8 @@ func TestLockOutlivesTheCluster(t *testing.T) {
 
 	eventually(t, "the timeout has passed", func() bool { return time.Since(since) > 3*time.Second })
 	stopped.signal(syscall.SIGCONT)
-	stopped.want(exitLost, "ready\n", `"stopped": the hold was lost`)
-	unreleased.want(4, "ready\n", `"unreleased" could not be released and frees itself within 8s: `)
+	stopped.want(exitLost, "ready\n", `"stopped": lock lost`)
+	unreleased.want(4, "ready\n", `failed to release "unreleased", which will expire within 8s: `)
 }
 
 // The main promise: the command is gone before anybody else can hold. The runner is cut off from a

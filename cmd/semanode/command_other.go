@@ -8,7 +8,7 @@ import (
 	"os"
 )
 
-var errUnsupported = errors.New("lock is not supported on this system: it has no process groups that can be stopped as a whole")
+var errUnsupported = errors.New("lock is not supported on this operating system: it requires process groups")
 
 // supported returns an error: this system cannot run commands under a hold.
 func supported() error { return errUnsupported }

@@ -48,7 +48,7 @@ func TestStopKills(t *testing.T) {
 	took := time.Since(lost)
 	r.want(137, "ready\nready\nready\nno\nno\nno\n", outcome{code: 137, lost: true}, lostLine)
 	if took < 3*time.Second || took >= 6*time.Second {
-		t.Errorf("killed %v after the hold was lost, want 3s to 6s", took)
+		t.Errorf("killed %v after lock lost, want 3s to 6s", took)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestStopKillsLongBeforeTheDeadline(t *testing.T) {
 	lost := r.endLease()
 	r.want(137, "ready\nready\nready\n", outcome{code: 137, lost: true}, lostLine)
 	if took := time.Since(lost); took < 1500*time.Millisecond {
-		t.Errorf("killed %v after the hold was lost, want 1.5s or more", took)
+		t.Errorf("killed %v after lock lost, want 1.5s or more", took)
 	}
 }
 

@@ -228,7 +228,7 @@ func TestTerminalInterruptedInLine(t *testing.T) {
 	l := startLocks(t, 1)
 	l.acquire("busy")
 	s := startSession(t, long, "bash", "-c", `for i in 1 2 3; do env -u `+asRunner+` `+asSemanode+` "$RUN" lock busy --endpoints `+l.endpoints+` true; done; echo next`)
-	eventually(t, "it waits", func() bool { return strings.Contains(s.stdout.String(), "waiting in line") })
+	eventually(t, "it waits", func() bool { return strings.Contains(s.stdout.String(), "waiting in the queue") })
 	s.types(ctrlC)
 	s.result()
 	s.read.Wait()

@@ -236,8 +236,8 @@ func runnerOutput(stderr string) string {
 }
 
 const (
-	lostLine = "the hold was lost: stopping the command"
-	leftLine = "the command ended and left processes behind: stopping them before the release"
+	lostLine = "lock lost: stopping the command"
+	leftLine = "command exited but left processes running: stopping them before releasing the lock"
 	// long is a wind-down that is much longer than any test.
 	long = "20s,20s"
 )
@@ -252,7 +252,7 @@ func TestCommandExitCode(t *testing.T) {
 			startRunner(t, long, script).want(code, "", outcome{code: code})
 		})
 	}
-	startRunner(t, long, "kill -KILL $$").want(137, "", outcome{code: 137}, "the command was ended by signal 9 (killed)") // as a shell would report it
+	startRunner(t, long, "kill -KILL $$").want(137, "", outcome{code: 137}, "command terminated by signal 9 (killed)") // as a shell would report it
 }
 
 // If the program is missing or cannot be executed, the exit codes are those of a shell.

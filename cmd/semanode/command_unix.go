@@ -54,7 +54,7 @@ func (c *command) run(hold holdLease, signals <-chan os.Signal) (outcome, error)
 		defer signal.Stop(suspend)
 	}
 	if hold.Context().Err() != nil {
-		c.say("the hold was lost before the command was started")
+		c.say("lock lost before the command started")
 		return outcome{lost: true}, nil
 	}
 	g, err := c.start(hold)
@@ -64,7 +64,7 @@ func (c *command) run(hold holdLease, signals <-chan os.Signal) (outcome, error)
 	g.watch(signals, suspend, children)
 	if hold.Context().Err() != nil && !g.outcome.lost { // both happened while this process was suspended
 		g.outcome.lost = true
-		c.say("the hold was lost by the time the command had ended")
+		c.say("lock lost by the time the command exited")
 	}
 	if g.shared == 0 {
 		g.terminal.give(g.pid, syscall.Getpgrp())
@@ -173,7 +173,7 @@ func (g *group) tellCrash(by syscall.Signal) {
 	case syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE:
 	default:
 		if !g.stopping() {
-			g.say(fmt.Sprintf("the command was ended by signal %d (%v)", by, by))
+			g.say(fmt.Sprintf("command terminated by signal %d (%v)", by, by))
 		}
 	}
 }
@@ -238,7 +238,7 @@ func (g *group) stopLost() {
 		return
 	}
 	g.outcome.lost = true
-	g.say("the hold was lost: stopping the command")
+	g.say("lock lost: stopping the command")
 	g.stop()
 }
 
@@ -260,7 +260,7 @@ func (g *group) stop() {
 func (g *group) enforceStop() {
 	now := time.Now()
 	if !g.stopping() && g.reaped && !now.Before(g.leftoversUntil) {
-		g.say("the command ended and left processes behind: stopping them before the release")
+		g.say("command exited but left processes running: stopping them before releasing the lock")
 		g.stop()
 	}
 	if !g.stopping() {
@@ -272,6 +272,6 @@ func (g *group) enforceStop() {
 	}
 	if !g.reaped && !g.toldLate && !now.Before(g.giveUpAt(g.stopBegan, deadline)) {
 		g.toldLate = true
-		g.say(fmt.Sprintf("process %d does not go, though it was killed: somebody else may hold while it runs", g.pid))
+		g.say(fmt.Sprintf("process %d is still running after SIGKILL: another client may acquire the lock while it runs", g.pid))
 	}
 }

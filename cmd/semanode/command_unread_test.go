@@ -55,7 +55,7 @@ func TestCommandIsStoppedWithUnreadOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	if after := last.ModTime().Sub(lost); after > 3*time.Second {
-		t.Errorf("the command worked %v after the hold was lost, its deadline was 3s after that", after)
+		t.Errorf("the command worked %v after lock lost, its deadline was 3s after that", after)
 	}
 }
 

@@ -141,12 +141,12 @@ func testHold(t *testing.T, sh shell) {
 	if mine["createdAt"] != touched["createdAt"] || mine["updatedAt"] == touched["updatedAt"] {
 		t.Errorf("a touch made %v of %v", touched, mine)
 	}
-	sh.want(exitOtherwise, refusalOf("a", `token 999999 does not hold "a" any more: stop the work`), "touch", "a", "--token", "999999")
-	sh.want(exitOtherwise, refusalOf("a", `token 999999 does not hold "a" any more: somebody else does`), "release", "a", "--token", "999999")
+	sh.want(exitOtherwise, refusalOf("a", `token 999999 no longer holds "a": stop the work`), "touch", "a", "--token", "999999")
+	sh.want(exitOtherwise, refusalOf("a", `token 999999 no longer holds "a": another client holds it`), "release", "a", "--token", "999999")
 
 	sh.want(exitDone, map[string]any{"name": "a", "token": token, "released": true}, "release", "a", "--token", token)
 	sh.want(exitDone, map[string]any{"name": "a", "token": token, "released": false}, "release", "a", "--token", token)
-	sh.want(exitOtherwise, refusalOf("a", `nobody holds "a"`), "get", "a")
+	sh.want(exitOtherwise, refusalOf("a", `"a" is not held`), "get", "a")
 	sh.want(exitOtherwise, refusalOf("a", `token `+token), "touch", "a", "--token", token)
 
 	other := sh.want(exitDone, holdAnswer(sema.Acquired, "a", "bob", "30s", anyToken), "acquire", "a", "--owner", "bob")
@@ -177,14 +177,14 @@ func testUnprinted(t *testing.T, sh shell) {
 	p := prepare(t, nil, nil, "acquire", "u", "--endpoints", sh.endpoints)
 	p.cmd.Stdout = brokenPipe(t)
 	p.begin()
-	expectContains(t, p.result().mustFail(t, exitFailed), "could not be printed", `"u" was acquired, and is released again`)
+	expectContains(t, p.result().mustFail(t, exitFailed), "cannot print the result", `"u" was acquired and has been released again`)
 	sh.want(exitOtherwise, refusalOf("u", "nobody holds"), "get", "u")
 
 	held := sh.want(exitDone, holdAnswer(sema.Acquired, "u", "alice", "30s", anyToken), "acquire", "u", "--owner", "alice")
 	p = prepare(t, nil, nil, "acquire", "u", "--endpoints", sh.endpoints)
 	p.cmd.Stdout = brokenPipe(t)
 	p.begin()
-	expectContains(t, p.result().mustFail(t, exitFailed), "could not be printed")
+	expectContains(t, p.result().mustFail(t, exitFailed), "cannot print the result")
 	sh.want(exitDone, holdAnswer(sema.OwnedBySomeoneElse, "u", "alice", "30s", held["token"]), "get", "u")
 }
 
@@ -224,8 +224,8 @@ $`).FindStringSubmatch(text)
 	expectContains(t, sh.run("get", "t t").mustSucceed(t), "\nholder's token:  "+token+"\n")
 	expectContains(t, sh.run("touch", "t t", "--token", token).mustSucceed(t), "status:   ACQUIRED\n")
 	for want, args := range map[string][]string{
-		`token 999999 does not hold "t t" any more: stop the work that it stood for`: {"touch", "t t", "--token", "999999"},
-		`token 999999 does not hold "t t" any more: somebody else does`:              {"release", "t t", "--token", "999999"},
+		`token 999999 no longer holds "t t": stop the work that the lock protects`: {"touch", "t t", "--token", "999999"},
+		`token 999999 no longer holds "t t": another client holds it`:              {"release", "t t", "--token", "999999"},
 		`nobody holds "nothing"`: {"get", "nothing"},
 	} {
 		r := sh.run(args...)
@@ -237,7 +237,7 @@ $`).FindStringSubmatch(text)
 	if got := sh.run("release", "t t", "--token", token).mustSucceed(t); got != "\"t t\" released\n" {
 		t.Errorf("release printed %q", got)
 	}
-	if got := sh.run("release", "t t", "--token", token).mustSucceed(t); got != "\"t t\" was free already\n" {
+	if got := sh.run("release", "t t", "--token", token).mustSucceed(t); got != "\"t t\" was already free\n" {
 		t.Errorf("release again printed %q", got)
 	}
 	if got := sh.run("list", "t").mustSucceed(t); got != "NAME  OWNER  TOKEN  TIMEOUT  EXPIRES  WAITING\n" {
@@ -297,7 +297,7 @@ func testInLine(t *testing.T, sh shell) {
 	}
 	p := start(t, "acquire", "line/q", "--owner", "carol", "--wait", "1m", "--endpoints", sh.endpoints, "-o", "json")
 	p.waitForStderr(`"line/q" is held by alice since 20`)
-	p.waitForStderr("; waiting in line, number 1")
+	p.waitForStderr("; waiting in the queue at position 1")
 	for _, command := range []string{"get", "list"} {
 		expectContains(t, sh.run(command, "line/q").mustSucceed(t), "alice", "\n  1.  ", "carol", "since 20")
 		if text := sh.run(command, "line/q", "--line", "0").mustSucceed(t); strings.Contains(text, "carol") {
@@ -316,7 +316,7 @@ func testInLine(t *testing.T, sh shell) {
 	}
 
 	ctrlC := start(t, "acquire", "line/q", "--owner", "dave", "--wait", "1m", "--endpoints", sh.endpoints)
-	ctrlC.waitForStderr("waiting in line")
+	ctrlC.waitForStderr("waiting in the queue")
 	ctrlC.signal(syscall.SIGINT)
 	if got := ctrlC.result(); got.code != exitFailed {
 		t.Errorf("interrupted in line: %+v", got)

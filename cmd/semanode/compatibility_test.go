@@ -150,7 +150,7 @@ func TestRecordedAnswers(t *testing.T) {
 	mine := run("acquire a --owner alice", at...)
 	run("acquire a --owner bob", at...)
 	waiting := start(t, append([]string{"acquire", "a", "--owner", "carol", "--wait", "1m"}, at...)...)
-	waiting.waitForStderr("waiting in line")
+	waiting.waitForStderr("waiting in the queue")
 	run("get a", at...)
 	run("list", at...)
 	run("snapshot save", append([]string{backup}, at...)...)

@@ -21,7 +21,7 @@ func newConfigCmd() *cobra.Command {
 		Short: "Check a node's settings, or print an example config file",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return usagef("config needs a command: check or example")
+			return usagef("config requires a subcommand: check or example")
 		},
 	}
 	addTo(cmd, "", newConfigCheckCmd(), newConfigExampleCmd())
@@ -37,13 +37,13 @@ func newConfigCheckCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check [FILE]",
 		Short: "Validate the settings that serve would use",
-		Long: `Check reads the settings exactly as serve does: from the file, the environment
-and the flags. It opens no port and does not look at the data directory.
+		Long: `Check reads settings from the config file, the environment and flags exactly as
+serve does. It opens no ports and does not read the data directory.
 
-If all is well, it prints each setting with its value and where it comes from, a
-warning for each port that is open to more than one might think, with what mends
-it, and "ok". Otherwise it prints every fault and exits with 2. It also warns of
-SEMANODE_ variables that are no setting.`,
+If the settings are valid, check prints each value with its source, and then
+"ok". Otherwise it prints every error and exits with 2. It also warns about
+ports that allow broad access, with a fix for each, and about unknown SEMANODE_
+variables.` + docsLink + "docs/reference.md",
 		Example: `  semanode config check /etc/semanode/semanode.yaml
   semanode config check -o json | jq -r '.settings[] | select(.source != "default").key'`,
 		Args: cobra.MaximumNArgs(1),
@@ -59,7 +59,7 @@ SEMANODE_ variables that are no setting.`,
 			return err
 		}
 		if cmd.Flags().Changed(configFlag) {
-			return fmt.Errorf("--%s names a file, too: name one", configFlag)
+			return fmt.Errorf("pass the config file either as an argument or with --%s, not both", configFlag)
 		}
 		return cmd.Flags().Set(configFlag, args[0])
 	}
@@ -135,8 +135,9 @@ func newConfigExampleCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "example",
 		Short: "Print an example config file",
-		Long: `Example prints a config file for serve, with every setting, its meaning and its
-default, all commented out. Uncomment what you want to change.`,
+		Long: `Example prints a config file for serve that lists every setting with its
+description and default. All lines are commented out; uncomment the settings
+that you want to change.`,
 		Example: `  semanode config example > semanode.yaml`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

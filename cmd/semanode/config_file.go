@@ -45,15 +45,15 @@ func fileKeys(flags *pflag.FlagSet) (keys []string) {
 func readConfig(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("the config file cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot read the config file: %w", err)
 	}
 	defer file.Close()
 	data, err := io.ReadAll(io.LimitReader(file, maxConfigBytes+1))
 	if err != nil {
-		return nil, fmt.Errorf("the config file cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot read the config file: %w", err)
 	}
 	if len(data) > maxConfigBytes {
-		return nil, fmt.Errorf("%s is no config file: it has more than %d bytes", path, maxConfigBytes)
+		return nil, fmt.Errorf("%s is too large for a config file: the limit is %d bytes", path, maxConfigBytes)
 	}
 	return data, nil
 }
@@ -78,11 +78,11 @@ func parseConfig(path string, data []byte, flags *pflag.FlagSet) ([]entry, error
 		name := key.Value
 		switch {
 		case key.Kind != yaml.ScalarNode:
-			fault(key.Line, "this is no key: want the name of a setting")
+			fault(key.Line, "invalid key: want the name of a setting")
 		case !slices.Contains(keys, name):
 			fault(key.Line, "unknown key %q%s", secret.Suspect(clip(name)), didYouMean(name, keys))
 		case seen[name] != 0:
-			fault(key.Line, "%q is in line %d already", name, seen[name])
+			fault(key.Line, "duplicate key %q, first set on line %d", name, seen[name])
 		default:
 			seen[name] = key.Line
 			text, err := textOf(value, flags.Lookup(name))
@@ -110,7 +110,7 @@ func parseYAML(path string, data []byte) (*yaml.Node, error) {
 		return nil, syntaxFault(path, data, err)
 	}
 	if err := decoder.Decode(&more); err == nil {
-		return nil, fmt.Errorf("%s:%d: a second document begins here: want one", path, more.Line)
+		return nil, fmt.Errorf("%s:%d: unexpected second YAML document: remove it", path, more.Line)
 	} else if err != io.EOF {
 		return nil, syntaxFault(path, data, err)
 	}
@@ -119,7 +119,7 @@ func parseYAML(path string, data []byte) (*yaml.Node, error) {
 		return nil, nil
 	}
 	if root.Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("%s:%d: want a setting in each line, such as \"id: n1\"", path, root.Line)
+		return nil, fmt.Errorf("%s:%d: want one setting per line, such as \"id: n1\"", path, root.Line)
 	}
 	return root, nil
 }
@@ -156,7 +156,7 @@ func joinItems(nodes []*yaml.Node, text func([]*yaml.Node) (string, error), each
 	for item := range slices.Chunk(nodes, each) {
 		text, err := text(item)
 		if err == nil && strings.Contains(text, ",") {
-			err = errors.New("a comma in an item of a list")
+			err = errors.New("a list item must not contain a comma")
 		}
 		if err != nil {
 			return "", fmt.Errorf("line %d: %w", item[0].Line, err)
@@ -174,7 +174,7 @@ func pairText(pair []*yaml.Node) (string, error) {
 		return "", err
 	}
 	if strings.Contains(key, "=") {
-		return "", errors.New("a key with = in it")
+		return "", errors.New("a key must not contain =")
 	}
 	return key + "=" + value, nil
 }
@@ -183,13 +183,13 @@ func pairText(pair []*yaml.Node) (string, error) {
 func plainText(value *yaml.Node) (string, error) {
 	switch {
 	case value.Kind == yaml.AliasNode:
-		return "", errors.New("an alias: write the value itself, in quotes if it begins with *")
+		return "", errors.New("YAML aliases are not supported: write the value, and quote it if it starts with *")
 	case value.Kind != yaml.ScalarNode:
 		return "", errors.New("want a single value")
 	case value.Style&yaml.TaggedStyle != 0:
-		return "", errors.New("a tag: write the value itself, or put it in quotes")
+		return "", errors.New("YAML tags are not supported: remove the tag, or quote the value")
 	case value.ShortTag() == "!!null":
-		return "", errors.New("no value: leave the key out for the default")
+		return "", errors.New("missing value: omit the key to use the default")
 	}
 	return value.Value, nil
 }

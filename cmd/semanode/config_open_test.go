@@ -33,8 +33,8 @@ func TestConfigCheckSaysWhatIsOpen(t *testing.T) {
 		{"as recommended", reached, [][]string{tls, peers, clients}, nil},
 		{"with rules", reached, [][]string{tls, peers, rules}, nil},
 		{"with rules, here", here, [][]string{tls, peers, rules}, nil},
-		{"TLS alone", reached, [][]string{tls, peers}, []string{"warning: grpc-addr 10.0.0.1:7362: TLS alone asks clients for nothing"}},
-		{"rules and a bare raft port, here", here, [][]string{rules}, []string{"warning: raft-addr 127.0.0.1:7373: listening without TLS: every process of this machine"}},
+		{"TLS alone", reached, [][]string{tls, peers}, []string{"warning: grpc-addr 10.0.0.1:7362: TLS without client authentication"}},
+		{"rules and a bare raft port, here", here, [][]string{rules}, []string{"warning: raft-addr 127.0.0.1:7373: listening without TLS: any process on this machine"}},
 		{"on purpose", reached, [][]string{{"--insecure"}}, []string{"warning: raft-addr 10.0.0.1:7373", "warning: grpc-addr 10.0.0.1:7362"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestServeSaysWhatIsOpen(t *testing.T) {
 	must(t, writeWhole(file, []byte(nobodysRules), 0o600))
 	p := start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "d"), "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addr, "--access-file", file)
 	p.waitForStdout("node n1 is ready")
-	if log := p.stderr.String(); strings.Count(log, "[WARN]  semanode: listening without TLS: every process of this machine can change everything") != 1 || !strings.Contains(log, "--peer-tls-ca") {
+	if log := p.stderr.String(); strings.Count(log, "[WARN]  semanode: listening without TLS: any process on this machine has full access") != 1 || !strings.Contains(log, "--peer-tls-ca") {
 		t.Errorf("it says\n%s", log)
 	}
 }
@@ -85,7 +85,7 @@ func TestStatusWarnsOfANodeThatBypassesAccessControl(t *testing.T) {
 	start(t, second...).waitForStdout("node n2 is ready")
 	r := semanode(t, "status", "--endpoints", addrs[2])
 	expectContains(t, r.stdout, "ACCESS", "open")
-	expectContains(t, r.stderr, "semanode: warning: access control is bypassed: clients of n2 can do everything in the cluster, for want of the --access-file that there is on n1")
+	expectContains(t, r.stderr, "semanode: warning: access control can be bypassed: clients of n2 have full access to the cluster, because --access-file is set only on n1")
 	if r.code != exitDone || strings.Contains(r.stdout, "warning") {
 		t.Errorf("it ended with %d and printed\n%s", r.code, r.stdout)
 	}

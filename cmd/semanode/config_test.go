@@ -74,7 +74,7 @@ func TestServeFromFile(t *testing.T) {
 	log := p.stderr.String()
 	first, _, _ := strings.Cut(log, "\n")
 	expectContains(t, first, "starting", "version=", "commit=", "go=go1.")
-	expectContains(t, log, "[WARN]", "no setting is called $SEMANODE_ELECTON_TIMEOUT, it is ignored: did you mean $SEMANODE_ELECTION_TIMEOUT?", "$SEMANODE_PORT")
+	expectContains(t, log, "[WARN]", "ignoring unknown variable $SEMANODE_ELECTON_TIMEOUT: did you mean $SEMANODE_ELECTION_TIMEOUT?", "$SEMANODE_PORT")
 	if strings.Contains(log, "$SEMANODE_ID") || strings.Contains(log, "$SEMANODE_ENDPOINTS") {
 		t.Errorf("warns of what it knows: %s", log)
 	}

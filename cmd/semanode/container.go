@@ -7,11 +7,11 @@ func newContainerTopic() *cobra.Command {
 	return &cobra.Command{
 		Use:   "container",
 		Short: "How to run the container image",
-		Long: `The container image of Semanode runs any of its commands: a node, a cluster to
-play with, or a client. "docker run --rm semanode --help" lists them.
+		Long: `The container image runs any semanode command: a node, a development cluster or
+a client. "docker run --rm semanode --help" lists the commands.
 
 Examples:
-  # a cluster to play with, which only this machine reaches
+  # a development cluster, reachable from this machine only
   docker run --rm -p 127.0.0.1:7362:7362 semanode dev
 
   # three nodes on this machine, each with its own volume
@@ -23,7 +23,8 @@ Examples:
   done
   docker exec n1 semanode status
 
-A node keeps its state in /data, and belongs to user 65532. --insecure is without
-TLS, for a network that only the nodes and their clients are in.`,
+A node stores its state in /data and runs as user 65532. --insecure allows
+connections without TLS, so use it only on a network that is limited to the
+nodes and their clients.` + docsLink + "docs/install.md",
 	}
 }

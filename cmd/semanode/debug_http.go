@@ -56,7 +56,7 @@ func (o *debugAddrs) validate() error {
 	}
 	if o.pprofAddr != "" && (!hasPort(o.pprofAddr) || !onLoopback(o.pprofAddr)) {
 		errs = append(errs, &sema.InvalidError{Field: "pprof-addr", Value: o.pprofAddr,
-			Limit: "HOST:PORT on loopback, such as 127.0.0.1:7391: profiles show what is in memory; forward the port to see them from elsewhere"})
+			Limit: "a loopback HOST:PORT, such as 127.0.0.1:7391, because profiles expose memory contents; use port forwarding for remote access"})
 	}
 	return errors.Join(errs...)
 }

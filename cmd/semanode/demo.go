@@ -23,16 +23,16 @@ func newDemoCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Demonstrate a leader failover under load",
-		Long: `Demo starts a cluster in this process and lets workers compete for one
-semaphore. Each of them does work that goes wrong if two do it at once. Half way
-through, the leader is killed.
+		Long: `Demo starts a cluster in this process and runs workers that compete for one
+lock. Each worker increments a counter in its critical section, so any overlap
+would lose an update. Halfway through, demo kills the leader.
 
-At the end it reports what the work itself saw: how many sections ran, whether
-two ever ran at once, whether the tokens rose, and the longest pause. It exits
-with 1 if anything went wrong.
+At the end, demo reports what the workers observed: how many critical sections
+ran, whether any overlapped, whether the fencing tokens increased, and the
+longest pause. It exits with 1 if a check fails.
 
-With --permits 3, three may work at once, each in a slot of its own, and the work
-would go wrong if two did it in the same slot.`,
+With --permits 3, three workers run concurrently, each in its own slot, and the
+checks apply to each slot.`,
 		Example: `  semanode demo
   semanode demo --nodes 5 --workers 20 --duration 30s
   semanode demo --permits 3`,
@@ -100,12 +100,12 @@ func (d *demo) run(ctx context.Context) (err error) {
 		return err
 	}
 	d.check = newDemoCheck(d.permits)
-	d.say("%d nodes run, %s; the first answer came %v after their start", d.nodes, d.leading(), short(time.Since(start)))
+	d.say("%d nodes started, %s; first response after %v", d.nodes, d.leading(), short(time.Since(start)))
 	limit := ""
 	if d.permits > 1 {
-		limit = fmt.Sprintf(", which lets in %d at once", d.permits)
+		limit = fmt.Sprintf(", which has %d permits", d.permits)
 	}
-	d.say("%d workers compete for the semaphore %q%s", d.workers, demoName, limit)
+	d.say("%d workers compete for the lock %q%s", d.workers, demoName, limit)
 	faults := d.compete(ctx)
 	return errors.Join(faults, d.check.summary(d.out), context.Cause(ctx))
 }
@@ -185,14 +185,14 @@ func (d *demo) narrate(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-second.C:
-			d.say("%d sections so far, %s", d.check.sections(), d.leading())
+			d.say("%d critical sections so far, %s", d.check.sections(), d.leading())
 		case <-half.C:
 			leader := d.local.Leader()
 			if leader == nil {
 				half.Reset(10 * time.Millisecond)
 				continue
 			}
-			d.say("%s is killed: nothing is handed over", leader.ID())
+			d.say("killing the leader %s without a leadership transfer", leader.ID())
 			d.check.leaderDied()
 			leader.Kill()
 		}
@@ -201,7 +201,7 @@ func (d *demo) narrate(ctx context.Context) {
 
 func (d *demo) leading() string {
 	if leader := d.local.Leader(); leader != nil {
-		return leader.ID() + " leads"
+		return leader.ID() + " is the leader"
 	}
 	return "no leader"
 }

@@ -104,7 +104,7 @@ func (l *demoCheck) leaderDied() {
 }
 
 // errDemo is the error if a check failed. The summary says which.
-var errDemo = errors.New("the demo found a fault: see FAIL above")
+var errDemo = errors.New("a check failed: see FAIL above")
 
 // summary prints what was found, and returns an error if a check failed. All sections have ended.
 func (l *demoCheck) summary(out io.Writer) error {
@@ -118,7 +118,7 @@ func (l *demoCheck) summary(out io.Writer) error {
 	}
 	when := fmt.Sprintf("%.1fs after the start", l.pauseBegan.Sub(l.began).Seconds())
 	if !l.died.IsZero() && l.pauseBegan.Before(l.died.Add(time.Second)) && l.pauseBegan.Add(l.pause).After(l.died) {
-		when = "when the leader died"
+		when = "during the failover"
 	}
 	failed := false
 	check := func(ok bool, format string, args ...any) {
@@ -128,20 +128,20 @@ func (l *demoCheck) summary(out io.Writer) error {
 		}
 		fmt.Fprintf(out, "  %s  %s\n", verdict, fmt.Sprintf(format, args...))
 	}
-	fmt.Fprintf(out, "\nWhat the work went through in %.1fs:\n\n", now.Sub(l.began).Seconds())
+	fmt.Fprintf(out, "\nResults after %.1fs:\n\n", now.Sub(l.began).Seconds())
 	if l.died.IsZero() {
-		check(l.done > 0, "%d sections ran; it did not come to the death of the leader", l.done)
+		check(l.done > 0, "%d critical sections ran; the demo stopped before the leader was killed", l.done)
 	} else {
-		check(l.doneBefore > 0 && after > 0, "%d sections ran, %d of them after the death of the leader", l.done, after)
+		check(l.doneBefore > 0 && after > 0, "%d critical sections ran, %d of them after the leader was killed", l.done, after)
 	}
 	if permits := len(l.slots); permits == 1 {
-		check(l.overlaps == 0, "never two at once: %d times a section began while another ran", l.overlaps)
+		check(l.overlaps == 0, "mutual exclusion: %d critical sections overlapped", l.overlaps)
 	} else {
-		check(l.overlaps == 0, "never more than %d at once: %d times a section began while another ran in its slot", permits, l.overlaps)
+		check(l.overlaps == 0, "at most %d concurrent holders: %d critical sections overlapped in a slot", permits, l.overlaps)
 	}
-	check(number == int64(l.done), "no update lost: %d sections have counted to %d", l.done, number)
-	check(l.staleTokens == 0, "tokens rose from %d to %d: %d were not above the one before", l.firstToken, l.lastToken, l.staleTokens)
-	fmt.Fprintf(out, "        the longest pause between two sections was %v, %s\n", short(l.pause), when)
+	check(number == int64(l.done), "no lost updates: %d increments, counter at %d", l.done, number)
+	check(l.staleTokens == 0, "fencing tokens increased from %d to %d: %d out of order", l.firstToken, l.lastToken, l.staleTokens)
+	fmt.Fprintf(out, "        the longest pause between critical sections was %v, %s\n", short(l.pause), when)
 	if failed {
 		return errDemo
 	}

@@ -14,7 +14,7 @@ func TestDemo(t *testing.T) {
 	p := startEnv(t, []string{"TMPDIR=" + temp}, "demo", "--workers", "2", "--duration", "16s")
 	t.Parallel() // other tests run meanwhile
 	text := p.result().mustSucceed(t)
-	expectContains(t, text, "3 nodes run", "is killed", "  ok    ", "sections ran", "never two at once", "no update lost", "tokens rose from 1 to ", "the longest pause between two sections was ")
+	expectContains(t, text, "3 nodes run", "is killed", "  ok    ", "sections ran", "mutual exclusion", "no lost updates", "fencing tokens increased from 1 to ", "the longest pause between critical sections was ")
 	if strings.Contains(text, "FAIL") || strings.Count(text, "\n  ok    ") != 4 {
 		t.Errorf("it printed\n%s", text)
 	}
@@ -35,7 +35,7 @@ func TestDemoInterrupted(t *testing.T) {
 	if line := r.mustFail(t, exitFailed); line != "interrupted" {
 		t.Errorf("it says %q", line)
 	}
-	expectContains(t, r.stdout, "it did not come to the death of the leader", "never more than 3 at once")
+	expectContains(t, r.stdout, "the demo stopped before the leader was killed", "at most 3 concurrent holders")
 }
 
 // The check finds the faults that semaphores prevent. A real cluster never causes them, so this
@@ -57,14 +57,14 @@ func TestDemoCheck(t *testing.T) {
 			section(l, 8)
 			counter.Add(1)
 			l.leave(0, true)
-		}, "FAIL  never two at once: 1 times"},
+		}, "FAIL  mutual exclusion: 1 critical sections overlapped"},
 		{"an update lost", func(l *demoCheck) {
 			section(l, 7)
 			l.slots[0].counter.Add(-1)
-		}, "FAIL  no update lost: 3 sections have counted to 2"},
-		{"a token falls", func(l *demoCheck) { section(l, 1) }, "FAIL  tokens rose from 5 to 1: 1 were not above"},
-		{"a token repeats", func(l *demoCheck) { section(l, 6) }, "FAIL  tokens rose from 5 to 6: 1 were not above"},
-		{"nothing ran after the death of the leader", func(l *demoCheck) { l.leaderDied() }, "FAIL  2 sections ran, 0 of them after the death"},
+		}, "FAIL  no lost updates: 3 increments, counter at 2"},
+		{"a token falls", func(l *demoCheck) { section(l, 1) }, "FAIL  fencing tokens increased from 5 to 1: 1 out of order"},
+		{"a token repeats", func(l *demoCheck) { section(l, 6) }, "FAIL  fencing tokens increased from 5 to 6: 1 out of order"},
+		{"nothing ran after the death of the leader", func(l *demoCheck) { l.leaderDied() }, "FAIL  2 critical sections ran, 0 of them after the leader was killed"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := newDemoCheck(1)
@@ -115,5 +115,5 @@ func TestDemoCheckSlots(t *testing.T) {
 	if err := l.summary(&out); !errors.Is(err, errDemo) {
 		t.Errorf("two in a slot: %v", err)
 	}
-	expectContains(t, out.String(), "FAIL  never more than 2 at once: 1 times a section began while another ran in its slot")
+	expectContains(t, out.String(), "FAIL  at most 2 concurrent holders: 1 critical sections overlapped in a slot")
 }

@@ -20,18 +20,18 @@ func newDevCmd(name string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a local cluster for development",
-		Long: `Dev runs a whole cluster in one process and prints how to reach it. It is for
-trying things out and for tests: all nodes share one process and one disk, so
-nothing is safe in it.
+		Long: `Dev runs a complete cluster in one process and prints how to connect to it. Use
+it for development and tests only: the nodes share one process and one disk, so
+the cluster is not fault tolerant.
 
-The first node listens at 127.0.0.1:7362, where all commands ask. If that port is
-taken, another one is used, and dev says how to reach it.
+The first node listens on 127.0.0.1:7362, the default endpoint of every command.
+If that port is in use, dev picks another one and prints it.
 
-Other machines reach it with --listen 0.0.0.0, without TLS, and may do everything.
-The container image sets that: publish port 7362 to your machine only.
+--listen 0.0.0.0 gives other machines full access, without TLS. The container
+image sets this option, so publish its port 7362 on 127.0.0.1 only.
 
-Its state is deleted at the end. With --data-dir it is kept, and the next start
-with the same directory continues from there.`,
+Dev deletes the cluster's state on exit. With --data-dir, it keeps the state and
+resumes from it at the next start.` + docsLink + "docs/getting-started.md",
 		Example: `  semanode dev
   semanode dev --nodes 5 --data-dir ./sema-dev
   docker run --rm -p 127.0.0.1:7362:7362 semanode dev`,
@@ -47,7 +47,7 @@ with the same directory continues from there.`,
 			return invalid("nodes", *nodes, "1 to %d", maxLocalNodes)
 		}
 		if net.ParseIP(*listen) == nil {
-			return invalid("listen", *listen, "an IP address, such as 0.0.0.0 for all")
+			return invalid("listen", *listen, "an IP address, such as 0.0.0.0 for all interfaces")
 		}
 		if !cmd.Flags().Changed("nodes") {
 			d.nodes = 0 // as many as the directory has
@@ -86,7 +86,7 @@ func (d dev) run(ctx context.Context) (err error) {
 	if dir == "" {
 		newAddr = loopback.FreeAddr
 		if dir, err = os.MkdirTemp("", "semanode-dev-"); err != nil {
-			return fmt.Errorf("there is no room for temporary files: name a directory with --data-dir: %w", err)
+			return fmt.Errorf("cannot create a temporary directory (choose a directory with --data-dir): %w", err)
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	}
@@ -106,7 +106,7 @@ func (d dev) run(ctx context.Context) (err error) {
 	case <-ctx.Done():
 		return nil
 	case err := <-local.ended:
-		return fmt.Errorf("a node ended: %w", err)
+		return fmt.Errorf("a node stopped: %w", err)
 	}
 }
 
@@ -117,28 +117,28 @@ func (d dev) welcome(dir string, local *localCluster) string {
 		return d.welcomeToContainer(dir)
 	}
 	var b strings.Builder
-	b.WriteString("A cluster is running in this process. Ctrl-C stops it. Its nodes:\n\n")
+	b.WriteString("A cluster is running in this process. Press Ctrl-C to stop it. Nodes:\n\n")
 	for i, node := range local.nodes {
 		fmt.Fprintf(&b, "  %s  %s\n", node.ID(), local.addrs[i])
 	}
 	if open {
-		fmt.Fprintf(&b, "\nThey listen on %s, without TLS: whoever reaches them may do everything.\n", d.listen)
+		fmt.Fprintf(&b, "\nThe nodes listen on %s without TLS: any client that can reach them has full access.\n", d.listen)
 	}
 	if d.dataDir == "" {
-		fmt.Fprintf(&b, "\nIts state is in %s, and is deleted at the end.\n", dir)
+		fmt.Fprintf(&b, "\nState is stored in %s and deleted on exit.\n", dir)
 	} else {
-		fmt.Fprintf(&b, "\nIts state is kept in %s.\n", dir)
+		fmt.Fprintf(&b, "\nState is kept in %s.\n", dir)
 	}
 	if elsewhere := d.leadElsewhere(); len(elsewhere) > 0 {
-		fmt.Fprintf(&b, "\nVariables that are set here are meant for another cluster. Before you try this one:\n\n  unset %s\n", strings.Join(elsewhere, " "))
+		fmt.Fprintf(&b, "\nYour environment has settings for another cluster. To use this one, first run:\n\n  unset %s\n", strings.Join(elsewhere, " "))
 	}
 	endpoints := ""
 	if all := strings.Join(local.Endpoints(), ","); !slices.Contains(local.Endpoints(), defaultEndpoint) {
 		endpoints = " --endpoints " + all
-		fmt.Fprintf(&b, "\nSomething else listens at %s, perhaps another cluster, and commands ask there.\nTo reach this one, give them --endpoints as below, or in their shell once:\n\n  export %s=%s\n",
+		fmt.Fprintf(&b, "\nThe default endpoint %s is in use, possibly by another cluster.\nTo reach this cluster, pass --endpoints as shown below, or run:\n\n  export %s=%s\n",
 			defaultEndpoint, envName("endpoints"), all)
 	}
-	fmt.Fprintf(&b, "\nSee it in a browser:\n\n  http://%s/\n", local.addrs[0])
+	fmt.Fprintf(&b, "\nWeb UI:\n\n  http://%s/\n", local.addrs[0])
 	b.WriteString("\nTry in another terminal:\n\n")
 	for _, try := range devTries {
 		fmt.Fprintf(&b, "  %s %s%s\n", d.name, try, endpoints)
@@ -149,7 +149,7 @@ func (d dev) welcome(dir string, local *localCluster) string {
 // devTries are commands to try.
 var devTries = []string{
 	"status",
-	"acquire printer --owner alice --timeout 5m",
+	"acquire printer --owner alice --ttl 5m",
 	"acquire printer --owner bob",
 	"get printer",
 	"release printer --force",
@@ -160,16 +160,16 @@ var devTries = []string{
 // they were published. One is enough: its node passes calls on to the leader.
 func (d dev) welcomeToContainer(dir string) string {
 	var b strings.Builder
-	b.WriteString("A cluster is running in this container. Ctrl-C or docker stop ends it.\n")
+	b.WriteString("A cluster is running in this container. Stop it with Ctrl-C or docker stop.\n")
 	if d.dataDir == "" {
-		fmt.Fprintf(&b, "\nIts state is deleted at the end. To keep it in a volume:\n\n  docker run --rm -p %s:%d -v sema-dev:/data semanode dev --data-dir /data\n", defaultEndpoint, firstGRPCPort)
+		fmt.Fprintf(&b, "\nState is deleted on exit. To keep it in a volume:\n\n  docker run --rm -p %s:%d -v sema-dev:/data semanode dev --data-dir /data\n", defaultEndpoint, firstGRPCPort)
 	} else {
-		fmt.Fprintf(&b, "\nIts state is kept in %s.\n", dir)
+		fmt.Fprintf(&b, "\nState is kept in %s.\n", dir)
 	}
 	fmt.Fprintf(&b, `
-Programs on your machine reach it at %[1]s, if the container was started
-with -p %[1]s:%[2]d. Leave out no part of that: there is no TLS, and whoever
-reaches the port may do everything. See it in a browser:
+Programs on your machine can connect to %[1]s if the container was
+started with -p %[1]s:%[2]d. Keep the IP address in that option: there is
+no TLS, and any client that can reach the port has full access. Web UI:
 
   http://%[1]s/
 

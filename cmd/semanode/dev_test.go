@@ -26,7 +26,7 @@ func TestDev(t *testing.T) {
 	}
 	expectContains(t, text, "\n  unset SEMANODE_TLS_CA\n")
 	if !strings.Contains(text, "  "+defaultEndpoint+"\n") {
-		expectContains(t, text, "Something else listens at "+defaultEndpoint, "\n  export SEMANODE_ENDPOINTS=127.0.0.1:")
+		expectContains(t, text, "The default endpoint "+defaultEndpoint, "\n  export SEMANODE_ENDPOINTS=127.0.0.1:")
 	}
 	tries := regexp.MustCompile(`(?m)^  semanode (.+)$`).FindAllStringSubmatch(text, -1)
 	codes := map[string]int{"acquire printer --owner bob": exitOtherwise}
@@ -64,15 +64,15 @@ func TestDevKeepsItsState(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "dev")
 	p, endpoints := startDev(t, "--nodes", "2", "--data-dir", dir)
-	expectContains(t, p.stdout.String(), "\n  n2  ", "Its state is kept in "+dir)
+	expectContains(t, p.stdout.String(), "\n  n2  ", "State is kept in "+dir)
 	_, mine := shell{t, endpoints}.json("acquire", "a", "--timeout", "1h")
 	p.signal(syscall.SIGTERM)
 	if r := p.result(); r.code != exitDone {
 		t.Errorf("after SIGTERM: %+v", r)
 	}
 	before := contents(t, dir)
-	expectContains(t, semanode(t, "dev", "--nodes", "3", "--data-dir", dir).mustFail(t, exitUsage), dir+" holds a cluster of 2 nodes, not 3", "leave out --nodes")
-	expectContains(t, semanode(t, "dev", "--data-dir", filepath.Join(dir, "n1")).mustFail(t, exitUsage), "belongs to a single node")
+	expectContains(t, semanode(t, "dev", "--nodes", "3", "--data-dir", dir).mustFail(t, exitUsage), dir+" contains a cluster of 2 nodes, not 3", "omit --nodes")
+	expectContains(t, semanode(t, "dev", "--data-dir", filepath.Join(dir, "n1")).mustFail(t, exitUsage), "is the data directory of a single node")
 	unchanged(t, before, contents(t, dir))
 
 	_, endpoints = startDev(t, "--data-dir", dir)

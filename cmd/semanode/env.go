@@ -23,23 +23,23 @@ func envName(flag string) string {
 var flagsOnly = []struct{ command, flag, why string }{
 	{"", "help", "shows the help instead of running the command"},
 	{"", "no-descriptions", "belongs to shell completion"},
-	{"", "force", "overrides a protection, which needs a decision each time"},
-	{"", "keep", "belongs to commands that run again and again"},
-	{"", "stale", "gives up a promise, which needs a decision each time"},
-	{"", "token", "names one hold; a value left over from an earlier one would be wrong"},
+	{"", "force", "overrides a safety check, so it must be explicit"},
+	{"", "keep", "is meant for commands that run repeatedly"},
+	{"", "stale", "gives up a guarantee, so it must be explicit"},
+	{"", "token", "identifies one grant; a leftover value would be wrong"},
 	{"get", "holders-after", "belongs to one page"},
-	{"release", "prefix", "says whose holds to end, which needs a decision each time"},
-	{"release", "yes", "is the answer to one question"},
+	{"release", "prefix", "selects the locks to release, so it must be explicit"},
+	{"release", "yes", "confirms one operation"},
 	{"release", "dry-run", "belongs to one call; left over from an earlier one, nothing would be released"},
 	{"convert", "to", "belongs to one conversion"},
 	{"convert", "data-dir", "names what one conversion rewrites"},
 	{"save", "data-dir", "names what one backup is taken from; a value left over from serve would be wrong"},
-	{"restore", "drop-holds", "leaves holds out, which needs a decision each time"},
-	{"restore", "drop-prefix", "leaves holds out, which needs a decision each time"},
+	{"restore", "drop-holds", "discards locks, so it must be explicit"},
+	{"restore", "drop-prefix", "discards locks, so it must be explicit"},
 	{"restore", "generation", "belongs to one restore; a second time it would repeat tokens"},
 	{"new", "out", "names one token's file; the next token would want the same"},
-	{"status", "ready", "says what one call is for"},
-	{"watch", "until-free", "says what one call is for"},
+	{"status", "ready", "changes the purpose of one invocation"},
+	{"watch", "until-free", "changes the purpose of one invocation"},
 	{"ui", "port", "Kubernetes sets such a variable for a service of this name, to an address"},
 	{"dev", "data-dir", "a real node's directory is not for trying things out"},
 }
@@ -111,7 +111,7 @@ func unknownVariables(root *cobra.Command, environ []string) (warnings []string)
 		if value == "" || !strings.HasPrefix(name, envPrefix) || slices.Contains(known, name) {
 			continue
 		}
-		warning := fmt.Sprintf("no setting is called $%s, it is ignored", clip(name))
+		warning := fmt.Sprintf("ignoring unknown variable $%s", clip(name))
 		if near := nearestName(name, known); near != "" {
 			warning += fmt.Sprintf(": did you mean $%s?", near)
 		}

@@ -37,7 +37,7 @@ func nameVariables(cmd *cobra.Command, err error) error {
 	}
 	advice := ""
 	if ofClients {
-		advice = "; unset what is meant for clients"
+		advice = "; unset variables that are meant for clients"
 	}
 	return fmt.Errorf("%w\nfrom the environment, which overrides a config file: %s%s", err, from, advice)
 }

@@ -33,7 +33,7 @@ func TestClientVariablesInANodesEnvironment(t *testing.T) {
 		for _, command := range []string{"config check", "serve --log-level off --config"} {
 			r := runInProcess(t, env, append(strings.Fields(command), file)...)
 			for name := range env {
-				expectContains(t, r.stderr, "$"+name, "unset what is meant for clients")
+				expectContains(t, r.stderr, "$"+name, "unset variables that are meant for clients")
 			}
 			if r.code == exitDone {
 				t.Errorf("%s passes with %v", command, env)
@@ -49,5 +49,5 @@ func TestClientVariablesInANodesEnvironment(t *testing.T) {
 		t.Error("a node was made")
 	}
 	text := runInProcess(t, map[string]string{"SEMANODE_TLS_CERT": path("jobs.pem")}, "get", "a").mustFail(t, exitUsage)
-	expectContains(t, text, "need --tls-ca", "from the environment: $SEMANODE_TLS_CERT")
+	expectContains(t, text, "require --tls-ca", "from the environment: $SEMANODE_TLS_CERT")
 }

@@ -28,7 +28,7 @@ const (
 )
 
 // errAnswered makes the process exit with [exitOtherwise] after the answer was printed.
-var errAnswered = errors.New("the semaphore answered otherwise")
+var errAnswered = errors.New("lock busy, not held or not found")
 
 // usageError is an error in the command line.
 type usageError struct{ error }

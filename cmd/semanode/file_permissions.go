@@ -43,7 +43,7 @@ func permissionWarning(path string, isSecret bool) string {
 	case read:
 		can, mend = "read", "600"
 	}
-	return fmt.Sprintf("others on this machine can %s %s: chmod %s %s", can, path, mend, shellquote.Quote(path))
+	return fmt.Sprintf("other users can %s %s: run chmod %s %s", can, path, mend, shellquote.Quote(path))
 }
 
 // permissionWarnings returns the warnings about all files that the flags of a command name.
@@ -79,7 +79,7 @@ func warnOfPermissions(cmd *cobra.Command) {
 func writeNew(path string, data []byte, replace bool) error {
 	if !replace {
 		if _, err := os.Lstat(path); err == nil {
-			return usagef("%s exists: --force replaces it", path)
+			return usagef("%s already exists: use --force to overwrite it", path)
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -34,7 +34,7 @@ func TestExposedFilesAreReportedToClients(t *testing.T) {
 			}
 			got += string(text[:n])
 		}
-		if code != exitUsage || strings.Contains(got, "others on this machine can read") != tc.told {
+		if code != exitUsage || strings.Contains(got, "other users can read") != tc.told {
 			t.Errorf("%v, at a terminal: %v: code %d, %s", tc.args, tc.terminal, code, got)
 		}
 	}

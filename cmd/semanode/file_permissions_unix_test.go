@@ -71,7 +71,7 @@ func TestExposedFilesAreReportedByNodes(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	must(t, os.Chmod(file, 0o644))
-	if got := runInProcess(t, nil, args...); got.code != exitDone || strings.Contains(got.stderr, "others on this machine") {
+	if got := runInProcess(t, nil, args...); got.code != exitDone || strings.Contains(got.stderr, "other users") {
 		t.Errorf("%+v", got)
 	}
 }
@@ -90,7 +90,7 @@ func TestTokenFileIsOnlyMine(t *testing.T) {
 	if made.code != exitDone || info.Mode() != 0o600 || made.stdout != "" || !strings.HasPrefix(string(first), "sema_") {
 		t.Errorf("%+v, mode %v, with %d bytes", made, info.Mode(), len(first))
 	}
-	if got := runInProcess(t, nil, "token", "new", "billing", "--out", path); got.code != exitUsage || !strings.Contains(got.stderr, "--force replaces it") {
+	if got := runInProcess(t, nil, "token", "new", "billing", "--out", path); got.code != exitUsage || !strings.Contains(got.stderr, "use --force to overwrite it") {
 		t.Errorf("a second time: %+v", got)
 	}
 	if now, _ := os.ReadFile(path); string(now) != string(first) {

@@ -16,16 +16,16 @@ func newGetCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get NAME",
 		Short: "Show a lock's holders and waiters",
-		Long: `Get prints who holds the semaphore, since when and until when, and who waits in
-line for it. It exits with 3 if nobody holds it.
+		Long: `Get prints a lock's holder, when it was acquired, when it expires, and the
+waiters in its queue. It exits with 3 if the lock is not held.
 
-If several hold it, the first lines are about one hold: that of --token or, in a
-command under "semanode lock", its own, and otherwise the oldest. Then it says
-how many hold, and names the first of them with their tokens. To go on from
-there, give the last one as --holders-after.
+If the lock has several holders, get first describes one of them: the holder
+given by --token, the enclosing "semanode lock", or else the oldest. It then
+lists the holders with their tokens. To see the next page, pass the last token
+to --holders-after.
 
-With --stale one node answers from its own state. That works without a leader,
-but may be out of date.`,
+With --stale, one node responds from its local state. This works without a
+leader, but the result may be out of date.` + docsLink + "docs/cli.md",
 		Example: `  semanode get nightly-report
   semanode get nightly-report --stale -o json
   semanode get catalog --holders 1000 -o json | jq -r '.holders[].owner'`,
@@ -44,7 +44,7 @@ but may be out of date.`,
 			}
 			got, err := c.Line(ctx, transport.GetRequest{Name: args[0], Stale: *stale, Line: *line, Token: *token, Holders: *holders, HoldersAfter: *after})
 			if err != nil {
-				return r.refused(cmd, args[0], err, fmt.Sprintf("nobody holds %q", args[0]))
+				return r.refused(cmd, args[0], err, fmt.Sprintf("%q is not held", args[0]))
 			}
 			if got.Holders == nil && *holders > 0 && *after == 0 { // the node is of an older version, which knows one holder only
 				got.Holders = []sema.Info{got.Info}

@@ -20,6 +20,9 @@ const (
 	leastColumn  = 24 // least width of the second column
 )
 
+// docsLink starts the last paragraph of a help text. The path of a page in the repository follows it.
+const docsLink = "\n\nDocumentation:\nhttps://github.com/semanode/sema/blob/main/"
+
 // fitHelp makes the help of all commands fit the terminal that it is shown on.
 func fitHelp(root *cobra.Command, env func(string) string) {
 	help := root.HelpFunc()

@@ -16,12 +16,12 @@ func newListCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list [PREFIX]",
 		Short: "List the locks that are held",
-		Long: `List prints the semaphores that are held, or those whose names start with
-PREFIX, in order of name, and who waits in line for them. If several hold the
-same, it shows the oldest first, and the others below.
+		Long: `List prints the locks that are held and their waiters, sorted by name. With
+PREFIX, it prints only the locks whose names start with PREFIX. If a lock has
+several holders, the oldest comes first.
 
-It reads page by page, so it may miss a hold that comes or goes meanwhile. The
---rpc-timeout is for each page.`,
+List reads one page at a time, so it may miss a lock that is acquired or
+released while it runs. --rpc-timeout applies to each page.` + docsLink + "docs/cli.md",
 		Example: `  semanode list
   semanode list reports/ -o json | jq -r '.semaphores[].name'`,
 		Args:              cobra.MaximumNArgs(1),

@@ -90,7 +90,7 @@ func withPort(host, addr string) string {
 // with addresses from newAddr. nodes is the wanted number; 0 means as many as there are, or 3.
 func localPeers(dir string, nodes int, newAddr func() string) ([]cluster.Peer, error) {
 	if _, err := cluster.ReadFounding(dir); err == nil {
-		return nil, usagef("%s belongs to a single node: choose another directory, or run that node with serve", dir)
+		return nil, usagef("%s is the data directory of a single node: choose another directory, or start that node with serve", dir)
 	}
 	for i := range maxLocalNodes {
 		founding, err := cluster.ReadFounding(filepath.Join(dir, localID(i)))
@@ -100,7 +100,7 @@ func localPeers(dir string, nodes int, newAddr func() string) ([]cluster.Peer, e
 		case err != nil:
 			return nil, err
 		case nodes != 0 && nodes != len(founding.Peers):
-			return nil, usagef("%s holds a cluster of %d nodes, not %d: leave out --nodes, or choose another directory", dir, len(founding.Peers), nodes)
+			return nil, usagef("%s contains a cluster of %d nodes, not %d: omit --nodes, or choose another directory", dir, len(founding.Peers), nodes)
 		}
 		return founding.Peers, nil
 	}

@@ -26,89 +26,39 @@ const (
 	minWindDown = 10 * time.Millisecond
 )
 
-const lockHelp = `Lock waits in line for the semaphore, runs the command, keeps the hold alive
-while it runs, releases it, and exits with the command's code. Without --wait it
-waits as long as it takes. With --wait 0 it tries once, and gives the cluster
-10s to answer.
+const lockHelp = `Lock waits in a FIFO queue for the lock NAME, runs CMD, renews the lock while
+CMD runs, and then releases it. --wait limits the wait. --ttl sets how long the
+lock stays held if this process dies.
 
-After NAME, the first word that is no flag begins the command: in "lock job df
--h", the -h is df's. A -- before the command is needed only if its own name
-begins with a dash, and makes it plain to a reader.
+CMD receives SEMA_NAME, SEMA_OWNER, SEMA_TOKEN, SEMA_FENCE, SEMA_SLOT and
+SEMA_SLOTS in its environment. To make a storage system reject late writes from
+a paused holder, send it the fencing token SEMA_TOKEN with each write, or
+SEMA_FENCE if the lock allows several holders.
 
-The command gets SEMA_NAME, SEMA_TOKEN, SEMA_OWNER, SEMA_FENCE, SEMA_SLOT and
-SEMA_SLOTS in its environment. Send the token with every write to what the
-semaphore protects, and refuse writes with an older token there. If this machine
-is paused for longer than the timeout, nothing else can stop a late write.
+Lock forwards signals to CMD. If it cannot renew the lock, it stops CMD's process
+group with SIGTERM and then SIGKILL before another client can acquire the lock.
 
-Several can hold at once if each of them says so. With --permits 4, four do, and
-a fifth waits. With --permits 8 --weight 3, the command takes three of eight.
-With --shared, any number of readers do; who asks without it is the writer, and
-waits until they are gone. Nobody sets the number first: if they say different
-ones, the lowest counts. Whoever comes later waits behind those in line.
-SEMA_SLOT is the lowest number that nobody else has, 0 to 3 of four: for a GPU,
-a port or a directory. SEMA_SLOTS has all, such as 0,3, if the command takes
-more than one. Readers have none. Where several hold, send SEMA_FENCE with every
-write and not the token.
+Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
 
-A command must not ask again for what it holds: behind others in line, it could
-wait for itself.
-
-The rest of the environment is lock's own. With $SEMANODE_AUTH_TOKEN in it, the
-command can call semanode, and read the token. To keep it from the command, give
-lock the token by --token-file, or put "env -u SEMANODE_AUTH_TOKEN" before CMD.
-
-On a terminal the command reads, writes and gets Ctrl-C and Ctrl-Z as it would
-without lock, also in a pipeline or a script. If the hold ends while the command
-is suspended, the command does not go on. Elsewhere it runs in a process group
-of its own. SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH and
-SIGTSTP that are sent to lock are passed on to all processes of the command that
-are still in its group. Signals that lock was started to ignore stay ignored.
-
-If the hold cannot be kept because no majority of the nodes can be reached, the
-command is stopped before anybody else can get the semaphore, with all that it
-started and that is still in its group. The wind-down, by default a third of the
-timeout, is set aside for that: it begins with SIGTERM, and SIGKILL follows after
-three quarters of it. If somebody ends the hold by force, that is noticed within
-a third of the timeout, and the command is stopped in the same way. If this
-process was paused for too long, the command is killed at once.
-
-Processes that the command leaves behind in its group get a quarter of the
-wind-down (at most 1s) to end by themselves. Then they are stopped in the same
-way, before the semaphore is released.
-
-Not covered are processes that leave the group (by setsid, or under timeout or a
-shell with job control), and a lock that is itself ended by SIGKILL: then Linux
-ends the command, but not what the command started, and the hold stands until
-its timeout.
-
-Exit codes: the command's, 128+n if signal n ended it, and of lock itself
-
-  2    wrong usage
-  75   not acquired within --wait: held by somebody else, or no leader found
-  76   the hold was lost while the command ran, whatever its own code was
-  77   a command under a lock asked for the same lock: it would wait for itself
-  126  the command cannot be executed
-  127  the command was not found
-  129, 130, 131, 143  interrupted by SIGHUP, SIGINT, SIGQUIT or SIGTERM while
-       waiting; the place in line was given back
-  1    any other failure
-
-Lock writes to stderr only.
-
-A cron job that one of several machines should run needs --wait 0 --at-least 30s:
-a machine whose clock is behind asks when the job is done already, and is still
-refused, with 75. Let it be longer than the clocks differ, and clearly shorter
-than the time from one run to the next.`
+  75     not acquired within --wait: the lock is busy, or there is no leader
+  76     the lock was lost while CMD ran, regardless of CMD's exit code
+  77     deadlock: an enclosing "semanode lock" holds the same lock
+  126    CMD cannot be executed
+  127    CMD was not found
+  128+n  interrupted by signal n while waiting
+  2      usage error
+  1      any other failure` + docsLink + "docs/cli.md"
 
 func newLockCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lock NAME [flags] [--] CMD ARGS...",
 		Short: "Run a command while holding a lock",
 		Long:  lockHelp,
-		Example: `  semanode lock nightly-report --timeout 1m -- ./report.sh --full
-  semanode lock deploy --wait 0 -- make deploy || echo "somebody else is at it"
+		Example: `  semanode lock nightly-report --ttl 1m -- ./report.sh --full
+  semanode lock deploy --wait 0 -- make deploy || echo "not deployed"
   semanode lock export --permits 4 -- sh -c './export.sh --gpu "$SEMA_SLOT"'
   semanode lock catalog --shared -- ./read.sh
+  # a cron job that runs on only one of several hosts
   semanode lock report --wait 0 --at-least 30s -- ./report.sh`,
 	}
 	l := lock{}
@@ -157,7 +107,7 @@ func (l *lock) validate() error {
 		err = errors.Join(err, invalid("wait", l.wait, "0 or more"))
 	}
 	if l.windDown < minWindDown || l.windDown > l.timeout/2 {
-		err = errors.Join(err, invalid("wind-down", l.windDown, "%v to half the timeout of %v", minWindDown, l.timeout))
+		err = errors.Join(err, invalid("wind-down", l.windDown, "%v to half the TTL of %v", minWindDown, l.timeout))
 	}
 	return errors.Join(err, l.terms.validate())
 }
@@ -227,7 +177,7 @@ func (l *lock) environment(hold sema.Info) []string {
 // interrupt it, as it does not take long.
 func (l *lock) release(ctx context.Context, hold *client.Lock, end outcome) (lost bool) {
 	if end.left {
-		l.say(fmt.Sprintf("processes that the command left behind do not go: %q is not released, its hold ends within %v", l.name, l.longest()))
+		l.say(fmt.Sprintf("the command left processes that survived SIGKILL: not releasing %q, which expires within %v", l.name, l.longest()))
 		return end.lost
 	}
 	within := min(l.timeout, releaseTimeout)
@@ -241,9 +191,9 @@ func (l *lock) release(ctx context.Context, hold *client.Lock, end outcome) (los
 	case end.lost:
 	case errors.Is(err, sema.ErrLost):
 		end.lost = true
-		l.say(fmt.Sprintf("the hold on %q was lost while the command ran, which was noticed only now", l.name))
+		l.say(fmt.Sprintf("%q: lock lost while the command ran; the loss was detected at release", l.name))
 	case err != nil:
-		l.say(fmt.Sprintf("%q could not be released and frees itself within %v: %v", l.name, l.longest(), err))
+		l.say(fmt.Sprintf("cannot release %q, which expires within %v: %v", l.name, l.longest(), err))
 	}
 	return end.lost
 }
@@ -309,7 +259,7 @@ func (l *lock) acquire(ctx context.Context, cancel context.CancelCauseFunc, c *c
 		return nil, err
 	}
 	if once {
-		late := time.AfterFunc(singleTryTimeout, func() { cancel(fmt.Errorf("no answer within %v: %w", singleTryTimeout, context.DeadlineExceeded)) })
+		late := time.AfterFunc(singleTryTimeout, func() { cancel(fmt.Errorf("no response within %v: %w", singleTryTimeout, context.DeadlineExceeded)) })
 		defer late.Stop()
 		return c.TryLock(ctx, l.name, opts)
 	}

@@ -23,9 +23,9 @@ func (l *commandLine) of(cmd *cobra.Command) {
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case cmd.ArgsLenAtDash() == 0:
-			return errors.New("want the name before --: NAME -- CMD ARGS")
+			return errors.New("missing lock name before --: want NAME -- CMD ARGS")
 		case len(args) == 0:
-			return errors.New("want a name and a command: NAME -- CMD ARGS")
+			return errors.New("missing lock name and command: want NAME -- CMD ARGS")
 		}
 		l.name = args[0]
 		if err := cmd.ParseFlags(args[1:]); err != nil {
@@ -35,7 +35,7 @@ func (l *commandLine) of(cmd *cobra.Command) {
 			return pflag.ErrHelp // cobra shows it
 		}
 		if l.command = cmd.Flags().Args(); len(l.command) == 0 {
-			return errors.New("want a command after the name: NAME -- CMD ARGS")
+			return errors.New("missing command after the lock name: want NAME -- CMD ARGS")
 		}
 		return nil
 	}

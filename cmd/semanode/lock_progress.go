@@ -50,7 +50,7 @@ func (p *progress) run() {
 		case <-p.stop:
 			return
 		case <-mute.C:
-			p.lock.say(fmt.Sprintf("no answer about %q yet: still trying", p.lock.name))
+			p.lock.say(fmt.Sprintf("no response for %q yet; still trying", p.lock.name))
 		case place := <-p.places:
 			mute.Stop()
 			line := inLine(place)

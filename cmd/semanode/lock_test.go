@@ -195,7 +195,7 @@ func testLockCommand(t *testing.T, l locks) {
 	if strings.Count(env.stdout, "SEMA_TOKEN=") != 1 || strings.Contains(env.stdout, "SEMA_TOKEN=old\n") {
 		t.Errorf("an older token is left: %s", env.stdout)
 	}
-	l.lock("command", nil, "kill -KILL $$").want(137, "", `"command": the command was ended by signal 9 (killed)`)
+	l.lock("command", nil, "kill -KILL $$").want(137, "", `"command": command terminated by signal 9 (killed)`)
 	l.lock("command", nil, "kill -TERM $$").want(143, "")
 	l.wantFree("command")
 }
@@ -345,7 +345,7 @@ func testLockForcedUnnoticed(t *testing.T, l locks) {
 		t.Fatal(err)
 	}
 	p.createFile()
-	p.want(exitLost, "ready\n", "noticed only now")
+	p.want(exitLost, "ready\n", "detected at release")
 }
 
 // A runner that was stopped for longer than the timeout kills its command as soon as it continues,
@@ -378,21 +378,21 @@ func TestLockWrongUsage(t *testing.T) {
 		args string
 		want []string
 	}{
-		{"lock", []string{"want a name and a command: NAME -- CMD ARGS", "see semanode lock --help"}},
-		{"lock a", []string{"want a command after the name"}},
-		{"lock a --", []string{"want a command after the name"}},
-		{"lock a --wait 0", []string{"want a command after the name"}},
-		{"lock -- a true", []string{"want the name before --"}},
+		{"lock", []string{"missing lock name and command: want NAME -- CMD ARGS", "see semanode lock --help"}},
+		{"lock a", []string{"missing command after the lock name"}},
+		{"lock a --", []string{"missing command after the lock name"}},
+		{"lock a --wait 0", []string{"missing command after the lock name"}},
+		{"lock -- a true", []string{"missing lock name before --"}},
 		{"lock a --color -- true", []string{"unknown flag: --color", "see semanode lock --help"}},
 		{"lock a --color df -h", []string{"unknown flag: --color"}},
 		{"lock a --wait soon df -h", []string{`"soon"`, "--wait"}},
 		{"lock a --timeout 1ms --wind-down 1ms -- true", []string{`invalid timeout "1ms"`, `; invalid wind-down "1ms": want 10ms to half`}},
-		{"lock a --timeout 1s --wind-down 501ms -- true", []string{`invalid wind-down "501ms": want 10ms to half the timeout of 1s`}},
+		{"lock a --timeout 1s --wind-down 501ms -- true", []string{`invalid wind-down "501ms": want 10ms to half the TTL of 1s`}},
 		{"lock a --wait -1ns -- true", []string{`invalid wait "-1ns"`}},
 		{"lock a --owner= -- true", []string{`invalid owner ""`}},
 		{"lock a --permits 0 --weight 0 --at-least -1s -- true", []string{`invalid permits "0": want 1 to 10000; invalid weight "0": want 1 to 10000; invalid at-least "-1s": want 0s to 168h`}},
-		{"lock a --weight 3 -- true", []string{`invalid weight "3": want no more than there are, and --permits says 1`}},
-		{"lock a --shared --permits 4 -- true", []string{`invalid permits "4": want none with --shared`}},
+		{"lock a --weight 3 -- true", []string{`invalid weight "3": want at most --permits, which is 1`}},
+		{"lock a --shared --permits 4 -- true", []string{`invalid permits "4": want no --permits with --shared`}},
 		{"lock a --endpoints x -- true", []string{"Endpoints[0]"}},
 	} {
 		t.Run(tc.args, func(t *testing.T) {

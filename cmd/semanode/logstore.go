@@ -19,7 +19,7 @@ func newLogStoreCmd() *cobra.Command {
 		Short: "Convert a stopped node's log to another store",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return usagef("log-store needs a command: convert")
+			return usagef("log-store requires a subcommand: convert")
 		},
 	}
 	addTo(cmd, "", newConvertCmd())
@@ -30,15 +30,14 @@ func newConvertCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "convert --data-dir DIR --to STORE",
 		Short: "Convert a stopped node's log to another store",
-		Long: `Convert moves the log in a node's data directory to another store. Stop the node
-first; the others go on meanwhile, as long as they are a majority.
+		Long: `Convert moves the Raft log in a node's data directory to another store. Stop the
+node first. The cluster stays available if the other nodes form a quorum.
 
-The log is copied, the copy is compared with the original entry by entry, and
-then replaces it in one step. You can interrupt convert at any moment and run it
-again, or start the node as it is. The disk needs room for a second copy of the
-log.
+Convert copies the log, verifies every entry, and then replaces the original
+atomically. The disk needs free space for a second copy of the log. It is safe
+to interrupt convert: you can run it again, or start the node as it is.
 
-raft.db keeps the node's votes with either store, and does not shrink.`,
+With either store, raft.db holds the node's votes and does not shrink.` + docsLink + "docs/operations.md",
 		Example: `  semanode log-store convert --data-dir /var/lib/semanode --to wal`,
 		Args:    cobra.NoArgs,
 	}
@@ -47,13 +46,13 @@ raft.db keeps the node's votes with either store, and does not shrink.`,
 	addChoice(cmd, &to, "to", "", "target log `STORE`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *dir == "" || to.value == "" {
-			return usagef("convert needs --data-dir and --to")
+			return usagef("convert requires --data-dir and --to")
 		}
 		err := cluster.ConvertLog(cmd.Context(), *dir, cluster.LogStore(to.value), newProgress(cmd.ErrOrStderr()))
 		if err != nil {
 			return err // also after an interruption, as the conversion is not complete then
 		}
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "the log in %s is in %s\n", *dir, to.value)
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "the log in %s now uses %s\n", *dir, to.value)
 		return err
 	}
 	return cmd

@@ -18,7 +18,7 @@ func TestConvertLogStore(t *testing.T) {
 	expectContains(t, semanode(t, convert...).mustFail(t, exitFailed), "in use by another process")
 	p.kill()
 	expectContains(t, semanode(t, append(serve, "--log-store", "wal")...).mustFail(t, exitFailed),
-		"keeps its log in boltdb, not in wal", "semanode log-store convert --data-dir "+dir+" --to wal")
+		"stores its log in boltdb, not wal", "semanode log-store convert --data-dir "+dir+" --to wal")
 	for range 2 { // the second time, nothing is left to convert
 		r := semanode(t, convert...)
 		r.stderr = regexp.MustCompile(`(?m)^\d+% done\n`).ReplaceAllString(r.stderr, "") // progress, which is shown if it takes a second

@@ -1,19 +1,20 @@
-// Semanode is the one binary of Sema: it runs the nodes of a cluster, and it is
-// the command line through which people and scripts use one.
+// Semanode is the server and command-line client of Sema. Run "semanode help" for
+// a list of commands.
 //
-// Exit codes, the same for every command:
+// The exit codes are:
 //
-//	0  done; for acquire: ACQUIRED
-//	1  failed: no leader found, outcome unknown, a fault of the disk or the network
-//	2  wrong usage: nothing was changed
-//	3  the semaphore answered otherwise: held by somebody else, not held, not found
-//	4  of serve: the node was removed from its cluster, and need not be started again
+//	0  success; for acquire, the status ACQUIRED
+//	1  failure: no leader, unknown outcome, or a disk or network error
+//	2  usage error; nothing was changed
+//	3  lock busy, not held or not found
+//	4  serve only: the node was removed from its cluster and should not be restarted
 //
-// Lock, which runs a command, has those of the command and a few of its own, see
-// its help.
+// The lock command exits with the code of the command that it runs, or with one of
+// the codes listed in its help.
 //
-// Results go to stdout, everything else to stderr. An error is one line that
-// starts with "semanode: ", the last one. Others before it may tell of a wait.
+// Results go to stdout, and everything else goes to stderr. An error is reported on
+// the last line of stderr, which starts with "semanode: ". Earlier lines may report
+// progress, such as a position in the queue.
 package main
 
 import (

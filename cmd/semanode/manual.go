@@ -87,9 +87,9 @@ func manualPage(cmd *cobra.Command, version, date string) string {
 	m.environment(cmd)
 	if cmd.Name() == "serve" {
 		m.macro("SH", "FILES")
-		m.item("/etc/semanode/semanode.yaml", "The settings that the systemd unit of the package starts a node with.")
-		m.item("/etc/default/semanode", "Environment variables of that unit. They override the settings.")
-		m.item("/var/lib/semanode", "The node's data there. Never put back an older copy of it.")
+		m.item("/etc/semanode/semanode.yaml", "The config file that the packaged systemd unit uses.")
+		m.item("/etc/default/semanode", "Environment variables for that unit. They override the config file.")
+		m.item("/var/lib/semanode", "The data directory of that unit. Never replace it with an older copy.")
 	}
 	if cmd.HasExample() {
 		m.macro("SH", "EXAMPLES")
@@ -189,7 +189,7 @@ func (m *manual) commands(cmd *cobra.Command) {
 		if group.Title != "" {
 			m.macro("SS", strings.TrimSuffix(group.Title, ":"))
 		} else if len(cmd.Groups()) > 0 {
-			m.macro("SS", "Others")
+			m.macro("SS", "Other commands")
 		}
 		for _, sub := range cmd.Commands() {
 			if sub.GroupID == group.ID && sub.Name() != "help" {
@@ -222,14 +222,14 @@ func (m *manual) options(cmd *cobra.Command) {
 
 // codes adds the exit codes of commands whose help does not list them.
 func (m *manual) codes(cmd *cobra.Command) {
-	m.item("0", "Done.")
-	m.item("1", "Failed: no leader was found, the outcome is unknown, or a fault of the disk or the network.")
-	m.item("2", "Wrong usage: nothing was changed.")
+	m.item("0", "Success.")
+	m.item("1", "Failure: no leader, unknown outcome, or a disk or network error.")
+	m.item("2", "Usage error. Nothing was changed.")
 	switch {
 	case cmd.Name() == "serve":
-		m.item("4", "The node was removed from its cluster, and need not be started again.")
-	case slices.Contains([]string{"acquire", "touch", "release", "get"}, cmd.Name()):
-		m.item("3", "The semaphore answered otherwise: held by somebody else, not held, or not found.")
+		m.item("4", "The node was removed from its cluster. Do not restart it.")
+	case slices.Contains([]string{"touch", "release", "get"}, cmd.Name()):
+		m.item("3", "The lock is busy, not held or not found.")
 	}
 }
 
@@ -245,9 +245,9 @@ func (m *manual) environment(cmd *cobra.Command) {
 		return
 	}
 	m.macro("SH", "ENVIRONMENT")
-	m.text("Variables set options that are not given: " + strings.Join(names, ",\n") + ".")
+	m.text("These variables set options that are not on the command line: " + strings.Join(names, ",\n") + ".")
 	if cmd.Flags().Lookup("token-file") != nil {
-		m.item(authTokenEnv, "Your access token, unless --token-file names a file with it.")
+		m.item(authTokenEnv, "The access token to use if --token-file is not set.")
 	}
 }
 

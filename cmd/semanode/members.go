@@ -16,9 +16,8 @@ func newMembersCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "members",
 		Short: "List the cluster's members",
-		Long: `Members prints every member of the cluster: where it is reached, whether it has
-a vote, and whether it answers. A node that has just joined gets its vote when
-it has caught up with the others.`,
+		Long: `Members prints each member's addresses, whether it is a voter, and whether it is
+reachable. A node that has just joined becomes a voter once it has caught up.` + docsLink + "docs/operations.md",
 		Example: `  semanode members
   semanode members -o json | jq -r '.members[] | select(.voter | not).id'`,
 		Args: cobra.NoArgs,
@@ -40,13 +39,12 @@ func newRemoveCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove ID",
 		Short: "Remove a node from the cluster",
-		Long: `Remove takes a node out of the cluster, for good. If the node is running, it
-stops by itself. To use the machine again, empty its data directory and start
-the node with --join.
+		Long: `Remove permanently removes a node from the cluster. If the node is running, it
+exits. If it is the leader, it transfers leadership first. To reuse the machine,
+empty its data directory and start the node with --join.
 
-If the node leads, another one takes over first. Removing a node is refused if
-the cluster would be left without a majority of nodes that answer, because it
-would then stand still. --force does it anyway.`,
+The cluster rejects the removal if the remaining reachable nodes would not form
+a quorum, because it would become unavailable. --force skips this check.` + docsLink + "docs/operations.md",
 		Example:           `  semanode remove n3`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -68,9 +66,9 @@ func newTransferLeadershipCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "transfer-leadership [ID]",
 		Short: "Transfer leadership to another node",
-		Long: `Transfer-leadership makes the node with this ID the leader, or without an ID the
-node whose log is furthest, and prints the new leader. Calls wait for some
-milliseconds meanwhile.`,
+		Long: `Transfer leadership to the node with the given ID, and print the new leader.
+Without an ID, the node with the most up-to-date log becomes the leader.
+Requests are delayed by a few milliseconds during the transfer.` + docsLink + "docs/operations.md",
 		Example: `  semanode transfer-leadership n2
   semanode transfer-leadership`,
 		Args:              cobra.MaximumNArgs(1),
@@ -97,7 +95,7 @@ milliseconds meanwhile.`,
 // err.
 func noMember(id string, err error) error {
 	if errors.Is(err, sema.ErrNotFound) {
-		return fmt.Errorf("%q is no member of the cluster; semanode members lists them", id)
+		return fmt.Errorf("%q is not a member of the cluster: run \"semanode members\" to list the members", id)
 	}
 	return err
 }
@@ -143,7 +141,7 @@ func (p printer) removed(id string) error {
 			Removed string `json:"removed"`
 		}{id})
 	}
-	_, err := fmt.Fprintf(p.w, "node %s is no member any more\n", id)
+	_, err := fmt.Fprintf(p.w, "node %s was removed\n", id)
 	return err
 }
 
@@ -153,6 +151,6 @@ func (p printer) leads(id string) error {
 			Leader string `json:"leader"`
 		}{id})
 	}
-	_, err := fmt.Fprintf(p.w, "node %s leads\n", id)
+	_, err := fmt.Fprintf(p.w, "node %s is the leader\n", id)
 	return err
 }

@@ -41,10 +41,10 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 	if text := semanode(t, append([]string{"transfer-leadership", "n2", "-o", "json"}, ask...)...).mustSucceed(t); text != `{"leader":"n2"}`+"\n" {
 		t.Errorf("got %q", text)
 	}
-	expectContains(t, semanode(t, append([]string{"transfer-leadership", "n7"}, ask...)...).mustFail(t, exitFailed), `"n7" is no member`, "semanode members")
-	expectContains(t, semanode(t, append([]string{"remove", "n7"}, ask...)...).mustFail(t, exitFailed), `"n7" is no member`)
+	expectContains(t, semanode(t, append([]string{"transfer-leadership", "n7"}, ask...)...).mustFail(t, exitFailed), `"n7" is not a member`, "semanode members")
+	expectContains(t, semanode(t, append([]string{"remove", "n7"}, ask...)...).mustFail(t, exitFailed), `"n7" is not a member`)
 
-	expectContains(t, semanode(t, append([]string{"remove", "n2"}, ask...)...).mustSucceed(t), "node n2 is no member any more")
+	expectContains(t, semanode(t, append([]string{"remove", "n2"}, ask...)...).mustSucceed(t), "node n2 was removed")
 	r := n2.result()
 	if r.code != exitRemoved || !strings.Contains(r.stderr, "removed from the cluster") || !strings.Contains(r.stderr, "--join") {
 		t.Errorf("a removed node ended with %d and %q", r.code, r.stderr)
@@ -55,11 +55,11 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 		t.Errorf("a removed node that was started again ended with %d and %q", r.code, r.stderr)
 	}
 
-	expectContains(t, semanode(t, append([]string{"remove", "n3"}, ask...)...).mustSucceed(t), "node n3 is no member any more")
+	expectContains(t, semanode(t, append([]string{"remove", "n3"}, ask...)...).mustSucceed(t), "node n3 was removed")
 	if r := n3.result(); r.code != exitRemoved {
 		t.Errorf("a removed node ended with %d", r.code)
 	}
-	expectContains(t, semanode(t, append([]string{"remove", "n1"}, ask...)...).mustFail(t, exitFailed), "the only member with a vote")
+	expectContains(t, semanode(t, append([]string{"remove", "n1"}, ask...)...).mustFail(t, exitFailed), "the only voter")
 	semanode(t, append([]string{"acquire", "a"}, ask...)...).mustSucceed(t)
 }
 
@@ -70,7 +70,7 @@ func TestMembersRefusesWrongUse(t *testing.T) {
 		}
 	}
 	stranger := semanode(t, "serve", "--id", "n2", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--peers", "n1=127.0.0.1:7373", "--log-level", "warn")
-	expectContains(t, stranger.mustFail(t, exitUsage), `a list with this node, "n2", in it`)
+	expectContains(t, stranger.mustFail(t, exitUsage), `a list that includes this node ("n2")`)
 	any := semanode(t, "serve", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--join", "nowhere")
 	expectContains(t, any.mustFail(t, exitUsage), "nowhere", "HOST:PORT")
 }

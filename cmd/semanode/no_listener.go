@@ -35,9 +35,9 @@ type noListenerError struct {
 func (e *noListenerError) Error() string {
 	at := e.endpoints
 	if e.unknown != "" {
-		at += fmt.Sprintf(" (there is no host %q)", e.unknown)
+		at += fmt.Sprintf(" (unknown host %q)", e.unknown)
 	}
-	return fmt.Sprintf(`nobody listens at %s: "semanode dev" starts a cluster on this machine to try things out; a cluster elsewhere is named by --endpoints or $%s`,
+	return fmt.Sprintf(`no node is listening at %s: start a local cluster with "semanode dev", or set --endpoints or $%s`,
 		at, envName("endpoints"))
 }
 
@@ -58,7 +58,7 @@ func (r *request) watchListeners(ctx context.Context, cmd *cobra.Command) (_ con
 		case failsFast(cmd):
 			cancel(absent)
 		default:
-			fmt.Fprintf(cmd.ErrOrStderr(), "semanode: %v; still trying, for up to %v\n", absent, r.timeout)
+			fmt.Fprintf(cmd.ErrOrStderr(), "semanode: %v; still trying for up to %v\n", absent, r.timeout)
 		}
 	}()
 	return ctx, func(err error) error {

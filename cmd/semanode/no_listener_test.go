@@ -18,13 +18,13 @@ func TestNobodyListens(t *testing.T) {
 	misspelt := startEnv(t, []string{"SEMANODE_ENDPOINT=" + dead}, "status", "--endpoints", dead) // a common misspelling
 	patient := start(t, "get", "a", "--endpoints", dead, "--rpc-timeout", "2s")                   // the timeout was given, so it is used in full
 	t.Parallel()                                                                                  // other tests run while these try
-	expectContains(t, semanode(t, "status", "--endpoints", dead).mustFail(t, exitFailed), "nobody listens at "+dead, `"semanode dev"`, "$SEMANODE_ENDPOINTS")
+	expectContains(t, semanode(t, "status", "--endpoints", dead).mustFail(t, exitFailed), "no node is listening at "+dead, `"semanode dev"`, "$SEMANODE_ENDPOINTS")
 	// This name is invalid, so no name service is asked.
-	expectContains(t, semanode(t, "status", "--endpoints", "no..host:7362").mustFail(t, exitFailed), `there is no host "no..host"`)
+	expectContains(t, semanode(t, "status", "--endpoints", "no..host:7362").mustFail(t, exitFailed), `unknown host "no..host"`)
 	expectContains(t, misspelt.result().mustFail(t, exitFailed), "nobody listens", "did you mean $SEMANODE_ENDPOINTS?")
 	for _, p := range waiting {
 		p.waitForStderr("still trying")
-		expectContains(t, p.stderr.String(), "nobody listens at "+dead, `"semanode dev"`)
+		expectContains(t, p.stderr.String(), "no node is listening at "+dead, `"semanode dev"`)
 		p.kill()
 	}
 	if text := patient.result().mustFail(t, exitFailed); !strings.Contains(text, "no leader found") {

@@ -16,7 +16,7 @@ func TestFewFilesAreWarnedOf(t *testing.T) {
 	if most, known := openFileLimit(); !known || most < 12_000 {
 		t.Skipf("this process may itself open %d files only", most)
 	}
-	const warning = "may open few files"
+	const warning = "open file limit is low"
 	for limit, warned := range map[string]bool{"ulimit -n 500": true, "ulimit -S -n 500": false} {
 		t.Run(limit, func(t *testing.T) {
 			addr := loopback.FreeAddr()

@@ -29,7 +29,7 @@ func (p printer) released(name string, token uint64, released bool) error {
 	}
 	text := "released"
 	if !released {
-		text = "was free already"
+		text = "was already free"
 	}
 	_, err := fmt.Fprintf(p.w, "%q %s\n", name, text)
 	return err

@@ -82,9 +82,9 @@ func TestOutput(t *testing.T) {
 				return p.bench(benchJSON{load.Result{Mode: load.Handoff, Workers: 3, Rate: 0.5, Seconds: 1.5, Cycles: 3, CyclesPerSecond: 2, Samples: 1,
 					P50Ms: 1.25, P99Ms: 2, MaxMs: 1234567, Errors: 2, ErrorTexts: []string{"x\ny"}, Unfinished: 4, UnfinishedOldestMs: 0.001}, 1, 0, false})
 			},
-			"mode:        handoff\nworkers:     3, of 1 client\nrate:        0.5 due per second\ncycles:      3 in 1.5s\ncycles/s:    2.0\n" +
+			"mode:        handoff\nworkers:     3, sharing 1 client\nrate:        0.5 scheduled per second\ncycles:      3 in 1.5s\ncycles/s:    2.0\n" +
 				"p50:         1.25 ms\np99:         2 ms\nmax:         1234567 ms\nerrors:      2\n  such as:   x; y\n" +
-				"unfinished:  4, the oldest for 0.001 ms; they are in no latency\n",
+				"unfinished:  4, the oldest overdue by 0.001 ms; not included in the latency\n",
 			`{"cyclesPerSecond":2,"p50Ms":1.25,"p99Ms":2,"maxMs":1234567,"errors":2,"workers":3,"mode":"handoff","rate":0.5,"seconds":1.5,"cycles":3,` +
 				`"samples":1,"unfinished":4,"unfinishedOldestMs":0.001,"errorTexts":["x\ny"],"clients":1}` + "\n",
 		},

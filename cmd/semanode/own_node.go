@@ -124,7 +124,7 @@ func (s *ownSocket) listen() error {
 	s.done = true
 	s.wg.Go(func() {
 		if err := s.server.Serve(lis); !errors.Is(err, http.ErrServerClosed) {
-			s.log.Warn("semanode status --data-dir does not reach this node any more", "error", err)
+			s.log.Warn("status socket failed; semanode status --data-dir cannot reach this node", "error", err)
 		}
 	})
 	return nil
@@ -140,7 +140,7 @@ func (s *ownSocket) opened() {
 	s.mu.Lock()
 	s.done = true
 	s.mu.Unlock()
-	s.log.Warn("the data directory cannot have a socket, so semanode status --data-dir does not reach this node", "error", err)
+	s.log.Warn("cannot create the status socket; semanode status --data-dir cannot reach this node", "error", err)
 }
 
 // close ends the server and removes the socket. A socket that stays does no harm, so it does not count
@@ -151,7 +151,7 @@ func (s *ownSocket) close() {
 	s.done = true
 	s.mu.Unlock()
 	if err := s.server.Close(); err != nil {
-		s.log.Warn("the socket in the data directory was not removed", "error", err)
+		s.log.Warn("cannot remove the status socket", "error", err)
 	}
 	s.wg.Wait()
 }
@@ -165,11 +165,11 @@ type ownNodeError struct {
 func (e *ownNodeError) Error() string {
 	switch {
 	case errors.Is(e.cause, fs.ErrNotExist), errors.Is(e.cause, syscall.ECONNREFUSED):
-		return "no node runs in " + e.dir
+		return "no node is running in " + e.dir
 	case errors.Is(e.cause, fs.ErrPermission):
-		return fmt.Sprintf("only who may write to %s can ask the node there: %v", e.dir, e.cause)
+		return fmt.Sprintf("querying the node requires write access to %s: %v", e.dir, e.cause)
 	}
-	return fmt.Sprintf("the node in %s cannot be asked: %v", e.dir, e.cause)
+	return fmt.Sprintf("cannot query the node in %s: %v", e.dir, e.cause)
 }
 
 func (e *ownNodeError) Unwrap() error { return e.cause }
@@ -190,7 +190,7 @@ func askOwnNode(ctx context.Context, dir, path string) ([]byte, error) {
 	}
 	resp, err := transport.RoundTrip(req)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return nil, fmt.Errorf("the node in %s does not answer: %w", dir, err)
+		return nil, fmt.Errorf("the node in %s is not responding: %w", dir, err)
 	}
 	if err != nil {
 		return nil, err

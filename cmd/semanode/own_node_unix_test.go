@@ -30,7 +30,7 @@ func TestStatusOfOwnNode(t *testing.T) {
 	ask := func(more ...string) result {
 		return semanode(t, append([]string{"status", "--data-dir", dir, "--rpc-timeout", "1s"}, more...)...)
 	}
-	expectContains(t, ask().mustFail(t, exitFailed), "no node runs in "+dir)
+	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
 
 	joining := start(t, append(serve, "--join", other)...) // nobody is there, so it goes on trying
 	eventually(t, "the node says that it is starting", func() bool {
@@ -38,7 +38,7 @@ func TestStatusOfOwnNode(t *testing.T) {
 		return r.code == exitFailed && strings.Contains(r.stderr, "the node is starting")
 	})
 	joining.kill()
-	expectContains(t, ask().mustFail(t, exitFailed), "no node runs in "+dir)
+	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
 
 	p := start(t, append(serve, "--peers", "n1="+addr)...) // the socket of the one that was killed does not disturb it
 	p.waitForStdout("is ready")
@@ -72,8 +72,8 @@ func TestStatusOfOwnNode(t *testing.T) {
 	if _, err := os.Lstat(filepath.Join(dir, nodesocket.Name)); !os.IsNotExist(err) {
 		t.Errorf("the socket is left: %v", err)
 	}
-	expectContains(t, ask().mustFail(t, exitFailed), "no node runs in "+dir)
-	expectContains(t, with(elsewhere, "--ready").mustFail(t, exitFailed), "no node runs in "+dir) // others do not answer for it
+	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
+	expectContains(t, with(elsewhere, "--ready").mustFail(t, exitFailed), "no node is running in "+dir) // others do not answer for it
 }
 
 // A node that cannot have a socket says so once, and runs.
@@ -88,7 +88,7 @@ func TestNoSocketForOwnNode(t *testing.T) {
 	p = start(t, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0")
 	p.waitForStdout("is ready")
 	p.signal(syscall.SIGTERM)
-	if r := p.result(); r.code != exitDone || strings.Count(r.stderr, "cannot have a socket") != 1 {
+	if r := p.result(); r.code != exitDone || strings.Count(r.stderr, "cannot create the status socket") != 1 {
 		t.Errorf("%+v", r)
 	}
 	if text, err := os.ReadFile(filepath.Join(dir, nodesocket.Name)); string(text) != "mine" {

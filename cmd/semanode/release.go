@@ -17,21 +17,21 @@ func newReleaseCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "release {NAME {--token N | --force} | --force --prefix P}",
 		Short: "Release a lock",
-		Long: `Release ends the hold with this token. It is no error if the semaphore is free
-already. If somebody else has it by now, nothing changes and the exit code is 3.
+		Long: `Release releases the lock that you acquired with --token. It succeeds if the
+lock is already free. If another client now holds the lock, it changes nothing
+and exits with 3. A lock acquired with --at-least stays held until its minimum
+hold time has passed.
 
---force ends the hold whoever has it, without asking them. It is for
-administrators. With --token as well, it ends that hold and no later one. A
-forced release of a free semaphore exits with 3. So does one without --token if
-several hold, and says which tokens there are.
+--force is for administrators. It releases the lock immediately, regardless of
+its holder or minimum hold time, even if the holder is still working. Add
+--token to release only that holder. A forced release exits with 3 if the lock
+is free, or if it has several holders and --token is missing; the error then
+lists their tokens.
 
-A hold that was acquired with --at-least is only finished by a release, and
-keeps others out until its time is over. --force ends it at once.
-
---force --prefix P ends all holds on names that start with P, some ten thousand
-a second: the way out of a cluster that is full. It says how many these are, and
-asks. What is acquired from then on stands. Ctrl-C ends it early, and running it
-again ends the others.`,
+--force --prefix P releases all locks whose names start with P, tens of
+thousands per second. Use it to recover a cluster that is full. It prints the
+count and prompts for confirmation, and it does not affect locks acquired after
+the count. If you interrupt it, run it again to release the rest.` + docsLink + "docs/cli.md",
 		Example: `  semanode release nightly-report --token 42
   semanode release nightly-report --force
   semanode release --force --prefix jobs/2024-`,
@@ -49,7 +49,7 @@ again ends the others.`,
 		case len(args) == 0:
 			return many.run(cmd, *force)
 		case many.yes || many.dryRun:
-			return usagef("--yes and --dry-run belong to --prefix")
+			return usagef("--yes and --dry-run require --prefix")
 		case *token == 0 && (!*force || cmd.Flags().Changed("token")):
 			return errNoToken
 		case *force:
@@ -66,7 +66,7 @@ func releaseArgs(cmd *cobra.Command, args []string) error {
 		return cobra.ExactArgs(1)(cmd, args)
 	}
 	if len(args) > 0 {
-		return fmt.Errorf("--prefix ends the holds on all names that start with it: leave out %q", args[0])
+		return fmt.Errorf("--prefix cannot be combined with a lock name: remove %q", args[0])
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (r *request) release(cmd *cobra.Command, name string, token uint64) error {
 	return r.ask(cmd, func(ctx context.Context, c *client.Client) error {
 		released, err := c.ReleaseToken(ctx, name, token)
 		if err != nil {
-			return r.refused(cmd, name, err, fmt.Sprintf("token %d does not hold %q any more: somebody else does", token, name))
+			return r.refused(cmd, name, err, fmt.Sprintf("token %d no longer holds %q: another client holds it", token, name))
 		}
 		return r.printer(cmd).released(name, token, released)
 	})
@@ -88,12 +88,12 @@ const toldHolders = 10
 func whichHold(got transport.GetResult) string {
 	all := got.Info.Sharing().Holders
 	var text strings.Builder
-	fmt.Fprintf(&text, "%d hold %q: say with --token which to end", all, got.Info.Name)
+	fmt.Fprintf(&text, "%d clients hold %q: use --token to choose which one to release", all, got.Info.Name)
 	for _, h := range got.Holders {
 		fmt.Fprintf(&text, "\n%d (%s)", h.Token, describeHolder(h))
 	}
 	if more := all - len(got.Holders); more > 0 {
-		fmt.Fprintf(&text, "\nand %s, see get --holders", counted(more, "other"))
+		fmt.Fprintf(&text, "\nand %s; list them with \"semanode get --holders N\"", counted(more, "other"))
 	}
 	return text.String()
 }
@@ -105,7 +105,7 @@ func (r *request) forceRelease(cmd *cobra.Command, name string, token uint64) er
 		if token == 0 {
 			got, err := c.Line(ctx, transport.GetRequest{Name: name, Holders: toldHolders})
 			if err != nil {
-				return r.refused(cmd, name, err, fmt.Sprintf("nobody holds %q", name))
+				return r.refused(cmd, name, err, fmt.Sprintf("%q is not held", name))
 			}
 			if got.Info.Sharing().Holders > 1 {
 				text := whichHold(got)
@@ -115,7 +115,7 @@ func (r *request) forceRelease(cmd *cobra.Command, name string, token uint64) er
 		}
 		ended, err := c.ForceRelease(ctx, name, token)
 		if err != nil {
-			return r.refused(cmd, name, err, fmt.Sprintf("token %d does not hold %q any more: nothing was changed", token, name))
+			return r.refused(cmd, name, err, fmt.Sprintf("token %d no longer holds %q: nothing was changed", token, name))
 		}
 		ended.Status = sema.ForcedReleased
 		return r.printer(cmd).info(ended)

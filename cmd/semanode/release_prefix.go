@@ -35,9 +35,9 @@ func (m *prefixRelease) addFlags(cmd *cobra.Command) {
 func (m *prefixRelease) run(cmd *cobra.Command, force bool) error {
 	switch {
 	case cmd.Flags().Changed("token"):
-		return usagef("--token names one hold, and --prefix many: leave out one of them")
+		return usagef("--token and --prefix cannot be combined")
 	case !force && !m.dryRun:
-		return usagef("--prefix ends holds whoever has them: say so with --force, or count them with --dry-run")
+		return usagef("--prefix releases locks regardless of their holders: add --force to release them, or --dry-run to count them")
 	}
 	c, err := m.request.connect()
 	if err != nil {
@@ -56,7 +56,7 @@ func (m *prefixRelease) run(cmd *cobra.Command, force bool) error {
 		return printer.releasedMany(holds, client.Ended{}, !m.dryRun)
 	}
 	if m.yes && m.prefix == "" {
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s: they are ended\n", describeHolds(holds))
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s: releasing them\n", describeHolds(holds))
 	}
 	if !m.yes {
 		p.pause()
@@ -78,11 +78,11 @@ func (m *prefixRelease) printNothingEnded(p printer, holds client.Holds) error {
 
 // ask asks for confirmation on a terminal. Without one it is an error.
 func (m *prefixRelease) ask(cmd *cobra.Command, holds client.Holds) error {
-	refused := usagef("%s: to end them without being asked, say --yes", describeHolds(holds))
+	refused := usagef("%s: add --yes to release them without confirmation", describeHolds(holds))
 	if !toTerminal(cmd.InOrStdin()) || !toTerminal(cmd.ErrOrStderr()) {
 		return refused
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s. End them, whoever has them? [y/N] ", describeHolds(holds))
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s. Force-release them? [y/N] ", describeHolds(holds))
 	type line struct {
 		text string
 		err  error
@@ -95,14 +95,14 @@ func (m *prefixRelease) ask(cmd *cobra.Command, holds client.Holds) error {
 	select {
 	case <-cmd.Context().Done():
 		fmt.Fprintln(cmd.ErrOrStderr())
-		return fmt.Errorf("%w: nothing was ended", context.Cause(cmd.Context()))
+		return fmt.Errorf("%w: nothing was released", context.Cause(cmd.Context()))
 	case said := <-answer:
 		if errors.Is(said.err, io.EOF) && said.text == "" { // the input has ended without an answer
 			fmt.Fprintln(cmd.ErrOrStderr())
 			return refused
 		}
 		if text := strings.ToLower(strings.TrimSpace(said.text)); text != "y" && text != "yes" {
-			return errors.New("nothing was ended")
+			return errors.New("nothing was released")
 		}
 		return said.err
 	}
@@ -128,7 +128,7 @@ func (m *prefixRelease) release(cmd *cobra.Command, c *client.Client, p *stallLi
 	if cmd.Context().Err() != nil {
 		why = context.Cause(cmd.Context())
 	}
-	return errors.Join(m.incomplete(cmd, holds, ended), fmt.Errorf("%s of %d holds were ended: run it again for the others: %w", countEnded(ended), holds.Count, why))
+	return errors.Join(m.incomplete(cmd, holds, ended), fmt.Errorf("released %s of %d locks; run the command again to release the rest: %w", countEnded(ended), holds.Count, why))
 }
 
 func (m *prefixRelease) incomplete(cmd *cobra.Command, holds client.Holds, ended client.Ended) error {
@@ -173,14 +173,14 @@ func (p *stallLimit) pause() { p.limit.Stop() }
 
 // describeHolds says how many holds there are, and of what.
 func describeHolds(h client.Holds) string {
-	verb, noun := "are", "holds"
+	verb, noun := "are", "locks"
 	if h.Count == 1 {
-		verb, noun = "is", "hold"
+		verb, noun = "is", "lock"
 	}
 	if h.Prefix == "" {
-		return fmt.Sprintf("there %s %d %s in the cluster, and an empty prefix means all", verb, h.Count, noun)
+		return fmt.Sprintf("there %s %d %s in the cluster, and an empty prefix matches every name", verb, h.Count, noun)
 	}
-	return fmt.Sprintf("there %s %d %s on names that start with %q", verb, h.Count, noun, h.Prefix)
+	return fmt.Sprintf("there %s %d %s with prefix %q", verb, h.Count, noun, h.Prefix)
 }
 
 func countEnded(e client.Ended) string {
@@ -204,7 +204,7 @@ func (p printer) releasedMany(holds client.Holds, ended client.Ended, done bool)
 	}
 	text := describeHolds(holds)
 	if done {
-		text = fmt.Sprintf("%s of %d holds were ended", countEnded(ended), holds.Count)
+		text = fmt.Sprintf("released %s of %d locks", countEnded(ended), holds.Count)
 	}
 	_, err := fmt.Fprintln(p.w, text)
 	return err

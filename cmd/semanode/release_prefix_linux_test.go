@@ -22,7 +22,7 @@ func TestReleasePrefixAsks(t *testing.T) {
 			ended <- r
 		}()
 		question, err := bufio.NewReader(keyboard).ReadString('?')
-		if err != nil || !strings.Contains(question, `there are 100 holds on names that start with "jobs/"`) {
+		if err != nil || !strings.Contains(question, `there are 100 locks with prefix "jobs/"`) {
 			t.Errorf("%q, %v", question, err)
 		}
 		if _, err := keyboard.WriteString(tc.typed); err != nil {

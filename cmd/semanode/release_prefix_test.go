@@ -83,8 +83,8 @@ func TestReleasePrefixInScripts(t *testing.T) {
 	release := func(more ...string) result {
 		return runHere(t.Context(), strings.NewReader("y\n"), new(output), append([]string{"release", "--endpoints", endpoint}, more...)...)
 	}
-	expectContains(t, release("--force", "--prefix", "jobs/").mustFail(t, exitUsage), `there are 100 holds on names that start with "jobs/"`, "--yes")
-	expectContains(t, release("--force", "--prefix", "").mustFail(t, exitUsage), `100 holds in the cluster, and an empty prefix means all`, "--yes")
+	expectContains(t, release("--force", "--prefix", "jobs/").mustFail(t, exitUsage), `there are 100 locks with prefix "jobs/"`, "--yes")
+	expectContains(t, release("--force", "--prefix", "").mustFail(t, exitUsage), `100 locks in the cluster, and an empty prefix matches every name`, "--yes")
 	expectContains(t, release("--force").mustFail(t, exitUsage), "accepts 1 arg")
 	expectContains(t, release("--prefix", "jobs/").mustFail(t, exitUsage), "--force")
 	expectContains(t, release("--force", "--prefix", "jobs/", "job").mustFail(t, exitUsage), `leave out "job"`)
@@ -94,7 +94,7 @@ func TestReleasePrefixInScripts(t *testing.T) {
 	if want := `{"prefix":"jobs/","holds":100,"ended":0,"atLeast":false,"done":false}` + "\n"; asked.code != exitUsage || asked.stdout != want {
 		t.Errorf("code %d, %s", asked.code, asked.stdout)
 	}
-	if got := release("--force", "--prefix", "jobs/", "--dry-run").mustSucceed(t); got != "there are 100 holds on names that start with \"jobs/\"\n" {
+	if got := release("--force", "--prefix", "jobs/", "--dry-run").mustSucceed(t); got != "there are 100 locks with prefix \"jobs/\"\n" {
 		t.Error(got)
 	}
 	if left := n.remain(); left != 100 {
@@ -103,7 +103,7 @@ func TestReleasePrefixInScripts(t *testing.T) {
 	if got, want := release("--force", "--prefix", "jobs/", "--yes", "-o", "json").mustSucceed(t), `{"prefix":"jobs/","holds":100,"ended":100,"atLeast":false,"done":true}`+"\n"; got != want || n.remain() != 0 {
 		t.Errorf("%d left, %s", n.remain(), got)
 	}
-	if got := release("--force", "--prefix", "jobs/").mustSucceed(t); got != "0 of 0 holds were ended\n" { // no confirmation is needed without holds
+	if got := release("--force", "--prefix", "jobs/").mustSucceed(t); got != "released 0 of 0 locks\n" { // no confirmation is needed without holds
 		t.Error(got)
 	}
 }
@@ -120,7 +120,7 @@ func TestReleasePrefixIsInterrupted(t *testing.T) {
 			}
 		}
 		r := runHere(ctx, strings.NewReader(""), new(output), "release", "--endpoints", endpoint, "--force", "--prefix", "jobs/", "--yes", "-o", format)
-		expectContains(t, r.mustFail(t, exitFailed), "30 of 100 holds were ended", "run it again for the others", "interrupted")
+		expectContains(t, r.mustFail(t, exitFailed), "30 of 100 locks", "run the command again to release the rest", "interrupted")
 		if want := `{"prefix":"jobs/","holds":100,"ended":30,"atLeast":false,"done":false}` + "\n"; format == "json" && r.stdout != want {
 			t.Error(r.stdout)
 		}

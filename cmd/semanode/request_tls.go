@@ -33,7 +33,7 @@ func (t *requestTLS) add(cmd *cobra.Command) {
 func (t *requestTLS) apply(cfg *client.Config) (close func() error, err error) {
 	if t.ca == "" {
 		if t.cert != "" || t.key != "" || t.serverName != "" {
-			return nil, usagef("--tls-cert, --tls-key and --tls-server-name need --tls-ca, by which TLS is spoken")
+			return nil, usagef("--tls-cert, --tls-key and --tls-server-name require --tls-ca, which enables TLS")
 		}
 		return func() error { return nil }, nil
 	}

@@ -23,19 +23,20 @@ func newRootCmd(name string) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "semanode",
 		Short: "A distributed lock service",
-		Long: `Semanode is a distributed lock service. It runs the nodes of a cluster, and it
-is the command line for taking locks, here called semaphores.
+		Long: `Semanode is the server and command-line client of Sema, a distributed lock
+service built on Raft. Sema provides mutexes, counting semaphores and read-write
+locks with fencing tokens. The API calls all of them semaphores.
 
-New here? "semanode demo" shows a cluster that loses its leader. "semanode dev"
-starts a cluster on this machine for you to try the other commands on.
+To get started, run "semanode dev" for a local cluster, or "semanode demo" to
+watch a leader failover.
 
-Most flags can also be set by an environment variable: --rpc-timeout by
-$SEMANODE_RPC_TIMEOUT, and so on. Flags that need a decision each time, such as
+Most flags can also be set with an environment variable, such as
+$SEMANODE_RPC_TIMEOUT for --rpc-timeout. Flags that must be explicit, such as
 --force, cannot. The serve command can also read a config file.
 
-Exit codes: 0 done (for acquire: ACQUIRED), 1 failed, 2 wrong usage, 3 the
-semaphore is held by somebody else, or not held. The lock command exits with the
-code of the command it runs, or with one of its own: see its help.`,
+Exit codes: 0 success, 1 failure, 2 usage error, 3 lock busy, not held or not
+found. "semanode lock" exits with the code of the command that it runs, or with
+one listed in its help.` + docsLink + "docs/cli.md",
 		Version:            thisBuild().Version, // also adds the flag --version
 		SilenceErrors:      true,
 		SilenceUsage:       true,

@@ -19,16 +19,16 @@ func refuseSecret(f *pflag.Flag, value string) error {
 	if what == "" {
 		return nil
 	}
-	want := "leave it out"
+	want := "remove it"
 	switch placeholder, _ := pflag.UnquoteUsage(f); {
 	case f.Name == "token-file":
-		want = "want the FILE that has it, or put it into $" + authTokenEnv
+		want = "pass the name of a FILE that contains it, or set $" + authTokenEnv
 	case placeholder == "FILE":
-		want = "want the FILE that has it"
+		want = "pass the name of a FILE that contains it"
 	case placeholder == "DIR":
-		want = "want a DIR"
+		want = "pass a DIR"
 	}
-	return fmt.Errorf("invalid %s %s: this is %s itself: %s; and make a new one, as others may have seen it", f.Name, secret.Hidden, what, want)
+	return fmt.Errorf("invalid %s %s: the value is %s: %s; replace the secret, because other users may have seen it", f.Name, secret.Hidden, what, want)
 }
 
 // refuseSecretArgs does the same for arguments. Those of the command that lock runs are not checked.
@@ -40,5 +40,5 @@ func refuseSecretArgs(cmd *cobra.Command, args []string) error {
 	if at < 0 {
 		return nil
 	}
-	return usagef("invalid argument %s: this is %s: --token-file or $%s tell who asks; and make a new one, as others may have seen it", secret.Hidden, secret.Find(args[at]), authTokenEnv)
+	return usagef("invalid argument %s: the value is %s: authenticate with --token-file or $%s; replace the secret, because other users may have seen it", secret.Hidden, secret.Find(args[at]), authTokenEnv)
 }

@@ -112,14 +112,14 @@ func TestMisplacedSecretsOnTheCommandLine(t *testing.T) {
 func TestMisplacedTokenIsRefused(t *testing.T) {
 	token := secretsOf(t)["token"]
 	for want, args := range map[string][]string{
-		"want the FILE that has it, or put it into $SEMANODE_AUTH_TOKEN": {"get", "x", "--token-file", token},
-		"invalid tls-key (not shown)":                                    {"get", "x", "--tls-key", token},
-		"invalid endpoints (not shown)":                                  {"get", "x", "--endpoints", token},
-		"invalid owner (not shown)":                                      {"acquire", "x", "--owner", token},
-		"invalid argument (not shown): this is an access token":          {"acquire", token},
-		"invalid argument (not shown)":                                   {"lock", token, "--", "true"},
-		"invalid argument (not shown): this is an":                       {"token", "new", token},
-		"(not shown): this is an access token":                           {"cert", "client", token, "--dir", t.TempDir()},
+		"pass the name of a FILE that contains it, or set $SEMANODE_AUTH_TOKEN": {"get", "x", "--token-file", token},
+		"invalid tls-key (not shown)":                                           {"get", "x", "--tls-key", token},
+		"invalid endpoints (not shown)":                                         {"get", "x", "--endpoints", token},
+		"invalid owner (not shown)":                                             {"acquire", "x", "--owner", token},
+		"invalid argument (not shown): this is an access token":                 {"acquire", token},
+		"invalid argument (not shown)":                                          {"lock", token, "--", "true"},
+		"invalid argument (not shown): this is an":                              {"token", "new", token},
+		"(not shown): this is an access token":                                  {"cert", "client", token, "--dir", t.TempDir()},
 	} {
 		if got := runInProcess(t, nil, args...); got.code != exitUsage || !strings.Contains(got.stderr, want) {
 			t.Errorf("%s: code %d, %s; want %s", args[:len(args)-1], got.code, got.stderr, want)

@@ -16,7 +16,7 @@ import (
 
 // errSelfDeadlock is the error of a command that would wait for a semaphore under which it runs itself:
 // that is released only when the command has ended.
-var errSelfDeadlock = errors.New("it would wait for itself")
+var errSelfDeadlock = errors.New("waiting would deadlock")
 
 // holdsEnv is the variable in which lock tells a command all holds that it runs under, the outermost
 // first. SEMA_NAME, SEMA_TOKEN and SEMA_OWNER tell the innermost only.
@@ -104,11 +104,11 @@ func (h holds) check(ctx context.Context, c *client.Client, name string, terms s
 	case len(standing) == 0:
 		return nil
 	case !fitsBeside(standing, terms):
-		return fmt.Errorf("%q is held by %s for this very command: %w", name, owner, errSelfDeadlock)
+		return fmt.Errorf("%q is held by %s in an enclosing \"semanode lock\": %w", name, owner, errSelfDeadlock)
 	}
 	for _, ticket := range line {
 		if !fitsBeside(standing, ticket.Terms) {
-			return fmt.Errorf("%q is held by %s for this very command, and %s waits in line until that ends: %w", name, owner, ticket.Owner, errSelfDeadlock)
+			return fmt.Errorf("%q is held by %s in an enclosing \"semanode lock\", and %s is queued for its release: %w", name, owner, ticket.Owner, errSelfDeadlock)
 		}
 	}
 	return nil

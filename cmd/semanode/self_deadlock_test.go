@@ -38,7 +38,7 @@ func TestLockWithinItself(t *testing.T) {
 				t.Errorf("exits with %d, want %d: %s%s", got.code, tc.code, got.stdout, got.stderr)
 			}
 			if tc.code == exitSelfDeadlock {
-				expectContains(t, got.stderr, `"`+name+`" is held by a b/c for this very command: it would wait for itself`)
+				expectContains(t, got.stderr, `"`+name+`" is held by a b/c in an enclosing "semanode lock": waiting would deadlock`)
 			}
 		})
 	}

@@ -23,38 +23,27 @@ import (
 	"github.com/semanode/sema/internal/tuning"
 )
 
-const serveHelp = `Serve runs one node of a cluster until it is told to stop.
+const serveHelp = `Serve runs one node of a cluster. When the node is ready, serve prints one line
+to stdout and notifies systemd (Type=notify). Logs go to stderr.
 
-To start a new cluster, give every node the same --peers: all founding nodes
-with their raft addresses. Start them in any order; the cluster begins when all
-of them run. Later starts read the members from disk and may leave --peers out.
+To bootstrap a cluster, start every initial member with the same --peers, in any
+order. The cluster forms once all of them are running. Later starts may omit
+--peers. To add a node, start it with --join. With both flags, a node joins if
+it is not in --peers, or if its disk is empty and the cluster already exists.
+Before you replace a node that lost its disk, run "semanode remove".
 
-To add a node to a cluster that exists, start it with --join instead. It gets a
-vote when it has caught up. A node that has lost its disk comes back in the same
-way, after "semanode remove" has removed the old one.
+Ports that other machines can reach require TLS: --tls-cert and --tls-key for
+clients, and --peer-tls-ca between nodes. To authenticate clients, also set
+--tls-client-ca or --access-file. "semanode cert" creates certificates. The node
+reloads them when they change and on SIGHUP.
 
-With both, all nodes can have the same settings, those that come later, too. One
-that is among --peers founds the cluster, all others join. If the cluster exists
-and the disk is empty, the node joins as well, as soon as the old one is removed.
+Flags override environment variables, which override the --config file; see
+"semanode config --help". Set $OTEL_EXPORTER_OTLP_ENDPOINT to export traces.
 
-Each setting is taken from its flag, or else from its environment variable, or
-else from the --config file, whose keys are these flags. "semanode config check"
-shows where each value comes from; "config example" prints a file to start from.
-
-When the node is ready for clients, it prints one line to stdout and notifies
-systemd (Type=notify). The log goes to stderr; the node goes on if nobody reads
-it.
-
-SIGTERM and SIGINT stop the node. If it leads, it hands leadership over first. A
-second signal stops it at once, which costs the cluster an election but loses
-nothing. If its disk fails or stalls, the node says so and exits with 1: restart
-it, or replace the disk. If it was removed from the cluster, it exits with 4: do
-not start it again.
-
-` + serveTLSHelp + `
-
-With $OTEL_EXPORTER_OTLP_ENDPOINT set, the node sends traces there, for the
-calls that clients trace. OpenTelemetry's other variables work, too.`
+On SIGTERM or SIGINT, the node transfers leadership and exits. A second signal
+stops it immediately, which may cause an election but loses no data. The exit
+code is 1 if the disk fails or stalls (restart the node or replace the disk),
+and 4 if the node was removed from the cluster (do not restart it).` + docsLink + "docs/operations.md"
 
 const serveExample = `  semanode serve --id n1 --data-dir /var/lib/semanode \
     --tls-cert n1.pem --tls-key n1-key.pem --tls-client-ca ca.pem \
@@ -169,7 +158,7 @@ func (s *serveFlags) run(cmd *cobra.Command) error {
 	checkFiles(s.cfg)
 	hangups.reload(s.secure)
 	tuning.ProcessorsByHeap(cmd.Context(), s.processors, func(n int) {
-		s.cfg.Logger.Info("the size of the heap has changed on how many processors the node computes", "processors", n)
+		s.cfg.Logger.Info("adjusted GOMAXPROCS for heap size", "processors", n)
 	})
 	tuning.HeapFloor()
 	limitHeap(cmd.Context(), s.cfg.MaxMemory)
@@ -194,7 +183,7 @@ const ownFiles = 3000
 func checkFiles(cfg cluster.Config) {
 	want := uint64(cmp.Or(cfg.MaxConns, cluster.DefaultMaxConns)) + ownFiles
 	if most, known := openFileLimit(); known && most < want {
-		cfg.Logger.Warn("the process may open few files, connections among them: raise its limit (LimitNOFILE= under systemd, ulimit -Hn in a shell)",
+		cfg.Logger.Warn("open file limit is low; raise it with LimitNOFILE= under systemd or ulimit -Hn in a shell",
 			"limit", most, "recommended", want)
 	}
 }
@@ -261,7 +250,7 @@ func serve(ctx context.Context, cfg cluster.Config, addrs *debugAddrs, out io.Wr
 	case err := <-servers.failed:
 		return errors.Join(err, node.Close())
 	case <-node.Done():
-		return errors.Join(fmt.Errorf("node %s ended: %w", node.ID(), node.Err()), node.Close())
+		return errors.Join(fmt.Errorf("node %s stopped: %w", node.ID(), node.Err()), node.Close())
 	}
 }
 

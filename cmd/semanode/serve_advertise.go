@@ -43,11 +43,11 @@ func advertise(ctx context.Context, cfg *cluster.Config, leaf *x509.Certificate,
 	for _, name := range names {
 		flags += " --host " + quoteStar(name)
 	}
-	mend := fmt.Sprintf("make another with \"semanode cert node %s%s --force\"", cfg.ID, flags)
+	mend := fmt.Sprintf("reissue it with \"semanode cert node %s%s --force\"", cfg.ID, flags)
 	if at := slices.IndexFunc(names, func(name string) bool { return !strings.HasPrefix(name, "*") }); at >= 0 {
-		mend = fmt.Sprintf("give --grpc-advertise %s, or %s", net.JoinHostPort(names[at], port), mend)
+		mend = fmt.Sprintf("set --grpc-advertise %s, or %s", net.JoinHostPort(names[at], port), mend)
 	}
-	return fmt.Sprintf("clients are told to connect to %s, and the certificate (--tls-cert) is not for that: %s", told, mend)
+	return fmt.Sprintf("the certificate (--tls-cert) is not valid for the advertised address %s: %s", told, mend)
 }
 
 // covers reports whether a certificate is valid for a host.

@@ -27,10 +27,10 @@ func TestAdvertise(t *testing.T) {
 		{"n1.example.com", "n1.example.com:7362", "", "", "n1.example.com:7362"}, // rather than 10.0.0.1
 		{"n1.example.com 10.0.0.1", "n1.example.com:7362", "", "", "n1.example.com:7362"},
 		{"10.0.0.1", "n1.example.com:7362", "", "", ""}, // 10.0.0.1
-		{"10.0.0.2", "n1.example.com:7362", "", "connect to n1.example.com:7362, and the certificate", ""},
-		{"n1.example.com", "10.0.0.1:7362", "", "give --grpc-advertise n1.example.com:7362, or make another with \"semanode cert node n1 --host 10.0.0.1 --host n1.example.com --force\"", ""},
+		{"10.0.0.2", "n1.example.com:7362", "", "not valid for the advertised address n1.example.com:7362", ""},
+		{"n1.example.com", "10.0.0.1:7362", "", "set --grpc-advertise n1.example.com:7362, or reissue it with \"semanode cert node n1 --host 10.0.0.1 --host n1.example.com --force\"", ""},
 		{"*.example.com", "10.0.0.1:7362", "", "with \"semanode cert node n1 --host 10.0.0.1 --host '*.example.com' --force\"", ""},
-		{"10.0.0.2", "10.0.0.1:7362", "n1.example.com:7362", "connect to n1.example.com:7362, and the certificate", "n1.example.com:7362"},
+		{"10.0.0.2", "10.0.0.1:7362", "n1.example.com:7362", "not valid for the advertised address n1.example.com:7362", "n1.example.com:7362"},
 	} {
 		pair := ca.Cert(func(r *pki.Request) { r.Hosts = append(strings.Fields(tc.hosts), "node.sema", "localhost") })
 		cfg := cluster.Config{ID: "n1", GRPCAddr: tc.addr, GRPCAdvertise: tc.told}
@@ -66,7 +66,7 @@ func TestCertificateMatchesTheAdvertisedAddress(t *testing.T) {
 		t.Fatal("no command is recommended")
 	}
 	semanode(t, append(strings.Fields(strings.ReplaceAll(command, "'", "")), "--dir", dir)...).mustSucceed(t)
-	if said := check(); strings.Contains(said, "clients are told") {
+	if said := check(); strings.Contains(said, "not valid for the advertised address") {
 		t.Errorf("it still says %s", said)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "n1.pem")); err != nil {

@@ -42,10 +42,10 @@ func TestServeCannotStart(t *testing.T) {
 		{"grpc address in use", nil, []string{"--grpc-addr", taken.Addr().String()}, []string{"grpc address", taken.Addr().String(), "address already in use"}},
 		{"another node's directory", nil, []string{"--id", "n2", "--peers", "n2=127.0.0.1:7001"}, []string{`belongs to node "n1"`, `"n2"`}},
 		{"another cluster's name", nil, []string{"--cluster-name", "other"}, []string{"belongs to the cluster", `"other"`}},
-		{"another cluster's peers", nil, []string{"--peers", peers + ",n2=127.0.0.1:7002"}, []string{"was founded by " + peers, "use another directory"}},
+		{"another cluster's peers", nil, []string{"--peers", peers + ",n2=127.0.0.1:7002"}, []string{"with the initial members " + peers, "use another directory"}},
 		{"something else's directory", func(t *testing.T, dir string) {
 			must(t, os.Remove(filepath.Join(dir, "node.json")))
-		}, nil, []string{"not a node's directory"}},
+		}, nil, []string{"does not belong to a node"}},
 		{"corrupt founding record", damageFiles("node.json", func(data []byte) []byte { return data[:len(data)/2] }), nil, []string{"node.json is damaged"}},
 		{"corrupt snapshot", damageFiles("snapshots/*/state.bin", flip), nil, []string{"snapshot ", "damaged"}},
 		{"short snapshot", damageFiles("snapshots/*/state.bin", func(data []byte) []byte { return data[:len(data)-1] }), nil, []string{"snapshot ", "damaged"}},
@@ -245,7 +245,7 @@ func TestServeWithoutQuorum(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := semanode(t, "status", "--endpoints", c.endpoints())
-	expectContains(t, r.mustFail(t, exitFailed), "no leader: 1 of 2 nodes can be reached", c.grpc[0])
+	expectContains(t, r.mustFail(t, exitFailed), "no leader: 1 of 2 nodes are reachable", c.grpc[0])
 	expectContains(t, r.stdout, "\nn1  ", "\nn2  unreachable")
 	expectContains(t, semanode(t, "get", "a", "--endpoints", c.endpoints(), "--rpc-timeout", "1s").mustFail(t, exitFailed), "no leader", c.grpc[0], c.grpc[1])
 	c.processes[0].signal(syscall.SIGTERM)

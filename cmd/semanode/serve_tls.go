@@ -15,11 +15,6 @@ import (
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
-const serveTLSHelp = `If other machines can connect, both ports need TLS: --tls-cert and --tls-key for
-clients, --peer-tls-ca between nodes. TLS alone lets every client in: with
---tls-client-ca or --access-file it has to say who it is. "semanode cert" makes
-the certificates. They are read again when their files change, and at SIGHUP.`
-
 // serveTLS has the TLS flags of serve, and the files that are watched because of them.
 type serveTLS struct {
 	cert, key, clientCA       string
@@ -63,7 +58,7 @@ func (t *serveTLS) apply(cfg *cluster.Config, logger hclog.Logger) error {
 			cfg.TLS, t.clients = files.Server(), files
 		}
 	case t.clientCA != "":
-		errs = append(errs, usagef("--tls-client-ca needs --tls-cert and --tls-key"))
+		errs = append(errs, usagef("--tls-client-ca requires --tls-cert and --tls-key"))
 	}
 	peer := tlsfiles.Config{Cert: t.peerCert, Key: t.peerKey, CA: t.peerCA, Use: tlsfiles.Node}
 	if peer.Cert == "" && peer.Key == "" {
@@ -75,7 +70,7 @@ func (t *serveTLS) apply(cfg *cluster.Config, logger hclog.Logger) error {
 			cfg.PeerTLS = files.Current
 		}
 	case t.peerCert != "" || t.peerKey != "":
-		errs = append(errs, usagef("--peer-tls-cert and --peer-tls-key need --peer-tls-ca"))
+		errs = append(errs, usagef("--peer-tls-cert and --peer-tls-key require --peer-tls-ca"))
 	}
 	return errors.Join(errs...)
 }

@@ -122,7 +122,7 @@ func (s *settings) set(flags *pflag.FlagSet, f *pflag.Flag, text, place string) 
 		return nil
 	}
 	if hasSecret(f) { // the error contains the value
-		return fmt.Errorf("%s: invalid %s, which is not shown", place, f.Name)
+		return fmt.Errorf("%s: invalid %s (value hidden)", place, f.Name)
 	}
 	if invalid := (*pflag.InvalidValueError)(nil); errors.As(err, &invalid) {
 		err = invalid.Unwrap()

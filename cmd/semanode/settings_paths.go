@@ -43,7 +43,7 @@ func (s *settings) readPath(text string) (string, error) {
 		return beside(path, s.base), nil
 	}
 	if _, statErr := os.Lstat(text); text != "" && statErr == nil {
-		s.note(fmt.Sprintf("there is a file or directory called %q, and that is used: move it if you mean another (%s)", text, cmp.Or(path, "which has to be written otherwise")))
+		s.note(fmt.Sprintf("using the existing file or directory named %q literally: move it if you meant another path (%s)", text, cmp.Or(path, "which needs a different spelling")))
 		return text, nil
 	}
 	if err != nil {
@@ -62,19 +62,19 @@ func (s *settings) expandPath(text string) (string, error) {
 	case unquoted(path) == "":
 		return "", nil
 	case strings.ContainsFunc(path, unicode.IsControl):
-		return "", errors.New("it has a line end or another control character in it")
+		return "", errors.New("the path contains a newline or another control character")
 	case strings.Trim(path, "\"'“”‘’") != path: // they are not removed silently, as a file name may have them
-		return "", errors.New("no shell has taken away the quotes: leave them out")
+		return "", errors.New("the path contains literal quotes: remove them")
 	case strings.Contains(path, "://"):
-		return "", errors.New("it is a URL")
+		return "", errors.New("want a path, not a URL")
 	case secret.IsLogin(path):
-		return "", errors.New("it is an address")
+		return "", errors.New("want a path, not a network address")
 	case strings.ContainsAny(path, "$`"), strings.Contains(path, "{{"), ofUnitFile.MatchString(path):
-		return "", errors.New("no shell has replaced the variable in it: write its value")
+		return "", errors.New("the path contains an unexpanded variable: write its value instead")
 	case filepath.Separator == '/' && strings.Contains(path, `\`):
-		return "", errors.New(`no shell has taken away the \: leave it out, or write / if it is between directories`)
+		return "", errors.New(`the path contains a literal \: remove it, or use / to separate directories`)
 	case strings.Contains(path+"/", "/~/"):
-		return "", errors.New("only at its beginning ~ stands for a home directory")
+		return "", errors.New("~ means the home directory only at the start of a path")
 	case path[0] != '~':
 		return path, nil
 	}
@@ -97,9 +97,9 @@ func (s *settings) home(name string) (string, error) {
 	}
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("~%s is no home directory: %w", name, err)
+		return "", fmt.Errorf("cannot expand ~%s: %w", name, err)
 	case !filepath.IsAbs(who.HomeDir):
-		return "", fmt.Errorf("~%s stands for a home directory, and there is none", name)
+		return "", fmt.Errorf("cannot expand ~%s: the user has no home directory", name)
 	}
 	return who.HomeDir, nil
 }
@@ -127,7 +127,7 @@ func checkLink(path string) error {
 		return nil // it is no link
 	}
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("it is a link to %s, which does not exist", to)
+		return fmt.Errorf("the path is a symbolic link to %s, which does not exist", to)
 	}
 	return nil
 }
@@ -142,5 +142,5 @@ func madeHere(path string) string {
 	if err != nil {
 		return ""
 	}
-	return fmt.Sprintf("%q is a new directory below the working directory: write %s, so that it is found from everywhere", path, whole)
+	return fmt.Sprintf("%q is a new directory relative to the working directory: use the absolute path %s so that it is found from any directory", path, whole)
 }

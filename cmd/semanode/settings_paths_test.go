@@ -37,18 +37,18 @@ func TestPaths(t *testing.T) {
 		{"\t/volume\r\n", "/volume"},
 		{"/with space/x", "/with space/x"},
 		{"/a\nb", "!control character"},
-		{"$HOME/x", "!no shell has replaced"},
-		{"${HOME}/x", "!no shell has replaced"},
-		{"`pwd`/x", "!no shell has replaced"},
-		{"%h/x", "!no shell has replaced"},
-		{"{{ data_dir }}/x", "!no shell has replaced"},
+		{"$HOME/x", "!unexpanded variable"},
+		{"${HOME}/x", "!unexpanded variable"},
+		{"`pwd`/x", "!unexpanded variable"},
+		{"%h/x", "!unexpanded variable"},
+		{"{{ data_dir }}/x", "!unexpanded variable"},
 		{"/100%/x", "/100%/x"},
-		{"/srv/~/x", "!only at its beginning"},
-		{"./~", "!only at its beginning"},
+		{"/srv/~/x", "!only at the start of a path"},
+		{"./~", "!only at the start of a path"},
 		{"/srv/~x", "/srv/~x"},
-		{`\~/x`, "!no shell has taken away"},
-		{`/with\ space`, "!no shell has taken away"},
-		{`C:\semanode`, "!no shell has taken away"},
+		{`\~/x`, "!the path contains a literal"},
+		{`/with\ space`, "!the path contains a literal"},
+		{`C:\semanode`, "!the path contains a literal"},
 		{"file:///volume", "!a URL"},
 	} {
 		p := settings{env: func(name string) string { return map[string]string{"HOME": home}[name] }, base: base}
@@ -105,19 +105,19 @@ func TestPathsAndAddressesOfEverySource(t *testing.T) {
 			}
 		}
 	}
-	expectContains(t, runInProcess(t, env("SEMANODE_DATA_DIR", `"/volume"`), "serve").mustFail(t, exitUsage), `$SEMANODE_DATA_DIR: invalid data-dir "\"/volume\"": no shell has taken away the quotes`)
+	expectContains(t, runInProcess(t, env("SEMANODE_DATA_DIR", `"/volume"`), "serve").mustFail(t, exitUsage), `$SEMANODE_DATA_DIR: invalid data-dir "\"/volume\"": the path contains literal quotes`)
 	link := filepath.Join(home, "link")
 	must(t, os.Symlink("nowhere", link))
 	for args, want := range map[string]string{
-		"serve --data-dir " + link:                    "it is a link to nowhere, which does not exist",
+		"serve --data-dir " + link:                    "symbolic link to nowhere, which does not exist",
 		"serve --data-dir $HOME/x":                    `invalid data-dir "$HOME/x": no shell`,
 		"get a --endpoints https://n1:7362":           "--tls-ca",
-		"get a --endpoints n1":                        `invalid Endpoints[0] "n1": want host:port, with a port from 1 to 65535 (it has no port: n1:PORT)`,
-		`get a --endpoints "n1":1`:                    `is no host`,
-		"serve --peers n1=:7373":                      "others need the host",
+		"get a --endpoints n1":                        `invalid Endpoints[0] "n1": want host:port, with a port from 1 to 65535 (missing port: use n1:PORT)`,
+		`get a --endpoints "n1":1`:                    `invalid host`,
+		"serve --peers n1=:7373":                      "missing host",
 		"snapshot inspect ~nobody-of-this-name/x":     "no home directory",
 		"cert show $HOME/n1.pem":                      "no shell",
-		"serve --raft-addr n1:no-such-port --id n1/2": `want HOST:PORT (this machine knows no port by the name of "no-such-port")`,
+		"serve --raft-addr n1:no-such-port --id n1/2": `want HOST:PORT (unknown port name "no-such-port")`,
 	} {
 		expectContains(t, runInProcess(t, nil, strings.Fields(args)...).mustFail(t, exitUsage), want)
 	}
@@ -133,7 +133,7 @@ func TestANewDirectoryIsRelative(t *testing.T) {
 		}
 		return r.stderr
 	}
-	expectContains(t, check("data"), "/data, so that it is found from everywhere")
+	expectContains(t, check("data"), "/data so that it is found from any directory")
 	must(t, os.Mkdir("data", 0o700))
 	for _, dir := range []string{"data", filepath.Join(t.TempDir(), "data")} {
 		if said := check(dir); strings.Contains(said, "new directory") {

@@ -89,7 +89,7 @@ func (s *settings) readAddresses(f *pflag.Flag, value string, ids bool) (string,
 			continue
 		}
 		if strings.Contains(text, "@") {
-			return "", fmt.Errorf("invalid %s %q: want an address without a user or password before it", f.Name, secret.Hidden+text[strings.LastIndex(text, "@"):])
+			return "", fmt.Errorf("invalid %s %q: want an address without a user name or password", f.Name, secret.Hidden+text[strings.LastIndex(text, "@"):])
 		}
 		addr, err := as(text)
 		switch {
@@ -114,7 +114,7 @@ func (s *settings) checkSecure(flags *pflag.FlagSet) error {
 	if ca := flags.Lookup("tls-ca"); s.secure == "" || ca == nil || ca.Value.String() != "" {
 		return nil
 	}
-	return fmt.Errorf("invalid endpoints %q: it asks for TLS, which is spoken with --tls-ca only", clip(s.secure))
+	return fmt.Errorf("invalid endpoints %q: this scheme requires TLS: set --tls-ca", clip(s.secure))
 }
 
 // explain adds the reason to a fault of an address.

@@ -21,14 +21,14 @@ func newSnapshotCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "snapshot",
 		Short: "Back up and restore a cluster",
-		Long: `Snapshot backs up a running cluster, checks backups, and makes a new cluster
-from one. docs/backup.md says what a restore means for those who hold a
-semaphore, and what to do when a majority of the nodes is lost.`,
+		Long: `Snapshot backs up a running cluster, verifies backups, and restores a backup to
+a new cluster. The documentation explains how a restore affects lock holders and
+how to recover from the loss of a quorum.` + docsLink + "docs/backup.md",
 		Example: `  semanode snapshot save sema.backup
   semanode snapshot inspect sema.backup --holds`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return usagef("snapshot needs a command: save, inspect or restore")
+			return usagef("snapshot requires a subcommand: save, inspect or restore")
 		},
 	}
 	addTo(cmd, "", newSnapshotSaveCmd(), newSnapshotInspectCmd(), newSnapshotRestoreCmd())
@@ -139,7 +139,7 @@ func (p printer) backup(b backupJSON) error {
 	for _, m := range b.Members {
 		role := ""
 		if !m.Voter {
-			role = " (no voter)"
+			role = " (non-voter)"
 		}
 		t.row("member:", printable(m.ID)+"="+printable(m.RaftAddr)+role)
 	}

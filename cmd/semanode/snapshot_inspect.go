@@ -19,8 +19,8 @@ func newSnapshotInspectCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect FILE",
 		Short: "Verify a backup and show its contents",
-		Long: `Inspect reads and checks a whole backup, as a restore does, and shows what is in
-it. It needs as much memory as a node with the same holds.`,
+		Long: `Inspect verifies an entire backup, as a restore does, and prints a summary. It
+needs as much memory as a node that stores the same locks.` + docsLink + "docs/backup.md",
 		Example: `  semanode snapshot inspect sema.backup
   semanode snapshot inspect sema.backup --holds -o json | jq '.semaphores[].name'`,
 		Args: cobra.ExactArgs(1),

@@ -10,24 +10,22 @@ import (
 	"github.com/semanode/sema/cluster"
 )
 
-const restoreHelp = `Restore fills the empty data directory of one node of a new cluster from a
-backup. Run it for each node, with the same FILE and the same flags except --id
-and --data-dir. Then start all of them with serve.
+const restoreHelp = `Restore initializes the empty data directory of one node of a new cluster from a
+backup. Run it for each node with the same FILE and flags, changing only --id
+and --data-dir, and then start the nodes with serve. Run it as the user that
+runs serve, because only the owner can read the files.
 
-First stop the old cluster. Then wait for the longest timeout in use, or make
-sure that every write is checked against its token: the new cluster does not
-know who acquired something after the backup was taken.
+Stop the old cluster first. Then wait for the longest TTL in use, unless every
+write is checked against its fencing token: the new cluster has no record of
+locks that were acquired after the backup.
 
-The new cluster has an identity of its own, so old nodes cannot talk to it, even
-at the same addresses. Holds are kept, each with the time that it had left. New
-tokens are far above all old ones.
+The new cluster has a new ID, so old nodes cannot communicate with it, even at
+the same addresses. Restored locks keep their remaining TTL. New tokens are far
+higher than all old ones.
 
-Have you restored before? Then tokens can repeat, unless the backup was taken
-from the cluster that you restored last. For any other backup, pass a
---generation above that of every restore before. Each restore prints its
-generation.
-
-Run it as the user that serve runs as: only the owner can read the files.`
+Each restore prints its generation. If you have restored before and this backup
+is not from the most recently restored cluster, pass a --generation higher than
+every earlier one. Otherwise tokens can repeat.` + docsLink + "docs/backup.md"
 
 func newSnapshotRestoreCmd() *cobra.Command {
 	cmd := &cobra.Command{
@@ -69,7 +67,7 @@ func newSnapshotRestoreCmd() *cobra.Command {
 		defer f.Close() // cannot lose data: the file was only read
 		restored, err := cluster.Restore(cmd.Context(), cfg, f)
 		if err != nil {
-			return fmt.Errorf("%s was not restored: %w", args[0], err)
+			return fmt.Errorf("cannot restore %s: %w", args[0], err)
 		}
 		return printer{w: cmd.OutOrStdout(), json: output.value == "json"}.restored(cfg, restored)
 	}
@@ -78,9 +76,9 @@ func newSnapshotRestoreCmd() *cobra.Command {
 
 // askGeneration is a question that only the operator can answer.
 const askGeneration = `
-Was anything else restored before? Then this is right only if the backup is from
-the cluster that was restored last. If it is not, tokens repeat: do not start
-this, and restore with --generation above the highest that any restore had.
+If you have restored before, this generation is safe only if the backup is from
+the most recently restored cluster. Otherwise tokens will repeat: do not start
+this node, and restore again with a --generation higher than every earlier one.
 `
 
 // restored prints the result of a restore.
@@ -100,16 +98,16 @@ func (p printer) restored(cfg cluster.RestoreConfig, r cluster.Restored) error {
 	}
 	t := p.table()
 	t.row("node:", r.Founding.NodeID+" in "+cfg.DataDir)
-	t.row("cluster:", r.Founding.ClusterID+", the same for each of its nodes until they have met")
+	t.row("cluster:", r.Founding.ClusterID+", the same on every node until the nodes first connect")
 	if r.Founding.ClusterName != "" {
-		t.row("name:", printable(r.Founding.ClusterName)+", to be given to serve as --cluster-name")
+		t.row("name:", printable(r.Founding.ClusterName)+"; pass it to serve as --cluster-name")
 	}
 	holds := strconv.Itoa(r.Holds)
 	if cfg.DropHolds || len(cfg.DropPrefixes) > 0 {
-		holds += fmt.Sprintf(", %d were left out", r.Dropped)
+		holds += fmt.Sprintf(", %d dropped", r.Dropped)
 	}
 	t.row("holds:", holds)
-	t.row("generation:", fmt.Sprintf("%d, tokens from %s; write it down", r.Generation, first))
+	t.row("generation:", fmt.Sprintf("%d, tokens from %s; record it for future restores", r.Generation, first))
 	if err := t.Flush(); err != nil || cfg.Generation != 0 {
 		return err
 	}

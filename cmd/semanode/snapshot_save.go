@@ -21,14 +21,15 @@ func newSnapshotSaveCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Back up a running cluster",
-		Long: `Save writes a backup to FILE, readable by you only, or to stdout for "-". It is
-a consistent view of one moment, with everything that was acknowledged before.
-FILE appears only when it is complete and its checksum is right.
+		Long: `Save writes a backup to FILE, or to stdout if FILE is "-". The backup is a
+consistent snapshot that includes every change acknowledged before it started.
+FILE is readable only by you, and appears only after the backup is complete and
+its checksum is verified.
 
-With --data-dir the backup is taken from the directory of a stopped node. That
-is for when a majority is lost. If several nodes are left, back up each, and
-restore the backup with the highest term or, between equal terms, the highest
-index: "semanode snapshot inspect" shows both.`,
+If the cluster has lost its quorum, use --data-dir to back up a stopped node. If
+several nodes remain, back up each one. Restore the backup with the highest term
+or, if the terms are equal, the highest index. "semanode snapshot inspect" shows
+both.` + docsLink + "docs/backup.md",
 		Example: `  semanode snapshot save sema.backup
   semanode snapshot save - | gpg -e -r ops > sema.backup.gpg
   semanode snapshot save sema.backup --data-dir /var/lib/semanode`,
@@ -42,7 +43,7 @@ index: "semanode snapshot inspect" shows both.`,
 	cmd.Flags().Lookup("rpc-timeout").Usage = "how long to wait for the backup to start"
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if s.dir != "" && (s.stale || settingsOf(cmd).place("endpoints") == fromFlag) {
-			return usagef("--data-dir asks nobody: leave out --stale and --endpoints")
+			return usagef("--data-dir cannot be combined with --stale or --endpoints")
 		}
 		return s.save(cmd, args[0])
 	}
@@ -137,7 +138,7 @@ func verified(to io.Writer, write func(io.Writer) error) (backup.Summary, error)
 // no file is left behind.
 func intoFile(path string, force bool, write func(io.Writer) (backup.Summary, error)) (summary backup.Summary, err error) {
 	if _, err := os.Lstat(path); err == nil && !force {
-		return summary, usagef("%s is there already: choose another name, or replace it with --force", path)
+		return summary, usagef("%s already exists: choose another name, or use --force to overwrite it", path)
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return summary, err
 	}
@@ -166,7 +167,7 @@ func publish(temporary, path string, force bool) error {
 	if !force {
 		err := os.Link(temporary, path)
 		if errors.Is(err, fs.ErrExist) {
-			return usagef("%s has come to be meanwhile: choose another name, or replace it with --force", path)
+			return usagef("%s already exists (created during the backup): choose another name, or use --force to overwrite it", path)
 		}
 		linked = err == nil // not every file system has links
 	}

@@ -49,7 +49,7 @@ func TestSnapshot(t *testing.T) {
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatalf("%v, %v", info, err)
 	}
-	expectContains(t, semanode(t, save...).mustFail(t, exitUsage), file+" is there already", "--force")
+	expectContains(t, semanode(t, save...).mustFail(t, exitUsage), file+" already exists", "--force")
 	semanode(t, append(save, "--force")...).mustSucceed(t)
 	onlyFile(t, file)
 
@@ -70,7 +70,7 @@ func TestSnapshot(t *testing.T) {
 
 	dir := t.TempDir()
 	part := []string{"snapshot", "restore", file, "--id", "n1", "--peers", c.peers(), "--drop-prefix", "jo", "--drop-prefix", "x,"}
-	expectContains(t, semanode(t, append(part, "--data-dir", filepath.Join(dir, "text"))...).mustSucceed(t), "1, 1 were left out")
+	expectContains(t, semanode(t, append(part, "--data-dir", filepath.Join(dir, "text"))...).mustSucceed(t), "1, 1 dropped")
 	expectContains(t, semanode(t, append(part, "--data-dir", filepath.Join(dir, "json"), "-o", "json")...).mustSucceed(t), `"holds":1,"dropped":1,`)
 
 	fresh := c.restore(file)
@@ -164,12 +164,12 @@ func TestSnapshotRefused(t *testing.T) {
 		name, want string
 		data       []byte
 	}{
-		{"empty", "something else, or empty", nil},
-		{"cut", "ends too early", data[:len(data)-7]},
+		{"empty", "empty or not a Sema backup", nil},
+		{"cut", "unexpected end of file", data[:len(data)-7]},
 		{"flipped", "", flipped},
-		{"longer", "goes on after its end", append(bytes.Clone(data), 'x')},
+		{"longer", "unexpected data after the checksum", append(bytes.Clone(data), 'x')},
 		{"next version", "format version 9", next},
-		{"something else", "something else, or empty", []byte("#!/bin/sh\nexit 0\n")},
+		{"something else", "empty or not a Sema backup", []byte("#!/bin/sh\nexit 0\n")},
 	} {
 		path := filepath.Join(dir, strings.ReplaceAll(tc.name, " ", "-"))
 		if err := os.WriteFile(path, tc.data, 0o600); err != nil {
@@ -218,7 +218,7 @@ func TestSnapshotBreaksOff(t *testing.T) {
 			expectContains(t, p.result().mustFail(t, exitFailed), "interrupted")
 		} else {
 			stops.cut()
-			expectContains(t, p.result().mustFail(t, exitFailed), "the backup broke off after", "take it again")
+			expectContains(t, p.result().mustFail(t, exitFailed), "backup incomplete after", "try again")
 		}
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 			t.Errorf("%s: left are %v, %v", how, left, err)

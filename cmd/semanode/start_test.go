@@ -96,10 +96,10 @@ func TestTheFirstNodeWaits(t *testing.T) {
 	c.start(0)
 	t.Parallel() // other tests run until it has waited long enough to say so
 	first := c.processes[0]
-	first.waitForStderr("not part of the cluster yet")
-	expectContains(t, first.stderr.String(), "the node at "+c.raft[1]+" does not answer", "founded by all of its members together", c.peers())
+	first.waitForStderr("waiting to join the cluster")
+	expectContains(t, first.stderr.String(), "the node at "+c.raft[1]+" is unreachable", "bootstrapping requires all initial members", c.peers())
 	c.start(1)
-	first.waitForStderr("the node at " + c.raft[2] + " does not answer")
+	first.waitForStderr("the node at " + c.raft[2] + " is unreachable")
 	if text := first.stderr.String(); strings.Contains(text, "[ERROR]") || strings.Contains(text, "starting election") {
 		t.Errorf("it logs\n%s", text)
 	}

@@ -15,31 +15,25 @@ func newStatusCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the state of each node",
-		Long: `Status prints every node of the cluster: whether it leads, follows or is
-unreachable, and how far its log is committed and applied. All of it is as the
-first node that answers sees it.
+		Long: `Status prints each node's Raft state and its committed and applied index, as
+seen by the first node that responds. It exits with 1 if there is no leader.
 
-MEMORY and WAITING are how much is used of what the node has for holds, and for
-calls that wait in line there. The node with the least memory decides how much
-the cluster holds. DISK is what is free, or "full". ERROR is why a node cannot be
-reached, in a few words: --output json has all of them.
+  MEMORY   share of the node's memory for locks that is in use; the node with
+           the least memory limits the whole cluster
+  WAITING  share of the node's capacity for waiting requests that is in use
+  DISK     free disk space, or "full"
+  ERROR    why the node is unreachable; --output json has the full error
+  ACCESS   shown with a warning if access control differs between nodes: the
+           start of the access file's SHA-256, "certificate" (any client
+           certificate has full access), "open" or "none" (serves no clients)
 
-It warns if some nodes ask clients for less than others do, or have another access
-file. Then ACCESS is how the SHA-256 of the file begins, "certificate" if whoever
-has one may do everything, "open" if everybody may, and "none" if the node serves
-no clients.
+--data-dir queries the local node through its data directory. It requires write
+access to the directory, but no address or credentials. --endpoints and
+$SEMANODE_ENDPOINTS override $SEMANODE_DATA_DIR. If only that variable is set
+and no node is running there, status uses the default endpoint.
 
-It exits with 0 if there is a leader, and with 1 if there is none.
-
-With --data-dir it asks the node that runs in that directory, on this machine or
-in this container. That needs no address, no certificate and no token, only the
-right to write to the directory. --endpoints and $SEMANODE_ENDPOINTS count more
-than $SEMANODE_DATA_DIR does. If only that is set, and no node runs there, the
-default endpoint is asked.
-
---ready is for health checks: the exit code is 1 also if that node should not be
-sent calls now, and the reason is the last line. $SEMANODE_ENDPOINTS does not
-count then, as other nodes would answer for this one.`,
+For health checks, add --ready: status then also exits with 1, and prints the
+reason last, if the local node is not ready. It ignores $SEMANODE_ENDPOINTS.` + docsLink + "docs/operations.md",
 		Example: `  semanode status
   semanode status --data-dir /var/lib/semanode --ready
   semanode status -o json | jq -r '.nodes[] | select(.leader).id'`,
@@ -64,9 +58,9 @@ func (s *statusCmd) run(cmd *cobra.Command) error {
 	own, endpoints := settings.place("data-dir"), settings.place("endpoints")
 	switch {
 	case own == fromFlag && endpoints == fromFlag:
-		return usagef("--data-dir and --endpoints both say whom to ask: name one")
+		return usagef("--data-dir and --endpoints cannot be combined")
 	case s.ready && (endpoints == fromFlag || s.dataDir == ""):
-		return usagef("--ready is about the node in --data-dir: name that, and no --endpoints")
+		return usagef("--ready checks the local node: it requires --data-dir and cannot be combined with --endpoints")
 	case s.dataDir != "" && (own == fromFlag || endpoints == fromDefault || s.ready):
 		err := s.askOwn(cmd)
 		// The variable may be meant for a node that does not run now, as in a container with "semanode dev".
@@ -114,7 +108,7 @@ func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, asked s
 		}
 	}
 	if leaderOf(st) == nil {
-		return fmt.Errorf("no leader: %d of %d nodes can be reached; asked %s", reachable(st), len(st.Nodes), asked)
+		return fmt.Errorf("no leader: %d of %d nodes are reachable; queried %s", reachable(st), len(st.Nodes), asked)
 	}
 	return nil
 }

@@ -124,7 +124,7 @@ func dashHint(word string) string {
 	if name == word || name == "" {
 		return ""
 	}
-	return fmt.Sprintf("%q begins with a dash that is no hyphen: write --%s", clip(word), clip(name))
+	return fmt.Sprintf("%q starts with a typographic dash instead of hyphens: write --%s", clip(word), clip(name))
 }
 
 // similarCommands returns the commands below cmd that were probably meant by a word.

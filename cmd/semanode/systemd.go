@@ -10,8 +10,8 @@ import (
 
 // The states that a service manager is told, see sd_notify(3).
 const (
-	systemdReady    = "READY=1\nSTATUS=has caught up with the leader and serves"
-	systemdStopping = "STOPPING=1\nSTATUS=handing over and stopping"
+	systemdReady    = "READY=1\nSTATUS=caught up with the leader and serving requests"
+	systemdStopping = "STOPPING=1\nSTATUS=shutting down"
 )
 
 // notifySystemd sends a state to the service manager that started this process, if it set
@@ -23,7 +23,7 @@ func notifySystemd(log hclog.Logger, state string) {
 		return
 	}
 	if err := sendDatagram(path, state); err != nil {
-		log.Error("the service manager cannot be told how far this node is", "socket", path, "error", err)
+		log.Error("cannot notify the service manager", "socket", path, "error", err)
 	}
 }
 

@@ -83,7 +83,7 @@ func TestServeCannotNotify(t *testing.T) {
 	p := startEnv(t, []string{"NOTIFY_SOCKET=/nowhere/notify"}, "serve", "--id", "n1", "--data-dir", t.TempDir(), "--peers", "n1="+addr,
 		"--raft-addr", addr, "--grpc-addr", "127.0.0.1:0", "--log-level", "error")
 	p.waitForStdout("is ready")
-	p.waitForStderr("the service manager cannot be told")
+	p.waitForStderr("cannot notify the service manager")
 	p.signal(syscall.SIGTERM)
 	if r := p.result(); r.code != exitDone {
 		t.Errorf("ended with %+v", r)

@@ -58,13 +58,13 @@ func (t *termsFlags) validate() error {
 	case t.permits < 1 || t.permits > sema.MaxPermits:
 		permits = invalid("permits", t.permits, "1 to %d", sema.MaxPermits)
 	case t.shared && t.flags.Changed("permits"):
-		permits = invalid("permits", t.permits, "none with --shared, which lets in any number")
+		permits = invalid("permits", t.permits, "no --permits with --shared, which allows any number of holders")
 	}
 	switch {
 	case t.weight < 1 || t.weight > sema.MaxPermits:
 		weight = invalid("weight", t.weight, "1 to %d", sema.MaxPermits)
 	case !t.shared && t.weight > t.permits && permits == nil:
-		weight = invalid("weight", t.weight, "no more than there are, and --permits says %d", t.permits)
+		weight = invalid("weight", t.weight, "at most --permits, which is %d", t.permits)
 	}
 	if t.atLeast < 0 || t.atLeast > sema.MaxTimeout {
 		atLeast = invalid("at-least", t.atLeast, "0s to 168h")
@@ -108,7 +108,7 @@ func heldBy(info sema.Info) string {
 	s := info.Sharing()
 	switch {
 	case s.Finished:
-		return fmt.Sprintf("%q was released by %s, and is kept until %s", info.Name, info.Owner, stamp(info.ExpiresAt))
+		return fmt.Sprintf("%q was released by %s, but its minimum hold time lasts until %s", info.Name, info.Owner, stamp(info.ExpiresAt))
 	case s.Holders > 1:
 		return fmt.Sprintf("%q is held by %s since %s, and by %d more", info.Name, info.Owner, stamp(info.CreatedAt), s.Holders-1)
 	}

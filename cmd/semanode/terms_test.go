@@ -70,7 +70,7 @@ func testPermits(t *testing.T, _ *locks, sh shell) {
 	expectContains(t, semanode(t, "snapshot", "inspect", file, "--holds", "-o", "json").mustSucceed(t), `"holders":[{"owner":"ann",`, `{"owner":"bob",`, `"weight":2,"permits":4,"slots":[1,2],`)
 
 	which := sh.run("release", "gpu", "--force").mustFail(t, exitOtherwise)
-	expectContains(t, which, `2 hold "gpu": say with --token which to end; `+first+" (ann, 1 of 4 permits, slot 0, until 20", "; "+second+" (bob, ")
+	expectContains(t, which, `2 clients hold "gpu": use --token to choose which one to release; `+first+" (ann, 1 of 4 permits, slot 0, until 20", "; "+second+" (bob, ")
 	sh.run("release", "gpu", "--force", "--token", second).mustSucceed(t)
 	sh.run("release", "gpu", "--force").mustSucceed(t)
 }
@@ -94,7 +94,7 @@ func testLockEnvironment(t *testing.T, l *locks, _ shell) {
 func testAtLeast(t *testing.T, l *locks, sh shell) {
 	once := []string{"--wait", "0", "--at-least", "1h", "--owner", "first"}
 	l.lock("report", once, "echo ran").want(exitDone, "ran\n")
-	l.lock("report", once, "echo ran").want(exitNotAcquired, "", `not acquired: "report" was released by first, and is kept until `)
+	l.lock("report", once, "echo ran").want(exitNotAcquired, "", `not acquired: "report" was released by first but stays locked until `)
 	l.lock("report", append(once, "--quiet"), "echo ran").want(exitNotAcquired, "")
 	expectContains(t, sh.run("get", "report").mustSucceed(t), "finished, kept until 20")
 	expectContains(t, sh.run("list", "report").mustSucceed(t), "finished, kept until 20")
@@ -107,14 +107,14 @@ func testSharedWithinItself(t *testing.T, l *locks, _ shell) {
 	self := `S="` + os.Args[0] + `"; export S ` + asSemanode + ` SEMANODE_ENDPOINTS="` + l.endpoints + `"; `
 	nested := func(flags string) string { return self + `"$S" lock nested ` + flags + ` -- echo ran </dev/stdin` }
 	l.lock("nested", []string{"--shared"}, nested("--shared")).want(exitDone, "ran\n")
-	l.lock("nested", []string{"--permits", "2"}, nested("--permits 2 --weight 2")).want(exitSelfDeadlock, "", "it would wait for itself")
+	l.lock("nested", []string{"--permits", "2"}, nested("--permits 2 --weight 2")).want(exitSelfDeadlock, "", "waiting would deadlock")
 
 	reader := l.lock("nested", []string{"--shared", "--owner", "reader"}, waitForFile+nested("--shared"))
 	reader.waitForStdout("ready")
 	writer := l.lock("nested", []string{"--owner", "writer", "--quiet"}, "true")
 	l.waiting("nested", 1)
 	reader.createFile()
-	reader.want(exitSelfDeadlock, "ready\n", `"nested" is held by reader for this very command, and writer waits in line until that ends: it would wait for itself`)
+	reader.want(exitSelfDeadlock, "ready\n", `"nested" is held by reader in an enclosing "semanode lock", and writer is queued for its release: waiting would deadlock`)
 	writer.want(exitDone, "")
 }
 

@@ -48,7 +48,7 @@ func (s *tlsCluster) tlsFlags() []string {
 // use. A node may have noticed the change by itself.
 func (s *tlsCluster) renew(files *tlsfiles.Files, change func()) {
 	s.t.Helper()
-	used := func(p *process) int { return strings.Count(p.stderr.String(), "using a certificate") }
+	used := func(p *process) int { return strings.Count(p.stderr.String(), "loaded certificate") }
 	var before []int
 	for _, p := range s.processes {
 		before = append(before, used(p))
@@ -118,7 +118,7 @@ func TestRotation(t *testing.T) {
 	// Certificates of the first authority are refused now.
 	r := semanode(t, "get", "a", "--endpoints", s.endpoints(), "--rpc-timeout", "2s", "--tls-ca", s.path("ca.pem"),
 		"--tls-cert", filepath.Join(before, "client.pem"), "--tls-key", filepath.Join(before, "client-key.pem"))
-	expectContains(t, r.mustFail(t, exitFailed), "the node does not know the authority of --tls-cert")
+	expectContains(t, r.mustFail(t, exitFailed), "the node does not trust the CA that signed --tls-cert")
 }
 
 // issue creates new certificates for the nodes and the client, by the authority in dir.
@@ -204,10 +204,10 @@ func TestCommandsOverTLS(t *testing.T) {
 		flags []string
 		want  string
 	}{
-		{nil, "does the node expect TLS? Give --tls-ca"},
-		{[]string{"--tls-ca", s.path("ca.pem")}, "the node wants a client's certificate"},
-		{[]string{"--tls-ca", filepath.Join(other, "ca.pem")}, "of another authority than --tls-ca has"},
-		{append(s.tlsFlags(), "--tls-server-name", "n1.example.com"), "give --tls-server-name node.sema"},
+		{nil, "if it requires TLS, set --tls-ca"},
+		{[]string{"--tls-ca", s.path("ca.pem")}, "the node requires a client certificate"},
+		{[]string{"--tls-ca", filepath.Join(other, "ca.pem")}, "not signed by a CA in --tls-ca"},
+		{append(s.tlsFlags(), "--tls-server-name", "n1.example.com"), "set --tls-server-name node.sema"},
 	} {
 		args := append([]string{"get", "a", "--rpc-timeout", "4s", "--endpoints", s.endpoints()}, tc.flags...)
 		asking[tc.want] = start(t, args...)
@@ -226,8 +226,8 @@ func TestTLSToPlainText(t *testing.T) {
 	overTLS := start(t, "get", "a", "--rpc-timeout", "5s", "--endpoints", c.endpoints(), "--tls-ca", filepath.Join(dir, "ca.pem"))
 	otherPort := start(t, "get", "a", "--rpc-timeout", "5s", "--endpoints", c.raft[0])
 	t.Parallel() // other tests run while these two try
-	expectContains(t, overTLS.result().mustFail(t, exitFailed), "the node does not speak TLS: leave out --tls-ca")
-	expectContains(t, otherPort.result().mustFail(t, exitFailed), "is this its port for other nodes?")
+	expectContains(t, overTLS.result().mustFail(t, exitFailed), "the node does not use TLS: remove --tls-ca")
+	expectContains(t, otherPort.result().mustFail(t, exitFailed), "check that this is not its Raft port")
 }
 
 // A container makes its certificates at each start, and keeps those that are there.
@@ -255,7 +255,7 @@ func TestCertKeepsWhatIsThere(t *testing.T) {
 	runInProcess(t, nil, short...).mustSucceed(t)
 	ending := contents(t, dir)["n1.pem"]
 	must(t, os.Rename(ca, ca+"-elsewhere"))
-	expectContains(t, runInProcess(t, nil, node...).stderr, "n1.pem ends at ", "cannot be renewed here")
+	expectContains(t, runInProcess(t, nil, node...).stderr, "n1.pem ends at ", "cannot be renewed without the CA")
 	if contents(t, dir)["n1.pem"] != ending || ending == before[1]["n1.pem"] {
 		t.Error("--force does not renew, or --keep does without the authority")
 	}
@@ -270,11 +270,11 @@ func TestCertKeepsWhatIsThere(t *testing.T) {
 	expectContains(t, runInProcess(t, nil, "cert", "show", filepath.Join(dir, "n1.pem")).mustSucceed(t), "n1, localhost, 10.0.0.1")
 
 	runInProcess(t, nil, append(authority, "--force")...).mustSucceed(t)
-	expectContains(t, runInProcess(t, nil, node...).mustFail(t, exitUsage), "n1.pem is of another authority than ", "--force replaces it")
+	expectContains(t, runInProcess(t, nil, node...).mustFail(t, exitUsage), "n1.pem was not issued by the CA in ", "use --force to overwrite it")
 	must(t, os.Remove(filepath.Join(dir, "n1-key.pem")))
-	expectContains(t, runInProcess(t, nil, node...).mustFail(t, exitUsage), "n1.pem exists: --force replaces it")
+	expectContains(t, runInProcess(t, nil, node...).mustFail(t, exitUsage), "n1.pem already exists: use --force to overwrite it")
 	without := slices.DeleteFunc(slices.Clone(node), func(arg string) bool { return arg == "--keep" })
-	expectContains(t, runInProcess(t, nil, without...).mustFail(t, exitUsage), "ca.pem exists, and is another authority than ")
+	expectContains(t, runInProcess(t, nil, without...).mustFail(t, exitUsage), "ca.pem already exists and differs from the CA in ")
 }
 
 // TestCert creates certificates and prints them.
@@ -282,7 +282,7 @@ func TestCert(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "made", "by cert")
 	in := func(args ...string) []string { return append(append([]string{"cert"}, args...), "--dir", dir) }
-	expectContains(t, semanode(t, in("node", "n1")...).mustFail(t, exitFailed), "semanode cert ca makes one", "ca.pem")
+	expectContains(t, semanode(t, in("node", "n1")...).mustFail(t, exitFailed), `create one with "semanode cert ca"`, "ca.pem")
 	expectContains(t, semanode(t, in("ca")...).mustSucceed(t), "ca.pem", "ca-key.pem")
 	semanode(t, in("node", "n1", "--host", "10.0.0.1,n1.example.com")...).mustSucceed(t)
 	semanode(t, in("client", "nightly@host")...).mustSucceed(t)
@@ -302,10 +302,10 @@ func TestCert(t *testing.T) {
 
 	before := contents(t, dir)
 	for _, args := range [][]string{in("ca"), in("node", "n1"), in("client", "n1")} {
-		expectContains(t, semanode(t, args...).mustFail(t, exitUsage), "exists: --force replaces it")
+		expectContains(t, semanode(t, args...).mustFail(t, exitUsage), "already exists: use --force to overwrite it")
 	}
 	for what, args := range map[string][]string{
-		"no -key at the end": in("client", "ca-key", "--force"), // its key would replace that of the authority
+		"not ending in -key": in("client", "ca-key", "--force"), // its key would replace that of the authority
 		"a DNS name":         in("node", "n2", "--host", "https://n2/a"),
 	} {
 		expectContains(t, semanode(t, args...).mustFail(t, exitUsage), what)
@@ -316,6 +316,6 @@ func TestCert(t *testing.T) {
 	unchanged(t, before, contents(t, dir))
 	semanode(t, in("node", "n1", "--force")...).mustSucceed(t)
 	semanode(t, in("node", "n2", "--host", "*.example.com,::1", "--validity", "10m")...).mustSucceed(t)
-	expectContains(t, semanode(t, in("client", "long", "--validity", "200000h")...).stderr, "only, as its authority is")
-	expectContains(t, semanode(t, "cert", "show", filepath.Join(dir, "n1-key.pem")).mustFail(t, exitFailed), "no certificate in PEM")
+	expectContains(t, semanode(t, in("client", "long", "--validity", "200000h")...).stderr, "when its CA expires")
+	expectContains(t, semanode(t, "cert", "show", filepath.Join(dir, "n1-key.pem")).mustFail(t, exitFailed), "no PEM certificate found")
 }

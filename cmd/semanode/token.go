@@ -16,7 +16,7 @@ func newTokenCmd() *cobra.Command {
 		Short: "Create access tokens",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("token needs a command: new")
+			return usagef("token requires a subcommand: new")
 		},
 	}
 	cmd.AddCommand(newTokenNewCmd())
@@ -27,12 +27,12 @@ func newTokenNewCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "new NAME",
 		Short: "Create an access token for an identity",
-		Long: `New makes a random access token and writes it to the FILE of --out, which only
-you can read, or else prints it to stdout. It is stored nowhere else. To stderr
-it prints the token's hash, which belongs in the access file.
+		Long: `Generate a random access token and write it to the --out file, which only you
+can read, or to stdout. The token is not stored anywhere else. Its hash is
+printed to stderr; add the hash to the access file.
 
-To replace a token, add the new hash to the access file beside the old one,
-switch the client to the new token, and then remove the old hash.`,
+To rotate a token, add the new hash to the access file, switch the client to the
+new token, and then remove the old hash.` + docsLink + "docs/security.md#access-control",
 		Example: `  semanode token new billing --out billing.token
   semanode acquire printer --token-file billing.token`,
 		Args:                  cobra.ExactArgs(1),
@@ -51,9 +51,9 @@ switch the client to the new token, and then remove the old hash.`,
 		if err := writeToken(cmd, token, *out, *force); err != nil {
 			return err
 		}
-		said := fmt.Sprintf("In the access file:\n\nidentities:\n  - name: %q\n    tokens: [%q]\n", args[0], token.Hash())
+		said := fmt.Sprintf("Add this to the access file:\n\nidentities:\n  - name: %q\n    tokens: [%q]\n", args[0], token.Hash())
 		if *out != "" {
-			said += fmt.Sprintf("\nThe token is in %s. Give it to clients: --token-file %s\n", *out, shellquote.Quote(*out))
+			said += fmt.Sprintf("\nThe token is in %s. Clients use it with --token-file %s\n", *out, shellquote.Quote(*out))
 		}
 		_, err := fmt.Fprint(cmd.ErrOrStderr(), said)
 		return err
@@ -79,7 +79,7 @@ func writeToken(cmd *cobra.Command, token access.Token, out string, force bool) 
 		if to, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", file.Fd())); err == nil {
 			path = shellquote.Quote(to)
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "semanode: others can read the file with the token: chmod 600 %s; --out makes one that they cannot\n\n", path)
+		fmt.Fprintf(cmd.ErrOrStderr(), "semanode: other users can read the token file: run chmod 600 %s, or use --out to create a private file\n\n", path)
 	}
 	return nil
 }

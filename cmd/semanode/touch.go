@@ -13,10 +13,11 @@ func newTouchCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "touch NAME --token N",
 		Short: "Renew a lock for another TTL",
-		Long: `Touch moves the deadline of a hold to a full timeout from now. That also works
-after the deadline, as long as nobody else has taken the semaphore.
+		Long: `Touch renews a lock, so that it expires one full TTL from now. An expired lock
+can still be renewed if no other client has acquired it.
 
-It exits with 3 if the hold is gone. Stop the work that was done under it.`,
+Touch exits with 3 if you no longer hold the lock. In that case, stop the work
+that the lock protects.` + docsLink + "docs/cli.md",
 		Example:           `  semanode touch nightly-report --token 42`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -30,7 +31,7 @@ It exits with 3 if the hold is gone. Stop the work that was done under it.`,
 		return r.ask(cmd, func(ctx context.Context, c *client.Client) error {
 			info, err := c.TouchToken(ctx, args[0], *token)
 			if err != nil {
-				return r.refused(cmd, args[0], err, fmt.Sprintf("token %d does not hold %q any more: stop the work that it stood for", *token, args[0]))
+				return r.refused(cmd, args[0], err, fmt.Sprintf("token %d no longer holds %q: stop the work that the lock protects", *token, args[0]))
 			}
 			return r.printer(cmd).info(info)
 		})
@@ -38,7 +39,7 @@ It exits with 3 if the hold is gone. Stop the work that was done under it.`,
 	return cmd
 }
 
-var errNoToken = usagef("no token: --token takes the number that acquire printed")
+var errNoToken = usagef("missing token: set --token to the number that acquire printed")
 
 func addToken(cmd *cobra.Command, usage string) *uint64 {
 	return cmd.Flags().Uint64("token", 0, usage)

@@ -34,13 +34,13 @@ func openTracing(ctx context.Context, env func(string) string, id string, log hc
 	lines := ratelimit.New(time.Minute, 2)
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { // it has one for the whole process
 		if omitted, ok := lines.Allow(); ok {
-			log.Error("tracing fails", "error", err, "linesLeftOut", omitted)
+			log.Error("tracing failed", "error", err, "linesLeftOut", omitted)
 		}
 	}))
 	otel.SetLogger(logr.New(tracingLog{log}))        // likewise
 	exporter, err := autoexport.NewSpanExporter(ctx) // reads the variables
 	if err != nil {                                  // no reason not to start: the variables may be meant for other programs
-		log.Error("there are no traces: correct $OTEL_TRACES_EXPORTER or $OTEL_EXPORTER_OTLP_PROTOCOL", "error", err)
+		log.Error("tracing disabled; check $OTEL_TRACES_EXPORTER and $OTEL_EXPORTER_OTLP_PROTOCOL", "error", err)
 		return nil, none, nil
 	}
 	about, err := sdkresource.New(ctx, sdkresource.WithAttributes(attribute.String("service.name", "semanode"),
@@ -64,7 +64,7 @@ var _ logr.LogSink = tracingLog{}
 
 // Error implements [logr.LogSink], as do the methods below.
 func (l tracingLog) Error(err error, msg string, _ ...any) {
-	l.log.Error("a variable of OpenTelemetry ($OTEL_...) is wrong", "at", msg, "error", err)
+	l.log.Error("invalid OpenTelemetry variable ($OTEL_...)", "at", msg, "error", err)
 }
 
 // Init has nothing to set up.

@@ -25,14 +25,14 @@ func newUICmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ui",
 		Short: "Open the web UI in a browser",
-		Long: `Ui opens a page that shows the nodes, who holds what and who waits, as it
-changes. There one can also release by force.
+		Long: `Open a web UI that shows nodes, holders and waiters live, and lets you
+force-release a lock. It runs until you press Ctrl-C.
 
-The page does what you may do: it asks the cluster with your certificate or
-token, which stay in this process. It can be reached from this machine only, and
-only by those who have the address as it is printed. Ctrl-C ends it.
+The web UI has your permissions: this process sends its requests to the cluster
+with your certificate or access token, which the browser never receives. The UI
+is reachable only from this machine, and only with the full URL that is printed.
 
-To see it from another machine, choose a port and let ssh forward it:
+To use it from another machine, choose a port and forward it with ssh:
 
   ssh -L 7380:127.0.0.1:7380 HOST semanode ui --port 7380`,
 		Example: `  semanode ui
@@ -95,7 +95,7 @@ func (u *ui) run(ctx context.Context, c *client.Client) error {
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(lis) }()
 
-	_, err = fmt.Fprintf(u.out, "The cluster can be seen here, until Ctrl-C:\n\n  %s\n\n", printed)
+	_, err = fmt.Fprintf(u.out, "Serving the web UI. Press Ctrl-C to stop.\n\n  %s\n\n", printed)
 	if err == nil {
 		u.open(opened)
 		select {

@@ -39,7 +39,7 @@ func (d *uiDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answerUI(w, http.StatusOK, map[string]string{"secret": d.secret})
 	case subtle.ConstantTimeCompare([]byte(shown), []byte(d.secret)) != 1:
 		answerUI(w, http.StatusUnauthorized, map[string]any{"error": map[string]string{"code": "NO_SECRET",
-			"message": "Open the whole address that “semanode ui” has printed, with all that follows the #."}})
+			"message": "Open the full URL that “semanode ui” printed, including the part after the #."}})
 	default:
 		d.next.ServeHTTP(w, r)
 	}

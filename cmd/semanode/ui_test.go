@@ -90,7 +90,7 @@ func TestUI(t *testing.T) {
 	}
 
 	free := loopback.FreeAddr()
-	expectContains(t, start(t, "ui", "--no-browser", "--endpoints", free).result().mustFail(t, exitFailed), "nobody listens at "+free)
+	expectContains(t, start(t, "ui", "--no-browser", "--endpoints", free).result().mustFail(t, exitFailed), "no node is listening at "+free)
 }
 
 // Nothing is opened where nobody would see it.

@@ -32,7 +32,7 @@ func TestWrongUsage(t *testing.T) {
 		{"short timeout", []string{"acquire", "a", "--timeout", "99ms"}, []string{`invalid timeout "99ms"`, "100ms to 168h"}},
 		{"long timeout", []string{"acquire", "a", "--timeout", "169h"}, []string{`invalid timeout "169h0m0s"`}},
 		{"all of these", []string{"acquire", "", "--owner", "", "--timeout", "0"}, []string{"invalid name", "; invalid owner", "; invalid timeout"}},
-		{"more than there are", []string{"acquire", "a", "--permits", "2", "--weight", "3"}, []string{`invalid weight "3"`, "--permits says 2"}},
+		{"more than there are", []string{"acquire", "a", "--permits", "2", "--weight", "3"}, []string{`invalid weight "3"`, "at most --permits, which is 2"}},
 		{"too many permits", []string{"acquire", "a", "--permits", "10001"}, []string{`invalid permits "10001": want 1 to 10000`}},
 		{"readers are not refused", []string{"bench", "--mode", "poll", "--shared"}, []string{`invalid mode "poll"`}},
 		{"no duration", []string{"acquire", "a", "--timeout", "soon"}, []string{`"soon"`, "--timeout"}},
@@ -59,18 +59,18 @@ func TestWrongUsage(t *testing.T) {
 		{"two faults", with("--id", "n/1", "--peers", "n1"), []string{`invalid peers "n1"`, `; invalid id "n/1"`}},
 		{"no port to listen on", with("--raft-addr", "localhost"), []string{`invalid raft-addr "localhost"`, "HOST:PORT"}},
 		{"empty peer", with("--peers", "n1=127.0.0.1:1,,n2=127.0.0.1:2"), []string{`invalid peers ""`, "ID=HOST:PORT"}},
-		{"repeated peer", with("--peers", "n1=127.0.0.1:1,n1=127.0.0.1:2"), []string{`invalid peers "n1"`, "each id once"}},
-		{"repeated address", with("--peers", "n1=127.0.0.1:1,n2=127.0.0.1:1"), []string{`invalid peers "127.0.0.1:1"`, "each address once"}},
-		{"not among the peers", with("--peers", "n2=127.0.0.1:1,n3=127.0.0.1:2"), []string{"invalid peers", `with this node, "n1", in it`}},
+		{"repeated peer", with("--peers", "n1=127.0.0.1:1,n1=127.0.0.1:2"), []string{`invalid peers "n1"`, "unique IDs"}},
+		{"repeated address", with("--peers", "n1=127.0.0.1:1,n2=127.0.0.1:1"), []string{`invalid peers "127.0.0.1:1"`, "unique addresses"}},
+		{"not among the peers", with("--peers", "n2=127.0.0.1:1,n3=127.0.0.1:2"), []string{"invalid peers", `includes this node ("n1")`}},
 		{"peer without id", with("--peers", "127.0.0.1:1"), []string{`invalid peers "127.0.0.1:1"`}},
 		{"no peers to found with", with(), []string{"peers"}},
 		{"short election", with("--peers", "n1=127.0.0.1:1", "--election-timeout", "1ms"), []string{`invalid election-timeout "1ms"`}},
 		{"unknown level", with("--log-level", "loud"), []string{`"loud"`, "want trace or debug or info"}},
 
 		{"a port for everybody", with("--raft-addr", "0.0.0.0:0", "--grpc-addr", ":0", "--peers", "n1=127.0.0.1:1"), []string{`invalid raft-addr "0.0.0.0:0"`, "--peer-tls-ca", `invalid grpc-addr ":0"`, "--tls-cert", "--insecure"}},
-		{"an authority alone", with("--tls-client-ca", "ca.pem"), []string{"--tls-client-ca needs --tls-cert"}},
-		{"a peer's certificate alone", with("--peer-tls-cert", "n1.pem"), []string{"need --peer-tls-ca"}},
-		{"a client's certificate alone", []string{"get", "a", "--tls-cert", "c.pem"}, []string{"need --tls-ca"}},
+		{"an authority alone", with("--tls-client-ca", "ca.pem"), []string{"--tls-client-ca requires --tls-cert"}},
+		{"a peer's certificate alone", with("--peer-tls-cert", "n1.pem"), []string{"require --peer-tls-ca"}},
+		{"a client's certificate alone", []string{"get", "a", "--tls-cert", "c.pem"}, []string{"require --tls-ca"}},
 		{"cert alone", []string{"cert"}, []string{"ca, node, client or show"}},
 		{"a node without name", []string{"cert", "node"}, []string{"accepts 1 arg(s), received 0"}},
 		{"a node called ca", []string{"cert", "node", "ca"}, []string{`invalid name "ca"`}},
@@ -82,9 +82,9 @@ func TestWrongUsage(t *testing.T) {
 		{"no store to convert to", []string{"log-store", "convert", "--data-dir", "d"}, []string{"--to"}},
 		{"snapshot alone", []string{"snapshot"}, []string{"save, inspect or restore"}},
 		{"no file to save to", []string{"snapshot", "save"}, []string{"accepts 1 arg(s), received 0"}},
-		{"whom to ask, and nobody", []string{"snapshot", "save", "f", "--data-dir", "d", "--stale"}, []string{"--data-dir asks nobody"}},
+		{"whom to ask, and nobody", []string{"snapshot", "save", "f", "--data-dir", "d", "--stale"}, []string{"--data-dir cannot be combined"}},
 		{"restore without flags", []string{"snapshot", "restore", "f"}, []string{"invalid id", "; invalid data-dir", "; invalid peers"}},
-		{"restore as nobody", []string{"snapshot", "restore", "f", "--id", "n9", "--data-dir", "d", "--peers", "n1=127.0.0.1:1"}, []string{`with this node, "n9", in it`}},
+		{"restore as nobody", []string{"snapshot", "restore", "f", "--id", "n9", "--data-dir", "d", "--peers", "n1=127.0.0.1:1"}, []string{`includes this node ("n9")`}},
 		{"restore a generation too far", []string{"snapshot", "restore", "f", "--id", "n1", "--data-dir", "d", "--peers", "n1=127.0.0.1:1", "--generation", "524288"}, []string{`invalid generation "524288"`}},
 		{"log-store alone", []string{"log-store"}, []string{"convert"}},
 
@@ -107,7 +107,7 @@ func TestWrongUsage(t *testing.T) {
 func TestHelp(t *testing.T) {
 	t.Parallel()
 	help := semanode(t, "--help").mustSucceed(t)
-	expectContains(t, help, "Use a cluster:", "acquire", "Run a cluster:", "demo", "Exit codes: 0 done")
+	expectContains(t, help, "Use a cluster:", "acquire", "Run a cluster:", "demo", "Exit codes: 0 success")
 	if alone := semanode(t).mustSucceed(t); alone != help {
 		t.Errorf("without arguments it prints %q, not its help", alone)
 	}

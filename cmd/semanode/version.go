@@ -63,8 +63,8 @@ func newVersionCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Long: `Version prints the version, the commit and the Go version that this program was
-built from. The date is that of the commit, unless the build was given another.`,
+		Long: `Version prints the version of this program, and the commit and Go version that
+it was built from. The date is the commit date, unless the build overrode it.`,
 		Example: `  semanode version
   semanode version -o json | jq -r .commit`,
 		Args: cobra.NoArgs,

@@ -16,22 +16,23 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-const watchHelp = `Watch prints who holds and who waits, of all semaphores or of those whose names
-start with PREFIX, and then a line for each change, until you stop it. If the
-node that it asks fails, it goes on at another one.
+const watchHelp = `Watch prints the current holders and waiters of all locks, or of the locks whose
+names start with PREFIX, and then one line per change until you stop it. If its
+node fails, watch reconnects to another one.
 
-Changes that follow each other quickly are told as one. After an interruption,
-and if nobody reads the output for long, it prints what is different by then.
+Watch may merge changes that happen in quick succession. After a reconnect, or
+if the output is not read for a long time, it prints only the net difference.
 
-With -o json each line is an object. In "semaphores" is everything about those
-that have changed; a semaphore without holders is free. In "ended" are holds
-that ran out or were ended by force. "synced" is true once all that there was is
-printed. After "restart" all of it comes again: a semaphore that is not among it
-is free.
+With -o json, each line is an object with these fields:
 
-With --until-free it takes the whole name of one semaphore, and ends when nobody
-holds that. It does not take the semaphore, so somebody else may. The exit code
-is 0 if it is free, and 3 if it is still held after --wait.`
+  semaphores  the full state of each changed lock; no holders means it is free
+  ended       holders that expired or were force-released
+  synced      true once the initial state is complete
+  restart     the full state follows again; a lock that it omits is free
+
+With --until-free, the argument is the full name of one lock. Watch exits with 0
+when that lock is free, or with 3 if it is still held after --wait. It does not
+acquire the lock, so another client may acquire it at any time.` + docsLink + "docs/cli.md"
 
 func newWatchCmd() *cobra.Command {
 	cmd := &cobra.Command{
@@ -78,7 +79,7 @@ func (r *request) watch(cmd *cobra.Command, prefix string) error {
 	defer c.Close()
 	say := func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+text) }
 	silent := true // since a moment ago no node answers
-	silence := time.AfterFunc(noListenerAfter, func() { say("no node answers; still trying") })
+	silence := time.AfterFunc(noListenerAfter, func() { say("no node is responding; still trying") })
 	defer silence.Stop()
 	ctx, stop := whileRead(cmd.Context(), cmd.OutOrStdout())
 	defer stop()
@@ -90,7 +91,7 @@ func (r *request) watch(cmd *cobra.Command, prefix string) error {
 		case err != nil:
 			return err
 		case silent && !silence.Stop():
-			say("a node answers again")
+			say("reconnected")
 		}
 		if silent = change.Restart && !change.Synced && len(change.Semaphores) == 0; silent {
 			silence.Reset(noListenerAfter)

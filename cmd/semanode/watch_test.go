@@ -53,15 +53,15 @@ func TestWatchForPeople(t *testing.T) {
 	p.waitForStdout(`"job/a" held by alice since `)
 	_, err = c.ForceRelease(t.Context(), "job/a", hold.Token)
 	must(t, err)
-	p.waitForStdout(`"job/a" ended by force: alice held it`)
+	p.waitForStdout(`"job/a" force-released: was held by alice`)
 	_, err = c.Acquire(t.Context(), "job/b", "bob", time.Minute)
 	must(t, err)
 	p.waitForStdout(`"job/b" acquired by bob`)
 	stop()
-	p.waitForStderr("no node answers; still trying")
+	p.waitForStderr("no node is responding; still trying")
 	serveFake(t, endpoint) // without the hold
 	p.waitForStdout(`"job/b" released by bob`)
-	p.waitForStderr("a node answers again")
+	p.waitForStderr("reconnected")
 	p.signal(syscall.SIGINT)
 	r := p.result()
 	if r.code != exitDone || strings.Count(r.stdout, "\n") != 4 || strings.Contains(r.stdout, "else") {
@@ -158,7 +158,7 @@ func TestWatchTellsOnceWhyAHoldEnded(t *testing.T) {
 		must(t, print(change))
 	}
 	got := regexp.MustCompile(`(?m)^\S+  | since .*`).ReplaceAllString(out.String(), "")
-	if want := "\"a\" held by alice\n\"b\" ended by force: bob held it\n\"a\" ran out: alice held it\n"; got != want {
+	if want := "\"a\" held by alice\n\"b\" force-released: was held by bob\n\"a\" expired: was held by alice\n"; got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
@@ -185,12 +185,12 @@ func TestEventsOfAWatch(t *testing.T) {
 		{held(nil, a), free, nil, "released by a"},
 		{held(nil, a), held(nil, b), nil, "released by a; acquired by b"},
 		{held(nil, a), held(nil, b), []sema.EndedHold{{Info: a}}, "ran out: a held it; acquired by b"},
-		{held(nil, a), free, []sema.EndedHold{{Info: a, Forced: true}}, "ended by force: a held it"},
-		{held(nil, a), held([]sema.Ticket{ticket(1, "b")}, a), nil, "b waits in line, number 1"},
+		{held(nil, a), free, []sema.EndedHold{{Info: a, Forced: true}}, "force-released: was held by a"},
+		{held(nil, a), held([]sema.Ticket{ticket(1, "b")}, a), nil, "b is waiting at position 1"},
 		{held([]sema.Ticket{ticket(1, "b")}, a), held(nil, b), nil, "released by a; acquired by b"},
-		{held([]sema.Ticket{ticket(1, "b")}, a), held(nil, a), nil, "b waits no more"},
+		{held([]sema.Ticket{ticket(1, "b")}, a), held(nil, a), nil, "b left the queue"},
 		{free, held(nil, hold(3, "\x1b[2J")), nil, `acquired by "\x1b[2J"`},
-		{free, sema.Semaphore{Holders: []sema.Info{a}, Holding: 200, Line: []sema.Ticket{ticket(1, "b")}, Waiting: 300}, nil, "held by 200; 300 wait in line"},
+		{free, sema.Semaphore{Holders: []sema.Info{a}, Holding: 200, Line: []sema.Ticket{ticket(1, "b")}, Waiting: 300}, nil, "held by 200 clients; 300 waiting"},
 		{held(nil, a), held(nil, a), nil, ""},
 	} {
 		if got := strings.Join(eventsOf(tc.before, tc.after, tc.ended, true), "; "); got != tc.want {

@@ -57,7 +57,7 @@ func (t *changeText) print(change sema.Change) error {
 		delete(t.ended, name)
 	}
 	if !t.begun && b.Len() == 0 {
-		fmt.Fprintf(&b, "%s  nothing is held\n", stamp(time.Now()))
+		fmt.Fprintf(&b, "%s  no locks are held\n", stamp(time.Now()))
 	}
 	t.begun = true
 	_, err := io.WriteString(t.w, b.String())
@@ -73,21 +73,21 @@ func hasToken(holders []sema.Info, token uint64) bool {
 func eventsOf(before, after sema.Semaphore, ended []sema.EndedHold, news bool) (events []string) {
 	for _, e := range ended {
 		if e.Forced {
-			events = append(events, "ended by force: "+printable(e.Owner)+" held it")
+			events = append(events, "force-released: was held by "+printable(e.Owner))
 		} else {
-			events = append(events, "ran out: "+printable(e.Owner)+" held it")
+			events = append(events, "expired: was held by "+printable(e.Owner))
 		}
 	}
 	if before.Holding > len(before.Holders) || after.Holding > len(after.Holders) { // only the first are told
 		if before.Holding != after.Holding {
-			events = append(events, fmt.Sprintf("held by %d", after.Holding))
+			events = append(events, fmt.Sprintf("held by %d clients", after.Holding))
 		}
 	} else {
 		events = append(events, holderEvents(before.Holders, after.Holders, ended, news)...)
 	}
 	if before.Waiting > len(before.Line) || after.Waiting > len(after.Line) {
 		if before.Waiting != after.Waiting {
-			events = append(events, fmt.Sprintf("%d wait in line", after.Waiting))
+			events = append(events, fmt.Sprintf("%d waiting", after.Waiting))
 		}
 		return events
 	}
@@ -101,7 +101,7 @@ func holderEvents(before, after []sema.Info, ended []sema.EndedHold, news bool) 
 		switch {
 		case h.Sharing().Finished: // it was released before
 		case now >= 0 && after[now].Sharing().Finished:
-			events = append(events, "released by "+printable(h.Owner)+", and kept until "+stamp(h.ExpiresAt))
+			events = append(events, "released by "+printable(h.Owner)+", minimum hold time until "+stamp(h.ExpiresAt))
 		case now < 0 && !slices.ContainsFunc(ended, func(e sema.EndedHold) bool { return e.Token == h.Token }):
 			events = append(events, "released by "+printable(h.Owner))
 		}
@@ -130,12 +130,12 @@ func lineEvents(before, after sema.Semaphore) (events []string) {
 	for _, t := range before.Line {
 		holds := slices.ContainsFunc(after.Holders, func(h sema.Info) bool { return h.Owner == t.Owner })
 		if !contains(after.Line, t) && !holds {
-			events = append(events, printable(t.Owner)+" waits no more")
+			events = append(events, printable(t.Owner)+" left the queue")
 		}
 	}
 	for _, t := range after.Line {
 		if !contains(before.Line, t) {
-			events = append(events, fmt.Sprintf("%s waits in line, number %d", printable(t.Owner), t.Position))
+			events = append(events, fmt.Sprintf("%s is waiting at position %d", printable(t.Owner), t.Position))
 		}
 	}
 	return events

@@ -188,7 +188,7 @@ func debLife(t *testing.T, b built) {
 	m.prints("disabled", "systemctl is-enabled semanode || true")
 	m.prints("0 loaded units", "systemctl --failed")
 	m.run("cp /usr/share/man/man1/semanode* /tmp && gunzip /tmp/*.gz && mandoc -T lint -W warning /tmp/*.1")
-	m.prints("Run a command while holding a semaphore", "mandoc -T ascii /tmp/semanode.1")
+	m.prints("Run a command while holding a lock", "mandoc -T ascii /tmp/semanode.1")
 	m.run(configure)
 	m.prints("ok", "runuser -u semanode -- semanode config check /etc/semanode/semanode.yaml")
 	m.run("systemctl enable --now semanode")
@@ -218,13 +218,13 @@ func debLife(t *testing.T, b built) {
 	m.run("semanode get kept")
 
 	// Purged, it leaves only what nobody could make again, and says so.
-	m.prints("/var/lib/semanode is left", "dpkg -P semanode")
+	m.prints("/var/lib/semanode was kept", "dpkg -P semanode")
 	m.run("[ ! -e /etc/semanode ] && [ -e /var/lib/semanode/node.json ]")
 	m.run("[ -z \"$(find /etc/systemd /usr -name '*semanode*')\" ]")
 	m.prints("0 loaded units", "systemctl --failed")
 }
 
-// Whoever has installed a node by hand, as docs/operations.md says, can install the package over it.
+// Whoever has installed a node by hand, as docs/install.md says, can install the package over it.
 func overHandmade(t *testing.T, b built) {
 	m := boot(t, b.binary, b.deb, root+"/deploy/semanode.service", root+"/deploy/semanode.sysusers")
 	m.run(`cd /root && install -m 755 semanode /usr/bin/
