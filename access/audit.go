@@ -113,7 +113,7 @@ func (a *audit) flush(now time.Time, all bool) {
 		if who == (denialKey{}) {
 			args = []any{"suppressed", d.suppressed, "of", "many identities and addresses"}
 		}
-		a.log.Warn("denied more", args...)
+		a.log.Warn("further requests denied", args...)
 		d.since, d.suppressed = now, 0
 	}
 }

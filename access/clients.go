@@ -83,5 +83,5 @@ func (known *clientSet) limitError(id *Identity, now time.Time) error {
 	if len(known.previous) == 0 {
 		wait += ClientRetention
 	}
-	return &sema.LimitError{Of: "clients of identity " + id.name, Most: uint64(id.limits.Clients), RetryAfter: (wait + time.Second - 1).Truncate(time.Second)}
+	return &sema.LimitError{Of: "clients for identity " + id.name, Most: uint64(id.limits.Clients), RetryAfter: (wait + time.Second - 1).Truncate(time.Second)}
 }

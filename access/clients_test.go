@@ -67,7 +67,7 @@ func (c *clientTest) expectRefused(step, who string, most uint64, wait time.Dura
 	c.t.Helper()
 	for _, n := range clients {
 		var limit *sema.LimitError
-		if err := c.call(who, n); !errors.As(err, &limit) || *limit != (sema.LimitError{Of: "clients of identity " + who, Most: most, RetryAfter: wait}) {
+		if err := c.call(who, n); !errors.As(err, &limit) || *limit != (sema.LimitError{Of: "clients for identity " + who, Most: most, RetryAfter: wait}) {
 			c.t.Errorf("%s: client %d of %s: %v, want a limit of %d for %v", step, n, who, err, most, wait)
 		}
 	}

@@ -181,7 +181,7 @@ func (c *Control) reload() (changed bool, err error) {
 	c.buckets.retain(func(name string) bool { return policy.identities[name] != nil })
 	c.policy.Store(policy)
 	c.clients.retain(policy.countsClients) // after Store, as calls that use the previous policy could add them again
-	c.log.Info("the rules of the access file are in force", "file", c.cfg.File, "identities", len(policy.identities), "sha256", fmt.Sprintf("%x", sum[:8]))
+	c.log.Info("access file loaded", "file", c.cfg.File, "identities", len(policy.identities), "sha256", fmt.Sprintf("%x", sum[:8]))
 	return true, nil
 }
 
@@ -189,7 +189,7 @@ func (c *Control) reload() (changed bool, err error) {
 func (c *Control) keepRules(err error) {
 	if text := err.Error(); text != c.broken {
 		c.broken = text
-		c.log.Error("the rules before stay in force: correct the access file", "error", strings.ReplaceAll(text, "\n", "; "))
+		c.log.Error("access file rejected, keeping the previous rules: correct the file", "error", strings.ReplaceAll(text, "\n", "; "))
 	}
 }
 
@@ -229,10 +229,10 @@ func (c *Control) readSettled() ([]byte, error) {
 			return data, nil
 		}
 	}
-	return nil, fmt.Errorf("access file %s: it is being written: replace it by rename, so that it is never seen half written", c.cfg.File)
+	return nil, fmt.Errorf("access file %s is still being written: replace it atomically with a rename", c.cfg.File)
 }
 
-var errClosed = errors.New("access file: it is read no more")
+var errClosed = errors.New("access file: watcher is closed")
 
 // endsWithNewline reports whether the last line is complete.
 func endsWithNewline(data []byte) bool { return bytes.HasSuffix(textfile.Plain(data), []byte("\n")) }
@@ -259,7 +259,7 @@ func read(path string) ([]byte, error) {
 		return nil, fmt.Errorf("access file: %w", secret.Error(err))
 	}
 	if !info.Mode().IsRegular() { // reading a pipe could block for ever
-		return nil, fmt.Errorf("access file %s: it is no regular file", path)
+		return nil, fmt.Errorf("access file %s is not a regular file", path)
 	}
 	f, err := os.Open(path)
 	if err != nil {

@@ -126,7 +126,7 @@ func TestCompleteTokenIsAFault(t *testing.T) {
 	} {
 		for _, text := range []string{token, strings.TrimPrefix(token, "sema_")} {
 			_, err := access.Parse([]byte(strings.ReplaceAll(file, "T", `"`+text+`"`)))
-			if err == nil || !strings.Contains(err.Error(), "withdraw it") || shows(err.Error(), token) {
+			if err == nil || !strings.Contains(err.Error(), "revoke this token") || shows(err.Error(), token) {
 				t.Errorf("%s: %v", file, err)
 			}
 		}

@@ -56,7 +56,7 @@ func Parse(data []byte) (*Policy, error) {
 // document returns the one document of a file, nil if it is empty.
 func document(data []byte) (*yaml.Node, error) {
 	invalid := func(err string) error {
-		return &sema.InvalidError{Field: "access file", Value: err, Limit: "one YAML document, see docs/security.md"}
+		return &sema.InvalidError{Field: "access file", Value: err, Limit: "one YAML document; see docs/security.md"}
 	}
 	data = textfile.Plain(data)
 	if err := textfile.Check(data); err != nil {
@@ -137,9 +137,9 @@ func (p *parser) mapping(n *yaml.Node, path string, sections ...section) (seen m
 		at := slices.IndexFunc(sections, func(s section) bool { return s.key == key.Value && key.Kind == yaml.ScalarNode })
 		switch {
 		case at < 0:
-			p.fault(key.Line, path, key.Value, "a key that is known here"+didYouMean(key.Value, sections))
+			p.fault(key.Line, path, key.Value, "a known key"+didYouMean(key.Value, sections))
 		case seen[key.Value] != 0:
-			p.fault(key.Line, join(path, key.Value), key.Value, fmt.Sprintf("each key once: it is on line %d too", seen[key.Value]))
+			p.fault(key.Line, join(path, key.Value), key.Value, fmt.Sprintf("a unique key: it is also on line %d", seen[key.Value]))
 		default:
 			seen[key.Value] = key.Line
 			sections[at].read(value, join(path, key.Value))
@@ -174,7 +174,7 @@ func (p *parser) each(n *yaml.Node, path string, most int, visit func(n *yaml.No
 // fault.
 func (p *parser) text(n *yaml.Node, path string) (string, bool) {
 	if n.Kind != yaml.ScalarNode || n.ShortTag() != "!!str" {
-		p.fault(n.Line, path, kindOf(n), "a text, in quotes if it looks like something else")
+		p.fault(n.Line, path, kindOf(n), "a string (quote it if YAML reads it as another type)")
 		return "", false
 	}
 	if !utf8.ValidString(n.Value) {
@@ -182,7 +182,7 @@ func (p *parser) text(n *yaml.Node, path string) (string, bool) {
 		return "", false
 	}
 	if secret.IsToken(n.Value) || secret.IsToken(secret.TokenPrefix+n.Value) {
-		p.fault(n.Line, path, secret.Hidden, "no access token: whoever reads the file has it, so withdraw it")
+		p.fault(n.Line, path, secret.Hidden, "a value that is not an access token: revoke this token, because anyone who can read the file can use it")
 		return "", false
 	}
 	return n.Value, true
@@ -202,7 +202,7 @@ func (p *parser) number(to *uint32) func(*yaml.Node, string) {
 	return func(n *yaml.Node, path string) {
 		v, err := strconv.ParseUint(n.Value, 10, 32)
 		if n.Kind != yaml.ScalarNode || n.ShortTag() != "!!int" || err != nil || v == 0 {
-			p.fault(n.Line, path, n.Value, "a whole number from 1 to 4294967295; leave the key out for no limit")
+			p.fault(n.Line, path, n.Value, "an integer from 1 to 4294967295; omit the key for no limit")
 			return
 		}
 		*to = uint32(v)

@@ -158,7 +158,7 @@ func TestFaults(t *testing.T) {
 		text string
 		want []string
 	}{
-		"empty":            {"", []string{"lock everybody out"}},
+		"empty":            {"", []string{"every request would be denied"}},
 		"a comment":        {"# nothing\n", []string{"lock"}},
 		"not YAML":         {"a: [", []string{"one YAML document"}},
 		"two documents":    {some + rules + "---\na: 1\n", []string{"a second document"}},
@@ -171,27 +171,27 @@ func TestFaults(t *testing.T) {
 		"no name":          {"identities: [{tokens: [\"" + hash(1) + "\"]}]\nrules: []\n", []string{"identities[0].name"}},
 		"a bad name":       {"identities: [{name: \"a b\", tokens: [\"" + hash(1) + "\"]}]\nrules: []\n", []string{"1 to 64"}},
 		"a name twice":     {"identities:\n- {name: a, tokens: [\"" + hash(1) + "\"]}\n- {name: a, tokens: [\"" + hash(2) + "\"]}\nrules: []\n", []string{"line 3: identities[1].name"}},
-		"nobody can be it": {"identities: [{name: a}]\nrules: []\n", []string{"nobody could be"}},
-		"a hash twice":     {"identities:\n- {name: a, tokens: [\"" + hash(1) + "\"]}\n- {name: b, tokens: [\"" + hash(1) + "\"]}\nrules: []\n", []string{"each token once"}},
-		"a token itself":   {"identities: [{name: a, tokens: [\"" + string(access.NewToken()) + "\"]}]\nrules: []\n", []string{"(not shown)", "withdraw it"}},
-		"no hash":          {"identities: [{name: a, tokens: [\"sha256:12\"]}]\nrules: []\n", []string{"64 digits"}},
-		"a number":         {"identities: [{name: 12, tokens: []}]\nrules: []\n", []string{"in quotes"}},
+		"nobody can be it": {"identities: [{name: a}]\nrules: []\n", []string{"no client can authenticate"}},
+		"a hash twice":     {"identities:\n- {name: a, tokens: [\"" + hash(1) + "\"]}\n- {name: b, tokens: [\"" + hash(1) + "\"]}\nrules: []\n", []string{"a unique token"}},
+		"a token itself":   {"identities: [{name: a, tokens: [\"" + string(access.NewToken()) + "\"]}]\nrules: []\n", []string{"(not shown)", "revoke this token"}},
+		"no hash":          {"identities: [{name: a, tokens: [\"sha256:12\"]}]\nrules: []\n", []string{"64 lowercase hexadecimal digits"}},
+		"a number":         {"identities: [{name: 12, tokens: []}]\nrules: []\n", []string{"quote it"}},
 		"who is unknown":   {some + "rules:\n- {who: [b], names: [x], rights: [read]}\n", []string{`line 3: who "b"`}},
 		"group of unknown": {some + "groups: {g: [b]}\n" + rules, []string{"groups.g", `"b"`}},
-		"group as who":     {some + "groups: {a: [a]}\n" + rules, []string{"an identity with it already"}},
+		"group as who":     {some + "groups: {a: [a]}\n" + rules, []string{"an identity already has this name"}},
 		"unknown right":    {some + "rules: [{who: [a], names: [x], rights: [write]}]\n", []string{"read, acquire, force or admin"}},
-		"no names":         {some + "rules: [{who: [a], rights: [read]}]\n", []string{"for every name"}},
-		"admin of names":   {some + "rules: [{who: [a], names: [x], rights: [admin]}]\n", []string{"a rule of its own"}},
-		"admin with more":  {some + "rules: [{who: [a], rights: [admin, read]}]\n", []string{"a rule of its own"}},
-		"no prefix":        {some + "rules: [{who: [a], names: [\"a\\nb\"], rights: [read]}]\n", []string{"the beginning of a name"}},
+		"no names":         {some + "rules: [{who: [a], rights: [read]}]\n", []string{"for all names"}},
+		"admin of names":   {some + "rules: [{who: [a], names: [x], rights: [admin]}]\n", []string{"a separate rule"}},
+		"admin with more":  {some + "rules: [{who: [a], rights: [admin, read]}]\n", []string{"a separate rule"}},
+		"no prefix":        {some + "rules: [{who: [a], names: [\"a\\nb\"], rights: [read]}]\n", []string{"a valid name prefix"}},
 		"limit 0":          {some + rules + "limits: {holds: 0}\n", []string{"line 3: limits.holds", "no limit"}},
 		"required: 1":      {some + rules + "required: 1\n", []string{"line 3: required", "true or false"}},
-		"limit -1":         {some + rules + "limits: {holds: -1}\n", []string{"whole number"}},
+		"limit -1":         {some + rules + "limits: {holds: -1}\n", []string{"an integer"}},
 		"limit of a kind":  {some + rules + "cluster: {tickets: 1}\n", []string{`"tickets"`}},
 		"client":           {some + rules + "limits: {client: 1}\n", []string{`line 3: limits "client"`, `did you mean "clients"?`}},
 		"no clients":       {some + rules + "limits: {clients: 0}\n", []string{"line 3: limits.clients", "no limit"}},
 		"clients of all":   {some + rules + "cluster: {clients: 1}\n", []string{`line 3: cluster "clients"`}},
-		"burst alone":      {some + rules + "limits: {burst: 1}\n", []string{"requests-per-second beside it"}},
+		"burst alone":      {some + rules + "limits: {burst: 1}\n", []string{"requests-per-second to be set as well"}},
 		"all at once": {some + "rulez: 1\nlimits: {hold: 1}\nrules: [{who: [a], names: [x], rights: [reed]}]\n",
 			[]string{"line 2", "line 3", "line 4"}},
 	} {
@@ -248,7 +248,7 @@ func TestFilesAsTheyAreSaved(t *testing.T) {
 		}
 	}
 	for data, want := range map[string]string{
-		strings.ReplaceAll(text, "\u00e9", "\xe9"): "line 3: the byte 0xE9",
+		strings.ReplaceAll(text, "\u00e9", "\xe9"): "line 3: byte 0xE9",
 		"identities:\n\t- {name: a}\n":             "line 2: a tab",
 		"identities:\n- name: @a\n":                "line 2: a value that begins with @",
 	} {

@@ -141,7 +141,7 @@ type credential struct {
 func (p *Policy) ByToken(text string) (*Identity, error) {
 	token, err := ParseToken(text)
 	if err != nil {
-		return nil, unauthenticated("the token is malformed")
+		return nil, unauthenticated("malformed token")
 	}
 	hash := token.Hash()
 	var found *Identity
@@ -151,7 +151,7 @@ func (p *Policy) ByToken(text string) (*Identity, error) {
 		}
 	}
 	if found == nil {
-		return nil, unauthenticated("the token is not known here")
+		return nil, unauthenticated("unknown token")
 	}
 	return found, nil
 }
@@ -181,9 +181,9 @@ func (p *Policy) ByCertificate(cert *x509.Certificate) (*Identity, error) {
 	}
 	switch {
 	case several:
-		return nil, unauthenticated("the certificate names several identities")
+		return nil, unauthenticated("the certificate matches more than one identity")
 	case found == nil:
-		return nil, unauthenticated("the certificate names no identity that is known here")
+		return nil, unauthenticated("the certificate matches no identity in the access file")
 	}
 	return found, nil
 }
@@ -195,5 +195,5 @@ func unauthenticated(why string) error { return fmt.Errorf("%w: %s", sema.ErrUna
 
 // tooManyRequests is the error for a call beyond the rate.
 func tooManyRequests(id *Identity, wait time.Duration) error {
-	return &sema.LimitError{Of: "requests a second of identity " + id.name, Most: uint64(id.limits.Requests), RetryAfter: wait.Round(time.Millisecond)}
+	return &sema.LimitError{Of: "requests per second for identity " + id.name, Most: uint64(id.limits.Requests), RetryAfter: wait.Round(time.Millisecond)}
 }

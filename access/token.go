@@ -28,7 +28,7 @@ func ParseToken(text string) (Token, error) {
 	if secret.IsToken(text) {
 		return Token(text), nil
 	}
-	return "", &sema.InvalidError{Field: "token", Value: secret.Hidden, Limit: `one that "semanode token new" has made: sema_ and 48 characters, complete`}
+	return "", &sema.InvalidError{Field: "token", Value: secret.Hidden, Limit: `a complete token from "semanode token new": sema_ followed by 48 characters`}
 }
 
 // Hash returns what the access file has in place of the token.

@@ -99,17 +99,17 @@ func TestRefused(t *testing.T) {
 		file []byte
 		want string
 	}{
-		{"empty", nil, "something else, or empty"},
+		{"empty", nil, "empty or not a Sema backup"},
 		{"something else", []byte("SEMASNAP and more"), `does not start with "SEMABKUP"`},
-		{"next version", put(8, 2), "format version 2, this build knows 1"},
-		{"long header", put(12, 64<<10+1), "its header has 65537 bytes"},
-		{"longest header", put(12, 64<<10), "ends too early"},
-		{"no header", put(12, 0), "its cluster id has 0 bytes"},
-		{"long frame", put(16+length, 1<<20+1), "a frame of 1048577 bytes"},
-		{"longest frame", put(16+length, 1<<20), "ends too early"},
-		{"more behind", append(bytes.Clone(file), 0), "goes on after its end"},
-		{"half", file[:len(file)/2], "ends too early"},
-		{"without checksum", file[:len(file)-32], "ends too early"},
+		{"next version", put(8, 2), "format version 2 (this build supports 1)"},
+		{"long header", put(12, 64<<10+1), "header too large: 65537 bytes"},
+		{"longest header", put(12, 64<<10), "unexpected end of file"},
+		{"no header", put(12, 0), "cluster ID has 0 bytes"},
+		{"long frame", put(16+length, 1<<20+1), "frame too large: 1048577 bytes"},
+		{"longest frame", put(16+length, 1<<20), "unexpected end of file"},
+		{"more behind", append(bytes.Clone(file), 0), "unexpected data after the checksum"},
+		{"half", file[:len(file)/2], "unexpected end of file"},
+		{"without checksum", file[:len(file)-32], "unexpected end of file"},
 	} {
 		_, err := backup.Read(bytes.NewReader(tc.file), nil)
 		if !errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), tc.want) {
@@ -125,7 +125,7 @@ func TestNumbersNearOverflowAreRefused(t *testing.T) {
 	for name, high := range map[string]fsm.Facts{
 		"index": {Index: 1 << 62, Term: 1}, "term": {Index: 1, Term: 1 << 62}, "all of it": {Index: math.MaxUint64, Term: math.MaxUint64},
 	} {
-		if _, err := backup.Read(bytes.NewReader(encodeFacts(t, high)), nil); !errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), "its last entry is") {
+		if _, err := backup.Read(bytes.NewReader(encodeFacts(t, high)), nil); !errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), "last entry has index") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -165,7 +165,7 @@ func TestErrorsArePassedOn(t *testing.T) {
 		_, err := io.Copy(io.Discard, r)
 		return fmt.Errorf("state: %w", err)
 	})
-	if !errors.Is(err, backup.ErrDamaged) || strings.Count(err.Error(), "it ends too early") != 1 {
+	if !errors.Is(err, backup.ErrDamaged) || strings.Count(err.Error(), "unexpected end of file") != 1 {
 		t.Errorf("a fault that who reads tells, too, is told as %q", err)
 	}
 	if err := backup.Write(io.Discard, header, func(io.Writer) error { return broken }); !errors.Is(err, broken) {

@@ -85,7 +85,7 @@ func (h Header) encode() ([]byte, error) {
 		return nil, fmt.Errorf("header: %w", err)
 	}
 	if len(body) > maxHeaderBytes || len(h.Members) > maxMembers {
-		return nil, fmt.Errorf("header of %d bytes with %d members, at most %d with %d", len(body), len(h.Members), maxHeaderBytes, maxMembers)
+		return nil, fmt.Errorf("header too large: %d bytes and %d members (limits: %d and %d)", len(body), len(h.Members), maxHeaderBytes, maxMembers)
 	}
 	return body, nil
 }
@@ -93,22 +93,22 @@ func (h Header) encode() ([]byte, error) {
 func decodeHeader(body []byte) (Header, error) {
 	var m semav1.BackupHeader
 	if err := proto.Unmarshal(body, &m); err != nil {
-		return Header{}, errors.New("its header is no message")
+		return Header{}, errors.New("cannot decode the header")
 	}
 	const most = 1 << 40 // of holds, waiters and clients; it fits an int of 64 bits
 	switch {
 	case len(m.GetClusterId()) != 16:
-		return Header{}, fmt.Errorf("its cluster id has %d bytes", len(m.GetClusterId()))
+		return Header{}, fmt.Errorf("cluster ID has %d bytes, want 16", len(m.GetClusterId()))
 	case m.GetSource() < semav1.BackupSource_BACKUP_SOURCE_LEADER || m.GetSource() > semav1.BackupSource_BACKUP_SOURCE_DIRECTORY:
-		return Header{}, fmt.Errorf("its source has the number %d, which this build does not know", m.GetSource())
+		return Header{}, fmt.Errorf("unknown source %d", m.GetSource())
 	case m.GetClock() < 0:
-		return Header{}, fmt.Errorf("its clock shows %d", m.GetClock())
+		return Header{}, fmt.Errorf("negative cluster time %d", m.GetClock())
 	case max(m.GetIndex(), m.GetTerm()) >= maxIndex:
-		return Header{}, fmt.Errorf("its last entry is %d of term %d, and both stay below %d", m.GetIndex(), m.GetTerm(), uint64(maxIndex))
+		return Header{}, fmt.Errorf("last entry has index %d and term %d, want both below %d", m.GetIndex(), m.GetTerm(), uint64(maxIndex))
 	case max(m.GetHolds(), m.GetWaiting(), m.GetClients()) > most:
-		return Header{}, fmt.Errorf("it says that it has %d holds, %d waiting and %d clients", m.GetHolds(), m.GetWaiting(), m.GetClients())
+		return Header{}, fmt.Errorf("header counts out of range: %d locks, %d waiters and %d clients", m.GetHolds(), m.GetWaiting(), m.GetClients())
 	case len(m.GetMembers()) > maxMembers:
-		return Header{}, fmt.Errorf("it has %d members, at most %d", len(m.GetMembers()), maxMembers)
+		return Header{}, fmt.Errorf("too many members: %d (limit %d)", len(m.GetMembers()), maxMembers)
 	}
 	h := Header{
 		ClusterID:   [16]byte(m.GetClusterId()),

@@ -13,7 +13,7 @@ import (
 
 // ErrDamaged is matched by the errors about a file that is no usable backup: something else, incomplete,
 // changed, or of a version that this build does not know.
-var ErrDamaged = errors.New("not a backup that can be used")
+var ErrDamaged = errors.New("invalid backup")
 
 func damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
@@ -55,13 +55,13 @@ func Read(from io.Reader, state func(io.Reader) error) (Summary, error) {
 		return Summary{}, err
 	}
 	if !bytes.Equal(sum, s.SHA256[:]) {
-		return Summary{}, damaged("its checksum is not that of its content: it was changed after it was written, or on the way")
+		return Summary{}, damaged("checksum mismatch: the file was modified or corrupted after it was written")
 	}
 	if _, err := r.from.ReadByte(); !errors.Is(err, io.EOF) {
 		if err != nil {
 			return Summary{}, err
 		}
-		return Summary{}, damaged("it goes on after its end")
+		return Summary{}, damaged("unexpected data after the checksum")
 	}
 	s.Size = r.size
 	return s, nil
@@ -83,18 +83,18 @@ func (r *reader) header() (Header, error) {
 		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			return Header{}, err
 		}
-		return Header{}, damaged("it does not start with %q: it is something else, or empty", magic)
+		return Header{}, damaged("the file does not start with %q: it is empty or not a Sema backup", magic)
 	}
 	r.count(start[:len(magic)])
 	if err := r.full(start[len(magic):]); err != nil {
 		return Header{}, err
 	}
 	if v := binary.BigEndian.Uint32(start[len(magic):]); v != version {
-		return Header{}, damaged("it has format version %d, this build knows %d: use the semanode that wrote it", v, version)
+		return Header{}, damaged("unsupported format version %d (this build supports %d): use the semanode version that wrote it", v, version)
 	}
 	length := binary.BigEndian.Uint32(start[len(magic)+4:])
 	if length > maxHeaderBytes {
-		return Header{}, damaged("its header has %d bytes, at most %d", length, maxHeaderBytes)
+		return Header{}, damaged("header too large: %d bytes (limit %d)", length, maxHeaderBytes)
 	}
 	var body bytes.Buffer
 	if _, err := io.CopyN(&body, r.from, int64(length)); err != nil {
@@ -135,7 +135,7 @@ func (r *reader) read(p []byte) (int, error) {
 			r.ended = true
 			return 0, io.EOF
 		case r.frameLeft > maxFrameBytes:
-			return 0, damaged("a frame of %d bytes, at most %d", r.frameLeft, maxFrameBytes)
+			return 0, damaged("frame too large: %d bytes (limit %d)", r.frameLeft, maxFrameBytes)
 		}
 	}
 	n, err := r.from.Read(p[:min(len(p), int(r.frameLeft))])
@@ -164,7 +164,7 @@ func (r *reader) count(b []byte) {
 // early tells a file that ends too early from one that cannot be read.
 func early(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return damaged("it ends too early: it was not written to its end, or cut since")
+		return damaged("unexpected end of file: the backup is incomplete or was truncated")
 	}
 	return err
 }

@@ -163,10 +163,10 @@ func (s *accessLog) report(log hclog.Logger, now time.Time, known map[string]str
 	switch {
 	case less != "" && (less != s.bypassedBy || now.Sub(s.bypassLoggedAt) >= accessLogPeriod):
 		s.bypassLoggedAt = now
-		log.Warn("access control is bypassed: clients of a node can do everything in the cluster, because it lacks a setting that others have",
+		log.Warn("access control can be bypassed: a node lacks a setting that others have, so its clients have full access",
 			"node", less, "lacks", all.Lacks, "others", strings.Join(all.More, ", "))
 	case less == "" && s.bypassedBy != "":
-		log.Info("access control is no longer bypassed, as far as the nodes answer")
+		log.Info("access control is no longer bypassed on any reachable node")
 	}
 	s.bypassedBy = less
 	switch {
@@ -180,6 +180,6 @@ func (s *accessLog) report(log hclog.Logger, now time.Time, known map[string]str
 		for _, id := range all.More {
 			files = append(files, id+"="+known[id])
 		}
-		log.Warn("the nodes have different access files and so may decide differently: give them all the same", "sha256", strings.Join(files, ", "))
+		log.Warn("nodes have different access files: deploy the same file to all nodes", "sha256", strings.Join(files, ", "))
 	}
 }

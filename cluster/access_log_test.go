@@ -27,9 +27,9 @@ func TestAccessLog(t *testing.T) {
 	}{
 		{"nobody checks", 0, map[string]string{"n1": transport.AccessOpen, "n2": transport.AccessOpen}, ""},
 		{"versions that do not tell", 0, map[string]string{"n1": file, "n2": "", "n3": transport.AccessNone}, ""},
-		{"one is open", 0, map[string]string{"n1": file, "n2": transport.AccessOpen}, "[WARN]  access control is bypassed: node=n2 lacks=--access-file others=n1"},
+		{"one is open", 0, map[string]string{"n1": file, "n2": transport.AccessOpen}, "[WARN]  access control can be bypassed: node=n2 lacks=--access-file others=n1"},
 		{"still", 23 * time.Hour, map[string]string{"n1": file, "n2": transport.AccessOpen}, ""},
-		{"for a day", time.Hour, map[string]string{"n1": file, "n2": transport.AccessOpen}, "[WARN]  access control is bypassed: node=n2"},
+		{"for a day", time.Hour, map[string]string{"n1": file, "n2": transport.AccessOpen}, "[WARN]  access control can be bypassed: node=n2"},
 		{"one more", time.Second, map[string]string{"n1": file, "n2": transport.AccessOpen, "n3": transport.AccessCertificate}, "node=\"n2, n3\""},
 		{"none any more", time.Second, map[string]string{"n1": file, "n2": file, "n3": file}, "[INFO]  access control is no longer bypassed"},
 		{"no file, and no certificate on one", time.Second, map[string]string{"n1": transport.AccessCertificate, "n2": transport.AccessOpen}, "[WARN] node=n2 lacks=--tls-client-ca others=n1"},
@@ -37,7 +37,7 @@ func TestAccessLog(t *testing.T) {
 		{"another file on one", time.Hour, map[string]string{"n1": file, "n2": other}, ""},
 		{"soon on all", 9 * time.Minute, map[string]string{"n1": other, "n2": other}, ""},
 		{"another file again", time.Hour, map[string]string{"n1": file, "n2": other}, ""},
-		{"for long", 10 * time.Minute, map[string]string{"n1": file, "n2": other}, "[WARN]  the nodes have different access files n1=" + file + " n2=" + other},
+		{"for long", 10 * time.Minute, map[string]string{"n1": file, "n2": other}, "[WARN]  nodes have different access files n1=" + file + " n2=" + other},
 		{"for longer", time.Hour, map[string]string{"n1": file, "n2": other}, ""},
 	} {
 		now = now.Add(step.after)

@@ -53,7 +53,7 @@ func TestAccessControlIsIntroducedNodeByNode(t *testing.T) {
 		}
 	}
 	unchecked(0)
-	if strings.Contains(h.logs.String(), "access control is bypassed") {
+	if strings.Contains(h.logs.String(), "access control can be bypassed") {
 		t.Error("where no node checks who calls, that is said to be wrong")
 	}
 	for i, id := range []string{"n1", "n2", "n3"} {
@@ -62,7 +62,7 @@ func TestAccessControlIsIntroducedNodeByNode(t *testing.T) {
 		acquire(t, h.leader(), id, "me", time.Hour)
 		if i == 0 {
 			for id := range h.nodes {
-				awaitLog(t, h, id+`: access control is bypassed: clients of a node can do everything in the cluster, because it lacks a setting that others have: node="n2, n3" lacks=--access-file others=n1`)
+				awaitLog(t, h, id+`: access control can be bypassed: a node lacks a setting that others have, so its clients have full access: node="n2, n3" lacks=--access-file others=n1`)
 			}
 			st, err := h.leader().Backend().Status(soon(t), transport.StatusRequest{})
 			if err != nil {
@@ -112,7 +112,7 @@ func TestANewNodeDoesNotBypassAccessControl(t *testing.T) {
 	if err := h.nodes["n3"].Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "--access-file") {
 		t.Errorf("it ended with %v", err)
 	}
-	awaitLog(t, h, "turned away a new node without --access-file")
+	awaitLog(t, h, "rejected a new node without --access-file")
 	h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = file }) // with the directory from the first attempt
 	h.awaitVoters("n1", "n2", "n3")
 	h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = "" }) // it is a member by now, so it may

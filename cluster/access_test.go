@@ -44,7 +44,7 @@ rules:
 		}
 	})
 	eventually(t, "limits count, as all members know them", func() error {
-		if !strings.Contains(h.logs.String(), "know log entries of a higher level") {
+		if !strings.Contains(h.logs.String(), "feature level raised") {
 			return errors.New("they do not")
 		}
 		return nil
@@ -277,7 +277,7 @@ rules:
 			}
 			h := startHarness(t, 3, func(c *cluster.Config) { c.AccessFile = file })
 			eventually(t, "limits count", func() error {
-				if !strings.Contains(h.logs.String(), "know log entries of a higher level") {
+				if !strings.Contains(h.logs.String(), "feature level raised") {
 					return errors.New("they do not")
 				}
 				return nil

@@ -66,7 +66,7 @@ func (l *leader) shortageFor(c *fsm.Command) *shortage {
 	case used+uint64(bytesOfAcquire(c)) > most:
 		return &shortage{noMemory, l.fullMemory(c, used, most, big)}
 	}
-	return &shortage{noShare, &sema.FullError{Of: "the half of the memory for holds that one client may have", Used: big.Bytes, Most: most / 2, Advice: l.advice(c, big)}}
+	return &shortage{noShare, &sema.FullError{Of: "per-client share (half) of the memory for locks", Used: big.Bytes, Most: most / 2, Advice: l.advice(c, big)}}
 }
 
 // admit refuses an acquire for which there is no room. A retry cannot be refused from memory, because an earlier copy
@@ -84,7 +84,7 @@ func (l *leader) admit(c *fsm.Command, retry bool) (full *shortage, err error) {
 
 // fullMemory says who uses most of the memory. With access control, a caller is told only about itself.
 func (l *leader) fullMemory(c *fsm.Command, used, most uint64, big *biggestClient) error {
-	e := &sema.FullError{Of: "memory for holds", Used: used, Most: most, Advice: l.advice(c, big)}
+	e := &sema.FullError{Of: "memory for locks", Used: used, Most: most, Advice: l.advice(c, big)}
 	if big != nil && (c.Account == nil && l.node.access == nil || big.matches(c)) {
 		e.By, e.Share = big.String(), big.share
 	}
@@ -94,11 +94,11 @@ func (l *leader) fullMemory(c *fsm.Command, used, most uint64, big *biggestClien
 // advice is what to do when memory is full.
 func (l *leader) advice(c *fsm.Command, big *biggestClient) string {
 	if c.Account != nil || l.node.access != nil {
-		return "release some holds, or ask the operator for more room"
+		return "release some locks, or ask the operator for more capacity"
 	}
-	what := "end holds that nobody needs (semanode release --force --prefix PREFIX)"
+	what := "release unneeded locks (semanode release --force --prefix PREFIX)"
 	if big != nil && big.Prefix != "" {
-		what = "end its holds if nobody needs them (semanode release --force --prefix " + shellquote.Quote(big.Prefix) + ")"
+		what = "release its locks if they are not needed (semanode release --force --prefix " + shellquote.Quote(big.Prefix) + ")"
 	}
 	_, least := l.node.room.least()
 	return what + ", or give the nodes more memory (--max-memory); " + least + " has the least"

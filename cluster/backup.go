@@ -18,7 +18,7 @@ var _ transport.Saver = backend{}
 
 // errSaving refuses a second backup at the same time. While one is written, the state machine keeps a copy of all
 // that changes, which costs memory.
-var errSaving = fmt.Errorf("%w: a backup is being taken from this node already, take yours when it is done", sema.ErrOverloaded)
+var errSaving = fmt.Errorf("%w: another backup of this node is in progress", sema.ErrOverloaded)
 
 // Save implements [transport.Saver]. Before it copies the state, it has an entry of its own applied here. So the
 // backup has everything that was acknowledged before the call, even if this node is deposed while the backup is

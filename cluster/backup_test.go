@@ -179,7 +179,7 @@ func TestOneBackupAtATime(t *testing.T) {
 	<-begun
 	c := h.client()
 	err := c.Save(t.Context(), transport.SaveRequest{}, io.Discard)
-	if !errors.Is(err, sema.ErrOverloaded) || !strings.Contains(err.Error(), "when it is done") {
+	if !errors.Is(err, sema.ErrOverloaded) || !strings.Contains(err.Error(), "is in progress") {
 		t.Errorf("beside another one: %v", err)
 	}
 	acquire(t, node, "meanwhile", "alice", time.Second) // the cluster goes on serving

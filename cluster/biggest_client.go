@@ -28,9 +28,9 @@ func (b *biggestClient) String() string {
 	case b.Identity != "":
 		return b.Identity
 	case b.Prefix != "":
-		return fmt.Sprintf("owner %q with names %q…", b.Owner, b.Prefix)
+		return fmt.Sprintf("owner %q with name prefix %q", b.Owner, b.Prefix)
 	case b.Owner == "":
-		return "clients that come and go"
+		return "short-lived clients"
 	}
 	return fmt.Sprintf("owner %q", b.Owner)
 }
@@ -76,7 +76,7 @@ func (l *leader) watchUsers() {
 			b.capped = b.Bytes >= most/2 && (b.Identity != "" || !b.Client.IsZero())
 			n.room.biggest.Store(b)
 			if b.capped && (was == nil || !was.capped) {
-				n.log.Warn("somebody has half of the memory for holds, and gets no more until some are released", "who", b.String(), "share", b.share)
+				n.log.Warn("one client uses half of the memory for locks: rejecting its new acquires until it releases some", "who", b.String(), "share", b.share)
 			}
 		}
 		next.Reset(max(askMembersPeriod, biggestClientPauseFactor*took))

@@ -7,8 +7,8 @@ import (
 )
 
 var (
-	descCertificate      = describe("certificate_not_after_seconds", "When the certificate that a port shows ends, Unix time: the one for clients, the one for other nodes. Absent without TLS.", "port")
-	descCertificateBegin = describe("certificate_not_before_seconds", "When the life of that certificate began, Unix time.", "port")
+	descCertificate      = describe("certificate_not_after_seconds", "Expiry of the TLS certificate on the client or peer port, as a Unix timestamp. Absent without TLS.", "port")
+	descCertificateBegin = describe("certificate_not_before_seconds", "Start of the validity period of the TLS certificate on the client or peer port, as a Unix timestamp.", "port")
 )
 
 // certificates writes when the node's present certificates begin and end.

@@ -69,17 +69,17 @@ func TestDamagedDirectoryIsRefused(t *testing.T) {
 		"an entry of a term that the node has not heard of": {editLog(func(e *raft.Log) bool {
 			e.Term += 2
 			return true
-		}), "is whole, and has entries of two histories"},
+		}), "is intact but mixes entries from two histories"},
 		"a log of a newer version": {editLog(func(e *raft.Log) bool {
 			was := e.Type
 			if was == raft.LogCommand {
 				e.Data[0] = 2
 			}
 			return was == raft.LogCommand
-		}), "format version 2, this build knows 1; the disk is whole: start this node with the version of semanode that it ran before, or a newer one"},
+		}), "format version 2 (this build supports 1); the data on disk is intact: start this node with the semanode version that it last ran, or a newer one"},
 		"a term from before the log": {func(t *testing.T, dir string) {
 			withLog(t, dir, func(s *raftboltdb.BoltStore) error { return s.SetUint64([]byte("CurrentTerm"), 0) })
-		}, "the node is in term 0: a leader that had been deposed sent it"},
+		}, "the node is in term 0: either a deposed leader running an older version sent the entry"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := used
@@ -117,13 +117,13 @@ func TestDamagedSegmentsAreRefused(t *testing.T) {
 		damage func(t *testing.T, dir string)
 		want   string
 	}{
-		"a bit in the middle":       {func(t *testing.T, dir string) { flip(t, newestSegment(t, dir), 300) }, "a whole append follows"},
-		"a bit of the newest entry": {func(t *testing.T, dir string) { flip(t, newestSegment(t, dir), lastByte(t, dir)-20) }, "no sector of it is missing"},
+		"a bit in the middle":       {func(t *testing.T, dir string) { flip(t, newestSegment(t, dir), 300) }, "a complete append follows"},
+		"a bit of the newest entry": {func(t *testing.T, dir string) { flip(t, newestSegment(t, dir), lastByte(t, dir)-20) }, "no missing sector"},
 		"a segment that is shorter": {func(t *testing.T, dir string) {
 			if err := os.Truncate(newestSegment(t, dir), int64(lastByte(t, dir)-20)); err != nil {
 				t.Fatal(err)
 			}
-		}, "was cut"},
+		}, "is truncated"},
 		"the newest entry is zeros": {func(t *testing.T, dir string) {
 			path, at := newestSegment(t, dir), lastByte(t, dir)
 			data := read(t, path)
@@ -131,7 +131,7 @@ func TestDamagedSegmentsAreRefused(t *testing.T) {
 			if err := os.WriteFile(path, data, 0o600); err != nil {
 				t.Fatal(err)
 			}
-		}, "what is behind it is lost"},
+		}, "later entries are lost"},
 		"a segment that is gone": {func(t *testing.T, dir string) {
 			if err := os.Remove(newestSegment(t, dir)); err != nil {
 				t.Fatal(err)
@@ -144,16 +144,16 @@ func TestDamagedSegmentsAreRefused(t *testing.T) {
 		}, "is missing"},
 		"their table": {func(t *testing.T, dir string) {
 			withLog(t, dir, func(s *raftboltdb.BoltStore) error { return s.Set([]byte("LogSegments"), nil) })
-		}, "no table of segments"},
+		}, "segment table is missing"},
 		"a wrong table": {func(t *testing.T, dir string) {
 			withLog(t, dir, func(s *raftboltdb.BoltStore) error { return s.Set([]byte("LogSegments"), []byte("1234{}")) })
-		}, "table of segments does not match its checksum"},
+		}, "checksum mismatch in the segment table"},
 		"a term from before the log": {func(t *testing.T, dir string) {
 			withLog(t, dir, func(s *raftboltdb.BoltStore) error { return s.SetUint64([]byte("CurrentTerm"), 0) })
-		}, "the node is in term 0: a leader that had been deposed sent it"},
+		}, "the node is in term 0: either a deposed leader running an older version sent the entry"},
 		"raft.db":              {func(t *testing.T, dir string) { flip(t, filepath.Join(dir, "raft.db"), 30) }, "meta page 0 is damaged"},
 		"an unknown log store": {editFiles("node.json", `"logStore": "wal"`, `"logStore": "tape"`), "node.json is damaged"},
-		"a format to come":     {editFiles("node.json", `"format": 2`, `"format": 4`), "use the version of semanode that wrote it"},
+		"a format to come":     {editFiles("node.json", `"format": 2`, `"format": 4`), "use the semanode version that wrote it"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := copyDirectory(t, used)

@@ -70,7 +70,7 @@ func TestRestartWarnsOfNothing(t *testing.T) {
 		h.kill(id)
 	}
 	eventually(t, "the last node warns", func() error {
-		if !strings.Contains(h.logs.String(), "no leader is known") {
+		if !strings.Contains(h.logs.String(), "no leader: check") {
 			return errors.New("it does not")
 		}
 		return nil

@@ -102,7 +102,7 @@ func TestStoreOnDiskDecides(t *testing.T) {
 		cfg := usedDirectory(t, is)
 		cfg.LogStore = other
 		_, err := cluster.Open(context.Background(), cfg)
-		for _, want := range []string{"keeps its log in " + string(is), "semanode log-store convert --data-dir " + cfg.DataDir + " --to " + string(other)} {
+		for _, want := range []string{"stores its log in " + string(is), "semanode log-store convert --data-dir " + cfg.DataDir + " --to " + string(other)} {
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Fatalf("%v, want one with %q", err, want)
 			}
@@ -156,7 +156,7 @@ func TestConvertRefuses(t *testing.T) {
 			editFiles("node.json", `"format": 2`, `"format": 1`)(t, dir)
 			editFiles("node.json", `,\s*"logStore": "wal"`, ``)(t, dir)
 			return dir
-		}, cluster.WAL, "node.json is not the one that was here"},
+		}, cluster.WAL, "node.json was replaced with another copy"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := c.dir(t)

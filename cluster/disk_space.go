@@ -145,11 +145,11 @@ func (n *Node) watchSpace(ctx context.Context) {
 func (n *Node) logDiskSpace(now diskUsage) {
 	free, needed := megabytes(now.free), megabytes(now.needed)
 	if now.full() {
-		n.log.Warn("the disk is nearly full: free some of it, make it larger, or release what nobody needs; new holds are refused if no majority of the nodes has room on disk",
+		n.log.Warn("disk is nearly full: free space, enlarge the disk or release unneeded locks; new acquires are rejected unless a majority of the nodes has space",
 			"directory", n.cfg.DataDir, "free", free, "needed", needed)
 		return
 	}
-	n.log.Info("there is room on the disk again", "directory", n.cfg.DataDir, "free", free, "needed", needed)
+	n.log.Info("disk has enough free space again", "directory", n.cfg.DataDir, "free", free, "needed", needed)
 }
 
 func megabytes(n uint64) string { return fmt.Sprintf("%.1f MB", float64(n)/1e6) }
@@ -171,7 +171,7 @@ func (n *Node) logNeeds(disk uint64) uint64 {
 func (n *Node) freeDiskSpace(full bool) error {
 	if free, _ := n.space.measure(); n.cfg.Host.OpenDisk == nil && (full || free < n.snapshotSize()*5/4) {
 		if err := datadir.KeepNewestSnapshot(n.cfg.DataDir, n.disk); err != nil {
-			n.log.Warn("old snapshots cannot be removed to make room", "error", err)
+			n.log.Warn("failed to remove old snapshots to free disk space", "error", err)
 		}
 	}
 	last := n.raft.LastIndex()
@@ -182,7 +182,7 @@ func (n *Node) freeDiskSpace(full bool) error {
 	short := usual
 	short.TrailingLogs = min(usual.TrailingLogs, trailingLogsWhenFull)
 	if err := n.raft.ReloadConfig(short); err != nil {
-		n.log.Warn("the log cannot be made shorter", "error", err)
+		n.log.Warn("failed to compact the log", "error", err)
 		return err
 	}
 	taken := n.raft.Snapshot()
@@ -208,7 +208,7 @@ func (n *Node) wouldShrinkSnapshot() bool {
 }
 
 // errNoRoom is why a snapshot is not begun: if it did not fit, it would take the space that the log needs.
-var errNoRoom = errors.New("the disk has no room for a snapshot")
+var errNoRoom = errors.New("not enough disk space for a snapshot")
 
 // snapshotsWithRoom refuses to begin a snapshot for which there is no space on the disk.
 type snapshotsWithRoom struct {
@@ -219,7 +219,7 @@ type snapshotsWithRoom struct {
 // Create implements [raft.SnapshotStore].
 func (s snapshotsWithRoom) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	if free, size := s.node.space.measure(); size > 0 && free < s.node.snapshotSize()*7/8 {
-		return nil, fmt.Errorf("%w: %s are free, and it takes about %s", errNoRoom, megabytes(free), megabytes(s.node.snapshotSize()))
+		return nil, fmt.Errorf("%w: %s free, about %s needed", errNoRoom, megabytes(free), megabytes(s.node.snapshotSize()))
 	}
 	return s.SnapshotStore.Create(version, index, term, members, membersIndex, trans)
 }

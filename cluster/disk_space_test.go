@@ -42,7 +42,7 @@ func TestNearlyFullDisk(t *testing.T) {
 			}
 			acquire(t, n, "job", "owner", time.Hour)
 			free.Store(100_000)
-			says("the disk is nearly full")
+			says("disk is nearly full")
 			if free, needed := n.DiskRoom(); free != 100_000 || needed <= free {
 				t.Errorf("%d bytes are free, and %d needed", free, needed)
 			}
@@ -54,14 +54,14 @@ func TestNearlyFullDisk(t *testing.T) {
 			})
 			answer := httptest.NewRecorder()
 			n.HealthHandler().ServeHTTP(answer, httptest.NewRequest("GET", "/readyz?verbose", nil))
-			if answer.Code != 200 || !strings.Contains(answer.Body.String(), "[+] disk: nearly full: 0.1 MB are free, and ") {
+			if answer.Code != 200 || !strings.Contains(answer.Body.String(), "[+] disk: nearly full: 0.1 MB free, ") {
 				t.Errorf("readyz: %d %s", answer.Code, answer.Body)
 			}
 			if _, err := n.Touch(t.Context(), "job"); err != nil {
 				t.Errorf("touch: %v", err)
 			}
 			free.Store(size)
-			says("there is room on the disk again")
+			says("disk has enough free space again")
 		})
 	}
 }

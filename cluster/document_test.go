@@ -25,7 +25,7 @@ var update = flag.Bool("update", false, "write the tables of the documentation a
 
 const (
 	metricsDoc   = "../docs/metrics.md"
-	alertsDoc    = "../docs/operations.md"
+	alertsDoc    = "../docs/troubleshooting.md"
 	alertsFile   = "../deploy/prometheus/alerts.yaml"
 	dashboard    = "../deploy/grafana/sema.json"
 	beginOfTable = "<!-- begin: made by go test ./cluster -run TestDocumentedMetrics -update -->\n"
@@ -130,7 +130,7 @@ type alertRule struct {
 }
 
 // Every alert uses metrics that exist, has a summary, and links to a section of the documentation with its cause and
-// its cure. Tests of cmd/semanode check when alerts are raised.
+// its fix. Tests of cmd/semanode check when alerts are raised.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	leader, _ := exported(t)
@@ -163,13 +163,13 @@ func TestAlerts(t *testing.T) {
 			if r.Annotations["summary"] == "" || r.Labels["severity"] == "" {
 				t.Errorf("%s has no summary or no severity", r.Alert)
 			}
-			if want := "docs/operations.md#" + strings.ToLower(r.Alert); !strings.HasSuffix(r.Annotations["runbook_url"], want) {
+			if want := "docs/troubleshooting.md#" + strings.ToLower(r.Alert); !strings.HasSuffix(r.Annotations["runbook_url"], want) {
 				t.Errorf("%s points to %q, want …%s", r.Alert, r.Annotations["runbook_url"], want)
 			}
 			_, section, found := strings.Cut(string(text), "\n### "+r.Alert+"\n")
 			section, _, _ = strings.Cut(section, "\n### ")
-			if !found || !strings.Contains(section, "**Cause.**") || !strings.Contains(section, "**Cure.**") {
-				t.Errorf("%s has no section with cause and cure in %s", r.Alert, alertsDoc)
+			if !found || !strings.Contains(section, "**Cause.**") || !strings.Contains(section, "**Fix.**") {
+				t.Errorf("%s has no section with cause and fix in %s", r.Alert, alertsDoc)
 			}
 		}
 	}

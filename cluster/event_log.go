@@ -21,7 +21,7 @@ func (n *Node) logLeader(before, now sema.Leader) {
 		return
 	}
 	if now.ID != n.cfg.ID { // this node logs by itself that it leads
-		n.log.Info("a leader is known", "leader", now.ID, "raftAddr", now.RaftAddr)
+		n.log.Info("leader changed", "leader", now.ID, "raftAddr", now.RaftAddr)
 	}
 	n.counters.leaderChanges.Add(1)
 }
@@ -55,12 +55,12 @@ func (n *Node) watchPeers(ctx context.Context) {
 			case raft.FailedHeartbeatObservation: // raft reports it again for each heartbeat
 				if !silent[seen.PeerID] && time.Since(seen.LastContact) > silenceTimeout {
 					silent[seen.PeerID] = true
-					n.log.Warn("a node does not answer", "node", member.NodeID(seen.PeerID), "lastContact", seen.LastContact.UTC())
+					n.log.Warn("node is unreachable", "node", member.NodeID(seen.PeerID), "lastContact", seen.LastContact.UTC())
 				}
 			case raft.ResumedHeartbeatObservation:
 				if silent[seen.PeerID] {
 					delete(silent, seen.PeerID)
-					n.log.Info("a node answers again", "node", member.NodeID(seen.PeerID))
+					n.log.Info("node is reachable again", "node", member.NodeID(seen.PeerID))
 				}
 			}
 		}
@@ -84,7 +84,7 @@ func (l *leader) refuse(n int64) {
 	over.refused.Add(uint64(n))
 	over.last.Store(time.Now().UnixNano())
 	if over.active.CompareAndSwap(false, true) {
-		l.node.log.Warn("overloaded: commands are refused until the proposer catches up", "queue", cap(l.queue))
+		l.node.log.Warn("overloaded: rejecting commands until the proposal queue drains", "queue", cap(l.queue))
 	}
 }
 
@@ -102,9 +102,9 @@ func (n *Node) logSlowDisk(operation string, ended bool) {
 	switch {
 	case !ok:
 	case ended:
-		n.log.Info("a slow disk operation has ended", "operation", operation, "linesLeftOut", omitted)
+		n.log.Info("slow disk operation finished", "operation", operation, "linesLeftOut", omitted)
 	default:
-		n.log.Warn("the disk is slow", "operation", operation, "takesMoreThan", n.store.SlowAfter().String(),
+		n.log.Warn("disk is slow", "operation", operation, "takesMoreThan", n.store.SlowAfter().String(),
 			"endsNodeAfter", n.cfg.WatchdogTimeout.String(), "linesLeftOut", omitted)
 	}
 }

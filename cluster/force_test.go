@@ -183,7 +183,7 @@ rules:
 	}{
 		{reader, "jobs/", 0, `lacks the right "force" on "jobs/"`},
 		{operator, "jobs/", 0, `a part of the names that start with "jobs/" only: take "jobs/a", "jobs/b"`},
-		{operator, "", 0, `a part of the names`},
+		{operator, "", 0, `only some of the names`},
 		{operator, "jobs/c", 0, `lacks the right "force" on "jobs/c"`},
 		{operator, "jobs/a", 2, ""},
 		{operator, "jobs/b/", 0, ""},

@@ -45,9 +45,9 @@ func (n *Node) ableToLead(to raft.ServerID) (able []raft.Server, err error) {
 	case !known:
 		return nil, notMemberError(member.NodeID(to))
 	case len(able) == 0 && to != "":
-		return nil, membershipError("node %s has no vote yet: it has not caught up", member.NodeID(to))
+		return nil, membershipError("node %s is not a voter yet: wait until it has caught up", member.NodeID(to))
 	case len(able) == 0:
-		return nil, membershipError("no other member could lead")
+		return nil, membershipError("no other voter can become the leader")
 	}
 	return able, nil
 }

@@ -67,7 +67,7 @@ func (n *Node) checkFault() check {
 func (n *Node) checkLeader() check {
 	c := check{name: "leader"}
 	if leader, _ := n.watcher.get(); leader.ID == "" {
-		c.wrong = "no leader is known: are a majority of the nodes up, and can this one reach them?"
+		c.wrong = "no leader: check that a majority of the nodes is running and reachable from this node"
 	}
 	return c
 }
@@ -76,7 +76,7 @@ func (n *Node) checkBehind() check {
 	c := check{name: "up-to-date"}
 	silence, limit := n.sinceContact(), maxSilentTimeouts*n.cfg.ElectionTimeout
 	if c.wrong = n.commitProgress.behind(n.raft.AppliedIndex(), n.raft.CommitIndex()); c.wrong == "" && silence > limit {
-		c.wrong = fmt.Sprintf("the leader was last heard %v ago, more than %v", silence.Round(time.Millisecond), limit)
+		c.wrong = fmt.Sprintf("last contact with the leader was %v ago (limit %v)", silence.Round(time.Millisecond), limit)
 	}
 	return c
 }
@@ -87,7 +87,7 @@ func (n *Node) checkDisk() check {
 		c.wrong = fmt.Sprintf("stalled: an operation has taken more than %v", n.store.SlowAfter())
 	}
 	if free, needed := n.diskRoom(); free < needed { // a note only: the node still serves touches and releases
-		c.note = fmt.Sprintf("nearly full: %s are free, and %s needed", megabytes(free), megabytes(needed))
+		c.note = fmt.Sprintf("nearly full: %s free, %s needed", megabytes(free), megabytes(needed))
 	}
 	return c
 }

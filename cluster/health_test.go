@@ -49,7 +49,7 @@ func TestReadyAsLongAsThereIsAQuorum(t *testing.T) {
 	})
 	h.kill("n2")
 	h.kill("n3")
-	eventuallyProbed(t, health, "/readyz", 503, "leader: no leader is known")
+	eventuallyProbed(t, health, "/readyz", 503, "leader: no leader: check")
 	eventuallyProbed(t, health, "/readyz?verbose", 503, "[+] disk\n")
 	eventuallyProbed(t, health, "/livez", 200, "ok\n")
 	h.start("n2")
@@ -115,7 +115,7 @@ func TestNotReadyWhileTheDiskStalls(t *testing.T) {
 	eventuallyProbed(t, health, "/livez", 200, "ok\n")
 	resume()
 	eventuallyProbed(t, health, "/readyz", 200, "ok\n")
-	for _, line := range []string{"the disk is slow", "a slow disk operation has ended"} {
+	for _, line := range []string{"disk is slow", "slow disk operation finished"} {
 		eventually(t, "the log says "+line, func() error {
 			if !strings.Contains(h.logs.String(), line) {
 				return fmt.Errorf("it does not")

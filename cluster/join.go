@@ -44,11 +44,11 @@ const (
 )
 
 // ErrRemoved is why a node ends that was removed from its cluster.
-var ErrRemoved = fmt.Errorf("%w: this node was removed from the cluster; to take it in again, start it with an empty data directory and --join", sema.ErrMembership)
+var ErrRemoved = fmt.Errorf("%w: this node was removed from the cluster; to rejoin, start it with an empty data directory and --join", sema.ErrMembership)
 
 // ErrFoundedAgain is why a node ends that has founded a cluster of its own, and is a member
 // of another one.
-var ErrFoundedAgain = fmt.Errorf("%w: nodes of another cluster have this one for a member of theirs, and it has founded one of its own, alone. If its disk was lost, remove it there (semanode remove), empty the data directory, and start it with --join and without --peers. If not, keep its directory: they dial an address that was another node's, so give this one another address (--raft-addr)", sema.ErrMembership)
+var ErrFoundedAgain = fmt.Errorf("%w: another cluster lists this node as a member, but this node bootstrapped its own single-node cluster. If its disk was lost, remove it from the other cluster (semanode remove), empty its data directory, and start it with --join and without --peers. Otherwise the other cluster is dialing the address of a former member: keep the data directory and give this node another address (--raft-addr)", sema.ErrMembership)
 
 // claimedByOtherCluster is called when a node of another cluster has this one for a member. If this node is alone in
 // its own cluster, that other one is probably where it belonged before it lost its disk. So it must not grant what is
@@ -57,7 +57,7 @@ var ErrFoundedAgain = fmt.Errorf("%w: nodes of another cluster have this one for
 func (n *Node) claimedByOtherCluster() {
 	if n.founding.get().Restored != "" {
 		n.claimedOnce.Do(func() {
-			n.log.Warn("a node of another cluster, such as the one that this was restored from, has this node for a member, and is turned away: stop that node, and remove its directory")
+			n.log.Warn("rejected a node of another cluster that lists this node as a member: if it is left over from before the restore, stop it and remove its data directory")
 		})
 		return
 	}
@@ -105,7 +105,7 @@ func (n *Node) retry(ctx context.Context, attempt func(context.Context) error) b
 			if warned = time.Since(began) > changeAfter; warned {
 				level = hclog.Warn
 			}
-			n.log.Log(level, "not part of the cluster yet", "because", said)
+			n.log.Log(level, "waiting to join the cluster", "because", said)
 		}
 		select {
 		case <-ctx.Done():
@@ -161,7 +161,7 @@ func (n *Node) askIdentity(ctx context.Context, addr string) (transport.Identity
 		return n.mux.Dial(ctx, raftport.GuestStream, addr, "")
 	}, n.introduction())
 	if err != nil {
-		return i, fmt.Errorf("the node at %s does not answer: %w", addr, err)
+		return i, fmt.Errorf("the node at %s is unreachable: %w", addr, err)
 	}
 	return i, nil
 }
@@ -207,17 +207,17 @@ func (n *Node) foundCluster(ctx context.Context) error {
 		case failpoint.On(failpoint.LostVotes) && err != nil:
 			continue
 		case err != nil:
-			return fmt.Errorf("%w; a cluster is founded by all of its members together: start %s", err, r.Peers)
+			return fmt.Errorf("%w; bootstrapping requires all initial members: start %s", err, r.Peers)
 		case i.Founders != r.Peers || i.ClusterName != r.ClusterName || i.Restored != r.Restored:
 			return fmt.Errorf("the node at %s belongs to another cluster: check --peers and --cluster-name on both", p.Addr)
 		case i.ID != p.ID:
 			return fmt.Errorf("the node at %s is %q, not %q: check --peers and --id on both", p.Addr, i.ID, p.ID)
 		case i.Founded && i.Known != r.Incarnation && !failpoint.On(failpoint.LostVotes):
-			return fmt.Errorf("node %s has taken part in this cluster already, and knows node %s by another disk: if that disk is lost, remove the node (semanode remove %s) and start it with an empty data directory and --join",
+			return fmt.Errorf("node %s has already bootstrapped this cluster and recorded a different disk for node %s: if that disk is lost, remove the node (semanode remove %s) and start it with an empty data directory and --join",
 				i.ID, r.NodeID, r.NodeID)
 		}
 		if disks != "" && i.Disks != "" && i.Disks != disks {
-			return errors.New("two nodes that have founded the cluster know other disks of the others: empty the directories of all, and begin again")
+			return errors.New("two bootstrapped nodes recorded different disks for the initial members: empty the data directories of all nodes and start again")
 		}
 		disks = cmp.Or(disks, i.Disks)
 		founders[p.ID] = i.Incarnation
@@ -227,7 +227,7 @@ func (n *Node) foundCluster(ctx context.Context) error {
 		r.Founders = cmp.Or(disks, r.Founders)
 	}
 	if disks != "" && r.Founders != disks {
-		return errors.New("a node has lost its disk while the cluster was founded: empty the directories of all, and begin again")
+		return errors.New("a node lost its disk during bootstrap: empty the data directories of all nodes and start again")
 	}
 	return n.becomeMember(r)
 }
@@ -236,7 +236,7 @@ func (n *Node) foundCluster(ctx context.Context) error {
 func (n *Node) becomeMember(r datadir.Founding) error {
 	r.Bootstrapped = true
 	if err := n.writeFounding(r); err != nil {
-		return &permanentError{fmt.Errorf("founding record: %w", err)}
+		return &permanentError{fmt.Errorf("write bootstrap record: %w", err)}
 	}
 	n.setFounding(r)
 	return nil
@@ -300,13 +300,13 @@ func (n *Node) findLeader(ctx context.Context, addrs []string) (string, error) {
 		case hex.EncodeToString(i.ClusterID[:]) != n.clusterID():
 			faults = append(faults, fmt.Errorf("the node at %s belongs to another cluster", addr))
 		case i.LeaderRaftAddr == "":
-			faults = append(faults, fmt.Errorf("the node at %s knows no leader", addr))
+			faults = append(faults, fmt.Errorf("the node at %s has no leader", addr))
 		default:
 			return i.LeaderRaftAddr, nil
 		}
 	}
 	if len(faults) == 0 {
-		return "", errors.New("nobody to ask who leads")
+		return "", errors.New("cannot find the leader: no address of another node is known")
 	}
 	return "", errors.Join(faults...)
 }
@@ -337,22 +337,22 @@ func (n *Node) findCluster(ctx context.Context, r datadir.Founding) (datadir.Fou
 // foundingOf is the founding record of a node that joins the cluster of the node at addr.
 func foundingOf(r datadir.Founding, i transport.Identity, addr string) (datadir.Founding, error) {
 	if !i.Founded || i.ClusterID == [16]byte{} {
-		return r, fmt.Errorf("the node at %s is no member of a cluster yet", addr)
+		return r, fmt.Errorf("the node at %s is not a member of a cluster yet", addr)
 	}
 	if r.ClusterName != "" && r.ClusterName != i.ClusterName {
-		return r, fmt.Errorf("the node at %s belongs to the cluster named %q, not to %q", addr, i.ClusterName, r.ClusterName)
+		return r, fmt.Errorf("the node at %s belongs to the cluster named %q, not %q", addr, i.ClusterName, r.ClusterName)
 	}
 	if r.Peers != "" && r.Peers != i.Founders {
-		return r, fmt.Errorf("the node at %s belongs to the cluster that was founded by %s, not by %s: check --peers", addr, i.Founders, r.Peers)
+		return r, fmt.Errorf("the node at %s belongs to a cluster with the initial members %s, not %s: check --peers", addr, i.Founders, r.Peers)
 	}
 	joined := r
 	joined.ClusterName, joined.Peers, joined.Restored, joined.Founders = i.ClusterName, i.Founders, i.Restored, i.Disks
 	joined = joined.WithClusterID()
 	if err := joined.Check(); err != nil {
-		return r, fmt.Errorf("the node at %s says what cannot be: %w", addr, err)
+		return r, fmt.Errorf("invalid response from the node at %s: %w", addr, err)
 	}
 	if id, _ := joined.Cluster(); id != i.ClusterID {
-		return r, fmt.Errorf("the node at %s says what cannot be: its cluster has another id", addr)
+		return r, fmt.Errorf("invalid response from the node at %s: cluster ID mismatch", addr)
 	}
 	return joined, nil
 }

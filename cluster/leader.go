@@ -97,7 +97,7 @@ func (n *Node) serveTerm(ctx context.Context, raftGone chan struct{}) {
 	n.updateRoom() // from what the last leader has told, until the members have answered this one
 	n.leader.Store(l)
 	n.watcher.wake()
-	n.log.Info("leading", "term", l.term, "clusterTime", time.Duration(l.clock.base).String())
+	n.log.Info("became the leader", "term", l.term, "clusterTime", time.Duration(l.clock.base).String())
 	var wg sync.WaitGroup
 	wg.Go(l.propose)
 	wg.Go(l.watchDeadlines)
@@ -113,7 +113,7 @@ func (n *Node) serveTerm(ctx context.Context, raftGone chan struct{}) {
 	<-ctx.Done()
 	n.leader.CompareAndSwap(l, nil)
 	wg.Wait()
-	n.log.Info("no longer leading", "term", l.term)
+	n.log.Info("no longer the leader", "term", l.term)
 }
 
 // newLeader waits until this node has applied everything that was committed before its term. Cluster time then goes

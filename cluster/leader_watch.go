@@ -104,7 +104,7 @@ func (n *Node) watchLeader(ctx context.Context) {
 			return
 		case <-absent:
 			if isMember {
-				n.log.Warn("no leader is known: are a majority of the nodes up, and can this one reach them?", "last", last, "for", n.absentLeaderTimeout().String())
+				n.log.Warn("no leader: check that a majority of the nodes is running and reachable from this node", "last", last, "for", n.absentLeaderTimeout().String())
 			} else {
 				isMember, absent = n.founding.get().IsMember(), time.After(n.absentLeaderTimeout())
 			}

@@ -15,8 +15,8 @@ import (
 
 // The flags of semanode that keep strangers away from the ports, for error messages.
 const (
-	peerTLSFlags    = "--peer-tls-ca, with a node's certificate in --tls-cert and --tls-key"
-	clientAuthFlags = "--tls-client-ca, so that they need a certificate, or --access-file"
+	peerTLSFlags    = "--peer-tls-ca, with a node certificate in --tls-cert and --tls-key"
+	clientAuthFlags = "--tls-client-ca (to require client certificates) or --access-file"
 )
 
 // validateListen refuses ports that everybody on the network could use, unless the configuration allows that
@@ -24,19 +24,19 @@ const (
 func (c Config) validateListen() error {
 	var errs []error
 	if c.MaxConns < 0 {
-		errs = append(errs, member.Invalid("max-conns", strconv.Itoa(c.MaxConns), "0 (10000) or more"))
+		errs = append(errs, member.Invalid("max-conns", strconv.Itoa(c.MaxConns), "0 (the default, 10000) or more"))
 	}
 	if c.PeerTLS != nil {
 		if err := transport.CheckNodeTLS(c.PeerTLS()); err != nil {
-			errs = append(errs, member.Invalid("peer-tls", "", "TLS for a node: "+err.Error()))
+			errs = append(errs, member.Invalid("peer-tls", "", "a valid TLS configuration for a node: "+err.Error()))
 		}
 	}
 	if c.Insecure || c.Host.Network != nil { // a simulated network has no strangers
 		return errors.Join(errs...)
 	}
 	refuse := func(field, addr, need string) {
-		errs = append(errs, &sema.InvalidError{Field: field, Value: addr, Limit: "TLS where others than this machine can connect (" + need + "), " +
-			"or --insecure if whoever reaches the port may do everything"})
+		errs = append(errs, &sema.InvalidError{Field: field, Value: addr, Limit: "TLS on a non-loopback address (" + need + "), " +
+			"or --insecure to give full access to anyone who can reach the port"})
 	}
 	if c.PeerTLS == nil && beyondLoopback(c.RaftAddr) {
 		refuse("raft-addr", c.RaftAddr, peerTLSFlags)
@@ -57,7 +57,7 @@ type Opening struct {
 
 // String describes the opening in a sentence.
 func (l Opening) String() string {
-	return fmt.Sprintf("%s %s: %s; to mend it, give %s", l.Field, l.Addr, l.What, l.Mend)
+	return fmt.Sprintf("%s %s: %s; to fix this, set %s", l.Field, l.Addr, l.What, l.Mend)
 }
 
 // Openings returns what the configuration leaves open. The node logs each as a warning when it starts. A port on
@@ -70,14 +70,14 @@ func (c Config) Openings() (all []Opening) {
 	certificate, known := needsCertificate(c.TLS)
 	checksClients := c.GRPCAddr != "" && (c.AccessFile != "" || certificate)
 	if c.PeerTLS == nil && (checksClients || beyondLoopback(c.RaftAddr)) {
-		who, despite := "whoever reaches the port", ""
+		who, despite := "anyone who can reach the port", ""
 		if !beyondLoopback(c.RaftAddr) {
-			who = "every process of this machine"
+			who = "any process on this machine"
 		}
 		if checksClients {
-			despite = ", whatever clients are asked for: it can join the cluster, with a vote"
+			despite = ", bypassing client authentication by joining the cluster as a voter"
 		}
-		all = append(all, Opening{"raft-addr", c.RaftAddr, "listening without TLS: " + who + " can change everything" + despite, peerTLSFlags})
+		all = append(all, Opening{"raft-addr", c.RaftAddr, "listening without TLS: " + who + " has full access" + despite, peerTLSFlags})
 	}
 	if c.GRPCAddr == "" || !beyondLoopback(c.GRPCAddr) {
 		return all
@@ -85,13 +85,13 @@ func (c Config) Openings() (all []Opening) {
 	what, mend := "", "--tls-cert and --tls-key"
 	switch {
 	case c.TLS == nil && c.AccessFile == "":
-		what, mend = "listening without TLS: whoever reaches the port can take and release everything", mend+", and "+clientAuthFlags
+		what, mend = "listening without TLS: anyone who can reach the port can acquire and release any lock", mend+", and "+clientAuthFlags
 	case c.TLS == nil && c.InsecureTokens:
-		what = "listening without TLS: who is on the way can read the tokens of clients, and use them"
+		what = "listening without TLS: anyone on the network path can read and reuse access tokens"
 	case c.TLS == nil:
-		what = "listening without TLS: no token counts that comes from another machine, and who is on the way can read and change what is said"
+		what = "listening without TLS: access tokens from other machines are rejected, and anyone on the network path can read and modify traffic"
 	case c.AccessFile == "" && !certificate && known:
-		what, mend = "TLS alone asks clients for nothing: whoever reaches the port can take and release everything", clientAuthFlags
+		what, mend = "TLS without client authentication: anyone who can reach the port can acquire and release any lock", clientAuthFlags
 	default:
 		return all
 	}

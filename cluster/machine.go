@@ -33,7 +33,7 @@ func (m replicatedMachine) StoreConfiguration(index uint64, c raft.Configuration
 func (m replicatedMachine) restore(snapshot io.ReadCloser) error {
 	err := m.Machine.Restore(snapshot)
 	if err != nil {
-		m.node.fail(m.node.explainRoomError(fmt.Errorf("a snapshot cannot be restored: %w", err)))
+		m.node.fail(m.node.explainRoomError(fmt.Errorf("cannot restore snapshot: %w", err)))
 		return err
 	}
 	metas, err := m.node.disk.List() // newest first; this one is the newest

@@ -30,7 +30,7 @@ func (n *Node) watchMembership(ctx context.Context) {
 		case <-again:
 		}
 		if err := n.checkMembership(ctx, failureLogs); err != nil && ctx.Err() == nil {
-			n.log.Debug("the cluster could not be asked about this node", "error", err)
+			n.log.Debug("failed to check this node's membership", "error", err)
 		}
 	}
 }
@@ -89,11 +89,11 @@ func (n *Node) checkMembership(ctx context.Context, failureLogs *ratelimit.Limit
 		}
 		if err != nil {
 			if _, ok := failureLogs.Allow(); ok {
-				n.log.Warn("the cluster could not be told this node's new address", "raftAddr", string(n.trans.LocalAddr()), "error", err)
+				n.log.Warn("failed to announce this node's new address", "raftAddr", string(n.trans.LocalAddr()), "error", err)
 			}
 			return nil
 		}
-		n.log.Info("the cluster knows this node's new address", "raftAddr", string(n.trans.LocalAddr()))
+		n.log.Info("announced this node's new address", "raftAddr", string(n.trans.LocalAddr()))
 	}
 	return errors.Join(faults...)
 }

@@ -107,7 +107,7 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 	}
 	err = b.change(ctx, func(m raft.Configuration) error {
 		if level, known := b.machine.Level(), max(fsm.LevelBase, req.Level); known < level {
-			return membershipError("the log has entries of level %d, and node %s knows them up to %d: start it with a newer version", level, req.ID, known)
+			return membershipError("the log is at feature level %d, but node %s supports only level %d: upgrade the node", level, req.ID, known)
 		}
 		name, suffrage, unchanged, err := admit(m, req)
 		if err != nil {
@@ -122,8 +122,8 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 		}
 		known := slices.ContainsFunc(m.Servers, func(s raft.Server) bool { return s.ID == name })
 		if !known && b.bypasses(req.Access) {
-			b.log.Warn("turned away a new node without --access-file, which would bypass access control", "id", req.ID, "raft-addr", req.RaftAddr)
-			return membershipError("node %s has no access file, which is required here: its clients could do everything in the cluster. Start it with --access-file and the file of the others", req.ID)
+			b.log.Warn("rejected a new node without --access-file: it would bypass access control", "id", req.ID, "raft-addr", req.RaftAddr)
+			return membershipError("node %s has no access file, but this cluster requires one: the node's clients would have full access. Start it with --access-file and the same file as the other nodes", req.ID)
 		}
 		add := b.raft.AddNonvoter
 		if suffrage == raft.Voter {
@@ -134,7 +134,7 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 			event = "member moved"
 			// If the new address were wrong, the others could no longer reach the member, and its vote would be lost.
 			if i, err := b.askIdentity(ctx, req.RaftAddr); err != nil || i.Member != string(name) {
-				return membershipError("node %s says that it is reached at %s, and is not: start it with the raft-advertise at which it is", req.ID, req.RaftAddr)
+				return membershipError("node %s is not reachable at its advertised address %s: start it with the correct --raft-advertise", req.ID, req.RaftAddr)
 			}
 		}
 		b.raft.AwaitTransfer(ctx)
@@ -161,16 +161,16 @@ func admit(m raft.Configuration, req transport.JoinRequest) (name raft.ServerID,
 		case s.ID == name:
 			known, suffrage, unchanged = true, s.Suffrage, string(s.Address) == req.RaftAddr
 		case member.NodeID(s.ID) == req.ID:
-			return name, suffrage, false, membershipError("node %s is a member with another disk; if that is lost, remove the node first: semanode remove %s", req.ID, req.ID)
+			return name, suffrage, false, membershipError("node %s is already a member with a different disk; if that disk is lost, remove the node first: semanode remove %s", req.ID, req.ID)
 		case string(s.Address) == req.RaftAddr:
-			return name, suffrage, false, membershipError("the cluster knows node %s at the address %s: if that one has moved, start it where it is now, so that it says so; if it is gone for good, semanode remove %s", member.NodeID(s.ID), req.RaftAddr, member.NodeID(s.ID))
+			return name, suffrage, false, membershipError("node %s already has the address %s: if that node has moved, start it at its new address so that it announces the change; if it is permanently gone, run semanode remove %s", member.NodeID(s.ID), req.RaftAddr, member.NodeID(s.ID))
 		}
 	}
 	if req.Moves && !known {
 		return name, suffrage, false, notMemberError(req.ID)
 	}
 	if founder && !known {
-		return name, suffrage, false, membershipError("node %s is no founding member", req.ID)
+		return name, suffrage, false, membershipError("node %s is not an initial member", req.ID)
 	}
 	return name, suffrage, unchanged, nil
 }
@@ -190,7 +190,7 @@ func (b backend) Member(ctx context.Context, id string) (name string, err error)
 }
 
 func notMemberError(id string) error {
-	return fmt.Errorf("node %s is no member of this cluster: %w", id, sema.ErrNotFound)
+	return fmt.Errorf("node %s is not a member of this cluster: %w", id, sema.ErrNotFound)
 }
 
 // Remove implements [transport.Membership].
@@ -236,14 +236,14 @@ func (b backend) checkRemoval(ctx context.Context, m raft.Configuration, req tra
 	case target.ID == "":
 		return target, notMemberError(req.ID)
 	case req.Member != "" && string(target.ID) != req.Member:
-		return target, fmt.Errorf("node %s has joined with a new disk meanwhile, and that member is not removed: %w", req.ID, sema.ErrNotFound)
+		return target, fmt.Errorf("node %s has since rejoined with a new disk and was not removed: %w", req.ID, sema.ErrNotFound)
 	case len(remaining) == 0:
-		return target, membershipError("node %s is the only member with a vote", req.ID)
+		return target, membershipError("node %s is the only voter", req.ID)
 	case target.Suffrage != raft.Voter || req.Force:
 		return target, nil
 	}
 	if n := b.countAnswering(ctx, remaining); n <= len(remaining)/2 {
-		return target, membershipError("only %d of the %d members with a vote that would be left answer, which is no majority: start the others, or insist with --force", n, len(remaining))
+		return target, membershipError("only %d of the %d remaining voters are reachable, which is not a majority: start the others, or override with --force", n, len(remaining))
 	}
 	return target, nil
 }
@@ -357,7 +357,7 @@ func (b backend) giveVote(ctx context.Context, id raft.ServerID) {
 		return nil // removed meanwhile
 	})
 	if err != nil && ctx.Err() == nil {
-		b.log.Warn("a node that has caught up has no vote yet", "id", member.NodeID(id), "error", err)
+		b.log.Warn("failed to promote a node to voter", "id", member.NodeID(id), "error", err)
 	}
 }
 

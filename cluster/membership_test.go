@@ -225,7 +225,7 @@ func TestWipedDiskDoesNotVote(t *testing.T) {
 	}
 	wipe()
 	h.start(wiped)
-	awaitLog(t, h, "knows node "+wiped+" by another disk")
+	awaitLog(t, h, "recorded a different disk for node "+wiped)
 	// If another node stops, there is only a majority with the vote of the empty disk, which must not count.
 	var other string
 	for id := range h.nodes {
@@ -335,7 +335,7 @@ func TestUnannouncedAddressIsLogged(t *testing.T) {
 		before := h.logs.String()
 		h.start("n1")
 		h.close("n1")
-		if got := strings.Count(strings.TrimPrefix(h.logs.String(), before), "say so with raft-advertise"); got != want {
+		if got := strings.Count(strings.TrimPrefix(h.logs.String(), before), "set --raft-advertise"); got != want {
 			t.Errorf("at %s it was said %d times, want %d", host, got, want)
 		}
 	}

@@ -410,7 +410,7 @@ func TestMetricsOfSeveralNodes(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	h := newHarness(t, 2, func(cfg *cluster.Config) { cfg.Metrics = registry })
 	h.start("n1")
-	if _, err := cluster.Open(context.Background(), h.cfgs["n2"]); err == nil || !strings.Contains(err.Error(), "a registry of its own") {
+	if _, err := cluster.Open(context.Background(), h.cfgs["n2"]); err == nil || !strings.Contains(err.Error(), "its own registry") {
 		t.Fatalf("a second node in the same registry: %v", err)
 	}
 	h.close("n1")

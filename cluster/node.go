@@ -166,7 +166,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	if founding.ClusterID == "" {
 		if founding, err = n.findCluster(ctx, founding); err != nil {
-			return fmt.Errorf("no cluster to join: %w", err)
+			return fmt.Errorf("cannot find a cluster to join: %w", err)
 		}
 	}
 	n.setFounding(founding)
@@ -211,10 +211,10 @@ func (n *Node) listen(ctx context.Context, founding datadir.Founding) error {
 	if n.cfg.RaftAdvertise != "" {
 		self = n.cfg.RaftAdvertise
 	} else if !strings.HasSuffix(n.cfg.RaftAddr, ":0") && differentAddress(self, lis.Addr().String()) {
-		n.log.Warn("others are told another address of this node than it listens on; if it has moved, say so with raft-advertise", "told", self, "listening", lis.Addr().String())
+		n.log.Warn("advertised address differs from the listen address: if this node has moved, set --raft-advertise", "told", self, "listening", lis.Addr().String())
 	}
 	if host, _, _ = net.SplitHostPort(self); founding.Joined && net.ParseIP(host).IsUnspecified() {
-		return member.Invalid("raft-advertise", "", "HOST:PORT at which other nodes reach this one, as raft-addr names no host")
+		return member.Invalid("raft-advertise", "", "the HOST:PORT at which other nodes reach this node, because raft-addr has no specific host")
 	}
 	n.trans = consensus.NewTransport(consensus.TransportConfig{
 		Listener: n.mux.Listener(raftport.RaftStream), Address: self,

@@ -41,5 +41,5 @@ func (n *Node) openWithin(ctx context.Context) error {
 	if cause == nil {
 		cause = context.Cause(ctx)
 	}
-	return fmt.Errorf("the node did not open: its disk does not answer: %w", cause)
+	return fmt.Errorf("cannot open the node: its disk is not responding: %w", cause)
 }

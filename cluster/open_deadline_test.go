@@ -24,7 +24,7 @@ func TestOpenOnADiskThatDoesNotAnswer(t *testing.T) {
 		began := time.Now()
 		_, err := cluster.Open(ctx, cluster.Config{ID: "n1", RaftAddr: "127.0.0.1:0", Peers: []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:1"}},
 			Host: host.Host{OpenDisk: func() (host.Disk, error) { <-answer; return nil, errors.New("too late") }}})
-		if !errors.Is(err, stop) || !strings.Contains(err.Error(), "disk does not answer") {
+		if !errors.Is(err, stop) || !strings.Contains(err.Error(), "disk is not responding") {
 			t.Errorf("got %v", err)
 		}
 		if took := time.Since(began); took > time.Hour+5*time.Second {

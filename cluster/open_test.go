@@ -38,19 +38,19 @@ func TestOpenRefuses(t *testing.T) {
 	}{
 		{"no id", func(c *cluster.Config) { c.ID = "" }, "invalid id", true},
 		{"no directory", func(c *cluster.Config) { c.DataDir = "" }, "invalid data-dir", true},
-		{"a repeated peer", func(c *cluster.Config) { c.Peers = append(c.Peers, c.Peers[0]) }, "each id once", true},
+		{"a repeated peer", func(c *cluster.Config) { c.Peers = append(c.Peers, c.Peers[0]) }, "unique IDs", true},
 		{"peers without this node", func(c *cluster.Config) { c.Peers[0].ID = "n9" }, `"n1", in it`, true},
-		{"no peers at first", func(c *cluster.Config) { c.Peers = nil }, "founding members", true},
+		{"no peers at first", func(c *cluster.Config) { c.Peers = nil }, "initial members", true},
 		{"an address without a port", func(c *cluster.Config) { c.RaftAddr = "localhost" }, "HOST:PORT", true},
 		{"a raft address in use", func(c *cluster.Config) { c.RaftAddr = taken.Addr().String() }, "address already in use", false},
 		{"a grpc address in use", func(c *cluster.Config) { c.GRPCAddr = taken.Addr().String() }, "address already in use", false},
 		{"a directory under a file", func(c *cluster.Config) { c.DataDir = filepath.Join(file, "dir") }, "not a directory", false},
-		{"a directory of other things", func(c *cluster.Config) { c.DataDir = filepath.Dir(file) }, "not a node's directory", false},
+		{"a directory of other things", func(c *cluster.Config) { c.DataDir = filepath.Dir(file) }, "does not belong to a node", false},
 		{"another node's directory", func(c *cluster.Config) {
 			c.DataDir = used.cfgs["n1"].DataDir
 			c.ID, c.Peers[0].ID = "n2", "n2"
 		}, `belongs to node "n1"`, false},
-		{"another cluster's directory", func(c *cluster.Config) { c.DataDir = used.cfgs["n1"].DataDir }, "founded by", false},
+		{"another cluster's directory", func(c *cluster.Config) { c.DataDir = used.cfgs["n1"].DataDir }, "with the initial members", false},
 		{"a cluster of another name", func(c *cluster.Config) {
 			*c = used.cfgs["n1"]
 			c.ClusterName = "prod"

@@ -35,7 +35,7 @@ rules:
 	}
 	h := startHarness(t, nodes, func(c *cluster.Config) { c.AccessFile = file })
 	eventually(t, "all members know accounts", func() error {
-		if !bytes.Contains([]byte(h.logs.String()), []byte("know log entries of a higher level")) {
+		if !bytes.Contains([]byte(h.logs.String()), []byte("feature level raised")) {
 			return errors.New("they do not")
 		}
 		return nil

@@ -211,7 +211,7 @@ func (c *powerCutCluster) report(t testing.TB) {
 	t.Helper()
 	l := c.ledger
 	t.Logf("%d cuts; acknowledged: %d acquires, %d releases, lost: 0; sectors written and not flushed at a cut: %d, of them lost: %d; torn appends removed: %d",
-		c.cuts, l.acquired, l.released, c.pending, c.lost, strings.Count(c.logs.String(), "an append was interrupted"))
+		c.cuts, l.acquired, l.released, c.pending, c.lost, strings.Count(c.logs.String(), "interrupted, unacknowledged append"))
 	if l.acquired == 0 || l.released == 0 {
 		t.Error("nothing was acknowledged")
 	}

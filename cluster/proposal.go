@@ -85,7 +85,7 @@ func (p *proposal) refuse(err error) {
 }
 
 // errCanceled is what onAnswer is told when the caller gave up before the proposal was in an entry.
-var errCanceled = errors.New("given up before it was proposed")
+var errCanceled = errors.New("canceled before it was proposed")
 
 func (p *proposal) answer(results []fsm.Result, err error) {
 	p.endQueueSpan()

@@ -39,7 +39,7 @@ func (n *Node) startRaft(founding datadir.Founding) error {
 			return err
 		}
 	case !exists && founding.Bootstrapped:
-		return fmt.Errorf("the log of %s is empty although it was written, and with it what this node voted is lost; %s",
+		return fmt.Errorf("the log in %s is unexpectedly empty, so this node's votes are lost; %s",
 			cmp.Or(n.cfg.DataDir, "the disk"), datadir.RecoveryAdvice)
 	case !exists:
 		members, err := founding.Membership()
@@ -73,7 +73,7 @@ func (n *Node) checkAdmitted(founding datadir.Founding) error {
 		return err
 	}
 	if founding.Bootstrapped && admitted != founding.Admitted {
-		return fmt.Errorf("what this node voted is lost from %s; %s", cmp.Or(n.cfg.DataDir, "the disk"), datadir.RecoveryAdvice)
+		return fmt.Errorf("this node's votes are missing from %s; %s", cmp.Or(n.cfg.DataDir, "the disk"), datadir.RecoveryAdvice)
 	}
 	return nil
 }

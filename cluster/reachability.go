@@ -53,9 +53,9 @@ func (l *leader) watchReachability() {
 		if !n.canAskOthers(l.ctx) || n.askedForStatus.Load() {
 			continue
 		}
-		n.log.Warn("no other node can connect to this one, so another has to lead: does a firewall reject connections to its raft address?")
+		n.log.Warn("no other node can connect to this leader, transferring leadership: check whether a firewall blocks its raft address")
 		if _, err := n.handOver(l.ctx, ""); err != nil && l.ctx.Err() == nil {
-			n.log.Warn("leadership was not handed over; it is tried again", "error", err)
+			n.log.Warn("leadership transfer failed, will retry", "error", err)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (p *commitProgress) behind(applied, committed uint64) string {
 	last := max(p.last.Load(), committed)
 	switch {
 	case first == 0:
-		return "no leader has told yet how far the log goes: can this node reach the leader's raft address?"
+		return "no commit index received from a leader yet: check that this node can reach the leader's raft address"
 	case applied < first, last > applied+maxBehind:
 		return fmt.Sprintf("%d committed entries are not applied yet", max(last, applied)-applied)
 	}

@@ -35,7 +35,7 @@ import (
 // for a while, and removing members by itself could leave a majority that nobody meant.
 
 // errDiskLost ends a node that has to join and was started as a founding member.
-var errDiskLost = errors.New("the cluster exists, and knows this node by another disk, which must be lost: start the node again, and it joins as a new member")
+var errDiskLost = errors.New("the cluster already exists and recorded a different disk for this node, so that disk is presumed lost: restart the node to join as a new member")
 
 // rejoinIfDiskIsLost returns the founding record with which a new node goes on: its own, or that of a node that joins if
 // it was a founding member and has lost its disk.
@@ -43,7 +43,7 @@ func (n *Node) rejoinIfDiskIsLost(ctx context.Context, r datadir.Founding) (data
 	if r.Joined || r.IsMember() || !n.diskIsLost(ctx, r) {
 		return r, nil
 	}
-	n.log.Warn("the cluster exists, and knows this node by another disk, which must be lost: it joins as a new member", "id", r.NodeID)
+	n.log.Warn("the cluster recorded a different disk for this node, presumed lost: joining as a new member", "id", r.NodeID)
 	// The disk may have the log of an attempt to found the cluster. It has the founding membership, and nothing that
 	// this node has voted for or acknowledged. Opening it locks the directory.
 	if err := n.openLog(r); err != nil {

@@ -109,7 +109,7 @@ func TestAllNodesHaveTheSameSettings(t *testing.T) {
 	for range 2 { // the second time it is a member that has joined
 		h.loseDisk("n1")
 		h.start("n1")
-		awaitLog(t, h, "node n1 is a member with another disk; if that is lost, remove the node first: semanode remove n1")
+		awaitLog(t, h, "node n1 is already a member with a different disk; if that disk is lost, remove the node first: semanode remove n1")
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
 		if err := h.leader().Client().RemoveNode(ctx, "n1", false); err != nil {
@@ -146,11 +146,11 @@ func TestDiskIsLostWhileOthersAreDown(t *testing.T) {
 	h.start("n2")
 	// n2 and the empty disk would be a majority.
 	<-lost.Done()
-	if err := lost.Err(); err == nil || !strings.Contains(err.Error(), "start the node again, and it joins") {
+	if err := lost.Err(); err == nil || !strings.Contains(err.Error(), "restart the node to join") {
 		t.Fatalf("it ended because of %v", err)
 	}
 	h.start("n1")
-	awaitLog(t, h, "knows no leader")
+	awaitLog(t, h, "has no leader")
 	if h.leading() != nil {
 		t.Fatal("a node leads with the vote of an empty disk")
 	}
@@ -204,5 +204,5 @@ func TestPeersOfAnotherCluster(t *testing.T) {
 	if _, err := cluster.Open(ctx, cfg); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("it was opened: %v", err)
 	}
-	awaitLog(t, h, "belongs to the cluster that was founded by n1=")
+	awaitLog(t, h, "belongs to a cluster with the initial members n1=")
 }

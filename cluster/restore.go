@@ -47,7 +47,7 @@ func (c RestoreConfig) Validate() error {
 		errs = append(errs, member.Invalid("data-dir", "", "a directory"))
 	}
 	if len(c.Peers) == 0 {
-		errs = append(errs, member.Invalid("peers", "", "the founding members of the new cluster"))
+		errs = append(errs, member.Invalid("peers", "", "the initial members of the new cluster"))
 	} else {
 		errs = append(errs, member.ValidateFounder(c.ID, toMembers(c.Peers)))
 	}
@@ -58,11 +58,11 @@ func (c RestoreConfig) Validate() error {
 		errs = append(errs, member.Invalid("generation", strconv.FormatUint(c.Generation, 10), fmt.Sprintf("at most %d", fsm.MaxGeneration)))
 	}
 	if c.DropHolds && len(c.DropPrefixes) > 0 {
-		errs = append(errs, member.Invalid("drop-prefix", c.DropPrefixes[0], "none beside drop-holds, which leaves out all"))
+		errs = append(errs, member.Invalid("drop-prefix", c.DropPrefixes[0], "no prefix together with drop-holds, which drops all locks"))
 	}
 	for _, prefix := range c.DropPrefixes {
 		if err := sema.ValidateName(prefix); err != nil {
-			errs = append(errs, member.Invalid("drop-prefix", prefix, "the beginning of names, of 1 to 512 bytes of UTF-8; drop-holds leaves out all holds"))
+			errs = append(errs, member.Invalid("drop-prefix", prefix, "a name prefix of 1 to 512 bytes of UTF-8; use drop-holds to drop all locks"))
 		}
 	}
 	return errors.Join(errs...)

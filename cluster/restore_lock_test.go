@@ -170,7 +170,7 @@ func TestClaimedDirectoryWithRestoreMark(t *testing.T) {
 	if n, err := cluster.Open(t.Context(), cfg); err == nil {
 		n.Close()
 		t.Error("it started")
-	} else if !strings.Contains(err.Error(), "never to the end") {
+	} else if !strings.Contains(err.Error(), "was interrupted") {
 		t.Error(err)
 	}
 }

@@ -250,7 +250,7 @@ func TestOldNodeComesBack(t *testing.T) {
 	}
 	h.start("n2") // with its old disk, according to which n1 is a member
 	eventually(t, "n1 is asked for its vote, and says what to do", func() error {
-		if !strings.Contains(h.logs.String(), "stop that node, and remove its directory") {
+		if !strings.Contains(h.logs.String(), "stop it and remove its data directory") {
 			return errors.New("it does not")
 		}
 		return nil
@@ -283,14 +283,14 @@ func TestRestoreRefuses(t *testing.T) {
 		tune func(*cluster.RestoreConfig)
 		want string
 	}{
-		{"nothing", nil, nil, "something else, or empty"},
-		{"a part", file[:len(file)-1], nil, "ends too early"},
+		{"nothing", nil, nil, "empty or not a Sema backup"},
+		{"a part", file[:len(file)-1], nil, "unexpected end of file"},
 		{"a bit", flipped, nil, ""},
 		{"not among the peers", file, func(c *cluster.RestoreConfig) { c.ID = "n9" }, `"n9"`},
 		{"no peers", file, func(c *cluster.RestoreConfig) { c.Peers = nil }, "peers"},
 		{"a generation that is too high", file, func(c *cluster.RestoreConfig) { c.Generation = fsm.MaxGeneration + 1 }, "generation"},
-		{"no prefix", file, func(c *cluster.RestoreConfig) { c.DropPrefixes = []string{""} }, "drop-holds leaves out all"},
-		{"all holds and some", file, func(c *cluster.RestoreConfig) { c.DropHolds, c.DropPrefixes = true, []string{"a"} }, "none beside drop-holds"},
+		{"no prefix", file, func(c *cluster.RestoreConfig) { c.DropPrefixes = []string{""} }, "use drop-holds to drop all"},
+		{"all holds and some", file, func(c *cluster.RestoreConfig) { c.DropHolds, c.DropPrefixes = true, []string{"a"} }, "no prefix together with drop-holds"},
 		{"a directory in use", file, func(c *cluster.RestoreConfig) { c.DataDir = h.cfgs["n1"].DataDir }, "not empty"},
 		{"a directory of other things", file, func(c *cluster.RestoreConfig) { c.DataDir = full }, "holds mine"},
 	} {
@@ -357,12 +357,12 @@ func TestRestoreChecksBackupHeader(t *testing.T) {
 		want   string // "": the backup is valid
 	}{
 		{"nothing", as, honest, ""},
-		{"the clock", as, func(f *fsm.Facts) { f.Clock++ }, "it says of itself"},
-		{"the last token", as, func(f *fsm.Facts) { f.LastToken++ }, "it says of itself"},
-		{"no last token", as, func(f *fsm.Facts) { f.LastToken = 0 }, "it says of itself"},
-		{"holds", as, func(f *fsm.Facts) { f.Holds++ }, "it says of itself"},
-		{"waiting", as, func(f *fsm.Facts) { f.Waiting++ }, "it says of itself"},
-		{"clients", as, func(f *fsm.Facts) { f.Clients-- }, "it says of itself"},
+		{"the clock", as, func(f *fsm.Facts) { f.Clock++ }, "the header describes"},
+		{"the last token", as, func(f *fsm.Facts) { f.LastToken++ }, "the header describes"},
+		{"no last token", as, func(f *fsm.Facts) { f.LastToken = 0 }, "the header describes"},
+		{"holds", as, func(f *fsm.Facts) { f.Holds++ }, "the header describes"},
+		{"waiting", as, func(f *fsm.Facts) { f.Waiting++ }, "the header describes"},
+		{"clients", as, func(f *fsm.Facts) { f.Clients-- }, "the header describes"},
 		{"a clock near its end", farFuture, honest, "cluster time is"},
 	} {
 		cfg := cluster.RestoreConfig{ID: "n1", DataDir: filepath.Join(t.TempDir(), "n1"), Peers: h.cfgs["n1"].Peers}

@@ -113,7 +113,7 @@ func (r *room) update(self string, own transport.Room, servers []raft.Server) {
 	var disks *sema.FullError
 	if len(short) > 0 && voters-unheard-len(short) <= voters/2 {
 		slices.Sort(short)
-		disks = &sema.FullError{Of: "disks", Advice: "no majority of the nodes has room for the log and a snapshot: free some on the disk of " + strings.Join(short, " and ")}
+		disks = &sema.FullError{Of: "disks", Advice: "fewer than a majority of the nodes have space for the log and a snapshot: free disk space on " + strings.Join(short, " and ")}
 	}
 	r.fullDisks.Store(disks) // with a single Store: a call must not find room in between
 }

@@ -58,13 +58,13 @@ func (s *roomLog) report(l *leader) {
 	switch {
 	case stage == full:
 		s.refusedBefore = before
-		l.node.log.Warn("full: new holds and places in line are refused, and all else goes on", args...)
+		l.node.log.Warn("cluster is full: rejecting new locks and waiters, still serving other requests", args...)
 	case was == full:
-		l.node.log.Info("there is room for new holds again", append(args, "refused", refused-s.refusedBefore)...)
+		l.node.log.Info("cluster has capacity for new locks again", append(args, "refused", refused-s.refusedBefore)...)
 	case stage == scarce:
-		l.node.log.Warn("the memory for holds is getting scarce", args...)
+		l.node.log.Warn("memory for locks is running low", args...)
 	default:
-		l.node.log.Info("the memory for holds is no longer scarce", args...)
+		l.node.log.Info("memory for locks is no longer low", args...)
 	}
 }
 

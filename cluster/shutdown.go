@@ -123,7 +123,7 @@ func (n *Node) supervise() {
 	select {
 	case n.closeErr = <-finished:
 	case <-time.After(abortTimeout):
-		n.closeErr = errors.New("the node did not stop: its disk does not answer")
+		n.closeErr = errors.New("cannot stop the node: its disk is not responding")
 	}
 }
 
@@ -158,10 +158,10 @@ func (n *Node) resign() {
 	}
 	next, err := n.handOver(context.Background(), "")
 	if err != nil {
-		n.log.Info("leadership was not handed over; the others will elect", "error", err)
+		n.log.Info("leadership transfer failed, the remaining nodes will hold an election", "error", err)
 		return
 	}
-	n.log.Info("leadership was handed over", "to", member.NodeID(next.ID))
+	n.log.Info("transferred leadership before shutdown", "to", member.NodeID(next.ID))
 }
 
 // stopServers stops taking calls, and gives those under way up to drainTimeout to finish.

@@ -46,13 +46,13 @@ func (n *Node) leaveWhenDiskIsSlow(ctx context.Context) {
 		if behind < diskChecksPerTimeout {
 			continue
 		}
-		n.log.Warn("this node's disk is slower than those of the others: leadership is handed over", "lacksEntry", late)
+		n.log.Warn("disk is slower than the followers' disks, transferring leadership", "lacksEntry", late)
 		to, err := n.handOver(ctx, "")
 		if err == nil || ctx.Err() != nil {
-			n.log.Info("another node leads, whose disk is quicker", "node", member.NodeID(to.ID))
+			n.log.Info("leadership transferred to a node with a faster disk", "node", member.NodeID(to.ID))
 			return
 		}
-		n.log.Warn("leadership was not handed over", "triedAgainAfter", retry.String(), "error", err)
+		n.log.Warn("leadership transfer failed", "triedAgainAfter", retry.String(), "error", err)
 		select {
 		case <-ctx.Done():
 			return
@@ -64,7 +64,7 @@ func (n *Node) leaveWhenDiskIsSlow(ctx context.Context) {
 }
 
 // errNoAnswer ends the wait for an entry whose outcome this node cannot learn any more.
-var errNoAnswer = errors.New("this node no longer leads, and its disk does not answer")
+var errNoAnswer = errors.New("this node is no longer the leader, and its disk is not responding")
 
 // awaitRaft returns when there is no point in waiting for raft's answers to the entries of a term any more. Either
 // all are answered, which closes served, or the node ends, or another node leads while raft's main loop waits for the

@@ -40,19 +40,18 @@ func (n *Node) explainRoomError(err error) error {
 	if !errors.As(err, &room) {
 		return err
 	}
-	return fmt.Errorf("too little memory: the state needs %s or more, and may take %s, which is %d %% of what %s: "+
-		"give it %s or more, and max-memory or GOMEMLIMIT that say so if they are set; or, if no node can have that, leave out holds that nobody needs (semanode snapshot save, and snapshot restore --drop-prefix). The disk is whole: %w",
+	return fmt.Errorf("not enough memory: the state needs at least %s but may use only %s, which is %d%% of %s. Give the node at least %s, and raise max-memory or GOMEMLIMIT if they are set. If no node can have that much, drop unneeded locks (semanode snapshot save, then snapshot restore --drop-prefix). The data on disk is intact: %w",
 		megabytes(room.Needed), megabytes(room.Allowed), startShare, n.memoryLimitSource(), megabytes(room.Needed/stateShare*100), err)
 }
 
 // memoryLimitSource says how much memory the node may use, and which setting decides that.
 func (n *Node) memoryLimitSource() string {
 	memory := n.maxMemory()
-	by := "this machine, or the control group of the process, has"
+	by := "the memory of this machine or control group"
 	if limit := debug.SetMemoryLimit(-1); n.cfg.MaxMemory != 0 {
-		by = "max-memory says"
+		by = "max-memory"
 	} else if limit != math.MaxInt64 && uint64(limit) == memory {
-		by = "GOMEMLIMIT says"
+		by = "GOMEMLIMIT"
 	}
 	return fmt.Sprintf("%s (%s)", by, megabytes(memory))
 }

@@ -49,7 +49,7 @@ func TestTooLittleMemoryToStart(t *testing.T) {
 				}
 			}
 			var room *fsm.MemoryLimitError
-			if !errors.As(err, &room) || !strings.Contains(err.Error(), "too little memory: the state needs ") || !strings.Contains(err.Error(), "max-memory") || strings.Contains(err.Error(), "damaged") {
+			if !errors.As(err, &room) || !strings.Contains(err.Error(), "not enough memory: the state needs ") || !strings.Contains(err.Error(), "max-memory") || strings.Contains(err.Error(), "damaged") {
 				t.Fatalf("with too little memory: %v", err)
 			}
 			t.Log(err)

@@ -19,7 +19,7 @@ func TestRestartingMemberIsNoStranger(t *testing.T) {
 	cfg := h.cfgs[id]
 	cfg.Host.OnOpen = func(*fsm.Machine) { // at this moment the port is open, and raft does not run yet
 		eventually(t, "the leader has called it", func() error {
-			if !strings.Contains(h.logs.String()[before:], "introduction refused: it is starting") {
+			if !strings.Contains(h.logs.String()[before:], "peer handshake rejected: the node is starting") {
 				return errors.New("it has not")
 			}
 			return nil
@@ -29,8 +29,8 @@ func TestRestartingMemberIsNoStranger(t *testing.T) {
 	node := h.start(id)
 	eventually(t, "it takes part", func() error { return errors.Join(asErrors(node.Unready())...) })
 	for line := range strings.Lines(h.logs.String()[before:]) {
-		looks := strings.Contains(line, "no introduction") // a follower may only test whether the leader's port accepts connections
-		if strings.Contains(line, "no member") || strings.Contains(line, "turned away") && !looks {
+		looks := strings.Contains(line, "read peer handshake") // a follower may only test whether the leader's port accepts connections
+		if strings.Contains(line, "not a member") || strings.Contains(line, "rejected a ") && !looks {
 			t.Errorf("it was taken for a stranger: %s", line)
 		}
 	}

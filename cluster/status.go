@@ -97,7 +97,7 @@ func (n *Node) peerStatus(ctx context.Context, server raft.Server) transport.Nod
 	id := member.NodeID(server.ID)
 	st, _, err := n.askPeer(ctx, string(server.Address))
 	if err == nil && st.ID != id {
-		err = fmt.Errorf("node %s has its address now", st.ID)
+		err = fmt.Errorf("its address now belongs to node %s", st.ID)
 	}
 	if err != nil {
 		return transport.NodeStatus{ID: id, RaftAddr: string(server.Address),
@@ -119,7 +119,7 @@ func (n *Node) askPeer(ctx context.Context, raftAddr string) (node transport.Nod
 	}
 	st := transport.StatusFromWire(m)
 	if len(st.Nodes) != 1 {
-		return node, nil, fmt.Errorf("the node at %s answered for %d nodes", raftAddr, len(st.Nodes))
+		return node, nil, fmt.Errorf("invalid response from the node at %s: it describes %d nodes, want 1", raftAddr, len(st.Nodes))
 	}
 	return st.Nodes[0], st.Access, nil
 }

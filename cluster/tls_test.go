@@ -51,7 +51,7 @@ func TestMutualTLS(t *testing.T) {
 	}
 	short, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	if _, err := dial(nil).Get(short, "a"); !errors.Is(err, sema.ErrNoLeader) || !strings.Contains(err.Error(), "does the node expect TLS? Give --tls-ca") {
+	if _, err := dial(nil).Get(short, "a"); !errors.Is(err, sema.ErrNoLeader) || !strings.Contains(err.Error(), "if it requires TLS, set --tls-ca") {
 		t.Errorf("in plain text: %v", err)
 	}
 }
@@ -100,7 +100,7 @@ func TestANodeWithoutCertificateStaysOut(t *testing.T) {
 	n3 := h.start("n3")
 	h.leader()
 	eventually(t, "n3 is turned away and says why", func() error {
-		if !strings.Contains(h.logs.String(), "one of the two nodes speaks TLS") {
+		if !strings.Contains(h.logs.String(), "one of the two nodes uses TLS") {
 			return errors.New("it does not")
 		}
 		return nil
@@ -178,15 +178,15 @@ func TestOpenings(t *testing.T) {
 		{"with tokens", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: renewed(any), AccessFile: "f"}, nil},
 		{"who comes is for the program to say", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: own}, nil},
 
-		{"TLS alone", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: renewed(any)}, []string{"grpc-addr 10.0.0.1:1: TLS alone asks clients for nothing: --tls-client-ca --access-file"}},
+		{"TLS alone", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: renewed(any)}, []string{"grpc-addr 10.0.0.1:1: TLS without client authentication: --tls-client-ca --access-file"}},
 		{"TLS alone, of a program", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: any}, []string{"grpc-addr --tls-client-ca --access-file"}},
 		{"a certificate, if there is one", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: optional}, []string{"grpc-addr --tls-client-ca --access-file"}},
 		{"TLS alone on any address", cluster.Config{RaftAddr: here, GRPCAddr: ":1", PeerTLS: peer, TLS: any}, []string{"grpc-addr --tls-client-ca --access-file"}},
 		{"TLS alone, here", cluster.Config{RaftAddr: here, GRPCAddr: here, TLS: any}, nil},
 
-		{"rules for clients, none for processes", cluster.Config{RaftAddr: here, GRPCAddr: here, AccessFile: "f"}, []string{"raft-addr every process of this machine can join --peer-tls-ca"}},
-		{"certificates for clients, none for processes", cluster.Config{RaftAddr: here, GRPCAddr: there, TLS: verified}, []string{"raft-addr every process of this machine can join --peer-tls-ca"}},
-		{"on purpose", cluster.Config{RaftAddr: there, GRPCAddr: there, Insecure: true}, []string{"raft-addr change everything --peer-tls-ca", "grpc-addr take and release everything --tls-cert --tls-client-ca"}},
+		{"rules for clients, none for processes", cluster.Config{RaftAddr: here, GRPCAddr: here, AccessFile: "f"}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
+		{"certificates for clients, none for processes", cluster.Config{RaftAddr: here, GRPCAddr: there, TLS: verified}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
+		{"on purpose", cluster.Config{RaftAddr: there, GRPCAddr: there, Insecure: true}, []string{"raft-addr full access --peer-tls-ca", "grpc-addr acquire and release any lock --tls-cert --tls-client-ca"}},
 		{"on purpose, with rules", cluster.Config{RaftAddr: there, GRPCAddr: there, Insecure: true, AccessFile: "f"}, []string{"raft-addr whoever change everything join --peer-tls-ca", "grpc-addr no token counts --tls-cert"}},
 		{"with tokens in clear", cluster.Config{RaftAddr: here, GRPCAddr: there, PeerTLS: peer, Insecure: true, InsecureTokens: true, AccessFile: "f"}, []string{"grpc-addr read the tokens --tls-cert"}},
 	} {
@@ -229,7 +229,7 @@ func TestInsecureIsLogged(t *testing.T) {
 	})
 	h.start("n1")
 	h.close("n1")
-	for _, want := range []string{"listening without TLS: whoever reaches the port can change everything: raft-addr=0.0.0.0:0", "take and release everything: grpc-addr=0.0.0.0:0"} {
+	for _, want := range []string{"listening without TLS: anyone who can reach the port has full access: raft-addr=0.0.0.0:0", "acquire and release any lock: grpc-addr=0.0.0.0:0"} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("want %q in %s", want, log.String())
 		}

@@ -48,9 +48,9 @@ func (l *leader) limitLevel(c *fsm.Command) error {
 	case c.Level() <= known:
 		return nil
 	case behind == nil: // in the first moments of a cluster, callers try again instead
-		return fmt.Errorf("%w: not all nodes have said yet whether they know more than exclusive locks", sema.ErrOverloaded)
+		return fmt.Errorf("%w: not all nodes have reported yet whether they support more than exclusive locks", sema.ErrOverloaded)
 	}
-	return fmt.Errorf("%w: until then there are only exclusive locks without a least duration: %s", sema.ErrUpgrading, strings.Join(*behind, ", "))
+	return fmt.Errorf("%w: until then, only exclusive locks without a minimum hold time are available: %s", sema.ErrUpgrading, strings.Join(*behind, ", "))
 }
 
 // watchUpgrade raises the level of the log as soon as all members understand a higher one.
@@ -61,11 +61,11 @@ func (l *leader) watchUpgrade() {
 		lowest, behind, silent := n.lowestLevel(l.ctx)
 		if lowest > int(l.level.Load()) {
 			if err := l.raiseLevel(); err != nil && l.ctx.Err() == nil {
-				n.log.Warn("the log is not at the level that all members know; it is tried again", "error", err)
+				n.log.Warn("failed to raise the feature level, will retry", "error", err)
 			}
 		} else if len(behind) > 0 && !time.Now().Before(warnAt) && l.ignoresLimits() && l.ctx.Err() == nil {
 			warnAt = time.Now().Add(ignoredLimitsPeriod)
-			n.log.Warn("limits of holds and tickets do not count yet: all members have to run, once at the same time, with a version that knows them; start those, or remove them (semanode remove)",
+			n.log.Warn("quotas on locks and waiters are not enforced until all members run a version that supports them at the same time: start, upgrade or remove (semanode remove) the missing members",
 				"missing", strings.Join(behind, ", "))
 		}
 		if silent == 0 && lowest <= int(l.level.Load()) || time.Now().After(heardAt) {
@@ -105,9 +105,9 @@ func (l *leader) raiseLevel() error {
 		}
 		uncounted := l.ignoresLimits()
 		l.level.Store(int32(lowest))
-		n.log.Info("all members know log entries of a higher level", "level", lowest)
+		n.log.Info("feature level raised", "level", lowest)
 		if uncounted && !l.ignoresLimits() {
-			n.log.Info("limits of holds and tickets count from now on")
+			n.log.Info("quotas on locks and waiters are now enforced")
 		}
 		return nil
 	})
@@ -133,10 +133,10 @@ func (n *Node) lowestLevel(ctx context.Context) (lowest int, behind []string, si
 		}
 		switch {
 		case err != nil:
-			behind = append(behind, id+" (does not answer)")
+			behind = append(behind, id+" (unreachable)")
 			silent++
 		case i.ID != id:
-			behind = append(behind, fmt.Sprintf("%s (%s has its address now)", id, i.ID))
+			behind = append(behind, fmt.Sprintf("%s (its address now belongs to %s)", id, i.ID))
 		case level < n.ownLevel():
 			behind = append(behind, id+" (older version)")
 		}

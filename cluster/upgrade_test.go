@@ -53,7 +53,7 @@ func TestUpgrade(t *testing.T) {
 		})
 		return leader
 	}
-	for i := range 3 { // limits do not count yet, and callers are not kept waiting
+	for i := range 3 { // limits are not enforced, and callers are not kept waiting
 		if err := acquireOnAccount(lead(), fmt.Sprintf("before/%d", i)); err != nil {
 			t.Fatal(err)
 		}
@@ -154,7 +154,7 @@ func TestOlderNodesDoNotJoin(t *testing.T) {
 		}
 	}
 	_, err := h.leader().Backend().(transport.Membership).Join(t.Context(), transport.JoinRequest{ID: "n4", RaftAddr: "127.0.0.1:1", Incarnation: [16]byte{4}})
-	if !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "knows them up to 1") {
+	if !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "supports only level 1") {
 		t.Errorf("a node that says no level, which is 1: %v", err)
 	}
 	if err := acquireOnAccount(h.leader(), "job"); err != nil {
@@ -181,7 +181,7 @@ func TestMembersDoNotGoBack(t *testing.T) {
 			node.Close()
 			t.Fatalf("%s went back", id)
 		}
-		if !errors.Is(err, fsm.ErrTooNew) || !strings.Contains(err.Error(), "start this node with the version of semanode") ||
+		if !errors.Is(err, fsm.ErrTooNew) || !strings.Contains(err.Error(), "start this node with the semanode version") ||
 			strings.Contains(err.Error(), "damaged") || strings.Contains(err.Error(), "remove this node") {
 			t.Errorf("%s went back: %v", id, err)
 		}
@@ -225,24 +225,24 @@ func TestIgnoredLimitsAreLogged(t *testing.T) {
 			t.Log(err)
 		}
 	}
-	awaitLog(t, h, `do not count yet`)
+	awaitLog(t, h, `are not enforced`)
 	awaitLog(t, h, `missing="n3 (older version)"`)
 	h.close("n3")
 	leader := h.leader()
 	if _, err := leader.Client().TransferLeadership(t.Context(), ""); err != nil { // the next leader logs it again
 		t.Fatal(err)
 	}
-	awaitLog(t, h, `missing="n3 (does not answer)"`)
-	if strings.Contains(h.logs.String(), "limits of holds and tickets count from now on") {
+	awaitLog(t, h, `missing="n3 (unreachable)"`)
+	if strings.Contains(h.logs.String(), "quotas on locks and waiters are now enforced") {
 		t.Error("limits are said to count")
 	}
 	cfg := h.cfgs["n3"]
 	cfg.Host.Level = 0
 	h.cfgs["n3"] = cfg
 	h.start("n3")
-	awaitLog(t, h, "limits of holds and tickets count from now on")
-	leaders := strings.Count(h.logs.String(), ": leading: term=")
-	if told := strings.Count(h.logs.String(), "do not count yet"); told > leaders {
+	awaitLog(t, h, "quotas on locks and waiters are now enforced")
+	leaders := strings.Count(h.logs.String(), ": became the leader: term=")
+	if told := strings.Count(h.logs.String(), "are not enforced"); told > leaders {
 		t.Errorf("it was said %d times by %d leaders", told, leaders)
 	}
 }

@@ -73,7 +73,7 @@ type waitCall struct {
 }
 
 // errSuperseded ends a call when another call waits for the same attempt.
-var errSuperseded = errors.New("another call waits for the same attempt")
+var errSuperseded = errors.New("superseded by another request for the same attempt")
 
 type waitAnswer struct {
 	info sema.Info
@@ -141,7 +141,7 @@ func (ws *waiters) register(name string, call *waitCall) error {
 		w = &waiter{name: name}
 		ws.byAttempt[call.id] = w
 	case w.name != name:
-		return &sema.InvalidError{Field: "name", Value: name, Limit: "the name that this attempt waits for"}
+		return &sema.InvalidError{Field: "name", Value: name, Limit: "the name that this attempt is waiting for"}
 	case w.call != nil:
 		ws.detach(w).answerWith(waitAnswer{err: &sema.OutcomeUnknownError{Cause: errSuperseded}})
 	}

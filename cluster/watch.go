@@ -98,7 +98,7 @@ func (ws *watches) join() (*changeFeed, *watch, error) {
 	}
 	w := &watch{wake: make(chan struct{}, 1)}
 	if !ws.feed.add(w) {
-		return nil, nil, &sema.FullError{Of: fmt.Sprintf("%d calls watch this node", maxWatches), Advice: "watch another one, or watch once and pass on what it tells"}
+		return nil, nil, &sema.FullError{Of: fmt.Sprintf("this node already serves %d watches", maxWatches), Advice: "watch another node, or share one watch among several consumers"}
 	}
 	return ws.feed, w, nil
 }

@@ -12,9 +12,9 @@ var (
 	// ErrStale means that a higher token was seen, so somebody else has held the semaphore since.
 	// Nothing was changed. The same token will never be accepted again: stop the work, and acquire
 	// the semaphore again.
-	ErrStale = errors.New("fence: stale token: somebody else has held the semaphore since, acquire again")
+	ErrStale = errors.New("fence: stale token: another client has since acquired the lock, acquire it again")
 	// ErrMissing means that the request has no token. Nothing was changed.
-	ErrMissing = fmt.Errorf("fence: no token: send the token of your hold in the header %s", Header)
+	ErrMissing = fmt.Errorf("fence: no token: send the lock's fencing token in the %s header", Header)
 )
 
 // Status is the HTTP status code for an error of this package, the same for
@@ -52,7 +52,7 @@ func refuse(w http.ResponseWriter, err error) {
 	code := Status(err)
 	text := err.Error()
 	if code == http.StatusServiceUnavailable {
-		text = "fence: the token could not be checked and nothing was written, try again"
+		text = "fence: cannot check the token; nothing was written, try again"
 	}
 	http.Error(w, text, code)
 }

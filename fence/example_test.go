@@ -89,7 +89,7 @@ func ExampleStore() {
 	fmt.Println(errors.Is(store.Advance(context.Background(), "report", 41), fence.ErrStale))
 	// Output:
 	// <nil>
-	// logged: fence: stale token: somebody else has held the semaphore since, acquire again (resource "report", token 41, highest seen 42)
+	// logged: fence: stale token: another client has since acquired the lock, acquire it again (resource "report", token 41, highest seen 42)
 	// true
 }
 

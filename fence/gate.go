@@ -110,7 +110,7 @@ func (g *Gate) advance(ctx context.Context, resource string, fence list) error {
 	} else if ok {
 		err = fences.AdvanceFence(ctx, resource, fence.String())
 	} else {
-		err = &sema.InvalidError{Field: Header, Value: fence.String(), Limit: "a single number: the gate's Store is no fence.FenceStore"}
+		err = &sema.InvalidError{Field: Header, Value: fence.String(), Limit: "a single token: the gate's Store does not implement fence.FenceStore"}
 	}
 	if cause := context.Cause(ctx); cause != nil {
 		return cause

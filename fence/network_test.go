@@ -131,7 +131,7 @@ func (n watchedBody) Read(p []byte) (int, error) {
 	return n.ReadCloser.Read(p)
 }
 
-// within is the function of the same name in docs/fencing.md.
+// within is the timeout middleware that docs/fencing.md recommends.
 func within(d time.Duration, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), d)

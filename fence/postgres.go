@@ -65,7 +65,7 @@ func Advance(ctx context.Context, tx *sql.Tx, resource string, token uint64) err
 
 func setIdleLimit(ctx context.Context, tx *sql.Tx) error {
 	if _, err := tx.ExecContext(ctx, limitIdle, IdleLimit.Milliseconds()); err != nil {
-		return fmt.Errorf("fence: limit how long the transaction may stand still: %w", err)
+		return fmt.Errorf("fence: set the transaction's idle timeout: %w", err)
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func (p Postgres) Advance(ctx context.Context, resource string, token uint64) er
 	// It may be a holder's who was beside the newest.
 	var several bool
 	if err := p.DB.QueryRowContext(ctx, "SELECT to_regclass('sema_fence_holder') IS NOT NULL").Scan(&several); err != nil {
-		return fmt.Errorf("fence: look for the table of holders side by side: %w", err)
+		return fmt.Errorf("fence: check for table sema_fence_holder: %w", err)
 	}
 	if several {
 		if known, errKnown := p.knows(ctx, resource, token); known || errKnown != nil {
@@ -107,7 +107,7 @@ func checkRow(resource string, token uint64) error {
 	}
 	if token == 0 || token > math.MaxInt64 {
 		return &sema.InvalidError{Field: "token", Value: strconv.FormatUint(token, 10),
-			Limit: "1 to 9223372036854775807, which is what a bigint can hold"}
+			Limit: "1 to 9223372036854775807, the maximum of a bigint"}
 	}
 	return nil
 }

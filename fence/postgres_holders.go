@@ -70,7 +70,7 @@ func (p Postgres) AdvanceFence(ctx context.Context, resource, fence string) erro
 	}
 	numbers := "{" + fence + "}"
 	if _, err := exec(ctx, p.DB, refusePast, resource, numbers); err != nil {
-		return fmt.Errorf("fence: refuse holders before %s at %q: %w", fence, resource, err)
+		return fmt.Errorf("fence: reject holders older than %s on %q: %w", fence, resource, err)
 	}
 	rows, err := exec(ctx, p.DB, advanceFence, resource, numbers)
 	if err != nil {
@@ -103,7 +103,7 @@ func (p Postgres) knows(ctx context.Context, resource string, number uint64) (bo
 	case errors.Is(err, sql.ErrNoRows):
 		return false, nil
 	case err != nil:
-		return false, fmt.Errorf("fence: look for holder %d at %q (HoldersSchema creates the table): %w", number, resource, err)
+		return false, fmt.Errorf("fence: look up holder %d of %q (HoldersSchema creates the table): %w", number, resource, err)
 	case beside == 0:
 		return false, past(resource, number)
 	}
@@ -136,10 +136,10 @@ func Enter(ctx context.Context, tx *sql.Tx, resource, fence string) error {
 	}
 	var advanced bool
 	if err := tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM sema_fence WHERE resource = $1 AND token >= $2)", resource, int64(came[0])).Scan(&advanced); err != nil {
-		return fmt.Errorf("fence: look for the newest holder at %q: %w", resource, err)
+		return fmt.Errorf("fence: look up the newest holder of %q: %w", resource, err)
 	}
 	if !advanced {
-		return fmt.Errorf("fence: holder %d is new at %q: call Postgres.AdvanceFence before the transaction", came[0], resource)
+		return fmt.Errorf("fence: holder %d is not registered for %q: call Postgres.AdvanceFence before the transaction", came[0], resource)
 	}
 	return past(resource, came[0])
 }

@@ -63,7 +63,7 @@ func malformed(field, value string) error {
 		value = fmt.Sprintf("%s... (%d bytes)", value[:most], len(value))
 	}
 	return &sema.InvalidError{Field: field, Value: value,
-		Limit: "1 to 18446744073709551615 in decimal digits, no leading zero, once; or up to 101 such numbers, descending, with commas between them"}
+		Limit: "one decimal number from 1 to 18446744073709551615 without leading zeros, or up to 101 such numbers, comma-separated and descending"}
 }
 
 // Admit is the rule, for resources that this package does not know. It takes the fence that the resource keeps, which
@@ -78,13 +78,13 @@ func Admit(kept, fence string) (keep string, err error) {
 	}
 	var before list
 	if kept != "" {
-		if before, err = parseList("kept fence", kept); err != nil {
+		if before, err = parseList("stored fence", kept); err != nil {
 			return kept, err
 		}
 	}
 	after, ok := before.next(came)
 	if !ok {
-		return kept, fmt.Errorf("%w (number %d, the resource keeps %s)", ErrStale, came[0], kept)
+		return kept, fmt.Errorf("%w (number %d, stored fence %s)", ErrStale, came[0], kept)
 	}
 	return after.String(), nil
 }

@@ -75,7 +75,7 @@ func (m *Memory) advance(resource string, came list) error {
 		return stale(resource, came, kept)
 	}
 	if !known && len(m.kept) >= m.max() {
-		return fmt.Errorf("fence: %d resources are in memory and no more may be: raise Memory.Max or use a durable Store", m.max())
+		return fmt.Errorf("fence: the in-memory store is full (%d resources): raise Memory.Max or use a durable Store", m.max())
 	}
 	if m.kept == nil {
 		m.kept = make(map[string]list)

@@ -84,7 +84,7 @@ func admit(c *client, a sema.Attempt) error {
 		return sema.ErrAttemptFinished
 	case a.Seq-c.lowestOpen >= sema.MaxOpenAttempts:
 		return &sema.InvalidError{Field: "attempt.seq", Value: strconv.FormatUint(a.Seq, 10),
-			Limit: fmt.Sprintf("less than %d above the lowest open one, %d", sema.MaxOpenAttempts, c.lowestOpen)}
+			Limit: fmt.Sprintf("less than %d above the lowest open sequence number, %d", sema.MaxOpenAttempts, c.lowestOpen)}
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (st *state) decide(c *Command) (Result, *hold) {
 func (st *state) wait(s *semaphore, c *Command) Result {
 	switch {
 	case c.Attempt.Client.IsZero(): // a retry could not find its ticket
-		return Result{Err: &sema.InvalidError{Field: "attempt.client", Value: "", Limit: "16 bytes, not all zero, to wait in line"}}
+		return Result{Err: &sema.InvalidError{Field: "attempt.client", Value: "", Limit: "16 bytes, not all zero, to wait in a queue"}}
 	case s.line.len() >= MaxWaiting:
 		return Result{Err: sema.ErrOverloaded}
 	}
@@ -144,7 +144,7 @@ func (st *state) ticketResult(c *Command, t *ticket) Result {
 // lineOf returns the semaphore that a ticket waits for. The command must name it.
 func (st *state) lineOf(c *Command, t *ticket) (*semaphore, error) {
 	if t.name != c.Name {
-		return nil, &sema.InvalidError{Field: "name", Value: c.Name, Limit: "the name that this attempt waits for"}
+		return nil, &sema.InvalidError{Field: "name", Value: c.Name, Limit: "the name that this attempt is waiting for"}
 	}
 	s, _ := st.semaphores.get(t.name)
 	return s, nil

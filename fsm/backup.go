@@ -105,10 +105,10 @@ func (m *Machine) Succeed(s Succession) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.state.lastToken > math.MaxInt64 { // where the lowest would run over
-		return malformed("the last token is %d, at most %d", m.state.lastToken, uint64(math.MaxInt64))
+		return malformed("last token %d exceeds the maximum of %d", m.state.lastToken, uint64(math.MaxInt64))
 	}
 	if lowest := NextGeneration(m.state.lastToken); s.Generation < lowest || s.Generation > MaxGeneration {
-		return fmt.Errorf("generation %d: want %d to %d, for the last token is %d", s.Generation, lowest, uint64(MaxGeneration), m.state.lastToken)
+		return fmt.Errorf("invalid generation %d: want %d to %d, because the last token is %d", s.Generation, lowest, uint64(MaxGeneration), m.state.lastToken)
 	}
 	m.state.lastToken = s.Generation << TokenShift
 	if s.DropHolds {

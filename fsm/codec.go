@@ -45,10 +45,10 @@ func (e tooNew) Is(target error) bool { return target == ErrTooNew || target == 
 // would: an entry in the log that cannot be decoded stops every node.
 func AppendBatch(dst []byte, b Batch) ([]byte, error) {
 	if len(b.Commands) > MaxCommands {
-		return nil, fmt.Errorf("fsm: %d commands in a batch, at most %d", len(b.Commands), MaxCommands)
+		return nil, fmt.Errorf("fsm: too many commands in a batch: %d (limit %d)", len(b.Commands), MaxCommands)
 	}
 	if b.Clock < 0 {
-		return nil, fmt.Errorf("fsm: a batch at cluster time %d", b.Clock)
+		return nil, fmt.Errorf("fsm: batch has negative cluster time %d", b.Clock)
 	}
 	for i := range b.Commands {
 		if err := b.Commands[i].check(); err != nil {
@@ -64,7 +64,7 @@ func AppendBatch(dst []byte, b Batch) ([]byte, error) {
 		dst = appendMessage(dst, 4, func(dst []byte) []byte { return appendCommand(dst, &b.Commands[i]) })
 	}
 	if size := len(dst) - start; size > MaxBatchBytes {
-		return nil, fmt.Errorf("fsm: a batch of %d bytes, at most %d", size, MaxBatchBytes)
+		return nil, fmt.Errorf("fsm: batch too large: %d bytes (limit %d)", size, MaxBatchBytes)
 	}
 	entry := dst[start:]
 	binary.LittleEndian.PutUint32(entry[1:], crc32.Checksum(entry[batchHeaderSize:], castagnoli))
@@ -81,17 +81,17 @@ func DecodeBatch(entry []byte) (Batch, error) { return decodeBatch(entry, nil) }
 func decodeBatch(entry []byte, buf []Command) (Batch, error) {
 	b := Batch{Commands: buf[:0]}
 	if len(entry) < batchHeaderSize || len(entry) > MaxBatchBytes {
-		return b, malformed("log entry of %d bytes", len(entry))
+		return b, malformed("log entry has invalid size %d", len(entry))
 	}
 	switch v := entry[0]; {
 	case v > batchVersion:
-		return b, tooNewf("log entry of format version %d, this build knows %d", v, batchVersion)
+		return b, tooNewf("log entry has format version %d (this build supports %d)", v, batchVersion)
 	case v < batchVersion:
-		return b, malformed("log entry of format version %d, this build knows %d", v, batchVersion)
+		return b, malformed("log entry has format version %d (this build supports %d)", v, batchVersion)
 	}
 	body := entry[batchHeaderSize:]
 	if want, got := binary.LittleEndian.Uint32(entry[1:]), crc32.Checksum(body, castagnoli); want != got {
-		return b, malformed("log entry with checksum %08x, its bytes have %08x", want, got)
+		return b, malformed("log entry checksum mismatch: stored %08x, computed %08x", want, got)
 	}
 	f := fields{rest: body}
 	for f.next() {

@@ -92,13 +92,13 @@ type Command struct {
 func (c *Command) check() error {
 	switch {
 	case !c.Kind.known():
-		return fmt.Errorf("of unknown kind %d", c.Kind)
+		return fmt.Errorf("unknown kind %d", c.Kind)
 	case len(c.Name) > sema.MaxNameBytes || !utf8.ValidString(c.Name):
 		return sema.ValidateName(c.Name)
 	case len(c.Owner) > sema.MaxOwnerBytes || !utf8.ValidString(c.Owner):
 		return sema.ValidateOwner(c.Owner)
 	case c.Deadline < 0:
-		return fmt.Errorf("with deadline %d", c.Deadline)
+		return fmt.Errorf("negative deadline %d", c.Deadline)
 	}
 	if c.Terms != nil {
 		if err := c.Terms.Validate(); err != nil {
@@ -157,7 +157,7 @@ func (c *Command) decode(body []byte) error {
 			f.bool(&c.Wait)
 		case 11:
 			if f.again {
-				f.fail("field 11 twice")
+				f.fail("duplicate field 11")
 				break
 			}
 			c.Account = new(Account)
@@ -171,9 +171,9 @@ func (c *Command) decode(body []byte) error {
 	switch {
 	case f.err != nil || c.Kind.known():
 	case c.Kind == 0:
-		f.fail("command of no kind")
+		f.fail("command has no kind")
 	default:
-		f.failNew("command of kind %d, which this build does not know", c.Kind)
+		f.failNew("unknown command kind %d", c.Kind)
 	}
 	return f.err
 }

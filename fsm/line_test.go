@@ -47,7 +47,7 @@ func TestFullLine(t *testing.T) {
 	overfull.Tickets[fsm.MaxWaiting].Client[0] = 1
 	overfull.State.LastTicket++
 	overfull.State.TicketCount++
-	if err := fsm.CheckSnapshot(bytes.NewReader(snapshotFile(t, overfull))); !errors.Is(err, fsm.ErrMalformed) || !strings.Contains(err.Error(), "full line") {
+	if err := fsm.CheckSnapshot(bytes.NewReader(snapshotFile(t, overfull))); !errors.Is(err, fsm.ErrMalformed) || !strings.Contains(err.Error(), "full queue") {
 		t.Errorf("more than full: %v", err)
 	}
 }

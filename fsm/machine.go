@@ -98,8 +98,7 @@ func (m *Machine) check(entry *raft.Log, batch Batch, err error) error {
 	if err == nil {
 		return nil
 	}
-	return m.fail(fmt.Errorf("log entry %d (term %d) cannot be applied: %w; "+
-		"upgrade this node: start it with the version of the others", entry.Index, entry.Term, err))
+	return m.fail(fmt.Errorf("cannot apply log entry %d (term %d): %w; upgrade this node to the version that the other nodes run", entry.Index, entry.Term, err))
 }
 
 // applyBatch carries out a batch. It fails the machine if the state takes too much memory then.
@@ -121,7 +120,7 @@ func (m *Machine) applyBatch(entry *raft.Log, batch Batch, results []Result) err
 	m.bytes.Store(size)
 	m.unserved.Store(m.state.endEntry())
 	if err := m.checkMemory(size); err != nil {
-		return m.fail(fmt.Errorf("log entry %d (term %d), and there may be more: %w", entry.Index, entry.Term, err))
+		return m.fail(fmt.Errorf("at log entry %d (term %d), which may not be the last: %w", entry.Index, entry.Term, err))
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ type MemoryLimitError struct {
 }
 
 func (e *MemoryLimitError) Error() string {
-	return fmt.Sprintf("the state takes %.1f MB of memory, and may take %.1f MB", float64(e.Needed)/1e6, float64(e.Allowed)/1e6)
+	return fmt.Sprintf("the state uses %.1f MB of memory (limit %.1f MB)", float64(e.Needed)/1e6, float64(e.Allowed)/1e6)
 }
 
 // checkMemory returns an error if a state of this size takes more than the limit.

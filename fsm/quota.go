@@ -26,7 +26,7 @@ type Account struct {
 // check returns an error if the format of log entries cannot hold the account.
 func (a *Account) check() error {
 	if n := len(a.Identity); n == 0 || n > maxIdentityBytes || !utf8.ValidString(a.Identity) {
-		return fmt.Errorf("with an account of %d bytes, want 1 to %d of UTF-8", n, maxIdentityBytes)
+		return fmt.Errorf("account identity has %d bytes, want 1 to %d bytes of UTF-8", n, maxIdentityBytes)
 	}
 	return nil
 }
@@ -58,7 +58,7 @@ func (a *Account) decode(body []byte) error {
 		}
 	}
 	if f.err == nil && a.Identity == "" {
-		f.fail("an account without an identity")
+		f.fail("account has no identity")
 	}
 	return f.err
 }
@@ -124,9 +124,9 @@ func (st *state) checkHoldQuota(c *Command, newName bool) error {
 	}
 	switch {
 	case st.fullOfHolds(a):
-		return &sema.LimitError{Of: "holds in the cluster", Most: uint64(a.AllHolds)}
+		return &sema.LimitError{Of: "locks in the cluster", Most: uint64(a.AllHolds)}
 	case newName && a.AllNames != 0 && st.semaphores.len() >= int(a.AllNames):
-		return &sema.LimitError{Of: "names held in the cluster", Most: uint64(a.AllNames)}
+		return &sema.LimitError{Of: "locked names in the cluster", Most: uint64(a.AllNames)}
 	}
 	return nil
 }
@@ -148,17 +148,17 @@ func (st *state) checkTicketQuota(c *Command) error {
 		return nil
 	}
 	if own := st.accounts[a.Identity]; own != nil && a.Tickets != 0 && own.tickets >= int(a.Tickets) {
-		return &sema.LimitError{Of: "places in line of identity " + a.Identity, Most: uint64(a.Tickets)}
+		return &sema.LimitError{Of: "waiters for identity " + a.Identity, Most: uint64(a.Tickets)}
 	}
 	if c.Terms != nil && !c.Terms.Exclusive() && st.fullOfHolds(a) {
-		return &sema.LimitError{Of: "holds in the cluster", Most: uint64(a.AllHolds)}
+		return &sema.LimitError{Of: "locks in the cluster", Most: uint64(a.AllHolds)}
 	}
 	return st.checkIdentityQuota(a)
 }
 
 func (st *state) checkIdentityQuota(a *Account) error {
 	if own := st.accounts[a.Identity]; own != nil && a.Holds != 0 && own.holds+own.tickets >= int(a.Holds) {
-		return &sema.LimitError{Of: "holds and places in line of identity " + a.Identity, Most: uint64(a.Holds)}
+		return &sema.LimitError{Of: "locks and waiters for identity " + a.Identity, Most: uint64(a.Holds)}
 	}
 	return nil
 }

@@ -26,13 +26,13 @@ func (r *recordReader) header() error {
 	}
 	r.count(b[:])
 	if string(b[:len(snapshotMagic)]) != snapshotMagic {
-		return malformed("it does not start with %q", snapshotMagic)
+		return malformed("missing %q header", snapshotMagic)
 	}
 	switch v := binary.BigEndian.Uint32(b[len(snapshotMagic):]); {
 	case v > snapshotVersion:
-		return tooNewf("format version %d, this build knows %d", v, snapshotVersion)
+		return tooNewf("format version %d (this build supports %d)", v, snapshotVersion)
 	case v < snapshotVersion:
-		return malformed("format version %d, this build knows %d", v, snapshotVersion)
+		return malformed("format version %d (this build supports %d)", v, snapshotVersion)
 	}
 	return nil
 }
@@ -45,14 +45,14 @@ func (r *recordReader) record() (num protowire.Number, body []byte, err error) {
 	}
 	num, typ := protowire.DecodeTag(tag)
 	if typ != protowire.BytesType {
-		return 0, nil, malformed("snapshot record with tag %d", tag)
+		return 0, nil, malformed("snapshot record has invalid tag %d", tag)
 	}
 	size, err := r.varint()
 	if err != nil {
 		return 0, nil, err
 	}
 	if size > maxRecordBytes {
-		return 0, nil, malformed("snapshot record of %d bytes, at most %d", size, maxRecordBytes)
+		return 0, nil, malformed("snapshot record too large: %d bytes (limit %d)", size, maxRecordBytes)
 	}
 	r.buf.Reset()
 	if _, err := io.CopyN(&r.buf, r.from, int64(size)); err != nil {
@@ -75,12 +75,12 @@ func (r *recordReader) varint() (uint64, error) {
 			r.count(raw[:i+1])
 			v, n := protowire.ConsumeVarint(raw[:i+1])
 			if n != protowire.SizeVarint(v) {
-				return 0, malformed("tag or length is no varint, or padded")
+				return 0, malformed("tag or length is not a canonical varint")
 			}
 			return v, nil
 		}
 	}
-	return 0, malformed("length of more than %d bytes", len(raw))
+	return 0, malformed("varint is longer than %d bytes", len(raw))
 }
 
 func (r *recordReader) count(b []byte) {
@@ -91,7 +91,7 @@ func (r *recordReader) count(b []byte) {
 // truncated returns an [ErrMalformed] if the snapshot ends too early, and other errors of reading as they are.
 func truncated(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return malformed("it ends too early")
+		return malformed("unexpected end of data")
 	}
 	return err
 }

@@ -51,7 +51,7 @@ func readSnapshot(from io.Reader, maxLevel int, allowed uint64) (*state, error) 
 	case io.EOF:
 		return d.state, d.checkMemory()
 	case nil:
-		return nil, malformed("bytes after the trailer")
+		return nil, malformed("unexpected data after the trailer")
 	default:
 		return nil, err
 	}
@@ -79,7 +79,7 @@ type snapshotDecoder struct {
 
 func (d *snapshotDecoder) record(num protowire.Number, body []byte, length uint64, sum uint32) error {
 	if num < d.lastRecord || d.lastRecord == 0 && num != stateRecord || num == stateRecord && d.lastRecord != 0 {
-		return malformed("snapshot record %d after %d", num, d.lastRecord)
+		return malformed("snapshot record %d is out of order after %d", num, d.lastRecord)
 	}
 	if d.lastRecord <= semaphoreRecord && num > semaphoreRecord {
 		d.state.semaphores.buildIndex()
@@ -101,7 +101,7 @@ func (d *snapshotDecoder) record(num protowire.Number, body []byte, length uint6
 	case trailerRecord:
 		return d.trailer(body, length, sum)
 	}
-	return tooNewf("snapshot record %d, which this build does not know", num)
+	return tooNewf("unknown snapshot record %d", num)
 }
 
 func (d *snapshotDecoder) stateRecord(body []byte) error {
@@ -130,9 +130,9 @@ func (d *snapshotDecoder) stateRecord(body []byte) error {
 		case 9:
 			switch f.uint(&st.level); {
 			case st.level <= LevelBase:
-				f.fail("level %d", st.level)
+				f.fail("invalid feature level %d", st.level)
 			case st.level > uint64(d.maxLevel):
-				f.failNew("a state of level %d, this build knows %d", st.level, d.maxLevel)
+				f.failNew("state has feature level %d (this build supports %d)", st.level, d.maxLevel)
 			}
 		default:
 			f.unknown("state")
@@ -142,14 +142,14 @@ func (d *snapshotDecoder) stateRecord(body []byte) error {
 		st.lastToken = 0
 	}
 	if f.err == nil && st.clients.rotateAt != nextRotation(st.clock) {
-		f.fail("a turn at %d after clock %d", st.clients.rotateAt, st.clock)
+		f.fail("client rotation time %d does not match cluster time %d", st.clients.rotateAt, st.clock)
 	}
 	return f.err
 }
 
 func (d *snapshotDecoder) trailer(body []byte, length uint64, sum uint32) error {
 	if want := appendTrailer(nil, length, sum); !bytes.Equal(body, want) {
-		return malformed("%d bytes with checksum %08x, but the trailer is %x, not %x", length, sum, body, want)
+		return malformed("checksum mismatch: read %d bytes with checksum %08x, but the trailer is %x, want %x", length, sum, body, want)
 	}
 	if d.done = d.countOnly; d.done {
 		return nil
@@ -157,7 +157,7 @@ func (d *snapshotDecoder) trailer(body []byte, length uint64, sum uint32) error 
 	semaphores, clients := d.state.semaphores.len(), d.state.clients.young.len()+d.state.clients.old.len()
 	tickets := d.state.tickets.byNumber.Len()
 	if uint64(semaphores) != d.wantSemaphores || uint64(clients) != d.wantClients || uint64(tickets) != d.wantTickets {
-		return malformed("%d semaphores, %d clients and %d tickets, written were %d, %d and %d",
+		return malformed("found %d semaphores, %d clients and %d tickets, want %d, %d and %d",
 			semaphores, clients, tickets, d.wantSemaphores, d.wantClients, d.wantTickets)
 	}
 	for _, s := range d.groups {

@@ -23,7 +23,7 @@ func (d *snapshotDecoder) semaphore(body []byte) error {
 			f.uint(&permits)
 		case 3:
 			if len(read) == membersPerRecord || permits != 0 && len(read) == 1 {
-				f.fail("more holders than permits, or than a record has")
+				f.fail("too many holders for the permits or for one record")
 				break
 			}
 			m := new(member)
@@ -37,22 +37,22 @@ func (d *snapshotDecoder) semaphore(body []byte) error {
 		return f.err
 	}
 	if permits > 1 || len(read) == 0 {
-		return malformed("semaphore %q with %d permits and %d holders", s.name, permits, len(read))
+		return malformed("semaphore %q has %d permits and %d holders", s.name, permits, len(read))
 	}
 	for _, m := range read {
 		if m.token == 0 || m.token > d.state.lastToken && !failpoint.On(failpoint.TokenReset) {
-			return malformed("semaphore %q with token %d, last token %d", s.name, m.token, d.state.lastToken)
+			return malformed("semaphore %q has invalid token %d (last token %d)", s.name, m.token, d.state.lastToken)
 		}
 	}
 	if permits == 0 {
 		return d.members(s, read)
 	}
 	if s.name <= d.lastName {
-		return malformed("semaphore %q after %q", s.name, d.lastName)
+		return malformed("semaphore %q is out of order after %q", s.name, d.lastName)
 	}
 	d.lastName, d.lastGroup = s.name, nil
 	if s.alone = read[0].hold; read[0].terms != (sema.Terms{}) {
-		return malformed("the lock %q is held on terms", s.name)
+		return malformed("exclusive lock %q has lock options", s.name)
 	}
 	d.state.held++
 	d.state.size += s.sizeOf(&s.alone)
@@ -70,7 +70,7 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 	case s.name == d.lastName && d.lastGroup != nil:
 		s = d.lastGroup
 	case s.name <= d.lastName:
-		return malformed("semaphore %q after %q", s.name, d.lastName)
+		return malformed("semaphore %q is out of order after %q", s.name, d.lastName)
 	default:
 		s.group = newGroup()
 		d.lastName, d.lastGroup = s.name, s
@@ -89,10 +89,10 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 			continue
 		}
 		if last := d.lastMember; s.group.len() > 0 && (last.finished && !m.finished || last.finished == m.finished && last.token >= m.token) {
-			return malformed("semaphore %q with token %d after %d", s.name, m.token, last.token)
+			return malformed("semaphore %q has token %d out of order after %d", s.name, m.token, last.token)
 		}
 		if m.finished && s.group.find(m.token) != nil {
-			return malformed("semaphore %q with token %d twice", s.name, m.token)
+			return malformed("semaphore %q has duplicate token %d", s.name, m.token)
 		}
 		if err := m.check(s.group); err != nil {
 			return fmt.Errorf("semaphore %q: %w", s.name, err)
@@ -130,11 +130,11 @@ func (h *hold) decode(body []byte, as accounts, m *member) error {
 			f.bool(&h.claimed)
 		case 10:
 			if f.text(&identity, maxIdentityBytes); as == nil {
-				f.fail("a hold that has ended, on the account of %q", identity)
+				f.fail("ended hold has account %q", identity)
 			}
 		case 11:
 			if f.again || m == nil {
-				f.fail("field 11 twice, or of a hold that has ended")
+				f.fail("field 11 is duplicated or set on an ended hold")
 				break
 			}
 			f.message(m.decode)
@@ -197,7 +197,7 @@ func (d *snapshotDecoder) client(body []byte) error {
 	}
 	d.indexYoung()
 	if _, both := clients.young.get(row.id); both {
-		return malformed("client %x in both generations", row.id)
+		return malformed("client %x is in both generations", row.id)
 	}
 	clients.oldSize += row.size()
 	clients.old.append(row.id, row.client)
@@ -217,14 +217,14 @@ func (r *clientRow) check(before clientRow) error {
 	ordered := before.generation < r.generation ||
 		before.generation == r.generation && bytes.Compare(before.id[:], r.id[:]) < 0
 	if !ordered || r.id.IsZero() || r.generation > 1 {
-		return malformed("client %x of generation %d after %x", r.id, r.generation, before.id)
+		return malformed("client %x of generation %d is invalid or out of order after %x", r.id, r.generation, before.id)
 	}
 	for i, o := range r.outcomes {
 		if !o.status.Valid() || o.seq < r.lowestOpen || o.seq-r.lowestOpen >= sema.MaxOpenAttempts || i > 0 && o.seq <= r.outcomes[i-1].seq {
-			return malformed("client %x with outcome %v of attempt %d, lowest open %d", r.id, o.status, o.seq, r.lowestOpen)
+			return malformed("client %x has invalid outcome %v for attempt %d (lowest open %d)", r.id, o.status, o.seq, r.lowestOpen)
 		}
 		if (o.status == sema.ForcedReleased) != (o.ended != nil) {
-			return malformed("client %x with outcome %v and the wrong hold", r.id, o.status)
+			return malformed("client %x has outcome %v with a missing or unexpected hold", r.id, o.status)
 		}
 	}
 	return nil
@@ -242,7 +242,7 @@ func (o *outcome) decode(body []byte) error {
 			f.uint(&o.token)
 		case 4:
 			if f.again {
-				f.fail("field 4 twice")
+				f.fail("duplicate field 4")
 				break
 			}
 			o.ended = new(hold)
@@ -288,7 +288,7 @@ func (d *snapshotDecoder) ticket(body []byte) error {
 	}
 	st := d.state
 	if t.number <= d.lastTicket || t.number > st.tickets.last {
-		return malformed("ticket %d after %d, last ticket %d", t.number, d.lastTicket, st.tickets.last)
+		return malformed("ticket %d is out of order after %d (last ticket %d)", t.number, d.lastTicket, st.tickets.last)
 	}
 	d.lastTicket = t.number
 	if d.countOnly {
@@ -297,14 +297,14 @@ func (d *snapshotDecoder) ticket(body []byte) error {
 		return nil
 	}
 	if t.attempt.client.IsZero() || t.attempt.seq == 0 || st.tickets.byAttempt[t.attempt] != nil {
-		return malformed("ticket %d of attempt %d of client %x, or its attempt has two", t.number, t.attempt.seq, t.attempt.client)
+		return malformed("ticket %d has invalid or duplicate attempt %d of client %x", t.number, t.attempt.seq, t.attempt.client)
 	}
 	if t.timeout <= 0 {
-		return malformed("ticket %d with timeout %v", t.number, t.timeout)
+		return malformed("ticket %d has invalid timeout %v", t.number, t.timeout)
 	}
 	s, held := st.semaphores.get(t.name)
 	if !held || s.line.len() >= MaxWaiting {
-		return malformed("ticket %d waits for %q, which is free or has a full line", t.number, t.name)
+		return malformed("ticket %d waits for %q, which is free or has a full queue", t.number, t.name)
 	}
 	t.account = st.accounts.account(identity)
 	t.name = s.name // one string for a whole line

@@ -41,7 +41,7 @@ func appendTerms(b []byte, t *sema.Terms) []byte {
 // terms reads a message with terms, which must be canonical.
 func (f *fields) terms(p **sema.Terms) {
 	if f.again {
-		f.fail("field %d twice", f.num)
+		f.fail("duplicate field %d", f.num)
 		return
 	}
 	*p = new(sema.Terms)
@@ -74,7 +74,7 @@ func decodeTerms(body []byte, t *sema.Terms) error {
 		return malformed("terms: %w", err)
 	}
 	if *t != t.Canonical() {
-		return malformed("terms %+v, with a 1 that should be left out", *t)
+		return malformed("terms %+v are not canonical: a value of 1 must be omitted", *t)
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func readNumbers[T uint16 | uint64](f *fields, most int, ascending bool) (number
 		case in.err != nil:
 			f.err = in.err
 		case uint64(n) != v, len(numbers) == most, last >= 0 && (n == numbers[last] || n > numbers[last] != ascending):
-			f.fail("field %d with %d after %d numbers", f.num, v, len(numbers))
+			f.fail("field %d has invalid value %d after %d values", f.num, v, len(numbers))
 		}
 		numbers = append(numbers, n)
 	}
@@ -180,15 +180,15 @@ func (m *member) check(g *group) error {
 	var fault string
 	switch {
 	case m.terms == (sema.Terms{}):
-		fault = "has no terms"
+		fault = "has no lock options"
 	case !g.fits(m.terms):
-		fault = "does not fit beside the others"
+		fault = "conflicts with the other holders"
 	case len(m.slots) != slots || g.slots.any(m.slots):
-		fault = fmt.Sprintf("weighs %d and has the slots %v", weightOf(m.terms), m.slots)
+		fault = fmt.Sprintf("has weight %d but slots %v", weightOf(m.terms), m.slots)
 	case len(m.fence) == 0 || m.fence[0] > m.token || m.fence[len(m.fence)-1] == 0:
-		fault = fmt.Sprintf("has the fence %v", m.fence)
+		fault = fmt.Sprintf("has invalid fence %v", m.fence)
 	case m.finished && m.until != m.deadline:
-		fault = "is finished, and ends at another time"
+		fault = "is released, but its deadline differs from the end of its minimum hold time"
 	default:
 		return nil
 	}

@@ -20,11 +20,11 @@ func (m *Machine) Examine() error {
 	st := m.state
 	switch {
 	case st.lastToken > math.MaxInt64:
-		return malformed("the last token is %d, at most %d", st.lastToken, uint64(math.MaxInt64))
+		return malformed("last token %d exceeds the maximum of %d", st.lastToken, uint64(math.MaxInt64))
 	case st.clock >= maxCounter:
-		return malformed("cluster time is %d, and stays below %d", st.clock, uint64(maxCounter))
+		return malformed("cluster time is %d, want less than %d", st.clock, uint64(maxCounter))
 	case st.tickets.last >= maxCounter:
-		return malformed("the last ticket is %d, and stays below %d", st.tickets.last, uint64(maxCounter))
+		return malformed("last ticket is %d, want less than %d", st.tickets.last, uint64(maxCounter))
 	}
 	return st.validateHolds()
 }
@@ -42,7 +42,7 @@ func (st *state) validateHolds() (err error) {
 	slices.Sort(tokens)
 	for i := 1; i < len(tokens); i++ {
 		if tokens[i] == tokens[i-1] {
-			return malformed("two holds have the token %d", tokens[i])
+			return malformed("duplicate token %d", tokens[i])
 		}
 	}
 	return nil
@@ -55,7 +55,7 @@ func (st *state) validateTimes(s *semaphore) (err error) {
 		case sema.ValidateTimeout(h.timeout) != nil:
 			err = malformed("the hold on %q: %w", s.name, sema.ValidateTimeout(h.timeout))
 		case h.deadline > latest || m != nil && m.until > latest:
-			err = malformed("the hold on %q ends at %d, and cluster time is %d", s.name, h.deadline, st.clock)
+			err = malformed("the hold on %q ends at %d, too far after cluster time %d", s.name, h.deadline, st.clock)
 		}
 		return err == nil
 	})

@@ -22,18 +22,18 @@ var contradictorySnapshots = map[string]struct {
 	change func(*logv1.Snapshot)
 	want   string
 }{
-	"a last token near the end":   {func(s *logv1.Snapshot) { s.State.LastToken = math.MaxUint64 - 5 }, "the last token is 18446744073709551610"},
+	"a last token near the end":   {func(s *logv1.Snapshot) { s.State.LastToken = math.MaxUint64 - 5 }, "last token 18446744073709551610"},
 	"a last token without a sign": {func(s *logv1.Snapshot) { s.State.LastToken = math.MaxInt64 + 1 }, "the last token is"},
 	"a clock near the end": {func(s *logv1.Snapshot) {
 		s.State.Clock = math.MaxInt64 - 1
 		s.State.TurnAt = nextExpiryAfter(s.State.Clock)
 	}, "cluster time is"},
-	"tickets near the end":   {func(s *logv1.Snapshot) { s.State.LastTicket = math.MaxUint64 }, "the last ticket is"},
-	"two holds of one token": {func(s *logv1.Snapshot) { s.Semaphores[1].Holders[0].Token = s.Semaphores[0].Holders[0].Token }, "two holds have the token"},
+	"tickets near the end":   {func(s *logv1.Snapshot) { s.State.LastTicket = math.MaxUint64 }, "last ticket is"},
+	"two holds of one token": {func(s *logv1.Snapshot) { s.Semaphores[1].Holders[0].Token = s.Semaphores[0].Holders[0].Token }, "duplicate token"},
 	"a hold without timeout": {func(s *logv1.Snapshot) { s.Semaphores[0].Holders[0].Timeout = 0 }, "timeout"},
 	"a hold for ever": {func(s *logv1.Snapshot) {
 		s.Semaphores[0].Holders[0].Deadline = s.State.Clock + int64(sema.MaxTimeout) + 1
-	}, "and cluster time is"},
+	}, "too far after cluster time"},
 	"a ticket for too long": {func(s *logv1.Snapshot) { s.Tickets[0].Timeout = int64(8 * 24 * time.Hour) }, "ticket"},
 }
 

@@ -55,7 +55,7 @@ func (m *Machine) Level() int {
 func checkLevel(maxLevel int, commands []Command) error {
 	for i := range commands {
 		if level := commands[i].Level(); level > maxLevel {
-			return tooNewf("a command of level %d, this build knows %d", level, maxLevel)
+			return tooNewf("command has feature level %d (this build supports %d)", level, maxLevel)
 		}
 	}
 	return nil

@@ -38,13 +38,13 @@ func (f *fields) next() bool {
 	}
 	tag := f.rest[0]
 	if tag >= 0x80 { // no message has a field above 15, whose tag takes two bytes
-		f.failNew("field tag %#x, which this build does not know", tag)
+		f.failNew("unknown field tag %#x", tag)
 		return false
 	}
 	f.rest = f.rest[1:]
 	num := protowire.Number(tag >> 3)
 	if num < f.num {
-		f.fail("field %d after field %d", num, f.num)
+		f.fail("field %d is out of order after field %d", num, f.num)
 		return false
 	}
 	f.again = num == f.num
@@ -54,12 +54,12 @@ func (f *fields) next() bool {
 	case protowire.VarintType:
 	case protowire.BytesType:
 		if f.bits > uint64(len(f.rest)) {
-			f.fail("field %d of %d bytes, where %d are left", num, f.bits, len(f.rest))
+			f.fail("field %d has length %d, but only %d bytes remain", num, f.bits, len(f.rest))
 			return false
 		}
 		f.data, f.rest = f.rest[:f.bits], f.rest[f.bits:]
 	default:
-		f.fail("field %d of wire type %d", num, f.typ)
+		f.fail("field %d has unsupported wire type %d", num, f.typ)
 	}
 	return f.err == nil
 }
@@ -72,7 +72,7 @@ func (f *fields) varint() uint64 {
 	}
 	v, n := protowire.ConsumeVarint(f.rest)
 	if n != protowire.SizeVarint(v) {
-		f.fail("field %d is cut off, too large or padded", f.num)
+		f.fail("field %d is truncated, too large or padded", f.num)
 		return 0
 	}
 	f.rest = f.rest[n:]
@@ -94,7 +94,7 @@ func (f *fields) failNew(format string, args ...any) {
 }
 
 func (f *fields) unknown(where string) {
-	f.failNew("field %d of a %s, which this build does not know", f.num, where)
+	f.failNew("unknown field %d in %s", f.num, where)
 }
 
 // once checks a field that stands in a message at most once, and not at all if
@@ -104,9 +104,9 @@ func (f *fields) once(typ protowire.Type) {
 	case f.typ != typ:
 		f.fail("field %d has wire type %d, want %d", f.num, f.typ, typ)
 	case f.again:
-		f.fail("field %d twice", f.num)
+		f.fail("duplicate field %d", f.num)
 	case f.bits == 0:
-		f.fail("field %d is there and empty", f.num)
+		f.fail("field %d is present but empty", f.num)
 	}
 }
 
@@ -118,7 +118,7 @@ func (f *fields) uint(p *uint64) {
 func (f *fields) uint8(p *uint8) {
 	f.once(protowire.VarintType)
 	if f.bits > 255 {
-		f.fail("field %d is %d", f.num, f.bits)
+		f.fail("field %d is out of range: %d", f.num, f.bits)
 	}
 	*p = uint8(f.bits)
 }
@@ -126,7 +126,7 @@ func (f *fields) uint8(p *uint8) {
 func (f *fields) uint32(p *uint32) {
 	f.once(protowire.VarintType)
 	if f.bits > 1<<32-1 {
-		f.fail("field %d is %d", f.num, f.bits)
+		f.fail("field %d is out of range: %d", f.num, f.bits)
 	}
 	*p = uint32(f.bits)
 }
@@ -139,7 +139,7 @@ func (f *fields) int(p *int64) {
 func (f *fields) bool(p *bool) {
 	f.once(protowire.VarintType)
 	if f.bits > 1 {
-		f.fail("field %d is %d, neither true nor false", f.num, f.bits)
+		f.fail("field %d is not a boolean: %d", f.num, f.bits)
 	}
 	*p = f.bits == 1
 }
@@ -147,7 +147,7 @@ func (f *fields) bool(p *bool) {
 func (f *fields) time(p *Time) {
 	f.once(protowire.VarintType)
 	if *p = Time(f.bits); *p < 0 {
-		f.fail("field %d is a time before the beginning", f.num)
+		f.fail("field %d is a negative time", f.num)
 	}
 }
 
@@ -156,7 +156,7 @@ func (f *fields) text(p *string, most int) {
 	switch {
 	case f.err != nil:
 	case len(f.data) > most:
-		f.fail("field %d of %d bytes, at most %d", f.num, len(f.data), most)
+		f.fail("field %d is too long: %d bytes (limit %d)", f.num, len(f.data), most)
 	case !utf8.Valid(f.data):
 		f.fail("field %d is not UTF-8", f.num)
 	default:
@@ -167,7 +167,7 @@ func (f *fields) text(p *string, most int) {
 func (f *fields) client(p *sema.ClientID) {
 	f.once(protowire.BytesType)
 	if copy(p[:], f.data); len(f.data) != len(p) || p.IsZero() {
-		f.fail("field %d is no identity: %d bytes, want %d that are not all zero", f.num, len(f.data), len(p))
+		f.fail("field %d is not a client ID: %d bytes, want %d that are not all zero", f.num, len(f.data), len(p))
 	}
 }
 

@@ -77,7 +77,7 @@ func TestLeaderWithABlockedMainLoopEnds(t *testing.T) {
 	withBlockedMainLoop(t, func(t *testing.T, c *testcluster.Cluster, leader *cluster.Node) {
 		began := time.Now()
 		<-leader.Done()
-		if err := leader.Err(); err == nil || !strings.Contains(err.Error(), "raft does not answer within the node") {
+		if err := leader.Err(); err == nil || !strings.Contains(err.Error(), "raft's main loop is stuck") {
 			t.Errorf("it ended with %v", err)
 		}
 		ctx, cancel := within(5 * time.Second)
@@ -95,7 +95,7 @@ func TestLeaderWithABlockedMainLoopEnds(t *testing.T) {
 func TestCloseWithABlockedMainLoop(t *testing.T) {
 	withBlockedMainLoop(t, func(t *testing.T, c *testcluster.Cluster, leader *cluster.Node) {
 		began := time.Now()
-		if err := leader.Close(); err == nil || !strings.Contains(err.Error(), "did not stop") {
+		if err := leader.Close(); err == nil || !strings.Contains(err.Error(), "cannot stop the node") {
 			t.Errorf("it ended with %v", err)
 		}
 		if took := time.Since(began); took > 30*time.Second {

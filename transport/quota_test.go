@@ -58,7 +58,7 @@ func attemptOf(req any) sema.Attempt {
 // touch and release what it holds, for which it needs no attempt.
 func TestClientsAreLimited(t *testing.T) {
 	const x, y = "shipping/x", "shipping/y"
-	nobody, limit := sema.Attempt{}, &sema.LimitError{Of: "clients of identity shipping", Most: 2}
+	nobody, limit := sema.Attempt{}, &sema.LimitError{Of: "clients for identity shipping", Most: 2}
 	for _, way := range []string{"in an exchange", "of its own"} {
 		g := guard(t, true, nil)
 		g.reload(twoClients)

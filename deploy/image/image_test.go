@@ -133,8 +133,8 @@ func TestUsers(t *testing.T) {
 		{"any, in the group 0", -1, "1000", ""},
 		{"the image's, in its directory", user, "", ""},
 		{"another, in its directory", 1000, "1000:1000", ""},
-		{"the image's, in root's directory", 0, "", `/data belongs to user 0, and this process is user 65532: "chown -R 65532" on /data`},
-		{"the image's, in another's directory", 1000, "", "or to run the node as user 1000"},
+		{"the image's, in root's directory", 0, "", `/data belongs to user 0, but this process runs as user 65532: run "chown -R 65532" on /data`},
+		{"the image's, in another's directory", 1000, "", "or run the node as user 1000"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
@@ -253,7 +253,7 @@ func TestCluster(t *testing.T) {
 	dockertest.Docker(t, "exec", "-d", nodes[0], "semanode", "acquire", "held", "--wait", "10m")
 	leader := status(nodes[0])
 	stopped(t, leader)
-	if out := logs(t, leader); !strings.Contains(out, "leadership was handed over") {
+	if out := logs(t, leader); !strings.Contains(out, "transferred leadership before shutdown") {
 		t.Errorf("the others were left to miss their leader:\n%s", out)
 	}
 	dockertest.Docker(t, "start", leader)
@@ -281,7 +281,7 @@ func TestCluster(t *testing.T) {
 	for _, node := range nodes {
 		for _, line := range strings.Split(logs(t, node), "\n") {
 			loud := strings.Contains(line, "[WARN]") || strings.Contains(line, "[ERROR]")
-			if loud && !strings.Contains(line, "without TLS") && !strings.Contains(line, "not part of the cluster yet") {
+			if loud && !strings.Contains(line, "without TLS") && !strings.Contains(line, "waiting to join the cluster") {
 				t.Errorf("%s: %s", node, line)
 			}
 		}

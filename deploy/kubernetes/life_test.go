@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
-// TestLife does with the set what docs/kubernetes.md says, by its own commands, while clients use it.
+// TestLife runs the Kubernetes commands in docs/install.md while clients use the cluster.
 func TestLife(t *testing.T) {
 	h := newHost(t)
 	h.publish("v1.0.0", "v1.0.1")
@@ -24,7 +24,7 @@ func TestLife(t *testing.T) {
 	began := time.Now()
 	step := func(what string) { t.Logf("%5.1f s  %s", time.Since(began).Seconds(), what) }
 
-	create, install, _ := strings.Cut(h.page("Installing")[0], "\n")
+	create, install, _ := strings.Cut(h.page("Kubernetes")[0], "\n")
 	h.run(create)
 	h.run("kubectl label namespace sema pod-security.kubernetes.io/enforce=restricted")
 	h.run(h.page("Certificates without cert-manager")[0])
@@ -39,10 +39,10 @@ func TestLife(t *testing.T) {
 	step("a job has run")
 
 	h.edit("example", "v1.0.0", "v1.0.1")
-	h.run(h.page("Upgrading")[0])
+	h.run(h.page("Upgrade the StatefulSet")[0])
 	step("upgraded")
 
-	more, fewer := h.page("More nodes, or fewer")[0], h.page("More nodes, or fewer")[1]
+	more, fewer := h.page("Scale the StatefulSet")[0], h.page("Scale the StatefulSet")[1]
 	h.run(more)
 	h.awaitVoters(5)
 	step("scaled up")
@@ -50,9 +50,9 @@ func TestLife(t *testing.T) {
 	h.awaitVoters(3)
 	step("scaled down")
 
-	lose, remove := h.page("A volume")[0], h.page("A volume")[1]
+	lose, remove := h.page("Replace a lost persistent volume")[0], h.page("Replace a lost persistent volume")[1]
 	h.run(lose)
-	h.await(`kubectl -n sema logs semanode-1 | grep -q "not part of the cluster yet"`)
+	h.await(`kubectl -n sema logs semanode-1 | grep -q "waiting to join the cluster"`)
 	h.run(remove)
 	h.ready()
 	h.awaitVoters(3)
@@ -76,14 +76,14 @@ func TestLife(t *testing.T) {
 	clients.stop()
 
 	h.run("kubectl -n sema exec semanode-0 -- semanode acquire kept --owner accounting --timeout 1h")
-	majority := h.page("A majority")
+	majority := h.page("Restore a backup on Kubernetes")
 	h.run(majority[0])
 	h.run(majority[1])
 	h.edit("example", "components:\n", "components:\n  - ../components/restore\n")
 	h.run(majority[2])
 	h.ready()
 	h.edit("example", "  - ../components/restore\n", "")
-	h.run(h.page("Upgrading")[0])
+	h.run(h.page("Upgrade the StatefulSet")[0])
 	if hold := h.run("kubectl -n sema exec semanode-1 -- semanode get kept"); !strings.Contains(hold, "accounting") {
 		t.Errorf("it was restored, and the hold is %s", hold)
 	}
@@ -126,7 +126,7 @@ func (h *host) path(name string) string { return filepath.Join(h.dir, name) }
 // page returns the commands of a section, a text for each block.
 func (h *host) page(section string) []string {
 	h.t.Helper()
-	return docpage.Commands(h.t, "../../docs/kubernetes.md", section)
+	return docpage.Commands(h.t, "../../docs/install.md", section)
 }
 
 // run types commands. The test fails if one does.

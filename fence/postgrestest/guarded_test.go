@@ -25,7 +25,7 @@ func TestDocumentation(t *testing.T) {
 	for file, parts := range map[string][]string{
 		"../../docs/fencing.md": {fence.Schema, reports, guardedUpdate, guardedUpsert, selectForUpdate,
 			fencedReports, fencedUpdate, fencedUpsert, addFence, besideTokens},
-		"../../README.md": {guardedUpdate},
+		"../../docs/concepts.md": {guardedUpdate},
 	} {
 		text, err := os.ReadFile(file)
 		if err != nil {

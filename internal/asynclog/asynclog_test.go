@@ -122,7 +122,7 @@ func TestBlockedOutputDropsLines(t *testing.T) {
 				if len(lines) != all-int(lost)+2 {
 					t.Fatalf("%d lines came of %d, and %d were lost", len(lines), all, lost)
 				}
-				if notice := lines[len(lines)-2]; !strings.Contains(notice, fmt.Sprintf("[ERROR] node: lines of the log were lost: who takes them was too slow, or did not answer: lines=%d", lost)) {
+				if notice := lines[len(lines)-2]; !strings.Contains(notice, fmt.Sprintf("[ERROR] node: dropped log lines: the log output was too slow or blocked: lines=%d", lost)) {
 					t.Errorf("what was lost is told by %q", notice)
 				}
 				if last := lines[len(lines)-1]; !strings.HasSuffix(last, "node: the next") {

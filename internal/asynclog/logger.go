@@ -33,7 +33,7 @@ func Wrap(l hclog.Logger) *Logger {
 	return &Logger{Logger: l, q: q}
 }
 
-const lossText = "lines of the log were lost: who takes them was too slow, or did not answer"
+const lossText = "dropped log lines: the log output was too slow or blocked"
 
 // New is [hclog.New]. If the output is a [Writer], the result is a Logger: its lines have the time
 // at which they were logged, and the line that reports lost ones has the same format.

@@ -18,7 +18,7 @@ type Writer struct {
 // way.
 func NewWriter(to io.Writer) *Writer {
 	w := &Writer{to, new(queue)}
-	w.OnLost(func(to io.Writer, lines uint64) { fmt.Fprintf(to, "%d lines of the log were lost\n", lines) })
+	w.OnLost(func(to io.Writer, lines uint64) { fmt.Fprintf(to, "dropped %d log lines\n", lines) })
 	return w
 }
 

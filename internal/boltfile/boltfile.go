@@ -66,7 +66,7 @@ func check(r io.ReaderAt, size int64) error {
 		return err
 	}
 	if second.pageSize != first.pageSize {
-		return fmt.Errorf("its meta pages have two page sizes, %d and %d", first.pageSize, second.pageSize)
+		return fmt.Errorf("the meta pages have different page sizes, %d and %d", first.pageSize, second.pageSize)
 	}
 	now := first
 	if second.transaction > first.transaction {
@@ -74,7 +74,7 @@ func check(r io.ReaderAt, size int64) error {
 	}
 	f.limit = now.limit
 	if pages := uint64(size / f.pageSize); pages < f.limit {
-		return fmt.Errorf("it was cut: it has %d pages and should have %d", pages, f.limit)
+		return fmt.Errorf("the file is truncated: it has %d pages, want %d", pages, f.limit)
 	}
 	if now.freelist != noFreelist {
 		if _, err := f.page(now.freelist, freelistFlag); err != nil {
@@ -102,10 +102,10 @@ func (f *file) meta(id uint64, at int64) (meta, error) {
 	got := meta{order.Uint32(m[8:]), order.Uint64(m[16:]), order.Uint64(m[32:]), order.Uint64(m[40:]), order.Uint64(m[48:])}
 	if order.Uint32(m) != magic || order.Uint32(m[4:]) != version || order.Uint64(m[56:]) != sum.Sum64() ||
 		order.Uint64(b[:]) != id || order.Uint16(b[8:]) != metaFlag {
-		return got, fmt.Errorf("meta page %d is damaged: what was written last may be lost", id)
+		return got, fmt.Errorf("meta page %d is damaged: the most recent writes may be lost", id)
 	}
 	if got.pageSize < 512 || got.pageSize&(got.pageSize-1) != 0 {
-		return got, fmt.Errorf("meta page %d has a page size of %d", id, got.pageSize)
+		return got, fmt.Errorf("meta page %d has invalid page size %d", id, got.pageSize)
 	}
 	return got, nil
 }
@@ -114,7 +114,7 @@ func (f *file) meta(id uint64, at int64) (meta, error) {
 // elsewhere.
 func (f *file) page(id uint64, kinds uint16) ([]byte, error) {
 	if id >= f.limit {
-		return nil, fmt.Errorf("page %d is beyond its end", id)
+		return nil, fmt.Errorf("page %d is beyond the end of the file", id)
 	}
 	var head [headerLen]byte
 	if _, err := f.ReadAt(head[:], int64(id)*f.pageSize); err != nil {
@@ -122,11 +122,11 @@ func (f *file) page(id uint64, kinds uint16) ([]byte, error) {
 	}
 	flags, overflow := order.Uint16(head[8:]), uint64(order.Uint32(head[12:]))
 	if order.Uint64(head[:]) != id || flags&kinds == 0 || flags&(flags-1) != 0 || id+overflow >= f.limit {
-		return nil, fmt.Errorf("page %d says that it is page %d with flags %x and %d more", id, order.Uint64(head[:]), flags, overflow)
+		return nil, fmt.Errorf("page %d has an invalid header: id %d, flags %x, %d overflow pages", id, order.Uint64(head[:]), flags, overflow)
 	}
 	for i := id; i <= id+overflow; i++ {
 		if f.seen[i] {
-			return nil, fmt.Errorf("page %d is in use twice", i)
+			return nil, fmt.Errorf("page %d is referenced twice", i)
 		}
 		f.seen[i] = true
 	}
@@ -144,7 +144,7 @@ func (f *file) walk(id uint64, from, below []byte, depth int) error {
 		return err
 	}
 	if depth > maxDepth {
-		return fmt.Errorf("page %d is too deep", id)
+		return fmt.Errorf("page %d is nested too deeply", id)
 	}
 	if err := f.elements(data, from, below, depth); err != nil {
 		return fmt.Errorf("page %d: %w", id, err)
@@ -156,7 +156,7 @@ func (f *file) walk(id uint64, from, below []byte, depth int) error {
 func (f *file) elements(data, from, below []byte, depth int) error {
 	count, branch := int(order.Uint16(data[10:])), order.Uint16(data[8:]) == branchFlag
 	if branch && count == 0 || headerLen+count*elementLen > len(data) {
-		return fmt.Errorf("it has %d elements", count)
+		return fmt.Errorf("invalid element count %d", count)
 	}
 	keys, values := make([][]byte, count), make([][]byte, count)
 	for i := range count {
@@ -168,7 +168,7 @@ func (f *file) elements(data, from, below []byte, depth int) error {
 		}
 		begin := uint64(at) + uint64(position)
 		if begin+uint64(keySize)+uint64(valueSize) > uint64(len(data)) || begin < uint64(headerLen+count*elementLen) {
-			return fmt.Errorf("element %d is not on it", i)
+			return fmt.Errorf("element %d is outside the page", i)
 		}
 		keys[i] = data[begin : begin+uint64(keySize)]
 		values[i] = data[begin+uint64(keySize):][:valueSize]
@@ -200,13 +200,13 @@ func (f *file) child(data []byte, keys, values [][]byte, i int, below []byte, de
 	}
 	bucket := values[i]
 	if len(bucket) < bucketLen {
-		return fmt.Errorf("bucket %q has %d bytes", keys[i], len(bucket))
+		return fmt.Errorf("bucket %q is too short: %d bytes", keys[i], len(bucket))
 	}
 	if root := order.Uint64(bucket); root != 0 {
 		return f.walk(root, nil, nil, depth+1)
 	}
 	if len(bucket) < bucketLen+headerLen || order.Uint16(bucket[bucketLen+8:]) != leafFlag { // the bucket is stored on this page
-		return fmt.Errorf("bucket %q is not one", keys[i])
+		return fmt.Errorf("bucket %q has an invalid inline page", keys[i])
 	}
 	return f.elements(bucket[bucketLen:], nil, nil, depth+1)
 }

@@ -156,7 +156,7 @@ func TestDamagedMetaPage(t *testing.T) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := boltfile.Check(path); err == nil || !strings.Contains(err.Error(), "what was written last may be lost") {
+		if err := boltfile.Check(path); err == nil || !strings.Contains(err.Error(), "the most recent writes may be lost") {
 			t.Error(err)
 		}
 	}

@@ -12,7 +12,7 @@ func CatchFault(read func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("it cannot be read: %v", r)
+			err = fmt.Errorf("cannot read the file: %v", r)
 		}
 	}()
 	return read()

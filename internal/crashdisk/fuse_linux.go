@@ -32,7 +32,7 @@ func New(dir string, size int) (*Disk, error) {
 	d := &Disk{dir: dir, dev: os.NewFile(uintptr(fd), "/dev/fuse"), generation: rootNode}
 	options := fmt.Sprintf("fd=%d,rootmode=40700,user_id=0,group_id=0", fd)
 	if err := unix.Mount("crashdisk", dir, "fuse", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
-		return nil, errors.Join(fmt.Errorf("mount of a fuse file system: %w", err), d.dev.Close())
+		return nil, errors.Join(fmt.Errorf("mount FUSE file system: %w", err), d.dev.Close())
 	}
 	d.Load(emptyImage(size))
 	d.done.Go(d.serve)

@@ -24,12 +24,12 @@ func Check(dir string, store Store) (*Reading, error) {
 		return nil, err
 	}
 	if len(table.Segments) == 0 {
-		return nil, fmt.Errorf("%w: the table of segments has none", errDamaged)
+		return nil, fmt.Errorf("%w: the segment table is empty", errDamaged)
 	}
 	r := &Reading{dir: dir, table: table}
 	for i, info := range table.Segments {
 		if i > 0 && info.BaseIndex != table.Segments[i-1].MaxIndex+1 {
-			return nil, fmt.Errorf("%w: the table of segments goes from entry %d to entry %d", errDamaged, table.Segments[i-1].MaxIndex, info.BaseIndex)
+			return nil, fmt.Errorf("%w: the segment table jumps from entry %d to entry %d", errDamaged, table.Segments[i-1].MaxIndex, info.BaseIndex)
 		}
 		s, err := readSegment(dir, info)
 		if err != nil {
@@ -37,7 +37,7 @@ func Check(dir string, store Store) (*Reading, error) {
 		}
 		switch isTail := i == len(table.Segments)-1; {
 		case isTail != info.SealTime.IsZero():
-			return nil, fmt.Errorf("%w: the table of segments does not end with the one that is open", errDamaged)
+			return nil, fmt.Errorf("%w: the segment table does not end with the open segment", errDamaged)
 		case isTail:
 			if _, err := s.torn(); err != nil {
 				return nil, err
@@ -54,7 +54,7 @@ func Check(dir string, store Store) (*Reading, error) {
 		r.current = s
 	}
 	if r.last < table.Floor {
-		return nil, fmt.Errorf("segment %s ends with entry %d, and entry %d was written: what is behind it is lost", r.current.path, r.last, table.Floor)
+		return nil, fmt.Errorf("segment %s ends at entry %d, but entry %d was written: later entries are lost", r.current.path, r.last, table.Floor)
 	}
 	return r, nil
 }
@@ -85,7 +85,7 @@ func (r *Reading) GetLog(index uint64, entry *raft.Log) (err error) {
 			}
 		}
 		if index > r.current.last() {
-			return errors.New("the log has changed while it was read")
+			return errors.New("the log changed while it was being read")
 		}
 		if err := r.codec.Decode(r.current.entry(index), entry); err != nil {
 			return fmt.Errorf("segment %s: %w", r.current.path, err)

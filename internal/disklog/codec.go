@@ -27,7 +27,7 @@ func (*codec) ID() uint64 { return codecID }
 func (c *codec) Encode(entry *raft.Log, w io.Writer) error {
 	buf, ok := w.(*bytes.Buffer)
 	if !ok || buf.Len() > 0 {
-		return fmt.Errorf("a log entry is to be written to a %T with something in it", w)
+		return fmt.Errorf("cannot encode a log entry to %T: want an empty *bytes.Buffer", w)
 	}
 	buf.Grow(4 + len(entry.Data) + len(entry.Extensions) + 64)
 	buf.Write(make([]byte, 4))
@@ -42,10 +42,10 @@ func (c *codec) Encode(entry *raft.Log, w io.Writer) error {
 // Decode implements [wal.Codec].
 func (c *codec) Decode(data []byte, entry *raft.Log) error {
 	if len(data) < 4 {
-		return fmt.Errorf("%w: an entry of %d bytes", errDamaged, len(data))
+		return fmt.Errorf("%w: entry too short (%d bytes)", errDamaged, len(data))
 	}
 	if crc32.Checksum(data[4:], castagnoli) != binary.LittleEndian.Uint32(data) {
-		return fmt.Errorf("%w: an entry of %d bytes does not match its checksum", errDamaged, len(data))
+		return fmt.Errorf("%w: checksum mismatch in an entry of %d bytes", errDamaged, len(data))
 	}
 	return c.BinaryCodec.Decode(data[4:], entry)
 }

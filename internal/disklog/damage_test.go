@@ -98,7 +98,7 @@ func TestMissing(t *testing.T) {
 		for key, value := range d.keys {
 			d.keys[key] = bytes.Replace(value, []byte(`"MinIndex":1,`), []byte(`"MinIndex":2,`), 1)
 		}
-		if _, err := disklog.Check(d.dir, d); err == nil || !strings.Contains(err.Error(), "table of segments") {
+		if _, err := disklog.Check(d.dir, d); err == nil || !strings.Contains(err.Error(), "segment table") {
 			t.Error(err)
 		}
 		if _, err := d.open(); err == nil {
@@ -108,7 +108,7 @@ func TestMissing(t *testing.T) {
 	t.Run("there is no table", func(t *testing.T) {
 		d := d.image(t)
 		clear(d.keys)
-		if _, err := disklog.Check(d.dir, d); err == nil || !strings.Contains(err.Error(), "no table") {
+		if _, err := disklog.Check(d.dir, d); err == nil || !strings.Contains(err.Error(), "segment table is missing") {
 			t.Error(err)
 		}
 	})

@@ -42,7 +42,7 @@ func makeZeros(path string, length int64, pause func() error) error {
 
 // errNotSynced means that a sync has failed. The disk cannot be trusted after that, even if later
 // syncs succeed.
-var errNotSynced = errors.New("what was written is not on disk")
+var errNotSynced = errors.New("sync failed")
 
 // zerosPiece is how many bytes makeZeros writes at once.
 const zerosPiece = 256 << 10
@@ -122,7 +122,7 @@ func (fs files) open(path string) (types.WritableFile, error) {
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	end := off + int64(len(p))
 	if end > math.MaxUint32 { // raft-wal counts in 32 bits
-		return 0, fmt.Errorf("%s would be longer than 4 GiB", f.Name())
+		return 0, fmt.Errorf("%s would exceed 4 GiB", f.Name())
 	}
 	if end > f.length {
 		longer := end + min(f.length, slack)

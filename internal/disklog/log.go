@@ -77,7 +77,7 @@ func Open(o Options) (*Log, error) {
 	l := &Log{table: t, wal: w}
 	last, err := l.LastIndex()
 	if err == nil && last < t.have.Floor {
-		err = fmt.Errorf("%w: it ends with entry %d, and entry %d was written", errDamaged, last, t.have.Floor)
+		err = fmt.Errorf("%w: it ends at entry %d, but entry %d was written", errDamaged, last, t.have.Floor)
 	}
 	if err == nil {
 		err = t.keepReserve()
@@ -152,7 +152,7 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 	}
 	err = l.wal.GetLog(index, entry)
 	if err == nil && entry.Index != index {
-		return fmt.Errorf("%w: where entry %d should be is entry %d", errDamaged, index, entry.Index)
+		return fmt.Errorf("%w: expected entry %d, found entry %d", errDamaged, index, entry.Index)
 	}
 	return err
 }

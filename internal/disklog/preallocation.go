@@ -36,7 +36,7 @@ func preallocate(dir string, limit uint32) *preallocation {
 	return s
 }
 
-var errSpareUnwanted = errors.New("nobody wants the next segment any more")
+var errSpareUnwanted = errors.New("preallocation of the next segment was canceled")
 
 func (s *preallocation) pause() error {
 	timer := time.NewTimer(preallocationPause)

@@ -26,7 +26,7 @@ func (t *table) repair(o Options) error {
 		return err
 	}
 	if torn {
-		o.Logger.Info("an append was interrupted before it was acknowledged: it is removed", "segment", s.path, "from", s.end, "bytes", s.writtenUpTo()-s.end)
+		o.Logger.Info("discarding an interrupted, unacknowledged append", "segment", s.path, "from", s.end, "bytes", s.writtenUpTo()-s.end)
 	}
 	if err := s.makeDurable(); err != nil {
 		return err

@@ -40,8 +40,8 @@ type scan struct {
 
 // Reasons to stop reading frames. Anything else is damage.
 var (
-	errZeros    = errors.New("nothing was written there")
-	errMismatch = errors.New("an append does not match its checksum")
+	errZeros    = errors.New("no data was written")
+	errMismatch = errors.New("checksum mismatch in an append")
 	errFull     = errors.New("the segment is full")
 )
 
@@ -56,7 +56,7 @@ func readSegment(dir string, info types.SegmentInfo) (*scan, error) {
 		return nil, err
 	}
 	if len(s.data) < int(info.SizeLimit) { // the file had this length before anything was written
-		return nil, fmt.Errorf("segment %s was cut: it has %d bytes and was made with more than %d", s.path, len(s.data), info.SizeLimit)
+		return nil, fmt.Errorf("segment %s is truncated: it has %d bytes but was created with more than %d", s.path, len(s.data), info.SizeLimit)
 	}
 	s.readFrames()
 	if s.end > 0 {
@@ -100,14 +100,14 @@ func (s *scan) readFrames() {
 // frame returns the length and the type of the frame at an offset.
 func (s *scan) frame(at int) (length int, typ byte, err error) {
 	if at+frameLen > len(s.data) {
-		return 0, 0, fmt.Errorf("it ends at byte %d", at)
+		return 0, 0, fmt.Errorf("unexpected end of file at byte %d", at)
 	}
 	head := s.data[at : at+frameLen]
 	if allZero(head) {
 		return 0, 0, errZeros
 	}
 	if head[1]|head[2]|head[3] != 0 {
-		return 0, 0, fmt.Errorf("no frame begins at byte %d", at)
+		return 0, 0, fmt.Errorf("invalid frame header at byte %d", at)
 	}
 	switch typ = head[0]; typ {
 	case commitFrame:
@@ -115,11 +115,11 @@ func (s *scan) frame(at int) (length int, typ byte, err error) {
 	case entryFrame, indexFrame:
 		n := int(binary.LittleEndian.Uint32(head[4:]))
 		if n > segment.MaxEntrySize || at+frameLen+n > len(s.data) {
-			return 0, 0, fmt.Errorf("a frame of %d bytes at byte %d", n, at)
+			return 0, 0, fmt.Errorf("invalid frame length %d at byte %d", n, at)
 		}
 		return frameLen + (n+7)&^7, typ, nil
 	}
-	return 0, 0, fmt.Errorf("a frame of type %d at byte %d", typ, at)
+	return 0, 0, fmt.Errorf("invalid frame type %d at byte %d", typ, at)
 }
 
 // checkHeader compares the header with the table. The header is part of the first append.
@@ -127,7 +127,7 @@ func (s *scan) checkHeader() error {
 	h := s.data
 	if binary.LittleEndian.Uint64(h) != magic || binary.LittleEndian.Uint64(h[8:]) != s.info.BaseIndex ||
 		binary.LittleEndian.Uint64(h[16:]) != s.info.ID || binary.LittleEndian.Uint64(h[24:]) != codecID {
-		return fmt.Errorf("segment %s is another one: its header says %x", s.path, h[:headerLen])
+		return fmt.Errorf("segment %s has the header of another segment: %x", s.path, h[:headerLen])
 	}
 	return nil
 }
@@ -151,15 +151,15 @@ func (s *scan) entry(index uint64) []byte {
 func (s *scan) checkSealed() error {
 	switch {
 	case s.index == 0:
-		return fmt.Errorf("segment %s is damaged behind byte %d: %w", s.path, s.end, s.reason)
+		return fmt.Errorf("segment %s is damaged after byte %d: %w", s.path, s.end, s.reason)
 	case s.index != s.info.IndexStart || s.info.MaxIndex > s.last():
-		return fmt.Errorf("segment %s ends with entry %d and an index at byte %d, not with entry %d and an index at byte %d",
+		return fmt.Errorf("segment %s ends at entry %d with its index at byte %d, want entry %d and byte %d",
 			s.path, s.last(), s.index, s.info.MaxIndex, s.info.IndexStart)
 	}
 	for i, offset := range s.offsets {
 		at := int(s.index) + 4*i
 		if at+4 > s.end || binary.LittleEndian.Uint32(s.data[at:]) != offset {
-			return fmt.Errorf("segment %s has a wrong place for entry %d in its index", s.path, s.info.BaseIndex+uint64(i))
+			return fmt.Errorf("segment %s has a wrong offset for entry %d in its index", s.path, s.info.BaseIndex+uint64(i))
 		}
 	}
 	return nil

@@ -75,7 +75,7 @@ func (t *table) makeSegment(name string, limit uint32) (uint32, error) {
 		}
 	}
 	if err != nil {
-		return 0, fmt.Errorf("segment %s cannot be made: %w", path, err)
+		return 0, fmt.Errorf("cannot create segment %s: %w", path, err)
 	}
 	return limit, syncDir(t.dir)
 }

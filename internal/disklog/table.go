@@ -25,7 +25,7 @@ var TableKey = []byte("LogSegments")
 var (
 	// ErrNoTable means that the store has no table: either there never was a log here, or the store
 	// was replaced.
-	ErrNoTable = errors.New("there is no table of segments")
+	ErrNoTable = errors.New("the segment table is missing")
 	errDamaged = errors.New("the log is damaged")
 )
 
@@ -50,14 +50,14 @@ func readTable(store Store) (contents, error) {
 		return contents{}, ErrNoTable
 	}
 	if len(data) < 4 || crc32.Checksum(data[4:], castagnoli) != binary.LittleEndian.Uint32(data) {
-		return contents{}, fmt.Errorf("%w: the table of segments does not match its checksum", errDamaged)
+		return contents{}, fmt.Errorf("%w: checksum mismatch in the segment table", errDamaged)
 	}
 	var c contents
 	if err := json.Unmarshal(data[4:], &c); err != nil {
-		return c, fmt.Errorf("%w: the table of segments: %w", errDamaged, err)
+		return c, fmt.Errorf("%w: segment table: %w", errDamaged, err)
 	}
 	if c.Format != tableFormat {
-		return c, fmt.Errorf("the table of segments has format %d, this build knows %d: use the version of semanode that wrote it", c.Format, tableFormat)
+		return c, fmt.Errorf("the segment table has format %d (this build supports %d): use the semanode version that wrote it", c.Format, tableFormat)
 	}
 	return c, nil
 }
@@ -173,7 +173,7 @@ func (t *table) failure() error {
 
 // errNotHere is returned for values that raft-wal could store beside its table. Raft's term and
 // vote are stored elsewhere.
-var errNotHere = errors.New("term and vote are kept elsewhere")
+var errNotHere = errors.New("term and vote are not stored in the WAL")
 
 // GetStable implements [types.MetaStore].
 func (*table) GetStable([]byte) ([]byte, error) { return nil, errNotHere }

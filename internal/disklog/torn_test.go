@@ -138,7 +138,7 @@ func TestTruncatedSegment(t *testing.T) {
 	for n := 0; n < 2000; n += 8 {
 		for _, garbage := range []string{"", "garbage behind it"} {
 			write(t, path, append(whole[:n:n], garbage...))
-			expectRefused(t, d, path, "was cut")
+			expectRefused(t, d, path, "is truncated")
 		}
 	}
 	write(t, path, whole)

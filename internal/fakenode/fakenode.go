@@ -269,4 +269,4 @@ func (n *Node) TransferLeadership(ctx context.Context, id string) (leader string
 }
 
 // ErrLost is the error for an [Intercept] that simulates a lost answer.
-var ErrLost = &sema.OutcomeUnknownError{Cause: errors.New("the answer was lost")}
+var ErrLost = &sema.OutcomeUnknownError{Cause: errors.New("the response was lost")}

@@ -34,7 +34,7 @@ func Remote(text string) (string, error) {
 	case err != nil:
 		return "", err
 	case a.host == "":
-		return "", errors.New("others need the host, too")
+		return "", errors.New("missing host, which other machines need to connect")
 	}
 	return a.remote()
 }
@@ -108,10 +108,10 @@ func (a address) String() string {
 
 func (a address) remote() (string, error) {
 	if n, _ := strconv.Atoi(a.port); n == 0 {
-		return "", errors.New("nobody can connect to port 0")
+		return "", errors.New("cannot connect to port 0")
 	}
 	if a.host == "*" {
-		return "", errors.New("* is no host to connect to")
+		return "", errors.New("cannot connect to host *")
 	}
 	return a.String(), nil
 }
@@ -130,25 +130,25 @@ func parse(text string) (a address, err error) {
 		a.host, a.text = "localhost", ""
 	}
 	if strings.Contains(a.host, "@") { // it may follow a password, which must not be shown
-		return a, errors.New("what has an @ in it is no host")
+		return a, errors.New("a host cannot contain @")
 	}
 	if strings.ContainsFunc(a.host, func(r rune) bool {
 		return unicode.IsSpace(r) || unicode.IsControl(r) || strings.ContainsRune(`/\@?#"'=,;`, r)
 	}) {
-		return a, fmt.Errorf("%q is no host", a.host)
+		return a, fmt.Errorf("invalid host %q", a.host)
 	}
 	if _, err := netip.ParseAddr(a.host); err != nil && strings.Contains(a.host, ":") {
-		return a, fmt.Errorf("%q is no address", a.host)
+		return a, fmt.Errorf("invalid IP address %q", a.host)
 	}
 	if isNumber(a.port) {
 		return a, nil
 	}
 	if strings.Trim(a.port, "0123456789+-") == "" {
-		return a, fmt.Errorf("%q is no port", a.port)
+		return a, fmt.Errorf("invalid port %q", a.port)
 	}
 	n, err := net.LookupPort("tcp", strings.ToLower(a.port))
 	if err != nil {
-		return a, fmt.Errorf("this machine knows no port by the name of %q", a.port)
+		return a, fmt.Errorf("unknown port name %q", a.port)
 	}
 	a.port = strconv.Itoa(n)
 	return a, nil
@@ -173,12 +173,12 @@ func withoutBrackets(addr string) (host, port string, err error) {
 	case port != "" && split == nil && (whole != nil || len(port) == 4 && isNumber(port) || strings.Contains(host, "%")):
 		return host, port, nil
 	case whole == nil && strings.Contains(addr, ":"):
-		return "", "", fmt.Errorf("it needs brackets and a port: [%s]:PORT", addr)
+		return "", "", fmt.Errorf("an IPv6 address needs brackets and a port: [%s]:PORT", addr)
 	case strings.Count(addr, ":") > 1 && !strings.HasSuffix(addr, "]"):
-		return "", "", errors.New("it is no address")
+		return "", "", errors.New("malformed address")
 	}
 	if isNumber(addr) {
-		return "", "", fmt.Errorf("it is a port without a host: HOST:%s", addr)
+		return "", "", fmt.Errorf("missing host: use HOST:%s", addr)
 	}
-	return "", "", fmt.Errorf("it has no port: %s:PORT", addr)
+	return "", "", fmt.Errorf("missing port: use %s:PORT", addr)
 }

@@ -123,7 +123,7 @@ func TestCleanUpIsBounded(t *testing.T) {
 		})
 		began := time.Now()
 		r, err := load.Run(t.Context(), load.Config{Mode: load.Touch, Workers: 3, Duration: time.Second, Patience: 5 * time.Second}, s.dial)
-		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "left behind") || !strings.Contains(err.Error(), "and 2 more") {
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "locks remain") || !strings.Contains(err.Error(), "and 2 more") {
 			t.Errorf("%v", err)
 		}
 		if took := time.Since(began); r.Cycles == 0 || took > 7*time.Second {

@@ -166,7 +166,7 @@ func TestWorkersPauseAfterErrors(t *testing.T) {
 			return 0, gone
 		})
 		r, err := load.Run(t.Context(), load.Config{Mode: load.Cycle, Workers: 2, Duration: 10 * time.Second}, s.dial)
-		if !errors.Is(err, gone) || !strings.Contains(err.Error(), "left behind") {
+		if !errors.Is(err, gone) || !strings.Contains(err.Error(), "locks remain") {
 			t.Errorf("the clean-up fails with %v", err)
 		}
 		if r.Errors < 2*18 || r.Errors > 2*40 || r.Cycles < 990 {
@@ -186,7 +186,7 @@ func TestUnsupported(t *testing.T) {
 					return ms, nil
 				})
 				_, err := load.Run(t.Context(), load.Config{Mode: mode, Workers: 3, Duration: time.Hour}, s.dial)
-				want := fmt.Sprintf("mode %s cannot be run here", mode)
+				want := fmt.Sprintf("mode %s is not supported by this service", mode)
 				if !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), op+":") {
 					t.Errorf("%v, want %q and %q", err, want, op)
 				}
@@ -222,7 +222,7 @@ func TestPollThatAcquires(t *testing.T) {
 			return ms, nil
 		})
 		r := mustRun(t, s, load.Config{Mode: load.Poll, Workers: 1, Duration: 2 * time.Second})
-		if r.Errors == 0 || len(r.ErrorTexts) != 1 || !strings.Contains(r.ErrorTexts[0], "acquired what somebody else holds") {
+		if r.Errors == 0 || len(r.ErrorTexts) != 1 || !strings.Contains(r.ErrorTexts[0], "granted although another client holds the lock") {
 			t.Errorf("%+v", r)
 		}
 	})

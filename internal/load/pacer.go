@@ -51,7 +51,7 @@ func (p *pacer) dueBy(t time.Duration) int64 {
 func (p *pacer) pace() error {
 	fine, err := newSleeper()
 	if err != nil {
-		return fmt.Errorf("load: a timer: %w", err)
+		return fmt.Errorf("load: create timer: %w", err)
 	}
 	timer := time.NewTimer(maxLatency)
 	defer timer.Stop()

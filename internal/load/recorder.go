@@ -91,7 +91,7 @@ func (r *recorder) cutOff(of *run, began, now time.Duration, err error) {
 		r.oldest = max(r.oldest, now-began)
 		return
 	}
-	r.countError(fmt.Errorf("not finished within %v after the end: %w", of.cfg.Patience, err))
+	r.countError(fmt.Errorf("not finished within %v after the end of the run: %w", of.cfg.Patience, err))
 }
 
 // merge adds what another recorder counted. Neither may be in use.

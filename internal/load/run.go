@@ -89,7 +89,7 @@ func (r *run) fail(err error) {
 // explain adds the mode to an error that says that the service does not support an operation.
 func (r *run) explain(err error) error {
 	if errors.Is(err, errors.ErrUnsupported) {
-		return fmt.Errorf("mode %s cannot be run here: %w", r.cfg.Mode, err)
+		return fmt.Errorf("mode %s is not supported by this service: %w", r.cfg.Mode, err)
 	}
 	return err
 }
@@ -164,7 +164,7 @@ func (r *run) prepare(ctx context.Context) error {
 		return w.prepare(ctx)
 	})
 	if err != nil {
-		return fmt.Errorf("before the load: %w", err)
+		return fmt.Errorf("setup: %w", err)
 	}
 	return context.Cause(ctx)
 }
@@ -174,14 +174,14 @@ func (r *run) cleanUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.cfg.Patience)
 	defer cancel()
 	if err := r.each(func(w *worker) error { return w.cleanUp(ctx) }); err != nil {
-		return fmt.Errorf("after the load, left behind until its timeout: %w", err)
+		return fmt.Errorf("cleanup failed, locks remain until their TTL expires: %w", err)
 	}
 	return nil
 }
 
 func (r *run) close() error {
 	if err := r.each(func(w *worker) error { return w.locker.Close() }); err != nil {
-		return fmt.Errorf("after the load: %w", err)
+		return fmt.Errorf("close: %w", err)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (t *timerFile) sleep(d time.Duration) error {
 		return err
 	}
 	if n := binary.NativeEndian.Uint64(t.read[:]); n != 1 {
-		return fmt.Errorf("a timer that was set once fired %d times", n)
+		return fmt.Errorf("a one-shot timer fired %d times", n)
 	}
 	return nil
 }

@@ -9,9 +9,9 @@ import (
 
 var (
 	// errHeld means that an acquire was refused, as it should be in [Poll].
-	errHeld = errors.New("acquire: held by somebody else")
+	errHeld = errors.New("acquire: held by another client")
 	// errNotHeld means that an acquire succeeded although somebody else should hold the semaphore.
-	errNotHeld = errors.New("acquire: acquired what somebody else holds")
+	errNotHeld = errors.New("acquire: granted although another client holds the lock")
 )
 
 // After an error, a worker without a rate pauses, longer and longer while errors go on. Otherwise

@@ -18,7 +18,7 @@ import (
 const Name = "semanode.sock"
 
 // ErrBusy is the error of [Listen] while another process has the directory's socket.
-var ErrBusy = errors.New("another process has the socket of this directory")
+var ErrBusy = errors.New("another process is using the socket in this directory")
 
 // maxPath is the longest path of a socket that all systems take.
 const maxPath = 103
@@ -51,7 +51,7 @@ func Listen(dir string) (_ net.Listener, err error) {
 	}
 	path := filepath.Join(dir, Name)
 	if left, err := os.Lstat(path); err == nil && left.Mode().Type() != fs.ModeSocket {
-		return nil, fmt.Errorf("%s is no socket: move it away", path)
+		return nil, fmt.Errorf("%s is not a socket: move or remove it", path)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

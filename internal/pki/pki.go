@@ -72,10 +72,10 @@ func LoadAuthority(pair Pair) (*Authority, error) {
 	}
 	key, ok := loaded.PrivateKey.(crypto.Signer)
 	if !ok {
-		return nil, errors.New("its key cannot sign")
+		return nil, errors.New("the private key cannot be used for signing")
 	}
 	if !loaded.Leaf.IsCA {
-		return nil, fmt.Errorf("the certificate of %q is not an authority's", loaded.Leaf.Subject)
+		return nil, fmt.Errorf("the certificate of %q is not a CA certificate", loaded.Leaf.Subject)
 	}
 	return &Authority{loaded.Leaf, key}, nil
 }
@@ -84,7 +84,7 @@ func LoadAuthority(pair Pair) (*Authority, error) {
 // valid now.
 func (a *Authority) Issue(r Request) (Pair, error) {
 	if now := time.Now(); now.Before(a.Cert.NotBefore) || now.After(a.Cert.NotAfter) {
-		return Pair{}, fmt.Errorf("the authority is valid from %s to %s: nobody would believe what it signs now",
+		return Pair{}, fmt.Errorf("the CA certificate is valid only from %s to %s: certificates signed now would be rejected",
 			a.Cert.NotBefore.UTC().Format(time.RFC3339), a.Cert.NotAfter.UTC().Format(time.RFC3339))
 	}
 	if r.To.After(a.Cert.NotAfter) {

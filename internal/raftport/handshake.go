@@ -46,20 +46,20 @@ const (
 
 // refusals has the meanings of the codes.
 var refusals = map[byte]error{
-	codeOtherCluster: errors.New("it belongs to another cluster: check --peers and --cluster-name on both"),
-	codeOtherVersion: errors.New("it speaks another version of the protocol between nodes"),
-	codeUnknownKind:  errors.New("it wants a kind of stream that is not known here"),
-	codeOtherNode:    errors.New("another node has that address now"),
-	codeNoMember:     errors.New("it is no member of the cluster yet, or no more"),
-	codeStarting:     errors.New("it is starting"),
-	codeSpeakTLS:     errors.New("one of the two nodes speaks TLS and the other does not: give both --peer-tls-ca and a node's certificate"),
+	codeOtherCluster: errors.New("the nodes belong to different clusters: check --peers and --cluster-name on both"),
+	codeOtherVersion: errors.New("the nodes use different versions of the peer protocol"),
+	codeUnknownKind:  errors.New("unsupported stream type"),
+	codeOtherNode:    errors.New("the address now belongs to another node"),
+	codeNoMember:     errors.New("the node is not a member of the cluster yet, or was removed"),
+	codeStarting:     errors.New("the node is starting"),
+	codeSpeakTLS:     errors.New("only one of the two nodes uses TLS: give both --peer-tls-ca and a node certificate"),
 }
 
-var errNoNode = errors.New("it is not a node of Sema")
+var errNoNode = errors.New("the peer is not a Sema node")
 
 func appendHello(b []byte, kind StreamKind, cluster [16]byte, member string) ([]byte, error) {
 	if len(member) > maxMember {
-		return nil, fmt.Errorf("the member %q has too long a name", member)
+		return nil, fmt.Errorf("member name %q is too long", member)
 	}
 	b = append(append(b, magic...), helloVersion, byte(kind))
 	b = append(append(b, cluster[:]...), byte(len(member)))
@@ -78,7 +78,7 @@ func (m *Mux) clientHandshake(ctx context.Context, raw *muxConn, hello []byte) (
 	conn, unlimit, err := m.tlsHandshake(raw, tls.Client)
 	switch {
 	case errors.Is(err, io.EOF):
-		return nil, errors.New("it ended the TLS handshake without a word: does it speak TLS?")
+		return nil, errors.New("the peer closed the connection during the TLS handshake: check that it uses TLS")
 	case err != nil:
 		return nil, fmt.Errorf("TLS handshake: %w", err)
 	}
@@ -87,12 +87,12 @@ func (m *Mux) clientHandshake(ctx context.Context, raw *muxConn, hello []byte) (
 	}
 	var code [1]byte
 	if _, err := io.ReadFull(conn, code[:]); err != nil { // with TLS 1.3, also if it refuses our certificate
-		return nil, fmt.Errorf("no answer to the introduction: %w", err)
+		return nil, fmt.Errorf("no response to the peer handshake: %w", err)
 	}
 	if refusal := refusals[code[0]]; refusal != nil {
-		return nil, fmt.Errorf("introduction refused: %w", refusal)
+		return nil, fmt.Errorf("peer handshake rejected: %w", refusal)
 	} else if code[0] != codeOK {
-		return nil, fmt.Errorf("introduction refused with code %d", code[0])
+		return nil, fmt.Errorf("peer handshake rejected with code %d", code[0])
 	}
 	unlimit()
 	return conn, raw.SetDeadline(time.Time{})
@@ -108,7 +108,7 @@ func (m *Mux) serverHandshake(raw *muxConn) (net.Conn, StreamKind, error) {
 	var plain tls.RecordHeaderError
 	if errors.As(err, &plain) {
 		if string(plain.RecordHeader[:len(magic)]) != magic {
-			return nil, 0, errors.New("it does not speak TLS")
+			return nil, 0, errors.New("the peer does not use TLS")
 		}
 		_, _ = raw.Write([]byte{codeSpeakTLS}) // so that the other node logs the reason too
 		return nil, 0, refusals[codeSpeakTLS]
@@ -128,7 +128,7 @@ func (m *Mux) serverHandshake(raw *muxConn) (net.Conn, StreamKind, error) {
 func (m *Mux) answerHello(conn io.ReadWriter) (StreamKind, error) {
 	var hello [helloSize]byte
 	if _, err := io.ReadFull(conn, hello[:]); err != nil {
-		return 0, fmt.Errorf("no introduction: %w", err)
+		return 0, fmt.Errorf("read peer handshake: %w", err)
 	}
 	if string(hello[:len(magic)]) != magic {
 		if hello[0] == 0x16 && hello[1] == 3 && m.cfg.TLS == nil { // the first bytes of a TLS handshake
@@ -144,7 +144,7 @@ func (m *Mux) answerHello(conn io.ReadWriter) (StreamKind, error) {
 			return 0, errNoNode
 		}
 		if _, err := io.ReadFull(conn, name[:n]); err != nil {
-			return 0, fmt.Errorf("no introduction: %w", err)
+			return 0, fmt.Errorf("read peer handshake: %w", err)
 		}
 	}
 	kind := StreamKind(rest[1])

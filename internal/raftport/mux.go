@@ -151,10 +151,10 @@ func (m *Mux) Close() error {
 func (m *Mux) Dial(ctx context.Context, kind StreamKind, addr, member string) (net.Conn, error) {
 	cluster, self := m.self()
 	if kind == RaftStream && self == "" {
-		return nil, errors.New("this node is no member of the cluster yet")
+		return nil, errors.New("this node is not a member of the cluster yet")
 	}
 	if kind == GRPCStream && cluster == [16]byte{} { // the other one would refuse it, and log that as a mistake
-		return nil, errors.New("this node does not know its cluster yet")
+		return nil, errors.New("this node has no cluster ID yet")
 	}
 	hello, err := appendHello(nil, kind, cluster, member)
 	if err != nil {
@@ -267,7 +267,7 @@ func (m *Mux) logRefusal(tracked *muxConn, err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
 		return // it has hung up: it was killed or paused, or only looked whether this process listens
 	}
-	m.log.Warn("turned away a connection to the raft port", "from", tracked.RemoteAddr(), "reason", err)
+	m.log.Warn("rejected a connection to the raft port", "from", tracked.RemoteAddr(), "reason", err)
 }
 
 // track makes Close close the connection, too.

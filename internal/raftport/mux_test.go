@@ -142,11 +142,11 @@ func TestMuxChecksTheMember(t *testing.T) {
 		want     string // in the error; "": none
 	}{
 		{"a guest, of a node that knows nothing", 0, raftport.GuestStream, "", ""},
-		{"a node, of a node that knows nothing", 0, raftport.GRPCStream, "", "no member"},
-		{"raft, of a node that knows nothing", 0, raftport.RaftStream, "n1", "no member"},
+		{"a node, of a node that knows nothing", 0, raftport.GRPCStream, "", "not a member"},
+		{"raft, of a node that knows nothing", 0, raftport.RaftStream, "n1", "not a member"},
 		{"a guest, before it is a member", known, raftport.GuestStream, "", ""},
 		{"a node, before it is a member", known, raftport.GRPCStream, "", ""},
-		{"raft, before it is a member", known, raftport.RaftStream, "n1", "no member"},
+		{"raft, before it is a member", known, raftport.RaftStream, "n1", "not a member"},
 		{"raft", admitted, raftport.RaftStream, "n1", ""},
 		{"raft, for the member it was with another disk", admitted, raftport.RaftStream, "n1@00", "another node"},
 		{"raft, for another member", admitted, raftport.RaftStream, "n2", "another node"},
@@ -181,7 +181,7 @@ func TestMuxChecksTheMember(t *testing.T) {
 			if known {
 				m.Found([16]byte{1})
 			}
-			if _, err := newMux(t, 1).Dial(context.Background(), raftport.RaftStream, m.Addr().String(), "n1"); err == nil || !strings.Contains(err.Error(), "it is starting") {
+			if _, err := newMux(t, 1).Dial(context.Background(), raftport.RaftStream, m.Addr().String(), "n1"); err == nil || !strings.Contains(err.Error(), "the node is starting") {
 				t.Errorf("got %v", err)
 			}
 		}
@@ -190,7 +190,7 @@ func TestMuxChecksTheMember(t *testing.T) {
 		m := raftport.NewMux(raftport.MuxConfig{Listener: listen(t)})
 		defer m.Close()
 		m.Found([16]byte{1})
-		if _, err := m.Dial(context.Background(), raftport.RaftStream, newMux(t, 1).Addr().String(), "n1"); err == nil || !strings.Contains(err.Error(), "no member") {
+		if _, err := m.Dial(context.Background(), raftport.RaftStream, newMux(t, 1).Addr().String(), "n1"); err == nil || !strings.Contains(err.Error(), "not a member") {
 			t.Errorf("got %v", err)
 		}
 	})

@@ -24,16 +24,16 @@ const nodeProtocol = "sema-node"
 func CheckNode(cert *x509.Certificate) error {
 	var errs []error
 	if err := cert.VerifyHostname(NodeName); err != nil {
-		errs = append(errs, fmt.Errorf("the name %s is not among its subject alternative names", NodeName))
+		errs = append(errs, fmt.Errorf("its subject alternative names do not include %s", NodeName))
 	}
 	if !hasUsage(cert, x509.ExtKeyUsageServerAuth) {
-		errs = append(errs, errors.New("it is not for server authentication"))
+		errs = append(errs, errors.New("it is not valid for server authentication"))
 	}
 	if !hasUsage(cert, x509.ExtKeyUsageClientAuth) {
-		errs = append(errs, errors.New("it is not for client authentication"))
+		errs = append(errs, errors.New("it is not valid for client authentication"))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("the certificate of %q is not one of a node (semanode cert node makes them): %w", cert.Subject, err)
+		return fmt.Errorf("the certificate of %q is not a node certificate (create one with semanode cert node): %w", cert.Subject, err)
 	}
 	return nil
 }
@@ -50,10 +50,10 @@ func hasUsage(cert *x509.Certificate, usage x509.ExtKeyUsage) bool {
 func CheckNodeTLS(c *tls.Config) error {
 	var errs []error
 	if c == nil {
-		return errors.New("there is none")
+		return errors.New("the TLS configuration is nil")
 	}
 	if c.RootCAs == nil { // which means every authority that the operating system trusts
-		errs = append(errs, errors.New("it has no RootCAs, the authority of the nodes"))
+		errs = append(errs, errors.New("RootCAs is not set to the CA of the nodes"))
 	}
 	switch {
 	case len(c.Certificates) > 0:
@@ -67,7 +67,7 @@ func CheckNodeTLS(c *tls.Config) error {
 		}
 		errs = append(errs, err)
 	case c.GetCertificate == nil || c.GetClientCertificate == nil:
-		errs = append(errs, errors.New("it has no certificate"))
+		errs = append(errs, errors.New("no certificate is set"))
 	}
 	return errors.Join(errs...)
 }
@@ -91,7 +91,7 @@ func mutualTLS(current func() *tls.Config) (*tls.Config, error) {
 	more := c.VerifyConnection
 	c.VerifyConnection = func(cs tls.ConnectionState) error {
 		if cs.NegotiatedProtocol != nodeProtocol {
-			return errors.New("it does not speak the protocol of nodes")
+			return errors.New("the peer did not negotiate Sema's peer protocol")
 		}
 		if err := CheckNode(cs.PeerCertificates[0]); err != nil || more == nil {
 			return err
@@ -122,7 +122,7 @@ func (m *Mux) tlsHandshake(raw *muxConn, side func(net.Conn, *tls.Config) *tls.C
 // maxHandshakeBytes is how much is read of a connection before its handshake has succeeded.
 const maxHandshakeBytes = 64 << 10
 
-var errHandshakeBytes = errors.New("it sent more than an introduction takes, and did not introduce itself")
+var errHandshakeBytes = errors.New("the peer sent too much data without completing the handshake")
 
 // limitedConn is a connection that fails after left bytes were read, until unlimit is called.
 // unlimit and Read must not run at the same time.

@@ -29,11 +29,11 @@ func strangers(t *testing.T, ca *pkitest.CA) map[string]struct {
 		"of another authority":      {pkitest.New(t).Cert(nil), "unknown authority"},
 		"expired":                   {ca.Cert(func(r *pki.Request) { r.From, r.To = time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour) }), "expired"},
 		"not yet valid":             {ca.Cert(func(r *pki.Request) { r.From = time.Now().Add(time.Hour) }), "not yet valid"},
-		"a client's":                {ca.Cert(pkitest.AsClient), "node.sema is not among"},
-		"a client's with the name":  {ca.Cert(func(r *pki.Request) { r.Server = false }), "not for server authentication"},
+		"a client's":                {ca.Cert(pkitest.AsClient), "do not include node.sema"},
+		"a client's with the name":  {ca.Cert(func(r *pki.Request) { r.Server = false }), "not valid for server authentication"},
 		"a server's with the name":  {ca.Cert(func(r *pki.Request) { r.Client = false }), "incompatible key usage"},
-		"a node's without the name": {ca.Cert(func(r *pki.Request) { r.Hosts = []string{"127.0.0.1"} }), "node.sema is not among"},
-		"of a host that is alike":   {ca.Cert(func(r *pki.Request) { r.Hosts = []string{"node.sema.example.com"} }), "node.sema is not among"},
+		"a node's without the name": {ca.Cert(func(r *pki.Request) { r.Hosts = []string{"127.0.0.1"} }), "do not include node.sema"},
+		"of a host that is alike":   {ca.Cert(func(r *pki.Request) { r.Hosts = []string{"node.sema.example.com"} }), "do not include node.sema"},
 	}
 }
 
@@ -85,7 +85,7 @@ func TestRaftPortTakesNodesOnly(t *testing.T) {
 	refused("nothing to show", "didn't provide a certificate", func(c *tls.Config) { c.Certificates = nil })
 	refused("an older TLS", "unsupported versions", func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 })
 	refused("another protocol", "unsupported application protocols", func(c *tls.Config) { c.NextProtos = []string{"h2"} })
-	refused("no protocol", "does not speak the protocol of nodes", func(c *tls.Config) { c.NextProtos = nil })
+	refused("no protocol", "did not negotiate Sema's peer protocol", func(c *tls.Config) { c.NextProtos = nil })
 }
 
 // dialBothWays connects a to b, and b to a.
@@ -139,15 +139,15 @@ func TestOneSideSpeaksTLS(t *testing.T) {
 		err      string
 		log      *logBuffer // of the node that is dialled
 	}{
-		{"plain text to TLS", plain, secure, "one of the two nodes speaks TLS", secureLog},
-		{"TLS to plain text", secure, plain, "does it speak TLS?", plainLog},
+		{"plain text to TLS", plain, secure, "one of the two nodes uses TLS", secureLog},
+		{"TLS to plain text", secure, plain, "check that it uses TLS", plainLog},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := tc.from.Dial(context.Background(), raftport.RaftStream, tc.to.Addr().String(), "")
 			if err == nil || !strings.Contains(err.Error(), tc.err) && !strings.Contains(err.Error(), "reset") {
 				t.Errorf("who dials learns %v", err)
 			}
-			waitUntil(t, "who is asked says it", func() bool { return strings.Contains(tc.log.String(), "one of the two nodes speaks TLS") })
+			waitUntil(t, "who is asked says it", func() bool { return strings.Contains(tc.log.String(), "one of the two nodes uses TLS") })
 		})
 	}
 }
@@ -204,7 +204,7 @@ func TestHangingUpIsNoRefusal(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitUntil(t, "the stranger is logged", func() bool { return strings.Contains(log.String(), stranger.LocalAddr().String()) })
-	if strings.Count(log.String(), "turned away") != 1 {
+	if strings.Count(log.String(), "rejected a connection") != 1 {
 		t.Errorf("not only the stranger is logged:\n%s", log)
 	}
 }

@@ -54,7 +54,7 @@ func SuspectError(err error) error {
 func FileError(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) && errors.Is(err, fs.ErrNotExist) && !strings.ContainsAny(path.Path, `./\`) {
-		return &hiddenError{strings.Replace(err.Error(), path.Path, "(a name that is not shown, as it may be the secret itself)", 1), err}
+		return &hiddenError{strings.Replace(err.Error(), path.Path, "(name not shown because it may be the secret itself)", 1), err}
 	}
 	return Error(err)
 }

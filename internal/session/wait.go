@@ -105,7 +105,7 @@ func (s *Session) GiveBack(ctx context.Context, hold Granted, why error) error {
 	undoing, cancel := toUndo(ctx)
 	defer cancel()
 	if err := s.undo(undoing, hold.Info.Name, hold.by); err != nil {
-		return unknown(fmt.Errorf("%q was acquired and cannot be used (%w), nor be released: %w", hold.Info.Name, why, err))
+		return unknown(fmt.Errorf("%q was acquired but cannot be used (%w), and releasing it failed: %w", hold.Info.Name, why, err))
 	}
 	if errors.Is(why, sema.ErrOutcomeUnknown) {
 		return knownFailure(ctx, why)
@@ -171,7 +171,7 @@ func (s *Session) attempt(ctx context.Context, want ObtainRequest) (sema.Info, a
 	undoing, cancel := toUndo(ctx)
 	defer cancel()
 	if undo := s.undo(undoing, want.Name, a); undo != nil {
-		return sema.Info{}, attempt{}, fmt.Errorf("%w (and giving it back: %w)", err, undo)
+		return sema.Info{}, attempt{}, fmt.Errorf("%w (undoing the acquire also failed: %w)", err, undo)
 	}
 	return sema.Info{}, attempt{}, s.leftBecause(ctx, undoing, req, last, knownFailure(ctx, err))
 }
@@ -204,7 +204,7 @@ func (s *Session) leftBecause(ctx, asking context.Context, req transport.Acquire
 // valid answer to a wait.
 func checkAnswer(info sema.Info, waits bool) error {
 	if !info.Status.Valid() || info.Status == sema.Acquired && info.Token == 0 || info.Status == sema.OwnedBySomeoneElse && waits {
-		return &sema.OutcomeUnknownError{Cause: fmt.Errorf("the answer, %v with token %d, is none that this version knows", info.Status, info.Token)}
+		return &sema.OutcomeUnknownError{Cause: fmt.Errorf("unrecognized response: status %v with token %d", info.Status, info.Token)}
 	}
 	return nil
 }
@@ -216,7 +216,7 @@ func knownFailure(ctx context.Context, err error) error {
 	var unknown *sema.OutcomeUnknownError
 	switch {
 	case !errors.As(err, &unknown) || unknown.Cause == nil || errors.Is(unknown.Cause, sema.ErrOutcomeUnknown):
-		return apierror.WithKind(sema.ErrNoLeader, errors.New("given up: its answer was lost, and what it may have been granted was given back"))
+		return apierror.WithKind(sema.ErrNoLeader, errors.New("acquire abandoned: the response was lost, and any lock that it granted was released"))
 	case apierror.Documented(unknown.Cause):
 		return unknown.Cause
 	case ctx.Err() != nil && !errors.Is(unknown.Cause, ctx.Err()):

@@ -58,7 +58,7 @@ func Check(text []byte) error {
 		r, size := utf8.DecodeRune(rest)
 		if r == utf8.RuneError && size == 1 {
 			line := 1 + bytes.Count(text[:len(text)-len(rest)], []byte("\n"))
-			return &Fault{line, fmt.Sprintf("the byte 0x%02X is no character of UTF-8: save the file as UTF-8, the umlauts and accents in it are in another encoding", rest[0])}
+			return &Fault{line, fmt.Sprintf("byte 0x%02X is not valid UTF-8: save the file as UTF-8 (accented characters may be in another encoding)", rest[0])}
 		}
 		rest = rest[size:]
 	}
@@ -67,19 +67,19 @@ func Check(text []byte) error {
 
 // reasons maps messages of the YAML library to explanations for the author of the file.
 var reasons = []struct{ said, means string }{
-	{"cannot start any token", "a value that begins with @, ` or % has to be in quotes"},
-	{"unknown anchor", "a value that begins with * has to be in quotes"},
-	{"mapping values are not allowed", "a second colon, or a line that is indented too far: a value with a colon and a space in it has to be in quotes"},
-	{"could not find expected ':'", "no colon and space after the key"},
+	{"cannot start any token", "a value that begins with @, ` or % must be quoted"},
+	{"unknown anchor", "a value that begins with * must be quoted"},
+	{"mapping values are not allowed", "unexpected colon: check the indentation, and quote any value that contains a colon followed by a space"},
+	{"could not find expected ':'", "missing colon and space after the key"},
 	{"unexpected end of stream", "a quote before this line is not closed"},
 	{"expected ',' or ']'", "a [ is not closed, or a comma is missing"},
 	{"expected ',' or '}'", "a { is not closed, or a comma is missing"},
-	{"hexdecimal number", `a \ in double quotes: use single quotes`},
-	{"unknown escape character", `a \ in double quotes: use single quotes`},
-	{"expected alphabetic or numeric character", "a value that begins with * or & has to be in quotes"},
-	{"expected <document start>", "a line below is indented less than the first one"},
-	{"control characters are not allowed", "there are bytes in it that no text has: it is another kind of file, or damaged"},
-	{"did not find expected '-' indicator", "a list ends here without being indented less"},
+	{"hexdecimal number", `invalid \ escape in double quotes: use single quotes`},
+	{"unknown escape character", `invalid \ escape in double quotes: use single quotes`},
+	{"expected alphabetic or numeric character", "a value that begins with * or & must be quoted"},
+	{"expected <document start>", "a later line is indented less than the first line"},
+	{"control characters are not allowed", "the file contains control characters: it is damaged or not a text file"},
+	{"did not find expected '-' indicator", "expected a list item: start the line with - or indent it less"},
 }
 
 // Explain returns the line and the cause of an error of the YAML library. The library's own
@@ -100,11 +100,11 @@ func Explain(text []byte, err error) *Fault {
 		indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]
 		switch {
 		case n+1 >= f.Line && strings.Contains(indent, "\t"):
-			return &Fault{n + 1, "a tab at its beginning: YAML is indented by spaces"}
+			return &Fault{n + 1, "the line is indented with a tab: YAML requires spaces"}
 		case strings.Contains(line, "\u00a0"): // the cause may be in an earlier line, as such a space does not end a value
-			return &Fault{n + 1, "a no-break space, as web pages have them: type a space in its place"}
+			return &Fault{n + 1, "the line contains a no-break space, probably copied from a web page: replace it with a normal space"}
 		case strings.HasPrefix(line, "```"):
-			return &Fault{n + 1, "``` is of the page that this was copied from: leave the line out"}
+			return &Fault{n + 1, "``` is a Markdown code fence, probably copied from a web page: remove the line"}
 		}
 	}
 	for _, r := range reasons {

@@ -53,19 +53,19 @@ func TestFaults(t *testing.T) {
 		{"a: 1\n\tb: 2\n", 2, "a tab"},
 		{"a:\n  - b: 1\n\t  c: 2\n", 3, "a tab"},
 		{"\ta: 1\n", 1, "a tab"},
-		{"a: @x\n", 1, "in quotes"},
+		{"a: @x\n", 1, "must be quoted"},
 		{"a: 1\nb: c: d\n", 2, "colon"},
-		{"a: 1\n  b: 2\n", 2, "indented"},
+		{"a: 1\n  b: 2\n", 2, "indentation"},
 		{"a:\n\u00a0\u00a0- b\n", 2, "no-break space"},
 		{"a: 1\nb:\u00a02\nc: 3\n", 2, "no-break space"},
 		{"```yaml\na: 1\n```\n", 1, "copied"},
-		{"a: 1\nb 2\nc: 3\n", 2, "no colon"},
+		{"a: 1\nb 2\nc: 3\n", 2, "missing colon"},
 		{"a: \"x\nb: 1\n", 3, "not closed"},
 		{"a: [1, 2\nb: 3\n", 1, "a [ is not closed"},
 		{"a: \"C:\\x\"\n", 1, "single quotes"},
 		{"a: *:7390\n", 1, "* or &"},
 		{"  a: 1\nb: 2\n", 1, "indented less"},
-		{"\x00\x00\x00", 1, "another kind of file"},
+		{"\x00\x00\x00", 1, "not a text file"},
 	} {
 		err := textfile.Check([]byte(tc.text))
 		if err == nil {

@@ -52,7 +52,7 @@ func (s *Store) WatchHealth(ctx context.Context) {
 			return
 		case <-s.health.slowed:
 		}
-		log.Warn("the disk is too slow to lead: this node stands for election only if no other is elected", "writeTookMoreThan", limit.String())
+		log.Warn("disk is too slow for a leader: this node will be a candidate only if no other node is elected", "writeTookMoreThan", limit.String())
 		for quick := 0; quick < quickProbes; quick++ {
 			select {
 			case <-ctx.Done():
@@ -65,13 +65,13 @@ func (s *Store) WatchHealth(ctx context.Context) {
 			s.probe(ctx)
 		}
 		s.health.slow.Store(false)
-		log.Info("the disk is quick enough to lead again")
+		log.Info("disk is fast enough for a leader again")
 	}
 }
 
 // probe does one test write. When ctx has ended the disk may be closed, so an error means nothing then.
 func (s *Store) probe(ctx context.Context) {
-	const what = "trying how quick the disk is"
+	const what = "probing disk latency"
 	defer s.watch(what).stop()
 	if s.Err() != nil {
 		return

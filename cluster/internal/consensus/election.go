@@ -80,7 +80,7 @@ func (r *Raft) stand(ctx context.Context, leader raft.ServerAddress, id raft.Ser
 		return false
 	}
 	if leader != "" {
-		r.trans.cfg.Logger.Info("the leader is gone: this node stands for election", "leader", member.NodeID(id), "silentFor", time.Since(last).String())
+		r.trans.cfg.Logger.Info("lost the leader, starting an election", "leader", member.NodeID(id), "silentFor", time.Since(last).String())
 	}
 	return true
 }

@@ -12,7 +12,7 @@ import (
 // something that never comes, a leader still sends heartbeats. So nobody else is elected, and nobody is served. The
 // waits that are known have limits of their own, such as that for the disk. The watchdog here is for all others.
 
-var errMainLoopStuck = errors.New("raft does not answer within the node: start the node again, and report this with its log")
+var errMainLoopStuck = errors.New("raft's main loop is stuck: restart the node, and report this as a bug with the node's log")
 
 // excusedTimeouts is how many timeouts the main loop may take if it has a reason, see mainLoopIsExcused.
 const excusedTimeouts = 60

@@ -27,7 +27,7 @@ type ownSnapshot struct {
 }
 
 // ErrSuperseded is the error of an own snapshot that was given up because the leader has sent a newer one.
-var ErrSuperseded = errors.New("the leader has sent a newer one")
+var ErrSuperseded = errors.New("superseded by a newer snapshot from the leader")
 
 // begin is called for each snapshot that raft begins to take.
 func (o *ownSnapshots) begin(s raft.FSMSnapshot) (raft.FSMSnapshot, error) {

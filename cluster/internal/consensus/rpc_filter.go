@@ -134,8 +134,8 @@ func (f *rpcFilter) ask(rpc raft.RPC) raft.RPCResponse {
 }
 
 var (
-	errEnding   = errors.New("the node ends")
-	errStarting = errors.New("the node starts")
+	errEnding   = errors.New("the node is shutting down")
+	errStarting = errors.New("the node is starting")
 )
 
 // handleHeartbeat handles a heartbeat at once, unless that could change the node's state. It reports whether it did.

@@ -113,7 +113,7 @@ func (f *rpcFilter) endLogWith(node *runningRaft, req *raft.InstallSnapshotReque
 	for last := node.LastIndex(); last != req.LastLogIndex; last = node.LastIndex() {
 		term := node.CurrentTerm()
 		if term == sentInTerm {
-			f.cfg.fail(fmt.Errorf("a snapshot up to entry %d has replaced the log, and raft believes that there is an entry %d: start the node again", req.LastLogIndex, last))
+			f.cfg.fail(fmt.Errorf("a snapshot up to entry %d replaced the log, but raft still reports entry %d as the last: restart the node", req.LastLogIndex, last))
 			return
 		}
 		sentInTerm = term

@@ -38,16 +38,16 @@ func newSnapshotStore(inner raft.SnapshotStore, trans raft.Transport) *snapshotS
 const maxReceiving = 3
 
 var (
-	errDiskBusy   = errors.New("the disk does not take the snapshots that came before")
-	errIncomplete = errors.New("the snapshot is not complete")
-	errNewerComes = errors.New("a newer snapshot comes")
+	errDiskBusy   = errors.New("the disk is still busy with earlier snapshots")
+	errIncomplete = errors.New("incomplete snapshot")
+	errNewerComes = errors.New("superseded by a newer incoming snapshot")
 )
 
 // receive reads a snapshot and writes it to the disk. It gives up when a newer one begins to arrive, because the node
 // then follows the sender of that.
 func (s *snapshotStore) receive(req *raft.InstallSnapshotRequest, from io.Reader) (*incomingSnapshot, error) {
 	if req.SnapshotVersion != raft.SnapshotVersionMax {
-		return nil, fmt.Errorf("unknown version of snapshots: %d", req.SnapshotVersion)
+		return nil, fmt.Errorf("unsupported snapshot version %d", req.SnapshotVersion)
 	}
 	number := s.begun.Add(1)
 	sink, err := s.SnapshotStore.Create(req.SnapshotVersion, req.LastLogIndex, req.LastLogTerm, raft.DecodeConfiguration(req.Configuration), req.ConfigurationIndex, s.trans)

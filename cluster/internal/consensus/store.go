@@ -126,7 +126,7 @@ func (op *operation) tick() {
 		cfg.OnSlow(name, false)
 	}
 	if timedOut {
-		cfg.Fail(fmt.Errorf("disk stalled: %s has taken longer than %v: check the disk, then start the node again", name, cfg.Timeout))
+		cfg.Fail(fmt.Errorf("disk stalled: %s has taken longer than %v: check the disk, then restart the node", name, cfg.Timeout))
 	}
 }
 
@@ -230,11 +230,11 @@ func (s *Store) StoreLogs(entries []*raft.Log) error {
 }
 
 func (s *Store) DeleteRange(from, to uint64) error {
-	defer s.watch("cutting the log").stop()
+	defer s.watch("truncating the log").stop()
 	if err := s.Err(); err != nil {
 		return err
 	}
-	return s.check("cutting the log", s.cfg.Disk.DeleteRange(from, to))
+	return s.check("truncating the log", s.cfg.Disk.DeleteRange(from, to))
 }
 
 // Set implements [raft.StableStore], as do the methods below.

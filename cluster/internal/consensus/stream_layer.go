@@ -72,7 +72,7 @@ func (c *incomingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.inRequest = true
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = errors.Join(fmt.Errorf("nothing has come for %v in the middle of a request", c.timeout), c.Close())
+		err = errors.Join(fmt.Errorf("no data received for %v in the middle of a request", c.timeout), c.Close())
 	}
 	switch {
 	case errors.Is(err, net.ErrClosed):

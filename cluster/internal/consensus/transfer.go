@@ -50,8 +50,8 @@ func (t *transfer) ready(members []raft.Server, index uint64) (raft.Server, bool
 
 // Why another member did not take over.
 var (
-	ErrNoSuccessor  = errors.New("no node that could lead instead answers and has caught up; try again")
-	ErrNotTakenOver = errors.New("no other node took over; try again")
+	ErrNoSuccessor  = errors.New("no other voter is reachable and caught up; try again")
+	ErrNotTakenOver = errors.New("no other node took over leadership; try again")
 )
 
 // Successors says to whom leadership may be transferred.

@@ -268,7 +268,7 @@ func (t *Transport) awaitQuorum(id raft.ServerID, args *raft.AppendEntriesReques
 }
 
 // errClosing is what raft gets instead of a member's answer when the node ends.
-var errClosing = errors.New("the node ends")
+var errClosing = errors.New("the node is shutting down")
 
 // Close implements [raft.WithClose]. It does not wait for the goroutines to end: [Transport.Wait] does.
 func (t *Transport) Close() error {

@@ -18,30 +18,30 @@ import (
 
 // RecoveryAdvice says how to replace a node whose disk is damaged. It may not simply start again under the same id
 // with an empty directory, because its votes are lost with the disk.
-const RecoveryAdvice = joinAnew + ", or put back this very directory as it was when the node last ran, never an older copy; " + othersGoOn
+const RecoveryAdvice = joinAnew + ", or restore this directory exactly as it was when the node last ran (never an older copy); " + othersGoOn
 
 const (
 	joinAnew   = "remove this node (semanode remove) and start it with an empty directory and --join"
-	othersGoOn = "the other nodes go on as long as they are a majority"
+	othersGoOn = "the other nodes keep serving as long as they form a majority"
 )
 
 // errMixedHistory is about a log whose entries are undamaged, but cannot all come from the same history. A leader
 // that was deposed may have sent some of them, in older versions, which do not check for a newer term. The node
 // cannot tell by itself which entries to remove: earlier ones may be wrong as well, although their terms fit.
-var errMixedHistory = errors.New("a leader that had been deposed sent it, as older versions may, or the files in the directory are not of the same time")
+var errMixedHistory = errors.New("either a deposed leader running an older version sent the entry, or the files in the directory date from different times")
 
 // unusableError returns the error for a part of the disk that cannot be used, with what to do about it. If a newer
 // version has written the disk, or there is too little memory, the disk is undamaged, and the node need not be
 // replaced.
 func unusableError(what string, err error) error {
 	if errors.Is(err, fsm.ErrTooNew) {
-		return fmt.Errorf("%s: %w; the disk is whole: start this node with the version of semanode that it ran before, or a newer one", what, err)
+		return fmt.Errorf("%s: %w; the data on disk is intact: start this node with the semanode version that it last ran, or a newer one", what, err)
 	}
 	if errors.As(err, new(*fsm.MemoryLimitError)) {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	if errors.Is(err, errMixedHistory) {
-		return fmt.Errorf("%s is whole, and has entries of two histories: %w; %s; %s", what, err, joinAnew, othersGoOn)
+		return fmt.Errorf("%s is intact but mixes entries from two histories: %w; %s; %s", what, err, joinAnew, othersGoOn)
 	}
 	return fmt.Errorf("%s is damaged: %w; %s", what, err, RecoveryAdvice)
 }
@@ -61,8 +61,7 @@ func check(dir string, store LogStore, level int, maxState uint64) error {
 	}
 	path := filepath.Join(dir, boltFile)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("data directory %s has lost its log, and with it what this node voted; "+
-			"%s", dir, RecoveryAdvice)
+		return fmt.Errorf("data directory %s has lost its log, including this node's votes; %s", dir, RecoveryAdvice)
 	}
 	bolt, err := openBolt(dir, true)
 	if err != nil {
@@ -115,7 +114,7 @@ func checkNoOtherLog(dir string, bolt *raftboltdb.BoltStore) error {
 		last, err = other.LastIndex()
 	}
 	if err != nil || last > 0 {
-		return errors.Join(fmt.Errorf("it is empty, and %s has a log: %s is not the one that was here", walDir, FoundingFile), err)
+		return errors.Join(fmt.Errorf("it is empty, but %s contains a log: %s was replaced with another copy", walDir, FoundingFile), err)
 	}
 	return nil
 }
@@ -149,10 +148,10 @@ func checkEntries(log storedLog, votes raft.StableStore, snapshot uint64, level 
 		return err
 	}
 	if last < first {
-		return fmt.Errorf("it begins with entry %d and ends with entry %d", first, last)
+		return fmt.Errorf("first entry %d is after last entry %d", first, last)
 	}
 	if first > snapshot+1 {
-		return fmt.Errorf("it begins with entry %d, but the newest snapshot ends with %d", first, snapshot)
+		return fmt.Errorf("the first entry is %d, but the newest snapshot ends at %d", first, snapshot)
 	}
 	current, err := votes.GetUint64([]byte(consensus.CurrentTermKey))
 	if err != nil {
@@ -170,10 +169,10 @@ func checkEntries(log storedLog, votes raft.StableStore, snapshot uint64, level 
 			return fmt.Errorf("entry %d: %w", i, err)
 		}
 		if entry.Index != i {
-			return fmt.Errorf("entry %d says it is entry %d", i, entry.Index)
+			return fmt.Errorf("entry %d has the wrong index %d", i, entry.Index)
 		}
 		if entry.Term < term || entry.Term > current {
-			return fmt.Errorf("entry %d is of term %d, after one of term %d, and the node is in term %d: %w", i, entry.Term, term, current, errMixedHistory)
+			return fmt.Errorf("entry %d has term %d, but the previous entry has term %d and the node is in term %d: %w", i, entry.Term, term, current, errMixedHistory)
 		}
 		term = entry.Term
 		if err := checkEntry(&entry, level); err != nil {
@@ -193,11 +192,11 @@ func checkEntry(entry *raft.Log, level int) error {
 		return err
 	case raft.LogNoop, raft.LogBarrier:
 		if len(entry.Data) != 0 {
-			return fmt.Errorf("%d bytes of data in an entry of type %v", len(entry.Data), entry.Type)
+			return fmt.Errorf("unexpected %d bytes of data in an entry of type %v", len(entry.Data), entry.Type)
 		}
 		return nil
 	}
-	return fmt.Errorf("type %v", entry.Type)
+	return fmt.Errorf("unexpected entry type %v", entry.Type)
 }
 
 // decodeMembership decodes a membership. For a damaged one it returns an error, where raft's own function panics.

@@ -62,7 +62,7 @@ func checkDescriptions(dir string) error {
 			continue // raft was removing it when the node ended
 		}
 		if err != nil {
-			return unusableError("snapshot description "+path, err)
+			return unusableError("snapshot metadata "+path, err)
 		}
 		complete++
 	}
@@ -86,7 +86,7 @@ func checkDescription(path, name string) error {
 		return err
 	}
 	if meta.Version != raft.SnapshotVersionMax || meta.ID != name || !strings.HasPrefix(name, fmt.Sprintf("%d-%d-", meta.Term, meta.Index)) {
-		return fmt.Errorf("it says version %d, term %d, index %d, id %q", meta.Version, meta.Term, meta.Index, meta.ID)
+		return fmt.Errorf("unexpected version %d, term %d, index %d or id %q", meta.Version, meta.Term, meta.Index, meta.ID)
 	}
 	return nil
 }

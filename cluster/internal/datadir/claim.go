@@ -51,19 +51,18 @@ func Claim(dir string, owner Owner) (f Founding, err error) {
 // BelongsTo refuses a directory that is another node's.
 func (f Founding) BelongsTo(owner Owner, dir string) error {
 	if f.NodeID != owner.NodeID {
-		return fmt.Errorf("data directory %s belongs to node %q, not to %q: start it with --id %s, or use another directory",
+		return fmt.Errorf("data directory %s belongs to node %q, not %q: start with --id %s, or use another directory",
 			dir, f.NodeID, owner.NodeID, f.NodeID)
 	}
 	if owner.ClusterName != f.ClusterName && (!f.Joined || owner.ClusterName != "") { // a node that has joined need not be told the name
-		return fmt.Errorf("data directory %s belongs to the cluster named %q, not to %q: use another directory",
+		return fmt.Errorf("data directory %s belongs to the cluster named %q, not %q: use another directory",
 			dir, f.ClusterName, owner.ClusterName)
 	}
 	if list := member.FormatPeers(owner.Peers); len(owner.Peers) > 0 && list != f.Peers {
-		return fmt.Errorf("data directory %s belongs to the cluster that was founded by %s, not by %s: "+
-			"use another directory, or leave the peers out", dir, f.Peers, list)
+		return fmt.Errorf("data directory %s belongs to a cluster with the initial members %s, not %s: use another directory, or omit --peers", dir, f.Peers, list)
 	}
 	if owner.LogStore != "" && owner.LogStore != f.Store() {
-		return fmt.Errorf("data directory %s keeps its log in %s, not in %s: leave --log-store out, or move the log, while the node is stopped, with semanode log-store convert --data-dir %s --to %s",
+		return fmt.Errorf("data directory %s stores its log in %s, not %s: omit --log-store, or stop the node and run semanode log-store convert --data-dir %s --to %s",
 			dir, f.Store(), owner.LogStore, dir, owner.LogStore)
 	}
 	return nil
@@ -79,7 +78,7 @@ func claimEmpty(dir string, owner Owner) (Founding, error) {
 			return Founding{}, brokenRestore(dir)
 		}
 		if name := e.Name(); name != "lost+found" && name != nodesocket.Name && name != snapshotDir && !strings.HasPrefix(name, FoundingFile) {
-			return Founding{}, fmt.Errorf("data directory %s holds %s but no %s: it is not a node's directory; use an empty one", dir, name, FoundingFile)
+			return Founding{}, fmt.Errorf("data directory %s contains %s but no %s, so it does not belong to a node: use an empty directory", dir, name, FoundingFile)
 		}
 	}
 	f, err := NewFounding(owner)
@@ -100,12 +99,12 @@ func NewFounding(owner Owner) (Founding, error) {
 	founds := slices.ContainsFunc(owner.Peers, func(p member.Peer) bool { return p.ID == owner.NodeID })
 	switch {
 	case len(owner.Join) > 0 && founds && len(owner.Peers) == 1: // if its disk were lost and nobody answered, it would found a second cluster
-		return Founding{}, member.Invalid("join", strings.Join(owner.Join, ","), "either peers or join on the first start of a node that founds a cluster alone: it could not tell whether the cluster exists")
+		return Founding{}, member.Invalid("join", strings.Join(owner.Join, ","), "either peers or join, not both, on the first start of a single-node cluster: the node could not detect whether the cluster already exists")
 	case len(owner.Join) > 0 && !founds:
 		f.Format, f.Joined = joinedFormat, true
 		return f, nil
 	case len(owner.Peers) == 0:
-		return Founding{}, member.Invalid("peers", "", "the founding members, or nodes to join, on a node's first start")
+		return Founding{}, member.Invalid("peers", "", "the initial members, or nodes to join, on a node's first start")
 	}
 	return f.WithClusterID(), nil
 }

@@ -36,7 +36,7 @@ func Convert(ctx context.Context, dir string, to LogStore, progress func(done, a
 	defer func() { err = errors.Join(err, c.bolt.Close()) }()
 	if from := c.founding.Store(); from != to {
 		if err := c.move(ctx, from); err != nil {
-			return fmt.Errorf("the log in %s is in %s still: %w", dir, from, err)
+			return fmt.Errorf("conversion failed, the log in %s is still stored in %s: %w", dir, from, err)
 		}
 	}
 	return removeLog(dir, c.bolt, otherStore(to))
@@ -166,7 +166,7 @@ func (c *conversion) verify(ctx context.Context, from raft.LogStore, first, last
 		return err
 	}
 	if begins != first || ends != last {
-		return fmt.Errorf("entries %d to %d were to be written, and %d to %d are there", first, last, begins, ends)
+		return fmt.Errorf("expected entries %d to %d in the new log, found %d to %d", first, last, begins, ends)
 	}
 	for i := max(first, 1); i <= last; i++ {
 		if err := ctx.Err(); err != nil {
@@ -177,7 +177,7 @@ func (c *conversion) verify(ctx context.Context, from raft.LogStore, first, last
 			return fmt.Errorf("entry %d: %w", i, err)
 		}
 		if !sameEntry(&want, &got) {
-			return fmt.Errorf("entry %d was written and reads differently", i)
+			return fmt.Errorf("entry %d differs in the new log", i)
 		}
 		if done := i - first + 1; done%convertBatch == 0 || i == last {
 			c.report(last-first+1+done, 2*(last-first+1))
@@ -246,6 +246,6 @@ func finishConversion(dir string, bolt *raftboltdb.BoltStore, store LogStore, lo
 	if !left {
 		return nil
 	}
-	log.Info("a conversion of the log was interrupted: what it left behind is removed", "log", store, "removed", otherStore(store))
+	log.Info("removing the remains of an interrupted log conversion", "log", store, "removed", otherStore(store))
 	return removeLog(dir, bolt, otherStore(store))
 }

@@ -74,7 +74,7 @@ func ParseFounding(data []byte, path string) (Founding, error) {
 		return f, fmt.Errorf("%s is damaged: %w; %s", path, err, RecoveryAdvice)
 	}
 	if version.Format < boltFormat || version.Format > joinedFormat {
-		return f, fmt.Errorf("%s has format %d, this build knows %d to %d: use the version of semanode that wrote it", path, version.Format, boltFormat, joinedFormat)
+		return f, fmt.Errorf("%s has format %d (this build supports %d to %d): use the semanode version that wrote it", path, version.Format, boltFormat, joinedFormat)
 	}
 	err := json.Unmarshal(data, &f)
 	if err == nil {
@@ -93,19 +93,19 @@ func (f Founding) Check() error {
 		return fmt.Errorf("peers %q: %v", f.Peers, err) // not a mistake of whoever starts the node, as an invalid setting is
 	}
 	if member.ValidatePeers(peers) != nil || !f.Joined && member.ValidateFounder(f.NodeID, peers) != nil {
-		return fmt.Errorf("node %q with peers %q", f.NodeID, f.Peers)
+		return fmt.Errorf("invalid peers for node %q: %q", f.NodeID, f.Peers)
 	}
 	if f.Joined && f.Incarnation == (member.Incarnation{}) {
-		return fmt.Errorf("incarnation %q: a node that has joined has one", "")
+		return fmt.Errorf("invalid incarnation %q: a node that has joined must have one", "")
 	}
 	if _, err := f.parseFounders(); err != nil {
 		return err
 	}
 	if f != f.WithClusterID() {
-		return fmt.Errorf("cluster id %q is not that of its peers", f.ClusterID)
+		return fmt.Errorf("cluster ID %q does not match the peers", f.ClusterID)
 	}
 	if f != f.withStore(f.Store()) || f.LogStore != WAL && f.LogStore != BoltDB && f.LogStore != "" {
-		return fmt.Errorf("log store %q in format %d", f.LogStore, f.Format)
+		return fmt.Errorf("invalid log store %q for format %d", f.LogStore, f.Format)
 	}
 	return nil
 }
@@ -184,7 +184,7 @@ func (f Founding) parseFounders() (map[string]member.Incarnation, error) {
 		id, text, _ := strings.Cut(item, "=")
 		i, err := member.ParseIncarnation(text)
 		if err != nil || id == "" || i == (member.Incarnation{}) {
-			return nil, fmt.Errorf("founders %q", f.Founders)
+			return nil, fmt.Errorf("invalid founders %q", f.Founders)
 		}
 		founders[id] = i
 	}

@@ -89,7 +89,7 @@ func TestFoundingRecordIsAFormat(t *testing.T) {
 // A newer version may use the fields differently. Its record must be reported as newer, not as damaged.
 func TestFoundingOfANewerVersion(t *testing.T) {
 	_, err := datadir.ParseFounding([]byte(`{"format": 4, "incarnation": "a longer one", "peers": ["n1"]}`), "it")
-	if err == nil || !strings.Contains(err.Error(), "it has format 4, this build knows 1 to 3: use the version of semanode that wrote it") {
+	if err == nil || !strings.Contains(err.Error(), "it has format 4 (this build supports 1 to 3): use the semanode version that wrote it") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -97,8 +97,8 @@ func TestFoundingOfANewerVersion(t *testing.T) {
 // Whoever reads of a damaged record is told which part of it is wrong, and what should be there.
 func TestFoundingThatIsDamaged(t *testing.T) {
 	for _, c := range []struct{ part, want string }{
-		{`"incarnation": "xyz"`, `it is damaged: incarnation "xyz": want 32 hexadecimal digits`},
-		{`"incarnation": "00000000000000000000000000000000"`, `it is damaged: incarnation "00000000000000000000000000000000": want`},
+		{`"incarnation": "xyz"`, `it is damaged: invalid incarnation "xyz": want 32 hexadecimal digits`},
+		{`"incarnation": "00000000000000000000000000000000"`, `it is damaged: invalid incarnation "00000000000000000000000000000000": want`},
 		{`"peers": "n1=a:1,n2"`, `it is damaged: peers "n1=a:1,n2": invalid peers "n2": want ID=HOST:PORT`},
 	} {
 		_, err := datadir.ParseFounding([]byte(`{"format": 1, "nodeId": "n1", `+c.part+`}`), "it")

@@ -56,7 +56,7 @@ func openBolt(dir string, readOnly bool) (*raftboltdb.BoltStore, error) {
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return nil, fmt.Errorf("data directory %s is in use by another process", dir)
 	case err != nil:
-		return nil, fmt.Errorf("the log %s cannot be opened: %w; %s", path, err, RecoveryAdvice)
+		return nil, fmt.Errorf("cannot open the log %s: %w; %s", path, err, RecoveryAdvice)
 	}
 	return store, nil
 }
@@ -70,7 +70,7 @@ func openLog(o Options, bolt *raftboltdb.BoltStore, covered uint64) (log raft.Lo
 	dir := filepath.Join(o.Dir, walDir)
 	segments, err := disklog.Open(disklog.Options{Dir: dir, Store: bolt, SegmentSize: o.SegmentSize, Covered: covered, Logger: o.Logger.Named("disk")})
 	if err != nil {
-		return nil, nil, fmt.Errorf("the log %s cannot be opened: %w", dir, err)
+		return nil, nil, fmt.Errorf("cannot open the log %s: %w", dir, err)
 	}
 	return segments, func() error { return errors.Join(segments.Close(), bolt.Close()) }, nil
 }

@@ -31,7 +31,7 @@ func ReadBackup(from io.Reader, machine *fsm.Machine) (backup.Summary, error) {
 	claimed, actual := summary.Header.Facts, machine.Facts()
 	actual.Index, actual.Term = claimed.Index, claimed.Term
 	if claimed != actual {
-		return summary, fmt.Errorf("%w: it says of itself %+v, and what is in it is %+v", backup.ErrDamaged, claimed, actual)
+		return summary, fmt.Errorf("%w: the header describes %+v, but the content is %+v", backup.ErrDamaged, claimed, actual)
 	}
 	return summary, nil
 }
@@ -70,7 +70,7 @@ func Backup(ctx context.Context, dir string, to io.Writer, progress func(done, a
 	h.Facts.Index, h.Facts.Term = b.index, b.term
 	founded := false
 	if h.ClusterID, founded = b.founding.Cluster(); !founded {
-		return fmt.Errorf("data directory %s was never used: its cluster was not founded", dir)
+		return fmt.Errorf("data directory %s was never used: its cluster was not bootstrapped", dir)
 	}
 	return backup.Write(to, h, state.WriteSnapshot)
 }
@@ -96,7 +96,7 @@ func (b *offlineBackup) open() (lock *raftboltdb.BoltStore, err error) {
 		return nil, err
 	}
 	if !b.founding.Bootstrapped {
-		return nil, fmt.Errorf("data directory %s was never used: there is nothing in it", b.dir)
+		return nil, fmt.Errorf("data directory %s was never used: there is nothing to back up", b.dir)
 	}
 	if err := check(b.dir, b.founding.Store(), fsm.Level, 0); err != nil {
 		return nil, err

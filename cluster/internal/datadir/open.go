@@ -105,7 +105,7 @@ func (d *Disk) open(o Options) error {
 func checkFoundingUnchanged(dir string, f Founding) error {
 	now, err := ReadFounding(dir)
 	if err == nil && now != f {
-		return fmt.Errorf("data directory %s was changed by another process just now: try again", dir)
+		return fmt.Errorf("data directory %s was just modified by another process: try again", dir)
 	}
 	return err
 }

@@ -35,7 +35,7 @@ func TestPermissionIsExplained(t *testing.T) {
 		t.Errorf("all is this user's: %v", err)
 	}
 	chown(file, 1000)
-	if err := explainPermission(dir, denied(file)); !strings.Contains(err.Error(), file+" belongs to user 1000, and this process is user 0: \"chown -R 0\" on "+dir) {
+	if err := explainPermission(dir, denied(file)); !strings.Contains(err.Error(), file+" belongs to user 1000, but this process runs as user 0: run \"chown -R 0\" on "+dir) {
 		t.Error(err)
 	}
 	chown(file, 0)

@@ -143,7 +143,7 @@ func checkHoldsOnly(dir string, files ...string) error {
 	known := " lost+found " + nodesocket.Name + " " + strings.Join(files, " ") + " "
 	for _, e := range entries {
 		if name := e.Name(); !strings.Contains(known, " "+name+" ") {
-			return fmt.Errorf("data directory %s is not empty, it holds %s: restore into an empty one", dir, name)
+			return fmt.Errorf("data directory %s is not empty (it contains %s): restore into an empty directory", dir, name)
 		}
 	}
 	return nil
@@ -164,7 +164,7 @@ func endRestore(dir string, founding Founding) (err error) {
 	defer func() { err = errors.Join(err, mark.Close()) }()
 	switch {
 	case lockFile(mark) != nil:
-		return fmt.Errorf("a backup is being restored into data directory %s: start the node when that is done", dir)
+		return fmt.Errorf("a backup is being restored into data directory %s: start the node after the restore has finished", dir)
 	case !founding.Bootstrapped:
 		return brokenRestore(dir)
 	case !isSameFile(mark, path):
@@ -174,7 +174,7 @@ func endRestore(dir string, founding Founding) (err error) {
 }
 
 func brokenRestore(dir string) error {
-	return fmt.Errorf("a backup is being restored into data directory %s, or was, and never to the end: restore it again, with the directory emptied, and start the node when that is done", dir)
+	return fmt.Errorf("a restore into data directory %s is still running or was interrupted: let it finish, or empty the directory and restore again, then start the node", dir)
 }
 
 // isSameFile reports whether the open file is still the one at path.

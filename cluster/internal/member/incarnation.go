@@ -29,7 +29,7 @@ func NewIncarnation() (i Incarnation) {
 func ParseIncarnation(s string) (i Incarnation, err error) {
 	b, err := hex.DecodeString(s)
 	if copy(i[:], b); err != nil || len(b) != 0 && (len(b) != len(i) || i == Incarnation{}) {
-		return Incarnation{}, fmt.Errorf("incarnation %q: want %d hexadecimal digits, not all of them 0", s, 2*len(i))
+		return Incarnation{}, fmt.Errorf("invalid incarnation %q: want %d hexadecimal digits, not all zero", s, 2*len(i))
 	}
 	return i, nil
 }

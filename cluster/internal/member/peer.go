@@ -51,10 +51,10 @@ func ValidatePeers(peers []Peer) error {
 	for _, p := range peers {
 		errs = append(errs, ValidateID("peers", p.ID), ValidateAddr("peers", p.Addr))
 		if ids[p.ID] {
-			errs = append(errs, Invalid("peers", p.ID, "each id once"))
+			errs = append(errs, Invalid("peers", p.ID, "unique IDs"))
 		}
 		if addrs[p.Addr] {
-			errs = append(errs, Invalid("peers", p.Addr, "each address once"))
+			errs = append(errs, Invalid("peers", p.Addr, "unique addresses"))
 		}
 		ids[p.ID], addrs[p.Addr] = true, true
 	}
@@ -65,7 +65,7 @@ func ValidatePeers(peers []Peer) error {
 func ValidateFounder(id string, peers []Peer) error {
 	err := ValidatePeers(peers)
 	if !slices.ContainsFunc(peers, func(p Peer) bool { return p.ID == id }) {
-		err = errors.Join(err, Invalid("peers", FormatPeers(peers), "a list with this node, "+strconv.Quote(id)+", in it"))
+		err = errors.Join(err, Invalid("peers", FormatPeers(peers), "a list that includes this node ("+strconv.Quote(id)+")"))
 	}
 	return err
 }
@@ -77,7 +77,7 @@ func ValidateID(field, id string) error {
 		ok = ok && (r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r))
 	}
 	if !ok {
-		return Invalid(field, id, "an id of 1 to 64 of a-z A-Z 0-9 . _ -")
+		return Invalid(field, id, "an ID of 1 to 64 characters from a-z A-Z 0-9 . _ -")
 	}
 	return nil
 }
