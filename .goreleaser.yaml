@@ -1,4 +1,19 @@
-# What a release consists of. "make release" makes it in dist/, see docs/packages.md.
+# The release configuration. To build a release, install GoReleaser (https://goreleaser.com) and
+# Syft (https://github.com/anchore/syft), then run:
+#
+#   git tag v0.1.0
+#   make release
+#
+# This writes the packages and archives to dist/ and the container image to dist/image, and publishes
+# nothing. The same commit produces the same files, except for the timestamp in *.sbom.json.
+#
+# To publish, push the image and the tag, then run GoReleaser with a token that can write to the repository:
+#
+#   crane push dist/image registry.example.com/semanode:v0.1.0
+#   git push origin v0.1.0
+#   GITHUB_TOKEN=… goreleaser release --clean
+#
+# GoReleaser rebuilds dist/ and uploads it to a draft release. Review the draft and publish it.
 version: 2
 project_name: semanode
 
@@ -6,7 +21,7 @@ before:
   hooks:
     - deploy/packages/files {{ .Version }} {{ .CommitDate }}
 
-# The same bytes as those of "make build".
+# The binaries are identical to those from "make build".
 builds:
   - main: ./cmd/semanode
     binary: semanode
@@ -17,8 +32,8 @@ builds:
     ldflags: ['{{ envOrDefault "RELEASE_LDFLAGS" "-s -w" }}']
     mod_timestamp: '{{ .CommitTimestamp }}'
 
-# Between releases the version is the one that Go gives to the commit, and "semanode version" says:
-# higher than the last release, lower than the next one, and rising with time.
+# An untagged commit gets its Go pseudo-version, as printed by "semanode version". It sorts after the
+# last release and before the next one.
 snapshot:
   version_template: >-
     {{ if eq .Tag "v0.0.0" }}0.0.0-{{ else }}{{ incpatch .Version }}-0.{{ end }}{{ replace (replace (replace (replace .CommitDate "-" "") ":" "") "T" "") "Z" "" }}-{{ slice .FullCommit 0 12 }}
@@ -43,9 +58,9 @@ nfpms:
     file_name_template: '{{ .ConventionalFileName }}'
     description: |-
       Distributed lock service
-      Three or more nodes agree on who holds each named lock. This package has
-      the node, with a systemd unit that starts it once it has settings, and
-      the command line for taking locks.
+      Sema provides Raft-replicated locks and semaphores with fencing tokens.
+      This package contains the server, its systemd unit and the command-line
+      client.
     homepage: https://github.com/semanode/sema
     maintainer: The Sema project <https://github.com/semanode/sema/issues>
     license: none has been chosen
@@ -61,13 +76,13 @@ nfpms:
       - {src: deploy/packages/generated/completion/_semanode, dst: /usr/share/zsh/site-functions/_semanode, packager: rpm}
       - {src: deploy/packages/generated/LICENCES, dst: /usr/share/doc/semanode/copyright}
       - {src: deploy/packages/generated/CHANGELOG.md.gz, dst: /usr/share/doc/semanode/CHANGELOG.md.gz}
-      # dpkg would ask about a changed file at each upgrade, so its script copies this one, once.
+      # postinst copies this file once. As a conffile, it would make dpkg prompt during upgrades.
       - {src: deploy/packages/generated/semanode.yaml, dst: /usr/share/semanode/semanode.yaml, packager: deb}
       - {dst: /etc/semanode, type: dir, packager: rpm, file_info: {mode: 0750, group: semanode}}
       - {src: deploy/packages/generated/semanode.yaml, dst: /etc/semanode/semanode.yaml, type: config|noreplace, packager: rpm, file_info: {mode: 0640, group: semanode}}
     overrides:
       deb:
-        # To make the user. Where there is no systemd, the small one is enough.
+        # Needed to create the user. The standalone package is enough on hosts without systemd.
         dependencies: [systemd-standalone-sysusers | systemd-sysusers | systemd]
         scripts:
           postinstall: deploy/packages/deb/postinst
@@ -75,14 +90,14 @@ nfpms:
           postremove: deploy/packages/deb/postrm
       rpm:
         dependencies: [systemd]
-        rpm: {buildhost: localhost} # and not the name of the machine
+        rpm: {buildhost: localhost} # keeps the build reproducible
         scripts:
           preinstall: deploy/packages/rpm/pre
           postinstall: deploy/packages/rpm/post
           preremove: deploy/packages/rpm/preun
           postremove: deploy/packages/rpm/postun
 
-# What is in each binary, from the binary itself.
+# The module list of each binary, read from the binary.
 sboms:
   - artifacts: archive
     args: [$artifact, --output, spdx-json=$document]
@@ -91,11 +106,11 @@ sboms:
 checksum:
   name_template: SHA256SUMS
 
-# "goreleaser release" only prepares it: somebody looks at it and makes it public.
+# "goreleaser release" creates a draft for a maintainer to review and publish.
 release:
   github: {owner: semanode, name: sema}
   draft: true
   prerelease: auto
-  header: '[What has changed](https://github.com/semanode/sema/blob/{{ .Tag }}/CHANGELOG.md)'
+  header: '[Changelog](https://github.com/semanode/sema/blob/{{ .Tag }}/CHANGELOG.md)'
 changelog:
   disable: true

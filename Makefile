@@ -32,7 +32,7 @@ image-layout:
 	$(pack) -layout '$(abspath $(LAYOUT))' "$$dir/amd64" "$$dir/arm64"
 
 # What a release has, in dist/: packages, archives and the image, of the tag that is checked out, or
-# else of the commit. Nothing is published. Needs goreleaser and syft, see docs/packages.md.
+# else of the commit. Nothing is published. Needs goreleaser and syft, see .goreleaser.yaml.
 release: packages
 	$(pack) -layout ../dist/image ../dist/semanode_linux_*/semanode
 

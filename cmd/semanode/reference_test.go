@@ -22,8 +22,8 @@ func TestConfigurationReference(t *testing.T) {
 	data, err := os.ReadFile(referenceFile)
 	must(t, err)
 	text := string(data)
-	for name, table := range map[string]string{"commands": listOfCommands(root), "serve": serveTable(), "others": flagTable(root)} {
-		begin, end := "<!-- "+name+": made from the flags -->\n", "\n<!-- end -->"
+	for name, table := range map[string]string{"commands": commandTable(root), "connection": connectionTable(t, root), "serve": serveTable()} {
+		begin, end := "<!-- "+name+": generated from the flags -->\n", "\n<!-- end -->"
 		before, rest, found := strings.Cut(text, begin)
 		_, after, ended := strings.Cut(rest, end)
 		if !found || !ended {
@@ -40,98 +40,88 @@ func TestConfigurationReference(t *testing.T) {
 	}
 }
 
+// connectionFlags are the flags that all commands that call a cluster have in common.
+var connectionFlags = []string{"endpoints", "tls-ca", "tls-cert", "tls-key", "tls-server-name", "token-file", "use-proxy"}
+
 func serveTable() string {
 	flags := newServeCmd().Flags()
 	flags.SortFlags = false // in the order of the help
-	var b strings.Builder
-	b.WriteString("| flag | default | meaning |\n| --- | --- | --- |")
-	flags.VisitAll(func(f *pflag.Flag) {
-		fmt.Fprintf(&b, "\n| `%s` | %s | %s |", flagWithPlaceholder(f), defaultOf(f), escapeCell(words(f)))
-	})
-	return b.String()
+	var all []*pflag.Flag
+	flags.VisitAll(func(f *pflag.Flag) { all = append(all, f) })
+	return flagTable(all)
 }
 
-// listOfCommands returns the commands as the help lists them, with their subcommands.
-func listOfCommands(root *cobra.Command) string {
-	var b strings.Builder
-	b.WriteString("| command | what it does |\n| --- | --- |")
-	for _, group := range root.Groups() {
-		fmt.Fprintf(&b, "\n| **%s** | |", strings.TrimSuffix(group.Title, ":"))
-		for _, cmd := range root.Commands() {
-			if cmd.GroupID != group.ID {
-				continue
-			}
-			names := []string{"`" + cmd.Name() + "`"}
-			for _, sub := range cmd.Commands() {
-				names = append(names, "`"+cmd.Name()+" "+sub.Name()+"`")
-			}
-			if len(names) > 1 { // the command above them only shows its help
-				names = names[1:]
-			}
-			fmt.Fprintf(&b, "\n| %s | %s |", strings.Join(names, ", "), escapeCell(cmd.Short))
+// connectionTable describes the connection flags, and checks that they are the same in every command that calls a
+// cluster.
+func connectionTable(t *testing.T, root *cobra.Command) string {
+	t.Helper()
+	var table string
+	for cmd := range commands(root) {
+		if !callsCluster(cmd) {
+			continue
 		}
+		var flags []*pflag.Flag
+		for _, name := range connectionFlags {
+			f := cmd.Flags().Lookup(name)
+			if f == nil || flagOnly(cmd, name) != "" {
+				t.Fatalf("%s lacks --%s or its variable", cmd.CommandPath(), name)
+			}
+			flags = append(flags, f)
+		}
+		if table != "" && table != flagTable(flags) {
+			t.Errorf("the connection flags of %s differ from those of other commands", cmd.CommandPath())
+		}
+		table = flagTable(flags)
+	}
+	return table
+}
+
+func callsCluster(cmd *cobra.Command) bool { return cmd.Flags().Lookup("endpoints") != nil }
+
+// flagTable returns a table with the default and the help text of each flag.
+func flagTable(flags []*pflag.Flag) string {
+	var b strings.Builder
+	b.WriteString("| Flag | Default | Description |\n| --- | --- | --- |")
+	for _, f := range flags {
+		fmt.Fprintf(&b, "\n| `%s` | %s | %s |", flagWithPlaceholder(f), defaultOf(f), escapeCell(words(f)))
 	}
 	return b.String()
 }
 
-// flagTable returns a table with one row per flag, and all commands that have the same flag.
-func flagTable(root *cobra.Command) string {
-	var rows, clients []string
-	of := map[string][]string{} // commands by row
+// commandTable returns a table of all commands, with the flags that the other tables do not list.
+func commandTable(root *cobra.Command) string {
+	var b strings.Builder
+	b.WriteString("| Command | Description | Flags |\n| --- | --- | --- |")
 	for cmd := range commands(root) {
+		if cmd.HasSubCommands() || cmd.Hidden { // a parent command only shows its help
+			continue
+		}
 		path := strings.TrimPrefix(cmd.CommandPath(), "semanode ")
-		if cmd.Flags().Lookup("endpoints") != nil {
-			clients = append(clients, "`"+path+"`")
+		name := "`" + path + "`"
+		if callsCluster(cmd) {
+			name += "*"
+		}
+		var flags []string
+		hasNodeSettings := path == "serve" || path == "config check"
+		if hasNodeSettings {
+			flags = append(flags, "[node settings](#node-settings)")
 		}
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			if path == "serve" || path == "config check" && f.Name != "output" { // config check has all flags of serve, too
+			if hasNodeSettings && f.Name != "output" || callsCluster(cmd) && slices.Contains(connectionFlags, f.Name) {
 				return
 			}
-			flag := "`" + flagWithPlaceholder(f) + "`"
+			text := "`--" + f.Name + "`"
 			if flagOnly(cmd, f.Name) != "" {
-				flag += " †"
+				text += "†"
 			}
-			row := fmt.Sprintf("%s | %s | %s |", flag, defaultOf(f), escapeCell(words(f)))
-			if of[row] == nil {
-				rows = append(rows, row)
+			if value := defaultOf(f); value != "" {
+				text += " (" + strings.Trim(value, "`") + ")"
 			}
-			of[row] = append(of[row], "`"+path+"`")
+			flags = append(flags, text)
 		})
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "Those that ask a cluster are %s.\n\n", strings.Join(clients, ", "))
-	b.WriteString("| command | flag | default | meaning |\n| --- | --- | --- | --- |")
-	for _, row := range rows {
-		fmt.Fprintf(&b, "\n| %s | %s", shortList(of[row], clients), row)
+		fmt.Fprintf(&b, "\n| %s | %s | %s |", name, escapeCell(cmd.Short), strings.Join(flags, " "))
 	}
 	return b.String()
-}
-
-// shortList lists commands. If most of the commands that call a cluster are among them, it does not
-// name each.
-func shortList(names, clients []string) string {
-	var missing, others []string
-	for _, name := range clients {
-		if !slices.Contains(names, name) {
-			missing = append(missing, name)
-		}
-	}
-	for _, name := range names {
-		if !slices.Contains(clients, name) {
-			others = append(others, name)
-		}
-	}
-	if len(missing) > 2 {
-		return strings.Join(names, ", ")
-	}
-	text := "those that ask a cluster"
-	if len(missing) > 0 {
-		text += ", but not " + strings.Join(missing, " and ")
-	}
-	if len(others) > 0 {
-		text += "; " + strings.Join(others, ", ")
-	}
-	return text
 }
 
 func flagWithPlaceholder(f *pflag.Flag) string {

@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/deploy/internal/docpage"
 )
 
-// TestPage types what docs/containers.md says of Compose, from the first start until nothing is left.
+// TestPage runs the Compose commands in docs/install.md, from the first start to the final cleanup.
 func TestPage(t *testing.T) {
 	dockertest.Need(t)
 	if out, err := exec.Command("docker", "compose", "version").CombinedOutput(); err != nil {
@@ -21,39 +21,39 @@ func TestPage(t *testing.T) {
 	}
 	sh := newShell(newProject(t, "docker", "compose"))
 
-	sh.prints("leader", "cd ../..\n"+sh.page("Three nodes with Docker Compose"))
+	sh.prints("leader", "cd ../..\n"+sh.page("Docker Compose"))
 	dockertest.Docker(t, "cp", sh.container("n1")+":/semanode", sh.dir)
-	onHost := sh.page("From the host")
-	sh.prints("nobody else does this", onHost)
-	sh.prints("backing up under token 2\nunder token 3\n", sh.page("A job in a container"))
+	onHost := sh.page("Connect from the host")
+	sh.prints("holding the lock", onHost)
+	sh.prints("backing up under token 2\nunder token 3\n", sh.page("Run a job in a container"))
 
-	_, readme, _ := strings.Cut(docpage.Commands(t, "../../README.md", "Use it from the shell")[0], "\n\n") // without its addresses
+	_, common, _ := strings.Cut(docpage.Commands(t, "../../docs/cli.md", "Common commands")[0], "\n\n") // without its addresses
 	sh.run(`printf '#!/bin/sh\necho "$0 has run"\n' | tee backup.sh >export.sh; chmod +x backup.sh export.sh`)
-	sh.prints("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(readme, "--token 42", "--token 7", 1))
+	sh.prints("./backup.sh has run\n./export.sh has run\n", onHost+strings.Replace(common, "--token 42", "--token 7", 1))
 
 	sh.run(onHost + "semanode acquire kept --owner accounting --timeout 1h")
-	sh.run(sh.page("Monitoring"))
+	sh.run(sh.page("Start Prometheus and Grafana"))
 
 	sh.run("docker tag $SEMA_IMAGE $SEMA_IMAGE-next")
 	sh.image += "-next"
-	sh.run(sh.page("Upgrading"))
+	sh.run(sh.page("Upgrade the containers"))
 	sh.prints(strings.Repeat(sh.image+"\n", 3), "docker compose ps --format '{{.Image}}' n1 n2 n3")
 
 	sh.run("docker compose rm -sf n3; docker volume rm " + name + "_n3; docker compose up -d --no-deps n3")
-	sh.run(sh.page("A lost volume"))
+	sh.run(sh.page("Replace a lost Docker volume"))
 	sh.ready("n3")
 
-	sh.run(sh.page("Backup and restore"))
+	sh.run(sh.page("Back up and restore the volumes"))
 	sh.prints("accounting", "docker compose exec n3 semanode get kept")
 
 	before := sh.run("cat certs/jobs.pem")
-	sh.run(sh.page("Certificates"))
+	sh.run(sh.page("Renew the certificates"))
 	sh.prints("accounting", onHost+"semanode get kept")
 	if sh.run("cat certs/jobs.pem") == before {
 		t.Error("the certificate of clients was not renewed")
 	}
 
-	sh.run(sh.page("Stopping"))
+	sh.run(sh.page("Stop the cluster"))
 	for _, kind := range []string{"container ls -a", "volume ls", "network ls"} {
 		if left := sh.run("docker " + kind + " -q --filter label=com.docker.compose.project=" + name); left != "" {
 			t.Errorf("docker %s still shows\n%s", kind, left)
@@ -81,7 +81,7 @@ func newShell(p *project) shell {
 // page returns the commands of a section, for the volumes of the test and not of a cluster that somebody uses.
 func (sh shell) page(section string) string {
 	sh.Helper()
-	return strings.ReplaceAll(strings.Join(docpage.Commands(sh, "../../docs/containers.md", section), ""), "sema_", name+"_")
+	return strings.ReplaceAll(strings.Join(docpage.Commands(sh, "../../docs/install.md", section), ""), "sema_", name+"_")
 }
 
 // run types commands, and returns their standard output. The test fails if one does.
