@@ -1,4 +1,5 @@
-# Three nodes of Sema on one machine, with TLS. docs/containers.md shows how to use them.
+# A three-node Sema cluster with TLS on one host. See docs/install.md#docker-compose.
+# docker-compose 1.29 also works, but lacks "--wait" and "cp", and names containers like sema_n1_1.
 
 x-restricted: &restricted
   read_only: true
@@ -18,8 +19,8 @@ x-node: &node
   image: *image
   command: serve
   restart: unless-stopped
-  stop_grace_period: 30s # it hands over leadership, and finishes the calls under way
-  mem_limit: 512m # enough for some 700,000 holds
+  stop_grace_period: 30s # time to transfer leadership and drain requests
+  mem_limit: 512m # enough for about 700,000 locks
   depends_on:
     cert-nodes: {condition: service_completed_successfully}
     cert-client: {condition: service_completed_successfully}
@@ -29,12 +30,12 @@ x-settings: &settings
   SEMANODE_GRPC_ADDR: :7362
   SEMANODE_METRICS_ADDR: :7390
   SEMANODE_PEERS: n1=n1:7373,n2=n2:7373,n3=n3:7373
-  SEMANODE_JOIN: n1:7373,n2:7373,n3:7373 # a node that has lost its volume joins again
+  SEMANODE_JOIN: n1:7373,n2:7373,n3:7373 # lets a node rejoin after losing its volume
   SEMANODE_TLS_CERT: /etc/semanode/nodes.pem
   SEMANODE_TLS_KEY: /etc/semanode/nodes-key.pem
   SEMANODE_TLS_CLIENT_CA: /etc/semanode/ca.pem
   SEMANODE_PEER_TLS_CA: /etc/semanode/ca.pem
-  # For commands in the node's container, such as "docker compose exec n1 semanode list".
+  # Used by commands run in the container, such as "docker compose exec n1 semanode list".
   SEMANODE_ENDPOINTS: n1:7362,n2:7362,n3:7362
   SEMANODE_TLS_CA: /etc/semanode/ca.pem
 
@@ -55,7 +56,7 @@ services:
     ports: ["127.0.0.1:7363:7362"]
     volumes: ["n3:/data", "nodes:/etc/semanode:ro"]
 
-  # These make the certificates at the first start, and keep them at later ones.
+  # These services create the certificates on the first start and renew them on later starts when due.
   cert-ca:
     <<: *certificate
     command: cert ca --keep
@@ -70,13 +71,14 @@ services:
     command: cert client jobs --keep --with-ca
     volumes: ["ca:/ca:ro", "client:/data"]
 
-  # A command under a lock: "docker compose run --rm job".
+  # An example job that runs under a lock: "docker compose run --rm job". A container in another
+  # project needs the same environment and volumes, and the network sema_default.
   job:
     <<: *restricted
     profiles: [job]
     build: {context: job, args: {SEMA_IMAGE: *image}}
     init: true
-    user: "65532" # can read the client's key
+    user: "65532" # only this user and root can read the client's key
     environment:
       SEMANODE_ENDPOINTS: n1:7362,n2:7362,n3:7362
       SEMANODE_TLS_CA: /etc/semanode/ca.pem
@@ -87,7 +89,7 @@ services:
     command: ["sh", "-c", "echo backing up under token $$SEMA_TOKEN"]
     depends_on: {cert-client: {condition: service_completed_successfully}}
 
-  # "docker compose --profile monitoring up -d" adds these: Grafana is at http://127.0.0.1:3000/.
+  # Start these with "docker compose --profile monitoring up -d". Grafana is at http://127.0.0.1:3000/.
   prometheus:
     <<: *restricted
     profiles: [monitoring]
@@ -101,12 +103,12 @@ services:
       - prometheus:/prometheus
   grafana:
     <<: *restricted
-    read_only: false # it unpacks plugins
+    read_only: false # Grafana unpacks plugins at startup
     profiles: [monitoring]
     image: grafana/grafana:13.3.1
     restart: unless-stopped
     ports: ["127.0.0.1:3000:3000"]
-    environment: # who reaches the port can look, and nobody can log in
+    environment: # anonymous read-only access, no accounts
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_SECURITY_DISABLE_INITIAL_ADMIN_CREATION: "true"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/sema.json

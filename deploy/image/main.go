@@ -1,5 +1,5 @@
-// Command image packs static binaries into a container image, one for each architecture. The same
-// binaries make the same bytes, and neither Docker nor root is needed.
+// Command image packs static binaries into a container image, one for each architecture. The output
+// is reproducible, and the command needs neither Docker nor root.
 package main
 
 import (
@@ -32,12 +32,12 @@ const user = 65532
 
 func main() {
 	tag := flag.String("tag", "semanode:latest", "`NAME:TAG` of the image")
-	load := flag.String("load", "", "`FILE` for \"docker load\", with the image of the first binary only")
-	dir := flag.String("layout", "", "`DIR` for the images of all binaries as an OCI layout, to push to a registry;\na layout that is there is replaced")
+	load := flag.String("load", "", "`FILE` for \"docker load\", containing only the first binary's image")
+	dir := flag.String("layout", "", "write the images of all binaries to `DIR` as an OCI layout, to push to a registry;\nreplaces an existing layout")
 	var b build
-	flag.StringVar(&b.version, "version", "", "`VERSION` of the binaries, if they were told one when they were built")
-	flag.StringVar(&b.commit, "commit", "", "the same for their `COMMIT`")
-	flag.StringVar(&b.date, "date", "", "the same for their `DATE`")
+	flag.StringVar(&b.version, "version", "", "`VERSION` of the binaries, if it was set at build time")
+	flag.StringVar(&b.commit, "commit", "", "`COMMIT` of the binaries, if it was set at build time")
+	flag.StringVar(&b.date, "date", "", "`DATE` of the binaries, if it was set at build time")
 	flag.Usage = func() {
 		fmt.Fprintf(flag.CommandLine.Output(), "Usage: image [-tag NAME:TAG] [-version …] [-load FILE] [-layout DIR] BINARY...\n\n")
 		flag.PrintDefaults()
@@ -91,7 +91,7 @@ func writeLayout(dir string, ref name.Tag, index v1.ImageIndex) error {
 		}
 	}
 	if entries, err := os.ReadDir(dir); len(entries) > 0 {
-		return fmt.Errorf("%s is not empty, and no OCI layout", dir)
+		return fmt.Errorf("%s is not empty and is not an OCI layout", dir)
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -113,7 +113,7 @@ func pack(binary string, b build) (v1.Image, *v1.Platform, error) {
 		settings[s.Key] = s.Value
 	}
 	if settings["GOOS"] != "linux" || settings["CGO_ENABLED"] != "0" {
-		return nil, nil, errors.New("is no static binary for Linux: make it with \"make build\"")
+		return nil, nil, errors.New("not a static Linux binary: build it with \"make build\"")
 	}
 	b = build{cmp.Or(b.version, info.Main.Version), cmp.Or(b.commit, settings["vcs.revision"]), cmp.Or(b.date, settings["vcs.time"])}
 	built, err := time.Parse(time.RFC3339, cmp.Or(b.date, "1970-01-01T00:00:00Z")) // never now: the same binary makes the same image

@@ -228,7 +228,7 @@ func TestAlertsAreThoseOfPrometheus(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, groups, _ := strings.Cut(string(alerts), "\ngroups:\n")
-	want := `# Made from ../../../prometheus/alerts.yaml: go test -run TestAlerts -update
+	want := `# Generated from ../../../prometheus/alerts.yaml by: go test -run TestAlerts -update
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

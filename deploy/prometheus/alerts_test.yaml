@@ -1,11 +1,11 @@
-# promtool test rules alerts_test.yaml
+# Run with: promtool test rules alerts_test.yaml
 #
-# Every alert has a cluster that raises it, when its time is up and not before, and one that
-# is just short of it. Nodes are scraped every 15 s, but where slower scrapes matter.
+# Each alert is tested just above and just below its threshold, and must not fire early.
+# The scrape interval is 15 s unless a test is about slower scrapes.
 rule_files: [alerts.yaml]
 evaluation_interval: 5s
 tests:
-  - name: two healthy clusters, of which one is restarted node by node
+  - name: no alert fires for two healthy clusters during a rolling restart
     interval: 15s
     input_series:
       - {series: 'up{job="sema", instance="a"}', values: 1x240}
@@ -18,7 +18,7 @@ tests:
       - {series: 'sema_raft_commit_index{job="sema", instance="a"}', values: 0+1000x240}
       - {series: 'sema_raft_applied_index{job="sema", instance="a"}', values: 0+1000x240}
       - {series: 'sema_raft_applied_index{job="sema", instance="b"}', values: 0+1000x240}
-      # Another cluster, whose log is far ahead of that of the first.
+      # A second cluster with a much higher log index.
       - {series: 'sema_raft_commit_index{job="sema-b", instance="c"}', values: 900000+10x240}
       - {series: 'sema_raft_applied_index{job="sema-b", instance="c"}', values: 900000+10x240}
       - {series: 'sema_leader_changes_total{job="sema", instance="a"}', values: 5x100 _x4 1 2x135}
@@ -45,15 +45,15 @@ tests:
       - {series: 'sema_full_total{job="sema", instance="a", what="memory"}', values: 5x240}
       - {series: 'sema_disk_free_bytes{job="sema", instance="a"}', values: 100x240}
       - {series: 'sema_disk_needed_bytes{job="sema", instance="a"}', values: 99x240}
-      # A job that is nobody's business.
+      # An unrelated job.
       - {series: 'up{job="semaphore", instance="d"}', values: 0x240}
       - {series: 'sema_ready{job="semaphore", instance="d"}', values: 0x240}
     promql_expr_test:
-      # What is pending would be raised later, so nothing may be that for long.
+      # Check the whole hour, so that a pending alert has time to fire.
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
       - {expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))', eval_time: 1h, exp_samples: []}
 
-  - name: SemaNoLeader, because no node of one of two clusters knows any
+  - name: SemaNoLeader fires only for the cluster without a leader
     interval: 15s
     input_series:
       - {series: 'up{job="sema", instance="a"}', values: 1x40}
@@ -69,10 +69,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema-b, severity: critical}
             exp_annotations:
-              summary: "No node of sema-b knows a leader, so nothing is decided."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semanoleader
+              summary: "No node of sema-b has a leader. The cluster cannot grant, renew or release locks."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanoleader
 
-  - name: SemaNoLeader, because no node is reached
+  - name: SemaNoLeader fires when all nodes are unreachable
     interval: 15s
     input_series:
       - {series: 'up{job="sema", instance="a"}', values: 1x3 0x37}
@@ -86,10 +86,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, severity: critical}
             exp_annotations:
-              summary: "No node of sema knows a leader, so nothing is decided."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semanoleader
+              summary: "No node of sema has a leader. The cluster cannot grant, renew or release locks."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanoleader
 
-  - name: SemaNoLeader, because none is scraped
+  - name: SemaNoLeader fires when there are no targets
     interval: 15s
     input_series:
     alert_rule_test:
@@ -99,10 +99,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, severity: critical}
             exp_annotations:
-              summary: "No node of sema knows a leader, so nothing is decided."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semanoleader
+              summary: "No node of sema has a leader. The cluster cannot grant, renew or release locks."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanoleader
 
-  - name: SemaNodeDown, when it does not answer for a minute
+  - name: SemaNodeDown fires after a minute
     interval: 15s
     input_series:
       - {series: 'up{job="sema", instance="a"}', values: 1x3 0x37}
@@ -114,10 +114,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: a, severity: warning}
             exp_annotations:
-              summary: "Node a does not answer; one more may end the quorum."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semanodedown
+              summary: "Node a is unreachable. Another failure may cost the cluster its quorum."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanodedown
 
-  - name: SemaMemberMissing, when fewer nodes than members are there, and not while one is restarted
+  - name: SemaMemberMissing fires with fewer targets than members, but not during a restart
     interval: 1m
     input_series:
       - {series: 'up{job="sema", instance="a"}', values: 1x30}
@@ -134,10 +134,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, severity: warning}
             exp_annotations:
-              summary: "sema has 2 members with a vote, and Prometheus sees fewer nodes: one may be gone for good."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semamembermissing
+              summary: "sema has 2 voting members, but Prometheus has fewer targets. A member may be permanently gone."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semamembermissing
 
-  - name: SemaNodeNotReady, for a minute
+  - name: SemaNodeNotReady fires after a minute
     interval: 15s
     input_series:
       - {series: 'sema_ready{job="sema", instance="a"}', values: 1x3 0x37}
@@ -149,10 +149,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: a, severity: warning}
             exp_annotations:
-              summary: "Node a runs and should not be sent calls; /readyz says why."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semanodenotready
+              summary: "Node a is running but not ready. See /readyz for the reason."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanodenotready
 
-  - name: SemaNodeBehind, by more than 5,000 entries of the cluster that it is in
+  - name: SemaNodeBehind fires at more than 5,000 entries behind the node's own cluster
     interval: 15s
     input_series:
       - {series: 'sema_raft_commit_index{job="sema", instance="a"}', values: 20000x40}
@@ -168,9 +168,9 @@ tests:
           - exp_labels: {job: sema, instance: a, severity: warning}
             exp_annotations:
               summary: "Node a has not applied 5001 entries that were committed a minute ago."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semanodebehind
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanodebehind
 
-  - name: SemaNodeBehind, not because a busy cluster is scraped once a minute, one node long after the other
+  - name: SemaNodeBehind ignores staggered scrapes of a busy cluster
     interval: 1m
     input_series:
       - {series: 'sema_raft_commit_index{job="sema", instance="a"}', values: 0+60000x20}
@@ -180,7 +180,7 @@ tests:
       - {alertname: SemaNodeBehind, eval_time: 5m, exp_alerts: []}
       - {alertname: SemaNodeBehind, eval_time: 10m, exp_alerts: []}
 
-  - name: SemaLeaderChanges, five in a quarter of an hour; four are too few
+  - name: SemaLeaderChanges fires at five changes in 15 minutes
     interval: 15s
     input_series:
       - {series: 'sema_leader_changes_total{job="sema", instance="a"}', values: 1x60 2 3 4 5x20 6x60}
@@ -193,10 +193,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, severity: warning}
             exp_annotations:
-              summary: "The leader of sema changes again and again."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaleaderchanges
+              summary: "The leader of sema changed at least five times in 15 minutes."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaleaderchanges
 
-  - name: SemaLeaderChanges, not after four, if nodes are scraped once a minute
+  - name: SemaLeaderChanges ignores four changes with a scrape interval of a minute
     interval: 1m
     input_series:
       - {series: 'sema_leader_changes_total{job="sema", instance="a"}', values: 1x10 2 3 4 5x20}
@@ -205,7 +205,7 @@ tests:
       - {alertname: SemaLeaderChanges, eval_time: 20m, exp_alerts: []}
       - {alertname: SemaLeaderChanges, eval_time: 25m, exp_alerts: []}
 
-  - name: SemaDiskSlow, because more than one write in a hundred takes long
+  - name: SemaDiskSlow fires when more than 1% of writes are slow
     interval: 15s
     input_series:
       - {series: 'sema_disk_write_seconds_bucket{job="sema", instance="a", what="log", le="0.032768"}', values: 0+98x40}
@@ -221,10 +221,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: a, severity: warning}
             exp_annotations:
-              summary: "The disk of a takes long to sync; soon elections fail."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semadiskslow
+              summary: "Disk syncs on a are slow, which can make elections fail."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semadiskslow
 
-  - name: SemaDiskSlow, because an operation hung when somebody looked, on a disk that is idle otherwise
+  - name: SemaDiskSlow fires when an operation stalls on an idle disk
     interval: 15s
     input_series:
       - {series: 'sema_disk_write_seconds_bucket{job="sema", instance="a", what="log", le="0.032768"}', values: 5x40}
@@ -238,11 +238,11 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: a, severity: warning}
             exp_annotations:
-              summary: "The disk of a takes long to sync; soon elections fail."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semadiskslow
+              summary: "Disk syncs on a are slow, which can make elections fail."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semadiskslow
       - {alertname: SemaDiskSlow, eval_time: 6m15s, exp_alerts: []}
 
-  - name: SemaQueueLong, for half a minute; the limit is that of the same node
+  - name: SemaQueueLong fires after 30 seconds, relative to the node's own limit
     interval: 15s
     input_series:
       - {series: 'sema_queue_commands{job="sema", instance="a"}', values: 0x3 501x37}
@@ -256,10 +256,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: a, severity: warning}
             exp_annotations:
-              summary: "Half of the proposer's queue is full; when all of it is, commands are refused."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaqueuelong
+              summary: "The leader's proposal queue is more than half full. Requests are rejected when it fills up."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaqueuelong
 
-  - name: SemaOverloaded, as soon as commands are refused
+  - name: SemaOverloaded fires on the first rejection
     interval: 15s
     input_series:
       - {series: 'sema_overloaded_total{job="sema", instance="a"}', values: 5x20 35x20}
@@ -271,10 +271,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, severity: critical}
             exp_annotations:
-              summary: "sema refuses commands: 0.10 a second."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaoverloaded
+              summary: "sema is overloaded and rejects 0.10 requests per second."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverloaded
 
-  - name: SemaOverloaded, also if nodes are scraped once a minute
+  - name: SemaOverloaded fires with a scrape interval of a minute
     interval: 1m
     input_series:
       - {series: 'sema_overloaded_total{job="sema", instance="a"}', values: 5x5 29x20}
@@ -285,10 +285,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, severity: critical}
             exp_annotations:
-              summary: "sema refuses commands: 0.10 a second."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaoverloaded
+              summary: "sema is overloaded and rejects 0.10 requests per second."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverloaded
 
-  - name: SemaErrors, more than one call in a hundred, for five minutes; not what a refusal, another node or a wait counts
+  - name: SemaErrors fires above 1% for five minutes, ignoring busy locks, forwarded requests and waits
     interval: 15s
     input_series:
       - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Acquire", code="OK"}', values: 0+980x80}
@@ -309,10 +309,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, method: Acquire, severity: warning}
             exp_annotations:
-              summary: "More than a hundredth of the calls of Acquire fail."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaerrors
+              summary: "More than 1% of Acquire requests are failing."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaerrors
 
-  - name: SemaErrors, that are of several codes, and deadlines where nobody waits in line
+  - name: SemaErrors sums error codes and counts deadlines of methods other than Wait
     interval: 15s
     input_series:
       - {series: 'sema_calls_total{job="sema", instance="a", from="client", method="Touch", code="OK"}', values: 0+985x80}
@@ -325,10 +325,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, method: Touch, severity: warning}
             exp_annotations:
-              summary: "More than a hundredth of the calls of Touch fail."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaerrors
+              summary: "More than 1% of Touch requests are failing."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaerrors
 
-  - name: SemaOverdueGrowing, for half an hour, beyond ten
+  - name: SemaOverdueGrowing fires above ten locks after 30 minutes
     interval: 1m
     input_series:
       - {series: 'sema_overdue_holds{job="sema", instance="a"}', values: 0+1x60}
@@ -341,10 +341,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: a, severity: warning}
             exp_annotations:
-              summary: "41 holds are overdue, and more become so: their owners died, or do not touch them in time."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaoverduegrowing
+              summary: "41 locks have expired without being released, and the number is growing."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverduegrowing
 
-  - name: SemaForcedReleases, as soon as there is one, for ten minutes
+  - name: SemaForcedReleases fires for ten minutes after a forced release
     interval: 15s
     input_series:
       - {series: 'sema_holds_ended_total{job="sema", instance="a", how="forced"}', values: 0x40 1x80}
@@ -358,10 +358,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, severity: info}
             exp_annotations:
-              summary: "1 holds were ended by force in ten minutes; the log and the audit line say by whom."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaforcedreleases
+              summary: "Forced releases in the last 10 minutes: 1. See the audit log for the caller."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaforcedreleases
 
-  - name: SemaClockLag, of more than five seconds, in either direction
+  - name: SemaClockLag fires above five seconds in either direction
     interval: 15s
     input_series:
       - {series: 'sema_cluster_time_lag_seconds{job="sema", instance="a"}', values: 0x3 -90x37}
@@ -373,10 +373,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: a, severity: warning}
             exp_annotations:
-              summary: "On a cluster time and the wall clock have come apart by 1m 30s."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaclocklag
+              summary: "Cluster time and the wall clock on a have diverged by 1m 30s."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaclocklag
 
-  - name: SemaSnapshotsFail, as soon as one does
+  - name: SemaSnapshotsFail fires on the first failure
     interval: 15s
     input_series:
       - {series: 'sema_snapshots_total{job="sema", instance="a", result="failed"}', values: 0x40 1x10}
@@ -389,10 +389,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: a, severity: warning}
             exp_annotations:
-              summary: "a cannot write snapshots: its log grows until the disk is full."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semasnapshotsfail
+              summary: "Node a cannot write snapshots, so its log will grow until the disk is full."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semasnapshotsfail
 
-  - name: SemaMemoryScarce, by what the node with the least memory may hold
+  - name: SemaMemoryScarce uses the limit of the smallest node
     interval: 15s
     input_series:
       - {series: 'sema_state_bytes{job="sema", instance="a"}', values: 100x10 150x30}
@@ -408,10 +408,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, severity: warning}
             exp_annotations:
-              summary: "85% of the memory that sema has for holds are used; when it is full, new ones are refused."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semamemoryscarce
+              summary: "sema is using 85% of its memory for locks. New locks are rejected at 100%."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semamemoryscarce
 
-  - name: SemaWaitersScarce, at one node
+  - name: SemaWaitersScarce fires for a single node
     interval: 15s
     input_series:
       - {series: 'sema_waiting_calls{job="sema", instance="a"}', values: 80x40}
@@ -425,10 +425,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: b, severity: warning}
             exp_annotations:
-              summary: "81% of the calls that may wait in line at b do; more are refused."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semawaitersscarce
+              summary: "Node b is at 81% of its limit on waiting requests. New waiters are rejected at 100%."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semawaitersscarce
 
-  - name: SemaFull, as soon as one call is refused
+  - name: SemaFull fires on the first rejection
     interval: 15s
     input_series:
       - {series: 'sema_full_total{job="sema", instance="a", what="memory"}', values: 0x10 1x30}
@@ -441,10 +441,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, what: memory, severity: critical}
             exp_annotations:
-              summary: "sema refuses new holds, because something is full: memory."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semafull
+              summary: "sema is rejecting new locks because it is out of capacity (memory)."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semafull
 
-  - name: SemaDiskFull, with less than the node needs
+  - name: SemaDiskFull fires below the space that the node needs
     interval: 15s
     input_series:
       - {series: 'sema_disk_free_bytes{job="sema", instance="a"}', values: 1048576x40}
@@ -458,15 +458,15 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: b, severity: critical}
             exp_annotations:
-              summary: "The disk of b has 512kiB left; without a majority that has room, new holds are refused."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semadiskfull
+              summary: "The disk of b has 512kiB free. New locks are rejected unless a majority of the nodes has enough space."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semadiskfull
 
-  - name: SemaCertificateExpires, of a life of a week in its last fifth, which begins after 14m
+  - name: SemaCertificateExpires fires in the last fifth of a one-week lifetime, which starts at 14m
     interval: 15s
     input_series:
       - {series: 'sema_certificate_not_before_seconds{job="sema", instance="a", port="grpc"}', values: -483000x120}
       - {series: 'sema_certificate_not_after_seconds{job="sema", instance="a", port="grpc"}', values: 121800x120}
-      # One that is renewed in time.
+      # This certificate is renewed in time.
       - {series: 'sema_certificate_not_before_seconds{job="sema", instance="b", port="grpc"}', values: -483000x50 0x70}
       - {series: 'sema_certificate_not_after_seconds{job="sema", instance="b", port="grpc"}', values: 121800x50 604800x70}
     alert_rule_test:
@@ -476,10 +476,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: a, port: grpc, severity: warning}
             exp_annotations:
-              summary: "The certificate of the grpc port of a ends in 1d 9h 25m 50s."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semacertificateexpires
+              summary: "The certificate for the grpc port of a expires in 1d 9h 25m 50s."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semacertificateexpires
 
-  - name: SemaCertificateExpires, within two weeks of the end of a long life, of the port that shows it
+  - name: SemaCertificateExpires fires two weeks before a long-lived certificate expires, per port
     interval: 15s
     input_series:
       - {series: 'sema_certificate_not_before_seconds{job="sema", instance="a", port="raft"}', values: -30326340x80}
@@ -493,15 +493,15 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, instance: a, port: raft, severity: warning}
             exp_annotations:
-              summary: "The certificate of the raft port of a ends in 13d 23h 49m 55s."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semacertificateexpires
+              summary: "The certificate for the raft port of a expires in 13d 23h 49m 55s."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semacertificateexpires
 
-  - name: SemaAccessBypassed, after five minutes in which a node checks nobody
+  - name: SemaAccessBypassed fires after five minutes
     interval: 15s
     input_series:
       - {series: 'sema_access_unchecked_nodes{job="sema", instance="a"}', values: 0x10 1x40}
       - {series: 'sema_access_unchecked_nodes{job="sema", instance="b"}', values: 0x10 1x40}
-      # One where it is introduced.
+      # This cluster is in the middle of enabling access control.
       - {series: 'sema_access_unchecked_nodes{job="sema-b", instance="a"}', values: 0x10 2x10 1x8 0x20}
     alert_rule_test:
       - {alertname: SemaAccessBypassed, eval_time: 7m30s, exp_alerts: []}
@@ -510,10 +510,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: sema, severity: warning}
             exp_annotations:
-              summary: "Clients of 1 of the nodes of sema can do everything, although others ask who they are."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaaccessbypassed
+              summary: "Access control is not enforced on 1 of the nodes of sema. Their clients have full access."
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaaccessbypassed
 
-  - name: SemaAccessFilesDiffer, after half an hour
+  - name: SemaAccessFilesDiffer fires after 30 minutes
     interval: 1m
     input_series:
       - {series: 'sema_access_files{job="sema", instance="a"}', values: 1x5 2x60}
@@ -526,4 +526,4 @@ tests:
           - exp_labels: {job: sema, severity: warning}
             exp_annotations:
               summary: "The nodes of sema have 2 different access files."
-              runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaaccessfilesdiffer
+              runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaaccessfilesdiffer

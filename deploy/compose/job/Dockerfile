@@ -1,4 +1,4 @@
-# The image of a job, with semanode in it.
+# An example image for a job that uses semanode.
 ARG SEMA_IMAGE=semanode:latest
 ARG BASE=busybox:1.37
 FROM $SEMA_IMAGE AS semanode

@@ -1,4 +1,4 @@
-# Drains wait for each other: one node at a time, and none while another is not ready.
+# Evict one node at a time, and none while another node is not ready.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

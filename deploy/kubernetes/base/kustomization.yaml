@@ -1,8 +1,8 @@
-# Three nodes of Sema and what belongs to them. Change it in an overlay, as ../example does.
-# docs/kubernetes.md has the rest.
+# A three-node Sema cluster. Customize it in an overlay such as ../example.
+# See docs/install.md#kubernetes.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-namespace: sema # the certificates are for names in this namespace, too
+namespace: sema # also part of the DNS names in the nodes' certificate
 labels:
   - pairs:
       app.kubernetes.io/name: semanode

@@ -1,5 +1,5 @@
-# Only nodes reach the raft port, and every pod that of clients. Probes come from the machine itself,
-# which no policy keeps out; components/monitoring lets Prometheus in.
+# Only Sema nodes can reach the Raft port. Any pod can reach the client port. Kubelet probes are not
+# subject to network policies, and components/monitoring admits Prometheus.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,6 +1,6 @@
-# The names of the pods, for each other and for clients of Sema, which take every address as an
-# endpoint of its own. Nodes that are not ready are among them: they have to find each other to get
-# ready, and clients find out by themselves whom to ask.
+# The headless service for nodes and Sema clients, which treat each address as a separate endpoint.
+# It includes pods that are not ready, because nodes must find each other to become ready and clients
+# choose a working node automatically.
 apiVersion: v1
 kind: Service
 metadata:
@@ -18,7 +18,7 @@ spec:
       port: 7373
       targetPort: raft
 ---
-# One address that always leads to a node that is ready, for curl, browsers and proxies.
+# A single address that routes to a ready node, for curl, browsers and proxies.
 apiVersion: v1
 kind: Service
 metadata:

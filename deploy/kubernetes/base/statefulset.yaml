@@ -5,7 +5,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: semanode
-  podManagementPolicy: Parallel # a cluster is founded by all of its first members together
+  podManagementPolicy: Parallel # bootstrapping needs all initial members at once
   selector:
     matchLabels:
       app.kubernetes.io/name: semanode
@@ -26,9 +26,9 @@ spec:
             - --grpc-addr=:7362
             - --grpc-advertise=$(POD_NAME).semanode.$(POD_NAMESPACE).svc:7362
             - --metrics-addr=:7390
-            # The first members. This never changes, whatever becomes of them.
+            # The initial members. Never change this list, even if the membership changes.
             - --peers=semanode-0=semanode-0.semanode:7373,semanode-1=semanode-1.semanode:7373,semanode-2=semanode-2.semanode:7373
-            # Pods that may come later. They need not be there.
+            # Pods that scaling up may add. They do not have to exist.
             - --join=semanode-3.semanode:7373,semanode-4.semanode:7373
             - --peer-tls-ca=/tls/ca.crt
             - --tls-client-ca=/tls/ca.crt
@@ -41,7 +41,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            # Variables also count for commands, such as "kubectl exec semanode-0 -- semanode members".
+            # These variables also apply to commands such as "kubectl exec semanode-0 -- semanode members".
             - name: SEMANODE_TLS_CERT
               value: /tls/tls.crt
             - name: SEMANODE_TLS_KEY
@@ -57,12 +57,12 @@ spec:
               containerPort: 7373
             - name: metrics
               containerPort: 7390
-          livenessProbe: # also passes while a node starts, however long that takes
+          livenessProbe: # also passes during startup, however long that takes
             httpGet:
               path: /livez
               port: metrics
             timeoutSeconds: 5
-          readinessProbe: # decides when an update goes on, and never ends a node
+          readinessProbe: # paces rolling updates and drains, and never restarts a node
             httpGet:
               path: /readyz
               port: metrics
@@ -72,7 +72,7 @@ spec:
             requests:
               cpu: 500m
               memory: 1Gi
-            limits: # none for the processor: a node that is held up loses elections
+            limits: # no CPU limit, because throttling causes elections
               memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
@@ -99,8 +99,8 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       automountServiceAccountToken: false
-      enableServiceLinks: false # their variables look like settings
-      terminationGracePeriodSeconds: 30 # a node that stops hands over leadership, and needs less
+      enableServiceLinks: false # service variables would look like semanode settings
+      terminationGracePeriodSeconds: 30 # enough to transfer leadership and drain requests
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -110,18 +110,18 @@ spec:
               app.kubernetes.io/name: semanode
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway # so that it runs without zones; components/zones insists on them
+          whenUnsatisfiable: ScheduleAnyway # works without zones; components/zones makes this mandatory
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: semanode
-  # A volume outlives its pod, also when the set is scaled down to nothing for a while.
+  # Keep the volumes when pods are deleted or the StatefulSet is scaled to zero.
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
     whenScaled: Retain
   volumeClaimTemplates:
     - metadata:
         name: data
-      spec: # the storage class decides how fast Sema is: docs/operations.md#disks
+      spec: # the storage class determines lock latency, see docs/operations.md#disks
         accessModes: [ReadWriteOnce]
         resources:
           requests:

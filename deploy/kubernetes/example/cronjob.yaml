@@ -1,5 +1,10 @@
-# A job that takes a lock: docs/kubernetes.md says what its image and the secret are made of. It may be
-# in any namespace.
+# A job that runs under a lock, in any namespace that has a copy of the sema-client secret.
+# Add semanode to the image of the job with:
+#
+#   COPY --from=semanode /semanode /usr/local/bin/
+#
+# Go and Python programs do not need the binary. The Python client reads the same variables.
+# In Go, pass their values to client.New.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -14,8 +19,8 @@ spec:
           containers:
             - name: backup
               image: nightly-backup
-              # Waits for ten minutes at most. If the lock is lost, the command is stopped before anybody
-              # else gets it.
+              # Waits up to ten minutes for the lock. If the lock is lost, the command is stopped before
+              # another client can acquire it.
               command: [semanode, lock, nightly-backup, --wait, 10m, --, /backup.sh]
               env:
                 - name: SEMANODE_ENDPOINTS
@@ -34,4 +39,4 @@ spec:
             - name: sema
               secret:
                 secretName: sema-client
-          enableServiceLinks: false # their variables look like settings of semanode
+          enableServiceLinks: false # service variables would look like semanode settings

@@ -1,4 +1,4 @@
-# An overlay: copy it, and change what you need.
+# An example overlay. Edit it, or copy it to a sibling directory.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: sema

@@ -16,7 +16,7 @@ spec:
   duration: 87600h
   privateKey:
     algorithm: ECDSA
-    rotationPolicy: Never # so that the certificates stay valid when this one is renewed
+    rotationPolicy: Never # keeps issued certificates valid when the CA is renewed
   issuerRef:
     name: semanode-root
 ---

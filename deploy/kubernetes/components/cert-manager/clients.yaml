@@ -1,4 +1,4 @@
-# A certificate for clients in this namespace. An access file knows them by the common name.
+# A client certificate for this namespace. An access file can match its common name.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:

@@ -1,5 +1,5 @@
-# Certificates from cert-manager, with an authority of their own: whoever has a certificate for
-# node.sema from it may be a node. Nodes use a renewed one within a minute or two, without a restart.
+# Certificates from cert-manager. They use a dedicated CA, because any certificate that it issues for
+# node.sema can join the cluster. Nodes load a renewed certificate within two minutes, without a restart.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

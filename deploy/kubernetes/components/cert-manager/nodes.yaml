@@ -13,7 +13,7 @@ spec:
   usages: [digital signature, server auth, client auth]
   commonName: semanode
   dnsNames:
-    - node.sema # makes it a node's
+    - node.sema # marks this as a node certificate
     - localhost
     - semanode
     - semanode.sema.svc

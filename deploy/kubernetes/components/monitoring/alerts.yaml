@@ -1,4 +1,4 @@
-# Made from ../../../prometheus/alerts.yaml: go test -run TestAlerts -update
+# Generated from ../../../prometheus/alerts.yaml by: go test -run TestAlerts -update
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -16,50 +16,50 @@ spec:
           labels:
             severity: critical
           annotations:
-            summary: No node of {{ $labels.job }} knows a leader, so nothing is decided.
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semanoleader
+            summary: "No node of {{ $labels.job }} has a leader. The cluster cannot grant, renew or release locks."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanoleader
         - alert: SemaNodeDown
           expr: up{job=~"sema(-.+)?"} == 0
           for: 1m
           labels:
             severity: warning
           annotations:
-            summary: Node {{ $labels.instance }} does not answer; one more may end the quorum.
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semanodedown
+            summary: "Node {{ $labels.instance }} is unreachable. Another failure may cost the cluster its quorum."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanodedown
         - alert: SemaMemberMissing
           expr: max by (job) (sema_voting_members{job=~"sema(-.+)?"}) > count by (job) (up{job=~"sema(-.+)?"})
           for: 10m
           labels:
             severity: warning
           annotations:
-            summary: "{{ $labels.job }} has {{ $value }} members with a vote, and Prometheus sees fewer nodes: one may be gone for good."
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semamembermissing
+            summary: "{{ $labels.job }} has {{ $value }} voting members, but Prometheus has fewer targets. A member may be permanently gone."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semamembermissing
         - alert: SemaNodeNotReady
           expr: sema_ready{job=~"sema(-.+)?"} == 0
           for: 1m
           labels:
             severity: warning
           annotations:
-            summary: Node {{ $labels.instance }} runs and should not be sent calls; /readyz says why.
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semanodenotready
+            summary: "Node {{ $labels.instance }} is running but not ready. See /readyz for the reason."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanodenotready
         - alert: SemaNodeBehind
           expr: |
-            # A minute ago, because nodes are not scraped at the same moment.
+            # Compare with a minute ago, because nodes are scraped at different times.
             max by (job) (sema_raft_commit_index{job=~"sema(-.+)?"} offset 1m)
               - on (job) group_right () sema_raft_applied_index{job=~"sema(-.+)?"} > 5000
           for: 2m
           labels:
             severity: warning
           annotations:
-            summary: Node {{ $labels.instance }} has not applied {{ $value }} entries that were committed a minute ago.
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semanodebehind
+            summary: "Node {{ $labels.instance }} has not applied {{ $value }} entries that were committed a minute ago."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semanodebehind
         - alert: SemaLeaderChanges
-          expr: max by (job) (increase(sema_leader_changes_total{job=~"sema(-.+)?"}[15m])) > 4.5 # four may come out as 4.3
+          expr: max by (job) (increase(sema_leader_changes_total{job=~"sema(-.+)?"}[15m])) > 4.5 # increase() can extrapolate 4 to 4.3
           labels:
             severity: warning
           annotations:
-            summary: The leader of {{ $labels.job }} changes again and again.
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaleaderchanges
+            summary: "The leader of {{ $labels.job }} changed at least five times in 15 minutes."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaleaderchanges
         - alert: SemaDiskSlow
           expr: |
             histogram_quantile(0.99, sum by (job, instance, le) (rate(sema_disk_write_seconds_bucket{job=~"sema(-.+)?", what="log"}[5m]))) > 0.04
@@ -68,23 +68,23 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: The disk of {{ $labels.instance }} takes long to sync; soon elections fail.
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semadiskslow
+            summary: "Disk syncs on {{ $labels.instance }} are slow, which can make elections fail."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semadiskslow
         - alert: SemaQueueLong
           expr: sema_queue_commands{job=~"sema(-.+)?"} / sema_queue_limit_commands{job=~"sema(-.+)?"} > 0.5
           for: 30s
           labels:
             severity: warning
           annotations:
-            summary: Half of the proposer's queue is full; when all of it is, commands are refused.
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaqueuelong
+            summary: "The leader's proposal queue is more than half full. Requests are rejected when it fills up."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaqueuelong
         - alert: SemaOverloaded
           expr: sum by (job) (rate(sema_overloaded_total{job=~"sema(-.+)?"}[5m])) > 0
           labels:
             severity: critical
           annotations:
-            summary: "{{ $labels.job }} refuses commands: {{ $value | printf \"%.2f\" }} a second."
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaoverloaded
+            summary: "{{ $labels.job }} is overloaded and rejects {{ $value | printf \"%.2f\" }} requests per second."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverloaded
         - alert: SemaErrors
           expr: |
             sum by (job, method) (rate(sema_calls_total{job=~"sema(-.+)?", from=~"client|process", code=~"INTERNAL|UNKNOWN|OUTCOME_UNKNOWN|NOT_LEADER|UNAVAILABLE"}[5m])
@@ -94,71 +94,71 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: More than a hundredth of the calls of {{ $labels.method }} fail.
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaerrors
+            summary: "More than 1% of {{ $labels.method }} requests are failing."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaerrors
         - alert: SemaOverdueGrowing
           expr: sema_overdue_holds{job=~"sema(-.+)?"} > 10 and deriv(sema_overdue_holds{job=~"sema(-.+)?"}[30m]) > 0
           for: 30m
           labels:
             severity: warning
           annotations:
-            summary: "{{ $value }} holds are overdue, and more become so: their owners died, or do not touch them in time."
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaoverduegrowing
+            summary: "{{ $value }} locks have expired without being released, and the number is growing."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaoverduegrowing
         - alert: SemaForcedReleases
           expr: sum by (job) (increase(sema_holds_ended_total{job=~"sema(-.+)?", how="forced"}[10m])) > 0
           labels:
             severity: info
           annotations:
-            summary: "{{ $value | printf \"%.0f\" }} holds were ended by force in ten minutes; the log and the audit line say by whom."
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaforcedreleases
+            summary: "Forced releases in the last 10 minutes: {{ $value | printf \"%.0f\" }}. See the audit log for the caller."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaforcedreleases
         - alert: SemaClockLag
           expr: abs(sema_cluster_time_lag_seconds{job=~"sema(-.+)?"}) > 5
           for: 1m
           labels:
             severity: warning
           annotations:
-            summary: "On {{ $labels.instance }} cluster time and the wall clock have come apart by {{ $value | humanizeDuration }}."
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaclocklag
+            summary: "Cluster time and the wall clock on {{ $labels.instance }} have diverged by {{ $value | humanizeDuration }}."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaclocklag
         - alert: SemaSnapshotsFail
           expr: sum by (job, instance) (increase(sema_snapshots_total{job=~"sema(-.+)?", result="failed"}[1h])) > 0
           labels:
             severity: warning
           annotations:
-            summary: "{{ $labels.instance }} cannot write snapshots: its log grows until the disk is full."
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semasnapshotsfail
+            summary: "Node {{ $labels.instance }} cannot write snapshots, so its log will grow until the disk is full."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semasnapshotsfail
         - alert: SemaMemoryScarce
           expr: max by (job) (sema_state_bytes{job=~"sema(-.+)?"}) / min by (job) (sema_state_limit_bytes{job=~"sema(-.+)?"}) > 0.8
           for: 1m
           labels:
             severity: warning
           annotations:
-            summary: "{{ $value | humanizePercentage }} of the memory that {{ $labels.job }} has for holds are used; when it is full, new ones are refused."
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semamemoryscarce
+            summary: "{{ $labels.job }} is using {{ $value | humanizePercentage }} of its memory for locks. New locks are rejected at 100%."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semamemoryscarce
         - alert: SemaWaitersScarce
           expr: sema_waiting_calls{job=~"sema(-.+)?"} / sema_waiting_limit_calls{job=~"sema(-.+)?"} > 0.8
           for: 1m
           labels:
             severity: warning
           annotations:
-            summary: "{{ $value | humanizePercentage }} of the calls that may wait in line at {{ $labels.instance }} do; more are refused."
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semawaitersscarce
+            summary: "Node {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its limit on waiting requests. New waiters are rejected at 100%."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semawaitersscarce
         - alert: SemaFull
           expr: sum by (job, what) (increase(sema_full_total{job=~"sema(-.+)?"}[5m])) > 0
           labels:
             severity: critical
           annotations:
-            summary: "{{ $labels.job }} refuses new holds, because something is full: {{ $labels.what }}."
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semafull
+            summary: "{{ $labels.job }} is rejecting new locks because it is out of capacity ({{ $labels.what }})."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semafull
         - alert: SemaDiskFull
           expr: sema_disk_free_bytes{job=~"sema(-.+)?"} < sema_disk_needed_bytes{job=~"sema(-.+)?"}
           for: 30s
           labels:
             severity: critical
           annotations:
-            summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left; without a majority that has room, new holds are refused."
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semadiskfull
+            summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free. New locks are rejected unless a majority of the nodes has enough space."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semadiskfull
         - alert: SemaCertificateExpires
-          # The last two weeks, of a short life the last fifth: it is renewed before.
+          # Fires in the last two weeks, but not before the last fifth of the lifetime, when renewal is overdue.
           expr: |
             sema_certificate_not_after_seconds{job=~"sema(-.+)?"} - time() < 14 * 86400
             unless (sema_certificate_not_after_seconds - time())
@@ -167,21 +167,21 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: The certificate of the {{ $labels.port }} port of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}.
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semacertificateexpires
+            summary: "The certificate for the {{ $labels.port }} port of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semacertificateexpires
         - alert: SemaAccessBypassed
           expr: max by (job) (sema_access_unchecked_nodes{job=~"sema(-.+)?"}) > 0
-          for: 5m # it is introduced node by node
+          for: 5m # allows for a rolling restart
           labels:
             severity: warning
           annotations:
-            summary: "Clients of {{ $value }} of the nodes of {{ $labels.job }} can do everything, although others ask who they are."
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaaccessbypassed
+            summary: "Access control is not enforced on {{ $value }} of the nodes of {{ $labels.job }}. Their clients have full access."
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaaccessbypassed
         - alert: SemaAccessFilesDiffer
           expr: max by (job) (sema_access_files{job=~"sema(-.+)?"}) > 1
-          for: 30m # it is replaced node by node
+          for: 30m # allows for a gradual rollout
           labels:
             severity: warning
           annotations:
             summary: "The nodes of {{ $labels.job }} have {{ $value }} different access files."
-            runbook_url: https://github.com/semanode/sema/blob/main/docs/operations.md#semaaccessfilesdiffer
+            runbook_url: https://github.com/semanode/sema/blob/main/docs/troubleshooting.md#semaaccessfilesdiffer

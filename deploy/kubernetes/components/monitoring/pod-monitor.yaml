@@ -9,7 +9,7 @@ spec:
   podMetricsEndpoints:
     - port: metrics
       interval: 15s
-      relabelings: # the alerts know a cluster by its job, and a node by its instance
+      relabelings: # the alerts identify a cluster by job and a node by instance
         - targetLabel: job
           sourceLabels: [__meta_kubernetes_namespace]
           replacement: sema-$1

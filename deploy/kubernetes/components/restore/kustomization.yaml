@@ -1,5 +1,6 @@
-# Each pod waits for a backup before its first start: docs/kubernetes.md#a-majority. Take this out again
-# when the nodes run. It never overwrites what is in a volume, so pods would not start a second time.
+# Makes each pod wait for a backup before it starts. See docs/install.md#restore-a-backup-on-kubernetes.
+# Remove this component once the nodes are running: a restore never overwrites a volume, so the pods
+# could not restart.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

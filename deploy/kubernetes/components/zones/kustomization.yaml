@@ -1,4 +1,5 @@
-# No zone may have more than one node more than another. Machines without a zone get none.
+# Requires the node counts of any two zones to differ by at most one. Machines without a zone label
+# are not used.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
