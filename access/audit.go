@@ -44,9 +44,8 @@ type denialCount struct {
 	suppressed int
 }
 
-// Audit logs an action that others may ask about, such as the forced release of somebody's hold or
-// a change of the cluster, whether it succeeded or not. details are pairs of keys and values, as
-// for hclog.
+// Audit records a security-relevant action, such as a forced release or a membership change,
+// whether or not it succeeded. details are alternating keys and values, as in hclog.
 func (c *Control) Audit(action, identity, from string, err error, details ...any) {
 	args := append([]any{"identity", identity, "from", from}, details...)
 	if err != nil {
@@ -56,8 +55,8 @@ func (c *Control) Audit(action, identity, from string, err error, details ...any
 	c.audit.log.Info(action, args...)
 }
 
-// Denied logs a call that was refused. identity is "" if the caller is unknown. from is the address
-// of the caller; its port is ignored.
+// Denied records a rejected request. identity is "" for an unauthenticated caller. from is the
+// caller's address; its port is ignored.
 func (c *Control) Denied(identity, from, method string, err error) {
 	c.audit.logDenial(time.Now(), identity, from, method, err)
 }

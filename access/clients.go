@@ -7,8 +7,8 @@ import (
 	"github.com/semanode/sema"
 )
 
-// ClientRetention is how long a node remembers, at least, that an identity made a call as a client.
-// At most it is twice as long. The state machine remembers clients for as long.
+// ClientRetention is the minimum time for which a node remembers that an identity used a client ID.
+// The maximum is twice as long. The state machine remembers clients for the same period.
 const ClientRetention = time.Hour
 
 // clientSet has the clients as which an identity makes calls, if their number is limited. Like the
@@ -22,9 +22,9 @@ type clientSet struct {
 	rotateAt          time.Time
 }
 
-// Client returns nil if the identity may make a call as this client: because it did before, or
-// because the limit allows one more. The client is then remembered. Otherwise the error is a
-// [sema.LimitError]. The zero client stands for a call without a client, which is always allowed.
+// Client enforces the identity's limit on distinct clients. If the client is already known, or the
+// limit allows one more, Client remembers it and returns nil. Otherwise it returns a
+// [sema.LimitError]. The zero client ID denotes a request without a client and is always allowed.
 func (c *Control) Client(id *Identity, client sema.ClientID) error {
 	if id.limits.Clients == 0 || client.IsZero() {
 		return nil

@@ -20,29 +20,29 @@ import (
 	"github.com/semanode/sema/internal/textfile"
 )
 
-// DefaultEvery is how often a [Control] looks at its file.
+// DefaultEvery is the default interval at which a [Control] polls its file.
 const DefaultEvery = 3 * time.Second
 
 // Config configures a [Control]. File must be set.
 type Config struct {
-	// File is the path of the access file. The file may be replaced by another one, also by
-	// changing a symbolic link to it.
+	// File is the path of the access file. The file may be replaced while it is in use, including
+	// by changing a symbolic link.
 	File string
-	// Every is how often the file is read; 3 s if zero. It is always read whole, because a new
-	// file may have the size and the times of the old one.
+	// Every is the polling interval. The default is 3 s. Each poll reads the whole file, because a
+	// new file can have the same size and timestamps as the old one.
 	Every time.Duration
-	// Settle is how long new content must stay the same before it takes effect; 100 ms if zero. A
-	// file that is only half written may allow more than the whole file.
+	// Settle is how long new content must remain unchanged before it takes effect. The default is
+	// 100 ms. The delay matters because a partly written file can allow more than the complete one.
 	Settle time.Duration
-	// Logger gets a line when the rules change, and when a new file is not usable. If it is nil,
-	// nothing is logged.
+	// Logger receives a message when the rules change or a new file is rejected. If nil, nothing is
+	// logged.
 	Logger hclog.Logger
-	// AuditLogger gets the events of [Control.Audit] and [Control.Denied]. If nil, they go to
-	// Logger, under the name "audit".
+	// AuditLogger receives the events of [Control.Audit] and [Control.Denied]. If nil, they go to
+	// Logger under the name "audit".
 	AuditLogger hclog.Logger
 }
 
-// Control has the policy that is in force, and replaces it when the access file changes.
+// Control holds the current policy and replaces it when the access file changes.
 type Control struct {
 	cfg     Config
 	policy  atomic.Pointer[Policy]
@@ -63,7 +63,8 @@ type Control struct {
 	changes  map[*func()]struct{} // the functions of OnChange
 }
 
-// Open reads the file, and watches it until Close. The error has every fault.
+// Open loads the access file and watches it until Close is called. If the file is invalid, the
+// error lists all problems.
 func Open(cfg Config) (*Control, error) {
 	if cfg.Every <= 0 {
 		cfg.Every = DefaultEvery
@@ -93,20 +94,20 @@ func Open(cfg Config) (*Control, error) {
 	return c, nil
 }
 
-// Close ends the watch, and logs how many denials were left out of the log. The last policy stays in
-// force. It is idempotent.
+// Close stops watching the file and logs the number of suppressed denials. The last policy remains
+// in effect. Close is idempotent.
 func (c *Control) Close() {
 	c.stop.Do(func() { close(c.end) })
 	c.wg.Wait()
 	c.audit.flush(time.Now(), true)
 }
 
-// Policy returns the policy in force. It costs one atomic load.
+// Policy returns the current policy. It costs one atomic load.
 func (c *Control) Policy() *Policy { return c.policy.Load() }
 
-// OnChange calls f after each change of the policy, until remove is called. A call of f that has
-// begun before may still run when remove returns. f must not block, and the only method of the
-// Control that it may call is Policy.
+// OnChange calls f after each policy change until remove is called. A call to f that has already
+// started may still be running when remove returns. f must not block and must not call any method
+// of the Control except Policy.
 func (c *Control) OnChange(f func()) (remove func()) {
 	c.changeMu.Lock()
 	defer c.changeMu.Unlock()
@@ -143,8 +144,8 @@ func (c *Control) watch() {
 	}
 }
 
-// Reload reads the file now. If it returns an error, the rules have not changed. Each error is logged once,
-// however often the file is read.
+// Reload reads the file immediately. If it returns an error, the rules are unchanged. A persistent
+// error is logged only once.
 func (c *Control) Reload() error {
 	changed, err := c.reload()
 	if changed {

@@ -1,30 +1,30 @@
-// Package access decides which callers may do what. It reads the access file, identifies callers by
-// their certificate or token, and checks their rights on names and their limits.
+// Package access implements authentication, authorization and quotas. It reads the access file,
+// identifies callers by client certificate or access token, and checks their permissions and
+// limits.
 //
-// # The file
+// # The access file
 //
-// The access file is a YAML file, see docs/security.md. [Parse] refuses files with anything
-// unknown, and reports all faults at once, each with its line. A [Policy] is the content of one
-// version of the file, and never changes. A [Control] has the current policy, and replaces it when
-// the file changes. If the new file cannot be read or has a fault, the old rules stay in force, and
-// a line in the log says so.
+// The access file is a YAML file, described in docs/security.md. [Parse] rejects unknown keys and
+// values and reports all errors at once, with line numbers. A [Policy] is the immutable content of
+// one version of the file. A [Control] holds the current policy and replaces it when the file
+// changes. If the new file is unreadable or invalid, the Control logs an error and keeps the
+// previous rules.
 //
-// # Tokens
+// # Access tokens
 //
-// A token is "sema_" followed by 256 random bits. The file has its SHA-256. Slow hashes such as
-// bcrypt are for passwords, which can be guessed. Random bits cannot, and a node must not spend a
-// tenth of a second on each call. [Policy.ByToken] explains what an attacker can learn from the
-// time of a comparison.
+// A token is "sema_" followed by 256 random bits, and the file stores its SHA-256 hash. A slow hash
+// such as bcrypt is unnecessary, because random bits cannot be guessed as passwords can, and it
+// would add a tenth of a second to every request. See [Policy.ByToken] for timing attacks.
 //
-// # Cost
+// # Performance
 //
-// Checking a token takes one SHA-256 and a map look-up per call, or per stream. Checking a right
-// takes a binary search among the prefixes that the identity has for it, and allocates no memory.
-// It never looks at the state of the cluster. So neither the text nor the time of a denial reveals
-// whether a name is held.
+// Checking a token takes one SHA-256 and one map lookup per request or stream. Checking a
+// permission is a binary search over the identity's prefixes and does not allocate. The check never
+// reads cluster state, so neither the text nor the timing of a denial reveals whether a name is
+// locked.
 //
-// # Goroutines
+// # Concurrency
 //
-// A Control has one goroutine, which reads the file and ends with Close. All methods of this
-// package may be called from any goroutine.
+// All methods are safe for concurrent use. A Control runs one goroutine, which polls the file until
+// Close is called.
 package access

@@ -23,15 +23,15 @@ import (
 const (
 	MaxFileBytes     = 1 << 20
 	MaxIdentities    = 4096
-	MaxIdentityBytes = 64   // of the name of an identity, which is in every entry of the log
-	MaxPrefixes      = 1024 // for each identity and right; they are sent with each List
+	MaxIdentityBytes = 64   // length of an identity's name, which is stored in log entries
+	MaxPrefixes      = 1024 // per identity and permission; they are sent with each List
 	maxTokens        = 16   // for each identity; two are enough to replace one
 	maxFaults        = 100  // reported at once
 	maxGrants        = 1 << 20
 )
 
-// Parse reads an access file. The error has every fault, joined; each is a
-// [sema.InvalidError] whose field begins with the line.
+// Parse parses an access file. It returns all errors, joined. Each is a [sema.InvalidError] whose
+// Field starts with the line number.
 func Parse(data []byte) (*Policy, error) {
 	if len(data) > MaxFileBytes {
 		return nil, &sema.InvalidError{Field: "access file", Value: strconv.Itoa(len(data)) + " bytes or more", Limit: "at most 1 MiB"}

@@ -95,8 +95,8 @@ func (p *parser) newName(n *yaml.Node, path, what string) string {
 	return name
 }
 
-// ValidName reports whether this can be the name of an identity or a group: 1 to
-// [MaxIdentityBytes] of a-z A-Z 0-9 . _ - @ / :
+// ValidName reports whether name is a valid identity or group name: 1 to [MaxIdentityBytes]
+// characters from a-z A-Z 0-9 . _ - @ / :
 func ValidName(name string) bool {
 	for _, r := range name {
 		if (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("._-@/:", r) {

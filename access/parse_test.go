@@ -159,14 +159,14 @@ func TestFaults(t *testing.T) {
 		want []string
 	}{
 		"empty":            {"", []string{"every request would be denied"}},
-		"a comment":        {"# nothing\n", []string{"lock"}},
+		"a comment":        {"# nothing\n", []string{"would be denied"}},
 		"not YAML":         {"a: [", []string{"one YAML document"}},
 		"two documents":    {some + rules + "---\na: 1\n", []string{"a second document"}},
 		"a list":           {"[]", []string{"want a mapping"}},
 		"no rules":         {some, []string{"line 1: rules"}},
 		"unknown key":      {some + "rulez: []\n" + rules, []string{`line 2: access file "rulez"`, `did you mean "rules"?`}},
 		"unknown and far":  {some + rules + "xxxxxxxx: []\n", []string{"identities, groups, rules, limits, required, cluster"}},
-		"a key twice":      {some + rules + rules, []string{"line 3", "on line 2 too"}},
+		"a key twice":      {some + rules + rules, []string{"line 3", "also on line 2"}},
 		"an alias":         {"identities: &x [{name: a, tokens: [\"" + hash(1) + "\"]}]\nrules: *x\n", []string{"an alias", "want a list"}},
 		"no name":          {"identities: [{tokens: [\"" + hash(1) + "\"]}]\nrules: []\n", []string{"identities[0].name"}},
 		"a bad name":       {"identities: [{name: \"a b\", tokens: [\"" + hash(1) + "\"]}]\nrules: []\n", []string{"1 to 64"}},
@@ -249,7 +249,7 @@ func TestFilesAsTheyAreSaved(t *testing.T) {
 	}
 	for data, want := range map[string]string{
 		strings.ReplaceAll(text, "\u00e9", "\xe9"): "line 3: byte 0xE9",
-		"identities:\n\t- {name: a}\n":             "line 2: a tab",
+		"identities:\n\t- {name: a}\n":             "line 2: the line is indented with a tab",
 		"identities:\n- name: @a\n":                "line 2: a value that begins with @",
 	} {
 		if _, err := access.Parse([]byte(data)); !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), want) {

@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Policy is the content of an access file. It never changes.
+// Policy is the parsed content of an access file. It is immutable.
 type Policy struct {
 	identities map[string]*Identity
 	byToken    map[uint64][]credential // by the first bytes of the hash
@@ -21,7 +21,7 @@ type Policy struct {
 	sum        [sha256.Size]byte
 }
 
-// Required reports whether no new node may join without an access file.
+// Required reports whether new nodes must have an access file to join the cluster.
 func (p *Policy) Required() bool { return p.required }
 
 // Sum returns the SHA-256 of the access file.
@@ -37,7 +37,7 @@ const (
 	kindURI = "uri"
 )
 
-// Identity is a person or a program that the access file names.
+// Identity is a person or program defined in the access file.
 type Identity struct {
 	name    string
 	names   [Admin]prefixes // by right, for those that are about names
@@ -46,29 +46,29 @@ type Identity struct {
 	cluster ClusterLimits
 }
 
-// Limits are the limits of one identity. Zero means no limit.
+// Limits holds the quotas of one identity. Zero means no limit.
 type Limits struct {
-	// Holds limits its holds and tickets together, in the whole cluster, because a ticket becomes a
-	// hold without a further request.
+	// Holds limits the identity's locks plus waiters across the cluster. Waiters count because they
+	// become holders without a further request.
 	Holds uint32
-	// Tickets limits its tickets.
+	// Tickets limits the identity's waiters.
 	Tickets uint32
-	// Requests limits how many calls per second each node accepts from it on average, and Burst how
-	// many at once.
+	// Requests is the average number of requests per second that each node accepts from the
+	// identity. Burst is the number that it accepts at once.
 	Requests, Burst uint32
-	// Clients limits as how many different clients it makes calls to a node, within one to two
-	// times [ClientRetention].
+	// Clients limits the number of distinct client IDs that the identity may use at one node within
+	// one to two times [ClientRetention].
 	Clients uint32
 }
 
-// ClusterLimits are the limits for all identities together. Zero means no limit.
+// ClusterLimits holds the quotas shared by all identities. Zero means no limit.
 type ClusterLimits struct {
-	Holds uint32 // all holds
-	Names uint32 // names that somebody holds
+	Holds uint32 // locks in total
+	Names uint32 // names with at least one holder
 }
 
-// Counts reports whether there are limits for which the cluster has to count holds. Those on
-// requests and clients are not among them, as each node counts these for itself.
+// Counts reports whether the policy has quotas that require the cluster to count locks and waiters.
+// Limits on requests and clients do not, because each node enforces them locally.
 func (p *Policy) Counts() bool {
 	if p.cluster != (ClusterLimits{}) {
 		return true
@@ -87,11 +87,11 @@ func (id *Identity) Name() string { return id.name }
 // Limits returns the identity's limits.
 func (id *Identity) Limits() Limits { return id.limits }
 
-// Cluster returns the limits of everybody together, as the same file has them.
+// Cluster returns the cluster-wide quotas from the same access file.
 func (id *Identity) Cluster() ClusterLimits { return id.cluster }
 
-// May returns nil if the identity has the right on the name, and a [sema.DeniedError] otherwise. [Admin] is
-// not about names, so the name does not matter for it.
+// May returns nil if the identity has the given permission on name, and a [sema.DeniedError]
+// otherwise. The name is ignored for [Admin].
 func (id *Identity) May(right Right, name string) error {
 	if id.Has(right, name) {
 		return nil
@@ -102,12 +102,13 @@ func (id *Identity) May(right Right, name string) error {
 	return &sema.DeniedError{Identity: id.name, Right: right.String(), Name: name}
 }
 
-// Has reports the same as [Identity.May].
+// Has is like [Identity.May] but returns a bool.
 func (id *Identity) Has(right Right, name string) bool {
 	return right == Admin && id.admin || right < Admin && id.names[right].cover(name)
 }
 
-// MayAnywhere returns nil if there is any name on which the identity has the right.
+// MayAnywhere returns nil if the identity has the given permission on at least one name, and a
+// [sema.DeniedError] otherwise.
 func (id *Identity) MayAnywhere(right Right) error {
 	if right == Admin && id.admin || right < Admin && len(id.names[right]) > 0 {
 		return nil
@@ -115,9 +116,9 @@ func (id *Identity) MayAnywhere(right Right) error {
 	return &sema.DeniedError{Identity: id.name, Right: right.String()}
 }
 
-// Within restricts a prefix to the names on which the identity has the right. It returns prefixes that cover
-// exactly those: the given one if the right covers all of it. If there are none, the error is a
-// [sema.DeniedError].
+// Within returns prefixes that cover exactly the names under prefix on which the identity has the
+// given permission. If the permission covers all of them, the result is prefix itself. If it covers
+// none, Within returns a [sema.DeniedError].
 func (id *Identity) Within(right Right, prefix string) ([]string, error) {
 	if right < Admin {
 		if within := id.names[right].within(prefix); len(within) > 0 {
@@ -133,11 +134,13 @@ type credential struct {
 	id   *Identity
 }
 
-// ByToken returns the identity that has this token. The error matches [sema.ErrUnauthenticated].
+// ByToken returns the identity that owns the token, or an error that matches
+// [sema.ErrUnauthenticated].
 //
-// It compares hashes, and in constant time. A map finds candidates by the first 8 bytes of the hash. How
-// long that takes could tell an attacker that some hash in the file has the same first 8 bytes as that of
-// the token they tried. That does not help: they would still have to find a token for the other 192 bits.
+// It looks up candidates by the first 8 bytes of the token's hash and compares the full hashes in
+// constant time. The timing of the lookup could reveal that a hash in the file starts with the same
+// 8 bytes as the hash of an attacker's guess. The attacker would still have to find a token that
+// matches the other 192 bits.
 func (p *Policy) ByToken(text string) (*Identity, error) {
 	token, err := ParseToken(text)
 	if err != nil {
@@ -158,8 +161,8 @@ func (p *Policy) ByToken(text string) (*Identity, error) {
 
 func (h Hash) index() uint64 { return binary.BigEndian.Uint64(h[:]) }
 
-// ByCertificate returns the identity that a certificate names. The caller has verified the certificate. One
-// that names several identities is refused, as any choice would be a guess. The error matches
+// ByCertificate returns the identity that a certificate matches. The caller must have verified the
+// certificate. If it matches no identity or more than one, the error matches
 // [sema.ErrUnauthenticated].
 func (p *Policy) ByCertificate(cert *x509.Certificate) (*Identity, error) {
 	var found *Identity
@@ -188,7 +191,7 @@ func (p *Policy) ByCertificate(cert *x509.Certificate) (*Identity, error) {
 	return found, nil
 }
 
-// ByName returns the identity with this name, nil if there is none.
+// ByName returns the named identity, or nil if there is none.
 func (p *Policy) ByName(name string) *Identity { return p.identities[name] }
 
 func unauthenticated(why string) error { return fmt.Errorf("%w: %s", sema.ErrUnauthenticated, why) }

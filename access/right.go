@@ -6,20 +6,20 @@ import (
 	"strings"
 )
 
-// Right is a kind of action that an identity may be allowed to take.
+// Right is a permission that can be granted to an identity.
 type Right uint8
 
-// The rights. None includes another.
+// The permissions. None implies another.
 const (
-	// Read: Get, List and, with it on any name, Status.
+	// Read allows Get and List. Read on at least one name also allows Status.
 	Read Right = iota
-	// Acquire: Acquire, Wait, Touch, TouchAll and Release. The last three work only on holds that
-	// the same identity has acquired.
+	// Acquire allows Acquire, Wait, Touch, TouchAll and Release. The last three apply only to locks
+	// that the same identity acquired.
 	Acquire
-	// Force: ForceRelease, of anybody's hold.
+	// Force allows ForceRelease of any holder's lock.
 	Force
-	// Admin: what concerns the cluster: its members, its leader, its snapshots. It is not
-	// about names.
+	// Admin allows cluster operations: membership changes, leadership transfers and backups. It is
+	// not scoped to names.
 	Admin
 
 	rightCount
@@ -27,7 +27,7 @@ const (
 
 var rightNames = [rightCount]string{"read", "acquire", "force", "admin"}
 
-// String returns the right's name in the access file.
+// String returns the permission's name in the access file.
 func (r Right) String() string {
 	if r < rightCount {
 		return rightNames[r]

@@ -12,18 +12,18 @@ import (
 
 const hashPrefix = "sha256:"
 
-// Token is the text of an access token. Its form is correct.
+// Token is a well-formed access token.
 type Token string
 
-// NewToken makes a token from 256 random bits.
+// NewToken generates a token from 256 random bits.
 func NewToken() Token {
 	var random [secret.TokenRandom]byte
 	rand.Read(random[:]) // never fails
 	return Token(secret.NewToken(random))
 }
 
-// ParseToken checks the form of a token. The error does not contain the text, because errors are logged and
-// a token with a typo gives away most of it.
+// ParseToken checks that text is a well-formed token. The error omits text, because errors are
+// logged and a mistyped token reveals most of the real one.
 func ParseToken(text string) (Token, error) {
 	if secret.IsToken(text) {
 		return Token(text), nil
@@ -31,16 +31,16 @@ func ParseToken(text string) (Token, error) {
 	return "", &sema.InvalidError{Field: "token", Value: secret.Hidden, Limit: `a complete token from "semanode token new": sema_ followed by 48 characters`}
 }
 
-// Hash returns what the access file has in place of the token.
+// Hash returns the token's hash, which the access file stores instead of the token.
 func (t Token) Hash() Hash { return sha256.Sum256([]byte(t)) }
 
 // Hash is the SHA-256 of a token's text.
 type Hash [sha256.Size]byte
 
-// String returns the hash as the access file has it.
+// String returns the hash in the format of the access file.
 func (h Hash) String() string { return hashPrefix + hex.EncodeToString(h[:]) }
 
-// ParseHash is the inverse of String.
+// ParseHash is the inverse of [Hash.String].
 func ParseHash(text string) (h Hash, ok bool) {
 	digits, found := strings.CutPrefix(text, hashPrefix)
 	if !found || len(digits) != hex.EncodedLen(len(h)) || strings.ToLower(digits) != digits {

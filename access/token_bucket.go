@@ -13,13 +13,13 @@ type tokenBucket struct {
 	lastRefusal time.Time // when the latest refusal is to be sent; it may be in the future
 }
 
-// Spend admits a call of the identity with this cost, or refuses it with a [sema.LimitError] that
-// says when to try again. A call may cost more than is left in the bucket, as long as it is not
-// empty. The calls after it then wait longer. Otherwise a call that costs more than the burst would
-// never be possible.
+// Spend applies the identity's rate limit, a token bucket, to a request with the given cost. It
+// admits the request or returns a [sema.LimitError] with the time to retry. A request may overdraw
+// a bucket that is not empty, and later requests then wait longer. Otherwise a request that costs
+// more than the burst could never succeed.
 //
-// pause is how long to wait before the refusal is sent. Refusals take time from others, too, so an
-// identity gets no more of them a second than it may make calls.
+// The caller should wait for pause before it sends the rejection. Rejections also consume
+// resources, so they are limited to the same rate as requests.
 func (c *Control) Spend(id *Identity, cost int) (pause time.Duration, err error) {
 	if id.limits.Requests == 0 {
 		return 0, nil
@@ -27,11 +27,11 @@ func (c *Control) Spend(id *Identity, cost int) (pause time.Duration, err error)
 	return c.buckets.get(id.name, newTokenBucket).spend(id, cost, time.Now())
 }
 
-// Charge admits every call. It is for calls that keep or release holds, which must not fail because
-// of a limit. If the cost is more than is left, the difference is a debt of at most maxDebt, and
-// [Control.Spend] refuses calls until it is paid. Once the debt has reached maxDebt, Charge returns
-// a pause, as Spend does, to wait before the next call is read. So a flood of such calls is slowed
-// down to the rate of the identity, too.
+// Charge is like [Control.Spend] but never rejects. It is for renewals and releases, which must not
+// fail because of a rate limit. Any cost beyond the bucket's balance becomes a bounded debt, and
+// Spend rejects requests until the debt is repaid. Once the debt reaches its bound, Charge returns
+// a pause for which the caller should wait before it reads the next request. A flood of such
+// requests is therefore also slowed to the identity's rate.
 func (c *Control) Charge(id *Identity, cost int) (pause time.Duration) {
 	if id.limits.Requests == 0 {
 		return 0

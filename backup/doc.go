@@ -1,10 +1,10 @@
-// Package backup reads and writes backup files. Reading does not trust them: a file may be damaged, or made to
-// do harm.
+// Package backup reads and writes backup files. The reader treats its input as untrusted, because a
+// file may be corrupt or malicious.
 //
-// A file is an envelope around a snapshot of package fsm. See docs/formats.md for its
-// bytes and docs/backup.md for what to do with it. Files are taken from a cluster with
-// [client.Client.Save] or from a directory with [cluster.SaveDirectory], and become a
-// cluster again with [cluster.Restore].
+// A backup file wraps a snapshot of package fsm. See docs/formats.md for the format and
+// docs/backup.md for the procedures. Use [client.Client.Save] to back up a running cluster,
+// [cluster.SaveDirectory] to back up a stopped node, and [cluster.Restore] to create a cluster from
+// a backup.
 //
 // [client.Client.Save]: https://pkg.go.dev/github.com/semanode/sema/client#Client.Save
 // [cluster.SaveDirectory]: https://pkg.go.dev/github.com/semanode/sema/cluster#SaveDirectory

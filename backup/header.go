@@ -11,17 +11,17 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Source says where a backup was taken from.
+// Source identifies where a backup was taken from.
 type Source int
 
-// The sources. Their numbers are part of the format.
+// The backup sources. Their values are part of the file format.
 const (
-	Leader    Source = 1 // has everything that was acknowledged before it was taken
-	Stale     Source = 2 // the state of one node, which may have been behind
-	Directory Source = 3 // the log of a stopped node, with entries that may never have been acknowledged
+	Leader    Source = 1 // includes everything acknowledged before the backup started
+	Stale     Source = 2 // the local state of one node, which may have lagged
+	Directory Source = 3 // the log of a stopped node, possibly with unacknowledged entries
 )
 
-// String returns the name that the command line prints. Scripts rely on it.
+// String returns the name that the CLI prints. Scripts depend on it.
 func (s Source) String() string {
 	switch s {
 	case Leader:
@@ -34,19 +34,19 @@ func (s Source) String() string {
 	return fmt.Sprintf("source %d", int(s))
 }
 
-// Header is what a backup says of itself.
+// Header holds a backup's metadata.
 type Header struct {
 	ClusterID   [16]byte
 	ClusterName string // may be empty
-	NodeID      string // the node that it was taken from
+	NodeID      string // the node that the backup was taken from
 	Source      Source
-	Members     []Member // of the cluster, for people
+	Members     []Member // cluster membership; informational
 
-	Taken time.Time // wall clock, for people
-	Facts fsm.Facts // of the state in it
+	Taken time.Time // wall-clock time; informational
+	Facts fsm.Facts // summary of the state in the backup
 }
 
-// Member is one node of the cluster that a backup was taken from.
+// Member is a node of the cluster that a backup was taken from.
 type Member struct {
 	ID, RaftAddr string
 	Voter        bool

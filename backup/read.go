@@ -11,27 +11,28 @@ import (
 	"io"
 )
 
-// ErrDamaged is matched by the errors about a file that is no usable backup: something else, incomplete,
-// changed, or of a version that this build does not know.
+// ErrDamaged is matched by errors for a file that is not a usable backup: it is another kind of
+// file, truncated, modified, or of an unsupported version.
 var ErrDamaged = errors.New("invalid backup")
 
 func damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
 }
 
-// Summary describes a backup that was read to its end.
+// Summary describes a backup that was read completely.
 type Summary struct {
 	Header Header
-	Size   int64    // bytes, of the whole file
-	SHA256 [32]byte // of the file without its last 32 bytes, which are this hash
+	Size   int64    // file size in bytes
+	SHA256 [32]byte // hash of the file except its last 32 bytes, which store this hash
 }
 
-// Read reads a backup to its end. The function state, unless nil, reads the snapshot in it; it need not read
-// all of it. The checksum is at the end of the file, so state gets bytes that may be damaged: discard what it
-// made of them if Read returns an error. Read allocates memory for what it has read, never for what a length
-// in the file claims.
+// Read reads and verifies a whole backup. If state is not nil, Read calls it with the embedded
+// snapshot, which state need not read to the end. The checksum is at the end of the file, so state
+// receives unverified data: discard its result if Read returns an error. Read allocates memory in
+// proportion to the bytes it has read, never to a length declared in the file.
 //
-// Errors that match [ErrDamaged] are about the file. Others come from reading it, or from state.
+// An error that matches [ErrDamaged] means that the file is invalid. Other errors come from the
+// reader or from state.
 func Read(from io.Reader, state func(io.Reader) error) (Summary, error) {
 	r := &reader{from: bufio.NewReaderSize(from, frameBytes), sum: sha256.New()}
 	header, err := r.header()

@@ -20,8 +20,8 @@ const (
 	frameBytes    = 64 << 10 // of the frames that are written
 )
 
-// Write writes a backup. state writes the snapshot. Nothing is a backup before
-// Write has returned nil. It gives to what it writes to 64 KiB at a time, about.
+// Write writes a backup with header h, calling state to write the snapshot. The output is a valid
+// backup only if Write returns nil. Output is written in chunks of about 64 KiB.
 func Write(to io.Writer, h Header, state func(io.Writer) error) error {
 	header, err := h.encode()
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 // backend is the node as the wire sees it: it implements [transport.Backend].
 type backend struct{ *Node }
 
-// Backend returns the node's service in the form that network protocols need, with tokens and attempts. It is for
-// programs that serve it over a protocol of their own.
+// Backend returns the node's low-level API, which takes explicit fencing tokens and attempts
+// (idempotency keys). It is for programs that serve the node over their own protocol.
 func (n *Node) Backend() transport.Backend { return backend{n} }
 
 // leading returns what this node has as the leader. If another node leads, or none, it returns the error for the

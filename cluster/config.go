@@ -17,11 +17,11 @@ import (
 	"github.com/semanode/sema/internal/host"
 )
 
-// The defaults of [Config].
+// Default values for [Config].
 const (
 	// ElectionTimeout is the default of [Config.ElectionTimeout].
 	ElectionTimeout = 750 * time.Millisecond
-	// DefaultElectionTimeout is the default of an earlier version.
+	// DefaultElectionTimeout was the default in an earlier version.
 	//
 	// Deprecated: use [ElectionTimeout].
 	DefaultElectionTimeout   = 400 * time.Millisecond
@@ -35,132 +35,139 @@ const (
 	DefaultMaxConns          = 10_000
 )
 
-// Peer is one founding member of a cluster.
+// Peer is an initial member of a cluster.
 type Peer struct {
 	ID   string
-	Addr string // host:port at which other nodes reach its raft port
+	Addr string // host:port at which other nodes reach this member's Raft port
 }
 
-// Config says what node to open. ID, DataDir and, on the first start, Peers are
-// required; the zero value of everything else is a good default.
+// Config configures a node. ID, DataDir, RaftAddr and, on the first start, Peers or Join are
+// required. All other fields have usable zero values.
 type Config struct {
-	// ID is the node's name in the cluster, which can never be changed: 1 to 64 of a-z A-Z 0-9 . _ -
+	// ID is the node's permanent name in the cluster: 1 to 64 characters from a-z A-Z 0-9 . _ -
 	ID string
-	// DataDir has the node's log, votes and snapshots. It is created if it does not exist. A directory belongs to one
-	// node of one cluster. Open refuses one that belongs to another node, or is open in another process.
+	// DataDir stores the node's log, votes and snapshots. It is created if necessary. A directory
+	// belongs to one node of one cluster: Open rejects a directory that belongs to another node or
+	// is in use by another process.
 	DataDir string
-	// RaftAddr is the host:port to listen on for other nodes. Port 0 means any free port, which is only useful if no
-	// other node has to know it in advance.
+	// RaftAddr is the host:port to listen on for other nodes. Port 0 selects a free port, which is
+	// useful only if no other node needs the address in advance.
 	RaftAddr string
-	// GRPCAddr is the host:port to listen on for clients. Empty: the node
-	// serves this process only.
+	// GRPCAddr is the host:port to listen on for clients. If empty, the node serves only this
+	// process.
 	GRPCAddr string
-	// GRPCAdvertise is the host:port at which clients reach GRPCAddr. Clients that ask for the leader are told this
-	// address. If empty, it is GRPCAddr if that has a host name and there is no TLS, and otherwise the address on which
-	// the node listens, unless that stands for all addresses.
+	// GRPCAdvertise is the host:port at which clients reach GRPCAddr. Clients receive this address
+	// when they look up the leader. If empty, it is GRPCAddr if that has a host name and TLS is
+	// off. Otherwise it is the bound address, unless that is a wildcard address.
 	GRPCAdvertise string
-	// Page serves a page that shows the cluster to browsers, at http://GRPCAddr/ or, with TLS, https://GRPCAddr/.
+	// Page enables the web UI at http://GRPCAddr/, or https://GRPCAddr/ with TLS.
 	Page bool
-	// Peers are the founding members, including this node. Every node must have the same list. They may be started in
-	// any order. On later starts the members are known from the disk, so the list may be left out. If it is given, it
-	// must still be the founding one.
+	// Peers lists the initial members, including this node. Every node must use the same list, and
+	// the nodes may start in any order. On later starts the membership is read from disk, so Peers
+	// may be omitted. If it is set, it must still be the initial list.
 	Peers []Peer
-	// Join, instead of Peers, makes a new node a member of an existing cluster. It has raft addresses of some
-	// members, of which one has to answer. It is ignored on later starts.
+	// Join lists Raft addresses of members of an existing cluster that a new node should join. At
+	// least one of them must be reachable. Join is ignored after the first start.
 	//
-	// With Peers as well, all nodes of a cluster can have the same of both, also those that come later. A new node then
-	// founds the cluster if it is one of Peers. It joins if it is not, or if the cluster exists already, because its disk
-	// must be lost then. For that its old membership has to be removed, and the node waits until it is.
-	// A node that founds alone cannot have both, because it would found a second cluster if its disk were lost and
-	// nobody answered.
+	// Setting both Peers and Join lets all nodes, including those added later, share one
+	// configuration. A new node that is in Peers then bootstraps the cluster, and any other node
+	// joins it. If a new node is in Peers but the cluster already exists, the node must have lost
+	// its disk: it waits until its old membership is removed and then joins. A single-node cluster
+	// cannot set both, because after losing its disk the node would bootstrap a second cluster if
+	// no other node responded.
 	Join []string
-	// RaftAdvertise is the host:port at which other nodes reach RaftAddr, if that is
-	// neither what Peers says of this node nor RaftAddr as bound. A node that comes
-	// back with another one tells the cluster.
+	// RaftAdvertise is the host:port at which other nodes reach RaftAddr. Set it if that is neither
+	// this node's address in Peers nor the bound address. A node that restarts with a different
+	// address announces it to the cluster.
 	RaftAdvertise string
-	// ClusterName distinguishes clusters that were founded with the same list of peers. It is optional, must be the
-	// same on every node, and can never be changed.
+	// ClusterName distinguishes clusters that were bootstrapped with the same Peers. It is
+	// optional, must be the same on every node, and cannot be changed later.
 	ClusterName string
 
-	// TLS, if set, is used with clients at GRPCAddr.
+	// TLS, if set, secures client connections at GRPCAddr.
 	TLS *tls.Config `json:"-"`
-	// PeerTLS, if set, is used between nodes: each checks the other's certificate. The function
-	// is called before every handshake, so that renewed certificates are used; of what it returns,
-	// Certificates and RootCAs count. Each node's certificate needs the name
-	// [transport.NodeName], see [transport.CheckNode]. Set it on all nodes or on none.
+	// PeerTLS, if set, enables mutual TLS between nodes. It is called before every handshake, so it
+	// can return renewed certificates. The node uses the Certificates and RootCAs of the result.
+	// Each node's certificate must include the name [transport.NodeName]; see
+	// [transport.CheckNode]. Set PeerTLS on all nodes or on none.
 	PeerTLS func() *tls.Config `json:"-"`
-	// Insecure allows the node to listen on addresses that other machines can reach, without TLS. Then everybody who
-	// reaches the port may do everything.
+	// Insecure allows the node to listen on non-loopback addresses without TLS. Anyone who can
+	// reach such a port has full access.
 	Insecure bool
-	// MaxConns bounds the connections at GRPCAddr, not counting up to 1,024 whose handshake
-	// is not complete. 10,000 if zero.
+	// MaxConns limits the connections at GRPCAddr, not counting up to 1,024 that have not completed
+	// their handshake. The default is 10,000.
 	MaxConns int
-	// MaxMemory is how many bytes of memory this process may use for the node. The node with the least memory limits
-	// how much the cluster can hold. Zero: the lowest of GOMEMLIMIT, the limit of the control group and the machine's
-	// memory. Several nodes in one process would each count on all of that.
+	// MaxMemory is the number of bytes that this process may use for the node. The node with the
+	// least memory determines the cluster's capacity. The default is the lowest of GOMEMLIMIT, the
+	// control group's limit and the machine's memory. Set it when several nodes share a process,
+	// because each would otherwise assume that it has the full amount.
 	MaxMemory uint64
-	// AccessFile says who may do what at GRPCAddr, see package access. It is read again
-	// when it changes. Empty: everybody may do everything.
+	// AccessFile is the path of the file that defines permissions at GRPCAddr; see package access.
+	// The node reloads it when it changes. If empty, all clients have full access.
 	AccessFile string
-	// InsecureTokens accepts bearer tokens from other machines without TLS, where others can
-	// read them on the way. Insecure does not imply it.
+	// InsecureTokens accepts bearer tokens from other machines without TLS, which exposes them to
+	// anyone on the network path. Insecure does not imply it.
 	InsecureTokens bool
 
-	// Logger gets the node's log and, under "raft", that of the consensus library. Nil: nothing is logged. The node
-	// never waits for the logger: one goroutine calls it, and if it is too slow, lines are lost and counted.
+	// Logger receives the node's log and, under the name "raft", the Raft library's log. If nil,
+	// nothing is logged. The node never blocks on the logger: a single goroutine calls it, and
+	// lines are dropped and counted if it is too slow.
 	Logger hclog.Logger
-	// AuditLogger gets the audit log: changes of members and, with an AccessFile, forced releases and
-	// denials. Nil: it goes to Logger, under "audit", and is complete only if Logger's level lets Info pass.
+	// AuditLogger receives the audit log: membership changes and, with an AccessFile, forced
+	// releases and denials. If nil, the audit log goes to Logger under the name "audit", and is
+	// complete only if Logger's level includes Info.
 	AuditLogger hclog.Logger
-	// Metrics, if set, gets the node's metrics, which docs/metrics.md lists, until the
-	// node has ended. A registry is for one node: several in a process need one each, or
-	// one that is wrapped with a label. Nil: nothing is counted.
+	// Metrics, if set, is where the node registers its metrics until it stops. They are listed in
+	// docs/metrics.md. Each node in a process needs its own registry, or one wrapped with a
+	// distinguishing label. If nil, no metrics are collected.
 	Metrics prometheus.Registerer `json:"-"`
-	// Version is the program's version in the metric sema_build_info. Empty: that of this module.
+	// Version is the version reported in the metric sema_build_info. The default is this module's
+	// version.
 	Version string
-	// TracerProvider, if set, traces the calls whose callers trace them, on their way
-	// through this node and its log. Nil: nothing is traced, and that costs nothing.
+	// TracerProvider, if set, records spans in this node and its log for requests that the caller
+	// traces. If nil, tracing is off and has no overhead.
 	TracerProvider trace.TracerProvider `json:"-"`
 
-	// LogStore is the log store of DataDir: [WAL] or [BoltDB]. If empty, an existing directory keeps the one that it
-	// has, and a new one gets [DefaultLogStore]. If it differs from what the directory has, Open returns an error:
-	// [ConvertLog] moves the log.
+	// LogStore selects the log store in DataDir: [WAL] or [BoltDB]. If empty, an existing directory
+	// keeps its store and a new one uses [DefaultLogStore]. Open returns an error if the directory
+	// uses a different store; use [ConvertLog] to convert it.
 	LogStore LogStore
-	// LogSegmentSize is how many bytes fill a file of the log in a [WAL]. 16 MiB if
-	// zero; at least 64 KiB and at most 1 GiB.
+	// LogSegmentSize is the size in bytes of a [WAL] segment file, from 64 KiB to 1 GiB. The
+	// default is 16 MiB.
 	LogSegmentSize uint32
 
-	// ElectionTimeout is how long a leader may be silent before its followers elect another. A leader whose process
-	// has died is usually replaced sooner. Set it to at least ten times the 99th percentile of an fsync. 750 ms if
-	// zero.
+	// ElectionTimeout is how long followers wait without hearing from the leader before they elect
+	// another. A leader whose process has died is usually replaced sooner. Set it to at least ten
+	// times the 99th percentile of fsync latency. The default is 750 ms.
 	ElectionTimeout time.Duration
-	// WatchdogTimeout is how long one disk operation may take before the node
-	// ends itself, so that another can lead. 10 s if zero.
+	// WatchdogTimeout is how long a disk operation may take before the node shuts down so that
+	// another node can lead. The default is 10 s.
 	WatchdogTimeout time.Duration
-	// OverdueRetention is how long after its deadline a hold that nobody asks
-	// for is kept, so that the next acquirer learns how it ended. 24 h if zero.
+	// OverdueRetention is how long an expired lock is kept if no client tries to acquire it. Within
+	// this period, the next acquirer learns that the previous holder's lock expired. The default is
+	// 24 h.
 	OverdueRetention time.Duration
-	// WaiterLinger is how long a client whose connection was lost keeps its place
-	// in line. 5 s if zero.
+	// WaiterLinger is how long a waiter keeps its queue position after its connection is lost. The
+	// default is 5 s.
 	WaiterLinger time.Duration
-	// WaiterGrace is how long after an election clients in line keep their places
-	// without having called the new leader. It should be more than clients need to
-	// notice that a node hangs: those of this module need up to 5 s. 10 s if zero.
+	// WaiterGrace is how long waiters keep their queue positions after an election without
+	// contacting the new leader. It should exceed the time that clients need to detect an
+	// unresponsive node, which is up to 5 s for this module's client. The default is 10 s.
 	WaiterGrace time.Duration
-	// SnapshotInterval is how often the node checks whether there are SnapshotThreshold new log entries since the
-	// last snapshot, and then takes one. 30 s and 16,384 if zero.
+	// SnapshotInterval is how often the node checks whether to take a snapshot. It takes one if the
+	// log has grown by SnapshotThreshold entries since the last. The defaults are 30 s and 16,384.
 	SnapshotInterval  time.Duration
 	SnapshotThreshold uint64
-	// TrailingLogs is how many entries stay in the log after a snapshot, for
-	// followers that are a little behind. 10,240 if zero.
+	// TrailingLogs is the number of log entries kept after a snapshot for followers that lag
+	// slightly. The default is 10,240.
 	TrailingLogs uint64
 
-	// Host is for package testcluster, which simulates the network, disk and clocks of its nodes. Leave it zero to
-	// use those of the operating system.
+	// Host lets package testcluster simulate a node's network, disk and clocks. Leave it zero to
+	// use the operating system's.
 	Host host.Host `json:"-"`
 }
 
-// Validate checks the configuration. It returns all faults, joined. Each is a [sema.InvalidError].
+// Validate checks the configuration and returns all errors, joined. Each is a [sema.InvalidError].
 func (c Config) Validate() error {
 	errs := []error{
 		member.ValidateID("id", c.ID),
@@ -235,7 +242,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// ParsePeers reads a list such as "n1=10.0.0.1:7373,n2=10.0.0.2:7373".
+// ParsePeers parses a list such as "n1=10.0.0.1:7373,n2=10.0.0.2:7373".
 func ParsePeers(list string) ([]Peer, error) {
 	members, err := member.ParsePeers(list)
 	var peers []Peer

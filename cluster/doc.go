@@ -1,6 +1,7 @@
-// Package cluster runs one node of a Sema cluster inside this process: Raft, the state machine, the proposer, cluster
-// time and expiry. The binary semanode adds flags, signals and output. A Go program may embed the package
-// instead: it has no globals, the logger is passed in, and several nodes can live in one process.
+// Package cluster runs a Sema node in the current process: Raft, the state machine, the proposer,
+// cluster time and lock expiry. The semanode command adds flags, signal handling and output. Go
+// programs can embed a node instead. The package has no global state and takes its logger from
+// [Config], so one process can run several nodes.
 //
 //	node, err := cluster.Open(ctx, cluster.Config{
 //		ID:       "n1",
@@ -14,64 +15,74 @@
 //	}
 //	defer node.Close()
 //
-// The caller's duties: give every node its own directory on a disk that keeps what it has synced, watch [Node.Done],
-// and Close. A node ends by itself when its disk fails or stalls, so that another can lead. [Node.Err] tells why.
+// Non-loopback addresses such as these also require [Config.TLS] and [Config.PeerTLS], or
+// [Config.Insecure].
 //
-// # How a command travels
+// The caller must give each node its own directory on a disk that honors fsync, monitor
+// [Node.Done], and call [Node.Close]. A node shuts down when its disk fails or stalls, so that
+// another node can lead. [Node.Err] then returns the cause.
 //
-// A call on the leader becomes a command in a bounded queue. The proposer takes everything that waits there, stamps
-// it with cluster time and the term, and proposes it as one log entry. Commands that come while an entry is being
-// committed go into the next one. Small entries follow each other at once. After a large one the proposer waits for
-// its answer, and then a moment longer if the callers are expected to call again. Once a majority has the entry on
-// disk, the state machine decides each command, and the callers get the answers. Only one answer may be given from
-// memory, without an entry: the refusal "somebody else holds it".
+// # Request path
 //
-// A call that waits in line is such a command, too. It is answered when a later command grants it the hold. The line
-// itself is in the log. Only the leader knows which of the callers in line are still connected.
+// On the leader, a request becomes a command in a bounded queue. The proposer drains the queue,
+// stamps the batch with the cluster time and Raft term, and proposes it as one log entry. Commands
+// that arrive while an entry is being committed go into the next one. Small entries are proposed
+// back to back. After a large entry the proposer waits for the result, and briefly longer if it
+// expects the same callers to send more requests. Once a majority has the entry on disk, the state
+// machine applies each command and the callers receive their responses. The only response that the
+// leader may serve from memory, without a log entry, is that another client holds the lock.
+//
+// A request that waits for a lock is also a command. It completes when a later command grants it
+// the lock. The queue of waiters is replicated, but only the leader tracks which waiters are still
+// connected.
 //
 // # Goroutines
 //
-// Beside those of package consensus, gRPC and the log, a node has these. [Node.Close] waits for all.
+// A node runs the following goroutines, in addition to those of package consensus, gRPC and the
+// logger. [Node.Close] waits for all of them.
 //
-//	serve          answers clients, peers and new nodes     one for each server; until it is stopped
-//	joinCluster    becomes a member, asks if it still is    asks the others; ticks
-//	lead           begins and ends leading                  fed by raft's LeaderCh
-//	watchLeader    who leads, for health and for waiters    fed by raft's observer
-//	askLeader      where clients reach it, what it knows    fed by watchLeader; ticks
-//	watchMachine   ends the node if the state machine fails fed by fsm.Machine.Failed
-//	watchSpace     whether the disk has room                ticks
-//	freeDiskSpace  a snapshot, if the disk gets full        one at a time, begun by watchSpace
-//	watchPeers     logs which nodes no longer answer        fed by raft's observer
-//	watchLogSize   how large the log is; with metrics only  ticks
-//	access.Control reads the access file again              ticks; ends after the servers
-//	supervise      shuts the node down                      fed by Close, Kill and faults
-//	nodeconn.Conn  whether a node that was asked lives      one for each; ticks while an answer is due
+//	serve          serves clients, peers and new nodes       one per server, until stopped
+//	joinCluster    joins, then monitors its membership       polls other nodes
+//	lead           starts and stops leader duties            raft's LeaderCh
+//	watchLeader    tracks the leader for health and waiters  raft's observer
+//	askLeader      fetches the leader's address and status   watchLeader; periodic
+//	watchMachine   stops the node if the FSM fails           fsm.Machine.Failed
+//	watchSpace     checks free disk space                    periodic
+//	freeDiskSpace  takes a snapshot when space is low        one at a time, from watchSpace
+//	watchPeers     logs unreachable nodes                    raft's observer
+//	watchLogSize   measures the log, if metrics are on       periodic
+//	access.Control reloads the access file                   periodic; stops after the servers
+//	supervise      shuts the node down                       Close, Kill and fatal errors
+//	nodeconn.Conn  probes a node with pending requests       one per node; periodic
 //
-// and while it leads:
+// A leader also runs these:
 //
-//	serveTerm           one term as leader                       ends with leadership
-//	awaitRaft           whether raft can still answer            ends when all entries are answered
-//	leaveWhenDiskIsSlow hands over if its disk is the slowest    ticks
-//	propose             the proposer                             fed by the queue
-//	answerEntry         answers entries, in order                fed by the proposer
-//	watchDeadlines      ends holds that are overdue              ticks, and the next deadline
-//	watchLines          who in line is gone, who stands where    ticks
-//	promote             gives members that have caught up a vote ticks
-//	watchUpgrade        which log entries all members know       ticks until they know all of this build
-//	watchReachability   whether others can connect to this node  ticks
-//	watchRoom           how much the members have room for       ticks
-//	watchUsers          who takes most of the state, if large    ticks
-//	countOverdue        overdue holds; with metrics only         ticks
+//	serveTerm           runs one term as leader                    until leadership ends
+//	awaitRaft           detects that raft has stopped              until all entries complete
+//	leaveWhenDiskIsSlow transfers leadership if its disk lags      periodic
+//	propose             batches commands into entries              the proposal queue
+//	answerEntry         delivers results in log order              the proposer
+//	watchDeadlines      reclaims expired locks                     periodic, and at deadlines
+//	watchLines          drops absent waiters, reports positions    periodic
+//	promote             promotes caught-up members to voters       periodic
+//	watchUpgrade        raises the feature level                   until it is this build's
+//	watchReachability   checks that peers can connect to it        periodic
+//	watchRoom           tracks the members' capacity               periodic
+//	watchUsers          finds the largest client of a large state  periodic
+//	countOverdue        counts expired locks, if metrics are on    periodic
 //
-// # Costs
+// # Performance
 //
 // With n semaphores held:
 //
-//   - A command costs O(log n) and a share of one log entry: an fsync on each node, of which a majority is waited
-//     for. To hand a lock over costs the same however long the line is.
-//   - A refusal from memory costs O(1), and no entry.
-//   - A new leader makes a heap of all deadlines, in O(n), while it serves already. It takes about 100 bytes a hold,
-//     on the leader only.
-//   - A call that waits takes some 16 kB, a stream's memory, at the leader and at the node that passed it on.
-//   - To tell callers their places costs a walk through the line, once a second, if somebody asked.
+//   - A command costs O(log n) plus its share of one log entry. An entry takes one fsync on each
+//     node, and the leader waits for a majority. The cost of handing a lock to the next waiter does
+//     not depend on the queue's length.
+//   - Reporting a busy lock from memory costs O(1) and needs no log entry.
+//   - A new leader builds a heap of all deadlines in O(n) while it is already serving. The heap
+//     takes about 100 bytes per lock, on the leader only.
+//   - A waiting request takes about 4 kB at the leader, and about 17 kB at a follower that forwards
+//     it.
+//   - Reporting queue positions takes one pass over the queue per second, and only if a waiter
+//     requested them.
 package cluster

@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/cluster"
 )
 
-// This node forms a cluster by itself. To form a cluster of three, start one node on each of three machines, all with
+// This example runs a single-node cluster. For three nodes, start one on each of three machines, all with
 // the same list of peers.
 func ExampleOpen() {
 	dir, err := os.MkdirTemp("", "sema")
@@ -34,7 +34,7 @@ func ExampleOpen() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer node.Close() // first hands leadership over, if there are other nodes
+	defer node.Close() // transfers leadership first, if there are other nodes
 	if err := node.WaitLeader(ctx); err != nil {
 		log.Fatal(err)
 	}
@@ -54,8 +54,8 @@ func ExampleOpen() {
 	// OWNED_BY_SOMEONE_ELSE host-7
 }
 
-// The client of a node in this process has locks, waits in line and keeps holds alive, like one over the network. It
-// also works on a node that does not lead.
+// An in-process client acquires, waits for and renews locks like a network client. It
+// also works on a follower.
 func ExampleNode_Client() {
 	dir, err := os.MkdirTemp("", "sema")
 	if err != nil {
@@ -81,9 +81,9 @@ func ExampleNode_Client() {
 		log.Fatal(err)
 	}
 	_, err = c.TryLock(ctx, "nightly-report", client.LockOptions{Owner: "host-8"})
-	fmt.Println("token", lock.Token(), "and the other:", errors.Is(err, sema.ErrHeld))
+	fmt.Println("token", lock.Token(), "second acquire rejected:", errors.Is(err, sema.ErrHeld))
 	fmt.Println(lock.Unlock(ctx))
 	// Output:
-	// token 1 and the other: true
+	// token 1 second acquire rejected: true
 	// <nil>
 }

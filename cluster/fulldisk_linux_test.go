@@ -129,7 +129,7 @@ func TestDisksFillUp(t *testing.T) {
 		_, err := c.Acquire(ctx, "new", "owner", time.Hour)
 		return err
 	})
-	if said := h.logs.String(); strings.Contains(said, "ending") || !strings.Contains(said, "disk is nearly full") || t.Failed() {
+	if said := h.logs.String(); strings.Contains(said, "fatal error, shutting down") || !strings.Contains(said, "disk is nearly full") || t.Failed() {
 		t.Errorf("the nodes said:\n%s", said)
 	}
 }

@@ -22,9 +22,10 @@ type check struct {
 	note  string // something else that is worth knowing, or empty
 }
 
-// Unready returns the reasons why the node should not be sent calls at this moment, in words, or nothing if it
-// should. Such reasons are: it knows no leader, it is too far behind, its disk stalls, or it is ending. After a start
-// it counts as behind until it has applied everything that was committed by then. Unready does not wait for anything.
+// Unready returns human-readable reasons why the node should not receive requests now, or none if
+// it is ready. A node is not ready if it has no leader, lags too far behind, has a stalled disk or
+// is shutting down. After a start, it lags until it has applied every entry that was committed at
+// that time. Unready does not block.
 func (n *Node) Unready() []string { return failures(n.readiness()) }
 
 func (n *Node) readiness() []check {
@@ -102,16 +103,18 @@ func (n *Node) sinceContact() time.Duration {
 	return time.Since(last)
 }
 
-// HealthHandler returns a handler for /livez and /readyz. They answer 200, or 503 with one line for each problem.
-// With "?verbose" they list all checks.
+// HealthHandler returns a handler for /livez and /readyz. Both respond with 200, or with 503 and
+// one line per problem. With "?verbose" they list all checks.
 //
-// /livez fails if the node has to be started again, because it has met a fault and is ending, or has ended. /readyz
-// fails as [Node.Unready] says. The handler also works after the node has ended.
+// /livez fails if the node must be restarted, because it is shutting down after a fatal error or
+// has stopped. /readyz fails if [Node.Unready] returns any reason. The handler keeps working after
+// the node has stopped.
 func (n *Node) HealthHandler() http.Handler { return healthHandler(func() *Node { return n }) }
 
-// NewHTTPHandler returns a handler for /livez, /readyz and, from gatherer, /metrics. node
-// returns nil until the node is open, which may take a while: until then it is alive
-// and not ready. It may be called by any goroutine.
+// NewHTTPHandler returns a handler for /livez, /readyz and /metrics, which it serves from gatherer.
+// The node function should return nil while the node is still opening, which can take a while; the
+// handler then reports the node as live but not ready. The function must be safe for concurrent
+// use.
 func NewHTTPHandler(node func() *Node, gatherer prometheus.Gatherer) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", healthHandler(node))

@@ -43,11 +43,12 @@ const (
 	identifyTimeout = time.Second
 )
 
-// ErrRemoved is why a node ends that was removed from its cluster.
+// ErrRemoved is returned by [Node.Err] when the node stopped because it was removed from its
+// cluster.
 var ErrRemoved = fmt.Errorf("%w: this node was removed from the cluster; to rejoin, start it with an empty data directory and --join", sema.ErrMembership)
 
-// ErrFoundedAgain is why a node ends that has founded a cluster of its own, and is a member
-// of another one.
+// ErrFoundedAgain is returned by [Node.Err] when the node stopped because it bootstrapped its own
+// cluster while another cluster lists it as a member.
 var ErrFoundedAgain = fmt.Errorf("%w: another cluster lists this node as a member, but this node bootstrapped its own single-node cluster. If its disk was lost, remove it from the other cluster (semanode remove), empty its data directory, and start it with --join and without --peers. Otherwise the other cluster is dialing the address of a former member: keep the data directory and give this node another address (--raft-addr)", sema.ErrMembership)
 
 // claimedByOtherCluster is called when a node of another cluster has this one for a member. If this node is alone in
@@ -263,7 +264,7 @@ func (n *Node) askToBeAdded(ctx context.Context) error {
 	if err := n.becomeMember(r); err != nil {
 		return err
 	}
-	n.log.Info("joined", "cluster", n.clusterID(), "as", r.ServerID(), "index", index)
+	n.log.Info("joined the cluster", "cluster", n.clusterID(), "as", r.ServerID(), "index", index)
 	return nil
 }
 

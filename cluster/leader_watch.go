@@ -163,7 +163,7 @@ func (n *Node) askOnce(ctx context.Context, raftAddr string) time.Duration {
 	return commitProgressPeriod
 }
 
-// WaitReady waits until the node is ready, see [Node.Unready].
+// WaitReady blocks until the node is ready; see [Node.Unready].
 func (n *Node) WaitReady(ctx context.Context) error {
 	look := time.NewTicker(readyPollPeriod)
 	defer look.Stop()
@@ -179,7 +179,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 	return nil
 }
 
-// WaitLeader waits until this node knows a leader.
+// WaitLeader blocks until the node has a leader.
 func (n *Node) WaitLeader(ctx context.Context) error {
 	for {
 		leader, changed := n.watcher.get()

@@ -47,22 +47,23 @@ func (c Config) validateListen() error {
 	return errors.Join(errs...)
 }
 
-// Opening is a port that a valid configuration leaves open to others, perhaps by mistake.
+// Opening describes a port that a valid configuration leaves unprotected, possibly by mistake.
 type Opening struct {
-	Field string // the setting of the port, such as raft-addr
-	Addr  string // where it listens
-	What  string // who can do what there
-	Mend  string // what to set
+	Field string // the port's setting, such as raft-addr
+	Addr  string // the listen address
+	What  string // the risk: who can do what on this port
+	Mend  string // the settings that fix it
 }
 
-// String describes the opening in a sentence.
+// String describes the risk and its fix in one sentence.
 func (l Opening) String() string {
 	return fmt.Sprintf("%s %s: %s; to fix this, set %s", l.Field, l.Addr, l.What, l.Mend)
 }
 
-// Openings returns what the configuration leaves open. The node logs each as a warning when it starts. A port on
-// loopback is open to everybody on this machine. That only counts if the node's other port checks its callers, who
-// could then go around the check.
+// Openings returns the ports that the configuration leaves unprotected. The node logs a warning for
+// each at startup. A loopback port is open to every local process, but is reported only if the
+// node's other port authenticates its callers, because a local process could then bypass that
+// check.
 func (c Config) Openings() (all []Opening) {
 	if c.Host.Network != nil {
 		return nil

@@ -29,9 +29,9 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Node is one running member of a cluster. It implements [sema.Service]: on the
-// leader its calls are decided by the log, elsewhere they return
-// [sema.NotLeaderError]. See the package documentation for its goroutines.
+// Node is a running member of a cluster. It implements [sema.Service]. On the leader, those methods
+// go through the Raft log; on other nodes they return a [sema.NotLeaderError]. Use [Node.Client]
+// for a client that works on any node.
 type Node struct {
 	cfg     Config
 	log     hclog.Logger
@@ -101,12 +101,12 @@ var (
 	_ sema.Forker = (*Node)(nil)
 )
 
-// Open starts a node and returns as soon as it runs. The node may not know a leader by then, see [Node.WaitLeader].
-// When ctx ends, only the opening is given up: a node that runs is not affected. After an error nothing stays behind,
-// except that a new data directory may have been claimed for the node.
+// Open starts a node and returns as soon as it is running, possibly before it has a leader; see
+// [Node.WaitLeader]. Canceling ctx aborts Open but does not affect a running node. On error, Open
+// releases all resources, although a new data directory may already have been claimed for the node.
 //
-// An error that matches [sema.ErrInvalid] is a mistake in the configuration. All others say what is wrong with the
-// address, the directory or the disk.
+// An error that matches [sema.ErrInvalid] indicates an invalid configuration. Other errors describe
+// a problem with an address, the data directory or the disk.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -348,17 +348,17 @@ func (n *Node) setServing(serving bool) {
 	}
 }
 
-// ID returns the node's id.
+// ID returns the node's ID.
 func (n *Node) ID() string { return n.cfg.ID }
 
-// RaftAddr returns the address at which the node listens for other nodes.
+// RaftAddr returns the address on which the node listens for other nodes.
 func (n *Node) RaftAddr() string { return n.mux.Addr().String() }
 
-// RaftAdvertise returns the address at which other nodes reach this one, as they are told.
+// RaftAdvertise returns the address that the node advertises to other nodes.
 func (n *Node) RaftAdvertise() string { return string(n.trans.LocalAddr()) }
 
-// GRPCAddr returns the address at which clients reach the node. It is "" if the node has no port for clients, or
-// listens on all addresses and was not told which one clients use.
+// GRPCAddr returns the address at which clients reach the node. It returns "" if the node has no
+// client port, or listens on a wildcard address without [Config.GRPCAdvertise].
 func (n *Node) GRPCAddr() string { return n.grpcAddr }
 
 // Acquire implements [sema.Service].
@@ -371,9 +371,10 @@ func (n *Node) AcquireWait(ctx context.Context, name, owner string, timeout time
 	return n.session.AcquireWait(ctx, name, owner, timeout, told)
 }
 
-// Client returns a new client of the cluster, for use in this process. It does what a client over the network does,
-// but needs neither a connection nor a port of the node. If another node leads, its calls are passed on to that one,
-// also when the leader changes. The client ends with the node. To close it earlier ends the keepalive of its locks.
+// Client returns a new in-process client of the cluster. It behaves like a network client but needs
+// no connection or client port. If another node is the leader, requests are forwarded to it,
+// including across leader changes. The client stops when the node does. Closing it earlier stops
+// the renewal of its locks.
 func (n *Node) Client() *client.Client { return client.NewLocal(n.local, n.log.Named("client")) }
 
 // Touch implements [sema.Service].
@@ -389,7 +390,7 @@ func (n *Node) Get(ctx context.Context, name string) (sema.Info, error) {
 	return n.session.Get(ctx, name)
 }
 
-// Fork implements [sema.Forker]. The service that it returns uses the same node, and has holds of its own.
+// Fork implements [sema.Forker]. The returned service uses the same node but holds its own locks.
 func (n *Node) Fork() sema.Service { return n.session.Fork() }
 
 // WithTerms implements [sema.Sharer].

@@ -14,33 +14,35 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// RestoreConfig describes the node that a backup is restored to: one founding member of a new cluster. Everything
-// except ID, DataDir and LogStore must be the same for all founding members. A node that was restored with other
-// values belongs to another cluster, and cannot talk to them.
+// RestoreConfig describes the node to restore a backup to, which is one initial member of a new
+// cluster. All fields except ID, DataDir and LogStore must be the same for every initial member. A
+// node restored with different values belongs to a different cluster and cannot communicate with
+// the others.
 type RestoreConfig struct {
-	// ID is the id of the node. It must be one of Peers.
+	// ID is the node's ID. It must be in Peers.
 	ID string
 	// DataDir must be empty or not exist.
 	DataDir string
-	// Peers are the founding members of the new cluster.
+	// Peers lists the initial members of the new cluster.
 	Peers []Peer
-	// ClusterName is the name of the new cluster. Nil: that of the old one. The nodes must be opened with the same
-	// name.
+	// ClusterName is the name of the new cluster. If nil, the old cluster's name is used. The nodes
+	// must be opened with the same name.
 	ClusterName *string
-	// LogStore as in [Config].
+	// LogStore is the same as [Config.LogStore].
 	LogStore LogStore
-	// Generation makes the tokens of the new cluster higher than all that the old one has granted since the backup.
-	// Zero stands for the lowest number that does so, [fsm.NextGeneration]. That is right for the first restore, and
-	// for a backup of the cluster that was restored last. For any other backup, older or newer, give a number that is
-	// higher than that of all earlier restores. Otherwise tokens repeat, which the backup alone cannot reveal.
+	// Generation keeps the new cluster's fencing tokens above all that the old cluster granted
+	// after the backup. Zero selects the lowest such value, [fsm.NextGeneration], which is correct
+	// for the first restore and for a backup of the most recently restored cluster. For any other
+	// backup, older or newer, set a value higher than that of every earlier restore. Otherwise
+	// tokens repeat, and Restore cannot detect this from the backup.
 	Generation uint64
-	// DropHolds leaves out all holds, and the lines for them.
+	// DropHolds omits all locks and their queues.
 	DropHolds bool
-	// DropPrefixes leaves out the holds on names that start with any of these.
+	// DropPrefixes omits the locks on names that start with any of these prefixes.
 	DropPrefixes []string
 }
 
-// Validate checks the configuration. It returns all faults, joined. Each is a [sema.InvalidError].
+// Validate checks the configuration and returns all errors, joined. Each is a [sema.InvalidError].
 func (c RestoreConfig) Validate() error {
 	errs := []error{member.ValidateID("id", c.ID)}
 	if c.DataDir == "" {
@@ -74,14 +76,16 @@ type Restored struct {
 	Founding   Founding
 	Generation uint64
 	LastToken  uint64 // all tokens of the new cluster are higher
-	Holds      int    // how many the new cluster begins with
-	Dropped    int    // how many holds of the backup were left out
+	Holds      int    // locks that the new cluster starts with
+	Dropped    int    // locks in the backup that were omitted
 }
 
-// Restore turns a backup into the data directory of one node of a new cluster. Do this for every founding member,
-// with the same file, and then open the nodes with [Open]. While it runs, nobody else can restore into the directory,
-// and no node starts in it. The whole backup is read and verified before the directory is filled. After an error
-// nothing that this call has made is left behind. If the process is killed, the next call removes what is left.
+// Restore creates the data directory of one node of a new cluster from a backup. Call it for every
+// initial member with the same file, and then start the nodes with [Open].
+//
+// Restore locks the directory against other restores and against starting nodes. It reads and
+// verifies the whole backup before it fills the directory. On error it removes everything that it
+// created. If the process is killed, the next call removes the leftovers.
 func Restore(ctx context.Context, cfg RestoreConfig, from io.Reader) (Restored, error) {
 	if err := cfg.Validate(); err != nil {
 		return Restored{}, err

@@ -34,29 +34,29 @@ const (
 	logTimeout = 500 * time.Millisecond
 )
 
-// Close ends the node: it hands leadership over, finishes the calls under way and stops everything. It returns when
-// that is done or, if a disk or anything else does not answer, after half a minute at most. It is idempotent: every
-// call returns the errors of the shutdown.
+// Close shuts the node down gracefully: it transfers leadership, completes the requests in flight
+// and stops all goroutines. If the disk or anything else hangs, Close returns after at most 30
+// seconds. It is idempotent, and every call returns the errors of the shutdown.
 func (n *Node) Close() error {
 	n.stop(byClose, nil)
 	<-n.done
 	return n.closeErr
 }
 
-// Kill ends the node at once, as if its process had died: nothing is handed
-// over, connections break, calls under way have no answer. It is for tests and
-// demonstrations. What was acknowledged is on disk.
+// Kill stops the node immediately, as if its process had crashed: leadership is not transferred,
+// connections break, and requests in flight get no response. Everything that was acknowledged is on
+// disk. Kill is for tests and demonstrations.
 func (n *Node) Kill() {
 	n.stop(byKill, nil)
 	<-n.done
 }
 
-// Done is closed when the node has ended: by Close, by Kill or by a fault.
+// Done returns a channel that is closed when the node has stopped, whether by Close, Kill or a
+// fatal error.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
-// Err returns the fault that ended the node: a disk that failed or stalled, a
-// log entry that cannot be applied. It is nil while the node runs and after
-// Close.
+// Err returns the fatal error that stopped the node, such as a failed or stalled disk or a log
+// entry that cannot be applied. It returns nil while the node is running and after a normal Close.
 func (n *Node) Err() error {
 	select {
 	case <-n.stopping:
@@ -87,7 +87,7 @@ func (n *Node) stop(how shutdownKind, cause error) {
 	}
 	n.stopOnce.Do(func() { close(n.stopping) })
 	if first { // logged only now, so that a slow logger does not delay the shutdown
-		n.log.Error("ending", "cause", cause)
+		n.log.Error("fatal error, shutting down", "cause", cause)
 	}
 }
 

@@ -21,8 +21,8 @@ import (
 // peerStatusTimeout bounds how long a status waits for a node that is gone.
 const peerStatusTimeout = time.Second
 
-// Leader returns the leader, as far as this node knows. It is zero if the node knows none, and also if this node was
-// elected just now and does not serve as the leader yet.
+// Leader returns the current leader as seen by this node. It returns the zero value if there is
+// none, or if this node has just been elected and is not serving as leader yet.
 func (n *Node) Leader() sema.Leader {
 	term := n.raft.CurrentTerm() // read before the leader: if both change in between, the watcher is woken, and calls this again
 	addr, id := n.raft.KnownLeader()
@@ -35,7 +35,7 @@ func (n *Node) Leader() sema.Leader {
 	return sema.Leader{ID: member.NodeID(id), RaftAddr: string(addr), GRPCAddr: n.clientAddrs.get(member.NodeID(id)), Term: term}
 }
 
-// IsLeader reports whether this node serves as leader.
+// IsLeader reports whether this node is serving as the leader.
 func (n *Node) IsLeader() bool { return n.leader.Load() != nil }
 
 // Status implements [transport.Backend]. It asks all other nodes at the same time, and takes as long as the slowest

@@ -1,41 +1,42 @@
-// Package fence lets a resource refuse writes of earlier holders: those whose fencing token is
-// lower than the highest one seen.
+// Package fence lets a resource reject writes from former lock holders by checking their fencing
+// tokens.
 //
-// A holder may be paused (by its garbage collector, by SIGSTOP, by the suspension of its machine),
-// or the network may delay its request. Its write may then arrive after somebody else has got the
-// semaphore, and no lock service can prevent that. The resource can: tokens ([sema.Info.Token])
-// only rise, so a lower one belongs to an earlier holder. The idea is Lampson's, as the sequencers
-// of Chubby (Mike Burrows, "The Chubby lock service for loosely-coupled distributed systems", 2006,
-// section 2.4). The name fencing token, and the case for it, are from Martin Kleppmann, "How to do
-// distributed locking" (2016).
+// A holder can be paused by garbage collection, SIGSTOP or a suspended machine, and the network can
+// delay its requests. Its write may then arrive after another client has acquired the lock. No lock
+// service can prevent this, but the resource can: fencing tokens ([sema.Info.Token]) only increase,
+// so a token lower than the highest one seen belongs to an earlier holder. The idea is Lampson's
+// and appears as sequencers in Chubby (Mike Burrows, "The Chubby lock service for loosely-coupled
+// distributed systems", 2006, section 2.4). The term fencing token and the argument for it come
+// from Martin Kleppmann, "How to do distributed locking" (2016).
 //
-// # Checked means checked with the write
+// # Check and write atomically
 //
-// It does not help to compare the token first and write later, as a newer holder may write in
-// between. The check and the write must be one step. There are two places where they can be:
+// Checking the token first and writing later is not enough, because a newer holder can write in
+// between. There are two ways to make the check and the write atomic:
 //
-//   - In the process, if one process is the only way to the resource: [Gate].
-//     It lets a higher token wait until the handlers of lower ones have returned.
-//   - In the database, if several processes write to it: [Require] reads the
-//     token from the request, and the handler takes it from [FromContext] into
-//     a guarded statement, or into its transaction with [Advance].
+//   - If all writes go through one process, use a [Gate]. It delays a request with a higher token
+//     until the handlers of lower tokens have returned.
+//   - If several processes write to one database, check the token there. [Require] parses it from
+//     the request. The handler gets it with [FromContext] and uses it in a conditional statement,
+//     or passes it to [Advance] in its transaction.
 //
-// # Several holders
+// # Concurrent holders
 //
-// Where several may hold at once, a lower token may be that of a holder in good standing. So a hold
-// brings a fence ([sema.Info.Fence]): its token, and those of the holders beside it when it was
-// granted. The resource keeps the fence of the newest writer, and refuses whoever is older and not in
-// it; see [Admit]. For an exclusive lock this is the same as above.
+// With a counting semaphore or a shared lock, a lower token may belong to a client that still holds
+// the lock. Each holder therefore has a fence ([sema.Info.Fence]): its own token and those of the
+// other holders at the time of its grant. The resource stores the newest writer's fence and rejects
+// any older holder that is not in it; see [Admit]. For an exclusive lock, the fence is just the
+// token.
 //
-// [SetFence] sends a fence, [FenceFromContext] gives it to handlers, and a [Gate] lets holders side by
-// side write side by side. For transactions there are [Postgres.AdvanceFence] and [Enter].
+// [SetFence] sends a fence, [FenceFromContext] returns it to handlers, and a [Gate] lets concurrent
+// holders write concurrently. For transactions, use [Postgres.AdvanceFence] and [Enter].
 //
-// # What it does not do
+// # Limitations
 //
-// A token only gives an order, and does not prove who sent it. Whoever may send a token may send a
-// very high one, and so lock all others out of the resource. So authenticate clients first. All
-// writers of one resource must hold the same semaphore of the same cluster, because tokens of
-// different clusters cannot be compared.
+// A token orders writers but does not authenticate them. Any client that can send a token can send
+// a very high one and lock all others out of the resource, so authenticate clients first. All
+// writers of a resource must use the same semaphore in the same cluster, because tokens from
+// different clusters are not comparable.
 //
-// docs/fencing.md has the recipes with their reasons and the usual mistakes.
+// See docs/fencing.md for recipes and common mistakes.
 package fence

@@ -9,28 +9,25 @@ import (
 )
 
 var (
-	// ErrStale means that a higher token was seen, so somebody else has held the semaphore since.
-	// Nothing was changed. The same token will never be accepted again: stop the work, and acquire
-	// the semaphore again.
+	// ErrStale means that the resource has seen a higher token, so another client has since
+	// acquired the lock. Nothing was changed. The token will never be accepted again: stop the work
+	// and acquire the lock again.
 	ErrStale = errors.New("fence: stale token: another client has since acquired the lock, acquire it again")
 	// ErrMissing means that the request has no token. Nothing was changed.
 	ErrMissing = fmt.Errorf("fence: no token: send the lock's fencing token in the %s header", Header)
 )
 
-// Status is the HTTP status code for an error of this package, the same for
-// [Require], [Gate] and handlers that meet [ErrStale] in their database:
+// Status returns the HTTP status code for an error from this package. [Require] and [Gate] use it,
+// and so should handlers that get [ErrStale] from their database.
 //
-//   - [ErrMissing]: 428 Precondition Required. RFC 6585, section 3, made it
-//     against lost updates, for servers that take conditional requests only.
-//   - [sema.ErrInvalid]: 400 Bad Request. The token or the resource's name could
-//     not be read.
-//   - [ErrStale]: 412 Precondition Failed. The condition in the request's header
-//     is false (RFC 9110, section 15.5.13). Not 409 Conflict, which invites the
-//     sender to settle the conflict and send it again: this token never will do.
-//   - everything else: 503 Service Unavailable. The highest token could not be
-//     read or kept, or the request ended before its turn came.
-//
-// It is 200 for nil.
+//   - nil: 200 OK.
+//   - [ErrMissing]: 428 Precondition Required, which RFC 6585, section 3, defines for servers that
+//     require conditional requests to prevent lost updates.
+//   - [sema.ErrInvalid]: 400 Bad Request. The token or resource name is malformed.
+//   - [ErrStale]: 412 Precondition Failed (RFC 9110, section 15.5.13). 409 Conflict would invite
+//     the client to resolve the conflict and retry, but a stale token can never succeed.
+//   - Any other error: 503 Service Unavailable. The highest token could not be read or stored, or
+//     the request ended while it was waiting.
 func Status(err error) int {
 	switch {
 	case err == nil:

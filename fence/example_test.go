@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/fence"
 )
 
-// The client sends the token of its hold with every request that writes.
+// The client sends its fencing token with every write request.
 func ExampleSetHeader() {
 	hold := sema.Info{Name: "nightly-report", Token: 42} // from Acquire or Isolate
 
@@ -28,11 +28,11 @@ func ExampleSetHeader() {
 	// Output: 42
 }
 
-// If one process does all writes, a Gate in it can check the tokens.
+// If one process performs all writes, a Gate in that process can check the tokens.
 func ExampleGate() {
 	gate := &fence.Gate{
 		Resource: func(r *http.Request) string { return "reports/" + r.PathValue("id") },
-		// so that the tokens are known after a restart
+		// Set Store to remember the highest tokens across restarts.
 	}
 	mux := http.NewServeMux()
 	mux.Handle("PUT /reports/{id}", gate.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -40,7 +40,7 @@ func ExampleGate() {
 		fmt.Println("written under token", token)
 	})))
 
-	for _, token := range []uint64{41, 42, 41} { // 41 was paused and writes again
+	for _, token := range []uint64{41, 42, 41} { // 41 was paused and writes late
 		r := httptest.NewRequest(http.MethodPut, "/reports/7", nil)
 		fence.SetHeader(r, token)
 		w := httptest.NewRecorder()
@@ -56,7 +56,7 @@ func ExampleGate() {
 }
 
 // If several processes write to one database, the middleware only reads the header, and the token
-// is checked at the write.
+// is checked as part of the write.
 func ExampleRequire() {
 	save := func(ctx context.Context, token uint64) error { // see ExampleAdvance
 		return fmt.Errorf("save report: %w", fence.ErrStale)
@@ -103,7 +103,7 @@ func (l loud) Advance(ctx context.Context, resource string, token uint64) error 
 	return err
 }
 
-// All writes of this transaction are refused if the token is stale.
+// The transaction writes nothing if the token is stale.
 func ExampleAdvance() {
 	_ = func(ctx context.Context, db *sql.DB, hold sema.Info, body string) error {
 		tx, err := db.BeginTx(ctx, nil)
@@ -124,7 +124,7 @@ func ExampleAdvance() {
 	}
 }
 
-// Holders side by side do not wait for each other's transactions.
+// Concurrent holders do not wait for each other's transactions.
 func ExampleEnter() {
 	_ = func(ctx context.Context, db *sql.DB, hold sema.Info, body string) error {
 		store := fence.Postgres{DB: db}
@@ -146,29 +146,29 @@ func ExampleEnter() {
 	}
 }
 
-// The rule, for a resource that keeps its fence in some other way.
+// Admit applies the fencing rule for a resource that stores its own fence.
 func ExampleAdmit() {
 	kept := ""
 	for _, hold := range []string{
 		"31",
-		"42,31", // came beside 31
+		"42,31", // granted while 31 held the lock
 		"31",
-		"50,42", // came after 31
+		"50,42", // granted after 31 lost the lock
 		"31",
 	} {
 		keep, err := fence.Admit(kept, hold)
 		kept = keep
-		fmt.Println(hold, "is let in:", err == nil)
+		fmt.Println(hold, "admitted:", err == nil)
 	}
 	// Output:
-	// 31 is let in: true
-	// 42,31 is let in: true
-	// 31 is let in: true
-	// 50,42 is let in: true
-	// 31 is let in: false
+	// 31 admitted: true
+	// 42,31 admitted: true
+	// 31 admitted: true
+	// 50,42 admitted: true
+	// 31 admitted: false
 }
 
-// A gate that knows the highest tokens after a restart.
+// This gate remembers the highest tokens across restarts.
 func ExamplePostgres() {
 	_ = func(ctx context.Context, db *sql.DB) (*fence.Gate, error) {
 		if _, err := db.ExecContext(ctx, fence.Schema); err != nil {

@@ -8,40 +8,41 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Gate guards resources that only one process writes to. It is an HTTP middleware, see [Gate.Wrap],
-// that makes the check and the write one step: from the check of a request until its handler has
-// returned, it admits nobody to the same resource who got the semaphore after that hold had ended.
+// Gate is HTTP middleware that fences resources to which only one process writes; see [Gate.Wrap].
+// It makes the check and the write atomic: from the time it admits a request until the handler
+// returns, it admits no request to the same resource from a client that acquired the lock after the
+// first one lost it.
 //
-//   - A token lower than the highest seen is refused, with 412. Where several hold, [Admit] says who
-//     is refused.
-//   - Requests with equal tokens belong to one holder and run side by side, and so do those of holders
-//     side by side.
-//   - When a higher token arrives, requests of past holders are refused at once. The new request
-//     waits until the handlers of those already admitted have returned. The gate cancels their
-//     contexts with cause [ErrStale] and makes reading their bodies fail. That also ends a Read that
-//     is blocked, if the ResponseWriter can set a read deadline (those of net/http can, but not that
-//     of http.TimeoutHandler). So a client that stops in the middle of an upload does not keep
-//     others out. A client that does not read its answer can: set http.Server.WriteTimeout.
+//   - A token lower than the highest seen is rejected with 412. For concurrent holders, the rule is
+//     that of [Admit].
+//   - Requests with equal tokens come from one holder and run concurrently, as do requests from
+//     concurrent holders.
+//   - When a higher token arrives, the gate immediately rejects further requests from former
+//     holders. The new request waits until the handlers already admitted have returned. The gate
+//     cancels their contexts with the cause [ErrStale] and makes reads of their request bodies
+//     fail. This also interrupts a blocked Read if the ResponseWriter supports read deadlines
+//     (those of net/http do, that of http.TimeoutHandler does not), so a stalled upload cannot
+//     block other clients. A client that does not read its response still can, so set
+//     http.Server.WriteTimeout.
 //
-// The zero value is ready to use, its methods may be called from many
-// goroutines, and it must not be copied. All handlers that write to a resource
-// belong behind the same Gate.
+// The zero value is ready to use. A Gate is safe for concurrent use and must not be copied. All
+// handlers that write to a resource must be behind the same Gate.
 //
-// If several processes write to one resource, a Gate in each is not enough, not even with a common
-// [Store], as one process would check while another writes. Use [Require], and check in the
-// database.
+// If several processes write to one resource, a Gate in each is not enough, even with a shared
+// [Store], because one process can check while another writes. Use [Require] and check the token in
+// the database.
 //
-// It needs memory for each request that is served or waits, plus what the Store keeps.
+// A Gate uses memory for each running or waiting request, in addition to what the Store uses.
 type Gate struct {
 	// Resource returns the name of the resource that a request writes to: 1 to 512 bytes of UTF-8
-	// without control characters, as for a semaphore. The name of the semaphore is the natural
-	// choice. A resource must have only one name, so beware of different paths that lead to the
-	// same place. Clients must not be able to choose the name freely. If Resource is nil,
-	// everything behind the gate is one resource, named "all".
+	// without control characters. The lock's name is a natural choice. A resource must have exactly
+	// one name, so beware of different paths that refer to the same resource. Clients must not be
+	// able to choose arbitrary names. If Resource is nil, everything behind the gate is a single
+	// resource named "all".
 	Resource func(*http.Request) string
-	// Store keeps the highest token of each resource. If it is nil, the gate uses a [Memory] of its
-	// own: after a restart, it accepts the first token of each resource, however old. Where several
-	// may hold at once, it has to be a [FenceStore], as [Memory] and [Postgres] are.
+	// Store holds the highest token of each resource. If nil, the gate uses its own [Memory], and
+	// after a restart accepts the first token for each resource, however old. To support concurrent
+	// holders, the store must be a [FenceStore], as [Memory] and [Postgres] are.
 	Store Store
 
 	own Memory
@@ -50,16 +51,17 @@ type Gate struct {
 	resources map[string]*resourceState // only those with requests
 }
 
-// Wrap returns a handler that passes requests on to next while their token is the
-// highest of their resource. next finds the token with [FromContext], and must
-// have written, or never write, by the time it returns. http.TimeoutHandler belongs neither
-// inside the gate, because it returns before its handler does, nor around it, where it keeps
-// the gate from cutting off an upload that has stopped: give the request a context with a
-// timeout instead.
+// Wrap returns a handler that calls next for requests whose token is the highest for their
+// resource. next can get the token with [FromContext], and must not write to the resource after it
+// returns.
 //
-// Requests without a good token are answered as by [Require]. 412 is the answer to
-// a stale token, 503 if the Store failed or the request's context ended before its
-// turn came; see [Status]. next has not run then. A panic of next passes through.
+// Do not combine the gate with http.TimeoutHandler. Inside the gate, it returns before its handler
+// does. Outside the gate, it prevents the gate from interrupting a stalled upload. Give the request
+// a context with a timeout instead.
+//
+// A missing or malformed token is rejected as by [Require]. A stale token gets 412. If the Store
+// fails or the request's context ends while it is waiting, the response is 503; see [Status]. In
+// all these cases next is not called. A panic in next propagates.
 func (g *Gate) Wrap(next http.Handler) http.Handler {
 	return Require(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := g.serve(w, r, next); err != nil {

@@ -7,32 +7,33 @@ import (
 	"strconv"
 )
 
-// Header carries the fence of the sender's hold, once. For an exclusive lock that is its token:
-// decimal digits, from 1 to 18446744073709551615, without sign, spaces or leading zeros. For a hold
-// that has others beside it, it is such a number for each, in descending order and with commas
-// between them. Servers of versions that know only tokens refuse that with 400.
+// Header is the HTTP header that carries the sender's fence. It must appear only once. For an
+// exclusive lock, the value is the fencing token: a decimal number from 1 to 18446744073709551615
+// without a sign, spaces or leading zeros. With concurrent holders, it is a comma-separated list of
+// such numbers in descending order. Servers of versions that support only single tokens reject a
+// list with 400.
 const Header = "Sema-Token"
 
-// SetHeader puts the token of an exclusive lock, [sema.Info.Token], on a request,
-// in place of one that is there. Zero means that there is no hold; the server
-// refuses it.
+// SetHeader sets [Header] to the fencing token of an exclusive lock, [sema.Info.Token], replacing
+// any existing value. Zero means that no lock is held, and the server rejects it.
 //
-// If others may hold at the same time, use [SetFence]: the server takes a token alone for that of an
-// exclusive lock, and refuses the others.
+// If the lock can have concurrent holders, use [SetFence]. The server treats a single token as an
+// exclusive lock and would reject the other holders.
 func SetHeader(r *http.Request, token uint64) {
 	r.Header.Set(Header, strconv.FormatUint(token, 10))
 }
 
-// SetFence puts the fence of the sender's hold, [sema.Info.Fence], on a request, in place of one that
-// is there. It does for every hold. An empty text means that there is none; the server refuses it.
+// SetFence sets [Header] to the sender's fence, [sema.Info.Fence], replacing any existing value. It
+// works for every kind of lock. An empty fence means that no lock is held, and the server rejects
+// it.
 func SetFence(r *http.Request, fence string) { r.Header.Set(Header, fence) }
 
-// Require passes on requests that carry a well-formed token or fence, which the handler
-// finds with [FromContext] and [FenceFromContext], and answers the others itself: 428 if there is
-// none, 400 if it is malformed, zero, too large or given twice; see [Status].
+// Require returns a handler that calls next only for requests with a well-formed token or fence,
+// which next can get with [FromContext] or [FenceFromContext]. It responds with 428 if the header
+// is missing, and with 400 if it is malformed, zero, too large or repeated; see [Status].
 //
-// It does not compare them. It is for handlers whose database does, in the same statement or
-// transaction as the write; see [Advance]. Otherwise use a [Gate].
+// Require does not compare tokens. It is for handlers whose database does so in the same statement
+// or transaction as the write; see [Advance]. Otherwise use a [Gate].
 func Require(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fence, err := parse(r.Header.Values(Header))
@@ -44,9 +45,9 @@ func Require(next http.Handler) http.Handler {
 	})
 }
 
-// FromContext returns the token of the request that a handler behind [Require] or
-// a [Gate] serves; ok is false elsewhere, and the token zero. If the request has the fence of a hold
-// beside others, it is the first number of that.
+// FromContext returns the request's fencing token in a handler behind [Require] or a [Gate].
+// Elsewhere it returns 0 and false. If the request carries a fence with several numbers, token is
+// the first.
 func FromContext(ctx context.Context) (token uint64, ok bool) {
 	fence, ok := ctx.Value(fenceKey{}).(list)
 	if !ok {
@@ -55,7 +56,7 @@ func FromContext(ctx context.Context) (token uint64, ok bool) {
 	return fence[0], true
 }
 
-// FenceFromContext returns the fence of such a request, as the client has sent it.
+// FenceFromContext is like [FromContext] but returns the whole fence, as the client sent it.
 func FenceFromContext(ctx context.Context) (fence string, ok bool) {
 	l, ok := ctx.Value(fenceKey{}).(list)
 	return l.String(), ok

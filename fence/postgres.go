@@ -12,9 +12,9 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Schema creates the table of [Advance] and [Postgres], in PostgreSQL: one row for each resource,
-// with the highest token seen. It can be run repeatedly. If a row is deleted, old tokens are
-// accepted again, so delete only rows of resources that will never be written again.
+// Schema creates the PostgreSQL table used by [Advance] and [Postgres], with one row per resource
+// that stores the highest token seen. It is idempotent. Deleting a row makes stale tokens valid
+// again, so delete only the rows of resources that will never be written again.
 const Schema = `CREATE TABLE IF NOT EXISTS sema_fence (
 	resource text   PRIMARY KEY,
 	token    bigint NOT NULL CHECK (token > 0)
@@ -27,32 +27,33 @@ const advance = `INSERT INTO sema_fence AS f (resource, token) VALUES ($1, $2)
 ON CONFLICT (resource) DO UPDATE SET token = excluded.token
 WHERE f.token <= excluded.token`
 
-// IdleLimit is how long a transaction may be idle between two statements after [Advance] or [Enter]. A holder that is
-// paused there has a row of the resource locked, so the next holder waits until the database ends the session.
+// IdleLimit is how long a transaction may be idle between statements after [Advance] or [Enter]. A
+// holder that is paused in a transaction keeps a row locked, so the next holder waits until the
+// database terminates the session.
 const IdleLimit = 10 * time.Second
 
 // limitIdle sets that limit for the transaction, in milliseconds, unless a lower one is set. 0 means no limit.
 const limitIdle = `SELECT set_config(name, LEAST(NULLIF(setting::bigint, 0), $1)::text, true)
 FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout'`
 
-// Advance checks the token of a transaction. Call it before all other statements in tx. It makes
-// token the highest of the resource in the table of [Schema], and locks the row of the resource
-// until tx ends. Other transactions that advance the same resource wait for that, whatever their
-// token, so none can write between the check and the writes of tx.
+// Advance fences a transaction. Call it before any other statement in tx. It records token as the
+// resource's highest in the table created by [Schema], and locks the resource's row until tx ends.
+// Other transactions that advance the same resource wait for that lock, whatever their token, so
+// none can write between the check and the writes of tx.
 //
-// If a holder is paused, they do not wait long: PostgreSQL ends the session of a transaction that
-// is idle for longer than [IdleLimit], or than its idle_in_transaction_session_timeout if that is
-// lower, and nothing of it is written. So do work that takes longer before the transaction, or set
-// another limit after Advance, with SET LOCAL.
+// A paused holder cannot block them for long: PostgreSQL terminates the session, and rolls the
+// transaction back, once it has been idle for [IdleLimit] or for
+// idle_in_transaction_session_timeout, whichever is lower. Do slow work before the transaction, or
+// change the limit with SET LOCAL after Advance.
 //
-// It returns an error that matches [ErrStale] if a higher token was seen: roll back. Tokens of zero
-// and above 1<<63 - 1, the maximum of a bigint, and resources that are invalid as names are refused
-// with [sema.ErrInvalid] before anything is sent. Every other error is the database's. Under
-// REPEATABLE READ or SERIALIZABLE, it may be a conflict with another transaction (SQLSTATE 40001):
-// run the transaction again.
+// If a higher token has been seen, the error matches [ErrStale] and the caller must roll back.
+// Advance returns [sema.ErrInvalid], without contacting the database, if the resource name is
+// invalid or the token is zero or above 1<<63 - 1, the maximum of a bigint. Any other error comes
+// from the database. Under REPEATABLE READ or SERIALIZABLE it may be a serialization failure
+// (SQLSTATE 40001), in which case the caller should retry the transaction.
 //
-// A transaction that advances several resources must do so in the same order everywhere, such as by
-// name. Otherwise two transactions may wait for each other.
+// To avoid deadlocks, transactions that advance several resources must all use the same order, for
+// example by name.
 func Advance(ctx context.Context, tx *sql.Tx, resource string, token uint64) error {
 	if err := checkRow(resource, token); err != nil {
 		return err
@@ -70,11 +71,12 @@ func setIdleLimit(ctx context.Context, tx *sql.Tx) error {
 	return nil
 }
 
-// Postgres is a [Store] in the table of [Schema], so that a [Gate] still knows the highest tokens
-// after a restart. Each Advance is a transaction of its own, and so does not protect other writes
-// to the database. For those, use the function [Advance]. Errors are the same.
+// Postgres is a [Store] backed by the table created by [Schema], so that a [Gate] remembers the
+// highest tokens across restarts. Each call to its Advance method is a separate transaction and
+// does not protect other writes to the database. For those, use the function [Advance], which
+// returns the same errors.
 //
-// With [HoldersSchema] it is a [FenceStore], too.
+// With [HoldersSchema], Postgres is also a [FenceStore].
 type Postgres struct {
 	DB *sql.DB // any PostgreSQL driver
 }

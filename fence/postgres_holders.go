@@ -7,12 +7,12 @@ import (
 	"fmt"
 )
 
-// HoldersSchema is [Schema], and what [Postgres.AdvanceFence] and [Enter] need besides: a row for each holder that the
-// newest one has beside it. A transaction locks the row of its holder. So a newer holder can wait for past ones, whose
-// holds had ended before its own began, and for nobody else. The schema can be created repeatedly.
+// HoldersSchema is [Schema] plus the table that [Postgres.AdvanceFence] and [Enter] need, with one
+// row for each holder in the newest fence. A transaction locks its holder's row, so a new holder
+// waits only for holders whose locks ended before its own was granted. HoldersSchema is idempotent.
 //
-// The trigger is for writers that know only tokens, such as [Advance]. It treats them as exclusive holders. So they may
-// go on writing to the same resources.
+// The trigger treats writers that use single tokens, such as [Advance], as exclusive holders, so
+// they can keep writing to the same resources.
 const HoldersSchema = Schema + `;
 CREATE TABLE IF NOT EXISTS sema_fence_holder (
 	resource text   NOT NULL REFERENCES sema_fence ON DELETE CASCADE,
@@ -56,10 +56,12 @@ WHERE resource = $1 AND number IN (
 
 const enter = `SELECT FROM sema_fence_holder WHERE resource = $1 AND number = $2 AND beside > 0 FOR KEY SHARE`
 
-// AdvanceFence implements [FenceStore], in the tables of [HoldersSchema]. For other writes to the database, call it
-// before the transaction and [Enter] in it.
+// AdvanceFence implements [FenceStore] using the tables created by [HoldersSchema]. To protect
+// other writes to the database, call it before the transaction and call [Enter] inside the
+// transaction.
 //
-// It waits for transactions of past holders, if this is the first to write since.
+// If this holder is the first to write since earlier holders lost the lock, AdvanceFence waits for
+// their open transactions.
 func (p Postgres) AdvanceFence(ctx context.Context, resource, fence string) error {
 	came, err := parseRow(resource, fence)
 	if err != nil {
@@ -114,11 +116,13 @@ func past(resource string, number uint64) error {
 	return fmt.Errorf("%w (resource %q, number %d)", ErrStale, resource, number)
 }
 
-// Enter is [Advance] for transactions of holders side by side: they do not wait for each other. Call it before all other
-// statements in tx, and before the transaction begins, call [Postgres.AdvanceFence] with the same arguments. Until tx
-// ends, nobody gets in who got the semaphore after this hold had ended.
+// Enter is like [Advance], but concurrent holders do not wait for each other's transactions. Call
+// [Postgres.AdvanceFence] with the same arguments before the transaction begins, and call Enter
+// before any other statement in tx. Until tx ends, no client that acquired the lock after this
+// holder lost it is admitted.
 //
-// Errors, the limit of a transaction that stands still, and the order of several resources are those of Advance.
+// The errors, the idle limit and the rule for ordering several resources are the same as for
+// Advance.
 func Enter(ctx context.Context, tx *sql.Tx, resource, fence string) error {
 	came, err := parseRow(resource, fence)
 	if err != nil {

@@ -66,11 +66,12 @@ func malformed(field, value string) error {
 		Limit: "one decimal number from 1 to 18446744073709551615 without leading zeros, or up to 101 such numbers, comma-separated and descending"}
 }
 
-// Admit is the rule, for resources that this package does not know. It takes the fence that the resource keeps, which
-// is empty before the first write, and that of a holder who wants to write. It returns the fence to keep from then on,
-// or an error that matches [ErrStale]. Nobody else may write between this and the write: see the package's comment.
+// Admit implements the fencing rule for resources that store the fence themselves. kept is the
+// stored fence, which is empty before the first write, and fence is that of the writer. Admit
+// returns the fence to store, or an error that matches [ErrStale]. The caller must prevent other
+// writes between this check and its own write; see the package documentation.
 //
-// A fence is what [sema.Info.Fence] returns, or a token as decimal digits.
+// A fence is the result of [sema.Info.Fence], or a token in decimal.
 func Admit(kept, fence string) (keep string, err error) {
 	came, err := parseList("fence", fence)
 	if err != nil {

@@ -6,46 +6,46 @@ import (
 	"sync"
 )
 
-// Store keeps the highest token of each resource, for a [Gate]. [Memory] keeps them until the
-// process ends, [Postgres] permanently.
+// Store holds the highest token of each resource for a [Gate]. [Memory] keeps tokens until the
+// process exits, and [Postgres] keeps them durably.
 type Store interface {
-	// Advance makes token the highest of the resource, in one step. If the store already has a
-	// higher one, it changes nothing and returns an error that matches [ErrStale]. An equal token
-	// is no error. Once Advance has returned nil, no lower token may ever be accepted again, so a
-	// durable store must have written it to disk. After any other error, it is unknown whether the
-	// token was stored. That does no harm: the call may be repeated.
+	// Advance atomically records token as the highest of the resource. If the store has a higher
+	// token, Advance changes nothing and returns an error that matches [ErrStale]. An equal token
+	// is accepted. Once Advance has returned nil, no lower token may ever be accepted, so a durable
+	// store must have written it to disk. After any other error the token may or may not have been
+	// stored, and it is safe to retry.
 	//
-	// The resource is 1 to 512 bytes of UTF-8 without control characters, the
-	// token at least 1. Advance is called for every request, from many
-	// goroutines, and ends when ctx does.
+	// The resource is 1 to 512 bytes of UTF-8 without control characters, and the token is at least
+	// 1. Advance is called for every request. It must be safe for concurrent use and must return
+	// when ctx is done.
 	Advance(ctx context.Context, resource string, token uint64) error
 }
 
-// FenceStore is a [Store] for semaphores that several may hold at once. [Memory] and [Postgres] are.
-// Whoever embeds one of them and changes its Advance has to change both methods.
+// FenceStore is a [Store] that supports concurrent holders. [Memory] and [Postgres] implement it. A
+// type that embeds one of them and overrides Advance must also override AdvanceFence.
 type FenceStore interface {
-	// Advance(ctx, resource, token) is the same as AdvanceFence with the token's digits.
+	// Advance must be equivalent to AdvanceFence with the token in decimal.
 	Store
-	// AdvanceFence does for a fence what Advance does for a token: it lets in whom [Admit] lets in,
-	// and keeps the fence that Admit returns, in one step. It returns an error that matches
-	// [ErrStale] for others. The fence is well-formed.
+	// AdvanceFence is like Advance for a fence: it atomically applies [Admit] and stores the
+	// result. If Admit rejects the fence, the error matches [ErrStale]. The fence passed to it is
+	// well-formed.
 	AdvanceFence(ctx context.Context, resource, fence string) error
 }
 
 // DefaultMaxResources is the default of [Memory.Max].
 const DefaultMaxResources = 65536
 
-// Memory is a [Store] that loses everything when the process ends. After a restart, it accepts the
-// first token of each resource, even if it is stale. It is for resources that end with the process,
-// too, and for tests.
+// Memory is an in-memory [Store]. After a restart it accepts the first token for each resource,
+// even a stale one. Use it in tests and for resources that do not outlive the process.
 //
-// It needs memory for each resource, and never frees it, because it could not refuse stale tokens
-// of a resource that it has forgotten. With at most Max entries, whose names have up to 512 bytes,
-// that is less than 64 MiB by default, or twice as much where a hundred hold at once. The zero value is ready to use, by many goroutines. It must
-// not be copied.
+// Memory never evicts a resource, because it could then no longer reject that resource's stale
+// tokens. With the default Max and names of up to 512 bytes, it uses less than 64 MiB, or twice
+// that with 100 concurrent holders per resource.
+//
+// The zero value is ready to use. A Memory is safe for concurrent use and must not be copied.
 type Memory struct {
-	// Max is the number of resources; DefaultMaxResources if zero. Once it is reached, Advance
-	// fails for new resources, and still works for known ones.
+	// Max is the maximum number of resources. The default is DefaultMaxResources. Once it is
+	// reached, Advance fails for new resources but still works for known ones.
 	Max int
 
 	mu   sync.Mutex

@@ -7,28 +7,28 @@ import (
 	"strings"
 )
 
-// Facts are what is known of a state without reading it through.
+// Facts summarizes a state. It is available without scanning the state.
 type Facts struct {
-	// Index and Term are those of the last entry applied; 0 if none was since the
-	// machine was made or restored.
+	// Index and Term identify the last applied entry. They are 0 if none has been applied since the
+	// machine was created or restored.
 	Index, Term uint64
 	Clock       Time
 	LastToken   uint64
-	Holds       int // of everybody
-	Waiting     int // tickets in all lines
-	Clients     int // whose attempts are remembered
+	Holds       int // holds in total
+	Waiting     int // waiters in all queues
+	Clients     int // clients whose attempts are remembered
 }
 
-// Backup is a state as it was after one entry, to be written while later ones are
-// applied. As long as it is not released, the machine keeps what they change: at most
-// everything twice.
+// Backup is a point-in-time view of the state that can be written while later entries are applied.
+// Until it is released, the machine keeps a copy of whatever those entries change, which at most
+// doubles its memory.
 type Backup struct {
 	capture *capture
 	facts   Facts
 }
 
-// Backup captures the state, beside the snapshots that raft takes. It holds up Apply
-// for O(1). The caller must release it. Any goroutine may call it.
+// Backup captures the state, independently of Raft's snapshots. It blocks Apply for O(1) and may be
+// called from any goroutine. The caller must release the result.
 func (m *Machine) Backup() (*Backup, error) {
 	if err := m.Err(); err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func (m *Machine) Backup() (*Backup, error) {
 	return &Backup{capture: m.state.capture(&m.mu), facts: m.facts()}, nil
 }
 
-// Facts returns what is known of the state now.
+// Facts returns a summary of the current state.
 func (m *Machine) Facts() Facts {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -59,48 +59,47 @@ func (m *Machine) facts() Facts {
 	}
 }
 
-// Facts returns what is known of the state that was captured.
+// Facts returns a summary of the captured state.
 func (b *Backup) Facts() Facts { return b.facts }
 
-// WriteSnapshot writes the state as a snapshot, which [Machine.Restore] reads. It
-// takes as long as the writer does.
+// WriteSnapshot writes the captured state in the format that [Machine.Restore] reads. It blocks for
+// as long as the writer does.
 func (b *Backup) WriteSnapshot(to io.Writer) error { return b.capture.write(to) }
 
-// Release lets the machine forget what was kept for this backup. It is idempotent.
+// Release frees the memory retained for the backup. It is idempotent.
 func (b *Backup) Release() { b.capture.Release() }
 
-// TokenShift is how many bits of a token count within one generation. The bits above
-// are the generation: how often the state was made a new cluster's. A new generation
-// begins with at least half of a generation's tokens between it and the last one
-// known: 2^43, of which no cluster grants more than one in microseconds, so that it
-// takes it months to get there, and years under the heaviest load that was measured.
+// TokenShift is the number of low bits of a fencing token that count grants within a generation.
+// The higher bits are the generation, which increases each time the state is restored into a new
+// cluster. A new generation starts at least half a generation, 2^43 tokens, above the last known
+// token. A cluster needs microseconds per grant, so it would take months to close that gap, and
+// years at the highest measured load.
 const TokenShift = 44
 
-// MaxGeneration is the last one whose tokens fit a signed number of 64 bits, which is
-// what databases have.
+// MaxGeneration is the last generation whose tokens fit in a signed 64-bit integer, the type that
+// databases provide.
 const MaxGeneration = 1<<(63-TokenShift) - 1
 
-// NextGeneration is the lowest generation whose tokens are above any that the cluster
-// may have granted after its last known token was this.
+// NextGeneration returns the lowest generation whose tokens exceed any that a cluster may have
+// granted since lastToken.
 func NextGeneration(lastToken uint64) uint64 {
 	return (lastToken+1<<(TokenShift-1))>>TokenShift + 1
 }
 
-// Succession says how the first state of a new cluster differs from the last one of
-// the old.
+// Succession describes how the initial state of a restored cluster differs from the backup.
 type Succession struct {
-	// Generation is what tokens begin with from then on: [NextGeneration] or more.
+	// Generation is the generation of new tokens. It must be at least [NextGeneration].
 	Generation uint64
-	// DropHolds leaves out all holds, and with them the lines before them.
+	// DropHolds removes all holds and their queues.
 	DropHolds bool
 }
 
-// Succeed makes the state that of a new cluster: tokens go on far above all that the
-// old one granted. Cluster time stands still between the two, so each hold has the
-// time left that it had. What clients asked stays decided as it was.
+// Succeed prepares the state for a new cluster, whose tokens continue far above any that the old
+// cluster granted. Cluster time does not advance in between, so each hold keeps its remaining TTL.
+// The outcomes of earlier attempts are preserved.
 //
-// It is for a machine outside of any cluster. A replica that does this by itself
-// differs from the others for good.
+// Call it only on a machine that is not part of a cluster. A replica would permanently diverge from
+// the others.
 func (m *Machine) Succeed(s Succession) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -123,8 +122,8 @@ func (m *Machine) Succeed(s Succession) error {
 	return nil
 }
 
-// Drop leaves out the holds on names that start with any of these, and the lines before them. Like
-// [Machine.Succeed] it is for a machine outside of any cluster.
+// Drop removes the holds and queues of names that start with any of the prefixes. Like
+// [Machine.Succeed], it must be called only on a machine that is not part of a cluster.
 func (m *Machine) Drop(prefixes ...string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

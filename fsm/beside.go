@@ -12,12 +12,13 @@ import (
 
 // What commands do to those who hold on terms, see [group].
 
-// MaxEffects is how many holds an entry ends or grants at most, beyond one of each for every command. What is left goes
-// on with the next entry, so that ten thousand readers that wait for a writer do not hold up everybody else. That takes it
-// about a millisecond.
+// MaxEffects is the maximum number of holds that one entry ends or grants, beyond one of each per
+// command. Processing that many takes about a millisecond. The rest is deferred to the next entry,
+// so that admitting ten thousand queued readers does not delay other requests.
 const MaxEffects = 256
 
-// NoHold is a token that no hold ever has. An acquire that names it as an overdue hold is granted nothing.
+// NoHold is a token that no hold ever has. An Acquire that names it as the expired hold is never
+// granted.
 const NoHold = math.MaxUint64
 
 // memberAttempt is the key by which the hold of an attempt is found in a group.
@@ -176,8 +177,9 @@ func (st *state) endEntry() (unserved bool) {
 	return len(st.unserved) > 0
 }
 
-// Unserved reports whether somebody waits who could be granted a hold at once: an entry does only so much. The next one
-// goes on, so the leader proposes one if none comes. It takes no lock.
+// Unserved reports whether a waiter could be granted a hold now but was deferred by [MaxEffects].
+// The next entry continues the work, so the leader proposes one if there is no other traffic.
+// Unserved takes no lock.
 func (m *Machine) Unserved() bool { return m.unserved.Load() }
 
 // grantMember puts a hold on terms into the group of its semaphore.

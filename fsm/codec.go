@@ -19,16 +19,16 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrMalformed matches every error of a decoder of this package.
+// ErrMalformed is matched by every decoding error in this package.
 var ErrMalformed = errors.New("malformed")
 
 func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrMalformed, fmt.Errorf(format, args...))
 }
 
-// ErrTooNew matches those errors of a decoder, and of a machine, which say that something
-// has what this build does not know, be it a version, a level, a kind or a field: a newer
-// one wrote it. They match [ErrMalformed], too.
+// ErrTooNew is matched by errors for data written by a newer version, with a format version,
+// feature level, command kind or field that this build does not support. Such errors also match
+// [ErrMalformed].
 var ErrTooNew = errors.New("written by a newer version")
 
 // tooNew is an error that matches [ErrTooNew].
@@ -41,8 +41,8 @@ func (e tooNew) Error() string { return fmt.Sprintf("%v: %s", ErrTooNew, e.what)
 // Is implements what [errors.Is] asks for.
 func (e tooNew) Is(target error) bool { return target == ErrTooNew || target == ErrMalformed }
 
-// AppendBatch appends the encoded batch to dst. It refuses whatever DecodeBatch
-// would: an entry in the log that cannot be decoded stops every node.
+// AppendBatch appends the encoded batch to dst. It rejects any batch that [DecodeBatch] would
+// reject, because an undecodable log entry stops every node.
 func AppendBatch(dst []byte, b Batch) ([]byte, error) {
 	if len(b.Commands) > MaxCommands {
 		return nil, fmt.Errorf("fsm: too many commands in a batch: %d (limit %d)", len(b.Commands), MaxCommands)
@@ -71,10 +71,9 @@ func AppendBatch(dst []byte, b Batch) ([]byte, error) {
 	return dst, nil
 }
 
-// DecodeBatch is the inverse of AppendBatch. It refuses, with an error that
-// matches [ErrMalformed], whatever AppendBatch could not have made: another
-// version, a wrong checksum, unknown fields or kinds, anything over the limits,
-// and every encoding but the one that AppendBatch chooses.
+// DecodeBatch is the inverse of [AppendBatch]. It returns an error that matches [ErrMalformed] for
+// anything that AppendBatch could not have produced: another version, a bad checksum, unknown
+// fields or kinds, values over the limits, or a non-canonical encoding.
 func DecodeBatch(entry []byte) (Batch, error) { return decodeBatch(entry, nil) }
 
 // decodeBatch appends the commands to buf, which the caller may use again.

@@ -10,23 +10,23 @@ import (
 
 // Limits of a log entry.
 const (
-	MaxCommands   = 1024    // commands in one batch
-	MaxBatchBytes = 1 << 20 // encoded bytes of one batch; MaxCommands of the largest commands fit
+	MaxCommands   = 1024    // commands per batch
+	MaxBatchBytes = 1 << 20 // encoded size of a batch; enough for MaxCommands of the largest commands
 )
 
-// MaxWaiting bounds a semaphore's line. Replicas must agree on it: a change is a
-// new version of the log.
+// MaxWaiting is the maximum length of a semaphore's queue. Replicas must agree on it, so changing
+// it requires a new log version.
 const MaxWaiting = 100_000
 
-// ClientRetention is how long, in cluster time, a silent client is remembered
-// at the least; at the most it is twice that.
+// ClientRetention is the minimum cluster time for which an inactive client is remembered. The
+// maximum is twice as long.
 const ClientRetention = time.Hour
 
-// Time is cluster time: nanoseconds since the cluster was founded during which
-// it had a leader.
+// Time is cluster time: the nanoseconds for which the cluster has had a leader since it was
+// bootstrapped.
 type Time int64
 
-// Add returns t+d, and the end of time instead of an overflow.
+// Add returns t+d, or the maximum Time if the sum overflows.
 func (t Time) Add(d time.Duration) Time {
 	if sum := t + Time(d); sum >= t || d < 0 {
 		return sum
@@ -34,56 +34,56 @@ func (t Time) Add(d time.Duration) Time {
 	return Time(1<<63 - 1)
 }
 
-// Stamp is what the leader writes on a batch.
+// Stamp holds the term and timestamps that the leader attaches to a batch.
 type Stamp struct {
 	Term  uint64 // the leader's Raft term
 	Clock Time   // cluster time
-	Wall  int64  // wall-clock time, Unix nanoseconds; for people
+	Wall  int64  // wall-clock time in Unix nanoseconds; informational
 }
 
-// Batch is the content of one log entry. A batch without commands moves the
-// clock and is a barrier.
+// Batch is the content of one log entry. A batch without commands advances the clock and acts as a
+// barrier.
 type Batch struct {
 	Stamp
 	Commands []Command
 }
 
-// Kind says what a command does. Numbers are on disk: append only.
+// Kind is the type of a command. Its values are stored on disk, so new kinds may only be appended.
 type Kind uint8
 
-// The kinds of commands.
+// The command kinds.
 const (
-	Acquire      Kind = 1 // take the semaphore, wait for it, or end the overdue hold that the leader saw
-	Touch        Kind = 2 // move the deadline of the hold with this token
-	Release      Kind = 3 // free the hold with this token, or the hold or ticket of this attempt
-	Expire       Kind = 4 // end the hold with this token if it is overdue since this deadline
-	ForceRelease Kind = 5 // end the hold with this token, whoever asks
-	Query        Kind = 6 // tell who holds
-	Cancel       Kind = 7 // take back what this attempt has as long as nobody was told: its ticket, or the hold with this token
+	Acquire      Kind = 1 // acquire the semaphore, wait for it, or reclaim the expired hold that the leader saw
+	Touch        Kind = 2 // renew the hold with this token
+	Release      Kind = 3 // release the hold with this token, or this attempt's hold or ticket
+	Expire       Kind = 4 // reclaim the hold with this token if it expired at this deadline
+	ForceRelease Kind = 5 // release the hold with this token, regardless of its holder
+	Query        Kind = 6 // return the holder
+	Cancel       Kind = 7 // undo this attempt's ticket, or its hold with this token if the client was never notified
 )
 
 func (k Kind) known() bool { return k >= Acquire && k <= Cancel }
 
-// Command is one thing to do. Which fields matter depends on its kind.
+// Command is one operation on the state. Its Kind determines which fields are used.
 type Command struct {
 	Kind    Kind
 	Name    string
-	Owner   string        // Acquire
+	Owner   string        // Acquire: the TTL
 	Timeout time.Duration // Acquire
-	// Token names a hold. For Acquire, together with Deadline: the overdue hold
-	// that the leader saw, or zero for none.
+	// Token identifies a hold. In an Acquire, Token and Deadline identify the expired hold that the
+	// leader saw, and are zero if there is none.
 	Token    uint64
 	Deadline Time         // Acquire, Expire
 	Attempt  sema.Attempt // Acquire, Touch, Release, Cancel
-	// Wait makes an Acquire that cannot be granted take a ticket in the line. It
-	// needs an attempt, and Token and Deadline are of no matter to it. An Expire with
-	// Wait is for the head of the line: where several hold, it ends all overdue holds
-	// that are in its way, and none if that does not let it in.
+	// Wait makes an Acquire that cannot be granted join the queue. Such an Acquire requires an
+	// Attempt and ignores Token and Deadline. An Expire with Wait acts for the first waiter: with
+	// concurrent holders, it reclaims all expired holds that block that waiter, or none if the
+	// waiter would remain blocked.
 	Wait bool
-	// Account, unless nil, is on whose account an Acquire counts. Beyond its limits the
-	// answer is a [sema.LimitError], and the attempt is not decided.
+	// Account, if not nil, is the account that an Acquire is charged to. If a quota is exceeded,
+	// the result is a [sema.LimitError] and no outcome is recorded for the attempt.
 	Account *Account
-	// Terms, unless nil, are those of an Acquire that is not an exclusive lock.
+	// Terms holds the lock options of an Acquire. It is nil for a plain exclusive lock.
 	Terms *sema.Terms
 }
 
@@ -178,41 +178,42 @@ func (c *Command) decode(body []byte) error {
 	return f.err
 }
 
-// Result is the answer to one command.
+// Result is the result of one command.
 type Result struct {
-	// Info answers Acquire, Touch and Query, and describes the hold that
-	// ForceRelease or Expire ended. A Release has none: Ended says it all.
+	// Info is the response to Acquire, Touch and Query. For ForceRelease and Expire it describes
+	// the hold that ended. Release sets Ended instead.
 	Info sema.Info
 	// Err is nil or one of the errors of package sema.
 	Err error
-	// Deadline of the hold that was granted, touched, found by Query or stands
-	// before a ticket.
+	// Deadline is the deadline of the hold that was granted, renewed or queried, or that blocks a
+	// ticket.
 	Deadline Time
 	// Ended is the token of the hold that this command ended, or zero.
 	Ended uint64
-	// Held is how long that hold stood, by the wall clock as the log has it.
+	// Held is how long the ended hold lasted, by the wall-clock times in the log.
 	Held time.Duration
-	// New reports whether an Acquire was granted its hold by this command. A retry is told
-	// of the same hold again.
+	// New reports whether this command granted the Acquire its hold. It is false for a retry that
+	// returns an existing hold.
 	New bool
-	// Granted is the hold that went to the head of the line, because of this command, or nil.
+	// Granted is the hold that this command granted to the first waiter, or nil.
 	Granted *Grant
-	// More is what else became of holds: more than one ended, or more were granted in line. What an entry
-	// does before its first command, see [Machine.Unserved], is told with that one.
+	// More lists additional effects if the command ended or granted several holds. Deferred work
+	// that an entry performs before its first command (see [Machine.Unserved]) is reported with
+	// that command.
 	More *Effects
-	// Finished is true if the hold was released before its least duration was over: it stands until Deadline
-	// or, with Ended, it has ended now.
+	// Finished is true if the hold was released before its minimum hold time elapsed. The hold
+	// lasts until Deadline or, if Ended is set, has just ended.
 	Finished bool
-	// Ticket is the number of the ticket that an Acquire with Wait has, or that a
-	// Cancel took away, or zero. With an Acquire, Info is then that of the hold that
-	// it waits for.
+	// Ticket is the number of the ticket that a waiting Acquire has or that a Cancel removed, or
+	// zero. For a waiting Acquire, Info describes the hold that blocks it.
 	Ticket uint64
 }
 
-// Effects are a list that leaves a [Result] comparable. Nil is an empty one.
+// Effects is a list of effects. It is held by pointer so that [Result] is comparable. A nil
+// *Effects is empty.
 type Effects struct{ list []Effect }
 
-// NewEffects returns these effects, nil for none.
+// NewEffects returns a list of the given effects, or nil if there are none.
 func NewEffects(list ...Effect) *Effects {
 	if len(list) == 0 {
 		return nil
@@ -220,7 +221,7 @@ func NewEffects(list ...Effect) *Effects {
 	return &Effects{list}
 }
 
-// All returns the effects in their order.
+// All returns the effects in order.
 func (e *Effects) All() []Effect {
 	if e == nil {
 		return nil
@@ -228,19 +229,19 @@ func (e *Effects) All() []Effect {
 	return e.list
 }
 
-// Effect is a hold that ended, the grant that followed from that, or both.
+// Effect is a hold that ended, the resulting grant, or both.
 type Effect struct {
 	Ended uint64        // as in [Result]
-	Held  time.Duration // likewise
-	// Finished is true if the hold had been released before.
+	Held  time.Duration // as in [Result]
+	// Finished is true if the hold had already been released.
 	Finished bool
 	Granted  *Grant
 }
 
-// Grant is a hold that somebody was given who waited in line.
+// Grant describes a hold that was granted to a waiter.
 type Grant struct {
 	Attempt  sema.Attempt // Client and Seq only
-	Info     sema.Info    // Status Acquired
+	Info     sema.Info    // with Status Acquired
 	Deadline Time
-	Waited   time.Duration // in line, by the wall clock as the log has it
+	Waited   time.Duration // time in the queue, by the wall-clock times in the log
 }

@@ -1,75 +1,77 @@
-// Package fsm is Sema's replicated state machine: what every node computes from
-// the same log, entry by entry, with the same result.
+// Package fsm implements Sema's replicated state machine. Every node applies the same log entries
+// to it and reaches the same state.
+//
+// In this package, a hold is one grant of a semaphore to one holder, a line is a semaphore's FIFO
+// queue, and a ticket is a waiter in that queue. An attempt is an idempotency key. A hold is
+// overdue if it has expired but has not been reclaimed, and finished if it was released before its
+// minimum hold time elapsed.
 //
 // # Determinism
 //
-// [Machine.Apply] reads no clock, draws no random numbers, does no I/O and never
-// lets the order of a map show. The same entries from the same snapshot give the
-// same state, the same answers and the same snapshot bytes on every node.
+// [Machine.Apply] reads no clock, uses no randomness, does no I/O and does not depend on map
+// iteration order. Applying the same entries to the same snapshot yields the same state, results
+// and snapshot bytes on every node.
 //
 // # Time
 //
-// The machine's clock is cluster time: nanoseconds that the leader counts and
-// stamps on every batch. clock = max(clock, stamp), and only if the batch was
-// stamped in the Raft term in which its entry was appended: the stamp of a leader
-// that was deposed and elected again in between is not time that passed under
-// one leader. A hold is overdue when deadline <= clock, here and everywhere.
-// Wall-clock time travels beside it for people and decides nothing.
+// The machine runs on cluster time, a nanosecond count that the leader stamps on every batch. The
+// machine sets clock = max(clock, stamp), but only if the batch was stamped in the Raft term in
+// which its entry was appended. A stamp from a leader that was deposed and reelected in between
+// does not measure time under one leader. A hold has expired when deadline <= clock; all of Sema
+// uses this definition. Batches also carry wall-clock time, which is only for display.
 //
 // # Attempts
 //
-// An attempt is decided once. Its outcome is remembered until its client says,
-// with Attempt.LowestOpen, that it has the answer; a duplicate that comes later
-// is refused. What is remembered of one client is bounded by
-// sema.MaxOpenAttempts, and a client that is silent for [ClientRetention] to twice
-// that, in cluster time, is forgotten. The idea is that of sessions in Ongaro's
-// Raft dissertation (2014), section 6.3. A hold outlives the memory of its
-// client: a retry of its attempt finds it as long as it stands.
+// Each attempt has exactly one outcome. The machine remembers it until the client acknowledges it
+// through Attempt.LowestOpen, and rejects later duplicates. It remembers at most
+// sema.MaxOpenAttempts outcomes per client, and forgets a client that has been inactive for one to
+// two times [ClientRetention] of cluster time. This follows the client sessions in Ongaro's Raft
+// dissertation (2014), section 6.3. A hold outlives its client's record: retrying the attempt
+// returns the hold for as long as it exists.
 //
-// # The line
+// # Queues
 //
-// An acquire with Wait that finds every permit held takes a ticket, the last place
-// in the semaphore's line: first come, first served, in the order of the log.
-// Whatever ends a hold (a release, an expiry, a forced release, a plain acquire
-// that ends an overdue one) grants to the head of the line in the same command,
-// with a timeout that begins then: a hand-over costs one entry. So nobody waits
-// for what is free, and an acquire that does not wait never overtakes one that
-// does.
+// An acquire with Wait that finds no free permit gets a ticket at the end of the semaphore's queue,
+// which is FIFO in log order. Any command that ends a hold (a release, an expiry, a forced release,
+// or a plain acquire that reclaims an expired hold) also grants the semaphore to the first waiter,
+// whose TTL starts at that moment. A handoff therefore costs one entry, no client waits for a free
+// semaphore, and an acquire without Wait never overtakes a waiter.
 //
-// An attempt has one ticket. A retry keeps its place, whether it says Wait or not;
-// once the ticket was granted, it finds the hold as any retry does. A release by
-// attempt takes the ticket out of the line, wherever it stands; if it comes too
-// late for that it frees the hold, and if it comes before its acquire, it decides
-// that one. A ticket outlives the memory of its client, is granted in its turn, and
-// the grant is remembered from then on.
+// An attempt has at most one ticket. A retry keeps its position, with or without Wait, and returns
+// the hold once the ticket has been granted. A release by attempt removes the ticket from any
+// position in the queue. If the ticket was already granted, the release frees the hold. If the
+// release arrives before its acquire, that acquire is never granted. A ticket outlives its client's
+// record and is granted in turn; the grant is then remembered as usual.
 //
-// Whether somebody who waits still lives is not for the machine to know. A leader
-// reads the tickets with [Machine.Tickets] and [Machine.Line], and cancels by
-// attempt for those who are gone; client and sequence number are enough for that.
-// Nor does the machine expire a hold by itself: [Deadline] tells the leader that
-// somebody waits for it.
+// The machine does not track whether waiters are alive. The leader reads tickets with
+// [Machine.Tickets] and [Machine.Line], and cancels those of disconnected waiters by client ID and
+// sequence number. The machine also never expires a hold on its own: [Deadline] reports to the
+// leader whether a hold has waiters.
 //
-// A line of [MaxWaiting] is full: who comes then is refused, and not decided.
+// A queue holds at most [MaxWaiting] tickets. Further waiters are rejected, and no outcome is
+// recorded for their attempts.
 //
 // # Errors
 //
-// A command that cannot be had (not held, not found, invalid) is an answer. An
-// entry that cannot be decoded, or a command of a kind that this version does
-// not know, is not: skipping it on one node would let replicas drift apart. The
-// machine then stops for good, applies nothing more, and says so with
-// [Machine.Failed]; the node must end.
+// A command that fails (not held, not found, invalid) produces an ordinary result. An undecodable
+// entry or an unknown command kind is fatal, because skipping it on one node would make the
+// replicas diverge. The machine then stops applying entries permanently and closes
+// [Machine.Failed], and the node must shut down.
 //
-// # Concurrency and cost
+// # Concurrency and performance
 //
-// Apply, Snapshot and Restore are called by raft, one at a time. The reading
-// methods may be called from any goroutine. With n semaphores held, an acquire
-// or a release costs O(log n); every other command costs O(1), and the first change
-// of a semaphore or a client while a snapshot is written a copy of it more. To join a line, to be
-// served and to leave it from anywhere costs O(log t) more, with t tickets in all
-// lines together, however long this line is. A ticket takes some 220 bytes, its
-// client another 130 if nothing else was known of it; it is never changed, so a
-// snapshot shares it for good. A snapshot stops Apply for O(1) and is then written
-// beside it, a hundred records at a time, between which Apply goes on; it must be
-// persisted or released. A page of a list or of tickets costs O(log + page), and a
-// page of a line what it holds.
+// Raft calls Apply, Snapshot and Restore one at a time. The read methods are safe for concurrent
+// use.
+//
+// With n semaphores held, an acquire or release costs O(log n) and every other command costs O(1).
+// While a snapshot is being written, the first change to a semaphore or client also copies it. With
+// t tickets in all queues, joining a queue, being granted or leaving from any position costs an
+// additional O(log t), regardless of that queue's length. A page of a list or of tickets costs
+// O(log n + page size), and a page of one queue costs O(page size).
+//
+// A ticket takes about 220 bytes, plus 130 if its client is new. Tickets are immutable, so
+// snapshots share them without copying.
+//
+// Taking a snapshot blocks Apply for O(1). The snapshot is then written a hundred records at a
+// time, and Apply runs in between. Every snapshot must be persisted or released.
 package fsm

@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// What raft does with a machine, done by hand: the leader of term 1 stamps a batch, and every node
+// This example drives a machine as Raft would: the leader of term 1 stamps a batch, and every node
 // applies the entry.
 func Example() {
 	batch := fsm.Batch{
@@ -27,17 +27,17 @@ func Example() {
 	machine := fsm.New()
 	results, ok := machine.Apply(&raft.Log{Index: 1, Term: 1, Data: entry}).([]fsm.Result)
 	if !ok {
-		panic(machine.Err()) // the node must end
+		panic(machine.Err()) // a real node must shut down
 	}
 	for _, r := range results {
 		if r.Err != nil {
 			fmt.Println(r.Err)
 			continue
 		}
-		fmt.Printf("%v: token %d of %s, good until %s\n", r.Info.Status, r.Info.Token, r.Info.Owner, r.Info.ExpiresAt.Format(time.TimeOnly))
+		fmt.Printf("%v: token %d of %s, valid until %s\n", r.Info.Status, r.Info.Token, r.Info.Owner, r.Info.ExpiresAt.Format(time.TimeOnly))
 	}
 	// Output:
-	// ACQUIRED: token 1 of worker-1, good until 12:00:30
-	// OWNED_BY_SOMEONE_ELSE: token 1 of worker-1, good until 12:00:30
+	// ACQUIRED: token 1 of worker-1, valid until 12:00:30
+	// OWNED_BY_SOMEONE_ELSE: token 1 of worker-1, valid until 12:00:30
 	// sema: not held
 }

@@ -37,9 +37,9 @@ func New() *Machine {
 	return &Machine{state: newState(), maxLevel: Level, effects: MaxEffects, failed: make(chan struct{})}
 }
 
-// Apply carries out one log entry and returns a []Result, one for each command
-// in order. Once the machine has failed it changes nothing and returns the
-// error. It does not keep the entry's bytes.
+// Apply applies one log entry and returns a []Result with one element per command, in order. If the
+// machine has failed, Apply changes nothing and returns the error. It does not retain the entry's
+// data.
 func (m *Machine) Apply(entry *raft.Log) any {
 	batch, err := m.decode(entry)
 	if err != nil {
@@ -52,7 +52,7 @@ func (m *Machine) Apply(entry *raft.Log) any {
 	return results
 }
 
-// Follow is Apply without the results.
+// Follow is like Apply but discards the results.
 func (m *Machine) Follow(entry *raft.Log) error {
 	batch, err := m.decode(entry)
 	if err != nil {
@@ -62,8 +62,8 @@ func (m *Machine) Follow(entry *raft.Log) error {
 	return m.applyBatch(entry, batch, m.discarded)
 }
 
-// ApplyOwn is Apply for an entry that this process has encoded from batch itself, so that it need not be
-// decoded. It returns the results in the memory of the argument if they fit.
+// ApplyOwn is like Apply for an entry that this process encoded from batch, and skips decoding it.
+// It reuses results if that has enough capacity.
 func (m *Machine) ApplyOwn(entry *raft.Log, batch Batch, results []Result) any {
 	if err := m.check(entry, batch, nil); err != nil {
 		return err
@@ -125,8 +125,8 @@ func (m *Machine) applyBatch(entry *raft.Log, batch Batch, results []Result) err
 	return nil
 }
 
-// Snapshot captures the state. It holds up Apply for O(1); what it
-// captured is written beside later Applies.
+// Snapshot captures the state. It blocks Apply for O(1), and the snapshot can be written while
+// later entries are applied.
 func (m *Machine) Snapshot() (raft.FSMSnapshot, error) {
 	if err := m.Err(); err != nil {
 		return nil, err
@@ -136,9 +136,9 @@ func (m *Machine) Snapshot() (raft.FSMSnapshot, error) {
 	return m.state.capture(&m.mu), nil
 }
 
-// Restore reads a snapshot and then takes its state. A snapshot that is damaged
-// or of another version, or takes more memory than is allowed, is refused and changes nothing,
-// and so is any once the machine has failed. It closes snapshot.
+// Restore replaces the state with that of a snapshot, and closes the snapshot. It returns an error
+// and changes nothing if the snapshot is corrupt, has an unsupported version or exceeds the memory
+// limit, or if the machine has failed.
 func (m *Machine) Restore(snapshot io.ReadCloser) error {
 	defer snapshot.Close()
 	if err := m.Err(); err != nil {
@@ -160,11 +160,11 @@ func (m *Machine) Restore(snapshot io.ReadCloser) error {
 	return nil
 }
 
-// Failed is closed when the machine has met an entry that it cannot apply. The
-// node must then end; Err tells why.
+// Failed returns a channel that is closed when the machine encounters an entry that it cannot
+// apply. The node must then shut down. Err returns the cause.
 func (m *Machine) Failed() <-chan struct{} { return m.failed }
 
-// Err returns why the machine failed, or nil.
+// Err returns the error that made the machine fail, or nil.
 func (m *Machine) Err() error {
 	select {
 	case <-m.failed:

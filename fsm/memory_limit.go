@@ -2,15 +2,16 @@ package fsm
 
 import "fmt"
 
-// SetMemoryLimit limits the memory of the state to so many bytes, as [Machine.Bytes] counts them; 0 is no limit.
-// A snapshot that takes more is not restored, and a log entry after which the state takes more fails the
-// machine, both with a [MemoryLimitError]. It is for a node that starts: with too little memory for its state
-// the operating system would kill it while it reads that, at every start. It may be called at any time.
+// SetMemoryLimit limits the state's memory, as measured by [Machine.Bytes]. Zero means no limit. A
+// snapshot that exceeds the limit is not restored, and a log entry that exceeds it fails the
+// machine, both with a [MemoryLimitError]. A starting node uses the limit to report that its state
+// does not fit, instead of being killed by the operating system on every start. SetMemoryLimit may
+// be called at any time.
 func (m *Machine) SetMemoryLimit(bytes uint64) { m.memoryLimit.Store(bytes) }
 
-// MemoryLimitError says that a state takes more memory than [Machine.SetMemoryLimit] allows.
+// MemoryLimitError reports that the state exceeds the limit set with [Machine.SetMemoryLimit].
 type MemoryLimitError struct {
-	Needed  uint64 // bytes that the whole state of the snapshot takes or, after a log entry, the state so far
+	Needed  uint64 // bytes needed by the whole snapshot or, for a log entry, by the state so far
 	Allowed uint64
 }
 

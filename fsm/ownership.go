@@ -1,14 +1,16 @@
 package fsm
 
-// Owned reports whether an identity may touch or release what a [Touch] or a [Release] names: the hold or
-// ticket exists, and counts on that identity's account or on none.
+// Owned reports whether an identity may renew or release the target of a [Touch] or [Release]: the
+// hold or ticket must exist and be charged to that identity or to no account.
 //
-// It is also true of an attempt that is not known here, as its acquire may still be on its way. Only the
-// client itself knows its id. A token is not secret, however: everybody who finds the semaphore held is told
-// it, and the next one can be guessed. So a token that does not exist is refused.
+// Owned also returns true for an unknown attempt, whose acquire may still be in flight. This is
+// safe because only the client knows its own ID. Tokens, however, are not secret: any client that
+// finds the semaphore held receives the token and can guess the next one. Owned therefore returns
+// false for an unknown token.
 //
-// The account of a hold never changes. So the answer stays true, if the leader's state has everything that
-// callers were told. It takes O(log n) and allocates nothing.
+// A hold's account never changes, so the result remains valid provided that the leader's state
+// includes everything that has been reported to clients. Owned takes O(log n) and does not
+// allocate.
 func (m *Machine) Owned(c *Command, identity string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

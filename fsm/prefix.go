@@ -12,12 +12,13 @@ type Hold struct {
 	Token uint64
 }
 
-// HoldsWithPrefix returns up to limit holds on names that start with prefix and are above after, in ascending order of
-// name and token. It leaves out tokens above upTo, which were granted later. Entries are applied meanwhile. The error is
-// that of ctx.
+// HoldsWithPrefix returns up to limit holds on names that start with prefix and sort after after,
+// ordered by name and token. It omits tokens above upTo, which were granted later. Entries may be
+// applied during the call. The only possible error is that of ctx.
 //
-// next is the last name of which no hold is left out, so the next call begins after it. If many hold a semaphore, that
-// may be the name before it: then the call begins with the same holds again, except those that have ended.
+// next is the last name whose holds were all returned; pass it as after to continue. If limit is
+// reached in the middle of a semaphore's holders, next is the preceding name, and the next call
+// returns those holds again unless they have ended.
 func (m *Machine) HoldsWithPrefix(ctx context.Context, prefix, after string, upTo uint64, limit int) (holds []Hold, next string, more bool, err error) {
 	present := after
 	to, more, err := m.scan(ctx, prefix, position{name: after}, func(s *semaphore, h *hold, _ *member) bool {
@@ -35,7 +36,8 @@ func (m *Machine) HoldsWithPrefix(ctx context.Context, prefix, after string, upT
 	return holds, next, more, err
 }
 
-// CountWithPrefix counts what HoldsWithPrefix returns, of whole names only, and so may count more than limit.
+// CountWithPrefix is like HoldsWithPrefix but only counts the holds. It always counts all holds of
+// a name, so n may exceed limit.
 func (m *Machine) CountWithPrefix(ctx context.Context, prefix, after string, upTo uint64, limit int) (n int, next string, more bool, err error) {
 	to, more := position{name: after}, true
 	for more && err == nil && (n < limit || to.token != 0) {

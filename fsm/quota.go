@@ -11,16 +11,16 @@ import (
 // batch.
 const maxIdentityBytes = 64
 
-// Account says whose quotas an acquire counts towards, and what they are. They are those of the node that the
-// client is connected to, and are part of the command, so that every node decides in the same way, whatever
-// its own access file says. A limit of zero is none. An Account must not be changed once it is part of a
-// command.
+// Account identifies whose quotas an acquire is charged to, and carries those quotas. They come
+// from the node that the client is connected to and are part of the command, so that all nodes
+// reach the same result even if their access files differ. A limit of zero means no limit. An
+// Account must not be modified once it is part of a command.
 type Account struct {
 	Identity string // 1 to 64 bytes
-	Holds    uint32 // of the identity: its holds and tickets together, as a ticket becomes a hold by itself
-	Tickets  uint32 // of the identity: its tickets
-	AllHolds uint32 // of the cluster: all holds
-	AllNames uint32 // of the cluster: all names that somebody holds
+	Holds    uint32 // the identity's holds plus tickets, because a ticket becomes a hold without another request
+	Tickets  uint32 // the identity's tickets
+	AllHolds uint32 // holds in the whole cluster
+	AllNames uint32 // held names in the whole cluster
 }
 
 // check returns an error if the format of log entries cannot hold the account.
@@ -163,10 +163,10 @@ func (st *state) checkIdentityQuota(a *Account) error {
 	return nil
 }
 
-// Usage is what counts towards limits.
+// Usage holds the counts that quotas apply to.
 type Usage struct{ Holds, Tickets int }
 
-// Usage returns what an identity has, by this node's own state.
+// Usage returns an identity's usage in the local state.
 func (m *Machine) Usage(identity string) Usage {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -176,15 +176,15 @@ func (m *Machine) Usage(identity string) Usage {
 	return Usage{}
 }
 
-// AllHolds returns what is compared with the limit of that name in an [Account], by this node's own state: all holds, and
-// those in line that may be granted while nobody ends a hold.
+// AllHolds returns the count in the local state that [Account.AllHolds] limits: all holds, plus the
+// waiters that could be granted without any hold ending.
 func (m *Machine) AllHolds() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.state.allHolds()
 }
 
-// Total returns what everybody has together, by this node's own state.
+// Total returns the usage of all clients together in the local state.
 func (m *Machine) Total() Usage {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

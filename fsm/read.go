@@ -8,28 +8,30 @@ import (
 	"github.com/semanode/sema"
 )
 
-// View is what a leader sees of a semaphore before it decides what to propose.
+// View is the state of a semaphore that the leader inspects before it decides what to propose.
 type View struct {
 	Held     bool
-	Token    uint64 // of the hold whose deadline comes first
+	Token    uint64 // of the hold with the earliest deadline
 	Deadline Time
 	Info     sema.Info
 }
 
-// Look returns this node's own state of a semaphore as an exclusive lock sees it. On a node that does
-// not lead it may be behind.
+// Look returns the local state of a semaphore from the perspective of an exclusive acquire. On a
+// follower it may be stale.
 func (m *Machine) Look(name string) View { return m.LookAs(name, nil, math.MinInt64) }
 
-// LookAs returns this node's own state of a semaphore as an acquire on these terms sees it. Held is false if it
-// would be granted, with finished holds left out whose time is over by now. If others hold on terms, and it is in
-// the way of nobody but overdue holds, Token and Deadline are those of the first that would have to end; otherwise
-// Deadline is the end of time.
+// LookAs returns the local state of a semaphore from the perspective of an acquire with the given
+// lock options. Held is false if the acquire would be granted, ignoring finished holds whose
+// minimum hold time has elapsed by now. If the holders have lock options, Token and Deadline
+// identify the first expired hold to reclaim, provided that reclaiming expired holds would admit
+// the acquire (or the first waiter, if there is a queue). If it would not, Deadline is the maximum
+// Time.
 func (m *Machine) LookAs(name string, terms *sema.Terms, now Time) View {
 	return m.LookAsNow(name, terms, func() Time { return now })
 }
 
-// LookAsNow is LookAs that asks for the time only where it matters: for a lock, reading a clock would cost as much as
-// the look.
+// LookAsNow is like LookAs but calls now only if the result depends on the time. For an exclusive
+// lock, reading the clock would cost as much as the lookup.
 func (m *Machine) LookAsNow(name string, terms *sema.Terms, now func() Time) View {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -58,22 +60,22 @@ func (st *state) lookBeside(s *semaphore, terms *sema.Terms, now Time) View {
 	return v
 }
 
-// Wanted is what [Machine.Describe] is to tell of a semaphore.
+// Wanted selects what [Machine.Describe] returns.
 type Wanted struct {
-	Token        uint64 // which hold Info is to describe if it stands; otherwise it is the oldest
-	Line         int    // how many tickets
-	Holders      int    // how many holders
-	HoldersAfter uint64 // from behind the one with this token on
+	Token        uint64 // the hold for Info to describe; the oldest is used if it does not exist
+	Line         int    // maximum number of tickets
+	Holders      int    // maximum number of holders
+	HoldersAfter uint64 // list holders after the one with this token
 }
 
-// Description is a semaphore at one moment.
+// Description is a consistent view of one semaphore.
 type Description struct {
 	Info    sema.Info
 	Line    []sema.Ticket
-	Holders []sema.Info // in the order of their grants
+	Holders []sema.Info // in grant order
 }
 
-// Describe tells of a semaphore. held is false if nobody holds it.
+// Describe returns a description of a semaphore. held is false if it has no holder.
 func (m *Machine) Describe(name string, w Wanted) (d Description, held bool) {
 	d, holders := m.describe(name, w)
 	if holders == nil {
@@ -128,8 +130,7 @@ func (st *state) holders(s *semaphore, after uint64, limit int) (tell func() []s
 	}
 }
 
-// Show returns who holds a semaphore and the first in its line, at most limit,
-// as they are at one moment.
+// Show returns a consistent view of a semaphore's holder and its first limit waiters.
 func (m *Machine) Show(name string, limit int) (info sema.Info, line []sema.Ticket, held bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -149,23 +150,23 @@ func (l *line) show(limit int) []sema.Ticket {
 	return shown
 }
 
-// Clock returns cluster time as of the last entry applied.
+// Clock returns the cluster time as of the last applied entry.
 func (m *Machine) Clock() Time {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.state.clock
 }
 
-// Counts is how much a state holds.
+// Counts describes the size of a state.
 type Counts struct {
-	Holds    int // of everybody
-	Finished int // how many of them were released, and last until their least duration is over
-	Names    int // that somebody holds
-	Tickets  int // places in all lines
+	Holds    int // holds in total
+	Finished int // released holds that last until their minimum hold time elapses
+	Names    int // names with at least one holder
+	Tickets  int // waiters in all queues
 	Clock    Time
 }
 
-// Counts returns how much this node's own state holds, in O(1).
+// Counts returns the size of the local state in O(1).
 func (m *Machine) Counts() Counts {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -173,26 +174,26 @@ func (m *Machine) Counts() Counts {
 	return Counts{Holds: st.held, Finished: st.finished, Names: st.semaphores.len(), Tickets: len(st.tickets.byAttempt), Clock: st.clock}
 }
 
-// Page is a part of a list.
+// Page is one page of a list.
 type Page struct {
 	Infos []sema.Info
-	// Lines has the first in the line of each semaphore above that has one.
+	// Lines holds the first waiters of each semaphore in Infos that has a queue.
 	Lines map[string][]sema.Ticket
-	// Holders has the first of each semaphore above that has more than one.
+	// Holders holds the first holders of each semaphore in Infos that has more than one.
 	Holders map[string][]sema.Info
-	// More is true if the list goes on after the last name.
+	// More is true if the list continues after the last name.
 	More bool
 }
 
-// List returns semaphores whose names start with prefix and are above after, in
-// ascending order of name, each with its oldest hold and up to line tickets of its
-// line. Both together are not more than limit.
+// List returns the semaphores whose names start with prefix and sort after after, in ascending
+// order. Each comes with its oldest hold and up to line waiters. Semaphores and waiters together
+// number at most limit.
 func (m *Machine) List(prefix, after string, limit, line int) Page {
 	return m.ListHolders(prefix, after, limit, line, 0)
 }
 
-// ListHolders is List that also tells up to so many holders of each semaphore that has more than
-// one. They count towards limit, too.
+// ListHolders is like List but also returns up to holders holders of each semaphore that has more
+// than one. They also count toward limit.
 func (m *Machine) ListHolders(prefix, after string, limit, line, holders int) Page {
 	page, described := m.list(prefix, after, limit, line, holders)
 	for name, tell := range described {
@@ -242,22 +243,23 @@ func (m *Machine) list(prefix, after string, limit, line, holders int) (page Pag
 	return page, described
 }
 
-// Deadline is when a hold becomes overdue.
+// Deadline describes when a hold expires.
 type Deadline struct {
 	Name  string
 	Token uint64
 	At    Time
-	// Waiting is true if somebody waits in line for the hold to end.
+	// Waiting is true if a waiter is queued behind the hold.
 	Waiting bool
-	// Beside is true if the hold has terms, so that others may hold beside it.
+	// Beside is true if the hold has lock options, so it may have concurrent holders.
 	Beside bool
-	// Finished is true if it was released, and lasts until then.
+	// Finished is true if the hold was released and is kept until At.
 	Finished bool
 }
 
-// Deadlines visits the holds on names above after, and returns the name to go on after, or "" at the end. It ends with the
-// first name with which it has visited limit holds, or more if many hold that one. Entries are applied after each limit
-// holds, but not while visit runs, which must not call the machine.
+// Deadlines calls visit for the holds on names that sort after after. It stops at the end of the
+// name on which it reaches limit holds, so it may visit more than limit. It returns the name to
+// continue after, or "" at the end. Entries may be applied after every limit holds, but not while
+// visit runs. visit must not call the machine.
 func (m *Machine) Deadlines(after string, limit int, visit func(Deadline)) (next string) {
 	to, more := m.deadlines(position{name: after}, limit, visit)
 	for more && to.token != 0 {
@@ -281,8 +283,9 @@ func (s *semaphore) deadline(h *hold, m *member) Deadline {
 	return Deadline{Name: s.name, Token: h.token, At: h.deadline, Waiting: s.line.len() > 0, Beside: m != nil, Finished: m != nil && m.finished}
 }
 
-// Overdue returns up to limit holds that are overdue at that time, and on the account of an
-// identity that is wanted, "" if on nobody's. It looks at every name, as [Machine.HoldsWithPrefix] does.
+// Overdue returns up to limit holds that have expired at the given time and whose identity
+// satisfies wanted. The identity is "" for a hold without an account. Overdue scans all names, as
+// [Machine.HoldsWithPrefix] does.
 func (m *Machine) Overdue(ctx context.Context, at Time, limit int, wanted func(identity string) bool) ([]Deadline, error) {
 	var found []Deadline
 	_, _, err := m.scan(ctx, "", position{}, func(s *semaphore, h *hold, m *member) bool {
@@ -294,7 +297,7 @@ func (m *Machine) Overdue(ctx context.Context, at Time, limit int, wanted func(i
 	return found, err
 }
 
-// DeadlineOf returns when the hold becomes overdue, if it stands.
+// DeadlineOf returns the deadline of a hold, and whether the hold exists.
 func (m *Machine) DeadlineOf(name string, token uint64) (Deadline, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -309,8 +312,9 @@ func (m *Machine) DeadlineOf(name string, token uint64) (Deadline, bool) {
 	return s.deadline(h, s.member(token)), true
 }
 
-// InTheWay tells a leader whether anybody waits in line for those who hold a semaphore on terms. If the head of the line
-// would get in without overdue holds, first is the one that is overdue for the longest. Otherwise its Token is 0.
+// InTheWay reports whether any waiter is queued behind holders that have lock options. If
+// reclaiming expired holds would admit the first waiter, first is the hold that expired earliest.
+// Otherwise first.Token is 0.
 func (m *Machine) InTheWay(name string, now Time) (first Deadline, waits bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -324,22 +328,21 @@ func (m *Machine) InTheWay(name string, now Time) (first Deadline, waits bool) {
 	return first, true
 }
 
-// Place is a ticket as the leader sees it, who must know whether its client is
-// still there.
+// Place describes a ticket for the leader, which tracks whether its client is still connected.
 type Place struct {
 	Number   uint64
 	Name     string
 	Attempt  sema.Attempt // Client and Seq only
-	Position int          // in its line, 1 is next; only Line tells
+	Position int          // position in the queue, starting at 1; set only by Line
 }
 
 func (t *ticket) place() Place {
 	return Place{Number: t.number, Name: t.name, Attempt: sema.Attempt{Client: t.attempt.client, Seq: t.attempt.seq}}
 }
 
-// Tickets visits up to limit tickets of all lines with numbers above after, and
-// returns the number to go on after, or 0 at the end. No entry is applied while
-// visit runs, and visit must not call the machine.
+// Tickets calls visit for up to limit tickets, across all queues, with numbers above after. It
+// returns the number to continue after, or 0 at the end. No entry is applied while visit runs, and
+// visit must not call the machine.
 func (m *Machine) Tickets(after uint64, limit int, visit func(Place)) (next uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -356,10 +359,10 @@ func (m *Machine) Tickets(after uint64, limit int, visit func(Place)) (next uint
 	return next
 }
 
-// Line visits up to limit places of a semaphore's line behind after, the zero
-// Place for its head, and returns the hold that stands before it, the last place
-// visited and whether there are more. If after has left the line by now, nobody can
-// tell who is behind it, and there are no more: begin anew.
+// Line calls visit for up to limit waiters behind after in a semaphore's queue. Pass the zero Place
+// to start at the front. It returns the hold that blocks the queue, the last place visited, and
+// whether more follow. If after has left the queue, Line visits nothing and more is false; the
+// caller must start again from the front.
 func (m *Machine) Line(name string, after Place, limit int, visit func(Place)) (holder sema.Info, last Place, more bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

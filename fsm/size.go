@@ -34,7 +34,8 @@ func (t *ticket) size() uint64 { return ticketBytes + textBytes(t.owner) + Terms
 // group, which takes memory too, or else has a fence with many numbers.
 const termsBytes = 900
 
-// TermsBytes returns how much more memory an acquire on these terms may take than one without, for which they are nil.
+// TermsBytes returns the additional memory that an acquire with these lock options may need,
+// compared with an acquire whose options are nil.
 func TermsBytes(t *sema.Terms) uint64 {
 	switch {
 	case t == nil:
@@ -73,12 +74,12 @@ func (o *outcome) endedSize() uint32 {
 	return endedBytes + uint32(textBytes(o.ended.owner))
 }
 
-// Bytes returns about how much memory the state takes: holds, lines, and the records of clients. It may be
-// called at any time, and takes no lock.
+// Bytes returns the approximate memory used by the state: holds, queues and client records. It
+// takes no lock and may be called at any time.
 func (m *Machine) Bytes() uint64 { return m.bytes.Load() }
 
-// KnowsAttempt reports whether an attempt has a hold or a ticket, or was decided: then to acquire again takes no
-// more memory.
+// KnowsAttempt reports whether an attempt has a hold, a ticket or a recorded outcome, in which case
+// retrying it needs no more memory.
 func (m *Machine) KnowsAttempt(name string, a sema.Attempt) bool {
 	if a.Client.IsZero() {
 		return false
@@ -97,7 +98,8 @@ func (m *Machine) KnowsAttempt(name string, a sema.Attempt) bool {
 	return held && m.state.findAttempt(s, a) != nil
 }
 
-// KnowsClient reports whether a client has a record: then its next command takes no more memory for one.
+// KnowsClient reports whether a client has a record, in which case its next command does not
+// allocate one.
 func (m *Machine) KnowsClient(id sema.ClientID) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -200,7 +200,7 @@ func TestSnapshotOfAnotherVersion(t *testing.T) {
 		"SEMASNAP\x00\x00\x00\x02": "version 2",
 		"SEMASNAP\x00\x00\x00\x00": "version 0",
 		"SEMASNAP\x01\x00\x00\x00": "version 16777216",
-		"SEMASNAQ\x00\x00\x00\x01": "does not start with",
+		"SEMASNAQ\x00\x00\x00\x01": `missing "SEMASNAP" header`,
 	} {
 		err := fsm.CheckSnapshot(bytes.NewReader(sealedBehind(header, records)))
 		if !errors.Is(err, fsm.ErrMalformed) || !strings.Contains(err.Error(), want) {

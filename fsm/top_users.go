@@ -9,27 +9,29 @@ import (
 	"github.com/semanode/sema"
 )
 
-// User is an identity or a client, with the memory that its part of the state takes.
+// User is an identity or client, and its share of the state's memory.
 type User struct {
 	Identity string        // empty for a client without an account
-	Client   sema.ClientID // of a client without an account; zero stands for all calls that named no client
-	// Many is true for a group of clients without an account that each take less than a hundredth of the
-	// state, and whose semaphores' names begin with the same word. A program that is started anew for each
-	// job is a new client each time.
+	Client   sema.ClientID // set for a client without an account; zero groups all requests without a client ID
+	// Many is true for a group of clients without an account that each use less than 1% of the
+	// state and whose semaphore names start with the same word. A program that starts once per job
+	// appears as a new client each time.
 	Many bool
-	// Bytes is the memory of its holds, its tickets and, for a client, of its record. It may be too low by half
-	// a percent of the state, and is exact if there are few users.
+	// Bytes is the memory used by the user's holds, tickets and, for a client, its record. It is
+	// exact if there are few users, and may otherwise be too low by up to 0.5% of the state.
 	Bytes uint64
-	Owner string // of one of its holds or tickets
-	// Prefix is what the names of its semaphores have in common at their beginning, in whole words.
+	Owner string // the owner of one of its holds or tickets
+	// Prefix is the common prefix of its semaphore names, in whole words.
 	Prefix string
 }
 
-// Users returns the users that take most of the state's memory, at most limit of them, the biggest first.
-// Everybody who takes a hundredth of it is among them. It reads the whole state, a page at a time, while
-// entries are applied. A million holds of one client take it half a second of processor time, and those of a
-// million clients two, so it should be called rarely. Its own memory is bounded. The record of a client
-// counts for the client, even if its holds are on an account. The error is that of ctx.
+// Users returns up to limit users that use the most state memory, largest first. Every user with at
+// least 1% of the state is found. A client's record counts toward the client even if its holds are
+// charged to an account. The only possible error is that of ctx.
+//
+// Users scans the whole state in pages, with bounded memory, while entries are being applied. Call
+// it rarely: a million holds take half a second of CPU time if they belong to one client, and two
+// seconds if they belong to a million clients.
 func (m *Machine) Users(ctx context.Context, limit int) ([]User, error) {
 	w := newHeavyHitters(256)
 	if err := m.countBytes(ctx, w); err != nil {

@@ -10,10 +10,10 @@ import (
 // maxCounter is more than cluster time or the number of a ticket reaches within a century.
 const maxCounter = 1 << 62
 
-// Examine validates a state that came from outside of the cluster, such as a backup. A right checksum does not
-// prove what is true of every state that was made by log entries: no counter is about to overflow, each hold
-// has a token of its own, and timeouts are within the limits of package sema. Its errors match
-// [ErrMalformed]. It is for machines outside of any cluster.
+// Examine validates a state from outside the cluster, such as a backup. It checks invariants that
+// hold for every state built from log entries but that a checksum does not prove: no counter is
+// about to overflow, tokens are unique, and TTLs are within the limits of package sema. Its errors
+// match [ErrMalformed]. It is for machines that are not part of a cluster.
 func (m *Machine) Examine() error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -23,7 +23,7 @@ var contradictorySnapshots = map[string]struct {
 	want   string
 }{
 	"a last token near the end":   {func(s *logv1.Snapshot) { s.State.LastToken = math.MaxUint64 - 5 }, "last token 18446744073709551610"},
-	"a last token without a sign": {func(s *logv1.Snapshot) { s.State.LastToken = math.MaxInt64 + 1 }, "the last token is"},
+	"a last token without a sign": {func(s *logv1.Snapshot) { s.State.LastToken = math.MaxInt64 + 1 }, "last token 9223372036854775808 exceeds"},
 	"a clock near the end": {func(s *logv1.Snapshot) {
 		s.State.Clock = math.MaxInt64 - 1
 		s.State.TurnAt = nextExpiryAfter(s.State.Clock)

@@ -2,19 +2,20 @@ package fsm
 
 import "github.com/semanode/sema"
 
-// Levels are the versions of the commands in the log. Each new kind of command, and each new field of one, has
-// a level of its own; append only. A node that meets a command above the level that it knows stops, because
-// replicas would drift apart if it skipped it. So a leader proposes nothing above the lowest level of the
-// members. The highest level that was ever used is part of the state, and never falls.
+// Feature levels version the commands in the log. Each new command kind or field gets a new level,
+// and levels may only be appended. A node stops if it encounters a command above its level, because
+// skipping it would make the replicas diverge. The leader therefore proposes nothing above the
+// lowest level among the members. The highest level ever used is part of the state and never
+// decreases.
 const (
 	LevelBase     = 1 // all commands without the fields below
 	LevelAccounts = 2 // Command.Account
 	LevelTerms    = 3 // Command.Terms, and Command.Wait of an Expire
 
-	Level = LevelTerms // of this build
+	Level = LevelTerms // the highest level that this build supports
 )
 
-// Level returns the level that a node must know to decide the command.
+// Level returns the feature level that a node must support to apply the command.
 func (c *Command) Level() int {
 	switch {
 	case c.Terms != nil, c.Kind == Expire && c.Wait:
@@ -25,10 +26,10 @@ func (c *Command) Level() int {
 	return LevelBase
 }
 
-// Mark returns a command of exactly this level that changes nothing but the level of the state. From then on
-// a node that does not know the level stops, does not start, and cannot join. A leader proposes it before the
-// first command of that level. Whoever adds a level adds its mark here, with what is new in it, so that every
-// older build refuses it.
+// Mark returns a command of exactly the given feature level whose only effect is to raise the
+// state's level. From then on, a node that does not support the level stops, and cannot start or
+// join. The leader proposes the mark before the first command of that level. Each new level needs a
+// mark here that uses its new feature, so that all older builds reject it.
 func Mark(level int) Command {
 	c := Command{Kind: Query}
 	switch level { // a query ignores both
@@ -40,11 +41,13 @@ func Mark(level int) Command {
 	return c
 }
 
-// Know makes the machine behave as one of an older build, which knows entries and snapshots up to this level.
-// It is for tests of clusters with nodes of several versions, and must be called before the first entry.
+// Know makes the machine behave like an older build that supports entries and snapshots up to the
+// given feature level. It is for tests of mixed-version clusters and must be called before the
+// first entry is applied.
 func (m *Machine) Know(level int) { m.maxLevel = level }
 
-// Level returns the highest level of any command so far. Every member knows it, or has stopped.
+// Level returns the highest feature level of any command applied so far. Every member supports that
+// level or has stopped.
 func (m *Machine) Level() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -61,7 +64,8 @@ func checkLevel(maxLevel int, commands []Command) error {
 	return nil
 }
 
-// CheckEntry returns an error if a machine that knows levels up to this one could not apply the entry.
+// CheckEntry returns an error if a machine that supports feature levels up to level could not apply
+// the entry.
 func CheckEntry(entry []byte, level int) error {
 	batch, err := DecodeBatch(entry)
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// MaxShown is how many holders, and how many of those in line, are told of a semaphore to somebody who watches.
+	// MaxShown is the maximum number of holders, and of waiters, that a watcher receives per
+	// semaphore.
 	MaxShown = 100
 	// A Watch remembers changes of so many bytes until they are taken. Each counts as this many and its text.
 	maxChangedBytes = 8 << 20
@@ -16,9 +17,9 @@ const (
 	maxLooked = 1024
 )
 
-// Watch collects what changes in a machine: the names, and not what became of them, so that many changes of a name
-// cost as much as one. Whoever takes the names reads their state then. Touches and answers that change nothing are
-// left out.
+// Watch collects the names of the semaphores that change in a machine. It records names rather than
+// states, so many changes to one name cost the same as one. The consumer reads the current state
+// after it takes the names. Renewals and commands that change nothing are not recorded.
 type Watch struct {
 	m       *Machine
 	changed chan struct{} // holds a token when there is something to take
@@ -29,22 +30,26 @@ type Watch struct {
 	bytes   int // of all changes
 }
 
-// Changes are what has changed since they were taken last.
+// Changes lists what has changed since the last [Watch.Take].
 type Changes struct {
-	// Held are the names that somebody held before. One may be there twice, and in Free too.
+	// Held lists changed names that were held before the change. A name may appear twice, and also
+	// in Free.
 	Held []string
-	// Free are the names that nobody held before. If nobody does now, they were only held in between.
+	// Free lists changed names that were free before the change. If such a name is free now, it was
+	// held only in between.
 	Free []string
-	// Ended are the holds that ran out or were ended by force, the oldest first.
+	// Ended lists the holds that expired or were force-released, oldest first.
 	Ended []sema.EndedHold
-	// Lost is true if anything may have changed: there was too much to remember, or the machine has restored a
-	// snapshot.
+	// Lost is true if the lists are incomplete and anything may have changed, because the buffer
+	// overflowed or the machine restored a snapshot.
 	Lost bool
-	// LastToken is the newest hold that these changes are about. Whoever holds under a higher token came later.
+	// LastToken is the token of the newest hold that these changes cover. A hold with a higher
+	// token was granted later.
 	LastToken uint64
 }
 
-// Watch begins to collect changes. There is one Watch at a time: an earlier one learns of nothing more.
+// Watch starts collecting changes. A machine has one Watch at a time, so any earlier Watch receives
+// no further changes.
 func (m *Machine) Watch() *Watch {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -59,7 +64,7 @@ func (m *Machine) nextWatchRound() uint32 {
 	return m.watchRounds
 }
 
-// Close ends the collection.
+// Close stops collecting changes.
 func (w *Watch) Close() {
 	w.m.mu.Lock()
 	defer w.m.mu.Unlock()
@@ -68,10 +73,10 @@ func (w *Watch) Close() {
 	}
 }
 
-// Changed receives a value once there is something to take.
+// Changed returns a channel that receives a value when there are changes to take.
 func (w *Watch) Changed() <-chan struct{} { return w.changed }
 
-// Take returns what has changed since the last Take.
+// Take returns the changes since the last call to Take.
 func (w *Watch) Take() Changes {
 	w.m.mu.Lock()
 	defer w.m.mu.Unlock()
@@ -81,7 +86,7 @@ func (w *Watch) Take() Changes {
 	return taken
 }
 
-// Lost reports whether the next Take will say so.
+// Lost reports whether the next Take will set [Changes.Lost].
 func (w *Watch) Lost() bool {
 	w.m.mu.RLock()
 	defer w.m.mu.RUnlock()
@@ -176,9 +181,9 @@ func tell(looks []look) []sema.Semaphore {
 	return told
 }
 
-// Semaphores returns the state of semaphores, in the order of the names, also of those that nobody holds. Entries are
-// applied in between, so each is told as it was at some moment of the call. It may return fewer: those for which one
-// lock was enough.
+// Semaphores returns the state of the named semaphores in the given order, including free ones.
+// Entries may be applied during the call, so each result reflects some moment within it. To bound
+// the time for which it locks the machine, Semaphores may return results for only the first names.
 func (m *Machine) Semaphores(names []string) []sema.Semaphore {
 	return tell(m.lookAtAll(names))
 }
@@ -198,8 +203,8 @@ func (m *Machine) lookAtAll(names []string) (looks []look) {
 	return looks
 }
 
-// SemaphoresWithPrefix returns the next semaphores that somebody holds whose names start with prefix and are above
-// after, in ascending order. more is true if there may be others above them.
+// SemaphoresWithPrefix returns the next page of held semaphores whose names start with prefix and
+// sort after after, in ascending order. more is true if others may follow.
 func (m *Machine) SemaphoresWithPrefix(prefix, after string) (page []sema.Semaphore, more bool) {
 	looks, more := m.lookAtPage(prefix, after)
 	return tell(looks), more

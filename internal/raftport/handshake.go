@@ -46,7 +46,7 @@ const (
 
 // refusals has the meanings of the codes.
 var refusals = map[byte]error{
-	codeOtherCluster: errors.New("the nodes belong to different clusters: check --peers and --cluster-name on both"),
+	codeOtherCluster: errors.New("the peer belongs to another cluster: check --peers and --cluster-name on both"),
 	codeOtherVersion: errors.New("the nodes use different versions of the peer protocol"),
 	codeUnknownKind:  errors.New("unsupported stream type"),
 	codeOtherNode:    errors.New("the address now belongs to another node"),

@@ -48,7 +48,7 @@ func TestMuxRefusesStrangers(t *testing.T) {
 	})
 	t.Run("another kind", func(t *testing.T) {
 		_, err := newMux(t, 1).Dial(context.Background(), 99, m.Addr().String(), "")
-		if err == nil || !strings.Contains(err.Error(), "refused") {
+		if err == nil || !strings.Contains(err.Error(), "handshake rejected") {
 			t.Fatal(err)
 		}
 	})

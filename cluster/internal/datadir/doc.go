@@ -1,16 +1,16 @@
-// Package datadir looks after the directory in which a node keeps its state: whose it is,
-// whether it can be trusted, and what happens to it while the node is stopped.
+// Package datadir manages a node's data directory: its ownership, its integrity checks, and the
+// operations that run while the node is stopped.
 //
-//	node.json       which node and cluster the directory belongs to, see [Founding]
-//	raft.db         term and vote, in BoltDB, and the log if that is its store. A process
-//	                that has this file open owns the directory
-//	wal/            the log, if it is in a WAL
-//	snapshots/      the newest two
-//	restoring       while a backup is being restored into the directory, see [Restore]
+//	node.json   the node and cluster that the directory belongs to; see [Founding]
+//	raft.db     term and vote, and the log if it is stored in BoltDB; the process
+//	            that has this file open owns the directory
+//	wal/        the log, if it is stored in a WAL
+//	snapshots/  the two newest snapshots
+//	restoring   present while a backup is being restored; see [Restore]
 //
-// A node starts with [Claim] and [Open]. [Restore] makes a directory of a backup, [Backup]
-// the inverse, and [Convert] moves the log from one store to the other.
+// A node starts with [Claim] and [Open]. [Restore] creates a directory from a backup, [Backup] does
+// the reverse, and [Convert] moves the log from one store to the other.
 //
-// A damaged disk is refused rather than repaired: a node that forgets what it voted or
-// acknowledged could give a lock to two.
+// Damaged data is rejected rather than repaired, because a node that forgets its votes or
+// acknowledged entries could let two clients hold the same lock.
 package datadir

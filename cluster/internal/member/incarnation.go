@@ -1,5 +1,4 @@
-// Package member says who the members of a cluster are: their ids and addresses, and
-// the incarnations of their disks.
+// Package member identifies the members of a cluster by ID, address and disk incarnation.
 package member
 
 import (
