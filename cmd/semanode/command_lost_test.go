@@ -38,7 +38,7 @@ func TestLockOutlivesTheCluster(t *testing.T) {
 	eventually(t, "the timeout has passed", func() bool { return time.Since(since) > 3*time.Second })
 	stopped.signal(syscall.SIGCONT)
 	stopped.want(exitLost, "ready\n", `"stopped": lock lost`)
-	unreleased.want(4, "ready\n", `failed to release "unreleased", which will expire within 8s: `)
+	unreleased.want(4, "ready\n", `cannot release "unreleased", which expires within 8s: `)
 }
 
 // The main promise: the command is gone before anybody else can hold. The runner is cut off from a

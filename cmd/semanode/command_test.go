@@ -278,9 +278,9 @@ func TestCommandNotStarted(t *testing.T) {
 		{"a flag from a web page", "–wait", exitNotFound, "write --wait"},
 		{"no such file", dir + "/none", exitNotFound, "error: " + dir + "/none: no such file"},
 		{"no such interpreter", write("script", "#!"+dir+"/none\n", 0o755), exitNotFound, "no such file"},
-		{"a directory", dir, exitNotExecutable, "cannot be run: is a directory"},
-		{"not to be executed", write("plain", "#!/bin/sh\n", 0o644), exitNotExecutable, "cannot be run: permission denied"},
-		{"no program", write("text", "some text", 0o755), exitNotExecutable, "cannot be run: exec format error"},
+		{"a directory", dir, exitNotExecutable, "cannot execute " + dir + ": is a directory"},
+		{"not to be executed", write("plain", "#!/bin/sh\n", 0o644), exitNotExecutable, "cannot execute " + dir + "/plain: permission denied"},
+		{"no program", write("text", "some text", 0o755), exitNotExecutable, "cannot execute " + dir + "/text: exec format error"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			r := startRunnerOf(t, long, tc.path).result()

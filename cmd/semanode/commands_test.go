@@ -153,7 +153,7 @@ func testHold(t *testing.T, sh shell) {
 	if parseToken(t, other) <= parseToken(t, mine) {
 		t.Errorf("token %v came after token %v", other["token"], mine["token"])
 	}
-	sh.want(exitOtherwise, refusalOf("a", "somebody else"), "release", "a", "--token", token)
+	sh.want(exitOtherwise, refusalOf("a", "another client"), "release", "a", "--token", token)
 }
 
 func testOverdue(t *testing.T, sh shell) {
@@ -167,7 +167,7 @@ func testOverdue(t *testing.T, sh shell) {
 	if ended["status"] != sema.ForcedReleased.String() || ended["owner"] != "alice" || ended["holderToken"] != gone["token"] {
 		t.Errorf("the acquire after %v answers %v", gone, ended)
 	}
-	sh.want(exitOtherwise, refusalOf("o", "nobody holds"), "get", "o") // it is free, so bob does not hold it
+	sh.want(exitOtherwise, refusalOf("o", "is not held"), "get", "o") // it is free, so bob does not hold it
 	sh.want(exitDone, holdAnswer(sema.Acquired, "o", "bob", "30s", anyToken), "acquire", "o", "--owner", "bob")
 }
 
@@ -178,7 +178,7 @@ func testUnprinted(t *testing.T, sh shell) {
 	p.cmd.Stdout = brokenPipe(t)
 	p.begin()
 	expectContains(t, p.result().mustFail(t, exitFailed), "cannot print the result", `"u" was acquired and has been released again`)
-	sh.want(exitOtherwise, refusalOf("u", "nobody holds"), "get", "u")
+	sh.want(exitOtherwise, refusalOf("u", "is not held"), "get", "u")
 
 	held := sh.want(exitDone, holdAnswer(sema.Acquired, "u", "alice", "30s", anyToken), "acquire", "u", "--owner", "alice")
 	p = prepare(t, nil, nil, "acquire", "u", "--endpoints", sh.endpoints)
@@ -189,7 +189,7 @@ func testUnprinted(t *testing.T, sh shell) {
 }
 
 func testForce(t *testing.T, sh shell) {
-	sh.want(exitOtherwise, refusalOf("f", `nobody holds "f"`), "release", "f", "--force")
+	sh.want(exitOtherwise, refusalOf("f", `"f" is not held`), "release", "f", "--force")
 	_, first := sh.json("acquire", "f", "--owner", "alice")
 	token := first["token"].(string)
 	sh.want(exitOtherwise, refusalOf("f", "nothing was changed"), "release", "f", "--force", "--token", "999999")
@@ -226,7 +226,7 @@ $`).FindStringSubmatch(text)
 	for want, args := range map[string][]string{
 		`token 999999 no longer holds "t t": stop the work that the lock protects`: {"touch", "t t", "--token", "999999"},
 		`token 999999 no longer holds "t t": another client holds it`:              {"release", "t t", "--token", "999999"},
-		`nobody holds "nothing"`: {"get", "nothing"},
+		`"nothing" is not held`: {"get", "nothing"},
 	} {
 		r := sh.run(args...)
 		if line := r.mustFail(t, exitOtherwise); line != want || r.stdout != "" {
@@ -243,7 +243,7 @@ $`).FindStringSubmatch(text)
 	if got := sh.run("list", "t").mustSucceed(t); got != "NAME  OWNER  TOKEN  TIMEOUT  EXPIRES  WAITING\n" {
 		t.Errorf("list of nothing printed %q", got)
 	}
-	expectContains(t, sh.run("release", "nothing", "--force").mustFail(t, exitOtherwise), `nobody holds "nothing"`)
+	expectContains(t, sh.run("release", "nothing", "--force").mustFail(t, exitOtherwise), `"nothing" is not held`)
 }
 
 func testList(t *testing.T, sh shell) {

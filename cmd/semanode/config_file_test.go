@@ -55,14 +55,14 @@ func TestConfigFaults(t *testing.T) {
 		{"no setting", "config: g\nhelp: true", []string{`f:1: unknown key "config"`, `f:2: unknown key "help"`}},
 		{"a long key", strings.Repeat("x", 1000) + ": 1", []string{"(1000 bytes)"}},
 		{"twice", "id: n1\npeers: x\nid: n2", []string{`f:3: duplicate key "id", first set on line 1`}},
-		{"several", "id: n1\nid: n2\nx: 1\nlog-level:\nlog-format: [a]", []string{"f:2: ", `f:3: unknown key "x"`, "f:4: invalid log-level: no value", "f:5: invalid log-format: want a single value"}},
+		{"several", "id: n1\nid: n2\nx: 1\nlog-level:\nlog-format: [a]", []string{"f:2: ", `f:3: unknown key "x"`, "f:4: invalid log-level: missing value", "f:5: invalid log-format: want a single value"}},
 		{"a list in a list", "peers: [[a]]", []string{"f:1: invalid peers: line 1: want a single value"}},
-		{"a comma", "peers:\n  - n1=a:1\n  - n2=b:2,n3=c:3", []string{"f:2: invalid peers: line 3: a comma"}},
+		{"a comma", "peers:\n  - n1=a:1\n  - n2=b:2,n3=c:3", []string{"f:2: invalid peers: line 3: a list item must not contain a comma"}},
 		{"an = in an id", "peers: {a=b: c:1}", []string{"f:1: invalid peers: line 1: a key must not contain ="}},
 		{"key of keys", "? {a: b}\n: c", []string{"f:1: invalid key"}},
-		{"an alias", "id: &x n1\ncluster-name: *x", []string{"f:2: invalid cluster-name: an alias"}},
+		{"an alias", "id: &x n1\ncluster-name: *x", []string{"f:2: invalid cluster-name: YAML aliases are not supported"}},
 		{"an unknown alias", "id: *x", []string{"f:1: a value that begins with *"}},
-		{"a tag", "id: !!str n1", []string{"f:1: invalid id: a tag"}},
+		{"a tag", "id: !!str n1", []string{"f:1: invalid id: YAML tags are not supported"}},
 		{"a merge", "<<: {id: n1}", []string{`f:1: unknown key "<<"`}},
 		{"a list of all", "- id", []string{"f:1: want one setting per line"}},
 		{"a word", "id", []string{"f:1: want one setting per line"}},
@@ -72,7 +72,7 @@ func TestConfigFaults(t *testing.T) {
 		{"no text", "id: \x00", []string{"f:1: the file contains control characters"}},
 		{"no UTF-8", "id: n1\npeers: \xff", []string{"f:2: byte 0xFF"}},
 		{"depth", "peers: " + strings.Repeat("[", 20000), []string{"f:"}},
-		{"billions", "id: &a [x,x]\npeers: &b [*a,*a]\ncluster-name: [*b,*b]", []string{"f:1: invalid id", "f:2: invalid peers", "an alias"}},
+		{"billions", "id: &a [x,x]\npeers: &b [*a,*a]\ncluster-name: [*b,*b]", []string{"f:1: invalid id", "f:2: invalid peers", "YAML aliases are not supported"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := parseConfig("f", []byte(tc.text), newServeCmd().Flags())
@@ -89,11 +89,11 @@ func TestConfigFileCannotBeRead(t *testing.T) {
 	big := filepath.Join(t.TempDir(), "big.yaml")
 	must(t, os.WriteFile(big, []byte("#"+strings.Repeat("x", maxConfigBytes)), 0o600))
 	for path, want := range map[string]string{
-		big:                   "more than 1048576 bytes",
+		big:                   "the limit is 1048576 bytes",
 		t.TempDir():           "is a directory",
 		big + ".not":          "no such file",
-		"/dev/zero":           "more than 1048576 bytes",
-		filepath.Dir(big):     "cannot be read",
+		"/dev/zero":           "the limit is 1048576 bytes",
+		filepath.Dir(big):     "cannot read the config file",
 		configFile(t, "x: 1"): `unknown key "x"`,
 	} {
 		expectContains(t, runInProcess(t, nil, "serve", "--config", path).mustFail(t, exitUsage), want, path)

@@ -60,7 +60,7 @@ func TestConfigCheckIsWhatServeDoes(t *testing.T) {
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
 		t.Errorf("the data directory: %v", err)
 	}
-	expectContains(t, runInProcess(t, nil, "config", "check", "a", "--config", "b").mustFail(t, exitUsage), "name one")
+	expectContains(t, runInProcess(t, nil, "config", "check", "a", "--config", "b").mustFail(t, exitUsage), "not both")
 	expectContains(t, runInProcess(t, nil, "config").mustFail(t, exitUsage), "check or example")
 }
 

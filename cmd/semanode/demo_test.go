@@ -14,7 +14,7 @@ func TestDemo(t *testing.T) {
 	p := startEnv(t, []string{"TMPDIR=" + temp}, "demo", "--workers", "2", "--duration", "16s")
 	t.Parallel() // other tests run meanwhile
 	text := p.result().mustSucceed(t)
-	expectContains(t, text, "3 nodes run", "is killed", "  ok    ", "sections ran", "mutual exclusion", "no lost updates", "fencing tokens increased from 1 to ", "the longest pause between critical sections was ")
+	expectContains(t, text, "3 nodes started", "killing the leader", "  ok    ", "sections ran", "mutual exclusion", "no lost updates", "fencing tokens increased from 1 to ", "the longest pause between critical sections was ")
 	if strings.Contains(text, "FAIL") || strings.Count(text, "\n  ok    ") != 4 {
 		t.Errorf("it printed\n%s", text)
 	}
@@ -28,7 +28,7 @@ func TestDemo(t *testing.T) {
 func TestDemoInterrupted(t *testing.T) {
 	t.Parallel()
 	p := start(t, "demo", "--duration", "1h", "--permits", "3")
-	some := regexp.MustCompile(`s  [1-9]\d* sections so far`) // at least one section must have finished
+	some := regexp.MustCompile(`s  [1-9]\d* critical sections so far`) // at least one section must have finished
 	eventually(t, "sections have run", func() bool { return some.MatchString(p.stdout.String()) })
 	p.signal(syscall.SIGINT)
 	r := p.result()

@@ -46,7 +46,7 @@ func TestDiskIsFull(t *testing.T) {
 			endpoint, _, _ := strings.Cut(rest, ",")
 			others := fmt.Sprintf("/proc/%d/root%s/others", p.cmd.Process.Pid, dir) // the disk is mounted for that process only
 			acquireUntil(t, endpoint, p.done, func() { fill(t, others) })
-			expectContains(t, p.result().mustFail(t, exitFailed), "node n1 ended: disk failed: writing the log", "no space left on device")
+			expectContains(t, p.result().mustFail(t, exitFailed), "node n1 stopped: disk failed: writing the log", "no space left on device")
 		})
 	}
 }
@@ -122,5 +122,5 @@ func TestDiskIsTooSmall(t *testing.T) {
 	dir, addr := t.TempDir(), loopback.FreeAddr()
 	p := startWith(t, ownDisk(t, dir, "96k"), nil, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--peers", "n1="+addr,
 		"--grpc-addr", "127.0.0.1:0", "--log-level", "off")
-	expectContains(t, p.result().mustFail(t, exitFailed), "the log "+dir+"/wal cannot be opened", "no space left on device")
+	expectContains(t, p.result().mustFail(t, exitFailed), "cannot open the log "+dir+"/wal", "no space left on device")
 }

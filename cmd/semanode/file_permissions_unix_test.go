@@ -30,10 +30,10 @@ func TestExposed(t *testing.T) {
 		{0o400, "", ""},
 		{0o640, "", ""}, // access for the group is intended
 		{0o660, "", ""},
-		{0o644, "read FILE: chmod 600 FILE", ""},
-		{0o444, "read FILE: chmod 600 FILE", ""},
-		{0o602, "write FILE: chmod o-w FILE", "write FILE: chmod o-w FILE"},
-		{0o666, "read and write FILE: chmod 600 FILE", "write FILE: chmod o-w FILE"},
+		{0o644, "read FILE: run chmod 600 FILE", ""},
+		{0o444, "read FILE: run chmod 600 FILE", ""},
+		{0o602, "write FILE: run chmod o-w FILE", "write FILE: run chmod o-w FILE"},
+		{0o666, "read and write FILE: run chmod 600 FILE", "write FILE: run chmod o-w FILE"},
 	} {
 		path := writeMode(t, "x", tc.mode)
 		for hidden, want := range map[bool]string{true: tc.secret, false: tc.other} {

@@ -43,6 +43,17 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 	}
 }
 
+// A command's description fits on about one screen. The documentation has the details.
+func TestHelpIsShort(t *testing.T) {
+	t.Parallel()
+	const maxLines = 28
+	for cmd := range commands(newRootCmd("semanode")) {
+		if n := strings.Count(fold(cmd.Long, defaultWidth), "\n"); n > maxLines {
+			t.Errorf("the description of %q has %d lines, want at most %d", cmd.CommandPath(), n, maxLines)
+		}
+	}
+}
+
 func TestFold(t *testing.T) {
 	const text = `A sentence that is too long for a
 line, and one more.

@@ -30,10 +30,10 @@ const lockHelp = `Lock waits in a FIFO queue for the lock NAME, runs CMD, renews
 CMD runs, and then releases it. --wait limits the wait. --ttl sets how long the
 lock stays held if this process dies.
 
-CMD receives SEMA_NAME, SEMA_OWNER, SEMA_TOKEN, SEMA_FENCE, SEMA_SLOT and
-SEMA_SLOTS in its environment. To make a storage system reject late writes from
-a paused holder, send it the fencing token SEMA_TOKEN with each write, or
-SEMA_FENCE if the lock allows several holders.
+CMD receives SEMA_NAME, SEMA_OWNER, SEMA_TOKEN, SEMA_FENCE, and the numbers of
+its permits in SEMA_SLOT and SEMA_SLOTS. A paused holder can still write after
+its TTL, so have your storage check the fencing token SEMA_TOKEN on each write.
+If the lock allows several holders, check SEMA_FENCE instead.
 
 Lock forwards signals to CMD. If it cannot renew the lock, it stops CMD's process
 group with SIGTERM and then SIGKILL before another client can acquire the lock.
@@ -58,13 +58,13 @@ func newLockCmd() *cobra.Command {
   semanode lock deploy --wait 0 -- make deploy || echo "not deployed"
   semanode lock export --permits 4 -- sh -c './export.sh --gpu "$SEMA_SLOT"'
   semanode lock catalog --shared -- ./read.sh
-  # a cron job that runs on only one of several hosts
+  # a cron job on one of many hosts
   semanode lock report --wait 0 --at-least 30s -- ./report.sh`,
 	}
 	l := lock{}
 	addTTL(cmd, &l.timeout)
 	cmd.Flags().DurationVar(&l.wait, "wait", 0, "how long to wait in the queue; 0 tries once (default no limit)")
-	cmd.Flags().DurationVar(&l.windDown, "wind-down", 0, "time reserved for stopping the command before the lock expires, 10ms to half the TTL (default a third)")
+	cmd.Flags().DurationVar(&l.windDown, "wind-down", 0, "time reserved for stopping the command before the lock expires, 10ms to half the TTL (default a third of the TTL)")
 	cmd.Flags().StringVar(&l.owner, "owner", "", "label that identifies the holder (default USER@HOST:PID)")
 	cmd.Flags().BoolVarP(&l.quiet, "quiet", "q", false, "do not report waiting or a busy lock")
 	l.terms = addTerms(cmd)

@@ -405,7 +405,7 @@ func TestLockWrongUsage(t *testing.T) {
 func TestLockHelp(t *testing.T) {
 	t.Parallel()
 	help := runInProcess(t, nil, "lock", "--help").mustSucceed(t)
-	expectContains(t, help, "Examples:\n  semanode lock", "--wind-down", "a third of the timeout", "75", "76", "126", "127")
+	expectContains(t, help, "Examples:\n  semanode lock", "--wind-down", "third of the TTL", "75", "76", "126", "127")
 	text, _, _ := strings.Cut(help, "\nFlags:")
 	for line := range strings.Lines(text) {
 		if len(line) > 81 && !strings.HasPrefix(line, "  semanode ") {

@@ -22,7 +22,7 @@ func TestConvertLogStore(t *testing.T) {
 	for range 2 { // the second time, nothing is left to convert
 		r := semanode(t, convert...)
 		r.stderr = regexp.MustCompile(`(?m)^\d+% done\n`).ReplaceAllString(r.stderr, "") // progress, which is shown if it takes a second
-		expectContains(t, r.mustSucceed(t), "the log in "+dir+" is in wal")
+		expectContains(t, r.mustSucceed(t), "the log in "+dir+" now uses wal")
 	}
 	start(t, append(serve, "--log-store", "wal")...).waitForStdout("is ready")
 }

@@ -37,7 +37,7 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 	})
 	expectContains(t, semanode(t, append([]string{"members"}, ask...)...).mustSucceed(t), "ID  ", "VOTE", "n1  ", "n2  ", "n3  ", "yes")
 
-	expectContains(t, semanode(t, append([]string{"transfer-leadership", "n2"}, ask...)...).mustSucceed(t), "node n2 leads")
+	expectContains(t, semanode(t, append([]string{"transfer-leadership", "n2"}, ask...)...).mustSucceed(t), "node n2 is the leader")
 	if text := semanode(t, append([]string{"transfer-leadership", "n2", "-o", "json"}, ask...)...).mustSucceed(t); text != `{"leader":"n2"}`+"\n" {
 		t.Errorf("got %q", text)
 	}

@@ -21,7 +21,7 @@ func TestNobodyListens(t *testing.T) {
 	expectContains(t, semanode(t, "status", "--endpoints", dead).mustFail(t, exitFailed), "no node is listening at "+dead, `"semanode dev"`, "$SEMANODE_ENDPOINTS")
 	// This name is invalid, so no name service is asked.
 	expectContains(t, semanode(t, "status", "--endpoints", "no..host:7362").mustFail(t, exitFailed), `unknown host "no..host"`)
-	expectContains(t, misspelt.result().mustFail(t, exitFailed), "nobody listens", "did you mean $SEMANODE_ENDPOINTS?")
+	expectContains(t, misspelt.result().mustFail(t, exitFailed), "no node is listening", "did you mean $SEMANODE_ENDPOINTS?")
 	for _, p := range waiting {
 		p.waitForStderr("still trying")
 		expectContains(t, p.stderr.String(), "no node is listening at "+dead, `"semanode dev"`)

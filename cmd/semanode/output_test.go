@@ -47,7 +47,7 @@ func TestOutput(t *testing.T) {
 				`{"id":"n1","raftAddr":"","grpcAddr":"","leader":false,"state":"follower","term":0,"commitIndex":0,"appliedIndex":0,"access":"0123456789abcdef"},` +
 				`{"id":"n2","raftAddr":"","grpcAddr":"","leader":false,"state":"follower","term":0,"commitIndex":0,"appliedIndex":0,"access":"open"},` +
 				`{"id":"n3","raftAddr":"","grpcAddr":"","leader":false,"state":"unreachable","term":0,"commitIndex":0,"appliedIndex":0,"error":"gone"}],` +
-				`"warnings":["access control is bypassed: clients of n2 can do everything in the cluster, for want of the --access-file that there is on n1"]}` + "\n",
+				`"warnings":["access control can be bypassed: clients of n2 have full access to the cluster, because --access-file is set only on n1"]}` + "\n",
 		},
 		{
 			"no hold",

@@ -61,7 +61,7 @@ func TestStatusOfOwnNode(t *testing.T) {
 	eventually(t, "a node that is stopped does not answer", func() bool { // other tests may resume their process group
 		p.signal(syscall.SIGSTOP)
 		r := ask()
-		return r.code == exitFailed && strings.Contains(r.stderr, "does not answer")
+		return r.code == exitFailed && strings.Contains(r.stderr, "is not responding")
 	})
 	p.signal(syscall.SIGCONT)
 	eventually(t, "it answers again", func() bool { return ask().code == exitDone })

@@ -28,10 +28,11 @@ its holder or minimum hold time, even if the holder is still working. Add
 is free, or if it has several holders and --token is missing; the error then
 lists their tokens.
 
---force --prefix P releases all locks whose names start with P, tens of
-thousands per second. Use it to recover a cluster that is full. It prints the
-count and prompts for confirmation, and it does not affect locks acquired after
-the count. If you interrupt it, run it again to release the rest.` + docsLink + "docs/cli.md",
+--force --prefix P releases all locks whose names start with P, on the order of
+10,000 per second. Use it to recover a cluster that is full. It prints the
+count, in which each holder counts as one lock, and prompts for confirmation.
+Locks acquired after the count are not affected. If you interrupt the command,
+run it again to release the rest.` + docsLink + "docs/cli.md",
 		Example: `  semanode release nightly-report --token 42
   semanode release nightly-report --force
   semanode release --force --prefix jobs/2024-`,

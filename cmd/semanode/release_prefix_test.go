@@ -87,7 +87,7 @@ func TestReleasePrefixInScripts(t *testing.T) {
 	expectContains(t, release("--force", "--prefix", "").mustFail(t, exitUsage), `100 locks in the cluster, and an empty prefix matches every name`, "--yes")
 	expectContains(t, release("--force").mustFail(t, exitUsage), "accepts 1 arg")
 	expectContains(t, release("--prefix", "jobs/").mustFail(t, exitUsage), "--force")
-	expectContains(t, release("--force", "--prefix", "jobs/", "job").mustFail(t, exitUsage), `leave out "job"`)
+	expectContains(t, release("--force", "--prefix", "jobs/", "job").mustFail(t, exitUsage), `remove "job"`)
 	expectContains(t, release("--force", "--prefix", "jobs/", "--token", "4").mustFail(t, exitUsage), "--token")
 	expectContains(t, release("--force", "job", "--yes").mustFail(t, exitUsage), "--prefix")
 	asked := release("--force", "--prefix", "jobs/", "-o", "json")

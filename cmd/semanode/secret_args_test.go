@@ -116,10 +116,10 @@ func TestMisplacedTokenIsRefused(t *testing.T) {
 		"invalid tls-key (not shown)":                                           {"get", "x", "--tls-key", token},
 		"invalid endpoints (not shown)":                                         {"get", "x", "--endpoints", token},
 		"invalid owner (not shown)":                                             {"acquire", "x", "--owner", token},
-		"invalid argument (not shown): this is an access token":                 {"acquire", token},
+		"invalid argument (not shown): the value is an access token":            {"acquire", token},
 		"invalid argument (not shown)":                                          {"lock", token, "--", "true"},
-		"invalid argument (not shown): this is an":                              {"token", "new", token},
-		"(not shown): this is an access token":                                  {"cert", "client", token, "--dir", t.TempDir()},
+		"invalid argument (not shown): the value is an":                         {"token", "new", token},
+		"(not shown): the value is an access token":                             {"cert", "client", token, "--dir", t.TempDir()},
 	} {
 		if got := runInProcess(t, nil, args...); got.code != exitUsage || !strings.Contains(got.stderr, want) {
 			t.Errorf("%s: code %d, %s; want %s", args[:len(args)-1], got.code, got.stderr, want)

@@ -53,8 +53,8 @@ func TestServeCannotStart(t *testing.T) {
 		{"corrupt log", damageFiles("wal/*.wal", func(data []byte) []byte {
 			data[300] ^= 1
 			return data
-		}), nil, []string{"the log", ".wal is damaged behind byte"}},
-		{"cut log", damageFiles("wal/*.wal", func(data []byte) []byte { return data[:len(data)/2] }), nil, []string{"the log", ".wal was cut"}},
+		}), nil, []string{"the log", ".wal is damaged after byte"}},
+		{"cut log", damageFiles("wal/*.wal", func(data []byte) []byte { return data[:len(data)/2] }), nil, []string{"the log", ".wal is truncated"}},
 		{"lost segment", func(t *testing.T, dir string) {
 			must(t, os.RemoveAll(filepath.Join(dir, "wal")))
 		}, nil, []string{"the log", ".wal is missing"}},
@@ -62,7 +62,7 @@ func TestServeCannotStart(t *testing.T) {
 			copy(data[2*os.Getpagesize():], bytes.Repeat([]byte{0xff}, len(data)))
 			return data
 		}), nil, []string{"log", "raft.db"}},
-		{"no votes", damageFiles("raft.db", func(data []byte) []byte { return bytes.Repeat([]byte("sema"), len(data)/4) }), nil, []string{"the log", "raft.db cannot be opened"}},
+		{"no votes", damageFiles("raft.db", func(data []byte) []byte { return bytes.Repeat([]byte("sema"), len(data)/4) }), nil, []string{"cannot open the log", "raft.db: "}},
 		{"cut votes", damageFiles("raft.db", func(data []byte) []byte { return data[:3*os.Getpagesize()] }), nil, []string{"log", "raft.db"}},
 		{"lost log", func(t *testing.T, dir string) {
 			must(t, os.Remove(filepath.Join(dir, "raft.db")))

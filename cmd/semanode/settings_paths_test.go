@@ -24,7 +24,7 @@ func TestPaths(t *testing.T) {
 		{"~", home},
 		{"~/x", home + "/x"},
 		{"~root/x", "/root/x"},
-		{"~nobody-of-this-name/x", "!no home directory"},
+		{"~nobody-of-this-name/x", "!cannot expand ~nobody-of-this-name"},
 		{"x~", "x~"},
 		{`"/volume"`, "!quotes"},
 		{`'/volume'`, "!quotes"},
@@ -110,13 +110,13 @@ func TestPathsAndAddressesOfEverySource(t *testing.T) {
 	must(t, os.Symlink("nowhere", link))
 	for args, want := range map[string]string{
 		"serve --data-dir " + link:                    "symbolic link to nowhere, which does not exist",
-		"serve --data-dir $HOME/x":                    `invalid data-dir "$HOME/x": no shell`,
+		"serve --data-dir $HOME/x":                    `invalid data-dir "$HOME/x": the path contains an unexpanded variable`,
 		"get a --endpoints https://n1:7362":           "--tls-ca",
 		"get a --endpoints n1":                        `invalid Endpoints[0] "n1": want host:port, with a port from 1 to 65535 (missing port: use n1:PORT)`,
 		`get a --endpoints "n1":1`:                    `invalid host`,
 		"serve --peers n1=:7373":                      "missing host",
-		"snapshot inspect ~nobody-of-this-name/x":     "no home directory",
-		"cert show $HOME/n1.pem":                      "no shell",
+		"snapshot inspect ~nobody-of-this-name/x":     "cannot expand ~nobody-of-this-name",
+		"cert show $HOME/n1.pem":                      "unexpanded variable",
 		"serve --raft-addr n1:no-such-port --id n1/2": `want HOST:PORT (unknown port name "no-such-port")`,
 	} {
 		expectContains(t, runInProcess(t, nil, strings.Fields(args)...).mustFail(t, exitUsage), want)

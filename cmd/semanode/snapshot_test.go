@@ -30,7 +30,7 @@ func (c *nodes) restore(file string, more ...string) *nodes {
 	}
 	for i := range fresh.processes {
 		args := append([]string{"snapshot", "restore", file, "--id", localID(i), "--data-dir", filepath.Join(fresh.dir, localID(i)), "--peers", fresh.peers()}, more...)
-		expectContains(c.t, semanode(c.t, args...).mustSucceed(c.t), localID(i)+" in ", "tokens from ", "Was anything else restored before?", "--generation above the highest")
+		expectContains(c.t, semanode(c.t, args...).mustSucceed(c.t), localID(i)+" in ", "tokens from ", "If you have restored before", "--generation higher than every earlier one")
 	}
 	fresh.startAll()
 	return fresh
@@ -178,7 +178,7 @@ func TestSnapshotRefused(t *testing.T) {
 		expectContains(t, semanode(t, "snapshot", "inspect", path).mustFail(t, exitFailed), path, tc.want)
 		target := filepath.Join(dir, "restored")
 		line := semanode(t, "snapshot", "restore", path, "--id", "n1", "--data-dir", target, "--peers", "n1=127.0.0.1:7373").mustFail(t, exitFailed)
-		expectContains(t, line, path+" was not restored", tc.want)
+		expectContains(t, line, "cannot restore "+path, tc.want)
 		if _, err := os.Stat(target); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s: %s was made: %v", tc.name, target, err)
 		}

@@ -70,7 +70,7 @@ func TestVariablesLeaveBackupsAlone(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "x")
 	r := runInProcess(t, map[string]string{"SEMANODE_ENDPOINTS": "127.0.0.1:1"}, "snapshot", "save", file, "--data-dir", filepath.Join(dir, "n"))
-	if text := r.mustFail(t, exitFailed); strings.Contains(text, "asks nobody") {
+	if text := r.mustFail(t, exitFailed); strings.Contains(text, "--data-dir cannot be combined") {
 		t.Error(text)
 	}
 	lis, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never answers
@@ -80,7 +80,7 @@ func TestVariablesLeaveBackupsAlone(t *testing.T) {
 	if text := r.mustFail(t, exitFailed); strings.Contains(text, dir+"/n") {
 		t.Error(text)
 	}
-	expectContains(t, runInProcess(t, nil, "snapshot", "save", file, "--data-dir", dir, "--endpoints", "a:1").mustFail(t, exitUsage), "asks nobody")
+	expectContains(t, runInProcess(t, nil, "snapshot", "save", file, "--data-dir", dir, "--endpoints", "a:1").mustFail(t, exitUsage), "--data-dir cannot be combined")
 }
 
 func TestARemovedNodeHasAnExitCode(t *testing.T) {

@@ -255,7 +255,7 @@ func TestCertKeepsWhatIsThere(t *testing.T) {
 	runInProcess(t, nil, short...).mustSucceed(t)
 	ending := contents(t, dir)["n1.pem"]
 	must(t, os.Rename(ca, ca+"-elsewhere"))
-	expectContains(t, runInProcess(t, nil, node...).stderr, "n1.pem ends at ", "cannot be renewed without the CA")
+	expectContains(t, runInProcess(t, nil, node...).stderr, "n1.pem expires at ", "cannot be renewed without the CA")
 	if contents(t, dir)["n1.pem"] != ending || ending == before[1]["n1.pem"] {
 		t.Error("--force does not renew, or --keep does without the authority")
 	}

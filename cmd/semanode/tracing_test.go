@@ -134,7 +134,7 @@ func TestServeTellsThatTracingFails(t *testing.T) {
 		_, err := c.Acquire(within(t), "a", "owner", time.Minute)
 		must(t, err)
 	}
-	p.waitForStderr("tracing fails")
+	p.waitForStderr("tracing failed")
 	p.signal(syscall.SIGTERM)
 	if r := p.result(); r.code != exitDone {
 		t.Errorf("it ended with %d", r.code)
@@ -145,7 +145,7 @@ func TestServeTellsThatTracingFails(t *testing.T) {
 		if err := json.Unmarshal([]byte(line), &entry); err != nil {
 			t.Errorf("not a line of the log: %q", line)
 		}
-		if entry["@message"] == "tracing fails" {
+		if entry["@message"] == "tracing failed" {
 			told++
 			expectContains(t, line, "403")
 		}

@@ -184,7 +184,7 @@ func TestEventsOfAWatch(t *testing.T) {
 		{free, held(nil, a), nil, "acquired by a"},
 		{held(nil, a), free, nil, "released by a"},
 		{held(nil, a), held(nil, b), nil, "released by a; acquired by b"},
-		{held(nil, a), held(nil, b), []sema.EndedHold{{Info: a}}, "ran out: a held it; acquired by b"},
+		{held(nil, a), held(nil, b), []sema.EndedHold{{Info: a}}, "expired: was held by a; acquired by b"},
 		{held(nil, a), free, []sema.EndedHold{{Info: a, Forced: true}}, "force-released: was held by a"},
 		{held(nil, a), held([]sema.Ticket{ticket(1, "b")}, a), nil, "b is waiting at position 1"},
 		{held([]sema.Ticket{ticket(1, "b")}, a), held(nil, b), nil, "released by a; acquired by b"},
