@@ -82,6 +82,23 @@ func TestMentionedPagesExist(t *testing.T) {
 	})
 }
 
+// The code blocks on TLS and access tokens in docs/go.md are excerpts of example programs, which have tests.
+func TestGoGuideExcerpts(t *testing.T) {
+	_, section, _ := strings.Cut(read(t, "docs/go.md"), "\n## TLS and access tokens\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	blocks := codeBlock.FindAllString(section, -1)
+	programs := []string{"examples/tls/main.go", "examples/token/main.go"}
+	if len(blocks) != len(programs) {
+		t.Fatalf("found %d code blocks, want %d", len(blocks), len(programs))
+	}
+	for i, path := range programs {
+		excerpt := strings.TrimSuffix(strings.TrimPrefix(blocks[i], "```go"), "```")
+		if !strings.Contains(strings.ReplaceAll(read(t, path), "\n\t", "\n"), excerpt) {
+			t.Errorf("%s does not contain this excerpt from docs/go.md:%s", path, excerpt)
+		}
+	}
+}
+
 var packageRow = regexp.MustCompile("(?m)^\\| ((?:`[a-z/]+`(?:, | ))+)(?:\\(root\\) )?\\| ")
 
 // In the list of packages in docs/architecture.md, each package stands above those that it imports.

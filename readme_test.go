@@ -11,13 +11,12 @@ import (
 // The programs in the README and the docs are copies of files that the compiler checks.
 func TestReadmePrograms(t *testing.T) {
 	for _, p := range []struct{ page, path, begin string }{
-		{"README.md", "examples/lock/main.go", "package main\n"},
-		{"README.md", "examples/embed/main.go", "package main\n"},
-		{"README.md", "testcluster/example_test.go", "func TestTransfer("},
-		{"docs/go.md", "examples/tls/main.go", "package main\n"},
-		{"docs/go.md", "examples/token/main.go", "package main\n"},
-		{"docs/go.md", "examples/leader/main.go", "func campaign("},
-		{"docs/go.md", "examples/leader/main.go", "func followLeader("},
+		{"docs/getting-started.md", "examples/lock/main.go", "package main\n"},
+		{"README.md", "examples/embed/main.go", "func run("},
+		{"README.md", "examples/faults/faults_test.go", "func TestFencedWrite("},
+		{"docs/recipes.md", "examples/switchover/switchover_test.go", "func withBothLocks("},
+		{"docs/recipes.md", "examples/leader/main.go", "func campaign("},
+		{"docs/recipes.md", "examples/leader/main.go", "func followLeader("},
 		{"docs/testing.md", "testcluster/example_test.go", "func TestTransferKeepsTheTotal("},
 		{"docs/testing.md", "sematest/example_test.go", "func TestNightlyStopsWhenTheLockIsLost("},
 	} {
@@ -65,7 +64,7 @@ func documentation(t *testing.T) []string {
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("%d pages, %v", len(pages), err)
 	}
-	return append(pages, "README.md", "CHANGELOG.md")
+	return append(pages, "README.md", "CHANGELOG.md", "CONTRIBUTING.md")
 }
 
 // headings returns the ids that GitHub gives to the headings of a page.

@@ -9,7 +9,7 @@ import (
 )
 
 // TestChaosFoundBefore repeats the faults under which chaos tests have found defects, see
-// docs/testing.md. A seed does not reproduce a failure every time, so each run has only the
+// CONTRIBUTING.md. A seed does not reproduce a failure every time, so each run has only the
 // relevant faults, and goes on for some time, or for the full length with -whole.
 func TestChaosFoundBefore(t *testing.T) {
 	for _, c := range []struct {

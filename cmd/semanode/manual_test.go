@@ -21,7 +21,7 @@ func pages(t *testing.T) map[string]string {
 	files, err := filepath.Glob("../../docs/*.md")
 	must(t, err)
 	texts := map[string]string{}
-	for _, file := range append(files, "../../README.md") {
+	for _, file := range append(files, "../../README.md", "../../CONTRIBUTING.md") {
 		data, err := os.ReadFile(file)
 		must(t, err)
 		texts[filepath.Base(file)] = string(data)
@@ -213,12 +213,15 @@ func (y *docRunner) run(text string, fails ...string) string {
 	return r.stdout
 }
 
-// The README's commands start three nodes with TLS from scratch.
+// The documented commands create certificates, start three nodes with TLS and use them.
 func TestTypeThreeNodes(t *testing.T) {
 	t.Parallel()
 	y := newDocRunner(t)
-	y.run(y.block("README.md", "cert ca"))
+	y.run(y.block("security.md", "cert ca"))
 	first := y.block("README.md", "serve --id n1")
+	if same := y.block("security.md", "serve --id n1"); first != same {
+		t.Errorf("README.md starts a node with\n%sbut security.md with\n%s", first, same)
+	}
 	var nodes []*process
 	for i := range 3 {
 		id := localID(i)
@@ -230,7 +233,7 @@ func TestTypeThreeNodes(t *testing.T) {
 	for _, node := range nodes {
 		node.waitForStdout("is ready")
 	}
-	said := y.run(y.block("README.md", "export SEMANODE_ENDPOINTS"), "--token 42") // it has an example's token, which is stale here
+	said := y.run(y.block("cli.md", "export SEMANODE_ENDPOINTS"), "--token 42") // it has an example's token, which is stale here
 	expectContains(t, said, "leader", "follower", "backed up under token", "exported in slot 0", "status:   ACQUIRED", "nightly-backup  ")
 }
 
@@ -260,10 +263,10 @@ func TestTypeCommands(t *testing.T) {
 		needs      string // a program that the commands need
 		want       string
 	}{
-		{page: "reference.md", with: "./backup.sh --full", want: "backed up under token"},
-		{page: "reference.md", with: "python3 job.py", want: "worked under token"},
-		{page: "reference.md", with: "answer=$(semanode acquire", needs: "jq", want: "released"},
-		{page: "reference.md", with: "--dry-run"},
+		{page: "cli.md", with: "./backup.sh --full", want: "backed up under token"},
+		{page: "cli.md", with: "python3 job.py", want: "worked under token"},
+		{page: "cli.md", with: "grant=$(semanode acquire", needs: "jq", want: "released"},
+		{page: "operations.md", with: "--dry-run"},
 		{page: "reference.md", with: "config example", fails: "config check"}, // it lists what still has to be filled in
 		{page: "backup.md", with: "--holds", fails: "restore"},                // the page continues on other machines
 		{page: "backup.md", with: "snapshot restore sema.backup --id n1", want: "generation"},
