@@ -1,4 +1,4 @@
-# The commands of the README, for people and for CI.
+# The commands in CONTRIBUTING.md, for people and for CI.
 tool = go tool -modfile=tools/go.mod
 
 .PHONY: build image image-layout packages release reproducible test conformance postgres page bench size race chaos verdicts disk failpoint lint vulncheck generate fuzz ci

@@ -196,7 +196,7 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 }
 
 // Refused acquires are not copied: a refusal is not in the log, so the copy would be a new request.
-// The README says so among the things that are not promised.
+// docs/guarantees.md#idempotent-retries documents this exception.
 func TestRefusalsAreNotCopied(t *testing.T) {
 	withFault(t, &callFault{kind: duplicateCall, maxDelay: 10 * time.Second}, func(t *testing.T, h *faultyClient) {
 		h.mustAcquire(h.observer, time.Minute)

@@ -13,12 +13,12 @@ import (
 	"testing"
 )
 
-// The lines for crontabs and systemd units in docs/reference.md do what that page says when three
-// machines run them one after the other.
+// The crontab entries and systemd units in docs/recipes.md and docs/cli.md behave as documented when
+// three hosts run them in turn.
 func TestScheduledJobsPage(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/reference.md")
-	must(t, err)
+	docs := pages(t)
+	page := docs["recipes.md"] + docs["cli.md"]
 	l := startLocks(t, 1)
 	bin := t.TempDir()
 	for name, text := range map[string]string{
@@ -51,7 +51,7 @@ func TestScheduledJobsPage(t *testing.T) {
 		}
 		return got
 	}
-	jobs := regexp.MustCompile(`(?m)^ *[0-9*/]+ [0-9*]+ \* \* \*  (.*)$`).FindAllStringSubmatch(string(page), -1)
+	jobs := regexp.MustCompile(`(?m)^ *[0-9*/]+ [0-9*]+ \* \* \*  (.*)$`).FindAllStringSubmatch(page, -1)
 	want := []string{"ran0 75 75 ", "ran0 3 3 ", "ran0 ran0 ran0 "}
 	if len(jobs) != len(want) {
 		t.Fatalf("the page has %d lines for crontabs, want %d", len(jobs), len(want))
@@ -62,7 +62,7 @@ func TestScheduledJobsPage(t *testing.T) {
 			t.Errorf("%s\nshows and exits with %q, want %q", line, got, want[i])
 		}
 	}
-	units := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindAllStringSubmatch(string(page), -1)
+	units := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindAllStringSubmatch(page, -1)
 	want = []string{"ran0 75 75 ", "ran0 ran0 ran0 "}
 	if len(units) != len(want) {
 		t.Fatalf("the page has %d units, want %d", len(units), len(want))

@@ -1,0 +1,149 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// The console sessions in the README and the tutorial print the documented output on a new cluster.
+func TestTutorialSessions(t *testing.T) {
+	t.Parallel()
+	needPrograms(t, "bash", "curl")
+	for page, minCommands := range map[string]int{"README.md": 1, "getting-started.md": 10} {
+		t.Run(page, func(t *testing.T) {
+			_, endpoints := startDev(t)
+			y := newDocRunner(t)
+			y.addrs["127.0.0.1:7362"], _, _ = strings.Cut(endpoints, ",")
+			n := 0
+			for _, block := range consoleBlock.FindAllStringSubmatch(pages(t)[page], -1) {
+				outputs := typed.Split(block[2], -1)[1:]
+				for i, command := range typed.FindAllStringSubmatch(block[2], -1) {
+					got := y.begin("trap - ERR; exec 2>&1\n" + y.localise(command[1])).result().stdout
+					want := "^" + strings.ReplaceAll(regexp.QuoteMeta(outputs[i]), "…", ".*") + "$"
+					if !regexp.MustCompile(want).MatchString(got) {
+						t.Fatalf("%sprinted\n%swant\n%s", command[0], got, outputs[i])
+					}
+					n++
+				}
+			}
+			if n < minCommands {
+				t.Errorf("found %d commands, want at least %d", n, minCommands)
+			}
+		})
+	}
+}
+
+// recipe runs the shell commands of docs/recipes.md against a new cluster.
+type recipe struct {
+	*docRunner
+	locks *locks
+}
+
+// newRecipe creates the job scripts that the recipes run. Each job prints "started", and then blocks
+// until finishJobs is called.
+func newRecipe(t *testing.T) recipe {
+	t.Helper()
+	t.Parallel()
+	r := recipe{newDocRunner(t), startLocks(t, 1)}
+	r.env = []string{endpointsEnv + "=" + r.locks.endpoints, "CUDA_VISIBLE_DEVICES="}
+	const job = `echo "started $CUDA_VISIBLE_DEVICES"; while [ ! -e finish ] && [ -e "$0" ]; do sleep 0.03; done; [ ! -e fail ]`
+	for _, name := range []string{"lead.sh", "train.sh", "deploy.sh", "migrate.sh"} {
+		r.program(name, job)
+	}
+	r.program("server.sh", "echo serving")
+	return r
+}
+
+// start starts the code block that contains text.
+func (r recipe) start(text string) *process {
+	r.t.Helper()
+	return r.begin(r.block("recipes.md", text))
+}
+
+// startRunning starts a code block and waits until its job runs.
+func (r recipe) startRunning(text string) *process {
+	r.t.Helper()
+	p := r.start(text)
+	p.waitForStdout("started")
+	return p
+}
+
+// startQueued starts a code block and waits until it is the only waiter for the lock.
+func (r recipe) startQueued(text, lock string) *process {
+	r.t.Helper()
+	p := r.start(text)
+	r.locks.waiting(lock, 1)
+	if out := p.stdout.String(); out != "" {
+		r.t.Errorf("a queued command printed %q", out)
+	}
+	return p
+}
+
+func (r recipe) finishJobs() {
+	must(r.t, os.WriteFile(filepath.Join(r.dir, "finish"), nil, 0o600))
+}
+
+func (r recipe) wantResult(p *process, code int, stdout string) {
+	r.t.Helper()
+	if got := p.result(); got.code != code || got.stdout != stdout {
+		r.t.Errorf("%sexited with %d and printed %q, want %d and %q; stderr: %s", p.args, got.code, got.stdout, code, stdout, got.stderr)
+	}
+}
+
+func TestLeaderRecipeHandsOverToNextReplica(t *testing.T) {
+	r := newRecipe(t)
+	leader := r.startRunning("lead.sh")
+	standby := r.startQueued("lead.sh", "billing/leader")
+	r.finishJobs()
+	r.wantResult(leader, 0, "started \n")
+	r.wantResult(standby, 0, "started \n")
+}
+
+func TestConcurrencyRecipeRunsFourJobs(t *testing.T) {
+	r := newRecipe(t)
+	running := map[string]*process{}
+	for _, slot := range []string{"0", "1", "2", "3"} {
+		running[slot] = r.startRunning("train.sh")
+	}
+	fifth := r.startQueued("train.sh", "gpu")
+	r.finishJobs()
+	for slot, p := range running {
+		r.wantResult(p, 0, "started "+slot+"\n")
+	}
+	if got := fifth.result(); got.code != 0 || !regexp.MustCompile(`^started [0-3]\n$`).MatchString(got.stdout) {
+		t.Errorf("the fifth job exited with %d and printed %q", got.code, got.stdout)
+	}
+}
+
+func TestPendingRunRecipeSkipsThirdCaller(t *testing.T) {
+	r := newRecipe(t)
+	first := r.startRunning("deploy.sh")
+	second := r.startQueued("deploy.sh", "deploy")
+	r.wantResult(r.start("deploy.sh"), exitNotAcquired, "")
+	r.finishJobs()
+	r.wantResult(first, 0, "started \n")
+	r.wantResult(second, 0, "started \n")
+}
+
+func TestMigrationRecipeStartsServersAfterMigration(t *testing.T) {
+	r := newRecipe(t)
+	first := r.startRunning("migrate.sh")
+	observer := r.start("--until-free")
+	second := r.startQueued("migrate.sh", "db/migrate")
+	if out := observer.stdout.String(); out != "" {
+		t.Errorf("the observer printed %q during the migration", out)
+	}
+	r.finishJobs()
+	r.wantResult(first, 0, "started \nserving\n")
+	r.wantResult(second, 0, "started \nserving\n")
+	expectContains(t, observer.result().stdout, "serving")
+
+	// A replica does not start its server if the migration fails.
+	must(t, os.WriteFile(filepath.Join(r.dir, "fail"), nil, 0o600))
+	r.wantResult(r.start("migrate.sh"), 1, "started \n")
+}
