@@ -24,9 +24,9 @@ const (
 type IdentifyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Of the asker's disk: made up when the disk was new, 16 bytes.
+	// The ID of the caller's disk: 16 bytes, generated when the disk was initialized.
 	Incarnation []byte `protobuf:"bytes,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// The asker as a member of the cluster; empty if it is none yet.
+	// The caller's member name. Empty if it is not a member yet.
 	Member        string `protobuf:"bytes,3,opt,name=member,proto3" json:"member,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -87,29 +87,29 @@ type IdentifyResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Incarnation []byte                 `protobuf:"bytes,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// 16 bytes; empty while it is not known, as in a node that is about to join.
+	// 16 bytes. Empty if not yet known, for example on a node that is about to join.
 	ClusterId   []byte `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	ClusterName string `protobuf:"bytes,4,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
-	// The founding members, as ID=HOST:PORT,...
+	// The initial members, as ID=HOST:PORT,...
 	Founders string `protobuf:"bytes,5,opt,name=founders,proto3" json:"founders,omitempty"`
-	// The node has taken part in its cluster, and so may have voted.
+	// True if the node has participated in its cluster, and so may have voted.
 	Founded bool `protobuf:"varint,6,opt,name=founded,proto3" json:"founded,omitempty"`
-	// The disk with which the asker has founded the cluster, as far as this node knows.
+	// The incarnation with which the caller bootstrapped the cluster, if this node has it on record.
 	Known []byte `protobuf:"bytes,7,opt,name=known,proto3" json:"known,omitempty"`
-	// The membership that this node knows of, and since which entry of the log.
+	// The log index of the membership that this node has.
 	MembershipIndex uint64 `protobuf:"varint,8,opt,name=membership_index,json=membershipIndex,proto3" json:"membership_index,omitempty"`
-	// The asker's member is part of it.
+	// True if the caller's member name is in that membership.
 	IsMember bool `protobuf:"varint,9,opt,name=is_member,json=isMember,proto3" json:"is_member,omitempty"`
-	// Where nodes reach the leader, if it is known.
+	// The leader's Raft address, if known.
 	LeaderRaftAddr string `protobuf:"bytes,10,opt,name=leader_raft_addr,json=leaderRaftAddr,proto3" json:"leader_raft_addr,omitempty"`
-	// What the cluster was made of, if that was a backup; part of its id.
+	// The backup from which the cluster was restored, if any. It is an input to the cluster ID.
 	Restored string `protobuf:"bytes,11,opt,name=restored,proto3" json:"restored,omitempty"`
-	// The disks of the founders, as ID=hexadecimal,...; part of the cluster's id. Empty
-	// while the cluster is being founded.
+	// The incarnations of the initial members, as ID=hexadecimal,... It is an input to the cluster
+	// ID, and is empty during bootstrap.
 	FounderDisks string `protobuf:"bytes,12,opt,name=founder_disks,json=founderDisks,proto3" json:"founder_disks,omitempty"`
-	// As which the node is a member; empty before it takes part.
+	// The node's member name. Empty until it participates in the cluster.
 	Member string `protobuf:"bytes,13,opt,name=member,proto3" json:"member,omitempty"`
-	// Up to which level the node knows log entries. 0 is 1.
+	// The highest feature level that the node supports. 0 means 1.
 	Level         uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

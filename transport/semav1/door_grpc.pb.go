@@ -26,10 +26,10 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Door is what nodes ask each other on the raft port before one of them is a member,
-// or when it doubts that it still is. It changes nothing.
+// Door is the read-only discovery service on the Raft port. A node calls it before it has joined
+// the cluster, or to check whether it is still a member.
 type DoorClient interface {
-	// Identify tells who a node is, and what it knows of who asks.
+	// Identify returns the called node's identity and what it has on record about the caller.
 	Identify(ctx context.Context, in *IdentifyRequest, opts ...grpc.CallOption) (*IdentifyResponse, error)
 }
 
@@ -55,10 +55,10 @@ func (c *doorClient) Identify(ctx context.Context, in *IdentifyRequest, opts ...
 // All implementations must embed UnimplementedDoorServer
 // for forward compatibility.
 //
-// Door is what nodes ask each other on the raft port before one of them is a member,
-// or when it doubts that it still is. It changes nothing.
+// Door is the read-only discovery service on the Raft port. A node calls it before it has joined
+// the cluster, or to check whether it is still a member.
 type DoorServer interface {
-	// Identify tells who a node is, and what it knows of who asks.
+	// Identify returns the called node's identity and what it has on record about the caller.
 	Identify(context.Context, *IdentifyRequest) (*IdentifyResponse, error)
 	mustEmbedUnimplementedDoorServer()
 }
