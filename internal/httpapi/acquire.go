@@ -67,7 +67,7 @@ func (a *api) acquire(r *http.Request, req *acquireRequest) (answer, error) {
 		in.Attempt = namedAttempt(caller, req.Owner, req.Name, *req.Attempt)
 		info, err := a.sessions.of(caller).ObtainNamed(ctx, in, time.Duration(req.Wait))
 		if err == nil && !grantedAs(in, info) {
-			err = &sema.InvalidError{Field: "attempt", Value: *req.Attempt, Limit: "another one, or the timeout and terms with which it has acquired"}
+			err = &sema.InvalidError{Field: "attempt", Value: *req.Attempt, Limit: "a new value, or the same timeout and lock options as the request that acquired the lock"}
 		}
 		return acquired(info, nil, err)
 	}

@@ -19,7 +19,7 @@ type answer struct {
 }
 
 // errHungUp is the answer to a caller who is no longer there. Nobody reads it, but it must not be a 200.
-var errHungUp = &requestError{http.StatusServiceUnavailable, "CLOSED", "the caller has hung up, so that nothing was acquired"}
+var errHungUp = &requestError{http.StatusServiceUnavailable, "CLOSED", "the client disconnected, so the lock was not acquired"}
 
 // hideToken writes the text "token", with its quotes, in another way that means the same in JSON. Somebody may hold who
 // calls himself that, and a client that searches the refusal for "token" would believe that it was granted one.

@@ -17,7 +17,7 @@ func validateAttempt(text string) error {
 	if text != "" && !strings.ContainsRune(text, utf8.RuneError) {
 		return nil
 	}
-	return &sema.InvalidError{Field: "attempt", Value: text, Limit: "a text in UTF-8 that nobody else uses, such as a random one; or leave it out"}
+	return &sema.InvalidError{Field: "attempt", Value: text, Limit: "a unique UTF-8 string, such as a random one, or omit the field"}
 }
 
 // namedAttempt returns the attempt that belongs to a text. It must be the same at every node, so it is part of the
@@ -53,7 +53,7 @@ func (c clientAttempt) given() bool { return c.client != "" || c.lowestOpen != 0
 
 func (c clientAttempt) toTransport() (a sema.Attempt, err error) {
 	if c.client == "" || strings.ContainsRune(c.client, utf8.RuneError) {
-		return a, &sema.InvalidError{Field: "client", Value: c.client, Limit: "a random text in UTF-8 that nobody else uses"}
+		return a, &sema.InvalidError{Field: "client", Value: c.client, Limit: "a unique, random UTF-8 string"}
 	}
 	text := ""
 	if c.attempt != nil {
@@ -62,10 +62,10 @@ func (c clientAttempt) toTransport() (a sema.Attempt, err error) {
 	number, err := strconv.ParseUint(text, 10, 64)
 	switch {
 	case err != nil || number == 0:
-		return a, &sema.InvalidError{Field: "attempt", Value: text, Limit: `with "client", a number in quotes, from "1" on`}
+		return a, &sema.InvalidError{Field: "attempt", Value: text, Limit: `a quoted number starting at "1" when "client" is set`}
 	case c.lowestOpen == 0 || c.lowestOpen > number || number-c.lowestOpen >= sema.MaxOpenAttempts:
 		return a, &sema.InvalidError{Field: "lowestOpen", Value: strconv.FormatUint(c.lowestOpen, 10),
-			Limit: fmt.Sprintf("the lowest attempt without an answer, this one or one of the %d before", sema.MaxOpenAttempts-1)}
+			Limit: fmt.Sprintf("the lowest attempt that still awaits a response: this one or one of the previous %d", sema.MaxOpenAttempts-1)}
 	}
 	return sema.Attempt{Client: clientOf("sema client", c.caller, c.client), Seq: number, LowestOpen: c.lowestOpen}, nil
 }

@@ -54,10 +54,10 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case r.TLS == nil && !g.knows(r.Host):
-		g.refuse(w, r, http.StatusMisdirectedRequest, "INVALID", "without TLS, name the node by an IP address, localhost or the name that it advertises to clients: web sites could have any other name lead here")
+		g.refuse(w, r, http.StatusMisdirectedRequest, "INVALID", "host name not allowed without TLS (DNS rebinding protection): use an IP address, localhost or the node's advertised client address")
 		return
 	case g.crossOrigin(r):
-		g.refuse(w, r, http.StatusForbidden, "DENIED", "pages of other web sites may not use this node")
+		g.refuse(w, r, http.StatusForbidden, "DENIED", "cross-origin requests are not allowed")
 		return
 	}
 	if r.ContentLength != 0 {
@@ -109,7 +109,7 @@ func (g *guard) crossOrigin(r *http.Request) bool {
 
 // refuse answers a request that was refused for where it comes from.
 func (g *guard) refuse(w http.ResponseWriter, r *http.Request, status int, code, message string) {
-	g.log.Warn("refused a request over HTTP", "from", r.RemoteAddr, "host", r.Host, "origin", r.Header.Get("Origin"), "reason", message)
+	g.log.Warn("rejected HTTP request", "from", r.RemoteAddr, "host", r.Host, "origin", r.Header.Get("Origin"), "reason", message)
 	errorAnswer(&requestError{status, code, message}).write(w, r)
 }
 
@@ -127,9 +127,9 @@ func bodyFault(err error) *requestError {
 	var network net.Error
 	switch {
 	case errors.As(err, &large):
-		return &requestError{http.StatusRequestEntityTooLarge, "INVALID", fmt.Sprintf("the body has more than %d bytes", maxRequestBytes)}
+		return &requestError{http.StatusRequestEntityTooLarge, "INVALID", fmt.Sprintf("the request body is larger than %d bytes", maxRequestBytes)}
 	case errors.As(err, &network) && network.Timeout():
-		return &requestError{http.StatusRequestTimeout, "INVALID", "the body did not come within " + bodyTime.String()}
+		return &requestError{http.StatusRequestTimeout, "INVALID", "the request body was not received within " + bodyTime.String()}
 	}
-	return &requestError{http.StatusBadRequest, "INVALID", "the body cannot be read: " + err.Error()}
+	return &requestError{http.StatusBadRequest, "INVALID", "cannot read the request body: " + err.Error()}
 }

@@ -1,8 +1,9 @@
-// Package httpapi offers a cluster over HTTP and JSON. A node serves it at its port for clients, and "semanode ui" on
-// this machine. openapi.json describes all routes.
+// Package httpapi implements Sema's HTTP/JSON API. A node serves it on its client port, and
+// "semanode ui" serves it locally. openapi.json describes all routes.
 //
-// A client that looks at nothing but the status of an answer is safe: an acquire is answered with 200 only if the
-// caller holds. And one that searches an answer for "token" never finds anybody else's: those are called holderToken.
+// The API is designed so that simple clients are safe. An acquire returns status 200 only if the
+// caller holds the lock. The key "token" only ever holds the caller's own token; other clients'
+// tokens appear as "holderToken".
 package httpapi
 
 import (
@@ -18,21 +19,22 @@ import (
 // answerTime is how long a call may take that does not wait for anybody.
 const answerTime = 10 * time.Second
 
-// Config says what a handler serves.
+// Config configures the handler.
 type Config struct {
-	// Client makes the calls, with the contexts of the requests. Required.
+	// Client makes the calls, using each request's context. It is required.
 	Client *client.Client
-	// Caller returns the name of whoever has sent the request with this context, "" if that is not known. It tells
-	// attempts of different callers apart. Nil: all are one.
+	// Caller returns the identity of the sender of the request with the given context, or "" if it is
+	// unknown. It keeps the idempotency keys of different callers separate. If Caller is nil, all
+	// requests have the same caller.
 	Caller func(context.Context) string
-	// Stopping, if set, ends requests that wait, and streams.
+	// Stopping, if set, ends waiting requests and streams when it is done.
 	Stopping context.Context
-	// Names are the hosts, with or without a port, that requests without TLS may name besides IP addresses and
-	// localhost.
+	// Names lists the host names, with or without a port, that requests without TLS may use in addition
+	// to IP addresses and localhost.
 	Names []string
-	// Page, if set, is served at / and below /page/.
+	// Page, if set, serves the web UI at / and under /page/.
 	Page http.Handler
-	// Logger, if set, is told of requests that were refused for what they come from.
+	// Logger, if set, logs requests that are rejected because of their host or origin.
 	Logger hclog.Logger
 }
 

@@ -79,7 +79,7 @@ func (a *api) end(ctx context.Context, req *releaseRequest) (released bool, err 
 	in := transport.ReleaseRequest{Name: req.Name}
 	in.Attempt, err = by.toTransport()
 	if req.Token != 0 {
-		err = errors.Join(err, &sema.InvalidError{Field: "token", Value: strconv.FormatUint(uint64(req.Token), 10), Limit: "either that or an attempt"})
+		err = errors.Join(err, &sema.InvalidError{Field: "token", Value: strconv.FormatUint(uint64(req.Token), 10), Limit: "either a token or an attempt, not both"})
 	}
 	if err = errors.Join(err, in.Validate()); err != nil {
 		return false, err

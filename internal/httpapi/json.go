@@ -2,8 +2,8 @@ package httpapi
 
 import "github.com/semanode/sema"
 
-// ChangeToJSON returns a change for package encoding/json. It is what a watch over HTTP sends.
+// ChangeToJSON converts a change to the value that an HTTP watch encodes as JSON.
 func ChangeToJSON(c sema.Change) any { return changeToJSON(c) }
 
-// SemaphoreToJSON does the same for a semaphore.
+// SemaphoreToJSON converts a semaphore to the value that the HTTP API encodes as JSON.
 func SemaphoreToJSON(s sema.Semaphore) any { return semaphoreToJSON(s) }

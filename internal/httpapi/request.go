@@ -26,20 +26,20 @@ func readRequest(r *http.Request, request any) error {
 	fields := fieldsOf(request)
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		return &requestError{http.StatusBadRequest, "INVALID", "the query cannot be read: " + err.Error()}
+		return &requestError{http.StatusBadRequest, "INVALID", "cannot parse the query string: " + err.Error()}
 	}
 	if r.Method != http.MethodPost {
 		return fields.readQuery(query)
 	}
 	for name := range query {
-		return &sema.InvalidError{Field: name, Value: query.Get(name), Limit: "no parameters in the address: they belong into the body, as JSON"}
+		return &sema.InvalidError{Field: name, Value: query.Get(name), Limit: "no query parameters: send the fields as JSON in the request body"}
 	}
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxRequestBytes+1)) // the guard has read it, within a time limit
 	switch {
 	case err != nil:
 		return err
 	case len(body) > maxRequestBytes:
-		return &requestError{http.StatusRequestEntityTooLarge, "INVALID", fmt.Sprintf("the body has more than %d bytes", maxRequestBytes)}
+		return &requestError{http.StatusRequestEntityTooLarge, "INVALID", fmt.Sprintf("the request body is larger than %d bytes", maxRequestBytes)}
 	}
 	return fields.readJSON(body)
 }
@@ -72,7 +72,7 @@ func (f fields) find(name string) (reflect.Value, error) {
 	case len(f.names) == 0:
 		limit = "none"
 	case i >= 0:
-		limit = f.names[i] + ": did you mean that?"
+		limit = f.names[i] + " (closest match)"
 	}
 	return reflect.Value{}, &unknownFieldError{name, limit}
 }
@@ -86,7 +86,7 @@ func (f fields) readQuery(query url.Values) error {
 		case len(given) > 1:
 			return &sema.InvalidError{Field: name, Value: given[1], Limit: "one value"}
 		case !utf8.ValidString(given[0]): // as in a body
-			return &sema.InvalidError{Field: name, Value: given[0], Limit: "text in UTF-8"}
+			return &sema.InvalidError{Field: name, Value: given[0], Limit: "valid UTF-8"}
 		}
 		text, err := json.Marshal(given[0])
 		if err != nil {
@@ -114,7 +114,7 @@ func (f fields) readJSON(body []byte) error {
 	}
 	in := json.NewDecoder(bytes.NewReader(body))
 	if t, err := in.Token(); err != nil || t != json.Delim('{') {
-		return malformed("it does not begin with {")
+		return malformed("it does not start with {")
 	}
 	seen := map[string]bool{}
 	for in.More() {
@@ -143,7 +143,7 @@ func (f fields) readJSON(body []byte) error {
 		return malformed(err.Error())
 	}
 	if _, err := in.Token(); !errors.Is(err, io.EOF) {
-		return malformed("something follows it")
+		return malformed("there is extra data after the object")
 	}
 	return nil
 }
@@ -154,14 +154,14 @@ func setField(name string, field reflect.Value, value []byte) error {
 	if err == nil {
 		return nil
 	}
-	limit := "text in quotes"
+	limit := "a quoted string"
 	switch kind := field.Kind(); {
 	case field.Type() == reflect.TypeFor[duration](), field.Type() == reflect.TypeFor[*duration]():
-		limit = `a duration in quotes, such as "30s", "10m" or "1h30m"`
+		limit = `a quoted duration, such as "30s", "10m" or "1h30m"`
 	case field.Type() == reflect.TypeFor[token]():
-		limit = `the token that acquire has answered, in quotes, such as "42"`
+		limit = `the quoted token that acquire returned, such as "42"`
 	case kind == reflect.Int, kind == reflect.Uint64:
-		limit = "a whole number"
+		limit = "an integer"
 	case kind == reflect.Bool:
 		limit = "true or false"
 	}
@@ -182,5 +182,5 @@ func shortened(value []byte) string {
 type unknownFieldError struct{ name, want string }
 
 func (e *unknownFieldError) Error() string {
-	return fmt.Sprintf("there is no field %q: want %s", shortened([]byte(e.name)), e.want)
+	return fmt.Sprintf("unknown field %q: want %s", shortened([]byte(e.name)), e.want)
 }

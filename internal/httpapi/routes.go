@@ -64,9 +64,9 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.Page.ServeHTTP(w, r)
 		return
 	}
-	text := "there is no such path; GET /v1/openapi.json describes all that there are"
+	text := "no such path: GET /v1/openapi.json lists all paths"
 	if i := suggest.Nearest(r.URL.Path, paths, 4); i >= 0 {
-		text = "there is no such path: did you mean " + paths[i] + "?"
+		text = "no such path: did you mean " + paths[i] + "?"
 	}
 	errorAnswer(&requestError{http.StatusNotFound, "NO_SUCH_PATH", text}).write(w, r)
 }

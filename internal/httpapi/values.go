@@ -46,7 +46,7 @@ func (t *token) UnmarshalJSON(data []byte) error {
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err == nil && !quoted && n > largestNumber {
-		err = errors.New("it may have been rounded")
+		err = errors.New("the number may have been rounded")
 	}
 	*t = token(n)
 	return err
