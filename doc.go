@@ -1,37 +1,45 @@
-// Package sema is the contract of Sema, a lock service: named semaphores in a cluster of three or
-// more nodes, which agree by consensus.
+// Package sema defines the API of Sema, a distributed lock service. Sema provides named mutexes,
+// counting semaphores and read-write locks, replicated with Raft across three or more nodes.
 //
-// The package has no machinery: [Service] is what a lock service does, [Info] and [Status] are its
-// answers, the Err values are its errors, and [Isolate] runs a piece of work while holding a
-// semaphore. It needs no other module, so code that takes locks depends on nothing else. The
-// program decides in one place where the Service comes from:
+// This package contains the [Service] interface, its result types ([Info] and [Status]), its
+// errors, and [Isolate], which runs a function while holding a lock. It depends on no other module,
+// so code that only takes locks needs no other dependency. Two packages implement Service:
 //
-//   - package client talks to a cluster over the network,
-//   - package cluster runs a node inside this process; the node is a Service too,
-//     and has a client that needs no network.
+//   - Package client connects to a cluster over the network.
+//   - Package cluster embeds a node in your process. The node is itself a Service, and also
+//     provides a client that does not use the network.
 //
-// Both can wait in line ([Waiter]). Most programs want [client.Client.Lock], which renews the lock
-// while the work runs.
+// Both can wait in a queue for a lock (see [Waiter]). Most programs should use
+// [client.Client.Lock], which renews the lock in the background.
 //
-// # Words
+// # Terminology
 //
-// A semaphore is a name that somebody can hold: one at a time, like a mutex, or several on [Terms],
-// such as four exports, or readers and a writer. Nobody has to create it. A hold is valid for a
-// timeout, counted from the acquire or the last touch, and has a fencing token: a number that only
-// rises, in the whole cluster. A hold whose deadline has passed is overdue until somebody else takes
-// it: until then its owner may still save it by a touch, and the next one who wants the semaphore may
-// end it.
+// A semaphore is a named lock. It does not have to be created first. By default it is a mutex. With
+// [Terms], the options of an acquire, it can have several holders: for example four concurrent
+// exports, or many readers. A hold is one grant of a semaphore to one holder.
 //
-// # What a hold is worth
+// Each hold has a time to live (TTL), which the API calls its timeout. The TTL counts from the
+// acquire or from the last renewal, which the API calls a touch. A hold whose TTL has passed is
+// expired, or overdue. It stays in place, and its holder can still renew it, until another client
+// requests the semaphore and reclaims it.
 //
-// While a process holds a semaphore and runs, so that it can watch its clock, nobody else holds it
-// whom its Terms do not let in.
-// A process that was paused, or whose machine was suspended, cannot watch its clock: it learns that
-// its hold is lost when it next checks its context, and may write before that. The token protects
-// the resource from such a late write: send [Info.Token] with every write, and let the resource
-// refuse tokens lower than the highest that it has seen. Where several may hold, send [Info.Fence]
-// instead, as their tokens differ. Package fence does both. Martin Kleppmann,
-// "How to do distributed locking" (2016), explains why no lock service can do without.
+// Clients that wait for a semaphore form a FIFO queue, which the API calls the line. A [Ticket]
+// describes a waiter, and a [Place] its position.
+//
+// Each hold also has a fencing token, a number that increases with every grant in the cluster.
+//
+// # Mutual exclusion and fencing
+//
+// As long as a holder's process keeps running, and so can check its clock, no other client acquires
+// the semaphore unless the Terms allow it. A process that is paused, or whose machine is suspended,
+// cannot check its clock. It learns that it lost the lock only when it next checks its context, and
+// it may write before that.
+//
+// Fencing tokens protect a resource from such late writes. Send [Info.Token] with every write, and
+// have the resource reject any token lower than the highest it has seen. Concurrent holders have
+// different tokens, so send [Info.Fence] instead if the semaphore can have several holders. Package
+// fence implements both checks. Martin Kleppmann's "How to do distributed locking" (2016) explains
+// why every lock service needs fencing.
 //
 // [client.Client.Lock]: https://pkg.go.dev/github.com/semanode/sema/client#Client.Lock
 package sema

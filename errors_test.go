@@ -42,9 +42,9 @@ func TestErrorsMatch(t *testing.T) {
 
 func TestNotLeaderErrorSaysWhomToAsk(t *testing.T) {
 	for want, leader := range map[string]sema.Leader{
-		"no leader is known":                   {},
-		"ask node n2 (grpc 10.0.0.2:7400)":     {ID: "n2", GRPCAddr: "10.0.0.2:7400"},
-		"not the leader: ask node n3 (grpc un": {ID: "n3"},
+		"no leader is known": {},
+		"send the request to node n2 (grpc 10.0.0.2:7400)":     {ID: "n2", GRPCAddr: "10.0.0.2:7400"},
+		"not the leader: send the request to node n3 (grpc un": {ID: "n3"},
 	} {
 		if text := (&sema.NotLeaderError{Leader: leader}).Error(); !strings.Contains(text, want) {
 			t.Errorf("%+v: %q does not say %q", leader, text, want)

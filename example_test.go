@@ -13,8 +13,8 @@ func ExampleIsolate() {
 
 	total, err := sema.Isolate(context.Background(), svc, "invoices/2031", "billing@host-3",
 		func(ctx context.Context, hold sema.Info) (int, error) {
-			// ctx ends if the hold is lost. The token goes into every write, so
-			// that a late one can be refused.
+			// ctx is canceled if the lock is lost. Send the token with every write, so that the
+			// resource can reject a late one.
 			return write(ctx, "invoice 4711", hold.Token)
 		},
 		sema.IsolateOptions{Timeout: 10 * time.Second, Notify: func(line string) { fmt.Println(line) }})

@@ -9,11 +9,12 @@ import (
 	"github.com/semanode/sema/internal/lease"
 )
 
-// DriftMargin returns how much earlier than its timeout a holder must consider a hold lost. It is
-// one part in a hundred, for clocks that run at different rates (a bad quartz is off by 0.02 %),
-// and 10 ms, for goroutines that are scheduled late. It does not cover clocks that a time service
-// slews: on Linux, holds are measured by a clock that is never slewed, and docs/operations.md says
-// what to set elsewhere.
+// DriftMargin returns how long before the end of the TTL a holder must consider its lock lost. The
+// margin is 1% of the TTL, for clocks that run at different rates (a bad crystal is off by 0.02%),
+// plus 10 ms for scheduling delays.
+//
+// The margin does not cover clocks that NTP slews. On Linux, Sema measures TTLs with a clock that
+// is never slewed. For other systems, see "Clocks" in docs/operations.md.
 func DriftMargin(timeout time.Duration) time.Duration {
 	return timeout/100 + 10*time.Millisecond
 }

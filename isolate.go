@@ -12,35 +12,36 @@ import (
 	"github.com/semanode/sema/internal/boottime"
 )
 
-// The defaults of [IsolateOptions].
+// Default values for [IsolateOptions].
 const (
 	DefaultTimeout              = 30 * time.Second
 	DefaultSleepBetweenAttempts = 15 * time.Second
 )
 
-// IsolateOptions are options of [Isolate]. The zero value is ready to use.
+// IsolateOptions configures [Isolate]. The zero value is ready to use.
 type IsolateOptions struct {
-	// Timeout is the timeout of the hold: how long others have to wait after this process has died.
-	// 30 s if zero. While the work runs, Isolate touches the hold three times per timeout.
+	// Timeout is the lock's TTL: how long other clients must wait if this process dies. The default is
+	// 30 s. While the work runs, Isolate renews the lock three times per TTL.
 	Timeout time.Duration
-	// SleepBetweenAttempts is the pause between two tries while somebody else holds the semaphore.
-	// 15 s if zero. If svc is a [Waiter], there are no tries, and this is how often Notify is
-	// called.
+	// SleepBetweenAttempts is the retry interval while another client holds the semaphore. The default
+	// is 15 s. If the Service is a [Waiter], Isolate waits in the queue instead of retrying, and this
+	// is the interval between calls to Notify.
 	SleepBetweenAttempts time.Duration
-	// Permits, Weight, Shared and AtLeast are those of [Terms]. Without them nobody else can hold at
-	// the same time. With Permits 4, four can who ask for the same; with Shared any number can, like
-	// readers. They need a [Sharer].
+	// Permits, Weight, Shared and AtLeast have the same meaning as in [Terms], and require a Service
+	// that implements [Sharer]. By default the lock is exclusive. With Permits set to 4, up to four
+	// clients that use the same setting hold it concurrently. With Shared, any number do, as readers.
 	Permits int
-	Weight  int // how many permits this hold takes; 0 is 1
+	Weight  int // number of permits to take; 0 means 1
 	Shared  bool
-	// AtLeast is how long others are kept out, counted from the grant, even if work returns earlier.
+	// AtLeast is the minimum hold time. The lock stays held for this long after the grant, even if the
+	// work returns earlier.
 	AtLeast time.Duration
-	// Notify, if set, is called with a readable line about everything that delays the work or the
-	// release. The goroutine that called Isolate calls it.
+	// Notify, if set, receives a human-readable message about anything that delays the work or the
+	// release. It runs on the goroutine that called Isolate.
 	Notify func(line string)
 }
 
-// Validate reports all faults of the options, joined.
+// Validate checks the options and returns all errors, joined.
 func (o IsolateOptions) Validate() error {
 	o = o.withDefaults()
 	var sleep error
@@ -67,22 +68,24 @@ func (o IsolateOptions) withDefaults() IsolateOptions {
 	return o
 }
 
-// Isolate acquires the semaphore, runs work while holding it, and releases it, even if work fails
-// or panics, or if ctx has ended by then. While somebody else holds the semaphore, Isolate waits in
-// line if svc is a [Waiter], and otherwise tries again, until ctx ends.
+// Isolate acquires the semaphore, runs work while holding it, and releases it. It releases the
+// semaphore even if work fails or panics, or if ctx is done. While another client holds the
+// semaphore, Isolate waits in the queue if svc is a [Waiter], and retries otherwise, until ctx is
+// done.
 //
-// If svc is a [Forker], as all Services of this module are, any number of goroutines may isolate
-// work under one name through it: Isolate then keeps the hold to itself, and svc.Get shows it as
-// somebody else's. With any other Service, each goroutine needs a value of its own.
+// If svc is a [Forker], as every Service in this module is, any number of goroutines may call
+// Isolate with the same svc and name. Each call then uses its own fork, so svc.Get reports the lock
+// as held by another client. With any other Service, each goroutine needs its own value.
 //
-// The context of work ends with cause [ErrLost] when the hold is lost, or when nobody can be sure
-// any more that it stands. It also ends with ctx. Isolate waits for work to return nevertheless,
-// and renews the hold for as long as possible meanwhile. Work should send hold.Token with every
-// write, see the package documentation.
+// The context passed to work is canceled with cause [ErrLost] when the lock is lost, or when
+// Isolate can no longer confirm that it is held. It is also canceled when ctx is done. Isolate
+// always waits for work to return, and renews the lock for as long as it can until then. The work
+// should send hold.Token with every write; see the package documentation.
 //
-// The error is that of work, joined with [ErrLost] if the hold was lost before work returned: then
-// somebody else may have worked at the same time. If work never ran, the error says what it waited
-// for. It matches [ErrHeld] if the deadline of ctx passed while somebody else held.
+// Isolate returns the error from work. If the lock was lost before work returned, that error is
+// joined with [ErrLost], and another client may have been working concurrently. If work never ran,
+// the error describes what Isolate was waiting for. It matches [ErrHeld] if the deadline of ctx
+// passed while another client held the semaphore.
 func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 	work func(ctx context.Context, hold Info) (T, error), opts IsolateOptions) (result T, err error) {
 
@@ -96,7 +99,7 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 	if terms := opts.terms().Pointer(); terms != nil {
 		s, ok := svc.(Sharer)
 		if !ok {
-			return result, fmt.Errorf("isolating %q: %T knows exclusive locks only: %w", name, svc, errors.ErrUnsupported)
+			return result, fmt.Errorf("isolating %q: %T supports only exclusive locks: %w", name, svc, errors.ErrUnsupported)
 		}
 		svc = s.WithTerms(*terms)
 	}
@@ -119,7 +122,7 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 		case released == nil, errors.Is(released, ErrNotHeld):
 			lost = true // somebody else has ended it, which was not noticed until now
 		default:
-			opts.Notify(fmt.Sprintf("%q could not be released and frees itself within %v: %s", name, max(opts.Timeout, opts.AtLeast), strings.ReplaceAll(released.Error(), "\n", "; ")))
+			opts.Notify(fmt.Sprintf("failed to release %q, which will expire within %v: %s", name, max(opts.Timeout, opts.AtLeast), strings.ReplaceAll(released.Error(), "\n", "; ")))
 		}
 		if lost && !errors.Is(err, ErrLost) {
 			err = errors.Join(err, ErrLost)
@@ -141,7 +144,7 @@ func waitForWork(ctx context.Context, svc Service, name, owner string, opts Isol
 		if !errors.Is(err, ErrNotHeld) {
 			return info, sent, err
 		}
-		opts.Notify(fmt.Sprintf("%q was acquired and lost before the answer came; waiting again", name))
+		opts.Notify(fmt.Sprintf("%q was acquired but lost before the response arrived; waiting again", name))
 	}
 }
 
@@ -193,7 +196,7 @@ func waitInLine(ctx context.Context, w Waiter, name, owner string, opts IsolateO
 		case <-tell.C:
 		}
 		if last.Position != 0 {
-			opts.Notify(fmt.Sprintf("%q is held by %s since %s; waiting in line, number %d",
+			opts.Notify(fmt.Sprintf("%q is held by %s since %s; waiting at queue position %d",
 				name, last.Holder.Owner, clock(last.Holder.CreatedAt), last.Position))
 		} else {
 			opts.Notify(fmt.Sprintf("still waiting for %q", name))
@@ -224,18 +227,18 @@ func acquireForWork(ctx context.Context, svc Service, name, owner string, opts I
 			if !errors.Is(err, ErrNotHeld) {
 				return info, sent, err
 			}
-			opts.Notify(fmt.Sprintf("%q was acquired and lost before the answer came; trying again at once", name))
+			opts.Notify(fmt.Sprintf("%q was acquired but lost before the response arrived; retrying now", name))
 		case ForcedReleased:
-			opts.Notify(fmt.Sprintf("%q was left by %s, who did not touch it after %s; trying again at once",
+			opts.Notify(fmt.Sprintf("reclaimed %q from %s, which last renewed it at %s; retrying now",
 				name, info.Owner, clock(info.UpdatedAt)))
 		case ReleasedInTheMeanTime:
-			opts.Notify(fmt.Sprintf("%q was released in the meantime; trying again at once", name))
+			opts.Notify(fmt.Sprintf("%q was released during the request; retrying now", name))
 		case OwnedBySomeoneElse:
-			opts.Notify(fmt.Sprintf("%q is held by %s since %s until %s or longer; next try in %v",
+			opts.Notify(fmt.Sprintf("%q is held by %s since %s until at least %s; retrying in %v",
 				name, info.Owner, clock(info.CreatedAt), clock(info.ExpiresAt), opts.SleepBetweenAttempts))
 			sleep(ctx, opts.SleepBetweenAttempts)
 		default:
-			return Info{}, sent, fmt.Errorf("acquire %q: the service answered with %v, which this version does not know", name, info.Status)
+			return Info{}, sent, fmt.Errorf("acquire %q: the service returned unknown status %v", name, info.Status)
 		}
 		if ctx.Err() != nil {
 			err := apierror.WithKind(ErrNoLeader, apierror.FromContext(ctx))
@@ -279,21 +282,21 @@ func refresh(ctx context.Context, svc Service, hold Info, sent boottime.Time) (b
 		return sent, nil
 	}
 	err = undo(ctx, svc, hold.Name, hold.Timeout, err)
-	return sent, fmt.Errorf("%q was acquired, nobody knows when, and could not be touched: %w", hold.Name, err)
+	return sent, fmt.Errorf("%q was acquired at an unknown time and could not be renewed: %w", hold.Name, err)
 }
 
 // undo releases what may have been granted, and returns the error with which Isolate ends. After
 // the release, the outcome is no longer unknown.
 func undo(ctx context.Context, svc Service, name string, timeout time.Duration, why error) error {
 	if err := giveBack(ctx, svc, name, timeout); err != nil && !errors.Is(err, ErrNotHeld) {
-		return fmt.Errorf("%w (and releasing it again: %w)", why, err)
+		return fmt.Errorf("%w (releasing it also failed: %w)", why, err)
 	}
 	var unknown *OutcomeUnknownError
 	switch {
 	case !errors.Is(why, ErrOutcomeUnknown):
 		return why
 	case !errors.As(why, &unknown) || unknown.Cause == nil || errors.Is(unknown.Cause, ErrOutcomeUnknown):
-		return apierror.WithKind(ErrNoLeader, errors.New("the answer was lost, and what may have been granted was released"))
+		return apierror.WithKind(ErrNoLeader, errors.New("the response was lost, so any lock that was granted has been released"))
 	case apierror.Documented(unknown.Cause):
 		return unknown.Cause
 	}

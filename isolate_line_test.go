@@ -76,7 +76,7 @@ func TestIsolateWaitsInLineAndTellsHowItGoes(t *testing.T) {
 		if err != nil || result != "done under token 1" {
 			t.Errorf("got %q, %v", result, err)
 		}
-		line := `told: "job" is held by worker-7 since 12:34:56Z; waiting in line, number `
+		line := `told: "job" is held by worker-7 since 12:34:56Z; waiting at queue position `
 		svc.expect(t, "0s wait", "1s "+line+"3", "15s "+line+"2", "30s "+line+"2", "45s "+line+"1",
 			"50s touch", "50s work", "51s release")
 	})
@@ -158,7 +158,7 @@ func TestIsolateTouchesAHoldThatWasWaitedForLong(t *testing.T) {
 				return fmt.Errorf("touch: %w", sema.ErrNotHeld)
 			}
 			return nil
-		}, []string{"0s wait", "1h0m0s touch", `1h0m0s told: "job" was acquired and lost before the answer came; waiting again`,
+		}, []string{"0s wait", "1h0m0s touch", `1h0m0s told: "job" was acquired but lost before the response arrived; waiting again`,
 			"1h0m0s wait", "2h0m0s touch", "2h0m0s work", "2h0m10s touch", "2h0m20s touch", "2h0m25s release"}},
 		{"and keeps what is left of its time if nobody answers", 20 * time.Second, func(ctx context.Context, nth int) error {
 			if nth == 1 {

@@ -58,7 +58,7 @@ func TestIsolateTriesUntilItIsAcquired(t *testing.T) {
 		if len(told) != 6 {
 			t.Fatalf("told %d times, want once for each that was not acquired: %q", len(told), told)
 		}
-		for i, want := range []string{"left by worker-7", "released in the meantime", "held by worker-7", "next try in 15s"} {
+		for i, want := range []string{"from worker-7, which last renewed", "released during the request", "held by worker-7", "retrying in 15s"} {
 			if line := told[min(i, 3)]; !strings.Contains(line, want) || !strings.Contains(line, `"job"`) || strings.Contains(line, "\n") {
 				t.Errorf("told %q, want one line with the name and %q", line, want)
 			}
@@ -456,7 +456,7 @@ func TestIsolateErrors(t *testing.T) {
 		}, []error{own, sema.ErrLost}, nil, "", 1},
 		{"release failed", func(s *script) {
 			s.release = func(context.Context, int) error { return sema.ErrNoLeader }
-		}, []error{own}, []error{sema.ErrLost, sema.ErrNoLeader}, "frees itself within 30s", 1},
+		}, []error{own}, []error{sema.ErrLost, sema.ErrNoLeader}, "will expire within 30s", 1},
 		{"acquire failed", func(s *script) {
 			s.acquire = func(int) (sema.Info, error) { return sema.Info{}, sema.ErrNoLeader }
 		}, []error{sema.ErrNoLeader}, []error{own}, "", 0},

@@ -6,141 +6,143 @@ import (
 	"unique"
 )
 
-// Service is a lock service as one user sees it.
+// Service is one client's view of the lock service.
 //
-// A Service value remembers its tokens: Touch and Release act on the hold that this value has
-// acquired under that name, and on no other. The owner is a text for people and decides nothing. If
-// the same owner acquires twice, the second call is refused like anybody else's: there is no
-// re-entrance.
+// A Service value remembers the tokens of its locks. Touch and Release act only on the lock that
+// this value acquired under the given name. The owner is a descriptive label and has no effect on
+// locking. Locks are not reentrant: a second acquire by the same owner is refused like any other.
 //
-// All methods are safe for use by many goroutines, and end when ctx does. An error says which of
-// two things has happened: if it matches [ErrOutcomeUnknown], the call may or may not have taken
-// effect; after any other error, nothing was changed. That includes calls whose ctx had ended
-// before, and arguments outside the limits of [Validate], which every method refuses with
-// [ErrInvalid] without sending anything.
+// All methods are safe for concurrent use and return when ctx is done. If an error matches
+// [ErrOutcomeUnknown], the call may or may not have taken effect. After any other error, nothing
+// was changed. This includes calls whose ctx was already done, and calls with arguments that fail
+// [Validate], which every method rejects with [ErrInvalid] without sending a request.
 type Service interface {
-	// Acquire tries once to acquire the semaphore for owner, and never waits for it. The answer is
-	// in Info.Status, see [Status]; err is nil for all four. After [ErrOutcomeUnknown], the same
-	// call may be repeated, which continues the same attempt; or Release may be called, which
-	// undoes whatever was granted.
+	// Acquire tries once to acquire the semaphore for owner, with timeout as the TTL. It does not wait.
+	// The result is in Info.Status, and the error is nil for all four [Status] values.
+	//
+	// After [ErrOutcomeUnknown], either repeat the call, which resumes the same attempt, or call
+	// Release, which undoes any grant.
 	Acquire(ctx context.Context, name, owner string, timeout time.Duration) (Info, error)
 
-	// Touch moves the deadline of this value's hold to a full timeout from now, and never to an
-	// earlier time. It also saves an overdue hold that nobody else has taken yet. It returns
-	// [ErrNotHeld] if the hold has ended.
+	// Touch renews this value's lock: it sets the deadline to one full TTL from now, and never shortens
+	// it. It can also renew an expired lock that has not been reclaimed yet. It returns [ErrNotHeld] if
+	// the lock is no longer held.
 	Touch(ctx context.Context, name string) (Info, error)
 
-	// Release releases the semaphore. It is no error if it is free already. If somebody else holds
-	// it, the error is [ErrNotHeld].
+	// Release releases the semaphore. It returns nil if the semaphore is already free, and [ErrNotHeld]
+	// if another client holds it.
 	Release(ctx context.Context, name string) error
 
 	// Get returns the holder of the semaphore, or [ErrNotFound] if there is none. Info.Status is
-	// Acquired if the hold is this value's own. If several hold, that one is returned, and otherwise
-	// the oldest.
+	// Acquired if this value holds the lock. If there are several holders, Get returns this value's own
+	// lock if it has one, and the oldest otherwise.
 	Get(ctx context.Context, name string) (Info, error)
 }
 
-// Waiter is a [Service] that can wait in line, first come, first served. [Isolate] uses that
+// Waiter is a [Service] that can wait for a semaphore in a FIFO queue. [Isolate] uses the queue
 // instead of retrying.
 type Waiter interface {
 	Service
-	// AcquireWait is Acquire, but waits in line while somebody else holds, until ctx ends. If err
-	// is nil, Info.Status is Acquired. The hold may have been granted at any time since the call
-	// began. So callers that count a deadline themselves should touch it first if that was long
-	// ago. If ctx ends, AcquireWait gives up the place in line, and whatever may have been granted
-	// meanwhile, before it returns. Only if that is impossible, the error matches
-	// [ErrOutcomeUnknown]; the cluster then cancels the place by itself.
+	// AcquireWait is like Acquire, but waits in the queue until the semaphore is granted or ctx is
+	// done. If the error is nil, Info.Status is Acquired.
 	//
-	// told, if not nil, is called with the place in line when it changes, at most once a second, by
-	// a goroutine of the call.
+	// The lock may have been granted at any time after the call began. After a long wait, a caller that
+	// tracks the deadline itself should renew the lock before using it.
+	//
+	// If ctx is done, AcquireWait leaves the queue and releases any grant before it returns. The error
+	// matches [ErrOutcomeUnknown] only if that cleanup fails, in which case the cluster removes the
+	// waiter on its own.
+	//
+	// If told is not nil, it is called with the queue position when that changes, at most once per
+	// second, on a goroutine that belongs to the call.
 	AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, told func(Place)) (Info, error)
 }
 
-// Place is a place in line.
+// Place is a waiter's position in a semaphore's queue.
 type Place struct {
-	Position int  // 1 is next
-	Holder   Info // the current hold
+	Position int  // 1 is the head of the queue
+	Holder   Info // the current holder
 }
 
-// Forker is a [Service] that can create more values like itself. [Isolate] uses one for each piece
-// of work.
+// Forker is a [Service] that can create independent copies of itself. [Isolate] uses one fork per
+// call.
 type Forker interface {
-	// Fork returns a Service that shares everything with this one except its memory: each acts only
-	// on its own holds, even under the same name. A fork costs little and needs no closing.
+	// Fork returns a Service that shares everything with this one except its record of held locks. Each
+	// acts only on its own locks, even under the same name. A fork is cheap and does not need to be
+	// closed.
 	Fork() Service
 }
 
-// Sharer is a [Service] whose acquires need not be exclusive locks.
+// Sharer is a [Service] that supports lock options: permits, shared locks and a minimum hold time.
 type Sharer interface {
 	Service
-	// WithTerms returns a Service like this one, with a memory of its own, all of whose
-	// acquires have these terms. If the terms are invalid, every acquire is refused.
+	// WithTerms returns a Service that applies the given options to every acquire, and keeps its own
+	// record of held locks. If the options are invalid, every acquire fails.
 	//
-	// Whoever is to hold beside others needs a value for itself, also within one process: a value
-	// remembers its latest hold of a name only. An earlier one, which an exclusive lock cannot have,
-	// would stand until its timeout.
+	// Each concurrent holder needs its own value, even within one process. A value remembers only its
+	// latest hold of each name, so an earlier hold would remain until its TTL passes.
 	WithTerms(Terms) Service
 }
 
-// Info describes a hold.
+// Info describes a hold: one grant of a semaphore.
 type Info struct {
-	// Status is the answer of the call that returned this Info. For Touch it is Acquired. For Get
-	// and lists it is Acquired for the caller's own holds, and OwnedBySomeoneElse for all others.
+	// Status is the result of the call that returned this Info. Touch returns Acquired. Get and list
+	// calls return Acquired for the caller's own locks and OwnedBySomeoneElse for all others.
 	Status Status
-	// Name of the semaphore.
+	// Name is the name of the semaphore.
 	Name string
-	// Owner is the owner that was given to Acquire, a text for people. If the caller of an acquire
-	// may not read the name, it is "somebody else" for another's hold.
+	// Owner is the descriptive label that was passed to Acquire. If a caller may acquire the name but
+	// not read it, the owner of another client's lock is reported as "somebody else".
 	Owner string
-	// Timeout is how long the hold is valid after the acquire or a touch.
+	// Timeout is the TTL: how long the lock stays valid after the acquire or a renewal.
 	Timeout time.Duration
-	// Token is the fencing token. It is higher than that of every hold granted before, for any
-	// semaphore of the cluster. It is zero if there is no hold, or if the hold is another's and the
+	// Token is the fencing token. It is higher than the token of every earlier grant of any semaphore
+	// in the cluster. It is zero if there is no holder, or if another client holds the lock and the
 	// caller may not read the name.
 	Token uint64
-	// ExpiresAt, CreatedAt and UpdatedAt (the last touch) are wall-clock times
-	// in UTC, for people. They never decide anything: deadlines are kept in
-	// cluster time, which stands still while the cluster has no leader.
+	// ExpiresAt, CreatedAt and UpdatedAt (the last renewal) are wall-clock times in UTC, for display
+	// only. The cluster enforces deadlines in cluster time, which does not advance while there is no
+	// leader.
 	ExpiresAt, CreatedAt, UpdatedAt time.Time
-	// Waiting is how many wait in line.
+	// Waiting is the number of waiters in the queue.
 	Waiting int
 	// sharing is the zero handle for an exclusive lock. Equal values have equal handles, so
 	// programs can go on comparing Infos.
 	sharing unique.Handle[Sharing]
 }
 
-// Ticket is a place in a semaphore's line, for people to read.
+// Ticket describes a waiter in a semaphore's queue, for display.
 type Ticket struct {
-	// Position in the line: 1 is next.
+	// Position is the waiter's position. 1 is the head of the queue.
 	Position int
-	// Owner is the owner that was given to the waiting acquire.
+	// Owner is the owner that the waiter passed to its acquire.
 	Owner string
 	// Since is when the wait began, in wall-clock time (UTC).
 	Since time.Time
-	// Terms are those of the waiting acquire.
+	// Terms holds the lock options that the waiter requested.
 	Terms Terms
 }
 
-// Attempt identifies one acquire over all its retries, so that it takes effect only once, however
-// often it is sent. It matters only for implementing a transport or the wire protocol. A [Service]
-// handles its attempts by itself.
+// Attempt is the idempotency key of an acquire. It is the same for all retries, so the acquire
+// takes effect at most once. A [Service] manages its own attempts; you need this type only to
+// implement a transport or the wire protocol.
 type Attempt struct {
-	// Client is a random id (a UUID, RFC 9562, or any 16 random bytes). The zero value means that
-	// this is no attempt: every try counts by itself.
+	// Client is a random ID: a UUID (RFC 9562) or any 16 random bytes. The zero value disables
+	// deduplication, so that each retry counts as a new request.
 	Client ClientID
 	// Seq numbers the client's attempts, starting at 1.
 	Seq uint64
-	// LowestOpen is the lowest Seq whose answer the client still needs. Attempts below it are
-	// finished, and a late copy of one is refused.
+	// LowestOpen is the lowest Seq for which the client still needs a response. Lower attempts are
+	// finished, and the cluster rejects late duplicates of them.
 	LowestOpen uint64
 }
 
-// ClientID is an id that a client chooses for itself.
+// ClientID is an ID that a client generates for itself.
 type ClientID [16]byte
 
-// IsZero reports whether there is no id.
+// IsZero reports whether c is the zero ID.
 func (c ClientID) IsZero() bool { return c == ClientID{} }
 
-// MaxOpenAttempts limits Attempt.Seq - Attempt.LowestOpen: how far a client may run ahead of its
-// oldest open attempt under one ClientID. So it limits what the cluster remembers of a client.
+// MaxOpenAttempts limits Attempt.Seq - Attempt.LowestOpen, the distance between a client's newest
+// and oldest unfinished attempts. It bounds the state that the cluster keeps for each ClientID.
 const MaxOpenAttempts = 1024

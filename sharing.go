@@ -6,26 +6,26 @@ import (
 	"unique"
 )
 
-// Sharing is what there is to know of a hold that has [Terms].
+// Sharing holds the additional details of a lock that was acquired with [Terms].
 type Sharing struct {
 	Terms
-	// Holders is how many hold the semaphore, this one included, and those that are finished.
+	// Holders is the number of holders of the semaphore, including this one and any that are finished.
 	Holders int
-	// Finished is true if the hold was released, and lasts until ExpiresAt.
+	// Finished is true if the lock was released before its minimum hold time ended. It then stays in
+	// place until ExpiresAt.
 	Finished bool
-	// Slots are the numbers of the hold, as many as it weighs, such as "0,3": the lowest that no
-	// other holder has. Shared holds have none.
+	// Slots lists the lock's slot numbers, such as "0,3". See [Info.Slots].
 	Slots string
-	// Fence is what a resource compares, see [Info.Fence].
+	// Fence is the value that a resource checks on each write. See [Info.Fence].
 	Fence string
 }
 
-// HasTerms reports whether the hold is anything else than an exclusive lock without a least duration:
-// whether Sharing has anything to say.
+// HasTerms reports whether the lock was acquired with non-default options, that is, whether Sharing
+// returns a non-zero value.
 func (i *Info) HasTerms() bool { return i.sharing != (unique.Handle[Sharing]{}) }
 
-// Sharing returns what there is to know of a hold besides the fields of Info. It is zero for an
-// exclusive lock without a least duration.
+// Sharing returns the lock's options and related details. It returns the zero value for an
+// exclusive lock with no minimum hold time.
 func (i Info) Sharing() Sharing {
 	if i.sharing == (unique.Handle[Sharing]{}) {
 		return Sharing{}
@@ -33,18 +33,19 @@ func (i Info) Sharing() Sharing {
 	return i.sharing.Value()
 }
 
-// SetSharing is for those who implement a transport. Two Infos stay equal if they say the same.
+// SetSharing sets the value that Sharing returns. It is intended for transport implementations.
+// Infos with the same contents still compare equal.
 func (i *Info) SetSharing(s Sharing) {
 	if i.sharing = (unique.Handle[Sharing]{}); s != (Sharing{}) {
 		i.sharing = unique.Make(s)
 	}
 }
 
-// Fence is what belongs in every write that is made under the hold, so that the resource can refuse
-// late writes of past holders: the token, and those of the holders beside it when it was granted, such
-// as "42,31,17". For an exclusive lock it is the token alone. With more than a hundred others beside
-// it, it is one number, that of the oldest. Package fence and docs/fencing.md say what a resource does
-// with it.
+// Fence returns the value to send with every write under the lock, so that the resource can reject
+// late writes from earlier holders. It consists of this lock's token and the tokens of the other
+// holders at the time of the grant, such as "42,31,17". For an exclusive lock it is just the token.
+// If there were more than 100 other holders, it is just the oldest holder's token. Package fence
+// and docs/fencing.md describe how a resource checks it.
 func (i Info) Fence() string {
 	if fence := i.Sharing().Fence; fence != "" || i.Token == 0 {
 		return fence
@@ -52,8 +53,9 @@ func (i Info) Fence() string {
 	return strconv.FormatUint(i.Token, 10)
 }
 
-// Slots returns the numbers of the hold: as many as it weighs, the lowest that no other holder
-// had when it was granted. An exclusive lock has 0, and a shared hold has none.
+// Slots returns the lock's slot numbers, one for each permit that it takes. They are the lowest
+// numbers that no other holder had at the time of the grant. An exclusive lock has slot 0, and a
+// shared lock has no slots.
 func (i Info) Slots() []int {
 	s := i.Sharing()
 	switch {

@@ -2,20 +2,22 @@ package sema
 
 import "fmt"
 
-// Status is the answer to an acquire. The numbers are part of the contract.
+// Status is the result of an acquire. The numeric values are part of the API and do not change.
 type Status uint8
 
 const (
-	// Acquired means that the caller holds the semaphore now. Info.Token proves it.
+	// Acquired means that the caller now holds the semaphore. Info.Token is its fencing token.
 	Acquired Status = 1
-	// ReleasedInTheMeanTime means that there was an overdue hold, which had ended by the time at
-	// which the cluster decided. The caller does not hold the semaphore. Try again at once.
+	// ReleasedInTheMeanTime means that the request found an expired lock, which was gone by the time
+	// the cluster applied the request. The caller does not hold the semaphore and should retry
+	// immediately.
 	ReleasedInTheMeanTime Status = 2
-	// OwnedBySomeoneElse means that somebody else holds the semaphore. Info describes that hold.
+	// OwnedBySomeoneElse means that another client holds the semaphore. Info describes that client's
+	// lock.
 	OwnedBySomeoneElse Status = 3
-	// ForcedReleased means that this call has ended an overdue hold, which Info describes. Its
-	// owner has most likely died while working. The semaphore is free now, or was granted to the
-	// head of its line, but not to the caller. Try again at once.
+	// ForcedReleased means that this call reclaimed an expired lock, which Info describes. Its holder
+	// most likely died while working. The semaphore is now free, or was granted to the first waiter in
+	// its queue. The caller does not hold it and should retry immediately.
 	ForcedReleased Status = 4
 )
 
@@ -26,7 +28,7 @@ var statusTexts = [...]string{
 	ForcedReleased:        "FORCED_RELEASED",
 }
 
-// String returns the text of a status, such as "ACQUIRED", or "Status(n)" for any other number.
+// String returns the name of the status, such as "ACQUIRED", or "Status(n)" for an unknown value.
 func (s Status) String() string {
 	if !s.Valid() {
 		return fmt.Sprintf("Status(%d)", uint8(s))
@@ -37,8 +39,8 @@ func (s Status) String() string {
 // Valid reports whether s is one of the four statuses.
 func (s Status) Valid() bool { return s >= Acquired && s <= ForcedReleased }
 
-// ParseStatus is the inverse of String for the four statuses. For any other text it returns
-// [ErrInvalid].
+// ParseStatus is the inverse of [Status.String]. It returns [ErrInvalid] if text is not the name of
+// one of the four statuses.
 func ParseStatus(text string) (Status, error) {
 	for s := Acquired; s <= ForcedReleased; s++ {
 		if statusTexts[s] == text {

@@ -7,33 +7,33 @@ import (
 	"time"
 )
 
-// MaxPermits is the highest number of permits that an acquire can tolerate, and the highest
-// weight. Who needs larger numbers counts in larger units.
+// MaxPermits is the maximum value of Terms.Permits and Terms.Weight. If you need larger numbers,
+// count in larger units.
 const MaxPermits = 10_000
 
 const permitsLimit = "1 to 10000"
 
-// Terms say beside whom an acquire may hold, how much it takes, and how long its hold lasts.
-// The zero value is an exclusive lock.
+// Terms holds the options of an acquire: its permit limit, its weight, whether it is shared, and
+// its minimum hold time. The zero value requests an exclusive lock.
 //
-// An acquire is granted if nobody waits in front of it, and if its own weight and those of all
-// holders are together at most the lowest number of permits that any of them tolerates. Nobody
-// sets up a semaphore beforehand, and nobody has to agree on a number: the strictest counts.
+// An acquire is granted when no waiter is ahead of it, and its weight plus the weights of all
+// current holders is within the permit limit. A semaphore has no configured size. Each acquire
+// states its own limit, and the smallest limit among the request and the current holders applies.
 type Terms struct {
-	// Permits is how many permits may be taken at once for as long as this hold stands,
-	// its own included. 0 is 1.
+	// Permits is the permit limit: the total number of permits that may be in use while this lock is
+	// held, including its own. 0 means 1.
 	Permits int
-	// Weight is how many permits it takes. 0 is 1.
+	// Weight is the number of permits that this lock takes. 0 means 1.
 	Weight int
-	// Shared tolerates any number, as a reader does who keeps out writers only. Permits must be
-	// 0 then.
+	// Shared requests a read lock, which sets no permit limit of its own. Readers exclude only writers.
+	// If Shared is set, Permits must be 0.
 	Shared bool
-	// AtLeast is how long the hold lasts from its grant on, even if it is released earlier. It is
-	// then finished: its owner cannot touch it any more, and others get in when that time is over.
+	// AtLeast is the minimum hold time, counted from the grant. A lock that is released earlier becomes
+	// finished: it can no longer be renewed, but it keeps its permits until this time has passed.
 	AtLeast time.Duration
 }
 
-// Validate reports every fault of the terms, joined.
+// Validate checks the terms and returns all errors, joined.
 func (t Terms) Validate() error {
 	var faults []error
 	fault := func(field, value, limit string) {
@@ -43,13 +43,13 @@ func (t Terms) Validate() error {
 		fault("permits", strconv.Itoa(t.Permits), permitsLimit)
 	}
 	if t.Shared && t.Permits != 0 {
-		fault("permits", strconv.Itoa(t.Permits), "none with shared, which tolerates any number")
+		fault("permits", strconv.Itoa(t.Permits), "no permit limit on a shared lock")
 	}
 	switch weight := max(1, t.Weight); {
 	case t.Weight < 0 || weight > MaxPermits:
 		fault("weight", strconv.Itoa(t.Weight), permitsLimit)
 	case !t.Shared && weight > max(1, t.Permits):
-		fault("weight", strconv.Itoa(t.Weight), fmt.Sprintf("at most the permits, %d", max(1, t.Permits)))
+		fault("weight", strconv.Itoa(t.Weight), fmt.Sprintf("at most the permit limit of %d", max(1, t.Permits)))
 	}
 	if t.AtLeast < 0 || t.AtLeast > MaxTimeout {
 		fault("at least", t.AtLeast.String(), "0s to 168h (7 days)")
@@ -57,7 +57,7 @@ func (t Terms) Validate() error {
 	return errors.Join(faults...)
 }
 
-// Canonical returns the same terms with 0 where 1 means the same.
+// Canonical returns t with a Permits or Weight of 1 replaced by the equivalent 0.
 func (t Terms) Canonical() Terms {
 	if t.Permits == 1 {
 		t.Permits = 0
@@ -68,8 +68,8 @@ func (t Terms) Canonical() Terms {
 	return t
 }
 
-// Pointer returns nil for the terms of an exclusive lock without a least duration, and otherwise
-// a pointer to their canonical form: what a request has.
+// Pointer returns the terms in the form that requests use: nil for an exclusive lock with no
+// minimum hold time, and a pointer to the canonical terms otherwise.
 func (t Terms) Pointer() *Terms {
 	if t = t.Canonical(); t == (Terms{}) {
 		return nil
@@ -77,5 +77,5 @@ func (t Terms) Pointer() *Terms {
 	return &t
 }
 
-// Exclusive reports whether nobody else can hold beside these terms.
+// Exclusive reports whether a lock with these terms excludes all other holders.
 func (t Terms) Exclusive() bool { return !t.Shared && t.Permits <= 1 }

@@ -9,29 +9,27 @@ import (
 	"unicode/utf8"
 )
 
-// The limits of the contract.
+// Limits on names, owners and TTLs.
 const (
-	MaxNameBytes  = 512 // longest name, in bytes of UTF-8
-	MaxOwnerBytes = 256 // longest owner, in bytes of UTF-8
+	MaxNameBytes  = 512 // maximum length of a name, in bytes of UTF-8
+	MaxOwnerBytes = 256 // maximum length of an owner, in bytes of UTF-8
 	MinTimeout    = 100 * time.Millisecond
-	MaxTimeout    = 7 * 24 * time.Hour // longest timeout
+	MaxTimeout    = 7 * 24 * time.Hour // maximum TTL
 )
 
-// Validate checks the arguments of an acquire and returns all faults, joined. Each is an
+// Validate checks the arguments of an acquire and returns all errors, joined. Each is an
 // [InvalidError].
 func Validate(name, owner string, timeout time.Duration) error {
 	return errors.Join(ValidateName(name), ValidateOwner(owner), ValidateTimeout(timeout))
 }
 
-// ValidateName checks a semaphore's name: 1 to 512 bytes of UTF-8 without
-// control characters.
+// ValidateName checks that a semaphore name is 1 to 512 bytes of UTF-8 without control characters.
 func ValidateName(name string) error { return validateText("name", name, MaxNameBytes) }
 
-// ValidateOwner checks an owner: 1 to 256 bytes of UTF-8 without control
-// characters.
+// ValidateOwner checks that an owner is 1 to 256 bytes of UTF-8 without control characters.
 func ValidateOwner(owner string) error { return validateText("owner", owner, MaxOwnerBytes) }
 
-// ValidateTimeout checks a timeout: 100 ms to 7 days.
+// ValidateTimeout checks that a TTL is between 100 ms and 7 days.
 func ValidateTimeout(timeout time.Duration) error {
 	if timeout < MinTimeout || timeout > MaxTimeout {
 		return &InvalidError{Field: "timeout", Value: timeout.String(), Limit: "100ms to 168h (7 days)"}

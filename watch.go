@@ -2,32 +2,34 @@ package sema
 
 import "time"
 
-// Semaphore is who holds a name and who waits for it, at one moment.
+// Semaphore is a snapshot of the holders and waiters of one name.
 type Semaphore struct {
 	Name string
-	// Holders are those who hold, the oldest first, at most 100. Empty: the semaphore is free.
+	// Holders lists up to 100 holders, oldest first. It is empty if the semaphore is free.
 	Holders []Info
-	Holding int // how many hold
-	// Line has the first who wait in line, at most 100.
+	Holding int // total number of holders
+	// Line lists the first 100 waiters in the queue.
 	Line    []Ticket
-	Waiting int // how many wait
+	Waiting int // total number of waiters
 }
 
-// EndedHold is a hold that ended otherwise than by its holder's wish.
+// EndedHold describes a lock that expired or was force-released, as opposed to one that its holder
+// released.
 type EndedHold struct {
-	Info             // as it was when it ended
-	Forced bool      // by an administrator; otherwise its time was over
-	At     time.Time // wall clock, for people
+	Info             // the lock at the time it ended
+	Forced bool      // true if an administrator released it, false if it expired
+	At     time.Time // wall-clock time, for display
 }
 
-// Change is what somebody who watches semaphores is told at a time: first everything that there is, in one Change
-// or several, of which the last is Synced; then what has changed.
+// Change is one event of a watch. A watch first delivers the current state in one or more Changes,
+// the last of which has Synced set. Later Changes are incremental updates.
 type Change struct {
-	// Restart is true if everything that was told before counts no more. What follows is everything again, and Synced.
+	// Restart means that the watcher must discard its state. The watch then delivers the full state
+	// again, ending with Synced.
 	Restart bool
-	// Semaphores each replace what was told of their names before.
+	// Semaphores holds the new state of each listed name, which replaces its previous state.
 	Semaphores []Semaphore
-	Ended      []EndedHold // the oldest first
-	// Synced is true if everything that there was has been told.
+	Ended      []EndedHold // oldest first
+	// Synced means that the full current state has been delivered.
 	Synced bool
 }

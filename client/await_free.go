@@ -17,12 +17,13 @@ const (
 	maxHolders       = 1000 // a request for more is refused
 )
 
-// AwaitFree waits until nobody holds a semaphore, and does not take it. So somebody else may hold it when AwaitFree
-// returns: it is for work that has to come after, and not for work that nobody may disturb.
+// AwaitFree waits until a semaphore has no holder, without acquiring it. Another client may already
+// hold it again when AwaitFree returns, so use it to run after other work, not for mutual
+// exclusion.
 //
-// The cluster ends the hold of a process that died only when somebody wants the semaphore. So AwaitFree also returns when
-// no holder has given a sign of life for as long as its timeout allows. Its errors are those of [Client.Get], without
-// [sema.ErrNotFound].
+// The cluster reclaims a dead holder's lock only when a client requests the semaphore. AwaitFree
+// therefore also returns when no holder has renewed its lock for a full TTL. It returns the same
+// errors as [Client.Get], except [sema.ErrNotFound].
 func (c *Client) AwaitFree(ctx context.Context, name string) error {
 	ctx, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup

@@ -55,7 +55,7 @@ func (c *caller) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([
 		return nil, err
 	}
 	if got, want := len(resp.GetOutcomes()), len(req.Holds); got != want {
-		return nil, fmt.Errorf("%d answers to %d touches: %w", got, want, sema.ErrOutcomeUnknown)
+		return nil, fmt.Errorf("got %d results for %d renewals: %w", got, want, sema.ErrOutcomeUnknown)
 	}
 	return transport.OutcomesFromWire(resp), nil
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Client is a [sema.Service] over the network. It also has calls for administrators.
+// Client is a [sema.Service] that connects to a cluster over the network. It also provides
+// administrative operations.
 type Client struct {
 	caller    *caller
 	session   *session.Session
@@ -29,8 +30,8 @@ var (
 	_ sema.Sharer = (*Client)(nil)
 )
 
-// New returns a Client for the cluster that cfg describes. It does not wait for a connection: if no
-// node can be reached, the first call fails.
+// New returns a Client for the cluster that cfg describes. It does not wait for a connection, so if
+// no node is reachable, the first call fails rather than New.
 func New(cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -43,8 +44,8 @@ func New(cfg Config) (*Client, error) {
 	return newClient(cfg, nodes), nil
 }
 
-// NewLocal returns a Client of a node in this process, without a connection. svc is the result of
-// [transport.NewLocal].
+// NewLocal returns a Client that calls a node in the same process, without a connection. svc is the
+// result of [transport.NewLocal].
 func NewLocal(svc semav1.SemaClient, logger hclog.Logger) *Client {
 	cfg := Config{Logger: logger}.withDefaults()
 	c := newClient(cfg, localNodes(svc))
@@ -73,13 +74,14 @@ func newClient(cfg Config, nodes *nodes) *Client {
 	}
 }
 
-// Backend returns the calls of this Client as a node has them: with tokens and attempts that the caller keeps. They are
-// retried as those of the Client are.
+// Backend returns a low-level interface to the cluster, with which the caller manages tokens and
+// attempts itself. Its calls are retried like those of the Client.
 func (c *Client) Backend() transport.Backend { return c.caller }
 
-// Close closes all connections. Pending calls end with [sema.ErrClosed], or with
-// [sema.ErrOutcomeUnknown] if they may have been carried out. Holds stand until their timeout, and
-// the contexts of locks end before that. Close may be called more than once.
+// Close closes all connections. Pending calls fail with [sema.ErrClosed], or with
+// [sema.ErrOutcomeUnknown] if they may have taken effect. Close does not release locks: they stay
+// held until their TTL passes, and their contexts are canceled before that. Close may be called
+// more than once.
 func (c *Client) Close() error { return c.shut() }
 
 // Acquire implements [sema.Service].
@@ -87,20 +89,19 @@ func (c *Client) Acquire(ctx context.Context, name, owner string, timeout time.D
 	return c.session.Acquire(ctx, name, owner, timeout)
 }
 
-// AcquireWait implements [sema.Waiter]. [Client.Lock] also renews the hold.
+// AcquireWait implements [sema.Waiter]. Unlike [Client.Lock], it does not renew the lock.
 func (c *Client) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, told func(sema.Place)) (sema.Info, error) {
 	return c.session.AcquireWait(ctx, name, owner, timeout, told)
 }
 
-// Touch implements [sema.Service]. Without a hold of this name it returns [sema.ErrNotHeld] and
-// sends nothing.
+// Touch implements [sema.Service]. If the Client has no lock with this name, Touch returns
+// [sema.ErrNotHeld] without sending a request.
 func (c *Client) Touch(ctx context.Context, name string) (sema.Info, error) {
 	return c.session.Touch(ctx, name)
 }
 
-// Release implements [sema.Service]. It ends everything that this Client has, or may have, under
-// the name. If the answer to a release was lost, and the next try finds that the hold has ended,
-// the release has succeeded.
+// Release implements [sema.Service]. It releases everything that this Client holds, or may hold,
+// under the name. If a response is lost and the retry finds the lock gone, Release reports success.
 func (c *Client) Release(ctx context.Context, name string) error {
 	return c.session.Release(ctx, name)
 }
@@ -110,19 +111,22 @@ func (c *Client) Get(ctx context.Context, name string) (sema.Info, error) {
 	return c.session.Get(ctx, name)
 }
 
-// Fork implements [sema.Forker]. The result uses this Client's connections, and ends with it.
+// Fork implements [sema.Forker]. The fork shares this Client's connections and stops working when
+// the Client is closed.
 func (c *Client) Fork() sema.Service { return c.session.Fork() }
 
 // WithTerms implements [sema.Sharer].
 func (c *Client) WithTerms(terms sema.Terms) sema.Service { return c.session.WithTerms(terms) }
 
-// GetStale is Get from the memory of any node. It needs no leader, and the answer may be outdated.
+// GetStale is like Get, but reads the local state of any node. It works without a leader, and the
+// result may be out of date.
 func (c *Client) GetStale(ctx context.Context, name string) (sema.Info, error) {
 	return c.session.GetStale(ctx, name)
 }
 
-// Line is Get or GetStale, and also returns the first tickets in the line, and a page of the holders. Unless
-// the request names another hold, Info is this Client's own, if it has one.
+// Line is like Get or GetStale, but also returns the first waiters in the queue and a page of
+// holders. If req.Token is zero and this Client holds the semaphore, the result's Info describes
+// the Client's own lock.
 func (c *Client) Line(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
 	if err := req.Validate(); err != nil {
 		return transport.GetResult{}, err
@@ -141,8 +145,8 @@ func (c *Client) Line(ctx context.Context, req transport.GetRequest) (transport.
 	return got, nil
 }
 
-// TouchToken touches the hold with this token, whoever has acquired it. It is for holds that
-// another process has acquired and handed over.
+// TouchToken renews the lock with the given token, regardless of which client acquired it. Use it
+// for a lock that another process has handed over.
 func (c *Client) TouchToken(ctx context.Context, name string, token uint64) (sema.Info, error) {
 	req := transport.TouchRequest{Name: name, Token: token}
 	if err := validateToken(req, token); err != nil {
@@ -151,8 +155,9 @@ func (c *Client) TouchToken(ctx context.Context, name string, token uint64) (sem
 	return c.caller.Touch(ctx, req)
 }
 
-// ReleaseToken ends the hold with this token, whoever has acquired it. It returns false without an
-// error if the semaphore was free already, and [sema.ErrNotHeld] if it is held with another token.
+// ReleaseToken releases the lock with the given token, regardless of which client acquired it. It
+// returns false and no error if the semaphore was already free, and [sema.ErrNotHeld] if it is held
+// with a different token.
 func (c *Client) ReleaseToken(ctx context.Context, name string, token uint64) (released bool, err error) {
 	req := transport.ReleaseRequest{Name: name, Token: token}
 	if err := validateToken(req, token); err != nil {
@@ -161,10 +166,12 @@ func (c *Client) ReleaseToken(ctx context.Context, name string, token uint64) (r
 	return c.caller.Release(ctx, req)
 }
 
-// ForceRelease ends the hold with this token and returns it. It is for administrators: the holder
-// learns of it at its next touch, and may still be working. It returns [sema.ErrNotFound] if nobody
-// holds the semaphore, and [sema.ErrNotHeld] if it is held with another token. If the answer to a
-// successful try was lost, only Name and Token of the Info are set.
+// ForceRelease revokes the lock with the given token and returns it. This is an administrative
+// operation: the holder learns of it only at its next renewal, and may still be working.
+//
+// ForceRelease returns [sema.ErrNotFound] if the semaphore is free, and [sema.ErrNotHeld] if it is
+// held with a different token. If the response to a successful request was lost, the returned Info
+// has the name and token but no other details.
 func (c *Client) ForceRelease(ctx context.Context, name string, token uint64) (sema.Info, error) {
 	req := transport.ForceReleaseRequest{Name: name, Token: token}
 	if err := req.Validate(); err != nil {
@@ -173,8 +180,9 @@ func (c *Client) ForceRelease(ctx context.Context, name string, token uint64) (s
 	return c.caller.ForceRelease(ctx, req)
 }
 
-// List returns one page of the holds whose names start with a prefix. Where several hold, it has the
-// oldest, or this Client's own hold if that is among the Holders that were asked for.
+// List returns one page of the held semaphores whose names start with a prefix. For a semaphore
+// with several holders, it reports this Client's own lock if that is among the requested Holders,
+// and the oldest lock otherwise.
 func (c *Client) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
 	if err := req.Validate(); err != nil {
 		return transport.ListResult{}, err
@@ -193,7 +201,7 @@ func (c *Client) List(ctx context.Context, req transport.ListRequest) (transport
 	return page, err
 }
 
-// Status returns the status of the cluster as any working node sees it. It needs no leader.
+// Status returns the cluster's status as seen by any working node. It works without a leader.
 func (c *Client) Status(ctx context.Context) (transport.ClusterStatus, error) {
 	return c.caller.Status(ctx, transport.StatusRequest{})
 }
@@ -203,5 +211,5 @@ func validateToken(req interface{ Validate() error }, token uint64) error {
 	if err := req.Validate(); err != nil || token != 0 {
 		return err
 	}
-	return &sema.InvalidError{Field: "token", Value: "0", Limit: "the token of the hold, as acquire tells it"}
+	return &sema.InvalidError{Field: "token", Value: "0", Limit: "the fencing token that acquire returned"}
 }

@@ -18,62 +18,63 @@ import (
 	"github.com/semanode/sema/access"
 )
 
-// The defaults of [Config].
+// Default values for [Config].
 const (
 	DefaultTryTimeout  = 2 * time.Second
 	DefaultBackoffBase = 25 * time.Millisecond
 	DefaultBackoffMax  = time.Second
 )
 
-// Config describes how to reach a cluster. Only Endpoints must be set.
+// Config describes how to connect to a cluster. Only Endpoints is required.
 type Config struct {
-	// Endpoints are addresses at which nodes serve clients, each "host:port". One working node is
-	// enough to find the others. They are used in this order.
+	// Endpoints lists the client addresses of nodes as "host:port", in the order in which they are
+	// tried. One working node is enough to discover the others.
 	Endpoints []string
-	// LookupHost resolves the hosts of endpoints. The default is [net.Resolver.LookupHost]. A name
-	// may stand for several nodes: each of its addresses is then an endpoint of its own.
+	// LookupHost resolves the host names in Endpoints. The default is [net.Resolver.LookupHost]. If a
+	// name resolves to several nodes, each address becomes a separate endpoint.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// TLS, if set, is used for all connections.
 	TLS *tls.Config
-	// Credentials, if set, replace TLS. Those of package tlsfiles use renewed certificates without
-	// a new Client.
+	// Credentials is an alternative to TLS; set at most one of them. Credentials from package tlsfiles
+	// pick up renewed certificates without a new Client.
 	Credentials credentials.TransportCredentials
-	// Token, if set, is the access token that identifies the client. Without TLS it is sent to
-	// loopback addresses only, unless InsecureToken is set.
+	// Token, if set, is the access token that authenticates the client. Without TLS, it is sent only to
+	// loopback addresses, unless InsecureToken is set.
 	Token string
-	// TokenSource returns the token in place of Token, see [TokenFile]. It is called for each
-	// stream and call, so the token can change without a restart. It may be called by many
-	// goroutines.
+	// TokenSource is an alternative to Token; see [TokenFile]. It is called for each stream and call,
+	// so the token can change without a restart. It must be safe for concurrent use.
 	TokenSource func() (string, error)
-	// InsecureToken allows sending the token without TLS, although others on the network can then
-	// read and use it.
+	// InsecureToken allows the token to be sent without TLS. Anyone who can observe the network can
+	// then read and reuse it.
 	InsecureToken bool
-	// TryTimeout is how long to wait for one node before trying the next one. 2 s if zero. A try
-	// takes at most half of the time that is left, so that there is time for another node if one
-	// hangs.
+	// TryTimeout is how long to wait for one node before trying the next. The default is 2 s. A try
+	// also takes at most half of the context's remaining time, which leaves time for another node if
+	// one hangs.
 	TryTimeout time.Duration
-	// BackoffBase and BackoffMax limit the pause after a failed try. The pause is random, up to a
-	// limit that starts at the base and doubles up to the maximum. 25 ms and 1 s if zero.
+	// BackoffBase and BackoffMax control the delay after a failed try. The delay is random, up to a
+	// limit that starts at BackoffBase and doubles until it reaches BackoffMax. The defaults are 25 ms
+	// and 1 s.
 	BackoffBase, BackoffMax time.Duration
-	// Logger, if set, gets failed tries at debug level.
+	// Logger, if set, logs failed tries at debug level.
 	Logger hclog.Logger
-	// TracerProvider, if set, traces calls. A span covers all tries of a call and, if nodes trace,
-	// too, its way through the cluster. Nil means no tracing, which costs nothing.
+	// TracerProvider, if set, enables tracing. One span covers all tries of a call. If the nodes also
+	// have tracing enabled, the trace follows the call through the cluster. Tracing has no overhead
+	// when disabled.
 	TracerProvider trace.TracerProvider
-	// UseProxy connects through the web proxy that environment variables name, see
-	// [net/http.ProxyFromEnvironment]. Otherwise those variables have no effect.
+	// UseProxy enables the HTTP proxy that the environment configures; see
+	// [net/http.ProxyFromEnvironment]. By default, the proxy variables are ignored.
 	UseProxy bool
-	// Unary sends every call as a gRPC call of its own. By default, the calls of all goroutines
-	// share one stream to each node, which costs a fraction of that. Interceptors and proxies then
-	// see only the stream, and not single calls.
+	// Unary sends each call as a separate gRPC call. By default, all calls to a node are multiplexed
+	// over one stream, which is much cheaper, but interceptors and proxies then see only the stream and
+	// not the individual calls.
 	Unary bool
-	// DialOptions are additional options for all connections, such as a dialer or interceptors. If
-	// they contain transport credentials, which belong into Credentials, it takes longer to notice
-	// a node that hangs.
+	// DialOptions holds additional options for all connections, such as a dialer or interceptors. Put
+	// transport credentials in Credentials instead: if they are set here, the client takes longer to
+	// detect a node that hangs.
 	DialOptions []grpc.DialOption
 }
 
-// Validate reports all faults, joined. Each is a [sema.InvalidError].
+// Validate checks the configuration and returns all errors, joined. Each is a [sema.InvalidError].
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	var faults []error
@@ -86,16 +87,16 @@ func (c Config) Validate() error {
 		if !validAddr(addr) {
 			faults = append(faults, &sema.InvalidError{Field: field, Value: addr, Limit: "host:port, with a port from 1 to 65535"})
 		} else if first, again := seen[addr]; again {
-			faults = append(faults, &sema.InvalidError{Field: field, Value: addr, Limit: fmt.Sprintf("each address once: it is Endpoints[%d] too", first)})
+			faults = append(faults, &sema.InvalidError{Field: field, Value: addr, Limit: fmt.Sprintf("a unique address, but this one repeats Endpoints[%d]", first)})
 		} else {
 			seen[addr] = i
 		}
 	}
 	if c.TLS != nil && c.Credentials != nil {
-		faults = append(faults, &sema.InvalidError{Field: "Credentials", Limit: "none beside TLS: set one of them"})
+		faults = append(faults, &sema.InvalidError{Field: "Credentials", Limit: "either TLS or Credentials, not both"})
 	}
 	if c.Token != "" && c.TokenSource != nil {
-		faults = append(faults, &sema.InvalidError{Field: "TokenSource", Value: "beside Token", Limit: "one of the two"})
+		faults = append(faults, &sema.InvalidError{Field: "TokenSource", Value: "set together with Token", Limit: "either Token or TokenSource, not both"})
 	}
 	if c.Token != "" {
 		if _, err := access.ParseToken(c.Token); err != nil {
@@ -109,7 +110,7 @@ func (c Config) Validate() error {
 		faults = append(faults, invalidDuration("BackoffBase", c.BackoffBase, "0 (25ms) or more"))
 	}
 	if c.BackoffMax < c.BackoffBase {
-		faults = append(faults, invalidDuration("BackoffMax", c.BackoffMax, fmt.Sprintf("at least BackoffBase, which is %v", c.BackoffBase)))
+		faults = append(faults, invalidDuration("BackoffMax", c.BackoffMax, fmt.Sprintf("at least BackoffBase (%v)", c.BackoffBase)))
 	}
 	return errors.Join(faults...)
 }

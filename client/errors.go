@@ -15,18 +15,18 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// NoLeaderError means that a call got no answer and changed nothing: no leader was found, or none
-// that had time for the call, or something in front of the nodes refuses all calls. It matches
+// NoLeaderError means that a call received no response and changed nothing. Either no leader was
+// found, the leader was too busy, or an intermediary such as a proxy rejects all calls. It matches
 // [sema.ErrNoLeader] and Cause.
 type NoLeaderError struct {
-	// Endpoints are the nodes that were tried, in order, with the last error of each.
+	// Endpoints lists the nodes that were tried, in order, with the last error from each.
 	Endpoints []EndpointError
-	// Cause is why the call ended, such as context.DeadlineExceeded, or a gRPC status that no node
-	// has sent.
+	// Cause is why the call gave up, such as context.DeadlineExceeded or a gRPC status that did not
+	// come from a node.
 	Cause error
 }
 
-// EndpointError is the last error of one node.
+// EndpointError is the last error from one node.
 type EndpointError struct {
 	Endpoint string // host:port
 	Err      error
@@ -36,8 +36,8 @@ func (e *NoLeaderError) Error() string {
 	return secret.Hide(fmt.Sprintf("no leader found: %v; %s", e.Cause, asked(e.Endpoints)))
 }
 
-// Unwrap returns [sema.ErrNoLeader] and the cause. The errors of the nodes are left out: that a
-// node was closed, for example, does not mean that this client was.
+// Unwrap returns [sema.ErrNoLeader] and the cause. It omits the errors from individual nodes: for
+// example, a node's ErrClosed does not mean that this client is closed.
 func (e *NoLeaderError) Unwrap() []error { return []error{sema.ErrNoLeader, e.Cause} }
 
 func (e EndpointError) Error() string {
@@ -50,14 +50,14 @@ func (e EndpointError) Unwrap() error { return e.Err }
 // said returns the text of Err without what gRPC adds.
 func (e EndpointError) said() string {
 	if inLine := (*inLineError)(nil); errors.As(e.Err, &inLine) {
-		return "it had the caller in line"
+		return "request was queued"
 	}
 	st, ok := status.FromError(e.Err)
 	switch {
 	case !ok:
 		return e.Err.Error()
 	case st.Code() == codes.DeadlineExceeded || st.Code() == codes.Canceled:
-		return "no answer"
+		return "no response"
 	case transport.Refuses(st.Code()):
 		return st.Code().String() + ": " + st.Message()
 	}
@@ -73,16 +73,16 @@ func (e *inLineError) Unwrap() error { return e.error }
 // connectionHints are gRPC's error texts for common mistakes, such as an address without a node,
 // TLS on one side only, or a refused certificate, with advice for each.
 var connectionHints = []struct{ sign, advice string }{
-	{"connect: connection refused", `nothing listens there: start the node, or name others with --endpoints; "semanode dev" starts a cluster to try things out`},
-	{"first record does not look like a TLS handshake", "the node does not speak TLS: leave out --tls-ca, or give the node --tls-cert"},
-	{"tls: certificate required", "the node wants a client's certificate: give --tls-cert and --tls-key"},
-	{"signed by unknown authority", "the node's certificate is of another authority than --tls-ca has"},
-	{"tls: unknown certificate authority", "the node does not know the authority of --tls-cert"},
-	{"tls: bad certificate", "the node does not take the certificate of --tls-cert"},
-	{"tls: expired certificate", "the certificate of --tls-cert has expired, or is not valid yet"},
-	{"x509: certificate is valid for", "connect to one of these names, or give --tls-server-name node.sema if semanode made the certificate"},
-	{"x509: cannot validate certificate for", "connect by a name that is in it, or give --tls-server-name node.sema if semanode made it"},
-	{"x509: certificate is not valid for any names", "connect by an address that is in it, or give --tls-server-name node.sema if semanode made it"},
+	{"connect: connection refused", `nothing is listening at this address: start the node, or set --endpoints; "semanode dev" starts a local test cluster`},
+	{"first record does not look like a TLS handshake", "the node does not use TLS: remove --tls-ca, or start the node with --tls-cert"},
+	{"tls: certificate required", "the node requires a client certificate: set --tls-cert and --tls-key"},
+	{"signed by unknown authority", "the node's certificate is not signed by a CA in --tls-ca"},
+	{"tls: unknown certificate authority", "the node does not trust the CA that signed --tls-cert"},
+	{"tls: bad certificate", "the node rejected the certificate in --tls-cert"},
+	{"tls: expired certificate", "the certificate in --tls-cert has expired or is not yet valid"},
+	{"x509: certificate is valid for", "connect to one of these names, or set --tls-server-name node.sema if semanode issued the certificate"},
+	{"x509: cannot validate certificate for", "connect to a name in the certificate, or set --tls-server-name node.sema if semanode issued it"},
+	{"x509: certificate is not valid for any names", "connect to an address in the certificate, or set --tls-server-name node.sema if semanode issued it"},
 	{"error reading server preface: EOF", hungUp},
 	{"error reading server preface: read tcp", hungUp},
 	{"connection reset by peer", hungUp},
@@ -91,8 +91,8 @@ var connectionHints = []struct{ sign, advice string }{
 
 // hungUp is the advice if a node closes the connection without an answer. gRPC reports that in
 // different ways, depending on what was under way at that moment.
-const hungUp = "the node hung up. If it lives: does the node expect TLS? Give --tls-ca. " +
-	"Does it want a client's certificate? Give --tls-cert and --tls-key. Or is this its port for other nodes?"
+const hungUp = "the node closed the connection: if it requires TLS, set --tls-ca; " +
+	"if it requires a client certificate, set --tls-cert and --tls-key; also check that this is not its Raft port"
 
 func withHint(message string) string {
 	for _, m := range connectionHints {
@@ -106,13 +106,13 @@ func withHint(message string) string {
 // asked returns a text with all nodes that were tried, and their errors.
 func asked(endpoints []EndpointError) string {
 	if len(endpoints) == 0 {
-		return "no node was asked"
+		return "no node was tried"
 	}
 	texts := make([]string, len(endpoints))
 	for i, e := range endpoints {
 		texts[i] = e.Error()
 	}
-	return "asked " + strings.Join(texts, ", ")
+	return "tried " + strings.Join(texts, ", ")
 }
 
 // verdict is what to do after a failed try.
@@ -163,7 +163,7 @@ const maxRefusals = 5
 const letThrough = 10 * time.Second
 
 // errRefused is the prefix of errors that come from no node.
-var errRefused = errors.New("refused, but not by the word of a node: look at what is between here and there, such as a proxy")
+var errRefused = errors.New("request rejected by an intermediary: check any proxy between the client and the nodes")
 
 // refused counts refusals that come from no node, and reports whether to give up. They may come
 // from a proxy, or from gRPC on either side, and the request may have got through nevertheless.

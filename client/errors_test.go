@@ -273,7 +273,7 @@ func TestNodeHangsUp(t *testing.T) {
 				})}),
 			})
 			_, err = c.Get(ctx, "a")
-			if err == nil || !strings.Contains(err.Error(), "the node hung up. If it lives: does the node expect TLS? Give --tls-ca") {
+			if err == nil || !strings.Contains(err.Error(), "the node closed the connection: if it requires TLS, set --tls-ca") {
 				t.Errorf("got %v", err)
 			}
 		})

@@ -39,7 +39,7 @@ func Example() {
 	// Output: ACQUIRED under token 1
 }
 
-// startExampleCluster stands for a real cluster.
+// startExampleCluster starts a stand-in for a real cluster.
 func startExampleCluster() (endpoint string, stop func()) {
 	endpoint, stop, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node)})
 	if err != nil {
@@ -48,8 +48,8 @@ func startExampleCluster() (endpoint string, stop func()) {
 	return endpoint, stop
 }
 
-// A lock is renewed until Unlock. Work under it uses the lock's context, and sends the lock's token
-// with each write.
+// The client renews a lock until Unlock. The work uses the lock's context and sends the fencing
+// token with each write.
 func ExampleClient_Lock() {
 	endpoint, stop := startExampleCluster()
 	defer stop()
@@ -63,7 +63,7 @@ func ExampleClient_Lock() {
 	lock, err := c.Lock(ctx, "reports/daily", client.LockOptions{
 		Owner:   "host-3",
 		Timeout: 30 * time.Second,
-		Wait:    time.Minute, // in line, behind earlier waiters
+		Wait:    time.Minute, // maximum time in the queue
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -72,7 +72,7 @@ func ExampleClient_Lock() {
 		log.Print(err)
 	}
 	if err := lock.Unlock(ctx); err != nil {
-		log.Print(err) // it was lost, or stands until its timeout
+		log.Print(err) // the lock was lost, or stays held until its TTL passes
 	}
 	// Output: written under token 1
 }
@@ -85,7 +85,8 @@ func report(ctx context.Context, token uint64) error {
 	return nil
 }
 
-// Four exports run at a time, on whatever machine. Each has a number of its own from 0 to 3.
+// A counting semaphore limits exports to four at a time across all machines. Each holder gets a
+// different slot from 0 to 3.
 func ExampleClient_Lock_fourAtATime() {
 	endpoint, stop := startExampleCluster()
 	defer stop()
@@ -105,8 +106,8 @@ func ExampleClient_Lock_fourAtATime() {
 	// Output: exporting on GPU 0
 }
 
-// Any number of readers share a document, and a writer has it for himself. Neither has to wait for
-// those who came later.
+// A read-write lock admits any number of readers, or one writer. The queue is FIFO, so neither
+// readers nor writers starve.
 func ExampleClient_Lock_readersAndAWriter() {
 	endpoint, stop := startExampleCluster()
 	defer stop()
@@ -122,7 +123,7 @@ func ExampleClient_Lock_readersAndAWriter() {
 		log.Fatal(err)
 	}
 	fmt.Println("reading")
-	if err := reader.Unlock(ctx); err != nil { // before writing: a reader cannot become a writer
+	if err := reader.Unlock(ctx); err != nil { // a read lock cannot be upgraded, so release it first
 		log.Print(err)
 	}
 	writer, err := c.Lock(ctx, "doc/7", client.LockOptions{})
@@ -136,8 +137,9 @@ func ExampleClient_Lock_readersAndAWriter() {
 	// writing
 }
 
-// A short job that several machines start at the same time runs once. The lock is kept for half a
-// minute, so a machine whose clock is late still finds it held, however short the job was.
+// A short job that several machines start at the same time runs only once. The minimum hold time
+// keeps the lock for 30 seconds, so a machine whose clock is late still finds it held, however
+// quickly the job finishes.
 func ExampleClient_TryLock_onceAnHour() {
 	endpoint, stop := startExampleCluster()
 	defer stop()
@@ -150,7 +152,7 @@ func ExampleClient_TryLock_onceAnHour() {
 	ctx := context.Background()
 	lock, err := c.TryLock(ctx, "hourly-report", client.LockOptions{AtLeast: 30 * time.Second})
 	if errors.Is(err, sema.ErrHeld) {
-		return // another machine does it, or has just done it
+		return // another machine is running the job, or has just run it
 	}
 	if err != nil {
 		log.Fatal(err)

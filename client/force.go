@@ -11,17 +11,17 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Holds are the holds on all names with a prefix, as [Client.CountHolds] found them.
+// Holds identifies the locks on all names with a prefix, as counted by [Client.CountHolds].
 type Holds struct {
 	Prefix string // empty for all names
 	Count  uint64
-	// LastToken is the last token that was granted before the count. Later holds have higher tokens
-	// and do not belong to these.
+	// LastToken is the last token granted before the count. Locks granted later have higher tokens and
+	// are not included.
 	LastToken uint64
 }
 
-// CountHolds counts the holds on names with a prefix. It is for administrators. Nodes of older
-// versions return [sema.ErrUpgrading].
+// CountHolds counts the locks on names with the given prefix. This is an administrative operation.
+// It returns [sema.ErrUpgrading] if the node runs a version that does not support it.
 //
 // [sema.ErrUpgrading]: https://pkg.go.dev/github.com/semanode/sema#ErrUpgrading
 func (c *Client) CountHolds(ctx context.Context, prefix string) (Holds, error) {
@@ -41,21 +41,21 @@ func (c *Client) CountHolds(ctx context.Context, prefix string) (Holds, error) {
 	}
 }
 
-// Ended is the progress of [Client.ForceReleaseAll].
+// Ended reports the progress of [Client.ForceReleaseAll].
 type Ended struct {
 	Holds uint64
-	// AtLeast is true if more holds may have been ended: a leader failed, and its count was lost.
+	// AtLeast is true if Holds is only a lower bound, because a leader failed and its count was lost.
 	AtLeast bool
 }
 
-// ForceReleaseAll ends all these holds, whoever has them, many with each log entry: about ten
-// thousand per second, while the cluster serves as usual. It is for administrators: holders learn
-// of it at their next touch, and may still be working. Waiters are served, and holds that are
-// acquired meanwhile stand.
+// ForceReleaseAll revokes all the given locks, regardless of who holds them. It revokes many locks
+// per log entry, about 10,000 per second, while the cluster keeps serving. Waiters are granted the
+// freed locks, and locks acquired after the count are not affected. This is an administrative
+// operation: holders learn of it only at their next renewal, and may still be working.
 //
-// told, unless nil, is called with the progress about twice a second. If it returns false, no more
-// holds are ended. ForceReleaseAll returns how many were ended, also with an error. It can be
-// called again with the same holds, and ends the rest.
+// If told is not nil, it is called with the progress about twice per second, and can return false
+// to stop. ForceReleaseAll returns the number of locks revoked, even with an error. Call it again
+// with the same holds to revoke the rest.
 func (c *Client) ForceReleaseAll(ctx context.Context, holds Holds, told func(Ended) (goOn bool)) (Ended, error) {
 	var ended Ended
 	if holds.LastToken == 0 { // nothing was ever granted
@@ -84,7 +84,7 @@ func force[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 			switch {
 			case ok:
 			case n.conn == nil:
-				return status.Error(codes.Unimplemented, "not within this process")
+				return status.Error(codes.Unimplemented, "not supported by this in-process client")
 			default:
 				fc = semav1.NewForceClient(n.conn)
 			}

@@ -17,38 +17,40 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// LockOptions are options of [Client.Lock]. The zero value is ready to use.
+// LockOptions configures [Client.Lock] and [Client.TryLock]. The zero value is ready to use.
 type LockOptions struct {
-	// Owner tells people who holds the lock. HOST:PID if empty.
+	// Owner is a descriptive label for the holder. The default is HOST:PID.
 	Owner string
-	// Timeout is how long others have to wait after this process has died. 30 s if zero.
+	// Timeout is the lock's TTL: how long other clients must wait if this process dies. The default is
+	// 30 s. To limit how long Lock waits, use Wait.
 	Timeout time.Duration
-	// Wait limits the time in line. If zero, only ctx does.
+	// Wait limits the time spent in the queue. If it is zero, Lock waits until ctx is done.
 	Wait time.Duration
-	// WindDown is the time in which work under the lock can stop after a loss: Context ends this
-	// much before the hold can pass to somebody else. It is at most half of Timeout. The longer it
-	// is, the sooner the lock is lost while the cluster cannot be reached.
+	// WindDown gives the work time to stop when the lock is about to be lost. The lock's Context is
+	// canceled this long before another client can acquire the lock. It must be at most half of
+	// Timeout. A longer WindDown makes the client give up the lock sooner when the cluster is
+	// unreachable.
 	WindDown time.Duration
-	// Permits, Weight, Shared and AtLeast are those of [sema.Terms]. Without them nobody else can hold
-	// at the same time. With Permits 4, four can who ask for the same; with Shared any number can,
-	// like readers.
+	// Permits, Weight, Shared and AtLeast have the same meaning as in [sema.Terms]. By default the lock
+	// is exclusive. With Permits set to 4, up to four clients that use the same setting hold it
+	// concurrently. With Shared, any number do, as readers.
 	Permits int
-	Weight  int // how many permits this lock takes; 0 is 1
+	Weight  int // number of permits to take; 0 means 1
 	Shared  bool
-	// AtLeast is how long others are kept out, counted from the grant, even if the lock is unlocked
-	// earlier.
+	// AtLeast is the minimum hold time. The lock stays held for this long after the grant, even if
+	// Unlock is called earlier.
 	AtLeast time.Duration
-	// Notify, if set, is called with the place in line when it changes, at most once a second, by a
-	// goroutine of the call.
+	// Notify, if set, is called with the queue position when that changes, at most once per second, on
+	// a goroutine that belongs to the call.
 	Notify func(sema.Place)
 }
 
-// Validate reports all faults of the options, joined.
+// Validate checks the options and returns all errors, joined.
 func (o LockOptions) Validate() error {
 	o = o.withDefaults()
 	faults := []error{sema.ValidateOwner(o.Owner), sema.ValidateTimeout(o.Timeout)}
 	if o.Wait < 0 {
-		faults = append(faults, invalidDuration("Wait", o.Wait, "0 (as long as ctx) or more"))
+		faults = append(faults, invalidDuration("Wait", o.Wait, "0 (no limit) or more"))
 	}
 	if o.WindDown < 0 || o.WindDown > o.Timeout/2 {
 		faults = append(faults, invalidDuration("WindDown", o.WindDown, fmt.Sprintf("0 to half of Timeout, %v", o.Timeout/2)))
@@ -74,21 +76,26 @@ func (o LockOptions) withDefaults() LockOptions {
 	return o
 }
 
-// Lock acquires a semaphore and renews the hold until Unlock. While somebody else holds it, Lock
-// waits in line, first come, first served, until ctx ends or Wait has passed. Then it gives up its
-// place, which takes up to 5 s more if the cluster cannot be reached. The lock's Context ends with
-// ctx, too, so use Wait to limit only the time in line.
+// Lock acquires a semaphore and renews it in the background until Unlock is called.
 //
-// An error that matches [sema.ErrHeld] means that Wait, or the deadline of ctx, has passed while
-// somebody else held; [sema.HeldError] has the holder. [sema.ErrNoLeader] means that the cluster
-// could not be reached, and [sema.ErrOutcomeUnknown] that a ticket or a hold may be left, which the
-// cluster ends by itself.
+// While another client holds the semaphore, Lock waits in a FIFO queue until ctx is done or
+// opts.Wait has passed. It then leaves the queue, which can take up to 5 s more if the cluster is
+// unreachable. The returned lock's Context is also canceled when ctx is done, so use opts.Wait to
+// limit only the wait.
+//
+// The error matches:
+//
+//   - [sema.ErrHeld] if opts.Wait or the deadline of ctx passed while another client held the
+//     semaphore. [sema.HeldError] describes the holder.
+//   - [sema.ErrNoLeader] if the cluster was unreachable.
+//   - [sema.ErrOutcomeUnknown] if a waiter or a lock may have been left behind. The cluster removes
+//     it on its own.
 func (c *Client) Lock(ctx context.Context, name string, opts LockOptions) (*Lock, error) {
 	return c.lock(ctx, name, opts, true)
 }
 
-// TryLock is Lock without waiting. If somebody else holds the semaphore, the error matches
-// [sema.ErrHeld]. An overdue hold of somebody else is ended, and is no obstacle.
+// TryLock is like Lock, but does not wait. If another client holds the semaphore, the error matches
+// [sema.ErrHeld]. If that client's lock has expired, TryLock reclaims it and tries again.
 func (c *Client) TryLock(ctx context.Context, name string, opts LockOptions) (*Lock, error) {
 	return c.lock(ctx, name, opts, false)
 }
@@ -126,8 +133,8 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 	return l, nil
 }
 
-// Lock is a hold that is renewed until it is unlocked or lost. It is safe for use by many
-// goroutines.
+// Lock is a held lock, which the client renews until it is unlocked or lost. It is safe for
+// concurrent use.
 type Lock struct {
 	client   *Client
 	lease    *lease.Lease
@@ -148,49 +155,55 @@ type Lock struct {
 func (l *Lock) Name() string { return l.info.Name }
 
 // Token returns the fencing token. Send it with every write under the lock, so that the resource
-// can refuse writes that come too late.
+// can reject late writes.
 func (l *Lock) Token() uint64 { return l.info.Token }
 
-// Fence is what belongs in every write that is made under a lock that others may hold beside this one, and
-// may be used for every other lock, too: see [sema.Info.Fence].
+// Fence returns the value to send with every write if the semaphore can have several holders. It
+// also works for exclusive locks. See [sema.Info.Fence].
 func (l *Lock) Fence() string { return l.Info().Fence() }
 
-// Slots returns the numbers of the hold, as many as it weighs: the lowest that no other holder has. With four
-// permits, each of the holders has another one from 0 to 3. A shared hold has none.
+// Slots returns the lock's slot numbers, one for each permit that it takes. They are the lowest
+// numbers that no other holder had at the time of the grant. For example, with four permits each
+// holder has a different slot from 0 to 3. A shared lock has no slots.
 func (l *Lock) Slots() []int { return l.Info().Slots() }
 
-// Info returns the hold as of its last touch.
+// Info returns the state of the lock as of its last renewal.
 func (l *Lock) Info() sema.Info {
 	l.client.keepAlive.mu.Lock()
 	defer l.client.keepAlive.mu.Unlock()
 	return l.info
 }
 
-// Context ends with cause [sema.ErrLost] when the hold is lost, or when the client can no longer be
-// sure that it stands, or WindDown before that. It also ends with Unlock, and with the ctx that was
-// given to Lock. In the last case the hold stands until Unlock.
+// Context returns a context for the work that the lock protects. It is canceled with cause
+// [sema.ErrLost] when the lock is lost, or WindDown before the client can no longer confirm that it
+// holds the lock. It is also canceled by Unlock, and when the ctx passed to Lock is done. In the
+// last case the lock stays held until Unlock.
 //
-// Its Err and Done check the clocks, so they are right even if the process was stopped and has just
-// continued.
+// The context's Err and Done methods check the clocks, so they are accurate even immediately after
+// the process resumes from a pause.
 func (l *Lock) Context() context.Context { return l.lease.Context() }
 
-// Deadline returns the time, with a monotonic reading, until which nobody else can hold. Each touch
-// moves it. It cannot foresee suspensions of the machine or corrections of its clock; Context takes
-// those into account.
+// Deadline returns the time until which the lock cannot pass to another client. The time has a
+// monotonic clock reading, and each renewal extends it. It cannot account for a later suspension of
+// the machine or clock correction; Context does.
 func (l *Lock) Deadline() time.Time { return time.Now().Add(l.lease.Sent().Until(l.validFor)) }
 
 // unlockWithin is how long Unlock has to release the hold if its ctx ends, or has ended before.
 const unlockWithin = 5 * time.Second
 
-// Unlock releases the hold and ends Context. It may be called more than once, with the same result
-// once the hold has ended. An error that matches [sema.ErrLost] means that the hold had ended
-// before. After any other error the hold may stand until its timeout, and Unlock may be called
-// again. Unlock gives up after the hold's timeout, when the hold has ended by itself.
+// Unlock releases the lock and cancels its Context. It may be called more than once, and returns
+// the same result once the lock is gone.
 //
-// With AtLeast, others are kept out until that time is over, and Unlock does not wait for it.
+// An error that matches [sema.ErrLost] means that the lock had already been lost. After any other
+// error, the lock may stay held until its TTL passes, and Unlock may be called again. Unlock stops
+// trying after one TTL, by which time the lock has expired.
 //
-// Unlock releases the hold even if ctx has ended, such as that of a request whose caller has gone.
-// It then has 5 s in all. So a plain deferred call is enough:
+// If AtLeast was set, the lock stays in place until the minimum hold time has passed. Unlock does
+// not wait for that.
+//
+// Unlock releases the lock even if ctx is done, for example because an HTTP client has
+// disconnected. In that case it tries for up to 5 s in total. A plain deferred call is therefore
+// enough:
 //
 //	defer lock.Unlock(ctx)
 func (l *Lock) Unlock(ctx context.Context) error {
@@ -230,7 +243,7 @@ func (l *Lock) release(ctx context.Context) (done bool, err error) {
 	case err == nil && released:
 	case err == nil, errors.Is(err, sema.ErrNotHeld):
 		if !l.unsure {
-			l.result = fmt.Errorf("%w: %q, token %d, was not held any more when it was unlocked", sema.ErrLost, l.Name(), l.Token())
+			l.result = fmt.Errorf("%w: %q (token %d) was no longer held at unlock", sema.ErrLost, l.Name(), l.Token())
 		}
 	default:
 		l.unsure = l.unsure || errors.Is(err, sema.ErrOutcomeUnknown)

@@ -556,7 +556,7 @@ func TestADeadlineNamesTheHolder(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 				defer cancel()
 				err := call(ctx, dialWith(t, client.Config{Endpoints: []string{node.addr}, Unary: unary}))
-				if !errors.Is(err, sema.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "held by host-a") || strings.Contains(err.Error(), "no answer") {
+				if !errors.Is(err, sema.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "held by host-a") || strings.Contains(err.Error(), "no response") {
 					t.Errorf("%s, unary %v: %v", what, unary, err)
 				}
 			})(t)
@@ -579,7 +579,7 @@ func TestPlaceInLineCountsAsAnAnswer(t *testing.T) {
 			})
 			c := dialWith(t, client.Config{Endpoints: []string{node.addr}, Unary: unary})
 			_, err := c.Lock(t.Context(), "a", client.LockOptions{Wait: time.Minute})
-			if !errors.Is(err, sema.ErrOutcomeUnknown) || strings.Contains(err.Error(), "no answer") || !strings.Contains(err.Error(), "in line") {
+			if !errors.Is(err, sema.ErrOutcomeUnknown) || strings.Contains(err.Error(), "no response") || !strings.Contains(err.Error(), "queued") {
 				t.Errorf("unary %v, waiting for a minute: %v", unary, err)
 			}
 		})(t)

@@ -13,15 +13,18 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// RemoveNode removes a node from the cluster for good: it stops, and its data is of no use any
-// more. A leader hands over first. RemoveNode returns [sema.ErrNotFound] if the node is no member,
-// and [sema.ErrMembership] if no majority of working nodes would be left, unless force is set. It
-// is for administrators.
+// RemoveNode permanently removes a node from the cluster. The node shuts down, and its data can no
+// longer be used. If it is the leader, it transfers leadership first. This is an administrative
+// operation.
 //
-// Each disk is a member of its own. RemoveNode first asks which member the node is, and removes
-// that one only. So a retry, or a request that arrives late, does not remove the node after it has
-// joined again with another disk. If that happens between the two steps, RemoveNode returns
-// [sema.ErrMembership]. Leaders of older versions remove whichever member the node is at that time.
+// RemoveNode returns [sema.ErrNotFound] if the node is not a member. Unless force is set, it
+// returns [sema.ErrMembership] if the working nodes that remain would not be a majority.
+//
+// A node that rejoins with a new disk is a new member. RemoveNode first looks up the node's current
+// member name and then removes only that member, so a retried or delayed request cannot remove the
+// node after it has rejoined. If the node rejoins between the two steps, RemoveNode returns
+// [sema.ErrMembership]. A leader that runs an older version removes whichever member has the ID at
+// the time.
 func (c *Client) RemoveNode(ctx context.Context, id string, force bool) error {
 	if err := (transport.RemoveRequest{ID: id}).Validate(); err != nil {
 		return err
@@ -40,7 +43,7 @@ func (c *Client) RemoveNode(ctx context.Context, id string, force bool) error {
 		return err
 	}
 	if now, again := c.member(ctx, id); again == nil && now != member {
-		return fmt.Errorf("%w: node %s has joined with another disk while it was to be removed: look whether that one is meant, and remove it then", sema.ErrMembership, id)
+		return fmt.Errorf("%w: node %s rejoined with a new disk during the removal: check that you still want to remove it, then retry", sema.ErrMembership, id)
 	}
 	return err
 }
@@ -54,9 +57,10 @@ func (c *Client) member(ctx context.Context, id string) (name string, err error)
 	return resp.GetMember(), err
 }
 
-// TransferLeadership makes the node with this id the leader, or any other than the present one if
-// id is "", and returns the new leader. It returns [sema.ErrNotFound] if the node is no member, and
-// [sema.ErrMembership] if it cannot lead. It is for administrators.
+// TransferLeadership transfers leadership to the node with the given ID, or to any other node if id
+// is empty, and returns the new leader's ID. It returns [sema.ErrNotFound] if the node is not a
+// member, and [sema.ErrMembership] if the node cannot become the leader. This is an administrative
+// operation.
 func (c *Client) TransferLeadership(ctx context.Context, id string) (leader string, err error) {
 	resp, _, err := unary(ctx, c.caller, writes, &semav1.TransferLeadershipRequest{Id: id}, semav1.SemaClient.TransferLeadership)
 	return resp.GetId(), err

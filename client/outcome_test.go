@@ -79,7 +79,7 @@ func TestNobodyThere(t *testing.T) {
 						t.Errorf("%s: %q does not name %s", what, err, addr)
 					}
 				}
-				if text := err.Error(); !strings.HasPrefix(text, "no leader found: context deadline exceeded; asked ") ||
+				if text := err.Error(); !strings.HasPrefix(text, "no leader found: context deadline exceeded; tried ") ||
 					!strings.Contains(text, "connection refused") {
 					t.Errorf("%s: %q does not tell what happened", what, text)
 				}

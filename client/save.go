@@ -22,13 +22,14 @@ const saveSilence = 20 * time.Second
 
 // errSilent is the cause with which a try ends if the node sends nothing more. Another node may
 // send the backup.
-var errSilent = status.Errorf(codes.Unavailable, "no more of the backup came for %v", saveSilence)
+var errSilent = status.Errorf(codes.Unavailable, "no backup data received for %v", saveSilence)
 
-// Save writes a backup of the cluster, in the format of package backup. It has everything that was
-// acknowledged before the call. The cluster serves meanwhile. Save tries nodes until one begins to
-// send, or ctx ends. If it returns an error, what was written is no backup and has to be deleted.
-// [backup.Read] checks whether a file is complete. While another backup is being taken from the
-// same node, the error is [sema.ErrOverloaded].
+// Save writes a backup of the cluster, in the format of package backup. The backup includes every
+// change that was acknowledged before the call, and the cluster keeps serving while it is taken.
+// Save tries nodes until one starts sending or ctx is done.
+//
+// If Save returns an error, discard whatever it wrote. [backup.Read] checks whether a file is
+// complete. If the node is already sending another backup, Save returns [sema.ErrOverloaded].
 //
 // [backup.Read]: https://pkg.go.dev/github.com/semanode/sema/backup#Read
 func (c *Client) Save(ctx context.Context, req transport.SaveRequest, to io.Writer) error {
@@ -56,7 +57,7 @@ func (c *Client) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 	if !apierror.Documented(cause) {
 		cause = apierror.WithKind(sema.ErrNoLeader, cause)
 	}
-	return fmt.Errorf("the backup broke off after %d bytes, and is none: take it again: %w", broken.wrote, cause)
+	return fmt.Errorf("backup incomplete after %d bytes: discard it and try again: %w", broken.wrote, cause)
 }
 
 // saveFrom takes the backup from one node.

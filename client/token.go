@@ -32,10 +32,10 @@ const (
 	tokenGrace = 10 * time.Second
 )
 
-// TokenFile returns a [Config.TokenSource] that reads the token from a file. It reads the file
-// again after a second, so the file may be replaced at any time. White space around the token is
-// ignored. While the file has no complete token, for example because it is being written, the last
-// one is used for up to ten seconds.
+// TokenFile returns a [Config.TokenSource] that reads the access token from a file, ignoring
+// surrounding white space. It caches the token for one second, so the file can be replaced at any
+// time. If the file has no valid token, for example while it is being written, the previous token
+// is used for up to ten seconds.
 func TokenFile(path string) func() (string, error) {
 	f := &tokenFile{path: path}
 	return f.read
@@ -116,7 +116,7 @@ func (c *tokenCredentials) option(addr string) grpc.DialOption {
 // GetRequestMetadata implements [credentials.PerRPCCredentials].
 func (c *tokenCredentials) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
 	if info, ok := credentials.RequestInfoFromContext(ctx); !c.insecure && (!ok || credentials.CheckSecurityLevel(info.AuthInfo, credentials.PrivacyAndIntegrity) != nil) {
-		return nil, unidentified(errors.New("the token is not sent without TLS, as others could read it on the way: use TLS"))
+		return nil, unidentified(errors.New("refusing to send the access token over an unencrypted connection: use TLS"))
 	}
 	token, err := c.source()
 	if err != nil {

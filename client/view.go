@@ -7,8 +7,8 @@ import (
 	"github.com/semanode/sema"
 )
 
-// View keeps what a watch has told: who holds each semaphore now, and who waits for it. Its zero value is ready to use.
-// Only one goroutine at a time may use it.
+// View maintains the current holders and waiters of each semaphore from the changes of a watch. The
+// zero value is ready to use. A View is not safe for concurrent use.
 //
 //	var view client.View
 //	for change, err := range c.Watch(ctx, "billing/") {
@@ -24,8 +24,9 @@ type View struct {
 	next       map[string]sema.Semaphore // what was told since a restart that is not Synced yet; nil if there is none
 }
 
-// Apply takes in a change. It reports whether the View is up to date. After a Restart it is not until everything was told
-// again, and stays as it was before.
+// Apply applies a change and reports whether the View is up to date. After a Restart, the View
+// keeps its previous contents, and Apply returns false, until the full state has been received
+// again.
 func (v *View) Apply(change sema.Change) (upToDate bool) {
 	if change.Restart || v.semaphores == nil && v.next == nil {
 		v.next = map[string]sema.Semaphore{}
@@ -47,12 +48,12 @@ func (v *View) Apply(change sema.Change) (upToDate bool) {
 	return v.next == nil
 }
 
-// Get returns a semaphore by its name. If it is free, only the name is set.
+// Get returns the semaphore with the given name. If it is free, only Name is set.
 func (v *View) Get(name string) sema.Semaphore {
 	s := v.semaphores[name]
 	s.Name = name
 	return s
 }
 
-// All returns the semaphores that are held, in no order.
+// All returns the held semaphores in no particular order.
 func (v *View) All() iter.Seq[sema.Semaphore] { return maps.Values(v.semaphores) }

@@ -16,23 +16,28 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Watch tells who holds and who waits, of all names with a prefix: first everything that there is, and then each change;
-// see [sema.Change]. [View] keeps the current state. Touches are not told, so ExpiresAt is that of the moment when
-// something else has changed. For all holds Status is [sema.OwnedBySomeoneElse]: compare the Token to find your own.
+// Watch yields the current holders and waiters of all names with the given prefix, and then each
+// change. See [sema.Change], and use a [View] to maintain the current state. Renewals are not
+// reported, so ExpiresAt is only as recent as the last other change. Status is always
+// [sema.OwnedBySomeoneElse]; compare tokens to recognize your own locks.
 //
-// It asks any node, and the leader only if there is no other. A node tells what it knows itself, usually some milliseconds
-// late, and nothing new while it is cut off from the others. If it fails, hangs or stops, Watch tells a Restart and goes on
-// at another one, for as long as ctx lasts.
+// Watch connects to any node, and uses the leader only as a last resort. The node reports its local
+// state, which is usually a few milliseconds behind, and reports nothing new while it is
+// partitioned from the cluster. If the node fails, hangs or shuts down, Watch yields a Restart and
+// continues on another node, until ctx is done.
 //
-// While the body of the loop runs, nothing is received. If it takes so long that the node cannot wait, it is told a
-// Restart, and what there is by then. So it may miss changes in between, and never what they come to.
+// Watch receives nothing while the loop body runs. If the consumer falls too far behind, it gets a
+// Restart followed by the current state. A slow consumer may therefore skip events, but always
+// reaches the current state.
 //
-// Watch ends with one last error:
+// The last value that Watch yields is one of these errors:
 //
-//   - that of ctx, when it ends. If no node was answering, it is a [NoLeaderError] that says what each has said.
-//   - [sema.ErrDenied], [sema.ErrUnauthenticated], [sema.ErrInvalid] or [sema.ErrLimit], if a node refuses the watch.
-//   - [sema.ErrUpgrading], if all nodes are of a version that tells no changes.
-//   - [sema.ErrClosed], if the Client is closed, or the node in this process.
+//   - The error of ctx, when it is done. If no node was responding at the time, this is a
+//     [NoLeaderError] with each node's error.
+//   - [sema.ErrDenied], [sema.ErrUnauthenticated], [sema.ErrInvalid] or [sema.ErrLimit], if a node
+//     rejects the watch.
+//   - [sema.ErrUpgrading], if no node runs a version that supports watches.
+//   - [sema.ErrClosed], if the Client or its in-process node is closed.
 func (c *Client) Watch(ctx context.Context, prefix string) iter.Seq2[sema.Change, error] {
 	return func(yield func(sema.Change, error) bool) {
 		w := watch{caller: c.caller, req: transport.WatchRequest{Prefix: prefix}, yield: yield}
@@ -83,14 +88,14 @@ func (w *watch) run(ctx context.Context) error {
 			return apierror.FromContext(ctx)
 		case synced:
 			// Whatever it ended with, the next node says whether that is true for all.
-			err = status.Errorf(codes.Unavailable, "the node tells no more changes: %v", err)
+			err = status.Errorf(codes.Unavailable, "the watch stream ended: %v", err)
 			pause := t.backoff
 			t, tooOld = w.newTries(reads), 0
 			if time.Since(began) < w.backoffMax { // or it might be asked for everything again and again
 				t.backoff = pause
 			}
 		case status.Code(err) == codes.Unimplemented:
-			err = status.Error(codes.Unavailable, "its version tells no changes")
+			err = status.Error(codes.Unavailable, "this node's version does not support watches")
 			tooOld++
 		case errors.Is(err, sema.ErrFull): // others may have room
 			err = status.Error(codes.Unavailable, err.Error())
@@ -125,7 +130,7 @@ func (w *watch) at(ctx context.Context, n *node, limit time.Duration) (synced, s
 	if n.conn == nil { // there is no connection that Close would break
 		defer context.AfterFunc(w.life, func() { cancel(sema.ErrClosed) })()
 	}
-	silent := status.Errorf(codes.DeadlineExceeded, "no answer within %v", limit)
+	silent := status.Errorf(codes.DeadlineExceeded, "no response within %v", limit)
 	silence := time.AfterFunc(limit, func() { cancel(silent) })
 	defer silence.Stop()
 	failed := func(err error) (bool, bool, error) {
@@ -167,7 +172,7 @@ func watcherOf(n *node) (semav1.WatcherClient, error) {
 		return local, nil
 	}
 	if n.conn == nil {
-		return nil, status.Error(codes.Unimplemented, "not within this process")
+		return nil, status.Error(codes.Unimplemented, "not supported by this in-process client")
 	}
 	return semav1.NewWatcherClient(n.conn), nil
 }

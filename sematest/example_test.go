@@ -11,11 +11,11 @@ import (
 	"github.com/semanode/sema/sematest"
 )
 
-// nightly is what is tested: one of several machines writes the report.
+// nightly is the code under test. Only one of several machines should write the report.
 func nightly(ctx context.Context, locks *client.Client, write func(ctx context.Context, token uint64) error) error {
 	lock, err := locks.TryLock(ctx, "nightly-report", client.LockOptions{})
 	if errors.Is(err, sema.ErrHeld) {
-		return nil // another machine does it
+		return nil // another machine is writing it
 	}
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func TestNightlyStopsWhenTheLockIsLost(t *testing.T) {
 	}
 }
 
-// A test has a t to give to New; here, something stands for it.
+// In a real test, pass the test's t to New. This example uses a stand-in.
 func ExampleNew() {
 	var t testing.TB = newT()
 	defer t.(*exampleT).end()
@@ -58,7 +58,7 @@ func ExampleNew() {
 	// Output: ACQUIRED <nil>
 }
 
-// exampleT is what New needs of a test.
+// exampleT implements the methods of testing.TB that New uses.
 type exampleT struct {
 	testing.TB
 	cleanups []func()

@@ -1,28 +1,28 @@
-// Package sematest has a fake of Sema for unit tests: a lock service in memory, in one line.
+// Package sematest provides an in-memory fake of Sema for unit tests.
 //
 //	locks := sematest.New(t)
 //
-// It is a [sema.Service] for code that needs one. Its field Client is a real client, whose Lock,
-// TryLock and other methods work as with a cluster, with permits, shared holds and least durations,
-// too. It needs no network, no files, and no time to start. Each test has its own. It has the state
-// machine of real nodes, and passes the same [testcluster.TestService].
+// The fake implements [sema.Service]. Its Client field is a real client, so Lock, TryLock and the
+// other methods behave as they do with a cluster, including permits, shared locks and minimum hold
+// times. The fake uses no network or files and starts instantly, so each test can have its own. It
+// runs the same state machine as a real node and passes [testcluster.TestService].
 //
 // # Time
 //
-// [Fake.Advance] moves the cluster's time forward, so that holds run out which nobody renews. To
-// move all time, with the timers and deadlines in the code under test, create the Fake in a bubble
-// of [testing/synctest]: there time.Sleep(time.Hour) takes no time, and holds run out or are
-// renewed as they would be in an hour.
+// [Fake.Advance] moves the cluster's time forward, which expires locks that are not being renewed.
+// To also advance the timers and deadlines of the code under test, create the Fake inside a
+// [testing/synctest] bubble. There, time.Sleep(time.Hour) returns immediately, and locks expire or
+// are renewed as they would in a real hour.
 //
 //	synctest.Test(t, func(t *testing.T) {
 //		locks := sematest.New(t)
 //		...
 //	})
 //
-// # What it is not
+// # Limitations
 //
-// It has no failures, as real clusters do. To find out whether code survives a lost leader, a pause
-// or a lost answer, use package testcluster, which runs real nodes.
+// The fake never fails. To test how your code handles leader failures, pauses or lost responses,
+// use package testcluster, which runs real nodes.
 //
 // [testcluster.TestService]: https://pkg.go.dev/github.com/semanode/sema/testcluster#TestService
 package sematest
@@ -36,7 +36,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Fake is a lock service in memory, and one client of it. It is safe for use by many goroutines.
+// Fake is an in-memory lock service together with one client. It is safe for concurrent use.
 type Fake struct {
 	*client.Client // for code that needs a client
 
@@ -51,7 +51,7 @@ type markedLocal struct{ *transport.Local }
 // KeptAreMarked is the method by which package client recognises this type.
 func (markedLocal) KeptAreMarked() {}
 
-// New returns a Fake, which ends with the test.
+// New returns a Fake that is shut down when the test ends.
 func New(tb testing.TB) *Fake {
 	node := &fakenode.Node{Ages: true}
 	f := &Fake{tb: tb, node: node, local: markedLocal{transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: node})}}
@@ -60,36 +60,37 @@ func New(tb testing.TB) *Fake {
 	return f
 }
 
-// NewClient returns another client of the same semaphores, which can hold what the code under test
-// wants. Close it to simulate its death. It is also closed at the end of the test.
+// NewClient returns another client of the same Fake, for example to hold a lock that the code under
+// test needs. Close the client to simulate a crash. Otherwise it is closed when the test ends.
 func (f *Fake) NewClient() *client.Client {
 	c := client.NewLocal(f.local, nil)
 	f.tb.Cleanup(func() { _ = c.Close() }) // cannot fail
 	return c
 }
 
-// Advance moves the cluster's time forward by d, at once. Overdue holds end as soon as somebody
-// wants them or waits for them. Holds that are renewed stand: a [client.Lock] until it is unlocked
-// or its client closed, and the hold of [sema.Isolate] while the work lasts. The test's own timers
-// and contexts are not affected; see the package documentation.
+// Advance moves the cluster's time forward by d. Locks that expire as a result are reclaimed as
+// soon as another client requests or waits for them. Locks that are renewed automatically stay
+// valid: a [client.Lock] until it is unlocked or its client is closed, and the lock of
+// [sema.Isolate] until the work returns. Advance does not affect the test's own timers and
+// contexts; see the package documentation.
 //
 // [sema.Isolate]: https://pkg.go.dev/github.com/semanode/sema#Isolate
 func (f *Fake) Advance(d time.Duration) {
 	f.tb.Helper()
 	if d < 0 {
-		f.tb.Errorf("sematest: time does not go back: Advance(%v)", d)
+		f.tb.Errorf("sematest: Advance(%v): the duration must not be negative", d)
 		return
 	}
 	f.node.Advance(d)
 }
 
-// Lose ends the hold of a semaphore, as a cluster does that has not heard of a holder for too long. If
-// there are several, it is the oldest.
-// The context of a [client.Lock], or of the work of sema.Isolate, ends with cause sema.ErrLost
-// before Lose returns, and before anybody else can hold. The test fails if nobody holds.
+// Lose revokes the lock on a semaphore, as a cluster does when a holder stops renewing. If there
+// are several holders, it revokes the oldest. The context of a [client.Lock], or of the work in
+// sema.Isolate, is canceled with cause sema.ErrLost before Lose returns and before another client
+// can acquire the lock. Lose fails the test if the semaphore is not held.
 func (f *Fake) Lose(name string) {
 	f.tb.Helper()
 	if f.node.Lose(name).Token == 0 {
-		f.tb.Errorf("sematest: nobody holds %q, so it cannot be lost", name)
+		f.tb.Errorf("sematest: Lose(%q): the lock is not held", name)
 	}
 }

@@ -10,28 +10,28 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// AcquireRequest asks for a semaphore, once. It is one value from the client to the proposer of
-// the leader. What is asked for besides goes here, into [Call], and into the functions of this file
-// that write and read it: nothing else in this package knows the fields.
+// AcquireRequest is a request to acquire a semaphore. The same type is used from the client to the
+// leader's proposer. A new field must be added here, to [Call], and to the encoding and decoding
+// functions in this file; no other code in this package depends on the fields.
 type AcquireRequest struct {
 	Name    string
 	Owner   string
 	Timeout time.Duration
 	Attempt sema.Attempt
-	// Retry is true if the request was sent before and its answer was lost.
-	// It must then be decided by the log, never by a leader's memory.
+	// Retry is true if the request was sent before and its response was lost. A retry must be decided
+	// through the log, never from the leader's memory.
 	Retry bool
-	// Positions asks Wait to tell the place in line as it changes, and not only
-	// when it is taken. It costs the leader a look at the line every second.
+	// Positions makes Wait report every change of the queue position, not only the initial position.
+	// The leader then scans the queue once per second.
 	Positions bool
-	// Terms, unless nil, are those of an acquire that is not an exclusive lock.
+	// Terms holds the lock options. It is nil for an exclusive lock.
 	Terms *sema.Terms
-	// Account, unless nil, is on whose account it counts, and within which limits: beyond
-	// them the error is a [sema.LimitError].
+	// Account, if not nil, is the account to charge. A request that exceeds its quotas fails with a
+	// [sema.LimitError].
 	Account *Account
 }
 
-// Validate reports every fault of the request, joined.
+// Validate checks the request and returns all errors, joined.
 func (r AcquireRequest) Validate() error {
 	var terms error
 	if r.Terms != nil {
@@ -40,22 +40,22 @@ func (r AcquireRequest) Validate() error {
 	return errors.Join(sema.Validate(r.Name, r.Owner, r.Timeout), validateAttempt(r.Attempt), terms)
 }
 
-// ValidateWait reports every fault of the request as one that waits, joined.
+// ValidateWait checks the request for use with Wait and returns all errors, joined.
 func (r AcquireRequest) ValidateWait() error {
 	var attempt error
 	if r.Attempt.Client.IsZero() || r.Attempt.Seq == 0 {
-		attempt = &sema.InvalidError{Field: "attempt", Value: "", Limit: "a client and a seq, by which the place in line is found again"}
+		attempt = &sema.InvalidError{Field: "attempt", Value: "", Limit: "a client and a seq, which identify the waiter in the queue"}
 	}
 	return errors.Join(r.Validate(), attempt)
 }
 
-// Call returns the request as an exchange carries it. method is [MethodAcquire] or [MethodWait].
+// Call converts the request to a [Call]. method is [MethodAcquire] or [MethodWait].
 func (r *AcquireRequest) Call(method Method) Call {
 	return Call{Method: method, Name: r.Name, Owner: r.Owner, Timeout: r.Timeout, Attempt: r.Attempt, Retry: r.Retry,
 		Positions: r.Positions, Terms: r.Terms, Account: r.Account}
 }
 
-// AcquireRequest is what an Acquire or a Wait asks for.
+// AcquireRequest returns the request of an Acquire or Wait call.
 func (c *Call) AcquireRequest() AcquireRequest {
 	return AcquireRequest{Name: c.Name, Owner: c.Owner, Timeout: c.Timeout, Attempt: c.Attempt, Retry: c.Retry,
 		Positions: c.Positions, Terms: c.Terms, Account: c.Account}

@@ -63,13 +63,13 @@ func (a *authorizer) newCaller(ctx context.Context) *caller {
 	case len(values) == 0:
 		return c
 	case len(values) > 1:
-		c.refused = fmt.Errorf("%w: more than one authorization", sema.ErrUnauthenticated)
+		c.refused = fmt.Errorf("%w: more than one authorization header", sema.ErrUnauthenticated)
 	case !secure && !a.insecureTokens && !isLoopback(p.LocalAddr):
-		c.refused = fmt.Errorf("%w: a token that came without TLS counts for nothing: others can read it on the way; use TLS, and a new token", sema.ErrUnauthenticated)
+		c.refused = fmt.Errorf("%w: the token was rejected because it was sent without TLS and may have been intercepted: use TLS and a new token", sema.ErrUnauthenticated)
 	default:
 		scheme, token, found := strings.Cut(values[0], " ")
 		if c.token = token; !found || !strings.EqualFold(scheme, "Bearer") || token == "" {
-			c.refused = fmt.Errorf("%w: authorization is not \"Bearer TOKEN\"", sema.ErrUnauthenticated)
+			c.refused = fmt.Errorf("%w: the authorization header must have the form \"Bearer TOKEN\"", sema.ErrUnauthenticated)
 		}
 	}
 	return c

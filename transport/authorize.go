@@ -145,7 +145,7 @@ func (c *caller) delayAnswer(ctx context.Context) {
 
 // noRight refuses all callers. It is for methods that are missing in the requirements by mistake.
 func noRight(id *access.Identity) error {
-	return &sema.DeniedError{Identity: id.Name(), Right: "to call a method that has no right yet"}
+	return &sema.DeniedError{Identity: id.Name(), Right: "to call a method with no assigned permission"}
 }
 
 // check returns a function that reports whether an identity may make this request. m is nil if the

@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-var errOutcomes = errors.New("the answer is not one for each hold")
+var errOutcomes = errors.New("the response does not have one result per lock")
 
 // stream is a [grpc.StreamServerInterceptor]. It ends a stream when the access rules change so that
 // the caller is not known any more, or may not open such a stream any more. Each request in the
@@ -105,7 +105,7 @@ type watchedNames struct {
 }
 
 // errRightsChanged ends a stream of changes. Whoever begins another one is told what counts now.
-var errRightsChanged = status.Error(codes.Unavailable, "what the caller may read has changed: watch again")
+var errRightsChanged = status.Error(codes.Unavailable, "the caller's read permissions changed: restart the watch")
 
 // narrow limits a request for changes to the names that the caller may read.
 func (w *watchedNames) narrow(c *caller, method string, right access.Right, m *semav1.WatchRequest) error {

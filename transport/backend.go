@@ -10,33 +10,34 @@ import (
 	"github.com/semanode/sema/access"
 )
 
-// Backend is what a node does for its clients. It is like [sema.Service], but callers name a hold
-// by its token, as a node does not remember who is who. Its methods may be called from many
-// goroutines, and end when ctx does. On a node that does not lead they change nothing and return
-// [sema.NotLeaderError].
+// Backend is the interface that a node provides to its clients. It resembles [sema.Service], but
+// callers identify a lock by its token, because a node keeps no per-caller sessions. Its methods
+// are safe for concurrent use and return when ctx is done. On a node that is not the leader, they
+// change nothing and return [sema.NotLeaderError].
 type Backend interface {
 	Acquire(ctx context.Context, req AcquireRequest) (sema.Info, error)
-	// Wait acquires and, while somebody else holds, waits in line. The goroutine that calls passes
-	// the place in line to onPosition, unless that is nil: when it is taken and, with Positions,
-	// whenever it changes. If ctx ends first, the error says that the outcome is unknown: the place
-	// is kept for a while, so that the same attempt finds it again. Release by attempt gives it up
-	// at once.
+	// Wait acquires the semaphore, waiting in its queue if necessary. If onPosition is not nil, Wait
+	// calls it on the calling goroutine when the request joins the queue and, if req.Positions is set,
+	// whenever its position changes.
+	//
+	// If ctx is done first, the outcome is unknown: the waiter keeps its position for a while, so that
+	// a retry with the same attempt can resume it. A Release by attempt removes it immediately.
 	Wait(ctx context.Context, req AcquireRequest, onPosition func(sema.Place)) (sema.Info, error)
 	Touch(ctx context.Context, req TouchRequest) (sema.Info, error)
-	// TouchAll is Touch for many holds. It returns an outcome for each, in order. An error
-	// means that no hold was touched, or that it is not known of any.
+	// TouchAll renews many locks and returns one outcome for each, in order. An error means either that
+	// no lock was renewed, or that the outcome is unknown for all of them.
 	TouchAll(ctx context.Context, req TouchAllRequest) ([]TouchOutcome, error)
-	// Release frees a hold. It returns false and no error if the semaphore was free already.
+	// Release releases a lock. It returns false and no error if the semaphore was already free.
 	Release(ctx context.Context, req ReleaseRequest) (released bool, err error)
-	// ForceRelease ends a hold, whoever has it, and returns it.
+	// ForceRelease revokes a lock, regardless of who holds it, and returns it.
 	ForceRelease(ctx context.Context, req ForceReleaseRequest) (sema.Info, error)
 	Get(ctx context.Context, req GetRequest) (GetResult, error)
 	List(ctx context.Context, req ListRequest) (ListResult, error)
-	// Status never needs a leader.
+	// Status returns the status of the cluster. It works without a leader.
 	Status(ctx context.Context, req StatusRequest) (ClusterStatus, error)
 }
 
-// TouchRequest moves the deadline of the hold with this token.
+// TouchRequest renews the lock with the given token.
 type TouchRequest struct {
 	Name    string
 	Token   uint64
@@ -44,26 +45,27 @@ type TouchRequest struct {
 	Account *Account     // see [ReleaseRequest]
 }
 
-// Validate reports every fault of the request, joined.
+// Validate checks the request and returns all errors, joined.
 func (r TouchRequest) Validate() error { return sema.ValidateName(r.Name) }
 
-// MaxTouches bounds a [TouchAllRequest].
+// MaxTouches is the maximum number of locks in a [TouchAllRequest].
 const MaxTouches = 50_000
 
-// TouchAllRequest moves the deadlines of many holds.
+// TouchAllRequest renews many locks.
 type TouchAllRequest struct {
 	Holds   []HoldID
 	Attempt sema.Attempt // Client and LowestOpen only
 	Account *Account     // see [ReleaseRequest]
 }
 
-// HoldID names a hold.
+// HoldID identifies one grant of a lock.
 type HoldID struct {
 	Name  string
 	Token uint64
 }
 
-// Validate reports the first fault among the holds, and all others.
+// Validate checks the request and returns its errors, joined. It reports only the first invalid
+// entry of Holds.
 func (r TouchAllRequest) Validate() error {
 	if n := len(r.Holds); n > MaxTouches {
 		return tooManyTouches(n)
@@ -78,70 +80,71 @@ func (r TouchAllRequest) Validate() error {
 
 func tooManyTouches(n int) error { return invalidInt("holds", n, "at most 50000") }
 
-// TouchOutcome is the outcome of one touch of a [TouchAllRequest].
+// TouchOutcome is the result of one renewal in a [TouchAllRequest].
 type TouchOutcome struct {
-	ExpiresAt time.Time // wall clock, for people
-	Err       error     // nil if the hold was touched
+	ExpiresAt time.Time // wall-clock time, for display
+	Err       error     // nil if the lock was renewed
 }
 
-// ReleaseRequest frees the hold with this token. With Token 0 and an attempt's Seq it cancels the
-// attempt: it gives up its place in line, frees what it was granted, and makes sure that it is
-// granted nothing later.
+// ReleaseRequest releases the lock with the given token. If Token is 0 and Attempt has a Seq, the
+// request cancels that attempt instead: it removes the waiter, releases any grant and prevents a
+// later one.
 type ReleaseRequest struct {
 	Name    string
 	Token   uint64
 	Attempt sema.Attempt
-	// Account, unless nil, is the caller's. It may act only on holds and tickets that count
-	// towards the same account; for others the error is [sema.ErrNotHeld]. Nil: it may act on
-	// all.
+	// Account, if not nil, is the caller's account. The request can then affect only locks and waiters
+	// that are charged to that account, and fails with [sema.ErrNotHeld] for others. If Account is nil,
+	// there is no such restriction.
 	Account *Account
 }
 
-// Validate reports every fault of the request, joined.
+// Validate checks the request and returns all errors, joined.
 func (r ReleaseRequest) Validate() error {
 	return errors.Join(sema.ValidateName(r.Name), validateAttempt(r.Attempt))
 }
 
-// ForceReleaseRequest ends the hold with this token, whoever has it. Because it names the token,
-// repeating the request cannot end a later hold.
+// ForceReleaseRequest revokes the lock with the given token, regardless of who holds it. Because it
+// includes the token, a repeated request cannot revoke a later lock.
 type ForceReleaseRequest struct {
 	Name  string
 	Token uint64
 }
 
-// Validate reports every fault of the request, joined.
+// Validate checks the request and returns all errors, joined.
 func (r ForceReleaseRequest) Validate() error {
 	var token error
 	if r.Token == 0 {
-		token = &sema.InvalidError{Field: "token", Value: "0", Limit: "the token of the hold to end, as get tells it"}
+		token = &sema.InvalidError{Field: "token", Value: "0", Limit: "the fencing token of the lock to release, as returned by get"}
 	}
 	return errors.Join(sema.ValidateName(r.Name), token)
 }
 
-// GetRequest asks who holds.
+// GetRequest requests the holders of a semaphore.
 type GetRequest struct {
 	Name  string
-	Stale bool // read the node's own state, which may be behind
-	Line  int  // how many of its line to tell of, at most MaxPageSize
-	// Token is the hold that the result is to describe if it stands; otherwise it is the oldest.
+	Stale bool // read the node's local state, which may be out of date
+	Line  int  // number of waiters to return, at most MaxPageSize
+	// Token selects the lock that the result describes, if it is still held. Otherwise the result
+	// describes the oldest.
 	Token uint64
-	// Holders is how many holders to tell of, at most MaxPageSize, and HoldersAfter the token of the
-	// last one of the page before.
+	// Holders is the number of holders to return, at most MaxPageSize. HoldersAfter is the token of the
+	// last holder on the previous page.
 	Holders      int
 	HoldersAfter uint64
 }
 
-// Validate reports every fault of the request, joined.
+// Validate checks the request and returns all errors, joined.
 func (r GetRequest) Validate() error {
 	return errors.Join(sema.ValidateName(r.Name), validateLine(r.Line), validateHolders(r.Holders))
 }
 
-// GetResult tells who holds and who waits.
+// GetResult describes the holders and waiters of a semaphore.
 type GetResult struct {
 	Info sema.Info
-	Line []sema.Ticket // the first in line
-	// Holders are all who hold or, with the limit that was asked for, a page of them, in the order
-	// of their grants. [sema.Sharing] has their number.
+	Line []sema.Ticket // the first waiters in the queue
+	// Holders is the requested page of holders, in the order in which they were granted. [sema.Sharing]
+	// has the total number.
 	Holders []sema.Info
 }
 
@@ -165,26 +168,26 @@ const (
 	MaxPageSize     = 1000
 )
 
-// ListRequest asks for one page of the holds whose names start with Prefix, in
-// ascending order of name.
+// ListRequest requests one page of the held semaphores whose names start with Prefix, sorted by
+// name.
 type ListRequest struct {
 	Prefix string
-	After  string // only names above this one; the last name of the page before
+	After  string // only names that sort after this one, the last name of the previous page
 	Limit  int    // DefaultPageSize if zero
-	Stale  bool   // read the node's own state, which may be behind
-	Line   int    // how many of each line to tell of, at most MaxPageSize
-	// Holders is how many holders to tell of for each semaphore that has more than one, at most
+	Stale  bool   // read the node's local state, which may be out of date
+	Line   int    // number of waiters to return per queue, at most MaxPageSize
+	// Holders is the number of holders to return for each semaphore that has more than one, at most
 	// MaxPageSize.
 	Holders int
-	// Within, unless empty, limits the list to names that start with one of these prefixes.
-	// They are in ascending order, and none is the beginning of another.
+	// Within, if not empty, restricts the list to names that start with one of these prefixes. They
+	// must be in ascending order, and none may start with another.
 	Within []string
 }
 
-// MaxWithin bounds ListRequest.Within.
+// MaxWithin is the maximum length of ListRequest.Within.
 const MaxWithin = access.MaxPrefixes
 
-// Validate reports every fault of the request, joined.
+// Validate checks the request and returns all errors, joined.
 func (r ListRequest) Validate() error {
 	var prefix, after error
 	if r.Prefix != "" {
@@ -211,19 +214,19 @@ func validateWithin(within []string) error {
 			}
 		}
 		if i > 0 && (prefix <= within[i-1] || strings.HasPrefix(prefix, within[i-1])) {
-			return &sema.InvalidError{Field: "within", Value: prefix, Limit: "ascending order, and none the beginning of another"}
+			return &sema.InvalidError{Field: "within", Value: prefix, Limit: "prefixes in ascending order, none of which starts with another"}
 		}
 	}
 	return nil
 }
 
-// ListResult is one page.
+// ListResult is one page of held semaphores.
 type ListResult struct {
 	Infos []sema.Info
-	// Lines has the first in the line of each semaphore that has one, by name.
+	// Lines holds the first waiters of each semaphore that has a queue, by name.
 	Lines map[string][]sema.Ticket
-	// Holders has the oldest of each semaphore that has more than one, by name.
+	// Holders holds the oldest holders of each semaphore that has more than one, by name.
 	Holders map[string][]sema.Info
-	// Next is ListRequest.After of the next page, empty on the last one.
+	// Next is the ListRequest.After for the next page. It is empty on the last page.
 	Next string
 }

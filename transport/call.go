@@ -12,10 +12,10 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Method is what a [Call] asks for.
+// Method identifies the operation of a [Call].
 type Method uint8
 
-// The methods that travel in an exchange.
+// The methods that can be multiplexed over an Exchange stream.
 const (
 	MethodAcquire Method = iota + 1
 	MethodWait
@@ -24,68 +24,68 @@ const (
 	MethodGet
 )
 
-// Call is a request and its answer, for the frequent methods of a [Backend], which travel in an
-// exchange. It is one flat type, so that many can be kept, sent and answered together without
-// allocating. Which fields count depends on the method.
+// Call holds a request and its response for the frequent [Backend] methods, which are multiplexed
+// over an Exchange stream. It is one flat type so that calls can be stored, sent and completed in
+// batches without allocating. Which fields apply depends on the method.
 type Call struct {
 	Method    Method
 	Name      string
 	Token     uint64 // Touch, Release, Get
 	Attempt   sema.Attempt
 	Owner     string        // Acquire, Wait
-	Timeout   time.Duration // Acquire, Wait: of the hold
+	Timeout   time.Duration // Acquire, Wait: the TTL
 	Retry     bool          // Acquire, Wait: see [AcquireRequest]
 	Positions bool          // Wait: see [AcquireRequest]
 	Terms     *sema.Terms   // Acquire, Wait: see [AcquireRequest]
 	Stale     bool          // Get
 	Line      int           // Get
-	Trace     []byte        // see [TraceOf]; nil: the caller does not trace it
-	Account   *Account      // of the client, as the node knows it; it does not travel
+	Trace     []byte        // see [TraceOf]; nil if the call is not traced
+	Account   *Account      // the client's account, set by the node; not sent over the wire
 
 	Answer
 }
 
-// Answer is the answer to a [Call].
+// Answer is the response to a [Call].
 type Answer struct {
-	Err      error // if it is not nil, of the other fields only Leader counts
+	Err      error // if not nil, only Leader is also valid
 	Info     sema.Info
 	Released bool          // Release
 	Tickets  []sema.Ticket // Get
-	Leader   string        // where the leader can be asked directly, if the call was passed on
+	Leader   string        // the leader's client address, if the call was forwarded
 }
 
-// A Starter is a [Backend] that can answer calls without a goroutine for each.
+// A Starter is a [Backend] that can run calls asynchronously, without a goroutine for each.
 type Starter interface {
-	// Start starts a call and returns true: it is answered once, now or later, by any
-	// goroutine. If that could block, Start does nothing and returns false.
+	// Start starts a call and returns true. The call is then completed exactly once, now or later, on
+	// any goroutine. If starting the call could block, Start does nothing and returns false.
 	Start(s *Started) bool
-	// Abandon says that nobody waits for a call any more. If the call is not under way yet, it
-	// has no effect. It is answered in any case.
+	// Abandon signals that the caller is no longer waiting. A call that has not begun to execute then
+	// has no effect. The call is completed in either case.
 	Abandon(s *Started)
 }
 
-// Started is a call that a [Starter] carries out.
+// Started is a call that a [Starter] is running.
 type Started struct {
 	Call
-	// Deadline is until when the caller waits, by the clock of this process. A call that is
-	// not under way by then has no effect. Zero: for ever.
+	// Deadline is the caller's deadline, by this process's clock. A call that has not begun to execute
+	// by then has no effect. The zero value means no deadline.
 	Deadline time.Time
 	// By is notified when Answer is set.
 	By Asker
-	// Span is the call's, nil if it is not traced.
+	// Span is the call's span, or nil if the call is not traced.
 	Span trace.Span
-	// Handle is the Starter's, to store what it needs.
+	// Handle is reserved for the Starter's own use.
 	Handle any
 }
 
-// Asker is notified of the answer to a call.
+// Asker is notified when a call completes.
 type Asker interface {
 	// Answered must not block.
 	Answered()
 }
 
-// Unary makes the call by its own gRPC method, not in an exchange, over gRPC or within this
-// process. Its error is a gRPC status.
+// Unary makes the call through its own gRPC method instead of an Exchange stream, either over the
+// network or in process. The error in the result is a gRPC status.
 func (c *Call) Unary(ctx context.Context, to semav1.SemaClient, onPosition func(sema.Place), opts ...grpc.CallOption) (a Answer) {
 	switch c.Method {
 	case MethodAcquire:

@@ -16,8 +16,8 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Calls counts the calls that a [Server] or a [Local] answers, each once, whether it came in an
-// exchange or not. A nil one counts nothing.
+// Calls counts the calls that a [Server] or a [Local] handles. Each call is counted once, whether
+// or not it was multiplexed. A nil Calls counts nothing.
 type Calls struct {
 	methods  []methodCalls  // fixed after NewCalls
 	byName   map[string]int // of gRPC's full names; fixed
@@ -42,7 +42,7 @@ const (
 	callCodes = grpcCodes + int(codes.Unauthenticated) + 1
 )
 
-// NewCalls returns a Calls that has counted nothing.
+// NewCalls returns a Calls with all counters at zero.
 func NewCalls() *Calls {
 	c := &Calls{byName: map[string]int{}, exchanges: map[*serverStream]struct{}{}}
 	add := func(name string) {
@@ -66,14 +66,14 @@ func NewCalls() *Calls {
 	return c
 }
 
-// CallsOf says how the calls of one method ended.
+// CallsOf holds the statistics of one method.
 type CallsOf struct {
-	Method string             // as the protocol has it, such as "Acquire"
-	Codes  map[string]uint64  // how many ended with which code; always has "OK"
-	Took   histogram.Snapshot // nanoseconds from reading the call to its answer
+	Method string             // the protocol's method name, such as "Acquire"
+	Codes  map[string]uint64  // number of calls by result code; always includes "OK"
+	Took   histogram.Snapshot // nanoseconds from reading the request to the response
 }
 
-// Read returns what was counted, by method.
+// Read returns the statistics of each method.
 func (c *Calls) Read() []CallsOf {
 	all := make([]CallsOf, len(c.methods))
 	for i := range c.methods {
@@ -88,11 +88,11 @@ func (c *Calls) Read() []CallsOf {
 	return all
 }
 
-// Acquires returns how many acquires, and waits in line, were answered with a status.
+// Acquires returns the number of Acquire and Wait calls that returned the given status.
 func (c *Calls) Acquires(s sema.Status) uint64 { return c.acquires[s].Load() }
 
-// Open returns how many calls are not answered yet, and how many exchanges are open. It
-// takes O(exchanges).
+// Open returns the numbers of pending calls and open Exchange streams. It takes time proportional
+// to the number of streams.
 func (c *Calls) Open() (calls, exchanges int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

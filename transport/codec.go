@@ -16,11 +16,11 @@ type codec struct{ encoding.CodecV2 }
 
 var protobuf = codec{encoding.GetCodecV2(proto.Name)}
 
-// Encoded is a message of an exchange that is encoded already. Its memory may be used again when
-// SendMsg has returned.
+// Encoded is an Exchange message that is already encoded. Its buffer may be reused after SendMsg
+// returns.
 type Encoded []byte
 
-// Undecoded receives a message of an exchange without decoding it. It shares no memory with gRPC.
+// Undecoded receives an Exchange message without decoding it. It shares no memory with gRPC.
 type Undecoded []byte
 
 // Marshal implements [encoding.CodecV2].
@@ -40,7 +40,7 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if m, ok := v.(*Undecoded); ok {
 		if n := data.Len(); n > MaxMessageBytes {
-			return fmt.Errorf("a message of %d bytes, at most %d", n, MaxMessageBytes)
+			return fmt.Errorf("message of %d bytes exceeds the limit of %d", n, MaxMessageBytes)
 		} else if cap(*m) < n {
 			*m = make(Undecoded, n)
 		} else {

@@ -45,7 +45,7 @@ func TestTooManyConnections(t *testing.T) {
 	third, client := s.dial(t, ca)
 	defer third.Close()
 	third.Connect()
-	await(t, "the log says that a client was turned away", func() bool { return strings.Contains(s.log.String(), "too many connections") })
+	await(t, "the log says that a client was turned away", func() bool { return strings.Contains(s.log.String(), "connection limit reached") })
 	if third.GetState() == connectivity.Ready {
 		t.Error("a third one is served")
 	}
@@ -116,9 +116,9 @@ func TestOneMachineDoesNotTakeAllConnections(t *testing.T) {
 	}
 	await(t, "the newest of many is gone", func() bool { return greedy[3].GetState() != connectivity.Ready })
 	lis.from.Store(&net.TCPAddr{IP: net.ParseIP("2001:db8::1"), Port: 1})
-	turnedAway := strings.Count(log.String(), "too many connections")
+	turnedAway := strings.Count(log.String(), "connection limit reached")
 	greedy[3].Connect()
-	await(t, "it gets no other one", func() bool { return strings.Count(log.String(), "too many connections") > turnedAway })
+	await(t, "it gets no other one", func() bool { return strings.Count(log.String(), "connection limit reached") > turnedAway })
 	for _, conn := range append(greedy[:3], other) {
 		if conn.GetState() != connectivity.Ready {
 			t.Error("another one is gone, too")

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// InfoToWire turns an Info into its message.
+// InfoToWire converts an Info to its protobuf message.
 func InfoToWire(info sema.Info) *semav1.Info {
 	return &semav1.Info{
 		Status:    semav1.Status(info.Status),
@@ -28,7 +28,7 @@ func InfoToWire(info sema.Info) *semav1.Info {
 	}
 }
 
-// InfoFromWire is the inverse of InfoToWire. What the message lacks is zero.
+// InfoFromWire is the inverse of InfoToWire. Absent fields are zero.
 func InfoFromWire(m *semav1.Info) sema.Info {
 	info := sema.Info{
 		Status:    statusFromWire(m.GetStatus()),
@@ -69,7 +69,7 @@ func timeFromWire(t *timestamppb.Timestamp) time.Time {
 	return t.AsTime()
 }
 
-// AttemptToWire turns an attempt into its message, nil for none.
+// AttemptToWire converts an attempt to its protobuf message. It returns nil if there is no attempt.
 func AttemptToWire(a sema.Attempt, retry bool) *semav1.Attempt {
 	if a.Client.IsZero() {
 		return nil
@@ -98,7 +98,7 @@ func infosToWire(infos []sema.Info) []*semav1.Info {
 	return out
 }
 
-// InfosFromWire converts a page.
+// InfosFromWire converts a list of Info messages.
 func InfosFromWire(ms []*semav1.Info) []sema.Info {
 	out := make([]sema.Info, len(ms))
 	for i, m := range ms {
@@ -118,7 +118,7 @@ func lineToWire(line []sema.Ticket) []*semav1.Ticket {
 	return out
 }
 
-// LineFromWire converts the first in a line.
+// LineFromWire converts the waiters of one queue.
 func LineFromWire(ms []*semav1.Ticket) []sema.Ticket {
 	var out []sema.Ticket
 	for _, m := range ms {
@@ -135,7 +135,7 @@ func linesToWire(lines map[string][]sema.Ticket) []*semav1.Line {
 	return out
 }
 
-// LinesFromWire converts the lines of a page.
+// LinesFromWire converts the queues in a List response.
 func LinesFromWire(ms []*semav1.Line) map[string][]sema.Ticket {
 	var out map[string][]sema.Ticket
 	for _, m := range ms {
@@ -155,7 +155,7 @@ func holdersToWire(holders map[string][]sema.Info) []*semav1.Holders {
 	return out
 }
 
-// HoldersFromWire converts the holders of a page.
+// HoldersFromWire converts the holders in a List response.
 func HoldersFromWire(ms []*semav1.Holders) map[string][]sema.Info {
 	var out map[string][]sema.Info
 	for _, m := range ms {
@@ -167,7 +167,7 @@ func HoldersFromWire(ms []*semav1.Holders) map[string][]sema.Info {
 	return out
 }
 
-// TouchAllToWire turns a request into its message.
+// TouchAllToWire converts a request to its protobuf message.
 func TouchAllToWire(req TouchAllRequest) *semav1.TouchAllRequest {
 	m := &semav1.TouchAllRequest{Attempt: AttemptToWire(req.Attempt, false), Holds: make([]*semav1.Hold, len(req.Holds))}
 	for i, h := range req.Holds {
@@ -193,7 +193,7 @@ func outcomesToWire(outcomes []TouchOutcome) *semav1.TouchAllResponse {
 	return m
 }
 
-// OutcomesFromWire converts the answers to many touches.
+// OutcomesFromWire converts the outcomes in a TouchAll response.
 func OutcomesFromWire(m *semav1.TouchAllResponse) []TouchOutcome {
 	out := make([]TouchOutcome, len(m.GetOutcomes()))
 	for i, o := range m.GetOutcomes() {
@@ -202,7 +202,7 @@ func OutcomesFromWire(m *semav1.TouchAllResponse) []TouchOutcome {
 	return out
 }
 
-// StatusToWire turns a cluster's status into its message.
+// StatusToWire converts a cluster status to its protobuf message.
 func StatusToWire(st ClusterStatus) *semav1.StatusResponse {
 	m := &semav1.StatusResponse{ClusterId: st.ClusterID, Access: st.Access}
 	for _, n := range st.Nodes {

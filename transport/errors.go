@@ -37,9 +37,9 @@ var errorTable = []struct {
 	{sema.ErrUpgrading, semav1.ErrorCode_UPGRADING, codes.FailedPrecondition},
 }
 
-// ErrorToStatus turns an error of a Backend into a gRPC status. Errors of package sema keep their
-// meaning and their details, the errors of a context become gRPC's codes for them, and anything
-// else becomes INTERNAL with its text.
+// ErrorToStatus converts a Backend error to a gRPC status. Errors from package sema keep their
+// identity and details, context errors map to the corresponding gRPC codes, and any other error
+// becomes INTERNAL with the error's text.
 func ErrorToStatus(err error) error {
 	if err == nil {
 		return nil
@@ -110,7 +110,7 @@ func errorOfCode(code semav1.ErrorCode) error {
 			return row.sentinel
 		}
 	}
-	return fmt.Errorf("sema: error code %d, which this version does not know", code)
+	return fmt.Errorf("sema: unknown error code %d", code)
 }
 
 // faults collects every InvalidError of a tree of joined errors.
@@ -130,9 +130,9 @@ func faults(err error) []*sema.InvalidError {
 	return nil
 }
 
-// ErrorFromStatus is the inverse of ErrorToStatus: the result matches the errors of package sema
-// with errors.Is. Errors without an ErrorDetail, such as those of gRPC itself, are returned as they
-// are.
+// ErrorFromStatus is the inverse of ErrorToStatus. The result matches the errors of package sema
+// with errors.Is. An error without an ErrorDetail, such as one from gRPC itself, is returned
+// unchanged.
 func ErrorFromStatus(err error) error {
 	st, ok := status.FromError(err)
 	if err == nil || !ok {
@@ -165,7 +165,7 @@ func ErrorFromStatus(err error) error {
 				return wireError(row.sentinel, st.Message())
 			}
 		}
-		return fmt.Errorf("sema: error code %d, which this version does not know: %s", detail.GetCode(), st.Message())
+		return fmt.Errorf("sema: unknown error code %d: %s", detail.GetCode(), st.Message())
 	}
 	return err
 }
@@ -197,10 +197,9 @@ func invalidFromDetail(detail *semav1.ErrorDetail) error {
 	return errors.Join(all...)
 }
 
-// Refuses reports whether a gRPC code means that a request was refused, and not that something went
-// wrong on the way. That is certain only in a status with an ErrorDetail, which comes from a node.
-// Any other may come from a proxy, or from gRPC when a stream is reset, and the request may have
-// been carried out.
+// Refuses reports whether a gRPC code indicates a rejected request rather than a transport failure.
+// The rejection is certain only if the status has an ErrorDetail, which only nodes send. Any other
+// status may come from a proxy or a stream reset, and the request may have taken effect.
 func Refuses(code codes.Code) bool {
 	switch code {
 	case codes.InvalidArgument, codes.NotFound, codes.AlreadyExists, codes.PermissionDenied, codes.ResourceExhausted,

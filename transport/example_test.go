@@ -10,8 +10,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Errors keep their meaning over the wire: Go clients get the same errors, others the codes of
-// gRPC.
+// Errors keep their identity over the network. Go clients receive the same errors, and other
+// clients receive the corresponding gRPC codes.
 func ExampleErrorToStatus() {
 	sent := transport.ErrorToStatus(&sema.NotLeaderError{Leader: sema.Leader{ID: "n2", GRPCAddr: "10.0.0.2:7362"}})
 	fmt.Println(status.Code(sent))

@@ -15,26 +15,27 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Forcer is a [Backend] that can count and end many holds at once. On a node that does not lead its
-// methods return [sema.NotLeaderError]. Each call does one page of the work, which takes half a
-// second at the most.
+// Forcer is a [Backend] that can count and release locks in bulk. On a node that is not the leader,
+// its methods return [sema.NotLeaderError]. Each call processes one page, which takes at most half
+// a second.
 type Forcer interface {
-	// CountHolds counts holds.
+	// CountHolds counts the selected locks.
 	CountHolds(ctx context.Context, req HoldsRequest) (HoldsPage, error)
-	// EndHolds ends holds without asking who has them. Repeating it ends no others.
+	// EndHolds releases the selected locks, regardless of who holds them. Repeating the request
+	// releases no other locks.
 	EndHolds(ctx context.Context, req HoldsRequest) (HoldsPage, error)
 }
 
-// HoldsRequest names many holds: those on names that start with Prefix and are above After.
+// HoldsRequest selects the locks on names that start with Prefix and sort after After.
 type HoldsRequest struct {
 	Prefix string
-	After  string // the Next of the page before
-	// UpTo is the highest token: holds with others came later, and are not meant. Zero, to
-	// count only: the last that was granted.
+	After  string // Next of the previous page
+	// UpTo is the highest token to include, which excludes locks that were granted later. For
+	// CountHolds only, zero means the last token granted.
 	UpTo uint64
 }
 
-// Validate reports every fault of the request, joined.
+// Validate checks the request and returns all errors, joined.
 func (r HoldsRequest) Validate() error {
 	var prefix, after error
 	if r.Prefix != "" {
@@ -46,14 +47,13 @@ func (r HoldsRequest) Validate() error {
 	return errors.Join(prefix, after)
 }
 
-// HoldsPage is the result for a page of holds.
+// HoldsPage is the result for one page of locks.
 type HoldsPage struct {
-	Holds uint64 // how many were counted, or ended
-	Next  string // the last name that was looked at
-	More  bool   // ask again, with Next as After
-	UpTo  uint64 // as asked for or, if that was 0, the last token that was granted before
-	// Unsure is true if more holds than that may have been ended, because the leader changed
-	// meanwhile.
+	Holds uint64 // number of locks counted or released
+	Next  string // the last name examined
+	More  bool   // if true, repeat the request with Next as After
+	UpTo  uint64 // the requested UpTo or, if that was 0, the last token granted before the call
+	// Unsure is true if Holds is only a lower bound, because the leader changed during the call.
 	Unsure bool
 }
 
@@ -75,7 +75,7 @@ func (h forceHandler) CountHolds(ctx context.Context, m *semav1.CountHoldsReques
 func (h forceHandler) EndHolds(ctx context.Context, m *semav1.EndHoldsRequest) (*semav1.EndHoldsResponse, error) {
 	return serve(ctx, h.handler, m, forceAtLeader(h.handler, semav1.ForceClient.EndHolds), func() (*semav1.EndHoldsResponse, error) {
 		if m.GetUpTo() == 0 {
-			return nil, &sema.InvalidError{Field: "up_to", Value: "0", Limit: "the last token that is meant, as CountHolds tells it"}
+			return nil, &sema.InvalidError{Field: "up_to", Value: "0", Limit: "the highest token to release, as returned by CountHolds"}
 		}
 		page, err := h.holds(ctx, HoldsRequest{Prefix: m.GetPrefix(), After: m.GetAfter(), UpTo: m.GetUpTo()}, Forcer.EndHolds)
 		return &semav1.EndHoldsResponse{Ended: page.Holds, Next: page.Next, More: page.More, PerhapsMoreEnded: page.Unsure}, err
@@ -89,7 +89,7 @@ func (h *handler) holds(ctx context.Context, req HoldsRequest, ask func(Forcer, 
 	}
 	b, ok := h.backend.(Forcer)
 	if !ok {
-		return HoldsPage{}, status.Error(codes.Unimplemented, "this node ends no holds by their prefix")
+		return HoldsPage{}, status.Error(codes.Unimplemented, "this node does not support releasing locks by prefix")
 	}
 	return ask(b, ctx, req)
 }
@@ -100,7 +100,7 @@ func forceAtLeader[Req, Resp any](h *handler, call func(semav1.ForceClient, cont
 	return func(_ semav1.SemaClient, ctx context.Context, m *Req, opts ...grpc.CallOption) (*Resp, error) {
 		leader, ok := forwardedTo(ctx)
 		if !ok {
-			return nil, status.Error(codes.Internal, "a call that is passed on to nobody")
+			return nil, status.Error(codes.Internal, "no leader to forward the request to")
 		}
 		peer, err := h.peers.Force(leader.RaftAddr)
 		if err != nil {
@@ -108,16 +108,16 @@ func forceAtLeader[Req, Resp any](h *handler, call func(semav1.ForceClient, cont
 		}
 		resp, err := call(peer, ctx, m, opts...)
 		if status.Code(err) == codes.Unimplemented { // and nothing has happened
-			return nil, ErrorToStatus(TooOldToForce("node " + leader.ID + ", which leads,"))
+			return nil, ErrorToStatus(TooOldToForce("node " + leader.ID + " (the leader)"))
 		}
 		return resp, err
 	}
 }
 
-// TooOldToForce is the error for a node whose version does not have this service. It matches
-// [sema.ErrUpgrading].
+// TooOldToForce returns the error for a node whose version does not have the Force service. It
+// matches [sema.ErrUpgrading].
 func TooOldToForce(who string) error {
-	return fmt.Errorf("%w: %s is of a version that ends holds only one by one", sema.ErrUpgrading, who)
+	return fmt.Errorf("%w: %s runs a version that can only release locks one at a time", sema.ErrUpgrading, who)
 }
 
 // CountHolds implements semav1.ForceClient.
@@ -164,7 +164,7 @@ func (e *partlyDenied) Error() string {
 		}
 		within = append(within, fmt.Sprintf("%q", prefix))
 	}
-	return fmt.Sprintf("permission denied: identity %s has the right %q on a part of the names that start with %q only: take %s",
+	return fmt.Sprintf("permission denied: identity %s has the right %q on only some of the names that start with %q: use %s",
 		e.denied.Identity, e.denied.Right, e.denied.Name, strings.Join(within, ", "))
 }
 

@@ -69,9 +69,9 @@ func TestOldNodesCannotForceAll(t *testing.T) {
 	follows := &forceNode{errs: []error{&sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}, &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}}}
 	newer := serveBackend(t, "n3", follows, passing(t), nil)
 	for name, tc := range map[string]struct{ endpoint, says string }{
-		"asked by a client":                  {addr, addr + " is of a version"},
-		"asked by a newer node":              {newer.addr, "node n1, which leads, is of a version"},
-		"a newer one, with an older backend": {follower.addr, follower.addr + " is of a version"},
+		"asked by a client":                  {addr, addr + " runs a version"},
+		"asked by a newer node":              {newer.addr, "node n1 (the leader) runs a version"},
+		"a newer one, with an older backend": {follower.addr, follower.addr + " runs a version"},
 	} {
 		c, err := client.New(client.Config{Endpoints: []string{tc.endpoint}})
 		if err != nil {

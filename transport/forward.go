@@ -16,7 +16,7 @@ import (
 
 // A node that does not lead passes the calls that it gets on to the leader.
 
-// The metadata keys of the protocol, see the package documentation.
+// The metadata keys of the protocol. See the package documentation.
 const (
 	ForwardedKey = "sema-forwarded"
 	LeaderKey    = "sema-leader"

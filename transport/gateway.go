@@ -17,10 +17,10 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Gateway carries calls that came over HTTP to the handlers of gRPC, within this process, through the same
-// interceptors. So what holds for calls over gRPC, such as rights and limits, holds for them, too. Their contexts must
-// come from the requests that [ServerConfig].HTTP serves. It is for clients that are generated, such as
-// semav1.NewSemaClient.
+// Gateway passes calls that arrive over HTTP to the gRPC handlers in the same process, through the
+// same interceptors, so that permissions and limits apply to both protocols. Use it as the
+// connection of a generated client, such as semav1.NewSemaClient. Each call's context must derive
+// from a request that [ServerConfig].HTTP serves.
 type Gateway struct {
 	methods    map[string]gatewayMethod // by full name
 	through    interceptors
@@ -46,8 +46,8 @@ func newGateway(through interceptors, authorizer *authorizer, stopping context.C
 	return g
 }
 
-// Caller returns the name that the access rules have for whoever has sent the HTTP request with this context. It is ""
-// without access rules, and for callers whom they do not know.
+// Caller returns the identity of the sender of the HTTP request with the given context. It returns
+// "" if access control is disabled or the sender is not authenticated.
 func (g *Gateway) Caller(ctx context.Context) string {
 	if g.authorizer == nil {
 		return ""
@@ -87,7 +87,7 @@ func (g *Gateway) find(method string) (gatewayMethod, error) {
 	m, ok := g.methods[method]
 	switch {
 	case !ok:
-		return m, status.Errorf(codes.Unimplemented, "there is no %s over HTTP", method)
+		return m, status.Errorf(codes.Unimplemented, "%s is not available over HTTP", method)
 	case g.stopping.Err() != nil && !neverRefused[method]:
 		return m, ErrorToStatus(sema.ErrClosed)
 	}
@@ -102,8 +102,8 @@ func (g *Gateway) begin(ctx context.Context) (_ context.Context, hint *leaderHin
 	return ctx, hint, func() { stop(); cancel() }
 }
 
-// Invoke implements [grpc.ClientConnInterface]. The reply shares its parts with the handler's answer, which may be that
-// of others, too, so nobody may change them.
+// Invoke implements [grpc.ClientConnInterface]. The reply shares memory with the handler's
+// response, which other callers may also use, so it must not be modified.
 func (g *Gateway) Invoke(ctx context.Context, method string, request, reply any, opts ...grpc.CallOption) error {
 	m, err := g.find(method)
 	if err != nil {
@@ -136,7 +136,7 @@ func share(to, from any) {
 	})
 }
 
-// NewStream implements [grpc.ClientConnInterface]. Only the server's side may stream.
+// NewStream implements [grpc.ClientConnInterface]. Only server streaming is supported.
 func (g *Gateway) NewStream(ctx context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	m, err := g.find(method)
 	if err != nil {

@@ -106,7 +106,7 @@ func refuseGRPC(w http.ResponseWriter) {
 	h := w.Header()
 	h.Set("Content-Type", "application/grpc")
 	h.Set("Grpc-Status", "12") // unimplemented
-	h.Set("Grpc-Message", "gRPC needs HTTP/2: let the client offer h2 alone in the TLS handshake (ALPN)")
+	h.Set("Grpc-Message", "gRPC requires HTTP/2: configure the client to offer only h2 in the TLS handshake (ALPN)")
 }
 
 // stop lets requests under way finish until ctx ends, and ends them then. It waits for all of them. A nil server has

@@ -324,7 +324,7 @@ func TestConnectionsOfBothProtocolsCountTogether(t *testing.T) {
 	if err := second.acquire("c"); err == nil {
 		t.Error("there is a third connection")
 	}
-	await(t, "the log says why", func() bool { return strings.Contains(log.String(), "too many connections") })
+	await(t, "the log says why", func() bool { return strings.Contains(log.String(), "connection limit reached") })
 	if state := node.conn.GetState(); state != connectivity.Ready {
 		t.Errorf("the first connection is %v", state)
 	}

@@ -13,34 +13,34 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Introduction describes the node that asks at a [Door].
+// Introduction describes the node that calls a [Door].
 type Introduction struct {
 	ID          string
 	Incarnation [16]byte
-	Member      string // its name as a member; "" if it is no member yet
+	Member      string // its member name; empty if it is not a member yet
 }
 
-// Identity describes a node, and what it knows about the node that asks.
+// Identity describes a node, and what that node has on record about the caller.
 type Identity struct {
 	ID          string
-	Incarnation [16]byte // of its disk
-	ClusterID   [16]byte // zero if it is not known yet
+	Incarnation [16]byte // the ID of its disk
+	ClusterID   [16]byte // zero if not yet known
 	ClusterName string
-	Founders    string   // as ID=HOST:PORT,...
+	Founders    string   // the initial members, as ID=HOST:PORT,...
 	Restored    string   // the backup that the cluster was restored from, if any
-	Disks       string   // of the founders, as ID=hexadecimal,...; "": the cluster is being founded
-	Member      string   // its name as a member; "" if it takes no part yet
-	Founded     bool     // it has taken part in its cluster, and may have voted
-	Known       [16]byte // incarnation of the disk with which the asking node founded the cluster; zero if not known
-	// IsMember says whether the asking node is a member, by the committed membership in the log
-	// entry MembershipIndex.
+	Disks       string   // the initial members' incarnations, as ID=hexadecimal,...; empty during bootstrap
+	Member      string   // its member name; empty until it participates
+	Founded     bool     // it has participated in its cluster, and may have voted
+	Known       [16]byte // the incarnation with which the caller bootstrapped the cluster; zero if unknown
+	// IsMember is true if the caller is a member, according to the committed membership at log index
+	// MembershipIndex.
 	MembershipIndex uint64
 	IsMember        bool
-	LeaderRaftAddr  string // "" if none is known
-	Level           int    // highest level of log entries that it knows
+	LeaderRaftAddr  string // empty if no leader is known
+	Level           int    // the highest feature level that it supports
 }
 
-// Door answers nodes that are not members yet, or that may have been removed.
+// Door is the discovery service for nodes that have not joined yet or may have been removed.
 type Door interface {
 	Identify(in Introduction) Identity
 }
@@ -48,7 +48,7 @@ type Door interface {
 // maxDoorBytes is the largest size of an answer. A list of founders fits.
 const maxDoorBytes = 64 << 10
 
-// DoorServer serves a [Door] at the port between nodes. Everybody who can reach the port may ask.
+// DoorServer serves a [Door] on the Raft port, to any peer that can reach the port.
 type DoorServer struct{ grpc *grpc.Server }
 
 // NewDoorServer returns a DoorServer that is not serving yet.
@@ -64,10 +64,10 @@ func NewDoorServer(d Door) *DoorServer {
 	return s
 }
 
-// Serve answers on the listener until Stop, as [Server.Serve] does.
+// Serve accepts connections on lis until Stop is called, like [Server.Serve].
 func (s *DoorServer) Serve(lis net.Listener) error { return untilStopped(s.grpc.Serve(lis)) }
 
-// Stop ends everything at once, and waits. It is idempotent.
+// Stop closes all connections immediately and waits for the server to exit. It is idempotent.
 func (s *DoorServer) Stop() { s.grpc.Stop() }
 
 type doorHandler struct {
@@ -98,7 +98,7 @@ func incarnation(b []byte) (i [16]byte) {
 	return i
 }
 
-// AskDoor sends one question to the node that dial connects to, and closes the connection.
+// AskDoor connects to the node at addr, requests its identity and closes the connection.
 func AskDoor(ctx context.Context, addr string, dial func(ctx context.Context, addr string) (net.Conn, error), in Introduction) (Identity, error) {
 	conn, err := grpc.NewClient("passthrough:///"+addr,
 		grpc.WithContextDialer(dial),
@@ -116,7 +116,7 @@ func AskDoor(ctx context.Context, addr string, dial func(ctx context.Context, ad
 		Founders: m.GetFounders(), Restored: m.GetRestored(), Disks: m.GetFounderDisks(), Member: m.GetMember(), Founded: m.GetFounded(), Known: incarnation(m.GetKnown()), MembershipIndex: m.GetMembershipIndex(),
 		IsMember: m.GetIsMember(), LeaderRaftAddr: m.GetLeaderRaftAddr(), Level: max(1, int(m.GetLevel()))}
 	if validateNodeID(i.ID) != nil {
-		return i, &sema.InvalidError{Field: "id", Value: i.ID[:min(len(i.ID), 64)], Limit: "a node's id"}
+		return i, &sema.InvalidError{Field: "id", Value: i.ID[:min(len(i.ID), 64)], Limit: "a node ID"}
 	}
 	return i, nil
 }

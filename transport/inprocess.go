@@ -14,9 +14,8 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Local serves callers in the same process, as a [Server] serves others. It passes calls on to the
-// leader in the same way, but this node is reached without a connection or encoding. Call options
-// are ignored.
+// Local serves callers in the same process. Like a [Server], it forwards calls to the leader, but
+// callers reach it without a connection or encoding. It ignores call options.
 type Local struct {
 	handler *handler
 	calls   *Calls // nil: not counted
@@ -25,13 +24,13 @@ type Local struct {
 
 var _ semav1.SemaClient = (*Local)(nil)
 
-// NewLocal returns the service that cfg describes, without its TLS.
+// NewLocal returns a Local for the given configuration. It ignores cfg.TLS.
 func NewLocal(cfg ServerConfig) *Local {
 	stopping, stop := context.WithCancel(context.Background())
 	return &Local{handler: newHandler(cfg, stopping), calls: cfg.Calls, stop: stop}
 }
 
-// Stop ends calls that wait for a leader or in line, and those that would later.
+// Stop ends all current and future calls that wait for a leader or in a queue.
 func (l *Local) Stop() { l.stop() }
 
 // inProcess returns ctx without the gRPC call that it may belong to. The program that embeds the
@@ -132,8 +131,7 @@ func (l *Local) Status(ctx context.Context, m *semav1.StatusRequest, _ ...grpc.C
 	return callInProcess(l, ctx, m, semav1.Sema_Status_FullMethodName, (*handler).Status)
 }
 
-// Wait implements semav1.SemaClient. As with any stream, the caller reads it to
-// its end or cancels ctx.
+// Wait implements semav1.SemaClient. The caller must read the stream to its end or cancel ctx.
 func (l *Local) Wait(ctx context.Context, m *semav1.WaitRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[semav1.WaitResponse], error) {
 	s := newLocalStream[semav1.WaitResponse](ctx)
 	go func() { // ends with ctx at the latest
@@ -143,9 +141,10 @@ func (l *Local) Wait(ctx context.Context, m *semav1.WaitRequest, _ ...grpc.CallO
 	return s, nil
 }
 
-// Exchange implements semav1.SemaClient. It is refused, as it would save nothing within a process.
+// Exchange implements semav1.SemaClient. It always fails, because multiplexing has no benefit in
+// process.
 func (l *Local) Exchange(context.Context, ...grpc.CallOption) (grpc.BidiStreamingClient[semav1.ExchangeRequest, semav1.ExchangeResponse], error) {
-	return nil, status.Error(codes.Unimplemented, "there is no exchange within a process")
+	return nil, status.Error(codes.Unimplemented, "Exchange is not supported in process")
 }
 
 // localStream is a stream of answers without a connection.

@@ -14,52 +14,53 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Membership is a [Backend] whose cluster can change its members. On a node that does not lead its
-// methods return [sema.NotLeaderError], and for a change that would be unsafe [sema.ErrMembership].
+// Membership is a [Backend] that supports membership changes. Its methods return
+// [sema.NotLeaderError] on a node that is not the leader, and [sema.ErrMembership] for a change
+// that would be unsafe.
 type Membership interface {
-	// Join makes a node a member. It returns the index of the log entry that did, or of a later
-	// one.
+	// Join adds a node to the cluster. It returns the index of the log entry that added it, or of a
+	// later entry.
 	Join(ctx context.Context, req JoinRequest) (index uint64, err error)
-	// Member returns the name under which a node is a member, [sema.ErrNotFound] if it is none.
+	// Member returns a node's member name, or [sema.ErrNotFound] if it is not a member.
 	Member(ctx context.Context, id string) (name string, err error)
-	// Remove makes a node leave the cluster for good.
+	// Remove permanently removes a node from the cluster.
 	Remove(ctx context.Context, req RemoveRequest) error
-	// TransferLeadership makes another node lead, the one with this id unless it is "",
-	// and returns who leads then.
+	// TransferLeadership transfers leadership to the node with the given ID, or to any other node if id
+	// is empty, and returns the new leader's ID.
 	TransferLeadership(ctx context.Context, id string) (leader string, err error)
 }
 
-// JoinRequest asks to make a node a member, or to change the address of one.
+// JoinRequest adds a node to the cluster, or updates a member's address.
 type JoinRequest struct {
 	ID string
-	// Incarnation identifies the node's disk, so that a node that lost its disk, and with it
-	// its votes, does not vote as the member that it was. Zero: a founding member, whose
-	// incarnation the cluster knows.
+	// Incarnation identifies the node's disk. It prevents a node that has lost its disk, and therefore
+	// its record of votes, from voting as its former self. It is zero for an initial member, whose
+	// incarnation the cluster already has.
 	Incarnation [16]byte
-	RaftAddr    string // host:port at which other nodes reach it
-	Level       int    // up to which it knows log entries, see package fsm
-	Moves       bool   // it is a member, and only RaftAddr may be new; [sema.ErrNotFound] if it is none
-	Access      string // as in [NodeStatus]; "": it need not do what the others do
+	RaftAddr    string // host:port for other nodes
+	Level       int    // the highest feature level that the node supports; see package fsm
+	Moves       bool   // only update a member's RaftAddr; fails with [sema.ErrNotFound] for a non-member
+	Access      string // as in [NodeStatus]; if empty, it is not compared with the other nodes
 }
 
-// Validate reports every fault of the request, joined.
+// Validate checks the request and returns all errors, joined.
 func (r JoinRequest) Validate() error {
 	return errors.Join(validateNodeID(r.ID), validateNodeAddr(r.RaftAddr))
 }
 
-// RemoveRequest asks to remove a member.
+// RemoveRequest removes a member.
 type RemoveRequest struct {
 	ID string
-	// Member, unless empty, is the name under which the node is a member. If it has joined
-	// again with a new disk, and so under another name, the error is [sema.ErrNotFound].
+	// Member, if not empty, is the node's expected member name. If the node has rejoined with a new
+	// disk, and so has a different name, the request fails with [sema.ErrNotFound].
 	Member string
-	Force  bool // even if those that are left and answer are no majority
-	// Audited is true if the node that the client called writes the line of the audit log, as
-	// it knows who the client is.
+	Force  bool // remove it even if the reachable nodes that remain are not a majority
+	// Audited is true if the node that the client called writes the audit log entry, because that node
+	// has the client's identity.
 	Audited bool
 }
 
-// Validate reports every fault of the request, joined.
+// Validate checks the request and returns all errors, joined.
 func (r RemoveRequest) Validate() error {
 	return errors.Join(validateNodeID(r.ID), validateMember(r.Member))
 }
@@ -69,14 +70,14 @@ const maxMemberBytes = 128
 
 func validateMember(name string) error {
 	if len(name) > maxMemberBytes {
-		return &sema.InvalidError{Field: "member", Value: name[:maxMemberBytes], Limit: "a member's name of at most 128 bytes"}
+		return &sema.InvalidError{Field: "member", Value: name[:maxMemberBytes], Limit: "a member name of at most 128 bytes"}
 	}
 	return nil
 }
 
 func validateNodeID(id string) error {
 	if len(id) < 1 || len(id) > 64 {
-		return &sema.InvalidError{Field: "id", Value: id[:min(len(id), 64)], Limit: "a node's id of 1 to 64 bytes"}
+		return &sema.InvalidError{Field: "id", Value: id[:min(len(id), 64)], Limit: "a node ID of 1 to 64 bytes"}
 	}
 	return nil
 }
@@ -94,18 +95,18 @@ func (h *handler) membership() (Membership, error) {
 	if m, ok := h.backend.(Membership); ok {
 		return m, nil
 	}
-	return nil, status.Error(codes.Unimplemented, "the members of this cluster cannot change")
+	return nil, status.Error(codes.Unimplemented, "this cluster does not support membership changes")
 }
 
 // Join implements semav1.SemaServer.
 func (h *handler) Join(ctx context.Context, m *semav1.JoinRequest) (*semav1.JoinResponse, error) {
 	return serve(ctx, h, m, semav1.SemaClient.Join, func() (*semav1.JoinResponse, error) {
 		if h.fromClients {
-			return nil, status.Error(codes.PermissionDenied, "nodes join at the raft port")
+			return nil, status.Error(codes.PermissionDenied, "nodes must join through the Raft port")
 		}
 		req := JoinRequest{ID: m.GetId(), RaftAddr: m.GetRaftAddr(), Moves: m.GetMoves(), Level: max(1, int(m.GetLevel())), Access: m.GetAccess()}
 		if n := copy(req.Incarnation[:], m.GetIncarnation()); n != len(m.GetIncarnation()) || n != 0 && n != len(req.Incarnation) {
-			return nil, &sema.InvalidError{Field: "incarnation", Value: strconv.Itoa(len(m.GetIncarnation())) + " bytes", Limit: "none, or 16 bytes"}
+			return nil, &sema.InvalidError{Field: "incarnation", Value: strconv.Itoa(len(m.GetIncarnation())) + " bytes", Limit: "0 or 16 bytes"}
 		}
 		if err := req.Validate(); err != nil {
 			return nil, err

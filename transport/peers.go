@@ -19,8 +19,8 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Conn is a gRPC connection to a node. It is closed when the node is gone, so that callers do not
-// wait for an answer in vain.
+// Conn is a gRPC connection to a node. It drops the connection when the node stops responding, so
+// that calls fail instead of hanging.
 type Conn struct{ *nodeconn.Conn }
 
 // NewConn prepares a connection, as [grpc.NewClient] does.
@@ -37,8 +37,8 @@ func newConn(target string, creds credentials.TransportCredentials, maxWait func
 	return &Conn{conn}, nil
 }
 
-// Peers keeps one gRPC connection to each other node, over the port between nodes. It connects when
-// a connection is needed for the first time. Safe for use by many goroutines.
+// Peers maintains one gRPC connection to the Raft port of each other node, and connects on first
+// use. It is safe for concurrent use.
 type Peers struct {
 	dial nodeconn.Dialer
 
@@ -48,13 +48,13 @@ type Peers struct {
 	closed  bool
 }
 
-// NewPeers returns Peers that reach a node with dial.
+// NewPeers returns a Peers that connects with dial.
 func NewPeers(dial func(ctx context.Context, addr string) (net.Conn, error)) *Peers {
 	return &Peers{dial: nodeconn.Timed(dial), conns: map[string]*Conn{}, streams: map[string]*Stream{}}
 }
 
-// Client returns a client of the node at this raft address. It does not wait
-// for a connection.
+// Client returns a client for the node at the given Raft address. It does not wait for a
+// connection.
 func (p *Peers) Client(addr string) (semav1.SemaClient, error) {
 	conn, err := p.conn(addr)
 	if err != nil {
@@ -63,7 +63,7 @@ func (p *Peers) Client(addr string) (semav1.SemaClient, error) {
 	return semav1.NewSemaClient(conn), nil
 }
 
-// Backup is Client for backups.
+// Backup is like Client, for the Backup service.
 func (p *Peers) Backup(addr string) (semav1.BackupClient, error) {
 	conn, err := p.conn(addr)
 	if err != nil {
@@ -72,7 +72,7 @@ func (p *Peers) Backup(addr string) (semav1.BackupClient, error) {
 	return semav1.NewBackupClient(conn), nil
 }
 
-// Force is Client for many holds.
+// Force is like Client, for the Force service.
 func (p *Peers) Force(addr string) (semav1.ForceClient, error) {
 	conn, err := p.conn(addr)
 	if err != nil {
@@ -139,11 +139,11 @@ func maxConnectWait(ctx context.Context) time.Duration {
 	return 0
 }
 
-// Doubt says that the node at this raft address does not lead any more, and may be gone: see
-// [Conn.Doubt].
+// Doubt signals that the node at the given Raft address is no longer the leader and may be down.
+// See [Conn.Doubt].
 func (p *Peers) Doubt(addr string) { p.with(addr, (*Conn).Doubt) }
 
-// HangUp says that the node at this raft address is gone: see [Conn.HangUp].
+// HangUp signals that the node at the given Raft address is down. See [Conn.HangUp].
 func (p *Peers) HangUp(addr string) { p.with(addr, (*Conn).HangUp) }
 
 func (p *Peers) with(addr string, do func(*Conn)) {
@@ -175,8 +175,8 @@ func (p *Peers) Close() error {
 // Followers ask the leader more often.
 const peerIdleTimeout = 10 * time.Second
 
-// ReconnectParams makes gRPC reconnect within a second, because a node that has restarted is needed
-// at once. By default, gRPC waits up to two minutes.
+// ReconnectParams makes gRPC reconnect within a second, so that a restarted node is used promptly.
+// By default, gRPC backs off for up to two minutes.
 var ReconnectParams = grpc.ConnectParams{
 	Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
 	MinConnectTimeout: 2 * time.Second,

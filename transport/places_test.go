@@ -83,7 +83,7 @@ func TestStrangersFillNoMemory(t *testing.T) {
 	if after := heap(); after > before+32<<20 {
 		t.Errorf("the heap has grown from %d to %d MiB", before>>20, after>>20)
 	}
-	await(t, "the log tells why", func() bool { return strings.Contains(log.String(), "too many messages") })
+	await(t, "the log tells why", func() bool { return strings.Contains(log.String(), "too many incomplete messages") })
 }
 
 // TestPlacesAreForThoseWhoCall: neither connections that say nothing nor those without an

@@ -11,15 +11,15 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Account says whose quota a hold or a ticket counts towards, and the limits of that quota. They
-// are those of the access rules of the node that the client called, at the time of the call. Zero
-// means no limit.
+// Account identifies the quota that a lock or waiter counts toward, and its limits. The limits come
+// from the access rules of the node that the client called, at the time of the call. Zero means no
+// limit.
 type Account struct {
 	Identity string // 1 to [access.MaxIdentityBytes]
-	Holds    uint32 // of the identity, holds and tickets together
-	Tickets  uint32 // of the identity
-	AllHolds uint32 // of the cluster
-	AllNames uint32 // of the cluster
+	Holds    uint32 // the identity's locks and waiters combined
+	Tickets  uint32 // the identity's waiters
+	AllHolds uint32 // all locks in the cluster
+	AllNames uint32 // all held names in the cluster
 }
 
 func newAccount(id *access.Identity) *Account {

@@ -11,38 +11,37 @@ import (
 	"github.com/semanode/sema/internal/raftport"
 )
 
-// NodeName is the DNS name that the certificate of every node has among its subject alternative
-// names. Nodes verify it in place of a host name, so that their addresses may change.
+// NodeName is the DNS name that every node certificate must have among its subject alternative
+// names. Nodes verify it instead of a host name, so that their addresses can change.
 const NodeName = raftport.NodeName
 
-// CheckNode returns an error that says why a certificate is not one for a node. It does not look
-// at who signed it.
+// CheckNode returns an error if cert is not a valid node certificate. It does not verify the
+// issuer.
 func CheckNode(cert *x509.Certificate) error { return raftport.CheckNode(cert) }
 
-// CheckNodeTLS returns an error that says why nodes cannot connect to each other with this
-// configuration.
+// CheckNodeTLS returns an error if nodes cannot connect to each other with this configuration.
 func CheckNodeTLS(c *tls.Config) error { return raftport.CheckNodeTLS(c) }
 
-// Mux shares a node's raft port between raft and gRPC.
+// Mux multiplexes Raft and gRPC on a node's Raft port.
 //
-// Deprecated: a node of package cluster has its own.
+// Deprecated: Package cluster creates its own.
 type Mux struct{ mux *raftport.Mux }
 
-// MuxConfig is what [NewMux] needs.
+// MuxConfig configures [NewMux].
 //
-// Deprecated: see [Mux].
+// Deprecated: See [Mux].
 type MuxConfig struct {
-	Listener  net.Listener       // owned by the Mux from now on
-	TLS       func() *tls.Config // nil: nodes do not speak TLS
+	Listener  net.Listener       // the Mux takes ownership of it
+	TLS       func() *tls.Config // nil disables TLS between nodes
 	Dial      func(ctx context.Context, addr string) (net.Conn, error)
 	Logger    hclog.Logger
 	Returning bool
 	Claimed   func()
 }
 
-// StreamKind says what a connection of a [Mux] is for.
+// StreamKind identifies the purpose of a [Mux] connection.
 //
-// Deprecated: see [Mux].
+// Deprecated: See [Mux].
 type StreamKind byte
 
 // The kinds of streams.
@@ -59,10 +58,10 @@ const (
 // Deprecated: see [Mux].
 func NewMux(cfg MuxConfig) *Mux { return &Mux{raftport.NewMux(raftport.MuxConfig(cfg))} }
 
-// Found says which cluster this is.
+// Found sets the ID of the node's cluster.
 func (m *Mux) Found(cluster [16]byte) { m.mux.Found(cluster) }
 
-// Admit says as which member of the cluster the node takes part.
+// Admit sets the node's member name.
 func (m *Mux) Admit(member string) { m.mux.Admit(member) }
 
 // Dial connects to another node.
@@ -78,5 +77,5 @@ func (m *Mux) Listener(kind StreamKind) net.Listener {
 // Addr returns the address of the port.
 func (m *Mux) Addr() net.Addr { return m.mux.Addr() }
 
-// Close closes the port and every connection, and waits.
+// Close closes the port and all connections, and waits for its goroutines to exit.
 func (m *Mux) Close() error { return m.mux.Close() }

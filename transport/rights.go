@@ -89,8 +89,8 @@ var callRights = [...]access.Right{
 	MethodGet:     access.Read,
 }
 
-// SomebodyElse is what callers are told instead of the owner of a hold, if they may acquire the
-// name but not read it. The token is 0 then.
+// SomebodyElse replaces the owner of a lock in responses to callers that may acquire the name but
+// not read it. The token in such a response is 0.
 const SomebodyElse = "somebody else"
 
 // mayRead reports whether the caller may know who holds a name. A nil caller may.

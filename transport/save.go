@@ -16,15 +16,15 @@ import (
 
 // Saver is a [Backend] that can write backups.
 type Saver interface {
-	// Save writes a backup file to to, and returns the error of a write that fails. On a node
-	// that does not lead it returns [sema.NotLeaderError] and writes nothing, unless the
-	// request says Stale.
+	// Save writes a backup file to the given writer, and returns the error of any failed write. On a
+	// node that is not the leader, it writes nothing and returns [sema.NotLeaderError], unless
+	// req.Stale is set.
 	Save(ctx context.Context, req SaveRequest, to io.Writer) error
 }
 
-// SaveRequest asks for a backup.
+// SaveRequest requests a backup.
 type SaveRequest struct {
-	Stale bool // the node's own state, which may be behind; needs no leader
+	Stale bool // back up the node's local state, which needs no leader but may be out of date
 }
 
 const (
@@ -53,7 +53,7 @@ func (h backupHandler) Save(m *semav1.SaveRequest, stream grpc.ServerStreamingSe
 	case err := <-ended:
 		return err
 	case <-stalled:
-		return status.Errorf(codes.DeadlineExceeded, "the backup was given up: nothing of it was read for %v", saveStall)
+		return status.Errorf(codes.DeadlineExceeded, "backup aborted: the client read nothing for %v", saveStall)
 	}
 }
 
@@ -90,7 +90,7 @@ func (h *handler) save(ctx context.Context, m *semav1.SaveRequest, w *saveWriter
 	local := func() (*semav1.SaveResponse, error) {
 		saver, ok := h.backend.(Saver)
 		if !ok {
-			return nil, status.Error(codes.Unimplemented, "this node takes no backups")
+			return nil, status.Error(codes.Unimplemented, "this node does not support backups")
 		}
 		return &semav1.SaveResponse{}, saver.Save(ctx, SaveRequest{Stale: m.GetStale()}, w)
 	}
@@ -104,7 +104,7 @@ func (h *handler) saveAtLeader(w *saveWriter) remoteMethod[semav1.SaveRequest, s
 	return func(_ semav1.SemaClient, ctx context.Context, m *semav1.SaveRequest, opts ...grpc.CallOption) (*semav1.SaveResponse, error) {
 		leader, ok := forwardedTo(ctx)
 		if !ok {
-			return nil, status.Error(codes.Internal, "a backup that is passed on to nobody")
+			return nil, status.Error(codes.Internal, "no leader to forward the backup request to")
 		}
 		peer, err := h.peers.Backup(leader.RaftAddr)
 		if err != nil {
@@ -117,7 +117,8 @@ func (h *handler) saveAtLeader(w *saveWriter) remoteMethod[semav1.SaveRequest, s
 	}
 }
 
-// ReceiveSave calls Save and writes the backup to to. The error is that of the call or of a write.
+// ReceiveSave calls Save and copies the backup to the given writer. It returns the error of the
+// call or of a failed write.
 func ReceiveSave(c semav1.BackupClient, ctx context.Context, m *semav1.SaveRequest, to io.Writer, opts ...grpc.CallOption) error {
 	ctx, cancel := context.WithCancel(ctx) // a stream that is not read to its end must be cancelled
 	defer cancel()

@@ -77,7 +77,7 @@ func TestSaveStalls(t *testing.T) {
 		}}
 		begun := time.Now()
 		err := transport.SaveOver(b, &semav1.SaveRequest{}, deaf)
-		if status.Code(err) != codes.DeadlineExceeded || !strings.Contains(err.Error(), "given up") || time.Since(begun) != transport.SaveStall {
+		if status.Code(err) != codes.DeadlineExceeded || !strings.Contains(err.Error(), "backup aborted") || time.Since(begun) != transport.SaveStall {
 			t.Errorf("a client that does not read, after %v: %v", time.Since(begun), err)
 		}
 		gone() // gRPC cancels the context when the handler has returned

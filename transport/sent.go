@@ -8,25 +8,24 @@ import (
 	"google.golang.org/grpc/stats"
 )
 
-// Sent records whether a call has left this process. If a call fails and has not left, it had no
-// effect. Otherwise its outcome is unknown. The codes of gRPC do not show the difference:
-// UNAVAILABLE may mean that the connection was refused, or that it broke after the request was
-// sent.
+// Sent records whether a call has left this process. A failed call that never left had no effect;
+// otherwise its outcome is unknown. gRPC codes do not make this distinction: UNAVAILABLE can mean
+// that the connection was refused, or that it broke after the request was sent.
 type Sent struct{ left atomic.Bool }
 
-// Maybe reports whether the request may have reached the other side.
+// Maybe reports whether the request may have reached the peer.
 func (s *Sent) Maybe() bool { return s.left.Load() }
 
 type sentKey struct{}
 
-// WatchSent returns a context for one call, and the Sent of that call. The connection must have
-// been made with [SentOption].
+// WatchSent returns a context for one call, and a Sent that tracks that call. The connection must
+// have been created with [SentOption].
 func WatchSent(ctx context.Context) (context.Context, *Sent) {
 	s := new(Sent)
 	return context.WithValue(ctx, sentKey{}, s), s
 }
 
-// SentOption makes [WatchSent] work on a connection.
+// SentOption returns the dial option that enables [WatchSent] on a connection.
 func SentOption() grpc.DialOption { return grpc.WithStatsHandler(sentHandler{}) }
 
 type sentHandler struct{}

@@ -26,73 +26,73 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// MaxMessageBytes is the largest message that is accepted: 1 MiB.
+// MaxMessageBytes is the maximum size of a message: 1 MiB.
 const MaxMessageBytes = clientport.MaxMessageBytes
 
 const smallRequest = clientport.SmallRequest
 
 // ServerConfig configures a [Server].
 type ServerConfig struct {
-	// NodeID is told to clients in the metadata "sema-node".
+	// NodeID is sent to clients in the "sema-node" metadata.
 	NodeID string
-	// Backend answers. Required.
+	// Backend handles the calls. It is required.
 	Backend Backend
-	// Leaders, if set, lets calls that the backend answers with NotLeaderError wait for a
-	// leader. Without it that error is the answer.
+	// Leaders, if set, makes a call wait for a leader when the backend returns NotLeaderError.
+	// Otherwise that error is returned to the client.
 	Leaders Leaders
-	// Peers, if set, takes such a call to the leader, unless it was passed on already. Without
-	// it the call is answered only if this node becomes the leader.
+	// Peers, if set, forwards such a call to the leader, unless it has been forwarded already.
+	// Otherwise the call completes only if this node becomes the leader.
 	Peers *Peers
 	// Calls, if set, counts the calls.
 	Calls *Calls
-	// Waits, if set, bounds the memory of calls that wait in line.
+	// Waits, if set, limits the memory that waiting calls use.
 	Waits *Waits
 	// Tracer, if set, adds spans to the traces of callers.
 	Tracer trace.Tracer
-	// TLS, if set, is spoken on every connection.
+	// TLS, if set, is required on every connection.
 	TLS *tls.Config
-	// MaxConns bounds the connections of each listener whose client is identified: beyond it
-	// the address with the most of them gives one up. Others have a bound of their own. Zero:
-	// whoever connects is trusted, and nothing is limited.
+	// MaxConns limits the authenticated connections of each listener. At the limit, a connection from
+	// the address that has the most is closed. Unauthenticated connections have a separate limit. Zero
+	// means that all clients are trusted and no limits apply.
 	MaxConns int
-	// Logger, if set, is told which clients were turned away.
+	// Logger, if set, logs rejected clients.
 	Logger hclog.Logger
-	// Access, if set, says who may do what. Without it everybody may do everything.
+	// Access, if set, enables access control. Otherwise every client has full access.
 	Access *access.Control
-	// InsecureTokens takes bearer tokens also over connections without TLS that do not
-	// come from this machine.
+	// InsecureTokens accepts bearer tokens without TLS from other machines too.
 	InsecureTokens bool
-	// FromNodes is for the port between nodes. Of a call that was passed on, the account in its
-	// metadata is believed then.
+	// FromNodes marks the server on the Raft port, which trusts the account in the metadata of a
+	// forwarded call.
 	FromNodes bool
-	// FromClients is for the port for clients. Nodes cannot join there.
+	// FromClients marks the server on the client port, which rejects Join.
 	FromClients bool
-	// HTTP, if set, makes the handler for connections that speak HTTP/1.1, at the same port. It needs MaxConns. The
-	// handler makes its calls through the Gateway, with the contexts of its requests. When the server stops, calls
-	// that wait end and new ones fail with [sema.ErrClosed], and the handler has to return soon after that.
+	// HTTP, if set, creates the handler for HTTP/1.1 connections on the same port. It requires
+	// MaxConns. The handler must make its calls through the Gateway, with each request's context. When
+	// the server stops, waiting calls end and new calls fail with [sema.ErrClosed], and the handler
+	// must then return promptly.
 	HTTP HTTPService
 }
 
-// HTTPService makes the handler for HTTP. See [ServerConfig].HTTP.
+// HTTPService creates the HTTP handler. See [ServerConfig].HTTP.
 type HTTPService interface {
 	Handler(*Gateway) http.Handler
 }
 
-// HTTPServiceFunc is a function as an [HTTPService].
+// HTTPServiceFunc adapts a function to [HTTPService].
 type HTTPServiceFunc func(*Gateway) http.Handler
 
 // Handler implements [HTTPService].
 func (f HTTPServiceFunc) Handler(g *Gateway) http.Handler { return f(g) }
 
-// Leaders knows which node leads.
+// Leaders tracks the current leader.
 type Leaders interface {
-	// AwaitLeader waits until a leader is known that is not failed, and returns it. A zero
-	// Leader means that none has failed. An error means that ctx ended.
+	// AwaitLeader waits for a leader other than failed, and returns it. Pass a zero Leader to accept
+	// any leader. It returns an error only if ctx is done.
 	AwaitLeader(ctx context.Context, failed sema.Leader) (sema.Leader, error)
 }
 
 // minPing is the least time between keepalive pings of a client: gRPC closes the connection of a
-// client that sends more. Go's gRPC sends one every 10 s at most; docs/promises.md tells clients in
+// client that sends more. Go's gRPC sends one every 10 s at most; docs/limits.md tells clients in
 // other languages.
 const minPing = 5 * time.Second
 
@@ -160,8 +160,8 @@ func NewServer(cfg ServerConfig) *Server {
 	return s
 }
 
-// Serve answers on the listener until Stop, or returns at once if that was before. It closes the
-// listener. It may be called for several listeners.
+// Serve accepts connections on lis until Stop is called, and then closes lis. If Stop has already
+// been called, it returns immediately. It may be called with several listeners.
 func (s *Server) Serve(lis net.Listener) error {
 	return untilStopped(s.grpc.Serve(s.port.Listen(lis)))
 }
@@ -175,11 +175,11 @@ func untilStopped(err error) error {
 	return err
 }
 
-// Waits returns how many calls wait in line at the node, and how many may: see [Waits.Read].
+// Waits returns the current and the maximum number of waiting calls on the node. See [Waits.Read].
 func (s *Server) Waits() (now, most uint64) { return s.waits.Read() }
 
-// SetServing tells the health service whether sema.v1.Sema is healthy, which it is while a leader
-// is known. The server itself (service "") is healthy as long as it answers at all.
+// SetServing sets the health status of the sema.v1.Sema service, which is healthy while a leader is
+// known. The server itself (service "") is healthy whenever it responds.
 func (s *Server) SetServing(serving bool) {
 	state := healthv1.HealthCheckResponse_NOT_SERVING
 	if serving {
@@ -188,8 +188,8 @@ func (s *Server) SetServing(serving bool) {
 	s.health.SetServingStatus(semav1.Sema_ServiceDesc.ServiceName, state)
 }
 
-// Stop refuses new calls, and ends streams and calls that wait. Other calls under way may finish
-// until ctx ends, and are ended then. It waits for every handler, and is idempotent.
+// Stop rejects new calls, and ends streams and waiting calls. Other pending calls may finish until
+// ctx is done, and are then canceled. Stop waits for all handlers and is idempotent.
 func (s *Server) Stop(ctx context.Context) {
 	s.health.Shutdown()
 	s.stop()
@@ -229,7 +229,7 @@ func endWith(stopping context.Context) grpc.StreamServerInterceptor {
 			return err
 		case <-ctx.Done(): // do not wait: a handler that reads from the stream ends only after this has returned
 		}
-		return status.Error(codes.Unavailable, "the node stops")
+		return status.Error(codes.Unavailable, "the node is shutting down")
 	}
 }
 

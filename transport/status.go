@@ -7,17 +7,17 @@ import (
 	"strings"
 )
 
-// StatusRequest asks for the status of the cluster.
+// StatusRequest requests the status of the cluster.
 type StatusRequest struct {
-	NodeOnly bool // only that of the node that gets the request
+	NodeOnly bool // report only the node that receives the request
 }
 
-// ClusterStatus is the status of the cluster, as one node sees it.
+// ClusterStatus is the status of the cluster as seen by one node.
 type ClusterStatus struct {
 	ClusterID string
-	Nodes     []NodeStatus // in ascending order of id
-	// Access has the [NodeStatus.Access] of each member by its id, as far as the node knows it. It
-	// is set only with NodeOnly.
+	Nodes     []NodeStatus // sorted by ID
+	// Access holds the last known [NodeStatus.Access] of each member, by ID. It is set only with
+	// NodeOnly.
 	Access map[string]string
 }
 
@@ -25,22 +25,22 @@ type ClusterStatus struct {
 type NodeStatus struct {
 	ID           string
 	RaftAddr     string // address for other nodes
-	GRPCAddr     string // address for clients, empty if it is not known
+	GRPCAddr     string // address for clients; empty if unknown
 	Leader       bool
 	State        string // leader, follower, candidate, shutdown or unreachable
 	Term         uint64
 	CommitIndex  uint64
 	AppliedIndex uint64
-	Err          string // why it is unreachable
-	Voter        bool   // it has a vote; false while it has not caught up yet. Not known with NodeOnly
-	Room         Room   // zero if the node is of a version that does not tell
-	// Access is what the node requires of clients: [AccessOpen], [AccessCertificate], [AccessNone]
-	// or, with an access file, the first 16 digits of the SHA-256 of the file in force. It is ""
-	// for nodes of older versions, which do not report it.
+	Err          string // why the node is unreachable
+	Voter        bool   // false until the node has caught up; not set with NodeOnly
+	Room         Room   // zero if the node's version does not report it
+	// Access describes the node's access control: [AccessOpen], [AccessCertificate], [AccessNone] or
+	// the first 16 hex digits of the SHA-256 of its active access file. It is empty if the node's
+	// version does not report it.
 	Access string
 }
 
-// AccessWarnings returns texts for people if the nodes differ in what they require of clients.
+// AccessWarnings returns human-readable warnings if the nodes' access control settings differ.
 func (st ClusterStatus) AccessWarnings() (warnings []string) {
 	nodes := map[string]string{}
 	for _, n := range st.Nodes {
@@ -48,33 +48,33 @@ func (st ClusterStatus) AccessWarnings() (warnings []string) {
 	}
 	all := AccessControlOf(nodes)
 	if len(all.Less) > 0 {
-		warnings = append(warnings, fmt.Sprintf("access control is bypassed: clients of %s can do everything in the cluster, for want of the %s that there is on %s",
+		warnings = append(warnings, fmt.Sprintf("access control can be bypassed: clients of %s have full access to the cluster, because %s is set only on %s",
 			strings.Join(all.Less, ", "), all.Lacks, strings.Join(all.More, ", ")))
 	}
 	if all.Files > 1 {
-		warnings = append(warnings, fmt.Sprintf("%s have different access files: give them all the same", strings.Join(all.More, ", ")))
+		warnings = append(warnings, fmt.Sprintf("%s have different access files: use the same file on every node", strings.Join(all.More, ", ")))
 	}
 	return warnings
 }
 
-// Values of [NodeStatus.Access] without an access file.
+// Values of [NodeStatus.Access] for a node without an access file.
 const (
-	AccessOpen        = "open"        // nothing: whoever reaches the port for clients may do everything
-	AccessCertificate = "certificate" // whoever has a certificate may do everything
-	AccessNone        = "none"        // there is no port for clients
+	AccessOpen        = "open"        // any client that reaches the client port has full access
+	AccessCertificate = "certificate" // any client with a valid certificate has full access
+	AccessNone        = "none"        // the node has no client port
 )
 
-// AccessControl describes how the nodes of a cluster differ in what they require of clients. Each
-// node checks only the calls at its own port, so the cluster is as open as its most open node.
+// AccessControl describes how access control differs between the nodes of a cluster. Each node
+// checks only the calls on its own port, so a cluster is only as secure as its least strict node.
 type AccessControl struct {
-	Less  []string // nodes that require less than others, in ascending order of id
-	More  []string // those others, or all nodes if there is no difference
-	Lacks string   // the flag of semanode that Less lack and More have
+	Less  []string // nodes that are less strict than others, sorted by ID
+	More  []string // the stricter nodes, or all nodes if there is no difference
+	Lacks string   // the semanode flag that is set on More but not on Less
 	Files int      // number of different access files
 }
 
-// AccessControlOf compares the [NodeStatus.Access] of nodes, given by id. It leaves out nodes that
-// serve no clients or whose access is not known.
+// AccessControlOf compares the [NodeStatus.Access] values of nodes, keyed by ID. It ignores nodes
+// that have no client port or whose value is unknown.
 func AccessControlOf(nodes map[string]string) (a AccessControl) {
 	var open, certificate, file []string
 	files := map[string]bool{}
@@ -101,11 +101,11 @@ func AccessControlOf(nodes map[string]string) (a AccessControl) {
 	return a
 }
 
-// Room is how much memory and disk space a node has for more holds and more waiting calls.
+// Room describes a node's memory and disk capacity for locks and waiting calls.
 type Room struct {
-	State, StateMost     uint64 // memory of the state in bytes (holds, lines, remembered clients), and its limit
-	Waits, WaitsMost     uint64 // calls that wait in line at this node, and their limit
-	DiskFree, DiskNeeded uint64 // free bytes on the disk, and how many there should be: with less, the disk counts as full
-	Least                uint64 // the smallest StateMost of all members, as far as this node knows, which limits the cluster
+	State, StateMost     uint64 // bytes used by locks, queues and remembered clients, and the limit
+	Waits, WaitsMost     uint64 // number of waiting calls on this node, and the limit
+	DiskFree, DiskNeeded uint64 // free disk bytes, and the minimum below which the disk counts as full
+	Least                uint64 // the smallest known StateMost of any member, which limits the cluster
 	LeastOf              string // the member with that limit
 }

@@ -24,12 +24,12 @@ const (
 	gatherMore = 4
 )
 
-// Stream carries the calls of many goroutines to one node in a single gRPC stream, the method
-// Exchange: calls that are made at the same time share a message. A lone call does not wait for
-// others.
+// Stream multiplexes concurrent calls to one node over a single gRPC stream, the Exchange method.
+// Calls that are made at the same time are batched into one message, but a call is never delayed to
+// wait for others.
 //
-// The first call opens the stream, and so does the first after it broke. It has two goroutines, one
-// that sends and one that receives. Close waits for them.
+// The first call opens the stream, and the next call reopens it if it breaks. A Stream runs one
+// sending and one receiving goroutine.
 type Stream struct {
 	conn     grpc.ClientConnInterface
 	nodeConn *Conn // conn, if it is a Conn: it is told when answers are awaited
@@ -42,7 +42,7 @@ type Stream struct {
 	current *clientStream // nil: none is open
 }
 
-// NewStream returns a Stream over a connection, which it does not close.
+// NewStream returns a Stream that uses conn. The Stream does not close conn.
 func NewStream(conn grpc.ClientConnInterface) *Stream { return newStream(context.Background(), conn) }
 
 func newStream(ctx context.Context, conn grpc.ClientConnInterface) *Stream {
@@ -64,7 +64,7 @@ func (s *Stream) awaited() (calls int, begun uint64) {
 	return len(s.current.open), s.current.lastID
 }
 
-// Close ends the calls under way and waits. It is idempotent.
+// Close cancels pending calls and waits for the Stream's goroutines to exit. It is idempotent.
 func (s *Stream) Close() {
 	s.mu.Lock() // from here on no call opens a gRPC stream
 	s.end()
@@ -102,10 +102,9 @@ type pendingCall struct {
 	place     *sema.Place   // the latest that the caller was not told; nil: none
 }
 
-// Do makes a call and fills in its answer. c.Err is a gRPC status. If sent is false, the call has
-// not left this process, and so has had no effect. within, unless zero, bounds how long the answer
-// may take. The goroutine that calls passes the place in line of a Wait to onPosition, as
-// [Backend.Wait] does.
+// Do makes a call and stores the response in c. c.Err is a gRPC status. If sent is false, the call
+// never left this process and had no effect. If within is not zero, it limits the time until the
+// response. For a Wait, Do calls onPosition on the calling goroutine, as [Backend.Wait] does.
 func (s *Stream) Do(ctx context.Context, c *Call, within time.Duration, onPosition func(sema.Place)) (sent bool) {
 	var deadline time.Time
 	if within > 0 {
@@ -114,8 +113,8 @@ func (s *Stream) Do(ctx context.Context, c *Call, within time.Duration, onPositi
 	return s.DoUntil(ctx, c, deadline, onPosition)
 }
 
-// DoUntil is [Stream.Do] with a time in place of a duration. It costs one look at the clock less,
-// for callers that know the time.
+// DoUntil is like [Stream.Do], but takes a deadline instead of a duration. This saves a clock read
+// for callers that already have the current time.
 func (s *Stream) DoUntil(ctx context.Context, c *Call, deadline time.Time, onPosition func(sema.Place)) (sent bool) {
 	if err := ctx.Err(); err != nil {
 		c.Err = status.FromContextError(err).Err()
@@ -169,7 +168,7 @@ func (c *Call) fits() error {
 	acquires := c.Method == MethodAcquire || c.Method == MethodWait
 	switch {
 	case c.Method < MethodAcquire || c.Method > MethodGet:
-		return status.Errorf(codes.Unimplemented, "no method has the number %d", c.Method)
+		return status.Errorf(codes.Unimplemented, "unknown method number %d", c.Method)
 	case len(c.Name) > sema.MaxNameBytes || !utf8.ValidString(c.Name),
 		acquires && (len(c.Owner) > sema.MaxOwnerBytes || !utf8.ValidString(c.Owner)):
 		if acquires {
@@ -278,7 +277,7 @@ func (cs *clientStream) sweep() {
 		switch {
 		case !p.endsBySweep():
 		case !p.deadline.After(now):
-			p.call.Err = status.Error(codes.DeadlineExceeded, "no answer in time")
+			p.call.Err = status.Error(codes.DeadlineExceeded, "timed out waiting for a response")
 			cs.remove(p)
 			p.abandoned = false // the caller still waits, and this is its answer
 			signal(p.changed)

@@ -122,7 +122,7 @@ func (cs *clientStream) receive(st grpc.ClientStream) error {
 		var draining bool
 		var err error
 		if answers, draining, err = readAnswers(answers[:0], message); err != nil {
-			return status.Errorf(codes.Internal, "an ExchangeResponse that cannot be read: %v", err)
+			return status.Errorf(codes.Internal, "cannot decode ExchangeResponse: %v", err)
 		}
 		woken = cs.deliver(answers, draining, woken[:0])
 		clear(answers)
@@ -156,7 +156,7 @@ func (cs *clientStream) assign(answers []answerMessage, draining bool, woken []*
 			fillName(&p.place.Holder, p.call.Name)
 		} else {
 			if m.Err == nil && m.method != p.call.Method {
-				m.Err = status.Errorf(codes.Internal, "the answer is to another method, number %d", m.method)
+				m.Err = status.Errorf(codes.Internal, "response is for a different method (number %d)", m.method)
 			}
 			delete(cs.open, m.id)
 			p.call.Answer, p.done = m.Answer, true
@@ -196,7 +196,7 @@ func (cs *clientStream) fail(err error) {
 	case code == codes.Unavailable, code == codes.Canceled:
 	case Refuses(code) && !cs.answered:
 	default: // also io.EOF: the node has ended it
-		err = status.Error(codes.Unavailable, fmt.Sprintf("the exchange has ended: %v", err))
+		err = status.Error(codes.Unavailable, fmt.Sprintf("multiplexed stream closed: %v", err))
 	}
 	cs.replace()
 	if cs.sweeper != nil {

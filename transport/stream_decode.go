@@ -201,10 +201,10 @@ func (m *answerMessage) readResponse(f *fields) {
 func readError(data []byte) error {
 	var st spb.Status
 	if err := proto.Unmarshal(data, &st); err != nil {
-		return status.Errorf(codes.Internal, "an error that cannot be read: %v", err)
+		return status.Errorf(codes.Internal, "cannot decode error status: %v", err)
 	}
 	if st.GetCode() == int32(codes.OK) {
-		return status.Error(codes.Internal, "an error without a code")
+		return status.Error(codes.Internal, "error status has no code")
 	}
 	return status.FromProto(&st).Err()
 }
@@ -333,7 +333,7 @@ func (f *fields) is(num protowire.Number, typ protowire.Type) bool {
 
 func (f *fields) text() string {
 	if !utf8.Valid(f.data) {
-		f.fail(errors.New("text that is not UTF-8"))
+		f.fail(errors.New("text is not valid UTF-8"))
 		return ""
 	}
 	return string(f.data)

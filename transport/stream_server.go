@@ -129,7 +129,7 @@ func (s *serverStream) receive(stream grpc.ServerStream) error {
 			return refused
 		}
 		if err != nil {
-			return status.Errorf(codes.InvalidArgument, "an ExchangeRequest that cannot be read: %v", err)
+			return status.Errorf(codes.InvalidArgument, "cannot decode ExchangeRequest: %v", err)
 		}
 		if s.caller != nil { // a client whose calls were refused is slowed down: what it sends next is read later
 			s.caller.delayAnswer(s.ctx)
@@ -154,7 +154,7 @@ func (s *serverStream) add(call *serverCall) error {
 		}
 	}
 	if _, twice := s.open[call.id]; twice {
-		return status.Errorf(codes.InvalidArgument, "two open calls have the id %d", call.id)
+		return status.Errorf(codes.InvalidArgument, "duplicate call ID %d", call.id)
 	}
 	s.open[call.id] = call
 	s.tickets += tickets
@@ -175,8 +175,8 @@ func (s *serverStream) mayWait(retry bool) error {
 	case retry: // it may have a place in line already, which "full" would deny
 		return sema.ErrOverloaded
 	}
-	return &sema.FullError{Of: fmt.Sprintf("the connection, with %d calls that wait in line", maxWaits),
-		Advice: "let fewer wait at a time, or use one more client"}
+	return &sema.FullError{Of: fmt.Sprintf("the connection has %d waiting requests", maxWaits),
+		Advice: "reduce the number of waiters, or use an additional client"}
 }
 
 // tickets returns how many tickets the answer may have.
@@ -208,7 +208,7 @@ func (s *serverStream) start(m *callMessage) error {
 		call.Err = validateAttempt(m.Attempt) // a malformed one would be lost when the call is passed on
 	}
 	if m.unknownMethod {
-		call.Err = status.Error(codes.Unimplemented, "a call that this version does not know")
+		call.Err = status.Error(codes.Unimplemented, "this version does not support the requested method")
 	}
 	if err := s.add(call); err != nil {
 		return err

@@ -554,7 +554,7 @@ func TestExchangeReadsOnWhileManyWaitInLine(t *testing.T) {
 	k.ask(acquireCall(1000, "a"))
 	k.answer(1000)
 	k.ask(waitCall(1001, 101))
-	if err := k.errorOfNext(1001); !errors.Is(err, sema.ErrFull) || !strings.Contains(err.Error(), "40 calls that wait") {
+	if err := k.errorOfNext(1001); !errors.Is(err, sema.ErrFull) || !strings.Contains(err.Error(), "40 waiting requests") {
 		t.Errorf("one more was told %v", err)
 	}
 	k.ask(cancelCall(0))

@@ -8,19 +8,19 @@ import (
 	"github.com/semanode/sema/access"
 )
 
-// A WaitStarter is a [Starter] whose calls can also wait in line without a goroutine for each.
+// A WaitStarter is a [Starter] that can also run waiting calls without a goroutine for each.
 type WaitStarter interface {
 	Starter
-	// StartWait is Start for a [Backend.Wait]. By is told the place in line, if it is a
-	// [PlaceAsker].
+	// StartWait is like Start, for [Backend.Wait]. If s.By is a [PlaceAsker], it is notified of the
+	// queue position.
 	StartWait(s *Started) bool
-	// EndWait ends a call as the end of its context would: cause is [context.DeadlineExceeded]
-	// if its time is up, and [context.Canceled] otherwise. The call is answered in any case;
-	// if it was already, EndWait does nothing.
+	// EndWait ends a call as if its context were done. cause is [context.DeadlineExceeded] if the call
+	// timed out, and [context.Canceled] otherwise. The call is always completed. If it has already
+	// completed, EndWait does nothing.
 	EndWait(s *Started, cause error)
 }
 
-// PlaceAsker is an [Asker] that wants to know the place in line.
+// PlaceAsker is an [Asker] that is also notified of the queue position.
 type PlaceAsker interface {
 	Asker
 	// Placed must not block.

@@ -18,7 +18,7 @@ import (
 // exclusive lock to a reader.
 
 // errTimeoutBesideTerms is for clients that would be granted one by an old node.
-var errTimeoutBesideTerms = &sema.InvalidError{Field: "terms", Value: "beside a timeout", Limit: "the timeout within them, and only there"}
+var errTimeoutBesideTerms = &sema.InvalidError{Field: "terms", Value: "set together with timeout", Limit: "the timeout only inside terms"}
 
 // termsToWire returns the timeout of an acquire, or its terms with the timeout in them.
 func termsToWire(c *Call) (*durationpb.Duration, *semav1.Terms) {
@@ -128,12 +128,13 @@ func readSharing(f *fields, info *sema.Info) {
 	info.SetSharing(s)
 }
 
-// ExplainError returns the error of a call to a node as its caller is to have it. A node that does not know terms says that
-// the timeout is missing, see above.
+// ExplainError translates a node's error for the caller. A node that does not support terms rejects
+// such a request for its missing timeout, and ExplainError converts that error to
+// [sema.ErrUpgrading]. It returns other errors unchanged.
 func (c *Call) ExplainError(node string, err error) error {
 	var invalid *sema.InvalidError
 	if c.Terms == nil || !errors.As(err, &invalid) || invalid.Field != "timeout" || sema.ValidateTimeout(c.Timeout) != nil {
 		return err
 	}
-	return fmt.Errorf("%w: %s, or the leader that it asked, knows exclusive locks only, and no least duration", sema.ErrUpgrading, node)
+	return fmt.Errorf("%w: %s or its leader does not support permits, shared locks or a minimum hold time", sema.ErrUpgrading, node)
 }

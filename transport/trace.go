@@ -25,11 +25,11 @@ import (
 // TracerName is the instrumentation scope of this module's spans.
 const TracerName = "github.com/semanode/sema"
 
-// TraceBytes is the length of a [Call]'s Trace: trace id, span id and flags, as a W3C
-// traceparent has them.
+// TraceBytes is the length of a [Call]'s Trace: the trace ID, span ID and flags of a W3C
+// traceparent.
 const TraceBytes = 16 + 8 + 1
 
-// TraceOf returns the span of ctx for [Call].Trace, nil if there is none that is sampled.
+// TraceOf encodes the span of ctx for [Call].Trace. It returns nil if ctx has no sampled span.
 func TraceOf(ctx context.Context) []byte {
 	sc := trace.SpanContextFromContext(ctx)
 	if !sc.IsSampled() || !sc.IsValid() {
@@ -51,7 +51,7 @@ func withTrace(ctx context.Context, b []byte) context.Context {
 		TraceID: trace.TraceID(b[:16]), SpanID: trace.SpanID(b[16:24]), TraceFlags: trace.TraceFlags(b[24]), Remote: true}))
 }
 
-// WithTraceparent returns ctx with its span in the outgoing metadata, if that is sampled.
+// WithTraceparent adds the span of ctx to its outgoing metadata, if the span is sampled.
 func WithTraceparent(ctx context.Context) context.Context {
 	if !trace.SpanContextFromContext(ctx).IsSampled() {
 		return ctx
@@ -78,14 +78,14 @@ func fromTraceparent(ctx context.Context) context.Context {
 	return propagation.TraceContext{}.Extract(ctx, carrier)
 }
 
-// CallAttributes returns the attributes of a call's span, by OpenTelemetry's conventions. The
-// method is gRPC's full name, such as "/sema.v1.Sema/Acquire".
+// CallAttributes returns the attributes of a call's span, following OpenTelemetry's conventions.
+// fullMethod is the full gRPC name, such as "/sema.v1.Sema/Acquire".
 func CallAttributes(fullMethod string) trace.SpanStartOption {
 	service, method, _ := strings.Cut(strings.TrimPrefix(fullMethod, "/"), "/")
 	return trace.WithAttributes(semconv.RPCSystemGRPC, semconv.RPCService(service), semconv.RPCMethod(method))
 }
 
-// MethodOf returns gRPC's full name of the method that a request is for.
+// MethodOf returns the full gRPC method name for a request message.
 func MethodOf(request any) string {
 	m, ok := request.(proto.Message)
 	if !ok {
@@ -99,13 +99,13 @@ func MethodOf(request any) string {
 	return method
 }
 
-// EndCall ends the span of a call that ended with err.
+// EndCall records a call's result and ends its span.
 func EndCall(span trace.Span, err error) {
 	span.SetAttributes(semconv.RPCGRPCStatusCodeKey.Int(int(status.Code(ErrorToStatus(err)))))
 	EndSpan(span, err)
 }
 
-// EndSpan ends the span of anything else that ended with err.
+// EndSpan records the result of any other operation and ends its span.
 func EndSpan(span trace.Span, err error) {
 	if err != nil {
 		span.SetStatus(codes.Error, codeName(codeNumber(err)))

@@ -26,7 +26,7 @@ func renameField(field string, err error) error {
 func validateAttempt(a sema.Attempt) error {
 	switch {
 	case a.Client.IsZero() && (a.Seq != 0 || a.LowestOpen != 0):
-		return &sema.InvalidError{Field: "attempt.client", Value: "", Limit: "16 bytes, not all zero, where seq or lowest_open is given"}
+		return &sema.InvalidError{Field: "attempt.client", Value: "", Limit: "16 bytes, not all zero, when seq or lowest_open is set"}
 	case a.Seq != 0 && a.LowestOpen > a.Seq,
 		a.Seq != 0 && a.Seq-a.LowestOpen >= sema.MaxOpenAttempts:
 		return &sema.InvalidError{Field: "attempt.lowest_open", Value: strconv.FormatUint(a.LowestOpen, 10),

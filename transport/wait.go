@@ -26,7 +26,7 @@ func (h *handler) Wait(m *semav1.WaitRequest, stream grpc.ServerStreamingServer[
 // It ends when the server stops, so that the client takes its place in line to another node.
 func (h *handler) wait(ctx context.Context, m *semav1.WaitRequest, send func(*semav1.WaitResponse) error) error {
 	if n := proto.Size(m); n > smallRequest { // the request stays in memory for as long as the call waits
-		return ErrorToStatus(&sema.InvalidError{Field: "request", Value: fmt.Sprint(n, " bytes"), Limit: "4096 bytes"})
+		return ErrorToStatus(&sema.InvalidError{Field: "request", Value: fmt.Sprint(n, " bytes"), Limit: "at most 4096 bytes"})
 	}
 	takes := uint64(waitBytes)
 	if isOverHTTP(ctx) {
@@ -135,8 +135,8 @@ func (h *handler) waitInExchange(ctx context.Context, cancel func(), leader sema
 	return &semav1.WaitResponse{Info: InfoToWire(c.Info)}, nil
 }
 
-// ReceiveWait calls Wait and returns its answer. Places in line, which come before that, go to
-// onPosition.
+// ReceiveWait calls Wait and returns the final response. It passes the queue position updates that
+// precede it to onPosition.
 func ReceiveWait(c semav1.SemaClient, ctx context.Context, m *semav1.WaitRequest, onPosition func(*semav1.WaitResponse) error, opts ...grpc.CallOption) (*semav1.WaitResponse, error) {
 	ctx, cancel := context.WithCancel(ctx) // a stream that is not read to its end must be cancelled
 	defer cancel()

@@ -7,8 +7,8 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Waits limits the memory for calls that wait in line at a node. All Servers and Locals of the node
-// share one. A nil Waits has no limit.
+// Waits limits the memory that waiting calls use on a node. All Servers and Locals of the node
+// share one Waits. A nil Waits has no limit.
 type Waits struct {
 	node string
 	most uint64 // bytes
@@ -29,18 +29,18 @@ const (
 	forwardedStreamBytes = 24 << 10 // in a stream of its own
 )
 
-// NewWaits returns a Waits with this limit, in bytes, for the node with this id.
+// NewWaits returns a Waits for the given node ID, with a limit of most bytes.
 func NewWaits(node string, most uint64) *Waits { return &Waits{node: node, most: most} }
 
-// Bound changes the limit. It does not affect calls that already wait.
+// Bound changes the limit. Calls that are already waiting are not affected.
 func (w *Waits) Bound(most uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.most = most
 }
 
-// Read returns how many calls wait, and how many may. For the latter it assumes that each needs as
-// much memory as the present ones do on average.
+// Read returns the current and the maximum number of waiting calls. It estimates the maximum from
+// the average memory use of the current calls.
 func (w *Waits) Read() (now, most uint64) {
 	if w == nil {
 		return 0, 0
@@ -82,10 +82,10 @@ func (w *Waits) take(calls, bytes uint64, retry bool) error {
 		w.bytes += bytes
 		return nil
 	case retry:
-		return fmt.Errorf("%w: %d calls wait in line at node %s, which has no memory for more", sema.ErrOverloaded, w.calls, w.node)
+		return fmt.Errorf("%w: %d requests are waiting on node %s, which has no memory for more", sema.ErrOverloaded, w.calls, w.node)
 	}
-	return &sema.FullError{Of: "memory for those who wait at node " + w.node, Used: w.bytes, Most: w.most,
-		Advice: "let fewer wait at a time, give the node more memory or, if it does not lead, ask another"}
+	return &sema.FullError{Of: "memory for waiters on node " + w.node, Used: w.bytes, Most: w.most,
+		Advice: "reduce the number of waiters, give the node more memory or, if it is a follower, use another node"}
 }
 
 func (w *Waits) give(calls, bytes uint64) {

@@ -14,18 +14,21 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Watcher is a [Backend] that tells changes. A node answers from its own state, so it need not lead.
+// Watcher is a [Backend] that streams changes. A node serves watches from its local state, so it
+// does not have to be the leader.
 type Watcher interface {
 	Backend
-	// Watch calls send as [semav1.WatcherServer] describes, until ctx ends or send returns an error.
+	// Watch calls send with the messages that [semav1.WatcherServer] describes, until ctx is done or
+	// send returns an error.
 	Watch(ctx context.Context, req WatchRequest, send func(EncodedChange) error) error
 }
 
-// EncodedChange is a [semav1.WatchResponse] in protobuf's encoding. It is made once and sent to all who watch, so nobody
-// may change it. Two of them, one behind the other, are one message that tells both.
+// EncodedChange is an encoded [semav1.WatchResponse]. It is encoded once and shared by all
+// watchers, so it must not be modified. The concatenation of two EncodedChanges is a valid message
+// that contains both.
 type EncodedChange []byte
 
-// AppendChange encodes a change behind another one.
+// AppendChange appends the encoding of c to dst.
 func AppendChange(dst EncodedChange, c sema.Change) EncodedChange {
 	encoded, err := proto.MarshalOptions{}.MarshalAppend(dst, ChangeToWire(c))
 	if err != nil { // only text that is not UTF-8 is refused, and names and owners are
@@ -34,7 +37,7 @@ func AppendChange(dst EncodedChange, c sema.Change) EncodedChange {
 	return encoded
 }
 
-// ProtoReflect implements [proto.Message], for streams without a connection. They need a message that they can read.
+// ProtoReflect implements [proto.Message] for in-process streams, which need a decoded message.
 func (e EncodedChange) ProtoReflect() protoreflect.Message { return e.decode().ProtoReflect() }
 
 // decode decodes what AppendChange has encoded.
@@ -44,13 +47,13 @@ func (e EncodedChange) decode() *semav1.WatchResponse {
 	return m
 }
 
-// WatchRequest says what to tell changes of.
+// WatchRequest selects the names to watch.
 type WatchRequest struct {
-	Prefix string   // of the names; empty: all
+	Prefix string   // empty matches all names
 	Within []string // see [ListRequest]
 }
 
-// Validate reports every fault of the request, joined.
+// Validate checks the request and returns all errors, joined.
 func (r WatchRequest) Validate() error {
 	return ListRequest{Prefix: r.Prefix, Within: r.Within}.Validate()
 }
@@ -69,7 +72,7 @@ func (h watchHandler) Watch(m *semav1.WatchRequest, stream grpc.ServerStreamingS
 func (h *handler) watch(ctx context.Context, m *semav1.WatchRequest, send func(EncodedChange) error) error {
 	w, ok := h.backend.(Watcher)
 	if !ok {
-		return status.Error(codes.Unimplemented, "this node tells no changes")
+		return status.Error(codes.Unimplemented, "this node does not support watches")
 	}
 	req := WatchRequest{Prefix: m.GetPrefix(), Within: m.GetWithin()}
 	if err := req.Validate(); err != nil {
@@ -80,8 +83,8 @@ func (h *handler) watch(ctx context.Context, m *semav1.WatchRequest, send func(E
 
 var _ semav1.WatcherClient = (*Local)(nil)
 
-// Watch implements semav1.WatcherClient. It ends with [sema.ErrClosed] when the node stops. As with any stream, the caller
-// reads it to its end or cancels ctx.
+// Watch implements semav1.WatcherClient. The stream ends with [sema.ErrClosed] when the node shuts
+// down. The caller must read the stream to its end or cancel ctx.
 func (l *Local) Watch(ctx context.Context, m *semav1.WatchRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[semav1.WatchResponse], error) {
 	if l.handler.stopping.Err() != nil {
 		return nil, ErrorToStatus(sema.ErrClosed)
@@ -104,7 +107,7 @@ func (l *Local) Watch(ctx context.Context, m *semav1.WatchRequest, _ ...grpc.Cal
 	return s, nil
 }
 
-// ChangeFromWire converts a message of a watch.
+// ChangeFromWire converts a watch message to a Change.
 func ChangeFromWire(m *semav1.WatchResponse) sema.Change {
 	c := sema.Change{Restart: m.GetRestart(), Synced: m.GetSynced()}
 	for _, s := range m.GetSemaphores() {

@@ -52,12 +52,12 @@ func (f *Files) warn(m *material, now time.Time) {
 		return
 	}
 	f.warned, f.warnedOf = now, worst
-	tell, what := f.cfg.Logger.Warn, "a certificate expires soon: renew it"
+	tell, what := f.cfg.Logger.Warn, "certificate expires soon: renew it"
 	switch worst {
 	case near:
 		tell = f.cfg.Logger.Error
 	case over:
-		tell, what = f.cfg.Logger.Error, "a certificate has expired, and new connections fail: renew it"
+		tell, what = f.cfg.Logger.Error, "certificate has expired and new connections will fail: renew it"
 	}
 	tell(what, "file", path, "subject", first.Subject, "expires", stamp(first.NotAfter))
 }

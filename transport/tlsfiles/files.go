@@ -1,12 +1,12 @@
-// Package tlsfiles uses certificates from files that may change: new connections use renewed files
-// without a restart.
+// Package tlsfiles loads TLS certificates from files and reloads them when they change, so that new
+// connections use renewed certificates without a restart.
 //
-// It reads the files every few seconds and compares their content. That works for files that are
-// overwritten, renamed, replaced through a symbolic link, as Kubernetes does, or on a network file
-// system. If the new files are not usable, for example because a key is still being written, the
-// old ones stay in use, and the reason is logged once.
+// It reads the files every few seconds and compares their contents. This works for files that are
+// overwritten, renamed, swapped through a symbolic link (as Kubernetes does) or stored on a network
+// file system. If the new files are invalid, for example because a key is still being written, the
+// previous ones stay in use and the error is logged once.
 //
-// A client has to set Use:
+// A client must set Use:
 //
 //	files, err := tlsfiles.Open(tlsfiles.Config{Use: tlsfiles.Client, CA: "ca.pem", Cert: "jobs.pem", Key: "jobs-key.pem"})
 //	...
@@ -28,42 +28,41 @@ import (
 // PollEvery is how often the files are read.
 const PollEvery = 5 * time.Second
 
-// Use is what a certificate is used for. It decides what is checked.
+// Use is the role of a certificate, which determines how the files are validated.
 type Use int
 
 const (
-	// Server is for a port for clients. With a CA, clients must have a certificate of that
-	// authority.
+	// Server is for a node's client port. If CA is set, clients must present a certificate that it
+	// signed.
 	Server Use = iota
-	// Client is for clients of such a port. A CA is required, and a certificate only if the port
-	// wants one.
+	// Client is for clients of that port. CA is required. A certificate is needed only if the port
+	// requires one.
 	Client
-	// Node is for connections between nodes, which need a certificate on both sides. It must have a
-	// special name, see [transport.CheckNode].
+	// Node is for mutual TLS between nodes. The certificate must contain the node name; see
+	// [transport.CheckNode].
 	Node
 )
 
-// Config names the files, in PEM.
+// Config holds the paths of the PEM files and how they are used.
 type Config struct {
-	// Cert is the certificate, followed by intermediate ones if there are any, and Key its
+	// Cert contains the certificate, followed by any intermediate certificates. Key contains its
 	// private key.
 	Cert, Key string
-	// CA has the certificate authorities that are trusted for the other side. To replace one, put
-	// the old and the new one into the file for some time.
+	// CA contains the certificate authorities that are trusted to sign the peer's certificate. To
+	// rotate a CA, keep both the old and the new one in the file for a while.
 	CA string
 	// Use is [Server] by default. Clients must set [Client].
 	Use Use
-	// Optional allows clients without a certificate at a [Server]. If a client has one, it must
-	// still be of the CA. It is for ports where tokens identify clients.
+	// Optional lets clients connect to a [Server] without a certificate. A certificate that a client
+	// does present must still be signed by the CA. Use it for ports on which clients authenticate with
+	// tokens.
 	Optional bool
-	// Logger, if set, gets a line when files are used, cannot be used, or expire soon.
+	// Logger, if set, logs when files are loaded, are invalid or expire soon.
 	Logger hclog.Logger
 }
 
-// Files are certificates that follow the changes of their files. They are safe for use by many
-// goroutines.
-//
-// One goroutine watches the files, until Close.
+// Files holds certificates and reloads them when their files change. It is safe for concurrent use.
+// One goroutine watches the files until Close is called.
 type Files struct {
 	cfg     Config
 	current atomic.Pointer[material]
@@ -76,7 +75,8 @@ type Files struct {
 	warnedOf urgency    // its urgency
 }
 
-// Open reads the files and watches them. The error has all faults.
+// Open loads the files and starts watching them. If they are invalid, it returns all errors,
+// joined.
 func Open(cfg Config) (*Files, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
@@ -94,8 +94,8 @@ func Open(cfg Config) (*Files, error) {
 	return f, nil
 }
 
-// Close stops watching the files, and waits. The last usable certificates stay in use. It may be
-// called more than once.
+// Close stops watching the files and waits for the watcher to exit. The last valid certificates
+// stay in use. Close may be called more than once.
 func (f *Files) Close() error {
 	f.cancel()
 	f.wg.Wait()
@@ -115,8 +115,8 @@ func (f *Files) watch(ctx context.Context) {
 	}
 }
 
-// Reload reads the files now. If they are not usable, the old ones stay in use, and the error is
-// logged once.
+// Reload reads the files immediately. If they are invalid, the previous ones stay in use and the
+// error is logged once.
 func (f *Files) Reload() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -132,7 +132,7 @@ func (f *Files) Reload() error {
 	case err != nil:
 		if text := err.Error(); text != f.refused {
 			f.refused = text
-			f.cfg.Logger.Error("the TLS files cannot be used, and those from before stay in use: mend them", "error", oneLine(err))
+			f.cfg.Logger.Error("failed to reload TLS files, keeping the previous ones", "error", oneLine(err))
 		}
 	case m.sum != current.sum:
 		f.refused = ""
@@ -141,7 +141,7 @@ func (f *Files) Reload() error {
 		current = m
 	default:
 		f.refused = ""
-		f.cfg.Logger.Info("the TLS files are as they were")
+		f.cfg.Logger.Info("TLS files are valid again and unchanged")
 	}
 	f.warn(current, now)
 	return err
@@ -150,14 +150,14 @@ func (f *Files) Reload() error {
 func (f *Files) use(m *material) {
 	f.current.Store(m)
 	if m.leaf != nil {
-		f.cfg.Logger.Info("using a certificate", "file", f.cfg.Cert, "subject", m.leaf.Subject, "serial", m.leaf.SerialNumber.Text(16), "expires", stamp(m.leaf.NotAfter))
+		f.cfg.Logger.Info("loaded certificate", "file", f.cfg.Cert, "subject", m.leaf.Subject, "serial", m.leaf.SerialNumber.Text(16), "expires", stamp(m.leaf.NotAfter))
 	} else {
-		f.cfg.Logger.Info("using authorities", "file", f.cfg.CA, "number", len(m.authorities))
+		f.cfg.Logger.Info("loaded CA certificates", "file", f.cfg.CA, "number", len(m.authorities))
 	}
 }
 
-// Current returns the current certificate and authorities, for both sides of a connection between
-// nodes: see [cluster.Config.PeerTLS]. It must not be changed.
+// Current returns a configuration with the current certificate and CAs, for both ends of a
+// connection between nodes; see [cluster.Config.PeerTLS]. The caller must not modify it.
 func (f *Files) Current() *tls.Config { return f.current.Load().both }
 
 // Server returns the configuration for a server. Every handshake uses the current files.
@@ -170,12 +170,12 @@ func (f *Files) Server() *tls.Config {
 	}
 }
 
-// Credentials returns the credentials for a client, if the files were opened with Use: [Client].
-// Every handshake uses the current files. If serverName is not empty, the node's certificate must
-// be for that name instead of the host; [transport.NodeName] is valid for every node.
+// Credentials returns client credentials. The files must have been opened with Use set to [Client].
+// Every handshake uses the current files. If serverName is not empty, the node's certificate is
+// verified against it instead of the host name. [transport.NodeName] is valid for every node.
 func (f *Files) Credentials(serverName string) credentials.TransportCredentials {
 	return &fileCredentials{files: f, serverName: serverName}
 }
 
-// Leaf returns the certificate that is in use, nil if there is none. It must not be changed.
+// Leaf returns the certificate in use, or nil if there is none. The caller must not modify it.
 func (f *Files) Leaf() *x509.Certificate { return f.current.Load().leaf }

@@ -103,19 +103,19 @@ func TestFilesAreWatched(t *testing.T) {
 			t.Error("a certificate is used whose key is not there")
 		}
 		pkitest.Write(t, folder.path("key.pem"), next.Key)
-		want("the key, too", "using a certificate", 1)
+		want("the key, too", "loaded certificate", 1)
 		if files.Leaf().SerialNumber.Cmp(first) == 0 {
 			t.Error("the renewed certificate is not used")
 		}
 
 		for name, bad := range map[string][]byte{"empty": {}, "half": next.Cert[:len(next.Cert)/2], "something else": []byte("hello")} {
 			pkitest.Write(t, folder.path("cert.pem"), bad)
-			want(name, "cannot be used", 1)
+			want(name, "failed to reload", 1)
 			if files.Reload() == nil {
 				t.Errorf("%s: Reload does not say so", name)
 			}
 			pkitest.Write(t, folder.path("cert.pem"), next.Cert)
-			want("mended", "as they were", 1)
+			want("mended", "valid again and unchanged", 1)
 		}
 		if err := os.Remove(folder.path("ca.pem")); err != nil {
 			t.Fatal(err)
@@ -123,7 +123,7 @@ func TestFilesAreWatched(t *testing.T) {
 		want("a file that is gone", "no such file", 1)
 		other := pkitest.New(t)
 		pkitest.Write(t, folder.path("ca.pem"), append(bytes.Clone(ca.PEM), other.PEM...))
-		want("two authorities", "using a certificate", 1)
+		want("two authorities", "loaded certificate", 1)
 		if files.Reload() != nil || len(folder.said()) > 0 {
 			t.Error("nothing has changed")
 		}
@@ -214,7 +214,7 @@ func TestExpiryIsTold(t *testing.T) {
 		}
 		folder.put(ca.Issue(func(r *pki.Request) { r.From, r.To = time.Now(), time.Now().Add(2400*time.Hour) }), nil)
 		look()
-		if said := folder.said(); strings.Contains(said, "expired") || !strings.Contains(said, "using a certificate") {
+		if said := folder.said(); strings.Contains(said, "expired") || !strings.Contains(said, "loaded certificate") {
 			t.Errorf("renewed, it says %s", said)
 		}
 	})
@@ -235,15 +235,15 @@ func TestEveryFaultAtOnce(t *testing.T) {
 	}{
 		{"good", good.Cert, good.Key, ca.PEM, tlsfiles.Node, nil},
 		{"no file", nil, nil, nil, tlsfiles.Node, []string{"certificate: ", "key: ", "authority: "}},
-		{"expired and no authority", late.Cert, late.Key, good.Cert, tlsfiles.Node, []string{"cert.pem", "expired at", "ca.pem", "is not an authority's"}},
-		{"not yet valid", early.Cert, early.Key, ca.PEM, tlsfiles.Node, []string{"is not valid before", "is the clock right?"}},
+		{"expired and no authority", late.Cert, late.Key, good.Cert, tlsfiles.Node, []string{"cert.pem", "expired at", "ca.pem", "is not a CA certificate"}},
+		{"not yet valid", early.Cert, early.Key, ca.PEM, tlsfiles.Node, []string{"is not valid before", "check the system clock"}},
 		{"another key", good.Cert, late.Key, ca.PEM, tlsfiles.Node, []string{"key.pem", "does not match"}},
-		{"a client's", client.Cert, client.Key, ca.PEM, tlsfiles.Node, []string{"node.sema is not among", "not for server authentication"}},
-		{"a client's as a server's", client.Cert, client.Key, ca.PEM, tlsfiles.Server, []string{"not for server authentication"}},
+		{"a client's", client.Cert, client.Key, ca.PEM, tlsfiles.Node, []string{"do not include node.sema", "not valid for server authentication"}},
+		{"a client's as a server's", client.Cert, client.Key, ca.PEM, tlsfiles.Server, []string{"not valid for server authentication"}},
 		{"a client's as such", client.Cert, client.Key, ca.PEM, tlsfiles.Client, nil},
 		{"a key among the authorities", good.Cert, good.Key, append(bytes.Clone(ca.PEM), good.Key...), tlsfiles.Node, []string{"private key"}},
 		{"a cut authority", good.Cert, good.Key, append(bytes.Clone(ca.PEM), ca.PEM[:50]...), tlsfiles.Node, []string{"ends in the middle"}},
-		{"text", []byte("a"), []byte("b"), []byte("c"), tlsfiles.Node, []string{"cert.pem", "no certificate in PEM"}},
+		{"text", []byte("a"), []byte("b"), []byte("c"), tlsfiles.Node, []string{"cert.pem", "no PEM certificate"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			folder := newFolder(t)

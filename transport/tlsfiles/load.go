@@ -95,12 +95,12 @@ func (c contents) check(cfg Config, now time.Time) (*material, error) {
 func (cfg Config) faults() (errs []error) {
 	switch {
 	case (cfg.Cert == "") != (cfg.Key == ""):
-		errs = append(errs, errors.New("a certificate and its key come together: name both files, or none"))
+		errs = append(errs, errors.New("a certificate and its key must be set together: set both files or neither"))
 	case cfg.Cert == "" && cfg.Use != Client:
-		errs = append(errs, errors.New("a server shows a certificate: name its file and that of its key"))
+		errs = append(errs, errors.New("a server needs a certificate: set the certificate and key files"))
 	}
 	if cfg.CA == "" && cfg.Use != Server {
-		errs = append(errs, errors.New("the other side's certificate is checked: name the file with its authority"))
+		errs = append(errs, errors.New("a CA is needed to verify the peer's certificate: set the CA file"))
 	}
 	return errs
 }
@@ -120,11 +120,11 @@ func readFile(path string) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case len(data) == 0:
-		return nil, fmt.Errorf("%s: it is empty", path)
+		return nil, fmt.Errorf("%s: file is empty", path)
 	case len(data) > maxFileBytes:
-		return nil, fmt.Errorf("%s: it has more than 1 MiB, and is something else", path)
+		return nil, fmt.Errorf("%s: file is larger than 1 MiB, too large for a certificate or key", path)
 	case data[0] == 0x30 && !bytes.Contains(data, []byte("-----BEGIN")): // the first byte of binary certificates (DER)
-		return nil, fmt.Errorf("%s: it is in DER, or PKCS #12, and not in PEM: \"openssl x509 -inform der\" or \"openssl pkcs12 -nodes\" makes PEM of it", path)
+		return nil, fmt.Errorf("%s: file is in DER or PKCS #12 format: convert it to PEM with \"openssl x509 -inform der\" or \"openssl pkcs12 -nodes\"", path)
 	}
 	return textfile.Plain(data), nil
 }
@@ -143,7 +143,7 @@ func sumOf(files ...[]byte) [sha256.Size]byte {
 func ends(rest []byte) error {
 	for line := range bytes.Lines(rest) {
 		if bytes.HasPrefix(line, []byte("-")) {
-			return errors.New("it ends in the middle of a certificate: replace it by rename, so that it is never seen half written")
+			return errors.New("file ends in the middle of a certificate: replace it with an atomic rename, so that it is never read half written")
 		}
 	}
 	return nil
@@ -189,14 +189,14 @@ func mayBe(leaf *x509.Certificate, usage x509.ExtKeyUsage, what string) error {
 		slices.Contains(leaf.ExtKeyUsage, usage) || slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageAny) {
 		return nil
 	}
-	return fmt.Errorf("the certificate of %q is not for %s authentication", leaf.Subject, what)
+	return fmt.Errorf("the certificate of %q is not valid for %s authentication", leaf.Subject, what)
 }
 
 // timely returns an error if a certificate is not valid now.
 func timely(c *x509.Certificate, now time.Time) error {
 	switch {
 	case now.Before(c.NotBefore):
-		return fmt.Errorf("the certificate of %q is not valid before %s; is the clock right?", c.Subject, stamp(c.NotBefore))
+		return fmt.Errorf("the certificate of %q is not valid before %s: check the system clock", c.Subject, stamp(c.NotBefore))
 	case now.After(c.NotAfter):
 		return fmt.Errorf("the certificate of %q expired at %s: renew it", c.Subject, stamp(c.NotAfter))
 	}
@@ -216,14 +216,14 @@ func authoritiesOf(bundle []byte, now time.Time) (all []*x509.Certificate, err e
 			break
 		}
 		if block.Type != "CERTIFICATE" {
-			return nil, fmt.Errorf("it has a %s: it may have certificates of authorities only", strings.ToLower(block.Type))
+			return nil, fmt.Errorf("file contains a %s, but must contain only CA certificates", strings.ToLower(block.Type))
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
 			return nil, err
 		}
 		if !c.IsCA {
-			return nil, fmt.Errorf("the certificate of %q is not an authority's", c.Subject)
+			return nil, fmt.Errorf("the certificate of %q is not a CA certificate", c.Subject)
 		}
 		if err := timely(c, now); err != nil {
 			late = append(late, err)
@@ -232,7 +232,7 @@ func authoritiesOf(bundle []byte, now time.Time) (all []*x509.Certificate, err e
 	}
 	switch {
 	case len(all) == 0:
-		return nil, errors.New("it has no certificate in PEM")
+		return nil, errors.New("file contains no PEM certificate")
 	case len(late) == len(all):
 		return nil, errors.Join(late...)
 	}

@@ -64,7 +64,7 @@ func (s scene) serve(t *testing.T) string {
 	if s.denied {
 		mux = http.NewServeMux()
 		mux.Handle("/", page.Handler())
-		mux.Handle("/v1/", answer(401, refusal("UNAUTHENTICATED", "the call has no token")))
+		mux.Handle("/v1/", answer(401, refusal("UNAUTHENTICATED", "the request has no access token")))
 	}
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.CloseClientConnections)
@@ -119,7 +119,7 @@ func TestScreens(t *testing.T) {
 		"long": {status: object{"nodes": []object{node("n1", "leader", 182734)}}, ended: []object{{"name": long, "owner": long, "holderToken": "1", "forced": true, "at": ago(0)}},
 			semaphores: []object{hold(long, long, time.Minute, time.Minute, long), hold("<b>bold</b>", "\u202eevil<img src=x onerror=alert(1)>", time.Minute, time.Minute), hold("short", "", 0, 0)},
 			click:      `document.querySelectorAll('.toggle')[0].click()`},
-		"no-leader": {status: object{"nodes": []object{node("n1", "follower", 182734), node("n2", "candidate", 170000), gone}, "warnings": []string{"n1 and n2 have different access files: give them all the same"}}, semaphores: busy},
+		"no-leader": {status: object{"nodes": []object{node("n1", "follower", 182734), node("n2", "candidate", 170000), gone}, "warnings": []string{"n1 and n2 have different access files: use the same file on every node"}}, semaphores: busy},
 		"denied":    {denied: true},
 		"ask":       {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => document.querySelector('.details .danger').click(), 300)`},
 		"refused":   {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => { document.querySelector('.details .danger').click(); document.getElementById('release-confirm').click() }, 300)`},

@@ -43,10 +43,10 @@ const (
 )
 
 var (
-	errStalled     = errors.New("a message that it has begun does not go on")
-	errUnfinished  = errors.New("it has begun too many messages that it does not end")
-	errCertificate = errors.New("the certificate that it has shown is not valid any more: connect again with a new one")
-	errAnonymous   = errors.New("it has too many calls open for somebody whom nobody knows, while others have many, too")
+	errStalled     = errors.New("client stalled in the middle of a message")
+	errUnfinished  = errors.New("client has too many incomplete messages")
+	errCertificate = errors.New("client certificate is no longer valid: reconnect with a new one")
+	errAnonymous   = errors.New("too many open calls from unauthenticated clients")
 )
 
 // Conn is the connection of a client, above TLS. A client that costs too much is slowed down by not
@@ -224,7 +224,7 @@ func (c *Conn) hangUp(why error) {
 }
 
 func (c *Conn) logHangup(why error) {
-	c.port.log.Warn("hung up on a client", "from", c.RemoteAddr(), "reason", why)
+	c.port.log.Warn("closed client connection", "from", c.RemoteAddr(), "reason", why)
 }
 
 // expireWith hangs up when the client's certificate, if it has shown one, is not valid any more.

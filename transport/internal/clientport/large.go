@@ -68,7 +68,7 @@ func LimitLargeAnswers(stopping context.Context) grpc.UnaryServerInterceptor {
 		case <-ctx.Done():
 			return nil, status.FromContextError(ctx.Err()).Err()
 		case <-stopping.Done():
-			return nil, status.Error(codes.Unavailable, "the node stops")
+			return nil, status.Error(codes.Unavailable, "the node is shutting down")
 		}
 		resp, err := handle(ctx, m)
 		return counted(ctx, resp, err, func() { <-conn.largeAnswers })

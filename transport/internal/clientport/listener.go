@@ -64,7 +64,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		}
 		if evicted != nil {
 			_ = evicted.Close() // whoever serves it sees it end
-			l.port.log.Warn("turned away a client, because too many others have not introduced themselves yet", "from", evicted.RemoteAddr())
+			l.port.log.Warn("dropped client connection: too many unauthenticated connections", "from", evicted.RemoteAddr())
 		}
 		return conn, nil
 	}
@@ -84,8 +84,8 @@ func (l *listener) add(conn *listenedConn) (evicted net.Conn, ok bool) {
 // refuse closes a connection because there are too many identified ones.
 func (l *listener) refuse(conn net.Conn) {
 	_ = conn.Close() // whoever serves it sees it end
-	l.port.log.Warn("turned away a client, because there are too many connections, and most from where it is",
-		"from", conn.RemoteAddr(), "limit", fmt.Sprintf("%d connections; see who opens them, or spread them over the nodes", l.port.maxConns))
+	l.port.log.Warn("dropped client connection: connection limit reached, and this address has the most",
+		"from", conn.RemoteAddr(), "limit", fmt.Sprintf("%d connections; find out what opens them, or spread clients across the nodes", l.port.maxConns))
 }
 
 // listenedConn is a connection below TLS.

@@ -33,7 +33,7 @@ func (c tlsCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 		return conn, info, nil
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) { // neither a probe, nor closed by the listener
-		c.log.Warn("turned away a client", "from", raw.RemoteAddr(), "reason", clientFault(err))
+		c.log.Warn("rejected client connection", "from", raw.RemoteAddr(), "reason", clientFault(err))
 		if c.http && isPlainHTTP(err) {
 			_ = raw.SetWriteDeadline(time.Now().Add(hangupTime)) // it takes the answer, or goes without
 			_, _ = io.WriteString(raw, httpsAnswer)
@@ -84,7 +84,7 @@ func awaitHangup(raw net.Conn, refusal error) {
 
 // httpsAnswer is for clients that speak HTTP without TLS.
 var httpsAnswer = func() string {
-	const why = `{"error":{"code":"INVALID","message":"this port speaks TLS: use https"}}` + "\n"
+	const why = `{"error":{"code":"INVALID","message":"this port requires TLS: use https"}}`
 	return fmt.Sprintf("HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(why), why)
 }()
 
@@ -104,10 +104,10 @@ func isPlainHTTP(err error) bool {
 func clientFault(err error) error {
 	var plain tls.RecordHeaderError
 	if isPlainHTTP(err) {
-		return errors.New("it speaks HTTP without TLS: use https")
+		return errors.New("client sent HTTP without TLS: use https")
 	}
 	if errors.As(err, &plain) {
-		return errors.New("it does not speak TLS: clients need --tls-ca")
+		return errors.New("client did not use TLS: set --tls-ca on the client")
 	}
 	return fmt.Errorf("TLS handshake: %w", err)
 }

@@ -25,12 +25,12 @@ func (p *Port) LimitWatches(srv any, stream grpc.ServerStream, info *grpc.Stream
 	}
 	if conn := connOf(stream.Context()); conn != nil {
 		if !conn.watches.add(MaxConnWatches) {
-			return status.Errorf(codes.ResourceExhausted, "this connection has %d health watches open, and may have no more", MaxConnWatches)
+			return status.Errorf(codes.ResourceExhausted, "this connection has reached its limit of %d health watches", MaxConnWatches)
 		}
 		defer conn.watches.done()
 	}
 	if !p.watches.add(MaxWatches) {
-		return status.Errorf(codes.ResourceExhausted, "%d health watches are open, and there may be no more: use Check", MaxWatches)
+		return status.Errorf(codes.ResourceExhausted, "the node has reached its limit of %d health watches: use Check instead", MaxWatches)
 	}
 	defer p.watches.done()
 	return handle(srv, watchStream{stream})

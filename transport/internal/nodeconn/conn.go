@@ -175,7 +175,7 @@ func (c *Conn) connect(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return status.FromContextError(ctx.Err()).Err()
 			}
-			return status.Error(codes.Unavailable, "no connection in time")
+			return status.Error(codes.Unavailable, "timed out waiting for a connection")
 		}
 	}
 }
