@@ -115,7 +115,7 @@ func (c *callFaults) delay(ctx context.Context) error {
 // answered or the stream was reset, so the three take turns.
 func (c *callFaults) answerLost() error {
 	said := []codes.Code{codes.Unavailable, codes.PermissionDenied, codes.ResourceExhausted}
-	return status.Error(said[int(c.lost.Add(1))%len(said)], "the connection was cut before the answer")
+	return status.Error(said[int(c.lost.Add(1))%len(said)], "the connection was cut before the response arrived")
 }
 
 // unary is a [grpc.UnaryClientInterceptor].

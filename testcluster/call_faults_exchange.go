@@ -35,7 +35,7 @@ func newFaultyExchange(inner grpc.ClientStream, c *callFaults, cc grpc.ClientCon
 func (e *faultyExchange) SendMsg(m any) error {
 	var all semav1.ExchangeRequest
 	if err := proto.Unmarshal(m.(transport.Encoded), &all); err != nil {
-		return fmt.Errorf("testcluster: what the client sends cannot be read: %w", err)
+		return fmt.Errorf("testcluster: cannot decode the client's request: %w", err)
 	}
 	var now []*semav1.Call
 	for _, call := range all.GetCalls() {
@@ -127,7 +127,7 @@ func (e *faultyExchange) RecvMsg(m any) error {
 	}
 	var all semav1.ExchangeResponse
 	if err := proto.Unmarshal(*m.(*transport.Undecoded), &all); err != nil {
-		return fmt.Errorf("testcluster: what the node sends cannot be read: %w", err)
+		return fmt.Errorf("testcluster: cannot decode the node's response: %w", err)
 	}
 	cut := false
 	for _, a := range all.GetAnswers() {

@@ -18,29 +18,30 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// ChaosOptions are options of [Chaos]. The zero value means ten minutes with all kinds of faults.
+// ChaosOptions configures [Chaos]. The zero value runs for ten minutes with all kinds of faults.
 type ChaosOptions struct {
 	Options
-	// Duration is how long faults are injected. 10 min if zero.
+	// Duration is how long faults are injected. The default is 10 min.
 	Duration time.Duration
-	// Gap is the average time between two faults. 15 s if zero.
+	// Gap is the average time between faults. The default is 15 s.
 	Gap time.Duration
-	// Faults are the faults to choose from. Faults() if nil.
+	// Faults lists the faults to choose from. If it is nil, Faults() is used.
 	Faults []Fault
 	// Schedule, if not nil, replaces the random schedule.
 	Schedule Schedule
 	Workload Workload
-	// Ballast is how many additional holds of some 700 bytes there are, so that sending a snapshot
-	// takes time.
+	// Ballast is the number of additional locks, of about 700 bytes each, that are created to make
+	// snapshot transfers slow.
 	Ballast int
-	// MinOps is how many calls must be answered for the run to count, since a cluster that serves
-	// nobody breaks no promise. One every five seconds if zero.
+	// MinOps is the number of calls that must succeed for the run to be conclusive, because a cluster
+	// that serves no requests trivially passes every safety check. The default is one per five seconds.
 	MinOps int
-	// NeedProof makes the run count only if each of Faults was injected and had a visible effect.
+	// NeedProof makes the run inconclusive unless every fault in Faults was injected and had an
+	// observable effect.
 	NeedProof bool
-	// Artifacts is a directory for files that explain a failure: the schedule, the history, the log
-	// and drawings. If it is empty, they are in a new temporary directory, which the failing test
-	// names.
+	// Artifacts is the directory for the files that explain a failure: the schedule, the history, the
+	// log and visualizations. If it is empty, a failing test creates a temporary directory and prints
+	// its path.
 	Artifacts string
 
 	arrange func(*Cluster) // causes failures on purpose, for the tests of this package
@@ -77,9 +78,9 @@ type ChaosReport struct {
 	Elapsed  time.Duration // in the cluster's time
 	Schedule Schedule
 	Faults   map[string]Tally // by name
-	// Report has the violations in what the clients saw, and in what was left after all faults were
-	// undone: replicas that differ, lines that do not empty, nodes that do not come back, and
-	// faults without any effect.
+	// Report lists the violations in the clients' history, and those found after all faults were
+	// undone: replicas that differ, queues that do not drain, nodes that do not recover, and faults
+	// that had no effect.
 	history.Report
 
 	// Longest is the longest time for which a majority was healthy and nothing was granted.
@@ -95,17 +96,17 @@ type ChaosReport struct {
 func (r ChaosReport) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d, %v: %s", r.Seed, r.Elapsed.Round(time.Second), r.Report)
-	fmt.Fprintf(&b, "a healthy majority granted nothing for %v at most\n", r.Longest.Round(time.Millisecond))
+	fmt.Fprintf(&b, "longest time without a grant while a majority was healthy: %v\n", r.Longest.Round(time.Millisecond))
 	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
 		t := r.Faults[name]
-		fmt.Fprintf(&b, "  %-20s struck %d times, with proof %d\n", name, t.Injected, t.Proven)
+		fmt.Fprintf(&b, "  %-20s injected %d times, %d with an effect\n", name, t.Injected, t.Proven)
 	}
 	return b.String()
 }
 
-// Chaos starts a cluster in virtual time, injects faults while clients work, undoes all of them,
-// and checks what the clients saw. It fails the test if a promise was broken, or if the run does
-// not count; the log then says how to repeat the same faults.
+// Chaos starts a cluster in virtual time, injects faults while clients run a workload, undoes all
+// faults, and checks the clients' history. It fails the test if a guarantee was violated or the run
+// was inconclusive. The test log then explains how to replay the same faults.
 func Chaos(t *testing.T, opts ChaosOptions) ChaosReport {
 	t.Helper()
 	report := chaos(t, opts)
@@ -124,7 +125,7 @@ func chaos(t *testing.T, opts ChaosOptions) (report ChaosReport) {
 	}
 	for _, step := range opts.Schedule {
 		if step.At > opts.Duration {
-			t.Fatalf("testcluster: the schedule has a step at %v, and Duration is %v: it would never be carried out", step.At, opts.Duration)
+			t.Fatalf("testcluster: the schedule has a step at %v, which would never run because Duration is %v", step.At, opts.Duration)
 		}
 	}
 	r := &chaosRun{opts: opts}
@@ -198,7 +199,7 @@ func (r *chaosRun) run(t *testing.T) ChaosReport {
 	for name, tally := range nemesis.tallies {
 		report.Faults[name] = *tally
 		if r.opts.NeedProof && tally.Proven == 0 {
-			report.violated("faults", fmt.Errorf("the run does not count: fault %s did nothing (struck %d times)", name, tally.Injected))
+			report.violated("faults", fmt.Errorf("inconclusive run: fault %s had no effect (injected %d times)", name, tally.Injected))
 		}
 	}
 	report.Elapsed = r.c.Elapsed()
@@ -319,7 +320,7 @@ func (r *chaosRun) saveArtifacts(t *testing.T, dir string, report ChaosReport) {
 		errs = append(errs, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	if err := errors.Join(errs...); err != nil {
-		t.Errorf("keeping what explains the failure: %v", err)
+		t.Errorf("saving failure artifacts: %v", err)
 	}
-	t.Logf("seed %d: what explains it is in %s", report.Seed, dir)
+	t.Logf("seed %d: failure artifacts are in %s", report.Seed, dir)
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/semanode/sema/fence"
 )
 
-// Mistake is something that a critical section must not do.
+// Mistake is a bug that [Exercise] found in a critical section.
 type Mistake struct {
 	Kind  string   // TwoAtOnce, TooManyAtOnce, WorkAfterCancel or OldToken
 	About string   // what happened, in one line
-	Story []string // the events before it, one per line
+	Story []string // the events that led to it, one per line
 }
 
 // The kinds of mistakes.
@@ -90,7 +90,7 @@ func (c *checker) begin(worker string, hold sema.Info, ctx context.Context) *sec
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := &sectionRun{worker: worker, token: hold.Token, fence: hold.Fence(), ctx: ctx}
-	s.began = c.addEvent(s, "begins its section with token %d", hold.Token)
+	s.began = c.addEvent(s, "enters its section with token %d", hold.Token)
 	s.stop = context.AfterFunc(ctx, func() { c.loses(s) })
 	c.running = append(c.running, s)
 	c.result.Sections++
@@ -110,7 +110,7 @@ func (c *checker) lose(s *sectionRun) {
 	if !s.lost {
 		s.lost, s.lostAt = true, c.elapsed()
 		c.result.Lost++
-		c.addEvent(s, "loses its context: %v", context.Cause(s.ctx))
+		c.addEvent(s, "has its context canceled: %v", context.Cause(s.ctx))
 	}
 }
 
@@ -171,7 +171,7 @@ func (c *checker) stalled(s *sectionRun, length time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.result.Stalls++
-	c.addEvent(s, "is stopped in the middle of its work, for %v", length.Round(time.Millisecond))
+	c.addEvent(s, "is paused in the middle of its work for %v", length.Round(time.Millisecond))
 }
 
 // effect records an effect, and checks whether it was a mistake.
@@ -180,7 +180,7 @@ func (c *checker) effect(s *sectionRun, what string, when conditions, err error)
 	defer c.mu.Unlock()
 	if err != nil {
 		c.result.Refused++
-		c.addEvent(s, "tries %q and is refused: %v", what, err)
+		c.addEvent(s, "attempts %q, which is rejected: %v", what, err)
 		return
 	}
 	c.result.Accepted++
@@ -188,15 +188,15 @@ func (c *checker) effect(s *sectionRun, what string, when conditions, err error)
 	if when.newer != nil {
 		kind, about := TwoAtOnce, fmt.Sprintf("%s did %q while %s was in its section", s.label(), what, when.newer.label())
 		if most := atOnce(c.terms); most > 1 {
-			kind, about = TooManyAtOnce, fmt.Sprintf("%s; so %d were, and %d may be at once", about, when.all, most)
+			kind, about = TooManyAtOnce, fmt.Sprintf("%s; %d sections were running, and the limit is %d", about, when.all, most)
 		}
 		if !when.cancelled {
-			about += "; its context was still good, so this is not the section's mistake but the cluster's"
+			about += "; its context was not canceled, so the bug is in the cluster, not in the section"
 		}
 		c.mistake(kind, about, s, when.newer)
 	}
 	if when.cancelled {
-		c.mistake(WorkAfterCancel, fmt.Sprintf("%s did %q %v after its context was cancelled",
+		c.mistake(WorkAfterCancel, fmt.Sprintf("%s did %q %v after its context was canceled",
 			s.label(), what, (c.elapsed()-s.lostAt).Round(time.Millisecond)), s, when.newer)
 	}
 	kept, refused := fence.Admit(c.kept, s.fence)
@@ -204,7 +204,7 @@ func (c *checker) effect(s *sectionRun, what string, when conditions, err error)
 	case refused == nil && (c.newest == nil || s.token >= c.newest.token):
 		c.newest, c.newestAt = s, now
 	case refused != nil:
-		c.mistake(OldToken, fmt.Sprintf("%s did %q, and it was accepted, although token %d had been at work %v before",
+		c.mistake(OldToken, fmt.Sprintf("%s did %q, which was accepted although token %d had been used %v earlier",
 			s.label(), what, c.newest.token, (c.elapsed()-c.events[c.newestAt].at).Round(time.Millisecond)), s, c.newest)
 	}
 }

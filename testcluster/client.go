@@ -12,10 +12,11 @@ import (
 	"github.com/semanode/sema/testcluster/internal/memnet"
 )
 
-// Client is a real client on a machine of its own, which can be cut off and paused as a node's can.
+// Client is a real client on its own simulated machine, which can be partitioned and paused like a
+// node's.
 type Client struct {
 	*client.Client
-	// Name is that of its machine, for Partition and the like: c1, c2 and so on.
+	// Name is the name of its machine (c1, c2 and so on), for use with methods such as Partition.
 	Name string
 
 	gate  gate.Gate
@@ -24,7 +25,7 @@ type Client struct {
 }
 
 // errNoNames is the result of every name lookup: here, names are addresses.
-var errNoNames = errors.New("testcluster: names are not looked up here")
+var errNoNames = errors.New("testcluster: DNS lookups are not supported")
 
 func (cl *Client) dialOptions() []grpc.DialOption {
 	return []grpc.DialOption{

@@ -23,8 +23,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Cluster is a cluster inside a test. If a method waits in vain, it fails the test and says what it
-// waited for. It is safe for use by many goroutines.
+// Cluster is a Sema cluster that runs inside a test. If a method times out, it fails the test with
+// a description of what it was waiting for. It is safe for concurrent use.
 type Cluster struct {
 	tb       testing.TB
 	opts     Options
@@ -53,15 +53,15 @@ const (
 	grpcPort = "7400"
 )
 
-// Run runs a test in virtual time: inside a bubble of [synctest], with a cluster that ends with the
-// test.
+// Run runs test in virtual time, inside a [synctest] bubble, with a cluster that is shut down when
+// the test ends.
 func Run(t *testing.T, opts Options, test func(t *testing.T, c *Cluster)) {
 	t.Helper()
 	bubble(t, func(t *testing.T) { test(t, New(t, opts)) })
 }
 
-// New starts a cluster, which ends with the test. It does not wait for a leader. In a bubble of
-// [synctest] its time is virtual, and outside it is real.
+// New starts a cluster that is shut down when the test ends. It does not wait for a leader. The
+// cluster uses virtual time inside a [synctest] bubble, and real time otherwise.
 func New(tb testing.TB, opts Options) *Cluster {
 	tb.Helper()
 	opts, err := opts.withDefaults()
@@ -162,7 +162,7 @@ func (c *Cluster) Seed() uint64 { return c.opts.Seed }
 // Elapsed returns how long the cluster has been running.
 func (c *Cluster) Elapsed() time.Duration { return time.Since(c.began) }
 
-// IDs returns the ids of all nodes, in order.
+// IDs returns the IDs of all nodes, in order.
 func (c *Cluster) IDs() []string {
 	ids := make([]string, len(c.machines))
 	for i, m := range c.machines {
@@ -185,7 +185,7 @@ func (c *Cluster) machine(id string) *machine {
 			return m
 		}
 	}
-	c.tb.Fatalf("there is no node %q; there are %v", id, c.IDs())
+	c.tb.Fatalf("unknown node %q; the nodes are %v", id, c.IDs())
 	return nil
 }
 
@@ -193,9 +193,9 @@ func (c *Cluster) machine(id string) *machine {
 func (c *Cluster) Leader() *cluster.Node {
 	c.tb.Helper()
 	var leader *cluster.Node
-	c.Eventually("a node leads", func() error {
+	c.Eventually("a leader is elected", func() error {
 		if leader = c.leading(); leader == nil {
-			return errors.New("none does")
+			return errors.New("no leader")
 		}
 		return nil
 	})
@@ -251,7 +251,7 @@ func (c *Cluster) Follower() *cluster.Node {
 				return nil
 			}
 		}
-		return errors.New("none does")
+		return errors.New("no follower has a leader")
 	})
 	return follower
 }
@@ -259,15 +259,15 @@ func (c *Cluster) Follower() *cluster.Node {
 // alive panics if the test is over: the cluster has ended then, and no test is left to fail.
 func (c *Cluster) alive() {
 	if c.closed.Load() {
-		panic("testcluster: the cluster has ended with its test")
+		panic("testcluster: cluster used after its test ended")
 	}
 }
 
 // patience is how long Eventually waits: far longer than anything takes here.
 const patience = 5 * time.Minute
 
-// Eventually waits until a condition holds, for up to five minutes of the test's time. If it does
-// not, the test fails with the condition's name and last error.
+// Eventually waits until holds returns nil, for up to five minutes of the test's time. On timeout,
+// it fails the test with the condition's name and last error.
 func (c *Cluster) Eventually(name string, holds func() error) {
 	c.tb.Helper()
 	if err := c.await(name, holds); err != nil {
@@ -287,19 +287,19 @@ func (c *Cluster) await(name string, holds func() error) error {
 		select {
 		case <-time.After(pause):
 		case <-deadline.C:
-			return fmt.Errorf("waited %v for %q in vain: %w", patience, name, err)
+			return fmt.Errorf("timed out after %v waiting for %q: %w", patience, name, err)
 		}
 	}
 }
 
-// Client returns a new client of the whole cluster, on a machine of its own. It is closed with the
-// cluster.
+// Client returns a new client that runs on its own machine and has all nodes as endpoints. It is
+// closed with the cluster.
 func (c *Cluster) Client() *Client {
 	c.tb.Helper()
 	return c.ClientOf(c.IDs()...)
 }
 
-// ClientOf returns a new client that is configured with these nodes only. It may learn of others.
+// ClientOf returns a new client that has only the given nodes as endpoints. It may discover others.
 func (c *Cluster) ClientOf(ids ...string) *Client {
 	c.tb.Helper()
 	for _, id := range ids {

@@ -26,8 +26,8 @@ func checkClusterTime(log history.Journal, terms map[uint64]time.Duration) error
 		clock = max(clock, e.Batch.Clock)
 		led := e.At - terms[term]
 		if passed := time.Duration(clock - base); float64(passed) > float64(led)*maxClockRate+float64(time.Millisecond) {
-			return fmt.Errorf("entry %d says that %v of cluster time have passed in term %d, whose leader was elected %v before the entry was stored: "+
-				"time without a leader was taken from the holders", e.Index, passed, term, led)
+			return fmt.Errorf("entry %d records %v of cluster time in term %d, but that term's leader was elected only %v before the entry was stored: "+
+				"time without a leader was counted against TTLs", e.Index, passed, term, led)
 		}
 	}
 	return nil

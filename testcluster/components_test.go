@@ -114,8 +114,8 @@ func TestTheLogCaptureKeepsTheNewest(t *testing.T) {
 		{"nothing", 0, "", 0},
 		{"all of it", 3, "line 0 ", 3 << 10},
 		{"as much as there is room for", 1 << 10, "line 0 ", 1 << 20},
-		{"one more", 1<<10 + 1, "(1 lines before these were dropped)\nline 1 ", 1 << 20},
-		{"many more", 5000, "(3976 lines before these were dropped)\nline 3976 ", 1 << 20},
+		{"one more", 1<<10 + 1, "(1 earlier lines were dropped)\nline 1 ", 1 << 20},
+		{"many more", 5000, "(3976 earlier lines were dropped)\nline 3976 ", 1 << 20},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var b logCapture

@@ -7,14 +7,15 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Check tests one part of the contract. It calls open for each user that it needs. The values that
-// open returns remember their own holds, and all use the same semaphores. Check reports errors to
-// tb, also with FailNow. When it returns, its goroutines have ended and its holds are released.
+// Check runs one conformance check. It calls open once for each client that it needs. Each Service
+// that open returns must track its own locks, and all must share the same semaphores. Check reports
+// failures to tb and may call FailNow. When it returns, its goroutines have exited and its locks
+// are released.
 type Check func(tb testing.TB, open func() sema.Service)
 
-// TestService tests whether an implementation of [sema.Service] keeps the contract: your own one,
-// or the fake of your unit tests. Each check is a subtest. TestService calls setup for each, which
-// prepares the Service, calls check once, and cleans up:
+// TestService tests that an implementation of [sema.Service], such as your own fake, conforms to
+// the interface's contract. Each check is a subtest. For each one, TestService calls setup, which
+// must prepare the Service, call check once, and clean up:
 //
 //	func TestFake(t *testing.T) {
 //		testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
@@ -23,28 +24,27 @@ type Check func(tb testing.TB, open func() sema.Service)
 //		})
 //	}
 //
-// Checks and setups run in parallel. The names of the semaphores begin with "contract/" and are new
-// each time, except for one of a single byte. So the Service need not be new, and may be used by
-// others as well.
+// Checks and setups run in parallel. Semaphore names start with "contract/" and are unique to each
+// run, except for one single-byte name. The Service therefore does not have to be empty, and may
+// have other users.
 //
-// Checks wait for deadlines, for some seconds in all. If setup makes a bubble of [synctest], that
-// takes no time:
+// The checks wait for TTLs to pass, for a few seconds in total. To avoid that, run them in a
+// [synctest] bubble:
 //
 //	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
 //		synctest.Test(t, func(t *testing.T) { check(t, newFake().NewUser) })
 //	})
 //
-// If a Service can wait in line ([sema.Waiter]), be forked ([sema.Forker]) or let several hold at once
-// ([sema.Sharer]), that is tested, too.
-// TestService finds out by the type, so a wrapper that hides a method also hides it from the
-// checks.
+// If the Service implements [sema.Waiter], [sema.Forker] or [sema.Sharer], those interfaces are
+// tested too. TestService detects them with type assertions, so it skips any method that a wrapper
+// hides.
 //
-// To learn which rules a Service breaks without failing the test, call check with a testing.TB that
-// only records failures.
+// To find out which checks a Service fails without failing the test, call check with a testing.TB
+// that only records failures.
 //
-// Some parts of the contract cannot be tested from outside: lost answers, and changes of the
-// leader. The answer [sema.ReleasedInTheMeanTime] depends on a race. That is tried, and its result
-// is logged.
+// Lost responses and leader changes cannot be tested through the interface. The status
+// [sema.ReleasedInTheMeanTime] depends on a race, so TestService tries to provoke it and only logs
+// the result.
 func TestService(t *testing.T, setup func(t *testing.T, check Check)) {
 	t.Helper()
 	for _, ch := range sections {
@@ -58,7 +58,7 @@ func TestService(t *testing.T, setup func(t *testing.T, check Check)) {
 						runCheck(tb, open, c.run)
 					})
 					if !called.Load() && !t.Failed() && !t.Skipped() {
-						t.Error("setup returned and had not called check")
+						t.Error("setup returned without calling check")
 					}
 				})
 			}

@@ -14,7 +14,7 @@ var acquireChecks = []check{
 		h := s.alice.takes("a", long)
 		s.stands("a", h)
 	}},
-	{"a held one is refused, with who, since when and until when", func(s *scene) {
+	{"acquiring a held semaphore reports the holder and its times", func(s *scene) {
 		h := s.alice.takes("a", long)
 		s.pass(near + pause)
 		s.bob.isRefused("a", h)
@@ -22,7 +22,7 @@ var acquireChecks = []check{
 		s.stands("a", h)
 		s.alice.sees("a", sema.Acquired, h)
 	}},
-	{"the same owner is somebody else the second time", func(s *scene) {
+	{"locks are not reentrant", func(s *scene) {
 		h := s.alice.takes("a", long)
 		twin := s.user(s.alice.owner)
 		twin.isRefused("a", h)
@@ -32,14 +32,14 @@ var acquireChecks = []check{
 		h = s.alice.touches("a", h)
 		s.stands("a", h)
 	}},
-	{"one semaphore is not another", func(s *scene) {
+	{"semaphores are independent", func(s *scene) {
 		s.alice.takes("a", long)
 		b := s.bob.takes("b", long)
 		s.bob.takes("A", long)
 		s.alice.releases("a")
 		s.stands("b", b)
 	}},
-	{"one user holds many", func(s *scene) {
+	{"one client can hold many locks", func(s *scene) {
 		var holds []hold
 		for i := range 5 {
 			holds = append(holds, s.alice.takes(fmt.Sprint(i), long))
@@ -49,7 +49,7 @@ var acquireChecks = []check{
 			s.alice.touches(fmt.Sprint(i+1), h)
 		}
 	}},
-	{"tokens rise over names and holds", func(s *scene) {
+	{"tokens increase across names and grants", func(s *scene) {
 		last := uint64(0)
 		for i := range 4 {
 			for j, u := range []*user{s.alice, s.bob} {
@@ -57,7 +57,7 @@ var acquireChecks = []check{
 				for _, name := range []string{own, "shared", fmt.Sprint("a", 3-i, j)} {
 					h := u.takes(name, long)
 					if h.Token <= last {
-						s.Errorf("%s acquires %q with token %d after somebody had %d", u.owner, name, h.Token, last)
+						s.Errorf("%s acquired %q with token %d, which is not higher than the previous token %d", u.owner, name, h.Token, last)
 					}
 					last = h.Token
 				}
@@ -66,7 +66,7 @@ var acquireChecks = []check{
 			}
 		}
 	}},
-	{"of many at once one wins, and all others are told who", manyAtOnce},
+	{"exactly one concurrent acquire wins, and the others see the winner", manyAtOnce},
 }
 
 func manyAtOnce(s *scene) {
@@ -83,7 +83,7 @@ func manyAtOnce(s *scene) {
 			}
 		}
 		if won < 0 {
-			s.Fatalf("round %d: nobody acquired it: %v", round, show(answers[0].Info))
+			s.Fatalf("round %d: no client acquired it: %v", round, show(answers[0].Info))
 		}
 		winner := answers[won]
 		for i, h := range answers {
@@ -91,12 +91,12 @@ func manyAtOnce(s *scene) {
 				continue
 			}
 			if h.Status != sema.OwnedBySomeoneElse {
-				s.Errorf("%s, who lost, is told %v", all[i].owner, show(h.Info))
+				s.Errorf("%s lost the race, but its acquire returned %v", all[i].owner, show(h.Info))
 			}
 			s.same("the refusal", h.Info, winner)
 		}
 		if winner.Token <= last {
-			s.Errorf("round %d: token %d after %d", round, winner.Token, last)
+			s.Errorf("round %d: token %d is not higher than the previous token %d", round, winner.Token, last)
 		}
 		last = winner.Token
 		all[won].releases("a")
@@ -119,7 +119,7 @@ func everyone(s *scene, all []*user, name string) []hold {
 	asking.Wait()
 	for i, err := range errs {
 		if err != nil {
-			s.Fatalf("%s acquires %q beside others: %v", all[i].owner, name, err)
+			s.Fatalf("%s: concurrent Acquire(%q): %v", all[i].owner, name, err)
 		}
 	}
 	return answers

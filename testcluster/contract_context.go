@@ -13,7 +13,7 @@ import (
 // The rules for calls whose context ends.
 
 var contextChecks = []check{
-	{"ended before, an acquire acquires nothing", func(s *scene) {
+	{"an acquire with a done context acquires nothing", func(s *scene) {
 		for name, ctx := range s.ended() {
 			info, err := s.alice.Acquire(ctx, s.full(name), s.alice.owner, long)
 			s.alice.noteTaken(info)
@@ -23,7 +23,7 @@ var contextChecks = []check{
 			s.bob.takes(name, long)
 		}
 	}},
-	{"ended before, a touch moves nothing", func(s *scene) {
+	{"a touch with a done context renews nothing", func(s *scene) {
 		h := s.alice.takes("a", long)
 		s.pass(near + pause)
 		for _, ctx := range s.ended() {
@@ -34,7 +34,7 @@ var contextChecks = []check{
 		s.stands("a", h)
 		s.alice.touches("a", h)
 	}},
-	{"ended before, a release releases nothing", func(s *scene) {
+	{"a release with a done context releases nothing", func(s *scene) {
 		h := s.alice.takes("a", long)
 		for _, ctx := range s.ended() {
 			s.wasEnded("release", ctx, s.alice.Release(ctx, s.full("a")))
@@ -45,18 +45,18 @@ var contextChecks = []check{
 		s.alice.releases("a")
 		s.free("a")
 	}},
-	{"ended before, a get gets nothing", func(s *scene) {
+	{"a get with a done context fails", func(s *scene) {
 		s.alice.takes("a", long)
 		for _, ctx := range s.ended() {
 			_, err := s.bob.Get(ctx, s.full("a"))
 			s.wasEnded("get", ctx, err)
 		}
 	}},
-	{"ended before, a wait leaves no place in line", func(s *scene) {
+	{"a wait with a done context leaves no waiter", func(s *scene) {
 		h := s.alice.takes("a", long)
 		for _, ctx := range s.ended() {
 			w := s.bob.waitsWith(ctx, "a", long, nil)
-			await(s, "bob's wait ends with its context", w.done)
+			await(s, "bob's wait to return", w.done)
 			s.wasEnded("wait", ctx, w.err)
 		}
 		s.pass(near)
@@ -65,8 +65,8 @@ var contextChecks = []check{
 		s.alice.releases("a")
 		s.free("a")
 	}},
-	{"ended during an acquire, a release ends what may be left", func(s *scene) { endedDuring(s, false) }},
-	{"ended during an acquire, the same acquire goes on with it", func(s *scene) { endedDuring(s, true) }},
+	{"a release cleans up after a canceled acquire", func(s *scene) { endedDuring(s, false) }},
+	{"a repeated acquire resumes a canceled one", func(s *scene) { endedDuring(s, true) }},
 }
 
 // ended returns two contexts that have ended: one was cancelled, the other's deadline has passed.
@@ -83,9 +83,9 @@ func (s *scene) wasEnded(verb string, ctx context.Context, err error) {
 	s.Helper()
 	switch {
 	case !errors.Is(err, ctx.Err()):
-		s.Errorf("%s with a context that had ended before: error %v; want %v", verb, err, ctx.Err())
+		s.Errorf("%s with a done context: error %v; want %v", verb, err, ctx.Err())
 	case errors.Is(err, sema.ErrOutcomeUnknown):
-		s.Errorf("%s with a context that had ended before: error %v; but it is known that nothing was done", verb, err)
+		s.Errorf("%s with a done context: error %v; want a known outcome, since nothing was sent", verb, err)
 	}
 }
 
@@ -107,7 +107,7 @@ func endedDuring(s *scene, again bool) {
 		switch {
 		case err == nil && info.Status == sema.Acquired:
 		case err == nil || ctx.Err() == nil || !errors.Is(err, ctx.Err()):
-			s.Errorf("acquire whose context ends meanwhile: %v, error %v; want it acquired, or an error that matches %v", show(info), err, ctx.Err())
+			s.Errorf("acquire canceled in flight = %v, error %v; want ACQUIRED or an error that matches %v", show(info), err, ctx.Err())
 		case errors.Is(err, sema.ErrOutcomeUnknown):
 			unknown++
 		default:
@@ -129,6 +129,6 @@ func endedDuring(s *scene, again bool) {
 	for _, name := range known {
 		s.bob.takes(name, long)
 	}
-	s.Logf("of %d acquires whose context ended up to %v after their start, %d failed and %d had an unknown outcome",
+	s.Logf("of %d acquires canceled up to %v after they began, %d failed and %d had an unknown outcome",
 		len(names), 2*once, len(known), unknown)
 }

@@ -12,7 +12,7 @@ import (
 // The rules for [sema.Isolate] with this Service.
 
 var isolateChecks = []check{
-	{"it acquires, works and releases", func(s *scene) {
+	{"it acquires, runs the work and releases", func(s *scene) {
 		failed := errors.New("work failed")
 		for _, want := range []error{nil, failed} {
 			got, err := sema.Isolate(s.ctx, s.alice.Service, s.full("a"), "alice", func(_ context.Context, h sema.Info) (string, error) {
@@ -21,7 +21,7 @@ var isolateChecks = []check{
 				return "result", want
 			}, sema.IsolateOptions{Timeout: long})
 			if got != "result" || !errors.Is(err, want) || errors.Is(err, sema.ErrLost) {
-				s.Errorf("work returned %q, %v, and Isolate %q, %v", "result", want, got, err)
+				s.Errorf("work returned %q, %v, but Isolate returned %q, %v", "result", want, got, err)
 			}
 			s.free("a")
 		}
@@ -34,16 +34,16 @@ var isolateChecks = []check{
 			return nil
 		}()
 		if panicked != "of work" {
-			s.Errorf("work panicked, and Isolate with %v", panicked)
+			s.Errorf("work panicked, but the value recovered from Isolate is %v", panicked)
 		}
 		s.free("a")
 	}},
-	{"it waits while somebody else holds, and says so", isolateWaits},
-	{"it keeps the hold while work lasts", func(s *scene) {
+	{"it waits for another holder and calls Notify", isolateWaits},
+	{"it renews the lock while work runs", func(s *scene) {
 		_, err := sema.Isolate(s.ctx, s.alice.Service, s.full("a"), "alice", func(ctx context.Context, h sema.Info) (int, error) {
 			for began := time.Now(); time.Since(began) < 2*h.Timeout && ctx.Err() == nil; s.pass(pause) {
 				if b := s.bob.asks("a", long); b.Status != sema.OwnedBySomeoneElse || b.Token != h.Token {
-					s.Errorf("%v after alice began to work, bob asks and is told %v", time.Since(began), show(b.Info))
+					s.Errorf("%v after alice began to work, bob's acquire returned %v", time.Since(began), show(b.Info))
 					break
 				}
 			}
@@ -54,18 +54,18 @@ var isolateChecks = []check{
 		}
 		s.free("a")
 	}},
-	{"work is told of a lost hold before anybody else can have it", isolateLost},
-	{"work is told that its hold was released", isolateReleased},
-	{"what cannot be acquired is not worked on", func(s *scene) {
+	{"work is canceled before another client can acquire a lost lock", isolateLost},
+	{"work is canceled when its lock is released", isolateReleased},
+	{"work does not run without the lock", func(s *scene) {
 		h := s.alice.takes("a", long)
 		ctx, cancel := context.WithTimeout(s.ctx, short)
 		defer cancel()
 		_, err := sema.Isolate(ctx, s.bob.Service, s.full("a"), "bob", func(context.Context, sema.Info) (int, error) {
-			s.Error("bob worked on what alice holds")
+			s.Error("bob's work ran while alice held the lock")
 			return 0, nil
 		}, sema.IsolateOptions{SleepBetweenAttempts: pause})
 		if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, sema.ErrOutcomeUnknown) {
-			s.Errorf("bob's time is up: error %v; want context.DeadlineExceeded", err)
+			s.Errorf("Isolate after bob's deadline: error %v; want context.DeadlineExceeded", err)
 		}
 		s.stands("a", h)
 		s.alice.releases("a")
@@ -78,7 +78,7 @@ func isolateWaits(s *scene) {
 	released := false
 	_, err := sema.Isolate(s.ctx, s.bob.Service, h.Name, "bob", func(_ context.Context, b sema.Info) (int, error) {
 		if !released || b.Token <= h.Token {
-			s.Errorf("bob works with token %d, and alice released hers, %d: %v", b.Token, h.Token, released)
+			s.Errorf("bob's work ran with token %d; alice's token is %d, released: %v", b.Token, h.Token, released)
 		}
 		return 0, nil
 	}, sema.IsolateOptions{SleepBetweenAttempts: pause, Notify: func(line string) {
@@ -110,15 +110,15 @@ func isolateLost(s *scene) {
 		isTold(s, ctx)
 		select {
 		case b := <-taken:
-			s.Errorf("bob acquired before alice was told that her hold is lost: %v", show(b.Info))
+			s.Errorf("bob acquired the lock before alice's work was canceled: %v", show(b.Info))
 			next = b
 		default:
-			next = await(s, "bob acquires what alice has lost", taken)
+			next = await(s, "bob to acquire the lock that alice lost", taken)
 		}
 		return 0, nil
 	}, sema.IsolateOptions{Timeout: short})
 	if !errors.Is(err, sema.ErrLost) {
-		s.Errorf("Isolate of work whose hold was lost: error %v; want sema.ErrLost", err)
+		s.Errorf("Isolate after the lock was lost: error %v; want sema.ErrLost", err)
 	}
 	s.stands("a", next)
 }
@@ -132,7 +132,7 @@ func isolateReleased(s *scene) {
 		return 0, nil
 	}, sema.IsolateOptions{Timeout: short})
 	if !errors.Is(err, sema.ErrLost) {
-		s.Errorf("Isolate of work whose hold was released: error %v; want sema.ErrLost", err)
+		s.Errorf("Isolate after the lock was released: error %v; want sema.ErrLost", err)
 	}
 	s.stands("a", next)
 }
@@ -140,9 +140,9 @@ func isolateReleased(s *scene) {
 // isTold waits until the context of work ends because its hold is lost.
 func isTold(s *scene, ctx context.Context) {
 	s.Helper()
-	await(s, "work's context ends", ctx.Done())
+	await(s, "the work's context to be canceled", ctx.Done())
 	if cause := context.Cause(ctx); !errors.Is(cause, sema.ErrLost) {
-		s.Errorf("work's context ended because of %v; want sema.ErrLost", cause)
+		s.Errorf("the work's context has cause %v; want sema.ErrLost", cause)
 	}
 }
 
@@ -153,7 +153,7 @@ func (u *user) takesOver(name string) hold {
 		sent := time.Now()
 		info, err := u.Acquire(u.s.ctx, u.s.full(name), u.owner, long)
 		if err != nil {
-			u.s.Errorf("%s acquires %q: %v", u.owner, name, err)
+			u.s.Errorf("%s: Acquire(%q): %v", u.owner, name, err)
 			return hold{}
 		}
 		if u.noteTaken(info); info.Status == sema.Acquired {

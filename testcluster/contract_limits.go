@@ -12,45 +12,45 @@ import (
 // The limits of names, owners and timeouts, tested on both sides.
 
 var limitChecks = []check{
-	{"names up to the edges", func(s *scene) {
+	{"names within the limits are accepted", func(s *scene) {
 		s.accepts("a", "alice", long) // somebody else may hold this one
 		s.holds(s.padded("x", sema.MaxNameBytes), "alice", long)
 		s.holds(s.padded("é", sema.MaxNameBytes), "alice", long)
 		s.holds(s.full(" / \\ \" ' % ? # \u00a0 \u200b \U0001f512 "), "alice", long)
 	}},
-	{"names beyond the edges", func(s *scene) {
+	{"names outside the limits are rejected", func(s *scene) {
 		for what, name := range s.badTexts(sema.MaxNameBytes) {
 			s.refuses("name", what, name, "alice", long)
 			s.refusesName(what, name)
 		}
 	}},
-	{"owners up to the edges", func(s *scene) {
+	{"owners within the limits are accepted", func(s *scene) {
 		s.holds(s.full("short"), "a", long)
 		s.holds(s.full("long"), strings.Repeat("x", sema.MaxOwnerBytes), long)
 		s.holds(s.full("wide"), strings.Repeat("é", sema.MaxOwnerBytes/2), long)
 		s.holds(s.full("odd"), " \\ \" ' % \u200b \U0001f512 ", long)
 	}},
-	{"owners beyond the edges", func(s *scene) {
+	{"owners outside the limits are rejected", func(s *scene) {
 		for what, owner := range s.badTexts(sema.MaxOwnerBytes) {
 			s.refuses("owner", what, s.full("a"), owner, long)
 		}
 		s.free("a")
 	}},
-	{"timeouts up to the edges", func(s *scene) {
+	{"timeouts within the limits are accepted", func(s *scene) {
 		s.holds(s.full("short"), "alice", sema.MinTimeout)
 		s.holds(s.full("long"), "alice", sema.MaxTimeout)
 		s.holds(s.full("odd"), "alice", sema.MinTimeout+time.Nanosecond)
 	}},
-	{"timeouts beyond the edges", func(s *scene) {
+	{"timeouts outside the limits are rejected", func(s *scene) {
 		for what, timeout := range map[string]time.Duration{
-			"none": 0, "a negative one": -time.Second, "a bit too short": sema.MinTimeout - time.Nanosecond,
-			"a bit too long": sema.MaxTimeout + time.Nanosecond, "far too long": 1<<63 - 1, "far too negative": -1 << 63,
+			"none": 0, "a negative value": -time.Second, "a value just below the minimum": sema.MinTimeout - time.Nanosecond,
+			"a value just above the maximum": sema.MaxTimeout + time.Nanosecond, "the largest duration": 1<<63 - 1, "the smallest duration": -1 << 63,
 		} {
 			s.refuses("timeout", what, s.full("a"), "alice", timeout)
 		}
 		s.free("a")
 	}},
-	{"what is refused changes nothing of a hold", func(s *scene) {
+	{"a rejected request leaves the lock unchanged", func(s *scene) {
 		h := s.alice.takes("a", long)
 		s.refuses("owner", "none", s.full("a"), "", long)
 		s.refuses("timeout", "none", s.full("a"), "bob", 0)
@@ -71,19 +71,19 @@ func (s *scene) padded(with string, bytes int) string {
 // badTexts returns texts that are only just invalid as names or owners.
 func (s *scene) badTexts(most int) map[string]string {
 	return map[string]string{
-		"an empty one":                     "",
-		"one that is a byte too long":      s.padded("x", most+1),
-		"one that is a letter too long":    s.padded("é", most+2),
-		"one of a megabyte":                s.padded("x", 1<<20),
-		"one with a line feed":             s.prefix + "a\nb",
-		"one with a zero byte":             s.prefix + "a\x00b",
-		"one with a delete":                s.prefix + "a\x7fb",
-		"one with a C1 control":            s.prefix + "a\u0085b",
-		"one that is not UTF-8":            s.prefix + "a\xff",
-		"one that ends within a letter":    s.prefix + "a\xc3",
-		"one with a surrogate in UTF-8":    s.prefix + "a\xed\xa0\x80",
-		"one with an overlong encoding":    s.prefix + "a\xc0\xaf",
-		"one that starts with a tabulator": "\t" + s.prefix,
+		"an empty string":                      "",
+		"a string one byte too long":           s.padded("x", most+1),
+		"a string one character too long":      s.padded("é", most+2),
+		"a string of one megabyte":             s.padded("x", 1<<20),
+		"a string with a line feed":            s.prefix + "a\nb",
+		"a string with a NUL byte":             s.prefix + "a\x00b",
+		"a string with a DEL character":        s.prefix + "a\x7fb",
+		"a string with a C1 control character": s.prefix + "a\u0085b",
+		"invalid UTF-8":                        s.prefix + "a\xff",
+		"a truncated UTF-8 sequence":           s.prefix + "a\xc3",
+		"a surrogate encoded in UTF-8":         s.prefix + "a\xed\xa0\x80",
+		"an overlong UTF-8 encoding":           s.prefix + "a\xc0\xaf",
+		"a string that starts with a tab":      "\t" + s.prefix,
 	}
 }
 
@@ -93,7 +93,7 @@ func (s *scene) accepts(name, owner string, timeout time.Duration) {
 	info, err := s.alice.Acquire(s.ctx, name, owner, timeout)
 	s.alice.noteTaken(info)
 	if err != nil || !info.Status.Valid() {
-		s.Errorf("acquire of a name of %d bytes for an owner of %d bytes and %v: %v, error %v; want it accepted",
+		s.Errorf("acquire with a %d-byte name, a %d-byte owner and TTL %v = %v, error %v; want it accepted",
 			len(name), len(owner), timeout, show(info), err)
 	}
 }
@@ -144,6 +144,6 @@ func (s *scene) isInvalid(verb, field, what string, err error) {
 	case !errors.Is(err, sema.ErrInvalid):
 		s.Errorf("%s with %s as the %s: error %v; want sema.ErrInvalid", verb, what, field, err)
 	case !ok || invalid.Field != field:
-		s.Errorf("%s with %s as the %s: error %v; want a sema.InvalidError of the field %q", verb, what, field, err, field)
+		s.Errorf("%s with %s as the %s: error %v; want a sema.InvalidError for the field %q", verb, what, field, err, field)
 	}
 }

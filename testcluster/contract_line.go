@@ -26,10 +26,10 @@ func (u *user) waits(name string, timeout time.Duration, nth int, told func(sema
 	ctx, cancel := context.WithCancel(u.s.ctx)
 	w := u.waitsWith(ctx, name, timeout, told)
 	w.leave = cancel
-	u.s.eventually(fmt.Sprintf("%s is number %d in line", u.owner, nth), func() error {
+	u.s.eventually(fmt.Sprintf("%s to reach queue position %d", u.owner, nth), func() error {
 		select {
 		case <-w.done:
-			u.s.Fatalf("%s waits for %.40q, which is held, and is told %v, error %v", u.owner, name, show(w.h.Info), w.err)
+			u.s.Fatalf("%s: AcquireWait(%.40q) on a held lock returned %v, error %v; want it to wait", u.owner, name, show(w.h.Info), w.err)
 		default:
 		}
 		return u.s.countLine(name, nth)
@@ -41,7 +41,7 @@ func (u *user) waitsWith(ctx context.Context, name string, timeout time.Duration
 	u.s.Helper()
 	svc, ok := u.Service.(sema.Waiter)
 	if !ok {
-		u.s.Skip("it cannot wait in line")
+		u.s.Skip("the Service does not implement sema.Waiter")
 	}
 	w := &waiting{user: u, done: make(chan struct{})}
 	u.s.start(func() {
@@ -59,9 +59,9 @@ func (u *user) waitsWith(ctx context.Context, name string, timeout time.Duration
 // getsIt waits for the grant, and checks it.
 func (w *waiting) getsIt(name string, timeout time.Duration) hold {
 	w.s.Helper()
-	await(w.s, w.owner+" is granted "+name, w.done)
+	await(w.s, w.owner+" to acquire "+name, w.done)
 	if w.err != nil || w.h.Status != sema.Acquired {
-		w.s.Fatalf("%s waits in line for %.40q: %v, error %v; want ACQUIRED", w.owner, name, show(w.h.Info), w.err)
+		w.s.Fatalf("%s: AcquireWait(%.40q) = %v, error %v; want ACQUIRED", w.owner, name, show(w.h.Info), w.err)
 	}
 	w.s.isGrant(w.user, name, timeout, w.h.Info)
 	return w.h
@@ -70,22 +70,22 @@ func (w *waiting) getsIt(name string, timeout time.Duration) hold {
 // hasLeft waits until the wait has failed with this error.
 func (w *waiting) hasLeft(name string, want error) {
 	w.s.Helper()
-	await(w.s, w.owner+" leaves the line of "+name, w.done)
+	await(w.s, w.owner+" to leave the queue of "+name, w.done)
 	if !errors.Is(w.err, want) || errors.Is(w.err, sema.ErrOutcomeUnknown) {
-		w.s.Errorf("%s leaves the line of %.40q: %v, error %v; want %v and nothing unknown", w.owner, name, show(w.h.Info), w.err, want)
+		w.s.Errorf("%s: abandoned AcquireWait(%.40q) = %v, error %v; want %v with a known outcome", w.owner, name, show(w.h.Info), w.err, want)
 	}
 }
 
 // inLine waits until the line has this length.
 func (s *scene) inLine(name string, want int) {
 	s.Helper()
-	s.eventually(fmt.Sprintf("%d wait in line", want), func() error { return s.countLine(name, want) })
+	s.eventually(fmt.Sprintf("%d waiters in the queue", want), func() error { return s.countLine(name, want) })
 }
 
 func (s *scene) countLine(name string, want int) error {
 	info, err := s.alice.Get(s.ctx, s.full(name))
 	if err == nil && info.Waiting != want {
-		err = fmt.Errorf("get says that %d wait", info.Waiting)
+		err = fmt.Errorf("Get reports %d waiters", info.Waiting)
 	}
 	return err
 }

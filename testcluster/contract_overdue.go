@@ -10,30 +10,30 @@ import (
 // The rules for overdue holds.
 
 var overdueChecks = []check{
-	{"whoever asks for it ends it, and has to ask again", func(s *scene) {
+	{"an acquire reclaims it and must retry", func(s *scene) {
 		h := s.alice.takes("a", sema.MinTimeout)
 		s.bob.forces("a", h)
 		s.free("a")
 		s.bob.cannotTouch("a")
 		b := s.bob.takes("a", long)
 		if b.Token <= h.Token {
-			s.Errorf("token %d after %d", b.Token, h.Token)
+			s.Errorf("token %d is not higher than the previous token %d", b.Token, h.Token)
 		}
 		s.alice.isRefused("a", b)
 	}},
-	{"once ended, anybody may have it", func(s *scene) {
+	{"any client can acquire it after it is reclaimed", func(s *scene) {
 		h := s.alice.takes("a", sema.MinTimeout)
 		s.bob.forces("a", h)
 		s.user("carol").takes("a", long)
 	}},
-	{"its holder asks for it too", func(s *scene) {
+	{"its own holder can reclaim it", func(s *scene) {
 		h := s.alice.takes("a", sema.MinTimeout)
 		s.alice.forces("a", h)
 		s.alice.cannotTouch("a")
 		s.free("a")
 		s.alice.takes("a", long)
 	}},
-	{"its holder has lost it when it was ended", func(s *scene) {
+	{"its holder loses it when it is reclaimed", func(s *scene) {
 		h := s.alice.takes("a", sema.MinTimeout)
 		s.bob.forces("a", h)
 		s.alice.cannotTouch("a")
@@ -43,7 +43,7 @@ var overdueChecks = []check{
 		s.alice.cannotRelease("a")
 		s.stands("a", b)
 	}},
-	{"its holder does not free it for whoever has taken it", func(s *scene) {
+	{"its old holder cannot release the new lock", func(s *scene) {
 		h := s.alice.takes("a", sema.MinTimeout)
 		s.bob.forces("a", h)
 		b := s.bob.takes("a", long)
@@ -51,22 +51,22 @@ var overdueChecks = []check{
 		s.stands("a", b)
 		s.bob.touches("a", b)
 	}},
-	{"it stands until somebody asks for it", func(s *scene) {
+	{"it stays valid until an acquire reclaims it", func(s *scene) {
 		h := s.alice.takes("a", sema.MinTimeout)
 		s.pass(h.Timeout + near + pause)
 		s.stands("a", h)
 		h = s.alice.touches("a", h)
 		s.bob.isRefused("a", h)
 	}},
-	{"its holder releases it, late and in peace", func(s *scene) {
+	{"its holder can still release it", func(s *scene) {
 		h := s.alice.takes("a", sema.MinTimeout)
 		s.pass(h.Timeout + pause)
 		s.alice.releases("a")
 		s.free("a")
 		s.bob.takes("a", long)
 	}},
-	{"many who ask for it at once end it once", endedOnce},
-	{"whoever asks while it is released is told what it came to", releasedMeanwhile},
+	{"concurrent acquires reclaim it only once", endedOnce},
+	{"an acquire that races with a release gets a consistent status", releasedMeanwhile},
 }
 
 func endedOnce(s *scene) {
@@ -85,13 +85,13 @@ func endedOnce(s *scene) {
 			meanwhile++
 		case sema.OwnedBySomeoneElse:
 		default:
-			s.Errorf("%s is told %v", all[i].owner, show(a.Info))
+			s.Errorf("%s: unexpected result %v", all[i].owner, show(a.Info))
 		}
 	}
 	if forced != 1 || acquired > 1 {
-		s.Errorf("%d were told that they ended it, and %d that they have it; want 1, and 1 at most", forced, acquired)
+		s.Errorf("%d acquires reclaimed the lock and %d acquired it; want 1 and at most 1", forced, acquired)
 	}
-	s.Logf("%d were told RELEASED_IN_THE_MEAN_TIME", meanwhile)
+	s.Logf("%d acquires returned RELEASED_IN_THE_MEAN_TIME", meanwhile)
 }
 
 // releasedMeanwhile tries the race that causes [sema.ReleasedInTheMeanTime]. Either side may win,
@@ -105,25 +105,25 @@ func releasedMeanwhile(s *scene) {
 		released := make(chan error, 1)
 		s.start(func() { released <- s.alice.Release(s.ctx, s.full(name)) })
 		b := s.bob.asks(name, long)
-		err := await(s, "the release", released)
+		err := await(s, "the release to return", released)
 		tally[b.Status]++
 		switch b.Status {
 		case sema.Acquired:
 			if err != nil && !errors.Is(err, sema.ErrNotHeld) {
-				s.Errorf("alice releases her overdue hold, and bob has it now: %v", err)
+				s.Errorf("alice's release of her expired lock, which bob now holds: %v", err)
 			}
 			s.stands(name, b)
 		case sema.ForcedReleased, sema.ReleasedInTheMeanTime:
 			if err != nil {
-				s.Errorf("alice releases her overdue hold while bob is told %v: %v", b.Status, err)
+				s.Errorf("alice's release of her expired lock, while bob's acquire returned %v: %v", b.Status, err)
 			}
 			if b.Status == sema.ForcedReleased {
 				s.same("the forced release", b.Info, h)
 			}
 			s.free(name)
 		default:
-			s.Errorf("bob asks for an overdue hold while it is released: %v", show(b.Info))
+			s.Errorf("bob's acquire of an expired lock during its release: unexpected result %v", show(b.Info))
 		}
 	}
-	s.Logf("bob was told: %v", tally)
+	s.Logf("statuses of bob's acquires: %v", tally)
 }

@@ -11,10 +11,10 @@ var releaseChecks = []check{
 		s.free("a")
 		b := s.bob.takes("a", long)
 		if b.Token <= h.Token {
-			s.Errorf("token %d after %d", b.Token, h.Token)
+			s.Errorf("token %d is not higher than the previous token %d", b.Token, h.Token)
 		}
 	}},
-	{"of a free one is no error", func(s *scene) {
+	{"releasing a free semaphore succeeds", func(s *scene) {
 		s.alice.releases("a")
 		s.alice.takes("a", long)
 		s.alice.releases("a")
@@ -22,7 +22,7 @@ var releaseChecks = []check{
 		s.bob.releases("a")
 		s.free("a")
 	}},
-	{"of somebody else's hold is refused and changes nothing", func(s *scene) {
+	{"releasing another client's lock fails and changes nothing", func(s *scene) {
 		h := s.alice.takes("a", long)
 		s.bob.cannotRelease("a")
 		s.stands("a", h)
@@ -32,7 +32,7 @@ var releaseChecks = []check{
 		s.alice.releases("a")
 		s.free("a")
 	}},
-	{"who released once does not free the next holder's", func(s *scene) {
+	{"a repeated release does not free the next holder's lock", func(s *scene) {
 		s.alice.takes("a", long)
 		s.alice.releases("a")
 		b := s.bob.takes("a", long)
@@ -42,7 +42,7 @@ var releaseChecks = []check{
 }
 
 var getChecks = []check{
-	{"it tells the holder and everybody else", func(s *scene) {
+	{"it reports the holder to every client", func(s *scene) {
 		h := s.alice.takes("a", long)
 		s.alice.sees("a", sema.Acquired, h)
 		s.bob.sees("a", sema.OwnedBySomeoneElse, h)
@@ -51,7 +51,7 @@ var getChecks = []check{
 		s.alice.sees("a", sema.Acquired, h)
 		s.bob.sees("a", sema.OwnedBySomeoneElse, h)
 	}},
-	{"of what nobody holds is not found", func(s *scene) {
+	{"it returns not found for a free semaphore", func(s *scene) {
 		s.free("never")
 		h := s.alice.takes("a", long)
 		s.alice.releases("a")
@@ -59,7 +59,7 @@ var getChecks = []check{
 		b := s.bob.takes("a", long)
 		s.alice.sees("a", sema.OwnedBySomeoneElse, b)
 		if b.Token == h.Token {
-			s.Errorf("two holds with token %d", b.Token)
+			s.Errorf("two locks have token %d", b.Token)
 		}
 	}},
 }

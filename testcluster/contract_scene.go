@@ -95,7 +95,7 @@ func (s *scene) pass(d time.Duration) {
 	select {
 	case <-time.After(d):
 	case <-s.ctx.Done():
-		s.Fatalf("the story took longer than %v", longest)
+		s.Fatalf("the check took longer than %v", longest)
 	}
 }
 
@@ -110,7 +110,7 @@ func (s *scene) eventually(what string, look func() error) {
 			return
 		}
 		if time.Since(began) > limit {
-			s.Fatalf("waited %v for %q in vain: %v", limit, what, err)
+			s.Fatalf("timed out after %v waiting for %q: %v", limit, what, err)
 		}
 		s.pass(pause)
 	}
@@ -124,7 +124,7 @@ func await[T any](s *scene, what string, from <-chan T) T {
 	case v := <-from:
 		return v
 	case <-time.After(limit):
-		s.Fatalf("waited %v for %q in vain", limit, what)
+		s.Fatalf("timed out after %v waiting for %q", limit, what)
 	}
 	panic("not reached")
 }
@@ -133,7 +133,7 @@ func await[T any](s *scene, what string, from <-chan T) T {
 func (s *scene) free(name string) {
 	s.Helper()
 	if info, err := s.bob.Get(s.ctx, s.full(name)); !errors.Is(err, sema.ErrNotFound) {
-		s.Errorf("nobody holds %.40q, and get says %v, error %v; want sema.ErrNotFound", name, show(info), err)
+		s.Errorf("Get(%.40q) of a free lock = %v, error %v; want sema.ErrNotFound", name, show(info), err)
 	}
 }
 
@@ -142,7 +142,7 @@ func (s *scene) stands(name string, h hold) {
 	s.Helper()
 	info, err := s.bob.Get(s.ctx, s.full(name))
 	if err != nil {
-		s.Fatalf("%s holds %.40q, and get says: %v", h.Owner, name, err)
+		s.Fatalf("%s holds %.40q, but Get failed: %v", h.Owner, name, err)
 	}
 	s.same("get", info, h)
 }
@@ -153,7 +153,7 @@ func (s *scene) same(who string, info sema.Info, h hold) {
 	switch {
 	case info.Name != h.Name, info.Owner != h.Owner, info.Timeout != h.Timeout, info.Token != h.Token,
 		!isNear(info.CreatedAt, h.CreatedAt), !isNear(info.UpdatedAt, h.UpdatedAt), !isNear(info.ExpiresAt, h.ExpiresAt):
-		s.Errorf("%s says %v\nof the hold     %v", who, show(info), show(h.Info))
+		s.Errorf("%s returned %v\nwant the lock %v", who, show(info), show(h.Info))
 	}
 	s.inUTC(who, info)
 }
@@ -167,7 +167,7 @@ func (s *scene) inUTC(who string, info sema.Info) {
 		}
 	}
 	if !isNear(info.UpdatedAt.Add(info.Timeout), info.ExpiresAt) {
-		s.Errorf("%s: UpdatedAt %v and Timeout %v do not make ExpiresAt %v", who, info.UpdatedAt, info.Timeout, info.ExpiresAt)
+		s.Errorf("%s: UpdatedAt %v plus Timeout %v does not equal ExpiresAt %v", who, info.UpdatedAt, info.Timeout, info.ExpiresAt)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 // Additional rules for a [sema.Sharer].
 
 var shareChecks = []check{
-	{"as many hold as the strictest tolerates", func(s *scene) {
+	{"the smallest permit limit applies", func(s *scene) {
 		two, three := sema.Terms{Permits: 2}, sema.Terms{Permits: 3}
 		first := s.on(three, "first")
 		h := first.takes("a", long)
@@ -29,12 +29,12 @@ var shareChecks = []check{
 		s.on(three, "fourth").takes("a", long)
 		first.touches("a", h)
 	}},
-	{"readers keep out writers, and a writer readers", func(s *scene) {
+	{"readers and writers exclude each other", func(s *scene) {
 		var readers []*user
 		for range 3 {
 			r := s.on(sema.Terms{Shared: true}, "reader")
 			if h := r.takes("a", long); len(h.Slots()) != 0 {
-				s.Errorf("a reader has the slots %v", h.Slots())
+				s.Errorf("a reader has slots %v; want none", h.Slots())
 			}
 			readers = append(readers, r)
 		}
@@ -45,17 +45,17 @@ var shareChecks = []check{
 		h := s.bob.takes("a", long)
 		readers[0].isRefused("a", h)
 	}},
-	{"a least duration lasts, and no longer", func(s *scene) {
+	{"a released lock lasts exactly its minimum hold time", func(s *scene) {
 		const least = short
 		u := s.on(sema.Terms{AtLeast: least}, "early")
 		h := u.takes("a", least)
 		u.releases("a")
 		u.cannotTouch("a")
 		s.bob.isRefusedBeside("a")
-		s.eventually("its least duration is over", func() error {
+		s.eventually("the minimum hold time to pass", func() error {
 			next := s.bob.asks("a", long)
 			if next.Status == sema.ForcedReleased {
-				s.Fatalf("somebody had to end the hold after its time: %v", show(next.Info))
+				s.Fatalf("the released lock had to be reclaimed after its minimum hold time: %v", show(next.Info))
 			}
 			if next.Status != sema.Acquired {
 				return errors.New(show(next.Info))
@@ -63,7 +63,7 @@ var shareChecks = []check{
 			return nil
 		})
 		if lasted := time.Since(h.sent); lasted < least-sema.DriftMargin(least) {
-			s.Errorf("it was asked for for %v at the least, and somebody else holds after %v", least, lasted)
+			s.Errorf("the minimum hold time was %v, but another client acquired the lock after %v", least, lasted)
 		}
 	}},
 }
@@ -73,7 +73,7 @@ func (s *scene) on(t sema.Terms, owner string) *user {
 	s.Helper()
 	sharer, ok := s.open().(sema.Sharer)
 	if !ok {
-		s.Skip("it has no terms")
+		s.Skip("the Service does not implement sema.Sharer")
 	}
 	return s.userOf(sharer.WithTerms(t), owner)
 }
@@ -82,6 +82,6 @@ func (s *scene) on(t sema.Terms, owner string) *user {
 func (u *user) isRefusedBeside(name string) {
 	u.s.Helper()
 	if h := u.asks(name, long); h.Status != sema.OwnedBySomeoneElse {
-		u.s.Fatalf("%s acquires %.40q, and there is no room for it: %v", u.owner, name, show(h.Info))
+		u.s.Fatalf("%s: Acquire(%.40q) with no free permits = %v; want OWNED_BY_SOMEONE_ELSE", u.owner, name, show(h.Info))
 	}
 }

@@ -25,7 +25,7 @@ type hold struct {
 func (h hold) stood(s *scene, ended time.Time) {
 	s.Helper()
 	if stood := ended.Sub(h.sent); stood < h.Timeout-sema.DriftMargin(h.Timeout) {
-		s.Errorf("the hold of %s was ended %v after it was asked for or touched last; it was to stand for %v", h.Owner, stood, h.Timeout)
+		s.Errorf("the lock of %s was reclaimed %v after it was last acquired or renewed; its TTL is %v", h.Owner, stood, h.Timeout)
 	}
 }
 
@@ -35,7 +35,7 @@ func (u *user) asks(name string, timeout time.Duration) hold {
 	sent := time.Now()
 	info, err := u.Acquire(u.s.ctx, u.s.full(name), u.owner, timeout)
 	if err != nil {
-		u.s.Fatalf("%s acquires %.40q: %v", u.owner, name, err)
+		u.s.Fatalf("%s: Acquire(%.40q): %v", u.owner, name, err)
 	}
 	u.noteTaken(info)
 	return hold{info, sent}
@@ -55,7 +55,7 @@ func (u *user) takes(name string, timeout time.Duration) hold {
 	u.s.Helper()
 	h := u.asks(name, timeout)
 	if h.Status != sema.Acquired {
-		u.s.Fatalf("%s acquires %.40q, which is free: %v", u.owner, name, show(h.Info))
+		u.s.Fatalf("%s: Acquire(%.40q) of a free lock = %v; want ACQUIRED", u.owner, name, show(h.Info))
 	}
 	u.s.isGrant(u, name, timeout, h.Info)
 	return h
@@ -65,15 +65,15 @@ func (u *user) takes(name string, timeout time.Duration) hold {
 func (s *scene) isGrant(u *user, name string, timeout time.Duration, info sema.Info) {
 	s.Helper()
 	if info.Name != s.full(name) || info.Owner != u.owner || info.Timeout != timeout || info.Token == 0 {
-		s.Errorf("%s acquires %.40q for %v, and is told %v", u.owner, name, timeout, show(info))
+		s.Errorf("%s: Acquire(%.40q) with TTL %v returned mismatched details: %v", u.owner, name, timeout, show(info))
 	}
 	if !isNear(info.CreatedAt, info.UpdatedAt) {
-		s.Errorf("%s acquires %.40q: it was created at %v and updated at %v", u.owner, name, info.CreatedAt, info.UpdatedAt)
+		s.Errorf("%s: Acquire(%.40q): CreatedAt is %v and UpdatedAt is %v; want them equal", u.owner, name, info.CreatedAt, info.UpdatedAt)
 	}
 	if off := time.Since(info.CreatedAt).Abs(); off > time.Hour {
-		s.Errorf("%s acquires %.40q: it was created at %v, which is %v from now", u.owner, name, info.CreatedAt, off)
+		s.Errorf("%s: Acquire(%.40q): CreatedAt is %v, which is %v from now", u.owner, name, info.CreatedAt, off)
 	}
-	s.inUTC(u.owner+" acquires", info)
+	s.inUTC(u.owner+": Acquire", info)
 }
 
 // isRefused makes an acquire, which must be refused because of the other's hold.
@@ -83,9 +83,9 @@ func (u *user) isRefused(name string, by hold) {
 	switch {
 	case h.Status == sema.OwnedBySomeoneElse:
 	case h.Status == sema.ForcedReleased && time.Since(by.sent) > by.Timeout:
-		u.s.Skipf("the hold of %s for %v was overdue before anybody could look: the machine is too busy for this", by.Owner, by.Timeout)
+		u.s.Skipf("the lock of %s (TTL %v) expired before it could be checked: the machine is too busy for this test", by.Owner, by.Timeout)
 	default:
-		u.s.Fatalf("%s acquires %.40q, which %s holds: %v", u.owner, name, by.Owner, show(h.Info))
+		u.s.Fatalf("%s: Acquire(%.40q), held by %s, = %v; want OWNED_BY_SOMEONE_ELSE", u.owner, name, by.Owner, show(h.Info))
 	}
 	u.s.same("the refusal", h.Info, by)
 }
@@ -94,7 +94,7 @@ func (u *user) isRefused(name string, by hold) {
 // early nor in another way.
 func (u *user) forces(name string, overdue hold) {
 	u.s.Helper()
-	u.s.eventually("the hold is overdue", func() error {
+	u.s.eventually("the lock to expire", func() error {
 		h := u.asks(name, long)
 		switch h.Status {
 		case sema.OwnedBySomeoneElse:
@@ -103,7 +103,7 @@ func (u *user) forces(name string, overdue hold) {
 			overdue.stood(u.s, time.Now())
 			u.s.same("the forced release", h.Info, overdue)
 		default:
-			u.s.Fatalf("%s asks for the overdue hold of %s: %v; want FORCED_RELEASED", u.owner, overdue.Owner, show(h.Info))
+			u.s.Fatalf("%s: Acquire of the expired lock of %s = %v; want FORCED_RELEASED", u.owner, overdue.Owner, show(h.Info))
 		}
 		return nil
 	})
@@ -115,18 +115,18 @@ func (u *user) touches(name string, h hold) hold {
 	sent := time.Now()
 	info, err := u.Touch(u.s.ctx, u.s.full(name))
 	if err != nil {
-		u.s.Fatalf("%s touches %.40q: %v", u.owner, name, err)
+		u.s.Fatalf("%s: Touch(%.40q): %v", u.owner, name, err)
 	}
 	if info.Status != sema.Acquired || info.Name != h.Name || info.Owner != h.Owner || info.Timeout != h.Timeout || info.Token != h.Token {
-		u.s.Errorf("%s touches the hold %v\nand is told     %v", u.owner, show(h.Info), show(info))
+		u.s.Errorf("%s: Touch of the lock %v\nreturned %v", u.owner, show(h.Info), show(info))
 	}
 	if !isNear(info.CreatedAt, h.CreatedAt) {
-		u.s.Errorf("%s touches %.40q, which was created at %v, and now at %v", u.owner, name, h.CreatedAt, info.CreatedAt)
+		u.s.Errorf("%s: Touch(%.40q) changed CreatedAt from %v to %v", u.owner, name, h.CreatedAt, info.CreatedAt)
 	}
 	if info.UpdatedAt.Before(h.UpdatedAt.Add(-near)) || info.ExpiresAt.Before(h.ExpiresAt.Add(-near)) {
-		u.s.Errorf("%s touches %.40q, and its times go back\nfrom %v\nto   %v", u.owner, name, show(h.Info), show(info))
+		u.s.Errorf("%s: Touch(%.40q) moved the timestamps backward\nfrom %v\nto   %v", u.owner, name, show(h.Info), show(info))
 	}
-	u.s.inUTC(u.owner+" touches", info)
+	u.s.inUTC(u.owner+": Touch", info)
 	return hold{info, sent}
 }
 
@@ -134,7 +134,7 @@ func (u *user) touches(name string, h hold) hold {
 func (u *user) cannotTouch(name string) {
 	u.s.Helper()
 	if info, err := u.Touch(u.s.ctx, u.s.full(name)); !errors.Is(err, sema.ErrNotHeld) {
-		u.s.Errorf("%s touches %.40q and does not hold it: %v, error %v; want sema.ErrNotHeld", u.owner, name, show(info), err)
+		u.s.Errorf("%s: Touch(%.40q) without holding it = %v, error %v; want sema.ErrNotHeld", u.owner, name, show(info), err)
 	}
 }
 
@@ -142,7 +142,7 @@ func (u *user) cannotTouch(name string) {
 func (u *user) releases(name string) {
 	u.s.Helper()
 	if err := u.Release(u.s.ctx, u.s.full(name)); err != nil {
-		u.s.Fatalf("%s releases %.40q: %v", u.owner, name, err)
+		u.s.Fatalf("%s: Release(%.40q): %v", u.owner, name, err)
 	}
 }
 
@@ -150,7 +150,7 @@ func (u *user) releases(name string) {
 func (u *user) cannotRelease(name string) {
 	u.s.Helper()
 	if err := u.Release(u.s.ctx, u.s.full(name)); !errors.Is(err, sema.ErrNotHeld) {
-		u.s.Errorf("%s releases %.40q, which somebody else holds: %v; want sema.ErrNotHeld", u.owner, name, err)
+		u.s.Errorf("%s: Release(%.40q) of another client's lock: error %v; want sema.ErrNotHeld", u.owner, name, err)
 	}
 }
 
@@ -160,10 +160,10 @@ func (u *user) sees(name string, status sema.Status, h hold) {
 	u.s.Helper()
 	info, err := u.Get(u.s.ctx, u.s.full(name))
 	if err != nil {
-		u.s.Fatalf("%s holds %.40q, and %s is told: %v", h.Owner, name, u.owner, err)
+		u.s.Fatalf("%s holds %.40q, but Get by %s failed: %v", h.Owner, name, u.owner, err)
 	}
 	u.s.same("get", info, h)
 	if info.Status != status {
-		u.s.Errorf("%s gets the hold of %s: status %v; want %v", u.owner, h.Owner, info.Status, status)
+		u.s.Errorf("%s: Get of the lock of %s: status %v; want %v", u.owner, h.Owner, info.Status, status)
 	}
 }

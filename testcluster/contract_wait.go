@@ -13,7 +13,7 @@ import (
 // Additional rules for a [sema.Waiter].
 
 var waitChecks = []check{
-	{"a free semaphore is acquired at once", func(s *scene) {
+	{"a free semaphore is acquired immediately", func(s *scene) {
 		w := s.bob.waitsWith(s.ctx, "a", long, nil)
 		h := w.getsIt("a", long)
 		s.stands("a", h)
@@ -21,38 +21,38 @@ var waitChecks = []check{
 		s.bob.releases("a")
 		s.free("a")
 	}},
-	{"first come, first served", firstCome},
-	{"a release hands over to who is next, and nobody comes between", func(s *scene) {
+	{"waiters are served in FIFO order", firstCome},
+	{"a release hands the lock directly to the next waiter", func(s *scene) {
 		a := s.alice.takes("a", long)
 		w := s.bob.waits("a", long, 1, nil)
 		s.alice.releases("a")
 		h := s.user("carol").asks("a", long)
 		if h.Status != sema.OwnedBySomeoneElse || h.Owner != "bob" || h.Token <= a.Token {
-			s.Errorf("alice released, bob is next, and carol who asks is told %v", show(h.Info))
+			s.Errorf("alice released and bob was next, but carol's acquire returned %v", show(h.Info))
 		}
 		s.alice.cannotTouch("a")
 		b := w.getsIt("a", long)
 		if b.Token != h.Token {
-			s.Errorf("bob has token %d, and carol was told %d", b.Token, h.Token)
+			s.Errorf("bob has token %d, but carol's acquire reported %d", b.Token, h.Token)
 		}
 		s.stands("a", b)
 	}},
-	{"who waits is told the place, and before whom", toldPlaces},
-	{"everybody is told how many wait", func(s *scene) {
+	{"a waiter is notified of its position and the holder", toldPlaces},
+	{"every client sees the number of waiters", func(s *scene) {
 		h := s.alice.takes("a", long)
 		s.bob.waits("a", long, 1, nil)
 		w := s.user("carol").waits("a", long, 2, nil)
 		for _, u := range []*user{s.alice, s.user("dave")} {
 			info, err := u.Get(s.ctx, h.Name)
 			if err != nil || info.Waiting != 2 {
-				s.Errorf("two wait, and %s is told %v, error %v", u.owner, show(info), err)
+				s.Errorf("with two waiters, Get by %s = %v, error %v", u.owner, show(info), err)
 			}
 		}
 		w.leave()
 		s.inLine("a", 1)
 		s.stands("a", h)
 	}},
-	{"who leaves gives up the place", func(s *scene) {
+	{"a canceled waiter leaves the queue", func(s *scene) {
 		s.alice.takes("a", long)
 		b := s.bob.waits("a", long, 1, nil)
 		c := s.user("carol").waits("a", long, 2, nil)
@@ -66,7 +66,7 @@ var waitChecks = []check{
 		c.releases("a")
 		s.free("a")
 	}},
-	{"whose time is up gives up the place", func(s *scene) {
+	{"a timed-out waiter leaves the queue", func(s *scene) {
 		h := s.alice.takes("a", long)
 		ctx, cancel := context.WithTimeout(s.ctx, short)
 		defer cancel()
@@ -77,8 +77,8 @@ var waitChecks = []check{
 		s.alice.releases("a")
 		s.free("a")
 	}},
-	{"who leaves while it is handed over has it or has it not", leavesMeanwhile},
-	{"an overdue hold goes to who is next, not before its deadline", func(s *scene) {
+	{"a waiter canceled during a handover gets a definite outcome", leavesMeanwhile},
+	{"an expired lock goes to the next waiter, but not before its deadline", func(s *scene) {
 		h := s.alice.takes("a", 2*short)
 		w := s.bob.waits("a", long, 1, nil)
 		s.pass(short)
@@ -89,7 +89,7 @@ var waitChecks = []check{
 		s.alice.cannotTouch("a")
 		s.alice.cannotRelease("a")
 	}},
-	{"nobody has anything after a wait for what is one's own", func(s *scene) {
+	{"waiting for one's own lock leaves nothing behind", func(s *scene) {
 		h := s.alice.takes("a", long)
 		w := s.alice.waits("a", long, 1, nil)
 		w.leave()
@@ -109,12 +109,12 @@ func firstCome(s *scene) {
 	for i, w := range line {
 		h := w.getsIt("a", long)
 		if h.Token <= last.Token {
-			s.Errorf("%s has token %d, and before it was %d", w.owner, h.Token, last.Token)
+			s.Errorf("%s has token %d, which is not higher than the previous token %d", w.owner, h.Token, last.Token)
 		}
 		for _, later := range line[i+1:] {
 			select {
 			case <-later.done:
-				s.Fatalf("%s came after %s, who holds, and is told %v, error %v", later.owner, w.owner, show(later.h.Info), later.err)
+				s.Fatalf("%s is queued behind the holder %s, but its wait returned %v, error %v", later.owner, w.owner, show(later.h.Info), later.err)
 			default:
 			}
 		}
@@ -138,14 +138,14 @@ func toldPlaces(s *scene) {
 	})
 	toldOf := func(position int, holder string) {
 		s.Helper()
-		s.eventually(fmt.Sprintf("carol is told that she is number %d behind %s", position, holder), func() error {
+		s.eventually(fmt.Sprintf("carol to be notified of position %d behind %s", position, holder), func() error {
 			mu.Lock()
 			defer mu.Unlock()
 			if len(places) == 0 {
-				return errors.New("she was told nothing")
+				return errors.New("no notification yet")
 			}
 			if p := places[len(places)-1]; p.Position != position || p.Holder.Owner != holder {
-				return fmt.Errorf("she was told number %d, behind %v", p.Position, show(p.Holder))
+				return fmt.Errorf("last notification: position %d, holder %v", p.Position, show(p.Holder))
 			}
 			return nil
 		})
@@ -154,7 +154,7 @@ func toldPlaces(s *scene) {
 	mu.Lock()
 	first := places[0].Holder
 	mu.Unlock()
-	s.same("the place", first, h)
+	s.same("the position update", first, h)
 	s.alice.releases("a")
 	toldOf(1, "bob")
 	next.getsIt("a", long) // carol may hear of it before he does
@@ -163,7 +163,7 @@ func toldPlaces(s *scene) {
 	c.releases("a")
 	for _, p := range places {
 		if p.Position < 1 || p.Position > 2 {
-			s.Errorf("carol was told that she is number %d", p.Position)
+			s.Errorf("carol was notified of position %d; want 1 or 2", p.Position)
 		}
 	}
 }
@@ -182,7 +182,7 @@ func leavesMeanwhile(s *scene) {
 			w.leave()
 		})
 		s.alice.releases(name)
-		await(s, "bob's wait ends", w.done)
+		await(s, "bob's wait to return", w.done)
 		tally[w.err == nil]++
 		if w.err == nil {
 			s.stands(name, w.getsIt(name, long))
@@ -192,5 +192,5 @@ func leavesMeanwhile(s *scene) {
 		}
 		s.free(name)
 	}
-	s.Logf("bob left while it was handed over to him: he had it %d times of %d", tally[true], rounds)
+	s.Logf("bob canceled during the handover and acquired the lock in %d of %d rounds", tally[true], rounds)
 }

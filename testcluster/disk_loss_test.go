@@ -95,7 +95,7 @@ func TestJoiningNodeIsKilled(t *testing.T) {
 				}
 			}
 			c.Start("n1")
-			if proof := injury.Proof(); proof != "came back as a new member: 1" {
+			if proof := injury.Proof(); proof != "rejoined as a new member: 1" {
 				t.Errorf("its proof is %q", proof)
 			}
 			expectStillHeld(t, c.ClientOf("n1").Client, hold)

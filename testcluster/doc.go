@@ -1,57 +1,58 @@
-// Package testcluster runs whole clusters inside a test and injects faults into them. It shows
-// whether your critical sections survive, and how Sema is tested itself.
+// Package testcluster runs complete Sema clusters inside a test and injects faults into them. Use
+// it to test your own critical sections. Sema's own tests use it too.
 //
-// A cluster here has real nodes of package cluster, with real consensus, the real client, and gRPC
-// between them. Only the machines are simulated: a network in memory ([Cluster.Partition], delays,
-// losses), disks in memory that lose unsynced data in a power cut, or files ([Options.OnDisk]), and
-// clocks that drift. In a bubble of [testing/synctest], time is virtual, too: an hour of leases,
-// elections and partitions takes a second or two.
+// A test cluster consists of real nodes from package cluster, with real Raft, the real client and
+// gRPC. Only the machines are simulated. They have an in-memory network with partitions, delays and
+// packet loss, clocks that drift, and in-memory disks that lose unsynced data in a power cut (or
+// real files, with [Options.OnDisk]). Inside a [testing/synctest] bubble, time is virtual too: an
+// hour of renewals, elections and partitions takes a second or two.
 //
-// # Your critical section
+// # Testing a critical section
 //
-// [Exercise] runs your critical section with several workers, while holders are paused, answers are
-// lost, holds run out and leaders die. It fails the test if two worked at the same time, if one
-// continued after its context was cancelled, or if a write was accepted with an old token, and says
-// what led to that. With permits, it fails if more worked than there are: see [ExerciseOptions.Terms]. The examples show a section that uses neither context nor token, and a correct
-// one. Exercise does not know what the work should achieve, so the test has to check its own
-// results afterwards.
+// [Exercise] runs your critical section with several workers while it pauses holders, drops
+// responses, lets locks expire and kills leaders. It fails the test, and prints the relevant
+// events, if more sections worked at once than the lock allows (see [ExerciseOptions.Terms]), if a
+// section kept working after its context was canceled, or if a write with an old token was
+// accepted. The examples show a correct section and one that ignores its context and token.
+// Exercise does not check the result of the work, so the test must check its own invariants
+// afterwards.
 //
-// # A cluster with verbs
+// # Controlling a cluster
 //
-// [Run] provides a cluster in virtual time, and [New] one in the time that the test has. Machines
-// with nodes are called n1, n2 and so on, those of clients c1, c2 and so on.
+// [Run] provides a cluster in virtual time, and [New] provides one that uses the test's own time.
+// Node machines are named n1, n2 and so on, and client machines c1, c2 and so on.
 //
 //	c.Leader(), c.Follower(), c.Client(), c.ClientOf("n2")
 //	c.Partition([]string{"n1"}, []string{"n2", "n3"}), c.Isolate("n1"), c.Silence("n1", "n2"), c.Heal()
 //	c.Kill("n1"), c.CutPower("n1"), c.Stop("n1"), c.Start("n1"), c.Restart("n1")
-//	c.LoseDisk("n1"), after which c.Start("n1") removes the node and takes it in again
+//	c.LoseDisk("n1") // c.Start("n1") then removes the node and adds it again
 //	c.Pause("n1"), c.Resume("n1")
 //	c.Eventually("a name", func() error { ... })
 //
-// In a bubble, the test's goroutines must not wait for anything outside of it, such as sockets of
-// the operating system or other processes. Wait with [time.After] and the like.
+// Inside a bubble, the test's goroutines must not wait for anything outside it, such as real
+// sockets or other processes. Use [time.After] or channels to wait.
 //
-// # Faults, schedules, verdicts
+// # Faults and schedules
 //
-// A [Fault] is a value: a name, whether it applies now, how to inject and undo it, and the proof
-// that it had an effect. [Faults] lists them. A [Schedule] of faults is chosen at random, by a
-// seed. A failing run saves it, so that it can be used again. The seed does not decide everything:
-// raft's timers and the order in which goroutines run are random, so a failure may need several
-// runs to show again: see [Options.Seed].
+// A [Fault] has a name, a precondition, functions that inject and undo it, and a way to show that
+// it had an effect. [Faults] lists the built-in faults. A [Schedule] is a sequence of faults,
+// generated from a seed. A failing run saves its schedule so that it can be replayed. Raft's timers
+// and goroutine scheduling remain random, so it may take several runs to reproduce a failure; see
+// [Options.Seed].
 //
-// [Chaos] injects the faults of a schedule while clients work, records every call, undoes all
-// faults and checks the record: see package history for the verdicts. A run counts only if enough
-// calls were answered.
+// [Chaos] injects the faults of a schedule while clients run a workload. It records every call,
+// undoes all faults, and checks the history with package history. A run is conclusive only if
+// enough calls succeeded.
 //
-// # A paused machine
+// # Paused machines
 //
-// Goroutines cannot be stopped from outside. Those of a paused machine stop when they next use the
-// network, the disk, the clock or the log. What they compute before that is invisible to others. So
-// a pause is like SIGSTOP, with two differences: timers that would all fire at the end of the pause
-// fire during it, and the code of the test, which runs on no machine, continues.
+// Go cannot stop goroutines from outside, so those of a paused machine block when they next use the
+// network, the disk, the clock or the log. Other machines cannot observe what they compute before
+// that. A pause therefore behaves like SIGSTOP, with two differences: timers fire during the pause
+// instead of all at its end, and the test's own code, which runs on no machine, keeps running.
 //
-// # Your own Service
+// # Testing your own Service
 //
-// [TestService] tests whether an implementation of sema.Service, such as a fake, keeps the
-// contract. Package sematest has a fake that does.
+// [TestService] is a conformance test for implementations of sema.Service, such as fakes. Package
+// sematest provides a fake that passes it.
 package testcluster

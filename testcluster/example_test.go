@@ -38,7 +38,7 @@ func ExampleExercise() {
 	run(TestTransfer)
 }
 
-// Exercise checks who works when, but not the result of the work. So this test adds up the
+// Exercise checks mutual exclusion, but not the result of the work. This test therefore adds up the
 // accounts: the total must not change.
 func TestTransferKeepsTheTotal(t *testing.T) {
 	var store fence.Memory
@@ -53,12 +53,12 @@ func TestTransferKeepsTheTotal(t *testing.T) {
 		})
 	})
 	if total := ours + theirs; total != 1000 {
-		t.Errorf("there are %d, and there were 1000", total)
+		t.Errorf("total is %d, want 1000", total)
 	}
 }
 
-// This section follows all rules of Exercise, and yet money is lost: if the hold is lost between
-// the two steps, only half of the transfer is done.
+// This section passes Exercise but still loses money: if the lock is lost between the two steps,
+// only half of the transfer is done.
 func ExampleExercise_totals() {
 	run(func(t *testing.T) {
 		var store fence.Memory
@@ -90,8 +90,8 @@ func ExampleExercise_totals() {
 	// PASS
 }
 
-// This section ignores the end of its context, and sends no token. The report has the events that
-// led to each mistake.
+// This section ignores the cancellation of its context and sends no token. The report lists the
+// events that led to each mistake.
 func ExampleExamine() {
 	run(func(t *testing.T) {
 		balance := 0
@@ -118,7 +118,7 @@ func ExampleExamine() {
 	// PASS
 }
 
-// A leader that is cut off does not prevent others from acquiring a lock.
+// Clients can still acquire locks while the leader is partitioned from the cluster.
 func ExampleRun() {
 	run(func(t *testing.T) {
 		testcluster.Run(t, testcluster.Options{}, func(t *testing.T, c *testcluster.Cluster) {
@@ -139,7 +139,8 @@ func ExampleRun() {
 	// PASS
 }
 
-// A machine that lost its disk comes back as a new member. What was granted before is still held.
+// A node that has lost its disk rejoins as a new member. Locks that were granted earlier are still
+// held.
 func ExampleCluster_LoseDisk() {
 	run(func(t *testing.T) {
 		testcluster.Run(t, testcluster.Options{}, func(t *testing.T, c *testcluster.Cluster) {

@@ -18,32 +18,32 @@ import (
 	"github.com/semanode/sema/client"
 )
 
-// Section is a critical section: work that is done while holding a lock. ctx ends when the hold is
-// lost. Several workers call it, one after the other if all goes well, or as many at once as
-// [ExerciseOptions.Terms] allow. It may return any error.
+// Section is a critical section: work that runs while a lock is held. ctx is canceled when the lock
+// is lost. Several workers call the section, normally one at a time, or as many at once as
+// [ExerciseOptions.Terms] allows. It may return any error.
 type Section func(ctx context.Context, lock *Held) error
 
-// ExerciseOptions are options of [Exercise]. The zero value is a good default.
+// ExerciseOptions configures [Exercise]. The zero value is ready to use.
 type ExerciseOptions struct {
 	Options
-	// Name is the name of the semaphore. "exercise" if empty.
+	// Name is the name of the semaphore. The default is "exercise".
 	Name string
-	// Terms are those of all holds. The zero value is an exclusive lock. With Permits: 4, four sections
-	// may work at once.
+	// Terms holds the options of every acquire. The zero value is an exclusive lock. With Permits set
+	// to 4, four sections may run at once.
 	Terms sema.Terms
-	// Workers is how many workers compete for it, each on a machine of its own. If zero, two more than
-	// may work at once: 3 for an exclusive lock, and for shared holds.
+	// Workers is the number of competing workers, each on its own machine. The default is two more than
+	// can hold the lock at once, and 3 for exclusive and shared locks.
 	Workers int
-	// Timeout is the timeout of the holds. 5 s if zero.
+	// Timeout is the TTL of the locks. The default is 5 s.
 	Timeout time.Duration
-	// Duration is how long the exercise takes. 10 min if zero.
+	// Duration is the length of the exercise in virtual time. The default is 10 min.
 	Duration time.Duration
-	// Gap is the average time between two faults of the cluster. 10 s if zero.
+	// Gap is the average time between cluster faults. The default is 10 s.
 	Gap time.Duration
-	// Faults are the faults to choose from. Faults() if nil.
+	// Faults lists the faults to choose from. If it is nil, Faults() is used.
 	Faults []Fault
-	// StallEvery is after how many effects, on average, the holder is paused before the next one,
-	// for up to three timeouts. 5 if zero.
+	// StallEvery is the average number of effects between pauses of the holder. A pause comes just
+	// before an effect and lasts up to three TTLs. The default is 5.
 	StallEvery int
 }
 
@@ -76,24 +76,24 @@ const minSections = 10
 type ExerciseReport struct {
 	Seed     uint64
 	Sections int              // sections that were run
-	Accepted int              // effects that took place
-	Refused  int              // effects that returned an error, as a fence does
+	Accepted int              // effects that succeeded
+	Refused  int              // effects that returned an error, for example from a fencing check
 	Stalls   int              // pauses of a holder before an effect
-	Lost     int              // sections that lost their hold while they worked
-	Faults   map[string]Tally // faults of the cluster, by name
-	// Mistakes are the mistakes of the section, at most one of each kind.
+	Lost     int              // sections that lost their lock while running
+	Faults   map[string]Tally // cluster faults, by name
+	// Mistakes lists the bugs found in the section, at most one of each kind.
 	Mistakes []Mistake
-	// Trouble has the reasons why the exercise does not count.
+	// Trouble lists the reasons why the exercise is inconclusive.
 	Trouble []error
 }
 
-// OK reports whether the section made no mistake and the exercise counts.
+// OK reports whether the exercise was conclusive and found no mistakes.
 func (r ExerciseReport) OK() bool { return len(r.Mistakes) == 0 && len(r.Trouble) == 0 }
 
 // String returns the report as text.
 func (r ExerciseReport) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d: %d sections did %d things and were refused %d; %d holders were stalled, %d lost their hold at work; faults of the cluster:",
+	fmt.Fprintf(&b, "seed %d: %d sections ran, with %d effects accepted and %d rejected; %d holders were paused, %d lost their lock while working; cluster faults:",
 		r.Seed, r.Sections, r.Accepted, r.Refused, r.Stalls, r.Lost)
 	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
 		if n := r.Faults[name].Proven; n > 0 {
@@ -109,25 +109,28 @@ func (r ExerciseReport) String() string {
 	return b.String()
 }
 
-// Exercise runs a critical section with several workers on a real cluster in virtual time, while
-// faults are injected: holders are paused while they work, answers are lost, holds run out, and
-// leaders die. It fails the test, and says what happened, if
+// Exercise runs a critical section with several workers on a real cluster in virtual time, and
+// injects faults: it pauses holders, drops responses, lets locks expire and kills leaders. It fails
+// the test, and prints the relevant events, if:
 //
-//   - two were at work at once or, with permits, more than there are,
-//   - somebody went on to work after its context was cancelled, or
-//   - a write was accepted with an old token, after one with a newer token. With permits, that is a
-//     write that [fence.Admit] refuses: of a hold that had ended when a newer one began that has written.
+//   - two sections worked at once or, with permits, more than the limit allows;
+//   - a section kept working after its context was canceled; or
+//   - a write with an old token was accepted after a write with a newer one. With permits, this
+//     means a write that [fence.Admit] rejects: its lock had already ended when a newer lock was
+//     granted, and the newer holder has written.
 //
-// It does not know what the work should achieve. It passes if a transfer is only half done because
-// its hold was lost between two steps, or if a sum was read before somebody else changed it. So a
-// test has to check its own totals after Exercise has returned: see the examples.
+// Exercise does not check the result of the work. It passes if a transfer is left half done because
+// the lock was lost between two steps, or if a section uses a sum that another worker has since
+// changed. Check your own invariants after Exercise returns; see the examples.
 //
-// Only what the section does through [Held.Do] counts as work. Everything else that waits in it
-// must use virtual time, such as [time.After] and channels: no network, no other process, and no
-// mutex that is held while its holder waits, as virtual time stands still then (see package
-// testing/synctest). A section must end with its context: if one still works long after the end of
-// the exercise, the test panics. It must return an error instead of ending its goroutine, as
-// t.Fatal does. Exercise makes its own bubble and must not be called in another.
+// Only what the section does through [Held.Do] counts as work. The section may block only in
+// virtual time, for example on [time.After] or channels. It must not use the network or other
+// processes, or wait while holding a mutex, because virtual time would stop (see package
+// testing/synctest).
+//
+// A section must return when its context is done. If one is still running long after the exercise
+// ends, the test panics. A section must also report failure by returning an error, not by calling
+// t.Fatal. Exercise creates its own bubble and must not be called inside another.
 func Exercise(t *testing.T, opts ExerciseOptions, section Section) {
 	t.Helper()
 	if report := Examine(t, opts, section); !report.OK() {
@@ -135,8 +138,8 @@ func Exercise(t *testing.T, opts ExerciseOptions, section Section) {
 	}
 }
 
-// Examine is Exercise, but leaves the verdict to the caller. It fails the test only if the exercise
-// itself was impossible.
+// Examine is like Exercise, but returns the report instead of failing the test for its findings. It
+// fails the test only if the exercise could not be run.
 func Examine(t *testing.T, opts ExerciseOptions, section Section) (report ExerciseReport) {
 	t.Helper()
 	opts, err := opts.withDefaults()
@@ -211,8 +214,8 @@ func (e *exercise) finish(workers *sync.WaitGroup) {
 	select {
 	case <-finished:
 	case <-time.After(patience):
-		panic(fmt.Sprintf("testcluster: a section has not returned %v after its context was cancelled: it must end with its context. "+
-			"Its goroutine is among those below", patience))
+		panic(fmt.Sprintf("testcluster: a section has not returned %v after its context was canceled: it must return when its context is done. "+
+			"Its goroutine is in the stack dump below", patience))
 	}
 }
 
@@ -222,12 +225,12 @@ func (e *exercise) countsAsRun(r ExerciseReport) (trouble []error) {
 		return nil
 	}
 	if r.Sections < minSections || r.Accepted < minSections {
-		trouble = append(trouble, fmt.Errorf("the exercise does not count: %d sections did %d things; at least %d are wanted of each: "+
-			"give it more time, and do the work in Held.Do", r.Sections, r.Accepted, minSections))
+		trouble = append(trouble, fmt.Errorf("inconclusive exercise: %d sections ran and %d effects were accepted, want at least %d of each: "+
+			"increase Duration, and do the work in Held.Do", r.Sections, r.Accepted, minSections))
 	}
 	if r.Stalls == 0 || r.Lost == 0 {
-		trouble = append(trouble, fmt.Errorf("the exercise does not count: %d holders were stalled, %d holds were lost at work; "+
-			"give it more time, or let the section do more", r.Stalls, r.Lost))
+		trouble = append(trouble, fmt.Errorf("inconclusive exercise: %d holders were paused and %d locks were lost during work, want at least 1 of each: "+
+			"increase Duration, or call Held.Do more often", r.Stalls, r.Lost))
 	}
 	return trouble
 }
@@ -286,7 +289,7 @@ func (w *sectionWorker) work(ctx context.Context, held *Held) (err error) {
 			err = fmt.Errorf("the section of %s panicked: %v\n%s", w.name, p, debug.Stack())
 			w.checker.trouble(err)
 		} else if !returned {
-			w.checker.trouble(fmt.Errorf("the section of %s ended its goroutine, as t.FailNow and t.Fatal do: let it return an error", w.name))
+			w.checker.trouble(fmt.Errorf("the section of %s exited its goroutine, probably through t.FailNow or t.Fatal: return an error instead", w.name))
 		}
 	}()
 	err = w.section(ctx, held)
@@ -294,7 +297,7 @@ func (w *sectionWorker) work(ctx context.Context, held *Held) (err error) {
 	return err
 }
 
-// Held is the hold that a section works under.
+// Held is the lock under which a section runs.
 type Held struct {
 	worker *sectionWorker
 	lock   *client.Lock
@@ -304,23 +307,25 @@ type Held struct {
 // Name returns the semaphore's name.
 func (h *Held) Name() string { return h.lock.Name() }
 
-// Token returns the fencing token, for the resource to check. If others may hold beside this one, it needs Fence.
+// Token returns the fencing token for the resource to check. If the semaphore can have several
+// holders, use Fence instead.
 func (h *Held) Token() uint64 { return h.lock.Token() }
 
-// Fence returns the token and those of the holds beside this one, for the resource to check: see [fence.Admit].
+// Fence returns this lock's token and those of its concurrent holders, for the resource to check.
+// See [fence.Admit].
 func (h *Held) Fence() string { return h.lock.Fence() }
 
-// Slots returns the numbers of the hold, which no other holder has.
+// Slots returns the lock's slot numbers, which no other holder has.
 func (h *Held) Slots() []int { return h.lock.Slots() }
 
-// Do runs an effect on what the lock protects, such as a write, a payment or a mail. what names it
-// in reports. If effect returns an error, as a store does that refuses an old token, it counts as
-// not done, and Do returns that error.
+// Do runs an effect on the protected resource, such as a write, a payment or an email. what names
+// the effect in reports. If effect returns an error, for example because a store rejected an old
+// token, it counts as not done and Do returns the error.
 //
-// Do may pause the holder before the effect, as a garbage collection, a suspension or a slow
-// network can do. A lock alone cannot protect the time between a check in the section and the
-// effect. Several goroutines of the section may call Do. Effects run one at a time, so those of the
-// test need no mutex.
+// Do may pause the holder just before the effect, to simulate garbage collection, a suspended
+// machine or a slow network. A lock alone cannot protect the time between a check and the effect.
+// Do may be called from several goroutines of the section. Effects run one at a time, so they need
+// no mutex.
 func (h *Held) Do(what string, effect func() error) error {
 	w := h.worker
 	before := w.checker.beforeEffect(h.run)

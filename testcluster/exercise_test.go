@@ -176,7 +176,7 @@ func TestSectionThatPanicsOrExitsIsReported(t *testing.T) {
 		want    string
 	}{
 		{"panics", func(context.Context, *testcluster.Held) error { panic("out of paper") }, "panicked: out of paper"},
-		{"ends its goroutine", func(context.Context, *testcluster.Held) error { runtime.Goexit(); return nil }, "let it return an error"},
+		{"ends its goroutine", func(context.Context, *testcluster.Held) error { runtime.Goexit(); return nil }, "return an error instead"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			report := testcluster.Examine(t, testcluster.ExerciseOptions{Duration: time.Minute, Faults: []testcluster.Fault{}}, c.section)
@@ -202,7 +202,7 @@ func TestClusterEndsWithItsTest(t *testing.T) {
 	var kept *testcluster.Cluster
 	testcluster.Run(t, testcluster.Options{}, func(_ *testing.T, c *testcluster.Cluster) { kept = c })
 	defer func() {
-		if p := recover(); p == nil || !strings.Contains(fmt.Sprint(p), "ended with its test") {
+		if p := recover(); p == nil || !strings.Contains(fmt.Sprint(p), "used after its test ended") {
 			t.Fatalf("got %v", p)
 		}
 	}()

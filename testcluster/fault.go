@@ -8,30 +8,30 @@ import (
 	"time"
 )
 
-// Fault is a kind of failure of a cluster. It is a value, so that a test can name it, a schedule
-// can list it, and users can add their own to [Faults].
+// Fault is a kind of failure that can be injected into a cluster. Tests and schedules refer to it
+// by name, and you can add your own to those that [Faults] returns.
 type Fault struct {
-	Name  string // one word, for schedules
-	About string // one line, for people
-	// On is what the fault affects.
+	Name  string // one word, used in schedules
+	About string // a one-line description
+	// On is the kind of target that the fault affects.
 	On Target
-	// Disables says which nodes may stop serving because of the fault. As long as it leaves a
-	// majority, the cluster must continue to grant.
+	// Disables specifies which nodes may stop serving during the fault. As long as a majority remains,
+	// the cluster must keep granting locks.
 	Disables Disabled
-	// MinFor and MaxFor limit how long the fault lasts in a schedule.
+	// MinFor and MaxFor are the minimum and maximum duration of the fault in a schedule.
 	MinFor, MaxFor time.Duration
-	// Applies reports whether the fault is possible now. Nil means always.
+	// Applies reports whether the fault can be injected now. If it is nil, the fault always applies.
 	Applies func(c *Cluster, on string) bool
-	// Inject injects the fault. on is the affected machine. chance is for random decisions.
+	// Inject injects the fault into the machine named on. It should use chance for random decisions.
 	Inject func(c *Cluster, on string, chance *rand.Rand) Injury
 }
 
-// Injury is a fault that was injected.
+// Injury is an injected fault.
 type Injury struct {
-	// Undo ends the fault. Nil means that there is nothing to undo.
+	// Undo ends the fault. It may be nil if there is nothing to undo.
 	Undo func() error
-	// Proof returns what the fault has done so far, such as "held 12 messages", and "" if it had no
-	// effect. If Proof is nil, the fault counts as without effect.
+	// Proof describes the fault's effect so far, such as "blocked 12 messages", or returns "" if it had
+	// none. If Proof is nil, the fault counts as having no effect.
 	Proof func() string
 }
 
@@ -40,19 +40,19 @@ type Target int
 
 // The targets of faults.
 const (
-	OnNode    Target = iota // one machine with a node
-	OnClient                // one machine with a client
+	OnNode    Target = iota // one machine that runs a node
+	OnClient                // one machine that runs a client
 	OnCluster               // all nodes
 )
 
-// Disabled says which nodes a fault may keep from serving.
+// Disabled specifies which nodes may stop serving during a fault.
 type Disabled int
 
-// Which nodes a fault may keep from serving.
+// Values of Fault.Disables.
 const (
 	DisablesTarget   Disabled = iota // the affected node; all nodes if the target is OnCluster, none if it is OnClient
-	DisablesNobody                   // all nodes must continue to serve
-	DisablesEveryone                 // the cluster need not serve at all
+	DisablesNobody                   // all nodes must keep serving
+	DisablesEveryone                 // the whole cluster may stop serving
 )
 
 // disables returns the node that need not serve, allNodes, or "" for none.
@@ -70,24 +70,24 @@ func (f Fault) disables(on string) string {
 func (f Fault) validate() error {
 	switch {
 	case len(strings.Fields(f.Name)) != 1 || strings.TrimSpace(f.Name) != f.Name:
-		return fmt.Errorf("fault %q: its name must be one word", f.Name)
+		return fmt.Errorf("fault %q: Name must be one word", f.Name)
 	case f.Inject == nil:
-		return fmt.Errorf("fault %s: it has no Inject", f.Name)
+		return fmt.Errorf("fault %s: Inject is nil", f.Name)
 	case f.MinFor < 0 || f.MaxFor < f.MinFor:
-		return fmt.Errorf("fault %s: it lasts from %v to %v: that must not be negative, nor its end before its beginning", f.Name, f.MinFor, f.MaxFor)
+		return fmt.Errorf("fault %s: MinFor is %v and MaxFor is %v: want 0 <= MinFor <= MaxFor", f.Name, f.MinFor, f.MaxFor)
 	}
 	return nil
 }
 
-// Inject injects a fault into a machine, or into the cluster if on is "". The caller has to undo
-// it. The test fails if the fault does not apply now, or not to this machine.
+// Inject injects a fault into a machine, or into the whole cluster if on is empty. The caller must
+// undo it. The test fails if the fault cannot be applied to that target now.
 func (c *Cluster) Inject(f Fault, on string) Injury {
 	c.tb.Helper()
 	if err := c.checkTarget(f, on); err != nil {
 		c.tb.Fatal(err)
 	}
 	if f.Applies != nil && !f.Applies(c, on) {
-		c.tb.Fatalf("fault %s does not apply to %q now", f.Name, on)
+		c.tb.Fatalf("fault %s cannot be applied to %q now", f.Name, on)
 	}
 	return f.Inject(c, on, rand.New(rand.NewPCG(c.opts.Seed, 3)))
 }
@@ -105,9 +105,9 @@ func Faults() []Fault {
 func (c *Cluster) checkTarget(f Fault, on string) error {
 	switch {
 	case f.On == OnNode && !c.isNode(on):
-		return fmt.Errorf("fault %s strikes a node, and there is no node %q; there are %v", f.Name, on, c.IDs())
+		return fmt.Errorf("fault %s targets a node: unknown node %q; the nodes are %v", f.Name, on, c.IDs())
 	case f.On == OnClient && c.clientNamed(on) == nil:
-		return fmt.Errorf("fault %s strikes a client, and there is no client %q", f.Name, on)
+		return fmt.Errorf("fault %s targets a client: unknown client %q", f.Name, on)
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func FaultNamed(name string) (Fault, error) {
 			return f, nil
 		}
 	}
-	return Fault{}, fmt.Errorf("there is no fault called %q", name)
+	return Fault{}, fmt.Errorf("unknown fault %q", name)
 }
 
 // spared reports whether a node serves, and a majority of healthy voters is left without it.

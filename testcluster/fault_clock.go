@@ -19,15 +19,15 @@ func clockFaults() []Fault {
 	}
 	return []Fault{
 		{
-			Name: "clock-fast", About: "a node's clock gains 0.4 %, which is within the margin that clients allow for",
+			Name: "clock-fast", About: "a node's clock runs 0.4 % fast, which is within the clients' drift margin",
 			MinFor: 10 * time.Second, MaxFor: 2 * time.Minute, Inject: rate(1.004),
 		},
 		{
-			Name: "clock-slow", About: "a node's clock loses 20 %: holds last longer",
+			Name: "clock-slow", About: "a node's clock runs 20 % slow, so locks last longer",
 			MinFor: 10 * time.Second, MaxFor: time.Minute, Inject: rate(0.8),
 		},
 		{
-			Name: "clock-slewed", About: "a time service makes a node's clock gain or lose 5 to 10 %, but for the raw one",
+			Name: "clock-slewed", About: "NTP slews a node's clocks, except the raw monotonic clock, by 5 to 10 % in either direction",
 			MinFor: 10 * time.Second, MaxFor: 2 * time.Minute,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
 				by := 0.05 + chance.Float64()/20

@@ -34,7 +34,7 @@ func diskFaults() []Fault {
 			},
 		},
 		{
-			Name: "disk-stalled", About: "a node's disk does not answer; beyond the watchdog's 10 s the node ends itself",
+			Name: "disk-stalled", About: "a node's disk hangs; after 10 s the watchdog stops the node",
 			MinFor: 500 * time.Millisecond, MaxFor: 40 * time.Second, Applies: spared,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.stalling(on) },
 		},

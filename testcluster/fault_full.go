@@ -18,7 +18,7 @@ const littleMemory = 1000
 // fullFaults returns the faults of a cluster without free memory.
 func fullFaults() []Fault {
 	return []Fault{{
-		Name: "full", About: "a node has so little memory that nothing new is granted; what stands is touched and released",
+		Name: "full", About: "a node has too little memory to grant new locks; existing locks can still be renewed and released",
 		Disables: DisablesEveryone, MinFor: 3 * time.Second, MaxFor: 40 * time.Second, Applies: spared,
 		Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 			m := c.machine(on)
@@ -35,7 +35,7 @@ func fullFaults() []Fault {
 					c.awaitRoom()
 					return nil
 				},
-				Proof: did("refused for want of room:", refused.Load),
+				Proof: did("rejected for lack of memory:", refused.Load),
 			}
 		},
 	}}

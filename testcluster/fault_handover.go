@@ -11,7 +11,7 @@ import (
 // handoverFaults returns the faults around a change of the leader.
 func handoverFaults() []Fault {
 	return []Fault{{
-		Name: "handover", About: "leadership is handed over again and again, to any node, while the disks of followers do not answer for seconds",
+		Name: "handover", About: "leadership is transferred repeatedly, to any node, while follower disks stall for seconds",
 		On: OnCluster, Disables: DisablesNobody, MinFor: 10 * time.Second, MaxFor: 60 * time.Second, Applies: allWell,
 		Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
 			ctx, cancel := context.WithCancel(context.Background())
@@ -38,7 +38,7 @@ func handoverFaults() []Fault {
 					wg.Wait()
 					return c.revive(c.machines...)
 				},
-				Proof: did("handed over, or led already:", done.Load),
+				Proof: did("transfers completed or unnecessary:", done.Load),
 			}
 		},
 	}}

@@ -14,14 +14,14 @@ func leaderDiskFaults() []Fault {
 	}
 	return []Fault{
 		{
-			Name: "leader-disk-slow", About: "each sync of the leader's disk takes 0.1 to 1.5 s, for minutes, whoever leads then",
+			Name: "leader-disk-slow", About: "each sync on the current leader's disk takes 0.1 to 1.5 s, for several minutes",
 			MinFor: time.Minute, MaxFor: 5 * time.Minute, Applies: leads,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
 				return c.slowing(on, time.Duration(100+chance.IntN(1400))*time.Millisecond)
 			},
 		},
 		{
-			Name: "leader-disk-hangs", About: "the leader's disk does not answer; beyond the watchdog's 10 s its node ends itself",
+			Name: "leader-disk-hangs", About: "the leader's disk hangs; after 10 s the watchdog stops the node",
 			MinFor: 500 * time.Millisecond, MaxFor: 30 * time.Second, Applies: leads,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.stalling(on) },
 		},

@@ -12,14 +12,14 @@ import (
 func networkFaults() []Fault {
 	return []Fault{
 		{
-			Name: "isolate", About: "one node hears nobody and is heard by nobody, clients included",
+			Name: "isolate", About: "one node is cut off from all other nodes and clients",
 			MinFor: time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 				return c.blocking(func(from, to string) bool { return from == on || to == on })
 			},
 		},
 		{
-			Name: "halves", About: "the nodes fall into two parts, one with the struck node and without a majority; each client hears one part",
+			Name: "halves", About: "the nodes are partitioned in two, with the target in the minority; each client reaches one side",
 			MinFor: time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
 				few, many := []string{on}, c.others(on)
@@ -38,7 +38,7 @@ func networkFaults() []Fault {
 			},
 		},
 		{
-			Name: "one-way", About: "what one node sends reaches no other node, or it hears none; the other direction stays whole",
+			Name: "one-way", About: "one node cannot send to, or cannot receive from, the other nodes; the opposite direction still works",
 			MinFor: time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
 				deaf := chance.IntN(2) == 0
@@ -48,7 +48,7 @@ func networkFaults() []Fault {
 			},
 		},
 		{
-			Name: "chain", About: "two nodes do not hear each other, and both hear the one between them",
+			Name: "chain", About: "two nodes cannot reach each other, but both can reach a third",
 			MinFor: time.Second, MaxFor: 40 * time.Second,
 			Applies: func(c *Cluster, _ string) bool { return len(c.machines) >= 3 },
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
@@ -73,7 +73,7 @@ func firewallFaults() []Fault {
 			lift := c.net.Impose(rule)
 			broken := c.net.ResetDialled(func(from, to string) bool { return match(from, to) && (breaks(from) || breaks(to)) })
 			what := []string{"to it", "from it", "to and from it"}[which]
-			return Injury{Undo: lifting(lift), Proof: did("connections "+what+", broken or refused:", func() int64 { return int64(broken) + rule.Hits.Load() })}
+			return Injury{Undo: lifting(lift), Proof: did("connections "+what+", reset or refused:", func() int64 { return int64(broken) + rule.Hits.Load() })}
 		}
 	}
 	return []Fault{
@@ -85,7 +85,7 @@ func firewallFaults() []Fault {
 			}),
 		},
 		{
-			Name: "rejects-new", About: "new connections to a node, from it, or both are refused; those that stand go on, but for those with one other node",
+			Name: "rejects-new", About: "new connections to a node, from it, or both are refused; existing ones survive, except those with one other node",
 			MinFor: 5 * time.Second, MaxFor: time.Minute,
 			Applies: func(c *Cluster, _ string) bool { return len(c.machines) > 1 },
 			Inject: refusing(func(c *Cluster, on string, chance *rand.Rand) func(string) bool {
@@ -101,27 +101,27 @@ func firewallFaults() []Fault {
 func linkFaults() []Fault {
 	return []Fault{
 		{
-			Name: "delay", About: "what one machine sends and hears is 20 to 300 ms late",
+			Name: "delay", About: "traffic to and from one machine is delayed by 20 to 300 ms",
 			MinFor: 2 * time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
 				base := 20*time.Millisecond + time.Duration(chance.Int64N(int64(100*time.Millisecond)))
-				return c.imposing("delayed pieces:", &memnet.Rule{Delay: base, Jitter: 180 * time.Millisecond,
+				return c.imposing("delayed packets:", &memnet.Rule{Delay: base, Jitter: 180 * time.Millisecond,
 					Match: func(from, to string) bool { return from == on || to == on }})
 			},
 		},
 		{
-			Name: "loss", About: "a tenth to a third of what one machine sends and hears is lost and sent again",
+			Name: "loss", About: "a tenth to a third of one machine's packets are lost and retransmitted",
 			MinFor: 2 * time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
-				return c.imposing("lost pieces:", &memnet.Rule{Loss: 0.1 + 0.2*chance.Float64(),
+				return c.imposing("lost packets:", &memnet.Rule{Loss: 0.1 + 0.2*chance.Float64(),
 					Match: func(from, to string) bool { return from == on || to == on }})
 			},
 		},
 		{
-			Name: "reset", About: "all connections of one machine break",
+			Name: "reset", About: "all connections of one machine are reset",
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 				broken := c.net.Reset(func(a, _ string) bool { return a == on })
-				return Injury{Undo: undone, Proof: did("broken connections:", func() int64 { return int64(broken) })}
+				return Injury{Undo: undone, Proof: did("connections reset:", func() int64 { return int64(broken) })}
 			},
 		},
 	}
@@ -142,18 +142,18 @@ func messageFaults() []Fault {
 	}
 	return []Fault{
 		{
-			Name: "duplicate", About: "a third of the consensus messages of one node arrive twice",
+			Name: "duplicate", About: "a third of one node's Raft messages arrive twice",
 			MinFor: 2 * time.Second, MaxFor: 40 * time.Second, Inject: again(0),
 		},
 		{
-			Name: "reorder", About: "copies of consensus messages of one node arrive up to 3 s late, after newer ones",
+			Name: "reorder", About: "copies of one node's Raft messages arrive up to 3 s late, after newer ones",
 			MinFor: 2 * time.Second, MaxFor: 40 * time.Second, Inject: again(3 * time.Second),
 		},
 	}
 }
 
 func (c *Cluster) blocking(match func(from, to string) bool) Injury {
-	return c.imposing("held pieces:", &memnet.Rule{Match: match, Block: true})
+	return c.imposing("blocked packets:", &memnet.Rule{Match: match, Block: true})
 }
 
 // between cuts two machines off from each other.
@@ -185,7 +185,7 @@ func (c *Cluster) allClients() []*Client {
 func (c *Cluster) client(name string) *Client {
 	cl := c.clientNamed(name)
 	if cl == nil {
-		c.tb.Fatalf("there is no client %q", name)
+		c.tb.Fatalf("unknown client %q", name)
 	}
 	return cl
 }
@@ -210,29 +210,29 @@ func clientFaults() []Fault {
 	}
 	return []Fault{
 		{
-			Name: "lost-answers", About: "a client's connection is cut after the cluster has decided, before it hears of it, every other time",
+			Name: "lost-answers", About: "for half of a client's calls, the connection is cut after the cluster commits and before the response arrives",
 			On: OnClient, MinFor: 5 * time.Second, MaxFor: 40 * time.Second,
-			Inject: harming(cutAnswer, "lost answers:", 0.5, 0),
+			Inject: harming(cutAnswer, "lost responses:", 0.5, 0),
 		},
 		{
-			Name: "late-copies", About: "every other call of a client arrives again, up to 8 s later",
+			Name: "late-copies", About: "half of a client's calls are delivered a second time, up to 8 s later",
 			On: OnClient, MinFor: 5 * time.Second, MaxFor: 40 * time.Second,
 			Inject: harming(duplicateCall, "copies:", 0.5, 8*time.Second),
 		},
 		{
-			Name: "overtaken", About: "every other call of a client leaves up to 1.5 s late, so that others overtake it",
+			Name: "overtaken", About: "half of a client's calls are delayed by up to 1.5 s, so that later calls overtake them",
 			On: OnClient, MinFor: 5 * time.Second, MaxFor: 40 * time.Second,
-			Inject: harming(delayCall, "late calls:", 0.5, 1500*time.Millisecond),
+			Inject: harming(delayCall, "delayed calls:", 0.5, 1500*time.Millisecond),
 		},
 		{
-			Name: "client-isolated", About: "a client hears no node and no node hears it",
+			Name: "client-isolated", About: "a client is cut off from all nodes",
 			On: OnClient, MinFor: time.Second, MaxFor: time.Minute,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 				return c.blocking(func(from, to string) bool { return from == on || to == on })
 			},
 		},
 		{
-			Name: "client-one-node", About: "a client and the leader do not hear each other; all else is whole",
+			Name: "client-one-node", About: "a client and the leader cannot reach each other; all other links work",
 			On: OnClient, MinFor: 5 * time.Second, MaxFor: time.Minute,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
 				node := c.machines[chance.IntN(len(c.machines))].id
@@ -243,16 +243,16 @@ func clientFaults() []Fault {
 			},
 		},
 		{
-			Name: "client-paused", About: "a client's process is stopped and goes on later",
+			Name: "client-paused", About: "a client's process is paused and later resumed",
 			On: OnClient, MinFor: time.Second, MaxFor: time.Minute,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return pausing(&c.client(on).gate) },
 		},
 		{
-			Name: "client-reset", About: "all connections of a client break",
+			Name: "client-reset", About: "all connections of a client are reset",
 			On: OnClient,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 				broken := c.net.Reset(func(a, _ string) bool { return a == on })
-				return Injury{Undo: undone, Proof: did("broken connections:", func() int64 { return int64(broken) })}
+				return Injury{Undo: undone, Proof: did("connections reset:", func() int64 { return int64(broken) })}
 			},
 		},
 	}

@@ -16,22 +16,22 @@ import (
 func powerFaults() []Fault {
 	return []Fault{
 		{
-			Name: "kill", About: "a node's process dies; what it had written is there when it comes back",
+			Name: "kill", About: "a node's process is killed; everything it wrote survives",
 			MinFor: 100 * time.Millisecond, MaxFor: 30 * time.Second, Applies: spared,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.killing(on, false) },
 		},
 		{
-			Name: "power-cut", About: "a machine loses power, and with it what was not synced; the others hear nothing of it",
+			Name: "power-cut", About: "a machine loses power and its unsynced writes; other machines are not notified",
 			MinFor: 100 * time.Millisecond, MaxFor: 30 * time.Second, Applies: spared,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.killing(on, true) },
 		},
 		{
-			Name: "host-vanishes", About: "a machine is gone for one to three minutes, and nobody says so: what is sent to it has no answer",
+			Name: "host-vanishes", About: "a machine disappears for one to three minutes; packets sent to it are silently dropped",
 			MinFor: time.Minute, MaxFor: 3 * time.Minute, Applies: spared,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.killing(on, true) },
 		},
 		{
-			Name: "power-cut-mid-write", About: "a machine loses power between a write to its log and the sync, which may or may not survive",
+			Name: "power-cut-mid-write", About: "a machine loses power between a log write and its sync; the write may or may not survive",
 			MinFor: 5 * time.Second, MaxFor: 30 * time.Second,
 			Applies: func(c *Cluster, on string) bool { return !c.opts.OnDisk && spared(c, on) },
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
@@ -43,7 +43,7 @@ func powerFaults() []Fault {
 			On: OnCluster, MinFor: 100 * time.Millisecond, MaxFor: 20 * time.Second, Applies: allWell,
 			Inject: func(c *Cluster, _ string, _ *rand.Rand) Injury {
 				c.forEachMachine(func(m *machine) { m.kill(true) })
-				return Injury{Undo: func() error { return c.revive(c.machines...) }, Proof: happened("cut the power of all")}
+				return Injury{Undo: func() error { return c.revive(c.machines...) }, Proof: happened("cut power to all machines")}
 			},
 		},
 	}
@@ -53,28 +53,28 @@ func powerFaults() []Fault {
 func processFaults() []Fault {
 	return []Fault{
 		{
-			Name: "pause-short", About: "a node's process is stopped for less than an election timeout",
+			Name: "pause-short", About: "a node's process is paused for less than an election timeout",
 			MinFor: 20 * time.Millisecond, MaxFor: 300 * time.Millisecond, Applies: spared,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return pausing(&c.machine(on).gate) },
 		},
 		{
-			Name: "pause-long", About: "a node's process is stopped for many election timeouts",
+			Name: "pause-long", About: "a node's process is paused for many election timeouts",
 			MinFor: 5 * time.Second, MaxFor: 60 * time.Second, Applies: spared,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return pausing(&c.machine(on).gate) },
 		},
 		{
-			Name: "log-stuck", About: "nobody reads a node's log any more, which it fills, because its connections break",
+			Name: "log-stuck", About: "a node's log output blocks, and its connections are reset so that it has something to log",
 			Disables: DisablesNobody, MinFor: 5 * time.Second, MaxFor: 60 * time.Second,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 				reader := &c.machine(on).logReader
 				before := reader.Waited()
 				reader.Shut()
 				c.net.Reset(func(a, _ string) bool { return a == on })
-				return Injury{Undo: lifting(reader.Open), Proof: did("lines that nobody read:", func() int64 { return reader.Waited() - before })}
+				return Injury{Undo: lifting(reader.Open), Proof: did("blocked log lines:", func() int64 { return reader.Waited() - before })}
 			},
 		},
 		{
-			Name: "transfer", About: "a node is stopped cleanly, which hands leadership over if it leads",
+			Name: "transfer", About: "a node shuts down gracefully, and transfers leadership first if it is the leader",
 			MinFor: 100 * time.Millisecond, MaxFor: 10 * time.Second, Applies: spared,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 				m := c.machine(on)
@@ -83,7 +83,7 @@ func processFaults() []Fault {
 				err := m.stop()
 				proof := "stopped"
 				if led {
-					proof = "handed over and stopped"
+					proof = "transferred leadership and stopped"
 				}
 				return Injury{
 					Undo:  func() error { return errors.Join(err, c.revive(m)) },
@@ -97,7 +97,7 @@ func processFaults() []Fault {
 func pausing(g *gate.Gate) Injury {
 	before := g.Waited()
 	g.Shut()
-	return Injury{Undo: lifting(g.Open), Proof: did("goroutines stopped:", func() int64 { return g.Waited() - before })}
+	return Injury{Undo: lifting(g.Open), Proof: did("goroutines paused:", func() int64 { return g.Waited() - before })}
 }
 
 func (c *Cluster) killing(id string, powerCut bool) Injury {
@@ -105,7 +105,7 @@ func (c *Cluster) killing(id string, powerCut bool) Injury {
 	gone := m.kill(powerCut)
 	return Injury{
 		Undo:  func() error { return c.revive(m) },
-		Proof: happened(fmt.Sprintf("killed, %d entries lost unsynced", gone.Entries)),
+		Proof: happened(fmt.Sprintf("killed, %d unsynced entries lost", gone.Entries)),
 	}
 }
 

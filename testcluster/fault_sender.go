@@ -20,7 +20,7 @@ import (
 // senderFaults returns the faults of the goroutines with which a leader sends its log.
 func senderFaults() []Fault {
 	return []Fault{{
-		Name: "sender-stalled", About: "a leader's senders are stopped between two readings of the log, until its node has followed another leader",
+		Name: "sender-stalled", About: "a leader's replication goroutines are paused between two log reads, until the node follows another leader",
 		On: OnCluster, MinFor: time.Second, MaxFor: 10 * time.Second,
 		Applies: func(c *Cluster, on string) bool { return len(c.machines) >= 3 && allWell(c, on) },
 		Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
@@ -39,7 +39,7 @@ func senderFaults() []Fault {
 			})
 			return Injury{
 				Undo:  func() error { return <-done }, // takes a few elections, however long the fault should last
-				Proof: did("senders stopped:", stopped.Load),
+				Proof: did("senders paused:", stopped.Load),
 			}
 		},
 	}}
@@ -136,9 +136,9 @@ type senderStall struct {
 }
 
 func (s *senderStall) chooseNodes(ids []string) error {
-	if err := s.c.await("a node leads", func() error {
+	if err := s.c.await("a leader is elected", func() error {
 		if s.leader = s.c.leading(); s.leader == nil {
-			return errors.New("none does")
+			return errors.New("no leader")
 		}
 		return nil
 	}); err != nil {
@@ -170,9 +170,9 @@ func (s *senderStall) write(n *cluster.Node) {
 // new one up to an index.
 func (s *senderStall) depose(term, index uint64) error {
 	s.partition([]string{s.old.id}, []string{s.victim.id}, s.rest)
-	if err := s.c.await(s.old.id+" does not lead", func() error {
+	if err := s.c.await(s.old.id+" is no longer the leader", func() error {
 		if s.leader.IsLeader() {
-			return errors.New("it does")
+			return errors.New("still the leader")
 		}
 		return nil
 	}); err != nil {
@@ -204,10 +204,10 @@ func (c *Cluster) successor(old *cluster.Node, term uint64, heir string) (next *
 	if err != nil {
 		return nil, err
 	}
-	err = c.await("another leads", func() error {
+	err = c.await("another node becomes the leader", func() error {
 		next = c.leading()
 		if next == nil || nodeStatus(next).Term == term {
-			return errors.New("none does")
+			return errors.New("no new leader")
 		}
 		if next != old {
 			return nil
@@ -215,7 +215,7 @@ func (c *Cluster) successor(old *cluster.Node, term uint64, heir string) (next *
 		ctx, cancel := context.WithTimeout(c.operatorCtx, operatorTimeout)
 		defer cancel()
 		_, err := operator.TransferLeadership(ctx, heir)
-		return fmt.Errorf("%s does again, and was told to hand over: %w", old.ID(), err)
+		return fmt.Errorf("%s is the leader again; requested a leadership transfer: %w", old.ID(), err)
 	})
 	return next, err
 }

@@ -16,7 +16,7 @@ import (
 // snapshotFaults returns the faults that interrupt snapshots on their way from one node to another.
 func snapshotFaults() []Fault {
 	return []Fault{{
-		Name: "snapshot-paused", About: "a leader's process is stopped while it sends snapshots to the others",
+		Name: "snapshot-paused", About: "the leader's process is paused while it sends snapshots to other nodes",
 		MinFor: 5 * time.Second, MaxFor: 60 * time.Second,
 		Applies: func(c *Cluster, on string) bool {
 			n := c.machine(on).running()
@@ -98,7 +98,7 @@ func (r *halfReader) Read(p []byte) (int, error) {
 	case <-r.h.over:
 	case <-r.ctx:
 	}
-	return 0, errors.Join(errors.New("it was stopped in the middle"), io.ErrUnexpectedEOF)
+	return 0, errors.Join(errors.New("snapshot transfer interrupted"), io.ErrUnexpectedEOF)
 }
 
 func (h *halfSnapshots) halfway() {
@@ -123,5 +123,5 @@ func (h *halfSnapshots) proof() string {
 	if h.half < h.wanted {
 		return ""
 	}
-	return fmt.Sprintf("stopped with %d snapshots half sent", h.half)
+	return fmt.Sprintf("paused with %d snapshots partly sent", h.half)
 }

@@ -194,12 +194,12 @@ func TestFaultsThatDoNotApply(t *testing.T) {
 		harm            func(*testcluster.Cluster)
 		want            string
 	}{
-		{name: "the majority", fault: "kill", on: "n1", harm: func(c *testcluster.Cluster) { c.Kill("n2") }, want: `fault kill does not apply to "n1" now`},
-		{name: "no third for a chain", fault: "chain", on: "n1", opts: testcluster.Options{Nodes: 2}, want: `fault chain does not apply to "n1" now`},
-		{name: "files do not lose what was written", fault: "power-cut-mid-write", on: "n1", opts: testcluster.Options{OnDisk: true}, want: "does not apply"},
-		{name: "a node that there is not", fault: "isolate", on: "n7", want: `there is no node "n7"; there are [n1 n2 n3]`},
-		{name: "a client for a node", fault: "kill", on: "c1", want: `fault kill strikes a node`},
-		{name: "a node for a client", fault: "late-copies", on: "n1", want: `fault late-copies strikes a client, and there is no client "n1"`},
+		{name: "the majority", fault: "kill", on: "n1", harm: func(c *testcluster.Cluster) { c.Kill("n2") }, want: `fault kill cannot be applied to "n1" now`},
+		{name: "no third for a chain", fault: "chain", on: "n1", opts: testcluster.Options{Nodes: 2}, want: `fault chain cannot be applied to "n1" now`},
+		{name: "files do not lose what was written", fault: "power-cut-mid-write", on: "n1", opts: testcluster.Options{OnDisk: true}, want: "cannot be applied"},
+		{name: "a node that there is not", fault: "isolate", on: "n7", want: `unknown node "n7"; the nodes are [n1 n2 n3]`},
+		{name: "a client for a node", fault: "kill", on: "c1", want: `fault kill targets a node`},
+		{name: "a node for a client", fault: "late-copies", on: "n1", want: `fault late-copies targets a client: unknown client "n1"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

@@ -90,7 +90,7 @@ func (j *journal) committed(upTo uint64) (history.Journal, error) {
 	for index := uint64(1); index <= upTo; index++ {
 		term, ok := j.storedByMost(index)
 		if !ok {
-			return nil, fmt.Errorf("no disk ever took entry %d of %d", index, upTo)
+			return nil, fmt.Errorf("entry %d of %d was never stored on any disk", index, upTo)
 		}
 		e := j.entries[entryID{index, term}]
 		if e.kind != raft.LogCommand {

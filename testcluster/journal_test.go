@@ -55,8 +55,8 @@ func TestCommittedEntriesAreThoseOfAMajority(t *testing.T) {
 		{"one came back by a snapshot and lacks what it covers", []string{"n1: 1.1 2.1 3.1", "n2: 1.1 2.1 3.1", "n3: 3.1"}, 3, "1.1 2.1 3.1"},
 		{"two have a snapshot in place of the same entry", []string{"n1: 1.1 2.1 3.1", "n2: 1.1 2.1 3.1", "n3: 1.1 3.1"}, 3, "1.1 2.1 3.1"},
 		{"taken twice", []string{"n1: 1.1 1.1", "n1: 1.1", "n2: 1.1"}, 1, "1.1"},
-		{"one that no disk ever took", []string{"n1: 1.1 3.1", "n2: 1.1 3.1"}, 3, "error: no disk ever took entry 2 of 3"},
-		{"beyond the end", []string{"n1: 1.1"}, 2, "error: no disk ever took entry 2 of 2"},
+		{"one that no disk ever took", []string{"n1: 1.1 3.1", "n2: 1.1 3.1"}, 3, "error: entry 2 of 3 was never stored on any disk"},
+		{"beyond the end", []string{"n1: 1.1"}, 2, "error: entry 2 of 2 was never stored on any disk"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			j := newJournal()

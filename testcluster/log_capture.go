@@ -40,7 +40,7 @@ func (b *logCapture) String() string {
 	defer b.mu.Unlock()
 	var text []byte
 	if b.dropped > 0 {
-		text = fmt.Appendf(text, "(%d lines before these were dropped)\n", b.dropped)
+		text = fmt.Appendf(text, "(%d earlier lines were dropped)\n", b.dropped)
 	}
 	for _, line := range b.lines {
 		text = append(text, line...)

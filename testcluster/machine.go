@@ -59,7 +59,7 @@ func (m *machine) restart(ctx context.Context) error {
 // start opens a node on the machine.
 func (m *machine) start(ctx context.Context) error {
 	if m.running() != nil {
-		return fmt.Errorf("node %s is running", m.id)
+		return fmt.Errorf("node %s is already running", m.id)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -113,7 +113,7 @@ func (m *machine) cause() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.node == nil {
-		return errors.New("it was stopped")
+		return errors.New("the node was stopped")
 	}
 	return m.node.Err()
 }
@@ -127,7 +127,7 @@ func (m *machine) beginStart(o *opening) (cluster.Config, error) {
 		cfg.Peers, cfg.Join = nil, m.joinAddrs
 	}
 	if m.lost && !m.shouldRun {
-		return cfg, fmt.Errorf("node %s was stopped before it had started", m.id)
+		return cfg, fmt.Errorf("node %s was stopped during startup", m.id)
 	}
 	m.opening = o
 	return cfg, nil

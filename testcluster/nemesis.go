@@ -36,11 +36,11 @@ type strike struct {
 	from, to time.Time // to is zero while it lasts
 }
 
-// Tally says how often a fault of one name was injected, and what came of it.
+// Tally counts the injections of one fault and their results.
 type Tally struct {
 	Injected int
-	Proven   int // had an effect
-	Passed   int // did not apply when its time came
+	Proven   int // injections that had an effect
+	Passed   int // steps skipped because the fault did not apply at the time
 }
 
 func newNemesis(c *Cluster, faults []Fault, seed uint64, log func(string)) *nemesis {
@@ -49,7 +49,7 @@ func newNemesis(c *Cluster, faults []Fault, seed uint64, log func(string)) *neme
 	for _, f := range faults {
 		n.invalid = errors.Join(n.invalid, f.validate())
 		if _, again := n.faults[f.Name]; again {
-			n.invalid = errors.Join(n.invalid, fmt.Errorf("there are two faults called %q", f.Name))
+			n.invalid = errors.Join(n.invalid, fmt.Errorf("duplicate fault name %q", f.Name))
 		}
 		n.faults[f.Name] = f
 		n.tallies[f.Name] = new(Tally)
@@ -65,10 +65,10 @@ func (n *nemesis) check(s Schedule) error {
 	for _, step := range s {
 		f, ok := n.faults[step.Fault]
 		if !ok {
-			return fmt.Errorf("schedule: %q: there is no fault called %q", step, step.Fault)
+			return fmt.Errorf("schedule: %q: unknown fault %q", step, step.Fault)
 		}
 		if roles := f.On.roles(); !fits(step.On, roles) {
-			return fmt.Errorf("schedule: %q: %s does not strike %q, but %s", step, f.Name, step.On, strings.Join(roles, ", "))
+			return fmt.Errorf("schedule: %q: fault %s cannot target %q: use one of %s", step, f.Name, step.On, strings.Join(roles, ", "))
 		}
 	}
 	return nil
@@ -118,7 +118,7 @@ func (n *nemesis) inject(step Step) (end func()) {
 	if b == nil {
 		return nil
 	}
-	n.log(fmt.Sprintf("fault: %s strikes %s", f.Name, on))
+	n.log(fmt.Sprintf("fault: injecting %s on %s", f.Name, on))
 	injury := f.Inject(n.c, on, n.chance) // may take a while: no lock is held
 	return func() {
 		var err error
@@ -136,11 +136,11 @@ func (n *nemesis) inject(step Step) (end func()) {
 			n.errs = append(n.errs, fmt.Errorf("undoing %s on %s: %w", f.Name, on, err))
 		}
 		if proof == "" {
-			n.log(fmt.Sprintf("fault: %s on %s is over and did nothing", f.Name, on))
+			n.log(fmt.Sprintf("fault: %s on %s ended with no effect", f.Name, on))
 			return
 		}
 		n.tallies[f.Name].Proven++
-		n.log(fmt.Sprintf("fault: %s on %s is over: %s", f.Name, on, proof))
+		n.log(fmt.Sprintf("fault: %s on %s ended: %s", f.Name, on, proof))
 	}
 }
 

@@ -10,40 +10,41 @@ import (
 	"github.com/semanode/sema/cluster"
 )
 
-// Options describe the cluster to start. The zero value means three nodes with disks in memory, on
-// a network with a latency of 0.2 to 1 ms.
+// Options configures a test cluster. The zero value gives three nodes with in-memory disks and a
+// network latency of 0.2 to 1 ms.
 type Options struct {
-	// Nodes is the number of nodes, n1 to n<Nodes>. 3 if zero.
+	// Nodes is the number of nodes, named n1 to n<Nodes>. The default is 3.
 	Nodes int
-	// OnDisk makes nodes use files below tb.TempDir() and a real log store. A killed node then
-	// loses nothing; only disks in memory can lose unsynced data.
+	// OnDisk makes nodes use a real log store with files under tb.TempDir(). A killed node then loses
+	// nothing, because only in-memory disks can lose unsynced data.
 	OnDisk bool
-	// LogStore is the log store for OnDisk. [cluster.DefaultLogStore] if empty.
+	// LogStore is the log store for OnDisk. The default is [cluster.DefaultLogStore].
 	LogStore cluster.LogStore
-	// MinLatency and MaxLatency are the limits of the network's latency without faults. 0.2 and 1
-	// ms if both are zero.
+	// MinLatency and MaxLatency bound the network latency when no fault is active. If both are zero,
+	// they default to 0.2 ms and 1 ms.
 	MinLatency, MaxLatency time.Duration
-	// ElectionTimeout is the election timeout of the nodes. [cluster.ElectionTimeout] if zero. Most
-	// of a test's real time goes into messages between idle nodes, some thirty per election timeout
-	// and node, so a longer timeout makes virtual time pass faster.
+	// ElectionTimeout is the nodes' election timeout. The default is [cluster.ElectionTimeout]. A test
+	// spends most of its real time on messages between idle nodes, about 30 per node and election
+	// timeout, so a longer timeout makes virtual time pass faster.
 	ElectionTimeout time.Duration
-	// Tune, if set, can change a node's configuration before its start.
+	// Tune, if set, can modify each node's configuration before the node starts.
 	Tune func(*cluster.Config)
-	// Seed determines the random decisions: which faults are injected, when and where, how long
-	// holders are paused, and the latency of the network. If it is zero, each run uses another seed
-	// and so tests something else; leave it zero in permanent tests. A failing test prints its seed
-	// ("seed 42"). To repeat a failure, set the seed and run the test several times (-count 20):
-	// raft's timers and the order in which goroutines run are still random, so the same seed gives
-	// the same schedule, but not the same run.
+	// Seed determines which faults are injected, when and where, how long holders are paused, and the
+	// network latency. If it is zero, each run uses a different seed and so covers different cases.
+	// Leave it zero in tests that you commit.
+	//
+	// A failing test prints its seed ("seed 42"). To reproduce the failure, set Seed and run the test
+	// several times (-count 20). The same seed gives the same schedule but not the same run, because
+	// Raft's timers and goroutine scheduling remain random.
 	Seed uint64
-	// LogLevel is the level of the logs that a failing test shows. Info if zero.
+	// LogLevel is the level of the node logs that a failing test prints. The default is Info.
 	LogLevel hclog.Level
 }
 
 // within reports an option outside of its limits.
 func within[T int | time.Duration](name string, value, low, high T) error {
 	if value < low || value > high {
-		return fmt.Errorf("testcluster: %s is %v: %v to %v are possible", name, value, low, high)
+		return fmt.Errorf("testcluster: %s is %v: want %v to %v", name, value, low, high)
 	}
 	return nil
 }
@@ -65,7 +66,7 @@ func (o Options) withDefaults() (Options, error) {
 		o.MinLatency, o.MaxLatency = 200*time.Microsecond, time.Millisecond
 	}
 	if o.MinLatency < 0 || o.MaxLatency < o.MinLatency {
-		return o, fmt.Errorf("testcluster: latency from %v to %v: it must not be negative, nor its end before its beginning", o.MinLatency, o.MaxLatency)
+		return o, fmt.Errorf("testcluster: MinLatency is %v and MaxLatency is %v: want 0 <= MinLatency <= MaxLatency", o.MinLatency, o.MaxLatency)
 	}
 	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, cluster.ElectionTimeout)
 	o.Seed = cmp.Or(o.Seed, drawSeed())

@@ -28,9 +28,9 @@ func TestOptionsThatAreRefused(t *testing.T) {
 	}{
 		{"too few nodes", options{Nodes: -1}, []string{"Nodes", "-1", "1 to 9"}},
 		{"too many nodes", options{Nodes: 10}, []string{"Nodes", "10", "1 to 9"}},
-		{"negative latency", options{MinLatency: -time.Second}, []string{"latency from -1s to 0s", "negative"}},
-		{"latency backwards", options{MinLatency: time.Second, MaxLatency: time.Millisecond}, []string{"latency from 1s to 1ms"}},
-		{"no latency at its end", options{MinLatency: time.Second}, []string{"latency from 1s to 0s"}},
+		{"negative latency", options{MinLatency: -time.Second}, []string{"MinLatency is -1s and MaxLatency is 0s", "0 <= MinLatency"}},
+		{"latency backwards", options{MinLatency: time.Second, MaxLatency: time.Millisecond}, []string{"MinLatency is 1s and MaxLatency is 1ms"}},
+		{"no latency at its end", options{MinLatency: time.Second}, []string{"MinLatency is 1s and MaxLatency is 0s"}},
 		{"negative election timeout", options{ElectionTimeout: -time.Second}, []string{"election-timeout", "-1s"}},
 		{"short election timeout", options{ElectionTimeout: time.Millisecond}, []string{"election-timeout", "1ms"}},
 		{"a configuration that was spoilt", options{Tune: func(cfg *cluster.Config) { cfg.WatchdogTimeout = -1 }}, []string{"node n1", "watchdog-timeout"}},

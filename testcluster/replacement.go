@@ -29,7 +29,7 @@ type diskLoss struct {
 }
 
 // errNotTried is the lastErr before the operator's first try.
-var errNotTried = errors.New("nobody has brought it back yet")
+var errNotTried = errors.New("the node has not been replaced yet")
 
 // The operator tries again after retryPeriod; each try takes operatorTimeout at most.
 const (
@@ -41,7 +41,7 @@ const (
 func memberFaults() []Fault {
 	return []Fault{
 		{
-			Name: "disk-lost", About: "a machine loses its disk and all that is on it; an operator removes its node and starts it empty, as a new member",
+			Name: "disk-lost", About: "a machine loses its disk; an operator removes the node and restarts it empty, as a new member",
 			MinFor: 500 * time.Millisecond, MaxFor: 90 * time.Second,
 			Applies: func(c *Cluster, on string) bool { return spared(c, on) && c.checkFounded() == nil },
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
@@ -51,7 +51,7 @@ func memberFaults() []Fault {
 				c.replace(m)
 				return Injury{
 					Undo:  func() error { return errors.Join(err, c.revive(m)) },
-					Proof: did("came back as a new member:", func() int64 { return m.replacementCount() - before }),
+					Proof: did("rejoined as a new member:", func() int64 { return m.replacementCount() - before }),
 				}
 			},
 		},
@@ -120,7 +120,7 @@ func (c *Cluster) replaceNode(m *machine, losses int) error {
 		var trouble error
 		if m.running() == nil && m.isWanted() {
 			if err := m.cause(); errors.Is(err, sema.ErrMembership) {
-				return fmt.Errorf("node %s was removed, started with an empty disk, and is not taken in: %w", m.id, err)
+				return fmt.Errorf("node %s was removed and restarted with an empty disk, but could not rejoin: %w", m.id, err)
 			}
 			trouble = m.restart(c.operatorCtx) // an error is no reason to give up: other faults may be the cause
 		}
@@ -175,7 +175,7 @@ func (c *Cluster) waitToRetry(m *machine, trouble error) error {
 func (c *Cluster) checkVote(m *machine) error {
 	leader := c.leading()
 	if leader == nil || m.running() == nil {
-		return fmt.Errorf("%s does not run, or nobody leads", m.id)
+		return fmt.Errorf("%s is not running, or there is no leader", m.id)
 	}
 	ctx, cancel := context.WithTimeout(c.operatorCtx, operatorTimeout)
 	defer cancel()
@@ -185,13 +185,13 @@ func (c *Cluster) checkVote(m *machine) error {
 		return err
 	}
 	if !slices.ContainsFunc(st.Nodes, func(n transport.NodeStatus) bool { return n.ID == m.id && n.Voter }) {
-		return fmt.Errorf("%s has no vote yet", m.id)
+		return fmt.Errorf("%s is not a voter yet", m.id)
 	}
 	if _, err := leader.Get(ctx, "nothing"); err != nil && !errors.Is(err, sema.ErrNotFound) {
 		return err
 	}
 	if nodeStatus(leader).Term != term {
-		return errors.New("another leads")
+		return errors.New("the leader changed")
 	}
 	return nil
 }
@@ -201,7 +201,7 @@ func (c *Cluster) checkVote(m *machine) error {
 func (c *Cluster) checkFounded() error {
 	for _, m := range c.machines {
 		if n := m.running(); n != nil && !m.isLost() && !n.Identify(transport.Introduction{}).Founded {
-			return fmt.Errorf("%s does not take part yet", m.id)
+			return fmt.Errorf("%s has not joined the cluster yet", m.id)
 		}
 	}
 	return nil
@@ -229,9 +229,9 @@ func (m *machine) diskLossErr() error {
 	case !m.lost:
 		return nil
 	case m.finalErr != nil:
-		return fmt.Errorf("%s has lost its disk and did not come back: %w", m.id, m.finalErr)
+		return fmt.Errorf("%s lost its disk and did not rejoin: %w", m.id, m.finalErr)
 	}
-	return fmt.Errorf("%s has lost its disk and is not a member with a vote again: %w", m.id, cmp.Or(m.lastErr, errNotTried))
+	return fmt.Errorf("%s lost its disk and has not become a voter again: %w", m.id, cmp.Or(m.lastErr, errNotTried))
 }
 
 func (m *machine) isLost() bool { return m.diskLossErr() != nil }

@@ -92,8 +92,8 @@ func TestSettlingReportsALostDisk(t *testing.T) {
 		harm func(c *Cluster)
 		want string
 	}{
-		{"nobody brings it back", func(*Cluster) {}, "n1 has lost its disk and is not a member with a vote again: nobody has brought it back yet"},
-		{"it cannot be removed", func(c *Cluster) { c.Kill("n2"); c.replace(c.machine("n1")) }, "n1 has lost its disk and is not a member with a vote again: "},
+		{"nobody brings it back", func(*Cluster) {}, "n1 lost its disk and has not become a voter again: the node has not been replaced yet"},
+		{"it cannot be removed", func(c *Cluster) { c.Kill("n2"); c.replace(c.machine("n1")) }, "n1 lost its disk and has not become a voter again: "},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -130,7 +130,7 @@ func TestOperatorGivesUp(t *testing.T) {
 		})
 		c.replace(m)
 		_, err := c.settle()
-		if !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "n1 has lost its disk and did not come back: ") {
+		if !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "n1 lost its disk and did not rejoin: ") {
 			t.Errorf("error %v", err)
 		}
 	})

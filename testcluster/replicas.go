@@ -35,18 +35,18 @@ func (c *Cluster) caughtUp() (applied uint64, err error) {
 				return err
 			}
 			if n == nil {
-				return fmt.Errorf("%s does not run: %w", m.id, m.cause())
+				return fmt.Errorf("%s is not running: %w", m.id, m.cause())
 			}
 			st := nodeStatus(n)
 			if i == 0 {
 				applied = st.AppliedIndex
 			}
 			if st.AppliedIndex != applied || st.CommitIndex != applied {
-				return fmt.Errorf("%s has applied entry %d and knows that %d are committed; another has applied %d", m.id, st.AppliedIndex, st.CommitIndex, applied)
+				return fmt.Errorf("%s has applied index %d and commit index %d; another node has applied index %d", m.id, st.AppliedIndex, st.CommitIndex, applied)
 			}
 		}
 		if c.leading() == nil {
-			return errors.New("none leads")
+			return errors.New("no leader")
 		}
 		return nil
 	})
@@ -74,7 +74,7 @@ func (c *Cluster) compareReplicas(log history.Journal) error {
 			return fmt.Errorf("%s: %w", m.id, err)
 		}
 		if !bytes.Equal(got, want) {
-			return fmt.Errorf("%s differs from what the committed log makes of a fresh state machine: its snapshot has %d bytes, that of the log %d", m.id, len(got), len(want))
+			return fmt.Errorf("the state of %s differs from a replay of the committed log: its snapshot has %d bytes, the replay's has %d", m.id, len(got), len(want))
 		}
 	}
 	return nil
@@ -109,7 +109,7 @@ var _ io.WriteCloser = (*memorySink)(nil)
 
 // linesEmpty waits until nobody is waiting in line.
 func (c *Cluster) linesEmpty(cl *Client) error {
-	return c.await("every line is empty", func() error {
+	return c.await("every queue is empty", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		page, err := cl.List(ctx, transport.ListRequest{})
@@ -118,7 +118,7 @@ func (c *Cluster) linesEmpty(cl *Client) error {
 		}
 		for _, info := range page.Infos {
 			if info.Waiting > 0 {
-				return fmt.Errorf("%d are in line for %s", info.Waiting, info.Name)
+				return fmt.Errorf("%d waiters are queued for %s", info.Waiting, info.Name)
 			}
 		}
 		return nil

@@ -12,12 +12,12 @@ import (
 
 // Step is one fault of a schedule.
 type Step struct {
-	At    time.Duration // since the schedule began, which is when there is a first leader
+	At    time.Duration // offset from the start of the schedule, which is when the first leader is elected
 	Fault string        // the name of the fault
-	// On is what the fault affects: the name of a machine; "leader", "follower", "node" or
-	// "client", for one that has this role when the step is due; or "all".
+	// On is the target of the fault. It is a machine name, "all", or one of the roles "leader",
+	// "follower", "node" and "client", which selects a machine that has the role when the step runs.
 	On  string
-	For time.Duration // until it is undone
+	For time.Duration // how long until the fault is undone
 }
 
 // String returns the step in the format of [ParseSchedule], such as "12.5s leader kill 3s".
@@ -50,7 +50,7 @@ func fits(on string, roles []string) bool {
 	return slices.Contains(roles, on) || !slices.Contains(everyRole, on) && !slices.Contains(roles, allNodes)
 }
 
-// Schedule is a list of faults in order of time.
+// Schedule is a list of faults in chronological order.
 type Schedule []Step
 
 // String returns the schedule with one step per line.
@@ -100,9 +100,9 @@ func parseStep(line string) (Step, error) {
 	return Step{At: at, On: fields[1], Fault: fields[2], For: length}, nil
 }
 
-// DrawSchedule returns a random schedule, which is the same for the same arguments. Its length is
-// the time in which faults begin, and gap the average time between two of them, at least a
-// millisecond. All faults are equally frequent. Without faults, the schedule is empty.
+// DrawSchedule returns a random schedule, which is the same for the same arguments. Faults start
+// within length, and gap is the average time between them, at least one millisecond. All faults are
+// equally likely. If faults is empty, so is the schedule.
 func DrawSchedule(seed uint64, length, gap time.Duration, faults []Fault) Schedule {
 	chance := rand.New(rand.NewPCG(seed, 4))
 	var s Schedule

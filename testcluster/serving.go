@@ -13,9 +13,9 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// ServesWithin is the limit of the verdict "serves": how long a cluster with a healthy majority may take until it
-// grants something. That is enough for two to four rounds of elections, of which one is usual, and for clients to
-// find the new leader.
+// ServesWithin returns the limit for the "serves" check: how long a cluster with a healthy majority
+// may take to grant a lock. It allows for two to four election rounds, although one is typical, and
+// for clients to find the new leader.
 func ServesWithin(electionTimeout time.Duration) time.Duration {
 	return 5*time.Second + 5*electionTimeout
 }

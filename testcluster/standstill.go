@@ -60,8 +60,8 @@ func watchStandstill(name string, beats *atomic.Int64, over <-chan struct{}) {
 		}
 		now := beats.Load()
 		if now == before {
-			fmt.Fprintf(os.Stderr, "testcluster: %s: virtual time has stood still for %v. Something in the test holds a mutex while it waits, "+
-				"waits for something real (a socket, a subprocess), or computes without end. `kill -QUIT %d` shows what\n", name, standstill, os.Getpid())
+			fmt.Fprintf(os.Stderr, "testcluster: %s: virtual time has not advanced for %v. The test is waiting while it holds a mutex, "+
+				"waiting for real I/O (a socket, a subprocess), or looping forever. Run `kill -QUIT %d` for a stack dump\n", name, standstill, os.Getpid())
 		}
 		before = now
 	}

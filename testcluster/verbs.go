@@ -9,10 +9,10 @@ import (
 	"github.com/semanode/sema/testcluster/internal/memnet"
 )
 
-// Partition divides the network into groups of machines, with nodes or clients. Machines of
-// different groups cannot reach each other. A machine that is in no group can still reach all
-// others. Connections are not closed: what was sent arrives after Heal, if they last that long.
-// Partitions add up until Heal.
+// Partition splits the network into groups of node or client machines. Machines in different groups
+// cannot reach each other, but a machine that is in no group can still reach all others.
+// Connections stay open, and data in flight arrives after Heal if they have not timed out.
+// Partitions accumulate until Heal.
 func (c *Cluster) Partition(groups ...[]string) {
 	c.tb.Helper()
 	c.checkNames(slices.Concat(groups...)...)
@@ -72,27 +72,27 @@ func partitioned(groups ...[]string) func(from, to string) bool {
 	}
 }
 
-// Kill ends a node as SIGKILL does. The node cannot react, and its machine resets its connections.
-// All data that it had written is kept, synced or not.
+// Kill terminates a node as SIGKILL does. The node cannot clean up, and its machine resets its
+// connections. Everything that it wrote is kept, whether synced or not.
 func (c *Cluster) Kill(id string) {
 	c.tb.Helper()
 	c.machine(id).kill(false)
 }
 
-// CutPower ends a node by switching off its machine. The others get no message about it. If the
-// disks are in memory, data that was not synced is lost.
+// CutPower terminates a node by powering off its machine. Other machines are not notified. With
+// in-memory disks, unsynced data is lost.
 func (c *Cluster) CutPower(id string) {
 	c.tb.Helper()
 	c.machine(id).kill(true)
 }
 
-// LoseDisk switches off a machine as CutPower does, and erases its disk. Start brings its node back
-// as a new member. LoseDisk fails the test if half of the disks or more would be lost, because
-// acknowledged data would be lost with them.
+// LoseDisk powers off a machine as CutPower does, and erases its disk. Start brings the node back
+// as a new member. LoseDisk fails the test if half or more of the disks would be lost, because that
+// could lose acknowledged data.
 func (c *Cluster) LoseDisk(id string) {
 	c.tb.Helper()
 	m := c.machine(id)
-	c.Eventually("every node takes part in the cluster", c.checkFounded)
+	c.Eventually("every node has joined the cluster", c.checkFounded)
 	out := 0
 	for _, other := range c.machines {
 		if other != m && other.isLost() {
@@ -100,14 +100,14 @@ func (c *Cluster) LoseDisk(id string) {
 		}
 	}
 	if 2*(out+1) >= len(c.machines) {
-		c.tb.Fatalf("%s cannot lose its disk: %d of %d nodes would be left, and that is no majority", id, len(c.machines)-out-1, len(c.machines))
+		c.tb.Fatalf("%s cannot lose its disk: the remaining %d of %d nodes would not be a majority", id, len(c.machines)-out-1, len(c.machines))
 	}
 	if err := c.loseDisk(m); err != nil {
-		c.tb.Fatalf("losing the disk of %s: %v", id, err)
+		c.tb.Fatalf("erasing the disk of %s: %v", id, err)
 	}
 }
 
-// Stop closes a node as its operator would. A leader hands over first.
+// Stop shuts down a node gracefully. A leader transfers leadership first.
 func (c *Cluster) Stop(id string) {
 	c.tb.Helper()
 	if err := c.machine(id).stop(); err != nil {
@@ -115,10 +115,10 @@ func (c *Cluster) Stop(id string) {
 	}
 }
 
-// Start starts a node that was killed or stopped, or has ended by itself, with the data on its
-// disk. If the disk was erased by LoseDisk, Start does what an operator would do: it removes the
-// node from the cluster, which takes a majority, starts it with an empty disk as a new member, and
-// returns when that has a vote.
+// Start restarts a node that was killed, was stopped or has exited, using the data on its disk.
+// After LoseDisk, Start does what an operator would: it removes the node from the cluster, which
+// requires a majority, starts it with an empty disk as a new member, and returns once it is a
+// voter.
 func (c *Cluster) Start(id string) *cluster.Node {
 	c.tb.Helper()
 	m := c.machine(id)
@@ -127,7 +127,7 @@ func (c *Cluster) Start(id string) *cluster.Node {
 	}
 	if m.isLost() {
 		c.replace(m)
-		c.Eventually(id+" is back as a new member", m.diskLossErr)
+		c.Eventually(id+" has rejoined as a new member", m.diskLossErr)
 		return m.running()
 	}
 	if err := m.restart(context.Background()); err != nil {
@@ -143,15 +143,15 @@ func (c *Cluster) Restart(id string) *cluster.Node {
 	return c.Start(id)
 }
 
-// Pause stops the process of a node or a client, as SIGSTOP does. Its connections remain open, but
-// it does not answer. Its goroutines stop when they next use the network, the disk, the clock or
-// the log. What they compute before that is invisible to others.
+// Pause suspends the process of a node or client, as SIGSTOP does. Its connections stay open, but
+// it does not respond. Its goroutines block when they next use the network, the disk, the clock or
+// the log. Other machines cannot observe what they compute before that.
 func (c *Cluster) Pause(name string) {
 	c.tb.Helper()
 	c.gate(name).Shut()
 }
 
-// Resume continues a paused process.
+// Resume resumes a paused process.
 func (c *Cluster) Resume(name string) {
 	c.tb.Helper()
 	c.gate(name).Open()

@@ -259,20 +259,20 @@ func TestMistakesInVerbsAreNamed(t *testing.T) {
 		do   func(*testcluster.Cluster)
 		want string
 	}{
-		{"a node that there is not", func(c *testcluster.Cluster) { c.Kill("n4") }, `there is no node "n4"; there are [n1 n2 n3]`},
-		{"a machine that there is not", func(c *testcluster.Cluster) { c.Pause("c1") }, `there is no node "c1"`},
-		{"a client of none", func(c *testcluster.Cluster) { c.ClientOf("n9") }, `there is no node "n9"`},
-		{"a partition of none", func(c *testcluster.Cluster) { c.Partition([]string{"n1"}, []string{"n2", "x"}) }, `there is no node "x"`},
-		{"isolating none", func(c *testcluster.Cluster) { c.Isolate("x") }, `there is no node "x"`},
-		{"silencing none", func(c *testcluster.Cluster) { c.Silence("n1", "x") }, `there is no node "x"`},
-		{"more disks than a minority", func(c *testcluster.Cluster) { c.LoseDisk("n1"); c.LoseDisk("n2") }, "n2 cannot lose its disk: 1 of 3 nodes would be left"},
-		{"the only disk's node that there is not", func(c *testcluster.Cluster) { c.LoseDisk("n4") }, `there is no node "n4"`},
-		{"started twice", func(c *testcluster.Cluster) { c.Start("n1") }, "node n1 is running"},
-		{"a leader in vain", func(c *testcluster.Cluster) { c.Kill("n1"); c.Kill("n2"); c.Leader() }, `waited 5m0s for "a node leads" in vain: none does`},
-		{"a follower in vain", func(c *testcluster.Cluster) { c.Leader(); c.Kill("n1"); c.Kill("n2"); c.Follower() }, `in vain`},
+		{"a node that there is not", func(c *testcluster.Cluster) { c.Kill("n4") }, `unknown node "n4"; the nodes are [n1 n2 n3]`},
+		{"a machine that there is not", func(c *testcluster.Cluster) { c.Pause("c1") }, `unknown node "c1"`},
+		{"a client of none", func(c *testcluster.Cluster) { c.ClientOf("n9") }, `unknown node "n9"`},
+		{"a partition of none", func(c *testcluster.Cluster) { c.Partition([]string{"n1"}, []string{"n2", "x"}) }, `unknown node "x"`},
+		{"isolating none", func(c *testcluster.Cluster) { c.Isolate("x") }, `unknown node "x"`},
+		{"silencing none", func(c *testcluster.Cluster) { c.Silence("n1", "x") }, `unknown node "x"`},
+		{"more disks than a minority", func(c *testcluster.Cluster) { c.LoseDisk("n1"); c.LoseDisk("n2") }, "n2 cannot lose its disk: the remaining 1 of 3 nodes would not be a majority"},
+		{"the only disk's node that there is not", func(c *testcluster.Cluster) { c.LoseDisk("n4") }, `unknown node "n4"`},
+		{"started twice", func(c *testcluster.Cluster) { c.Start("n1") }, "node n1 is already running"},
+		{"a leader in vain", func(c *testcluster.Cluster) { c.Kill("n1"); c.Kill("n2"); c.Leader() }, `timed out after 5m0s waiting for "a leader is elected": no leader`},
+		{"a follower in vain", func(c *testcluster.Cluster) { c.Leader(); c.Kill("n1"); c.Kill("n2"); c.Follower() }, `timed out`},
 		{"anything in vain", func(c *testcluster.Cluster) {
 			c.Eventually("the moon is full", func() error { return errors.New("it is new") })
-		}, `waited 5m0s for "the moon is full" in vain: it is new`},
+		}, `timed out after 5m0s waiting for "the moon is full": it is new`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

@@ -15,23 +15,21 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Workload describes what clients do while faults are injected. The zero value is a good default.
+// Workload configures what clients do while faults are injected. The zero value is ready to use.
 type Workload struct {
-	// Clients is the number of clients, each on a machine of its own. 4 if zero. There is also one
-	// worker inside each node.
+	// Clients is the number of clients, each on its own machine. The default is 4. Each node also runs
+	// one in-process worker.
 	Clients int
-	// Workers is the number of workers per client. Each makes one call at a time. 2 if zero.
+	// Workers is the number of workers per client. Each makes one call at a time. The default is 2.
 	Workers int
-	// Semaphores is the number of semaphores that they share. 4 if zero.
+	// Semaphores is the number of semaphores that the workers compete for. The default is 4.
 	Semaphores int
-	// Think is the average pause of a worker between two cycles. 3 s if zero.
+	// Think is a worker's average pause between cycles. The default is 3 s.
 	Think time.Duration
-	// Timeout is the timeout of the shortest holds. Others have up to four times as much. 3 s if
-	// zero.
+	// Timeout is the shortest TTL. Other locks use up to four times as much. The default is 3 s.
 	Timeout time.Duration
-	// Exclusive makes all acquires exclusive locks. Otherwise only half of them are, and the others
-	// are of all kinds, under the same names: readers, with several numbers of permits and weights,
-	// and with a least duration.
+	// Exclusive makes every acquire request an exclusive lock. Otherwise half of them do, and the rest
+	// use the same names with a mix of shared locks, permit limits, weights and minimum hold times.
 	Exclusive bool
 }
 

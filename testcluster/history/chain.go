@@ -189,7 +189,7 @@ func (a absence) says() reason {
 	case a.token >= 0:
 		what = fmt.Sprintf("not held with token %d", a.Op.Token)
 	case a.terms != (sema.Terms{}):
-		what = "free enough for itself"
+		what = "with enough free permits"
 	}
 	return because([]*Op{a.Op}, "call %d found it %s, between %s and %s", a.ID, what, clock(a.Start), clock(a.End))
 }

@@ -10,10 +10,10 @@ import (
 // nothingLost implements [NothingLost].
 func nothingLost(e *evidence) (f finding) {
 	if e.logErr != nil {
-		f.violations = append(f.violations, Violation{Text: "the log cannot be carried out: " + e.logErr.Error()})
+		f.violations = append(f.violations, Violation{Text: "cannot replay the log: " + e.logErr.Error()})
 	}
 	if e.log == nil {
-		f.skipped = append(f.skipped, "without a journal nobody can tell whether the log has what was acknowledged")
+		f.skipped = append(f.skipped, "a journal is needed to check that acknowledged grants are in the log")
 	}
 	for _, s := range e.semaphores {
 		for _, g := range s.tokens {
@@ -44,7 +44,7 @@ func (e *evidence) missingInLog(s *semaphore, g *grant) (Violation, bool) {
 	if logged, ok := e.log.grants[g.token]; ok && logged.requester == (requester{s.name, g.owner}) {
 		return Violation{}, false
 	}
-	return newViolation(fmt.Sprintf("%s was given %q, token %d, and the log does not have that", g.by.Client, s.name, g.token),
+	return newViolation(fmt.Sprintf("%s was granted %q, token %d, but the grant is not in the log", g.by.Client, s.name, g.token),
 		[]*Op{g.by}, e.log.describe(g.token)...), true
 }
 
@@ -52,7 +52,7 @@ func (e *evidence) missingInLog(s *semaphore, g *grant) (Violation, bool) {
 func (e *evidence) goneEarly(s *semaphore, g *grant) (Violation, bool) {
 	for _, op := range s.ops {
 		if op.final() && e.contradicts(s, op, g) && precedes(g.by, op) && (g.stands(op) || endsEarly(op, g)) {
-			return newViolation(fmt.Sprintf("%s held %q, token %d, until %s at the least; it was gone by %s, and nobody had released it",
+			return newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; the lock was gone by %s without a release",
 				g.by.Client, s.name, g.token, clock(g.overdue), clock(op.End)), []*Op{g.by, g.extendedBy, op}, e.log.describe(g.token)...), true
 		}
 	}
@@ -109,7 +109,7 @@ func (e *evidence) handleLost(s *semaphore, h *Hold) (Violation, bool) {
 			return Violation{}, false
 		}
 	}
-	return newViolation(fmt.Sprintf("%s held %q, token %d, until %s at the least; it was told at %s that it was gone, and nobody had released it",
+	return newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; it learned at %s that the lock was gone without a release",
 		cmp.Or(h.Client, h.Owner), s.name, h.Token, clock(h.Deadline), clock(h.Until)),
 		[]*Op{e.ops[h.Op]}, append([]string{h.String()}, e.log.describe(h.Token)...)...), true
 }

@@ -87,7 +87,7 @@ func newEvidence(h History, j Journal, l Limits) *evidence {
 // add adds an op.
 func (e *evidence) add(op *Op) {
 	if e.ops[op.ID] != nil {
-		e.flaws = append(e.flaws, fmt.Sprintf("two calls have the number %d", op.ID))
+		e.flaws = append(e.flaws, fmt.Sprintf("two calls have the ID %d", op.ID))
 	}
 	e.ops[op.ID] = op
 	if op.Outcome == OK {
@@ -96,7 +96,7 @@ func (e *evidence) add(op *Op) {
 	if op.acquires() {
 		by := requester{op.Name, op.Owner}
 		if other := e.acquires[by]; other != nil {
-			e.flaws = append(e.flaws, fmt.Sprintf("calls %d and %d acquire %q as the same owner, %q: nobody can tell whose hold is whose",
+			e.flaws = append(e.flaws, fmt.Sprintf("calls %d and %d acquire %q with the same owner %q, so their locks cannot be distinguished",
 				other.ID, op.ID, op.Name, op.Owner))
 		}
 		e.acquires[by] = op

@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// A client acquires a semaphore, and half a second later another is told that nobody holds it. This
+// One client acquires a semaphore, and half a second later another client finds it free. This
 // history is written by hand; tests record one with a [history.Recorder].
 func Example() {
 	h := history.History{Ops: []history.Op{
@@ -20,16 +20,16 @@ func Example() {
 	}}
 	fmt.Print(history.NothingLost(h, nil, history.Limits{}))
 	// Output:
-	// calls: 2, answered without an error: 1, lock handles: 0, semaphores: 1, violations: 1, undecided: 0
+	// calls: 2, successful: 1, lock handles: 0, semaphores: 1, violations: 1, undecided: 0
 	//
-	// nothing lost: worker-1 held "reports/daily", token 7, until 30.690s at the least; it was gone by 1.800s, and nobody had released it
+	// nothing lost: worker-1 held "reports/daily", token 7, valid until at least 30.690s; the lock was gone by 1.800s without a release
 	//   1.000s to 1.200s: worker-1, call 1: acquire "reports/daily" as worker-1, first run for 30s -> ACQUIRED, token 7 of worker-1, first run
-	//   1.700s to 1.800s: worker-2, call 2: get "reports/daily" -> nobody holds it
+	//   1.700s to 1.800s: worker-2, call 2: get "reports/daily" -> not found
 	//
-	// skipped, nothing lost: without a journal nobody can tell whether the log has what was acknowledged
+	// skipped, nothing lost: a journal is needed to check that acknowledged grants are in the log
 }
 
-// Each call of a client is recorded by a call of the Recorder before it and one after it.
+// Call Begin before each client call, and End after it.
 func ExampleRecorder() {
 	recorder := history.NewRecorder()
 	acquire := func() (sema.Info, error) { return sema.Info{Status: sema.Acquired, Owner: "me-1", Token: 7}, nil }

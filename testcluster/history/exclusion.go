@@ -132,7 +132,7 @@ func (e *evidence) possessions(s *semaphore) []possession {
 		}
 		if b.kept > all[i].until && !b.forcedBy(b.kept) {
 			all[i].until = b.kept
-			all[i].text = fmt.Sprintf("%s to %s: %q is %s's, token %d, which asked for it for %v at the least",
+			all[i].text = fmt.Sprintf("%s to %s: %q is held by %s, token %d, with a minimum hold time of %v",
 				clock(b.from), clock(b.kept), s.name, b.by.Client, b.token, b.terms().AtLeast)
 		} else if b.text == "" {
 			all[i].text = fmt.Sprintf("%s to %s: %s, from call %d, believed that it held %q, token %d",
@@ -159,7 +159,7 @@ func toldInTime(e *evidence) (f finding) {
 			}
 			own := e.ops[h.Op]
 			if h.Deadline != 0 && h.Until > h.Deadline {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s was told at %s that its hold on %q, token %d, was lost; its deadline was %s",
+				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s learned at %s that its lock on %q, token %d, was lost; its deadline was %s",
 					h.Client, clock(h.Until), s.name, h.Token, clock(h.Deadline)), []*Op{own}, h.String()))
 			}
 			next := slices.IndexFunc(s.ops, func(op *Op) bool {
@@ -167,7 +167,7 @@ func toldInTime(e *evidence) (f finding) {
 				return op.acquired() > h.Token && op.End < h.Until && !fit(op.Terms, g.terms()) && !g.releasedBy(op.End)
 			})
 			if next >= 0 {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s was told at %s that its hold on %q, token %d, was lost; somebody else had been given token %d at %s",
+				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s learned at %s that its lock on %q, token %d, was lost; another client had already received token %d at %s",
 					h.Client, clock(h.Until), s.name, h.Token, s.ops[next].Info.Token, clock(s.ops[next].End)), []*Op{own, s.ops[next]},
 					append([]string{h.String()}, e.log.describe(h.Token)...)...))
 			}

@@ -33,7 +33,7 @@ func newViolation(wrong string, ops []*Op, more ...string) Violation {
 func (o *Op) String() string {
 	when := clock(o.Start) + " to " + clock(o.End)
 	if o.Outcome == Pending {
-		when = clock(o.Start) + " on"
+		when = clock(o.Start) + " onward"
 	}
 	return fmt.Sprintf("%s: %s, call %d: %s -> %s", when, o.Client, o.ID, o.request(), o.answer())
 }
@@ -48,7 +48,7 @@ func (o *Op) request() string {
 		text += fmt.Sprintf(", token %d", o.Token)
 	}
 	if len(o.Places) > 0 {
-		text += fmt.Sprintf(" (told place %d at %s)", o.Places[0].Position, clock(o.Places[0].At))
+		text += fmt.Sprintf(" (queue position %d at %s)", o.Places[0].Position, clock(o.Places[0].At))
 	}
 	return text
 }
@@ -57,13 +57,13 @@ func (o *Op) request() string {
 func (o *Op) answer() string {
 	switch {
 	case o.Outcome == Pending:
-		return "no answer yet"
+		return "no response yet"
 	case o.Outcome == Unknown:
 		return "outcome unknown"
 	case o.Class == NotHeld:
 		return "not held"
 	case o.Class == NotFound:
-		return "nobody holds it"
+		return "not found"
 	case o.Outcome == Failed:
 		return "failed: " + cmp.Or(o.Err, "no reason given")
 	case o.Info.Token == 0 && !o.Info.Status.Valid():
@@ -79,11 +79,11 @@ func (o *Op) answer() string {
 	return fmt.Sprintf("%v, %s", o.Info.Status, text)
 }
 
-// String describes the hold in one line.
+// String describes the lock handle in one line.
 func (h *Hold) String() string {
-	how := "until it was done with it"
+	how := "until it unlocked"
 	if h.Lost {
-		how = "until it was told that it is lost"
+		how = "until it learned that the lock was lost"
 	}
 	text := fmt.Sprintf("%s to %s: %s, from call %d: a handle of %q, token %d, %s", clock(h.From), clock(h.Until), h.Client, h.Op, h.Name, h.Token, how)
 	if h.Deadline != 0 {

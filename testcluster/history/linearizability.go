@@ -59,9 +59,9 @@ func (p *constraints) bindGrant(i int) {
 	p.chain.events[i].grant.notBefore(by.from, because(own, "token %d cannot have been granted before %s, when call %d began", g.token, clock(g.by.Start), g.by.ID))
 	switch {
 	case g.acknowledged:
-		p.chain.events[i].grant.notAfter(by.to, because(own, "token %d was granted by %s, when call %d was answered", g.token, clock(g.by.End), g.by.ID))
+		p.chain.events[i].grant.notAfter(by.to, because(own, "token %d was granted by %s, when call %d returned", g.token, clock(g.by.End), g.by.ID))
 	case g.by.final():
-		p.chain.events[i].end.notAfter(by.to, because(own, "token %d was no more at %s, when call %d ended without it", g.token, clock(g.by.End), g.by.ID))
+		p.chain.events[i].end.notAfter(by.to, because(own, "token %d had ended by %s, when call %d returned without it", g.token, clock(g.by.End), g.by.ID))
 	}
 	at, why := p.finishedFrom(g)
 	p.chain.events[i].finish.notBefore(at, why)
@@ -80,7 +80,7 @@ func (p *constraints) endsFrom(g *grant) (int, reason) {
 		}
 	}
 	if kept > at {
-		return kept, because([]*Op{g.by}, "token %d was kept until %s at the least", g.token, clock(g.kept))
+		return kept, because([]*Op{g.by}, "token %d was kept until at least %s", g.token, clock(g.kept))
 	}
 	return at, why
 }
@@ -91,13 +91,13 @@ func (p *constraints) finishedFrom(g *grant) (int, reason) {
 	if g.by == nil || !g.acknowledged {
 		return 0, reason{}
 	}
-	at, why := p.timeline.from(g.overdue), because([]*Op{g.by, g.extendedBy}, "token %d was good until %s at the least", g.token, clock(g.overdue))
+	at, why := p.timeline.from(g.overdue), because([]*Op{g.by, g.extendedBy}, "token %d was valid until at least %s", g.token, clock(g.overdue))
 	if g.unlockedAt >= 0 && p.timeline.from(g.unlockedAt) < at {
 		at, why = p.timeline.from(g.unlockedAt), because([]*Op{g.by}, "token %d was in use until %s", g.token, clock(g.unlockedAt))
 	}
 	for _, ender := range g.releases {
 		if from := p.spans[ender].from; from < at {
-			at, why = from, because([]*Op{g.by, ender}, "token %d stood until call %d released it, from %s on", g.token, ender.ID, clock(ender.Start))
+			at, why = from, because([]*Op{g.by, ender}, "token %d was held until call %d, which released it and began at %s", g.token, ender.ID, clock(ender.Start))
 		}
 	}
 	return at, why
@@ -133,7 +133,7 @@ func (p *constraints) bindAcquire(sp span, spurious bool) {
 	switch sp.Info.Status {
 	case sema.Acquired:
 		if other := p.chain.tokens[i].by; other != sp.Op {
-			p.exclude(because([]*Op{other}, "call %d was given token %d", other.ID, token), because([]*Op{sp.Op}, "so was call %d", sp.ID))
+			p.exclude(because([]*Op{other}, "call %d received token %d", other.ID, token), because([]*Op{sp.Op}, "so did call %d", sp.ID))
 		}
 	case sema.OwnedBySomeoneElse:
 		if spurious {
@@ -164,7 +164,7 @@ func (p *constraints) endedBy(sp span, token uint64) {
 	p.chain.events[i].end.notAfter(sp.to, why)
 	if g.by != nil {
 		p.chain.events[i].end.notBefore(p.timeline.from(g.overdue),
-			because([]*Op{g.by, g.extendedBy}, "token %d could not be overdue before %s", token, clock(g.overdue)))
+			because([]*Op{g.by, g.extendedBy}, "token %d could not expire before %s", token, clock(g.overdue)))
 	}
 }
 
@@ -174,19 +174,19 @@ func (p *constraints) held(sp span, token uint64) {
 	if !ok {
 		return
 	}
-	p.chain.events[i].grant.notAfter(sp.to, because([]*Op{sp.Op}, "token %d was granted by %s, when call %d that found it held was answered", token, clock(sp.End), sp.ID))
+	p.chain.events[i].grant.notAfter(sp.to, because([]*Op{sp.Op}, "token %d was granted by %s, when call %d returned and reported it as held", token, clock(sp.End), sp.ID))
 	over := &p.chain.events[i].finish
 	if sp.Info.Sharing().Finished {
 		over = &p.chain.events[i].end
 	}
-	over.notBefore(sp.from, because([]*Op{sp.Op}, "token %d stood at %s or later, because call %d began then and found it held", token, clock(sp.Start), sp.ID))
+	over.notBefore(sp.from, because([]*Op{sp.Op}, "token %d was held at %s or later, because call %d began then and reported it as held", token, clock(sp.Start), sp.ID))
 	p.draw(sp, step{kind: stepHeld, token: token})
 }
 
 // existed adds that the hold had been granted when the call was answered.
 func (p *constraints) existed(sp span, token uint64) {
 	if i, ok := p.chain.find(token); ok {
-		p.chain.events[i].grant.notAfter(sp.to, because([]*Op{sp.Op}, "token %d was granted by %s, when call %d that shows it was answered", token, clock(sp.End), sp.ID))
+		p.chain.events[i].grant.notAfter(sp.to, because([]*Op{sp.Op}, "token %d was granted by %s, when call %d returned and reported it", token, clock(sp.End), sp.ID))
 		p.draw(sp, step{kind: stepExisted, token: token})
 	}
 }
@@ -220,7 +220,7 @@ func (p *constraints) exclude(reasons ...reason) {
 }
 
 func (p *constraints) violation(e *evidence, conflict []reason) Violation {
-	wrong := fmt.Sprintf("no order of the calls on %q explains all answers. Holds are granted in the order of their tokens, each when there is room for it beside those that stand; so these cannot all be true:", p.semaphore.name)
+	wrong := fmt.Sprintf("no order of the calls on %q explains all responses. Locks are granted in token order, each only when enough permits are free, so these statements cannot all be true:", p.semaphore.name)
 	var ops []*Op
 	for _, r := range conflict {
 		if r.text != "" {
@@ -243,7 +243,7 @@ func (p *constraints) violation(e *evidence, conflict []reason) Violation {
 	if e.limits.Drawings != "" {
 		file, err := p.drawing(e.limits.Drawings, ops)
 		if err != nil {
-			v.Text += fmt.Sprintf("\nthe drawing could not be made: %v", err)
+			v.Text += fmt.Sprintf("\nfailed to write the drawing: %v", err)
 		}
 		v.File = file
 	}

@@ -95,7 +95,7 @@ func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 		a.grant(r.Info, r.Deadline, accuse)
 	case c.Kind == fsm.Touch && h != nil:
 		if r.Deadline < h.deadline {
-			accuse("a touch moved the deadline of token %d of %q back by %v", r.Info.Token, c.Name, time.Duration(h.deadline-r.Deadline))
+			accuse("a renewal shortened the deadline of token %d of %q by %v", r.Info.Token, c.Name, time.Duration(h.deadline-r.Deadline))
 		}
 		h.deadline = r.Deadline
 		a.checkDeadline(h, r.Info.Timeout, accuse)
@@ -109,7 +109,7 @@ func (a *logCheck) checkFinished(name string, accuse func(string, ...any)) {
 	a.finished = slices.DeleteFunc(a.finished, func(h *loggedHold) bool {
 		late := a.clock >= h.kept && h.name == name || a.running(h.kept) > a.maxOverdue
 		if late {
-			accuse("token %d of %q had been released, and still stood %v after its least duration", h.token, h.name, time.Duration(a.clock-h.kept))
+			accuse("token %d of %q was released, but was still held %v after its minimum hold time", h.token, h.name, time.Duration(a.clock-h.kept))
 		}
 		return late
 	})
@@ -144,7 +144,7 @@ func (a *logCheck) checkEffects(c fsm.Command, all []fsm.Effect, accuse func(str
 		}
 		since := max(due, a.queued[requester{g.Info.Name, g.Info.Owner}])
 		if late := a.running(since); late > a.maxOverdue {
-			accuse("token %d of %q was overdue for %v while %s waited for it", f.Ended, c.Name, late, g.Info.Owner)
+			accuse("token %d of %q stayed expired for %v while %s waited for it", f.Ended, c.Name, late, g.Info.Owner)
 		}
 	}
 	end()
@@ -166,11 +166,11 @@ func (a *logCheck) grant(info sema.Info, deadline fsm.Time, accuse func(string, 
 	for _, other := range a.standing[h.name] {
 		all = append(all, other.terms)
 		if slices.ContainsFunc(h.slots, func(slot int) bool { return slices.Contains(other.slots, slot) }) {
-			accuse("tokens %d and %d of %q have the slots %v and %v", other.token, h.token, h.name, other.slots, h.slots)
+			accuse("tokens %d and %d of %q have overlapping slots %v and %v", other.token, h.token, h.name, other.slots, h.slots)
 		}
 	}
 	if !fit(all...) {
-		accuse("token %d of %q was granted beside %d others, which is more than they tolerate", h.token, h.name, len(all)-1)
+		accuse("token %d of %q was granted with %d other holders, which exceeds the permit limit", h.token, h.name, len(all)-1)
 	}
 	a.holds[h.token] = h
 	a.standing[h.name] = append(a.standing[h.name], h)
@@ -179,7 +179,7 @@ func (a *logCheck) grant(info sema.Info, deadline fsm.Time, accuse func(string, 
 
 func (a *logCheck) checkDeadline(h *loggedHold, timeout time.Duration, accuse func(string, ...any)) {
 	if good := time.Duration(h.deadline - a.clock); good > max(timeout, time.Duration(h.kept-a.clock)) {
-		accuse("token %d of %q is good for %v more, but was asked for for %v", h.token, h.name, good, timeout)
+		accuse("token %d of %q is valid for another %v, but the requested TTL was %v", h.token, h.name, good, timeout)
 	}
 }
 
@@ -190,7 +190,7 @@ func (a *logCheck) end(h *loggedHold, c fsm.Command, accuse func(string, ...any)
 	}
 	undone := c.Kind == fsm.ForceRelease || c.Kind == fsm.Cancel || c.Kind == fsm.Release && c.Token == 0
 	if early := time.Duration(h.kept - a.clock); early > 0 && !undone {
-		accuse("token %d of %q made room for others %v before its least duration was over", h.token, h.name, early)
+		accuse("token %d of %q freed its permits %v before its minimum hold time ended", h.token, h.name, early)
 	}
 	h.ended = true
 	a.leaves(h.name)
@@ -213,7 +213,7 @@ func atText(d time.Duration) string { return clock(d) }
 // byTheLog implements [ByTheLog].
 func byTheLog(e *evidence) (f finding) {
 	if e.log == nil {
-		f.skipped = append(f.skipped, "without a journal nobody knows what the log says")
+		f.skipped = append(f.skipped, "a journal is needed to check the log")
 		return f
 	}
 	for _, text := range e.log.violations {
@@ -244,7 +244,7 @@ func (l *replayedLog) unserved() (texts []string) {
 			gone = gone && !l.waiting[number]
 		}
 		if gone {
-			texts = append(texts, fmt.Sprintf("%s waited in line for %q, did not leave, and is not in it any more; it was granted nothing", by.owner, by.name))
+			texts = append(texts, fmt.Sprintf("%s was waiting for %q and disappeared from the queue without leaving or being granted the lock", by.owner, by.name))
 		}
 	}
 	slices.Sort(texts)
@@ -257,7 +257,7 @@ func (e *evidence) expiredEarly(s *semaphore, g *grant) (Violation, bool) {
 	if !g.acknowledged || !ended || end.finished || end.by != fsm.Expire && end.by != fsm.Acquire || g.unlockedAt >= 0 && g.unlockedAt <= end.entry.At || end.entry.At >= g.overdue {
 		return Violation{}, false
 	}
-	return newViolation(fmt.Sprintf("%s held %q, token %d, until %s at the least; it was ended as overdue at %s",
+	return newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; the lock was reclaimed as expired at %s",
 		g.by.Client, s.name, g.token, clock(g.overdue), clock(end.entry.At)), []*Op{g.by, g.extendedBy}, e.log.describe(g.token)...), true
 }
 
@@ -271,6 +271,6 @@ func (e *evidence) denied(s *semaphore, g *grant) (Violation, bool) {
 	if op.Kind != Release || op.Token != g.token || op.Outcome != Failed || op.Class != NotHeld || end.entry.At < op.Start || end.entry.At > op.End {
 		return Violation{}, false
 	}
-	return newViolation(fmt.Sprintf("%s released %q, token %d, and was told that it did not hold it", op.Client, s.name, g.token),
+	return newViolation(fmt.Sprintf("%s released %q, token %d, but the response was \"not held\"", op.Client, s.name, g.token),
 		[]*Op{g.by, op}, e.log.describe(g.token)...), true
 }

@@ -8,24 +8,24 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Kind is what a client requested.
+// Kind is the operation that a client requested.
 type Kind uint8
 
 // The kinds of calls.
 const (
-	Acquire Kind = iota + 1 // one try
-	Wait                    // an acquire that waits in line
-	Touch                   // of the hold Op.Token
-	Release                 // of the hold Op.Token; if that is zero, of whatever the client has under the name
-	Get                     // the holder according to the log
-	Stale                   // the holder as the node remembers it, which may be out of date
-	Force                   // the forced release of the hold Op.Token
+	Acquire Kind = iota + 1 // an acquire that does not wait
+	Wait                    // an acquire that waits in the queue
+	Touch                   // renews the lock Op.Token
+	Release                 // releases the lock Op.Token or, if that is zero, whatever the client holds under the name
+	Get                     // reads the holder through the log
+	Stale                   // reads the holder from a node's local state, which may be out of date
+	Force                   // force-releases the lock Op.Token
 )
 
 var kindTexts = [...]string{Acquire: "acquire", Wait: "wait", Touch: "touch", Release: "release",
 	Get: "get", Stale: "stale get", Force: "forced release"}
 
-// String returns the kind in plain words.
+// String returns the name of the kind.
 func (k Kind) String() string {
 	if k < Acquire || k > Force {
 		return fmt.Sprintf("Kind(%d)", uint8(k))
@@ -38,15 +38,15 @@ type Outcome uint8
 
 // The outcomes of a call.
 const (
-	Pending Outcome = iota // not ended yet: it may take effect at any time
-	OK                     // answered without an error
-	Failed                 // refused or not done: it certainly has no effect after its end
-	Unknown                // the answer was lost: it may take effect at any later time
+	Pending Outcome = iota // has not returned; it may take effect at any time
+	OK                     // returned without an error
+	Failed                 // rejected or not executed; it has no effect after it returned
+	Unknown                // the response was lost; it may take effect at any later time
 )
 
 var outcomeTexts = [...]string{Pending: "pending", OK: "ok", Failed: "failed", Unknown: "outcome unknown"}
 
-// String returns the outcome in plain words.
+// String returns the name of the outcome.
 func (o Outcome) String() string {
 	if o > Unknown {
 		return fmt.Sprintf("Outcome(%d)", uint8(o))
@@ -54,20 +54,20 @@ func (o Outcome) String() string {
 	return outcomeTexts[o]
 }
 
-// Class is what an error claims about the semaphore.
+// Class is what an error implies about the semaphore.
 type Class uint8
 
 // The classes of errors.
 const (
 	NoError     Class = iota
-	NotHeld           // the hold does not exist, or no longer
-	NotFound          // nobody holds
-	HeldByOther       // somebody else holds it; the details may be out of date
-	Other             // claims nothing about the semaphore
+	NotHeld           // the lock does not exist, or no longer exists
+	NotFound          // the semaphore is free
+	HeldByOther       // another client holds it; the details may be out of date
+	Other             // implies nothing about the semaphore
 )
 
-// Classify returns what an error of a [sema.Service] means: whether the call had an effect, and
-// what the error claims about the semaphore. [sema.ErrLost], which unlocking a lock can return, is
+// Classify interprets an error from a [sema.Service]. It returns whether the call took effect, and
+// what the error implies about the semaphore. [sema.ErrLost], which Unlock can return, has class
 // NotHeld.
 func Classify(err error) (Outcome, Class) {
 	switch {
@@ -85,34 +85,34 @@ func Classify(err error) (Outcome, Class) {
 	return Failed, Other
 }
 
-// Op is one call of one client, from just before the request was sent until the answer arrived.
-// Times count from the beginning of the history.
+// Op is one client call, from just before the request was sent until the response arrived. Times
+// are offsets from the start of the history.
 type Op struct {
 	ID     int
 	Client string
 	Kind   Kind
 	Name   string
-	// Owner is the one in an Acquire or a Wait. It must be different for each of them, so that
-	// their holds can be recognised in other answers, even if their own answer was lost.
+	// Owner is the owner of an Acquire or a Wait. It must be unique to the call, so that its lock can
+	// be recognized in other responses even if its own response was lost.
 	Owner   string
 	Timeout time.Duration // Acquire, Wait
 	Terms   sema.Terms    // Acquire, Wait
 	Token   uint64        // in the request: Touch, Release, Force
 
 	Start, End time.Duration // End is ignored while the op is Pending
-	// StartSeq and EndSeq number the beginnings and ends of all ops in the order in which they
-	// happened, from 1. Zero, in a history written by hand, means that the order is unknown.
-	// Moments with the same time may then have happened in either order.
+	// StartSeq and EndSeq number the starts and ends of all ops in the order in which they happened,
+	// starting at 1. In a handwritten history they may be zero, which means that events with the same
+	// time may have happened in either order.
 	StartSeq, EndSeq uint64
 
 	Outcome Outcome
 	Class   Class     // of the error, if there was one
-	Err     string    // its text
-	Info    sema.Info // in the answer
-	Places  []Told    // the places in line that a Wait was told
+	Err     string    // the error's text
+	Info    sema.Info // from the response
+	Places  []Told    // the queue positions reported to a Wait
 }
 
-// Told is a place in line that a client was told.
+// Told is a queue position that was reported to a client.
 type Told struct {
 	At       time.Duration
 	Seq      uint64 // like Op.StartSeq
@@ -180,8 +180,8 @@ func before(at time.Duration, seq uint64, than time.Duration, thanSeq uint64) bo
 	return at < than
 }
 
-// Hold is the time during which a client believed that it had a hold, because of a lock handle that
-// keeps the hold alive.
+// Hold is the period during which a client had a self-renewing lock handle, and so believed that it
+// held the lock.
 type Hold struct {
 	Op     int // the op that acquired it
 	Client string
@@ -189,17 +189,17 @@ type Hold struct {
 	Owner  string
 	Token  uint64
 	From   time.Duration // when the client got the handle
-	// Until is when the client began to unlock, or when the context of the handle ended, whichever
-	// came first.
+	// Until is when the client began to unlock or the handle's context was canceled, whichever came
+	// first.
 	Until time.Duration
-	// Lost means that the context ended because the hold was gone or its deadline had passed.
+	// Lost means that the context was canceled because the lock was gone or its deadline had passed.
 	Lost bool
-	// Deadline is the last known local deadline of the handle, or zero if unknown. The context of a
-	// lost hold ends WindDown before the deadline.
+	// Deadline is the handle's last known local deadline, or zero if unknown. The context of a lost
+	// lock is canceled WindDown before the deadline.
 	Deadline, WindDown time.Duration
 }
 
-// History is what the clients saw. It must not be changed once it is checked.
+// History is what the clients observed. It must not be modified once it is checked.
 type History struct {
 	Ops   []Op   // in the order in which they began
 	Holds []Hold // likewise

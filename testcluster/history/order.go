@@ -36,26 +36,26 @@ func (e *evidence) invented(op *Op) (Violation, bool) {
 	asked := e.acquires[requester{op.Name, owner}]
 	switch {
 	case op.Info.Name != "" && op.Info.Name != op.Name:
-		return newViolation(fmt.Sprintf("asked about %q, answered about %q", op.Name, op.Info.Name), []*Op{op}), true
+		return newViolation(fmt.Sprintf("the request was for %q, but the response was for %q", op.Name, op.Info.Name), []*Op{op}), true
 	case owner == "": // a history written by hand
 		return Violation{}, false
 	case op.acquired() != 0 && owner != op.Owner:
-		return newViolation(fmt.Sprintf("%s was given the hold of %s on %q, token %d", op.Owner, owner, op.Name, token), []*Op{op, asked}), true
+		return newViolation(fmt.Sprintf("%s received the lock of %s on %q, token %d", op.Owner, owner, op.Name, token), []*Op{op, asked}), true
 	case op.acquired() != 0 && op.Info.Sharing().Terms != op.Terms.Canonical():
-		return newViolation(fmt.Sprintf("%s asked for %q on the terms %+v, and was given it on %+v", op.Owner, op.Name, op.Terms.Canonical(), op.Info.Sharing().Terms), []*Op{op}), true
+		return newViolation(fmt.Sprintf("%s requested %q with options %+v, but was granted it with %+v", op.Owner, op.Name, op.Terms.Canonical(), op.Info.Sharing().Terms), []*Op{op}), true
 	case asked == nil:
-		return newViolation(fmt.Sprintf("%s is said to hold %q, token %d, and never asked for it", owner, op.Name, token), []*Op{op}), true
+		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, but never requested it", owner, op.Name, token), []*Op{op}), true
 	case precedes(op, asked):
-		return newViolation(fmt.Sprintf("%s was said to hold %q, token %d, before it asked for it", owner, op.Name, token), []*Op{op, asked}), true
+		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, before it requested it", owner, op.Name, token), []*Op{op, asked}), true
 	case e.log == nil:
 		return Violation{}, false
 	}
 	switch g, ok := e.log.grants[token]; {
 	case !ok || g.requester != requester{op.Name, owner}:
-		return newViolation(fmt.Sprintf("%s was said to hold %q, token %d, and the log never granted that", owner, op.Name, token),
+		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, but the log has no such grant", owner, op.Name, token),
 			[]*Op{op, asked}, e.log.describe(token)...), true
 	case g.entry.At > op.End:
-		return newViolation(fmt.Sprintf("%s was said to hold %q, token %d, before any node had that in its log", owner, op.Name, token),
+		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, before any node had logged the grant", owner, op.Name, token),
 			[]*Op{op, asked}, e.log.describe(token)...), true
 	}
 	return Violation{}, false
@@ -73,7 +73,7 @@ func tokensRise(e *evidence) (f finding) {
 			}
 			acquired = append(acquired, op)
 			if other := given[token]; other != nil {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("token %d was given to two acquires", token), []*Op{other, op}))
+				f.violations = append(f.violations, newViolation(fmt.Sprintf("token %d was granted to two acquires", token), []*Op{other, op}))
 			}
 			given[token] = op
 		}
@@ -82,7 +82,7 @@ func tokensRise(e *evidence) (f finding) {
 	for token, op := range e.seen {
 		seen = append(seen, op)
 		if answers := e.described[token]; len(answers) > 1 {
-			f.violations = append(f.violations, newViolation(fmt.Sprintf("token %d is said to be of different holds", token), answers))
+			f.violations = append(f.violations, newViolation(fmt.Sprintf("token %d was reported for different locks", token), answers))
 		}
 	}
 	slices.SortFunc(seen, func(a, b *Op) int {
@@ -111,7 +111,7 @@ func tokensRise(e *evidence) (f finding) {
 // firstComeFirstServed implements [FIFO].
 func firstComeFirstServed(e *evidence) (f finding) {
 	if e.log == nil {
-		f.skipped = append(f.skipped, "without a journal nobody knows for certain who left the line: those whose place ever rose are left out")
+		f.skipped = append(f.skipped, "a journal is needed to determine which waiters left the queue: waiters whose position ever increased are ignored")
 	}
 	for _, s := range e.semaphores {
 		var placed, served []*Op
@@ -136,7 +136,7 @@ func firstComeFirstServed(e *evidence) (f finding) {
 				placed = placed[1:]
 			}
 			if last != nil && last.Info.Token > op.Info.Token {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s waited for %q before %s asked for it, and was served after it: tokens %d and %d",
+				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s was waiting for %q before %s requested it, but was served later: tokens %d and %d",
 					last.Client, s.name, op.Client, last.Info.Token, op.Info.Token), []*Op{last, op}))
 			}
 		}

@@ -8,9 +8,9 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Recorder records the beginning and the end of each call of each client. It is safe for use by
-// many goroutines, and its methods block only for a short lock. It uses the clock of package time.
-// So if it was created in a testing/synctest bubble, its times are virtual.
+// Recorder records the start, end and result of every client call. It is safe for concurrent use,
+// and its methods block only briefly. It uses package time, so a Recorder created in a
+// testing/synctest bubble records virtual time.
 type Recorder struct {
 	began time.Time
 
@@ -24,7 +24,7 @@ type Recorder struct {
 // NewRecorder returns a Recorder whose history begins now.
 func NewRecorder() *Recorder { return &Recorder{began: time.Now()} }
 
-// At converts a time to one of the history, for [Held.End].
+// At converts t to an offset from the start of the history, for use with [Held.End].
 func (r *Recorder) At(t time.Time) time.Duration { return t.Sub(r.began) }
 
 // moment returns the current time and the next number. The caller holds r.mu, so that both rise
@@ -34,8 +34,8 @@ func (r *Recorder) moment() (time.Duration, uint64) {
 	return time.Since(r.began), r.seq
 }
 
-// Begin records that a call is about to be sent. The caller sets Client, Kind, Name and the
-// parameters of the request in op. Begin sets its ID and times.
+// Begin records that a call is about to be sent. The caller sets Client, Kind, Name and the request
+// parameters in op, and Begin sets the ID and times.
 func (r *Recorder) Begin(op Op) *Call {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -46,7 +46,7 @@ func (r *Recorder) Begin(op Op) *Call {
 	return &Call{recorder: r, index: op.ID - 1}
 }
 
-// Call is a call that was begun.
+// Call is a recorded call that has begun.
 type Call struct {
 	recorder *Recorder
 	index    int
@@ -55,7 +55,7 @@ type Call struct {
 // ID returns the ID of the op.
 func (c *Call) ID() int { return c.index + 1 }
 
-// Placed records that the client was told its place in line.
+// Placed records that the client was notified of its queue position.
 func (c *Call) Placed(position int) {
 	c.recorder.mu.Lock()
 	defer c.recorder.mu.Unlock()
@@ -64,9 +64,9 @@ func (c *Call) Placed(position int) {
 	op.Places = append(op.Places, Told{At: at, Seq: seq, Position: position})
 }
 
-// End records the answer. Most callers get the outcome from [Classify]. If a client answers a call
-// from its own memory, the answer claims nothing about the cluster: its outcome is Failed, with an
-// error of no class. Only the first End counts.
+// End records the result. Most callers get the outcome from [Classify]. If a client fails a call
+// locally, the result implies nothing about the cluster: record it as Failed, with an error that
+// has no class. Calls to End after the first are ignored.
 func (c *Call) End(outcome Outcome, info sema.Info, err error) {
 	c.recorder.mu.Lock()
 	defer c.recorder.mu.Unlock()
@@ -82,8 +82,8 @@ func (c *Call) End(outcome Outcome, info sema.Info, err error) {
 	}
 }
 
-// Hold records that a client has a lock handle from now on. The caller sets Op, Client, Name,
-// Owner, Token and WindDown in h.
+// Hold records that a client has obtained a lock handle. The caller sets Op, Client, Name, Owner,
+// Token and WindDown in h.
 func (r *Recorder) Hold(h Hold) *Held {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,15 +94,15 @@ func (r *Recorder) Hold(h Hold) *Held {
 	return &Held{recorder: r, index: len(r.holds) - 1}
 }
 
-// Held is a lock handle that a client has.
+// Held is a recorded lock handle.
 type Held struct {
 	recorder *Recorder
 	index    int
 }
 
-// End records that the client is about to unlock, or that the context of the handle has ended. The
-// deadline is the last known local deadline of the handle, see [Recorder.At], or zero. Only the
-// first End counts.
+// End records that the client is about to unlock, or that the handle's context was canceled.
+// deadline is the handle's last known local deadline (see [Recorder.At]), or zero. Calls to End
+// after the first are ignored.
 func (h *Held) End(lost bool, deadline time.Duration) {
 	h.recorder.mu.Lock()
 	defer h.recorder.mu.Unlock()
@@ -115,7 +115,8 @@ func (h *Held) End(lost bool, deadline time.Duration) {
 	hold.Lost, hold.Deadline = lost, deadline
 }
 
-// History returns a copy of what was recorded so far. Lock handles without an End last until now.
+// History returns a copy of everything recorded so far. Lock handles that have not ended are
+// reported as lasting until now.
 func (r *Recorder) History() History {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -29,9 +29,9 @@ func TestRecorderWritesDownWhatHappens(t *testing.T) {
 		h := r.History()
 		third.End(history.OK, sema.Info{}, nil)
 		first.Placed(1)
-		want := "[1.000s to 3.000s: x, call 1: wait \"a\" as x-1 for 10s (told place 2 at 2.000s) -> ACQUIRED, token 5 of x-1" +
+		want := "[1.000s to 3.000s: x, call 1: wait \"a\" as x-1 for 10s (queue position 2 at 2.000s) -> ACQUIRED, token 5 of x-1" +
 			" 2.000s to 3.000s: y, call 2: touch \"a\", token 4 -> not held" +
-			" 3.000s on: z, call 3: get \"a\" -> no answer yet]"
+			" 3.000s onward: z, call 3: get \"a\" -> no response yet]"
 		var got []string
 		for i := range h.Ops {
 			got = append(got, h.Ops[i].String())

@@ -12,14 +12,14 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// Journal is the whole committed log of the cluster in order of index, as it was read from the disks. Entries that are
-// not for the state machine are left out. Nil means that there is no log to go by.
+// Journal is the cluster's complete committed log, in index order, as read from the nodes' disks.
+// It contains only state machine entries. A nil Journal means that no log is available.
 type Journal []Entry
 
 // Entry is one entry of the log.
 type Entry struct {
 	Index, Term uint64
-	At          time.Duration // when a node first stored it, by the clock of the history
+	At          time.Duration // when a node first stored it, as an offset from the start of the history
 	Batch       fsm.Batch
 }
 
@@ -50,7 +50,7 @@ type ending struct {
 // String says what ended the hold.
 func (e ending) String() string {
 	if e.finished && e.by != fsm.ForceRelease {
-		return "the end of its least duration"
+		return "the end of its minimum hold time"
 	}
 	return commandTexts[e.by]
 }
@@ -65,7 +65,7 @@ type lineHistory struct {
 	grants  int             // may be several: if the leader takes back a hold, the client acquires again
 }
 
-var commandTexts = map[fsm.Kind]string{fsm.Acquire: "an acquire that found it overdue", fsm.Release: "a release",
+var commandTexts = map[fsm.Kind]string{fsm.Acquire: "an acquire that reclaimed it", fsm.Release: "a release",
 	fsm.Expire: "its expiry", fsm.ForceRelease: "a forced release", fsm.Cancel: "a cancellation by the leader"}
 
 // replay applies a journal to a new state machine.
@@ -76,11 +76,11 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 	for _, e := range j {
 		data, err := fsm.AppendBatch(nil, e.Batch)
 		if err != nil {
-			return nil, fmt.Errorf("entry %d of the journal: %w", e.Index, err)
+			return nil, fmt.Errorf("journal entry %d: %w", e.Index, err)
 		}
 		results, ok := machine.Apply(&raft.Log{Type: raft.LogCommand, Index: e.Index, Term: e.Term, Data: data}).([]fsm.Result)
 		if !ok {
-			return nil, fmt.Errorf("entry %d of the journal stops the state machine: %w", e.Index, machine.Err())
+			return nil, fmt.Errorf("journal entry %d halts the state machine: %w", e.Index, machine.Err())
 		}
 		led.logCheck.advance(machine.Clock())
 		for i, r := range results {

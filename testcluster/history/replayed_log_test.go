@@ -100,7 +100,7 @@ func TestJournalThatCannotBeCarriedOut(t *testing.T) {
 	j[0].Batch.Commands[0].Kind = 99
 	r := history.Check(newHistory(), j, history.Limits{})
 	expect(t, r, "nothing lost")
-	if !strings.Contains(r.String(), "entry 10 of the journal") {
+	if !strings.Contains(r.String(), "journal entry 10") {
 		t.Errorf("which entry? %v", r)
 	}
 }

@@ -7,33 +7,32 @@ import (
 	"time"
 )
 
-// Limits configure the checks. The zero value is strict and ready to use.
+// Limits configures the checks. The zero value is strict and ready to use.
 type Limits struct {
-	// MinOps is how many calls must have been answered without an error for the run to count.
+	// MinOps is the number of calls that must succeed for the run to be conclusive.
 	MinOps int
-	// SpuriousRefusals allows that a leader refuses an acquire from its memory, within its lease.
-	// The refusal may name an earlier hold of the semaphore instead of the current one.
+	// SpuriousRefusals allows a leader to refuse an acquire from its local state during its lease. Such
+	// a refusal may report an earlier holder instead of the current one.
 	SpuriousRefusals bool
-	// Overstay is how long, in cluster time, a hold may be overdue while somebody waits in line for
-	// it. A leader waits for late touches after it was paused, and disks and networks may be slow.
-	// Pauses in which no entry at all was written to the log do not count. 30 s if zero.
+	// Overstay is how long, in cluster time, an expired lock may remain while a client waits for it.
+	// Some delay is normal: a leader waits for late renewals after a pause, and disks and networks can
+	// be slow. Periods in which nothing was written to the log are not counted. The default is 30 s.
 	Overstay time.Duration
-	// Drawings is the directory for drawings, as HTML, of semaphores whose history is not
-	// linearizable. If it is empty, there are none.
+	// Drawings is the directory for HTML visualizations of histories that are not linearizable. If it
+	// is empty, none are written.
 	Drawings string
 }
 
-// Violation is a promise that was not kept.
+// Violation describes a violated guarantee. Its Verdict is the name of the check that failed.
 type Violation struct {
 	Verdict string
-	// Text says in plain words what is wrong, and then lists the events that led to it, one per
-	// line.
+	// Text describes the violation and then lists the events that led to it, one per line.
 	Text string
-	Ops  []int  // the ops concerned, ascending
-	File string // the drawing, if there is one
+	Ops  []int  // IDs of the ops involved, ascending
+	File string // path of the visualization, if any
 }
 
-// Note says why a verdict was not reached.
+// Note explains why a check was skipped or undecided.
 type Note struct{ Verdict, Text string }
 
 // Report is the result of a check.
@@ -42,16 +41,16 @@ type Report struct {
 
 	Violations []Violation
 	Undecided  []Note // checks that gave up: neither passed nor failed
-	Skipped    []Note // checks without the data that they need
+	Skipped    []Note // checks that lacked the data they need
 }
 
 // OK reports whether no check failed or gave up. It ignores checks that were skipped.
 func (r Report) OK() bool { return len(r.Violations) == 0 && len(r.Undecided) == 0 }
 
-// String returns the report as text for people.
+// String returns the report as human-readable text.
 func (r Report) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "calls: %d, answered without an error: %d, lock handles: %d, semaphores: %d, violations: %d, undecided: %d\n",
+	fmt.Fprintf(&b, "calls: %d, successful: %d, lock handles: %d, semaphores: %d, violations: %d, undecided: %d\n",
 		r.Ops, r.Answered, r.Holds, r.Semaphores, len(r.Violations), len(r.Undecided))
 	for _, v := range r.Violations {
 		fmt.Fprintf(&b, "\n%s: %s\n", v.Verdict, strings.ReplaceAll(v.Text, "\n", "\n  "))
@@ -87,53 +86,57 @@ var verdicts = []verdict{
 	{"by the log", byTheLog}, {"slots unique", slotsUnique},
 }
 
-// Check applies all verdicts to a history.
+// Check runs all checks on a history.
 func Check(h History, j Journal, l Limits) Report { return judge(h, j, l, verdicts...) }
 
-// Enough checks that enough calls were answered without an error for the run to count.
+// Enough checks that enough calls succeeded for the run to be conclusive.
 func Enough(h History, l Limits) Report { return judge(h, nil, l, verdicts[0]) }
 
-// Genuine checks that every hold in an answer was requested before, under that name and by that
-// owner. With a journal, it also checks that the log granted the hold, and no later than the
-// answer.
+// Genuine checks that every lock in a response was requested earlier, with that name and owner.
+// With a journal, it also checks that the log granted the lock before the response was received.
 func Genuine(h History, j Journal, l Limits) Report { return judge(h, j, l, verdicts[1]) }
 
-// TokensRise checks that no two holds have the same token, and that a hold has a higher token than
-// all those that anybody had seen when its acquire began.
+// TokensRise checks that tokens are unique, and that each grant's token is higher than every token
+// observed before its acquire began.
 func TokensRise(h History, l Limits) Report { return judge(h, nil, l, verdicts[2]) }
 
-// Exclusion checks that the clients that believe at the same time that they hold one semaphore never take more than the
-// strictest of them tolerates: two exclusive locks are one too many. A hold with a least duration counts until that is
-// over, also after its client has released it.
+// Exclusion checks that the clients that believe they hold a semaphore at the same time never
+// exceed the smallest of their permit limits. For example, two exclusive locks must not overlap. A
+// lock with a minimum hold time counts until that time has passed, even after it is released.
 func Exclusion(h History, l Limits) Report { return judge(h, nil, l, verdicts[3]) }
 
-// NothingLost checks that an acknowledged hold does not end before it can be overdue, unless
-// somebody released it. With a journal, it also checks that the log granted the hold.
+// NothingLost checks that an acknowledged lock lasts until it is released or could have expired.
+// With a journal, it also checks that the log contains the grant.
 func NothingLost(h History, j Journal, l Limits) Report { return judge(h, j, l, verdicts[4]) }
 
-// ToldInTime checks that a client that loses a hold learns of it by its deadline, and before
-// anybody else's acquire is answered.
+// ToldInTime checks that a client that loses a lock learns of it by its deadline, and before
+// another client's acquire succeeds.
 func ToldInTime(h History, l Limits) Report { return judge(h, nil, l, verdicts[5]) }
 
-// FIFO checks that a client that asks for a semaphore after another was told its place in line is served after
-// that one, even if there was room for it before. The journal shows which clients left the line. Without a journal, FIFO ignores clients
-// whose place number ever rose, as they must have left the line and come back. It may then report
-// an error that is none, if a client left and came back without such a sign.
+// FIFO checks that a request made after another client was notified of its queue position is served
+// after that client, even if permits were free earlier.
+//
+// The journal shows which clients left the queue. Without a journal, FIFO ignores clients whose
+// position ever increased, because they must have left and rejoined. It may then report a false
+// positive if a client left and rejoined without that sign.
 func FIFO(h History, j Journal, l Limits) Report { return judge(h, j, l, verdicts[6]) }
 
-// Linearizable checks that for each semaphore one order of all calls explains all answers. The
+// Linearizable checks that, for each semaphore, one order of all calls explains all responses. The
 // package documentation describes the model.
 func Linearizable(h History, j Journal, l Limits) Report { return judge(h, j, l, verdicts[7]) }
 
-// ByTheLog checks the log itself: no hold lasts longer than requested, ends as overdue before its
-// deadline, or stays for long when it is overdue and somebody waits; nobody is granted more than
-// the others tolerate; a least duration is kept, and no longer than that if the hold was released;
-// no client vanishes from a line; and no successful release is answered with "not held". It needs
-// a journal.
+// ByTheLog checks the log itself, and requires a journal. It checks that:
+//
+//   - no lock lasts longer than requested or is reclaimed before its deadline;
+//   - no expired lock remains for long while a client waits for it;
+//   - no grant exceeds a permit limit;
+//   - a released lock lasts for its minimum hold time, and no longer;
+//   - no waiter disappears from a queue;
+//   - no successful release returns "not held".
 func ByTheLog(h History, j Journal, l Limits) Report { return judge(h, j, l, verdicts[8]) }
 
-// Slots checks that holders have as many slots as they weigh, all below the number of permits that they tolerate, and that
-// no two have the same one at the same time.
+// Slots checks that each holder has one slot per permit that it takes, that all its slots are below
+// its permit limit, and that no two holders have the same slot at the same time.
 func Slots(h History, l Limits) Report { return judge(h, nil, l, verdicts[9]) }
 
 func judge(h History, j Journal, l Limits, by ...verdict) Report {
@@ -163,7 +166,7 @@ func judge(h History, j Journal, l Limits, by ...verdict) Report {
 func enoughCalls(e *evidence) (f finding) {
 	if e.answered < e.limits.MinOps {
 		f.violations = append(f.violations, Violation{Text: fmt.Sprintf(
-			"the run does not count: %d calls were answered without an error, at least %d are wanted", e.answered, e.limits.MinOps)})
+			"inconclusive run: %d calls succeeded, want at least %d", e.answered, e.limits.MinOps)})
 	}
 	return f
 }

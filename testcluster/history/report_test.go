@@ -70,7 +70,7 @@ func TestDrawing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range []string{"z, call 4: get", "nobody holds it", "y, call 3: acquire", "token 2 ends", "held with token 2"} {
+	for _, line := range []string{"z, call 4: get", "not found", "y, call 3: acquire", "token 2 ends", "held with token 2"} {
 		if !strings.Contains(string(drawing), line) {
 			t.Errorf("the drawing lacks %q", line)
 		}
@@ -108,7 +108,7 @@ func TestDrawingThatCannotBeWritten(t *testing.T) {
 	h := newHistory(acquired("x", 0, 1, 1), nobody("z", 2, 3))
 	r := history.Linearizable(h, nil, history.Limits{Drawings: filepath.Join(t.TempDir(), "nowhere")})
 	expect(t, r, "linearizable")
-	if v := r.Violations[0]; v.File != "" || !strings.Contains(v.Text, "the drawing could not be made") {
+	if v := r.Violations[0]; v.File != "" || !strings.Contains(v.Text, "failed to write the drawing") {
 		t.Errorf("%+v", v)
 	}
 }

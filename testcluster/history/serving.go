@@ -12,26 +12,26 @@ import (
 // no promise. These functions need a client that requests something all the time, and the periods
 // in which the nodes were healthy.
 
-// Period is a period of a history.
+// Period is a time interval in a history.
 type Period struct {
 	From, To time.Duration
 	What     string
 }
 
-// Serving has the data from which [Serves] decides whether a cluster was available.
+// Serving holds the data from which [Serves] checks a cluster's availability.
 type Serving struct {
-	// Healthy are the periods in which a majority of nodes was healthy without interruption. Each
-	// is for one majority, which its What names. They may overlap.
+	// Healthy lists the periods in which a majority of nodes was continuously healthy. Each period's
+	// What names that majority. Periods may overlap.
 	Healthy []Period
-	// Granted are the times at which the cluster granted something to a client that requests all
-	// the time, ascending.
+	// Granted lists the times, in ascending order, at which the cluster granted a lock to a client that
+	// makes requests continuously.
 	Granted []time.Duration
-	// Faults are the faults during the run. They are only for the text of violations.
+	// Faults lists the faults during the run. They are used only in the text of violations.
 	Faults []Period
 }
 
-// Serves checks that the cluster grants something at least once in every period of length limit,
-// while a majority is healthy. Elections are not excepted.
+// Serves checks that, while a majority is healthy, the cluster grants a lock at least once in every
+// period of length limit. Elections are not exempt.
 func Serves(s Serving, limit time.Duration) (violations []Violation) {
 	var told []Period
 	for _, gap := range s.gaps() { // the longest first; others that overlap it are the same outage
@@ -44,7 +44,7 @@ func Serves(s Serving, limit time.Duration) (violations []Violation) {
 	}
 	slices.SortFunc(told, func(a, b Period) int { return cmp.Compare(a.From, b.From) })
 	for _, gap := range told {
-		lines := []string{fmt.Sprintf("nothing was granted for %s, from %s to %s, while %s were well and heard each other; %v are allowed",
+		lines := []string{fmt.Sprintf("nothing was granted for %s, from %s to %s, while %s were healthy and connected; the limit is %v",
 			clock(gap.To-gap.From), clock(gap.From), clock(gap.To), gap.What, limit)}
 		for _, f := range s.Faults {
 			if gap.overlaps(f) {

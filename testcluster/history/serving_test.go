@@ -22,7 +22,7 @@ func TestServes(t *testing.T) {
 	}{
 		{name: "nobody was healthy"},
 		{name: "nothing is granted, and nobody was healthy for long enough", healthy: []history.Period{healthy(0, 7), healthy(8, 15)}, longest: 7},
-		{name: "nothing is granted at all", healthy: []history.Period{healthy(0, 8)}, longest: 8, want: []string{"8.000s, from 0.000s to 8.000s, while n1, n2 were well"}},
+		{name: "nothing is granted at all", healthy: []history.Period{healthy(0, 8)}, longest: 8, want: []string{"8.000s, from 0.000s to 8.000s, while n1, n2 were healthy"}},
 		{name: "granted in time", healthy: []history.Period{healthy(0, 20)}, granted: []time.Duration{1, 6, 13, 18}, longest: 7},
 		{name: "granted late", healthy: []history.Period{healthy(0, 20)}, granted: []time.Duration{1, 6, 14, 18}, longest: 8, want: []string{"from 6.000s to 14.000s"}},
 		{name: "what was granted before does not count", healthy: []history.Period{healthy(5, 13)}, granted: []time.Duration{4, 13}, longest: 8, want: []string{"from 5.000s to 13.000s"}},

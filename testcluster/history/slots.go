@@ -44,9 +44,9 @@ func (g *grant) wrongSlots() string {
 	}
 	switch {
 	case len(slots) != want:
-		return fmt.Sprintf("has the slots %v, which should be %d", slots, want)
+		return fmt.Sprintf("has slots %v, but should have %d slots", slots, want)
 	case want > 0 && slices.Max(slots) >= max(1, t.Permits):
-		return fmt.Sprintf("has the slots %v, of %d", slots, max(1, t.Permits))
+		return fmt.Sprintf("has slots %v, outside its %d permits", slots, max(1, t.Permits))
 	}
 	return ""
 }

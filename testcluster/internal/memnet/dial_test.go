@@ -26,7 +26,7 @@ func TestDial(t *testing.T) {
 	}{
 		{name: "is answered", took: 2 * latency},
 		{name: "nobody listens", addr: "b:9", want: syscall.ECONNREFUSED, took: 2 * latency},
-		{name: "no such machine", addr: "z:7", text: `no machine is called "z"`},
+		{name: "no such machine", addr: "z:7", text: `unknown machine "z"`},
 		{name: "no address", addr: "b", text: "missing port"},
 		{name: "the link is cut for ever", before: cut("a", "b"), want: context.DeadlineExceeded, took: time.Minute},
 		{name: "the way back is cut for ever", before: cut("b", "a"), want: context.DeadlineExceeded, took: time.Minute},

@@ -134,7 +134,7 @@ func (h *Host) findHost(name string) (*Host, error) {
 	case h.down.Load():
 		return nil, syscall.ENETDOWN
 	case target == nil:
-		return nil, fmt.Errorf("no machine is called %q", name)
+		return nil, fmt.Errorf("unknown machine %q", name)
 	}
 	return target, nil
 }
