@@ -148,9 +148,9 @@ that you want to change.`,
 	}
 }
 
-const exampleHead = `# Settings of "semanode serve --config FILE". Each key is a flag of serve. Flags and
-# environment variables (SEMANODE_DATA_DIR for data-dir) override this file.
-# Check it with "semanode config check FILE".
+const exampleHead = `# Config file for "semanode serve --config FILE". Each key is a flag of serve.
+# Flags and environment variables (SEMANODE_DATA_DIR for data-dir) override this
+# file. Validate it with "semanode config check FILE".
 `
 
 // writeExample writes a config file with every key, commented out.

@@ -45,7 +45,7 @@ Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
   77     deadlock: an enclosing "semanode lock" holds the same lock
   126    CMD cannot be executed
   127    CMD was not found
-  128+n  interrupted by signal n while waiting
+  128+n  interrupted by signal n while waiting; the queue position is given up
   2      usage error
   1      any other failure` + docsLink + "docs/cli.md"
 

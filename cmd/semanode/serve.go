@@ -37,8 +37,9 @@ clients, and --peer-tls-ca between nodes. To authenticate clients, also set
 --tls-client-ca or --access-file. "semanode cert" creates certificates. The node
 reloads them when they change and on SIGHUP.
 
-Flags override environment variables, which override the --config file; see
-"semanode config --help". Set $OTEL_EXPORTER_OTLP_ENDPOINT to export traces.
+Flags override environment variables, which override the --config file.
+"semanode config check" shows the source of each value, and "semanode config
+example" prints a template. Set $OTEL_EXPORTER_OTLP_ENDPOINT to export traces.
 
 On SIGTERM or SIGINT, the node transfers leadership and exits. A second signal
 stops it immediately, which may cause an election but loses no data. The exit

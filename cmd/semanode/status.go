@@ -33,7 +33,8 @@ $SEMANODE_ENDPOINTS override $SEMANODE_DATA_DIR. If only that variable is set
 and no node is running there, status uses the default endpoint.
 
 For health checks, add --ready: status then also exits with 1, and prints the
-reason last, if the local node is not ready. It ignores $SEMANODE_ENDPOINTS.` + docsLink + "docs/operations.md",
+reason last, if the local node is not ready. --ready ignores
+$SEMANODE_ENDPOINTS, so that no other node can respond instead.` + docsLink + "docs/operations.md",
 		Example: `  semanode status
   semanode status --data-dir /var/lib/semanode --ready
   semanode status -o json | jq -r '.nodes[] | select(.leader).id'`,

@@ -20,7 +20,7 @@ const (
 // addTTL adds --ttl and --timeout to a command. After [settle], *ttl holds the value of whichever was given.
 func addTTL(cmd *cobra.Command, ttl *time.Duration) {
 	cmd.Flags().Duration(ttlFlag, sema.DefaultTimeout, "time until the lock expires unless it is renewed, 100ms to 168h")
-	cmd.Flags().DurationVar(ttl, timeoutFlag, sema.DefaultTimeout, "same as --ttl")
+	cmd.Flags().DurationVar(ttl, timeoutFlag, sema.DefaultTimeout, "same as --ttl; if both are set, they must be equal")
 }
 
 // ttlGiven reports whether either name of the TTL has been set.
