@@ -175,7 +175,7 @@ func TestConvertRefuses(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(context.Background())
 		stop := errors.New("stop")
 		err := cluster.ConvertLog(ctx, cfg.DataDir, cluster.WAL, func(_, _ uint64) { cancel(stop) })
-		if !errors.Is(err, stop) || !strings.Contains(err.Error(), "in boltdb still") {
+		if !errors.Is(err, stop) || !strings.Contains(err.Error(), "still stored in boltdb") {
 			t.Fatal(err)
 		}
 		if got, want := logEntries(t, cfg.DataDir), logEntries(t, inBolt.DataDir); !slices.EqualFunc(got, want, cluster.SameEntry) {

@@ -511,7 +511,7 @@ func TestNamedClusterIsJoinedWithoutItsName(t *testing.T) {
 	h.close("n2")
 	cfg := h.cfgs["n2"]
 	cfg.ClusterName = "test"
-	if _, err := cluster.Open(context.Background(), cfg); err == nil || !strings.Contains(err.Error(), `"prod", not to "test"`) {
+	if _, err := cluster.Open(context.Background(), cfg); err == nil || !strings.Contains(err.Error(), `"prod", not "test"`) {
 		t.Errorf("it was opened as one of another cluster: %v", err)
 	}
 	h.start("n2")

@@ -39,7 +39,7 @@ func TestOpenRefuses(t *testing.T) {
 		{"no id", func(c *cluster.Config) { c.ID = "" }, "invalid id", true},
 		{"no directory", func(c *cluster.Config) { c.DataDir = "" }, "invalid data-dir", true},
 		{"a repeated peer", func(c *cluster.Config) { c.Peers = append(c.Peers, c.Peers[0]) }, "unique IDs", true},
-		{"peers without this node", func(c *cluster.Config) { c.Peers[0].ID = "n9" }, `"n1", in it`, true},
+		{"peers without this node", func(c *cluster.Config) { c.Peers[0].ID = "n9" }, `includes this node ("n1")`, true},
 		{"no peers at first", func(c *cluster.Config) { c.Peers = nil }, "initial members", true},
 		{"an address without a port", func(c *cluster.Config) { c.RaftAddr = "localhost" }, "HOST:PORT", true},
 		{"a raft address in use", func(c *cluster.Config) { c.RaftAddr = taken.Addr().String() }, "address already in use", false},
@@ -54,7 +54,7 @@ func TestOpenRefuses(t *testing.T) {
 		{"a cluster of another name", func(c *cluster.Config) {
 			*c = used.cfgs["n1"]
 			c.ClusterName = "prod"
-		}, `not to "prod"`, false},
+		}, `not "prod"`, false},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {

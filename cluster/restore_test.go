@@ -292,7 +292,7 @@ func TestRestoreRefuses(t *testing.T) {
 		{"no prefix", file, func(c *cluster.RestoreConfig) { c.DropPrefixes = []string{""} }, "use drop-holds to drop all"},
 		{"all holds and some", file, func(c *cluster.RestoreConfig) { c.DropHolds, c.DropPrefixes = true, []string{"a"} }, "no prefix together with drop-holds"},
 		{"a directory in use", file, func(c *cluster.RestoreConfig) { c.DataDir = h.cfgs["n1"].DataDir }, "not empty"},
-		{"a directory of other things", file, func(c *cluster.RestoreConfig) { c.DataDir = full }, "holds mine"},
+		{"a directory of other things", file, func(c *cluster.RestoreConfig) { c.DataDir = full }, "contains mine"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			cfg := cluster.RestoreConfig{ID: "n1", DataDir: filepath.Join(t.TempDir(), "n1"), Peers: peers}

@@ -109,7 +109,7 @@ func TestANodeWithoutCertificateStaysOut(t *testing.T) {
 		t.Errorf("it follows %v", n3.Leader())
 	}
 	cfg.PeerTLS = func() *tls.Config { return ca.Config(pkitest.AsClient) }
-	if err := cfg.Validate(); !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), "node.sema is not among") {
+	if err := cfg.Validate(); !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), "do not include node.sema") {
 		t.Errorf("with a client's certificate: %v", err)
 	}
 }
@@ -187,8 +187,8 @@ func TestOpenings(t *testing.T) {
 		{"rules for clients, none for processes", cluster.Config{RaftAddr: here, GRPCAddr: here, AccessFile: "f"}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
 		{"certificates for clients, none for processes", cluster.Config{RaftAddr: here, GRPCAddr: there, TLS: verified}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
 		{"on purpose", cluster.Config{RaftAddr: there, GRPCAddr: there, Insecure: true}, []string{"raft-addr full access --peer-tls-ca", "grpc-addr acquire and release any lock --tls-cert --tls-client-ca"}},
-		{"on purpose, with rules", cluster.Config{RaftAddr: there, GRPCAddr: there, Insecure: true, AccessFile: "f"}, []string{"raft-addr whoever change everything join --peer-tls-ca", "grpc-addr no token counts --tls-cert"}},
-		{"with tokens in clear", cluster.Config{RaftAddr: here, GRPCAddr: there, PeerTLS: peer, Insecure: true, InsecureTokens: true, AccessFile: "f"}, []string{"grpc-addr read the tokens --tls-cert"}},
+		{"on purpose, with rules", cluster.Config{RaftAddr: there, GRPCAddr: there, Insecure: true, AccessFile: "f"}, []string{"raft-addr anyone full access joining --peer-tls-ca", "grpc-addr tokens rejected --tls-cert"}},
+		{"with tokens in clear", cluster.Config{RaftAddr: here, GRPCAddr: there, PeerTLS: peer, Insecure: true, InsecureTokens: true, AccessFile: "f"}, []string{"grpc-addr read reuse tokens --tls-cert"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.cfg.ID, tc.cfg.DataDir = "n1", "d"

@@ -86,7 +86,7 @@ func TestUpgrade(t *testing.T) {
 	}
 	defer node.Close()
 	<-node.Done()
-	if err := node.Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "newer version") {
+	if err := node.Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "upgrade the node") {
 		t.Errorf("a node of the version before was taken in: %v", err)
 	}
 }
@@ -149,7 +149,7 @@ func TestOlderNodesDoNotJoin(t *testing.T) {
 		node := h.start(id)
 		delete(h.nodes, id)
 		<-node.Done()
-		if err := node.Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "newer version") {
+		if err := node.Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "upgrade the node") {
 			t.Errorf("%s was taken in: %v", id, err)
 		}
 	}

@@ -174,7 +174,7 @@ func endRestore(dir string, founding Founding) (err error) {
 }
 
 func brokenRestore(dir string) error {
-	return fmt.Errorf("a restore into data directory %s is still running or was interrupted: let it finish, or empty the directory and restore again, then start the node", dir)
+	return fmt.Errorf("a backup is being restored into data directory %s, or the restore was interrupted: let it finish, or empty the directory and restore again, then start the node", dir)
 }
 
 // isSameFile reports whether the open file is still the one at path.
