@@ -182,7 +182,7 @@ rules:
 		denied string
 	}{
 		{reader, "jobs/", 0, `lacks the right "force" on "jobs/"`},
-		{operator, "jobs/", 0, `a part of the names that start with "jobs/": use "jobs/a", "jobs/b"`},
+		{operator, "jobs/", 0, `only some of the names that start with "jobs/": use "jobs/a", "jobs/b"`},
 		{operator, "", 0, `only some of the names`},
 		{operator, "jobs/c", 0, `lacks the right "force" on "jobs/c"`},
 		{operator, "jobs/a", 2, ""},
