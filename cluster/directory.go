@@ -37,7 +37,7 @@ func ReadFounding(dir string) (Founding, error) {
 // raft.db.
 type LogStore string
 
-// The log stores. See docs/operations.md for the failures that each one tolerates.
+// The log stores. See docs/operations.md for a comparison.
 const (
 	// WAL stores the log in append-only segment files. An append takes one fsync.
 	WAL LogStore = "wal"
