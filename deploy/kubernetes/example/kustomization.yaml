@@ -1,4 +1,12 @@
 # An example overlay. Edit it, or copy it to a sibling directory.
+#
+# The components are optional:
+#   cert-manager  issues and renews the certificates
+#   monitoring    adds a PodMonitor and the alerts for the Prometheus operator
+#   zones         requires an even spread across zones, which is otherwise only preferred
+#
+# To use another namespace, change it here, in ../base/kustomization.yaml and in the DNS names of the
+# nodes' certificate.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: sema
