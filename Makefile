@@ -3,10 +3,10 @@ tool = go tool -modfile=tools/go.mod
 
 .PHONY: build image image-layout packages release reproducible test conformance postgres page bench size race chaos verdicts disk failpoint lint vulncheck generate fuzz ci
 
-# A static binary. The same commit makes the same bytes, wherever and whenever. Sources
-# without their history have to be told what they are: VERSION=v1.2.3 COMMIT=… DATE=….
+# Builds a static, reproducible binary. If the sources have no Git history, set the version
+# yourself: VERSION=v1.2.3 COMMIT=… DATE=….
 OUT ?= semanode
-ifneq ($(shell test -f .git && echo yes),) # a worktree or a submodule, whose history Go does not see
+ifneq ($(shell test -f .git && echo yes),) # Go cannot read the history of a worktree or submodule
 COMMIT ?= $(shell git describe --always --abbrev=40 --exclude='*' --dirty)
 DATE ?= $(shell TZ=UTC0 git log -1 --format=%cd --date=format-local:%Y-%m-%dT%H:%M:%SZ)
 endif
@@ -14,7 +14,7 @@ ldflags = -s -w $(if $(VERSION),-X main.buildVersion=$(VERSION)) $(if $(COMMIT),
 build:
 	CGO_ENABLED=0 go build -trimpath -buildvcs=true -o $(OUT) -ldflags "$(ldflags)" ./cmd/semanode
 
-# The container image for this machine, loaded into Docker.
+# Builds the container image for this machine and loads it into Docker.
 TAG ?= semanode:latest
 pack = cd deploy && go run ./image -tag '$(TAG)' -version '$(VERSION)' -commit '$(COMMIT)' -date '$(DATE)'
 image:
@@ -23,21 +23,21 @@ image:
 	($(pack) -load "$$dir/image.tar" "$$dir/semanode"); \
 	docker load -q -i "$$dir/image.tar"
 
-# The image for linux/amd64 and linux/arm64 as an OCI layout, from which skopeo, crane and others push
-# it to a registry. The same commit makes the same bytes.
+# Builds a reproducible image for linux/amd64 and linux/arm64 as an OCI layout, which tools such as
+# skopeo and crane can push to a registry.
 LAYOUT ?= image
 image-layout:
 	@set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
 	for arch in amd64 arm64; do GOOS=linux GOARCH=$$arch $(MAKE) -s build OUT="$$dir/$$arch"; done; \
 	$(pack) -layout '$(abspath $(LAYOUT))' "$$dir/amd64" "$$dir/arm64"
 
-# What a release has, in dist/: packages, archives and the image, of the tag that is checked out, or
-# else of the commit. Nothing is published. Needs goreleaser and syft, see .goreleaser.yaml.
+# Builds the packages, archives and image for the current tag or commit in dist/, without
+# publishing them. Requires goreleaser and syft; see .goreleaser.yaml.
 release: packages
 	$(pack) -layout ../dist/image ../dist/semanode_linux_*/semanode
 
-# All but the image. RELEASE has flags of goreleaser, such as RELEASE=--skip=sbom. Where there is no
-# remote, that would not look at the commit.
+# Builds a release without the image. RELEASE passes flags to goreleaser, such as RELEASE=--skip=sbom.
+# The variables below define a Git remote, without which goreleaser ignores the commit.
 packages: export GIT_CONFIG_COUNT = 1
 packages: export GIT_CONFIG_KEY_0 = remote.origin.url
 packages: export GIT_CONFIG_VALUE_0 = https://github.com/semanode/sema
@@ -45,7 +45,7 @@ packages:
 	RELEASE_LDFLAGS="$(ldflags)" goreleaser release --clean $(RELEASE) \
 		$(if $(shell git tag --points-at HEAD),--skip=publish --skip=announce,--snapshot)
 
-# Two builds of the last commit, in two places, without a cache in common, byte by byte.
+# Builds the last commit twice, with separate directories and caches, and compares the results.
 reproducible:
 	@set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
 	git clone -q . "$$dir/one"; git clone -q "$$dir/one" "$$dir/another"; \
@@ -65,45 +65,45 @@ RUNS ?= 1
 conformance:
 	go test ./conformance -count=$(RUNS) -timeout 0 -drivers all $(CONFORMANCE)
 
-# The fencing recipes against a PostgreSQL that the tests start; skipped without one.
+# Tests the fencing recipes on a temporary PostgreSQL server. Skipped if PostgreSQL is not installed.
 postgres:
 	cd fence/postgrestest && go test ./...
 
-# The page in Chromium; skipped without one.
+# Tests the web UI in Chromium. Skipped if Chromium is not installed.
 page:
 	cd internal/page/browsertest && go test ./...
 
-# Sema beside its peers on this machine, into docs/benchmarks.md. BENCH has flags, such as
+# Compares Sema with other systems and updates docs/benchmarks.md. BENCH passes flags, such as
 # BENCH='-only sema,etcd -rounds 1'; -help lists them.
 bench:
 	cd bench && go run . $(BENCH)
 
-# What a million holds cost, into docs/benchmarks.md. SIZE has flags, such as
+# Measures the cost of a million locks and updates docs/benchmarks.md. SIZE passes flags, such as
 # SIZE='-only latency,touch -out ""'; -help lists them.
 size:
 	cd bench && go run ./size $(SIZE)
 
-# Clusters under faults, for DURATION of virtual time, and again what such runs found before. It
-# ends with what was done. DURATION=10h takes some two minutes on two cores.
-# PROFILE=dense has faults that follow each other closely; FAULTS=kill,isolate only these.
+# Injects faults for DURATION of virtual time, replays earlier failures and prints a summary.
+# DURATION=10h takes about two minutes on two cores.
+# PROFILE=dense injects faults in quick succession. FAULTS=kill,isolate selects the faults.
 DURATION ?= 2000h
 chaos:
 	go test ./testcluster -run TestChaos -whole -v -timeout 0 -duration $(DURATION) $(if $(SEED),-seed $(SEED)) \
 		$(if $(PROFILE),-profile '$(PROFILE)') $(if $(FAULTS),-faults $(FAULTS))
 
-# The verdicts of chaos, on so many random HISTORIES of services that keep their promises or do not.
+# Tests the history checks on random histories of correct and faulty services. HISTORIES is the count.
 HISTORIES ?= 20000
 verdicts:
 	go test ./testcluster/history -v -timeout 0 -histories $(HISTORIES)
 
-# Power cuts, full disks, damaged logs and killed conversions, TIMES each. As root.
+# Tests power failures, full disks, damaged logs and killed conversions, TIMES each. Requires root.
 TIMES ?= 200
 disk:
 	SEMA_REQUIRE_CRASHDISK=1 go test ./cluster -run 'TestPowerCuts|TestFullDisk|TestDamagedTails|TestConvertIsKilled' -v -timeout 0 -parallel 1 \
 		-cuts $(TIMES) -fills $(TIMES) -tails $(TIMES) -kills $(TIMES)
 	go test ./internal/disklog -v -timeout 0 -runs $(TIMES)
 
-# Promises broken on purpose, to see that the verdicts of chaos notice.
+# Breaks guarantees on purpose to verify that the history checks detect it.
 failpoint:
 	go test -tags failpoint -run Failpoint -v ./testcluster ./cluster ./client
 
@@ -117,7 +117,7 @@ lint:
 	GOOS=windows go vet ./...
 	$(tool) staticcheck ./...
 
-# Known faults of what is imported and called, in all modules. Needs to reach vuln.go.dev,
+# Checks all modules for known vulnerabilities. Requires access to vuln.go.dev
 # or a copy: VULNDB=file:///path/to/vulndb.
 VULNDB ?= https://vuln.go.dev
 vulncheck:
@@ -126,12 +126,12 @@ vulncheck:
 	cd fence/postgrestest && go tool -modfile=../../tools/go.mod govulncheck -db $(VULNDB) ./...
 	cd internal/page/browsertest && go tool -modfile=../../../tools/go.mod govulncheck -db $(VULNDB) ./...
 
-# Go code from proto/, with the plugins that tools/go.mod pins.
+# Generates Go code from proto/, with the plugins that tools/go.mod pins.
 generate:
 	$(tool) buf lint
 	$(tool) buf generate
 
-# Every fuzz target for FUZZTIME each.
+# Runs each fuzz target for FUZZTIME.
 FUZZTIME ?= 60s
 fuzz:
 	@for pkg in $$(go list ./...); do \

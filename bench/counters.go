@@ -104,7 +104,7 @@ func (c *logCounter) observe(p load.Progress) {
 	}
 	index, err := c.indexer.LogIndex(c.ctx)
 	if err != nil {
-		c.err = fmt.Errorf("how long is the log: %w", err)
+		c.err = fmt.Errorf("read the log length: %w", err)
 		return
 	}
 	c.last.index, c.last.units = index, p.Cycles

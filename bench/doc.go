@@ -1,39 +1,39 @@
 //go:build unix
 
-// Bench measures Sema and its peers under the same load, one after the other on the
-// same machine, and writes docs/benchmarks.md. In its directory:
+// Bench runs the same load against Sema and other lock services on one machine, and writes
+// docs/benchmarks.md. Run it in the bench directory:
 //
 //	go run .                                    # everything, about half an hour
-//	go run . -only sema,etcd -workloads handoff # some of it
-//	go run . -duration 1s -rounds 1 -failover 0 -out ""  # a trial, to stdout
-//	go run . -render                            # the document again, of benchmarks.json
+//	go run . -only sema,etcd -workloads handoff # a subset
+//	go run . -duration 1s -rounds 1 -failover 0 -out ""  # a trial run, printed to stdout
+//	go run . -render                            # regenerate the document from benchmarks.json
 //
-// Peers are etcd (the same code as the program, in processes of this binary), Redis
-// and PostgreSQL; those that are not installed are left out, which the document says.
-// On Debian: apt-get install redis-server postgresql.
+// The other systems, called peers, are etcd, Redis and PostgreSQL. etcd's server code is linked
+// into this binary and runs in child processes. Bench skips a system that is not installed, and
+// notes that in the document. On Debian, run: apt-get install redis-server postgresql.
 //
-// # How it measures
+// # Method
 //
-// Each measurement is of one peer, with a workload, a number of workers and a round. It starts the peer's
-// processes with empty directories, measures each way to set up the client, and ends them. Two peers never run
-// at once. Within a round they take turns, so that whatever else the machine does affects all of them alike.
-// Tables show medians over rounds, and of the ways to set up a client the best one
-// for that cell. Ratios are taken round by round.
+// A measurement covers one system, workload, worker count and round. It starts the system with
+// empty directories, measures each client configuration, and stops the system. Only one system
+// runs at a time. The systems take turns within a round, so that background load affects them
+// equally. Each table cell shows the median across rounds for the best client configuration.
+// Ratios are computed per round.
 //
-// The load is that of package internal/load, which semanode bench uses, too.
+// Package internal/load generates the load, as it does for semanode bench.
 //
-// # What it leaves behind
+// # Output and cleanup
 //
-// The document with its drawings and the measurements as JSON. Every process that it
-// starts is in a group of its own, which it kills at the end, on errors and when it is
-// interrupted; on Linux the kernel does if it is killed itself. Then the data stays in
-// the temporary directory.
+// Bench writes the document, its charts, and the measurements as JSON. Each child process runs in
+// its own process group, which bench kills when it finishes, fails or is interrupted. If bench
+// itself is killed on Linux, the kernel kills the children, and their data remains in the
+// temporary directory.
 //
 // # Files
 //
-// main.go and options.go are the command, plan.go the order of measurements, measurement.go one of
-// them, counters.go what is counted besides, failover.go the failovers, benchmarks.md.tmpl
-// the text around the figures.
-// Package workload has the loads that package load lacks, peer the peers, proc their processes, report the tables, plot the drawings,
-// stat the statistics, host the machine.
+// main.go and options.go implement the command, plan.go orders the measurements, and measurement.go
+// runs one. counters.go collects additional counters, and failover.go measures failovers.
+// benchmarks.md.tmpl is the document's template. The internal packages provide additional workloads
+// (workload), the systems (peer), process control (proc), tables (report), charts (plot),
+// statistics (stat) and machine details (host).
 package main

@@ -61,7 +61,7 @@ func (b *bench) takeLeaders(ctx context.Context, column string, cluster peer.Clu
 			f := leaderLoss{cluster: cluster, probe: probe, name: fmt.Sprintf("failover/%s/%d", kind, i)}
 			took, err := f.run(ctx, kind)
 			if err != nil {
-				return fmt.Errorf("%s of a leader, the %d. time: %w", kind, i+1, err)
+				return fmt.Errorf("%s of the leader, run %d: %w", kind, i+1, err)
 			}
 			outage.Seconds = append(outage.Seconds, took.Seconds())
 			b.say("%s: %s of the leader, %d of %d: %v", column, kind, i+1, b.failover, took.Round(time.Millisecond))

@@ -95,7 +95,7 @@ func (t measurement) measure(ctx context.Context, running peer.Running, way peer
 		return ctx.Err() // the load returns no error when it is interrupted
 	}
 	if result.Cycles == 0 {
-		return fmt.Errorf("nothing was done in %v: %v", t.duration, result.ErrorTexts)
+		return fmt.Errorf("no cycle completed in %v: %v", t.duration, result.ErrorTexts)
 	}
 	result.Mode, result.Workers = t.mode, t.workers
 	run := report.Run{Column: way.Column, Setup: way.Note, Round: t.round, Result: result}

@@ -55,7 +55,7 @@ func (b *bench) away(ctx context.Context, f *fleet) error {
 		return err
 	}
 	if now := f.newest(follower); now <= had {
-		return fmt.Errorf("its newest snapshot is of entry %d as before: it did not need one", now)
+		return fmt.Errorf("the node caught up without a snapshot: its newest is still at entry %d", now)
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func (b *bench) leaveBehind(ctx context.Context, f *fleet) (missed uint64, err e
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, snapshotWithin, errors.New("the leader has not cut its log in time"))
+	ctx, cancel := context.WithTimeoutCause(ctx, snapshotWithin, errors.New("timed out waiting for the leader to truncate its log"))
 	defer cancel()
 	cycling, stop := context.WithCancel(ctx)
 	done := make(chan []span, 1)

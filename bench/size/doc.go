@@ -1,17 +1,17 @@
 //go:build linux
 
-// Size measures what a million holds cost, and writes that part of docs/benchmarks.md. In the directory
-// bench:
+// Size measures the cost of a million locks, and writes that section of docs/benchmarks.md. Run it
+// in the bench directory:
 //
-//	go run ./size                              # everything, about a quarter of an hour
-//	go run ./size -only latency,touch -out ""  # some of it, to stdout
-//	go run ./size -holds 10000 -handles 1000 -window 10s -out ""  # a trial
+//	go run ./size                              # everything, about 15 minutes
+//	go run ./size -only latency,touch -out ""  # a subset, printed to stdout
+//	go run ./size -holds 10000 -handles 1000 -window 10s -out ""  # a trial run
 //
-// Nodes are processes of semanode with default settings and data on disk. The clients that acquire
-// and keep the holds run in this process. What can only be measured inside a node is measured by
-// benchmarks of package fsm, which this program runs.
+// The nodes are semanode processes with default settings and data on disk. The clients that acquire
+// and renew the locks run in this process. For costs that are visible only inside a node, size runs
+// the benchmarks of package fsm.
 //
-// main.go is the command, plan.go the order of measurements, fleet.go a cluster and its holds,
-// usage.go memory and processor time of processes, document.go the page. Every other file is one
-// measurement.
+// main.go implements the command, plan.go orders the measurements, and fleet.go starts a cluster and
+// fills it with locks. usage.go reads memory and CPU usage, and document.go writes the results. Each
+// other file implements one measurement.
 package main

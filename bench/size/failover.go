@@ -21,7 +21,7 @@ func (b *bench) leadersKilled(ctx context.Context, few, many *fleet) error {
 			if err != nil {
 				return err
 			}
-			b.say("leader of %s holds killed, %d of %d: next grant after %s", count(f.holds), i+1, b.failover, seconds(d))
+			b.say("leader with %s locks killed, %d of %d: next grant after %s", count(f.holds), i+1, b.failover, seconds(d))
 			took[j] = append(took[j], d.Seconds())
 		}
 	}

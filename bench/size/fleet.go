@@ -74,10 +74,10 @@ func (b *bench) fill(ctx context.Context, f *fleet) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("fill with %d holds: %w", f.holds, err)
+		return fmt.Errorf("acquire %d locks: %w", f.holds, err)
 	}
 	took := time.Since(began)
-	b.say("%s holds in %s", count(f.holds), seconds(took))
+	b.say("%s locks in %s", count(f.holds), seconds(took))
 	if f.holds < b.holds {
 		return nil
 	}

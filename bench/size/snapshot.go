@@ -59,7 +59,7 @@ func (b *bench) snapshot(ctx context.Context, f *fleet) error {
 		}
 	}
 	if len(beside) == 0 || len(apart) == 0 {
-		return fmt.Errorf("%d cycles beside the leader's snapshot, %d apart", len(beside), len(apart))
+		return fmt.Errorf("%d cycles during the leader's snapshot, %d outside snapshots", len(beside), len(apart))
 	}
 	t := b.table("Snapshots under load", "", "")
 	var times []string
@@ -70,7 +70,7 @@ func (b *bench) snapshot(ctx context.Context, f *fleet) error {
 	t.add("snapshot size", megabytes(taken[leader].size))
 	t.add("cycles during the leader's snapshot: p50, p99, max of "+count(len(beside)), quantiles(beside))
 	t.add("cycles outside snapshots: p50, p99, max of "+count(len(apart)), quantiles(apart))
-	b.say("snapshots written in %v; cycles beside: %s; apart: %s", times, quantiles(beside), quantiles(apart))
+	b.say("snapshots written in %v; cycles during snapshots: %s; outside: %s", times, quantiles(beside), quantiles(apart))
 	return nil
 }
 
@@ -89,7 +89,7 @@ type taking struct {
 
 // watchSnapshots waits until every node has begun and finished a new snapshot, and returns those.
 func watchSnapshots(ctx context.Context, f *fleet) ([]taking, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, snapshotWithin, errors.New("not every node has taken a snapshot in time"))
+	ctx, cancel := context.WithTimeoutCause(ctx, snapshotWithin, errors.New("timed out waiting for every node to take a snapshot"))
 	defer cancel()
 	taken := make([]taking, nodes)
 	known := make([]map[string]time.Time, nodes) // when each was first seen; zero if before the start

@@ -183,7 +183,7 @@ func (r *etcdRunning) LogIndex(ctx context.Context) (uint64, error) {
 func (r *etcdRunning) Whole(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
-	return until(ctx, "etcd is whole", func() error {
+	return until(ctx, "wait for all etcd nodes to catch up", func() error {
 		asking, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		all, leader, err := r.status(asking)

@@ -167,7 +167,7 @@ func (p etcdProbe) Acquire(ctx context.Context, name string) error {
 		l := etcdTxn{client: p.client}
 		ok, err := l.TryAcquire(trying, fmt.Sprintf("%s/%d", name, tries))
 		if err == nil && !ok {
-			err = errors.New("held, and nobody else wants it")
+			err = errors.New("an uncontended lock is already held")
 		}
 		return err
 	})

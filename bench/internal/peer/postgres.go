@@ -73,7 +73,7 @@ func unprivileged() (*syscall.Credential, error) {
 		gid, errG := strconv.ParseUint(u.Gid, 10, 32)
 		return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}, errors.Join(errU, errG)
 	}
-	return nil, errors.New("PostgreSQL refuses to run as root, and there is neither a user postgres nor nobody")
+	return nil, errors.New("cannot run PostgreSQL as root: create the user \"postgres\" or \"nobody\"")
 }
 
 func (p *postgres) Start(ctx context.Context, dir string) (Running, error) {

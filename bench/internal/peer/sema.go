@@ -43,7 +43,7 @@ func (s *semaPeer) Find(ctx context.Context) (About, error) {
 	}
 	root, err := proc.Run(ctx, proc.Spec{Path: "go", Args: []string{"list", "-m", "-f", "{{.Dir}}", "github.com/semanode/sema"}})
 	if err != nil {
-		return About{}, fmt.Errorf("the repository is not found; run this in its directory bench: %w", err)
+		return About{}, fmt.Errorf("repository not found (run this program in the bench directory): %w", err)
 	}
 	binary := filepath.Join(s.scratch, "semanode")
 	if _, err := proc.Run(ctx, proc.Spec{Path: "go", Args: []string{"build", "-o", binary, "./cmd/semanode"}, Dir: root}); err != nil {
@@ -166,7 +166,7 @@ func (r *semaRunning) LogIndex(ctx context.Context) (uint64, error) {
 func (r *semaRunning) Whole(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
-	return until(ctx, "the cluster is whole", func() error {
+	return until(ctx, "wait for all nodes to catch up", func() error {
 		status, leader, err := r.status(ctx)
 		if err != nil {
 			return err

@@ -97,7 +97,7 @@ func (p semaProbe) Acquire(ctx context.Context, name string) error {
 		return err
 	}
 	if info.Status != sema.Acquired {
-		return fmt.Errorf("%q, which nobody else wants: %v", name, info.Status)
+		return fmt.Errorf("acquire uncontended lock %q: %v", name, info.Status)
 	}
 	return nil
 }

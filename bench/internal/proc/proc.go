@@ -97,9 +97,9 @@ func (p *Process) WaitReady(ctx context.Context) error {
 	case <-p.out.ready:
 		return nil
 	case <-p.ended:
-		return fmt.Errorf("%s ended (%v) before it was ready; it said last:\n%s", filepath.Base(p.spec.Path), p.cmd.ProcessState, p.out.tail())
+		return fmt.Errorf("%s exited (%v) before it was ready; last output:\n%s", filepath.Base(p.spec.Path), p.cmd.ProcessState, p.out.tail())
 	case <-ctx.Done():
-		return fmt.Errorf("%s is not ready: %w; it said last:\n%s", filepath.Base(p.spec.Path), context.Cause(ctx), p.out.tail())
+		return fmt.Errorf("%s is not ready: %w; last output:\n%s", filepath.Base(p.spec.Path), context.Cause(ctx), p.out.tail())
 	}
 }
 
@@ -114,7 +114,7 @@ func (p *Process) Ended() <-chan struct{} { return p.ended }
 func (p *Process) Err() error {
 	select {
 	case <-p.ended:
-		return fmt.Errorf("%s ended (%v); it said last:\n%s", filepath.Base(p.spec.Path), p.cmd.ProcessState, p.out.tail())
+		return fmt.Errorf("%s exited (%v); last output:\n%s", filepath.Base(p.spec.Path), p.cmd.ProcessState, p.out.tail())
 	default:
 		return nil
 	}

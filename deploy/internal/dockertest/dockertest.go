@@ -21,7 +21,7 @@ func Need(t testing.TB, programs ...string) {
 	}
 	for _, program := range programs {
 		if _, err := exec.LookPath(program); err != nil {
-			Missing(t, err.Error()+": .ci/run says where it comes from")
+			Missing(t, err.Error()+": see .ci/run for how to install it")
 		}
 	}
 }
