@@ -53,9 +53,9 @@ type Waiter interface {
 	// matches [ErrOutcomeUnknown] only if that cleanup fails, in which case the cluster removes the
 	// waiter on its own.
 	//
-	// If told is not nil, it is called with the queue position when that changes, at most once per
+	// If notify is not nil, it is called with the queue position when that changes, at most once per
 	// second, on a goroutine that belongs to the call.
-	AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, told func(Place)) (Info, error)
+	AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, notify func(Place)) (Info, error)
 }
 
 // Place is a waiter's position in a semaphore's queue.

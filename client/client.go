@@ -90,8 +90,8 @@ func (c *Client) Acquire(ctx context.Context, name, owner string, timeout time.D
 }
 
 // AcquireWait implements [sema.Waiter]. Unlike [Client.Lock], it does not renew the lock.
-func (c *Client) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, told func(sema.Place)) (sema.Info, error) {
-	return c.session.AcquireWait(ctx, name, owner, timeout, told)
+func (c *Client) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, notify func(sema.Place)) (sema.Info, error) {
+	return c.session.AcquireWait(ctx, name, owner, timeout, notify)
 }
 
 // Touch implements [sema.Service]. If the Client has no lock with this name, Touch returns

@@ -53,10 +53,10 @@ type Ended struct {
 // freed locks, and locks acquired after the count are not affected. This is an administrative
 // operation: holders learn of it only at their next renewal, and may still be working.
 //
-// If told is not nil, it is called with the progress about twice per second, and can return false
+// If notify is not nil, it is called with the progress about twice per second, and can return false
 // to stop. ForceReleaseAll returns the number of locks revoked, even with an error. Call it again
 // with the same holds to revoke the rest.
-func (c *Client) ForceReleaseAll(ctx context.Context, holds Holds, told func(Ended) (goOn bool)) (Ended, error) {
+func (c *Client) ForceReleaseAll(ctx context.Context, holds Holds, notify func(Ended) (proceed bool)) (Ended, error) {
 	var ended Ended
 	if holds.LastToken == 0 { // nothing was ever granted
 		return ended, (transport.HoldsRequest{Prefix: holds.Prefix}).Validate()
@@ -68,7 +68,7 @@ func (c *Client) ForceReleaseAll(ctx context.Context, holds Holds, told func(End
 		if err != nil || !page.GetMore() {
 			return ended, err
 		}
-		if after = page.GetNext(); told != nil && !told(ended) {
+		if after = page.GetNext(); notify != nil && !notify(ended) {
 			return ended, nil
 		}
 	}

@@ -367,8 +367,8 @@ func (n *Node) Acquire(ctx context.Context, name, owner string, timeout time.Dur
 }
 
 // AcquireWait implements [sema.Waiter].
-func (n *Node) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, told func(sema.Place)) (sema.Info, error) {
-	return n.session.AcquireWait(ctx, name, owner, timeout, told)
+func (n *Node) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, notify func(sema.Place)) (sema.Info, error) {
+	return n.session.AcquireWait(ctx, name, owner, timeout, notify)
 }
 
 // Client returns a new in-process client of the cluster. It behaves like a network client but needs

@@ -78,7 +78,7 @@ func (m *prefixRelease) printNothingEnded(p printer, holds client.Holds) error {
 
 // ask asks for confirmation on a terminal. Without one it is an error.
 func (m *prefixRelease) ask(cmd *cobra.Command, holds client.Holds) error {
-	refused := usagef("%s: add --yes to release them without confirmation", describeHolds(holds))
+	refused := usagef("%s: add --yes to release without confirmation", describeHolds(holds))
 	if !toTerminal(cmd.InOrStdin()) || !toTerminal(cmd.ErrOrStderr()) {
 		return refused
 	}

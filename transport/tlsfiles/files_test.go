@@ -234,7 +234,7 @@ func TestEveryFaultAtOnce(t *testing.T) {
 		want          []string
 	}{
 		{"good", good.Cert, good.Key, ca.PEM, tlsfiles.Node, nil},
-		{"no file", nil, nil, nil, tlsfiles.Node, []string{"certificate: ", "key: ", "authority: "}},
+		{"no file", nil, nil, nil, tlsfiles.Node, []string{"certificate: open", "key: ", "CA certificate: "}},
 		{"expired and no authority", late.Cert, late.Key, good.Cert, tlsfiles.Node, []string{"cert.pem", "expired at", "ca.pem", "is not a CA certificate"}},
 		{"not yet valid", early.Cert, early.Key, ca.PEM, tlsfiles.Node, []string{"is not valid before", "check the system clock"}},
 		{"another key", good.Cert, late.Key, ca.PEM, tlsfiles.Node, []string{"key.pem", "does not match"}},

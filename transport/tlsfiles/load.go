@@ -48,7 +48,7 @@ func read(cfg Config) (c contents) {
 		}
 		return data
 	}
-	c.cert, c.key, c.ca = file("certificate", cfg.Cert), file("key", cfg.Key), file("authority", cfg.CA)
+	c.cert, c.key, c.ca = file("certificate", cfg.Cert), file("key", cfg.Key), file("CA certificate", cfg.CA)
 	c.sum = sumOf(c.cert, c.key, c.ca)
 	return c
 }
@@ -70,7 +70,7 @@ func (c contents) check(cfg Config, now time.Time) (*material, error) {
 	if len(c.ca) > 0 {
 		var err error
 		if m.authorities, err = authoritiesOf(c.ca, now); err != nil {
-			errs = append(errs, fmt.Errorf("authority: %s: %w", cfg.CA, err))
+			errs = append(errs, fmt.Errorf("CA certificate: %s: %w", cfg.CA, err))
 		}
 		pool = x509.NewCertPool()
 		for _, a := range m.authorities {
