@@ -14,10 +14,10 @@ import (
 
 // What a resource can do wrong.
 const (
-	GoodRefused    = "it refused a holder in good standing"
-	LateAfterLater = "it let in a late write after one of somebody who came when that hold had ended"
-	LateAfterAlone = "it let in a late write after one of a later exclusive holder"
-	LateTooMany    = "it let in a late write beside more holders than were tolerated, all of whom had written"
+	GoodRefused    = "it rejected a valid holder"
+	LateAfterLater = "it accepted a late write after a write by a holder that acquired the lock after that grant ended"
+	LateAfterAlone = "it accepted a late write after a write by a later exclusive holder"
+	LateTooMany    = "it accepted a late write that took the number of writers above the permit limit"
 )
 
 // allNamed is how many holders beside it a fence names in a cluster. In some histories it is fewer.
@@ -222,7 +222,7 @@ func AtOnce(t *testing.T, holds int, do func(fence string, inside func())) {
 		for _, older := range together {
 			for _, newer := range together {
 				if older.token < newer.token && !slices.Contains(newer.numbers, older.token) {
-					t.Errorf("%s is inside beside %s", older.fence(), newer.fence())
+					t.Errorf("%s is inside concurrently with %s", older.fence(), newer.fence())
 				}
 			}
 		}
