@@ -1,4 +1,4 @@
-"""The programs in the documentation do what the page says."""
+"""The programs in the documentation run, and print what the page describes."""
 
 from __future__ import annotations
 
@@ -15,19 +15,17 @@ from nodes import Nodes
 
 CHECKOUT = Path(__file__).parents[2]
 SHOWS = {
-    "A first lock": "writing under token",
-    "Locks": "cleaning up",
-    "In an asyncio service": "importing under token",
-    "A script under cron": "reporting under token",
-    "In a web application": "200 {'closed under': ",
-    "Several at once": "number 0 of 0 to 3",
-    "Who holds what": "reports/daily is held by alice",
-    "Test your own code": "1 passed",
-    "The interface of the specification": "done alone",
+    "Quick start": "writing under token",
+    "Locks": "closing under accounts/7",
+    "Lock loss": "importing under token",
+    "Servers": "200 {'closed under': ",
+    "Inspecting locks": "the leader is n",
+    "Testing your code": "1 passed",
+    "The specification's interface": "done alone",
     "README": "writing under token",
 }
-"""What a complete program below this heading writes."""
-FRAMEWORKS = {"In a web application": ["fastapi", "httpx"]}
+"""The output of the complete program under each heading."""
+FRAMEWORKS = {"Servers": ["fastapi", "httpx"]}
 CALL_FASTAPI = """
 from fastapi.testclient import TestClient
 answer = TestClient(app).post("/accounts/1/close")
@@ -48,7 +46,8 @@ def programs() -> Iterator[tuple[str, str]]:
 
 @pytest.mark.parametrize(("heading", "program"), [pytest.param(*p, id=p[0]) for p in programs()])
 def test_program(heading: str, program: str, cluster: Nodes, tmp_path: Path) -> None:
-    if missing := [name for name in FRAMEWORKS.get(heading, []) if not importlib.util.find_spec(name)]:
+    missing = [name for name in FRAMEWORKS.get(heading, []) if not importlib.util.find_spec(name)]
+    if missing and not os.environ.get("SEMA_REQUIRE_SERVERS"):
         pytest.skip(f"{missing} is not installed")
     file = tmp_path / "test_program.py"
     file.write_text(program + (CALL_FASTAPI if "FastAPI" in program else ""), "utf-8")
