@@ -22,11 +22,11 @@ from typing import Any, TypeVar
 from urllib.parse import quote
 
 import pytest
-from nodes import PATIENCE
 
 T = TypeVar("T")
 
 HERE = Path(__file__).parent
+PATIENCE = 180  # seconds; starting several interpreters is slow on an overloaded machine
 NEVER = str(10 * PATIENCE)  # for the servers' own timeouts, so that they do not hide a worker that hangs
 SIGNS_OF_TROUBLE = ("Traceback", "Exception ignored", "Fatal Python error", "Segmentation", "DAMN !", "never awaited")
 
@@ -123,6 +123,8 @@ class Config:
     """The server imports the application before it forks the workers."""
     green: str = ""
     """The library that monkey-patches the workers, if any."""
+    drains: bool = True
+    """A graceful shutdown lets running operations finish."""
 
 
 @dataclass(frozen=True)

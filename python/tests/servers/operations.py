@@ -40,10 +40,11 @@ def sleep_until(file: str) -> None:
         time.sleep(0.01)
 
 
-def compute_until(file: str) -> None:
+def compute_for(seconds: float) -> None:
     """Run Python code without ever yielding to another greenlet."""
-    while not os.path.exists(file):
-        sum(i * i for i in range(500_000))
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        pass
 
 
 def acquire(client: semanode.Client, name: str, wait: float | None = None) -> int:
@@ -51,12 +52,20 @@ def acquire(client: semanode.Client, name: str, wait: float | None = None) -> in
         return lock.token
 
 
-def hold(client: semanode.Client, name: str, ttl: float, compute: bool = False) -> int:
+def hold(client: semanode.Client, name: str) -> int:
     """Hold a lock until the file "finish" exists."""
-    with client.lock(name, timeout=ttl) as lock:
-        (compute_until if compute else sleep_until)("finish")
-        lock.check()
+    with client.lock(name, timeout=600) as lock:
+        sleep_until("finish")
         return lock.token
+
+
+def outlast_ttl(client: semanode.Client, name: str, ttl: float, work: str) -> bool:
+    """Sleep or compute under a lock for longer than its TTL. Return whether the cluster has recorded a renewal."""
+    with client.lock(name, timeout=ttl) as lock:
+        {"sleep": time.sleep, "compute": compute_for}[work](1.25 * ttl)
+        lock.check()
+        (holder,) = client.get(name).result().holders
+        return holder.token == lock.token and holder.updated_at != holder.created_at
 
 
 def contend(client: semanode.Client, name: str, rounds: int) -> int:
@@ -92,4 +101,4 @@ def query_database(client: semanode.Client, name: str) -> list[int]:
     return [under, select(2)]
 
 
-OPERATIONS = {operation.__name__: operation for operation in (acquire, hold, contend, query_database)}
+OPERATIONS = {operation.__name__: operation for operation in (acquire, hold, outlast_ttl, contend, query_database)}

@@ -1,0 +1,177 @@
+"""The client under real application servers and process pools. The applications are in servers/."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import sys
+from collections.abc import Iterator
+from typing import Any
+from urllib.parse import urlencode
+
+import pytest
+from nodes import Nodes
+from servers.harness import HERE, UWSGI, Celery, Config, Gunicorn, Sandbox, Server, require, wait_until
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the harness reads /proc")
+
+ROUNDS = 5
+
+CONFIGS = {
+    "gunicorn-sync": Config(Gunicorn, ""),
+    "gunicorn-sync-preload": Config(Gunicorn, "--preload", preloads=True),
+    "gunicorn-gthread": Config(Gunicorn, "-k gthread --threads 3", 3),
+    "gunicorn-gthread-preload": Config(Gunicorn, "-k gthread --threads 3 --preload", 3, preloads=True),
+    "gunicorn-gevent": Config(Gunicorn, "-k gevent", 3, green="gevent"),
+    "gunicorn-gevent-preload": Config(Gunicorn, "-k gevent --preload", 3, preloads=True, green="gevent"),
+    "gunicorn-eventlet": Config(Gunicorn, "-k eventlet", 3, green="eventlet"),
+    "gunicorn-eventlet-preload": Config(Gunicorn, "-k eventlet --preload", 3, preloads=True, green="eventlet"),
+    "uwsgi-default": Config(UWSGI, "", preloads=True),
+    "uwsgi-enable-threads": Config(UWSGI, "--enable-threads", preloads=True),
+    "uwsgi-threads": Config(UWSGI, "--threads 3", 3, preloads=True),
+    "uwsgi-lazy": Config(UWSGI, "--lazy-apps"),
+    "uwsgi-lazy-enable-threads": Config(UWSGI, "--lazy-apps --enable-threads"),
+    "celery-prefork": Config(Celery, "--pool prefork", preloads=True),
+    "celery-threads": Config(Celery, "--pool threads", 3),
+    "celery-gevent": Config(Celery, "--pool gevent", 3, green="gevent"),
+    "celery-solo": Config(Celery, "--pool solo", drains=False),  # SIGTERM raises SystemExit in the running task.
+}
+
+every_server = pytest.mark.parametrize("config", CONFIGS.values(), ids=CONFIGS)
+green_servers = pytest.mark.parametrize("config", [pytest.param(c, id=id) for id, c in CONFIGS.items() if c.green])
+
+
+@pytest.fixture
+def sandbox(cluster: Nodes) -> Iterator[Sandbox]:
+    sandbox = Sandbox(cluster.endpoints)
+    yield sandbox
+    sandbox.close()
+
+
+def start(sandbox: Sandbox, config: Config, *, workers: int, lock_at_import: bool = True) -> Server:
+    if lock_at_import:
+        sandbox.environment["LOCK_AT_IMPORT"] = f"{sandbox.directory.name}/migrations"
+    return config.server(sandbox, config, workers)
+
+
+def stop(server: Server) -> None:
+    server.begin_shutdown()
+    server.expect_clean_exit()
+
+
+def get(cluster: Nodes, name: str) -> Any:
+    """Return the state of a lock without using the client under test."""
+
+    def response() -> Any:
+        try:
+            state = cluster.request("n1", f"/v1/get?{urlencode({'name': name})}")
+        except TimeoutError:
+            return None
+        return None if "error" in state else state
+
+    return wait_until("the cluster responds", response)
+
+
+def assert_tokens_rise(sandbox: Sandbox, count: int) -> None:
+    tokens = [int(line) for line in sandbox.read("tokens").split()]
+    assert len(tokens) == count
+    assert tokens == sorted(set(tokens))
+
+
+@every_server
+def test_workers_exclude_each_other(sandbox: Sandbox, config: Config, name: str) -> None:
+    # No worker has taken a lock before, so all its threads or greenlets take their first one at the same time.
+    server = start(sandbox, config, workers=2, lock_at_import=config.preloads)
+    calls = server.saturate("contend", name=name, rounds=ROUNDS)
+    sandbox.create("go")
+    assert len({call.result() for call in calls}) == 2
+    assert_tokens_rise(sandbox, len(calls) * ROUNDS)
+    stop(server)
+
+
+@every_server
+def test_lock_is_renewed_while_worker_sleeps_or_computes(sandbox: Sandbox, config: Config, name: str) -> None:
+    server = start(sandbox, config, workers=2)
+    # An overloaded machine can lose a lock with a short TTL. A client that does not renew loses it with every TTL.
+    for ttl in (2, 8, 32):
+        calls = [
+            server.call("outlast_ttl", worker=worker, name=f"{name}/{work}/{ttl}", ttl=ttl, work=work)
+            for worker, work in enumerate(("sleep", "compute"))
+        ]
+        outcomes = [call.outcome() for call in calls]
+        if not any(outcome.get("error") == "LockLost" for outcome in outcomes):
+            break
+    assert outcomes == [{"value": True}] * 2
+    stop(server)
+
+
+@every_server
+def test_worker_waits_for_busy_lock(cluster: Nodes, sandbox: Sandbox, config: Config, name: str) -> None:
+    def limited_wait() -> dict[str, Any] | None:
+        outcome = server.call("acquire", name=name, wait=1).outcome()
+        # On a busy machine, the cluster may not respond at all within the second.
+        return None if outcome.get("error") in ("Unavailable", "OutcomeUnknown") else outcome
+
+    server = start(sandbox, config, workers=1)
+    request = {"name": name, "timeout": "10m", "attempt": sandbox.directory.name}
+    token = wait_until("the test holds the lock", lambda: cluster.request("n1", "/v1/acquire", request).get("token"))
+
+    outcome = wait_until("a limited wait ends", limited_wait)
+    assert outcome.get("error") == "LockHeld", outcome
+    wait_until("the waiter has left the queue", lambda: get(cluster, name)["waiting"] == 0)
+
+    waiter = server.call("acquire", name=name)
+    wait_until("the waiter is queued", lambda: get(cluster, name)["waiting"] == 1)
+    if config.concurrency > 1:  # The only worker process keeps running its other threads or greenlets.
+        assert server.call("acquire", name=f"{name}/other").result()
+    cluster.request("n1", "/v1/release", {"name": name, "token": token})
+    assert waiter.result() > int(token)
+
+    # A graceful shutdown releases the lock, whether the block finishes or is interrupted.
+    holder = server.call("hold", name=name)
+    wait_until("the worker holds the lock", lambda: get(cluster, name)["holders"])
+    server.begin_shutdown()
+    if config.drains:
+        sandbox.create("finish")
+        assert holder.result()
+    server.expect_clean_exit()
+    assert get(cluster, name)["holders"] == []
+
+
+@pytest.mark.parametrize("server_id", ["gunicorn-gevent-preload", "uwsgi-default", "uwsgi-enable-threads"])
+def test_replacement_worker_takes_locks(sandbox: Sandbox, server_id: str, name: str) -> None:
+    # The master forks the replacement long after it took its own lock.
+    server = start(sandbox, CONFIGS[server_id], workers=1)
+    first = server.call("acquire", name=name)
+    token = first.result()
+    os.kill(first.pid, signal.SIGKILL)
+    wait_until("the master has reaped the worker", lambda: not os.path.exists(f"/proc/{first.pid}"))
+    assert server.call("acquire", name=name).result() > token
+
+
+@green_servers
+def test_django_queries_work_under_and_after_lock(sandbox: Sandbox, config: Config, name: str) -> None:
+    require(modules=["django"])
+    server = start(sandbox, config, workers=1)
+    assert server.call("query_database", name=name).result() == [1, 2]
+    stop(server)
+
+
+@pytest.mark.parametrize(
+    ("library", "method"),
+    [
+        *((library, m) for library in ("multiprocessing", "futures") for m in ("fork", "forkserver", "spawn")),
+        ("joblib", "loky"),
+        ("joblib", "multiprocessing"),
+    ],
+)
+def test_pool_workers_are_separate_callers(sandbox: Sandbox, library: str, method: str, name: str) -> None:
+    require(modules=["joblib"] if library == "joblib" else [])
+    workers = 3
+    program = sandbox.start(sys.executable, str(HERE / "pool_app.py"), library, method, name, str(workers), str(ROUNDS))
+    sandbox.expect_clean_exit(program)
+    report = json.loads(sandbox.read("report"))
+    assert report.get("held") == {"name": name, "token": report["token"]}, "LockHeld did not reach the parent intact"
+    assert len(set(report["pids"])) == workers
+    assert_tokens_rise(sandbox, workers * ROUNDS)
