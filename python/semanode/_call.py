@@ -95,7 +95,9 @@ class Call(Generic[T]):
                 "no response, so the request may have taken effect", name=self.name, nodes=self.nodes()
             )
         text = "no node completed the request in time"
-        if set(self.failures.values()) == {REFUSED}:
+        if not self.failures:
+            text = "the request was not sent in time: this process has too many requests, or its token function is slow"
+        elif set(self.failures.values()) == {REFUSED}:
             text = 'no node is listening: check the endpoints, or start a local cluster with "semanode dev"'
         return Unavailable(text, name=self.name, nodes=self.nodes())
 

@@ -46,12 +46,22 @@ class Caller(NamedTuple):
         loop = asyncio._get_running_loop()
         return Caller(thread, greenlet, asyncio.current_task(loop) if loop else None)
 
-    @property
-    def key(self) -> object:
-        """The innermost of the three, which supports weak references."""
-        return self.task or (self.thread if self.greenlet is None else self.greenlet)
+
+class Scope:
+    """Represents one caller in one context. Each `asyncio.to_thread` call has its own, whichever thread runs it."""
+
+    def __init__(self, caller: Caller) -> None:
+        self.caller = caller
+
+    @staticmethod
+    def current() -> Scope:
+        caller, scope = Caller.current(), _scope.get()
+        if scope is None or scope.caller != caller:
+            _scope.set(scope := Scope(caller))
+        return scope
 
 
+_scope: ContextVar[Scope | None] = ContextVar("semanode scope", default=None)
 _entered: ContextVar[tuple[Entry, ...]] = ContextVar("semanode entries", default=())
 
 

@@ -123,7 +123,12 @@ class _TokenFunction:
     async def get(self, urgent: bool) -> str:
         if self._call is None or self._call.done:
             new: Promise[str] = Promise()
-            _native.start_thread(lambda: self._run(new))
+            try:
+                _native.start_thread(lambda: self._run(new))
+            except RuntimeError:  # no thread can be started, for example while the process exits
+                if self._last is None:
+                    raise
+                return self._last
             self._call, self._started = new, _clock.monotonic()
         call = self._call
         if urgent and self._last:

@@ -36,13 +36,16 @@ def decorate(function: F, lock_for: LockFor) -> F:
 
         return cast(F, call_async)
 
-    wraps_coroutine = any(map(inspect.iscoroutinefunction, _layers(function, closures=False)))
+    returns_coroutines = any(map(inspect.iscoroutinefunction, _layers(function, closures=False)))
 
     @functools.wraps(function)
     def call(*args: Any, **kwargs: Any) -> Any:
+        nonlocal returns_coroutines
         # Outside an event loop, the wrapper may run the coroutine itself, for example with asyncio.run.
-        run = _call_async if wraps_coroutine and asyncio._get_running_loop() else _call
-        return run(lock_for(args, kwargs), function, lambda: function(*args, **kwargs))
+        run = _call_async if returns_coroutines and asyncio._get_running_loop() else _call
+        result = run(lock_for(args, kwargs), function, lambda: function(*args, **kwargs))
+        returns_coroutines |= inspect.iscoroutine(result)  # so that later calls do not block the event loop
+        return result
 
     return cast(F, call)
 
@@ -50,7 +53,7 @@ def decorate(function: F, lock_for: LockFor) -> F:
 def _call(lock: Lock, function: object, work: Callable[[], Any]) -> Any:
     entry = lock._enter(lock._options.wait, sys._getframe())
     try:
-        result = _reject_generator(function, work())
+        result = _reject_task(function, _reject_generator(function, work()))
     except BaseException as error:
         lock._exit(entry, type(error))
         raise
@@ -86,6 +89,18 @@ def _reject_generator(function: object, result: Any) -> Any:
     if inspect.isgenerator(lazy) or inspect.isasyncgen(lazy):
         if any(map(_is_generator_function, _layers(function, closures=True))):
             raise _generator_error(function)
+    return result
+
+
+def _reject_task(function: object, result: Any) -> Any:
+    """Raise if a wrapper has scheduled the coroutine function that it wraps, which would run after the release."""
+    if isinstance(result, asyncio.Task) and not result.done():
+        code = getattr(result.get_coro(), "cr_code", None)
+        if code and any(getattr(layer, "__code__", None) is code for layer in _layers(function, closures=True)):
+            result.cancel()
+            raise TypeError(
+                f"{_name(function)} starts a task, which would run without the lock: decorate the async def"
+            )
     return result
 
 

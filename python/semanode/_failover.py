@@ -63,7 +63,7 @@ class Failover:
         """Send a call until it has a response or its time is up."""
         wait_until = _clock.monotonic() + call.wait
         deadline, is_retry, tries = wait_until + call.within, call.maybe_applied, _Round()
-        limit = asyncio.timeout_at(deadline)
+        limit, node = asyncio.timeout_at(deadline), None
         try:
             async with limit:
                 while True:
@@ -82,6 +82,8 @@ class Failover:
         except TimeoutError:
             if not limit.expired():  # raised by the program's token function
                 raise
+            if node and call.node:
+                self._nodes.avoid(node)
             raise call.no_response() from None
         except UnicodeEncodeError:
             raise InvalidRequest("a string cannot be encoded as UTF-8", name=call.name) from None
@@ -160,7 +162,10 @@ class Failover:
             raise Failed("no address", maybe_applied=False)
         now = _clock.monotonic()
         limit = min(TRY_TIME, max(MIN_TRY_TIME, (deadline - now) / 2))
-        respond = max(0.0, wait_until - now) + TRY_TIME if call.wait else limit
+        wait = max(0.0, wait_until - now)
+        respond = wait + TRY_TIME
+        if len(self._nodes) > 1 or not call.wait:
+            respond = wait + min(TRY_TIME, max(MIN_TRY_TIME, (deadline - now - wait) / 2))
 
         def body() -> bytes:
             return call.body(wait_until - _clock.monotonic())

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from semanode import _arguments, _caller, _deadlock, _decorator, _runtime
 from semanode._arguments import Seconds
 from semanode._backend import Request
-from semanode._caller import Caller, Entry
+from semanode._caller import Caller, Entry, Scope
 from semanode._deadlock import Enclosing
 from semanode._errors import InvalidRequest, LockHeld, LockLost, NotHeld, SelfDeadlock
 from semanode._lease import Lease
@@ -59,8 +59,8 @@ class Lock:
         self._options = options
         self._entries: dict[Entry, CancelOnLoss | None] = {}
         """The active entries, oldest first."""
-        self._users: weakref.WeakSet[object] = weakref.WeakSet()
-        """The threads and tasks that have called `acquire`."""
+        self._outsiders: weakref.WeakSet[Scope] = weakref.WeakSet()
+        """The callers whose last `acquire` failed, or that have released. They must not end another caller's entry."""
 
     def __repr__(self) -> str:
         return f"<Lock {self.name!r}>"
@@ -141,6 +141,7 @@ class Lock:
             if wait != 0 and isinstance(error, SelfDeadlock):
                 raise
             return False
+        self._outsiders.discard(Scope.current())
         return True
 
     async def acquire_async(self, blocking: bool = True, timeout: Seconds | None = None) -> bool:
@@ -152,12 +153,14 @@ class Lock:
             if wait != 0 and isinstance(error, SelfDeadlock):
                 raise
             return False
+        self._outsiders.discard(Scope.current())
         return True
 
     def release(self) -> None:
         """Release the lock. Raises `NotHeld` if it is not held, and `LockLost` if it was lost before.
 
-        Another thread or task may release a lock from `acquire`, unless it has called `acquire` on this object itself.
+        Another thread or task may release a lock from `acquire`, unless its own last call on this object was a failed
+        `acquire` or the release of its own lock.
         """
         self._exit(self._entry_to_release(), None)
 
@@ -166,7 +169,7 @@ class Lock:
         await self._exit_async(self._entry_to_release(), None)
 
     def _explicit_wait(self, blocking: bool, timeout: Seconds | None) -> float | None:
-        self._users.add(Caller.current().key)
+        self._outsiders.add(Scope.current())
         if not blocking:
             if timeout not in (None, -1):
                 raise InvalidRequest("timeout cannot be combined with blocking=False", name=self.name)
@@ -321,12 +324,18 @@ class Lock:
         for entry in reversed(list(self._entries)):
             if entry.frame is frame:
                 return entry
-        return self._entry()
+        return self._entry_to_end(blocks=True)  # an ExitStack, or release() was called inside the block
 
     def _entry_to_release(self) -> Entry:
-        entry, caller = self._entry(), Caller.current()
-        # A caller whose own acquire failed, or that releases twice, must not release the lock of the current holder.
-        if entry.caller != caller and (entry.frame or caller.key in self._users):
+        entry = self._entry_to_end(blocks=False)
+        if entry.caller == Caller.current():
+            self._outsiders.add(Scope.current())
+        return entry
+
+    def _entry_to_end(self, *, blocks: bool) -> Entry:
+        """Return the caller's entry, or one that was handed to it. `blocks` permits another caller's block."""
+        entry, scope = self._entry(), Scope.current()
+        if entry.caller != scope.caller and (scope in self._outsiders or entry.frame and not blocks):
             raise NotHeld("another thread or task holds the lock", name=self.name)
         return entry
 

@@ -44,6 +44,9 @@ class Nodes:
         self._preferred: Node | None = None
         self._updated = float("-inf")
 
+    def __len__(self) -> int:
+        return len(self._nodes)
+
     def unresolved(self) -> list[Endpoint]:
         return [endpoint for endpoint, addresses in self._addresses.items() if not addresses.known]
 

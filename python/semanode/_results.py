@@ -34,9 +34,20 @@ class Answer(Generic[T]):
             self._job.cancel()
         return self._job.result()
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Wait for the call, and pickle its result."""
+        return _finished, (self.result(),)
+
     def _reject_inherited(self) -> None:
         if not self._job.done and self._job.inherited:
             raise RuntimeError("this call belongs to the parent process: repeat it after the fork")
+
+
+def _finished(result: T) -> Answer[T]:
+    async def call() -> T:
+        return result
+
+    return Answer(call)
 
 
 class Stream(Generic[T]):

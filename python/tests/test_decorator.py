@@ -121,3 +121,26 @@ async def test_name_is_computed_from_the_arguments(client: semanode.Client) -> N
         client.synchronized(lambda: 7)(lambda: None)()
     with pytest.raises(semanode.NotHeld):
         semanode.current_lock()
+
+
+async def test_plain_wrapper_waits_once_it_has_returned_a_coroutine(client: semanode.Client) -> None:
+    @client.lock("a")
+    @without_wraps
+    async def work():
+        await asyncio.sleep(0.01)
+
+    async def call(delay):
+        await asyncio.sleep(delay)
+        await work()
+
+    await asyncio.gather(*(call(0.004 * number) for number in range(5)))
+
+
+async def test_wrapper_that_starts_a_task_is_rejected(network: Network, client: semanode.Client) -> None:
+    async def work():
+        pytest.fail("runs without the lock")
+
+    with pytest.raises(TypeError, match="starts a task"):
+        client.lock("a")(lambda: asyncio.ensure_future(work()))()
+    await asyncio.sleep(0)
+    assert network.free("a")

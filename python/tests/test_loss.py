@@ -168,3 +168,13 @@ def test_lock_of_a_closed_event_loop_is_given_up(network: Network, client: seman
 
 async def _start(coroutine) -> None:
     coroutine.send(None)
+
+
+async def test_last_token_is_used_if_no_thread_can_start(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(function):
+        raise RuntimeError("can't create new thread at interpreter shutdown")
+
+    async with ScriptedNode(grant("1h"), (200, {"released": True})) as node:
+        async with semanode.Client(node.address, token=lambda: "sema_" + "a" * 48) as client, client.lock("a"):
+            monkeypatch.setattr("semanode._native.start_thread", refuse)
+        assert node.asked[-1]["token"] == "7"

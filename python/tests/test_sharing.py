@@ -80,6 +80,7 @@ async def test_results_survive_pickling() -> None:
     results = [info, HOLD, await client.get("a"), await anext(client.watch()), await client.status()]
     results += [semanode.Waiter(1, "me", now), semanode.EndedHold("a", "me", 1, True, now), semanode.Status.ACQUIRED]
     assert round_trip(results) == results
+    assert await round_trip(client.get("a")) == results[2]
 
 
 def test_threads_take_turns_on_one_lock_object(network: Network, client: semanode.Client) -> None:
@@ -177,3 +178,29 @@ def test_failed_acquire_cannot_release_the_holder(client: semanode.Client) -> No
         other.submit(lock.release).result()
         with lock, pytest.raises(semanode.NotHeld, match="another thread"):
             other.submit(lock.release).result()
+
+
+def test_end_of_a_released_block_does_not_release_the_next_holder(client: semanode.Client) -> None:
+    lock = client.lock("a")
+    with ThreadPoolExecutor(1) as other:
+        with pytest.raises(semanode.NotHeld, match="another thread"), lock:
+            lock.release()
+            other.submit(lock.__enter__).result()
+        assert other.submit(lock.owned).result()
+        other.submit(lock.release).result()
+    with lock:
+        lock.release()
+        lock.acquire()
+    assert not lock.locked()
+
+
+async def test_acquire_and_release_in_any_thread_of_a_pool(network: Network, client: semanode.Client) -> None:
+    lock = client.lock("a")
+
+    async def work():
+        for _ in range(5):
+            await asyncio.to_thread(lock.acquire)
+            await asyncio.to_thread(lock.release)
+
+    await asyncio.gather(work(), work(), work())
+    assert network.free("a")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 import sys
+from datetime import timedelta
 
 import pytest
 from nodes import Nodes
@@ -12,6 +13,9 @@ from scripted import ScriptedNode, error
 from support import PATIENCE, Network, eventually, held_elsewhere, output_of
 
 import semanode
+from semanode import _settings
+from semanode._backend import Attempt, Request
+from semanode._cluster import Cluster
 from semanode.testing import FakeCluster
 
 FILE_LIMIT = "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (%d, %d))"
@@ -160,3 +164,14 @@ async def test_wait_until_free_follows_expiry_and_minimum_hold_time() -> None:
         assert not waits["minimum"].done() and not waits["renewed"].done()
     fake.advance(3600)
     await asyncio.wait_for(asyncio.gather(*waits.values()), PATIENCE)
+
+
+@pytest.mark.parametrize("wait", [0.4, 1])
+async def test_short_wait_leaves_a_silent_node(wait: float) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        async with ScriptedNode(GRANTED) as node:
+            backend = Cluster(_settings.read([f"127.0.0.1:{silent.getsockname()[1]}", node.address]))
+            # The time limit is shorter than that of a try, and long enough for a busy machine.
+            outcome = await backend.acquire(Request("a", "me", timedelta(seconds=30)), Attempt("c", 1, 1), wait, 1.9)
+            assert outcome.status is semanode.Status.ACQUIRED
+            await backend.close()
