@@ -85,7 +85,7 @@ func (s *scene) inLine(name string, want int) {
 func (s *scene) countLine(name string, want int) error {
 	info, err := s.alice.Get(s.ctx, s.full(name))
 	if err == nil && info.Waiting != want {
-		err = fmt.Errorf("Get reports %d waiters", info.Waiting)
+		err = fmt.Errorf("got %d waiters from Get", info.Waiting)
 	}
 	return err
 }
