@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from semanode import _native, _process
 from semanode._endpoint import Endpoint
 from semanode._limits import Limits
-from semanode._response import MAX_HEAD, HTTPError, Response, Silence, as_http_error, describe
+from semanode._response import MAX_HEAD, HTTPError, Response, Silence, as_http_error, buffered, describe
 
 MAX_IDLE_TIME = 60.0
 """An idle connection is closed after this many seconds. Nodes and most proxies keep it longer."""
@@ -29,7 +29,7 @@ class _Connection:
     """The bodies of its last successful POST and of the response."""
 
     def usable(self, now: float) -> bool:
-        unread = self.reader._buffer  # type: ignore[attr-defined]  # it would be taken for the next response
+        unread = buffered(self.reader)  # it would be taken for the next response
         return not (now - self.used >= MAX_IDLE_TIME or unread or self.reader.at_eof() or self.writer.is_closing())
 
     def reject_duplicate(self, request: bytes, response: Response) -> None:
@@ -136,8 +136,10 @@ class Origin:
                     asyncio.get_running_loop().call_soon(sock.close)
                     raise
                 name = self._server_name if tls else None
-                streams = await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=name, limit=MAX_HEAD)
-                return _Connection(*streams)
+                reader, writer = await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=name, limit=MAX_HEAD)
+            if hasattr(writer.transport, "max_size"):  # its default of 256 KiB makes every read map fresh memory
+                writer.transport.max_size = MAX_HEAD // 2
+            return _Connection(reader, writer)
         except TimeoutError as err:
             raise Silence("connection timed out", sent=False) from err
         except (OSError, ValueError) as err:

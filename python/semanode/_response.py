@@ -8,7 +8,7 @@ import os
 import re
 import ssl
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext
 
 MAX_HEAD = 64 << 10
 """The size limit for the status line and headers of a response, in bytes."""
@@ -76,8 +76,12 @@ class Response:
     async def read(self, within: float) -> bytes:
         """Return the whole body."""
         pieces, size = [], 0
+        arrived = not self._chunked and self._left is not None and self._left <= buffered(self._reader)
+        limit: AbstractAsyncContextManager[object] = nullcontext()
+        if not arrived:
+            limit = asyncio.timeout(within)
         with as_http_error(begun=True):
-            async with asyncio.timeout(within):
+            async with limit:
                 while piece := await self._read_some():
                     size += len(piece)
                     if size > MAX_BODY:
@@ -110,6 +114,11 @@ class Response:
 
     async def _read_line(self) -> str:
         return (await self._reader.readuntil(b"\r\n"))[:-2].decode("latin-1")
+
+
+def buffered(reader: asyncio.StreamReader) -> int:
+    """Return the number of bytes that can be read without waiting."""
+    return len(reader._buffer)  # type: ignore[attr-defined]
 
 
 def _read_headers(lines: list[str]) -> dict[str, str]:
