@@ -172,7 +172,7 @@ class Failover:
 
         try:
             async with (
-                self._probed(node, call.name) if call.wait > FIRST_PROBE_AFTER else nullcontext(),
+                self._probed(node, call) if call.wait > FIRST_PROBE_AFTER else nullcontext(),
                 node.origin.request(call.method, call.target(), headers, body, connect=limit, respond=respond) as reply,
             ):
                 text = await reply.read(limit if call.writes else CALL_TIME)  # a list may be long
@@ -200,17 +200,18 @@ class Failover:
     # A waiting request gets no response, so it cannot show that its node hangs or has lost the leader.
 
     @asynccontextmanager
-    async def _probed(self, node: Node, name: str) -> AsyncIterator[None]:
+    async def _probed(self, node: Node, call: Call[Any]) -> AsyncIterator[None]:
         """Fail the enclosed wait as soon as a probe of its node fails."""
         loop = asyncio.get_running_loop()
 
         def start_probing() -> None:
-            node.probe = loop.create_task(self._keep_probing(node))
+            # Only the first try is impatient. Otherwise a waiter could never be served by a slow cluster.
+            node.probe = loop.create_task(self._keep_probing(node, TRY_TIME if call.failures else FIRST_PROBE_TIME))
 
         try:
             async with asyncio.timeout(None) as interrupt:
                 node.probe = node.probe or loop.call_later(FIRST_PROBE_AFTER, start_probing)
-                node.waits[interrupt] = name
+                node.waits[interrupt] = call.name
                 try:
                     yield
                 finally:
@@ -221,8 +222,7 @@ class Failover:
         except TimeoutError as err:
             raise Failed("the node does not respond, or cannot reach a leader", maybe_applied=True) from err
 
-    async def _keep_probing(self, node: Node) -> None:
-        within = FIRST_PROBE_TIME
+    async def _keep_probing(self, node: Node, within: float) -> None:
         while True:
             async with self.limits.probes:
                 healthy = await self._probe(node, next(iter(node.waits.values())), within)

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import socket
 import sys
 from datetime import timedelta
 
 import pytest
 from nodes import Nodes
-from scripted import ScriptedNode, error
+from scripted import ScriptedNode, Server, error
 from support import PATIENCE, Network, eventually, held_elsewhere, output_of
 
 import semanode
@@ -175,3 +176,18 @@ async def test_short_wait_leaves_a_silent_node(wait: float) -> None:
             outcome = await backend.acquire(Request("a", "me", timedelta(seconds=30)), Attempt("c", 1, 1), wait, 1.9)
             assert outcome.status is semanode.Status.ACQUIRED
             await backend.close()
+
+
+async def test_waiter_is_served_by_a_cluster_that_is_slower_than_the_first_probe() -> None:
+    async def slow(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        while head := await reader.readuntil(b"\r\n\r\n"):
+            await reader.readexactly(int(head.partition(b"Content-Length: ")[2] or 0))
+            await asyncio.sleep(1.8 if head.startswith(b"POST") else 1.2)
+            body = json.dumps(GRANTED[1]).encode()
+            writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+
+    async with Server(slow) as node, asyncio.timeout(PATIENCE):
+        backend = Cluster(_settings.read(f"127.0.0.1:{node.port}"))
+        outcome = await backend.acquire(Request("a", "me", timedelta(seconds=30)), Attempt("c", 1, 1), 3600)
+        assert outcome.status is semanode.Status.ACQUIRED
+        await backend.close()
