@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/conformance/internal/driver"
+	"github.com/semanode/sema/conformance/internal/proc"
 )
 
 var (
@@ -29,6 +30,7 @@ const defaultParallel = "24"
 
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", defaultParallel) // before parsing, so that the command line overrides it
+	proc.KillAllOnInterrupt()
 	m.Run()
 }
 

@@ -42,10 +42,14 @@ func Start(cmd *exec.Cmd, logPath string) (*Process, error) {
 	}
 	defer log.Close()
 	cmd.Stderr = log
+	running.Lock()
+	defer running.Unlock()
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	return &Process{cmd: cmd}, nil
+	p := &Process{cmd: cmd}
+	running.processes[p] = true
+	return p, nil
 }
 
 // Kill sends SIGKILL and waits for the process to exit. It is idempotent. The process is reaped only here, so its ID
@@ -53,6 +57,9 @@ func Start(cmd *exec.Cmd, logPath string) (*Process, error) {
 func (p *Process) Kill() {
 	p.kill.Do(func() {
 		_ = p.signal(syscall.SIGKILL) // it may have exited
+		running.Lock()
+		delete(running.processes, p)
+		running.Unlock()
 		_ = p.cmd.Wait()
 	})
 }
