@@ -103,7 +103,13 @@ class Sandbox:
 
     def expect_clean_exit(self, *processes: subprocess.Popen[bytes]) -> None:
         assert [process.wait(PATIENCE) for process in processes] == [0] * len(processes)
-        assert [line for line in self.read("log").splitlines() if any(s in line for s in SIGNS_OF_TROUBLE)] == []
+        log = self.read("log")
+        if "celery.exceptions.WorkerShutdown" in log:
+            # Celery raises this from its signal handler. If that interrupts its own bookkeeping, for example while it
+            # reads a result, it logs tracebacks. Only those that pass through the client count.
+            log, _, shutdown = log.partition("Warm shutdown")
+            assert "/semanode/" not in shutdown
+        assert [line for line in log.splitlines() if any(s in line for s in SIGNS_OF_TROUBLE)] == []
 
     def close(self) -> None:
         os.killpg(self._group, signal.SIGKILL)
