@@ -39,4 +39,9 @@ const (
 	ExtraPermit           // one more permit is given out than the holders tolerate
 	Overtaking            // who fits is let in although others wait
 	LongLeast             // a finished hold is kept for an hour more
+	NoClockEntries        // an idle leader does not record cluster time in the log
+	NoTransferEntry       // a leader does not record cluster time before it transfers leadership
+	KeepBackoff           // a follower waits for gRPC's reconnect backoff before it contacts a new leader
+	WholeRenewal          // a client renews all of its locks in one request, which succeeds or fails as a whole
+	SilentGrant           // the leader sends grants through members that miss heartbeats
 )
