@@ -89,6 +89,14 @@ type Info struct {
 	// Status is the result of the call that returned this Info. Touch returns Acquired. Get and list
 	// calls return Acquired for the caller's own locks and OwnedBySomeoneElse for all others.
 	Status Status
+	// Expired is true if the lock's deadline has passed in cluster time, but the lock has not been
+	// reclaimed yet. An acquire can reclaim it, and until then its holder can still renew it. Stale
+	// reads and watches judge by the last entry that the node has applied. Nodes of older versions
+	// never set Expired.
+	Expired bool
+	// See [Info.PermitUsage]. These fields fit in the padding after Expired.
+	permitLimit  uint16
+	permitsInUse uint32
 	// Name is the name of the semaphore.
 	Name string
 	// Owner is the descriptive label that was passed to Acquire. If a caller may acquire the name but

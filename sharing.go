@@ -1,6 +1,7 @@
 package sema
 
 import (
+	"math"
 	"strconv"
 	"strings"
 	"unique"
@@ -39,6 +40,19 @@ func (i *Info) SetSharing(s Sharing) {
 	if i.sharing = (unique.Handle[Sharing]{}); s != (Sharing{}) {
 		i.sharing = unique.Make(s)
 	}
+}
+
+// PermitUsage returns the number of permits that all holders of the semaphore take together, and
+// the smallest of their permit limits. Finished and expired locks count until they are removed. The
+// limit is 0 if all holders are shared.
+//
+// Both numbers are 0 if [Info.HasTerms] is false, or if the node's version does not report them.
+func (i Info) PermitUsage() (inUse, limit int) { return int(i.permitsInUse), int(i.permitLimit) }
+
+// SetPermitUsage sets the values that PermitUsage returns. It is intended for transport
+// implementations. It clamps inUse to [0, math.MaxInt32] and limit to [0, MaxPermits].
+func (i *Info) SetPermitUsage(inUse, limit int) {
+	i.permitsInUse, i.permitLimit = uint32(min(max(inUse, 0), math.MaxInt32)), uint16(min(max(limit, 0), MaxPermits))
 }
 
 // Fence returns the value to send with every write under the lock, so that the resource can reject

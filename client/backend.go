@@ -85,7 +85,7 @@ func (c *caller) Get(ctx context.Context, req transport.GetRequest) (transport.G
 	if req.Holders > 0 {
 		m := &semav1.GetRequest{Name: req.Name, Stale: req.Stale, Line: uint32(req.Line), Token: req.Token, Holders: uint32(req.Holders), HoldersAfter: req.HoldersAfter}
 		resp, _, err := unary(ctx, c, reads, m, semav1.SemaClient.Get)
-		return transport.GetResult{Info: transport.InfoFromWire(resp.GetInfo()), Line: transport.LineFromWire(resp.GetLine()), Holders: transport.InfosFromWire(resp.GetHolders())}, err
+		return transport.GetResultFromWire(resp), err
 	}
 	call := &transport.Call{Method: transport.MethodGet, Name: req.Name, Stale: req.Stale, Line: req.Line, Token: req.Token}
 	_, err := c.do(ctx, reads, call, nil)

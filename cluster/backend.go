@@ -185,7 +185,14 @@ func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.G
 	if !held {
 		return transport.GetResult{}, sema.ErrNotFound
 	}
-	return transport.GetResult{Info: shown.Info, Line: shown.Line, Holders: shown.Holders}, nil
+	got := transport.GetResult{Info: shown.Info, Line: shown.Line, Holders: shown.Holders}
+	if req.Holders > 0 {
+		if l := b.leader.Load(); l != nil && !l.clock.mayExpire() { // an acquire would not reclaim anything yet
+			shown.ExpiresIn = max(shown.ExpiresIn, clockTick)
+		}
+		got.ExpiresIn = &shown.ExpiresIn
+	}
+	return got, nil
 }
 
 // List reads this node's state after an entry of its own was applied. So it has seen everything that was decided before

@@ -91,8 +91,16 @@ func (m *model) info(status sema.Status, name string, h modelHold) sema.Info {
 // held is info of a hold that stands.
 func (m *model) held(status sema.Status, name string, h *modelHold) sema.Info {
 	info := m.info(status, name, *h)
-	info.Waiting = len(m.lines[name])
+	info.Waiting, info.Expired = len(m.lines[name]), h.deadline <= m.clock
 	if h.terms != (sema.Terms{}) {
+		inUse, limit := 0, 0
+		for _, other := range m.holds[name] {
+			inUse += max(1, other.terms.Weight)
+			if permits := max(1, other.terms.Permits); !other.terms.Shared && (limit == 0 || permits < limit) {
+				limit = permits
+			}
+		}
+		info.SetPermitUsage(inUse, limit)
 		info.SetSharing(sema.Sharing{Terms: h.terms, Holders: len(m.holds[name]), Finished: h.finished, Slots: text(h.slots), Fence: text(h.fence)})
 	}
 	return info

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"strings"
+	"time"
 
 	"github.com/semanode/sema"
 )
@@ -73,6 +74,9 @@ type Description struct {
 	Info    sema.Info
 	Line    []sema.Ticket
 	Holders []sema.Info // in grant order
+	// ExpiresIn is the time from the last applied entry until the latest deadline of any holder, or 0
+	// if all holders have expired.
+	ExpiresIn time.Duration
 }
 
 // Describe returns a description of a semaphore. held is false if it has no holder.
@@ -97,7 +101,35 @@ func (m *Machine) describe(name string, w Wanted) (d Description, holders func()
 	if h == nil {
 		h = s.first()
 	}
-	return Description{Info: m.state.info(sema.OwnedBySomeoneElse, s, h), Line: s.line.show(w.Line)}, m.state.holders(s, w.HoldersAfter, w.Holders)
+	d = Description{
+		Info:      m.state.info(sema.OwnedBySomeoneElse, s, h),
+		Line:      s.line.show(w.Line),
+		ExpiresIn: time.Duration(max(0, s.lastDeadline()-m.state.clock)),
+	}
+	return d, m.state.holders(s, w.HoldersAfter, w.Holders)
+}
+
+// lastDeadline returns the latest deadline of any holder in O(log n).
+func (s *semaphore) lastDeadline() (last Time) {
+	if s.group == nil {
+		return s.alone.deadline
+	}
+	for _, finished := range []bool{false, true} { // byEnd sorts the two kinds separately
+		end := &member{hold: hold{deadline: math.MaxInt64, token: math.MaxUint64}, finished: finished}
+		s.group.byEnd.Descend(end, func(m *member) bool {
+			last = max(last, m.deadline)
+			return false
+		})
+	}
+	return last
+}
+
+// usage returns the arguments for [sema.Info.SetPermitUsage].
+func (l *load) usage() (inUse, limit int) {
+	if len(l.permits) > 0 {
+		limit = int(l.permits[0].permits)
+	}
+	return int(min(l.weight, math.MaxInt32)), limit
 }
 
 // holders finds up to limit holders from behind a token on, and returns a function that describes them. It may be called
@@ -118,12 +150,14 @@ func (st *state) holders(s *semaphore, after uint64, limit int) (tell func() []s
 	if len(members) == 0 {
 		return func() []sema.Info { return infos }
 	}
-	name, waiting, holders, wallOffset := s.name, s.line.len(), s.group.len(), st.wallOffset
+	name, waiting, holders, wallOffset, clock := s.name, s.line.len(), s.group.len(), st.wallOffset, st.clock
+	inUse, permitLimit := s.group.usage()
 	return func() []sema.Info {
 		for _, m := range members {
 			info := describe(sema.OwnedBySomeoneElse, name, &m.hold, wallOffset)
-			info.Waiting = waiting
+			info.Waiting, info.Expired = waiting, m.overdue(clock)
 			info.SetSharing(m.sharing(holders))
+			info.SetPermitUsage(inUse, permitLimit)
 			infos = append(infos, info)
 		}
 		return infos

@@ -161,12 +161,13 @@ func (st *state) since(wall int64) time.Duration {
 	return max(0, time.Duration(st.wall(st.clock)-wall))
 }
 
-// info describes a hold that stands.
+// info describes a current hold.
 func (st *state) info(status sema.Status, s *semaphore, h *hold) sema.Info {
 	info := st.describe(status, s.name, h)
-	info.Waiting = s.line.len()
+	info.Waiting, info.Expired = s.line.len(), h.overdue(st.clock)
 	if m := s.member(h.token); m != nil {
 		info.SetSharing(m.sharing(s.group.len()))
+		info.SetPermitUsage(s.group.usage())
 	}
 	return info
 }

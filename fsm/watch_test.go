@@ -45,7 +45,7 @@ func everything(m *fsm.Machine) map[string]sema.Semaphore {
 
 func untouched(s sema.Semaphore) sema.Semaphore {
 	for i := range s.Holders {
-		s.Holders[i].ExpiresAt, s.Holders[i].UpdatedAt = time.Time{}, time.Time{}
+		s.Holders[i].ExpiresAt, s.Holders[i].UpdatedAt, s.Holders[i].Expired = time.Time{}, time.Time{}, false
 	}
 	return s
 }

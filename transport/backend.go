@@ -146,6 +146,17 @@ type GetResult struct {
 	// Holders is the requested page of holders, in the order in which they were granted. [sema.Sharing]
 	// has the total number.
 	Holders []sema.Info
+	// ExpiresIn is the time until every holder has expired, unless one renews its lock. It covers all
+	// holders, not only those in Holders. It is nil if no holders were requested, or if the node's
+	// version does not report it.
+	ExpiresIn *time.Duration
+}
+
+// Reclaimable reports whether every holder has expired and no waiter is queued, so that an
+// exclusive acquire would reclaim the semaphore and then get it. It returns false if ExpiresIn is
+// nil.
+func (r GetResult) Reclaimable() bool {
+	return r.ExpiresIn != nil && *r.ExpiresIn <= 0 && r.Info.Waiting == 0
 }
 
 func validateHolders(n int) error {

@@ -24,7 +24,8 @@ func InfoToWire(info sema.Info) *semav1.Info {
 		CreatedAt: timeToWire(info.CreatedAt),
 		UpdatedAt: timeToWire(info.UpdatedAt),
 		Waiting:   uint32(info.Waiting),
-		Sharing:   sharingToWire(info.Sharing()),
+		Sharing:   sharingToWire(&info),
+		Expired:   info.Expired,
 	}
 }
 
@@ -40,9 +41,10 @@ func InfoFromWire(m *semav1.Info) sema.Info {
 		CreatedAt: timeFromWire(m.GetCreatedAt()),
 		UpdatedAt: timeFromWire(m.GetUpdatedAt()),
 		Waiting:   int(m.GetWaiting()),
+		Expired:   m.GetExpired(),
 	}
 	if m.GetSharing() != nil {
-		info.SetSharing(sharingFromWire(m.GetSharing()))
+		sharingFromWire(m.GetSharing(), &info)
 	}
 	return info
 }
@@ -125,6 +127,24 @@ func LineFromWire(ms []*semav1.Ticket) []sema.Ticket {
 		out = append(out, sema.Ticket{Position: int(m.GetPosition()), Owner: m.GetOwner(), Since: timeFromWire(m.GetSince()), Terms: termsFromWire(m.GetTerms())})
 	}
 	return out
+}
+
+func getResultToWire(got GetResult) *semav1.GetResponse {
+	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: infosToWire(got.Holders)}
+	if got.ExpiresIn != nil {
+		m.ExpiresIn = durationpb.New(*got.ExpiresIn)
+	}
+	return m
+}
+
+// GetResultFromWire converts a Get response.
+func GetResultFromWire(m *semav1.GetResponse) GetResult {
+	got := GetResult{Info: InfoFromWire(m.GetInfo()), Line: LineFromWire(m.GetLine()), Holders: InfosFromWire(m.GetHolders())}
+	if m.GetExpiresIn() != nil {
+		expiresIn := m.GetExpiresIn().AsDuration()
+		got.ExpiresIn = &expiresIn
+	}
+	return got
 }
 
 func linesToWire(lines map[string][]sema.Ticket) []*semav1.Line {

@@ -111,7 +111,7 @@ func (h *handler) Get(ctx context.Context, m *semav1.GetRequest) (*semav1.GetRes
 			return nil, err
 		}
 		got, err := h.backend.Get(ctx, req)
-		return &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: infosToWire(got.Holders)}, err
+		return getResultToWire(got), err
 	})
 }
 

@@ -109,6 +109,7 @@ func (c *caller) redact(name string, info *sema.Info) {
 	if info.Token != 0 && info.Status != sema.Acquired && !c.mayRead(name) {
 		info.Owner, info.Token = SomebodyElse, 0
 		info.SetSharing(sema.Sharing{}) // the fence has tokens
+		info.SetPermitUsage(0, 0)
 	}
 }
 

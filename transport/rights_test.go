@@ -99,6 +99,7 @@ func TestHolderIsForReaders(t *testing.T) {
 type besideOthers struct{ *fakenode.Node }
 
 func withFence(info sema.Info) sema.Info {
+	info.SetPermitUsage(2, 2)
 	info.SetSharing(sema.Sharing{Terms: sema.Terms{Permits: 2}, Holders: 2, Fence: "42,31"})
 	return info
 }

@@ -232,6 +232,8 @@ func readInfo(f *fields, info *sema.Info) {
 			info.Waiting = int(uint32(f.bits))
 		case f.is(10, bytesType):
 			readSharing(f, info)
+		case f.is(11, varintType):
+			info.Expired = f.bits != 0
 		}
 	}
 }

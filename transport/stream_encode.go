@@ -123,8 +123,9 @@ func appendInfo(b []byte, num protowire.Number, info *sema.Info, asked string) [
 	b = appendTime(b, 8, info.UpdatedAt)
 	b = appendUint(b, 9, uint64(info.Waiting))
 	if info.HasTerms() {
-		b = appendSharing(b, 10, info.Sharing())
+		b = appendSharing(b, 10, info)
 	}
+	b = appendBool(b, 11, info.Expired)
 	return end(b, at)
 }
 

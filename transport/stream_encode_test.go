@@ -201,9 +201,10 @@ func drawInfo(t *rapid.T) sema.Info {
 		Status: sema.Status(rapid.Byte().Draw(t, "status")), Name: drawText(t, "info.name"), Owner: drawText(t, "info.owner"),
 		Timeout: time.Duration(rapid.Int64().Draw(t, "info.timeout")), Token: rapid.Uint64().Draw(t, "info.token"),
 		ExpiresAt: drawMoment(t, "expires"), CreatedAt: drawMoment(t, "created"), UpdatedAt: drawMoment(t, "updated"),
-		Waiting: int(rapid.Uint32().Draw(t, "waiting")),
+		Waiting: int(rapid.Uint32().Draw(t, "waiting")), Expired: rapid.Bool().Draw(t, "expired"),
 	}
 	if rapid.Bool().Draw(t, "on terms") {
+		info.SetPermitUsage(rapid.IntRange(0, math.MaxInt32).Draw(t, "in use"), rapid.IntRange(0, sema.MaxPermits).Draw(t, "limit"))
 		info.SetSharing(sema.Sharing{Terms: drawTerms(t), Holders: rapid.IntRange(0, math.MaxInt32).Draw(t, "holders"), Finished: rapid.Bool().Draw(t, "finished"),
 			Slots: drawText(t, "slots"), Fence: drawText(t, "fence")})
 	}

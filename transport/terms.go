@@ -83,30 +83,39 @@ func readTerms(f *fields, t *sema.Terms) (timeout time.Duration) {
 	return timeout
 }
 
-func sharingToWire(s sema.Sharing) *semav1.Sharing {
-	if s == (sema.Sharing{}) {
+func sharingToWire(info *sema.Info) *semav1.Sharing {
+	if !info.HasTerms() {
 		return nil
 	}
-	return &semav1.Sharing{Terms: termsMessage(s.Terms), Holders: uint32(s.Holders), Finished: s.Finished, Slots: s.Slots, Fence: s.Fence}
+	s := info.Sharing()
+	inUse, limit := info.PermitUsage()
+	return &semav1.Sharing{Terms: termsMessage(s.Terms), Holders: uint32(s.Holders), Finished: s.Finished, Slots: s.Slots, Fence: s.Fence,
+		PermitsInUse: uint32(inUse), PermitLimit: uint32(limit)}
 }
 
-func sharingFromWire(m *semav1.Sharing) sema.Sharing {
-	return sema.Sharing{Terms: termsFromWire(m.GetTerms()), Holders: count(uint64(m.GetHolders())), Finished: m.GetFinished(), Slots: m.GetSlots(), Fence: m.GetFence()}
+func sharingFromWire(m *semav1.Sharing, info *sema.Info) {
+	info.SetSharing(sema.Sharing{Terms: termsFromWire(m.GetTerms()), Holders: count(uint64(m.GetHolders())), Finished: m.GetFinished(), Slots: m.GetSlots(), Fence: m.GetFence()})
+	info.SetPermitUsage(count(uint64(m.GetPermitsInUse())), count(uint64(m.GetPermitLimit())))
 }
 
-func appendSharing(b []byte, num protowire.Number, s sema.Sharing) []byte {
+func appendSharing(b []byte, num protowire.Number, info *sema.Info) []byte {
+	s := info.Sharing()
+	inUse, limit := info.PermitUsage()
 	b, at := begin(b, num)
 	b = appendTerms(b, 1, &s.Terms, 0)
 	b = appendUint(b, 2, uint64(uint32(s.Holders)))
 	b = appendBool(b, 3, s.Finished)
 	b = appendString(b, 4, s.Slots)
 	b = appendString(b, 5, s.Fence)
+	b = appendUint(b, 6, uint64(inUse))
+	b = appendUint(b, 7, uint64(limit))
 	return end(b, at)
 }
 
 // readSharing reads the message in this field.
 func readSharing(f *fields, info *sema.Info) {
 	var s sema.Sharing
+	var inUse, limit int
 	in := f.embedded()
 	for in.next() {
 		switch {
@@ -122,10 +131,15 @@ func readSharing(f *fields, info *sema.Info) {
 			s.Slots = in.text()
 		case in.is(5, bytesType):
 			s.Fence = in.text()
+		case in.is(6, varintType):
+			inUse = count(in.bits)
+		case in.is(7, varintType):
+			limit = count(in.bits)
 		}
 	}
 	f.leave(&in)
 	info.SetSharing(s)
+	info.SetPermitUsage(inUse, limit)
 }
 
 // ExplainError translates a node's error for the caller. A node that does not support terms rejects

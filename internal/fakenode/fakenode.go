@@ -212,6 +212,9 @@ func (n *Node) Get(ctx context.Context, req transport.GetRequest) (got transport
 			return sema.ErrNotFound
 		}
 		got = transport.GetResult{Info: d.Info, Line: d.Line, Holders: d.Holders}
+		if req.Holders > 0 && n.Ages { // without Ages, an acquire never reclaims an expired lock
+			got.ExpiresIn = &d.ExpiresIn
+		}
 		return nil
 	})
 	return got, err

@@ -187,14 +187,17 @@ func TestDocumentHasTheFieldsOfAnswers(t *testing.T) {
 	t.Parallel()
 	d := readDocument()
 	for name, answer := range map[string]any{
-		"Hold": heldJSON{}, "Refusal": refusalJSON{}, "Released": releasedJSON{}, "ForceReleased": endedJSON{}, "Semaphore": semaphoreJSON{},
+		"Hold": heldJSON{}, "Refusal": refusalJSON{}, "Released": releasedJSON{}, "ForceReleased": endedJSON{}, "Semaphore": getJSON{},
 		"Holder": holderJSON{}, "Ticket": ticketJSON{}, "Page": pageJSON{}, "Change": changeJSON{}, "EndedHold": endedWatchJSON{},
 		"Status": statusJSON{}, "Node": nodeJSON{}, "Room": roomJSON{}, "Error": errorJSON{},
 	} {
 		want := slices.Sorted(maps.Keys(d.Components.Schemas[name].Properties))
 		var got, required []string
-		for i := range reflect.TypeOf(answer).NumField() {
-			field, options, _ := strings.Cut(reflect.TypeOf(answer).Field(i).Tag.Get("json"), ",")
+		for _, f := range reflect.VisibleFields(reflect.TypeOf(answer)) {
+			if f.Anonymous {
+				continue
+			}
+			field, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 			if got = append(got, field); options == "" {
 				required = append(required, field)
 			}

@@ -16,6 +16,14 @@ type getRequest struct {
 	Line int    `json:"line"` // how many of those in line to tell
 }
 
+// getJSON is the response to a get. Free and ExpiresIn are omitted if the leader's version does not
+// report them.
+type getJSON struct {
+	semaphoreJSON
+	Free      *bool     `json:"free,omitempty"`      // an exclusive acquire would succeed
+	ExpiresIn *duration `json:"expiresIn,omitempty"` // see [transport.GetResult]
+}
+
 func (a *api) get(r *http.Request, req *getRequest) (answer, error) {
 	ctx, cancel := withinAnswerTime(r.Context())
 	defer cancel()
@@ -24,11 +32,19 @@ func (a *api) get(r *http.Request, req *getRequest) (answer, error) {
 		return answer{}, err
 	}
 	got, err := a.Client.Backend().Get(ctx, in)
-	s := semaphoreOf(got.Info, got.Holders, got.Line)
 	if errors.Is(err, sema.ErrNotFound) {
-		s, err = sema.Semaphore{Name: req.Name}, nil
+		free := true
+		return answer{status: http.StatusOK, body: getJSON{semaphoreJSON: semaphoreToJSON(sema.Semaphore{Name: req.Name}), Free: &free}}, nil
 	}
-	return answer{status: http.StatusOK, body: semaphoreToJSON(s)}, err
+	if err != nil {
+		return answer{}, err
+	}
+	body := getJSON{semaphoreJSON: semaphoreToJSON(semaphoreOf(got.Info, got.Holders, got.Line))}
+	if got.ExpiresIn != nil {
+		free := got.Reclaimable()
+		body.Free, body.ExpiresIn = &free, (*duration)(got.ExpiresIn)
+	}
+	return answer{status: http.StatusOK, body: body}, nil
 }
 
 type listRequest struct {

@@ -5,12 +5,13 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestLifeOfALock(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
-	if free := h.want(200, "GET", "/v1/get?name=nightly", ""); free.text != `{"name":"nightly","holders":[],"holding":0,"waiting":0}`+"\n" {
+	if free := h.want(200, "GET", "/v1/get?name=nightly", ""); free.text != `{"name":"nightly","holders":[],"holding":0,"waiting":0,"free":true}`+"\n" {
 		t.Errorf("free: %s", free.text)
 	}
 	mine := h.want(200, "POST", "/v1/acquire", `{"name": "nightly", "owner": "me", "timeout": "1m"}`)
@@ -137,5 +138,24 @@ func TestMistakesAreNamed(t *testing.T) {
 	}
 	if got := h.node.Requests(); len(got) != 0 {
 		t.Errorf("the node was asked: %+v", got)
+	}
+}
+
+func TestGetAndListReportExpiryAndPermits(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, Config{})
+	h.want(200, "POST", "/v1/acquire", `{"name": "pool", "timeout": "1h", "permits": 4, "weight": 2}`)
+	h.want(200, "POST", "/v1/acquire", `{"name": "pool", "timeout": "3h", "permits": 5}`)
+	for expired, wantFree := range []string{`"free":false,"expiresIn":"`, `"free":false,"expiresIn":"`, `"free":true,"expiresIn":"0s"`} {
+		get, list := h.want(200, "GET", "/v1/get?name=pool", "").text, h.want(200, "GET", "/v1/list", "").text
+		for _, text := range []string{get, list} {
+			if strings.Count(text, `"expired":true`) != expired || !strings.Contains(text, `"permitsInUse":3,"permitLimit":4`) {
+				t.Errorf("want %d expired holders and 3 of 4 permits: %s", expired, text)
+			}
+		}
+		if !strings.Contains(get, wantFree) {
+			t.Errorf("with %d expired holders, want %s: %s", expired, wantFree, get)
+		}
+		h.node.Advance(2 * time.Hour)
 	}
 }

@@ -14,6 +14,9 @@ type semaphoreJSON struct {
 	Holding int          `json:"holding"` // how many hold
 	Line    []ticketJSON `json:"line,omitempty"`
 	Waiting int          `json:"waiting"` // how many wait
+	// See [sema.Info.PermitUsage].
+	PermitsInUse int `json:"permitsInUse,omitempty"`
+	PermitLimit  int `json:"permitLimit,omitempty"`
 }
 
 // holderJSON is one of those who hold.
@@ -24,6 +27,7 @@ type holderJSON struct {
 	ExpiresAt   time.Time `json:"expiresAt,omitzero"`
 	CreatedAt   time.Time `json:"createdAt,omitzero"`
 	UpdatedAt   time.Time `json:"updatedAt,omitzero"` // the last touch
+	Expired     bool      `json:"expired,omitempty"`  // past its deadline, but not reclaimed yet
 	Permits     int       `json:"permits,omitempty"`
 	Weight      int       `json:"weight,omitempty"`
 	Shared      bool      `json:"shared,omitempty"`
@@ -37,7 +41,7 @@ func holderToJSON(info sema.Info) holderJSON {
 	sharing := info.Sharing()
 	return holderJSON{
 		Owner: info.Owner, HolderToken: token(info.Token), Timeout: duration(info.Timeout),
-		ExpiresAt: info.ExpiresAt.UTC(), CreatedAt: info.CreatedAt.UTC(), UpdatedAt: info.UpdatedAt.UTC(),
+		ExpiresAt: info.ExpiresAt.UTC(), CreatedAt: info.CreatedAt.UTC(), UpdatedAt: info.UpdatedAt.UTC(), Expired: info.Expired,
 		Permits: sharing.Permits, Weight: sharing.Weight, Shared: sharing.Shared, AtLeast: duration(sharing.AtLeast),
 		Finished: sharing.Finished, Slots: info.Slots(), Fence: info.Fence(),
 	}
@@ -50,9 +54,12 @@ type ticketJSON struct {
 	Since    time.Time `json:"since"`
 }
 
-// semaphoreToJSON describes a semaphore by those who hold it, some of whom are in all.
+// semaphoreToJSON converts a semaphore to its JSON form.
 func semaphoreToJSON(s sema.Semaphore) semaphoreJSON {
 	out := semaphoreJSON{Name: s.Name, Holders: []holderJSON{}, Holding: s.Holding, Waiting: s.Waiting}
+	if len(s.Holders) > 0 {
+		out.PermitsInUse, out.PermitLimit = s.Holders[0].PermitUsage()
+	}
 	for _, h := range s.Holders {
 		out.Holders = append(out.Holders, holderToJSON(h))
 	}

@@ -203,7 +203,10 @@ type Info struct {
 	// The number of waiters in the queue.
 	Waiting uint32 `protobuf:"varint,9,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// Absent for an exclusive lock with no minimum hold time.
-	Sharing       *Sharing `protobuf:"bytes,10,opt,name=sharing,proto3" json:"sharing,omitempty"`
+	Sharing *Sharing `protobuf:"bytes,10,opt,name=sharing,proto3" json:"sharing,omitempty"`
+	// The deadline has passed in cluster time, but the lock has not been reclaimed yet. Stale reads
+	// and watches judge by the last entry that the node has applied. Older nodes never set it.
+	Expired       bool `protobuf:"varint,11,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -308,6 +311,13 @@ func (x *Info) GetSharing() *Sharing {
 	return nil
 }
 
+func (x *Info) GetExpired() bool {
+	if x != nil {
+		return x.Expired
+	}
+	return false
+}
+
 // Terms holds the options of an acquire. An acquire is granted when no waiter is ahead of it, and
 // its weight plus the weights of all holders is within the smallest of their permit limits.
 type Terms struct {
@@ -405,7 +415,12 @@ type Sharing struct {
 	// The lock's slot numbers, one per permit taken, such as "0,3". A shared lock has none.
 	Slots string `protobuf:"bytes,4,opt,name=slots,proto3" json:"slots,omitempty"`
 	// The value that a resource checks on each write, such as "42,31,17". See docs/fencing.md.
-	Fence         string `protobuf:"bytes,5,opt,name=fence,proto3" json:"fence,omitempty"`
+	Fence string `protobuf:"bytes,5,opt,name=fence,proto3" json:"fence,omitempty"`
+	// The permits that all holders take together, including finished and expired ones. 0 if the
+	// node's version does not report it.
+	PermitsInUse uint32 `protobuf:"varint,6,opt,name=permits_in_use,json=permitsInUse,proto3" json:"permits_in_use,omitempty"`
+	// The smallest permit limit of all holders. 0 if they are all shared.
+	PermitLimit   uint32 `protobuf:"varint,7,opt,name=permit_limit,json=permitLimit,proto3" json:"permit_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -473,6 +488,20 @@ func (x *Sharing) GetFence() string {
 		return x.Fence
 	}
 	return ""
+}
+
+func (x *Sharing) GetPermitsInUse() uint32 {
+	if x != nil {
+		return x.PermitsInUse
+	}
+	return 0
+}
+
+func (x *Sharing) GetPermitLimit() uint32 {
+	if x != nil {
+		return x.PermitLimit
+	}
+	return 0
 }
 
 // Ticket describes a waiter in a queue, for display.
@@ -1507,7 +1536,11 @@ type GetResponse struct {
 	// The first waiters in the queue.
 	Line []*Ticket `protobuf:"bytes,2,rep,name=line,proto3" json:"line,omitempty"`
 	// In the order in which they were granted.
-	Holders       []*Info `protobuf:"bytes,3,rep,name=holders,proto3" json:"holders,omitempty"`
+	Holders []*Info `protobuf:"bytes,3,rep,name=holders,proto3" json:"holders,omitempty"`
+	// The time until every holder has expired, unless one renews its lock. If it is 0 and there are no
+	// waiters, an acquire would reclaim the semaphore. Absent if the request's holders is 0, or if the
+	// node's version does not report it.
+	ExpiresIn     *durationpb.Duration `protobuf:"bytes,4,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1559,6 +1592,13 @@ func (x *GetResponse) GetLine() []*Ticket {
 func (x *GetResponse) GetHolders() []*Info {
 	if x != nil {
 		return x.Holders
+	}
+	return nil
+}
+
+func (x *GetResponse) GetExpiresIn() *durationpb.Duration {
+	if x != nil {
+		return x.ExpiresIn
 	}
 	return nil
 }
@@ -3439,7 +3479,7 @@ var File_sema_v1_sema_proto protoreflect.FileDescriptor
 
 const file_sema_v1_sema_proto_rawDesc = "" +
 	"\n" +
-	"\x12sema/v1/sema.proto\x12\asema.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9b\x03\n" +
+	"\x12sema/v1/sema.proto\x12\asema.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb5\x03\n" +
 	"\x04Info\x12'\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x0f.sema.v1.StatusR\x06status\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3454,19 +3494,22 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"updated_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12\x18\n" +
 	"\awaiting\x18\t \x01(\rR\awaiting\x12*\n" +
 	"\asharing\x18\n" +
-	" \x01(\v2\x10.sema.v1.SharingR\asharing\"\xbc\x01\n" +
+	" \x01(\v2\x10.sema.v1.SharingR\asharing\x12\x18\n" +
+	"\aexpired\x18\v \x01(\bR\aexpired\"\xbc\x01\n" +
 	"\x05Terms\x123\n" +
 	"\atimeout\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x18\n" +
 	"\apermits\x18\x02 \x01(\rR\apermits\x12\x16\n" +
 	"\x06weight\x18\x03 \x01(\rR\x06weight\x12\x16\n" +
 	"\x06shared\x18\x04 \x01(\bR\x06shared\x124\n" +
-	"\bat_least\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\aatLeast\"\x91\x01\n" +
+	"\bat_least\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\aatLeast\"\xda\x01\n" +
 	"\aSharing\x12$\n" +
 	"\x05terms\x18\x01 \x01(\v2\x0e.sema.v1.TermsR\x05terms\x12\x18\n" +
 	"\aholders\x18\x02 \x01(\rR\aholders\x12\x1a\n" +
 	"\bfinished\x18\x03 \x01(\bR\bfinished\x12\x14\n" +
 	"\x05slots\x18\x04 \x01(\tR\x05slots\x12\x14\n" +
-	"\x05fence\x18\x05 \x01(\tR\x05fence\"\x92\x01\n" +
+	"\x05fence\x18\x05 \x01(\tR\x05fence\x12$\n" +
+	"\x0epermits_in_use\x18\x06 \x01(\rR\fpermitsInUse\x12!\n" +
+	"\fpermit_limit\x18\a \x01(\rR\vpermitLimit\"\x92\x01\n" +
 	"\x06Ticket\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x120\n" +
@@ -3533,11 +3576,13 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x04line\x18\x03 \x01(\rR\x04line\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x18\n" +
 	"\aholders\x18\x05 \x01(\rR\aholders\x12#\n" +
-	"\rholders_after\x18\x06 \x01(\x04R\fholdersAfter\"~\n" +
+	"\rholders_after\x18\x06 \x01(\x04R\fholdersAfter\"\xb8\x01\n" +
 	"\vGetResponse\x12!\n" +
 	"\x04info\x18\x01 \x01(\v2\r.sema.v1.InfoR\x04info\x12#\n" +
 	"\x04line\x18\x02 \x03(\v2\x0f.sema.v1.TicketR\x04line\x12'\n" +
-	"\aholders\x18\x03 \x03(\v2\r.sema.v1.InfoR\aholders\"\xbd\x01\n" +
+	"\aholders\x18\x03 \x03(\v2\r.sema.v1.InfoR\aholders\x128\n" +
+	"\n" +
+	"expires_in\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\"\xbd\x01\n" +
 	"\vListRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12\x1d\n" +
@@ -3817,66 +3862,67 @@ var file_sema_v1_sema_proto_depIdxs = []int32{
 	2,  // 29: sema.v1.GetResponse.info:type_name -> sema.v1.Info
 	5,  // 30: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
 	2,  // 31: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
-	2,  // 32: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
-	26, // 33: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
-	25, // 34: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
-	2,  // 35: sema.v1.Holders.infos:type_name -> sema.v1.Info
-	5,  // 36: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
-	29, // 37: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
-	49, // 38: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
-	30, // 39: sema.v1.Node.room:type_name -> sema.v1.Room
-	40, // 40: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
-	7,  // 41: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
-	9,  // 42: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
-	11, // 43: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
-	17, // 44: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
-	21, // 45: sema.v1.Call.get:type_name -> sema.v1.GetRequest
-	41, // 46: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
-	43, // 47: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
-	8,  // 48: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
-	10, // 49: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
-	12, // 50: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
-	18, // 51: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
-	22, // 52: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
-	1,  // 53: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
-	48, // 54: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
-	44, // 55: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
-	47, // 56: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
-	46, // 57: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
-	50, // 58: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
-	7,  // 59: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
-	9,  // 60: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
-	11, // 61: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
-	13, // 62: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
-	17, // 63: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
-	19, // 64: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
-	21, // 65: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
-	23, // 66: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
-	31, // 67: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
-	33, // 68: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
-	35, // 69: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
-	37, // 70: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
-	27, // 71: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
-	39, // 72: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
-	8,  // 73: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
-	10, // 74: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
-	12, // 75: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
-	15, // 76: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
-	18, // 77: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
-	20, // 78: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
-	22, // 79: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
-	24, // 80: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
-	32, // 81: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
-	34, // 82: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
-	36, // 83: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
-	38, // 84: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
-	28, // 85: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
-	42, // 86: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
-	73, // [73:87] is the sub-list for method output_type
-	59, // [59:73] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	50, // 32: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
+	2,  // 33: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
+	26, // 34: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
+	25, // 35: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
+	2,  // 36: sema.v1.Holders.infos:type_name -> sema.v1.Info
+	5,  // 37: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
+	29, // 38: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
+	49, // 39: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
+	30, // 40: sema.v1.Node.room:type_name -> sema.v1.Room
+	40, // 41: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
+	7,  // 42: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
+	9,  // 43: sema.v1.Call.wait:type_name -> sema.v1.WaitRequest
+	11, // 44: sema.v1.Call.touch:type_name -> sema.v1.TouchRequest
+	17, // 45: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
+	21, // 46: sema.v1.Call.get:type_name -> sema.v1.GetRequest
+	41, // 47: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
+	43, // 48: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
+	8,  // 49: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
+	10, // 50: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
+	12, // 51: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
+	18, // 52: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
+	22, // 53: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
+	1,  // 54: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
+	48, // 55: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
+	44, // 56: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
+	47, // 57: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
+	46, // 58: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
+	50, // 59: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
+	7,  // 60: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
+	9,  // 61: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
+	11, // 62: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
+	13, // 63: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
+	17, // 64: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
+	19, // 65: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
+	21, // 66: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
+	23, // 67: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
+	31, // 68: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
+	33, // 69: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
+	35, // 70: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
+	37, // 71: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
+	27, // 72: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
+	39, // 73: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
+	8,  // 74: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
+	10, // 75: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
+	12, // 76: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
+	15, // 77: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
+	18, // 78: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
+	20, // 79: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
+	22, // 80: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
+	24, // 81: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
+	32, // 82: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
+	34, // 83: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
+	36, // 84: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
+	38, // 85: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
+	28, // 86: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
+	42, // 87: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
+	74, // [74:88] is the sub-list for method output_type
+	60, // [60:74] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_sema_v1_sema_proto_init() }

@@ -3,9 +3,10 @@
 
 /**
  * @typedef {{owner: string, holderToken: string, timeout: string, expiresAt: string, createdAt: string, slots?: number[],
- *   permits?: number, weight?: number, shared?: boolean, finished?: boolean}} Holder
+ *   permits?: number, weight?: number, shared?: boolean, finished?: boolean, expired?: boolean}} Holder
  * @typedef {{position: number, owner: string, since: string}} Waiter
- * @typedef {{name: string, holders: Holder[], holding: number, line?: Waiter[], waiting: number}} Semaphore
+ * @typedef {{name: string, holders: Holder[], holding: number, line?: Waiter[], waiting: number,
+ *   permitsInUse?: number, permitLimit?: number}} Semaphore
  * @typedef {{name: string, owner: string, holderToken: string, forced?: boolean, at: string}} Ended
  * @typedef {{restart?: boolean, semaphores?: Semaphore[], ended?: Ended[], synced?: boolean}} Change
  * @typedef {{semaphores: Semaphore[], next?: string}} Page

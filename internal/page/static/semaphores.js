@@ -183,12 +183,13 @@ export class Semaphores {
     this.#changed();
   }
 
-  /** Takes over until when the same holds last. The stream knows the rest better. @param {Semaphore} asked */
+  /** Copies the expiry of each known holder, which the stream does not update. @param {Semaphore} asked */
   #renew(asked) {
     for (const holder of this.held.get(asked.name)?.holders ?? []) {
       const renewed = asked.holders.find((h) => h.holderToken === holder.holderToken);
       if (renewed) {
         holder.expiresAt = renewed.expiresAt;
+        holder.expired = renewed.expired;
       }
     }
   }

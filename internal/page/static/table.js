@@ -84,9 +84,8 @@ function updateRow(row, s) {
   setText(waiting, s.waiting === 0 ? '' : `${s.waiting.toLocaleString()}${longest ? `, for ${duration(between(longest.since))}` : ''}`);
 }
 
-// The page learns of a touch with a delay, so a hold counts as overdue only some seconds after its time.
 /** @param {Holder} holder */
-const isOverdue = (holder) => !holder.finished && now() - Date.parse(holder.expiresAt) > 5000;
+const isOverdue = (holder) => Boolean(holder.expired) && !holder.finished;
 
 /** @param {Holder} holder */
 function timeLeft(holder) {
@@ -114,7 +113,11 @@ function updateDetails(row, s) {
     [s.holding - s.holders.length, 'more holding'],
     [s.waiting - (s.line?.length ?? 0), 'more waiting'],
   ].filter(([n]) => Number(n) > 0);
-  setText(rest, unseen.map(([n, what]) => `${n.toLocaleString()} ${what}`).join(', '));
+  const facts = unseen.map(([n, what]) => `${n.toLocaleString()} ${what}`);
+  if (s.permitsInUse && s.permitLimit && s.permitLimit > 1) {
+    facts.push(`${s.permitsInUse.toLocaleString()} of ${s.permitLimit.toLocaleString()} permits in use`);
+  }
+  setText(rest, facts.join(', '));
 }
 
 /** @param {string} name @param {Holder} holder */
