@@ -80,7 +80,9 @@ func (o IsolateOptions) withDefaults() IsolateOptions {
 // The context passed to work is canceled with cause [ErrLost] when the lock is lost, or when
 // Isolate can no longer confirm that it is held. It is also canceled when ctx is done. Isolate
 // always waits for work to return, and renews the lock for as long as it can until then. The work
-// should send hold.Token with every write; see the package documentation.
+// should send hold.Token with every write; see the package documentation. If the context would
+// already be canceled at the start, Isolate undoes the acquire instead of calling work, so that no
+// minimum hold time applies.
 //
 // Isolate returns the error from work. If the lock was lost before work returned, that error is
 // joined with [ErrLost], and another client may have been working concurrently. If work never ran,
@@ -114,6 +116,14 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 	}
 	guarded := guard(ctx, svc, hold, sent)
 	mark.OnLost(guarded.Lose)
+	if guarded.Context().Err() != nil { // work would have to stop at once, and still keep the minimum hold time
+		mark.Stop()
+		why := ErrLost
+		if lost := guarded.end(); !lost {
+			why = apierror.WithKind(ErrNoLeader, apierror.FromContext(ctx))
+		}
+		return result, fmt.Errorf("%q was acquired but the work did not start: %w", name, undo(ctx, svc, name, opts.Timeout, why))
+	}
 	defer func() { // also runs if work panics
 		mark.Stop()
 		lost := guarded.end()

@@ -61,3 +61,36 @@ func TestIsolateUndoesAHoldWithoutWork(t *testing.T) {
 		}
 	})
 }
+
+func TestIsolateUndoesGrantThatCannotBeUsed(t *testing.T) {
+	opts := sema.IsolateOptions{AtLeast: time.Hour, SleepBetweenAttempts: 2 * time.Hour}
+	const terms = "0s with {Permits:0 Weight:0 Shared:false AtLeast:1h0m0s}"
+	t.Run("canceled with the grant", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			svc := sharer{newLineScript(func(context.Context, int, func(sema.Place)) error { cancel(); return nil })}
+			if _, err := sema.Isolate(ctx, svc, "job", "me", workFor(svc.script, 0), opts); !errors.Is(err, context.Canceled) {
+				t.Errorf("got %v, want context.Canceled", err)
+			}
+			svc.expect(t, terms, "0s wait", "0s undo")
+		})
+	})
+	t.Run("first renewal confirmed too late", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			svc := sharer{newLineScript(grantAfter(time.Minute))}
+			svc.touch = func(context.Context, int) error { time.Sleep(sema.DefaultTimeout); return nil }
+			if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), opts); !errors.Is(err, sema.ErrLost) {
+				t.Errorf("got %v, want ErrLost", err)
+			}
+			svc.expect(t, terms, "0s wait", "1m0s touch", "1m30s undo")
+		})
+	})
+	t.Run("canceled during the work", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			svc := sharer{newLineScript(grantAfter(0))}
+			_, _ = sema.Isolate(ctx, svc, "job", "me", func(context.Context, sema.Info) (int, error) { cancel(); return 0, ctx.Err() }, opts)
+			svc.expect(t, terms, "0s wait", "0s release")
+		})
+	})
+}

@@ -60,16 +60,22 @@ func (c *caller) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([
 	return transport.OutcomesFromWire(resp), nil
 }
 
-// Release treats "not held" and "free already" as success if an earlier try may have been carried
-// out: most likely that try has ended the hold.
+// Release treats "not held" and "already free" as success if an earlier try may have been applied,
+// because that try has most likely released the lock.
 func (c *caller) Release(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
-	call := newCall(transport.Call{Method: transport.MethodRelease, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
-	defer calls.Put(call)
-	repeat, err := c.do(ctx, writes, call, nil)
+	released, repeat, err := c.release(ctx, req)
 	if repeat && req.Token != 0 && (err == nil || errors.Is(err, sema.ErrNotHeld)) {
 		return true, nil
 	}
-	return call.Released, err
+	return released, err
+}
+
+// release returns the response to the last try, and whether an earlier try may have been applied.
+func (c *caller) release(ctx context.Context, req transport.ReleaseRequest) (released, repeat bool, err error) {
+	call := newCall(transport.Call{Method: transport.MethodRelease, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
+	defer calls.Put(call)
+	repeat, err = c.do(ctx, writes, call, nil)
+	return call.Released, repeat, err
 }
 
 // ForceRelease does the same. In that case only the name and the token of the hold are known.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/semanode/sema"
@@ -81,7 +82,7 @@ func (o LockOptions) withDefaults() LockOptions {
 // While another client holds the semaphore, Lock waits in a FIFO queue until ctx is done or
 // opts.Wait has passed. It then leaves the queue, which can take up to 5 s more if the cluster is
 // unreachable. The returned lock's Context is also canceled when ctx is done, so use opts.Wait to
-// limit only the wait.
+// limit only the wait. If ctx is done when the grant arrives, Lock undoes the acquire and fails.
 //
 // The error matches:
 //
@@ -119,7 +120,11 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 	if err != nil {
 		return nil, fmt.Errorf("lock %q: %w", name, err)
 	}
-	l := &Lock{client: c, info: granted.Info, unlocking: make(chan struct{}, 1), touched: granted.Sent, marked: mark}
+	if ctx.Err() != nil { // the caller could not start any work under this lock
+		why := apierror.WithKind(sema.ErrNoLeader, apierror.FromContext(ctx))
+		return nil, fmt.Errorf("lock %q: %w", name, c.session.GiveBack(ctx, granted, why))
+	}
+	l := &Lock{client: c, info: granted.Info, attempt: granted.Attempt(), unlocking: make(chan struct{}, 1), touched: granted.Sent, marked: mark}
 	l.validFor = opts.Timeout - sema.DriftMargin(opts.Timeout)
 	if failpoint.On(failpoint.NoMargin) {
 		l.validFor = opts.Timeout
@@ -138,6 +143,7 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 type Lock struct {
 	client   *Client
 	lease    *lease.Lease
+	attempt  session.Attempt // the acquire, for Undo
 	validFor time.Duration   // how long the hold is valid, counted from the sending of the last touch
 	marked   *autorenew.Mark // nil except in unit tests
 
@@ -145,10 +151,13 @@ type Lock struct {
 	info    sema.Info
 	touched boottime.Time
 
+	ending sync.Once // the first call of Unlock or Undo, which sets unused
+	unused bool      // Undo was called first
+
 	unlocking chan struct{} // a mutex, as a channel, for what follows
 	unlocked  bool
 	result    error // of Unlock, once unlocked
-	unsure    bool  // a release was sent, and its answer was lost
+	unsure    bool  // a release was sent, and its response was lost
 }
 
 // Name returns the semaphore's name.
@@ -194,20 +203,33 @@ const unlockWithin = 5 * time.Second
 // Unlock releases the lock and cancels its Context. It may be called more than once, and returns
 // the same result once the lock is gone.
 //
-// An error that matches [sema.ErrLost] means that the lock had already been lost. After any other
-// error, the lock may stay held until its TTL passes, and Unlock may be called again. Unlock stops
-// trying after one TTL, by which time the lock has expired.
+// An error that matches [sema.ErrLost] means that the lock had already been lost, or that it was not
+// renewed in time and the cluster cannot confirm that it was still held. After any other error, the
+// lock may stay held until its TTL passes, and Unlock may be called again. Unlock stops trying after
+// one TTL, by which time the lock has expired.
 //
 // If AtLeast was set, the lock stays in place until the minimum hold time has passed. Unlock does
-// not wait for that.
+// not wait for that. If the work never began, call [Lock.Undo] instead.
 //
 // Unlock releases the lock even if ctx is done, for example because an HTTP client has
 // disconnected. In that case it tries for up to 5 s in total. A plain deferred call is therefore
 // enough:
 //
 //	defer lock.Unlock(ctx)
-func (l *Lock) Unlock(ctx context.Context) error {
-	l.client.keepAlive.remove(l) // whatever happens, it is not renewed any longer
+func (l *Lock) Unlock(ctx context.Context) error { return l.end(ctx, false) }
+
+// Undo is like Unlock for a lock under which no work has begun. It frees the lock at once, even if
+// AtLeast was set, so that another client can do the work. Undo succeeds if the lock was already lost.
+//
+// The first call of Unlock or Undo decides how the lock ends, and later calls of either repeat it.
+// A deferred Unlock is therefore harmless after Undo, and Undo cannot shorten the minimum hold time
+// after Unlock.
+func (l *Lock) Undo(ctx context.Context) error { return l.end(ctx, true) }
+
+// end implements Unlock and Undo.
+func (l *Lock) end(ctx context.Context, unused bool) error {
+	l.ending.Do(func() { l.unused = unused })
+	l.client.keepAlive.remove(l) // renewal stops even if the release fails
 	l.lease.Drop()
 	began := time.Now()
 	if ctx.Err() == nil {
@@ -215,7 +237,10 @@ func (l *Lock) Unlock(ctx context.Context) error {
 			return err
 		}
 	}
-	limit := min(unlockWithin-time.Since(began), time.Until(l.Deadline()))
+	limit := unlockWithin - time.Since(began)
+	if !l.unused { // an undo is useful even after the TTL, because the minimum hold time may be longer
+		limit = min(limit, time.Until(l.Deadline()))
+	}
 	own, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
 	done, err := l.release(own)
@@ -225,7 +250,7 @@ func (l *Lock) Unlock(ctx context.Context) error {
 	return apierror.WithKind(apierror.FromContext(ctx), err)
 }
 
-// release tries once to release the hold, until ctx ends. done is true if the hold has ended.
+// release releases or undoes the lock, and retries until ctx is done. It reports whether the lock is gone.
 func (l *Lock) release(ctx context.Context) (done bool, err error) {
 	select {
 	case l.unlocking <- struct{}{}:
@@ -236,18 +261,27 @@ func (l *Lock) release(ctx context.Context) (done bool, err error) {
 	if l.unlocked {
 		return true, l.result
 	}
+	if l.unused {
+		ctx, cancel := context.WithTimeout(ctx, max(l.info.Timeout, unlockWithin))
+		defer cancel()
+		if err := l.client.session.UndoAttempt(ctx, l.Name(), l.attempt); err != nil {
+			return false, fmt.Errorf("undo %q: %w", l.Name(), err)
+		}
+		l.unlocked = true
+		return true, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, l.info.Timeout)
 	defer cancel()
-	released, err := l.client.caller.Release(ctx, transport.ReleaseRequest{Name: l.Name(), Token: l.Token()})
+	released, repeat, err := l.client.caller.release(ctx, transport.ReleaseRequest{Name: l.Name(), Token: l.Token()})
 	switch {
-	case err == nil && released:
-	case err == nil, errors.Is(err, sema.ErrNotHeld):
-		if !l.unsure {
-			l.result = fmt.Errorf("%w: %q (token %d) was no longer held at unlock", sema.ErrLost, l.Name(), l.Token())
-		}
-	default:
+	case err != nil && !errors.Is(err, sema.ErrNotHeld):
 		l.unsure = l.unsure || errors.Is(err, sema.ErrOutcomeUnknown)
 		return false, fmt.Errorf("unlock %q: %w", l.Name(), err)
+	case err == nil && released:
+	case !repeat && !l.unsure:
+		l.result = fmt.Errorf("%w: %q (token %d) was no longer held at unlock", sema.ErrLost, l.Name(), l.Token())
+	case l.lease.Lost(): // an earlier try may have released the lock, but so may another client after it expired
+		l.result = fmt.Errorf("%w: %q (token %d) could not be renewed and was no longer held at unlock", sema.ErrLost, l.Name(), l.Token())
 	}
 	l.unlocked = true
 	return true, l.result

@@ -47,6 +47,18 @@ type Granted struct {
 	by   attempt
 }
 
+// Attempt identifies the acquire that a lock was granted to.
+type Attempt struct{ by attempt }
+
+// Attempt returns the acquire for [Session.UndoAttempt].
+func (g Granted) Attempt() Attempt { return Attempt{g.by} }
+
+// UndoAttempt ends a lock that was never used, regardless of its minimum hold time. It succeeds if the lock is
+// already gone.
+func (s *Session) UndoAttempt(ctx context.Context, name string, a Attempt) error {
+	return s.undo(ctx, name, a.by)
+}
+
 // AcquireWait implements [sema.Waiter]. It first undoes earlier acquires of the name with an
 // unknown outcome. Otherwise it could wait for a hold of its own caller.
 func (s *Session) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, told func(sema.Place)) (sema.Info, error) {
