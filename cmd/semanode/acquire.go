@@ -26,8 +26,8 @@ you. Acquire prints one of four statuses:
 With --permits, --weight, --shared or --at-least, the output includes your slots
 and the fence value to send with each write. In JSON, "token" is present only if
 you hold the lock; another holder's token is "holderToken". Check the exit code
-before you use the output. If the output cannot be written, acquire releases the
-lock.
+before you use the output. If the output cannot be written, acquire frees the
+lock at once, even with --at-least.
 
 Exit codes: 0 ACQUIRED, 3 any other status, 77 the wait would deadlock with an
 enclosing "semanode lock", 1 failure, 2 usage error.` + docsLink + "docs/cli.md"
@@ -85,7 +85,7 @@ func (a *acquisition) run(ctx context.Context, cmd *cobra.Command, c *client.Cli
 	if a.wait > 0 {
 		info, err = a.waitInLine(ctx, cmd, c, service.(sema.Waiter), name)
 	} else {
-		info, err = service.Acquire(ctx, name, a.owner, a.timeout)
+		info, err = a.tryOnce(ctx, service, name)
 	}
 	if errors.Is(err, sema.ErrOutcomeUnknown) {
 		return fmt.Errorf("%w\nrun \"semanode get\" to check whether %q is held; unless renewed, it expires %v after it was acquired", err, name, max(a.timeout, a.terms.atLeast))
@@ -94,7 +94,7 @@ func (a *acquisition) run(ctx context.Context, cmd *cobra.Command, c *client.Cli
 		return err
 	}
 	if err := a.request.printer(cmd).describe(description{info: info, inFull: a.terms.given()}); err != nil {
-		return a.takeBack(cmd, service, info, err)
+		return a.takeBack(ctx, service, info, err)
 	}
 	if info.Status != sema.Acquired {
 		return errAnswered
@@ -102,24 +102,42 @@ func (a *acquisition) run(ctx context.Context, cmd *cobra.Command, c *client.Cli
 	return nil
 }
 
-// takeBack ends a hold that could not be printed: nobody has its token.
-func (a *acquisition) takeBack(cmd *cobra.Command, service sema.Service, info sema.Info, unprinted error) error {
+// tryOnce acquires without waiting. If the response does not arrive, it undoes the acquire, because the caller
+// could not use a lock without its token.
+func (a *acquisition) tryOnce(ctx context.Context, service sema.Service, name string) (sema.Info, error) {
+	info, err := service.Acquire(ctx, name, a.owner, a.timeout)
+	if !errors.Is(err, sema.ErrOutcomeUnknown) || a.undo(ctx, service, name) != nil {
+		return info, err
+	}
+	cause := sema.ErrNoLeader
+	if unknown := (*sema.OutcomeUnknownError)(nil); errors.As(err, &unknown) && unknown.Cause != nil {
+		cause = unknown.Cause
+	}
+	return sema.Info{}, fmt.Errorf("no response to the acquire of %q, so it has been undone: %w", name, cause)
+}
+
+// takeBack undoes an acquire whose token could not be printed.
+func (a *acquisition) takeBack(ctx context.Context, service sema.Service, info sema.Info, unprinted error) error {
 	unprinted = fmt.Errorf("cannot print the result: %w", unprinted)
 	if info.Status != sema.Acquired {
 		return unprinted
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), a.request.timeout)
-	defer cancel()
-	end := service.Release
-	if s, ok := service.(interface {
-		Undo(ctx context.Context, name string) error // ends it at once, even if it has a least duration
-	}); ok {
-		end = s.Undo
-	}
-	if err := end(ctx, info.Name); err != nil {
+	if err := a.undo(ctx, service, info.Name); err != nil {
 		return fmt.Errorf("%w\n%q was acquired and could not be released: %w", unprinted, info.Name, err)
 	}
 	return fmt.Errorf("%w\n%q was acquired and has been released again", unprinted, info.Name)
+}
+
+// undoer is implemented by the services that a client returns.
+type undoer interface {
+	Undo(ctx context.Context, name string) error
+}
+
+// undo frees whatever the service was granted, regardless of the minimum hold time and even if ctx is done.
+func (a *acquisition) undo(ctx context.Context, service sema.Service, name string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(a.request.timeout, undoTimeout))
+	defer cancel()
+	return service.(undoer).Undo(ctx, name)
 }
 
 // waitInLine acquires, and waits for that as long as --wait says. It says once what it waits for.

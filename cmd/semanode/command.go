@@ -21,6 +21,8 @@ type command struct {
 	windDown time.Duration     // how long before the deadline it is told to stop
 	say      func(line string) // tells people
 
+	// started is set by run once the program has been executed.
+	started bool
 	// ctrlC is set by run if SIGINT from the terminal ended the command.
 	ctrlC bool
 }

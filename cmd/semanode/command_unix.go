@@ -34,10 +34,11 @@ type group struct {
 	toldLate       bool      // a message said that it does not end
 }
 
-// run starts the command and returns when its whole group has ended. An error means that it was not
-// started. Signals are passed on to the group. If the hold ends, the group is stopped. So are processes
-// that the command leaves behind in its group: they still do its work, and must not when somebody else
-// has the hold.
+// run starts the command and returns when its whole group has exited. It does not start the command if the
+// lock is already lost or an interrupt is pending. An error means that the command was not started.
+//
+// Signals are forwarded to the group. If the lock is lost, run stops the group. It also stops processes that the
+// command leaves behind in its group, because they must not work once another client holds the lock.
 //
 // The process must have no other children, as run reaps every child that ends.
 func (c *command) run(hold holdLease, signals <-chan os.Signal) (outcome, error) {
@@ -57,10 +58,14 @@ func (c *command) run(hold holdLease, signals <-chan os.Signal) (outcome, error)
 		c.say("lock lost before the command started")
 		return outcome{lost: true}, nil
 	}
+	if err := pendingInterruption(signals); err != nil {
+		return outcome{}, err
+	}
 	g, err := c.start(hold)
 	if err != nil {
 		return outcome{}, err
 	}
+	c.started = true
 	g.watch(signals, suspend, children)
 	if hold.Context().Err() != nil && !g.outcome.lost { // both happened while this process was suspended
 		g.outcome.lost = true

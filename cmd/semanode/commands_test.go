@@ -172,9 +172,9 @@ func testOverdue(t *testing.T, sh shell) {
 }
 
 // If the token of a new hold cannot be printed, because the disk is full or the reader of the pipe
-// has gone, the hold is released.
+// has gone, the lock is freed regardless of its minimum hold time.
 func testUnprinted(t *testing.T, sh shell) {
-	p := prepare(t, nil, nil, "acquire", "u", "--endpoints", sh.endpoints)
+	p := prepare(t, nil, nil, "acquire", "u", "--at-least", "1h", "--endpoints", sh.endpoints)
 	p.cmd.Stdout = brokenPipe(t)
 	p.begin()
 	expectContains(t, p.result().mustFail(t, exitFailed), "cannot print the result", `"u" was acquired and has been released again`)

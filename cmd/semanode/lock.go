@@ -22,6 +22,8 @@ const (
 	singleTryTimeout = 10 * time.Second
 	// releaseTimeout is how long to try to release. After that the hold ends by its own timeout.
 	releaseTimeout = 10 * time.Second
+	// undoTimeout is how long to try to undo an acquire whose lock was never used.
+	undoTimeout = 5 * time.Second
 	// minWindDown is the shortest time in which a group of processes can be stopped.
 	minWindDown = 10 * time.Millisecond
 )
@@ -37,6 +39,7 @@ If the lock allows several holders, check SEMA_FENCE instead.
 
 Lock forwards signals to CMD. If it cannot renew the lock, it stops CMD's process
 group with SIGTERM and then SIGKILL before another client can acquire the lock.
+If CMD never starts, the lock is freed at once, even with --at-least.
 
 Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
 
@@ -112,8 +115,8 @@ func (l *lock) validate() error {
 	return errors.Join(err, l.terms.validate())
 }
 
-// run first looks for the command, so that nobody learns after hours in line that its name was
-// misspelt.
+// run looks up the command before it acquires the lock, so that a misspelled name fails at once and not after
+// hours in the queue.
 func (l *lock) run(ctx context.Context, r *request) error {
 	if err := errors.Join(l.validate(), supported()); err != nil {
 		return err
@@ -146,11 +149,18 @@ func (l *lock) run(ctx context.Context, r *request) error {
 		files: []uintptr{0, 1, 2}, // os.Stdin.Fd would set the file to blocking mode, for every process that shares it
 	}
 	end, err := cmd.run(hold, signals)
-	lost := l.release(ctx, hold, end)
+	if cmd.started {
+		end.lost = l.release(ctx, hold, end)
+	} else {
+		l.undo(ctx, hold)
+	}
+	var by interruption
 	switch {
+	case errors.As(err, &by):
+		return l.interrupted(by)
 	case err != nil:
 		return err
-	case lost:
+	case end.lost:
 		return &exitError{code: exitLost}
 	case cmd.ctrlC:
 		return &exitError{code: end.code, like: syscall.SIGINT}
@@ -198,14 +208,24 @@ func (l *lock) release(ctx context.Context, hold *client.Lock, end outcome) (los
 	return end.lost
 }
 
+// undo frees a lock whose command never started. A release would keep it for the minimum hold time, and the
+// other hosts would skip work that was not done.
+func (l *lock) undo(ctx context.Context, hold *client.Lock) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	if err := hold.Undo(ctx); err != nil {
+		l.say(fmt.Sprintf("cannot release %q, which expires within %v: %v", l.name, l.longest(), err))
+	}
+}
+
 // longest is how long the hold can last if nobody touches or releases it.
 func (l *lock) longest() time.Duration { return max(l.timeout, l.terms.atLeast) }
 
 // say writes a message without waiting for a reader.
 func (l *lock) say(line string) { l.messages.say("semanode: " + oneLine(errors.New(line))) }
 
-// inLine acquires the semaphore. The first signal that asks to end gives up the place in line, the
-// second ends the process at once. cancel cancels ctx.
+// inLine acquires the lock. The first interrupt gives up the queue position, and the second terminates the
+// process at once. cancel cancels ctx.
 func (l *lock) inLine(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client, signals <-chan os.Signal) (*client.Lock, error) {
 	answered, ended := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -215,8 +235,8 @@ func (l *lock) inLine(ctx context.Context, cancel context.CancelCauseFunc, c *cl
 	hold, err := l.acquire(ctx, cancel, c)
 	close(answered)
 	<-ended
-	if cause := context.Cause(ctx); cause != nil && err == nil { // the signal came together with the answer
-		l.release(ctx, hold, outcome{})
+	if cause := context.Cause(ctx); cause != nil && err == nil { // the signal arrived together with the grant
+		l.undo(ctx, hold)
 		err = cause
 	}
 	var by interruption
@@ -224,11 +244,7 @@ func (l *lock) inLine(ctx context.Context, cancel context.CancelCauseFunc, c *cl
 	case err == nil:
 		return hold, nil
 	case errors.As(context.Cause(ctx), &by):
-		end := &exitError{code: exitSignalled + int(by.Signal), cause: fmt.Errorf("%w while waiting for %q (signal %d, %v)", by, l.name, by.Signal, by.Signal)}
-		if by.Signal == syscall.SIGINT && inForeground() {
-			end.like = by.Signal
-		}
-		return nil, end
+		return nil, l.interrupted(by)
 	case errors.Is(err, errSelfDeadlock):
 		return nil, &exitError{code: exitSelfDeadlock, cause: err}
 	case errors.Is(err, sema.ErrHeld) && !errors.Is(err, sema.ErrNoLeader) && l.quiet:
@@ -237,6 +253,15 @@ func (l *lock) inLine(ctx context.Context, cancel context.CancelCauseFunc, c *cl
 		return nil, &exitError{code: exitNotAcquired, cause: l.notAcquired(err)}
 	}
 	return nil, err
+}
+
+// interrupted returns the error for a signal that arrived before the command started.
+func (l *lock) interrupted(by interruption) error {
+	end := &exitError{code: exitSignalled + int(by.Signal), cause: fmt.Errorf("%w while waiting for %q (signal %d, %v)", by, l.name, by.Signal, by.Signal)}
+	if by.Signal == syscall.SIGINT && inForeground() {
+		end.like = by.Signal
+	}
+	return end
 }
 
 // notAcquired says who has the semaphore or, if that is unknown, why.
@@ -288,24 +313,39 @@ type interruption struct{ syscall.Signal }
 
 func (i interruption) Error() string { return errInterrupted.Error() }
 
-// cancelAtSignal cancels the wait at the first signal that asks to end, and ends the process at the
-// second. It returns when answered is closed.
+// interrupts reports whether a signal ends the wait. SIGWINCH, SIGUSR1 and the like are meant for the command,
+// and are dropped until it runs.
+func interrupts(sig os.Signal) bool {
+	return sig == syscall.SIGINT || sig == syscall.SIGTERM || sig == syscall.SIGHUP || sig == syscall.SIGQUIT
+}
+
+// pendingInterruption consumes the signals that have already arrived, and returns an [interruption] if one of
+// them interrupts.
+func pendingInterruption(signals <-chan os.Signal) error {
+	for range len(signals) {
+		if sig := <-signals; interrupts(sig) {
+			return interruption{sig.(syscall.Signal)}
+		}
+	}
+	return nil
+}
+
+// cancelAtSignal cancels the wait at the first interrupt, and terminates the process at the second. It returns
+// when answered is closed.
 func cancelAtSignal(signals <-chan os.Signal, answered <-chan struct{}, cancel context.CancelCauseFunc) {
-	asked := false
+	canceled := false
 	for {
 		select {
 		case <-answered:
 			return
 		case sig := <-signals:
-			switch sig {
-			default: // SIGWINCH, SIGUSR1 and the like are for the command, which does not run yet
+			if !interrupts(sig) {
 				continue
-			case syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT:
 			}
-			if asked {
+			if canceled {
 				os.Exit(exitSignalled + int(sig.(syscall.Signal)))
 			}
-			asked = true
+			canceled = true
 			cancel(interruption{sig.(syscall.Signal)})
 		}
 	}

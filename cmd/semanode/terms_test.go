@@ -3,10 +3,12 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/semanode/sema"
@@ -23,6 +25,7 @@ func TestTerms(t *testing.T) {
 		{"four at a time", testPermits},
 		{"what a command is told", testLockEnvironment},
 		{"a job that cron starts everywhere", testAtLeast},
+		{"a command that cannot start", testAtLeastWithoutCommand},
 		{"a lock within itself", testSharedWithinItself},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -100,6 +103,45 @@ func testAtLeast(t *testing.T, l *locks, sh shell) {
 	expectContains(t, sh.run("list", "report").mustSucceed(t), "finished, kept until 20")
 	sh.run("release", "report", "--force").mustSucceed(t)
 	l.lock("report", once, "echo ran").want(exitDone, "ran\n")
+}
+
+// The minimum hold time applies only if the command was executed, whatever its exit code.
+func testAtLeastWithoutCommand(t *testing.T, l *locks, sh shell) {
+	for name, tc := range map[string]struct {
+		program string
+		code    int
+		kept    bool
+	}{
+		"missing-interpreter": {"#!/no/such/interpreter\n", exitNotFound, false},
+		"directory-as-shell":  {"#!/\n", exitNotExecutable, false},
+		"unknown-format":      {"\x00\x01", exitNotExecutable, false},
+		"exits-with-127":      {"#!/bin/sh\nexit 127\n", exitNotFound, true},
+	} {
+		path := filepath.Join(t.TempDir(), name)
+		syscall.ForkLock.RLock() // a child of another test would keep the file open for writing: ETXTBSY
+		err := os.WriteFile(path, []byte(tc.program), 0o700)
+		syscall.ForkLock.RUnlock()
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := semanode(t, "lock", name, "--endpoints", sh.endpoints, "--at-least", "1h", "--", path)
+		if kept := l.get(name).Token != 0; r.code != tc.code || kept != tc.kept {
+			t.Errorf("%s: exit code %d, lock kept: %v; want %d, %v\n%s", name, r.code, kept, tc.code, tc.kept, r.stderr)
+		}
+	}
+}
+
+// A signal that arrives between the grant and the start keeps the command from starting.
+func TestCommandDoesNotStartAfterInterrupt(t *testing.T) {
+	t.Parallel()
+	signals := make(chan os.Signal, 2)
+	signals <- syscall.SIGWINCH
+	signals <- syscall.SIGTERM
+	c := command{path: "/no/such/program", args: []string{"program"}}
+	_, err := c.run(&fakeLease{ctx: t.Context()}, signals)
+	if want := (interruption{syscall.SIGTERM}); !errors.Is(err, want) || c.started {
+		t.Errorf("got %v, started: %v; want %v", err, c.started, want)
+	}
 }
 
 // A command that asks for what it holds may have it a second time, if nobody else waits for the first.
