@@ -5,6 +5,7 @@ package conformance
 import (
 	"time"
 
+	"github.com/semanode/sema/conformance/internal/nodes"
 	"github.com/semanode/sema/conformance/protocol"
 )
 
@@ -17,10 +18,15 @@ func cancelAtRandom(atLeast time.Duration) func(*scene) {
 	return func(s *scene) {
 		c, interrupted := s.newClient(), 0
 		settle := func(a *acquisition) {
-			a.awaitOutcome(protocol.Canceled, protocol.Released)
-			if !closed(a.acquired) {
+			a.awaitOutcome(protocol.Canceled, protocol.Aborted, protocol.Released)
+			switch aborted := a.observations().ended.Outcome == protocol.Aborted; {
+			case !aborted && !closed(a.acquired):
 				interrupted++
-			} else if atLeast > 0 {
+			case atLeast == 0:
+			case aborted: // the block has started, so the lock must still be there, but its token is unknown
+				held := s.awaitLock(a.Name, "one holder", func(l nodes.Lock) bool { return len(l.Holders) == 1 })
+				s.must(s.cluster.Observer().ForceRelease(s.ctx, a.Name, held.Holders[0].Token))
+			default:
 				a.forceRelease() // the block has started, so the minimum hold time rightly applies
 			}
 		}

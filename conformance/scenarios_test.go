@@ -55,11 +55,7 @@ var scenarios = []scenario{
 	{name: "ReplayedRequests", run: replayedRequests},
 
 	{name: "CancelAtRandom", run: cancelAtRandom(0), requires: features{protocol.FeatureCancel}},
-	{
-		name: "CancelAtRandomWithMinimumHold", run: cancelAtRandom(longTTL),
-		// If a signal stops a separate process early, the driver cannot tell whether the block had started.
-		requires: features{protocol.FeatureCancel, protocol.FeatureInProcess},
-	},
+	{name: "CancelAtRandomWithMinimumHold", run: cancelAtRandom(longTTL), requires: features{protocol.FeatureCancel}},
 	{name: "CancelDuringGrant", run: cancelDuringGrant, requires: features{protocol.FeatureCancel}},
 	{name: "WaitExpiresAtRandom", run: waitExpiresAtRandom},
 

@@ -87,6 +87,7 @@ const (
 	Busy        Outcome = "busy"        // the lock was not acquired in time
 	Unavailable Outcome = "unavailable" // the cluster did not respond in time
 	Canceled    Outcome = "canceled"    // OpCancel interrupted the acquire or the block
+	Aborted     Outcome = "aborted"     // OpCancel killed a block that had started, before it reported EventAcquired
 	Failed      Outcome = "failed"      // any other error
 )
 

@@ -51,8 +51,12 @@ func (c cli) Run(ctx context.Context, a *protocol.Acquisition) protocol.Event {
 	last := followBlock(bufio.NewReader(stdout), a)
 	_ = cmd.Wait() // the exit status is in cmd.ProcessState
 	ended := protocol.Event{Outcome: outcome(cmd.ProcessState), Confirmed: last, At: last, Error: stderr.String()}
-	if ended.Outcome == protocol.Lost {
+	switch {
+	case ended.Outcome == protocol.Lost:
 		a.Lost()
+	case last == 0 && cmd.ProcessState.ExitCode() == exitTerminated && stderr.Len() == 0:
+		// If semanode itself is interrupted, it prints a message. Without one, the exit code is the command's.
+		ended.Outcome = protocol.Aborted
 	}
 	return ended
 }
