@@ -102,8 +102,11 @@ spec:
       enableServiceLinks: false # service variables would look like semanode settings
       terminationGracePeriodSeconds: 30 # enough to transfer leadership and drain requests
       topologySpreadConstraints:
+        # A pod stays pending rather than put a majority on one machine.
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
+          minDomains: 3 # with fewer usable machines, as during a drain, pods do not share one
+          nodeTaintsPolicy: Honor # otherwise a tainted machine counts as empty and blocks scaling up
           whenUnsatisfiable: DoNotSchedule
           labelSelector:
             matchLabels:

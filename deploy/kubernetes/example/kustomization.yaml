@@ -3,7 +3,8 @@
 # The components are optional:
 #   cert-manager  issues and renews the certificates
 #   monitoring    adds a PodMonitor and the alerts for the Prometheus operator
-#   zones         requires an even spread across zones, which is otherwise only preferred
+#   zones         requires an even spread across three or more zones, which is otherwise only preferred
+#   development   allows fewer than three machines; use it in place of zones
 #
 # To use another namespace, change it here, in ../base/kustomization.yaml and in the DNS names of the
 # nodes' certificate.

@@ -1,5 +1,7 @@
-# Requires the node counts of any two zones to differ by at most one. Machines without a zone label
-# are not used.
+# Requires an even spread across at least three zones. Machines without a zone label are not used.
+#
+# The spread across machines becomes a preference. If no zone has a majority, no machine has one, and
+# requiring both would leave pods pending where zones differ in size.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
@@ -8,8 +10,11 @@ patches:
       name: semanode
     patch: |
       - op: test
-        path: /spec/template/spec/topologySpreadConstraints/1/topologyKey
+        path: /spec/template/spec/topologySpreadConstraints/0/whenUnsatisfiable
+        value: DoNotSchedule
+      - op: replace
+        path: /spec/template/spec/topologySpreadConstraints/0/topologyKey
         value: topology.kubernetes.io/zone
       - op: replace
-        path: /spec/template/spec/topologySpreadConstraints/1/whenUnsatisfiable
-        value: DoNotSchedule
+        path: /spec/template/spec/topologySpreadConstraints/1/topologyKey
+        value: kubernetes.io/hostname
