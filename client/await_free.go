@@ -12,71 +12,146 @@ import (
 )
 
 const (
-	// Holds are looked at four times in their timeout, within these limits.
-	minLook, maxLook = time.Second, 30 * time.Second
-	maxHolders       = 1000 // a request for more is refused
+	// AwaitFree polls four times per TTL, within these limits, in case its watch fails.
+	minPoll, maxPoll = time.Second, 30 * time.Second
+	// minRecheck limits how often short TTLs and frequent changes make AwaitFree read the
+	// semaphore, because each read costs a log entry.
+	minRecheck = 250 * time.Millisecond
+	// legacyPageSize is the number of holders that always fit in one message. Older nodes do not
+	// limit the size of a page.
+	legacyPageSize = 200
 )
 
-// AwaitFree waits until a semaphore has no holder, without acquiring it. Another client may already
-// hold it again when AwaitFree returns, so use it to run after other work, not for mutual
+// AwaitFree waits until an exclusive acquire of the semaphore would succeed: no waiter is queued,
+// and every holder has released its lock or expired. A lock is not free during its minimum hold
+// time. AwaitFree neither acquires the semaphore nor reclaims an expired lock. Another client may
+// already hold it again when AwaitFree returns, so use it to run after other work, not for mutual
 // exclusion.
 //
-// The cluster reclaims a dead holder's lock only when a client requests the semaphore. AwaitFree
-// therefore also returns when no holder has renewed its lock for a full TTL. It returns the same
-// errors as [Client.Get], except [sema.ErrNotFound].
+// If the leader's version does not report expiry, AwaitFree treats a lock as expired only after it
+// has observed no renewal for the lock's whole TTL and minimum hold time.
+//
+// AwaitFree returns the same errors as [Client.Get], except [sema.ErrNotFound].
 func (c *Client) AwaitFree(ctx context.Context, name string) error {
 	ctx, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer stop()
-	free := make(chan struct{}, 1)
-	watching.Go(func() { c.watchUntilFree(ctx, name, free) })
-	var touched, since time.Time // the last touch of any holder, by the cluster's clock, and when it was seen first, by ours
+	freed, changed := make(chan struct{}, 1), make(chan struct{}, 1)
+	watching.Go(func() { c.watchHolders(ctx, name, freed, changed) })
+	var legacy renewalTracker
 	for {
-		asked := time.Now()
-		got, err := c.caller.Get(ctx, transport.GetRequest{Name: name, Holders: maxHolders})
-		switch {
-		case errors.Is(err, sema.ErrNotFound):
+		free, wait, err := c.checkFree(ctx, name, &legacy)
+		if free || errors.Is(err, sema.ErrNotFound) {
 			return nil
-		case err != nil:
+		}
+		if err != nil {
 			return err
 		}
-		last, timeout := time.Time{}, time.Duration(0)
-		for _, h := range append(got.Holders, got.Info) {
-			timeout = max(timeout, h.Timeout)
-			if h.UpdatedAt.After(last) {
-				last = h.UpdatedAt
-			}
-		}
-		if !last.Equal(touched) {
-			touched, since = last, time.Now()
-		} else if asked.Sub(since) >= timeout && got.Info.Sharing().Holders <= maxHolders {
-			return nil
+		select {
+		case <-freed:
+			continue
+		case <-time.After(minRecheck):
+		case <-ctx.Done():
+			return apierror.FromContext(ctx)
 		}
 		select {
-		case <-free:
-		case <-time.After(min(max(timeout/4, minLook), maxLook)):
+		case <-freed:
+		case <-changed: // the holder with the latest deadline may be gone
+		case <-time.After(wait - minRecheck):
 		case <-ctx.Done():
 			return apierror.FromContext(ctx)
 		}
 	}
 }
 
-// watchUntilFree sends on free whenever some node says that nobody holds a semaphore. That need not be true: the node may
-// not know the latest holder yet.
-func (c *Client) watchUntilFree(ctx context.Context, name string, free chan<- struct{}) {
-	for change := range c.Watch(ctx, name) { // without it, for whatever reason, there is still the timer
-		isFree := change.Synced // then what was not told is free
+// checkFree reports whether an exclusive acquire would succeed and, if not, how long to wait before
+// the next check. It returns [sema.ErrNotFound] if the semaphore has no holder.
+func (c *Client) checkFree(ctx context.Context, name string, legacy *renewalTracker) (free bool, wait time.Duration, err error) {
+	began := time.Now()
+	got, err := c.caller.Get(ctx, transport.GetRequest{Name: name, Holders: 1})
+	if err != nil {
+		return false, 0, err
+	}
+	wait = min(max(got.Info.Timeout/4, minPoll), maxPoll)
+	if got.Info.Waiting > 0 { // a waiter gets the lock first
+		return false, wait, nil
+	}
+	if got.ExpiresIn != nil {
+		return got.Reclaimable(), min(wait, *got.ExpiresIn), nil
+	}
+	holders := []sema.Info{got.Info}
+	if got.Info.Sharing().Holders > 1 {
+		if holders, err = c.allHolders(ctx, name); err != nil {
+			return false, 0, err
+		}
+	}
+	return legacy.allExpired(holders, began), wait, nil
+}
+
+// allHolders returns all holders of a semaphore, which it reads one page at a time.
+func (c *Client) allHolders(ctx context.Context, name string) (holders []sema.Info, err error) {
+	req := transport.GetRequest{Name: name, Holders: legacyPageSize}
+	for {
+		got, err := c.caller.Get(ctx, req)
+		if err != nil || len(got.Holders) == 0 {
+			return holders, err
+		}
+		holders = append(holders, got.Holders...)
+		req.HoldersAfter = holders[len(holders)-1].Token
+	}
+}
+
+// renewalTracker infers expiry for nodes that do not report it. It never compares the cluster's
+// wall-clock times with the local clock, because the two may differ by any amount.
+type renewalTracker struct {
+	lastRenewal time.Time // the latest grant or renewal of any holder, by the cluster's wall clock
+	firstSeen   time.Time // when lastRenewal was first observed, by the local clock
+}
+
+// allExpired records holders, which were read no earlier than readAt, and reports whether they have
+// all expired.
+func (r *renewalTracker) allExpired(holders []sema.Info, readAt time.Time) bool {
+	var lastRenewal time.Time
+	var lifetime time.Duration
+	blocked := false
+	for _, h := range holders {
+		if h.UpdatedAt.After(lastRenewal) {
+			lastRenewal = h.UpdatedAt
+		}
+		lifetime = max(lifetime, h.Timeout, h.ExpiresAt.Sub(h.UpdatedAt)) // ExpiresAt includes the minimum hold time
+		// A read removes finished locks whose minimum hold time is over, so any that remain still block.
+		blocked = blocked || h.Sharing().Finished || h.Waiting > 0
+	}
+	if !lastRenewal.Equal(r.lastRenewal) {
+		r.lastRenewal, r.firstSeen = lastRenewal, time.Now()
+	}
+	return len(holders) > 0 && !blocked && readAt.Sub(r.firstSeen) >= lifetime
+}
+
+// watchHolders signals freed when a node reports that the semaphore has no holder, and changed when
+// its holders or waiters change otherwise. Both are only hints, because the node may lag behind the
+// leader. If the watch fails, AwaitFree still polls.
+func (c *Client) watchHolders(ctx context.Context, name string, freed, changed chan<- struct{}) {
+	held := false
+	for change := range c.Watch(ctx, name) {
+		held = held && !change.Restart
+		listed := false
 		for _, s := range change.Semaphores {
 			if s.Name == name {
-				isFree = s.Holding == 0
+				listed, held = true, s.Holding > 0
 			}
 		}
-		if isFree {
-			select {
-			case free <- struct{}{}:
-			default:
-			}
+		if !listed && !change.Synced {
+			continue
+		}
+		signal := freed
+		if held {
+			signal = changed
+		}
+		select {
+		case signal <- struct{}{}:
+		default:
 		}
 	}
 }

@@ -64,3 +64,17 @@ func TestReadsReportExpiryAndPermitUsage(t *testing.T) {
 		expect(false)
 	})
 }
+
+func TestAwaitFreeLeavesExpiredLockToAcquire(t *testing.T) {
+	t.Parallel()
+	Run(t, Options{}, func(t *testing.T, c *Cluster) {
+		cl := c.ClientOf(c.Follower().ID())
+		acquireWith(t, cl, "job", time.Second, sema.Terms{AtLeast: 5 * time.Second})
+		if err := cl.AwaitFree(t.Context(), "job"); err != nil {
+			t.Fatal(err)
+		}
+		if info, err := cl.Acquire(t.Context(), "job", "next", time.Minute); err != nil || info.Status != sema.ForcedReleased {
+			t.Errorf("acquire after AwaitFree: %v, %v; want %v", info.Status, err, sema.ForcedReleased)
+		}
+	})
+}

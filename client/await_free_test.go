@@ -1,0 +1,120 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/transport"
+)
+
+func holdWith(t *testing.T, c *client.Client, ttl time.Duration, terms sema.Terms) sema.Service {
+	t.Helper()
+	holder := c.WithTerms(terms)
+	if info, err := holder.Acquire(t.Context(), "a", "owner", ttl); err != nil || info.Status != sema.Acquired {
+		t.Fatalf("acquire: %v, %v", info.Status, err)
+	}
+	return holder
+}
+
+// awaitFreeCases leave the semaphore "a" in a state that an acquire can get after freeIn. A client
+// of a node that does not report expiry needs legacyIn to be sure of that.
+var awaitFreeCases = []struct {
+	name             string
+	freeIn, legacyIn time.Duration
+	setUp            func(t *testing.T, c *client.Client)
+}{
+	{"dead holder", 8 * time.Second, 8 * time.Second, func(t *testing.T, c *client.Client) {
+		holdWith(t, c, 8*time.Second, sema.Terms{})
+	}},
+	{"already expired", 0, 8 * time.Second, func(t *testing.T, c *client.Client) {
+		holdWith(t, c, 8*time.Second, sema.Terms{})
+		time.Sleep(time.Minute)
+	}},
+	{"released during the minimum hold time", time.Minute, time.Minute, func(t *testing.T, c *client.Client) {
+		if err := holdWith(t, c, 2*time.Second, sema.Terms{AtLeast: time.Minute}).Release(t.Context(), "a"); err != nil {
+			t.Fatal(err)
+		}
+	}},
+	{"died during the minimum hold time", time.Minute, time.Minute, func(t *testing.T, c *client.Client) {
+		holdWith(t, c, 2*time.Second, sema.Terms{AtLeast: time.Minute})
+	}},
+	{"finished holder outlasts a dead one", time.Minute, time.Minute, func(t *testing.T, c *client.Client) {
+		holdWith(t, c, 2*time.Second, sema.Terms{Shared: true})
+		if err := holdWith(t, c, 2*time.Second, sema.Terms{Shared: true, AtLeast: time.Minute}).Release(t.Context(), "a"); err != nil {
+			t.Fatal(err)
+		}
+	}},
+	{"last live holder releases", 10 * time.Second, 12 * time.Second, func(t *testing.T, c *client.Client) {
+		holdWith(t, c, 2*time.Second, sema.Terms{Shared: true})
+		live := holdWith(t, c, time.Hour, sema.Terms{Shared: true})
+		time.AfterFunc(10*time.Second, func() { _ = live.Release(t.Context(), "a") })
+	}},
+	{"more holders than a page", 6 * time.Second, 6 * time.Second, func(t *testing.T, c *client.Client) {
+		for range transport.MaxPageSize + 1 {
+			holdWith(t, c, time.Second, sema.Terms{Shared: true})
+		}
+		holdWith(t, c, 6*time.Second, sema.Terms{Shared: true})
+	}},
+}
+
+func TestAwaitFreeAgreesWithAcquire(t *testing.T) {
+	for _, test := range awaitFreeCases {
+		for _, reportsExpiry := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s/reportsExpiry=%v", test.name, reportsExpiry), virtual(func(t *testing.T) {
+				node := serve(t, nil)
+				node.Ages = reportsExpiry
+				c := dial(t, node.addr)
+				test.setUp(t, c)
+				began, requests := time.Now(), len(node.Requests())
+				if err := c.AwaitFree(within(t, 10*time.Minute), "a"); err != nil {
+					t.Fatal(err)
+				}
+				latest := test.freeIn + 250*time.Millisecond
+				if !reportsExpiry {
+					latest = test.legacyIn + 2*time.Second
+				}
+				if took := time.Since(began); took < test.freeIn || took > latest {
+					t.Errorf("returned after %v, want %v to %v", took, test.freeIn, latest)
+				}
+				for _, req := range node.Requests()[requests:] {
+					switch req.(type) {
+					case transport.AcquireRequest, transport.ForceReleaseRequest:
+						t.Errorf("sent %+v, which can reclaim the lock", req)
+					}
+				}
+			}))
+		}
+	}
+}
+
+// queuedBehindExpired is a node that reports an expired lock with one waiter, as a leader does just
+// before it grants the lock to that waiter.
+type queuedBehindExpired struct {
+	transport.Backend
+	expiresIn *time.Duration
+}
+
+func (n queuedBehindExpired) Get(_ context.Context, req transport.GetRequest) (transport.GetResult, error) {
+	info := sema.Info{Name: req.Name, Token: 1, Timeout: time.Second, Waiting: 1, Expired: n.expiresIn != nil}
+	return transport.GetResult{Info: info, Holders: []sema.Info{info}, ExpiresIn: n.expiresIn}, nil
+}
+
+func TestAwaitFreeYieldsToWaiters(t *testing.T) {
+	virtual(func(t *testing.T) {
+		for _, expiresIn := range []*time.Duration{new(time.Duration), nil} {
+			addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "test", Backend: queuedBehindExpired{expiresIn: expiresIn}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(kill)
+			if err := dial(t, addr).AwaitFree(within(t, time.Minute), "a"); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("got %v, want a timeout", err)
+			}
+		}
+	})(t)
+}
