@@ -2,10 +2,13 @@ package testcluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,21 +18,13 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// settle waits until every node runs and has applied the whole log, and returns the index of the
-// last entry. It checks this twice, a second apart, because raft counts entries as applied once
-// they are handed to the state machine, which may still be busy with them.
+// settle waits until every node runs and has applied everything that was committed when all nodes
+// were first running, and returns the index of the last such entry. The log may keep growing,
+// because the leader records cluster time.
 func (c *Cluster) settle() (applied uint64, err error) {
-	for before := uint64(0); ; before = applied {
-		if applied, err = c.caughtUp(); err != nil || applied == before {
-			return applied, err
-		}
-		<-time.After(time.Second)
-	}
-}
-
-func (c *Cluster) caughtUp() (applied uint64, err error) {
 	err = c.await("all nodes have applied the same log", func() error {
-		for i, m := range c.machines {
+		var all []transport.NodeStatus
+		for _, m := range c.machines {
 			n := m.running()
 			if err := m.diskLossErr(); err != nil {
 				return err
@@ -37,44 +32,89 @@ func (c *Cluster) caughtUp() (applied uint64, err error) {
 			if n == nil {
 				return fmt.Errorf("%s is not running: %w", m.id, m.cause())
 			}
-			st := nodeStatus(n)
-			if i == 0 {
-				applied = st.AppliedIndex
-			}
-			if st.AppliedIndex != applied || st.CommitIndex != applied {
-				return fmt.Errorf("%s has applied index %d and commit index %d; another node has applied index %d", m.id, st.AppliedIndex, st.CommitIndex, applied)
-			}
+			all = append(all, nodeStatus(n))
 		}
-		if c.leading() == nil {
+		leader := c.leading()
+		if leader == nil {
 			return errors.New("no leader")
+		}
+		applied = cmp.Or(applied, nodeStatus(leader).CommitIndex)
+		for i, st := range all {
+			if st.AppliedIndex < applied {
+				return fmt.Errorf("%s has applied index %d; the leader has committed index %d", c.machines[i].id, st.AppliedIndex, applied)
+			}
 		}
 		return nil
 	})
-	return applied, err
+	if err != nil {
+		return 0, err
+	}
+	<-time.After(time.Second) // raft counts an entry as applied once it is queued for the state machine
+	for _, m := range c.machines {
+		applied = max(applied, m.replica().Facts().Index)
+	}
+	return applied, nil
+}
+
+// replicaState is a snapshot of a node's state machine, and the index of the last entry in it.
+type replicaState struct {
+	id       string
+	index    uint64
+	snapshot []byte
+}
+
+// replicaStates returns the state of every node, ordered by index.
+func (c *Cluster) replicaStates() ([]replicaState, error) {
+	var states []replicaState
+	for _, m := range c.machines {
+		for machine := m.replica(); ; {
+			index := machine.Facts().Index
+			snapshot, err := snapshotOf(machine)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", m.id, err)
+			}
+			if machine.Facts().Index == index {
+				// Index 0 means that no entry followed a restore, so the node must have the final state.
+				states = append(states, replicaState{m.id, cmp.Or(index, math.MaxUint64), snapshot})
+				break
+			}
+		}
+	}
+	slices.SortFunc(states, func(a, b replicaState) int { return cmp.Compare(a.index, b.index) })
+	return states, nil
 }
 
 // compareReplicas reports a node whose state differs from that of a new state machine to which the
-// log was applied.
+// log was applied up to the same index.
 func (c *Cluster) compareReplicas(log history.Journal) error {
-	replayed := fsm.New()
-	for _, e := range log {
-		data, err := fsm.AppendBatch(nil, e.Batch)
-		if err != nil {
-			return err
-		}
-		replayed.Apply(&raft.Log{Type: raft.LogCommand, Index: e.Index, Term: e.Term, Data: data})
-	}
-	want, err := snapshotOf(replayed)
+	states, err := c.replicaStates()
 	if err != nil {
 		return err
 	}
-	for _, m := range c.machines {
-		got, err := snapshotOf(m.replica())
-		if err != nil {
-			return fmt.Errorf("%s: %w", m.id, err)
+	replayed, last := fsm.New(), uint64(0)
+	for _, got := range states {
+		if len(log) > 0 && got.index != math.MaxUint64 && got.index > log[len(log)-1].Index { // committed since the log was read
+			if log, err = c.journal.committed(got.index); err != nil {
+				return err
+			}
 		}
-		if !bytes.Equal(got, want) {
-			return fmt.Errorf("the state of %s differs from a replay of the committed log: its snapshot has %d bytes, the replay's has %d", m.id, len(got), len(want))
+		for _, e := range log {
+			if e.Index <= last || e.Index > got.index {
+				continue
+			}
+			data, err := fsm.AppendBatch(nil, e.Batch)
+			if err != nil {
+				return err
+			}
+			replayed.Apply(&raft.Log{Type: raft.LogCommand, Index: e.Index, Term: e.Term, Data: data})
+			last = e.Index
+		}
+		want, err := snapshotOf(replayed)
+		if err != nil {
+			return err
+		}
+		if !bytes.Equal(got.snapshot, want) {
+			return fmt.Errorf("the state of %s differs from a replay of the committed log: its snapshot has %d bytes, the replay's has %d", got.id, len(got.snapshot), len(want))
 		}
 	}
 	return nil
