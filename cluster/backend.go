@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/semanode/sema"
@@ -77,82 +76,6 @@ func (b backend) Acquire(ctx context.Context, req transport.AcquireRequest) (sem
 func (b backend) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
 	r, err := b.proposeOwn(ctx, req.Validate(), fsm.Command{Kind: fsm.Touch, Name: req.Name, Token: req.Token, Attempt: req.Attempt}, req.Account)
 	return r.Info, err
-}
-
-// maxTouchesAhead is how many proposals of one TouchAll may be in the queue or on their way at once. They fill one entry.
-// With more of them, a client that has many locks would hold up all others by as many entries as it takes to touch
-// them.
-const maxTouchesAhead = maxEntryCommands / maxProposalCommands
-
-// TouchAll implements [transport.Backend].
-func (b backend) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
-	if err := req.Validate(); err != nil {
-		return nil, err
-	}
-	l, err := b.leading()
-	if err != nil {
-		return nil, err
-	}
-	outcomes := make([]transport.TouchOutcome, 0, len(req.Holds))
-	proposals, deposed := 0, 0
-	answer := func(p *proposal) {
-		results, err := l.awaitAnswer(ctx, p)
-		if errors.Is(err, sema.ErrNotLeader) && !errors.Is(err, sema.ErrOutcomeUnknown) {
-			deposed++
-		}
-		for i := range p.commands {
-			outcome := transport.TouchOutcome{Err: err}
-			if err == nil {
-				outcome = transport.TouchOutcome{ExpiresAt: results[i].Info.ExpiresAt, Err: results[i].Err}
-			}
-			outcomes = append(outcomes, outcome)
-		}
-	}
-	var ahead []*proposal
-	var restricted []bool // for each hold, whether its touch was restricted to the holds of the caller
-	for holds := range slices.Chunk(req.Holds, maxProposalCommands) {
-		if len(ahead) == maxTouchesAhead {
-			answer(ahead[0])
-			ahead = ahead[1:]
-		}
-		p := newProposal(l.touches(holds, &req, &restricted)...)
-		if err := ctx.Err(); err != nil {
-			p.answer(nil, context.Cause(ctx)) // the caller has gone: the other holds are not touched
-		} else if err := l.enqueue(p); err != nil {
-			p.answer(nil, err) // the queue is full; those before may still succeed
-		}
-		ahead = append(ahead, p)
-		proposals++
-	}
-	for _, p := range ahead {
-		answer(p)
-	}
-	if deposed == proposals && deposed > 0 { // nothing was proposed, so the whole call can go to another node
-		return nil, b.notLeader()
-	}
-	if slices.Contains(restricted, true) {
-		err := l.checkTerm()
-		for i := range outcomes {
-			if err != nil && restricted[i] {
-				outcomes[i] = transport.TouchOutcome{Err: err}
-			}
-		}
-	}
-	return outcomes, nil
-}
-
-// touches returns the commands for these holds of a TouchAll. It appends to restricted which of them were restricted to
-// the caller's own holds, unless the caller has no account.
-func (l *leader) touches(holds []transport.HoldID, req *transport.TouchAllRequest, restricted *[]bool) []fsm.Command {
-	commands := make([]fsm.Command, len(holds))
-	for i, h := range holds {
-		commands[i] = fsm.Command{Kind: fsm.Touch, Name: h.Name, Token: h.Token, Attempt: req.Attempt}
-		if req.Account != nil {
-			*restricted = append(*restricted, l.restrictToOwn(&commands[i], req.Account))
-		}
-		_ = l.forgetClient(&commands[i]) // a touch is never refused for want of room
-	}
-	return commands
 }
 
 // Release implements [transport.Backend].

@@ -17,6 +17,7 @@ type entry struct {
 	batch      []*proposal   // proposals, in the order of their commands
 	expiries   []*proposal   // those that are appended to batch at the end, see nextEntry
 	commands   []fsm.Command // of the whole batch, in order
+	bulk       bool          // the entry belongs to a bulk renewal
 	stamp      fsm.Stamp
 	encoded    []byte
 	data       []byte // a copy of encoded, which raft keeps

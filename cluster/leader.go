@@ -35,6 +35,7 @@ type leader struct {
 	level             atomic.Int32             // commands up to this level are known to all members
 	behind            atomic.Pointer[[]string] // the members that understand less than this node; nil until all have said so, or do not answer
 	queue             chan *proposal
+	bulk              bulkQueue
 	queued            atomic.Int64  // commands in queue
 	wakeProposerAt    atomic.Int64  // the proposer is woken when so many commands are in the queue, see awaitBatch
 	queueFilled       chan struct{} // holds one token when the queue has reached wakeProposerAt
@@ -145,6 +146,7 @@ func (n *Node) newLeader(ctx context.Context, raftGone chan struct{}) (*leader, 
 				waiters:           newWaiters(n.cfg.WaiterLinger, n.cfg.WaiterGrace),
 				overdueSearch:     overdueSearch{running: make(chan struct{}, 1)},
 				queue:             make(chan *proposal, maxQueued),
+				bulk:              bulkQueue{next: make(chan *proposal)},
 				queueFilled:       make(chan struct{}, 1),
 				ctx:               ctx,
 				ended:             make(chan struct{}),

@@ -16,7 +16,7 @@ import (
 // proposal is one command on its way through the log, or several that one caller sends together. They go into the
 // same entry.
 type proposal struct {
-	commands []fsm.Command // one to maxProposalCommands
+	commands []fsm.Command // one to maxProposalCommands, or to maxEntryCommands in a bulk renewal
 	// claimed decides between the proposer, which puts the proposal into an entry, and the caller, which may give up
 	// before. Whoever sets it first wins.
 	claimed atomic.Bool

@@ -36,7 +36,8 @@ const (
 // Small entries do not wait for each other. So a lock can be handed over before its last owner is back in line. After
 // a large entry the proposer waits a moment for callers that ask again at once, see [batchWait].
 func (l *leader) propose() {
-	f := inFlight{entries: make(chan *entry, maxEntriesInFlight), answered: make(chan answeredEntry, maxEntriesInFlight)}
+	const capacity = maxEntriesInFlight + maxBulkEntries
+	f := inFlight{entries: make(chan *entry, capacity), answered: make(chan answeredEntry, capacity)}
 	finished := make(chan struct{})
 	go func() {
 		defer close(finished)
@@ -61,16 +62,19 @@ func (l *leader) propose() {
 
 // inFlight keeps track of the entries that are proposed and not answered yet.
 type inFlight struct {
-	entries  chan *entry // in the order of the log; with room for maxEntriesInFlight
+	entries  chan *entry // in the order of the log; sending never blocks
 	answered chan answeredEntry
 	count    int // entries
 	commands int
 	batching batchWait
+	bulk     bulkWindow // bulk entries are not included in count and commands
 }
 
 // answeredEntry tells the proposer that an entry was committed, or never will be.
 type answeredEntry struct {
 	commands  int
+	bytes     int
+	bulk      bool
 	returning int           // callers who may ask again at once
 	took      time.Duration // from proposing the entry to its answer
 }
@@ -82,6 +86,10 @@ func (f *inFlight) isFull() bool {
 
 // done removes an entry that is answered. waiting is how many commands are in the queue for the next one.
 func (f *inFlight) done(done answeredEntry, waiting int) {
+	if f.bulk.latency = done.took; done.bulk {
+		f.bulk.entries, f.bulk.bytes = f.bulk.entries-1, f.bulk.bytes-done.bytes
+		return
+	}
 	f.count, f.commands = f.count-1, f.commands-done.commands
 	if done.returning >= smallCommands {
 		f.batching.expect(done.returning+waiting, done.took)
@@ -99,11 +107,19 @@ func (l *leader) proposeEntries(f *inFlight) {
 			case done := <-f.answered:
 				f.done(done, 0)
 				continue
+			case p := <-l.nextBulk(f):
+				l.proposeBulk(f, p)
+				continue
 			case next = <-l.queue:
 			}
 		}
 		for f.isFull() {
-			f.done(<-f.answered, len(next.commands)+int(l.queued.Load()))
+			select {
+			case done := <-f.answered:
+				f.done(done, len(next.commands)+int(l.queued.Load()))
+			case p := <-l.nextBulk(f):
+				l.proposeBulk(f, p)
+			}
 		}
 		l.awaitBatch(&f.batching, len(next.commands))
 		runtime.Gosched() // lets callers that are about to enqueue a command do so, for this entry
@@ -167,7 +183,7 @@ func (l *leader) answerEntry(e *entry, answered chan<- answeredEntry) {
 	results, err := l.awaitEntry(e)
 	l.node.tracer.endEntrySpan(e, err)
 	e.took = l.node.cfg.Host.Clock.Monotonic() - e.proposedAt
-	done := answeredEntry{commands: len(e.commands), took: e.took}
+	done := answeredEntry{commands: len(e.commands), bytes: len(e.data), bulk: e.bulk, took: e.took}
 	if e.err == nil {
 		done.returning = e.singleCommands()
 	}
