@@ -60,7 +60,7 @@ func newClient(cfg Config, nodes *nodes) *Client {
 		c.tracer = cfg.TracerProvider.Tracer(transport.TracerName)
 	}
 	s := session.New(c, session.NewClientID())
-	keepAlive := newKeepalive(s, c.TouchAll)
+	keepAlive := newKeepalive(s, c)
 	return &Client{
 		caller:    c,
 		session:   s,

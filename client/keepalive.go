@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -11,39 +10,30 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/boottime"
-	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/lease"
 	"github.com/semanode/sema/internal/session"
-	"github.com/semanode/sema/transport"
 )
 
-const (
-	// touchBytes limits the names and tokens in one message, well below the limit of the wire.
-	touchBytes = transport.MaxMessageBytes * 3 / 4
-	// holdBytes is the largest size of a hold in a message without its name.
-	holdBytes = 24
-	// minHeartbeat and maxHeartbeat limit how long a node may take to answer one message.
-	minHeartbeat = 250 * time.Millisecond
-	maxHeartbeat = 10 * time.Second
-	// maxSleep is the longest sleep of keepAlive, so that it continues soon after a suspension of
-	// the machine.
-	maxSleep = time.Second
-)
+// maxSleep is the longest sleep of keepAlive, so that it continues soon after a suspension of the
+// machine.
+const maxSleep = time.Second
 
-// keepAlive renews the locks of a client with one message, the heartbeat. It is sent every third of
-// the shortest timeout, less a little at random, so that clients do not all send at the same time.
-// It has the locks that would be touched too late by the next one, and is split only if it is too
-// large for the wire.
+// keepAlive schedules the renewals of a client's locks. A heartbeat starts every third of the shortest
+// TTL, less some jitter, and renews the locks that cannot wait for the next one.
 //
-// It has two goroutines while there are locks: one sends, the other watches for
-// suspensions of the machine. A heartbeat costs O(locks).
+// While there are locks, one goroutine renews them and another watches for suspensions of the machine.
 type keepAlive struct {
 	session *session.Session
-	touch   func(context.Context, transport.TouchAllRequest) ([]transport.TouchOutcome, error)
+	caller  *caller
+
+	// Only the goroutine that renews uses these.
+	batch   int           // limit on the locks in one request, see resize
+	tooLate time.Duration // a lease with less time left cannot be saved; 0 unless responses arrive too late
 
 	mu            sync.Mutex
 	locks         map[*Lock]struct{}
 	shortest      time.Duration // at most a third of the shortest timeout; 0 without locks
+	slack         time.Duration // the least time that a lease has left when it becomes due, as of the current heartbeat
 	nextHeartbeat time.Time     // when the next one is due
 	abort         func()        // cancels the current message; nil if there is none
 	running       chan struct{} // closed when both goroutines are gone; nil if there are none
@@ -52,8 +42,8 @@ type keepAlive struct {
 	closed        bool
 }
 
-func newKeepalive(s *session.Session, touch func(context.Context, transport.TouchAllRequest) ([]transport.TouchOutcome, error)) *keepAlive {
-	return &keepAlive{session: s, touch: touch, locks: map[*Lock]struct{}{}, changed: make(chan struct{}, 1)}
+func newKeepalive(s *session.Session, c *caller) *keepAlive {
+	return &keepAlive{session: s, caller: c, batch: minBatch, locks: map[*Lock]struct{}{}, changed: make(chan struct{}, 1)}
 }
 
 // add returns false if the client is closed.
@@ -226,15 +216,19 @@ func (k *keepAlive) stopIfIdle() bool {
 func (k *keepAlive) due() []*Lock {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	shortest := time.Duration(0)
+	shortest, slack := time.Duration(0), sema.MaxTimeout
 	for l := range k.locks {
 		if l.lease.Ended() {
 			delete(k.locks, l)
-		} else if third := l.info.Timeout / 3; shortest == 0 || third < shortest {
+			continue
+		}
+		third := l.info.Timeout / 3
+		if shortest == 0 || third < shortest {
 			shortest = third
 		}
+		slack = min(slack, l.lease.ValidFor()-third)
 	}
-	k.shortest = shortest
+	k.shortest, k.slack = shortest, slack
 	k.nextHeartbeat = time.Now().Add(sema.MaxTimeout) // until schedule sets it
 	var due []*Lock
 	now := boottime.Now()
@@ -246,64 +240,9 @@ func (k *keepAlive) due() []*Lock {
 	return due
 }
 
-// heartbeat touches the locks that are due. It returns false if any touch failed.
-func (k *keepAlive) heartbeat(ctx context.Context) (ok bool) {
-	due := k.due()
-	ok = true
-	for len(due) > 0 {
-		n, size := 0, 0
-		for n < len(due) && n < transport.MaxTouches && size < touchBytes {
-			size += len(due[n].info.Name) + holdBytes
-			n++
-		}
-		ok = k.touchAll(ctx, due[:n]) && ok
-		due = due[n:]
-	}
-	return ok
-}
-
-// touchAll touches locks with one message.
-func (k *keepAlive) touchAll(ctx context.Context, locks []*Lock) (ok bool) {
-	req := transport.TouchAllRequest{Attempt: k.session.Ack(), Holds: make([]transport.HoldID, len(locks))}
-	for i, l := range locks {
-		req.Holds[i] = transport.HoldID{Name: l.info.Name, Token: l.info.Token}
-	}
-	ctx, cancel := k.touchContext(ctx)
-	defer cancel()
-	sent := boottime.Now()
-	outcomes, err := k.touch(ctx, req)
-	if failpoint.On(failpoint.LateLease) {
-		sent = boottime.Now()
-	}
+// isNextDue reports whether the next heartbeat is due, given when the current one began.
+func (k *keepAlive) isNextDue(began time.Time) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.abort = nil; err != nil {
-		return false // no answer; the locks' deadlines limit how long to retry
-	}
-	ok = true
-	now := boottime.Now()
-	for i, l := range locks {
-		switch outcome := outcomes[i]; {
-		case outcome.Err == nil:
-			if l.lease.ExtendAt(now, sent) { // otherwise the lease has ended already
-				l.touched, l.info.ExpiresAt = sent, outcome.ExpiresAt
-			}
-		case errors.Is(outcome.Err, sema.ErrNotHeld):
-			l.lease.Lose()
-			delete(k.locks, l)
-		default:
-			ok = false
-		}
-	}
-	return ok
-}
-
-// touchContext limits a message to two heartbeats: one for the first node, and one for another if
-// that does not answer.
-func (k *keepAlive) touchContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, min(max(2*k.shortest, minHeartbeat), maxHeartbeat))
-	k.abort = cancel
-	return ctx, cancel
+	return time.Since(began) >= k.shortest || time.Until(k.nextHeartbeat) <= 0
 }

@@ -690,7 +690,7 @@ func TestManyLocksGoInFewMessages(t *testing.T) {
 				t.Errorf("a message for %d locks", size)
 			}
 		}
-		if total != len(locks) || len(sizes) > 3 {
+		if total != len(locks) || len(sizes) > 4 {
 			t.Errorf("%d messages with %d locks", len(sizes), total)
 		}
 		for _, l := range locks {

@@ -110,6 +110,9 @@ func (l *Lease) ExtendAt(now, sent boottime.Time) bool {
 // Check ends the lease if its time is up.
 func (l *Lease) Check() { l.check() }
 
+// ValidFor returns how long the lease lasts, counted from Sent.
+func (l *Lease) ValidFor() time.Duration { return l.validFor }
+
 // Sent returns the time from which the lease is counted.
 func (l *Lease) Sent() boottime.Time {
 	l.mu.Lock()
