@@ -62,7 +62,7 @@
 //	leaveWhenDiskIsSlow transfers leadership if its disk lags      periodic
 //	propose             batches commands into entries              the proposal queue
 //	answerEntry         delivers results in log order              the proposer
-//	watchDeadlines      reclaims expired locks                     periodic, and at deadlines
+//	watchDeadlines      reclaims expired locks, records the time   periodic, and at deadlines
 //	watchLines          drops absent waiters, reports positions    periodic
 //	promote             promotes caught-up members to voters       periodic
 //	watchUpgrade        raises the feature level                   until it is this build's

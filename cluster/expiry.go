@@ -98,9 +98,8 @@ const deadlinePage = 1024
 // maxExpiries is the most holds that are ended at a time.
 const maxExpiries = 256
 
-// watchDeadlines builds the heaps. Then, until this node ceases to lead, it ends three kinds of holds: at their deadline
-// those that somebody waits for, and those that were released and had to last until then; and after the retention time
-// those that nobody has asked for.
+// watchDeadlines builds the heaps and then runs until the term ends. It expires a hold at its deadline if it has waiters
+// or was released during its minimum hold time, and otherwise after the retention time. It also requests clock entries.
 func (l *leader) watchDeadlines() {
 	l.goOn()
 	for next, more := "", true; more && l.ctx.Err() == nil; more = next != "" {
@@ -134,7 +133,7 @@ func (l *leader) watchDeadlines() {
 			l.endOverdue(l.finishedDeadlines, 0, func(d fsm.Deadline) bool { return d.Finished })
 			l.endInTheWay()
 			l.endOverdue(l.deadlines, l.retention(), func(fsm.Deadline) bool { return true })
-			wait = l.untilDeadline()
+			wait = min(l.untilDeadline(), l.requestClockEntry())
 		}
 		timer.Reset(wait)
 	}

@@ -15,7 +15,8 @@ import (
 // leading. Nothing in it waits for this node's disk, so that a leader whose disk hangs can be replaced.
 func (n *Node) handOver(ctx context.Context, to raft.ServerID) (raft.Server, error) {
 	next, err := n.raft.TransferLeadership(ctx, consensus.Successors{
-		Able: func() ([]raft.Server, error) { return n.ableToLead(to) },
+		Able:       func() ([]raft.Server, error) { return n.ableToLead(to) },
+		FinalEntry: n.finalClockEntry,
 		BeforeElection: func() { // from now on another node may be elected at any moment, also during this leader's lease
 			if l := n.leader.Load(); l != nil {
 				l.lease.revoked.Store(true)

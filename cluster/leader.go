@@ -40,6 +40,8 @@ type leader struct {
 	wakeProposerAt    atomic.Int64  // the proposer is woken when so many commands are in the queue, see awaitBatch
 	queueFilled       chan struct{} // holds one token when the queue has reached wakeProposerAt
 	pendingBytes      atomic.Int64  // by how much the commands in the queue and on their way through the log will make the state grow
+	lastStamp         atomic.Int64  // cluster time of the last proposed entry
+	clockEntryDue     chan struct{} // holds one token when the proposer should write a clock entry
 	ctx               context.Context
 	ended             chan struct{} // closed when the proposer has answered everything that it took
 	raftGone          chan struct{} // closed when nobody waits for raft's answers any more, see awaitRaft
@@ -148,6 +150,7 @@ func (n *Node) newLeader(ctx context.Context, raftGone chan struct{}) (*leader, 
 				queue:             make(chan *proposal, maxQueued),
 				bulk:              bulkQueue{next: make(chan *proposal)},
 				queueFilled:       make(chan struct{}, 1),
+				clockEntryDue:     make(chan struct{}, 1),
 				ctx:               ctx,
 				ended:             make(chan struct{}),
 				raftGone:          raftGone,

@@ -84,6 +84,12 @@ func (f *inFlight) isFull() bool {
 	return f.count == maxEntriesInFlight || f.count > 0 && f.commands >= smallCommands
 }
 
+// add tracks an entry that was just proposed. The caller must have checked isFull.
+func (f *inFlight) add(e *entry) {
+	f.count, f.commands = f.count+1, f.commands+len(e.commands)
+	f.entries <- e
+}
+
 // done removes an entry that is answered. waiting is how many commands are in the queue for the next one.
 func (f *inFlight) done(done answeredEntry, waiting int) {
 	if f.bulk.latency = done.took; done.bulk {
@@ -110,6 +116,9 @@ func (l *leader) proposeEntries(f *inFlight) {
 			case p := <-l.nextBulk(f):
 				l.proposeBulk(f, p)
 				continue
+			case <-l.clockEntryDue:
+				l.proposeClockEntry(f)
+				continue
 			case next = <-l.queue:
 			}
 		}
@@ -132,9 +141,17 @@ func (l *leader) proposeEntries(f *inFlight) {
 		}
 		var e *entry
 		if e, next = l.nextEntry(next); len(e.batch) > 0 {
-			f.count, f.commands = f.count+1, f.commands+len(l.proposeEntry(e).commands)
-			f.entries <- e
+			f.add(l.proposeEntry(e))
 		}
+	}
+}
+
+// proposeClockEntry proposes an entry without commands. If too many entries are in flight it does nothing, and the entry
+// is requested again at the next tick.
+func (l *leader) proposeClockEntry(f *inFlight) {
+	l.node.raft.AwaitTransfer(l.ctx)
+	if l.ctx.Err() == nil && !f.isFull() {
+		f.add(l.proposeEntry(newEntry()))
 	}
 }
 
@@ -189,7 +206,7 @@ func (l *leader) answerEntry(e *entry, answered chan<- answeredEntry) {
 	}
 	answered <- done
 	counters := l.node.counters
-	if counters.enabled && err == nil {
+	if counters.enabled && err == nil && len(e.commands) > 0 {
 		counters.entry(e, results) // before the callers are answered: they may read the metrics next
 	}
 	kept := err != nil // the entry must not be reused: raft may still have it, and apply it later
@@ -277,9 +294,8 @@ func (l *leader) proposeEntry(e *entry) *entry {
 		e.commands = append(e.commands, p.commands...)
 	}
 	l.node.tracer.beginEntrySpan(e)
-	host := l.node.cfg.Host
-	e.proposedAt = host.Clock.Monotonic()
-	e.stamp = fsm.Stamp{Term: l.term, Clock: l.clock.now(), Wall: host.Clock.Wall().UnixNano()}
+	e.proposedAt = l.node.cfg.Host.Clock.Monotonic()
+	e.stamp = l.stamp()
 	if e.encoded, e.err = fsm.AppendBatch(e.encoded[:0], fsm.Batch{Stamp: e.stamp, Commands: e.commands}); e.err != nil {
 		return e
 	}

@@ -58,6 +58,9 @@ var (
 type Successors struct {
 	// Able returns the members that may take over. It is called twice, because the membership may change.
 	Able func() ([]raft.Server, error)
+	// FinalEntry, if set, returns the data of the last entry that this leader writes, or nil for none. It is called
+	// when other proposals have been paused.
+	FinalEntry func() []byte
 	// BeforeElection is called before a member is told to stand for election.
 	BeforeElection func()
 	// Abort ends the attempt when it is closed.
@@ -110,7 +113,7 @@ func (r *Raft) TransferLeadership(ctx context.Context, to Successors) (raft.Serv
 
 	t.paused.Store(true)
 	settled, cancel := context.WithTimeout(ctx, r.electionTimeout()/4) // it would take longer only if this node's disk is slow
-	_ = r.Await(settled, r.Barrier(r.electionTimeout()))               // all entries that were proposed before are answered by then
+	_ = r.Await(settled, r.proposeFinalEntry(to))                      // all entries that were proposed before are answered by then
 	cancel()
 	if able, err = to.Able(); err != nil {
 		return raft.Server{}, err
@@ -127,6 +130,16 @@ func (r *Raft) TransferLeadership(ctx context.Context, to Successors) (raft.Serv
 		able = slices.DeleteFunc(able, func(s raft.Server) bool { return s.ID == next.ID })
 	}
 	return raft.Server{}, ErrNotTakenOver
+}
+
+// proposeFinalEntry proposes the last entry before a transfer: that of [Successors.FinalEntry], or else a barrier.
+func (r *Raft) proposeFinalEntry(to Successors) raft.Future {
+	if to.FinalEntry != nil {
+		if data := to.FinalEntry(); data != nil {
+			return r.Apply(data, r.electionTimeout())
+		}
+	}
+	return r.Barrier(r.electionTimeout())
 }
 
 // awaitReady waits until one of these members has acknowledged an entry. It gives up early if none of them can be
