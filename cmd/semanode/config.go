@@ -111,7 +111,7 @@ func (p printer) settings(flags *pflag.FlagSet, s *settings) error {
 		return err
 	}
 	for _, warning := range s.openings {
-		if _, err := fmt.Fprintln(p.w, "warning: "+warning); err != nil {
+		if err := p.printf("warning: %s\n", warning); err != nil {
 			return err
 		}
 	}

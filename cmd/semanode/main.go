@@ -28,6 +28,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/semanode/sema/internal/escape"
 	"github.com/semanode/sema/internal/secret"
 	"github.com/semanode/sema/internal/tuning"
 )
@@ -59,7 +60,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	root.SetArgs(args[1:])
 	root.SetIn(stdin)
 	root.SetOut(stdout)
-	root.SetErr(secret.Writer(stderr)) // includes the log of a node, and errors about arguments
+	root.SetErr(secret.Writer(escape.Writer(stderr))) // includes the log of a node, and errors about arguments
 	began := false
 	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		began = true

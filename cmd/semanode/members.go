@@ -141,8 +141,7 @@ func (p printer) removed(id string) error {
 			Removed string `json:"removed"`
 		}{id})
 	}
-	_, err := fmt.Fprintf(p.w, "node %s was removed\n", id)
-	return err
+	return p.printf("node %s was removed\n", id)
 }
 
 func (p printer) leads(id string) error {
@@ -151,6 +150,5 @@ func (p printer) leads(id string) error {
 			Leader string `json:"leader"`
 		}{id})
 	}
-	_, err := fmt.Fprintf(p.w, "node %s is the leader\n", id)
-	return err
+	return p.printf("node %s is the leader\n", id)
 }

@@ -8,11 +8,13 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/semanode/sema/internal/escape"
 	"github.com/semanode/sema/transport"
 )
 
-// printer prints answers, as text for people or as one line of JSON for programs. The JSON is
-// stable: fields may be added, but are never renamed.
+// printer prints results, as text for people or as one line of JSON for programs. The JSON is
+// stable: fields may be added, but are never renamed. Anything that includes a name, an owner or
+// other outside text must go through printf, encode or table, which escape it.
 type printer struct {
 	w    io.Writer
 	json bool
@@ -31,8 +33,7 @@ func (p printer) released(name string, token uint64, released bool) error {
 	if !released {
 		text = "was already free"
 	}
-	_, err := fmt.Fprintf(p.w, "%q %s\n", name, text)
-	return err
+	return p.printf("%q %s\n", name, text)
 }
 
 // refusal prints the reason of a refusal as JSON. People read it on stderr.
@@ -121,7 +122,7 @@ func (p printer) status(st transport.ClusterStatus) error {
 		}
 		return p.encode(out)
 	}
-	if _, err := fmt.Fprintf(p.w, "cluster %s\n\n", cmp.Or(st.ClusterID, "-")); err != nil {
+	if err := p.printf("cluster %s\n\n", cmp.Or(st.ClusterID, "-")); err != nil {
 		return err
 	}
 	differ := len(st.AccessWarnings()) > 0 // otherwise the column would say nothing
@@ -141,8 +142,15 @@ func (p printer) status(st transport.ClusterStatus) error {
 	return t.Flush()
 }
 
+// printf prints text with invisible characters escaped.
+func (p printer) printf(format string, args ...any) error {
+	_, err := fmt.Fprintf(escape.Writer(p.w), format, args...)
+	return err
+}
+
+// encode prints one line of JSON. Invisible characters are escaped, which does not change the decoded value.
 func (p printer) encode(v any) error {
-	enc := json.NewEncoder(p.w)
+	enc := json.NewEncoder(escape.Writer(p.w))
 	enc.SetEscapeHTML(false)
 	return enc.Encode(v)
 }

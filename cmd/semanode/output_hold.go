@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/escape"
 )
 
 // infoJSON is a hold as JSON. Unknown times are left out. The name of the field says whose token it
@@ -187,7 +188,7 @@ func (p printer) describe(s description) error {
 		t.row("waiting:", strconv.Itoa(info.Waiting))
 	}
 	for _, ticket := range s.line {
-		text := ticket.Owner + ", since " + stamp(ticket.Since)
+		text := escape.Field(ticket.Owner) + ", since " + stamp(ticket.Since)
 		if s.full() {
 			text += ", " + describeTerms(ticket.Terms)
 		}
@@ -198,7 +199,7 @@ func (p printer) describe(s description) error {
 
 // describeHolder says who holds how much, and until when.
 func describeHolder(h sema.Info) string {
-	text := h.Owner + ", " + describeTerms(h.Sharing().Terms)
+	text := escape.Field(h.Owner) + ", " + describeTerms(h.Sharing().Terms)
 	switch slots := h.Slots(); len(slots) {
 	case 0:
 	case 1:

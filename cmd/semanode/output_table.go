@@ -8,6 +8,8 @@ import (
 	"unicode"
 
 	"golang.org/x/text/width"
+
+	"github.com/semanode/sema/internal/escape"
 )
 
 // gap separates two columns.
@@ -37,16 +39,14 @@ type screen struct {
 	width int
 }
 
-// row adds a row. Characters that would break the line are replaced.
+// lineBreaks replaces the characters that would break a row, as in the text of an error.
+var lineBreaks = strings.NewReplacer("\n", " ", "\r", " ", "\t", " ")
+
+// row adds a row. Cells with invisible characters are quoted and escaped.
 func (t *table) row(cells ...string) {
 	row := make([]string, len(cells))
 	for i, cell := range cells {
-		row[i] = cmp.Or(strings.Map(func(r rune) rune {
-			if unicode.IsControl(r) {
-				return ' '
-			}
-			return r
-		}, cell), "-")
+		row[i] = cmp.Or(escape.Field(lineBreaks.Replace(cell)), "-")
 	}
 	t.rows = append(t.rows, row)
 }

@@ -206,6 +206,5 @@ func (p printer) releasedMany(holds client.Holds, ended client.Ended, done bool)
 	if done {
 		text = fmt.Sprintf("released %s of %d locks", countEnded(ended), holds.Count)
 	}
-	_, err := fmt.Fprintln(p.w, text)
-	return err
+	return p.printf("%s\n", text)
 }

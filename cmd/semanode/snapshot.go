@@ -15,6 +15,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/escape"
 )
 
 func newSnapshotCmd() *cobra.Command {
@@ -173,18 +174,18 @@ func (p printer) backup(b backupJSON) error {
 	return t.Flush()
 }
 
-// printable returns text from an untrusted file without characters that control a terminal.
+// printable is like [escape.Field], but also quotes text that contains quotes or backslashes.
 func printable(s string) string {
-	if quoted := strconv.Quote(s); quoted != `"`+s+`"` {
+	if quoted := escape.Quote(s); quoted != `"`+s+`"` {
 		return quoted
 	}
 	return s
 }
 
-// toTerminal reports whether a writer writes to a terminal.
+// toTerminal reports whether w is a terminal, or a writer that wraps one.
 func toTerminal(w any) bool {
-	if around, ok := w.(interface{ Unwrap() io.Writer }); ok {
-		w = around.Unwrap()
+	if wrapper, ok := w.(interface{ Unwrap() io.Writer }); ok {
+		return toTerminal(wrapper.Unwrap())
 	}
 	f, ok := w.(*os.File)
 	if !ok {

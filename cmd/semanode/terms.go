@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/escape"
 )
 
 // termsFlags are the flags of locks that others may hold beside this one, or that outlive their work.
@@ -108,9 +109,9 @@ func heldBy(info sema.Info) string {
 	s := info.Sharing()
 	switch {
 	case s.Finished:
-		return fmt.Sprintf("%q was released by %s, but its minimum hold time lasts until %s", info.Name, info.Owner, stamp(info.ExpiresAt))
+		return fmt.Sprintf("%q was released by %s, but its minimum hold time lasts until %s", info.Name, escape.Field(info.Owner), stamp(info.ExpiresAt))
 	case s.Holders > 1:
-		return fmt.Sprintf("%q is held by %s since %s, and by %d more", info.Name, info.Owner, stamp(info.CreatedAt), s.Holders-1)
+		return fmt.Sprintf("%q is held by %s since %s, and by %d more", info.Name, escape.Field(info.Owner), stamp(info.CreatedAt), s.Holders-1)
 	}
-	return fmt.Sprintf("%q is held by %s since %s", info.Name, info.Owner, stamp(info.CreatedAt))
+	return fmt.Sprintf("%q is held by %s since %s", info.Name, escape.Field(info.Owner), stamp(info.CreatedAt))
 }

@@ -154,6 +154,5 @@ func (p printer) free(name string) error {
 	if p.json {
 		return p.encode(httpapi.SemaphoreToJSON(sema.Semaphore{Name: name}))
 	}
-	_, err := fmt.Fprintf(p.w, "%q is free\n", name)
-	return err
+	return p.printf("%q is free\n", name)
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -60,8 +59,7 @@ func (t *changeText) print(change sema.Change) error {
 		fmt.Fprintf(&b, "%s  no locks are held\n", stamp(time.Now()))
 	}
 	t.begun = true
-	_, err := io.WriteString(t.w, b.String())
-	return err
+	return t.printf("%s", b.String())
 }
 
 func hasToken(holders []sema.Info, token uint64) bool {

@@ -1,8 +1,10 @@
 package shellquote_test
 
 import (
+	"os/exec"
 	"testing"
 
+	"github.com/semanode/sema/internal/escape"
 	"github.com/semanode/sema/internal/shellquote"
 )
 
@@ -21,5 +23,18 @@ func TestQuote(t *testing.T) {
 		if got := shellquote.Quote(s); got != want {
 			t.Errorf("Quote(%q) is %s, want %s", s, got, want)
 		}
+	}
+}
+
+func TestQuoteEscapesInvisibleCharactersForTheShell(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("sh"); err != nil {
+		t.Skip(err)
+	}
+	const s = "\u202eit's é\U000e0041$(id)\u200b"
+	word := shellquote.Quote(s)
+	out, err := exec.Command("sh", "-c", "printf %s "+word).Output()
+	if err != nil || string(out) != s || escape.Text(word) != word {
+		t.Errorf("the shell read %+q as %+q, %v; want %+q", word, out, err, s)
 	}
 }
