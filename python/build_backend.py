@@ -20,7 +20,7 @@ HERE = Path(__file__).parent
 PROJECT = dict(re.findall(r'^([\w-]+) = "(.*)"$', (HERE / "pyproject.toml").read_text("utf-8").split("\n\n")[0], re.M))
 NAME = f"{PROJECT['name']}-{PROJECT['version']}"
 METADATA = f"""\
-Metadata-Version: 2.1
+Metadata-Version: 2.2
 Name: {PROJECT["name"]}
 Version: {PROJECT["version"]}
 Summary: {PROJECT["description"]}

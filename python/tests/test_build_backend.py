@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import ast
+import email
 import os
 import subprocess
 import sys
+import tarfile
 import venv
 from collections.abc import Callable
 from pathlib import Path
@@ -74,6 +76,15 @@ build_backend.build_wheel(sys.argv[1])
     subprocess.run([sys.executable, "-c", build, another], cwd=copy, env={"TZ": "Asia/Tokyo"}, check=True)
     assert (another / source.name).read_bytes() == source.read_bytes()
     assert (another / wheel.name).read_bytes() == wheel.read_bytes()
+
+
+def test_sdist_metadata_version(tmp_path: Path) -> None:
+    """The source distribution format requires metadata version 2.2 or later."""
+    with tarfile.open(tmp_path / build_backend.build_sdist(str(tmp_path))) as sdist:
+        file = sdist.extractfile(f"{build_backend.NAME}/PKG-INFO")
+        assert file is not None
+        version = email.message_from_bytes(file.read())["Metadata-Version"]
+    assert tuple(map(int, version.split("."))) >= (2, 2)
 
 
 def test_metadata_is_available_without_tomllib(tmp_path: Path) -> None:
