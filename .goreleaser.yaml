@@ -54,16 +54,20 @@ archives:
       - {src: deploy/packages/generated/man/*, dst: man/man1, strip_parent: true, info: *file}
 
 nfpms:
-  - formats: [deb, rpm]
+  - &package
+    id: deb
+    formats: [deb]
     file_name_template: '{{ .ConventionalFileName }}'
+    release: '1'
     description: |-
       Distributed lock service
       Sema provides Raft-replicated locks and semaphores with fencing tokens.
       This package contains the server, its systemd unit and the command-line
       client.
     homepage: https://github.com/semanode/sema
-    maintainer: The Sema project <https://github.com/semanode/sema/issues>
-    license: none has been chosen
+    # A placeholder that the publisher must replace. deploy/packages/files reads this line too.
+    maintainer: The Sema project <maintainer@example.com>
+    changelog: deploy/packages/generated/changelog.yaml
     section: net
     mtime: '{{ .CommitDate }}'
     contents:
@@ -74,28 +78,33 @@ nfpms:
       - {src: deploy/packages/generated/completion/semanode.fish, dst: /usr/share/fish/vendor_completions.d/semanode.fish}
       - {src: deploy/packages/generated/completion/_semanode, dst: /usr/share/zsh/vendor-completions/_semanode, packager: deb}
       - {src: deploy/packages/generated/completion/_semanode, dst: /usr/share/zsh/site-functions/_semanode, packager: rpm}
-      - {src: deploy/packages/generated/LICENCES, dst: /usr/share/doc/semanode/copyright}
-      - {src: deploy/packages/generated/CHANGELOG.md.gz, dst: /usr/share/doc/semanode/CHANGELOG.md.gz}
+      - {src: deploy/packages/generated/copyright, dst: /usr/share/doc/semanode/copyright, packager: deb}
+      - {src: deploy/packages/generated/LICENCES, dst: /usr/share/licenses/semanode/LICENCES, type: license, packager: rpm}
+      - {src: deploy/packages/generated/CHANGELOG.md.gz, dst: /usr/share/doc/semanode/changelog.gz, packager: deb}
+      - {src: deploy/packages/generated/CHANGELOG.md.gz, dst: /usr/share/doc/semanode/CHANGELOG.md.gz, type: doc, packager: rpm}
+      - {src: deploy/packages/deb/lintian-overrides, dst: /usr/share/lintian/overrides/semanode, packager: deb}
       # postinst copies this file once. As a conffile, it would make dpkg prompt during upgrades.
       - {src: deploy/packages/generated/semanode.yaml, dst: /usr/share/semanode/semanode.yaml, packager: deb}
       - {dst: /etc/semanode, type: dir, packager: rpm, file_info: {mode: 0750, group: semanode}}
       - {src: deploy/packages/generated/semanode.yaml, dst: /etc/semanode/semanode.yaml, type: config|noreplace, packager: rpm, file_info: {mode: 0640, group: semanode}}
-    overrides:
-      deb:
-        # Needed to create the user. The standalone package is enough on hosts without systemd.
-        dependencies: [systemd-standalone-sysusers | systemd-sysusers | systemd]
-        scripts:
-          postinstall: deploy/packages/deb/postinst
-          preremove: deploy/packages/deb/prerm
-          postremove: deploy/packages/deb/postrm
-      rpm:
-        dependencies: [systemd]
-        rpm: {buildhost: localhost} # keeps the build reproducible
-        scripts:
-          preinstall: deploy/packages/rpm/pre
-          postinstall: deploy/packages/rpm/post
-          preremove: deploy/packages/rpm/preun
-          postremove: deploy/packages/rpm/postun
+    # Needed to create the user. The standalone package is enough on hosts without systemd.
+    dependencies: [systemd-standalone-sysusers | systemd-sysusers | systemd]
+    scripts:
+      postinstall: deploy/packages/deb/postinst
+      preremove: deploy/packages/deb/prerm
+      postremove: deploy/packages/deb/postrm
+  # A separate entry, because an rpm needs the license field and a deb must not have it.
+  - <<: *package
+    id: rpm
+    formats: [rpm]
+    license: none has been chosen
+    dependencies: [systemd]
+    rpm: {buildhost: localhost} # keeps the build reproducible
+    scripts:
+      preinstall: deploy/packages/rpm/pre
+      postinstall: deploy/packages/rpm/post
+      preremove: deploy/packages/rpm/preun
+      postremove: deploy/packages/rpm/postun
 
 # The module list of each binary, read from the binary.
 sboms:

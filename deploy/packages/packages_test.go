@@ -26,7 +26,7 @@ type built struct {
 // packages builds them. It skips the test where something is missing, or fails with $SEMA_REQUIRE_DOCKER.
 func packages(t *testing.T) built {
 	t.Helper()
-	dockertest.Need(t, "goreleaser", "syft", "dpkg-deb")
+	dockertest.Need(t, "goreleaser", "syft", "dpkg-deb", "lintian")
 	debian := os.Getenv("SEMA_DEBIAN")
 	if debian == "" {
 		dockertest.Missing(t, "$SEMA_DEBIAN names no machine: see deploy/packages/machine")
@@ -147,6 +147,7 @@ func TestPackages(t *testing.T) {
 	b := packages(t)
 	t.Run("binary", func(t *testing.T) { t.Parallel(); sameBinary(t, b) })
 	t.Run("archive", func(t *testing.T) { t.Parallel(); archive(t, b) })
+	t.Run("lintian", func(t *testing.T) { t.Parallel(); lintDeb(t, b) })
 	t.Run("deb", func(t *testing.T) { t.Parallel(); debLife(t, b) })
 	t.Run("by hand", func(t *testing.T) { t.Parallel(); overHandmade(t, b) })
 	t.Run("rpm", func(t *testing.T) { t.Parallel(); rpmLife(t, b) })
@@ -174,6 +175,21 @@ func archive(t *testing.T, b built) {
 		./semanode version
 		ls LICENCES semanode.yaml man/man1/semanode-lock.1.gz completion/semanode.bash completion/_semanode completion/semanode.fish`,
 		"sh", b.dir, t.TempDir(), b.binary)
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// lintDeb checks that lintian reports no errors or warnings, and that the copyright file, which omits the terms of
+// the Apache licence, still lists every module.
+func lintDeb(t *testing.T, b built) {
+	if err := command("lintian", "--allow-root", "--fail-on", "error,warning", b.deb); err != nil {
+		t.Error(err)
+	}
+	err := command("bash", "-ec", `modules() { grep -E '^[^ ]+ v[0-9]+\.[^ ]+$'; }
+		diff <(tar -xzOf "$1"/dist/*.tar.gz --wildcards '*/LICENCES' | modules) \
+			<(dpkg-deb --fsys-tarfile "$2" | tar -xO ./usr/share/doc/semanode/copyright | modules)`,
+		"bash", b.dir, b.deb)
 	if err != nil {
 		t.Error(err)
 	}
@@ -251,6 +267,8 @@ func rpmLife(t *testing.T, b built) {
 	}
 	m.prints("disabled", "systemctl is-enabled semanode || true")
 	m.prints("semanode.yaml cn", "rpm -q --qf '[%{FILENAMES} %{FILEFLAGS:fflags}\\n]' semanode") // config, noreplace
+	m.prints("LICENCES", "rpm -q --licensefiles semanode")
+	m.prints("Package the upstream release", "rpm -q --changelog semanode")
 	m.prints("640 root semanode", "stat -c '%a %U %G' /etc/semanode/semanode.yaml")
 	m.run(configure)
 	m.run("systemctl enable --now semanode && semanode acquire kept --timeout 1h")
