@@ -210,7 +210,7 @@ func (ns *nodes) answered(n *node, leader string) {
 		ns.leader = nil
 	} else if l := ns.find(leader); l != nil && l != ns.preferred {
 		ns.leader = l
-		l.conn.Connect()
+		l.conn.ConnectSoon()
 	}
 }
 
@@ -240,7 +240,7 @@ func (ns *nodes) redirected(n *node, leader string) bool {
 		return false
 	}
 	if !l.usable(time.Now()) {
-		l.conn.Connect() // it is used once it is connected
+		l.conn.ConnectSoon() // it is used once it is connected
 		return false
 	}
 	ns.preferred = l

@@ -156,6 +156,7 @@ func (n *Node) newLeader(ctx context.Context, raftGone chan struct{}) (*leader, 
 				raftGone:          raftGone,
 			}
 			l.lease.quorumContact = func() time.Duration { return n.raft.QuorumContact(l.term) }
+			l.waiters.forwarders = newForwarders(n.raft.Silence, n.cfg.ElectionTimeout)
 			l.wakeProposerAt.Store(neverWake)
 			l.level.Store(int32(n.machine.Level()))
 			if _, err = l.awaitEntry(l.proposeEntry(newEntry())); err == nil {

@@ -66,8 +66,8 @@ func (w *leaderWatcher) AwaitLeader(ctx context.Context, failed sema.Leader) (se
 	}
 }
 
-// watchLeader keeps up to date who leads, for the health service, for clients, and for calls that are passed on. It
-// runs until ctx ends.
+// watchLeader tracks the current leader for the health service, for clients and for forwarded calls. It runs until ctx
+// is done.
 func (n *Node) watchLeader(ctx context.Context) {
 	observations := make(chan raft.Observation, 16)
 	observer := raft.NewObserver(observations, false, func(o *raft.Observation) bool {
@@ -81,6 +81,9 @@ func (n *Node) watchLeader(ctx context.Context) {
 	for {
 		before, _ := n.watcher.get()
 		leader := n.Leader()
+		if leader.RaftAddr != before.RaftAddr || leader.Term != before.Term {
+			n.peers.Reconnect(leader.RaftAddr) // it may have been down a moment ago
+		}
 		n.watcher.set(leader)
 		n.logLeader(before, leader)
 		if before.RaftAddr != leader.RaftAddr {

@@ -92,7 +92,18 @@ func (b backend) nodeStatus() transport.NodeStatus {
 	}
 }
 
-// peerStatus asks another node for its status. If it does not answer, the status says so.
+// recoveryTimeout is how long a status request waits for a new connection to a node that was unreachable.
+const recoveryTimeout = 100 * time.Millisecond
+
+// awaitRecovery gives a failed connection a moment to recover, so that a node that has just come back is not reported
+// as unreachable.
+func (n *Node) awaitRecovery(ctx context.Context, raftAddr string) {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	n.peers.AwaitRecovery(ctx, raftAddr)
+}
+
+// peerStatus requests the status of another node. If the request fails, the state is "unreachable".
 func (n *Node) peerStatus(ctx context.Context, server raft.Server) transport.NodeStatus {
 	id := member.NodeID(server.ID)
 	st, _, err := n.askPeer(ctx, string(server.Address))
@@ -107,12 +118,13 @@ func (n *Node) peerStatus(ctx context.Context, server raft.Server) transport.Nod
 	return st
 }
 
-// askPeer asks the node at a raft address for its status, and for what it knows of how the members check clients.
+// askPeer requests the status of the node at a Raft address, and its view of each member's access control mode.
 func (n *Node) askPeer(ctx context.Context, raftAddr string) (node transport.NodeStatus, access map[string]string, err error) {
 	peer, err := n.peers.Client(raftAddr)
 	if err != nil {
 		return node, nil, err
 	}
+	n.awaitRecovery(ctx, raftAddr)
 	m, err := peer.Status(ctx, &semav1.StatusRequest{NodeOnly: true})
 	if err != nil {
 		return node, nil, errors.New(status.Convert(err).Message()) // without gRPC's prefix: people read it in one column of a table

@@ -25,7 +25,7 @@ func (b backend) Wait(ctx context.Context, req transport.AcquireRequest, told fu
 	if err != nil {
 		return sema.Info{}, err
 	}
-	info, err := l.waitFor(ctx, c, req.Positions && told != nil, func(ctx context.Context, call *waitCall, r fsm.Result) (sema.Info, error) {
+	info, err := l.waitFor(ctx, c, req.Positions && told != nil, req.Forwarder, func(ctx context.Context, call *waitCall, r fsm.Result) (sema.Info, error) {
 		if told != nil && !req.Retry { // a new ticket is the last in line
 			l.waiters.setPosition(call, r.Info.Waiting)
 			told(sema.Place{Position: r.Info.Waiting, Holder: r.Info})
@@ -43,12 +43,11 @@ func (b backend) Wait(ctx context.Context, req transport.AcquireRequest, told fu
 	return info, nil
 }
 
-// waitFor puts the acquire of a call that waits into the log. If that takes a place in line, or the attempt has one
-// already, it calls inLine to wait for the grant.
-func (l *leader) waitFor(ctx context.Context, c fsm.Command, positions bool,
+// waitFor proposes the acquire of a waiting call. If the attempt is queued, waitFor calls inLine to wait for the grant.
+func (l *leader) waitFor(ctx context.Context, c fsm.Command, positions bool, forwarder string,
 	inLine func(context.Context, *waitCall, fsm.Result) (sema.Info, error)) (info sema.Info, err error) {
 
-	call, err := l.waiters.add(c.Name, c.Attempt, positions)
+	call, err := l.waiters.add(c.Name, c.Attempt, positions, forwarder)
 	if err != nil {
 		return sema.Info{}, err
 	}
@@ -58,8 +57,8 @@ func (l *leader) waitFor(ctx context.Context, c fsm.Command, positions bool,
 		case returned && errors.Is(err, sema.ErrInvalid):
 			l.waiters.forget(call)
 		case returned && err == nil:
-			if !l.waiters.finish(call) {
-				info, err = sema.Info{}, &sema.OutcomeUnknownError{Cause: errSuperseded}
+			if err = l.waiters.finish(call); err != nil {
+				info = sema.Info{}
 			}
 		default:
 			l.waiters.leave(call, errors.Is(err, sema.ErrAttemptFinished) || errors.Is(ctx.Err(), context.DeadlineExceeded))
@@ -107,8 +106,8 @@ const (
 	placesPeriod = time.Second
 )
 
-// watchLines takes back the tickets and holds of clients that are gone, and tells the others their places, until this
-// node ceases to lead.
+// watchLines cancels the tickets and revokes the undelivered grants of disconnected waiters, and reports queue positions
+// to the others. It runs until leadership ends.
 func (l *leader) watchLines() {
 	ticker := time.NewTicker(clockTick)
 	defer ticker.Stop()
@@ -122,6 +121,7 @@ func (l *leader) watchLines() {
 		l.node.overload.endIfOver(l.node)
 		now := time.Now()
 		if l.clock.mayExpire() {
+			l.waiters.disconnectSilent()
 			l.waiters.undoDeparted(now, l.undo)
 			l.waiters.undoUnclaimed(now, l.node.machine, l.undo)
 		}

@@ -26,7 +26,7 @@ func (b backend) StartWait(s *transport.Started) bool {
 		return false // Wait does these rare cases, in a goroutine
 	}
 	if err == nil {
-		call := &waitCall{id: attemptID(s.Attempt), wantsPlaces: s.Positions, started: s}
+		call := &waitCall{id: attemptID(s.Attempt), wantsPlaces: s.Positions, forwarder: s.Forwarder, started: s}
 		p := newAsyncProposal(s, c)
 		p.onAnswer = func(r fsm.Result, err error) { l.waiters.asyncAcquireDecided(call, r, err) }
 		call.queued = p
@@ -87,10 +87,10 @@ func (ws *waiters) asyncAcquireDecided(call *waitCall, r fsm.Result, err error) 
 		ws.forget(call)
 	case err != nil:
 		ws.leave(call, errors.Is(err, sema.ErrAttemptFinished) || errors.Is(err, context.DeadlineExceeded))
-	case !ws.finish(call):
-		err = &sema.OutcomeUnknownError{Cause: errSuperseded}
-	case info.Status == sema.OwnedBySomeoneElse: // see [backend.Wait]
-		err = sema.ErrAttemptFinished
+	default:
+		if err = ws.finish(call); err == nil && info.Status == sema.OwnedBySomeoneElse { // see [backend.Wait]
+			err = sema.ErrAttemptFinished
+		}
 	}
 	if err != nil {
 		info = sema.Info{}

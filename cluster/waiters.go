@@ -11,17 +11,17 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// waiters keeps track of the clients that wait in line. The log has their tickets; only the leader knows whether they
-// are still connected. A client that is gone has a while to come back with the same attempt. If it does not, its
-// ticket is cancelled, or the hold that it was granted in the meantime is released.
+// waiters tracks the connections of queued clients. Their tickets are in the log, but only the leader can tell whether
+// they are connected. A disconnected client can resume with the same attempt for a while. After that, the leader
+// cancels its ticket, or revokes the lock that it was granted in the meantime.
 //
-// A hold must never be taken back from a client that was told of it. So the leader takes back only what it knows was
-// granted while no call of the client was there, or just before. Two calls cannot miss each other: the command that
-// takes the hold back is put into the queue while mu is held, and a call of the same attempt registers while mu is
-// held, too. A call that comes first prevents the command, and one that comes later is decided after it. The state
-// machine also spares a hold whose owner has learned of it in another way.
+// A grant that may have reached its client must never be revoked. The leader therefore removes a waiter from byAttempt
+// before it sends the grant, and revokes only the grants of waiters that remain. The revocation is queued while mu is
+// held, and a retry registers while mu is held, so an earlier retry prevents the revocation and a later one is applied
+// after it. The state machine also refuses to revoke a lock that was renewed or whose attempt was retried.
 type waiters struct {
-	linger time.Duration
+	linger     time.Duration
+	forwarders forwarders // guarded by mu
 
 	mu        sync.Mutex
 	byAttempt map[sema.Attempt]*waiter
@@ -60,11 +60,14 @@ type departure struct {
 
 // waitCall is a call that waits for one answer, with a goroutine or without, see [backend.StartWait].
 type waitCall struct {
-	id          sema.Attempt
-	wantsPlaces bool            // its caller wants to know its place in line
-	position    int             // the last place that its caller was told
-	answer      chan waitAnswer // has room for the one answer
-	places      chan sema.Place // has room for the latest place
+	id           sema.Attempt
+	wantsPlaces  bool            // its caller wants to know its place in line
+	position     int             // the last place that its caller was told
+	answer       chan waitAnswer // has room for the one answer
+	places       chan sema.Place // has room for the latest place
+	forwarder    string          // the member that forwarded the call; empty if the client called this node
+	arrived      time.Time       // when a forwarded call was registered
+	disconnected bool            // the call was ended because its forwarder is silent
 
 	started    *transport.Started // the call to answer; nil: a goroutine waits for the channels above
 	queued     *proposal          // its acquire, while that is on its way
@@ -117,11 +120,10 @@ func newWaiters(linger, grace time.Duration) *waiters {
 		seen: map[sema.Attempt]bool{}, unclaimedGrants: map[sema.Attempt]sema.Info{}}
 }
 
-// add registers a call. It is called before the call's acquire is proposed, and acquireDecided has to follow when
-// that is answered. If another call still waits for the same attempt, that one ends: its client must have given up on
-// it.
-func (ws *waiters) add(name string, a sema.Attempt, positions bool) (*waitCall, error) {
-	call := &waitCall{id: attemptID(a), wantsPlaces: positions, answer: make(chan waitAnswer, 1)}
+// add registers a call before its acquire is proposed. The caller must pass the result to acquireDecided. An earlier
+// call for the same attempt is ended, because its client has abandoned it.
+func (ws *waiters) add(name string, a sema.Attempt, positions bool, forwarder string) (*waitCall, error) {
+	call := &waitCall{id: attemptID(a), wantsPlaces: positions, forwarder: forwarder, answer: make(chan waitAnswer, 1)}
 	if positions {
 		call.places = make(chan sema.Place, 1)
 	}
@@ -154,6 +156,7 @@ func (ws *waiters) register(name string, call *waitCall) error {
 	}
 	w.call = call
 	w.pending++
+	ws.forwarders.add(call)
 	if call.wantsPlaces {
 		ws.watchedLines[name]++
 	}
@@ -164,6 +167,7 @@ func (ws *waiters) register(name string, call *waitCall) error {
 func (ws *waiters) detach(w *waiter) *waitCall {
 	call := w.call
 	w.call = nil
+	ws.forwarders.remove(call)
 	if call.wantsPlaces {
 		if ws.watchedLines[w.name]--; ws.watchedLines[w.name] == 0 {
 			delete(ws.watchedLines, w.name)
@@ -193,7 +197,7 @@ func (ws *waiters) acquireDecided(id sema.Attempt, r fsm.Result, err error) {
 	}
 }
 
-// granted answers the call that waits for a hold which was just granted, if there is one.
+// granted sends a grant to the call that waits for it, unless the waiter is disconnected.
 func (ws *waiters) granted(g *fsm.Grant) {
 	id := attemptID(g.Attempt)
 	ws.mu.Lock()
@@ -202,7 +206,7 @@ func (ws *waiters) granted(g *fsm.Grant) {
 	case w != nil:
 		w.granted, w.ticket = g.Info.Token, false
 		call := w.call
-		if call == nil {
+		if call == nil || ws.disconnectIfSilent(call) {
 			return
 		}
 		if call.inLine { // the grant is its answer, so nothing is left to keep track of
@@ -215,24 +219,26 @@ func (ws *waiters) granted(g *fsm.Grant) {
 	}
 }
 
-// finish is called when a call has its answer, and reports whether the call may pass it on. If so, the attempt needs
-// no tracking any more. It must not pass the answer on if another call has come for the same attempt: then its own
-// client may be gone.
-func (ws *waiters) finish(call *waitCall) (mayTell bool) {
+// finish is called before a call sends its result, and stops tracking the attempt. If finish returns an error, the
+// call must return that error instead, because its client may be gone: another call has taken over the attempt, or the
+// forwarding member is silent.
+func (ws *waiters) finish(call *waitCall) error {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	w := ws.byAttempt[call.id]
-	if w == nil || w.call != call {
-		return false
+	if !ws.isCurrent(call) || ws.disconnectIfSilent(call) {
+		if call.disconnected {
+			return &sema.OutcomeUnknownError{Cause: errSilentForwarder}
+		}
+		return &sema.OutcomeUnknownError{Cause: errSuperseded}
 	}
-	ws.detach(w)
+	ws.detach(ws.byAttempt[call.id])
 	delete(ws.byAttempt, call.id)
-	return true
+	return nil
 }
 
 // forget removes a call that asked for something invalid, as if it had never come.
 func (ws *waiters) forget(call *waitCall) {
-	ws.finish(call)
+	_ = ws.finish(call) // the call returns its own error
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ws.seen != nil {

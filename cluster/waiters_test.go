@@ -43,7 +43,7 @@ var (
 // inLine adds a call that has a ticket.
 func inLine(t *testing.T, ws *waiters) *waitCall {
 	t.Helper()
-	call, err := ws.add("a", someAttempt, false)
+	call, err := ws.add("a", someAttempt, false, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestReturningClientPreventsUndo(t *testing.T) {
 	}
 	ws.leave(back, false)
 	ws.undoDeparted(soon(), log.propose) // proposes the undo before the client comes back again
-	again, err := ws.add("a", someAttempt, false)
+	again, err := ws.add("a", someAttempt, false, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +119,7 @@ func TestReturningClientPreventsUndo(t *testing.T) {
 // must wait for the result before it undoes anything.
 func TestNothingIsUndoneBeforeItsOutcomeIsKnown(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, 0), new(proposals)
-	call, err := ws.add("a", someAttempt, false)
+	call, err := ws.add("a", someAttempt, false, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,14 +141,14 @@ func TestOnlyLatestCallMayAnswer(t *testing.T) {
 	ws := newWaiters(expiredLinger, 0)
 	first := inLine(t, ws)
 	ws.granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
-	second, err := ws.add("a", someAttempt, false)
+	second, err := ws.add("a", someAttempt, false, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if ws.finish(first) {
+	if ws.finish(first) == nil {
 		t.Error("the first may tell")
 	}
-	if !ws.finish(second) {
+	if ws.finish(second) != nil {
 		t.Error("the second may not tell")
 	}
 }
@@ -157,7 +157,7 @@ func TestOnlyLatestCallMayAnswer(t *testing.T) {
 // dies. The ticket must be cancelled.
 func TestTicketFromEarlierLeader(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, time.Hour), new(proposals)
-	call, err := ws.add("a", someAttempt, false)
+	call, err := ws.add("a", someAttempt, false, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func TestTicketFromEarlierLeader(t *testing.T) {
 func TestEarlyGrantWhoseClientDies(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, time.Hour), new(proposals)
 	ws.granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
-	call, err := ws.add("a", someAttempt, false)
+	call, err := ws.add("a", someAttempt, false, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,6 +29,10 @@ type AcquireRequest struct {
 	// Account, if not nil, is the account to charge. A request that exceeds its quotas fails with a
 	// [sema.LimitError].
 	Account *Account
+	// Forwarder is the ID of the member that forwarded a Wait, or empty if the client called this
+	// node. The receiving node sets it. The leader sends no grant through a member that misses
+	// heartbeats.
+	Forwarder string
 }
 
 // Validate checks the request and returns all errors, joined.
@@ -52,13 +56,13 @@ func (r AcquireRequest) ValidateWait() error {
 // Call converts the request to a [Call]. method is [MethodAcquire] or [MethodWait].
 func (r *AcquireRequest) Call(method Method) Call {
 	return Call{Method: method, Name: r.Name, Owner: r.Owner, Timeout: r.Timeout, Attempt: r.Attempt, Retry: r.Retry,
-		Positions: r.Positions, Terms: r.Terms, Account: r.Account}
+		Positions: r.Positions, Terms: r.Terms, Account: r.Account, Forwarder: r.Forwarder}
 }
 
 // AcquireRequest returns the request of an Acquire or Wait call.
 func (c *Call) AcquireRequest() AcquireRequest {
 	return AcquireRequest{Name: c.Name, Owner: c.Owner, Timeout: c.Timeout, Attempt: c.Attempt, Retry: c.Retry,
-		Positions: c.Positions, Terms: c.Terms, Account: c.Account}
+		Positions: c.Positions, Terms: c.Terms, Account: c.Account, Forwarder: c.Forwarder}
 }
 
 // acquireToWire and waitToWire write the request as a call of its own.

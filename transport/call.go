@@ -41,6 +41,7 @@ type Call struct {
 	Line      int           // Get
 	Trace     []byte        // see [TraceOf]; nil if the call is not traced
 	Account   *Account      // the client's account, set by the node; not sent over the wire
+	Forwarder string        // Wait: see [AcquireRequest]; not sent over the wire
 
 	Answer
 }

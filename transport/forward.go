@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -35,20 +37,21 @@ func serve[Req, Resp any](ctx context.Context, h *handler, m *Req, call remoteMe
 	return respond(ctx, h, resp, err)
 }
 
-// serveAtLeader passes a call on to the leader. If there is none, or it cannot be reached, the call
-// waits for the next one. So it is served as soon as there is a leader, and clients need not ask
-// again and again during an election.
+// serveAtLeader forwards a call to the leader. If there is no leader, the call waits for an election,
+// so that clients need not poll. If the leader is unreachable, the call waits until the connection
+// recovers or another node is elected.
 func serveAtLeader[Req, Resp any](ctx context.Context, h *handler, notLeader *sema.NotLeaderError, m *Req,
 	call remoteMethod[Req, Resp], local func() (*Resp, error)) (*Resp, error) {
 
 	deadline := time.Now().Add(maxLeaderWait(ctx))
-	var failed sema.Leader // who was asked in vain
+	var failed sema.Leader // the leader of the previous try
+	unsent := false        // the previous try did not leave this node
 	for {
-		leader, known := h.nextLeader(ctx, deadline, notLeader, failed)
+		leader, known := h.nextLeader(ctx, deadline, notLeader, failed, unsent)
 		if !known || leader.ID != h.nodeID && (h.peers == nil || wasForwarded(ctx)) {
 			return nil, ErrorToStatus(notLeader)
 		}
-		failed = leader
+		failed, unsent = leader, false
 		if leader.ID == h.nodeID {
 			resp, err := local()
 			if again, ok := isNotLeader(err); ok {
@@ -61,7 +64,7 @@ func serveAtLeader[Req, Resp any](ctx context.Context, h *handler, notLeader *se
 		if again == nil {
 			return resp, err
 		}
-		notLeader = again
+		notLeader, unsent = again.NotLeaderError, again.unsent
 	}
 }
 
@@ -86,9 +89,10 @@ func isNotLeader(err error) (notLeader *sema.NotLeaderError, ok bool) {
 	return notLeader, ok
 }
 
-// nextLeader returns the leader to ask: the one that the answer names. If the answer names none, or
-// if a leader has failed, nextLeader waits until the deadline for a leader that is not the failed one.
-func (h *handler) nextLeader(ctx context.Context, deadline time.Time, answer *sema.NotLeaderError, failed sema.Leader) (leader sema.Leader, known bool) {
+// nextLeader returns the leader for the next try. For the first try, that is the one in answer, if
+// any. Otherwise nextLeader waits until the deadline for a leader other than failed. If the previous
+// try was not sent, it also returns failed once the connection to it has recovered.
+func (h *handler) nextLeader(ctx context.Context, deadline time.Time, answer *sema.NotLeaderError, failed sema.Leader, unsent bool) (leader sema.Leader, known bool) {
 	if answer.Leader.RaftAddr != "" && failed.ID == "" {
 		return answer.Leader, true
 	}
@@ -98,8 +102,39 @@ func (h *handler) nextLeader(ctx context.Context, deadline time.Time, answer *se
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	defer context.AfterFunc(h.stopping, cancel)()
+	if unsent && !failpoint.On(failpoint.KeepBackoff) {
+		return h.awaitLeaderOrReconnect(ctx, failed)
+	}
 	leader, err := h.leaders.AwaitLeader(ctx, failed)
 	return leader, err == nil
+}
+
+// resendDelay is the minimum time before an unsent call is forwarded to the same leader again. It
+// prevents a busy loop if sending fails although the connection is ready.
+const resendDelay = 10 * time.Millisecond
+
+// awaitLeaderOrReconnect returns the next leader, or the unreachable one if this node connects to it
+// first. It returns false if ctx is done before either happens.
+func (h *handler) awaitLeaderOrReconnect(ctx context.Context, unreachable sema.Leader) (leader sema.Leader, known bool) {
+	waiting, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	var connected bool
+	wg.Go(func() {
+		select {
+		case <-time.After(resendDelay):
+			if connected = h.peers.awaitReady(waiting, unreachable.RaftAddr); connected {
+				cancel()
+			}
+		case <-waiting.Done():
+		}
+	})
+	leader, err := h.leaders.AwaitLeader(waiting, unreachable)
+	cancel()
+	wg.Wait()
+	if err == nil {
+		return leader, true
+	}
+	return unreachable, connected && ctx.Err() == nil
 }
 
 // leaderWait is how long a call may wait for a leader. Several elections fit into it.
@@ -120,12 +155,30 @@ func wasForwarded(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, ForwardedKey)) > 0
 }
 
-// forward passes a call on to the leader, with the deadline of ctx, and returns the leader's answer
+// forwarder returns the ID of the member that forwarded the call, or "". The ID is accepted only on
+// the Raft port, because a client can send any metadata. Even there it is only the sender's claim,
+// so it must affect nothing but the call that carries it.
+func (h *handler) forwarder(ctx context.Context) string {
+	if !h.fromNodes {
+		return ""
+	}
+	if ids := metadata.ValueFromIncomingContext(ctx, ForwardedKey); len(ids) == 1 {
+		return ids[0]
+	}
+	return ""
+}
+
+// notServed describes a forwarded call that had no effect and can be forwarded again.
+type notServed struct {
+	*sema.NotLeaderError      // the error to return if no later try succeeds
+	unsent               bool // the call did not leave this node; otherwise its target is not the leader
+}
+
+// forward sends a call to the leader, with the deadline of ctx, and returns the leader's response
 // unchanged. If the connection broke after the call was sent, the outcome is unknown. If the call
-// had no effect, because that node does not lead or nothing was sent, again is true, and the call
-// may be passed on to another node.
+// had no effect, again is not nil.
 func forward[Req, Resp any](ctx context.Context, h *handler, leader sema.Leader, m *Req,
-	call remoteMethod[Req, Resp]) (resp *Resp, again *sema.NotLeaderError, err error) {
+	call remoteMethod[Req, Resp]) (resp *Resp, again *notServed, err error) {
 
 	peer, err := h.peers.Client(leader.RaftAddr)
 	if err != nil {
@@ -143,7 +196,7 @@ func forward[Req, Resp any](ctx context.Context, h *handler, leader sema.Leader,
 	}
 	known := ErrorFromStatus(err)
 	if again, ok := isNotLeader(known); ok {
-		return nil, again, nil
+		return nil, &notServed{NotLeaderError: again}, nil
 	}
 	if upgrade := explainRefusal(m, leader, known); upgrade != nil {
 		return nil, nil, ErrorToStatus(upgrade)
@@ -154,7 +207,7 @@ func forward[Req, Resp any](ctx context.Context, h *handler, leader sema.Leader,
 		// The deadline is that of the call, but may pass at the leader a moment earlier than here.
 		return nil, nil, err
 	case !sent.Maybe(): // name the leader: the caller may reach it, though this node cannot
-		return nil, &sema.NotLeaderError{Leader: leader}, nil
+		return nil, &notServed{NotLeaderError: &sema.NotLeaderError{Leader: leader}, unsent: true}, nil
 	}
 	return nil, nil, ErrorToStatus(&sema.OutcomeUnknownError{Cause: err})
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/transport/internal/nodeconn"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -43,14 +44,15 @@ type Peers struct {
 	dial nodeconn.Dialer
 
 	mu      sync.Mutex
-	conns   map[string]*Conn   // by raft address; bounded by the membership
-	streams map[string]*Stream // over some of conns
+	conns   map[string]*Conn              // by raft address; bounded by the membership
+	dialers map[string]*nodeconn.Redialer // one for each of conns
+	streams map[string]*Stream            // over some of conns
 	closed  bool
 }
 
 // NewPeers returns a Peers that connects with dial.
 func NewPeers(dial func(ctx context.Context, addr string) (net.Conn, error)) *Peers {
-	return &Peers{dial: nodeconn.Timed(dial), conns: map[string]*Conn{}, streams: map[string]*Stream{}}
+	return &Peers{dial: nodeconn.Timed(dial), conns: map[string]*Conn{}, dialers: map[string]*nodeconn.Redialer{}, streams: map[string]*Stream{}}
 }
 
 // Client returns a client for the node at the given Raft address. It does not wait for a
@@ -111,9 +113,10 @@ func (p *Peers) conn(addr string) (*Conn, error) {
 	}
 	conn := p.conns[addr]
 	if conn == nil {
+		dialer := nodeconn.NewRedialer(p.dial)
 		var err error
 		conn, err = newConn("passthrough:///"+addr, insecure.NewCredentials(), maxConnectWait,
-			grpc.WithContextDialer(p.dial),
+			grpc.WithContextDialer(dialer.Dial),
 			grpc.WithConnectParams(ReconnectParams),
 			// gRPC would try for half an hour to reach a node that nobody calls any more, as it was removed.
 			grpc.WithIdleTimeout(peerIdleTimeout),
@@ -125,7 +128,7 @@ func (p *Peers) conn(addr string) (*Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		p.conns[addr] = conn
+		p.conns[addr], p.dialers[addr] = conn, dialer
 	}
 	return conn, nil
 }
@@ -145,6 +148,36 @@ func (p *Peers) Doubt(addr string) { p.with(addr, (*Conn).Doubt) }
 
 // HangUp signals that the node at the given Raft address is down. See [Conn.HangUp].
 func (p *Peers) HangUp(addr string) { p.with(addr, (*Conn).HangUp) }
+
+// Reconnect signals that the node at the given Raft address is up, for example because it was just
+// elected. If earlier attempts to connect to it failed or are still pending, a new one starts now.
+func (p *Peers) Reconnect(addr string) {
+	p.mu.Lock()
+	conn, dialer := p.conns[addr], p.dialers[addr]
+	p.mu.Unlock()
+	if conn != nil {
+		dialer.Restart()
+		nodeconn.Reconnect(conn.Conn)
+	}
+}
+
+// AwaitRecovery waits until the node at the given Raft address is connected or ctx is done, but only
+// if the last attempt to connect failed. Without it, a call fails with the error of that attempt,
+// even if the node has come back since.
+func (p *Peers) AwaitRecovery(ctx context.Context, addr string) {
+	p.with(addr, func(conn *Conn) {
+		if nodeconn.Failing(conn.Conn) && !failpoint.On(failpoint.KeepBackoff) {
+			nodeconn.AwaitReady(ctx, conn.Conn)
+		}
+	})
+}
+
+// awaitReady waits until the node at the given Raft address is connected. It returns false if ctx is
+// done or p is closed first.
+func (p *Peers) awaitReady(ctx context.Context, addr string) bool {
+	conn, err := p.conn(addr)
+	return err == nil && nodeconn.AwaitReady(ctx, conn.Conn)
+}
 
 func (p *Peers) with(addr string, do func(*Conn)) {
 	p.mu.Lock()

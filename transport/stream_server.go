@@ -52,6 +52,8 @@ type serverStream struct {
 	room    chan struct{} // holds one token: there may be room for more calls
 	wg      sync.WaitGroup
 
+	forwarder string // the member that opened the stream; empty for a client
+
 	mu         sync.Mutex
 	open       map[uint64]*serverCall // by id; those without an answer
 	waiting    int                    // how many of open wait in line
@@ -83,6 +85,7 @@ type serverCall struct {
 func (h *handler) Exchange(stream grpc.BidiStreamingServer[semav1.ExchangeRequest, semav1.ExchangeResponse]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	s := &serverStream{h: h, ctx: ctx, caller: callerOf(ctx), wake: make(chan struct{}, 1), room: make(chan struct{}, 1), open: map[uint64]*serverCall{}}
+	s.forwarder = h.forwarder(ctx)
 	s.starter, _ = h.backend.(Starter)
 	s.waiter, _ = h.backend.(WaitStarter)
 	defer s.watchWaits()()
@@ -194,7 +197,7 @@ func (s *serverStream) start(m *callMessage) error {
 		return nil
 	}
 	call := &serverCall{id: m.id, stream: s, Started: Started{Call: m.Call}, received: s.received}
-	call.By = call
+	call.By, call.Forwarder = call, s.forwarder
 	call.continueTrace(s.h.tracing)
 	if m.timeout > 0 {
 		call.Deadline = s.received.Add(m.timeout)

@@ -48,6 +48,7 @@ func (h *handler) wait(ctx context.Context, m *semav1.WaitRequest, send func(*se
 		if err := req.ValidateWait(); err != nil {
 			return nil, err
 		}
+		req.Forwarder = h.forwarder(ctx)
 		info, err := h.backend.Wait(ctx, req, func(p sema.Place) {
 			if send(&semav1.WaitResponse{Position: uint32(p.Position), Holder: InfoToWire(p.Holder)}) != nil {
 				cancel() // the client has gone

@@ -8,17 +8,20 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/host"
 )
 
-// contacts has, for each member, when the latest heartbeat or entry was sent that the member has answered. The
-// leader's lease is calculated from that.
+// contacts records the members' responses to heartbeats and entries. The leader derives its lease from them, and
+// detects members that have become silent.
 type contacts struct {
 	clock host.Clock
 
 	mu   sync.Mutex
 	term uint64
 	sent map[raft.ServerID]time.Duration // in that term; bounded by the membership
+	// received holds the time of each member's latest response in any term, by node ID.
+	received map[string]time.Duration
 }
 
 func (c *contacts) now() time.Duration {
@@ -37,6 +40,29 @@ func (c *contacts) answered(id raft.ServerID, term uint64, sent time.Duration) {
 	if term == c.term {
 		c.sent[id] = max(c.sent[id], sent)
 	}
+}
+
+// responded records that a member has just responded, even if it rejected the request.
+func (c *contacts) responded(id raft.ServerID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.received == nil {
+		c.received = map[string]time.Duration{}
+	}
+	c.received[member.NodeID(id)] = c.now()
+}
+
+// Silence returns the time since the node with the given ID last responded to a heartbeat from this node. It returns
+// zero if that node has never responded. The result is meaningful only on the leader.
+func (r *Raft) Silence(nodeID string) time.Duration {
+	c := &r.trans.contacts
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	at, ok := c.received[nodeID]
+	if !ok {
+		return 0
+	}
+	return c.now() - at
 }
 
 // quorum returns when the leader of this term sent the latest message that a majority has answered. The leader counts

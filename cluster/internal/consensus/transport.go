@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/host"
 )
 
@@ -142,7 +143,11 @@ func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 
 // RequestVote implements [raft.Transport].
 func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.retry(func() error { return t.NetworkTransport.RequestVote(id, memberAddress(id, target), args, resp) })
+	err := t.retry(func() error { return t.NetworkTransport.RequestVote(id, memberAddress(id, target), args, resp) })
+	if err == nil && !failpoint.On(failpoint.KeepBackoff) {
+		t.backoff.answered(id) // failures from an earlier term must not delay the first entry of this one
+	}
+	return err
 }
 
 // RequestPreVote implements [raft.WithPreVote].
@@ -201,6 +206,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		return nil
 	}
 	if err == nil {
+		t.contacts.responded(id)
 		t.answered(id, args, resp)
 	}
 	if err == nil && !t.awaitQuorum(id, args, resp) {

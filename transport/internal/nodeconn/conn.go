@@ -59,6 +59,8 @@ type Conn struct {
 	wg      sync.WaitGroup
 	trusted context.Context // ends when the node is doubted
 	doubt   context.CancelFunc
+
+	lastReset time.Time // when ConnectSoon last reset the backoff; guarded by mu
 }
 
 // Awaited returns how many calls await an answer, and a number that each new call raises.
@@ -144,8 +146,9 @@ func (c *Conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method stri
 	return c.ClientConn.NewStream(ctx, desc, method, opts...)
 }
 
-// connect waits until the connection is made, or has failed. If the call gives up earlier, gRPC
-// goes on connecting for later calls.
+// connect waits until the connection is established or has failed. If the call gives up first, gRPC
+// keeps connecting for later calls. If the last attempt failed, connect starts another but does not
+// wait for it, so that the caller can try a different node.
 func (c *Conn) connect(ctx context.Context) error {
 	if c.current.Load() != nil {
 		return nil
@@ -168,6 +171,9 @@ func (c *Conn) connect(ctx context.Context) error {
 		case connectivity.Idle:
 			c.Connect()
 		case connectivity.Connecting:
+		case connectivity.TransientFailure:
+			c.ConnectSoon()
+			return nil
 		default:
 			return nil
 		}
