@@ -13,6 +13,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/fence"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/transport"
 )
@@ -135,6 +136,60 @@ func TestSharedLocksWaitForOlderNodes(t *testing.T) {
 		_, err := c.TryLock(t.Context(), "a", two)
 		return err
 	})
+}
+
+// A large pool keeps the old fences while one member is at feature level 3. After the upgrade, the
+// pool's past holders are rejected, including those that acquired the lock before it.
+func TestLargePoolIsFencedAfterUpgrade(t *testing.T) {
+	t.Parallel()
+	h := startHarness(t, 3, func(c *cluster.Config) {
+		if c.ID == "n3" {
+			c.Host.Level = fsm.LevelFences - 1
+		}
+	})
+	c := h.nodes["n1"].Client()
+	defer c.Close()
+	const size = 103
+	var resource fence.Memory
+	var pool []*client.Lock
+	write := func(l *client.Lock) error { return resource.AdvanceFence(t.Context(), "pool", l.Fence()) }
+	grow := func() {
+		t.Helper()
+		l, err := c.TryLock(t.Context(), "pool", client.LockOptions{Permits: size})
+		if err != nil {
+			t.Fatal(err)
+		}
+		pool = append(pool, l)
+		if err := errors.Join(write(l), write(pool[0])); err != nil {
+			t.Fatalf("a current holder is rejected: %v", err)
+		}
+	}
+	for range size {
+		grow()
+	}
+	before := pool
+	if got, want := pool[size-1].Fence(), pool[0].Fence(); got != want {
+		t.Errorf("with a member at level 3, the fence is %s, want %s", got, want)
+	}
+
+	h.close("n3")
+	cfg := h.cfgs["n3"]
+	cfg.Host.Level = 0
+	h.cfgs["n3"] = cfg
+	h.start("n3")
+	h.awaitCurrentLevel()
+	for range 2 * size {
+		if err := pool[0].Unlock(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		pool = pool[1:]
+		grow()
+	}
+	for _, l := range before {
+		if err := write(l); !errors.Is(err, fence.ErrStale) {
+			t.Errorf("past holder %d: got %v, want ErrStale", l.Token(), err)
+		}
+	}
 }
 
 // A cluster of one new node has not used any new command yet. Even so, nodes of an older version must not join: the

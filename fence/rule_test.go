@@ -58,7 +58,10 @@ func TestHistories(t *testing.T) {
 			return func(w storetest.Writer) bool { return send(h, "/", w.Fence).Code == http.StatusOK }
 		},
 	} {
-		t.Run(name, func(t *testing.T) { storetest.Histories(t, 1000, place) })
+		t.Run(name, func(t *testing.T) {
+			storetest.Histories(t, 1000, place)
+			storetest.LargePool(t, place())
+		})
 	}
 }
 
@@ -72,7 +75,7 @@ func inMemory(t *testing.T) func(storetest.Writer) bool {
 func TestHistoriesFindFaults(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var refused, tooMany bool
-	for range 2000 {
+	for i := 0; i < 50_000 && !(refused && tooMany); i++ {
 		write := inMemory(t)
 		wrong := storetest.History(random, 100, func(w storetest.Writer) bool {
 			w.Fence = strconv.FormatUint(w.Token, 10)

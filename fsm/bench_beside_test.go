@@ -37,7 +37,7 @@ func BenchmarkWriterMakesWay(b *testing.B) {
 	var entries timings
 	for b.Loop() {
 		b.StopTimer()
-		m := fsm.New()
+		m := machineAt(b, fsm.Level)
 		token := apply(b, m, entryOf(b, at(0), acquire("a", 1, 1)))[0].Info.Token
 		fill(b, m, 10_000, func(i int) fsm.Command { return on(sema.Terms{Shared: true}, "a", i, true) })
 		b.StartTimer()
@@ -106,7 +106,7 @@ func BenchmarkBesideReaders(b *testing.B) {
 
 // withReaders returns a machine on which n hold "a" beside each other.
 func withReaders(tb testing.TB, n int) *fsm.Machine {
-	m := fsm.New()
+	m := machineAt(tb, fsm.Level)
 	fill(tb, m, n, func(i int) fsm.Command { return on(sema.Terms{Shared: true}, "a", i, false) })
 	return m
 }

@@ -117,17 +117,20 @@ func (st *state) alsoEnd(s *semaphore, m *member) {
 	st.more = slices.Insert(st.more, before, Effect{Ended: r.Ended, Held: r.Held, Finished: r.Finished, Granted: r.Granted})
 }
 
-// finish releases a hold that has a least duration: it stays until that is over, and nobody can touch it.
+// finish releases a hold before the end of its minimum hold time. The hold keeps its permits until
+// then, and cannot be renewed.
 func (st *state) finish(s *semaphore, m *member) Result {
 	if !m.finished {
 		st.noteChange(s)
 		st.cow.saveSemaphore(s)
+		st.size -= s.group.fences.sharedBytes
 		m = s.group.change(m.token, func(m *member) {
 			if failpoint.On(failpoint.LongLeast) {
 				m.until = m.until.Add(time.Hour)
 			}
 			m.finished, m.deadline = true, m.until
 		})
+		st.size += s.group.fences.sharedBytes
 		st.finished++
 	}
 	return Result{Finished: true, Deadline: m.deadline}
@@ -182,13 +185,14 @@ func (st *state) endEntry() (unserved bool) {
 // Unserved takes no lock.
 func (m *Machine) Unserved() bool { return m.unserved.Load() }
 
-// grantMember puts a hold on terms into the group of its semaphore.
+// grantMember adds a hold with lock options to the semaphore's group, and assigns its slots and fence.
 func (st *state) grantMember(s *semaphore, h hold, terms sema.Terms) *member {
 	if s.group == nil {
 		s.group = newGroup()
 		st.size += groupBytes + textBytes(s.name)
 	}
-	m := &member{hold: h, terms: terms, fence: s.group.newFence(h.token)}
+	m := &member{hold: h, terms: terms}
+	m.fenceID, m.fence = s.group.fences.next(st.level, h.token, s.group.working.Len())
 	if terms.AtLeast > 0 {
 		m.until = st.clock.Add(terms.AtLeast)
 		m.deadline = max(m.deadline, m.until)
@@ -196,8 +200,9 @@ func (st *state) grantMember(s *semaphore, h hold, terms sema.Terms) *member {
 	if !terms.Shared {
 		m.slots = s.group.slots.lowest(weightOf(terms))
 	}
-	st.size += m.size()
+	st.size -= s.group.fences.sharedBytes
 	st.addMember(s, m)
+	st.size += s.group.fences.sharedBytes + m.size()
 	return m
 }
 
@@ -212,11 +217,12 @@ func (st *state) addMember(s *semaphore, m *member) {
 	}
 }
 
-// removeMember takes a member out of its group, and the group out of the semaphore if it was the last.
+// removeMember removes a member from its group, and removes the group if it is then empty.
 func (st *state) removeMember(s *semaphore, token uint64) (_ hold, finished bool) {
 	m := s.group.find(token)
+	st.size -= s.group.fences.sharedBytes + m.size()
 	s.group.remove(m)
-	st.size -= m.size()
+	st.size += s.group.fences.sharedBytes
 	if m.finished {
 		st.finished--
 	}

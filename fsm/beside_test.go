@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -66,87 +67,16 @@ func TestManyWaitForAWriter(t *testing.T) {
 	}
 }
 
-// TestFenceOfMany: with more than a hundred beside it, a hold has the oldest identity; and no holder in good
-// standing is refused by a resource that keeps the highest fence.
-func TestFenceOfMany(t *testing.T) {
-	m := fsm.New()
-	fences := map[uint64]string{}
-	let := func(i int) uint64 {
-		info := apply(t, m, entryOf(t, at(0), on(sema.Terms{Shared: true}, "a", i, false)))[0].Info
-		fences[info.Token] = info.Fence()
-		return info.Token
-	}
-	var kept []uint64
-	check := func(when string) {
-		t.Helper()
-		for _, fence := range fences {
-			if above(numbers(t, fence), kept) {
-				kept = numbers(t, fence)
-			}
-		}
-		for token, fence := range fences {
-			own := numbers(t, fence)[0]
-			if own < kept[0] && !strings.Contains(","+text(kept)+",", fmt.Sprintf(",%d,", own)) {
-				t.Errorf("%s: the holder %d with %s is refused after %v", when, token, fence, kept)
-			}
-		}
-	}
-	end := func(token uint64) {
-		apply(t, m, entryOf(t, at(0), fsm.Command{Kind: fsm.Release, Name: "a", Token: token}))
-		delete(fences, token)
-	}
-	for i := range 150 {
-		let(i)
-	}
-	check("150 hold")
-	if fences[150] != "1" || fences[101] == "1" {
-		t.Errorf("the fences are %q and %q", fences[150], fences[101])
-	}
-	for token := uint64(1); token <= 120; token++ { // the oldest identity is kept by those who have it
-		if end(token); token%10 == 0 {
-			check(fmt.Sprintf("%d has ended", token))
-		}
-	}
-	let(150)
-	check("a new one knows those beside it")
-	for i := range 200 {
-		let(200 + i)
-		if i%3 == 0 {
-			end(uint64(121 + i/3))
-		}
-		if i%20 == 0 {
-			check("others come and go")
-		}
-	}
-	restored := restore(t, snapshotOf(t, m))
-	again := entryOf(t, at(0), on(sema.Terms{Shared: true}, "a", 1000, false))
-	if a, b := apply(t, m, again)[0].Info, apply(t, restored, again)[0].Info; a != b {
-		t.Errorf("a restored machine grants %+v, want %+v", b, a)
-	}
-}
-
 func numbers(t *testing.T, fence string) (all []uint64) {
 	t.Helper()
 	for text := range strings.SplitSeq(fence, ",") {
-		var n uint64
-		if _, err := fmt.Sscan(text, &n); err != nil {
+		n, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
 			t.Fatal(err)
 		}
 		all = append(all, n)
 	}
 	return all
-}
-
-func above(a, b []uint64) bool {
-	for i := range a {
-		if i == len(b) || a[i] > b[i] {
-			return true
-		}
-		if a[i] < b[i] {
-			return false
-		}
-	}
-	return false
 }
 
 // TestInvalidTerms: what could never be granted is refused, and the log cannot carry it.

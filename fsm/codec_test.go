@@ -143,7 +143,8 @@ func generatedBatch(t fataler, body []byte) fsm.Batch {
 	b := fsm.Batch{Stamp: fsm.Stamp{Term: m.Term, Clock: fsm.Time(m.Clock), Wall: m.Wall}}
 	for _, m := range m.Commands {
 		c := fsm.Command{Kind: fsm.Kind(m.Kind), Name: m.Name, Owner: m.Owner, Timeout: time.Duration(m.Timeout), Token: m.Token,
-			Deadline: fsm.Time(m.Deadline), Attempt: sema.Attempt{Seq: m.Seq, LowestOpen: m.LowestOpen}, Wait: m.Wait}
+			Deadline: fsm.Time(m.Deadline), Attempt: sema.Attempt{Seq: m.Seq, LowestOpen: m.LowestOpen}, Wait: m.Wait,
+			MinLevel: uint8(m.MinLevel)}
 		copy(c.Attempt.Client[:], m.Client)
 		if a := m.Account; a != nil {
 			c.Account = &fsm.Account{Identity: a.Identity, Holds: a.Holds, Tickets: a.Tickets, AllHolds: a.AllHolds, AllNames: a.AllNames}

@@ -80,6 +80,8 @@ type Command struct {
 	// concurrent holders, it reclaims all expired holds that block that waiter, or none if the
 	// waiter would remain blocked.
 	Wait bool
+	// MinLevel, if not zero, is the feature level of a [Mark]. It is at least LevelFences.
+	MinLevel uint8
 	// Account, if not nil, is the account that an Acquire is charged to. If a quota is exceeded,
 	// the result is a [sema.LimitError] and no outcome is recorded for the attempt.
 	Account *Account
@@ -99,6 +101,8 @@ func (c *Command) check() error {
 		return sema.ValidateOwner(c.Owner)
 	case c.Deadline < 0:
 		return fmt.Errorf("negative deadline %d", c.Deadline)
+	case c.MinLevel != 0 && c.MinLevel < LevelFences:
+		return fmt.Errorf("invalid minimum feature level %d", c.MinLevel)
 	}
 	if c.Terms != nil {
 		if err := c.Terms.Validate(); err != nil {
@@ -128,7 +132,7 @@ func appendCommand(dst []byte, c *Command) []byte {
 	if c.Terms != nil {
 		dst = appendMessage(dst, 12, func(dst []byte) []byte { return appendTerms(dst, c.Terms) })
 	}
-	return dst
+	return appendUint(dst, 13, uint64(c.MinLevel))
 }
 
 func (c *Command) decode(body []byte) error {
@@ -164,6 +168,10 @@ func (c *Command) decode(body []byte) error {
 			f.message(c.Account.decode)
 		case 12:
 			f.terms(&c.Terms)
+		case 13:
+			if f.uint8(&c.MinLevel); c.MinLevel < LevelFences {
+				f.fail("invalid minimum feature level %d", c.MinLevel)
+			}
 		default:
 			f.unknown("command")
 		}

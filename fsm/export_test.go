@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"context"
+	"fmt"
 	"math"
 )
 
@@ -37,10 +38,17 @@ func (m *Machine) Recount() uint64 {
 		if s.group != nil {
 			n += groupBytes + textBytes(s.name)
 		}
+		counted := map[string]bool{}
 		s.each(0, func(h *hold, m *member) bool {
 			n += textBytes(h.owner)
 			if m != nil {
-				n += memberBytes + uint64(2*len(m.slots)+8*len(m.fence))
+				n += memberBytes + uint64(2*len(m.slots))
+				if key := fmt.Sprint(m.finished, m.fence); !m.sharesFence() {
+					n += textBytes(m.fence)
+				} else if !counted[key] {
+					counted[key] = true
+					n += textBytes(m.fence)
+				}
 			} else {
 				n += holdBytes + textBytes(s.name)
 			}

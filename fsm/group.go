@@ -20,12 +20,7 @@ type group struct {
 	finished tree[uint64, *member]  // likewise: released, and kept until their deadline
 	byEnd    *btree.BTreeG[*member] // all: the finished ones first, each in the order of their deadlines
 	slots    slotSet
-	// oldestID is the lowest first number of a fence that a working member has, and how many have it. The count is 0
-	// if it has to be looked for.
-	oldestID struct {
-		id      uint64
-		members int
-	}
+	fences   fences
 }
 
 // member is a hold on terms. It is never changed, but replaced by a changed copy: snapshots share it.
@@ -35,7 +30,8 @@ type member struct {
 	until    Time       // the end of its least duration
 	finished bool       // it was released before that
 	slots    []uint16   // ascending, as many as it weighs; none if it is shared
-	fence    []uint64   // see [group.newFence]
+	fenceID  uint64     // the first number of fence
+	fence    string     // see [fences.next]
 }
 
 func newGroup() *group {
@@ -89,72 +85,29 @@ func (g *group) ascend(after uint64, visit func(*member) bool) {
 	}
 }
 
-// add puts a member in, with its slots and its fence.
+// add inserts a member whose slots and fence are already assigned.
 func (g *group) add(m *member) {
 	g.load.add(m.terms)
 	g.slots.set(m.slots)
+	g.fences.add(m)
 	g.byEnd.Set(m)
 	if m.finished {
 		g.finished.Set(entry[uint64, *member]{m.token, m})
 		return
 	}
 	g.working.Set(entry[uint64, *member]{m.token, m})
-	if m.fence[0] == g.oldestID.id {
-		g.oldestID.members++
-	}
 }
 
 func (g *group) remove(m *member) {
 	g.load.remove(m.terms)
 	g.slots.clear(m.slots)
+	g.fences.remove(m)
 	g.byEnd.Delete(m)
 	if m.finished {
 		g.finished.Delete(entry[uint64, *member]{key: m.token})
 		return
 	}
 	g.working.Delete(entry[uint64, *member]{key: m.token})
-	if m.fence[0] == g.oldestID.id {
-		g.oldestID.members--
-	}
-}
-
-// maxBeside is how many other holders a fence names. With more, it has their oldest identity only.
-const maxBeside = 100
-
-// newFence returns what the next holder brings to a resource: its identity there, and the identities of those who work
-// beside it, the newest first. The identity is its token. If there are too many to name them, it is the oldest
-// identity that stands, and the only number: then it is let in for as long as that one would be.
-//
-// No holder in good standing is refused by that. The resource keeps the highest fence that it has seen. If its first
-// number is above the identity of a holder, then that one held when the fence was made, and is named in it; or another
-// did from which it has its identity.
-func (g *group) newFence(token uint64) []uint64 {
-	if g.working.Len() > maxBeside {
-		if g.oldestID.members == 0 {
-			g.findOldestID()
-		}
-		return []uint64{g.oldestID.id}
-	}
-	fence := make([]uint64, 0, 1+g.working.Len())
-	fence = append(fence, token)
-	g.working.Scan(func(e entry[uint64, *member]) bool { fence = append(fence, e.value.fence[0]); return true })
-	slices.SortFunc(fence, func(a, b uint64) int { return cmp.Compare(b, a) })
-	return slices.Clip(slices.Compact(fence))
-}
-
-// findOldestID looks at all members. But that happens only after the last with the oldest identity has gone, and those
-// who were not given that one were granted beside a hundred others at most.
-func (g *group) findOldestID() {
-	g.oldestID.id = math.MaxUint64
-	g.working.Scan(func(e entry[uint64, *member]) bool {
-		switch id := e.value.fence[0]; {
-		case id < g.oldestID.id:
-			g.oldestID.id, g.oldestID.members = id, 1
-		case id == g.oldestID.id:
-			g.oldestID.members++
-		}
-		return true
-	})
 }
 
 // over returns a finished member whose time is over, or nil.

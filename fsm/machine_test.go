@@ -48,6 +48,8 @@ func invalidEntries(t testing.TB) map[string][]byte {
 		"a negative kind":             withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Kind = -1 })),
 		"no kind":                     withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Kind = 0 })),
 		"an empty command":            with(0x22, 0),
+		"a mark of the future":        withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].MinLevel = fsm.Level + 1 })),
+		"a mark below level 4":        withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].MinLevel = fsm.LevelTerms })),
 		"a field of the future":       with(5<<3, 1),
 		"a field far in the future":   with(0x80, 0x01, 1),
 		"field 0":                     with(0, 1),

@@ -63,7 +63,8 @@ func (d *snapshotDecoder) semaphore(body []byte) error {
 	return nil
 }
 
-// members adds holders to a group: to that of the record before, if it has the same name.
+// members adds the holders of one record to their group, which continues that of the previous
+// record if the names are equal.
 func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 	st := d.state
 	switch {
@@ -73,7 +74,7 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 		return malformed("semaphore %q is out of order after %q", s.name, d.lastName)
 	default:
 		s.group = newGroup()
-		d.lastName, d.lastGroup = s.name, s
+		d.lastName, d.lastGroup, d.lastMember = s.name, s, nil
 		st.size += groupBytes + textBytes(s.name)
 		if !d.countOnly {
 			st.semaphores.append(s)
@@ -82,13 +83,24 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 	}
 	for _, m := range read {
 		m.account = st.accounts.account(m.account.name()) // which another holder of this record may have begun
+		last := d.lastMember
+		d.lastMember = m
+		switch {
+		case m.fence == "" && last != nil && last.sharesFence() && last.finished == m.finished:
+			m.fenceID, m.fence = last.fenceID, last.fence
+		case m.sharesFence():
+			if !d.countOnly && s.group.fences.sharers[sharedFence{m.fenceID, m.finished}] > 0 {
+				return malformed("semaphore %q repeats the shared fence of token %d", s.name, m.token)
+			}
+			st.size += textBytes(m.fence)
+		}
 		st.held++
 		st.size += m.size()
 		st.accounts.add(m.account, 1, 0)
 		if d.countOnly {
 			continue
 		}
-		if last := d.lastMember; s.group.len() > 0 && (last.finished && !m.finished || last.finished == m.finished && last.token >= m.token) {
+		if last != nil && (last.finished && !m.finished || last.finished == m.finished && last.token >= m.token) {
 			return malformed("semaphore %q has token %d out of order after %d", s.name, m.token, last.token)
 		}
 		if m.finished && s.group.find(m.token) != nil {
@@ -98,7 +110,6 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 			return fmt.Errorf("semaphore %q: %w", s.name, err)
 		}
 		st.addMember(s, m)
-		d.lastMember = m
 	}
 	return nil
 }

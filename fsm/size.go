@@ -30,8 +30,8 @@ func (s *semaphore) sizeOf(h *hold) uint64 { return holdBytes + textBytes(s.name
 // may: many are granted at once, and by then it is too late to refuse them.
 func (t *ticket) size() uint64 { return ticketBytes + textBytes(t.owner) + TermsBytes(t.terms) }
 
-// termsBytes is the most that a hold on terms takes beyond an exclusive lock, without its slots: it is a member of a
-// group, which takes memory too, or else has a fence with many numbers.
+// termsBytes is the memory to reserve for a hold with lock options, beyond that of an exclusive lock and without its
+// slots. It covers a new group, or a fence of average length: a group has at most maxFenceIDs long fences in use.
 const termsBytes = 900
 
 // TermsBytes returns the additional memory that an acquire with these lock options may need,

@@ -190,6 +190,7 @@ func (h *holders) write(w *recordWriter, name string) {
 		return
 	}
 	page, records := make([]*member, 0, membersPerRecord), 0
+	var prev *member
 	write := func() {
 		if records++; records%(restPages*pageSize/membersPerRecord) == 0 {
 			time.Sleep(rest)
@@ -198,7 +199,8 @@ func (h *holders) write(w *recordWriter, name string) {
 			w.add(semaphoreRecord, func(b []byte) []byte {
 				b = appendText(b, 1, name)
 				for _, m := range page {
-					b = appendMessage(b, 3, m.append)
+					b = appendMessage(b, 3, func(b []byte) []byte { return m.append(b, prev) })
+					prev = m
 				}
 				return b
 			})

@@ -81,7 +81,7 @@ func decodeTerms(body []byte, t *sema.Terms) error {
 
 // sharing describes one of so many members of a group.
 func (m *member) sharing(holders int) sema.Sharing {
-	return sema.Sharing{Terms: m.terms, Holders: holders, Finished: m.finished, Slots: joinNumbers(m.slots), Fence: joinNumbers(m.fence)}
+	return sema.Sharing{Terms: m.terms, Holders: holders, Finished: m.finished, Slots: joinNumbers(m.slots), Fence: m.fence}
 }
 
 // joinNumbers returns text such as "3,1".
@@ -133,18 +133,29 @@ func readNumbers[T uint16 | uint64](f *fields, most int, ascending bool) (number
 // membersPerRecord is how many holders of a group stand in one record of a snapshot. The largest takes 20 kB.
 const membersPerRecord = 32
 
-func (m *member) append(b []byte) []byte {
+// append encodes m. A member that shares its fence omits it if prev, the preceding member of the
+// group or nil, shares the same one.
+func (m *member) append(b []byte, prev *member) []byte {
 	b = m.hold.append(b)
 	return appendMessage(b, 11, func(b []byte) []byte {
 		b = appendMessage(b, 1, func(b []byte) []byte { return appendTerms(b, &m.terms) })
 		b = appendUint(b, 2, uint64(m.until))
 		b = appendBool(b, 3, m.finished)
 		b = appendNumbers(b, 4, m.slots)
-		return appendNumbers(b, 5, m.fence)
+		if m.repeatsFence(prev) {
+			return b
+		}
+		var numbers [maxFenceIDs]uint64
+		return appendNumbers(b, 5, fenceNumbers(numbers[:0], m.fence))
 	})
 }
 
-// decode reads what a hold has besides, if it is on terms.
+// repeatsFence reports whether m shares one copy of its fence with prev, which may be nil.
+func (m *member) repeatsFence(prev *member) bool {
+	return prev != nil && prev.fenceID == m.fenceID && prev.finished == m.finished && prev.sharesFence() && m.sharesFence()
+}
+
+// decode reads the fields that only a hold with lock options has. It leaves an omitted fence empty.
 func (m *member) decode(body []byte) error {
 	f := fields{rest: body}
 	var terms *sema.Terms
@@ -159,7 +170,12 @@ func (m *member) decode(body []byte) error {
 		case 4:
 			m.slots = readNumbers[uint16](&f, sema.MaxPermits, true)
 		case 5:
-			m.fence = readNumbers[uint64](&f, maxBeside+1, false)
+			numbers := readNumbers[uint64](&f, maxFenceIDs, false)
+			if len(numbers) == 0 || numbers[len(numbers)-1] == 0 {
+				f.fail("invalid fence %v", numbers)
+				break
+			}
+			m.fenceID, m.fence = numbers[0], joinNumbers(numbers)
 		default:
 			f.unknown("sharing")
 		}
@@ -171,7 +187,7 @@ func (m *member) decode(body []byte) error {
 	return nil
 }
 
-// check checks what is true of every member: see [group.add].
+// check returns an error if a member read from a snapshot is invalid or cannot be added to g.
 func (m *member) check(g *group) error {
 	slots := weightOf(m.terms)
 	if m.terms.Shared {
@@ -185,8 +201,10 @@ func (m *member) check(g *group) error {
 		fault = "conflicts with the other holders"
 	case len(m.slots) != slots || g.slots.any(m.slots):
 		fault = fmt.Sprintf("has weight %d but slots %v", weightOf(m.terms), m.slots)
-	case len(m.fence) == 0 || m.fence[0] > m.token || m.fence[len(m.fence)-1] == 0:
-		fault = fmt.Sprintf("has invalid fence %v", m.fence)
+	case m.fence == "" || m.fenceID > m.token:
+		fault = fmt.Sprintf("has invalid fence %q", m.fence)
+	case !g.fences.fits(m):
+		fault = fmt.Sprintf("exceeds the limit of %d fence IDs", maxFenceIDs)
 	case m.finished && m.until != m.deadline:
 		fault = "is released, but its deadline differs from the end of its minimum hold time"
 	default:
@@ -213,6 +231,11 @@ const (
 	slotBytes   = 2
 )
 
+// size returns the memory of a member. A shared fence is counted in [fences.sharedBytes] instead.
 func (m *member) size() uint64 {
-	return memberBytes + textBytes(m.owner) + uint64(slotBytes*len(m.slots)+8*len(m.fence))
+	n := memberBytes + textBytes(m.owner) + uint64(slotBytes*len(m.slots))
+	if !m.sharesFence() {
+		n += textBytes(m.fence)
+	}
+	return n
 }

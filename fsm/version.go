@@ -2,22 +2,25 @@ package fsm
 
 import "github.com/semanode/sema"
 
-// Feature levels version the commands in the log. Each new command kind or field gets a new level,
-// and levels may only be appended. A node stops if it encounters a command above its level, because
-// skipping it would make the replicas diverge. The leader therefore proposes nothing above the
-// lowest level among the members. The highest level ever used is part of the state and never
-// decreases.
+// Feature levels version the commands in the log. Each new command kind or field, and each change
+// to what a command computes, gets a new level, and levels may only be appended. A node stops if it
+// encounters a command above its level, because skipping it would make the replicas diverge. The
+// leader therefore proposes nothing above the lowest level among the members. The highest level
+// ever used is part of the state and never decreases.
 const (
 	LevelBase     = 1 // all commands without the fields below
 	LevelAccounts = 2 // Command.Account
 	LevelTerms    = 3 // Command.Terms, and Command.Wait of an Expire
+	LevelFences   = 4 // Command.MinLevel; holders share the newest fence ID instead of the oldest
 
-	Level = LevelTerms // the highest level that this build supports
+	Level = LevelFences // the highest level that this build supports
 )
 
 // Level returns the feature level that a node must support to apply the command.
 func (c *Command) Level() int {
 	switch {
+	case c.MinLevel != 0:
+		return int(c.MinLevel)
 	case c.Terms != nil, c.Kind == Expire && c.Wait:
 		return LevelTerms
 	case c.Account != nil:
@@ -28,15 +31,17 @@ func (c *Command) Level() int {
 
 // Mark returns a command of exactly the given feature level whose only effect is to raise the
 // state's level. From then on, a node that does not support the level stops, and cannot start or
-// join. The leader proposes the mark before the first command of that level. Each new level needs a
-// mark here that uses its new feature, so that all older builds reject it.
+// join. The leader proposes the mark before the first command of that level. All older builds must reject
+// a mark: those of levels 2 and 3 use the level's new field, and later ones use MinLevel.
 func Mark(level int) Command {
 	c := Command{Kind: Query}
-	switch level { // a query ignores both
-	case LevelAccounts:
+	switch { // a query ignores these fields
+	case level == LevelAccounts:
 		c.Account = &Account{Identity: "level"}
-	case LevelTerms:
+	case level == LevelTerms:
 		c.Terms = &sema.Terms{Shared: true}
+	case level >= LevelFences:
+		c.MinLevel = uint8(level)
 	}
 	return c
 }

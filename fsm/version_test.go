@@ -59,7 +59,7 @@ func TestMark(t *testing.T) {
 // Data that a newer build may have written is told from damaged data.
 func TestTooNewIsNotDamaged(t *testing.T) {
 	t.Parallel()
-	too := map[string]bool{"version 2": true, "a kind of the future": true, "a field of the future": true, "a field far in the future": true}
+	too := map[string]bool{"version 2": true, "a kind of the future": true, "a mark of the future": true, "a field of the future": true, "a field far in the future": true}
 	for name, data := range invalidEntries(t) {
 		err, _ := fsm.New().Apply(&raft.Log{Term: 1, Data: data}).(error)
 		if too[name] && !errors.Is(err, fsm.ErrTooNew) {

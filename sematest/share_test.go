@@ -62,3 +62,19 @@ func TestWaitForAFinishedHold(t *testing.T) {
 		}
 	})
 }
+
+// The fake assigns fences at the current feature level, where the 102nd holder shares the newest fence.
+func TestFenceInLargePool(t *testing.T) {
+	f := sematest.New(t)
+	var fences []string
+	for range 102 {
+		l, err := f.TryLock(t.Context(), "pool", client.LockOptions{Shared: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		fences = append(fences, l.Fence())
+	}
+	if fences[101] != fences[100] {
+		t.Errorf("the fence is %s, want %s", fences[101], fences[100])
+	}
+}

@@ -201,6 +201,20 @@ func TestEnterHistories(t *testing.T) {
 	}
 }
 
+func TestEnterLargePool(t *testing.T) {
+	db := openForHolders(t)
+	storetest.LargePool(t, func(w storetest.Writer) bool {
+		tx, err := enter(db, w.Fence)
+		if err != nil && !errors.Is(err, fence.ErrStale) {
+			t.Fatal(err)
+		}
+		if tx != nil {
+			db.commit(tx)
+		}
+		return err == nil
+	})
+}
+
 func TestTransactionsAtOnce(t *testing.T) {
 	db := openForHolders(t)
 	storetest.AtOnce(t, 100, func(text string, inside func()) {
@@ -248,12 +262,14 @@ func TestFencedStatements(t *testing.T) {
 			db.must("DROP TABLE report")
 			db.must(fencedReports)
 			id := 0
-			storetest.Histories(t, 75, func() func(storetest.Writer) bool {
+			newRow := func() func(storetest.Writer) bool {
 				if id++; name == "update" {
 					db.must("INSERT INTO report VALUES ($1, '', '{1}')", id)
 				}
 				return func(w storetest.Writer) bool { return db.must(statement, "", "{"+w.Fence+"}", id) == 1 }
-			})
+			}
+			storetest.Histories(t, 75, newRow)
+			storetest.LargePool(t, newRow())
 		})
 	}
 }
@@ -268,6 +284,10 @@ func TestTokensBesideFences(t *testing.T) {
 		db.must("INSERT INTO report VALUES ($1, '', 1)", id) // as the old programs did
 		return id
 	}
+	t.Run("large pool", func(t *testing.T) {
+		id := row()
+		storetest.LargePool(t, func(w storetest.Writer) bool { return db.must(besideTokens, "", "{"+w.Fence+"}", id) == 1 })
+	})
 	t.Run("exclusive locks", func(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 2))
 		storetest.Histories(t, 75, func() func(storetest.Writer) bool {

@@ -101,6 +101,7 @@ func (n *Node) state() *fsm.Machine {
 		n.machine, n.began = fsm.New(), time.Now()
 		n.waiters, n.renewed = map[sema.Attempt]*waiter{}, map[uint64]*autorenew.Mark{}
 		n.watchers = map[*watcher]struct{}{}
+		n.command(fsm.Mark(fsm.Level)) // as the leader of a new cluster does
 	}
 	return n.machine
 }

@@ -76,11 +76,12 @@ class SemaphoreState:
         return next((h for h in self.holds if not h.finished), self.holds[0] if self.holds else None)
 
     def grant(self, request: Request, attempt: AttemptID, token: int, now: datetime) -> Held:
-        """Add a holder, with the lowest free slots and a fence that names all concurrent holders."""
+        """Add a holder, with the lowest free slots and a fence that admits all concurrent holders."""
         taken = {slot for h in self.holds for slot in h.hold.slots}
         free = (slot for slot in range(MAX_PERMITS) if slot not in taken)
-        concurrent = [h.identity for h in self.holds if not h.finished]
-        fence = [min(concurrent)] if len(concurrent) > MAX_LISTED else sorted({token, *concurrent}, reverse=True)
+        in_use = {h.identity for h in self.holds if not h.finished}
+        # If the fence has no room for the token, the holder shares the newest number.
+        fence = sorted(in_use if len(in_use) > MAX_LISTED else {token, *in_use}, reverse=True)
         until = now + request.terms.at_least
         deadline = max(now + request.ttl, until)
         hold = Hold(

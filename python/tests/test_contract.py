@@ -246,6 +246,15 @@ async def test_whoever_gives_up_leaves_the_line(backend: Backend, anna: Caller, 
     token_of(await behind)
 
 
+async def test_large_pool_shares_the_newest_fence(backend: Backend, anna: Caller) -> None:
+    holds = [hold for _ in range(102) if (hold := (await anna.acquire(READER)).hold)]
+    tokens = [hold.token for hold in holds]
+    assert holds[101].fence == holds[100].fence == ",".join(map(str, tokens[100::-1]))
+    await backend.release(anna.name, tokens[0])
+    late = (await anna.acquire(READER)).hold
+    assert late and late.fence == ",".join(map(str, [late.token, *tokens[100:0:-1]]))
+
+
 async def test_permits_and_slots(backend: Backend, anna: Caller) -> None:
     three = Terms(permits=3)
     first = (await anna.acquire(Terms(permits=3, weight=2))).hold

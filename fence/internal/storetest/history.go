@@ -17,6 +17,7 @@ const (
 	GoodRefused    = "it rejected a valid holder"
 	LateAfterLater = "it accepted a late write after a write by a holder that acquired the lock after that grant ended"
 	LateAfterAlone = "it accepted a late write after a write by a later exclusive holder"
+	LateAfterID    = "it accepted a late write after a write by a holder that acquired the lock after all grants with that fence ID ended"
 	LateTooMany    = "it accepted a late write that took the number of writers above the permit limit"
 )
 
@@ -30,9 +31,10 @@ type Writer struct {
 	Exclusive bool
 }
 
-// Histories plays n random histories, each at a new resource, which is what place returns. Only the faults that are
-// allowed may happen. It plays as many of holders with more beside them than a fence names, as if a cluster named two:
-// such a hold is let in for as long as the oldest of them would be, so some late writes get in.
+// Histories plays random histories, each on a new resource that place returns, and fails on any
+// error that is not allowed. It plays n with the cluster's fence length. It plays n more with fences
+// of at most three numbers, so that holders share fence IDs and some late writes are accepted. Those
+// switch from the rule of feature level 3 to the current one at a random token.
 func Histories(t *testing.T, n int, place func() func(Writer) bool, allowed ...string) {
 	t.Helper()
 	seed := rand.Uint64()
@@ -50,10 +52,35 @@ func Histories(t *testing.T, n int, place func() func(Writer) bool, allowed ...s
 	}
 }
 
+// LargePool replaces the holders of a pool that is too large for one fence, oldest first. It checks
+// that write accepts the current holders, and rejects each past holder two turnovers after its grant.
+func LargePool(t *testing.T, write func(Writer) bool) {
+	t.Helper()
+	const size = 110
+	s := semaphore{named: allNamed}
+	check := func(i int, want bool) {
+		t.Helper()
+		if h := s.all[max(0, i)]; write(Writer{Fence: h.fence(), Token: h.token}) != want {
+			t.Fatalf("after grant %d, the write of holder %d with fence %s: accepted is %v, want %v", s.last, h.token, h.fence(), !want, want)
+		}
+	}
+	for i := range 3 * size {
+		if i >= size {
+			s.end(s.all[i-size])
+		}
+		s.acquire(sema.Terms{Permits: size})
+		check(i, true)
+		check(i-size+1, true)
+		if i >= 2*size {
+			check(i-2*size, false)
+		}
+	}
+}
+
 // History lets holders come, go and write at random, also after their holds have ended, as after a pause. All hold the same
 // semaphore, and write lets them write to one resource. It returns what went wrong, with the story up to there.
 func History(random *rand.Rand, named int, write func(Writer) bool) (wrong map[string]string) {
-	s := semaphore{named: named, terms: worlds[random.IntN(len(worlds))]}
+	s := semaphore{named: named, terms: worlds[random.IntN(len(worlds))], upgrade: random.Uint64N(10)}
 	var story []string
 	tell := func(h *holder, does string) { story = append(story, fmt.Sprintf("%s %s", h.fence(), does)) }
 	wrong = map[string]string{}
@@ -69,7 +96,8 @@ func History(random *rand.Rand, named int, write func(Writer) bool) (wrong map[s
 		h := s.all[max(0, len(s.all)-1-random.IntN(7))]
 		if random.IntN(3) == 0 {
 			if h.works() {
-				h.ended, h.finished = s.last, random.IntN(3) == 0
+				s.end(h)
+				h.finished = random.IntN(3) == 0
 				tell(h, "ends")
 			}
 			continue
@@ -104,6 +132,8 @@ type semaphore struct {
 	named int
 	last  uint64 // token
 	all   []*holder
+
+	upgrade uint64 // the last token that is granted at feature level 3
 }
 
 type holder struct {
@@ -111,6 +141,7 @@ type holder struct {
 	token    uint64
 	numbers  []uint64 // its fence
 	ended    uint64   // the last token when it ended; 0 while it works
+	retired  uint64   // the last token when its fence ID went out of use, or 0
 	finished bool     // it has ended, and still takes its permits
 	written  bool
 }
@@ -156,16 +187,27 @@ func (s *semaphore) acquire(terms sema.Terms) *holder {
 	}
 	s.last++
 	h.token = s.last
-	if working > s.named {
-		h.numbers = []uint64{slices.Min(beside)}
-	} else {
-		h.numbers = append(beside, h.token)
-		slices.Sort(h.numbers)
-		slices.Reverse(h.numbers)
-		h.numbers = slices.Compact(h.numbers)
+	slices.Sort(beside)
+	switch h.numbers = slices.Compact(beside); {
+	case h.token <= s.upgrade && working > s.named:
+		h.numbers = h.numbers[:1]
+	case len(h.numbers) <= s.named:
+		h.numbers = append(h.numbers, h.token)
 	}
+	slices.Reverse(h.numbers)
 	s.all = append(s.all, h)
 	return h
+}
+
+// end ends a grant, and retires its fence ID if no other holder has it.
+func (s *semaphore) end(h *holder) {
+	h.ended = s.last
+	same := slices.DeleteFunc(slices.Clone(s.all), func(other *holder) bool { return other.numbers[0] != h.numbers[0] })
+	if !slices.ContainsFunc(same, (*holder).works) {
+		for _, other := range same {
+			other.retired = s.last
+		}
+	}
 }
 
 // faults judges that a write of this holder was let in, or was not.
@@ -180,6 +222,9 @@ func (s *semaphore) faults(h *holder, in bool) (faults []string) {
 	for _, other := range s.all {
 		if other.written && other.works() {
 			together = append(together, other)
+		}
+		if other.written && h.retired != 0 && other.token > max(h.retired, s.upgrade) {
+			faults = append(faults, LateAfterID)
 		}
 		if other.written && other.token > h.ended {
 			faults = append(faults, LateAfterLater)

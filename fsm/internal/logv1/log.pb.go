@@ -194,7 +194,9 @@ type Command struct {
 	// With KIND_ACQUIRE: the account to charge, if access control is enabled.
 	Account *Account `protobuf:"bytes,11,opt,name=account,proto3" json:"account,omitempty"`
 	// With KIND_ACQUIRE: the lock options. Absent for an exclusive lock.
-	Terms         *Terms `protobuf:"bytes,12,opt,name=terms,proto3" json:"terms,omitempty"`
+	Terms *Terms `protobuf:"bytes,12,opt,name=terms,proto3" json:"terms,omitempty"`
+	// With KIND_QUERY: raises the feature level of the state to this value, which is at least 4.
+	MinLevel      uint32 `protobuf:"varint,13,opt,name=min_level,json=minLevel,proto3" json:"min_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -311,6 +313,13 @@ func (x *Command) GetTerms() *Terms {
 		return x.Terms
 	}
 	return nil
+}
+
+func (x *Command) GetMinLevel() uint32 {
+	if x != nil {
+		return x.MinLevel
+	}
+	return 0
 }
 
 // Terms holds lock options. An absent permits or weight means 1, and other absent fields are off.
@@ -861,7 +870,8 @@ type Beside struct {
 	// The slot numbers, one per permit taken, in ascending order. A shared lock has none.
 	Slots []uint32 `protobuf:"varint,4,rep,packed,name=slots,proto3" json:"slots,omitempty"`
 	// The fence: the tokens that identify this lock and its concurrent holders to a resource, in
-	// descending order.
+	// descending order. From feature level 4, consecutive holds can share a fence of several numbers
+	// that starts with none of their tokens. Only the first active and the first released one store it.
 	Fence         []uint64 `protobuf:"varint,5,rep,packed,name=fence,proto3" json:"fence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1250,7 +1260,7 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05clock\x18\x02 \x01(\x03R\x05clock\x12\x12\n" +
 	"\x04wall\x18\x03 \x01(\x03R\x04wall\x120\n" +
-	"\bcommands\x18\x04 \x03(\v2\x14.sema.log.v1.CommandR\bcommands\"\xdf\x02\n" +
+	"\bcommands\x18\x04 \x03(\v2\x14.sema.log.v1.CommandR\bcommands\"\xfc\x02\n" +
 	"\aCommand\x12%\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x11.sema.log.v1.KindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1265,7 +1275,8 @@ const file_sema_log_v1_log_proto_rawDesc = "" +
 	"\x04wait\x18\n" +
 	" \x01(\bR\x04wait\x12.\n" +
 	"\aaccount\x18\v \x01(\v2\x14.sema.log.v1.AccountR\aaccount\x12(\n" +
-	"\x05terms\x18\f \x01(\v2\x12.sema.log.v1.TermsR\x05terms\"l\n" +
+	"\x05terms\x18\f \x01(\v2\x12.sema.log.v1.TermsR\x05terms\x12\x1b\n" +
+	"\tmin_level\x18\r \x01(\rR\bminLevel\"l\n" +
 	"\x05Terms\x12\x18\n" +
 	"\apermits\x18\x01 \x01(\rR\apermits\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\rR\x06weight\x12\x16\n" +

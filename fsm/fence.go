@@ -1,0 +1,148 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A fence is a list of numbers in descending order. The first is the holder's fence ID. A resource
+// stores the highest fence it has seen, and rejects a writer whose ID is lower than that fence's
+// first number and not listed in it. Two invariants ensure that it never rejects a current holder:
+//
+//   - A new fence lists every lower ID that is in use, that is, that an unreleased holder has.
+//   - A new holder's ID is either its token, which exceeds all earlier IDs, or an ID that is in use.
+//
+// Resources accept at most maxFenceIDs numbers, so no more IDs can be in use at once, and further
+// holders must share one. A past holder can write as long as its ID is in use. docs/fencing.md
+// gives the resulting bound.
+
+// maxFenceIDs is the maximum length of a fence. Released versions of package fence enforce it.
+const maxFenceIDs = 101
+
+// fences assigns the fences of one group.
+type fences struct {
+	inUse []fenceID // ascending; at most maxFenceIDs
+	full  string    // caches the fence that lists all of inUse, or is empty
+
+	// sharers counts the members that share each long fence (see [member.sharesFence]), and
+	// sharedBytes is the memory of those fences.
+	sharers     map[sharedFence]int
+	sharedBytes uint64
+}
+
+type fenceID struct {
+	id      uint64
+	holders int // unreleased members with this ID
+}
+
+// sharedFence identifies one copy of a shared fence. Snapshots list released members separately,
+// so after a restore they have a copy of their own.
+type sharedFence struct {
+	id       uint64
+	finished bool
+}
+
+// next returns the ID and the fence of a new holder with the given token, which joins the given
+// number of unreleased holders.
+func (f *fences) next(level, token uint64, holders int) (id uint64, fence string) {
+	switch {
+	case level < LevelFences && holders >= maxFenceIDs:
+		// Older builds reuse the oldest ID, which therefore stays in use as long as the pool is busy.
+		id = f.inUse[0].id
+		return id, strconv.FormatUint(id, 10)
+	case len(f.inUse) < maxFenceIDs:
+		return token, formatFence(token, f.inUse)
+	}
+	// Only the newest ID gains holders, so all others drain. As soon as one of them is unused, the
+	// next holder gets a new ID and this one drains too.
+	id = f.inUse[maxFenceIDs-1].id
+	if f.full == "" {
+		f.full = formatFence(id, f.inUse[:maxFenceIDs-1])
+	}
+	return id, f.full
+}
+
+// formatFence returns the fence that consists of first and the lower IDs.
+func formatFence(first uint64, lower []fenceID) string {
+	if len(lower) == 0 {
+		return strconv.FormatUint(first, 10)
+	}
+	var buf [maxFenceIDs * len("18446744073709551615,")]byte
+	text := strconv.AppendUint(buf[:0], first, 10)
+	for _, other := range slices.Backward(lower) {
+		text = strconv.AppendUint(append(text, ','), other.id, 10)
+	}
+	return string(text)
+}
+
+func (f *fences) find(id uint64) (i int, found bool) {
+	if n := len(f.inUse); n == 0 || f.inUse[n-1].id < id {
+		return n, false
+	} else if f.inUse[n-1].id == id {
+		return n - 1, true
+	}
+	return slices.BinarySearchFunc(f.inUse, id, func(a fenceID, id uint64) int { return cmp.Compare(a.id, id) })
+}
+
+// fits reports whether m can be added without exceeding maxFenceIDs.
+func (f *fences) fits(m *member) bool {
+	_, found := f.find(m.fenceID)
+	return m.finished || found || len(f.inUse) < maxFenceIDs
+}
+
+func (f *fences) add(m *member) {
+	if m.sharesFence() {
+		if f.sharers == nil {
+			f.sharers = map[sharedFence]int{}
+		}
+		key := sharedFence{m.fenceID, m.finished}
+		if f.sharers[key]++; f.sharers[key] == 1 {
+			f.sharedBytes += textBytes(m.fence)
+		}
+	}
+	if m.finished {
+		return
+	}
+	i, found := f.find(m.fenceID)
+	if !found {
+		f.inUse = slices.Insert(f.inUse, i, fenceID{id: m.fenceID})
+	}
+	f.inUse[i].holders++
+}
+
+func (f *fences) remove(m *member) {
+	if m.sharesFence() {
+		key := sharedFence{m.fenceID, m.finished}
+		if f.sharers[key]--; f.sharers[key] == 0 {
+			delete(f.sharers, key)
+			f.sharedBytes -= textBytes(m.fence)
+		}
+	}
+	if m.finished {
+		return
+	}
+	i, _ := f.find(m.fenceID)
+	if f.inUse[i].holders--; f.inUse[i].holders == 0 {
+		f.inUse, f.full = slices.Delete(f.inUse, i, i+1), ""
+	}
+}
+
+// sharesFence reports whether m was given the newest ID because all IDs were in use. Such members
+// have equal fences and consecutive positions in their group, so memory and snapshots hold one copy
+// for all of them.
+func (m *member) sharesFence() bool { return m.fenceID != m.token && strings.Contains(m.fence, ",") }
+
+// fenceNumbers appends the numbers of a well-formed fence to dst.
+func fenceNumbers(dst []uint64, fence string) []uint64 {
+	var n uint64
+	for _, c := range []byte(fence) {
+		if c == ',' {
+			dst, n = append(dst, n), 0
+		} else {
+			n = 10*n + uint64(c-'0')
+		}
+	}
+	return append(dst, n)
+}
