@@ -17,7 +17,8 @@ func newGetCmd() *cobra.Command {
 		Use:   "get NAME",
 		Short: "Show a lock's holders and waiters",
 		Long: `Get prints a lock's holder, when it was acquired, when it expires, and the
-waiters in its queue. It exits with 3 if the lock is not held.
+waiters in its queue. It exits with 3 if the lock is not held. A lock that has
+expired but was not reclaimed yet is marked as expired, and get exits with 0.
 
 If the lock has several holders, get first describes one of them: the holder
 given by --token, the enclosing "semanode lock", or else the oldest. It then

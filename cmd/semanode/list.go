@@ -18,7 +18,8 @@ func newListCmd() *cobra.Command {
 		Short: "List the locks that are held",
 		Long: `List prints the locks that are held and their waiters, sorted by name. With
 PREFIX, it prints only the locks whose names start with PREFIX. If a lock has
-several holders, the oldest comes first.
+several holders, the oldest comes first. The column USED shows the permits in
+use, and STATE marks locks that have expired but were not reclaimed yet.
 
 List reads one page at a time, so it may miss a lock that is acquired or
 released while it runs. --rpc-timeout applies to each page.` + docsLink + "docs/cli.md",

@@ -22,6 +22,7 @@ type infoJSON struct {
 	Slots       []int        `json:"slots,omitempty"`       // the caller's
 	Fence       string       `json:"fence,omitempty"`       // the caller's
 	Finished    bool         `json:"finished,omitempty"`    // released, and kept until expiresAt
+	Expired     bool         `json:"expired,omitempty"`     // past its deadline, but not reclaimed yet
 	ExpiresAt   time.Time    `json:"expiresAt,omitzero"`
 	CreatedAt   time.Time    `json:"createdAt,omitzero"`
 	UpdatedAt   time.Time    `json:"updatedAt,omitzero"`
@@ -29,6 +30,10 @@ type infoJSON struct {
 	Holders     []holderJSON `json:"holders,omitempty"` // some of them
 	Waiting     int          `json:"waiting"`
 	Line        []waiter     `json:"line,omitempty"` // the first of them
+
+	// See [sema.Info.PermitUsage].
+	PermitsInUse int `json:"permitsInUse,omitempty"`
+	PermitLimit  int `json:"permitLimit,omitempty"`
 }
 
 // holderJSON is one of those who hold.
@@ -39,6 +44,7 @@ type holderJSON struct {
 	termsJSON
 	Slots     []int     `json:"slots,omitempty"`
 	Finished  bool      `json:"finished,omitempty"`
+	Expired   bool      `json:"expired,omitempty"`
 	ExpiresAt time.Time `json:"expiresAt"`
 	CreatedAt time.Time `json:"createdAt"`
 	UpdatedAt time.Time `json:"updatedAt"`
@@ -96,6 +102,21 @@ func (s description) holding() int {
 	return max(1, s.info.Sharing().Holders)
 }
 
+// permitUsage returns how many permits are in use, such as "3 of 4". It returns "" for a lock without several
+// permits, and if the node does not report the usage.
+func (s description) permitUsage() string {
+	inUse, limit := s.info.PermitUsage()
+	if limit <= 1 || s.holding() == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d", inUse, limit)
+}
+
+// anyExpired reports whether one of the described holders has expired.
+func (s description) anyExpired() bool {
+	return s.info.Expired || slices.ContainsFunc(s.holders, func(h sema.Info) bool { return h.Expired })
+}
+
 func (s description) toJSON() infoJSON {
 	info, full := s.info, s.full()
 	out := infoJSON{
@@ -104,6 +125,7 @@ func (s description) toJSON() infoJSON {
 		Owner:     info.Owner,
 		Timeout:   info.Timeout.String(),
 		Finished:  info.Sharing().Finished,
+		Expired:   s.holding() > 0 && info.Expired,
 		ExpiresAt: info.ExpiresAt.UTC(),
 		CreatedAt: info.CreatedAt.UTC(),
 		UpdatedAt: info.UpdatedAt.UTC(),
@@ -118,10 +140,12 @@ func (s description) toJSON() infoJSON {
 		out.HolderToken = token
 	}
 	if full {
-		out.Holding = s.holding()
+		if out.Holding = s.holding(); out.Holding > 0 {
+			out.PermitsInUse, out.PermitLimit = info.PermitUsage()
+		}
 		for _, h := range s.holders {
 			out.Holders = append(out.Holders, holderJSON{h.Owner, strconv.FormatUint(h.Token, 10), h.Timeout.String(), termsToJSON(h.Sharing().Terms),
-				h.Slots(), h.Sharing().Finished, h.ExpiresAt.UTC(), h.CreatedAt.UTC(), h.UpdatedAt.UTC()})
+				h.Slots(), h.Sharing().Finished, h.Expired, h.ExpiresAt.UTC(), h.CreatedAt.UTC(), h.UpdatedAt.UTC()})
 		}
 	}
 	for _, t := range s.line {
@@ -175,6 +199,12 @@ func (p printer) describe(s description) error {
 			t.row(at.label, at.text)
 		}
 	}
+	if info.Expired && s.holding() > 0 {
+		t.row("state:", "expired, not yet reclaimed")
+	}
+	if usage := s.permitUsage(); usage != "" {
+		t.row("in use:", usage+" permits")
+	}
 	if full && (s.inFull || s.holding() > 1) {
 		t.row("holding:", strconv.Itoa(s.holding()))
 		for _, h := range s.holders {
@@ -197,7 +227,7 @@ func (p printer) describe(s description) error {
 	return t.Flush()
 }
 
-// describeHolder says who holds how much, and until when.
+// describeHolder returns a holder's owner, permits and deadline.
 func describeHolder(h sema.Info) string {
 	text := escape.Field(h.Owner) + ", " + describeTerms(h.Sharing().Terms)
 	switch slots := h.Slots(); len(slots) {
@@ -207,13 +237,16 @@ func describeHolder(h sema.Info) string {
 	default:
 		text += ", slots " + slotsText(h)
 	}
-	if h.Sharing().Finished {
+	switch {
+	case h.Expired:
+		return text + ", expired at " + stamp(h.ExpiresAt)
+	case h.Sharing().Finished:
 		return text + ", " + until(h)
 	}
 	return text + ", until " + until(h)
 }
 
-// list prints semaphores: each with one hold in a line, then its other holders and its line of waiters.
+// list prints one row for each semaphore, followed by rows for its other holders and its waiters.
 func (p printer) list(semaphores []description) error {
 	if p.json {
 		all := make([]infoJSON, len(semaphores)) // [] if there are none, not null
@@ -224,33 +257,55 @@ func (p printer) list(semaphores []description) error {
 			Semaphores []infoJSON `json:"semaphores"`
 		}{all})
 	}
-	full := slices.ContainsFunc(semaphores, description.full) // otherwise the columns would say nothing
+	// The optional columns come last, and only if some row needs them, so that the others keep their positions.
+	full := slices.ContainsFunc(semaphores, description.full)
+	permits := slices.ContainsFunc(semaphores, func(s description) bool { return s.permitUsage() != "" })
+	expired := slices.ContainsFunc(semaphores, description.anyExpired)
 	t := p.table()
-	row := func(terms, slots string, cells ...string) {
+	add := func(r listRow) {
+		cells := []string{r.name, r.owner, r.token, r.timeout, r.expires, r.waiting}
 		if full {
-			cells = append(cells, terms, slots)
+			cells = append(cells, r.terms, r.slots)
+		}
+		if permits {
+			cells = append(cells, r.used)
+		}
+		if expired {
+			cells = append(cells, r.state)
 		}
 		t.row(cells...)
 	}
-	row("TERMS", "SLOTS", "NAME", "OWNER", "TOKEN", "TIMEOUT", "EXPIRES", "WAITING")
+	add(listRow{"NAME", "OWNER", "TOKEN", "TIMEOUT", "EXPIRES", "WAITING", "TERMS", "SLOTS", "USED", "STATE"})
 	for _, s := range semaphores {
-		hold := func(first string, h sema.Info, waiting string) {
-			row(describeTerms(h.Sharing().Terms), slotsText(h), first, h.Owner, strconv.FormatUint(h.Token, 10), h.Timeout.String(), until(h), waiting)
-		}
-		hold(s.info.Name, s.info, strconv.Itoa(s.info.Waiting))
-		told := 1
+		first := holderRow(s.info.Name, s.info)
+		first.waiting, first.used = strconv.Itoa(s.info.Waiting), s.permitUsage()
+		add(first)
+		shown := 1
 		for _, h := range s.holders {
 			if h.Token != s.info.Token {
-				hold("  and", h, "")
-				told++
+				add(holderRow("  and", h))
+				shown++
 			}
 		}
-		if more := s.holding() - told; more > 0 {
-			row("", "", "  and", counted(more, "other"), "", "", "", "")
+		if more := s.holding() - shown; more > 0 {
+			add(listRow{name: "  and", owner: counted(more, "other")})
 		}
 		for _, ticket := range s.line {
-			row(describeTerms(ticket.Terms), "", fmt.Sprintf("  %d.", ticket.Position), ticket.Owner, "", "", "", "since "+stamp(ticket.Since))
+			add(listRow{name: fmt.Sprintf("  %d.", ticket.Position), owner: ticket.Owner,
+				waiting: "since " + stamp(ticket.Since), terms: describeTerms(ticket.Terms)})
 		}
 	}
 	return t.Flush()
+}
+
+// listRow is one row of the table that list prints.
+type listRow struct{ name, owner, token, timeout, expires, waiting, terms, slots, used, state string }
+
+func holderRow(name string, h sema.Info) listRow {
+	r := listRow{name: name, owner: h.Owner, token: strconv.FormatUint(h.Token, 10), timeout: h.Timeout.String(),
+		expires: until(h), terms: describeTerms(h.Sharing().Terms), slots: slotsText(h)}
+	if h.Expired {
+		r.state = "expired"
+	}
+	return r
 }

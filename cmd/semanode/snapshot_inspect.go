@@ -96,7 +96,7 @@ func savedHolders(machine *fsm.Machine, of sema.Info, left func(sema.Info) strin
 			all = append(all, savedHolder{Owner: h.Owner, Token: strconv.FormatUint(h.Token, 10), Timeout: h.Timeout.String(),
 				termsJSON: termsToJSON(h.Sharing().Terms), Slots: h.Slots(), Finished: h.Sharing().Finished, Left: left(h), info: h})
 		}
-		if len(page.Holders) < want.Holders {
+		if len(page.Holders) == 0 {
 			return all
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,6 +27,8 @@ func TestTerms(t *testing.T) {
 		{"what a command is told", testLockEnvironment},
 		{"a job that cron starts everywhere", testAtLeast},
 		{"a command that cannot start", testAtLeastWithoutCommand},
+		{"expired holders and permits in use", testExpiredAndUsage},
+		{"until free with a minimum hold time", testUntilFreeAtLeast},
 		{"a lock within itself", testSharedWithinItself},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -65,7 +68,7 @@ func testPermits(t *testing.T, _ *locks, sh shell) {
 	}
 	expectContains(t, sh.run("get", "gpu").mustSucceed(t), "holding:         2\n  "+first, "bob, 2 of 4 permits, slots 1,2, until 20")
 	expectContains(t, sh.run("get", "gpu", "--holders", "1").mustSucceed(t), "\n  more:          --holders-after "+first+"\n")
-	expectContains(t, sh.run("list", "gpu").mustSucceed(t), "TERMS", "\n  and  bob", "2 of 4 permits  1,2\n")
+	expectContains(t, sh.run("list", "gpu").mustSucceed(t), "TERMS", "\n  and  bob", "2 of 4 permits  1,2 ")
 
 	file := filepath.Join(t.TempDir(), "backup")
 	sh.run("snapshot", "save", file).mustSucceed(t)
@@ -103,6 +106,50 @@ func testAtLeast(t *testing.T, l *locks, sh shell) {
 	expectContains(t, sh.run("list", "report").mustSucceed(t), "finished, kept until 20")
 	sh.run("release", "report", "--force").mustSucceed(t)
 	l.lock("report", once, "echo ran").want(exitDone, "ran\n")
+}
+
+func testExpiredAndUsage(t *testing.T, l *locks, sh shell) {
+	sh.run("acquire", "old/mutex", "--ttl", "100ms").mustSucceed(t)
+	sh.run("acquire", "old/pool", "--owner", "alive", "--ttl", "1h", "--permits", "4", "--weight", "2").mustSucceed(t)
+	sh.run("acquire", "old/pool", "--owner", "dead", "--ttl", "100ms", "--permits", "4").mustSucceed(t)
+	var pool map[string]any
+	eventually(t, "the second holder is marked as expired", func() bool {
+		_, pool = sh.json("get", "old/pool")
+		return pool["holders"].([]any)[1].(map[string]any)["expired"] == true
+	})
+	if pool["expired"] != nil || pool["permitsInUse"] != 3.0 || pool["permitLimit"] != 4.0 {
+		t.Errorf("get old/pool printed %v", pool)
+	}
+	_, list := sh.json("list", "old/")
+	if all := list["semaphores"].([]any); all[0].(map[string]any)["expired"] != true || all[1].(map[string]any)["permitsInUse"] != 3.0 {
+		t.Errorf("list printed %v", list)
+	}
+	expectContains(t, sh.run("get", "old/mutex").mustSucceed(t), "expired, not yet reclaimed")
+	expectContains(t, sh.run("get", "old/pool").mustSucceed(t), " 3 of 4 permits\n", "slots 0,1, until 20", "slot 2, expired at 20")
+	table := sh.run("list", "old/").mustSucceed(t)
+	if !regexp.MustCompile(`SLOTS +USED +STATE\nold/mutex .* - +expired\nold/pool .* 3 of 4 +-\n  and +dead .* - +expired\n$`).MatchString(table) {
+		t.Errorf("list printed\n%s", table)
+	}
+
+	sh.run("watch", "old/mutex", "--until-free", "--wait", "0").mustSucceed(t)
+	if l.get("old/mutex").Token == 0 {
+		t.Error("watch reclaimed the lock")
+	}
+	if r := sh.run("watch", "old/pool", "--until-free", "--wait", "0"); r.code != exitOtherwise {
+		t.Errorf("watch of a pool with a live holder exited with %d", r.code)
+	}
+	if _, reclaimed := sh.json("acquire", "old/mutex"); reclaimed["status"] != "FORCED_RELEASED" || reclaimed["expired"] != nil {
+		t.Errorf("acquire printed %v", reclaimed)
+	}
+}
+
+// The minimum hold time is longer than the TTL, and the next run must be able to acquire the lock.
+func testUntilFreeAtLeast(t *testing.T, l *locks, sh shell) {
+	sh.run("acquire", "minimum", "--ttl", "100ms", "--at-least", "2s").mustSucceed(t)
+	if r := sh.run("watch", "minimum", "--until-free"); r.code != exitDone {
+		t.Fatalf("watch exited with %d: %s", r.code, r.stderr)
+	}
+	l.lock("minimum", []string{"--wait", "0"}, "echo ran").want(exitDone, "ran\n")
 }
 
 // The minimum hold time applies only if the command was executed, whatever its exit code.

@@ -31,8 +31,10 @@ With -o json, each line is an object with these fields:
   restart     the full state follows again; a lock that it omits is free
 
 With --until-free, the argument is the full name of one lock. Watch exits with 0
-when that lock is free, or with 3 if it is still held after --wait. It does not
-acquire the lock, so another client may acquire it at any time.` + docsLink + "docs/cli.md"
+when an exclusive acquire would succeed: no client waits, any minimum hold time
+is over, and every holder has released the lock or expired. It exits with 3 if
+the lock is still held after --wait. It does not acquire the lock, so another
+client may acquire it at any time.` + docsLink + "docs/cli.md"
 
 func newWatchCmd() *cobra.Command {
 	cmd := &cobra.Command{
@@ -105,40 +107,50 @@ func (r *request) watch(cmd *cobra.Command, prefix string) error {
 	return nil // not reached: a watch ends with an error
 }
 
-// awaitFree waits until nobody holds a semaphore.
+// awaitFree waits until an exclusive acquire of the lock would succeed. It checks the lock before and after the
+// wait with a time limit of --rpc-timeout, so that an unreachable cluster is not reported as a held lock.
 func (r *request) awaitFree(cmd *cobra.Command, name string, wait time.Duration) error {
-	var held sema.Info
-	look := func(ctx context.Context, c *client.Client) error {
-		got, err := c.Line(ctx, transport.GetRequest{Name: name})
-		held = got.Info
-		return err
-	}
-	err := r.ask(cmd, look)
-	if err == nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "semanode: %s; waiting until it is free\n", heldBy(held))
-		c, failed := r.connect()
-		if failed != nil {
-			return failed
+	holder, free, err := r.checkFree(cmd, name)
+	if err == nil && !free {
+		fmt.Fprintf(cmd.ErrOrStderr(), "semanode: %s; waiting until it is free\n", heldBy(holder))
+		err = r.waitFree(cmd, name, wait)
+		if free = err == nil; errors.Is(err, context.DeadlineExceeded) {
+			_, free, err = r.checkFree(cmd, name)
 		}
-		defer c.Close()
-		ctx, cancel := context.WithTimeout(cmd.Context(), wait)
-		defer cancel()
-		switch failed = c.AwaitFree(ctx, name); {
-		case failed == nil:
-			return r.printer(cmd).free(name)
-		case !errors.Is(failed, context.DeadlineExceeded):
-			return failed
-		}
-		err = r.ask(cmd, look)
 	}
 	switch {
-	case errors.Is(err, sema.ErrNotFound):
-		return r.printer(cmd).free(name)
 	case err != nil:
 		return err
+	case free:
+		return r.printer(cmd).free(name)
 	}
 	text := fmt.Sprintf("%q is still held after %v", name, wait)
 	return errors.Join(r.printer(cmd).refusal(name, text), &refusal{text: text, cause: sema.ErrHeld})
+}
+
+// checkFree reports whether an exclusive acquire would succeed now, and otherwise returns a holder.
+func (r *request) checkFree(cmd *cobra.Command, name string) (holder sema.Info, free bool, err error) {
+	err = r.ask(cmd, func(ctx context.Context, c *client.Client) error {
+		got, err := c.Line(ctx, transport.GetRequest{Name: name, Holders: 1}) // Reclaimable requires Holders > 0
+		holder, free = got.Info, got.Reclaimable()
+		return err
+	})
+	if errors.Is(err, sema.ErrNotFound) {
+		return holder, true, nil
+	}
+	return holder, free, err
+}
+
+// waitFree calls [client.Client.AwaitFree] with a time limit.
+func (r *request) waitFree(cmd *cobra.Command, name string, limit time.Duration) error {
+	c, err := r.connect()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(cmd.Context(), limit)
+	defer cancel()
+	return c.AwaitFree(ctx, name)
 }
 
 // changes returns a function that prints changes.

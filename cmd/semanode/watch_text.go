@@ -115,6 +115,9 @@ func holderEvents(before, after []sema.Info, ended []sema.EndedHold, news bool) 
 		if terms := h.Sharing().Terms; terms != (sema.Terms{}) {
 			event += ", " + describeTerms(terms)
 		}
+		if h.Expired {
+			event += ", expired"
+		}
 		events = append(events, event)
 	}
 	return events
