@@ -97,7 +97,7 @@ class Backend(Protocol):
         """Return the holders of a name and its first `line` waiters."""
 
     async def locked(self, name: str) -> bool:
-        """Report whether a name has a holder whose lock has not expired."""
+        """Report whether an exclusive acquire would be refused."""
 
     async def list(self, prefix: str, after: str, line: int) -> tuple[list[Semaphore], str]:
         """Return a page of held locks and the `after` of the next page, which is "" after the last page."""

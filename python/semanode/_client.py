@@ -155,7 +155,7 @@ class Client:
         return Stream(self._session().backend.watch(_arguments.text("prefix", prefix)))
 
     def wait_until_free(self, name: str, *, wait: Seconds | None = None) -> Answer[None]:
-        """Wait until a lock is free or all its holders have expired, without acquiring it.
+        """Wait until an exclusive acquire would succeed, without acquiring the lock or reclaiming an expired one.
 
         Raises `LockHeld` after `wait` seconds. Another client may acquire the lock at any moment after this returns.
         """
@@ -197,11 +197,15 @@ async def _wait_until_free(backend: Backend, name: str, deadline: Deadline) -> N
             if deadline.passed():
                 raise
             continue
-        expiry = {hold: expiry.get(hold) or backend.clock() + _lifetime(hold) for hold in semaphore.holders}
-        if semaphore.holding == len(expiry) and all(at <= sent for at in expiry.values()):
+        free = semaphore.free
+        if free is None:  # an older node: a lock has expired once it was seen unchanged for its whole lifetime
+            expiry = {hold: expiry.get(hold) or backend.clock() + _lifetime(hold) for hold in semaphore.holders}
+            expired = sum(at <= sent for at in expiry.values())
+            free = expired == semaphore.holding and not semaphore.waiting
+        if free:
             return
         if deadline.passed():
-            holder = semaphore.holders[0]
+            holder = next((hold for hold in semaphore.holders if not hold.expired), semaphore.holders[0])
             raise LockHeld(f"held by {holder.owner!r}", name=name, holder=holder, waiting=semaphore.waiting)
         await asyncio.sleep(min(pause, deadline.left()))
         pause = min(2 * pause, 0.5)

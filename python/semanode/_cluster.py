@@ -83,7 +83,9 @@ class Cluster:
     async def locked(self, name: str) -> bool:
         call = Call("GET", "/v1/get", {"name": name}, _wire.to_semaphore, name, self.limits.calls)
         semaphore = await self._send(call)
-        try:  # the cluster lists an expired lock until a request reclaims it, so compare with the node's clock
+        if semaphore.free is not None:
+            return not semaphore.free
+        try:  # older nodes do not report expiry, so compare the deadlines with the node's wall clock
             now = parsedate_to_datetime(call.date).replace(tzinfo=UTC)
         except ValueError:
             now = datetime.min.replace(tzinfo=UTC)

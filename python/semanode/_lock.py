@@ -116,7 +116,10 @@ class Lock:
         return self.owned()
 
     def locked(self) -> bool:
-        """Report whether any client holds the lock. This sends a request, and the result may be out of date at once."""
+        """Report whether any client holds the lock or waits for it. Expired holders do not count.
+
+        This sends a request, and the result may be out of date at once.
+        """
         return self._locked().result()
 
     async def locked_async(self) -> bool:

@@ -172,11 +172,14 @@ class Memory:
 
     async def get(self, name: str, line: int, within: float = CALL_TIME) -> Semaphore:
         validate_text("name", name, 512)
-        return self._describe(name, line)
+        semaphore = self._describe(name, line)
+        if not semaphore.holding:
+            return replace(semaphore, free=True)
+        left = max(timedelta(), max(held.deadline for held in self._semaphores[name].holds) - self.now())
+        return replace(semaphore, free=not left and not semaphore.waiting, expires_in=left)
 
     async def locked(self, name: str) -> bool:
-        validate_text("name", name, 512)
-        return any(held.deadline > self.now() for held in self._settle(name).holds)
+        return not (await self.get(name, 0)).free
 
     async def list(self, prefix: str, after: str, line: int) -> tuple[list[Semaphore], str]:
         for name in list(self._semaphores):
@@ -336,13 +339,14 @@ class Memory:
         return next((t for t in self._settle(name).queue if t.attempt == by), None)
 
     def _describe(self, name: str, line: int) -> Semaphore:
-        semaphore = self._settle(name)
+        semaphore, now = self._settle(name), self.now()
         return Semaphore(
             name,
-            tuple(h.hold for h in semaphore.holds[:MAX_LISTED]),
+            tuple(replace(h.hold, expired=h.deadline <= now) for h in semaphore.holds[:MAX_LISTED]),
             len(semaphore.holds),
             tuple(Waiter(i, t.request.owner, t.since) for i, t in enumerate(semaphore.queue[:line], 1)),
             len(semaphore.queue),
+            *semaphore.usage(),
         )
 
     def _notify(self, name: str) -> None:

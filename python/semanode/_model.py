@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 
@@ -56,6 +56,8 @@ class Hold:
     fence: str = ""
     """The value that a resource checks instead of the token if the lock has several holders."""
     terms: Terms = Terms()
+    expired: bool = field(default=False, compare=False)
+    """Its deadline has passed, but it was not reclaimed yet. Older nodes never set it. Comparisons ignore it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,17 +72,25 @@ class Waiter:
 
 @dataclass(frozen=True, slots=True)
 class Semaphore:
-    """The holders and the queue of one name."""
+    """The holders and the queue of one name. Comparisons ignore the fields after `waiting`."""
 
     name: str
     holders: tuple[Hold, ...] = ()
     """Up to 100 holders, oldest first."""
     holding: int = 0
-    """The number of holders. It is 0 if the lock is free."""
+    """The number of holders, including those that have expired but were not reclaimed yet."""
     line: tuple[Waiter, ...] = ()
     """The front of the queue, as many waiters as were requested."""
     waiting: int = 0
     """The number of waiters."""
+    permits_in_use: int = field(default=0, compare=False)
+    """The permits that all holders take together. It is 0 for a plain exclusive lock, and from older nodes."""
+    permit_limit: int = field(default=0, compare=False)
+    """The smallest permit limit of the holders. It is 0 if they are all shared, or if `permits_in_use` is 0."""
+    free: bool | None = field(default=None, compare=False)
+    """Whether an exclusive acquire would succeed. It is None from `list` and `watch`, and from older nodes."""
+    expires_in: timedelta | None = field(default=None, compare=False)
+    """The time until every holder has expired, unless one renews. It is None without holders, or if `free` is None."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -71,6 +71,13 @@ class SemaphoreState:
                 return expired[:count]
         return []
 
+    def usage(self) -> tuple[int, int]:
+        """Return the permits in use and the smallest limit. Both are 0 for a plain exclusive lock."""
+        terms = [h.hold.terms for h in self.holds]
+        if terms == [Terms()]:
+            return 0, 0
+        return sum(t.weight for t in terms), min((t.permits for t in terms if not t.shared), default=0)
+
     def first(self) -> Held | None:
         """Return the oldest holder, preferring those that have not released."""
         return next((h for h in self.holds if not h.finished), self.holds[0] if self.holds else None)

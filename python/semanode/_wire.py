@@ -78,6 +78,7 @@ def to_hold(of: dict[str, Any], name: str = "") -> Hold:
         terms=Terms(
             of.get("permits", 1), of.get("weight", 1), of.get("shared", False), to_duration(of.get("atLeast", "0s"))
         ),
+        expired=of.get("expired", False),
     )
 
 
@@ -111,7 +112,17 @@ def to_semaphore(of: dict[str, Any]) -> Semaphore:
     """Read the holders and the queue of a name."""
     name = of["name"]
     line = tuple(Waiter(w["position"], w["owner"], datetime.fromisoformat(w["since"])) for w in of.get("line", ()))
-    return Semaphore(name, tuple(to_hold(h, name) for h in of["holders"]), of["holding"], line, of["waiting"])
+    return Semaphore(
+        name=name,
+        holders=tuple(to_hold(h, name) for h in of["holders"]),
+        holding=of["holding"],
+        line=line,
+        waiting=of["waiting"],
+        permits_in_use=of.get("permitsInUse", 0),
+        permit_limit=of.get("permitLimit", 0),
+        free=of.get("free"),
+        expires_in=to_duration(of["expiresIn"]) if "expiresIn" in of else None,
+    )
 
 
 def to_page(of: dict[str, Any]) -> tuple[list[Semaphore], str]:

@@ -154,6 +154,40 @@ async def test_an_overdue_hold_ends_when_somebody_wants_it(backend: Backend, ann
     await ben.hold()
 
 
+async def test_get_reports_expiry_and_permit_usage(backend: Backend, anna: Caller, ben: Caller) -> None:
+    async def get() -> Semaphore:
+        return await backend.get(anna.name, 0)
+
+    empty = await get()
+    assert empty == Semaphore(anna.name) and empty.free and empty.expires_in is None
+    token = await anna.hold()
+    mutex = await get()
+    assert (mutex.free, mutex.permits_in_use, mutex.permit_limit) == (False, 0, 0)
+    await backend.release(anna.name, token)
+
+    token = await anna.hold(Terms(permits=4, weight=2))
+    await ben.hold(Terms(permits=5), timeout=SHORT)
+    pool = await until("ben expires", get, lambda s: s.holders[1].expired)
+    assert (pool.free, pool.permits_in_use, pool.permit_limit, pool.holders[0].expired) == (False, 3, 4, False)
+    assert pool.expires_in and LONG / 2 < pool.expires_in <= LONG
+    assert await backend.locked(anna.name)
+    (listed,), _ = await backend.list(anna.name, "", 0)
+    assert (listed.free, listed.permits_in_use, listed.holders[1].expired) == (None, 3, True)
+
+    await backend.release(anna.name, token)
+    left = await get()
+    assert (left.free, left.holding, left.expires_in) == (True, 1, timedelta())
+    assert not await backend.locked(anna.name)
+    assert (await anna.acquire()).status is Status.FORCED_RELEASED
+
+
+async def test_minimum_hold_time_is_not_free(backend: Backend, anna: Caller) -> None:
+    await backend.release(anna.name, await anna.hold(Terms(at_least=LONG), timeout=SHORT))
+    await asyncio.sleep(2 * SHORT.total_seconds())
+    kept = await backend.get(anna.name, 0)
+    assert kept.free is False and not kept.holders[0].expired and await backend.locked(anna.name)
+
+
 async def test_who_waits_gets_an_overdue_hold(anna: Caller, ben: Caller) -> None:
     await anna.hold(timeout=SHORT)
     token_of(await ben.acquire(wait=PATIENT))

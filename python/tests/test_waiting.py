@@ -167,6 +167,49 @@ async def test_wait_until_free_follows_expiry_and_minimum_hold_time() -> None:
     await asyncio.wait_for(asyncio.gather(*waits.values()), PATIENCE)
 
 
+async def test_wait_until_free_returns_at_once_for_an_expired_lock() -> None:
+    fake = FakeCluster()
+    await fake.service().acquire_semaphore_async("dead", "dead", 3600)
+    fake.advance(3601)
+    await fake.client().wait_until_free("dead", wait=0)
+
+
+def _held(timeout: str, **fields: object) -> tuple[int, object]:
+    """Return the response to a get of a lock with one holder."""
+    holders = [{"owner": "other", "holderToken": "7", "timeout": timeout}]
+    return 200, {"name": "a", "holders": holders, "holding": 1, "waiting": 0, **fields}
+
+
+@pytest.mark.parametrize(
+    ("response", "locked", "becomes_free"),
+    [
+        (_held("1h", free=True, expiresIn="0s"), False, True),
+        (_held("1ms", free=False, expiresIn="1h"), True, False),
+        (_held("1ms"), True, True),  # older nodes from here on
+        (_held("1ms", waiting=1), True, False),
+        (_held("1h"), True, False),
+    ],
+)
+async def test_node_decides_expiry_if_it_can(response: tuple[int, object], locked: bool, becomes_free: bool) -> None:
+    async with ScriptedNode(response) as node:
+        client = semanode.Client(node.address)
+        assert await client.lock("a").locked_async() == locked
+        if becomes_free:
+            await client.wait_until_free("a", wait=PATIENCE)
+        else:
+            with pytest.raises(semanode.LockHeld):
+                await client.wait_until_free("a", wait=0.1)
+        await client.close()
+
+
+async def test_list_continues_after_a_short_page() -> None:
+    pages = [{"semaphores": [_held("1s")[1]], "next": "a"}, {"semaphores": [_held("1s", name="b")[1]]}]
+    async with ScriptedNode(*((200, page) for page in pages)) as node:
+        client = semanode.Client(node.address)
+        assert [semaphore.name async for semaphore in client.list()] == ["a", "b"]
+        await client.close()
+
+
 @pytest.mark.parametrize("wait", [0.4, 1])
 async def test_short_wait_leaves_a_silent_node(wait: float) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
