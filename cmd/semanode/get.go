@@ -43,7 +43,7 @@ leader, but the result may be out of date.` + docsLink + "docs/cli.md",
 			if *token == 0 {
 				*token = enclosingHolds(os.Getenv).tokenOf(args[0])
 			}
-			got, err := c.Line(ctx, transport.GetRequest{Name: args[0], Stale: *stale, Line: *line, Token: *token, Holders: *holders, HoldersAfter: *after})
+			got, err := getHolders(ctx, c.Line, transport.GetRequest{Name: args[0], Stale: *stale, Line: *line, Token: *token, Holders: *holders, HoldersAfter: *after})
 			if err != nil {
 				return r.refused(cmd, args[0], err, fmt.Sprintf("%q is not held", args[0]))
 			}
@@ -58,6 +58,21 @@ leader, but the result may be out of date.` + docsLink + "docs/cli.md",
 		})
 	}
 	return cmd
+}
+
+// getHolders calls get until it has req.Holders holders or there are no more. A node may return fewer holders
+// than requested, to limit the size of its response.
+func getHolders(ctx context.Context, get func(context.Context, transport.GetRequest) (transport.GetResult, error),
+	req transport.GetRequest) (transport.GetResult, error) {
+
+	all, err := get(ctx, req)
+	want := min(req.Holders, all.Info.Sharing().Holders)
+	for page := all; err == nil && len(page.Holders) > 0 && len(all.Holders) < want; {
+		req.Line, req.Holders, req.HoldersAfter = 0, want-len(all.Holders), page.Holders[len(page.Holders)-1].Token
+		page, err = get(ctx, req)
+		all.Holders = append(all.Holders, page.Holders...)
+	}
+	return all, err
 }
 
 const holdersFlag = "holders"
