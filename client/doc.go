@@ -10,9 +10,9 @@
 // # Locks
 //
 // [Client.Lock] waits in the queue and returns a [Lock], which the Client renews until it is
-// unlocked. The Client batches the renewals of all its locks into one request, which it sends three
-// times per shortest TTL. If renewals fail, [Lock.Context] is canceled before another client can
-// acquire the lock. A waiting call keeps its queue position when a node or the leader fails.
+// unlocked. The Client renews its locks in batches, three times per TTL. If renewals fail,
+// [Lock.Context] is canceled before another client can acquire the lock. A waiting call keeps its
+// queue position when a node or the leader fails.
 //
 // [LockOptions] selects a counting semaphore, a read lock or a minimum hold time.
 //

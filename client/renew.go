@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -92,7 +93,7 @@ func (k *keepAlive) skipDoomed(due []*Lock) []*Lock {
 
 // batchSize returns how many of the locks go into the next request.
 func (k *keepAlive) batchSize(due []*Lock) (n int) {
-	limit := k.batch
+	limit := min(k.batch, transport.MaxTouches)
 	if failpoint.On(failpoint.WholeRenewal) {
 		limit = transport.MaxTouches
 	}
@@ -142,10 +143,12 @@ func (k *keepAlive) renew(ctx context.Context, locks []*Lock) (retry []*Lock, de
 			retry = append(retry, l)
 		}
 	}
-	if late || k.tooLate > 0 {
-		k.tooLate = min(took, 2*target) * 3 / 2 // a longer time included retries
+	before, behind := k.batch, late || k.tooLate > 0
+	k.resize(len(locks)-len(retry), took, target, behind)
+	if behind {
+		// Expect the latency to scale with the batch. More than twice the target means retries.
+		k.tooLate = min(took, 2*target) * time.Duration(k.batch) / time.Duration(before) * 5 / 4
 	}
-	k.resize(len(locks)-len(retry), took, target)
 	return retry, denied
 }
 
@@ -173,14 +176,19 @@ func (k *keepAlive) targetLatency(ctx context.Context) time.Duration {
 }
 
 // resize adjusts the batch limit after a request completed n locks. It scales n to the target
-// latency, at most doubling it. A request that was fast enough never lowers the limit.
-func (k *keepAlive) resize(n int, took, target time.Duration) {
-	fit := 2 * n
+// latency, at most doubling it, and rounds to whole log entries. With distant nodes another entry
+// adds little latency, so resize rounds up unless the request was slow or the client is behind.
+func (k *keepAlive) resize(n int, took, target time.Duration, behind bool) {
+	entries := 2 * float64(n) / minBatch
 	if 2*took > target {
-		fit = int(float64(n) * float64(target) / float64(took))
+		entries = float64(n) / minBatch * float64(target) / float64(took)
 	}
+	if took <= target*9/10 && !behind {
+		entries = math.Ceil(entries)
+	}
+	floor := minBatch
 	if took <= target {
-		fit = max(fit, k.batch)
+		floor = k.batch // the request may have been small only because few locks were due
 	}
-	k.batch = min(max(fit, minBatch), transport.MaxTouches)
+	k.batch = max(int(entries)*minBatch, floor)
 }
