@@ -3,7 +3,8 @@
 // Size measures the cost of a million locks, and writes that section of docs/benchmarks.md. Run it
 // in the bench directory:
 //
-//	go run ./size                              # everything, about 15 minutes
+//	go run ./size                              # everything, about 20 minutes
+//	go run ./size -only handles                # a subset, which replaces only its own tables
 //	go run ./size -only latency,touch -out ""  # a subset, printed to stdout
 //	go run ./size -holds 10000 -handles 1000 -window 10s -out ""  # a trial run
 //

@@ -4,13 +4,20 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/bench/internal/host"
 	"github.com/semanode/sema/bench/internal/stat"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/load"
@@ -22,9 +29,13 @@ const (
 	// touchers is how many clients share the holds. Each touches all of its holds together, so with
 	// many clients the touches are spread over time.
 	touchers = 30
-	// probeRate is how many cycles per second are measured while holds are touched. Their cost is
-	// part of the figures for touches.
-	probeRate = 10
+	// probeRate is the number of cycles per second that measure the latency of other clients.
+	probeRate = 100
+	// probeRounds is the number of latency measurements. The median of the rounds excludes a single
+	// stall of the machine, and their range shows it.
+	probeRounds = 3
+	// leaseSamples is the number of locks whose leases are sampled.
+	leaseSamples = 200
 )
 
 // handlesKept measures one client that keeps many locks alive.
@@ -54,6 +65,11 @@ func (b *bench) keep(ctx context.Context, k keeping) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.stop()) }()
+	host.Settle()
+	baseline, err := probe(ctx, f, b.window/(3*probeRounds))
+	if err != nil {
+		return err
+	}
 	before := heapInUse()
 	var clients []*client.Client
 	defer func() {
@@ -81,14 +97,22 @@ func (b *bench) keep(ctx context.Context, k keeping) (err error) {
 	filled := time.Since(began)
 	b.say("%s locks in %s", count(k.locks), seconds(filled))
 	handle := float64(heapInUse()-before) / float64(k.locks)
+	host.Settle() // the writes of the acquires must not delay the syncs that follow
+	began = time.Now()
+	leastLeft := sampleLeases(held)
+	defer leastLeft()
 	use, err := b.use(ctx, f)
 	if err != nil {
 		return err
 	}
-	lost, soonest := health(held, k.timeout)
+	loaded, err := probe(ctx, f, b.window/probeRounds)
+	if err != nil {
+		return err
+	}
+	lost, soonest, watched := countLost(held), leastLeft(), time.Since(began)
 	t := b.table(k.title, "", "")
 	t.add("acquired", fmt.Sprintf("%s/s, total %s", count(int(float64(k.locks)/filled.Seconds())), seconds(filled)))
-	t.add("locks lost in "+seconds(use.wall), count(lost))
+	t.add("locks lost in "+seconds(watched), count(lost))
 	t.add("least time left of a TTL of "+k.timeout.String(), seconds(soonest))
 	t.add("log entries", fmt.Sprintf("%s per second", count(int(float64(use.entries)/use.wall.Seconds()))))
 	cores := func(d time.Duration) string { return stat.Figure(d.Seconds() / use.wall.Seconds()) }
@@ -98,10 +122,10 @@ func (b *bench) keep(ctx context.Context, k keeping) (err error) {
 		fmt.Sprintf("%s, %s %%", cores(all), stat.Figure(100*all.Seconds()/use.wall.Seconds()/float64(runtime.NumCPU()))))
 	t.add("RSS: leader, follower, client", megabytes(use.memory.leader)+", "+megabytes(use.memory.follower)+", "+megabytes(use.own))
 	t.add("client heap per lock", stat.Figure(handle)+" bytes")
-	t.add(fmt.Sprintf("concurrent cycles, %d per second: p50, p99, max", probeRate),
-		fmt.Sprintf("%s ms, %s ms, %s ms", stat.Figure(use.probe.P50Ms), stat.Figure(use.probe.P99Ms), stat.Figure(use.probe.MaxMs)))
-	b.say("leader %s, followers %s, client %s cores; %d lost, nearest %s; cycles p50 %.3g ms, p99 %.3g ms",
-		cores(use.nodes.leader), cores(use.nodes.follower), cores(use.client), lost, seconds(soonest), use.probe.P50Ms, use.probe.P99Ms)
+	t.add(fmt.Sprintf("another process, %d cycles/s: p50, p99, max", probeRate), loaded)
+	t.add("the same before the locks were acquired", baseline)
+	b.say("leader %s, followers %s, client %s cores; %d lost, nearest %s; cycles %s",
+		cores(use.nodes.leader), cores(use.nodes.follower), cores(use.client), lost, seconds(soonest), loaded)
 	runtime.KeepAlive(held)
 	if lost > 0 {
 		return fmt.Errorf("%d of %d locks were lost", lost, k.locks)
@@ -117,21 +141,42 @@ type use struct {
 	client  time.Duration
 	memory  byRole[int64]
 	own     int64
-	probe   load.Result
 }
 
-// health returns how many locks are lost, and how much time the others have left at least.
-func health(held []*client.Lock, timeout time.Duration) (lost int, soonest time.Duration) {
-	soonest = timeout
+func countLost(held []*client.Lock) (lost int) {
 	for _, l := range held {
 		if l.Context().Err() != nil {
 			lost++
 		}
-		soonest = min(soonest, time.Until(l.Deadline()))
 	}
-	return lost, soonest
+	return lost
 }
 
+// sampleLeases reads the deadlines of some of the locks ten times per second. The returned function
+// stops that and returns the least time that any of them had left. It may be called more than once.
+func sampleLeases(held []*client.Lock) (stop func() time.Duration) {
+	done, result := make(chan struct{}), make(chan time.Duration)
+	go func() {
+		least := sema.MaxTimeout
+		for tick := time.Tick(100 * time.Millisecond); ; {
+			for i := 0; i < len(held); i += 1 + len(held)/leaseSamples {
+				least = min(least, time.Until(held[i].Deadline()))
+			}
+			select {
+			case <-tick:
+			case <-done:
+				result <- least
+				return
+			}
+		}
+	}()
+	return sync.OnceValue(func() time.Duration {
+		close(done)
+		return <-result
+	})
+}
+
+// use measures the resources that the renewals take during one window, without any other load.
 func (b *bench) use(ctx context.Context, f *fleet) (u use, err error) {
 	from, err := f.LogIndex(ctx)
 	if err != nil {
@@ -142,8 +187,10 @@ func (b *bench) use(ctx context.Context, f *fleet) (u use, err error) {
 		return u, err
 	}
 	own, began := ownProcessorTime(), time.Now()
-	if u.probe, err = probe(ctx, f, b.window); err != nil {
-		return u, err
+	select {
+	case <-time.After(b.window):
+	case <-ctx.Done():
+		return u, ctx.Err()
 	}
 	u.wall, u.client = time.Since(began), ownProcessorTime()-own
 	after, err := f.processors(ctx)
@@ -166,14 +213,34 @@ func (b *bench) use(ctx context.Context, f *fleet) (u use, err error) {
 	return u, err
 }
 
-// probe measures a few cycles per second, for the time d.
-func probe(ctx context.Context, f *fleet, d time.Duration) (_ load.Result, err error) {
-	access, err := f.Ways(load.Cycle)[0].Open(ctx, 1)
+// probe measures cycles in probeRounds rounds of duration d, and returns p50, p99 and the maximum as
+// a table cell. It runs "semanode bench", because in this process the cycles would also wait for the
+// garbage collector and the scheduler of the client that renews.
+func probe(ctx context.Context, f *fleet, d time.Duration) (string, error) {
+	binary, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", f.Node(0).Pid()))
 	if err != nil {
-		return load.Result{}, err
+		return "", err
 	}
-	defer func() { err = errors.Join(err, access.Close()) }()
-	return load.Run(ctx, load.Config{Mode: load.Cycle, Workers: 4, Duration: d, Rate: probeRate}, access.Dial)
+	var p50, p99, most []float64
+	for range probeRounds {
+		out, err := exec.CommandContext(ctx, binary, "bench", "--endpoints", strings.Join(f.Endpoints(), ","), "--output", "json", "--quiet",
+			"--workers", "16", "--rate", strconv.Itoa(probeRate), "--warmup", min(d, time.Second/2).String(), "--duration", max(d, time.Second/2).String()).Output()
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+			err = fmt.Errorf("%w: %s", err, exit.Stderr)
+		}
+		var r load.Result
+		if err == nil {
+			err = json.Unmarshal(out, &r)
+		}
+		if err == nil && (r.Samples == 0 || r.Errors > 0) {
+			err = fmt.Errorf("%d cycles and %d errors: %v", r.Samples, r.Errors, r.ErrorTexts)
+		}
+		if err != nil {
+			return "", fmt.Errorf("semanode bench: %w", err)
+		}
+		p50, p99, most = append(p50, r.P50Ms), append(p99, r.P99Ms), append(most, r.MaxMs, r.UnfinishedOldestMs)
+	}
+	return fmt.Sprintf("%s ms, %s, %s ms", stat.Figure(stat.Of(p50).Median), stat.Of(p99).Text(" ms"), stat.Figure(slices.Max(most))), nil
 }
 
 // heapInUse returns how many bytes of the heap are in use after a garbage collection.

@@ -62,9 +62,15 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if o.out == "" {
+	_, statErr := os.Stat(o.out)
+	switch {
+	case o.out == "":
 		_, err = stdout.Write(text)
-	} else {
+	case len(o.only) > 0 && statErr == nil:
+		if err = d.updateTables(o.out); err != nil {
+			_, _ = stdout.Write(text) // keep the results
+		}
+	default:
 		err = page.Write(o.out, text)
 	}
 	if n := len(d.Failures); n > 0 && err == nil {
@@ -77,7 +83,7 @@ func parse(args []string, usage io.Writer) (options, error) {
 	var o options
 	flags := flag.NewFlagSet("size", flag.ContinueOnError)
 	flags.SetOutput(usage)
-	only := flags.String("only", "", "parts to measure, from "+strings.Join(parts, ",")+" (default all)")
+	only := flags.String("only", "", "parts to measure and update, from "+strings.Join(parts, ",")+" (default all)")
 	flags.IntVar(&o.holds, "holds", 1_000_000, "number of locks in the large cluster")
 	flags.IntVar(&o.handles, "handles", 100_000, "number of locks that a single client renews")
 	flags.DurationVar(&o.window, "window", 90*time.Second, "duration of each renewal measurement")

@@ -28,13 +28,34 @@ func TestSize(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range []string{"## Idle locks", "| SIGKILL to the next grant, 1 times | ", "## Renewing 100 locks from one client", "## Renewing 2,000 locks every 30s", "| locks lost in 1.", "| CPU | "} {
+	for _, text := range []string{"## Idle locks", "| SIGKILL to the next grant, 1 times | ", "## Renewing 100 locks from one client", "## Renewing 2,000 locks every 30s", "| locks lost in ", "| another process, ", "| CPU | "} {
 		if !bytes.Contains(page, []byte(text)) {
 			t.Errorf("the page does not show %q:\n%s", text, page)
 		}
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
+	}
+}
+
+func TestUpdateTablesKeepsTheRestOfThePage(t *testing.T) {
+	const before, after = "intro\n\n### A\n\n| a |\n\n### B\n\n", "\n### C\n\n| c |\n"
+	path := filepath.Join(t.TempDir(), "page.md")
+	if err := os.WriteFile(path, []byte(before+"| old |\n| rows |\n"+after), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	d := document{Version: "v", Day: "day"}
+	d.table("B", "x", "y").add("1", "2")
+	if err := d.updateTables(path); err != nil {
+		t.Fatal(err)
+	}
+	d.table("missing", "", "")
+	if d.updateTables(path) == nil {
+		t.Error("no error for a missing table")
+	}
+	want := before + "| x | y |\n| --- | --- |\n| 1 | 2 |\n| Sema, date | v, day |\n" + after
+	if got, err := os.ReadFile(path); err != nil || string(got) != want {
+		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
 
