@@ -52,7 +52,7 @@ func (c callers) line(retry bool) (carol, dave <-chan uint64) {
 	return carol, dave
 }
 
-// list returns all holds and lines, without the times at which the holds expire, as those change.
+// list returns all locks and queues, reduced to the fields that must survive an upgrade.
 func (c callers) list(of release) *semav1.ListResponse {
 	c.t.Helper()
 	request := &semav1.ListRequest{Line: 10}
@@ -64,14 +64,23 @@ func (c callers) list(of release) *semav1.ListResponse {
 		c.t.Fatal(err)
 	}
 	for _, info := range r.GetInfos() {
-		info.ExpiresAt = nil
+		clearDerivedFields(info)
 	}
 	for _, holders := range r.GetHolders() {
 		for _, info := range holders.GetInfos() {
-			info.ExpiresAt = nil
+			clearDerivedFields(info)
 		}
 	}
 	return r
+}
+
+// clearDerivedFields clears the fields that depend on the time, and the totals that released nodes
+// do not report.
+func clearDerivedFields(info *semav1.Info) {
+	info.ExpiresAt, info.Expired = nil, false
+	if sharing := info.GetSharing(); sharing != nil {
+		sharing.PermitsInUse, sharing.PermitLimit = 0, 0
+	}
 }
 
 // check makes the calls that follow those of fill, to a node that another program has taken over.
