@@ -1,10 +1,13 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/transport"
@@ -98,9 +101,15 @@ func (c *caller) Get(ctx context.Context, req transport.GetRequest) (transport.G
 	return transport.GetResult{Info: call.Info, Line: call.Tickets}, err
 }
 
+// List retries with smaller pages if a response is too large, which only older nodes send.
 func (c *caller) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
 	m := &semav1.ListRequest{Prefix: req.Prefix, PageToken: req.After, PageSize: uint32(req.Limit), Stale: req.Stale, Line: uint32(req.Line), Holders: uint32(req.Holders)}
 	resp, _, err := unary(ctx, c, reads, m, semav1.SemaClient.List)
+	for errors.Is(err, errTooLarge) && m.GetPageSize() != 1 {
+		m = proto.CloneOf(m) // gRPC may still refer to the last request
+		m.PageSize = max(1, cmp.Or(m.GetPageSize(), transport.DefaultPageSize)/10)
+		resp, _, err = unary(ctx, c, reads, m, semav1.SemaClient.List)
+	}
 	return transport.ListResult{Infos: transport.InfosFromWire(resp.GetInfos()), Next: resp.GetNextPageToken(), Lines: transport.LinesFromWire(resp.GetLines()), Holders: transport.HoldersFromWire(resp.GetHolders())}, err
 }
 

@@ -255,7 +255,7 @@ func (t *tries) failed(ctx context.Context, n *node, err error, sent bool) (atOn
 	}
 	t.log.Debug("try failed", "endpoint", n.addr, "sent", sent, "error", err)
 	if t.refused(err) {
-		return false, t.ended(apierror.WithKind(err, errRefused))
+		return false, t.ended(refusalError(err))
 	}
 	if v == askAnother && errors.Is(err, sema.ErrOutcomeUnknown) && t.lastUnsure != n {
 		// The node works, but has just lost its leader. It will be among the first to know the next

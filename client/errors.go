@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/secret"
 	"github.com/semanode/sema/transport"
@@ -33,6 +34,9 @@ type EndpointError struct {
 }
 
 func (e *NoLeaderError) Error() string {
+	if errors.Is(e.Cause, errTooLarge) { // a leader may well have responded
+		return secret.Hide(fmt.Sprintf("%v; %s", e.Cause, asked(e.Endpoints)))
+	}
 	return secret.Hide(fmt.Sprintf("no leader found: %v; %s", e.Cause, asked(e.Endpoints)))
 }
 
@@ -165,10 +169,32 @@ const letThrough = 10 * time.Second
 // errRefused is the prefix of errors that come from no node.
 var errRefused = errors.New("request rejected by an intermediary: check any proxy between the client and the nodes")
 
-// refused counts refusals that come from no node, and reports whether to give up. They may come
-// from a proxy, or from gRPC on either side, and the request may have got through nevertheless.
+// errTooLarge replaces errRefused if gRPC rejected a message for its size.
+var errTooLarge = errors.New("message too large: request fewer items at once, or upgrade the nodes so that they limit the size of responses")
+
+// tooLarge reports whether gRPC rejected a message for its size, here or on a node. gRPC has no
+// separate code for this, and a follower forwards only the text.
+func tooLarge(err error) bool {
+	if errors.Is(err, sema.ErrOutcomeUnknown) || status.Code(err) == codes.ResourceExhausted {
+		return strings.Contains(err.Error(), "larger than max (")
+	}
+	return false
+}
+
+// refusalError returns the cause of a call that gives up after too many refusals. err is the last.
+func refusalError(err error) error {
+	if tooLarge(err) {
+		return apierror.WithKind(err, errTooLarge)
+	}
+	return apierror.WithKind(err, errRefused)
+}
+
+// refused counts rejections that did not come from a node, and reports whether to give up. They may
+// come from a proxy or from gRPC on either side, and the request may still have taken effect.
 func (t *tries) refused(err error) bool {
 	switch st, ok := status.FromError(err); {
+	case tooLarge(err):
+		t.refusals++
 	case !ok, t.kind == waits && time.Since(t.began) > letThrough: // a node has answered, or had the call
 		t.refusals = 0
 	case transport.Refuses(st.Code()):

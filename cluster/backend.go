@@ -145,9 +145,10 @@ func (b backend) List(ctx context.Context, req transport.ListRequest) (transport
 	return page, nil
 }
 
-// listWithin returns a page of the names that begin with the request's prefix and also with one of Within. It does not
-// look at names between these, so that the time it takes tells nothing of them.
+// listWithin returns a page of the names that start with both the request's prefix and one of
+// Within. It skips the names in between, so that its running time reveals nothing about them.
 func (b backend) listWithin(req transport.ListRequest, limit int) (page transport.ListResult) {
+	slots := 0
 	for _, prefix := range req.Within {
 		if !strings.HasPrefix(prefix, req.Prefix) {
 			if !strings.HasPrefix(req.Prefix, prefix) {
@@ -156,7 +157,7 @@ func (b backend) listWithin(req transport.ListRequest, limit int) (page transpor
 			prefix = req.Prefix
 		}
 		read := b.machine.ListHolders(prefix, req.After, max(limit, 1), req.Line, req.Holders) // at least one, to learn whether anything follows a full page
-		if limit <= 0 {
+		if limit <= 0 || slots >= fsm.MaxPageSlots {
 			if len(read.Infos) == 0 {
 				continue
 			}
@@ -165,6 +166,7 @@ func (b backend) listWithin(req transport.ListRequest, limit int) (page transpor
 		}
 		page.Infos = append(page.Infos, read.Infos...)
 		limit -= len(read.Infos)
+		slots += read.Slots
 		for name, line := range read.Lines {
 			if page.Lines == nil {
 				page.Lines = map[string][]sema.Ticket{}

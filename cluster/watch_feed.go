@@ -25,6 +25,9 @@ const (
 	maxKeptBytes    = 8 << 20
 	// A message is sent once it has so many bytes.
 	changeBytes = 64 << 10
+	// statePageBytes is the size at which a page of the initial state ends. One semaphore takes at
+	// most about 380 kB, so a page and the changes sent with it fit in [transport.MaxMessageBytes].
+	statePageBytes = transport.MaxMessageBytes / 4
 )
 
 // changeFeed tells all who watch what changes. At each flush it reads the state of the names that have changed, once,
@@ -166,13 +169,17 @@ type statePage struct {
 	lost    bool   // a snapshot was restored, and the next flush will say so
 }
 
-// page reads the next semaphores with this prefix that are above a name.
+// page reads the next semaphores whose names start with prefix and sort after after.
 func (f *changeFeed) page(prefix, after string) (p statePage) {
 	f.reading.Lock()
 	defer f.reading.Unlock()
 	read, more := f.machine.SemaphoresWithPrefix(prefix, after)
 	p.more, p.next, p.lost = more, f.end(), f.changes.Lost()
 	for _, s := range read {
+		if len(p.encoded) >= statePageBytes {
+			p.more = true
+			break
+		}
 		p.encoded, p.last = f.appendState(p.encoded, s), s.Name
 	}
 	return p

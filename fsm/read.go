@@ -81,21 +81,18 @@ type Description struct {
 
 // Describe returns a description of a semaphore. held is false if it has no holder.
 func (m *Machine) Describe(name string, w Wanted) (d Description, held bool) {
-	d, holders := m.describe(name, w)
-	if holders == nil {
-		return d, false
-	}
-	d.Holders = holders()
-	return d, true
+	d, holders, held := m.describe(name, w)
+	d.Holders = holders.infos()
+	return d, held
 }
 
-// describe is Describe without the holders, which the caller gets from a function. That is nil if nobody holds.
-func (m *Machine) describe(name string, w Wanted) (d Description, holders func() []sema.Info) {
+// describe is the part of Describe that needs the machine's lock.
+func (m *Machine) describe(name string, w Wanted) (d Description, holders selection, held bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	s, held := m.state.semaphores.get(name)
 	if !held {
-		return d, nil
+		return d, holders, false
 	}
 	h := s.find(w.Token)
 	if h == nil {
@@ -106,7 +103,7 @@ func (m *Machine) describe(name string, w Wanted) (d Description, holders func()
 		Line:      s.line.show(w.Line),
 		ExpiresIn: time.Duration(max(0, s.lastDeadline()-m.state.clock)),
 	}
-	return d, m.state.holders(s, w.HoldersAfter, w.Holders)
+	return d, m.state.holders(s, w.HoldersAfter, w.Holders), true
 }
 
 // lastDeadline returns the latest deadline of any holder in O(log n).
@@ -132,36 +129,52 @@ func (l *load) usage() (inUse, limit int) {
 	return int(min(l.weight, math.MaxInt32)), limit
 }
 
-// holders finds up to limit holders from behind a token on, and returns a function that describes them. It may be called
-// without the machine's lock, as members never change: to describe a thousand takes a few milliseconds.
-func (st *state) holders(s *semaphore, after uint64, limit int) (tell func() []sema.Info) {
-	var infos []sema.Info
-	var members []*member
-	if limit > 0 {
-		s.each(after, func(h *hold, m *member) bool {
-			if m == nil {
-				infos = append(infos, st.info(sema.OwnedBySomeoneElse, s, h))
-				return true
-			}
-			members = append(members, m)
-			return len(members) < limit
-		})
+// selection refers to some holders of one semaphore. Members are immutable, so it stays valid after
+// the machine is unlocked. This keeps the formatting of their slots, which can take milliseconds,
+// from delaying log entries.
+type selection struct {
+	exclusive []sema.Info // the holder, if it has no lock options
+	members   []*member
+	slots     int // the number of slots of all members
+
+	name               string
+	waiting, holding   int
+	inUse, permitLimit int
+	clock              Time
+	wallOffset         int64
+}
+
+// holders selects up to limit holders with tokens above after, in grant order.
+func (st *state) holders(s *semaphore, after uint64, limit int) (sel selection) {
+	if limit <= 0 {
+		return sel
 	}
-	if len(members) == 0 {
-		return func() []sema.Info { return infos }
-	}
-	name, waiting, holders, wallOffset, clock := s.name, s.line.len(), s.group.len(), st.wallOffset, st.clock
-	inUse, permitLimit := s.group.usage()
-	return func() []sema.Info {
-		for _, m := range members {
-			info := describe(sema.OwnedBySomeoneElse, name, &m.hold, wallOffset)
-			info.Waiting, info.Expired = waiting, m.overdue(clock)
-			info.SetSharing(m.sharing(holders))
-			info.SetPermitUsage(inUse, permitLimit)
-			infos = append(infos, info)
+	if s.group == nil {
+		if s.alone.token > after {
+			sel.exclusive = []sema.Info{st.info(sema.OwnedBySomeoneElse, s, &s.alone)}
 		}
-		return infos
+		return sel
 	}
+	sel = selection{name: s.name, waiting: s.line.len(), holding: s.group.len(), clock: st.clock, wallOffset: st.wallOffset}
+	sel.inUse, sel.permitLimit = s.group.usage()
+	s.group.ascend(after, func(m *member) bool {
+		sel.members, sel.slots = append(sel.members, m), sel.slots+len(m.slots)
+		return len(sel.members) < limit
+	})
+	return sel
+}
+
+// infos describes the selected holders. It does not need the machine's lock.
+func (sel *selection) infos() []sema.Info {
+	infos := sel.exclusive
+	for _, m := range sel.members {
+		info := describe(sema.OwnedBySomeoneElse, sel.name, &m.hold, sel.wallOffset)
+		info.Waiting, info.Expired = sel.waiting, m.overdue(sel.clock)
+		info.SetSharing(m.sharing(sel.holding))
+		info.SetPermitUsage(sel.inUse, sel.permitLimit)
+		infos = append(infos, info)
+	}
+	return infos
 }
 
 // Show returns a consistent view of a semaphore's holder and its first limit waiters.
@@ -217,11 +230,18 @@ type Page struct {
 	Holders map[string][]sema.Info
 	// More is true if the list continues after the last name.
 	More bool
+	// Slots is the total number of slots in Infos and Holders.
+	Slots int
 }
+
+// MaxPageSlots is the number of slots at which a page ends, even if it has fewer items than
+// requested. A hold can list 10,000 slots, so the number of items alone does not bound the time and
+// memory that a page takes.
+const MaxPageSlots = 100_000
 
 // List returns the semaphores whose names start with prefix and sort after after, in ascending
 // order. Each comes with its oldest hold and up to line waiters. Semaphores and waiters together
-// number at most limit.
+// number at most limit. See also [MaxPageSlots].
 func (m *Machine) List(prefix, after string, limit, line int) Page {
 	return m.ListHolders(prefix, after, limit, line, 0)
 }
@@ -229,18 +249,18 @@ func (m *Machine) List(prefix, after string, limit, line int) Page {
 // ListHolders is like List but also returns up to holders holders of each semaphore that has more
 // than one. They also count toward limit.
 func (m *Machine) ListHolders(prefix, after string, limit, line, holders int) Page {
-	page, described := m.list(prefix, after, limit, line, holders)
-	for name, tell := range described {
+	page, selected := m.list(prefix, after, limit, line, holders)
+	for name, sel := range selected {
 		if page.Holders == nil {
 			page.Holders = map[string][]sema.Info{}
 		}
-		page.Holders[name] = tell()
+		page.Holders[name] = sel.infos()
 	}
 	return page
 }
 
-// list is ListHolders without the holders, which the caller gets from the functions, by name.
-func (m *Machine) list(prefix, after string, limit, line, holders int) (page Page, described map[string]func() []sema.Info) {
+// list is the part of ListHolders that needs the machine's lock.
+func (m *Machine) list(prefix, after string, limit, line, holders int) (page Page, selected map[string]selection) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	left := limit
@@ -250,18 +270,20 @@ func (m *Machine) list(prefix, after string, limit, line, holders int) (page Pag
 			return true
 		case !strings.HasPrefix(name, prefix):
 			return false
-		case left <= 0:
+		case left <= 0, page.Slots >= MaxPageSlots:
 			page.More = true
 			return false
 		}
 		page.Infos = append(page.Infos, m.state.info(sema.OwnedBySomeoneElse, s, s.first()))
 		left--
-		if s.group != nil && s.group.len() > 1 {
-			if shown := min(holders, left, s.group.len()); shown > 0 {
-				if described == nil {
-					described = map[string]func() []sema.Info{}
+		if s.group != nil {
+			page.Slots += len(s.group.oldest().slots)
+			if shown := min(holders, left, s.group.len()); shown > 0 && s.group.len() > 1 {
+				if selected == nil {
+					selected = map[string]selection{}
 				}
-				described[name] = m.state.holders(s, 0, shown)
+				selected[name] = m.state.holders(s, 0, shown)
+				page.Slots += selected[name].slots
 				left -= shown
 			}
 		}
@@ -274,7 +296,7 @@ func (m *Machine) list(prefix, after string, limit, line, holders int) (page Pag
 		}
 		return true
 	})
-	return page, described
+	return page, selected
 }
 
 // Deadline describes when a hold expires.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 )
 
@@ -79,5 +80,37 @@ func TestDeadlineOf(t *testing.T) {
 	}
 	if view := m.Look("b"); view != (fsm.View{}) {
 		t.Errorf("a free semaphore is seen as %+v", view)
+	}
+}
+
+// heavyLocks returns the commands that acquire n locks with all slots each.
+func heavyLocks(n int) (commands []fsm.Command) {
+	for i := range n {
+		commands = append(commands, on(sema.Terms{Permits: sema.MaxPermits, Weight: sema.MaxPermits}, fmt.Sprint("heavy/", i), i, false))
+	}
+	return commands
+}
+
+func TestSlotsLimitPages(t *testing.T) {
+	m := fsm.New()
+	apply(t, m, entryOf(t, at(0), heavyLocks(50)...))
+	if page := m.List("", "", 1000, 0); !page.More || page.Slots != fsm.MaxPageSlots || len(page.Infos)*sema.MaxPermits != page.Slots {
+		t.Errorf("a list has %d names with %d slots, more: %v", len(page.Infos), page.Slots, page.More)
+	}
+	if page, more := m.SemaphoresWithPrefix("", ""); !more || len(page) > 5 {
+		t.Errorf("a page for watchers has %d names, more: %v", len(page), more)
+	}
+}
+
+func TestSlotsOfEndedHoldsCountTowardWatchBuffer(t *testing.T) {
+	m := fsm.New()
+	var releases []fsm.Command
+	for _, r := range apply(t, m, entryOf(t, at(0), heavyLocks(200)...)) { // 10 MB of slots
+		releases = append(releases, fsm.Command{Kind: fsm.ForceRelease, Name: r.Info.Name, Token: r.Info.Token})
+	}
+	w := m.Watch()
+	apply(t, m, entryOf(t, at(0), releases...))
+	if changes := w.Take(); !changes.Lost {
+		t.Errorf("the watch buffered %d ended holds", len(changes.Ended))
 	}
 }

@@ -134,8 +134,8 @@ func (w *Watch) note(s *semaphore) {
 	w.signal()
 }
 
-// noteEnd is called before a hold ends because it is overdue, or by force. One that its holder has released already
-// and that lasts for its least duration does not run out.
+// noteEnd records a hold that is about to be reclaimed or force-released. A finished hold that
+// reaches the end of its minimum hold time does not count as expired.
 func (st *state) noteEnd(s *semaphore, token uint64, forced bool) {
 	w := st.watch
 	if w == nil {
@@ -146,18 +146,18 @@ func (st *state) noteEnd(s *semaphore, token uint64, forced bool) {
 		return
 	}
 	bytes := changeBytes + len(s.name) + len(h.owner)
-	if s.group != nil {
-		bytes += termsBytes
+	if m := s.member(token); m != nil {
+		bytes += termsBytes + len("9999,")*len(m.slots)
 	}
 	if w.add(bytes) {
 		w.changes.Ended = append(w.changes.Ended, sema.EndedHold{Info: st.info(sema.ForcedReleased, s, h), Forced: forced, At: timeOf(st.wall(st.clock))})
 	}
 }
 
-// look is what the machine's lock is needed for to tell of a semaphore.
+// look is the part of a semaphore's state that must be read under the machine's lock.
 type look struct {
 	sema.Semaphore
-	holders func() []sema.Info
+	holders selection
 }
 
 func (st *state) look(s *semaphore) look {
@@ -168,15 +168,14 @@ func (st *state) look(s *semaphore) look {
 	return l
 }
 
-func (l *look) cost() int { return 1 + min(l.Holding, MaxShown) + len(l.Line) }
+// cost returns the size of l in the units of maxLooked. 32 slots take about as many bytes as a holder.
+func (l *look) cost() int { return 1 + min(l.Holding, MaxShown) + len(l.Line) + l.holders.slots/32 }
 
 func tell(looks []look) []sema.Semaphore {
 	told := make([]sema.Semaphore, len(looks))
 	for i, l := range looks {
 		told[i] = l.Semaphore
-		if l.holders != nil {
-			told[i].Holders = l.holders()
-		}
+		told[i].Holders = l.holders.infos()
 	}
 	return told
 }

@@ -146,6 +146,8 @@ type GetResult struct {
 	// Holders is the requested page of holders, in the order in which they were granted. [sema.Sharing]
 	// has the total number.
 	Holders []sema.Info
+	// Truncated is true if Holders was cut short to fit in a message. Continue with HoldersAfter.
+	Truncated bool
 	// ExpiresIn is the time until every holder has expired, unless one renews its lock. It covers all
 	// holders, not only those in Holders. It is nil if no holders were requested, or if the node's
 	// version does not report it.
@@ -238,6 +240,7 @@ type ListResult struct {
 	Lines map[string][]sema.Ticket
 	// Holders holds the oldest holders of each semaphore that has more than one, by name.
 	Holders map[string][]sema.Info
-	// Next is the ListRequest.After for the next page. It is empty on the last page.
+	// Next is the ListRequest.After for the next page. It is empty on the last page. Pages are also
+	// limited in bytes, so a short page need not be the last.
 	Next string
 }

@@ -130,7 +130,7 @@ func LineFromWire(ms []*semav1.Ticket) []sema.Ticket {
 }
 
 func getResultToWire(got GetResult) *semav1.GetResponse {
-	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: infosToWire(got.Holders)}
+	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: infosToWire(got.Holders), Truncated: got.Truncated}
 	if got.ExpiresIn != nil {
 		m.ExpiresIn = durationpb.New(*got.ExpiresIn)
 	}
@@ -139,7 +139,7 @@ func getResultToWire(got GetResult) *semav1.GetResponse {
 
 // GetResultFromWire converts a Get response.
 func GetResultFromWire(m *semav1.GetResponse) GetResult {
-	got := GetResult{Info: InfoFromWire(m.GetInfo()), Line: LineFromWire(m.GetLine()), Holders: InfosFromWire(m.GetHolders())}
+	got := GetResult{Info: InfoFromWire(m.GetInfo()), Line: LineFromWire(m.GetLine()), Holders: InfosFromWire(m.GetHolders()), Truncated: m.GetTruncated()}
 	if m.GetExpiresIn() != nil {
 		expiresIn := m.GetExpiresIn().AsDuration()
 		got.ExpiresIn = &expiresIn

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -44,7 +43,7 @@ func ErrorToStatus(err error) error {
 	if err == nil {
 		return nil
 	}
-	text := strings.ToValidUTF8(err.Error(), "\uFFFD") // gRPC drops the details of a status whose text is not
+	text := fitText(err.Error())
 	for _, row := range errorTable {
 		if !errors.Is(err, row.sentinel) {
 			continue
@@ -71,7 +70,7 @@ func errorDetail(code semav1.ErrorCode, err error) *semav1.ErrorDetail {
 	detail := &semav1.ErrorDetail{Code: code}
 	for _, fault := range faults(err) {
 		detail.Violations = append(detail.Violations,
-			&semav1.FieldViolation{Field: fault.Field, Value: fault.Value, Limit: fault.Limit})
+			&semav1.FieldViolation{Field: fitText(fault.Field), Value: fitText(fault.Value), Limit: fitText(fault.Limit)})
 	}
 	var notLeader *sema.NotLeaderError
 	if errors.As(err, &notLeader) && notLeader.Leader.ID != "" {

@@ -104,7 +104,7 @@ func (h *handler) ForceRelease(ctx context.Context, m *semav1.ForceReleaseReques
 }
 
 func (h *handler) Get(ctx context.Context, m *semav1.GetRequest) (*semav1.GetResponse, error) {
-	return serve(ctx, h, m, semav1.SemaClient.Get, func() (*semav1.GetResponse, error) {
+	resp, err := serve(ctx, h, m, semav1.SemaClient.Get, func() (*semav1.GetResponse, error) {
 		req := GetRequest{Name: m.GetName(), Stale: m.GetStale(), Line: int(m.GetLine()), Token: m.GetToken(),
 			Holders: int(m.GetHolders()), HoldersAfter: m.GetHoldersAfter()}
 		if err := req.Validate(); err != nil {
@@ -113,10 +113,12 @@ func (h *handler) Get(ctx context.Context, m *semav1.GetRequest) (*semav1.GetRes
 		got, err := h.backend.Get(ctx, req)
 		return getResultToWire(got), err
 	})
+	fitGet(resp)
+	return resp, err
 }
 
 func (h *handler) List(ctx context.Context, m *semav1.ListRequest) (*semav1.ListResponse, error) {
-	return serve(ctx, h, m, semav1.SemaClient.List, func() (*semav1.ListResponse, error) {
+	resp, err := serve(ctx, h, m, semav1.SemaClient.List, func() (*semav1.ListResponse, error) {
 		req := ListRequest{Prefix: m.GetPrefix(), After: m.GetPageToken(), Limit: int(m.GetPageSize()), Stale: m.GetStale(), Line: int(m.GetLine()), Within: m.GetWithin(), Holders: int(m.GetHolders())}
 		if err := req.Validate(); err != nil {
 			return nil, err
@@ -124,6 +126,8 @@ func (h *handler) List(ctx context.Context, m *semav1.ListRequest) (*semav1.List
 		page, err := h.backend.List(ctx, req)
 		return &semav1.ListResponse{Infos: infosToWire(page.Infos), NextPageToken: page.Next, Lines: linesToWire(page.Lines), Holders: holdersToWire(page.Holders)}, err
 	})
+	fitList(resp)
+	return resp, err
 }
 
 func (h *handler) Status(ctx context.Context, m *semav1.StatusRequest) (*semav1.StatusResponse, error) {

@@ -32,8 +32,8 @@ var (
 // large as a thousand other answers.
 const maxTickets = 64 * MaxPageSize
 
-// fullMessage is the size from which on nothing is added to a message. The largest answer, with a
-// thousand tickets, is a third of MaxMessageBytes, so it still fits.
+// fullMessage is the size at which a message is sent. It can be exceeded by one queue position
+// (52 kB) and one response (360 kB with a thousand tickets), which still fits in MaxMessageBytes.
 const fullMessage = MaxMessageBytes / 2
 
 // serverStream is the node's end of an exchange: a gRPC stream that carries the calls of many

@@ -51,7 +51,7 @@ leader, but the result may be out of date.` + docsLink + "docs/cli.md",
 				got.Holders = []sema.Info{got.Info}
 			}
 			d := description{info: got.Info, holders: got.Holders, line: got.Line, inFull: cmd.Flags().Changed(holdersFlag)}
-			if n := len(got.Holders); n > 0 && n == *holders && n < d.holding() {
+			if n := len(got.Holders); n > 0 && (n == *holders || got.Truncated) && n < d.holding() {
 				d.goOnAfter = got.Holders[n-1].Token
 			}
 			return r.printer(cmd).describe(d)

@@ -159,3 +159,24 @@ func TestGetAndListReportExpiryAndPermits(t *testing.T) {
 		h.node.Advance(2 * time.Hour)
 	}
 }
+
+func TestListOfHeavyLocksIsPaged(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, Config{})
+	const locks = 23
+	for i := range locks {
+		h.want(200, "POST", "/v1/acquire", fmt.Sprintf(`{"name": "%d", "timeout": "1h", "permits": 10000, "weight": 10000}`, i))
+	}
+	listed := 0
+	for after, more := "", true; more; more = after != "" {
+		page := h.want(200, "GET", "/v1/list?after="+after, "")
+		if len(page.text) > 1<<20 {
+			t.Errorf("a page has %d bytes", len(page.text))
+		}
+		listed += strings.Count(page.text, `"holding":1`)
+		after = page.str("next")
+	}
+	if listed != locks {
+		t.Errorf("listed %d of %d locks", listed, locks)
+	}
+}

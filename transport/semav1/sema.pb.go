@@ -1540,7 +1540,9 @@ type GetResponse struct {
 	// The time until every holder has expired, unless one renews its lock. If it is 0 and there are no
 	// waiters, an acquire would reclaim the semaphore. Absent if the request's holders is 0, or if the
 	// node's version does not report it.
-	ExpiresIn     *durationpb.Duration `protobuf:"bytes,4,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"`
+	ExpiresIn *durationpb.Duration `protobuf:"bytes,4,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"`
+	// The holders were cut short to fit in a message. Continue with holders_after.
+	Truncated     bool `protobuf:"varint,5,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1601,6 +1603,13 @@ func (x *GetResponse) GetExpiresIn() *durationpb.Duration {
 		return x.ExpiresIn
 	}
 	return nil
+}
+
+func (x *GetResponse) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
 }
 
 type ListRequest struct {
@@ -1708,7 +1717,7 @@ type ListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In ascending order of name.
 	Infos []*Info `protobuf:"bytes,1,rep,name=infos,proto3" json:"infos,omitempty"`
-	// Empty on the last page.
+	// Empty on the last page. Pages are also limited to 1 MiB, so a short page need not be the last.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The queues of the listed semaphores that have waiters, in ascending order of name.
 	Lines []*Line `protobuf:"bytes,3,rep,name=lines,proto3" json:"lines,omitempty"`
@@ -3576,13 +3585,14 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x04line\x18\x03 \x01(\rR\x04line\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x18\n" +
 	"\aholders\x18\x05 \x01(\rR\aholders\x12#\n" +
-	"\rholders_after\x18\x06 \x01(\x04R\fholdersAfter\"\xb8\x01\n" +
+	"\rholders_after\x18\x06 \x01(\x04R\fholdersAfter\"\xd6\x01\n" +
 	"\vGetResponse\x12!\n" +
 	"\x04info\x18\x01 \x01(\v2\r.sema.v1.InfoR\x04info\x12#\n" +
 	"\x04line\x18\x02 \x03(\v2\x0f.sema.v1.TicketR\x04line\x12'\n" +
 	"\aholders\x18\x03 \x03(\v2\r.sema.v1.InfoR\aholders\x128\n" +
 	"\n" +
-	"expires_in\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\"\xbd\x01\n" +
+	"expires_in\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x12\x1c\n" +
+	"\ttruncated\x18\x05 \x01(\bR\ttruncated\"\xbd\x01\n" +
 	"\vListRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12\x1d\n" +

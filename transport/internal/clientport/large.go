@@ -81,7 +81,7 @@ func canBeLarge(m any) bool {
 	case *semav1.ListRequest:
 		return true
 	case *semav1.GetRequest:
-		return m.GetLine() > 0
+		return m.GetLine() > 0 || m.GetHolders() > 1
 	}
 	return false
 }

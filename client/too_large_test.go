@@ -1,0 +1,73 @@
+package client_test
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+// unboundedNode does not limit its responses in bytes, like a node of an older version.
+type unboundedNode struct {
+	semav1.UnimplementedSemaServer
+	semav1.UnimplementedWatcherServer
+}
+
+func heavyInfos(n uint32) (infos []*semav1.Info) {
+	slots := strings.Repeat("9999,", sema.MaxPermits)
+	for range n {
+		infos = append(infos, &semav1.Info{Name: "a", Token: 1, Sharing: &semav1.Sharing{Slots: slots}})
+	}
+	return infos
+}
+
+func (unboundedNode) List(_ context.Context, m *semav1.ListRequest) (*semav1.ListResponse, error) {
+	return &semav1.ListResponse{Infos: heavyInfos(min(30, cmp.Or(m.GetPageSize(), transport.DefaultPageSize))), NextPageToken: "a"}, nil
+}
+
+// Get fails as it does on a follower whose leader's response is too large.
+func (unboundedNode) Get(context.Context, *semav1.GetRequest) (*semav1.GetResponse, error) {
+	cause := status.Error(codes.ResourceExhausted, "grpc: received message larger than max (5000000 vs. 4194304)")
+	return nil, transport.ErrorToStatus(&sema.OutcomeUnknownError{Cause: cause})
+}
+
+func (unboundedNode) Watch(_ *semav1.WatchRequest, stream grpc.ServerStreamingServer[semav1.WatchResponse]) error {
+	return stream.Send(&semav1.WatchResponse{Semaphores: []*semav1.Semaphore{{Name: "a", Holders: heavyInfos(30)}}})
+}
+
+func TestOversizedResponsesOfOlderNodes(t *testing.T) {
+	virtual(func(t *testing.T) {
+		lis, addr, err := listen("127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		server := grpc.NewServer()
+		semav1.RegisterSemaServer(server, unboundedNode{})
+		semav1.RegisterWatcherServer(server, unboundedNode{})
+		go func() { _ = server.Serve(lis) }()
+		t.Cleanup(server.Stop)
+		c, ctx := dial(t, addr), within(t, patience)
+
+		if page, err := c.List(ctx, transport.ListRequest{}); err != nil || len(page.Infos) == 0 || page.Next == "" {
+			t.Errorf("List returned %d names and %v, want a smaller page", len(page.Infos), err)
+		}
+		check := func(method string, err error) {
+			if err == nil || !strings.HasPrefix(err.Error(), "message too large") || strings.Contains(err.Error(), "proxy") {
+				t.Errorf("%s: got %v, want an error about the message size", method, err)
+			}
+		}
+		_, err = c.Line(ctx, transport.GetRequest{Name: "a", Holders: transport.MaxPageSize})
+		check("Line", err)
+		for _, err = range c.Watch(ctx, "") {
+		}
+		check("Watch", err)
+	})(t)
+}

@@ -1,0 +1,67 @@
+package cluster_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+// Holders with long names, owners and fences are large even without slots.
+func TestWatchSplitsInitialStateByBytes(t *testing.T) {
+	t.Parallel()
+	const names = 12
+	m := watchMachine(t)
+	for i := range names {
+		command := fsm.Command{Kind: fsm.Acquire, Name: fmt.Sprintf("%0*d", sema.MaxNameBytes, i), Owner: strings.Repeat("o", sema.MaxOwnerBytes),
+			Timeout: time.Hour, Terms: &sema.Terms{Shared: true}}
+		for range fsm.MaxShown {
+			m.apply(command)
+		}
+	}
+	synced, seen := errors.New("synced"), 0
+	err := m.watch(t.Context(), transport.WatchRequest{}, func(encoded transport.EncodedChange) error {
+		if len(encoded) > transport.MaxMessageBytes {
+			t.Errorf("a message has %d bytes", len(encoded))
+		}
+		message := encoded.ProtoReflect().Interface().(*semav1.WatchResponse)
+		if seen += len(message.GetSemaphores()); message.GetSynced() {
+			return synced
+		}
+		return nil
+	})
+	if !errors.Is(err, synced) || seen != names {
+		t.Errorf("the watch sent %d of %d names: %v", seen, names, err)
+	}
+}
+
+func TestListWithinLimitsSlotsAcrossPrefixes(t *testing.T) {
+	t.Parallel()
+	node := startGuarded(t, 1, nil).leader()
+	var req transport.ListRequest
+	for i := range 2*fsm.MaxPageSlots/sema.MaxPermits + 1 {
+		name := fmt.Sprintf("%02d", i)
+		req.Within = append(req.Within, name)
+		terms := sema.Terms{Permits: sema.MaxPermits, Weight: sema.MaxPermits}
+		if _, err := node.Backend().Acquire(soon(t), transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Terms: &terms}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	listed := 0
+	for more := true; more; more = req.After != "" {
+		page, err := node.Backend().List(soon(t), req)
+		if err != nil || len(page.Infos)*sema.MaxPermits > fsm.MaxPageSlots {
+			t.Fatalf("a page has %d names: %v", len(page.Infos), err)
+		}
+		listed, req.After = listed+len(page.Infos), page.Next
+	}
+	if listed != len(req.Within) {
+		t.Errorf("listed %d of %d names", listed, len(req.Within))
+	}
+}

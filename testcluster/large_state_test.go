@@ -1,0 +1,122 @@
+package testcluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/transport"
+)
+
+// The client rejects messages above 1 MiB, as released clients do. It calls a follower, so
+// consistent reads are also forwarded.
+func TestLargestStateCanBeRead(t *testing.T) {
+	t.Parallel()
+	const heavyLocks, holders, waiters = 60, sema.MaxPermits, transport.MaxPageSize
+	name := func(i int) string { return fmt.Sprintf("%0*d", sema.MaxNameBytes, i) }
+	pool, owner := name(heavyLocks), strings.Repeat("o", sema.MaxOwnerBytes)
+	Run(t, Options{}, func(t *testing.T, c *Cluster) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		var waiting sync.WaitGroup
+		defer waiting.Wait()
+		defer cancel()
+		writer := c.ClientOf(c.Leader().ID())
+		acquire := func(n int, name func(int) string, weight int) {
+			const workers = 500
+			var wg sync.WaitGroup
+			for w := range workers {
+				wg.Go(func() {
+					for i := w; i < n; i += workers {
+						info, err := writer.WithTerms(sema.Terms{Permits: sema.MaxPermits, Weight: weight}).Acquire(ctx, name(i), owner, time.Hour)
+						if err != nil || info.Status != sema.Acquired {
+							t.Errorf("acquire: %v, %v", info.Status, err)
+							return
+						}
+					}
+				})
+			}
+			wg.Wait()
+		}
+		// watch returns a function that consumes a new watch until it shows the given number of names.
+		watch := func() func(names int) {
+			changes := make(chan sema.Change)
+			waiting.Go(func() {
+				defer close(changes)
+				for change, err := range c.ClientOf(c.Follower().ID()).Watch(ctx, "") {
+					if ctx.Err() == nil && (err != nil || change.Restart) {
+						t.Errorf("the watch failed or restarted: %v", err)
+					}
+					select {
+					case changes <- change:
+					case <-ctx.Done():
+					}
+				}
+			})
+			var view client.View
+			return func(names int) {
+				for change := range changes {
+					if view.Apply(change) && len(slices.Collect(view.All())) == names {
+						return
+					}
+				}
+				t.Fatalf("the watch never showed %d names", names)
+			}
+		}
+
+		awaitUpdates := watch()
+		awaitUpdates(0)
+		acquire(heavyLocks, name, sema.MaxPermits)
+		awaitUpdates(heavyLocks)
+
+		acquire(holders, func(int) string { return pool }, 1)
+		for range waiters {
+			waiting.Go(func() { _, _ = writer.Fork().(sema.Waiter).AcquireWait(ctx, pool, owner, time.Hour, nil) })
+		}
+		c.Eventually("all waiters are queued", func() error {
+			if info, err := writer.Get(ctx, pool); err != nil || info.Waiting != waiters {
+				return fmt.Errorf("%d are queued: %v", info.Waiting, err)
+			}
+			return nil
+		})
+		watch()(heavyLocks + 1)
+
+		var names []string
+		for req := (transport.ListRequest{Limit: transport.MaxPageSize, Line: waiters, Holders: transport.MaxPageSize}); ; {
+			page, err := c.ClientOf(c.Follower().ID()).List(ctx, req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, info := range page.Infos {
+				names = append(names, info.Name)
+			}
+			if req.After = page.Next; page.Next == "" {
+				break
+			}
+		}
+		if len(names) != heavyLocks+1 || len(slices.Compact(names)) != heavyLocks+1 {
+			t.Errorf("listed %d of %d names", len(names), heavyLocks+1)
+		}
+
+		seen := 0
+		for req := (transport.GetRequest{Name: pool, Line: waiters, Holders: transport.MaxPageSize}); ; {
+			got, err := c.ClientOf(c.Follower().ID()).Line(ctx, req)
+			if err != nil || len(got.Line) != waiters {
+				t.Fatalf("got %d of %d waiters: %v", len(got.Line), waiters, err)
+			}
+			seen += len(got.Holders)
+			if len(got.Holders) < req.Holders && !got.Truncated {
+				break
+			}
+			req.HoldersAfter = got.Holders[len(got.Holders)-1].Token
+		}
+		if seen != holders {
+			t.Errorf("got %d of %d holders", seen, holders)
+		}
+	})
+}

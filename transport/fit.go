@@ -1,0 +1,87 @@
+package transport
+
+import (
+	"strings"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+// Clients reject messages larger than MaxMessageBytes, so the functions in this file shorten the
+// responses that can exceed it. They work on protobuf messages, which gives exact sizes and also
+// covers responses forwarded from a leader of an older version.
+//
+// Every page makes progress. An Info takes at most about 52 kB, most of it for 10,000 slots, and
+// MaxPageSize tickets take about 300 kB, so a semaphore's Info, queue and first holder always fit.
+
+// pageBytes is the space for the items of a page. The rest of the message holds the page token and
+// the few tags and lengths that are not counted with an item.
+const pageBytes = MaxMessageBytes - 4*sema.MaxNameBytes
+
+// itemBytes returns the size of m as an element of a repeated field.
+func itemBytes(m proto.Message) int { return 1 + protowire.SizeBytes(proto.Size(m)) }
+
+// fitHolders returns the longest prefix of holders that takes at most space bytes.
+func fitHolders(holders []*semav1.Info, space int) []*semav1.Info {
+	for i, h := range holders {
+		if space -= itemBytes(h); space < 0 {
+			return holders[:i]
+		}
+	}
+	return holders
+}
+
+// fitGet drops the holders that do not fit in a message from the end of m.
+func fitGet(m *semav1.GetResponse) {
+	holders := m.GetHolders()
+	if len(holders) <= 1 {
+		return
+	}
+	m.Holders = nil
+	m.Holders = fitHolders(holders, pageBytes-proto.Size(m))
+	m.Truncated = m.GetTruncated() || len(m.GetHolders()) < len(holders)
+}
+
+// fitList moves the semaphores that do not fit in a message to the next page. If the first one does
+// not fit by itself, it keeps fewer of its holders.
+func fitList(m *semav1.ListResponse) {
+	space := pageBytes
+	lines, holders := 0, 0 // the elements of m.Lines and m.Holders that belong to the infos so far
+	for i, info := range m.GetInfos() {
+		space -= itemBytes(info)
+		nextLines, nextHolders := lines, holders
+		if lines < len(m.GetLines()) && m.Lines[lines].GetName() == info.GetName() {
+			space -= itemBytes(m.Lines[lines])
+			nextLines++
+		}
+		if holders < len(m.GetHolders()) && m.Holders[holders].GetName() == info.GetName() {
+			if i == 0 {
+				m.Holders[0].Infos = fitHolders(m.Holders[0].GetInfos(), space)
+			}
+			space -= itemBytes(m.Holders[holders])
+			nextHolders++
+		}
+		if space < 0 && i > 0 {
+			m.Infos, m.Lines, m.Holders = m.Infos[:i], m.Lines[:lines], m.Holders[:holders]
+			m.NextPageToken = m.Infos[i-1].GetName()
+			return
+		}
+		lines, holders = nextLines, nextHolders
+	}
+}
+
+// maxErrorBytes limits each text in an error, which may quote a request of any size. It leaves
+// enough space to quote a valid name.
+const maxErrorBytes = 4 << 10
+
+// fitText shortens the text of an error and makes it valid UTF-8, which protobuf requires.
+func fitText(text string) string {
+	if len(text) > maxErrorBytes {
+		const half = maxErrorBytes / 2 // the reason often follows the quoted value
+		text = text[:half] + "…" + text[len(text)-half:]
+	}
+	return strings.ToValidUTF8(text, "\uFFFD")
+}
