@@ -5,7 +5,8 @@
 //
 //	go run .                                    # everything, about half an hour
 //	go run . -only sema,etcd -workloads handoff # a subset
-//	go run . -duration 1s -rounds 1 -failover 0 -out ""  # a trial run, printed to stdout
+//	go run . -duration 1s -rounds 1 -failover 0 -rolling 0 -out ""  # a trial run, printed to stdout
+//	go run . -rolling-only                      # update only the rolling kills, about five minutes
 //	go run . -render                            # regenerate the document from benchmarks.json
 //
 // The other systems, called peers, are etcd, Redis and PostgreSQL. etcd's server code is linked
@@ -32,7 +33,7 @@
 // # Files
 //
 // main.go and options.go implement the command, plan.go orders the measurements, and measurement.go
-// runs one. counters.go collects additional counters, and failover.go measures failovers.
+// runs one. counters.go collects additional counters, and failover.go and rolling.go measure failovers.
 // benchmarks.md.tmpl is the document's template. The internal packages provide additional workloads
 // (workload), the systems (peer), process control (proc), tables (report), charts (plot),
 // statistics (stat) and machine details (host).

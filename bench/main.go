@@ -55,9 +55,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	var data report.Data
-	if o.render {
+	switch {
+	case o.render:
 		data, err = read(o.out)
-	} else {
+	case o.rollingOnly:
+		return updateRolling(ctx, o, stdout, stderr)
+	default:
 		data, err = measure(ctx, o, stderr)
 	}
 	if err != nil {
@@ -70,6 +73,31 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return fmt.Errorf("%d measurements failed:\n%s", n, strings.Join(data.Failures, "\n"))
 	}
 	return nil
+}
+
+// updateRolling measures the rolling kills and prints the result. Unless o.out is empty, it also
+// replaces that result in the existing document.
+func updateRolling(ctx context.Context, o options, stdout, stderr io.Writer) (err error) {
+	var data report.Data
+	if o.out != "" {
+		if data, err = read(o.out); err != nil {
+			return err
+		}
+	}
+	o.only, o.workloads, o.failover = []string{"sema"}, nil, 0
+	measured, err := measure(ctx, o, stderr)
+	if err != nil {
+		return err
+	}
+	if len(measured.Failures) > 0 {
+		return errors.New(strings.Join(measured.Failures, "\n"))
+	}
+	data.Rolling = measured.Rolling
+	fmt.Fprint(stdout, data.RollingFailover())
+	if o.out == "" {
+		return nil
+	}
+	return write(data, o.out, io.Discard)
 }
 
 // withSuffix returns the path of a file that belongs to the document: out with another ending.

@@ -24,7 +24,7 @@ func TestSema(t *testing.T) {
 		t.Skip("builds and starts three nodes")
 	}
 	dir, out := t.TempDir(), filepath.Join(t.TempDir(), "figures.md")
-	args := []string{"-only", "sema", "-workers", "4", "-waiters", "4", "-duration", "300ms", "-warmup", "50ms", "-rounds", "1", "-failover", "1", "-dir", dir, "-out", out}
+	args := []string{"-only", "sema", "-workers", "4", "-waiters", "4", "-duration", "300ms", "-warmup", "50ms", "-rounds", "1", "-failover", "1", "-rolling", "0", "-dir", dir, "-out", out}
 	var stdout, progress bytes.Buffer
 	if err := run(t.Context(), args, &stdout, &progress); err != nil {
 		t.Fatalf("%v\n%s", err, progress.String())
@@ -67,6 +67,12 @@ func TestSema(t *testing.T) {
 	}
 	if again, err := os.ReadFile(out); err != nil || !bytes.Equal(again, document) {
 		t.Errorf("rendered again, the document differs: %v", err)
+	}
+	if err := run(t.Context(), []string{"-rolling-only", "-rolling", "2", "-dir", dir, "-out", out}, io.Discard, &progress); err != nil {
+		t.Fatalf("%v\n%s", err, progress.String())
+	}
+	if updated, err := read(out); err != nil || updated.Rolling == nil || len(updated.Rolling.Seconds) != 2 || len(updated.Runs) != len(data.Runs) {
+		t.Errorf("after -rolling-only: %+v, %v; want two kills and the earlier runs", updated, err)
 	}
 }
 

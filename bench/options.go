@@ -28,11 +28,14 @@ type options struct {
 	warmup    time.Duration
 	rounds    int
 	failover  int
+	rolling   int
 	out       string
 	dir       string
 	semanode  string
 	semaFlags []string
 	render    bool
+
+	rollingOnly bool
 }
 
 func parse(args []string, usage io.Writer) (options, error) {
@@ -47,6 +50,8 @@ func parse(args []string, usage io.Writer) (options, error) {
 	flags.DurationVar(&o.warmup, "warmup", time.Second, "warm-up time before each measurement")
 	flags.IntVar(&o.rounds, "rounds", 3, "number of rounds")
 	flags.IntVar(&o.failover, "failover", 20, "number of times to kill the leader, and to stop it; 0 skips failover")
+	flags.IntVar(&o.rolling, "rolling", 200, "number of rolling kills of Sema's leader; 0 skips them")
+	flags.BoolVar(&o.rollingOnly, "rolling-only", false, "measure only the rolling kills, and keep the document's other figures")
 	flags.StringVar(&o.out, "out", "../docs/benchmarks.md", "document to create or update, with charts and JSON in the same directory; if empty, print to stdout")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "data directory; must not be an in-memory file system")
 	flags.StringVar(&o.semanode, "semanode", "", "binary to measure; built from the repository if empty")
@@ -98,6 +103,8 @@ func (o options) validate() error {
 	check(o.warmup >= 0, "-warmup %v: want 0 or more", o.warmup)
 	check(o.rounds >= 1, "-rounds %d: want 1 or more", o.rounds)
 	check(o.failover >= 0, "-failover %d: want 0 or more", o.failover)
+	check(o.rolling >= 0, "-rolling %d: want 0 or more", o.rolling)
+	check(!o.rollingOnly || o.rolling > 0 && !o.render, "-rolling-only cannot be combined with -rolling 0 or -render")
 	check(!o.render || o.out != "", "-render needs -out")
 	if o.out != "" { // fail now, and not after half an hour
 		_, err := os.Stat(filepath.Dir(o.out))

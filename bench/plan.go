@@ -63,6 +63,9 @@ func measure(ctx context.Context, o options, log io.Writer) (_ report.Data, err 
 	if err := b.failovers(ctx); err != nil {
 		return report.Data{}, err
 	}
+	if err := b.rollingKills(ctx); err != nil {
+		return report.Data{}, err
+	}
 	b.data.After, err = host.MeasureSync(dir)
 	return b.data, err
 }

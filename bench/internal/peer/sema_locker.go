@@ -84,6 +84,9 @@ func (l *semaLocker) Release(ctx context.Context, name string) error {
 // semaProbe implements [Probe].
 type semaProbe struct{ *client.Client }
 
+// SemaProbe returns a Probe that uses c. Closing the Probe closes c.
+func SemaProbe(c *client.Client) Probe { return semaProbe{c} }
+
 // Probe implements [Cluster].
 func (r *semaRunning) Probe(context.Context) (Probe, error) {
 	c, err := r.client()

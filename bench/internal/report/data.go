@@ -28,6 +28,8 @@ type Data struct {
 	Runs     []Run      `json:"runs"`
 	Failures []string   `json:"failures,omitempty"` // of measurements; one line each
 	Outages  []Outage   `json:"outages,omitempty"`
+
+	Rolling *RollingKills `json:"rolling,omitempty"`
 }
 
 // Settings are the settings of the measurement.
@@ -67,6 +69,14 @@ type Run struct {
 type Outage struct {
 	Column  string    `json:"column"`
 	Kind    string    `json:"kind"`
+	Seconds []float64 `json:"seconds"`
+}
+
+// RollingKills holds the outage after each of many consecutive kills of Sema's leader. It has its own
+// date and version because it can be measured separately.
+type RollingKills struct {
+	Day     string    `json:"day"`
+	Version string    `json:"version"`
 	Seconds []float64 `json:"seconds"`
 }
 

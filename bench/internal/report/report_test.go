@@ -88,10 +88,18 @@ func TestTables(t *testing.T) {
 	}
 }
 
+func TestRollingFailover(t *testing.T) {
+	d := report.Data{Rolling: &report.RollingKills{Day: "2026-01-02", Version: "v9"}}
+	for i := 200; i > 0; i-- {
+		d.Rolling.Seconds = append(d.Rolling.Seconds, float64(2*i))
+	}
+	wantLine(t, d.RollingFailover(), "| 200 | 201 | 396 | 400 | v9 | 2026-01-02 |")
+}
+
 // Missing measurements are not shown as zeros.
 func TestNothingMeasured(t *testing.T) {
 	d := report.Data{Settings: report.Settings{Workers: []int{1}, Waiters: 64}}
-	for _, text := range []string{d.CycleRatios(), d.OtherRatios(), d.Cycles(), d.Latencies(), d.Handoff(), d.OverHTTP(), d.Several(), d.Poll(), d.Failover(), d.Setups()} {
+	for _, text := range []string{d.CycleRatios(), d.OtherRatios(), d.Cycles(), d.Latencies(), d.Handoff(), d.OverHTTP(), d.Several(), d.Poll(), d.Failover(), d.RollingFailover(), d.Setups()} {
 		if text != "Not measured.\n" {
 			t.Errorf("got %q", text)
 		}

@@ -213,6 +213,16 @@ func (d Data) Failover() string {
 	return t.String()
 }
 
+// RollingFailover returns the distribution of the outages in the rolling kills.
+func (d Data) RollingFailover() string {
+	t := table{{"kills", "median, s", "p99, s", "maximum, s", "version", "date"}}
+	if r := d.Rolling; r != nil {
+		s := stat.Of(r.Seconds)
+		t = append(t, []string{fmt.Sprint(s.N), stat.Figure(s.Median), stat.Figure(stat.Percentile(r.Seconds, 99)), stat.Figure(s.Max), r.Version, r.Day})
+	}
+	return t.String()
+}
+
 // Setups returns the rates of all setups. The other tables show only the best of each column.
 func (d Data) Setups() string {
 	head := d.workerHeads("per second")

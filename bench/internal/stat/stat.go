@@ -34,6 +34,16 @@ func median(sorted []float64) float64 {
 	return (sorted[half-1] + sorted[half]) / 2
 }
 
+// Percentile returns the p-th percentile by the nearest-rank method, or zero if there are no numbers.
+// p must be between 1 and 100.
+func Percentile(numbers []float64, p int) float64 {
+	if len(numbers) == 0 {
+		return 0
+	}
+	rank := (len(numbers)*p + 99) / 100
+	return slices.Sorted(slices.Values(numbers))[rank-1]
+}
+
 // Ratios divides numbers pair by pair. A pair is measured in the same round, so that other work of
 // the machine affects both. Pairs with a zero below are left out.
 func Ratios(above, below []float64) []float64 {
