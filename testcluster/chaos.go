@@ -25,7 +25,8 @@ type ChaosOptions struct {
 	Duration time.Duration
 	// Gap is the average time between faults. The default is 15 s.
 	Gap time.Duration
-	// Faults lists the faults to choose from. If it is nil, Faults() is used.
+	// Faults lists the faults to choose from. If it is nil, Faults() is used; for an idle workload,
+	// without those that affect clients or write to the log.
 	Faults []Fault
 	// Schedule, if not nil, replaces the random schedule.
 	Schedule Schedule
@@ -34,7 +35,8 @@ type ChaosOptions struct {
 	// snapshot transfers slow.
 	Ballast int
 	// MinOps is the number of calls that must succeed for the run to be conclusive, because a cluster
-	// that serves no requests trivially passes every safety check. The default is one per five seconds.
+	// that serves no requests trivially passes every safety check. The default is one per five seconds,
+	// or one per Workload.Timeout for an idle workload.
 	MinOps int
 	// NeedProof makes the run inconclusive unless every fault in Faults was injected and had an
 	// observable effect.
@@ -52,14 +54,18 @@ func (o ChaosOptions) withDefaults() (ChaosOptions, error) {
 	o.Options, err = o.Options.withDefaults()
 	o.Duration = cmp.Or(o.Duration, 10*time.Minute)
 	o.Gap = cmp.Or(o.Gap, 15*time.Second)
+	o.Workload = o.Workload.withDefaults()
+	faults, opInterval := Faults, 5*time.Second
+	if o.Workload.Idle {
+		faults, opInterval = idleFaults, o.Workload.Timeout
+	}
 	if o.Faults == nil {
-		o.Faults = Faults()
+		o.Faults = faults()
 	}
 	if o.Schedule == nil && o.Gap > 0 {
 		o.Schedule = DrawSchedule(o.Seed, o.Duration, o.Gap, o.Faults)
 	}
-	o.MinOps = cmp.Or(o.MinOps, max(1, int(o.Duration/(5*time.Second))))
-	o.Workload = o.Workload.withDefaults()
+	o.MinOps = cmp.Or(o.MinOps, max(1, int(o.Duration/opInterval)))
 	err = errors.Join(err, o.Workload.validate(), within("Duration", o.Duration, time.Second, maxDuration), within("Gap", o.Gap, time.Millisecond, maxDuration),
 		within("MinOps", o.MinOps, 0, 1<<40), within("Ballast", o.Ballast, 0, 1<<20))
 	tune := o.Tune
@@ -89,6 +95,7 @@ type ChaosReport struct {
 
 	history history.History
 	log     history.Journal
+	timing  *history.Timing
 	events  []string
 }
 
@@ -137,7 +144,7 @@ func chaos(t *testing.T, opts ChaosOptions) (report ChaosReport) {
 		return report
 	}
 	// Outside of the bubble, because checking takes real time.
-	limits := history.Limits{MinOps: opts.MinOps, Overstay: 5*time.Second + 2*opts.ElectionTimeout, Drawings: r.artifactsDir(t)}
+	limits := history.Limits{MinOps: opts.MinOps, Overstay: 5*time.Second + 2*opts.ElectionTimeout, Drawings: r.artifactsDir(t), Timing: report.timing}
 	after := report.Violations
 	report.Report = history.Check(report.history, report.log, limits)
 	report.Violations = append(report.Violations, after...)
@@ -171,6 +178,11 @@ func (r *chaosRun) run(t *testing.T) ChaosReport {
 	if err := r.c.addBallast(r.opts.Ballast); err != nil {
 		t.Fatal(err)
 	}
+	if r.opts.Workload.Extreme {
+		if err := r.c.addHeavyLocks(); err != nil {
+			t.Fatal(err)
+		}
+	}
 	nemesis := newNemesis(r.c, r.opts.Faults, r.opts.Seed, r.event)
 	if r.opts.arrange != nil {
 		r.opts.arrange(r.c)
@@ -181,7 +193,12 @@ func (r *chaosRun) run(t *testing.T) ChaosReport {
 	faults.Go(func() { nemesis.run(r.opts.Schedule, work.Done()) })
 	var serving history.Serving
 	var unseen error
-	workers.Go(func() { serving, unseen = monitorServing(work, r.c, nemesis, r.rec.At) })
+	health := newHealthMonitor(r.c, nemesis, r.rec)
+	if !r.opts.Workload.Idle {
+		health.onReachable = r.probeNode
+		workers.Go(func() { serving, unseen = monitorServing(work, r.c, nemesis, r.rec.At) })
+	}
+	workers.Go(func() { health.run(work) })
 	<-time.After(r.opts.Duration)
 	rest()
 	faults.Wait() // undoes the remaining faults
@@ -189,12 +206,16 @@ func (r *chaosRun) run(t *testing.T) ChaosReport {
 	if unseen != nil {
 		t.Fatal(unseen)
 	}
-	report := ChaosReport{Seed: r.opts.Seed, Schedule: r.opts.Schedule, Faults: map[string]Tally{}}
+	report := ChaosReport{Seed: r.opts.Seed, Schedule: r.opts.Schedule, Faults: map[string]Tally{}, timing: health.result()}
 	for _, err := range nemesis.errs {
-		report.violated("recovery", err)
+		verdict := "recovery"
+		if v := (*violationError)(nil); errors.As(err, &v) {
+			verdict = v.verdict
+		}
+		report.violated(verdict, err)
 	}
 	report.Longest = serving.Longest()
-	report.Violations = history.Serves(serving, ServesWithin(r.opts.ElectionTimeout))
+	report.Violations = append(report.Violations, history.Serves(serving, ServesWithin(r.opts.ElectionTimeout))...)
 	r.checkRecovery(&report)
 	for name, tally := range nemesis.tallies {
 		report.Faults[name] = *tally
@@ -240,10 +261,35 @@ func (r *chaosRun) checkRecovery(report *ChaosReport) {
 	}
 }
 
-// startWorkers starts the workers.
+// probeNode records one call through a node, so that "responds in time" covers the moment after each
+// failover.
+func (r *chaosRun) probeNode(node *cluster.Node) {
+	cl := node.Client()
+	defer func() { _ = cl.Close() }() // the node may have stopped
+	op := history.Op{Client: node.ID() + "-probe", Kind: history.Get, Name: "unused", Patience: ServesWithin(r.opts.ElectionTimeout)}
+	ctx, cancel := context.WithTimeout(context.Background(), op.Patience)
+	defer cancel()
+	call := r.rec.Begin(op)
+	info, err := cl.Get(ctx, op.Name)
+	end(call, info, err)
+}
+
+// startWorkers starts the clients of the workload.
 func (r *chaosRun) startWorkers(work context.Context, wg *sync.WaitGroup) {
 	w := r.opts.Workload
 	seed := r.opts.Seed
+	if w.Idle {
+		cl, workers := r.c.Client(), make([]*worker, w.Semaphores)
+		for i := range workers {
+			workers[i] = newWorker(w, fmt.Sprintf("%s-w%d", cl.Name, i+1), cl.Client, r.rec, seed+uint64(i), work)
+		}
+		wg.Go(func() { runIdle(workers) })
+		return
+	}
+	if w.Locks > 0 {
+		cl := r.c.Client()
+		wg.Go(func() { runLargeClient(work, w, cl, r.rec) })
+	}
 	for range w.Clients {
 		cl := r.c.Client()
 		for range w.Workers {

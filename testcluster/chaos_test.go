@@ -17,11 +17,12 @@ import (
 )
 
 var (
-	chaosDuration = flag.Duration("duration", 0, "how long TestChaos goes on, in virtual time; if 0, some minutes for each kind of run, or 60 h with -whole")
-	chaosSchedule = flag.String("schedule", "", "a file with a schedule, as a run that failed leaves it, in place of those that are drawn")
-	chaosSeed     = flag.Uint64("seed", 0, "what TestChaos draws all seeds from; drawn if 0")
-	chaosFaults   = flag.String("faults", "", "the only faults that TestChaos draws from, such as kill,isolate; all if empty")
-	chaosProfile  = flag.String("profile", "normal", `what runs TestChaos makes: "normal"; "dense", where faults follow each other closely; or those of one name, such as "five nodes"`)
+	chaosDuration  = flag.Duration("duration", 0, "how long TestChaos goes on, in virtual time; if 0, some minutes for each kind of run, or 60 h with -whole")
+	chaosSchedule  = flag.String("schedule", "", "a file with a schedule, as a run that failed leaves it, in place of those that are drawn")
+	chaosSeed      = flag.Uint64("seed", 0, "what TestChaos draws all seeds from; drawn if 0")
+	chaosFaults    = flag.String("faults", "", "the only faults that TestChaos draws from, such as kill,isolate; all if empty")
+	chaosWorkloads = flag.String("workloads", "", "the only workloads that TestChaos runs, such as idle,far; all if empty")
+	chaosProfile   = flag.String("profile", "normal", `what runs TestChaos makes: "normal"; "dense", where faults follow each other closely; or those of one name, such as "five nodes"`)
 )
 
 // chaosRun is a kind of run. Most of the cost of virtual time is heartbeats, so most runs use slow
@@ -29,6 +30,37 @@ var (
 type chaosRun struct {
 	name string
 	opts testcluster.ChaosOptions
+}
+
+// workloadNames lists the values of the flag -workloads.
+var workloadNames = []string{"busy", "idle", "large-client", "extreme", "far"}
+
+// workloads returns the workloads that a run belongs to.
+func (r chaosRun) workloads() (names []string) {
+	w, far := r.opts.Workload, r.opts.MinLatency >= 10*time.Millisecond
+	for i, is := range []bool{!w.Idle && w.Locks == 0 && !w.Extreme && !far, w.Idle, w.Locks > 0, w.Extreme, far} {
+		if is {
+			names = append(names, workloadNames[i])
+		}
+	}
+	return names
+}
+
+// withWorkloads returns the runs that the flag -workloads selects.
+func withWorkloads(t *testing.T, runs []chaosRun) []chaosRun {
+	t.Helper()
+	if *chaosWorkloads == "" {
+		return runs
+	}
+	wanted := strings.Split(*chaosWorkloads, ",")
+	for _, name := range wanted {
+		if !slices.ContainsFunc(runs, func(r chaosRun) bool { return slices.Contains(r.workloads(), name) }) {
+			t.Fatalf("-workloads: profile %q has no workload %q; the normal profile has %v", *chaosProfile, name, workloadNames)
+		}
+	}
+	return slices.DeleteFunc(runs, func(r chaosRun) bool {
+		return !slices.ContainsFunc(r.workloads(), func(name string) bool { return slices.Contains(wanted, name) })
+	})
 }
 
 type (
@@ -40,22 +72,33 @@ type (
 // chaosRuns returns the kinds of runs of a profile, which are used in turn.
 func chaosRuns(t *testing.T, profile string) []chaosRun {
 	t.Helper()
-	long := chaosRun{"long", chaos{Duration: 8 * time.Hour, Gap: time.Minute, Options: options{ElectionTimeout: 10 * time.Second},
-		Workload: workload{Think: 30 * time.Second, Timeout: 15 * time.Second}}}
+	slow := workload{Think: 30 * time.Second, Timeout: 15 * time.Second}
+	idle := chaosRun{"idle", chaos{Duration: 7 * time.Hour, Gap: 5 * time.Minute, Options: options{ElectionTimeout: 30 * time.Second},
+		Workload: workload{Idle: true, Timeout: 2 * time.Hour}}}
+	long := chaosRun{"long", chaos{Duration: 8 * time.Hour, Gap: time.Minute, Options: options{ElectionTimeout: 10 * time.Second}, Workload: slow}}
 	profiles := map[string][]chaosRun{
-		"normal": {
-			long,
-			long,
+		"normal": { // the short runs come first, so that ten hours cover all workloads
 			{"default", chaos{Duration: 15 * time.Minute, Gap: 8 * time.Second, Workload: workload{Think: time.Second, Semaphores: 3}}},
-			long,
+			{"large client", chaos{Duration: 15 * time.Minute, Gap: 2 * time.Minute, Options: options{ElectionTimeout: 2 * time.Second},
+				Workload: workload{Clients: 1, Locks: 5000, LockTimeout: time.Minute}}},
+			{"extreme", chaos{Duration: 30 * time.Minute, Gap: 30 * time.Second, Options: options{ElectionTimeout: 5 * time.Second},
+				Workload: workload{Extreme: true, Think: 15 * time.Second, Timeout: 10 * time.Second}}},
+			{"far", chaos{Duration: 30 * time.Minute, Gap: 15 * time.Second, Options: options{MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond, ElectionTimeout: 3 * time.Second}}},
+			{"far, large client", chaos{Duration: 3 * time.Minute, Gap: 2 * time.Minute, Options: options{MinLatency: 35 * time.Millisecond, MaxLatency: 37 * time.Millisecond},
+				Workload: workload{Clients: 1, Locks: 20_000}}},
+			// A round trip takes the documented maximum, and a tenth of the election timeout.
+			{"very far", chaos{Duration: 30 * time.Minute, Gap: time.Minute, Options: options{MinLatency: 145 * time.Millisecond, MaxLatency: 150 * time.Millisecond, ElectionTimeout: 3 * time.Second},
+				Workload: workload{Think: 10 * time.Second, Timeout: 10 * time.Second, Locks: 1000}}},
+			idle,
 			long,
 			{"five nodes", chaos{Duration: 30 * time.Minute, Gap: 10 * time.Second, Options: options{Nodes: 5, ElectionTimeout: 2 * time.Second}}},
-			long,
+			idle,
 			long,
 			{"on disk", chaos{Duration: 10 * time.Minute, Gap: 10 * time.Second, Options: options{OnDisk: true, ElectionTimeout: 2 * time.Second}}},
-			long,
+			idle,
 			{"large", chaos{Duration: 30 * time.Minute, Gap: 20 * time.Second, Options: options{ElectionTimeout: 2 * time.Second}, Workload: workload{Semaphores: 12}, Ballast: 500}},
-			{"far", chaos{Duration: 30 * time.Minute, Gap: 15 * time.Second, Options: options{MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond, ElectionTimeout: 3 * time.Second}}},
+			idle,
+			idle,
 		},
 		"dense": {
 			{"dense, 10 s", chaos{Duration: 3 * time.Hour, Gap: 20 * time.Second, Options: options{ElectionTimeout: 10 * time.Second}, Workload: workload{Think: 20 * time.Second, Timeout: 15 * time.Second}}},
@@ -91,17 +134,20 @@ func shortRuns(runs []chaosRun) (short []chaosRun, length time.Duration) {
 			r.opts.Duration /= 5
 		}
 		r.opts.MinOps = max(1, int(r.opts.Duration/(20*time.Second))) // a short run may by chance have fewer than the default requires
+		if r.opts.Workload.Locks /= 20; r.opts.Workload.Idle {
+			r.opts.Workload.Timeout, r.opts.MinOps = r.opts.Duration/3, 1
+		}
 		short = append(short, r)
 		length += r.opts.Duration
 	}
 	return short, length
 }
 
-// faultsFromFlag returns the faults of the flag -faults.
+// faultsFromFlag returns the faults of the flag -faults, or nil for the default.
 func faultsFromFlag(t *testing.T) (faults []testcluster.Fault) {
 	t.Helper()
 	if *chaosFaults == "" {
-		return testcluster.Faults()
+		return nil
 	}
 	for _, name := range strings.Split(*chaosFaults, ",") {
 		faults = append(faults, fault(t, name))
@@ -129,7 +175,7 @@ func scheduleFromFlag(t *testing.T) testcluster.Schedule {
 // TestChaos injects faults into clusters while clients work, and checks that every promise was
 // kept. With -seed it repeats the same schedules. A failure says how to repeat that run alone.
 func TestChaos(t *testing.T) {
-	runs, faults := chaosRuns(t, *chaosProfile), faultsFromFlag(t)
+	runs, faults := withWorkloads(t, chaosRuns(t, *chaosProfile)), faultsFromFlag(t)
 	length := *chaosDuration
 	switch {
 	case length > 0:
@@ -162,7 +208,7 @@ func TestChaos(t *testing.T) {
 				t.Parallel()
 				began := time.Now()
 				r := testcluster.Chaos(t, p.opts)
-				total.add(p.name, r, time.Since(began))
+				total.add(p, r, time.Since(began))
 				if t.Failed() {
 					t.Logf("the same again, but for what is left to chance: go test ./testcluster -run 'TestChaos$' -v -profile %q -duration %v -seed %d -faults %q",
 						p.name, p.opts.Duration, p.opts.Seed, *chaosFaults)
@@ -171,10 +217,10 @@ func TestChaos(t *testing.T) {
 		}
 	})
 	t.Log(total)
-	if length >= 50*time.Hour { // long enough for each to have had an effect
-		for _, f := range faults {
-			if total.faults[f.Name].Proven == 0 {
-				t.Errorf("the runs do not count: fault %s never did anything", f.Name)
+	if length >= 50*time.Hour && *chaosWorkloads == "" { // long enough for each to have had an effect
+		for name, tally := range total.faults {
+			if tally.Proven == 0 {
+				t.Errorf("inconclusive runs: fault %s never had an effect", name)
 			}
 		}
 	}
@@ -187,6 +233,7 @@ type chaosTotal struct {
 	took           map[string]time.Duration
 	lasted         map[string]time.Duration
 	longest        map[string]time.Duration // longest time without a grant
+	byWorkload     map[string]time.Duration // virtual time; a run may count for several
 	ops, answered  int
 	holds          int
 	violations     int
@@ -195,12 +242,17 @@ type chaosTotal struct {
 }
 
 func newChaosTotal() *chaosTotal {
-	return &chaosTotal{runs: map[string]int{}, took: map[string]time.Duration{}, lasted: map[string]time.Duration{}, longest: map[string]time.Duration{}, faults: map[string]testcluster.Tally{}}
+	return &chaosTotal{runs: map[string]int{}, took: map[string]time.Duration{}, lasted: map[string]time.Duration{}, longest: map[string]time.Duration{},
+		byWorkload: map[string]time.Duration{}, faults: map[string]testcluster.Tally{}}
 }
 
-func (c *chaosTotal) add(profile string, r testcluster.ChaosReport, took time.Duration) {
+func (c *chaosTotal) add(run chaosRun, r testcluster.ChaosReport, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	for _, name := range run.workloads() {
+		c.byWorkload[name] += r.Elapsed
+	}
+	profile := run.name
 	c.runs[profile]++
 	c.took[profile] += took
 	c.lasted[profile] += r.Elapsed
@@ -226,6 +278,9 @@ func (c *chaosTotal) String() string {
 		lasted += c.lasted[name]
 		fmt.Fprintf(&b, "\n%-23s %4d runs, %8.1f virtual hours, %6.2f s of real time an hour, %v at most without a grant",
 			name, c.runs[name], c.lasted[name].Hours(), c.took[name].Seconds()/c.lasted[name].Hours(), c.longest[name].Round(time.Millisecond))
+	}
+	for _, name := range workloadNames {
+		fmt.Fprintf(&b, "\nworkload %-14s %8.1f virtual hours", name, c.byWorkload[name].Hours())
 	}
 	fmt.Fprintf(&b, "\n%.1f virtual hours, %d calls of which %d were answered, %d lock handles, %d faults struck, %d with proof, %d violations (%d at a time)",
 		lasted.Hours(), c.ops, c.answered, c.holds, c.injected, c.done, c.violations, runtime.GOMAXPROCS(0))

@@ -35,6 +35,8 @@ type Cluster struct {
 	journal  *journal
 	machines []*machine // fixed after New
 	closed   atomic.Bool
+	// transferring is true while the fault transfer-series waits for a transfer of leadership.
+	transferring atomic.Bool
 
 	mu      sync.Mutex
 	clients []*Client

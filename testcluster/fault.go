@@ -98,7 +98,7 @@ func Faults() []Fault {
 	for _, group := range [][]Fault{networkFaults(), firewallFaults(), linkFaults(), messageFaults(), powerFaults(), processFaults(), senderFaults(), clockFaults(), diskFaults(), leaderDiskFaults(), memberFaults(), clientFaults()} {
 		all = append(all, group...)
 	}
-	return slices.Concat(all, snapshotFaults(), handoverFaults(), fullFaults())
+	return slices.Concat(all, snapshotFaults(), handoverFaults(), fullFaults(), failoverFaults())
 }
 
 // checkTarget returns an error if the fault cannot affect this machine.

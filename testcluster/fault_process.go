@@ -74,7 +74,7 @@ func processFaults() []Fault {
 			},
 		},
 		{
-			Name: "transfer", About: "a node shuts down gracefully, and transfers leadership first if it is the leader",
+			Name: faultTransfer, About: "a node shuts down gracefully, and transfers leadership first if it is the leader",
 			MinFor: 100 * time.Millisecond, MaxFor: 10 * time.Second, Applies: spared,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 				m := c.machine(on)

@@ -22,10 +22,17 @@ type journal struct {
 	mu         sync.Mutex
 	entries    map[entryID]storedEntry
 	latest     map[string]map[uint64]uint64 // term of the entry that was stored last, by node and index
+	newest     map[string]newestEntry       // by node
 	mismatches []string                     // entries that differ although index and term are the same
 }
 
 type entryID struct{ index, term uint64 }
+
+// newestEntry describes the entry that a node stored last.
+type newestEntry struct {
+	term    uint64
+	created time.Time // when any node first stored it
+}
 
 type storedEntry struct {
 	kind raft.LogType
@@ -35,7 +42,7 @@ type storedEntry struct {
 }
 
 func newJournal() *journal {
-	return &journal{began: time.Now(), entries: map[entryID]storedEntry{}, latest: map[string]map[uint64]uint64{}}
+	return &journal{began: time.Now(), entries: map[entryID]storedEntry{}, latest: map[string]map[uint64]uint64{}, newest: map[string]newestEntry{}}
 }
 
 // record records that a node's disk has stored entries.
@@ -57,7 +64,15 @@ func (j *journal) record(node string, entries []*raft.Log) {
 			j.mismatches = append(j.mismatches, fmt.Sprintf("entry %d of term %d is a %s of %d bytes on %s, as stored at %s, and a %s of %d bytes on %s, as stored at %s",
 				e.Index, e.Term, first.kind, len(first.data), first.on, first.at, e.Type, len(e.Data), node, time.Since(j.began)))
 		}
+		j.newest[node] = newestEntry{e.Term, j.began.Add(j.entries[id].at)}
 	}
+}
+
+// newestOn returns the entry that a node stored last.
+func (j *journal) newestOn(node string) newestEntry {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.newest[node]
 }
 
 // latestTerm returns the latest term of any entry that a node has stored.

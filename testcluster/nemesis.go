@@ -25,6 +25,8 @@ type nemesis struct {
 	strikes    []*strike
 	disabledBy map[string]int       // number of faults that disable a node now; allNodes for those that disable all
 	healed     map[string]time.Time // when the last fault that disabled a node was over
+	active     map[string]int       // number of faults that affect a machine now, see affects
+	ended      map[string]time.Time // when the last fault that affected a machine ended
 	tallies    map[string]*Tally
 	errs       []error
 }
@@ -45,7 +47,8 @@ type Tally struct {
 
 func newNemesis(c *Cluster, faults []Fault, seed uint64, log func(string)) *nemesis {
 	n := &nemesis{c: c, faults: map[string]Fault{}, chance: rand.New(rand.NewPCG(seed, 5)), log: log,
-		busyPlaces: map[string]bool{}, disabledBy: map[string]int{}, healed: map[string]time.Time{}, tallies: map[string]*Tally{}}
+		busyPlaces: map[string]bool{}, disabledBy: map[string]int{}, healed: map[string]time.Time{}, tallies: map[string]*Tally{},
+		active: map[string]int{}, ended: map[string]time.Time{}}
 	for _, f := range faults {
 		n.invalid = errors.Join(n.invalid, f.validate())
 		if _, again := n.faults[f.Name]; again {
@@ -162,6 +165,7 @@ func (n *nemesis) claim(f Fault, on string, applies bool) *strike {
 	tally.Injected++
 	n.busyPlaces[place(f, on)] = true
 	n.disabledBy[f.disables(on)]++
+	n.active[affects(f, on)]++
 	b := &strike{Fault: f, on: on, from: time.Now()}
 	n.strikes = append(n.strikes, b)
 	return b
@@ -173,6 +177,50 @@ func (n *nemesis) release(b *strike) {
 	delete(n.busyPlaces, place(b.Fault, b.on))
 	n.disabledBy[b.disables(b.on)]--
 	n.healed[b.disables(b.on)] = b.to
+	n.active[affects(b.Fault, b.on)]--
+	n.ended[affects(b.Fault, b.on)] = b.to
+}
+
+// affects returns the machine whose calls a fault may delay, allNodes for all machines, or "" if the
+// healthMonitor can observe the fault's effects itself.
+func affects(f Fault, on string) string {
+	switch {
+	case f.Name == faultTransferSeries, f.Name == faultRollingKill:
+		return ""
+	case f.On == OnCluster, f.Disables == DisablesEveryone:
+		return allNodes
+	}
+	return on
+}
+
+// lastAffected returns when a fault last affected a machine, which is now if one still does.
+func (n *nemesis) lastAffected(machine string, now time.Time) time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch {
+	case n.active[machine]+n.active[allNodes] > 0:
+		return now
+	case n.ended[allNodes].After(n.ended[machine]):
+		return n.ended[allNodes]
+	}
+	return n.ended[machine]
+}
+
+// transferredAt reports whether a leader that was last seen working at the given offset was then asked
+// to transfer leadership, and no other fault of a node could interfere.
+func (n *nemesis) transferredAt(seen time.Duration, at func(time.Time) time.Duration) (transferred bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, b := range n.strikes {
+		switch {
+		case b.On == OnClient, !b.to.IsZero() && at(b.to) < seen, at(b.from) > seen+n.c.opts.ElectionTimeout:
+		case b.Name != faultTransfer && b.Name != faultTransferSeries:
+			return false
+		case at(b.from) <= seen+healthPeriod:
+			transferred = true
+		}
+	}
+	return transferred
 }
 
 // disabled reports whether a fault disables a node now, and when the last such fault was over.

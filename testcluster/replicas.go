@@ -150,16 +150,19 @@ var _ io.WriteCloser = (*memorySink)(nil)
 // linesEmpty waits until nobody is waiting in line.
 func (c *Cluster) linesEmpty(cl *Client) error {
 	return c.await("every queue is empty", func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		page, err := cl.List(ctx, transport.ListRequest{})
-		if err != nil {
-			return err
-		}
-		for _, info := range page.Infos {
-			if info.Waiting > 0 {
-				return fmt.Errorf("%d waiters are queued for %s", info.Waiting, info.Name)
+		for req, more := (transport.ListRequest{}), true; more; more = req.After != "" {
+			page, err := cl.List(ctx, req)
+			if err != nil {
+				return err
 			}
+			for _, info := range page.Infos {
+				if info.Waiting > 0 {
+					return fmt.Errorf("%d waiters are queued for %s", info.Waiting, info.Name)
+				}
+			}
+			req.After = page.Next
 		}
 		return nil
 	})

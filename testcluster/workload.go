@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,14 +32,40 @@ type Workload struct {
 	// Exclusive makes every acquire request an exclusive lock. Otherwise half of them do, and the rest
 	// use the same names with a mix of shared locks, permit limits, weights and minimum hold times.
 	Exclusive bool
+	// Extreme uses the longest valid names and owners, with awkward characters, and the largest permit
+	// limits and weights. The state is then too large for one message, and workers also watch it.
+	Extreme bool
+	// Locks, if not zero, adds a client that holds this many locks at once for the whole run.
+	Locks int
+	// LockTimeout is the TTL of those locks. The default is 30 s.
+	LockTimeout time.Duration
+	// Idle replaces all other clients with one that abandons a lock on each semaphore, with a TTL or
+	// minimum hold time of Timeout. It makes no calls for that long, acquires the locks again, and
+	// repeats. The "serves" check is skipped, because its probes would write to the log.
+	Idle bool
 }
 
-// terms are those of which each acquire has one.
+// namePrefix is the prefix of the names that workers use.
+const namePrefix = "s"
+
+// name returns the name of a semaphore, counting from 0.
+func (w Workload) name(i int) string {
+	name := fmt.Sprint(namePrefix, i+1)
+	if w.Extreme {
+		return padded(name, sema.MaxNameBytes)
+	}
+	return name
+}
+
+// terms returns the lock options from which each acquire draws one.
 func (w Workload) terms() []sema.Terms {
 	if w.Exclusive {
 		return []sema.Terms{{}}
 	}
 	timeout := w.Timeout
+	if w.Extreme {
+		return extremeTerms(timeout)
+	}
 	all := []sema.Terms{{Shared: true}, {Shared: true}, {Shared: true, Weight: 2}, {Permits: 2}, {Permits: 3}, {Permits: 3, Weight: 2}, {Permits: 8, Weight: 3},
 		{AtLeast: timeout}, {Permits: 3, AtLeast: 2 * timeout}, {Shared: true, AtLeast: timeout / 2}}
 	return append(all, make([]sema.Terms, len(all))...)
@@ -59,11 +86,17 @@ func (w Workload) withDefaults() Workload {
 	if w.Timeout == 0 {
 		w.Timeout = 3 * time.Second
 	}
+	w.LockTimeout = cmp.Or(w.LockTimeout, sema.DefaultTimeout)
 	return w
 }
 
 func (w Workload) validate() error {
-	return errors.Join(within("Workload.Clients", w.Clients, 1, maxWorkers), within("Workload.Workers", w.Workers, 1, maxWorkers),
+	var conflict error
+	if w.Idle && w.Locks > 0 {
+		conflict = errors.New("testcluster: Workload.Idle cannot be combined with Workload.Locks, because renewals write to the log")
+	}
+	return errors.Join(conflict, within("Workload.Locks", w.Locks, 0, 1<<20), within("Workload.LockTimeout", w.LockTimeout, sema.MinTimeout, sema.MaxTimeout),
+		within("Workload.Clients", w.Clients, 1, maxWorkers), within("Workload.Workers", w.Workers, 1, maxWorkers),
 		within("Workload.Semaphores", w.Semaphores, 1, 1<<20), within("Workload.Think", w.Think, time.Millisecond, maxDuration),
 		within("Workload.Timeout", w.Timeout, sema.MinTimeout, sema.MaxTimeout/4))
 }
@@ -114,7 +147,7 @@ func (w *worker) pause(mean time.Duration) bool {
 
 // cycle does one of the things that users do.
 func (w *worker) cycle() {
-	name := fmt.Sprintf("s%d", w.chance.IntN(w.Semaphores)+1)
+	name := w.name(w.chance.IntN(w.Semaphores))
 	timeout := w.Timeout + time.Duration(w.chance.Int64N(int64(3*w.Timeout)))
 	switch p := w.chance.IntN(100); {
 	case p < 25:
@@ -127,6 +160,8 @@ func (w *worker) cycle() {
 		w.get(name)
 	case p < 82:
 		w.list()
+	case p < 85 && w.Extreme:
+		w.watch()
 	case p < 88:
 		w.stale(name)
 	case p < 98:
@@ -138,8 +173,8 @@ func (w *worker) cycle() {
 
 // begin records a call and returns a context for it, its end and its record.
 func (w *worker) begin(op history.Op) (context.Context, context.CancelFunc, *history.Call) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second+time.Duration(w.chance.Int64N(int64(10*time.Second))))
-	op.Client = w.id
+	op.Client, op.Patience = w.id, 2*time.Second+time.Duration(w.chance.Int64N(int64(10*time.Second)))
+	ctx, cancel := context.WithTimeout(context.Background(), op.Patience)
 	return ctx, cancel, w.rec.Begin(op)
 }
 
@@ -153,7 +188,11 @@ func end(call *history.Call, info sema.Info, err error) history.Outcome {
 // newAcquire returns the op of an acquire, with a unique owner and terms that are drawn.
 func (w *worker) newAcquire(kind history.Kind, name string, timeout time.Duration) history.Op {
 	w.count++
-	return history.Op{Kind: kind, Name: name, Owner: fmt.Sprintf("%s-%d", w.id, w.count), Timeout: timeout, Terms: w.terms[w.chance.IntN(len(w.terms))]}
+	owner := fmt.Sprintf("%s-%d", w.id, w.count)
+	if w.Extreme {
+		owner = padded(owner, sema.MaxOwnerBytes)
+	}
+	return history.Op{Kind: kind, Name: name, Owner: owner, Timeout: timeout, Terms: w.terms[w.chance.IntN(len(w.terms))]}
 }
 
 func (w *worker) poll(name string, timeout time.Duration) {
@@ -246,7 +285,18 @@ func (w *worker) lock(name string, timeout time.Duration) {
 	held.End(lock.Context().Err() != nil && w.stop.Err() == nil, w.rec.At(lock.Deadline()))
 	ctx, cancelUnlock, call := w.begin(history.Op{Kind: history.Release, Name: name, Token: op.Token})
 	defer cancelUnlock()
-	end(call, sema.Info{}, lock.Unlock(ctx))
+	unlock(ctx, call, lock)
+}
+
+// unlock releases a lock handle and records the result.
+func unlock(ctx context.Context, call *history.Call, lock *client.Lock) {
+	lapsed := lock.Context().Err() != nil
+	err := lock.Unlock(ctx)
+	if errors.Is(err, sema.ErrLost) && (lapsed || !time.Now().Before(lock.Deadline())) {
+		call.End(history.Unknown, sema.Info{}, err) // an earlier try of this call may have released the lock
+		return
+	}
+	end(call, sema.Info{}, err)
 }
 
 func (w *worker) get(name string) {
@@ -256,18 +306,42 @@ func (w *worker) get(name string) {
 	end(call, info, err)
 }
 
-// list reads all semaphores with one call.
+// list reads all semaphores, page by page.
 func (w *worker) list() {
+	w.readAll(history.Get, func(ctx context.Context) (infos []sema.Info, _ error) {
+		heavy := 0
+		for req, more := (transport.ListRequest{Prefix: namePrefix}), true; more; more = req.After != "" {
+			page, err := w.client.List(ctx, req)
+			if err != nil {
+				return nil, err
+			}
+			for _, info := range page.Infos {
+				if strings.HasPrefix(info.Name, heavyPrefix) {
+					heavy++
+				}
+			}
+			infos, req.After = append(infos, page.Infos...), page.Next
+		}
+		if w.Extreme && heavy != heavyLocks {
+			return nil, fmt.Errorf("the list has %d heavy locks, want %d", heavy, heavyLocks)
+		}
+		return infos, nil
+	})
+}
+
+// readAll calls read, and records its result as one call for each semaphore.
+func (w *worker) readAll(kind history.Kind, read func(context.Context) ([]sema.Info, error)) {
+	const timeout = 10 * time.Second
 	calls := map[string]*history.Call{}
 	for i := range w.Semaphores {
-		name := fmt.Sprintf("s%d", i+1)
-		calls[name] = w.rec.Begin(history.Op{Client: w.id, Kind: history.Get, Name: name})
+		name := w.name(i)
+		calls[name] = w.rec.Begin(history.Op{Client: w.id, Kind: kind, Name: name, Patience: timeout})
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	page, err := w.client.List(ctx, transport.ListRequest{Prefix: "s"})
-	for _, info := range page.Infos {
-		if call := calls[info.Name]; call != nil && err == nil {
+	infos, err := read(ctx)
+	for _, info := range infos {
+		if call := calls[info.Name]; call != nil {
 			end(call, info, nil)
 			delete(calls, info.Name)
 		}

@@ -28,7 +28,11 @@
 //	slots unique              holders have one slot per permit, below their limit, none shared
 //
 // A history does not show whether the cluster was available. [Serves] checks that separately, using
-// the health of the nodes.
+// the health of the nodes. With [Limits.Timing], three more checks apply; see [Timely]:
+//
+//	expires in time           a dead holder's lock becomes available within the documented bound
+//	responds in time          a single call completes within the documented time
+//	renewed in time           a client that can reach a working leader keeps its locks
 //
 // If the order of two events is unknown, the checks assume the order that favors the service. A
 // Recorder numbers all events, so their order is known. Without numbers, events with the same time,

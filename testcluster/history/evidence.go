@@ -129,10 +129,8 @@ func (e *evidence) findGrants(s *semaphore) {
 		e.grant(s, h.Token, h.Owner)
 	}
 	if e.log != nil {
-		for _, g := range e.log.grants {
-			if g.name == s.name {
-				e.grant(s, g.token, g.owner)
-			}
+		for _, token := range e.log.tokens[s.name] {
+			e.grant(s, token, e.log.grants[token].owner)
 		}
 	}
 	s.tokens = slices.SortedFunc(maps.Values(s.byToken), func(a, b *grant) int { return cmp.Compare(a.token, b.token) })

@@ -22,6 +22,7 @@ type logCheck struct {
 	changed    map[string]fsm.Time      // when a hold on terms last ended, or somebody left the line for such holds
 	maxOverdue time.Duration            // see Limits.Overstay
 	clock      fsm.Time                 // cluster time at the latest entry
+	storedAt   time.Duration            // when the latest entry with a command was stored
 	pauses     []pause                  // in which no entry was written for longer than patience, ascending
 	violations []string
 }
@@ -36,6 +37,19 @@ type loggedHold struct {
 	kept     fsm.Time // the end of its least duration
 	finished bool     // it was released before that
 	ended    bool
+	leases   []lease // one for each change of deadline, in log order
+}
+
+// lease is the validity that a log entry gave a hold.
+type lease struct {
+	from   time.Duration // when the entry was stored, as an offset from the start of the history
+	length time.Duration
+}
+
+// setDeadline records the deadline that the latest entry gave a hold.
+func (a *logCheck) setDeadline(h *loggedHold, deadline fsm.Time) {
+	h.deadline = deadline
+	h.leases = append(h.leases, lease{a.storedAt, time.Duration(deadline - a.clock)})
 }
 
 // pause is a period of cluster time in which no entry was written, because the leader was paused
@@ -76,6 +90,7 @@ func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 	accuse := func(format string, args ...any) {
 		a.violations = append(a.violations, fmt.Sprintf("entry %d (term %d), stored at %s: ", e.Index, e.Term, atText(e.At))+fmt.Sprintf(format, args...))
 	}
+	a.storedAt = e.At
 	if c.Kind == fsm.Acquire && c.Terms != nil {
 		a.terms[requester{c.Name, c.Owner}] = *c.Terms
 	}
@@ -88,7 +103,8 @@ func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 		a.leaves(c.Name)
 	case r.Finished && r.Ended == 0:
 		if h := a.holds[c.Token]; h != nil {
-			h.finished, h.deadline = true, h.kept
+			h.finished = true
+			a.setDeadline(h, h.kept)
 			a.finished = append(a.finished, h)
 		}
 	case c.Kind == fsm.Acquire && r.Info.Status == sema.Acquired && h == nil:
@@ -97,7 +113,7 @@ func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 		if r.Deadline < h.deadline {
 			accuse("a renewal shortened the deadline of token %d of %q by %v", r.Info.Token, c.Name, time.Duration(h.deadline-r.Deadline))
 		}
-		h.deadline = r.Deadline
+		a.setDeadline(h, r.Deadline)
 		a.checkDeadline(h, r.Info.Timeout, accuse)
 	}
 	a.checkFinished(c.Name, accuse)
@@ -161,11 +177,12 @@ func grantedBy(f fsm.Effect) uint64 {
 // grant checks that there is room for a new hold, and that it has slots of its own.
 func (a *logCheck) grant(info sema.Info, deadline fsm.Time, accuse func(string, ...any)) {
 	terms := a.terms[requester{info.Name, info.Owner}]
-	h := &loggedHold{token: info.Token, name: info.Name, terms: terms, slots: info.Slots(), deadline: deadline, kept: a.clock.Add(terms.AtLeast)}
+	h := &loggedHold{token: info.Token, name: info.Name, terms: terms, slots: info.Slots(), kept: a.clock.Add(terms.AtLeast)}
+	a.setDeadline(h, deadline)
 	all := []sema.Terms{terms}
 	for _, other := range a.standing[h.name] {
 		all = append(all, other.terms)
-		if slices.ContainsFunc(h.slots, func(slot int) bool { return slices.Contains(other.slots, slot) }) {
+		if intersect(h.slots, other.slots) {
 			accuse("tokens %d and %d of %q have overlapping slots %v and %v", other.token, h.token, h.name, other.slots, h.slots)
 		}
 	}

@@ -98,6 +98,9 @@ type Op struct {
 	Timeout time.Duration // Acquire, Wait
 	Terms   sema.Terms    // Acquire, Wait
 	Token   uint64        // in the request: Touch, Release, Force
+	// Patience is the time until the call's deadline, or zero if unknown. While the cluster is healthy,
+	// a call must not fail sooner.
+	Patience time.Duration
 
 	Start, End time.Duration // End is ignored while the op is Pending
 	// StartSeq and EndSeq number the starts and ends of all ops in the order in which they happened,

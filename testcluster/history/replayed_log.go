@@ -25,8 +25,9 @@ type Entry struct {
 
 // replayedLog is the result of applying a journal to a state machine.
 type replayedLog struct {
-	grants  map[uint64]granted // by token
-	ended   map[uint64]ending  // by token
+	grants  map[uint64]granted  // by token
+	tokens  map[string][]uint64 // of the grants, by name
+	ended   map[uint64]ending   // by token
 	queues  map[requester]*lineHistory
 	asked   map[sema.Attempt]requester // Client and Seq only
 	waiting map[uint64]bool            // numbers of the tickets that are still in a line at the end
@@ -70,7 +71,7 @@ var commandTexts = map[fsm.Kind]string{fsm.Acquire: "an acquire that reclaimed i
 
 // replay applies a journal to a new state machine.
 func replay(j Journal, l Limits) (*replayedLog, error) {
-	led := &replayedLog{grants: map[uint64]granted{}, ended: map[uint64]ending{},
+	led := &replayedLog{grants: map[uint64]granted{}, tokens: map[string][]uint64{}, ended: map[uint64]ending{},
 		queues: map[requester]*lineHistory{}, asked: map[sema.Attempt]requester{}, waiting: map[uint64]bool{}, logCheck: newLogCheck(cmp.Or(l.Overstay, 30*time.Second))}
 	machine := fsm.New()
 	for _, e := range j {
@@ -130,6 +131,7 @@ func (l *replayedLog) grant(e Entry, info sema.Info) {
 	if _, again := l.grants[info.Token]; !again {
 		by := requester{info.Name, info.Owner}
 		l.grants[info.Token] = granted{requester: by, token: info.Token, entry: e}
+		l.tokens[info.Name] = append(l.tokens[info.Name], info.Token)
 		l.queue(by).grants++
 	}
 }

@@ -21,6 +21,8 @@ type Limits struct {
 	// Drawings is the directory for HTML visualizations of histories that are not linearizable. If it
 	// is empty, none are written.
 	Drawings string
+	// Timing, if not nil, enables the checks of [Timely].
+	Timing *Timing
 }
 
 // Violation describes a violated guarantee. Its Verdict is the name of the check that failed.
@@ -87,7 +89,12 @@ var verdicts = []verdict{
 }
 
 // Check runs all checks on a history.
-func Check(h History, j Journal, l Limits) Report { return judge(h, j, l, verdicts...) }
+func Check(h History, j Journal, l Limits) Report {
+	if l.Timing == nil {
+		return judge(h, j, l, verdicts...)
+	}
+	return judge(h, j, l, slices.Concat(verdicts, timingVerdicts)...)
+}
 
 // Enough checks that enough calls succeeded for the run to be conclusive.
 func Enough(h History, l Limits) Report { return judge(h, nil, l, verdicts[0]) }

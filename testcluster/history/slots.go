@@ -16,8 +16,7 @@ func slotsUnique(e *evidence) (f finding) {
 				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s holds %q, token %d, and %s", b.by.Client, s.name, b.token, wrong), []*Op{b.by}))
 			}
 			for _, a := range beside {
-				shared := slices.ContainsFunc(a.slots(), func(slot int) bool { return slices.Contains(b.slots(), slot) })
-				if shared && fit(a.terms(), b.terms()) { // otherwise it is another verdict's
+				if intersect(a.slots(), b.slots()) && fit(a.terms(), b.terms()) { // otherwise it is another verdict's
 					f.violations = append(f.violations, newViolation(fmt.Sprintf("two clients held the same slot of %q at once: token %d has %v, and token %d has %v",
 						s.name, a.token, a.slots(), b.token, b.slots()), []*Op{a.by, b.by}, a.text, b.text))
 				}
@@ -25,6 +24,16 @@ func slotsUnique(e *evidence) (f finding) {
 		}
 	}
 	return f
+}
+
+// intersect reports whether two lists of slots have one in common. A list may have thousands.
+func intersect(a, b []int) bool {
+	b = slices.Clone(b)
+	slices.Sort(b)
+	return slices.ContainsFunc(a, func(slot int) bool {
+		_, found := slices.BinarySearch(b, slot)
+		return found
+	})
 }
 
 // slots are the numbers that the client was told.

@@ -1,0 +1,59 @@
+//go:build failpoint
+
+package testcluster
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/testcluster/history"
+)
+
+// Each failpoint delays something without breaking mutual exclusion, so only the timing checks can
+// detect it.
+func TestFailpointsOfTiming(t *testing.T) {
+	idle := Workload{Idle: true, Timeout: 2 * time.Minute}
+	few := Workload{Clients: 1, Workers: 1}
+	for _, c := range []struct {
+		name     string
+		what     failpoint.Break
+		opts     ChaosOptions
+		schedule string
+		verdict  string
+	}{
+		{"NoClockEntries", failpoint.NoClockEntries, ChaosOptions{Duration: 4 * time.Minute, Workload: idle, Options: Options{ElectionTimeout: 2 * time.Second}},
+			"1m leader kill 5s", "expires in time"},
+		{"NoTransferEntry", failpoint.NoTransferEntry, ChaosOptions{Duration: 3 * time.Minute, Workload: idle, Options: Options{ElectionTimeout: 2 * time.Second}},
+			"2s all transfer-series 110s", "expires in time"},
+		{"KeepBackoff", failpoint.KeepBackoff, ChaosOptions{Duration: 2 * time.Minute, Workload: few, MinOps: 1},
+			"2s all rolling-kill 115s", "responds in time"},
+		{"SilentGrant", failpoint.SilentGrant, ChaosOptions{Duration: 30 * time.Second, Workload: few, MinOps: 1},
+			"2s all silent-follower 0s", "expires in time"},
+		{"WholeRenewal", failpoint.WholeRenewal, ChaosOptions{Duration: 45 * time.Second, Workload: Workload{Clients: 1, Workers: 1, Locks: 8000},
+			Options: Options{MinLatency: 90 * time.Millisecond, MaxLatency: 100 * time.Millisecond, ElectionTimeout: 2 * time.Second}},
+			"", "renewed in time"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			schedule, err := ParseSchedule(c.schedule)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.opts.Schedule, c.opts.Artifacts = append(Schedule{}, schedule...), t.TempDir() // nil would select a random schedule
+			if report := chaos(t, c.opts); !report.OK() {
+				t.Errorf("with the failpoint off: %.3000s", report)
+			}
+			failpoint.Set(c.what)
+			defer failpoint.Set(failpoint.Nothing)
+			for run := range 5 {
+				report := chaos(t, c.opts)
+				if i := slices.IndexFunc(report.Violations, func(v history.Violation) bool { return v.Verdict == c.verdict }); i >= 0 {
+					t.Logf("run %d: %s", run+1, report.Violations[i].Text)
+					return
+				}
+			}
+			t.Errorf("the check %q did not fail in five runs", c.verdict)
+		})
+	}
+}

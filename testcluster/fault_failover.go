@@ -1,0 +1,179 @@
+package testcluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+)
+
+// The names of the faults that the healthMonitor treats specially.
+const (
+	faultTransfer       = "transfer"
+	faultTransferSeries = "transfer-series"
+	faultRollingKill    = "rolling-kill"
+)
+
+// failoverFaults returns the faults that run a scenario on an otherwise healthy cluster.
+func failoverFaults() []Fault {
+	replicated := func(c *Cluster, on string) bool { return len(c.machines) >= 3 && allWell(c, on) }
+	return []Fault{
+		{
+			Name: faultTransferSeries, About: "leadership is transferred every few seconds while all nodes are healthy",
+			On: OnCluster, Disables: DisablesNobody, MinFor: 10 * time.Second, MaxFor: time.Minute, Applies: replicated,
+			Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
+				return repeating("transfers:", chance, c.transferOnce)
+			},
+		},
+		{
+			Name: faultRollingKill, About: "leaders are killed in turn, each just after the previous one has returned",
+			On: OnCluster, MinFor: 10 * time.Second, MaxFor: time.Minute, Applies: replicated,
+			Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
+				return repeating("leaders killed:", chance, c.killLeaderOnce)
+			},
+		},
+		{
+			Name: "silent-follower", About: "a follower loses power while it forwards a wait, and then the lock is released",
+			On: OnCluster, Disables: DisablesNobody, Applies: replicated,
+			Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury { return c.silenceFollower(chance) },
+		},
+	}
+}
+
+// repeating calls step until the fault is undone or step fails. Its proof counts the steps that had
+// an effect.
+func repeating(what string, chance *rand.Rand, step func(context.Context, *rand.Rand) (effect bool, err error)) Injury {
+	ctx, cancel := context.WithCancel(context.Background())
+	own := rand.New(rand.NewPCG(chance.Uint64(), 8))
+	var wg sync.WaitGroup
+	var effects atomic.Int64
+	var err error
+	wg.Go(func() {
+		for ctx.Err() == nil && err == nil {
+			var effect bool
+			if effect, err = step(ctx, own); effect {
+				effects.Add(1)
+			}
+		}
+	})
+	return Injury{
+		Undo: func() error {
+			cancel()
+			wg.Wait()
+			return err
+		},
+		Proof: did(what, effects.Load),
+	}
+}
+
+// transferOnce pauses, and then transfers leadership to a random follower.
+func (c *Cluster) transferOnce(ctx context.Context, chance *rand.Rand) (transferred bool, _ error) {
+	pass(ctx, time.Second+time.Duration(chance.Int64N(int64(2*time.Second))))
+	leader := c.leading()
+	if leader == nil || ctx.Err() != nil {
+		return false, nil
+	}
+	c.transferring.Store(true)
+	defer c.transferring.Store(false)
+	call, cancel := context.WithTimeout(context.Background(), 10*c.opts.ElectionTimeout)
+	defer cancel()
+	cl, others := leader.Client(), c.others(leader.ID())
+	_, err := cl.TransferLeadership(call, others[chance.IntN(len(others))])
+	return err == nil, cl.Close()
+}
+
+// killLeaderOnce kills the leader and restarts it after a few seconds. It returns so soon afterwards
+// that the other nodes' connections to that node may still be in their reconnect backoff.
+func (c *Cluster) killLeaderOnce(ctx context.Context, chance *rand.Rand) (killed bool, err error) {
+	defer pass(ctx, 200*time.Millisecond+4*c.opts.MaxLatency)
+	leader := c.leading()
+	if leader == nil || !allWell(c, "") {
+		return false, nil
+	}
+	m := c.machine(leader.ID())
+	m.kill(false)
+	down, cancel := context.WithTimeout(ctx, 3*time.Second+time.Duration(chance.Int64N(int64(2*time.Second))))
+	defer cancel()
+	c.forEachMachine(func(other *machine) {
+		if node := other.running(); node != nil {
+			cl := node.Client()
+			_, _ = cl.Get(down, "rolling-kill") // only makes the node try to reconnect to the dead leader
+			_ = cl.Close()
+		}
+	})
+	<-down.Done()
+	return true, c.revive(m)
+}
+
+// silenceFollower queues a waiter through a follower, cuts that follower's power, and releases the
+// lock once the leader has missed its heartbeats. The lock must then become available without waiting
+// for the dead waiter's TTL. The fault has no effect if the leader changes meanwhile, because a new
+// leader cannot know whether a grant was delivered.
+func (c *Cluster) silenceFollower(chance *rand.Rand) Injury {
+	leader := c.leading()
+	if leader == nil {
+		return Injury{Undo: undone}
+	}
+	term, others := nodeStatus(leader).Term, c.others(leader.ID())
+	follower := c.machine(others[chance.IntN(len(others))])
+	node := follower.running()
+	if node == nil {
+		return Injury{Undo: undone}
+	}
+	// The leader keeps a disconnected waiter for 5 s, and a new leader for 10 s.
+	silence, limit := 2*c.opts.ElectionTimeout+time.Second, 12*time.Second+20*c.opts.MaxLatency
+	name, ttl := fmt.Sprintf("dead-waiter/%d", chance.Uint64()), 2*(silence+limit)
+	ctx, cancel := context.WithTimeout(context.Background(), ttl)
+	direct, forwarded := leader.Client(), node.Client()
+	var waiter sync.WaitGroup
+	defer func() {
+		cancel()
+		_, _ = direct.Close(), forwarded.Close() // their nodes may have stopped
+		waiter.Wait()
+	}()
+
+	if info, err := direct.Acquire(ctx, name, "holder", ttl); err != nil || info.Status != sema.Acquired {
+		return Injury{Undo: undone}
+	}
+	queued := make(chan struct{})
+	notify := sync.OnceFunc(func() { close(queued) })
+	waiter.Go(func() { _, _ = forwarded.AcquireWait(ctx, name, "dead waiter", ttl, func(sema.Place) { notify() }) })
+	select {
+	case <-queued:
+	case <-ctx.Done():
+		return Injury{Undo: undone}
+	}
+	follower.kill(true)
+	injury := Injury{Undo: func() error { return c.revive(follower) }}
+	pass(ctx, silence)
+	if direct.Release(ctx, name) != nil {
+		return injury
+	}
+	next, err := direct.Lock(ctx, name, client.LockOptions{Owner: "next waiter", Wait: limit})
+	if err == nil {
+		_ = next.Unlock(ctx) // otherwise it expires
+	}
+	if c.leading() != leader || nodeStatus(leader).Term != term {
+		return injury
+	}
+	injury.Proof = happened("released a lock with a waiter behind " + follower.id)
+	if errors.Is(err, sema.ErrHeld) {
+		late := &violationError{verdict: "expires in time", text: fmt.Sprintf(
+			"%q was still unavailable %v after its release, although its only other waiter was behind %s, which had been silent for %v: %v",
+			name, limit, follower.id, silence, err)}
+		injury.Undo = func() error { return errors.Join(late, c.revive(follower)) }
+	}
+	return injury
+}
+
+// violationError is a violated guarantee that a fault has observed itself.
+type violationError struct{ verdict, text string }
+
+// Error implements error.
+func (e *violationError) Error() string { return e.text }

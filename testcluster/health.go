@@ -1,0 +1,164 @@
+package testcluster
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/testcluster/history"
+)
+
+// healthPeriod is how often a healthMonitor samples the cluster. No node restarts faster, except
+// through a fault that the nemesis reports.
+const healthPeriod = 100 * time.Millisecond
+
+// reconnectTime is how long after a fault a node or client may take to reconnect to a leader.
+const reconnectTime = 5 * time.Second
+
+// healthMonitor records when the cluster had a working leader, and which machines could reach it. It
+// only observes, and writes nothing to the log. When in doubt it treats the cluster as unhealthy, so
+// the timing checks raise no false alarms.
+type healthMonitor struct {
+	c       *Cluster
+	nemesis *nemesis
+	rec     *history.Recorder
+	// onReachable, if set, is called in a new goroutine when a node can reach a leader again.
+	onReachable func(*cluster.Node)
+	callbacks   sync.WaitGroup
+
+	disturbed map[string]time.Time // by node: when it was last unhealthy or cut off from the leader
+	faulted   map[string]time.Time // likewise, but without the restarts of rolling-kill, which must cause no delay
+	term      uint64               // of the leader at the previous sample, or 0 if none was working
+	open      map[string]int       // by machine: the index in timing.Reachable of its current period
+	timing    history.Timing
+}
+
+func newHealthMonitor(c *Cluster, n *nemesis, rec *history.Recorder) *healthMonitor {
+	rtt := 2 * c.opts.MaxLatency
+	return &healthMonitor{c: c, nemesis: n, rec: rec, disturbed: map[string]time.Time{}, faulted: map[string]time.Time{}, open: map[string]int{},
+		timing: history.Timing{
+			CrashLoss: time.Second + healthPeriod + 2*rtt, // the interval of the clock entries, and the time to commit one
+			Slack:     2500*time.Millisecond + 4*rtt,      // nothing expires for 2 s after a leader's pause
+		}}
+}
+
+// callLimit returns the documented time within which a call completes, either through a given node
+// or through a client that has to find the leader.
+func (h *healthMonitor) callLimit(throughNode bool) time.Duration {
+	roundTrips := 10 * 2 * h.c.opts.MaxLatency
+	if throughNode {
+		return 500*time.Millisecond + roundTrips
+	}
+	return reconnectTime + roundTrips
+}
+
+// run samples the cluster until ctx is done.
+func (h *healthMonitor) run(ctx context.Context) {
+	defer h.callbacks.Wait()
+	ticker := time.NewTicker(healthPeriod)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			h.sample(time.Now())
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// sample extends the current periods, or starts new ones.
+func (h *healthMonitor) sample(now time.Time) {
+	term, leader, nodes := h.workingNodes(now)
+	if term != h.term {
+		clear(h.open)
+	}
+	at := h.rec.At(now)
+	if term != h.term && term != 0 {
+		h.timing.Leaders = append(h.timing.Leaders, history.Leadership{From: at, Term: term})
+	}
+	if h.term = term; term == 0 {
+		return
+	}
+	h.timing.Leaders[len(h.timing.Leaders)-1].To = at
+	for _, m := range h.c.machines {
+		reconnected := now.Sub(h.faulted[m.id]) > reconnectTime && now.Sub(h.faulted[leader.id]) > reconnectTime
+		if h.extend(m.id, at, reconnected && slices.Contains(nodes, m), true) && h.onReachable != nil {
+			if node := m.running(); node != nil {
+				h.callbacks.Go(func() { h.onReachable(node) })
+			}
+		}
+	}
+	for _, cl := range h.c.allClients() { // a client may try any node, so all must work
+		reachable := len(nodes) == len(h.c.machines) && now.Sub(h.nemesis.lastAffected(cl.Name, now)) > healthPeriod
+		h.extend(cl.Name, at, reachable, false)
+	}
+}
+
+// extend updates the current period of a machine, and reports whether it started a new one.
+func (h *healthMonitor) extend(machine string, at time.Duration, reachable, isNode bool) (started bool) {
+	if !reachable {
+		delete(h.open, machine)
+		return false
+	}
+	if i, ok := h.open[machine]; ok {
+		h.timing.Reachable[i].To = at
+		return false
+	}
+	h.open[machine] = len(h.timing.Reachable)
+	h.timing.Reachable = append(h.timing.Reachable, history.Reachability{From: at, To: at, Machine: machine, Limit: h.callLimit(isNode)})
+	return true
+}
+
+// workingNodes returns a working leader, its term and the nodes that work with it, or term 0 if those
+// are not a majority. After a fault, a node counts once it has stored a newer entry, which shows that
+// replication has resumed, or once the limit of the availability guarantee has passed.
+func (h *healthMonitor) workingNodes(now time.Time) (term uint64, leader *machine, nodes []*machine) {
+	for _, m := range h.c.machines {
+		if affected := h.nemesis.lastAffected(m.id, now); affected.After(h.disturbed[m.id]) {
+			h.disturbed[m.id], h.faulted[m.id] = affected, affected
+		}
+		if !m.votes() {
+			h.disturbed[m.id] = now
+		}
+		newest := h.c.journal.newestOn(m.id).term
+		if newest > term {
+			term, leader = newest, nil
+		}
+		if node := m.running(); newest == term && node != nil && node.IsLeader() && (leader == nil || node.Leader().ID == m.id) {
+			leader = m
+		}
+	}
+	if leader == nil || h.c.transferring.Load() {
+		return 0, nil, nil
+	}
+	for _, m := range h.c.machines {
+		if m != leader && !h.c.net.Connected(leader.id, m.id) && m.running() != nil {
+			h.disturbed[m.id], h.faulted[m.id] = now, now
+		}
+		since := h.disturbed[m.id]
+		if h.disturbed[leader.id].After(since) {
+			since = h.disturbed[leader.id]
+		}
+		newest, quiet := h.c.journal.newestOn(m.id), now.Sub(since)
+		if newest.term == term && quiet > healthPeriod && (newest.created.After(since) || quiet > ServesWithin(h.c.opts.ElectionTimeout)) {
+			nodes = append(nodes, m)
+		}
+	}
+	if 2*len(nodes) <= len(h.c.machines) || !slices.Contains(nodes, leader) {
+		return 0, nil, nil
+	}
+	return term, leader, nodes
+}
+
+// result returns what was recorded. It must be called after run has returned.
+func (h *healthMonitor) result() *history.Timing {
+	for i := range h.timing.Leaders {
+		p := &h.timing.Leaders[i]
+		p.Orderly = h.nemesis.transferredAt(p.To, h.rec.At)
+	}
+	h.timing.Faults = h.nemesis.periods(h.rec.At)
+	return &h.timing
+}

@@ -1,0 +1,143 @@
+package history_test
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/testcluster/history"
+)
+
+// expectTimely runs the timing checks, and expects one violation of the given check, or none if that
+// is empty.
+func expectTimely(t *testing.T, h history.History, j history.Journal, timing history.Timing, verdict string) {
+	t.Helper()
+	r := history.Timely(h, j, history.Limits{Timing: &timing})
+	var got []string
+	for _, v := range r.Violations {
+		got = append(got, v.Verdict)
+	}
+	if strings.Join(got, ",") != verdict || len(r.Undecided) > 0 || j != nil && len(r.Skipped) > 0 {
+		t.Errorf("want violations %q, got %s", verdict, r)
+	}
+}
+
+func TestExpiresInTime(t *testing.T) {
+	const s = time.Second
+	entry := func(index uint64, at, clock time.Duration, c fsm.Command) history.Entry {
+		c.Name = "a"
+		return history.Entry{Index: index, Term: 1, At: at, Batch: fsm.Batch{Stamp: fsm.Stamp{Term: 1, Clock: fsm.Time(clock)}, Commands: []fsm.Command{c}}}
+	}
+	acquire := fsm.Command{Kind: fsm.Acquire, Owner: "dead", Timeout: 10 * s, Attempt: sema.Attempt{Client: sema.ClientID{1}, Seq: 1}}
+	kept, shared := acquire, acquire
+	kept.Terms, shared.Terms = &sema.Terms{AtLeast: 20 * s}, &sema.Terms{Shared: true}
+	abandoned := history.Journal{entry(1, 0, 0, acquire)}
+	renewed := history.Journal{abandoned[0], entry(2, 5*s, 5*s, fsm.Command{Kind: fsm.Touch, Token: 1})}
+	released := history.Journal{entry(1, 0, 0, kept), entry(2, s, s, fsm.Command{Kind: fsm.Release, Token: 1})}
+	stable := []history.Leadership{{To: 100 * s, Term: 1}}
+	changed := func(orderly bool, term uint64) []history.Leadership { // no leader from 4 s to 7 s
+		return []history.Leadership{{To: 4 * s, Term: 1, Orderly: orderly}, {From: 7 * s, To: 100 * s, Term: term}}
+	}
+	for _, c := range []struct {
+		name    string
+		journal history.Journal
+		leaders []history.Leadership
+		latest  time.Duration // the last time at which the lock may block an acquire; 0 for no limit
+	}{
+		{"one leader", abandoned, stable, 12 * s},
+		{"renewal", renewed, stable, 17 * s},
+		{"minimum hold time", released, stable, 22 * s},
+		{"crash", abandoned, changed(false, 2), 16 * s},
+		{"orderly transfer", abandoned, changed(true, 2), 15 * s},
+		{"interruption within a term", abandoned, changed(false, 1), 15 * s},
+		{"crash soon after an interruption", abandoned, []history.Leadership{{To: 4 * s, Term: 1}, {From: 6 * s, To: 6 * s, Term: 1}, {From: 7 * s, To: 100 * s, Term: 2}}, 16 * s},
+		{"no leader", abandoned, nil, 0},
+		{"shared lock", history.Journal{entry(1, 0, 0, shared)}, stable, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			rejectedAt := func(at time.Duration) history.History {
+				return history.History{Ops: []history.Op{{ID: 1, Client: "c1", Kind: history.Acquire, Name: "a", Owner: "next", Start: at, End: at + s,
+					Outcome: history.OK, Info: sema.Info{Status: sema.OwnedBySomeoneElse, Token: 1, Owner: "dead"}}}}
+			}
+			timing := history.Timing{Leaders: c.leaders, CrashLoss: s, Slack: 2 * s}
+			if c.latest == 0 {
+				expectTimely(t, rejectedAt(90*s), c.journal, timing, "")
+				return
+			}
+			expectTimely(t, rejectedAt(c.latest), c.journal, timing, "")
+			expectTimely(t, rejectedAt(c.latest+1), c.journal, timing, "expires in time")
+		})
+	}
+
+	wait := fsm.Command{Kind: fsm.Acquire, Owner: "next", Timeout: 10 * s, Wait: true, Attempt: sema.Attempt{Client: sema.ClientID{2}, Seq: 1}}
+	for granted, verdict := range map[time.Duration]string{12 * s: "", 13 * s: "expires in time"} {
+		journal := history.Journal{abandoned[0], entry(2, s, s, wait), entry(3, granted, 10*s, fsm.Command{Kind: fsm.Expire, Token: 1, Deadline: fsm.Time(10 * s)})}
+		h := history.History{Ops: []history.Op{{ID: 1, Client: "c1", Kind: history.Wait, Name: "a", Owner: "next", Start: s, End: granted,
+			Places: []history.Told{{At: s, Position: 1}}, Outcome: history.OK, Info: sema.Info{Status: sema.Acquired, Token: 2, Owner: "next"}}}}
+		expectTimely(t, h, journal, history.Timing{Leaders: stable, Slack: 2 * s}, verdict)
+	}
+}
+
+func TestRespondsInTime(t *testing.T) {
+	const s, late = time.Second, "responds in time"
+	timing := history.Timing{Reachable: []history.Reachability{
+		{Machine: "c1", From: 10 * s, To: 20 * s, Limit: 2 * s}, {Machine: "c1", From: 21 * s, To: 30 * s, Limit: 2 * s}}}
+	for _, c := range []struct {
+		name    string
+		op      history.Op
+		verdict string
+	}{
+		{"at the limit", history.Op{Start: 11 * s, End: 13 * s}, ""},
+		{"over the limit", history.Op{Start: 11 * s, End: 13*s + 1}, late},
+		{"in time after a failover", history.Op{Start: s, End: 12 * s}, ""},
+		{"late after a failover", history.Op{Start: s, End: 13 * s}, late},
+		{"interrupted by a fault", history.Op{Start: 18 * s, End: 23 * s}, ""},
+		{"late before a fault", history.Op{Start: 27 * s, End: 40 * s}, late},
+		{"another machine", history.Op{Client: "c11-w1", Start: 11 * s, End: 19 * s}, ""},
+		{"waiting in a queue", history.Op{Kind: history.Wait, Start: 11 * s, End: 19 * s}, ""},
+		{"unexpected error", history.Op{Start: 15 * s, End: 15 * s, Outcome: history.Failed, Class: history.Other, Patience: s}, late},
+		{"error just after a fault", history.Op{Start: 11 * s, End: 11 * s, Outcome: history.Failed, Class: history.Other, Patience: s}, ""},
+		{"short deadline", history.Op{Start: 15 * s, End: 16 * s, Outcome: history.Failed, Class: history.Other, Patience: s}, ""},
+		{"closed client", history.Op{Start: 15 * s, End: 15 * s, Outcome: history.Failed, Class: history.Other, Err: sema.ErrClosed.Error(), Patience: s}, ""},
+		{"not found", history.Op{Start: 15 * s, End: 15 * s, Outcome: history.Failed, Class: history.NotFound, Patience: s}, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			op := c.op
+			op.Client, op.Kind, op.Outcome = cmp.Or(op.Client, "c1-w1"), cmp.Or(op.Kind, history.Get), cmp.Or(op.Outcome, history.OK)
+			expectTimely(t, history.History{Ops: []history.Op{op}}, nil, timing, c.verdict)
+		})
+	}
+}
+
+func TestRenewedInTime(t *testing.T) {
+	const s = time.Second
+	timing := history.Timing{Reachable: []history.Reachability{{Machine: "c1", From: 10 * s, To: 100 * s, Limit: 5 * s}}}
+	for _, c := range []struct {
+		name         string
+		ttl, until   time.Duration
+		lost, forced bool
+		verdict      string
+	}{
+		{"lost in a healthy cluster", 30 * s, 40 * s, true, false, "renewed in time"},
+		{"unlocked", 30 * s, 40 * s, false, false, ""},
+		{"released by force", 30 * s, 40 * s, true, true, ""},
+		{"fault within the last TTL", 30 * s, 39 * s, true, false, ""},
+		{"lost during a fault", 30 * s, 101 * s, true, false, ""},
+		{"short TTL", 9 * s, 40 * s, true, false, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			h := history.History{
+				Ops: []history.Op{{ID: 1, Client: "c1-w1", Kind: history.Wait, Name: "a", Owner: "o", Timeout: c.ttl, Outcome: history.OK,
+					Info: sema.Info{Status: sema.Acquired, Token: 1, Owner: "o"}}},
+				Holds: []history.Hold{{Op: 1, Client: "c1-w1", Name: "a", Owner: "o", Token: 1, Until: c.until, Lost: c.lost}},
+			}
+			if c.forced {
+				h.Ops = append(h.Ops, history.Op{ID: 2, Client: "c2", Kind: history.Force, Name: "a", Token: 1, Start: 35 * s, End: 35 * s, Outcome: history.OK})
+			}
+			expectTimely(t, h, nil, timing, c.verdict)
+		})
+	}
+}

@@ -1,0 +1,74 @@
+package testcluster
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/testcluster/history"
+)
+
+// awkward has characters that are valid in names and owners but often mishandled: quotes, path and
+// URL syntax, invisible and bidirectional characters, combining marks and 4-byte runes.
+const awkward = " \"'\\/../%00?#*<&>\u202e\u200b\u2028\ufeffe\u0301\U0001F512\U0010FFFF"
+
+// padded extends text to exactly size bytes with awkward characters.
+func padded(text string, size int) string {
+	text += strings.Repeat(awkward, (size-len(text))/len(awkward))
+	return text + strings.Repeat("~", size-len(text))
+}
+
+// extremeTerms returns lock options at the limits of permits and weights.
+func extremeTerms(ttl time.Duration) []sema.Terms {
+	const most = sema.MaxPermits
+	return []sema.Terms{{}, {Permits: most}, {Permits: most, Weight: most}, {Permits: most, Weight: most - 1}, {Permits: most, Weight: most / 2},
+		{Permits: most, Weight: most / 3, AtLeast: ttl}, {Shared: true}, {Shared: true, Weight: most}}
+}
+
+// The extreme workload keeps enough heavy locks that their slots do not fit in one message. Their
+// names sort before those of the workers, within the prefix that workers list and watch.
+const (
+	heavyLocks  = 32
+	heavyPrefix = namePrefix + "/heavy/"
+)
+
+// addHeavyLocks acquires the heavy locks, which outlast any run.
+func (c *Cluster) addHeavyLocks() error {
+	operator, err := c.operator()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	svc := operator.WithTerms(sema.Terms{Permits: sema.MaxPermits, Weight: 8000})
+	for i := range heavyLocks {
+		if _, err := svc.Acquire(ctx, padded(fmt.Sprint(heavyPrefix, i), sema.MaxNameBytes), padded("heavy", sema.MaxOwnerBytes), sema.MaxTimeout); err != nil {
+			return fmt.Errorf("acquiring a heavy lock: %w", err)
+		}
+	}
+	return nil
+}
+
+// watch reads all semaphores through a watch, and records the result as stale reads.
+func (w *worker) watch() {
+	w.readAll(history.Stale, func(ctx context.Context) (infos []sema.Info, _ error) {
+		var view client.View
+		for change, err := range w.client.Watch(ctx, namePrefix) {
+			if err != nil {
+				return nil, err
+			}
+			if view.Apply(change) {
+				break
+			}
+		}
+		for s := range view.All() {
+			if len(s.Holders) > 0 {
+				infos = append(infos, s.Holders[0])
+			}
+		}
+		return infos, nil
+	})
+}

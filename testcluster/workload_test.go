@@ -1,0 +1,43 @@
+package testcluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/semanode/sema"
+)
+
+// A command during the silence would record cluster time, and so hide a leader that fails to.
+func TestIdleWorkloadWritesNoCommands(t *testing.T) {
+	t.Parallel()
+	const silence = 5 * time.Minute
+	schedule := Schedule{{At: time.Minute, Fault: "kill", On: theLeader, For: time.Second}, {At: 3 * time.Minute, Fault: faultTransferSeries, On: allNodes, For: 10 * time.Second}}
+	report := Chaos(t, ChaosOptions{Duration: silence + time.Minute, Schedule: schedule, Options: Options{ElectionTimeout: 10 * time.Second},
+		Workload: Workload{Idle: true, Timeout: silence}})
+	for _, e := range report.log {
+		if e.At > 30*time.Second && e.At < silence && len(e.Batch.Commands) > 0 {
+			t.Errorf("entry %d, stored at %v, has commands: %+v", e.Index, e.At, e.Batch.Commands)
+		}
+	}
+	// Without observed leaders, "expires in time" would pass trivially.
+	var led time.Duration
+	for _, p := range report.timing.Leaders {
+		led += p.To - p.From
+	}
+	if led < silence {
+		t.Errorf("a leader was seen working for %v of %v", led, report.Elapsed)
+	}
+}
+
+func TestExtremeWorkloadIsValidAndAtTheLimits(t *testing.T) {
+	w := Workload{Extreme: true}.withDefaults()
+	name, owner := w.name(0), padded("c1-w1-1", sema.MaxOwnerBytes)
+	if err := sema.Validate(name, owner, w.Timeout); err != nil || len(name) != sema.MaxNameBytes || len(owner) != sema.MaxOwnerBytes {
+		t.Errorf("name of %d bytes, owner of %d bytes: %v", len(name), len(owner), err)
+	}
+	for _, terms := range w.terms() {
+		if err := terms.Validate(); err != nil {
+			t.Error(err)
+		}
+	}
+}
