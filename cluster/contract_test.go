@@ -161,6 +161,16 @@ func TestGroupCommit(t *testing.T) {
 	}
 }
 
+// commandEntries returns the number of log entries with commands after the given index.
+func commandEntries(t *testing.T, n *cluster.Node, after uint64) (count int) {
+	t.Helper()
+	eventually(t, "the log is on disk", func() (err error) {
+		count, err = n.CommandEntries(after)
+		return err
+	})
+	return count
+}
+
 func TestPollingWritesNothing(t *testing.T) {
 	t.Parallel()
 	h := startHarness(t, 1, nil)
@@ -172,14 +182,14 @@ func TestPollingWritesNothing(t *testing.T) {
 			t.Fatalf("%+v", info)
 		}
 	}
-	if entries := leader.LastIndex() - before; entries > 0 {
+	if entries := commandEntries(t, leader, before); entries > 0 {
 		t.Fatalf("1,000 refusals wrote %d entries", entries)
 	}
 	retry := transport.AcquireRequest{Name: "busy", Owner: "bob", Timeout: time.Minute, Retry: true}
 	if _, err := leader.Backend().Acquire(context.Background(), retry); err != nil {
 		t.Fatal(err)
 	}
-	if entries := leader.LastIndex() - before; entries != 1 {
+	if entries := commandEntries(t, leader, before); entries != 1 {
 		t.Fatalf("a repeated request wrote %d entries, want 1: it is decided by the log", entries)
 	}
 }

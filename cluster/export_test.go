@@ -57,6 +57,28 @@ func (n *Node) AppliedIndex() uint64 { return n.raft.AppliedIndex() }
 // entry. AppliedIndex may be later.
 func (n *Node) LastIndex() uint64 { return n.raft.LastIndex() }
 
+// CommandEntries returns the number of log entries after the given index that contain commands. It omits clock entries,
+// which a slow test may cause. It returns an error if an entry is not on this node's disk yet.
+func (n *Node) CommandEntries(after uint64) (count int, err error) {
+	for index, last := after+1, n.raft.LastIndex(); index <= last; index++ {
+		var e raft.Log
+		if err := n.disk.GetLog(index, &e); err != nil {
+			return 0, err
+		}
+		if e.Type != raft.LogCommand {
+			continue
+		}
+		batch, err := fsm.DecodeBatch(e.Data)
+		if err != nil {
+			return 0, err
+		}
+		if len(batch.Commands) > 0 {
+			count++
+		}
+	}
+	return count, nil
+}
+
 // FirstIndex returns the index of the first entry that is still in the log.
 func (n *Node) FirstIndex() uint64 {
 	first, err := n.disk.FirstIndex()

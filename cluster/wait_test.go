@@ -109,7 +109,7 @@ func TestHandOverIsOneEntry(t *testing.T) {
 			t.Fatalf("token %d after %d", lock.Token(), last)
 		}
 	}
-	if n := leader.LastIndex() - before; n != waiters {
+	if n := commandEntries(t, leader, before); n != waiters {
 		t.Errorf("%d hand-overs took %d entries", waiters, n)
 	}
 	if err := lock.Unlock(ctx); err != nil {
