@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -67,7 +68,7 @@ func (o ChaosOptions) withDefaults() (ChaosOptions, error) {
 	}
 	o.MinOps = cmp.Or(o.MinOps, max(1, int(o.Duration/opInterval)))
 	err = errors.Join(err, o.Workload.validate(), within("Duration", o.Duration, time.Second, maxDuration), within("Gap", o.Gap, time.Millisecond, maxDuration),
-		within("MinOps", o.MinOps, 0, 1<<40), within("Ballast", o.Ballast, 0, 1<<20))
+		within("MinOps", o.MinOps, 0, min(1<<40, math.MaxInt)), within("Ballast", o.Ballast, 0, 1<<20))
 	tune := o.Tune
 	o.Tune = func(cfg *cluster.Config) { // so that returning nodes need a snapshot, too
 		cfg.SnapshotInterval, cfg.SnapshotThreshold, cfg.TrailingLogs = 20*time.Second, 200, 100
