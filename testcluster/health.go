@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/testcluster/history"
 )
@@ -39,8 +40,9 @@ func newHealthMonitor(c *Cluster, n *nemesis, rec *history.Recorder) *healthMoni
 	rtt := 2 * c.opts.MaxLatency
 	return &healthMonitor{c: c, nemesis: n, rec: rec, disturbed: map[string]time.Time{}, faulted: map[string]time.Time{}, open: map[string]int{},
 		timing: history.Timing{
-			CrashLoss: time.Second + healthPeriod + 2*rtt, // the interval of the clock entries, and the time to commit one
-			Slack:     2500*time.Millisecond + 4*rtt,      // nothing expires for 2 s after a leader's pause
+			CrashLoss:  time.Second + healthPeriod + 2*rtt, // the interval of the clock entries, and the time to commit one
+			Slack:      2500*time.Millisecond + 4*rtt,      // nothing expires for 2 s after a leader's pause
+			MaxBackoff: client.DefaultBackoffMax,
 		}}
 }
 

@@ -23,6 +23,9 @@ type Timing struct {
 	Slack time.Duration
 	// Reachable lists the periods in which a client could reach a working leader.
 	Reachable []Reachability
+	// MaxBackoff is a client's longest pause between tries. It is added to the limit of a call that has
+	// already been pending for longer than that when a leader becomes reachable.
+	MaxBackoff time.Duration
 	// Faults lists the faults during the run. They are used only in the text of violations.
 	Faults []Period
 }
@@ -174,10 +177,14 @@ func respondsInTime(e *evidence) (f finding) {
 			continue
 		}
 		for _, p := range reachable.during(op.Client, op.Start, op.End) {
+			limit := p.Limit
+			if p.From-op.Start > timing.MaxBackoff {
+				limit += timing.MaxBackoff
+			}
 			var text string
 			switch took := min(op.End, p.To) - max(op.Start, p.From); {
-			case took > p.Limit:
-				text = fmt.Sprintf("a call of %s was pending for %v; the limit is %v", op.Client, took, p.Limit)
+			case took > limit:
+				text = fmt.Sprintf("a call of %s was pending for %v; the limit is %v", op.Client, took, limit)
 			case op.Class == Other && !op.closed() && op.Start > p.From+p.Limit && op.End < p.To && took < op.Patience:
 				text = fmt.Sprintf("a call of %s failed before its deadline", op.Client)
 			default:

@@ -83,7 +83,7 @@ func TestExpiresInTime(t *testing.T) {
 
 func TestRespondsInTime(t *testing.T) {
 	const s, late = time.Second, "responds in time"
-	timing := history.Timing{Reachable: []history.Reachability{
+	timing := history.Timing{MaxBackoff: s, Reachable: []history.Reachability{
 		{Machine: "c1", From: 10 * s, To: 20 * s, Limit: 2 * s}, {Machine: "c1", From: 21 * s, To: 30 * s, Limit: 2 * s}}}
 	for _, c := range []struct {
 		name    string
@@ -92,8 +92,10 @@ func TestRespondsInTime(t *testing.T) {
 	}{
 		{"at the limit", history.Op{Start: 11 * s, End: 13 * s}, ""},
 		{"over the limit", history.Op{Start: 11 * s, End: 13*s + 1}, late},
-		{"in time after a failover", history.Op{Start: s, End: 12 * s}, ""},
-		{"late after a failover", history.Op{Start: s, End: 13 * s}, late},
+		{"in time after a failover", history.Op{Start: 9 * s, End: 12 * s}, ""},
+		{"late after a failover", history.Op{Start: 9 * s, End: 12*s + 1}, late},
+		{"backoff after a long outage", history.Op{Start: s, End: 13 * s}, ""},
+		{"late after a long outage", history.Op{Start: s, End: 13*s + 1}, late},
 		{"interrupted by a fault", history.Op{Start: 18 * s, End: 23 * s}, ""},
 		{"late before a fault", history.Op{Start: 27 * s, End: 40 * s}, late},
 		{"another machine", history.Op{Client: "c11-w1", Start: 11 * s, End: 19 * s}, ""},
