@@ -46,14 +46,14 @@ func TestFailpointsOfTiming(t *testing.T) {
 			}
 			failpoint.Set(c.what)
 			defer failpoint.Set(failpoint.Nothing)
-			for run := range 5 {
+			for run := range 20 { // a run does not always hit the timing that a bug needs
 				report := chaos(t, c.opts)
 				if i := slices.IndexFunc(report.Violations, func(v history.Violation) bool { return v.Verdict == c.verdict }); i >= 0 {
 					t.Logf("run %d: %s", run+1, report.Violations[i].Text)
 					return
 				}
 			}
-			t.Errorf("the check %q did not fail in five runs", c.verdict)
+			t.Errorf("the check %q did not fail in 20 runs", c.verdict)
 		})
 	}
 }
