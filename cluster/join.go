@@ -39,8 +39,9 @@ const (
 	// How often a node asks again, at first and at most.
 	firstAskPeriod = 50 * time.Millisecond
 	askPeriod      = time.Second
-	// identifyTimeout bounds one question to another node.
-	identifyTimeout = time.Second
+	// An identity request needs a new connection, and so several round trips. Its timeout is the election timeout, which
+	// is at least ten round trips, within these bounds.
+	minIdentifyTimeout, maxIdentifyTimeout = time.Second, 3 * time.Second
 )
 
 // ErrRemoved is returned by [Node.Err] when the node stopped because it was removed from its
@@ -154,9 +155,9 @@ func (n *Node) introduction() transport.Introduction {
 	return in
 }
 
-// askIdentity asks the node at a raft address who it is.
+// askIdentity requests the identity of the node at a Raft address. It sets its own timeout.
 func (n *Node) askIdentity(ctx context.Context, addr string) (transport.Identity, error) {
-	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, min(max(n.cfg.ElectionTimeout, minIdentifyTimeout), maxIdentifyTimeout))
 	defer cancel()
 	i, err := transport.AskDoor(ctx, addr, func(ctx context.Context, addr string) (net.Conn, error) {
 		return n.mux.Dial(ctx, raftport.GuestStream, addr, "")

@@ -251,8 +251,6 @@ func (b backend) checkRemoval(ctx context.Context, m raft.Configuration, req tra
 // countAnswering returns how many of these members answer, this node included. It opens a new connection to each: if
 // a member was down a moment ago, the connection that is kept for calls may not be tried again for a second.
 func (b backend) countAnswering(ctx context.Context, members []raft.Server) int {
-	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
-	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	n := 0
@@ -331,11 +329,11 @@ func (l *leader) promote() {
 // hasCaughtUp reports whether a member is ready for a vote. It must run with the disk with which it joined, must have
 // applied the current membership, and may lack no more than maxVoterLag entries.
 func (b backend) hasCaughtUp(ctx context.Context, s raft.Server) bool {
-	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
-	defer cancel()
 	if i, err := b.askIdentity(ctx, string(s.Address)); err != nil || i.Member != string(s.ID) {
 		return false
 	}
+	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
+	defer cancel()
 	since, _ := b.members.get()
 	commit := b.raft.CommitIndex() // read before the member is asked: it cannot have entries that are committed later
 	st, _, err := b.askPeer(ctx, string(s.Address))
