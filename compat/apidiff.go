@@ -7,7 +7,7 @@
 //
 // OLD and NEW are directories with the sources of the module. It uses golang.org/x/exp/apidiff. The
 // command of that package loads all dependencies again for each package, which takes five times as
-// long.
+// long, and it rejects a type that has moved to an internal package and left an alias behind.
 package main
 
 import (
@@ -90,17 +90,47 @@ func importable(dir string) (map[string]*types.Package, error) {
 		return nil, err
 	}
 	found := map[string]*types.Package{}
+	slices.SortFunc(loaded, func(a, b *packages.Package) int { return strings.Compare(a.PkgPath, b.PkgPath) })
 	for _, p := range loaded {
-		if p.Name == "main" || slices.Contains(strings.Split(p.PkgPath, "/"), "internal") {
+		if p.Name == "main" || isInternal(p.PkgPath) {
 			continue
 		}
 		for _, e := range p.Errors {
 			err = errors.Join(err, e)
 		}
+		adoptAliasedTypes(p.Types)
 		found[p.PkgPath] = p.Types
 	}
 	if err == nil && len(found) == 0 {
 		err = fmt.Errorf("%s has no packages", dir)
 	}
 	return found, err
+}
+
+// adoptAliasedTypes makes each internal type that pkg exports through an alias appear to be declared in pkg, under
+// the name of the alias. That is how an importing program sees it.
+//
+// Package apidiff compares the fields and methods of a type only if the package under comparison declares it. Other
+// types are compared by package path and name. Replacing the type's name in place covers both cases, because all
+// references to the type share that object. If a type has several aliases, the first one adopts it.
+func adoptAliasedTypes(pkg *types.Package) {
+	for _, name := range pkg.Scope().Names() {
+		obj, ok := pkg.Scope().Lookup(name).(*types.TypeName)
+		if !ok || !obj.Exported() {
+			continue
+		}
+		alias, ok := obj.Type().(*types.Alias)
+		if !ok {
+			continue
+		}
+		target, ok := alias.Rhs().(*types.Named)
+		if !ok || target.Obj().Pkg() == nil || !isInternal(target.Obj().Pkg().Path()) {
+			continue
+		}
+		*target.Obj() = *types.NewTypeName(obj.Pos(), pkg, name, target.Origin())
+	}
+}
+
+func isInternal(path string) bool {
+	return slices.Contains(strings.Split(path, "/"), "internal")
 }

@@ -1,0 +1,12 @@
+package api
+
+import "sample/internal/moved"
+
+type (
+	Kept      = moved.Kept
+	Renamed   = moved.NewName
+	Struct    = moved.Struct
+	Interface = moved.Interface
+)
+
+const One = moved.One

@@ -1,0 +1,7 @@
+// Package user refers to types of another package.
+package user
+
+import "sample/api"
+
+func Same(api.Kept, api.Renamed) {}
+func Changed(api.Kept)           {}
