@@ -15,7 +15,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/transport/internal/clientport"
+	"github.com/semanode/sema/internal/clientport"
 )
 
 // caller is the origin of a call, or of a stream, on the client port.

@@ -9,7 +9,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/transport/internal/clientport"
+	"github.com/semanode/sema/internal/clientport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -187,8 +188,8 @@ func (c *caller) narrowList(method string, right access.Right, m any) error {
 	switch {
 	case err != nil:
 		return err
-	case validateWithin(list.GetWithin()) != nil:
-		return validateWithin(list.GetWithin())
+	case wire.ValidateWithin(list.GetWithin()) != nil:
+		return wire.ValidateWithin(list.GetWithin())
 	}
 	list.Within = within // in order, if what was asked was
 	return nil
@@ -227,7 +228,7 @@ func (c *caller) touchAll(ctx context.Context, m *semav1.TouchAllRequest, handle
 		return nil, ErrorToStatus(err)
 	}
 	if n := len(all); n > MaxTouches { // before each is checked
-		return nil, ErrorToStatus(tooManyTouches(n))
+		return nil, ErrorToStatus(wire.TooManyTouches(n))
 	}
 	if err := c.countClientOf(semav1.Sema_TouchAll_FullMethodName, m); err != nil {
 		return nil, ErrorToStatus(err)
@@ -245,7 +246,7 @@ func (c *caller) touchAll(ctx context.Context, m *semav1.TouchAllRequest, handle
 			allowed.Holds, places = append(allowed.Holds, h), append(places, i)
 			continue
 		}
-		outcomes[i] = &semav1.TouchOutcome{Error: codeOf(denied)}
+		outcomes[i] = &semav1.TouchOutcome{Error: wire.CodeOf(denied)}
 	}
 	if denied != nil {
 		c.control.Denied(c.name(), c.from, semav1.Sema_TouchAll_FullMethodName, denied)

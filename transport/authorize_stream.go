@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -109,7 +110,7 @@ var errRightsChanged = status.Error(codes.Unavailable, "the caller's read permis
 
 // narrow limits a request for changes to the names that the caller may read.
 func (w *watchedNames) narrow(c *caller, method string, right access.Right, m *semav1.WatchRequest) error {
-	if err := validateWithin(m.GetWithin()); err != nil {
+	if err := wire.ValidateWithin(m.GetWithin()); err != nil {
 		return err
 	}
 	asked := prefixes(m.GetPrefix(), m.GetWithin())

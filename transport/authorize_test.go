@@ -32,6 +32,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -544,7 +545,7 @@ func TestTokensNeedTLS(t *testing.T) {
 // name another account.
 func TestAccountTravels(t *testing.T) {
 	leader := &fakenode.Node{}
-	claim := metadata.AppendToOutgoingContext(within(t, patience), "sema-account-bin", (&transport.Account{Identity: "billing"}).Encode())
+	claim := metadata.AppendToOutgoingContext(within(t, patience), "sema-account-bin", wire.EncodeAccount(&transport.Account{Identity: "billing"}))
 	last := func(n *fakenode.Node) *transport.Account {
 		all := n.Requests()
 		return accountContextKey(all[len(all)-1])
@@ -793,11 +794,11 @@ func TestAuthorizingAllocatesNothing(t *testing.T) {
 }
 
 func FuzzDecodeAccount(f *testing.F) {
-	f.Add((&transport.Account{Identity: "billing", Holds: 1, Tickets: 2, AllHolds: 3, AllNames: 1<<32 - 1}).Encode())
+	f.Add(wire.EncodeAccount(&transport.Account{Identity: "billing", Holds: 1, Tickets: 2, AllHolds: 3, AllNames: 1<<32 - 1}))
 	f.Add("")
 	f.Add(strings.Repeat("\x00", 17))
 	f.Fuzz(func(t *testing.T, value string) {
-		if a := transport.DecodeAccount(value); a != nil && a.Encode() != value {
+		if a := wire.DecodeAccount(value); a != nil && wire.EncodeAccount(a) != value {
 			t.Errorf("%q became %+v", value, a)
 		}
 	})

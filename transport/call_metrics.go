@@ -2,17 +2,16 @@ package transport
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/histogram"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -31,16 +30,9 @@ type Calls struct {
 
 type methodCalls struct {
 	name    string
-	codes   [callCodes]atomic.Uint64
+	codes   [wire.CallCodes]atomic.Uint64
 	latency *histogram.Histogram
 }
-
-// The codes that a call may end with are numbered: zero is success, then come Sema's own codes, and
-// from grpcCodes on those of gRPC.
-const (
-	grpcCodes = 32
-	callCodes = grpcCodes + int(codes.Unauthenticated) + 1
-)
 
 // NewCalls returns a Calls with all counters at zero.
 func NewCalls() *Calls {
@@ -61,7 +53,7 @@ func NewCalls() *Calls {
 		}
 	}
 	for m := MethodAcquire; m <= MethodGet; m++ {
-		c.exchange[m] = c.byName[fullMethods[m]]
+		c.exchange[m] = c.byName[m.FullName()]
 	}
 	return c
 }
@@ -81,7 +73,7 @@ func (c *Calls) Read() []CallsOf {
 		all[i] = CallsOf{Method: m.name, Codes: map[string]uint64{}, Took: m.latency.Read()}
 		for code := range m.codes {
 			if n := m.codes[code].Load(); n > 0 || code == 0 {
-				all[i].Codes[codeName(code)] += n
+				all[i].Codes[wire.CodeName(code)] += n
 			}
 		}
 	}
@@ -116,7 +108,7 @@ func (c *Calls) now() time.Time {
 // count counts the end of a call.
 func (c *Calls) count(method int, err error, took time.Duration) {
 	m := &c.methods[method]
-	m.codes[codeNumber(err)].Add(1)
+	m.codes[wire.CodeNumber(err)].Add(1)
 	m.latency.Observe(int64(took))
 }
 
@@ -194,8 +186,8 @@ func (c *Calls) removeStream(s *serverStream) {
 // was told that the outcome is unknown, or hung up first, or has already given its place back by
 // another call.
 func countedError(err error, deadline, now time.Time) error {
-	code := codeNumber(err)
-	ended := code == int(semav1.ErrorCode_OUTCOME_UNKNOWN) || code == int(semav1.ErrorCode_ATTEMPT_FINISHED) || code == grpcCodes+int(codes.Canceled)
+	code := wire.CodeNumber(err)
+	ended := code == int(semav1.ErrorCode_OUTCOME_UNKNOWN) || code == int(semav1.ErrorCode_ATTEMPT_FINISHED) || code == wire.GRPCCodes+int(codes.Canceled)
 	if ended && now.After(deadline.Add(-sameMoment)) {
 		return context.DeadlineExceeded
 	}
@@ -247,53 +239,4 @@ func (c *Calls) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, 
 func (c *Calls) streaming(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	_, err := c.countCall(stream.Context(), info.FullMethod, func() (any, error) { return nil, handle(srv, stream) })
 	return err
-}
-
-// codeNumber returns the number of the code that a call ended with.
-func codeNumber(err error) int {
-	if err == nil {
-		return 0
-	}
-	err = ErrorFromStatus(err)
-	for _, row := range errorTable {
-		if errors.Is(err, row.sentinel) {
-			return int(row.code)
-		}
-	}
-	switch {
-	case errors.Is(err, context.DeadlineExceeded):
-		return grpcCodes + int(codes.DeadlineExceeded)
-	case errors.Is(err, context.Canceled):
-		return grpcCodes + int(codes.Canceled)
-	}
-	if code := status.Code(err); int(code) < callCodes-grpcCodes {
-		return grpcCodes + int(code)
-	}
-	return grpcCodes + int(codes.Unknown)
-}
-
-// codeName returns the name of a code, in capitals as in the protocol.
-func codeName(number int) string {
-	switch {
-	case number == 0:
-		return codes.OK.String()
-	case number < grpcCodes:
-		return semav1.ErrorCode(number).String()
-	}
-	return capitals(codes.Code(number - grpcCodes).String())
-}
-
-// capitals writes DeadlineExceeded as DEADLINE_EXCEEDED.
-func capitals(s string) string {
-	var b []byte
-	for i := range len(s) {
-		c := s[i]
-		if upper := c >= 'A' && c <= 'Z'; upper && i > 0 {
-			b = append(b, '_')
-		} else if !upper {
-			c -= 'a' - 'A'
-		}
-		b = append(b, c)
-	}
-	return string(b)
 }

@@ -1,15 +1,9 @@
 package transport
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"testing"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/transport/semav1"
@@ -38,38 +32,6 @@ func TestCountingAllocatesNothing(t *testing.T) {
 	var nobody *Calls
 	if !nobody.now().IsZero() {
 		t.Error("the clock is looked at for nobody")
-	}
-}
-
-// Every error of the contract has its own name in the metrics, both as a Go error and as a gRPC
-// status. So has every gRPC code.
-func TestCodes(t *testing.T) {
-	t.Parallel()
-	for _, row := range errorTable {
-		want := row.code.String()
-		for _, err := range []error{row.sentinel, fmt.Errorf("why: %w", row.sentinel), ErrorToStatus(row.sentinel)} {
-			if got := codeName(codeNumber(err)); got != want {
-				t.Errorf("%v is %s, want %s", err, got, want)
-			}
-		}
-		if int(row.code) >= grpcCodes {
-			t.Errorf("%v has the number %d: make grpcCodes larger", row.code, row.code)
-		}
-	}
-	for want, err := range map[string]error{
-		"OK":                nil,
-		"DEADLINE_EXCEEDED": context.DeadlineExceeded,
-		"CANCELED":          status.FromContextError(context.Canceled).Err(),
-		"PERMISSION_DENIED": status.Error(codes.PermissionDenied, "no"),
-		"UNAUTHENTICATED":   status.Error(codes.Unauthenticated, "who"),
-		"UNKNOWN":           errors.New("anything"),
-	} {
-		if got := codeName(codeNumber(err)); got != want {
-			t.Errorf("%v is %s, want %s", err, got, want)
-		}
-	}
-	if got := codeNumber(status.Error(codes.Code(999), "from afar")); got >= callCodes {
-		t.Errorf("a code that nobody knows has the number %d", got)
 	}
 }
 

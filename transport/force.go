@@ -2,7 +2,6 @@ package transport
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -12,50 +11,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/transport/semav1"
 )
-
-// Forcer is a [Backend] that can count and release locks in bulk. On a node that is not the leader,
-// its methods return [sema.NotLeaderError]. Each call processes one page, which takes at most half
-// a second.
-type Forcer interface {
-	// CountHolds counts the selected locks.
-	CountHolds(ctx context.Context, req HoldsRequest) (HoldsPage, error)
-	// EndHolds releases the selected locks, regardless of who holds them. Repeating the request
-	// releases no other locks.
-	EndHolds(ctx context.Context, req HoldsRequest) (HoldsPage, error)
-}
-
-// HoldsRequest selects the locks on names that start with Prefix and sort after After.
-type HoldsRequest struct {
-	Prefix string
-	After  string // Next of the previous page
-	// UpTo is the highest token to include, which excludes locks that were granted later. For
-	// CountHolds only, zero means the last token granted.
-	UpTo uint64
-}
-
-// Validate checks the request and returns all errors, joined.
-func (r HoldsRequest) Validate() error {
-	var prefix, after error
-	if r.Prefix != "" {
-		prefix = renameField("prefix", sema.ValidateName(r.Prefix))
-	}
-	if r.After != "" {
-		after = renameField("after", sema.ValidateName(r.After))
-	}
-	return errors.Join(prefix, after)
-}
-
-// HoldsPage is the result for one page of locks.
-type HoldsPage struct {
-	Holds uint64 // number of locks counted or released
-	Next  string // the last name examined
-	More  bool   // if true, repeat the request with Next as After
-	UpTo  uint64 // the requested UpTo or, if that was 0, the last token granted before the call
-	// Unsure is true if Holds is only a lower bound, because the leader changed during the call.
-	Unsure bool
-}
 
 // forceHandler is the gRPC service for many holds over a Backend.
 type forceHandler struct {
@@ -98,7 +56,7 @@ func (h *handler) holds(ctx context.Context, req HoldsRequest, ask func(Forcer, 
 // services have which are passed on.
 func forceAtLeader[Req, Resp any](h *handler, call func(semav1.ForceClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error)) remoteMethod[Req, Resp] {
 	return func(_ semav1.SemaClient, ctx context.Context, m *Req, opts ...grpc.CallOption) (*Resp, error) {
-		leader, ok := forwardedTo(ctx)
+		leader, ok := rpcclient.ForwardedTo(ctx)
 		if !ok {
 			return nil, status.Error(codes.Internal, "no leader to forward the request to")
 		}
@@ -112,12 +70,6 @@ func forceAtLeader[Req, Resp any](h *handler, call func(semav1.ForceClient, cont
 		}
 		return resp, err
 	}
-}
-
-// TooOldToForce returns the error for a node whose version does not have the Force service. It
-// matches [sema.ErrUpgrading].
-func TooOldToForce(who string) error {
-	return fmt.Errorf("%w: %s runs a version that can only release locks one at a time", sema.ErrUpgrading, who)
 }
 
 // CountHolds implements semav1.ForceClient.

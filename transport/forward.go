@@ -13,17 +13,12 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
 // A node that does not lead passes the calls that it gets on to the leader.
-
-// The metadata keys of the protocol. See the package documentation.
-const (
-	ForwardedKey = "sema-forwarded"
-	LeaderKey    = "sema-leader"
-	NodeKey      = "sema-node"
-)
 
 // remoteMethod is a method of a generated client, such as semav1.SemaClient.Acquire.
 type remoteMethod[Req, Resp any] func(semav1.SemaClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error)
@@ -43,7 +38,7 @@ func serve[Req, Resp any](ctx context.Context, h *handler, m *Req, call remoteMe
 func serveAtLeader[Req, Resp any](ctx context.Context, h *handler, notLeader *sema.NotLeaderError, m *Req,
 	call remoteMethod[Req, Resp], local func() (*Resp, error)) (*Resp, error) {
 
-	deadline := time.Now().Add(maxLeaderWait(ctx))
+	deadline := time.Now().Add(rpcclient.MaxLeaderWait(ctx))
 	var failed sema.Leader // the leader of the previous try
 	unsent := false        // the previous try did not leave this node
 	for {
@@ -122,7 +117,7 @@ func (h *handler) awaitLeaderOrReconnect(ctx context.Context, unreachable sema.L
 	wg.Go(func() {
 		select {
 		case <-time.After(resendDelay):
-			if connected = h.peers.awaitReady(waiting, unreachable.RaftAddr); connected {
+			if connected = rpcclient.AwaitReady(waiting, h.peers, unreachable.RaftAddr); connected {
 				cancel()
 			}
 		case <-waiting.Done():
@@ -135,20 +130,6 @@ func (h *handler) awaitLeaderOrReconnect(ctx context.Context, unreachable sema.L
 		return leader, true
 	}
 	return unreachable, connected && ctx.Err() == nil
-}
-
-// leaderWait is how long a call may wait for a leader. Several elections fit into it.
-const leaderWait = 3 * time.Second
-
-// maxLeaderWait returns how long a call may wait for a leader. It reserves a quarter of the call's
-// time for the answer that there is none. If the caller's time ran out first, the caller would not
-// learn that the call had no effect.
-func maxLeaderWait(ctx context.Context) time.Duration {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return leaderWait
-	}
-	return min(leaderWait, time.Until(deadline)*3/4)
 }
 
 func wasForwarded(ctx context.Context) bool {
@@ -189,7 +170,7 @@ func forward[Req, Resp any](ctx context.Context, h *handler, leader sema.Leader,
 		defer func() { EndCall(hop, err) }()
 	}
 	out, sent := WatchSent(h.forwardAccount(metadata.AppendToOutgoingContext(ctx, ForwardedKey, h.nodeID), ctx))
-	resp, err = call(peer, withForwardedTo(out, leader), m)
+	resp, err = call(peer, rpcclient.WithForwardedTo(out, leader), m)
 	if err == nil {
 		_ = grpc.SetHeader(ctx, metadata.Pairs(NodeKey, leader.ID, LeaderKey, leader.GRPCAddr))
 		return resp, nil, nil
@@ -215,26 +196,14 @@ func forward[Req, Resp any](ctx context.Context, h *handler, leader sema.Leader,
 // explainRefusal returns what to tell the caller instead, if the leader refused an acquire because it is of an earlier
 // version, and otherwise nil.
 func explainRefusal(m any, leader sema.Leader, err error) error {
-	acquire, ok := m.(acquireMessage)
+	acquire, ok := m.(wire.AcquireMessage)
 	if !ok || acquire.GetTerms() == nil {
 		return nil
 	}
-	req, _ := acquireFromWire(acquire, nil)
+	req, _ := wire.AcquireFromWire(acquire, nil)
 	call := req.Call(MethodAcquire)
 	if explained := call.ExplainError(leader.ID, err); errors.Is(explained, sema.ErrUpgrading) {
 		return explained
 	}
 	return nil
-}
-
-type forwardedToKey struct{}
-
-// withForwardedTo returns ctx with the leader that a call is passed on to.
-func withForwardedTo(ctx context.Context, leader sema.Leader) context.Context {
-	return context.WithValue(ctx, forwardedToKey{}, leader)
-}
-
-func forwardedTo(ctx context.Context) (sema.Leader, bool) {
-	leader, ok := ctx.Value(forwardedToKey{}).(sema.Leader)
-	return leader, ok
 }

@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -35,7 +36,7 @@ func newHandler(cfg ServerConfig, stopping context.Context) *handler {
 
 func (h *handler) Acquire(ctx context.Context, m *semav1.AcquireRequest) (*semav1.AcquireResponse, error) {
 	return serve(ctx, h, m, semav1.SemaClient.Acquire, func() (*semav1.AcquireResponse, error) {
-		req, err := acquireFromWire(m, h.account(ctx))
+		req, err := wire.AcquireFromWire(m, h.account(ctx))
 		if err != nil {
 			return nil, err
 		}
@@ -49,7 +50,7 @@ func (h *handler) Acquire(ctx context.Context, m *semav1.AcquireRequest) (*semav
 
 func (h *handler) Touch(ctx context.Context, m *semav1.TouchRequest) (*semav1.TouchResponse, error) {
 	return serve(ctx, h, m, semav1.SemaClient.Touch, func() (*semav1.TouchResponse, error) {
-		attempt, err := attemptFromWire(m.GetAttempt())
+		attempt, err := wire.AttemptFromWire(m.GetAttempt())
 		if err != nil {
 			return nil, err
 		}
@@ -64,7 +65,7 @@ func (h *handler) Touch(ctx context.Context, m *semav1.TouchRequest) (*semav1.To
 
 func (h *handler) TouchAll(ctx context.Context, m *semav1.TouchAllRequest) (*semav1.TouchAllResponse, error) {
 	return serve(ctx, h, m, semav1.SemaClient.TouchAll, func() (*semav1.TouchAllResponse, error) {
-		req, err := touchAllFromWire(m)
+		req, err := wire.TouchAllFromWire(m)
 		if err != nil {
 			return nil, err
 		}
@@ -73,13 +74,13 @@ func (h *handler) TouchAll(ctx context.Context, m *semav1.TouchAllRequest) (*sem
 			return nil, err
 		}
 		outcomes, err := h.backend.TouchAll(ctx, req)
-		return outcomesToWire(outcomes), err
+		return wire.OutcomesToWire(outcomes), err
 	})
 }
 
 func (h *handler) Release(ctx context.Context, m *semav1.ReleaseRequest) (*semav1.ReleaseResponse, error) {
 	return serve(ctx, h, m, semav1.SemaClient.Release, func() (*semav1.ReleaseResponse, error) {
-		attempt, err := attemptFromWire(m.GetAttempt())
+		attempt, err := wire.AttemptFromWire(m.GetAttempt())
 		if err != nil {
 			return nil, err
 		}
@@ -111,9 +112,9 @@ func (h *handler) Get(ctx context.Context, m *semav1.GetRequest) (*semav1.GetRes
 			return nil, err
 		}
 		got, err := h.backend.Get(ctx, req)
-		return getResultToWire(got), err
+		return wire.GetResultToWire(got), err
 	})
-	fitGet(resp)
+	wire.FitGet(resp)
 	return resp, err
 }
 
@@ -124,9 +125,9 @@ func (h *handler) List(ctx context.Context, m *semav1.ListRequest) (*semav1.List
 			return nil, err
 		}
 		page, err := h.backend.List(ctx, req)
-		return &semav1.ListResponse{Infos: infosToWire(page.Infos), NextPageToken: page.Next, Lines: linesToWire(page.Lines), Holders: holdersToWire(page.Holders)}, err
+		return &semav1.ListResponse{Infos: wire.InfosToWire(page.Infos), NextPageToken: page.Next, Lines: wire.LinesToWire(page.Lines), Holders: wire.HoldersToWire(page.Holders)}, err
 	})
-	fitList(resp)
+	wire.FitList(resp)
 	return resp, err
 }
 

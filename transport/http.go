@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/semanode/sema/transport/internal/clientport"
+	"github.com/semanode/sema/internal/clientport"
 )
 
 const (

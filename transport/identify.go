@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -78,7 +79,7 @@ type doorHandler struct {
 // Identify implements semav1.DoorServer.
 func (h doorHandler) Identify(_ context.Context, m *semav1.IdentifyRequest) (*semav1.IdentifyResponse, error) {
 	in := Introduction{ID: m.GetId(), Incarnation: incarnation(m.GetIncarnation()), Member: m.GetMember()}
-	if err := validateNodeID(in.ID); err != nil {
+	if err := wire.ValidateNodeID(in.ID); err != nil {
 		return nil, ErrorToStatus(err)
 	}
 	i := h.door.Identify(in)
@@ -115,7 +116,7 @@ func AskDoor(ctx context.Context, addr string, dial func(ctx context.Context, ad
 	i := Identity{ID: m.GetId(), Incarnation: incarnation(m.GetIncarnation()), ClusterID: incarnation(m.GetClusterId()), ClusterName: m.GetClusterName(),
 		Founders: m.GetFounders(), Restored: m.GetRestored(), Disks: m.GetFounderDisks(), Member: m.GetMember(), Founded: m.GetFounded(), Known: incarnation(m.GetKnown()), MembershipIndex: m.GetMembershipIndex(),
 		IsMember: m.GetIsMember(), LeaderRaftAddr: m.GetLeaderRaftAddr(), Level: max(1, int(m.GetLevel()))}
-	if validateNodeID(i.ID) != nil {
+	if wire.ValidateNodeID(i.ID) != nil {
 		return i, &sema.InvalidError{Field: "id", Value: i.ID[:min(len(i.ID), 64)], Limit: "a node ID"}
 	}
 	return i, nil

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/clientport"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/internal/clientport"
 	"github.com/semanode/sema/transport/semav1"
 )
 

@@ -2,8 +2,6 @@ package transport
 
 import (
 	"context"
-	"errors"
-	"net"
 	"strconv"
 
 	"google.golang.org/grpc"
@@ -11,84 +9,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
-
-// Membership is a [Backend] that supports membership changes. Its methods return
-// [sema.NotLeaderError] on a node that is not the leader, and [sema.ErrMembership] for a change
-// that would be unsafe.
-type Membership interface {
-	// Join adds a node to the cluster. It returns the index of the log entry that added it, or of a
-	// later entry.
-	Join(ctx context.Context, req JoinRequest) (index uint64, err error)
-	// Member returns a node's member name, or [sema.ErrNotFound] if it is not a member.
-	Member(ctx context.Context, id string) (name string, err error)
-	// Remove permanently removes a node from the cluster.
-	Remove(ctx context.Context, req RemoveRequest) error
-	// TransferLeadership transfers leadership to the node with the given ID, or to any other node if id
-	// is empty, and returns the new leader's ID.
-	TransferLeadership(ctx context.Context, id string) (leader string, err error)
-}
-
-// JoinRequest adds a node to the cluster, or updates a member's address.
-type JoinRequest struct {
-	ID string
-	// Incarnation identifies the node's disk. It prevents a node that has lost its disk, and therefore
-	// its record of votes, from voting as its former self. It is zero for an initial member, whose
-	// incarnation the cluster already has.
-	Incarnation [16]byte
-	RaftAddr    string // host:port for other nodes
-	Level       int    // the highest feature level that the node supports; see package fsm
-	Moves       bool   // only update a member's RaftAddr; fails with [sema.ErrNotFound] for a non-member
-	Access      string // as in [NodeStatus]; if empty, it is not compared with the other nodes
-}
-
-// Validate checks the request and returns all errors, joined.
-func (r JoinRequest) Validate() error {
-	return errors.Join(validateNodeID(r.ID), validateNodeAddr(r.RaftAddr))
-}
-
-// RemoveRequest removes a member.
-type RemoveRequest struct {
-	ID string
-	// Member, if not empty, is the node's expected member name. If the node has rejoined with a new
-	// disk, and so has a different name, the request fails with [sema.ErrNotFound].
-	Member string
-	Force  bool // remove it even if the reachable nodes that remain are not a majority
-	// Audited is true if the node that the client called writes the audit log entry, because that node
-	// has the client's identity.
-	Audited bool
-}
-
-// Validate checks the request and returns all errors, joined.
-func (r RemoveRequest) Validate() error {
-	return errors.Join(validateNodeID(r.ID), validateMember(r.Member))
-}
-
-// maxMemberBytes is room for a node's id and its disk's incarnation.
-const maxMemberBytes = 128
-
-func validateMember(name string) error {
-	if len(name) > maxMemberBytes {
-		return &sema.InvalidError{Field: "member", Value: name[:maxMemberBytes], Limit: "a member name of at most 128 bytes"}
-	}
-	return nil
-}
-
-func validateNodeID(id string) error {
-	if len(id) < 1 || len(id) > 64 {
-		return &sema.InvalidError{Field: "id", Value: id[:min(len(id), 64)], Limit: "a node ID of 1 to 64 bytes"}
-	}
-	return nil
-}
-
-func validateNodeAddr(addr string) error {
-	host, port, err := net.SplitHostPort(addr)
-	if n, parseErr := strconv.ParseUint(port, 10, 16); err != nil || parseErr != nil || n == 0 || host == "" || len(addr) > 300 {
-		return &sema.InvalidError{Field: "raft-addr", Value: addr[:min(len(addr), 300)], Limit: "HOST:PORT"}
-	}
-	return nil
-}
 
 // membership returns the backend, if its cluster can change its members.
 func (h *handler) membership() (Membership, error) {
@@ -123,7 +46,7 @@ func (h *handler) Join(ctx context.Context, m *semav1.JoinRequest) (*semav1.Join
 // FindMember implements semav1.SemaServer.
 func (h *handler) FindMember(ctx context.Context, m *semav1.FindMemberRequest) (*semav1.FindMemberResponse, error) {
 	return serve(ctx, h, m, semav1.SemaClient.FindMember, func() (*semav1.FindMemberResponse, error) {
-		if err := validateNodeID(m.GetId()); err != nil {
+		if err := wire.ValidateNodeID(m.GetId()); err != nil {
 			return nil, err
 		}
 		b, err := h.membership()
@@ -154,7 +77,7 @@ func (h *handler) Remove(ctx context.Context, m *semav1.RemoveRequest) (*semav1.
 func (h *handler) TransferLeadership(ctx context.Context, m *semav1.TransferLeadershipRequest) (*semav1.TransferLeadershipResponse, error) {
 	return serve(ctx, h, m, semav1.SemaClient.TransferLeadership, func() (*semav1.TransferLeadershipResponse, error) {
 		if id := m.GetId(); id != "" {
-			if err := validateNodeID(id); err != nil {
+			if err := wire.ValidateNodeID(id); err != nil {
 				return nil, err
 			}
 		}

@@ -2,51 +2,18 @@ package transport
 
 import (
 	"context"
-	"encoding/binary"
 
 	"google.golang.org/grpc/metadata"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
-
-// Account identifies the quota that a lock or waiter counts toward, and its limits. The limits come
-// from the access rules of the node that the client called, at the time of the call. Zero means no
-// limit.
-type Account struct {
-	Identity string // 1 to [access.MaxIdentityBytes]
-	Holds    uint32 // the identity's locks and waiters combined
-	Tickets  uint32 // the identity's waiters
-	AllHolds uint32 // all locks in the cluster
-	AllNames uint32 // all held names in the cluster
-}
 
 func newAccount(id *access.Identity) *Account {
 	return &Account{Identity: id.Name(), Holds: id.Limits().Holds, Tickets: id.Limits().Tickets,
 		AllHolds: id.Cluster().Holds, AllNames: id.Cluster().Names}
-}
-
-// accountMetadata is the key of the metadata that takes the account of a call to the leader: four
-// numbers of four bytes, little endian, and the identity. It counts only at the port between nodes,
-// as a client could claim to be anybody.
-const accountMetadata = "sema-account-bin"
-
-func (a *Account) encode() string {
-	b := make([]byte, 0, 16+len(a.Identity))
-	for _, limit := range []uint32{a.Holds, a.Tickets, a.AllHolds, a.AllNames} {
-		b = binary.LittleEndian.AppendUint32(b, limit)
-	}
-	return string(append(b, a.Identity...))
-}
-
-// decodeAccount returns nil if value is not an account.
-func decodeAccount(value string) *Account {
-	if len(value) <= 16 || !access.ValidName(value[16:]) {
-		return nil
-	}
-	limit := func(i int) uint32 { return binary.LittleEndian.Uint32([]byte(value[4*i : 4*i+4])) }
-	return &Account{Identity: value[16:], Holds: limit(0), Tickets: limit(1), AllHolds: limit(2), AllNames: limit(3)}
 }
 
 // account returns the account of the call that ctx belongs to. If the client called this node, that
@@ -59,8 +26,8 @@ func (h *handler) account(ctx context.Context) *Account {
 	if !h.fromNodes {
 		return nil
 	}
-	if values := metadata.ValueFromIncomingContext(ctx, accountMetadata); len(values) == 1 {
-		return decodeAccount(values[0])
+	if values := metadata.ValueFromIncomingContext(ctx, wire.AccountKey); len(values) == 1 {
+		return wire.DecodeAccount(values[0])
 	}
 	return nil
 }
@@ -69,7 +36,7 @@ func (h *handler) account(ctx context.Context) *Account {
 // ctx.
 func (h *handler) forwardAccount(out, ctx context.Context) context.Context {
 	if a := h.account(ctx); a != nil {
-		return metadata.AppendToOutgoingContext(out, accountMetadata, a.encode())
+		return metadata.AppendToOutgoingContext(out, wire.AccountKey, wire.EncodeAccount(a))
 	}
 	return out
 }
@@ -98,7 +65,7 @@ func (c *caller) countClientOf(method string, m any) error {
 	if !ok {
 		return nil
 	}
-	given, err := attemptFromWire(with.GetAttempt())
+	given, err := wire.AttemptFromWire(with.GetAttempt())
 	if err != nil {
 		return nil
 	}

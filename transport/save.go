@@ -2,7 +2,6 @@ package transport
 
 import (
 	"context"
-	"errors"
 	"io"
 	"sync"
 	"time"
@@ -11,21 +10,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/transport/semav1"
 )
-
-// Saver is a [Backend] that can write backups.
-type Saver interface {
-	// Save writes a backup file to the given writer, and returns the error of any failed write. On a
-	// node that is not the leader, it writes nothing and returns [sema.NotLeaderError], unless
-	// req.Stale is set.
-	Save(ctx context.Context, req SaveRequest, to io.Writer) error
-}
-
-// SaveRequest requests a backup.
-type SaveRequest struct {
-	Stale bool // back up the node's local state, which needs no leader but may be out of date
-}
 
 const (
 	// saveStall is how long a client may pause while it reads a backup. During the backup, the
@@ -102,7 +89,7 @@ func (h *handler) save(ctx context.Context, m *semav1.SaveRequest, w *saveWriter
 // form of the calls of package sema.v1 that are passed on.
 func (h *handler) saveAtLeader(w *saveWriter) remoteMethod[semav1.SaveRequest, semav1.SaveResponse] {
 	return func(_ semav1.SemaClient, ctx context.Context, m *semav1.SaveRequest, opts ...grpc.CallOption) (*semav1.SaveResponse, error) {
-		leader, ok := forwardedTo(ctx)
+		leader, ok := rpcclient.ForwardedTo(ctx)
 		if !ok {
 			return nil, status.Error(codes.Internal, "no leader to forward the backup request to")
 		}
@@ -114,29 +101,6 @@ func (h *handler) saveAtLeader(w *saveWriter) remoteMethod[semav1.SaveRequest, s
 			return nil, err
 		}
 		return &semav1.SaveResponse{}, nil
-	}
-}
-
-// ReceiveSave calls Save and copies the backup to the given writer. It returns the error of the
-// call or of a failed write.
-func ReceiveSave(c semav1.BackupClient, ctx context.Context, m *semav1.SaveRequest, to io.Writer, opts ...grpc.CallOption) error {
-	ctx, cancel := context.WithCancel(ctx) // a stream that is not read to its end must be cancelled
-	defer cancel()
-	stream, err := c.Save(ctx, m, opts...)
-	if err != nil {
-		return err
-	}
-	for {
-		resp, err := stream.Recv()
-		switch {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-			return err
-		}
-		if _, err := to.Write(resp.GetData()); err != nil {
-			return err
-		}
 	}
 }
 

@@ -22,12 +22,10 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/transport/internal/clientport"
+	"github.com/semanode/sema/internal/clientport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
-
-// MaxMessageBytes is the maximum size of a message: 1 MiB.
-const MaxMessageBytes = clientport.MaxMessageBytes
 
 const smallRequest = clientport.SmallRequest
 
@@ -131,7 +129,7 @@ func NewServer(cfg ServerConfig) *Server {
 			allowed,
 			interceptors{unary: []grpc.UnaryServerInterceptor{clientport.LimitLargeAnswers(stopping)}}, // last: who is refused waits for nobody
 		).options(), guard.options(port)),
-			grpc.ForceServerCodecV2(protobuf),
+			grpc.ForceServerCodecV2(wire.Codec),
 			grpc.Creds(port.Credentials(cfg.TLS)),
 			grpc.MaxRecvMsgSize(MaxMessageBytes),
 			grpc.StaticStreamWindowSize(1<<20),

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -91,7 +92,7 @@ func TestStreamCallsTravelTogether(t *testing.T) {
 			}
 		})
 	}
-	pollUntil(t, "all have called", func() bool { return s.Open() == callers })
+	pollUntil(t, "all have called", func() bool { return rpcclient.Inspect(s).Open == callers })
 	open()
 	wg.Wait()
 	if n := count.sent.Load(); n != 1 {
@@ -114,7 +115,7 @@ func TestStreamMessagesAreOfBoundedSize(t *testing.T) {
 			}
 		})
 	}
-	pollUntil(t, "all have called", func() bool { return s.Open() == 2500 })
+	pollUntil(t, "all have called", func() bool { return rpcclient.Inspect(s).Open == 2500 })
 	open()
 	wg.Wait()
 	if n := count.sent.Load(); n < 4 || n > 10 {
@@ -129,7 +130,7 @@ func TestStreamContextThatEndsBeforeAnythingIsSent(t *testing.T) {
 	over, end := context.WithCancel(t.Context())
 	end()
 	c := acquiring("a")
-	if sent := s.Do(over, c, 0, nil); sent || status.Code(c.Err) != codes.Canceled || s.Exchanging() {
+	if sent := s.Do(over, c, 0, nil); sent || status.Code(c.Err) != codes.Canceled || rpcclient.Inspect(s).Active {
 		t.Errorf("with a context that had ended: sent %v, %v", sent, c.Err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -142,10 +143,10 @@ func TestStreamContextThatEndsBeforeAnythingIsSent(t *testing.T) {
 			}
 		})
 	}
-	pollUntil(t, "all have called", func() bool { return s.Open() == 3000 })
+	pollUntil(t, "all have called", func() bool { return rpcclient.Inspect(s).Open == 3000 })
 	cancel()
 	wg.Wait()
-	if n := s.Queued(); n > 2500 {
+	if n := rpcclient.Inspect(s).Queued; n > 2500 {
 		t.Errorf("%d calls that were given up wait to be sent", n)
 	}
 	c = acquiring("b")
@@ -236,7 +237,7 @@ func TestStreamRefusesInvalidCalls(t *testing.T) {
 			t.Errorf("%s: sent %v, %v", tc.what, sent, tc.call.Err)
 		}
 	}
-	if s.Exchanging() {
+	if rpcclient.Inspect(s).Active {
 		t.Error("there is an exchange")
 	}
 	empty := acquiring("") // valid here; the node refuses it
@@ -424,7 +425,7 @@ func TestStreamClose(t *testing.T) {
 		take(t, came, "the node was asked")
 	}
 	s.Close()
-	if s.Exchanging() {
+	if rpcclient.Inspect(s).Active {
 		t.Error("Close did not wait")
 	}
 	wg.Wait()
@@ -461,7 +462,7 @@ func TestStreamReportsPlacesOnTheCallersGoroutine(t *testing.T) {
 				if _, err := node.client.Release(within(t, patience), &semav1.ReleaseRequest{Name: "a", Attempt: waitForA(client+1, false).GetAttempt()}); err != nil {
 					t.Error(err)
 				}
-				pollUntil(t, "the place has come", func() bool { return s.Untold() == 3-int(client) })
+				pollUntil(t, "the place has come", func() bool { return rpcclient.Inspect(s).Position == 3-int(client) })
 			}
 		case 1:
 			release()
@@ -526,7 +527,7 @@ func TestStreamDrains(t *testing.T) {
 		defer close(stopped)
 		first.server.Stop(context.Background())
 	}()
-	pollUntil(t, "the node has said that it stops", func() bool { return !s.Exchanging() })
+	pollUntil(t, "the node has said that it stops", func() bool { return !rpcclient.Inspect(s).Active })
 	pollUntil(t, "another node answers", func() bool {
 		c := acquiring("late")
 		s.Do(t.Context(), c, 100*time.Millisecond, nil)

@@ -17,33 +17,33 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
 // callToWire returns a call as a generated message.
-func callToWire(id uint64, c *transport.Call, timeout time.Duration) *semav1.Call {
+func callToWire(id uint64, c *wire.Call, timeout time.Duration) *semav1.Call {
 	m := &semav1.Call{Id: id, TimeoutMicros: uint64(timeout.Microseconds()), Trace: c.Trace}
-	attempt := transport.AttemptToWire(c.Attempt, c.Retry)
+	attempt := wire.AttemptToWire(c.Attempt, c.Retry)
 	switch c.Method {
-	case transport.MethodAcquire:
+	case wire.MethodAcquire:
 		timeout, terms := termsToWire(c)
 		m.Request = &semav1.Call_Acquire{Acquire: &semav1.AcquireRequest{Name: c.Name, Owner: c.Owner, Timeout: timeout, Attempt: attempt, Terms: terms}}
-	case transport.MethodWait:
+	case wire.MethodWait:
 		timeout, terms := termsToWire(c)
 		m.Request = &semav1.Call_Wait{Wait: &semav1.WaitRequest{Name: c.Name, Owner: c.Owner, Timeout: timeout, Attempt: attempt, Positions: c.Positions, Terms: terms}}
-	case transport.MethodTouch:
+	case wire.MethodTouch:
 		m.Request = &semav1.Call_Touch{Touch: &semav1.TouchRequest{Name: c.Name, Token: c.Token, Attempt: attempt}}
-	case transport.MethodRelease:
+	case wire.MethodRelease:
 		m.Request = &semav1.Call_Release{Release: &semav1.ReleaseRequest{Name: c.Name, Token: c.Token, Attempt: attempt}}
-	case transport.MethodGet:
+	case wire.MethodGet:
 		m.Request = &semav1.Call_Get{Get: &semav1.GetRequest{Name: c.Name, Stale: c.Stale, Line: uint32(c.Line), Token: c.Token}}
 	}
 	return m
 }
 
 // termsToWire returns the timeout of an acquire where it belongs: within the terms, if there are any.
-func termsToWire(c *transport.Call) (*durationpb.Duration, *semav1.Terms) {
+func termsToWire(c *wire.Call) (*durationpb.Duration, *semav1.Terms) {
 	if c.Terms == nil {
 		return durationpb.New(c.Timeout), nil
 	}
@@ -59,14 +59,14 @@ func orAbsent(d time.Duration) *durationpb.Duration {
 }
 
 // acquireFromWire reads the timeout and the terms.
-func acquireFromWire(c *transport.Call, timeout *durationpb.Duration, terms *semav1.Terms) {
+func acquireFromWire(c *wire.Call, timeout *durationpb.Duration, terms *semav1.Terms) {
 	if c.Timeout = timeout.AsDuration(); terms == nil {
 		return
 	}
 	c.Timeout = terms.GetTimeout().AsDuration()
 	c.Terms = &sema.Terms{Permits: small(terms.GetPermits()), Weight: small(terms.GetWeight()), Shared: terms.GetShared(), AtLeast: terms.GetAtLeast().AsDuration()}
 	if timeout != nil {
-		c.Err = transport.ErrTimeoutBesideTerms
+		c.Err = wire.ErrTimeoutBesideTerms
 	}
 }
 
@@ -74,28 +74,28 @@ func acquireFromWire(c *transport.Call, timeout *durationpb.Duration, terms *sem
 func small(n uint32) int { return int(min(n, math.MaxInt32)) }
 
 // callFromWire returns the expected result of decoding a generated message.
-func callFromWire(m *semav1.Call) transport.ReadCall {
-	got := transport.ReadCall{ID: m.GetId(), Timeout: transport.MaxCallTimeout}
-	if us := m.GetTimeoutMicros(); us < uint64(transport.MaxCallTimeout/time.Microsecond) {
+func callFromWire(m *semav1.Call) decodedCall {
+	got := decodedCall{ID: m.GetId(), Timeout: wire.MaxTimeout}
+	if us := m.GetTimeoutMicros(); us < uint64(wire.MaxTimeout/time.Microsecond) {
 		got.Timeout = time.Duration(us) * time.Microsecond
 	}
 	c := &got.Call
 	var attempt *semav1.Attempt
 	switch r := m.GetRequest().(type) {
 	case *semav1.Call_Acquire:
-		c.Method, c.Name, c.Owner = transport.MethodAcquire, r.Acquire.GetName(), r.Acquire.GetOwner()
+		c.Method, c.Name, c.Owner = wire.MethodAcquire, r.Acquire.GetName(), r.Acquire.GetOwner()
 		acquireFromWire(c, r.Acquire.GetTimeout(), r.Acquire.GetTerms())
 		attempt = r.Acquire.GetAttempt()
 	case *semav1.Call_Wait:
-		c.Method, c.Name, c.Owner = transport.MethodWait, r.Wait.GetName(), r.Wait.GetOwner()
+		c.Method, c.Name, c.Owner = wire.MethodWait, r.Wait.GetName(), r.Wait.GetOwner()
 		acquireFromWire(c, r.Wait.GetTimeout(), r.Wait.GetTerms())
 		attempt, c.Positions = r.Wait.GetAttempt(), r.Wait.GetPositions()
 	case *semav1.Call_Touch:
-		c.Method, c.Name, c.Token, attempt = transport.MethodTouch, r.Touch.GetName(), r.Touch.GetToken(), r.Touch.GetAttempt()
+		c.Method, c.Name, c.Token, attempt = wire.MethodTouch, r.Touch.GetName(), r.Touch.GetToken(), r.Touch.GetAttempt()
 	case *semav1.Call_Release:
-		c.Method, c.Name, c.Token, attempt = transport.MethodRelease, r.Release.GetName(), r.Release.GetToken(), r.Release.GetAttempt()
+		c.Method, c.Name, c.Token, attempt = wire.MethodRelease, r.Release.GetName(), r.Release.GetToken(), r.Release.GetAttempt()
 	case *semav1.Call_Get:
-		c.Method, c.Name, c.Stale, c.Line, c.Token = transport.MethodGet, r.Get.GetName(), r.Get.GetStale(), int(r.Get.GetLine()), r.Get.GetToken()
+		c.Method, c.Name, c.Stale, c.Line, c.Token = wire.MethodGet, r.Get.GetName(), r.Get.GetStale(), int(r.Get.GetLine()), r.Get.GetToken()
 	case *semav1.Call_Cancel:
 		got.Cancel = true
 	default:
@@ -113,39 +113,39 @@ func callFromWire(m *semav1.Call) transport.ReadCall {
 }
 
 // answerToWire returns an answer as a generated message.
-func answerToWire(t testing.TB, id uint64, c *transport.Call) *semav1.Answer {
+func answerToWire(t testing.TB, id uint64, c *wire.Call) *semav1.Answer {
 	m := &semav1.Answer{Id: id, Leader: c.Leader}
 	if c.Err != nil {
-		data, err := proto.Marshal(status.Convert(transport.ErrorToStatus(c.Err)).Proto())
+		data, err := proto.Marshal(status.Convert(wire.ErrorToStatus(c.Err)).Proto())
 		if err != nil {
 			t.Fatal(err)
 		}
 		m.Response = &semav1.Answer_Error{Error: data}
 		return m
 	}
-	info := transport.InfoToWire(c.Info)
+	info := wire.InfoToWire(c.Info)
 	if info.Name == c.Name {
 		info.Name = ""
 	}
 	switch c.Method {
-	case transport.MethodAcquire:
+	case wire.MethodAcquire:
 		m.Response = &semav1.Answer_Acquire{Acquire: &semav1.AcquireResponse{Info: info}}
-	case transport.MethodWait:
+	case wire.MethodWait:
 		m.Response = &semav1.Answer_Wait{Wait: &semav1.WaitResponse{Info: info}}
-	case transport.MethodTouch:
+	case wire.MethodTouch:
 		m.Response = &semav1.Answer_Touch{Touch: &semav1.TouchResponse{Info: info}}
-	case transport.MethodRelease:
+	case wire.MethodRelease:
 		m.Response = &semav1.Answer_Release{Release: &semav1.ReleaseResponse{Released: c.Released}}
-	case transport.MethodGet:
+	case wire.MethodGet:
 		got := &semav1.GetResponse{Info: info}
-		page := transport.ListResult{Lines: map[string][]sema.Ticket{"": c.Tickets}}
+		page := wire.ListResult{Lines: map[string][]sema.Ticket{"": c.Tickets}}
 		for _, ticket := range page.Lines[""] {
 			m := &semav1.Ticket{Position: uint32(ticket.Position), Owner: ticket.Owner}
 			if ticket.Terms != (sema.Terms{}) {
-				_, m.Terms = termsToWire(&transport.Call{Terms: &ticket.Terms})
+				_, m.Terms = termsToWire(&wire.Call{Terms: &ticket.Terms})
 			}
 			if !ticket.Since.IsZero() {
-				m.Since = transport.InfoToWire(sema.Info{CreatedAt: ticket.Since}).GetCreatedAt()
+				m.Since = wire.InfoToWire(sema.Info{CreatedAt: ticket.Since}).GetCreatedAt()
 			}
 			got.Line = append(got.Line, m)
 		}
@@ -156,20 +156,20 @@ func answerToWire(t testing.TB, id uint64, c *transport.Call) *semav1.Answer {
 
 // answerFromWire returns the expected result of decoding a generated answer. Of an error it only
 // tells whether there is one.
-func answerFromWire(m *semav1.Answer) (got transport.ReadAnswer, failed bool) {
+func answerFromWire(m *semav1.Answer) (got decodedAnswer, failed bool) {
 	got.ID, got.Leader = m.GetId(), m.GetLeader()
 	switch r := m.GetResponse().(type) {
 	case *semav1.Answer_Acquire:
-		got.Method, got.Info = transport.MethodAcquire, transport.InfoFromWire(r.Acquire.GetInfo())
+		got.Method, got.Info = wire.MethodAcquire, wire.InfoFromWire(r.Acquire.GetInfo())
 	case *semav1.Answer_Wait:
-		got.Method, got.Info, got.Waits = transport.MethodWait, transport.InfoFromWire(r.Wait.GetInfo()), r.Wait.GetInfo() == nil
-		got.Place = sema.Place{Position: int(r.Wait.GetPosition()), Holder: transport.InfoFromWire(r.Wait.GetHolder())}
+		got.Method, got.Info, got.Waits = wire.MethodWait, wire.InfoFromWire(r.Wait.GetInfo()), r.Wait.GetInfo() == nil
+		got.Place = sema.Place{Position: int(r.Wait.GetPosition()), Holder: wire.InfoFromWire(r.Wait.GetHolder())}
 	case *semav1.Answer_Touch:
-		got.Method, got.Info = transport.MethodTouch, transport.InfoFromWire(r.Touch.GetInfo())
+		got.Method, got.Info = wire.MethodTouch, wire.InfoFromWire(r.Touch.GetInfo())
 	case *semav1.Answer_Release:
-		got.Method, got.Released = transport.MethodRelease, r.Release.GetReleased()
+		got.Method, got.Released = wire.MethodRelease, r.Release.GetReleased()
 	case *semav1.Answer_Get:
-		got.Method, got.Info, got.Tickets = transport.MethodGet, transport.InfoFromWire(r.Get.GetInfo()), transport.LineFromWire(r.Get.GetLine())
+		got.Method, got.Info, got.Tickets = wire.MethodGet, wire.InfoFromWire(r.Get.GetInfo()), wire.LineFromWire(r.Get.GetLine())
 	case *semav1.Answer_Error:
 		failed = true
 	}
@@ -212,16 +212,16 @@ func drawInfo(t *rapid.T) sema.Info {
 }
 
 // drawCall draws a call, with exactly the fields that its method has.
-func drawCall(t *rapid.T) transport.Call {
-	c := transport.Call{Method: transport.Method(rapid.IntRange(int(transport.MethodAcquire), int(transport.MethodGet)).Draw(t, "method")), Name: drawText(t, "name")}
+func drawCall(t *rapid.T) wire.Call {
+	c := wire.Call{Method: wire.Method(rapid.IntRange(int(wire.MethodAcquire), int(wire.MethodGet)).Draw(t, "method")), Name: drawText(t, "name")}
 	if rapid.Bool().Draw(t, "traced") {
-		c.Trace = rapid.SliceOfN(rapid.Byte(), transport.TraceBytes, transport.TraceBytes).Draw(t, "trace")
+		c.Trace = rapid.SliceOfN(rapid.Byte(), wire.TraceBytes, wire.TraceBytes).Draw(t, "trace")
 	}
-	if c.Method == transport.MethodGet {
+	if c.Method == wire.MethodGet {
 		c.Stale, c.Line, c.Token = rapid.Bool().Draw(t, "stale"), int(rapid.Uint32().Draw(t, "line")), rapid.Uint64().Draw(t, "own")
 		return c
 	}
-	acquires := c.Method == transport.MethodAcquire || c.Method == transport.MethodWait
+	acquires := c.Method == wire.MethodAcquire || c.Method == wire.MethodWait
 	if rapid.Bool().Draw(t, "attempt") {
 		copy(c.Attempt.Client[:], rapid.SliceOfN(rapid.ByteMin(1), 16, 16).Draw(t, "client"))
 		c.Attempt.Seq, c.Attempt.LowestOpen = rapid.Uint64().Draw(t, "seq"), rapid.Uint64().Draw(t, "lowest")
@@ -229,7 +229,7 @@ func drawCall(t *rapid.T) transport.Call {
 	}
 	if acquires {
 		c.Owner, c.Timeout = drawText(t, "owner"), time.Duration(rapid.Int64().Draw(t, "timeout"))
-		c.Positions = c.Method == transport.MethodWait && rapid.Bool().Draw(t, "positions")
+		c.Positions = c.Method == wire.MethodWait && rapid.Bool().Draw(t, "positions")
 		if rapid.Bool().Draw(t, "on terms") {
 			terms := drawTerms(t)
 			c.Terms = &terms
@@ -241,7 +241,7 @@ func drawCall(t *rapid.T) transport.Call {
 }
 
 // drawAnswer draws an answer to a call.
-func drawAnswer(t *rapid.T, c *transport.Call) {
+func drawAnswer(t *rapid.T, c *wire.Call) {
 	c.Leader = rapid.SampledFrom([]string{"", "10.0.0.1:7501"}).Draw(t, "leader")
 	if rapid.IntRange(0, 4).Draw(t, "fails") == 0 {
 		sentinel := rapid.SampledFrom(wireErrors).Draw(t, "error").sentinel
@@ -249,10 +249,10 @@ func drawAnswer(t *rapid.T, c *transport.Call) {
 		return
 	}
 	switch c.Method {
-	case transport.MethodRelease:
+	case wire.MethodRelease:
 		c.Released = rapid.Bool().Draw(t, "released")
 		return
-	case transport.MethodGet:
+	case wire.MethodGet:
 		for range rapid.IntRange(0, 3).Draw(t, "tickets") {
 			c.Tickets = append(c.Tickets, sema.Ticket{Position: int(rapid.Uint32().Draw(t, "position")), Owner: drawText(t, "ticket.owner"), Since: drawMoment(t, "since")})
 			if rapid.Bool().Draw(t, "waits on terms") {
@@ -278,25 +278,25 @@ func TestExchangeIsProtobuf(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var byHand []byte
 		generated := new(semav1.ExchangeRequest)
-		var want []transport.ReadCall
+		var want []decodedCall
 		for range rapid.IntRange(0, 4).Draw(t, "calls") {
 			id := rapid.Uint64().Draw(t, "id")
 			if rapid.IntRange(0, 5).Draw(t, "cancel") == 0 {
-				byHand = transport.AppendCancel(byHand, id)
+				byHand = wire.AppendCancel(byHand, id)
 				generated.Calls = append(generated.Calls, &semav1.Call{Id: id, Request: &semav1.Call_Cancel{Cancel: new(semav1.Cancel)}})
-				want = append(want, transport.ReadCall{ID: id, Cancel: true})
+				want = append(want, decodedCall{ID: id, Cancel: true})
 				continue
 			}
 			c := drawCall(t)
-			timeout := time.Duration(rapid.Int64Range(0, int64(transport.MaxCallTimeout/time.Microsecond)).Draw(t, "waits")) * time.Microsecond
-			byHand = transport.AppendCall(byHand, id, &c, timeout)
+			timeout := time.Duration(rapid.Int64Range(0, int64(wire.MaxTimeout/time.Microsecond)).Draw(t, "waits")) * time.Microsecond
+			byHand = wire.AppendCall(byHand, id, &c, timeout)
 			generated.Calls = append(generated.Calls, callToWire(id, &c, timeout))
-			want = append(want, transport.ReadCall{Call: c, ID: id, Timeout: timeout})
+			want = append(want, decodedCall{Call: c, ID: id, Timeout: timeout})
 		}
 		if data := marshal(t, generated); !bytes.Equal(byHand, data) {
 			t.Fatalf("wrote %x, and the generated code %x", byHand, data)
 		}
-		got, err := transport.ReadCalls(byHand)
+		got, err := decodeCalls(byHand)
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("read %+v, %v, want %+v", got, err, want)
 		}
@@ -307,22 +307,22 @@ func TestExchangeAnswersAreProtobuf(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		var byHand []byte
 		generated := new(semav1.ExchangeResponse)
-		var want []transport.ReadAnswer
-		var calls []transport.Call
+		var want []decodedAnswer
+		var calls []wire.Call
 		for range rapid.IntRange(0, 4).Draw(rt, "answers") {
 			id, c := rapid.Uint64().Draw(rt, "id"), drawCall(rt)
 			m := new(semav1.Answer)
-			if c.Method == transport.MethodWait && rapid.Bool().Draw(rt, "in line") {
+			if c.Method == wire.MethodWait && rapid.Bool().Draw(rt, "in line") {
 				place := sema.Place{Position: int(rapid.Uint32().Draw(rt, "position")), Holder: drawInfo(rt)}
-				byHand = transport.AppendPlace(byHand, id, &place, c.Name)
-				holder := transport.InfoToWire(place.Holder)
+				byHand = wire.AppendPlace(byHand, id, &place, c.Name)
+				holder := wire.InfoToWire(place.Holder)
 				if place.Holder.Name == c.Name {
 					holder.Name = ""
 				}
 				m = &semav1.Answer{Id: id, Response: &semav1.Answer_Wait{Wait: &semav1.WaitResponse{Position: uint32(place.Position), Holder: holder}}}
 			} else {
 				drawAnswer(rt, &c)
-				byHand = transport.AppendAnswer(byHand, id, &c)
+				byHand = wire.AppendAnswer(byHand, id, &c)
 				m = answerToWire(t, id, &c)
 			}
 			generated.Answers = append(generated.Answers, m)
@@ -332,12 +332,12 @@ func TestExchangeAnswersAreProtobuf(t *testing.T) {
 		if data := marshal(rt, generated); !bytes.Equal(byHand, data) {
 			rt.Fatalf("wrote %x, and the generated code %x", byHand, data)
 		}
-		got, draining, err := transport.ReadAnswers(byHand)
+		got, draining, err := decodeAnswers(byHand)
 		if err != nil || draining || len(got) != len(want) {
 			rt.Fatalf("read %+v, %v, %v, want %+v", got, draining, err, want)
 		}
 		for i := range got {
-			if c := calls[i]; !proto.Equal(status.Convert(got[i].Err).Proto(), status.Convert(transport.ErrorToStatus(c.Err)).Proto()) {
+			if c := calls[i]; !proto.Equal(status.Convert(got[i].Err).Proto(), status.Convert(wire.ErrorToStatus(c.Err)).Proto()) {
 				rt.Errorf("%v came back as %v", c.Err, got[i].Err)
 			}
 			got[i].Err = nil
@@ -353,34 +353,34 @@ func TestExchangeAnswersAreProtobuf(t *testing.T) {
 
 // The order and repetition of fields do not matter where protobuf says so.
 func TestExchangeReadsAnyValidEncoding(t *testing.T) {
-	get := callToWire(1, &transport.Call{Method: transport.MethodGet, Name: "a"}, 0)
+	get := callToWire(1, &wire.Call{Method: wire.MethodGet, Name: "a"}, 0)
 	unknown := marshal(t, get)
 	unknown = append(unknown, 0xf8, 0x01, 0x05, 0xfd, 0x01, 1, 2, 3, 4, 0xfb, 0x01, 0x08, 0x07, 0xfc, 0x01) // a varint, a fixed32, a group
 	for _, tc := range []struct {
 		what string
 		call []byte
-		want transport.ReadCall
+		want decodedCall
 	}{
 		{"unknown fields", unknown, callFromWire(get)},
-		{"no method", []byte{0x08, 0x02}, transport.ReadCall{ID: 2, None: true}},
-		{"a later method", []byte{0x08, 0x02, 0x7a, 0x00}, transport.ReadCall{ID: 2, None: true}},
-		{"a method of another type", []byte{0x18, 0x02, 0x08, 0x02}, transport.ReadCall{ID: 2, None: true}},
-		{"two methods", []byte{0x42, 0x00, 0x1a, 0x03, 0x0a, 0x01, 'a', 0x3a, 0x00}, transport.ReadCall{Call: transport.Call{Method: transport.MethodGet}}},
-		{"a call and then a cancel", []byte{0x1a, 0x03, 0x0a, 0x01, 'a', 0x42, 0x00}, transport.ReadCall{Cancel: true}},
+		{"no method", []byte{0x08, 0x02}, decodedCall{ID: 2, None: true}},
+		{"a later method", []byte{0x08, 0x02, 0x7a, 0x00}, decodedCall{ID: 2, None: true}},
+		{"a method of another type", []byte{0x18, 0x02, 0x08, 0x02}, decodedCall{ID: 2, None: true}},
+		{"two methods", []byte{0x42, 0x00, 0x1a, 0x03, 0x0a, 0x01, 'a', 0x3a, 0x00}, decodedCall{Call: wire.Call{Method: wire.MethodGet}}},
+		{"a call and then a cancel", []byte{0x1a, 0x03, 0x0a, 0x01, 'a', 0x42, 0x00}, decodedCall{Cancel: true}},
 		{"a time limit beyond all", append([]byte{0x10}, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01, 0x42, 0x00),
-			transport.ReadCall{Cancel: true, Timeout: transport.MaxCallTimeout}},
+			decodedCall{Cancel: true, Timeout: wire.MaxTimeout}},
 	} {
-		got, err := transport.ReadCalls(append([]byte{0x0a, byte(len(tc.call))}, tc.call...))
+		got, err := decodeCalls(append([]byte{0x0a, byte(len(tc.call))}, tc.call...))
 		if err != nil || len(got) != 1 || !reflect.DeepEqual(got[0], tc.want) {
 			t.Errorf("%s: read %+v, %v, want %+v", tc.what, got, err, tc.want)
 		}
 	}
 	for what, message := range map[string][]byte{
-		"text that is not UTF-8": transport.AppendCall(nil, 1, &transport.Call{Method: transport.MethodGet, Name: "\xff"}, 0),
-		"half a call":            transport.AppendCall(nil, 1, &transport.Call{Method: transport.MethodGet, Name: "abc"}, 0)[:6],
+		"text that is not UTF-8": wire.AppendCall(nil, 1, &wire.Call{Method: wire.MethodGet, Name: "\xff"}, 0),
+		"half a call":            wire.AppendCall(nil, 1, &wire.Call{Method: wire.MethodGet, Name: "abc"}, 0)[:6],
 		"field 0":                {0x02, 0x00},
 	} {
-		if got, err := transport.ReadCalls(message); err == nil {
+		if got, err := decodeCalls(message); err == nil {
 			t.Errorf("%s: read %+v", what, got)
 		}
 	}
@@ -390,14 +390,14 @@ func TestExchangeReadsAnyValidEncoding(t *testing.T) {
 func TestExchangeErrorsAreNeverNil(t *testing.T) {
 	for what, data := range map[string][]byte{"empty": {}, "OK": {0x08, 0x00}, "garbage": {0xff}} {
 		message := marshal(t, &semav1.ExchangeResponse{Answers: []*semav1.Answer{{Id: 1, Response: &semav1.Answer_Error{Error: data}}}})
-		got, _, err := transport.ReadAnswers(message)
+		got, _, err := decodeAnswers(message)
 		if err != nil || len(got) != 1 || status.Code(got[0].Err) != codes.Internal {
 			t.Errorf("%s: read %+v, %v, want an error", what, got, err)
 		}
 	}
-	odd := &transport.Call{Method: transport.MethodGet}
+	odd := &wire.Call{Method: wire.MethodGet}
 	odd.Err = status.Error(codes.Aborted, "\xff")
-	if got, _, err := transport.ReadAnswers(transport.AppendAnswer(nil, 1, odd)); err != nil || len(got) != 1 || got[0].Err == nil {
+	if got, _, err := decodeAnswers(wire.AppendAnswer(nil, 1, odd)); err != nil || len(got) != 1 || got[0].Err == nil {
 		t.Errorf("an error that cannot travel: read %+v, %v", got, err)
 	}
 }
@@ -405,22 +405,22 @@ func TestExchangeErrorsAreNeverNil(t *testing.T) {
 func exchangeSeeds(f *testing.F) {
 	attempt := sema.Attempt{Client: sema.ClientID(make16(1)), Seq: 3, LowestOpen: 2}
 	var requests, answers []byte
-	for method := transport.MethodAcquire; method <= transport.MethodGet; method++ {
-		c := transport.Call{Method: method, Name: "a", Owner: "me", Timeout: time.Minute, Attempt: attempt, Retry: true, Positions: true, Line: 7, Token: math.MaxUint64}
-		requests = transport.AppendCall(requests, uint64(method), &c, time.Second)
+	for method := wire.MethodAcquire; method <= wire.MethodGet; method++ {
+		c := wire.Call{Method: method, Name: "a", Owner: "me", Timeout: time.Minute, Attempt: attempt, Retry: true, Positions: true, Line: 7, Token: math.MaxUint64}
+		requests = wire.AppendCall(requests, uint64(method), &c, time.Second)
 		c.Info, c.Released, c.Leader, c.Tickets = cannedInfo, true, "n1:1", cannedLine
-		answers = transport.AppendAnswer(answers, uint64(method), &c)
+		answers = wire.AppendAnswer(answers, uint64(method), &c)
 		c.Err = errors.Join(sema.ValidateName(""), sema.ErrNotHeld)
-		answers = transport.AppendAnswer(answers, uint64(method), &c)
+		answers = wire.AppendAnswer(answers, uint64(method), &c)
 	}
-	readers := transport.Call{Method: transport.MethodWait, Name: "a", Owner: "me", Timeout: time.Minute, Attempt: attempt,
+	readers := wire.Call{Method: wire.MethodWait, Name: "a", Owner: "me", Timeout: time.Minute, Attempt: attempt,
 		Terms: &sema.Terms{Permits: 4, Weight: 3, Shared: true, AtLeast: time.Second}}
-	requests = transport.AppendCall(requests, 7, &readers, time.Second)
+	requests = wire.AppendCall(requests, 7, &readers, time.Second)
 	readers.Info = cannedInfo
 	readers.Info.SetSharing(sema.Sharing{Terms: *readers.Terms, Holders: 2, Finished: true, Slots: "0,3", Fence: "42,31"})
-	answers = transport.AppendAnswer(answers, 7, &readers)
-	requests = transport.AppendCancel(requests, 1)
-	answers = transport.AppendPlace(answers, 1, &sema.Place{Position: 1, Holder: cannedInfo}, "a")
+	answers = wire.AppendAnswer(answers, 7, &readers)
+	requests = wire.AppendCancel(requests, 1)
+	answers = wire.AppendPlace(answers, 1, &sema.Place{Position: 1, Holder: cannedInfo}, "a")
 	answers = append(answers, 0x10, 0x01)
 	for _, whole := range [][]byte{requests, answers} {
 		f.Add(whole)
@@ -429,14 +429,14 @@ func exchangeSeeds(f *testing.F) {
 	f.Add([]byte{})
 	f.Add([]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x07})       // a length beyond the end of the message
 	f.Add([]byte{0x0b, 0x0c, 0x0a, 0x02, 0x1a, 0x00, 0x0c}) // groups, one without its beginning
-	f.Add(transport.AppendCall(nil, 1, &transport.Call{Method: transport.MethodTouch, Name: strings.Repeat("x", 300)}, 0))
+	f.Add(wire.AppendCall(nil, 1, &wire.Call{Method: wire.MethodTouch, Name: strings.Repeat("x", 300)}, 0))
 }
 
 // Every message that the generated code accepts is accepted here, and has the same meaning.
 func FuzzExchangeRequests(f *testing.F) {
 	exchangeSeeds(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		got, err := transport.ReadCalls(data)
+		got, err := decodeCalls(data)
 		var m semav1.ExchangeRequest
 		if proto.Unmarshal(data, &m) != nil {
 			return
@@ -458,7 +458,7 @@ func FuzzExchangeRequests(f *testing.F) {
 func FuzzExchangeAnswers(f *testing.F) {
 	exchangeSeeds(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		got, draining, err := transport.ReadAnswers(data)
+		got, draining, err := decodeAnswers(data)
 		var m semav1.ExchangeResponse
 		if proto.Unmarshal(data, &m) != nil {
 			return
@@ -486,7 +486,7 @@ func FuzzExchangeAnswers(f *testing.F) {
 // calls it has. The generated code needs about ten per call.
 func TestExchangeAllocatesLittle(t *testing.T) {
 	const calls = 100
-	acquire := transport.Call{Method: transport.MethodAcquire, Name: "jobs/nightly", Owner: "worker 1", Timeout: time.Minute,
+	acquire := wire.Call{Method: wire.MethodAcquire, Name: "jobs/nightly", Owner: "worker 1", Timeout: time.Minute,
 		Attempt: sema.Attempt{Client: sema.ClientID(make16(1)), Seq: 300, LowestOpen: 299}}
 	acquire.Info = cannedInfo
 	acquire.Info.Name = acquire.Name
@@ -499,9 +499,9 @@ func TestExchangeAllocatesLittle(t *testing.T) {
 			}
 		}
 	}
-	writeCalls := write(func(id uint64) { message = transport.AppendCall(message, id, &acquire, time.Second) })
-	writeAnswers := write(func(id uint64) { message = transport.AppendAnswer(message, id, &acquire) })
-	countAnswers := transport.CountAnswers()
+	writeCalls := write(func(id uint64) { message = wire.AppendCall(message, id, &acquire, time.Second) })
+	writeAnswers := write(func(id uint64) { message = wire.AppendAnswer(message, id, &acquire) })
+	countAnswers := countAnswers()
 	for _, tc := range []struct {
 		what    string
 		prepare func()
@@ -510,12 +510,67 @@ func TestExchangeAllocatesLittle(t *testing.T) {
 	}{
 		{"writing calls", func() {}, writeCalls, 0},
 		{"writing answers", func() {}, writeAnswers, 0},
-		{"reading calls", writeCalls, func() { transport.CountCalls(message) }, 2*calls + 2}, // name and owner
-		{"reading answers", writeAnswers, func() { countAnswers(message) }, calls + 2},       // owner
+		{"reading calls", writeCalls, func() { countCalls(message) }, 2*calls + 2},     // name and owner
+		{"reading answers", writeAnswers, func() { countAnswers(message) }, calls + 2}, // owner
 	} {
 		tc.prepare()
 		if n := testing.AllocsPerRun(20, tc.run); n > tc.most {
 			t.Errorf("%s: %v allocations for %d, want %v at most", tc.what, n, calls, tc.most)
 		}
+	}
+}
+
+// decodedCall is a decoded call.
+type decodedCall struct {
+	wire.Call
+	ID      uint64
+	Timeout time.Duration
+	Cancel  bool
+	None    bool
+}
+
+// decodeCalls decodes an ExchangeRequest.
+func decodeCalls(data []byte) (all []decodedCall, err error) {
+	err = wire.ReadCalls(data, func(m *wire.CallMessage) {
+		all = append(all, decodedCall{Call: m.Call, ID: m.ID, Timeout: m.Within, Cancel: m.Cancel, None: m.UnknownMethod})
+	})
+	return all, err
+}
+
+// countCalls decodes an ExchangeRequest and returns only the number of calls.
+func countCalls(data []byte) (n int) {
+	_ = wire.ReadCalls(data, func(*wire.CallMessage) { n++ })
+	return n
+}
+
+// decodedAnswer is a decoded answer.
+type decodedAnswer struct {
+	wire.Answer
+	ID     uint64
+	Method wire.Method
+	Place  sema.Place
+	Waits  bool
+}
+
+// decodeAnswers decodes an ExchangeResponse.
+func decodeAnswers(data []byte) (all []decodedAnswer, draining bool, err error) {
+	answers, draining, err := wire.ReadAnswers(nil, data)
+	for _, m := range answers {
+		read := decodedAnswer{Answer: m.Answer, ID: m.ID, Method: m.Method, Waits: m.Queued}
+		if m.Place != nil {
+			read.Place = *m.Place
+		}
+		all = append(all, read)
+	}
+	return all, draining, err
+}
+
+// countAnswers returns a function that decodes an ExchangeResponse and returns only the number of
+// answers. It reuses its memory.
+func countAnswers() func(data []byte) (n int) {
+	var answers []wire.AnswerMessage
+	return func(data []byte) int {
+		answers, _, _ = wire.ReadAnswers(answers[:0], data)
+		return len(answers)
 	}
 }

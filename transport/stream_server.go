@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -31,10 +32,6 @@ var (
 // maxTickets bounds the tickets that such calls ask for. An answer with a thousand of them is as
 // large as a thousand other answers.
 const maxTickets = 64 * MaxPageSize
-
-// fullMessage is the size at which a message is sent. It can be exceeded by one queue position
-// (52 kB) and one response (360 kB with a thousand tickets), which still fits in MaxMessageBytes.
-const fullMessage = MaxMessageBytes / 2
 
 // serverStream is the node's end of an exchange: a gRPC stream that carries the calls of many
 // callers.
@@ -123,7 +120,7 @@ func (s *serverStream) receive(stream grpc.ServerStream) error {
 		}
 		s.received = time.Now()
 		var refused error // of the first call that breaks the protocol; later ones are not started
-		err := readCalls(message, func(m *callMessage) {
+		err := wire.ReadCalls(message, func(m *wire.CallMessage) {
 			if refused == nil {
 				refused = s.start(m)
 			}
@@ -191,16 +188,16 @@ func (call *serverCall) tickets() int {
 }
 
 // start starts a call that came, or cancels the one that the message names.
-func (s *serverStream) start(m *callMessage) error {
-	if m.cancel {
-		s.cancelCall(m.id)
+func (s *serverStream) start(m *wire.CallMessage) error {
+	if m.Cancel {
+		s.cancelCall(m.ID)
 		return nil
 	}
-	call := &serverCall{id: m.id, stream: s, Started: Started{Call: m.Call}, received: s.received}
+	call := &serverCall{id: m.ID, stream: s, Started: Started{Call: m.Call}, received: s.received}
 	call.By, call.Forwarder = call, s.forwarder
 	call.continueTrace(s.h.tracing)
-	if m.timeout > 0 {
-		call.Deadline = s.received.Add(m.timeout)
+	if m.Within > 0 {
+		call.Deadline = s.received.Add(m.Within)
 	}
 	if s.caller != nil {
 		if err := s.caller.authorizeCall(&call.Call); err != nil {
@@ -208,9 +205,9 @@ func (s *serverStream) start(m *callMessage) error {
 		}
 	}
 	if call.Err == nil {
-		call.Err = validateAttempt(m.Attempt) // a malformed one would be lost when the call is passed on
+		call.Err = wire.ValidateAttempt(m.Attempt) // a malformed one would be lost when the call is passed on
 	}
-	if m.unknownMethod {
+	if m.UnknownMethod {
 		call.Err = status.Error(codes.Unimplemented, "this version does not support the requested method")
 	}
 	if err := s.add(call); err != nil {
@@ -288,7 +285,7 @@ func (s *serverStream) run(call *serverCall) {
 
 // wait carries out a Wait in the same way as one that has a gRPC stream of its own.
 func (s *serverStream) wait(ctx context.Context, call *serverCall) (info sema.Info, err error) {
-	err = s.h.wait(ctx, waitToWire(&call.Call), func(resp *semav1.WaitResponse) error {
+	err = s.h.wait(ctx, wire.WaitToWire(&call.Call), func(resp *semav1.WaitResponse) error {
 		if resp.GetInfo() != nil {
 			info = InfoFromWire(resp.GetInfo())
 			return nil

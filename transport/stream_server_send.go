@@ -5,6 +5,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
+
+	"github.com/semanode/sema/internal/wire"
 )
 
 // send sends answers and places in line, until the client has half-closed the stream and has all
@@ -18,7 +20,7 @@ func (s *serverStream) send(stream grpc.ServerStream) error {
 		case <-s.wake:
 		case <-stopping:
 			stopping = nil
-			message = appendBool(message, drainingField, true)
+			message = wire.AppendDraining(message)
 		case <-s.ctx.Done():
 			return status.FromContextError(s.ctx.Err()).Err()
 		}
@@ -31,8 +33,8 @@ func (s *serverStream) send(stream grpc.ServerStream) error {
 			if call.Method == MethodAcquire || call.Method == MethodWait {
 				s.caller.redact(call.Name, &call.Info)
 			}
-			message = appendAnswer(message, call.id, &call.Call)
-			if len(message) >= fullMessage {
+			message = wire.AppendAnswer(message, call.id, &call.Call)
+			if len(message) >= wire.FullMessage {
 				if err := stream.SendMsg(Encoded(message)); err != nil {
 					return err
 				}
@@ -63,7 +65,7 @@ func (s *serverStream) nextMessage(message []byte, spare []*serverCall) (_ []byt
 	defer s.mu.Unlock()
 	left := 0
 	for i, call := range s.moved {
-		if len(message) >= fullMessage {
+		if len(message) >= wire.FullMessage {
 			left = copy(s.moved, s.moved[i:])
 			signal(s.wake)
 			break
@@ -71,7 +73,7 @@ func (s *serverStream) nextMessage(message []byte, spare []*serverCall) (_ []byt
 		call.placeQueued = false
 		if !call.canceled && s.open[call.id] == call {
 			s.caller.redact(call.Name, &call.place.Holder)
-			message = appendPlace(message, call.id, call.place, call.Name)
+			message = wire.AppendPlace(message, call.id, call.place, call.Name)
 		}
 		call.place = nil
 	}

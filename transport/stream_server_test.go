@@ -143,7 +143,7 @@ func (k *testExchange) nextFailure() error {
 
 func (k *testExchange) errorOf(a *semav1.Answer) error {
 	k.t.Helper()
-	read, _, err := transport.ReadAnswers(marshal(k.t, &semav1.ExchangeResponse{Answers: []*semav1.Answer{a}}))
+	read, _, err := decodeAnswers(marshal(k.t, &semav1.ExchangeResponse{Answers: []*semav1.Answer{a}}))
 	if err != nil || len(read) != 1 {
 		k.t.Fatalf("call %d: %+v, %v", a.GetId(), read, err)
 	}

@@ -8,25 +8,6 @@ import (
 	"github.com/semanode/sema/access"
 )
 
-// A WaitStarter is a [Starter] that can also run waiting calls without a goroutine for each.
-type WaitStarter interface {
-	Starter
-	// StartWait is like Start, for [Backend.Wait]. If s.By is a [PlaceAsker], it is notified of the
-	// queue position.
-	StartWait(s *Started) bool
-	// EndWait ends a call as if its context were done. cause is [context.DeadlineExceeded] if the call
-	// timed out, and [context.Canceled] otherwise. The call is always completed. If it has already
-	// completed, EndWait does nothing.
-	EndWait(s *Started, cause error)
-}
-
-// PlaceAsker is an [Asker] that is also notified of the queue position.
-type PlaceAsker interface {
-	Asker
-	// Placed must not block.
-	Placed(p sema.Place)
-}
-
 // waitState belongs to a call that waits without a goroutine. The stream's mu guards it.
 type waitState struct {
 	begun bool        // by the backend's StartWait

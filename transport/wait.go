@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -41,7 +43,7 @@ func (h *handler) wait(ctx context.Context, m *semav1.WaitRequest, send func(*se
 	defer context.AfterFunc(h.stopping, cancel)()
 	defer whileAllowed(ctx, m.GetName(), cancel)()
 	resp, err := serve(ctx, h, m, h.waitAtLeader(send), func() (*semav1.WaitResponse, error) {
-		req, err := waitFromWire(m, h.account(ctx))
+		req, err := wire.WaitFromWire(m, h.account(ctx))
 		if err != nil {
 			return nil, err
 		}
@@ -88,7 +90,7 @@ func untilDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 // client. It ends when another node leads: see [leaderWatches].
 func (h *handler) waitAtLeader(send func(*semav1.WaitResponse) error) remoteMethod[semav1.WaitRequest, semav1.WaitResponse] {
 	return func(peer semav1.SemaClient, ctx context.Context, m *semav1.WaitRequest, opts ...grpc.CallOption) (*semav1.WaitResponse, error) {
-		leader, ok := forwardedTo(ctx)
+		leader, ok := rpcclient.ForwardedTo(ctx)
 		together := ok && h.account(ctx) == nil && !trace.SpanContextFromContext(ctx).IsSampled()
 		takes := uint64(forwardedStreamBytes)
 		if together {
@@ -113,11 +115,11 @@ func (h *handler) waitAtLeader(send func(*semav1.WaitResponse) error) remoteMeth
 // waitInExchange passes a wait on in the exchange that all waits at that leader share. Waits that
 // are traced, or that have an account, cannot share it, as they have metadata of their own.
 func (h *handler) waitInExchange(ctx context.Context, cancel func(), leader sema.Leader, m *semav1.WaitRequest, send func(*semav1.WaitResponse) error) (*semav1.WaitResponse, error) {
-	req, err := waitFromWire(m, nil)
+	req, err := wire.WaitFromWire(m, nil)
 	if err != nil {
 		return nil, ErrorToStatus(err)
 	}
-	stream, err := h.peers.waits(leader.RaftAddr, h.nodeID)
+	stream, err := rpcclient.Exchange(h.peers, leader.RaftAddr, h.nodeID)
 	if err != nil {
 		return nil, ErrorToStatus(err)
 	}
@@ -127,34 +129,11 @@ func (h *handler) waitInExchange(ctx context.Context, cancel func(), leader sema
 			cancel() // the client has gone
 		}
 	})
-	if watched, ok := ctx.Value(sentKey{}).(*Sent); ok && sent {
-		watched.left.Store(true)
+	if sent {
+		rpcclient.MarkSent(ctx)
 	}
 	if c.Err != nil {
 		return nil, c.Err
 	}
 	return &semav1.WaitResponse{Info: InfoToWire(c.Info)}, nil
-}
-
-// ReceiveWait calls Wait and returns the final response. It passes the queue position updates that
-// precede it to onPosition.
-func ReceiveWait(c semav1.SemaClient, ctx context.Context, m *semav1.WaitRequest, onPosition func(*semav1.WaitResponse) error, opts ...grpc.CallOption) (*semav1.WaitResponse, error) {
-	ctx, cancel := context.WithCancel(ctx) // a stream that is not read to its end must be cancelled
-	defer cancel()
-	stream, err := c.Wait(ctx, m, opts...)
-	if err != nil {
-		return nil, err
-	}
-	for {
-		resp, err := stream.Recv()
-		if err != nil {
-			return nil, err
-		}
-		if resp.GetInfo() != nil {
-			return resp, nil
-		}
-		if err := onPosition(resp); err != nil {
-			return nil, err
-		}
-	}
 }

@@ -12,8 +12,8 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/semanode/sema/internal/clientport"
 	"github.com/semanode/sema/transport"
-	"github.com/semanode/sema/transport/internal/clientport"
 )
 
 // watch opens a health watch, which stays open until cancel.

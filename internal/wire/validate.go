@@ -1,8 +1,12 @@
-package transport
+package wire
 
 import (
 	"errors"
 	"strconv"
+	"unicode/utf8"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
 )
@@ -23,7 +27,7 @@ func renameField(field string, err error) error {
 	return &renamed
 }
 
-func validateAttempt(a sema.Attempt) error {
+func ValidateAttempt(a sema.Attempt) error {
 	switch {
 	case a.Client.IsZero() && (a.Seq != 0 || a.LowestOpen != 0):
 		return &sema.InvalidError{Field: "attempt.client", Value: "", Limit: "16 bytes, not all zero, when seq or lowest_open is set"}
@@ -31,6 +35,23 @@ func validateAttempt(a sema.Attempt) error {
 		a.Seq != 0 && a.Seq-a.LowestOpen >= sema.MaxOpenAttempts:
 		return &sema.InvalidError{Field: "attempt.lowest_open", Value: strconv.FormatUint(a.LowestOpen, 10),
 			Limit: "at most seq and at least seq - 1023"}
+	}
+	return nil
+}
+
+// CheckEncodable returns an error for a call that would make the message invalid, which would fail all others
+// in it.
+func CheckEncodable(c *Call) error {
+	acquires := c.Method == MethodAcquire || c.Method == MethodWait
+	switch {
+	case c.Method < MethodAcquire || c.Method > MethodGet:
+		return status.Errorf(codes.Unimplemented, "unknown method number %d", c.Method)
+	case len(c.Name) > sema.MaxNameBytes || !utf8.ValidString(c.Name),
+		acquires && (len(c.Owner) > sema.MaxOwnerBytes || !utf8.ValidString(c.Owner)):
+		if acquires {
+			return sema.Validate(c.Name, c.Owner, c.Timeout)
+		}
+		return sema.ValidateName(c.Name)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package transport
+package rpcclient
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -20,7 +21,7 @@ var exchangeDesc = grpc.StreamDesc{StreamName: "Exchange", ClientStreams: true, 
 // run opens the gRPC stream, and sends and receives until it breaks.
 func (cs *clientStream) run() {
 	defer cs.cancel()
-	st, err := cs.stream.conn.NewStream(cs.ctx, &exchangeDesc, semav1.Sema_Exchange_FullMethodName, grpc.ForceCodecV2(protobuf))
+	st, err := cs.stream.conn.NewStream(cs.ctx, &exchangeDesc, semav1.Sema_Exchange_FullMethodName, grpc.ForceCodecV2(wire.Codec))
 	if err != nil {
 		cs.fail(err)
 		return
@@ -50,7 +51,7 @@ func (cs *clientStream) send(st grpc.ClientStream) {
 		for more := true; more; {
 			var last bool
 			message, more, last = cs.nextMessage(message[:0])
-			if len(message) > 0 && st.SendMsg(Encoded(message)) != nil {
+			if len(message) > 0 && st.SendMsg(wire.Encoded(message)) != nil {
 				return // receive returns the reason
 			}
 			if last {
@@ -82,20 +83,20 @@ func (cs *clientStream) nextMessage(message []byte) (_ []byte, more, last bool) 
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
 	n := 0
-	for ; n < len(cs.canceled) && len(message) < fullMessage; n++ {
-		message = appendCancel(message, cs.canceled[n])
+	for ; n < len(cs.canceled) && len(message) < wire.FullMessage; n++ {
+		message = wire.AppendCancel(message, cs.canceled[n])
 	}
 	cs.canceled = slices.Delete(cs.canceled, 0, n)
 	now := time.Now()
 	n = 0
-	for ; n < min(len(cs.queue), maxBatch) && len(message) < fullMessage; n++ {
+	for ; n < min(len(cs.queue), maxBatch) && len(message) < wire.FullMessage; n++ {
 		p := cs.queue[n]
 		if p.done {
 			cs.doneInQueue = max(0, cs.doneInQueue-1)
 			continue
 		}
 		p.sent = true
-		message = appendCall(message, p.id, p.call, remaining(now, p.deadline))
+		message = wire.AppendCall(message, p.id, p.call, remaining(now, p.deadline))
 	}
 	cs.queue = slices.Delete(cs.queue, 0, n)
 	more = len(cs.queue)+len(cs.canceled) > 0
@@ -112,8 +113,8 @@ func remaining(now, deadline time.Time) time.Duration {
 
 // receive passes on answers until the stream breaks, and returns why it did.
 func (cs *clientStream) receive(st grpc.ClientStream) error {
-	var message Undecoded
-	var answers []answerMessage
+	var message wire.Undecoded
+	var answers []wire.AnswerMessage
 	var woken []*pendingCall
 	for {
 		if err := st.RecvMsg(&message); err != nil {
@@ -121,7 +122,7 @@ func (cs *clientStream) receive(st grpc.ClientStream) error {
 		}
 		var draining bool
 		var err error
-		if answers, draining, err = readAnswers(answers[:0], message); err != nil {
+		if answers, draining, err = wire.ReadAnswers(answers[:0], message); err != nil {
 			return status.Errorf(codes.Internal, "cannot decode ExchangeResponse: %v", err)
 		}
 		woken = cs.deliver(answers, draining, woken[:0])
@@ -132,7 +133,7 @@ func (cs *clientStream) receive(st grpc.ClientStream) error {
 
 // deliver gives answers to the callers that wait for them. It wakes them only after releasing the
 // lock, which the first would need at once for its next call.
-func (cs *clientStream) deliver(answers []answerMessage, draining bool, woken []*pendingCall) []*pendingCall {
+func (cs *clientStream) deliver(answers []wire.AnswerMessage, draining bool, woken []*pendingCall) []*pendingCall {
 	woken = cs.assign(answers, draining, woken)
 	for _, p := range woken {
 		signal(p.changed)
@@ -141,24 +142,24 @@ func (cs *clientStream) deliver(answers []answerMessage, draining bool, woken []
 }
 
 // assign stores answers with their calls, and returns these.
-func (cs *clientStream) assign(answers []answerMessage, draining bool, woken []*pendingCall) []*pendingCall {
+func (cs *clientStream) assign(answers []wire.AnswerMessage, draining bool, woken []*pendingCall) []*pendingCall {
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
 	cs.answered = true
 	for i := range answers {
 		m := &answers[i]
-		p := cs.open[m.id]
+		p := cs.open[m.ID]
 		if p == nil {
 			continue // its caller has gone
 		}
-		if m.inLine && p.call.Method == MethodWait {
-			p.place = m.place
+		if m.Queued && p.call.Method == wire.MethodWait {
+			p.place = m.Place
 			fillName(&p.place.Holder, p.call.Name)
 		} else {
-			if m.Err == nil && m.method != p.call.Method {
-				m.Err = status.Errorf(codes.Internal, "response is for a different method (number %d)", m.method)
+			if m.Err == nil && m.Method != p.call.Method {
+				m.Err = status.Errorf(codes.Internal, "response is for a different method (number %d)", m.Method)
 			}
-			delete(cs.open, m.id)
+			delete(cs.open, m.ID)
 			p.call.Answer, p.done = m.Answer, true
 			fillName(&p.call.Info, p.call.Name)
 		}
@@ -194,7 +195,7 @@ func (cs *clientStream) fail(err error) {
 	defer cs.stream.mu.Unlock()
 	switch code := status.Code(err); {
 	case code == codes.Unavailable, code == codes.Canceled:
-	case Refuses(code) && !cs.answered:
+	case wire.Refuses(code) && !cs.answered:
 	default: // also io.EOF: the node has ended it
 		err = status.Error(codes.Unavailable, fmt.Sprintf("multiplexed stream closed: %v", err))
 	}

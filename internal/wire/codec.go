@@ -1,4 +1,4 @@
-package transport
+package wire
 
 import (
 	"fmt"
@@ -7,14 +7,15 @@ import (
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
 
-	"github.com/semanode/sema/transport/internal/clientport"
+	"github.com/semanode/sema/internal/clientport"
 )
 
 // codec is gRPC's protobuf codec, which also takes messages that this package encodes and decodes
 // by hand.
 type codec struct{ encoding.CodecV2 }
 
-var protobuf = codec{encoding.GetCodecV2(proto.Name)}
+// Codec is the codec of all Sema connections.
+var Codec encoding.CodecV2 = codec{encoding.GetCodecV2(proto.Name)}
 
 // Encoded is an Exchange message that is already encoded. Its buffer may be reused after SendMsg
 // returns.
@@ -51,3 +52,10 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	}
 	return c.CodecV2.Unmarshal(data, v)
 }
+
+// MaxMessageBytes is the maximum size of a message: 1 MiB.
+const MaxMessageBytes = clientport.MaxMessageBytes
+
+// FullMessage is the size at which a message is sent. It can be exceeded by one queue position
+// (52 kB) and one response (360 kB with a thousand tickets), which still fits in MaxMessageBytes.
+const FullMessage = MaxMessageBytes / 2

@@ -1,4 +1,4 @@
-package transport
+package wire
 
 import (
 	"errors"
@@ -17,26 +17,26 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// callMessage is a sema.v1.Call that was read. It shares no memory with the message.
-type callMessage struct {
+// CallMessage is a sema.v1.Call that was read. It shares no memory with the message.
+type CallMessage struct {
 	Call
-	id            uint64
-	timeout       time.Duration // 0: none
-	cancel        bool
-	unknownMethod bool // a method that this build does not know
+	ID            uint64
+	Within        time.Duration // how long the caller waits; 0 means no limit
+	Cancel        bool          // the message cancels the call with this ID
+	UnknownMethod bool          // a method that this build does not know
 }
 
-// maxTimeout bounds how long a caller may say that it waits. Anything longer is taken for this.
-const maxTimeout = 365 * 24 * time.Hour
+// MaxTimeout bounds how long a caller may say that it waits. Anything longer is taken for this.
+const MaxTimeout = 365 * 24 * time.Hour
 
-// readCalls reads a sema.v1.ExchangeRequest, and calls each for every call in it. The callMessage
+// ReadCalls reads a sema.v1.ExchangeRequest, and calls each for every call in it. The CallMessage
 // is used again when each has returned.
-func readCalls(data []byte, each func(*callMessage)) error {
+func ReadCalls(data []byte, each func(*CallMessage)) error {
 	f := fields{rest: data}
-	var m callMessage
+	var m CallMessage
 	for f.next() {
 		if f.is(1, bytesType) {
-			m = callMessage{unknownMethod: true}
+			m = CallMessage{UnknownMethod: true}
 			in := f.embedded()
 			m.read(&in)
 			f.leave(&in)
@@ -48,18 +48,18 @@ func readCalls(data []byte, each func(*callMessage)) error {
 	return f.err
 }
 
-func (m *callMessage) read(f *fields) {
+func (m *CallMessage) read(f *fields) {
 	var trace []byte
 	for f.next() {
 		switch method := f.num - methodField; {
 		case f.is(1, varintType):
-			m.id = f.bits
+			m.ID = f.bits
 		case f.is(2, varintType):
-			m.timeout = time.Duration(min(f.bits, uint64(maxTimeout/time.Microsecond))) * time.Microsecond
+			m.Within = time.Duration(min(f.bits, uint64(MaxTimeout/time.Microsecond))) * time.Microsecond
 		case f.is(cancelField, bytesType):
-			m.Call, m.unknownMethod, m.cancel = Call{}, false, true
+			m.Call, m.UnknownMethod, m.Cancel = Call{}, false, true
 		case f.typ == bytesType && method >= 1 && method <= protowire.Number(MethodGet):
-			m.Call, m.unknownMethod, m.cancel = Call{Method: Method(method)}, false, false // the last one counts
+			m.Call, m.UnknownMethod, m.Cancel = Call{Method: Method(method)}, false, false // the last one counts
 			in := f.embedded()
 			if m.Method == MethodAcquire || m.Method == MethodWait {
 				m.readAcquire(&in)
@@ -78,7 +78,7 @@ func (m *callMessage) read(f *fields) {
 	}
 }
 
-func (m *callMessage) readRequest(f *fields) {
+func (m *CallMessage) readRequest(f *fields) {
 	for f.next() {
 		switch {
 		case f.is(1, bytesType):
@@ -100,7 +100,7 @@ func (m *callMessage) readRequest(f *fields) {
 	}
 }
 
-func (m *callMessage) readAttempt(f *fields) {
+func (m *CallMessage) readAttempt(f *fields) {
 	for f.next() {
 		switch {
 		case f.is(1, bytesType) && len(f.data) == len(m.Attempt.Client):
@@ -117,22 +117,22 @@ func (m *callMessage) readAttempt(f *fields) {
 	}
 }
 
-// answerMessage is a sema.v1.Answer that was read. It shares no memory with the message.
-type answerMessage struct {
+// AnswerMessage is a sema.v1.Answer that was read. It shares no memory with the message.
+type AnswerMessage struct {
 	Answer
-	id     uint64
-	method Method      // 0 with an error
-	place  *sema.Place // nil: none was told
-	inLine bool        // it is not the answer, but a place in line
+	ID     uint64
+	Method Method      // 0 if Err is set
+	Place  *sema.Place // the queue position, if one was reported
+	Queued bool        // the message reports a queue position and is not the final response
 }
 
-// readAnswers appends the answers of a sema.v1.ExchangeResponse to dst.
-func readAnswers(dst []answerMessage, data []byte) (_ []answerMessage, draining bool, err error) {
+// ReadAnswers appends the answers of a sema.v1.ExchangeResponse to dst.
+func ReadAnswers(dst []AnswerMessage, data []byte) (_ []AnswerMessage, draining bool, err error) {
 	f := fields{rest: data}
 	for f.next() {
 		switch {
 		case f.is(1, bytesType):
-			dst = append(dst, answerMessage{})
+			dst = append(dst, AnswerMessage{})
 			in := f.embedded()
 			dst[len(dst)-1].read(&in)
 			f.leave(&in)
@@ -143,17 +143,17 @@ func readAnswers(dst []answerMessage, data []byte) (_ []answerMessage, draining 
 	return dst, draining, f.err
 }
 
-func (m *answerMessage) read(f *fields) {
+func (m *AnswerMessage) read(f *fields) {
 	for f.next() {
 		switch method := f.num - methodField; {
 		case f.is(1, varintType):
-			m.id = f.bits
+			m.ID = f.bits
 		case f.is(2, bytesType):
 			m.Leader = f.text()
 		case f.is(errorField, bytesType):
-			m.Err, m.method, m.inLine = readError(f.data), 0, false
+			m.Err, m.Method, m.Queued = readError(f.data), 0, false
 		case f.typ == bytesType && method >= 1 && method <= protowire.Number(MethodGet):
-			m.Err, m.method, m.inLine = nil, Method(method), Method(method) == MethodWait
+			m.Err, m.Method, m.Queued = nil, Method(method), Method(method) == MethodWait
 			in := f.embedded()
 			m.readResponse(&in)
 			f.leave(&in)
@@ -161,32 +161,32 @@ func (m *answerMessage) read(f *fields) {
 	}
 }
 
-func (m *answerMessage) readResponse(f *fields) {
-	if m.method == MethodWait {
-		m.place = new(sema.Place)
+func (m *AnswerMessage) readResponse(f *fields) {
+	if m.Method == MethodWait {
+		m.Place = new(sema.Place)
 	}
 	for f.next() {
 		switch {
-		case m.method == MethodRelease:
+		case m.Method == MethodRelease:
 			if f.is(1, varintType) {
 				m.Released = f.bits != 0
 			}
-		case m.method == MethodWait && f.is(1, varintType):
-			m.place.Position = int(uint32(f.bits))
-		case m.method == MethodWait && f.is(2, bytesType):
+		case m.Method == MethodWait && f.is(1, varintType):
+			m.Place.Position = int(uint32(f.bits))
+		case m.Method == MethodWait && f.is(2, bytesType):
 			in := f.embedded()
 			readInfo(&in, &m.Info)
 			f.leave(&in)
-			m.inLine = false
-		case m.method == MethodWait && f.is(3, bytesType):
+			m.Queued = false
+		case m.Method == MethodWait && f.is(3, bytesType):
 			in := f.embedded()
-			readInfo(&in, &m.place.Holder)
+			readInfo(&in, &m.Place.Holder)
 			f.leave(&in)
-		case m.method != MethodWait && f.is(1, bytesType):
+		case m.Method != MethodWait && f.is(1, bytesType):
 			in := f.embedded()
 			readInfo(&in, &m.Info)
 			f.leave(&in)
-		case m.method == MethodGet && f.is(2, bytesType):
+		case m.Method == MethodGet && f.is(2, bytesType):
 			var t sema.Ticket
 			in := f.embedded()
 			readTicket(&in, &t)

@@ -1,4 +1,4 @@
-package transport
+package wire
 
 import (
 	"context"
@@ -87,8 +87,8 @@ func errorDetail(code semav1.ErrorCode, err error) *semav1.ErrorDetail {
 	return detail
 }
 
-// codeOf and errorOfCode convert errors where only their number crosses the wire.
-func codeOf(err error) semav1.ErrorCode {
+// CodeOf and errorOfCode convert errors where only their number crosses the wire.
+func CodeOf(err error) semav1.ErrorCode {
 	if err == nil {
 		return semav1.ErrorCode_ERROR_CODE_UNSPECIFIED
 	}

@@ -1,4 +1,4 @@
-package transport
+package wire
 
 import (
 	"maps"
@@ -79,7 +79,7 @@ func AttemptToWire(a sema.Attempt, retry bool) *semav1.Attempt {
 	return &semav1.Attempt{Client: a.Client[:], Seq: a.Seq, LowestOpen: a.LowestOpen, Retry: retry}
 }
 
-func attemptFromWire(m *semav1.Attempt) (sema.Attempt, error) {
+func AttemptFromWire(m *semav1.Attempt) (sema.Attempt, error) {
 	a := sema.Attempt{Seq: m.GetSeq(), LowestOpen: m.GetLowestOpen()}
 	switch len(m.GetClient()) {
 	case 0:
@@ -91,8 +91,8 @@ func attemptFromWire(m *semav1.Attempt) (sema.Attempt, error) {
 	return a, nil
 }
 
-// infosToWire converts a page.
-func infosToWire(infos []sema.Info) []*semav1.Info {
+// InfosToWire converts a page.
+func InfosToWire(infos []sema.Info) []*semav1.Info {
 	out := make([]*semav1.Info, len(infos))
 	for i, info := range infos {
 		out[i] = InfoToWire(info)
@@ -129,8 +129,8 @@ func LineFromWire(ms []*semav1.Ticket) []sema.Ticket {
 	return out
 }
 
-func getResultToWire(got GetResult) *semav1.GetResponse {
-	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: infosToWire(got.Holders), Truncated: got.Truncated}
+func GetResultToWire(got GetResult) *semav1.GetResponse {
+	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: InfosToWire(got.Holders), Truncated: got.Truncated}
 	if got.ExpiresIn != nil {
 		m.ExpiresIn = durationpb.New(*got.ExpiresIn)
 	}
@@ -147,7 +147,7 @@ func GetResultFromWire(m *semav1.GetResponse) GetResult {
 	return got
 }
 
-func linesToWire(lines map[string][]sema.Ticket) []*semav1.Line {
+func LinesToWire(lines map[string][]sema.Ticket) []*semav1.Line {
 	var out []*semav1.Line
 	for _, name := range slices.Sorted(maps.Keys(lines)) {
 		out = append(out, &semav1.Line{Name: name, Tickets: lineToWire(lines[name])})
@@ -167,10 +167,10 @@ func LinesFromWire(ms []*semav1.Line) map[string][]sema.Ticket {
 	return out
 }
 
-func holdersToWire(holders map[string][]sema.Info) []*semav1.Holders {
+func HoldersToWire(holders map[string][]sema.Info) []*semav1.Holders {
 	var out []*semav1.Holders
 	for _, name := range slices.Sorted(maps.Keys(holders)) {
-		out = append(out, &semav1.Holders{Name: name, Infos: infosToWire(holders[name])})
+		out = append(out, &semav1.Holders{Name: name, Infos: InfosToWire(holders[name])})
 	}
 	return out
 }
@@ -196,8 +196,8 @@ func TouchAllToWire(req TouchAllRequest) *semav1.TouchAllRequest {
 	return m
 }
 
-func touchAllFromWire(m *semav1.TouchAllRequest) (TouchAllRequest, error) {
-	attempt, err := attemptFromWire(m.GetAttempt())
+func TouchAllFromWire(m *semav1.TouchAllRequest) (TouchAllRequest, error) {
+	attempt, err := AttemptFromWire(m.GetAttempt())
 	req := TouchAllRequest{Attempt: attempt, Holds: make([]HoldID, len(m.GetHolds()))}
 	for i, h := range m.GetHolds() {
 		req.Holds[i] = HoldID{Name: h.GetName(), Token: h.GetToken()}
@@ -205,10 +205,10 @@ func touchAllFromWire(m *semav1.TouchAllRequest) (TouchAllRequest, error) {
 	return req, err
 }
 
-func outcomesToWire(outcomes []TouchOutcome) *semav1.TouchAllResponse {
+func OutcomesToWire(outcomes []TouchOutcome) *semav1.TouchAllResponse {
 	m := &semav1.TouchAllResponse{Outcomes: make([]*semav1.TouchOutcome, len(outcomes))}
 	for i, o := range outcomes {
-		m.Outcomes[i] = &semav1.TouchOutcome{Error: codeOf(o.Err), ExpiresAt: timeToWire(o.ExpiresAt)}
+		m.Outcomes[i] = &semav1.TouchOutcome{Error: CodeOf(o.Err), ExpiresAt: timeToWire(o.ExpiresAt)}
 	}
 	return m
 }

@@ -1,4 +1,4 @@
-package transport
+package wire
 
 import (
 	"context"
@@ -68,17 +68,17 @@ type HoldID struct {
 // entry of Holds.
 func (r TouchAllRequest) Validate() error {
 	if n := len(r.Holds); n > MaxTouches {
-		return tooManyTouches(n)
+		return TooManyTouches(n)
 	}
 	for _, h := range r.Holds {
 		if err := sema.ValidateName(h.Name); err != nil {
 			return err
 		}
 	}
-	return validateAttempt(r.Attempt)
+	return ValidateAttempt(r.Attempt)
 }
 
-func tooManyTouches(n int) error { return invalidInt("holds", n, "at most 50000") }
+func TooManyTouches(n int) error { return invalidInt("holds", n, "at most 50000") }
 
 // TouchOutcome is the result of one renewal in a [TouchAllRequest].
 type TouchOutcome struct {
@@ -101,7 +101,7 @@ type ReleaseRequest struct {
 
 // Validate checks the request and returns all errors, joined.
 func (r ReleaseRequest) Validate() error {
-	return errors.Join(sema.ValidateName(r.Name), validateAttempt(r.Attempt))
+	return errors.Join(sema.ValidateName(r.Name), ValidateAttempt(r.Attempt))
 }
 
 // ForceReleaseRequest revokes the lock with the given token, regardless of who holds it. Because it
@@ -213,10 +213,10 @@ func (r ListRequest) Validate() error {
 	if r.Limit < 0 || r.Limit > MaxPageSize {
 		limit = invalidInt("page_size", r.Limit, "0 (100) to 1000")
 	}
-	return errors.Join(prefix, after, limit, validateLine(r.Line), validateHolders(r.Holders), validateWithin(r.Within))
+	return errors.Join(prefix, after, limit, validateLine(r.Line), validateHolders(r.Holders), ValidateWithin(r.Within))
 }
 
-func validateWithin(within []string) error {
+func ValidateWithin(within []string) error {
 	if n := len(within); n > MaxWithin {
 		return invalidInt("within", n, "at most 1024")
 	}

@@ -1,4 +1,4 @@
-package transport
+package wire
 
 import (
 	"bytes"
@@ -41,30 +41,30 @@ func BenchmarkWire(b *testing.B) {
 	c := Call{Method: MethodAcquire, Name: "jobs/nightly", Owner: "host-12345", Timeout: 30 * time.Second,
 		Attempt: sema.Attempt{Client: sema.ClientID{1}, Seq: 123_456, LowestOpen: 123_450}}
 	c.Info = sema.Info{Status: sema.OwnedBySomeoneElse, Name: c.Name, Owner: "host-2", Timeout: c.Timeout, Token: 77_777, ExpiresAt: now, CreatedAt: now, UpdatedAt: now}
-	call, answer := appendCall(nil, 99_999, &c, time.Second), appendAnswer(nil, 99_999, &c)
+	call, answer := AppendCall(nil, 99_999, &c, time.Second), AppendAnswer(nil, 99_999, &c)
 	var buf []byte
 	b.Run("write call", func(b *testing.B) {
 		for b.Loop() {
-			buf = appendCall(buf[:0], 99_999, &c, time.Second)
+			buf = AppendCall(buf[:0], 99_999, &c, time.Second)
 		}
 	})
 	b.Run("read call", func(b *testing.B) {
 		for b.Loop() {
-			if err := readCalls(call, func(*callMessage) {}); err != nil {
+			if err := ReadCalls(call, func(*CallMessage) {}); err != nil {
 				b.Fatal(err)
 			}
 		}
 	})
 	b.Run("write answer", func(b *testing.B) {
 		for b.Loop() {
-			buf = appendAnswer(buf[:0], 99_999, &c)
+			buf = AppendAnswer(buf[:0], 99_999, &c)
 		}
 	})
-	var answers []answerMessage
+	var answers []AnswerMessage
 	b.Run("read answer", func(b *testing.B) {
 		for b.Loop() {
 			var err error
-			if answers, _, err = readAnswers(answers[:0], answer); err != nil {
+			if answers, _, err = ReadAnswers(answers[:0], answer); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -1,4 +1,4 @@
-package transport
+package wire
 
 import (
 	"errors"
@@ -17,8 +17,8 @@ import (
 // old to know them takes that for an invalid request. Without this it would ignore them, and grant an
 // exclusive lock to a reader.
 
-// errTimeoutBesideTerms is for clients that would be granted one by an old node.
-var errTimeoutBesideTerms = &sema.InvalidError{Field: "terms", Value: "set together with timeout", Limit: "the timeout only inside terms"}
+// ErrTimeoutBesideTerms is for clients that would be granted one by an old node.
+var ErrTimeoutBesideTerms = &sema.InvalidError{Field: "terms", Value: "set together with timeout", Limit: "the timeout only inside terms"}
 
 // termsToWire returns the timeout of an acquire, or its terms with the timeout in them.
 func termsToWire(c *Call) (*durationpb.Duration, *semav1.Terms) {

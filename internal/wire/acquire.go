@@ -1,4 +1,4 @@
-package transport
+package wire
 
 import (
 	"errors"
@@ -41,7 +41,7 @@ func (r AcquireRequest) Validate() error {
 	if r.Terms != nil {
 		terms = r.Terms.Validate()
 	}
-	return errors.Join(sema.Validate(r.Name, r.Owner, r.Timeout), validateAttempt(r.Attempt), terms)
+	return errors.Join(sema.Validate(r.Name, r.Owner, r.Timeout), ValidateAttempt(r.Attempt), terms)
 }
 
 // ValidateWait checks the request for use with Wait and returns all errors, joined.
@@ -65,20 +65,20 @@ func (c *Call) AcquireRequest() AcquireRequest {
 		Positions: c.Positions, Terms: c.Terms, Account: c.Account, Forwarder: c.Forwarder}
 }
 
-// acquireToWire and waitToWire write the request as a call of its own.
+// acquireToWire and WaitToWire write the request as a call of its own.
 func acquireToWire(c *Call) *semav1.AcquireRequest {
 	timeout, terms := termsToWire(c)
 	return &semav1.AcquireRequest{Name: c.Name, Owner: c.Owner, Timeout: timeout, Attempt: AttemptToWire(c.Attempt, c.Retry), Terms: terms}
 }
 
-func waitToWire(c *Call) *semav1.WaitRequest {
+func WaitToWire(c *Call) *semav1.WaitRequest {
 	timeout, terms := termsToWire(c)
 	return &semav1.WaitRequest{Name: c.Name, Owner: c.Owner, Timeout: timeout, Attempt: AttemptToWire(c.Attempt, c.Retry),
 		Positions: c.Positions, Terms: terms}
 }
 
-// acquireMessage is a [semav1.AcquireRequest] or a [semav1.WaitRequest].
-type acquireMessage interface {
+// AcquireMessage is a [semav1.AcquireRequest] or a [semav1.WaitRequest].
+type AcquireMessage interface {
 	GetName() string
 	GetOwner() string
 	GetTimeout() *durationpb.Duration
@@ -86,24 +86,24 @@ type acquireMessage interface {
 	GetTerms() *semav1.Terms
 }
 
-// acquireFromWire reads what both have.
-func acquireFromWire(m acquireMessage, on *Account) (AcquireRequest, error) {
-	attempt, err := attemptFromWire(m.GetAttempt())
+// AcquireFromWire reads what both have.
+func AcquireFromWire(m AcquireMessage, on *Account) (AcquireRequest, error) {
+	attempt, err := AttemptFromWire(m.GetAttempt())
 	req := AcquireRequest{Name: m.GetName(), Owner: m.GetOwner(), Timeout: m.GetTimeout().AsDuration(), Attempt: attempt,
 		Retry: m.GetAttempt().GetRetry(), Account: on}
 	if t := m.GetTerms(); t != nil {
 		terms := termsFromWire(t)
 		req.Timeout, req.Terms = t.GetTimeout().AsDuration(), &terms
 		if m.GetTimeout() != nil {
-			err = errTimeoutBesideTerms
+			err = ErrTimeoutBesideTerms
 		}
 	}
 	return req, err
 }
 
-// waitFromWire reads what a wait has besides, too.
-func waitFromWire(m *semav1.WaitRequest, on *Account) (AcquireRequest, error) {
-	req, err := acquireFromWire(m, on)
+// WaitFromWire reads what a wait has besides, too.
+func WaitFromWire(m *semav1.WaitRequest, on *Account) (AcquireRequest, error) {
+	req, err := AcquireFromWire(m, on)
 	req.Positions = m.GetPositions()
 	return req, err
 }
@@ -121,7 +121,7 @@ func appendAcquire(b []byte, c *Call) []byte {
 }
 
 // readAcquire is the inverse of appendAcquire.
-func (m *callMessage) readAcquire(f *fields) {
+func (m *CallMessage) readAcquire(f *fields) {
 	outside := false // there is a timeout where terms do not have it
 	for f.next() {
 		switch {
@@ -148,6 +148,6 @@ func (m *callMessage) readAcquire(f *fields) {
 		}
 	}
 	if outside && m.Terms != nil && m.Err == nil {
-		m.Err = errTimeoutBesideTerms
+		m.Err = ErrTimeoutBesideTerms
 	}
 }

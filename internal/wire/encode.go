@@ -1,4 +1,4 @@
-package transport
+package wire
 
 import (
 	"time"
@@ -133,8 +133,8 @@ func appendInfo(b []byte, num protowire.Number, info *sema.Info, asked string) [
 // as in a sema.v1.Answer.
 const methodField = 2
 
-// appendCall writes a sema.v1.Call into an ExchangeRequest.
-func appendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
+// AppendCall writes a sema.v1.Call into an ExchangeRequest.
+func AppendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
 	b, outer := begin(b, 1)
 	b = appendUint(b, 1, id)
 	b = appendUint(b, 2, uint64(timeout.Microseconds()))
@@ -164,7 +164,7 @@ const traceField = 9
 // cancelField is the field of a sema.v1.Call that cancels the one with the same id.
 const cancelField = 8
 
-func appendCancel(b []byte, id uint64) []byte {
+func AppendCancel(b []byte, id uint64) []byte {
 	b, outer := begin(b, 1)
 	b = appendUint(b, 1, id)
 	b, at := begin(b, cancelField)
@@ -174,8 +174,8 @@ func appendCancel(b []byte, id uint64) []byte {
 // errorField is the field of a sema.v1.Answer for its error.
 const errorField = 8
 
-// appendAnswer writes the answer to a call into an ExchangeResponse.
-func appendAnswer(b []byte, id uint64, c *Call) []byte {
+// AppendAnswer writes the answer to a call into an ExchangeResponse.
+func AppendAnswer(b []byte, id uint64, c *Call) []byte {
 	b, outer := begin(b, 1)
 	b = appendUint(b, 1, id)
 	b = appendString(b, 2, c.Leader)
@@ -205,8 +205,8 @@ func appendAnswer(b []byte, id uint64, c *Call) []byte {
 	return end(end(b, at), outer)
 }
 
-// appendPlace writes the place in line of a Wait into an ExchangeResponse.
-func appendPlace(b []byte, id uint64, p *sema.Place, asked string) []byte {
+// AppendPlace writes the place in line of a Wait into an ExchangeResponse.
+func AppendPlace(b []byte, id uint64, p *sema.Place, asked string) []byte {
 	b, outer := begin(b, 1)
 	b = appendUint(b, 1, id)
 	b, at := begin(b, methodField+protowire.Number(MethodWait))
@@ -226,3 +226,6 @@ func appendTicket(b []byte, num protowire.Number, t sema.Ticket) []byte {
 
 // drainingField is the field of a sema.v1.ExchangeResponse that says that the node stops.
 const drainingField = 2
+
+// AppendDraining notifies the client, in an ExchangeResponse, that the node is shutting down.
+func AppendDraining(b []byte) []byte { return appendBool(b, drainingField, true) }

@@ -1,4 +1,4 @@
-package transport
+package wire
 
 import (
 	"strings"
@@ -34,8 +34,8 @@ func fitHolders(holders []*semav1.Info, space int) []*semav1.Info {
 	return holders
 }
 
-// fitGet drops the holders that do not fit in a message from the end of m.
-func fitGet(m *semav1.GetResponse) {
+// FitGet drops the holders that do not fit in a message from the end of m.
+func FitGet(m *semav1.GetResponse) {
 	holders := m.GetHolders()
 	if len(holders) <= 1 {
 		return
@@ -45,9 +45,9 @@ func fitGet(m *semav1.GetResponse) {
 	m.Truncated = m.GetTruncated() || len(m.GetHolders()) < len(holders)
 }
 
-// fitList moves the semaphores that do not fit in a message to the next page. If the first one does
+// FitList moves the semaphores that do not fit in a message to the next page. If the first one does
 // not fit by itself, it keeps fewer of its holders.
-func fitList(m *semav1.ListResponse) {
+func FitList(m *semav1.ListResponse) {
 	space := pageBytes
 	lines, holders := 0, 0 // the elements of m.Lines and m.Holders that belong to the infos so far
 	for i, info := range m.GetInfos() {

@@ -1,4 +1,4 @@
-package transport
+package rpcclient
 
 import (
 	"context"
@@ -16,7 +16,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/transport/internal/nodeconn"
+	"github.com/semanode/sema/internal/nodeconn"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -83,10 +84,10 @@ func (p *Peers) Force(addr string) (semav1.ForceClient, error) {
 	return semav1.NewForceClient(conn), nil
 }
 
-// waits returns the exchange for calls that wait in line at another node. It marks them as passed
+// Exchange returns the exchange for calls that wait in line at another node. It marks them as passed
 // on by the node with the id by. Otherwise two nodes that take each other for the leader would pass
 // them on forever.
-func (p *Peers) waits(addr, by string) (*Stream, error) {
+func Exchange(p *Peers, addr, by string) (*Stream, error) {
 	conn, err := p.conn(addr)
 	if err != nil {
 		return nil, err
@@ -98,8 +99,8 @@ func (p *Peers) waits(addr, by string) (*Stream, error) {
 	}
 	s := p.streams[addr]
 	if s == nil {
-		ctx := metadata.AppendToOutgoingContext(context.Background(), ForwardedKey, by)
-		s = newStream(withForwardedTo(ctx, sema.Leader{RaftAddr: addr}), conn)
+		ctx := metadata.AppendToOutgoingContext(context.Background(), wire.ForwardedKey, by)
+		s = newStream(WithForwardedTo(ctx, sema.Leader{RaftAddr: addr}), conn)
 		p.streams[addr] = s
 	}
 	return s, nil
@@ -136,8 +137,8 @@ func (p *Peers) conn(addr string) (*Conn, error) {
 // maxConnectWait returns how long a call that is passed on may wait for a connection to the leader.
 // It is as long as for a leader, because no other node can take the call until this one is doubted.
 func maxConnectWait(ctx context.Context) time.Duration {
-	if _, leads := forwardedTo(ctx); leads {
-		return maxLeaderWait(ctx)
+	if _, leads := ForwardedTo(ctx); leads {
+		return MaxLeaderWait(ctx)
 	}
 	return 0
 }
@@ -172,9 +173,9 @@ func (p *Peers) AwaitRecovery(ctx context.Context, addr string) {
 	})
 }
 
-// awaitReady waits until the node at the given Raft address is connected. It returns false if ctx is
+// AwaitReady waits until the node at the given Raft address is connected. It returns false if ctx is
 // done or p is closed first.
-func (p *Peers) awaitReady(ctx context.Context, addr string) bool {
+func AwaitReady(ctx context.Context, p *Peers, addr string) bool {
 	conn, err := p.conn(addr)
 	return err == nil && nodeconn.AwaitReady(ctx, conn.Conn)
 }
@@ -213,4 +214,30 @@ const peerIdleTimeout = 10 * time.Second
 var ReconnectParams = grpc.ConnectParams{
 	Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
 	MinConnectTimeout: 2 * time.Second,
+}
+
+// leaderWait is how long a call may wait for a leader. Several elections fit into it.
+const leaderWait = 3 * time.Second
+
+// MaxLeaderWait returns how long a call may wait for a leader. It reserves a quarter of the call's
+// time for the answer that there is none. If the caller's time ran out first, the caller would not
+// learn that the call had no effect.
+func MaxLeaderWait(ctx context.Context) time.Duration {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return leaderWait
+	}
+	return min(leaderWait, time.Until(deadline)*3/4)
+}
+
+type forwardedToKey struct{}
+
+// WithForwardedTo returns ctx with the leader that a call is passed on to.
+func WithForwardedTo(ctx context.Context, leader sema.Leader) context.Context {
+	return context.WithValue(ctx, forwardedToKey{}, leader)
+}
+
+func ForwardedTo(ctx context.Context) (sema.Leader, bool) {
+	leader, ok := ctx.Value(forwardedToKey{}).(sema.Leader)
+	return leader, ok
 }

@@ -1,22 +1,22 @@
-package transport
+package rpcclient
 
 import (
 	"context"
 	"slices"
 	"sync"
 	"time"
-	"unicode/utf8"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/transport/internal/nodeconn"
+	"github.com/semanode/sema/internal/nodeconn"
+	"github.com/semanode/sema/internal/wire"
 )
 
 const (
-	// maxBatch bounds the calls in one message, as fullMessage does its bytes.
+	// maxBatch bounds the calls in one message, as wire.FullMessage does its bytes.
 	maxBatch = 1000
 	// minSweep is the least time between two sweeps, as each looks at all open calls.
 	minSweep = 5 * time.Millisecond
@@ -92,7 +92,7 @@ type clientStream struct {
 
 // pendingCall is a call that has no answer, or whose caller has not seen it yet.
 type pendingCall struct {
-	call      *Call
+	call      *wire.Call
 	id        uint64
 	deadline  time.Time     // zero: none
 	changed   chan struct{} // holds one token: done or place has changed
@@ -105,7 +105,7 @@ type pendingCall struct {
 // Do makes a call and stores the response in c. c.Err is a gRPC status. If sent is false, the call
 // never left this process and had no effect. If within is not zero, it limits the time until the
 // response. For a Wait, Do calls onPosition on the calling goroutine, as [Backend.Wait] does.
-func (s *Stream) Do(ctx context.Context, c *Call, within time.Duration, onPosition func(sema.Place)) (sent bool) {
+func (s *Stream) Do(ctx context.Context, c *wire.Call, within time.Duration, onPosition func(sema.Place)) (sent bool) {
 	var deadline time.Time
 	if within > 0 {
 		deadline = time.Now().Add(within)
@@ -115,13 +115,13 @@ func (s *Stream) Do(ctx context.Context, c *Call, within time.Duration, onPositi
 
 // DoUntil is like [Stream.Do], but takes a deadline instead of a duration. This saves a clock read
 // for callers that already have the current time.
-func (s *Stream) DoUntil(ctx context.Context, c *Call, deadline time.Time, onPosition func(sema.Place)) (sent bool) {
+func (s *Stream) DoUntil(ctx context.Context, c *wire.Call, deadline time.Time, onPosition func(sema.Place)) (sent bool) {
 	if err := ctx.Err(); err != nil {
 		c.Err = status.FromContextError(err).Err()
 		return false
 	}
-	if err := c.fits(); err != nil {
-		c.Err = ErrorToStatus(err)
+	if err := wire.CheckEncodable(c); err != nil {
+		c.Err = wire.ErrorToStatus(err)
 		return false
 	}
 	p := s.idle.Get().(*pendingCall)
@@ -137,7 +137,7 @@ func (s *Stream) DoUntil(ctx context.Context, c *Call, deadline time.Time, onPos
 	for {
 		select {
 		case <-p.changed:
-			if c.Method != MethodWait && p.sent { // it is answered, and nobody else refers to it
+			if c.Method != wire.MethodWait && p.sent { // it is answered, and nobody else refers to it
 				*p = pendingCall{changed: p.changed}
 				s.idle.Put(p)
 				return true
@@ -149,7 +149,7 @@ func (s *Stream) DoUntil(ctx context.Context, c *Call, deadline time.Time, onPos
 			}
 			return p.sent
 		}
-		if c.Method != MethodWait {
+		if c.Method != wire.MethodWait {
 			return p.sent
 		}
 		place, over := cs.progress(p)
@@ -160,23 +160,6 @@ func (s *Stream) DoUntil(ctx context.Context, c *Call, deadline time.Time, onPos
 			onPosition(*place)
 		}
 	}
-}
-
-// fits returns an error for a call that would make the message invalid, which would fail all others
-// in it.
-func (c *Call) fits() error {
-	acquires := c.Method == MethodAcquire || c.Method == MethodWait
-	switch {
-	case c.Method < MethodAcquire || c.Method > MethodGet:
-		return status.Errorf(codes.Unimplemented, "unknown method number %d", c.Method)
-	case len(c.Name) > sema.MaxNameBytes || !utf8.ValidString(c.Name),
-		acquires && (len(c.Owner) > sema.MaxOwnerBytes || !utf8.ValidString(c.Owner)):
-		if acquires {
-			return sema.Validate(c.Name, c.Owner, c.Timeout)
-		}
-		return sema.ValidateName(c.Name)
-	}
-	return nil
 }
 
 // enqueue puts a call into the queue of the gRPC stream that is open, or of a new one.
@@ -251,7 +234,9 @@ func (cs *clientStream) progress(p *pendingCall) (place *sema.Place, over bool) 
 // endsBySweep reports whether a sweep ends the call at its deadline, which saves a timer for each.
 // Waits end by their contexts: there may be thousands, each with another deadline, and as many
 // sweeps.
-func (p *pendingCall) endsBySweep() bool { return !p.deadline.IsZero() && p.call.Method != MethodWait }
+func (p *pendingCall) endsBySweep() bool {
+	return !p.deadline.IsZero() && p.call.Method != wire.MethodWait
+}
 
 // scheduleSweep makes sure that there is a sweep at this deadline. The Stream's mu is held.
 func (cs *clientStream) scheduleSweep(deadline time.Time) {
@@ -291,5 +276,13 @@ func (cs *clientStream) sweep() {
 	}
 	if !next.IsZero() {
 		cs.scheduleSweep(next)
+	}
+}
+
+// signal wakes the goroutine that waits for the channel, or lets it pass when it comes.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }

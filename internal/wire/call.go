@@ -1,4 +1,4 @@
-package transport
+package wire
 
 import (
 	"context"
@@ -93,7 +93,7 @@ func (c *Call) Unary(ctx context.Context, to semav1.SemaClient, onPosition func(
 		m, err := to.Acquire(ctx, acquireToWire(c), opts...)
 		a.Info, a.Err = InfoFromWire(m.GetInfo()), err
 	case MethodWait:
-		m, err := ReceiveWait(to, ctx, waitToWire(c), func(m *semav1.WaitResponse) error {
+		m, err := ReceiveWait(to, ctx, WaitToWire(c), func(m *semav1.WaitResponse) error {
 			onPosition(sema.Place{Position: int(m.GetPosition()), Holder: InfoFromWire(m.GetHolder())})
 			return nil
 		}, opts...)
@@ -111,4 +111,66 @@ func (c *Call) Unary(ctx context.Context, to semav1.SemaClient, onPosition func(
 		a.Err = errors.ErrUnsupported
 	}
 	return a
+}
+
+// A WaitStarter is a [Starter] that can also run waiting calls without a goroutine for each.
+type WaitStarter interface {
+	Starter
+	// StartWait is like Start, for [Backend.Wait]. If s.By is a [PlaceAsker], it is notified of the
+	// queue position.
+	StartWait(s *Started) bool
+	// EndWait ends a call as if its context were done. cause is [context.DeadlineExceeded] if the call
+	// timed out, and [context.Canceled] otherwise. The call is always completed. If it has already
+	// completed, EndWait does nothing.
+	EndWait(s *Started, cause error)
+}
+
+// PlaceAsker is an [Asker] that is also notified of the queue position.
+type PlaceAsker interface {
+	Asker
+	// Placed must not block.
+	Placed(p sema.Place)
+}
+
+// fullMethods has gRPC's full names of the methods that travel in an exchange.
+var fullMethods = [MethodGet + 1]string{MethodAcquire: semav1.Sema_Acquire_FullMethodName, MethodWait: semav1.Sema_Wait_FullMethodName,
+	MethodTouch: semav1.Sema_Touch_FullMethodName, MethodRelease: semav1.Sema_Release_FullMethodName, MethodGet: semav1.Sema_Get_FullMethodName}
+
+// FullName returns gRPC's full name of the method, such as "/sema.v1.Sema/Acquire".
+func (m Method) FullName() string {
+	if m < MethodAcquire || m > MethodGet {
+		return "unknown"
+	}
+	return fullMethods[m]
+}
+
+// String returns the method's name, such as "Acquire".
+func (m Method) String() string {
+	if m < MethodAcquire || m > MethodGet {
+		return "unknown"
+	}
+	return fullMethods[m][len("/"+"sema.v1.Sema"+"/"):]
+}
+
+// ReceiveWait calls Wait and returns the final response. It passes the queue position updates that
+// precede it to onPosition.
+func ReceiveWait(c semav1.SemaClient, ctx context.Context, m *semav1.WaitRequest, onPosition func(*semav1.WaitResponse) error, opts ...grpc.CallOption) (*semav1.WaitResponse, error) {
+	ctx, cancel := context.WithCancel(ctx) // a stream that is not read to its end must be cancelled
+	defer cancel()
+	stream, err := c.Wait(ctx, m, opts...)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		resp, err := stream.Recv()
+		if err != nil {
+			return nil, err
+		}
+		if resp.GetInfo() != nil {
+			return resp, nil
+		}
+		if err := onPosition(resp); err != nil {
+			return nil, err
+		}
+	}
 }

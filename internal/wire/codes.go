@@ -1,0 +1,67 @@
+package wire
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/semanode/sema/transport/semav1"
+)
+
+// The codes that a call may end with are numbered: zero is success, then come Sema's own codes, and
+// from GRPCCodes on those of gRPC.
+const (
+	GRPCCodes = 32
+	CallCodes = GRPCCodes + int(codes.Unauthenticated) + 1
+)
+
+// CodeNumber returns the number of the code that a call ended with.
+func CodeNumber(err error) int {
+	if err == nil {
+		return 0
+	}
+	err = ErrorFromStatus(err)
+	for _, row := range errorTable {
+		if errors.Is(err, row.sentinel) {
+			return int(row.code)
+		}
+	}
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return GRPCCodes + int(codes.DeadlineExceeded)
+	case errors.Is(err, context.Canceled):
+		return GRPCCodes + int(codes.Canceled)
+	}
+	if code := status.Code(err); int(code) < CallCodes-GRPCCodes {
+		return GRPCCodes + int(code)
+	}
+	return GRPCCodes + int(codes.Unknown)
+}
+
+// CodeName returns the name of a code, in capitals as in the protocol.
+func CodeName(number int) string {
+	switch {
+	case number == 0:
+		return codes.OK.String()
+	case number < GRPCCodes:
+		return semav1.ErrorCode(number).String()
+	}
+	return capitals(codes.Code(number - GRPCCodes).String())
+}
+
+// capitals writes DeadlineExceeded as DEADLINE_EXCEEDED.
+func capitals(s string) string {
+	var b []byte
+	for i := range len(s) {
+		c := s[i]
+		if upper := c >= 'A' && c <= 'Z'; upper && i > 0 {
+			b = append(b, '_')
+		} else if !upper {
+			c -= 'a' - 'A'
+		}
+		b = append(b, c)
+	}
+	return string(b)
+}

@@ -1,0 +1,57 @@
+package wire
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/semanode/sema"
+)
+
+// Forcer is a [Backend] that can count and release locks in bulk. On a node that is not the leader,
+// its methods return [sema.NotLeaderError]. Each call processes one page, which takes at most half
+// a second.
+type Forcer interface {
+	// CountHolds counts the selected locks.
+	CountHolds(ctx context.Context, req HoldsRequest) (HoldsPage, error)
+	// EndHolds releases the selected locks, regardless of who holds them. Repeating the request
+	// releases no other locks.
+	EndHolds(ctx context.Context, req HoldsRequest) (HoldsPage, error)
+}
+
+// HoldsRequest selects the locks on names that start with Prefix and sort after After.
+type HoldsRequest struct {
+	Prefix string
+	After  string // Next of the previous page
+	// UpTo is the highest token to include, which excludes locks that were granted later. For
+	// CountHolds only, zero means the last token granted.
+	UpTo uint64
+}
+
+// Validate checks the request and returns all errors, joined.
+func (r HoldsRequest) Validate() error {
+	var prefix, after error
+	if r.Prefix != "" {
+		prefix = renameField("prefix", sema.ValidateName(r.Prefix))
+	}
+	if r.After != "" {
+		after = renameField("after", sema.ValidateName(r.After))
+	}
+	return errors.Join(prefix, after)
+}
+
+// HoldsPage is the result for one page of locks.
+type HoldsPage struct {
+	Holds uint64 // number of locks counted or released
+	Next  string // the last name examined
+	More  bool   // if true, repeat the request with Next as After
+	UpTo  uint64 // the requested UpTo or, if that was 0, the last token granted before the call
+	// Unsure is true if Holds is only a lower bound, because the leader changed during the call.
+	Unsure bool
+}
+
+// TooOldToForce returns the error for a node whose version does not have the Force service. It
+// matches [sema.ErrUpgrading].
+func TooOldToForce(who string) error {
+	return fmt.Errorf("%w: %s runs a version that can only release locks one at a time", sema.ErrUpgrading, who)
+}

@@ -1,0 +1,86 @@
+package wire
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strconv"
+
+	"github.com/semanode/sema"
+)
+
+// Membership is a [Backend] that supports membership changes. Its methods return
+// [sema.NotLeaderError] on a node that is not the leader, and [sema.ErrMembership] for a change
+// that would be unsafe.
+type Membership interface {
+	// Join adds a node to the cluster. It returns the index of the log entry that added it, or of a
+	// later entry.
+	Join(ctx context.Context, req JoinRequest) (index uint64, err error)
+	// Member returns a node's member name, or [sema.ErrNotFound] if it is not a member.
+	Member(ctx context.Context, id string) (name string, err error)
+	// Remove permanently removes a node from the cluster.
+	Remove(ctx context.Context, req RemoveRequest) error
+	// TransferLeadership transfers leadership to the node with the given ID, or to any other node if id
+	// is empty, and returns the new leader's ID.
+	TransferLeadership(ctx context.Context, id string) (leader string, err error)
+}
+
+// JoinRequest adds a node to the cluster, or updates a member's address.
+type JoinRequest struct {
+	ID string
+	// Incarnation identifies the node's disk. It prevents a node that has lost its disk, and therefore
+	// its record of votes, from voting as its former self. It is zero for an initial member, whose
+	// incarnation the cluster already has.
+	Incarnation [16]byte
+	RaftAddr    string // host:port for other nodes
+	Level       int    // the highest feature level that the node supports; see package fsm
+	Moves       bool   // only update a member's RaftAddr; fails with [sema.ErrNotFound] for a non-member
+	Access      string // as in [NodeStatus]; if empty, it is not compared with the other nodes
+}
+
+// Validate checks the request and returns all errors, joined.
+func (r JoinRequest) Validate() error {
+	return errors.Join(ValidateNodeID(r.ID), validateNodeAddr(r.RaftAddr))
+}
+
+// RemoveRequest removes a member.
+type RemoveRequest struct {
+	ID string
+	// Member, if not empty, is the node's expected member name. If the node has rejoined with a new
+	// disk, and so has a different name, the request fails with [sema.ErrNotFound].
+	Member string
+	Force  bool // remove it even if the reachable nodes that remain are not a majority
+	// Audited is true if the node that the client called writes the audit log entry, because that node
+	// has the client's identity.
+	Audited bool
+}
+
+// Validate checks the request and returns all errors, joined.
+func (r RemoveRequest) Validate() error {
+	return errors.Join(ValidateNodeID(r.ID), validateMember(r.Member))
+}
+
+// maxMemberBytes is room for a node's id and its disk's incarnation.
+const maxMemberBytes = 128
+
+func validateMember(name string) error {
+	if len(name) > maxMemberBytes {
+		return &sema.InvalidError{Field: "member", Value: name[:maxMemberBytes], Limit: "a member name of at most 128 bytes"}
+	}
+	return nil
+}
+
+func ValidateNodeID(id string) error {
+	if len(id) < 1 || len(id) > 64 {
+		return &sema.InvalidError{Field: "id", Value: id[:min(len(id), 64)], Limit: "a node ID of 1 to 64 bytes"}
+	}
+	return nil
+}
+
+func validateNodeAddr(addr string) error {
+	host, port, err := net.SplitHostPort(addr)
+	if n, parseErr := strconv.ParseUint(port, 10, 16); err != nil || parseErr != nil || n == 0 || host == "" || len(addr) > 300 {
+		return &sema.InvalidError{Field: "raft-addr", Value: addr[:min(len(addr), 300)], Limit: "HOST:PORT"}
+	}
+	return nil
+}

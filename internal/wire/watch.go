@@ -1,0 +1,82 @@
+package wire
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+// Watcher is a [Backend] that streams changes. A node serves watches from its local state, so it
+// does not have to be the leader.
+type Watcher interface {
+	Backend
+	// Watch calls send with the messages that [semav1.WatcherServer] describes, until ctx is done or
+	// send returns an error.
+	Watch(ctx context.Context, req WatchRequest, send func(EncodedChange) error) error
+}
+
+// EncodedChange is an encoded [semav1.WatchResponse]. It is encoded once and shared by all
+// watchers, so it must not be modified. The concatenation of two EncodedChanges is a valid message
+// that contains both.
+type EncodedChange []byte
+
+// AppendChange appends the encoding of c to dst.
+func AppendChange(dst EncodedChange, c sema.Change) EncodedChange {
+	encoded, err := proto.MarshalOptions{}.MarshalAppend(dst, ChangeToWire(c))
+	if err != nil { // only text that is not UTF-8 is refused, and names and owners are
+		return dst
+	}
+	return encoded
+}
+
+// ProtoReflect implements [proto.Message] for in-process streams, which need a decoded message.
+func (e EncodedChange) ProtoReflect() protoreflect.Message { return DecodeChange(e).ProtoReflect() }
+
+// DecodeChange decodes what AppendChange has encoded.
+func DecodeChange(e EncodedChange) *semav1.WatchResponse {
+	m := new(semav1.WatchResponse)
+	_ = proto.Unmarshal(e, m) // it was encoded in this process
+	return m
+}
+
+// WatchRequest selects the names to watch.
+type WatchRequest struct {
+	Prefix string   // empty matches all names
+	Within []string // see [ListRequest]
+}
+
+// Validate checks the request and returns all errors, joined.
+func (r WatchRequest) Validate() error {
+	return ListRequest{Prefix: r.Prefix, Within: r.Within}.Validate()
+}
+
+// ChangeFromWire converts a watch message to a Change.
+func ChangeFromWire(m *semav1.WatchResponse) sema.Change {
+	c := sema.Change{Restart: m.GetRestart(), Synced: m.GetSynced()}
+	for _, s := range m.GetSemaphores() {
+		c.Semaphores = append(c.Semaphores, sema.Semaphore{Name: s.GetName(), Holders: InfosFromWire(s.GetHolders()), Holding: int(s.GetHolding()),
+			Line: LineFromWire(s.GetLine()), Waiting: int(s.GetWaiting())})
+	}
+	for _, e := range m.GetEnded() {
+		c.Ended = append(c.Ended, sema.EndedHold{Info: InfoFromWire(e.GetHold()), Forced: e.GetForced(), At: e.GetAt().AsTime()})
+	}
+	return c
+}
+
+// ChangeToWire is the inverse of ChangeFromWire.
+func ChangeToWire(c sema.Change) *semav1.WatchResponse {
+	m := &semav1.WatchResponse{Restart: c.Restart, Synced: c.Synced}
+	for _, s := range c.Semaphores {
+		m.Semaphores = append(m.Semaphores, &semav1.Semaphore{Name: s.Name, Holders: InfosToWire(s.Holders), Holding: uint32(s.Holding),
+			Line: lineToWire(s.Line), Waiting: uint32(s.Waiting)})
+	}
+	for _, e := range c.Ended {
+		m.Ended = append(m.Ended, &semav1.Ended{Hold: InfoToWire(e.Info), Forced: e.Forced, At: timestamppb.New(e.At)})
+	}
+	return m
+}
