@@ -195,6 +195,7 @@ func (r *chaosRun) run(t *testing.T) ChaosReport {
 	var serving history.Serving
 	var unseen error
 	health := newHealthMonitor(r.c, nemesis, r.rec)
+	health.trackLeaderless = r.opts.Workload.HTTPWorkers > 0
 	if !r.opts.Workload.Idle {
 		health.onReachable = r.probeNode
 		workers.Go(func() { serving, unseen = monitorServing(work, r.c, nemesis, r.rec.At) })
@@ -298,12 +299,28 @@ func (r *chaosRun) startWorkers(work context.Context, wg *sync.WaitGroup) {
 			worker := newWorker(w, fmt.Sprintf("%s-w%d", cl.Name, seed-r.opts.Seed), cl.Client, r.rec, seed, work)
 			wg.Go(func() { worker.run(func() bool { return false }) })
 		}
+		if w.HTTPWorkers > 0 {
+			own := seed << 20
+			wg.Go(func() { r.runHTTPWorkers(work, cl, own) })
+		}
 	}
 	for _, m := range r.c.machines {
 		seed++
 		own := seed
 		wg.Go(func() { r.runInNode(m, work, own) })
 	}
+}
+
+// runHTTPWorkers runs the HTTP workers of a client machine until work is done.
+func (r *chaosRun) runHTTPWorkers(work context.Context, machine *Client, seed uint64) {
+	caller := newHTTPCaller(work, r.c, machine, r.rec, seed)
+	defer caller.close()
+	var workers sync.WaitGroup
+	for i := range r.opts.Workload.HTTPWorkers {
+		w := httpWorker{newWorker(r.opts.Workload, fmt.Sprintf("%s-http%d", machine.Name, i+1), nil, r.rec, seed+uint64(i), work), caller}
+		workers.Go(w.run)
+	}
+	workers.Wait()
 }
 
 // runInNode runs a worker that uses the client inside a machine's node, and goes on in the next node when that one ends.
@@ -353,6 +370,9 @@ func (r *chaosRun) saveArtifacts(t *testing.T, dir string, report ChaosReport) {
 	var ops strings.Builder
 	for _, op := range report.history.Ops {
 		fmt.Fprintf(&ops, "%+v\n", op)
+	}
+	for _, req := range report.history.Requests {
+		fmt.Fprintf(&ops, "call %d: %v\n", req.Op, &req)
 	}
 	var log strings.Builder
 	for _, e := range report.log {

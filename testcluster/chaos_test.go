@@ -33,12 +33,12 @@ type chaosRun struct {
 }
 
 // workloadNames lists the values of the flag -workloads.
-var workloadNames = []string{"busy", "idle", "large-client", "extreme", "far"}
+var workloadNames = []string{"busy", "idle", "large-client", "extreme", "far", "http"}
 
 // workloads returns the workloads that a run belongs to.
 func (r chaosRun) workloads() (names []string) {
 	w, far := r.opts.Workload, r.opts.MinLatency >= 10*time.Millisecond
-	for i, is := range []bool{!w.Idle && w.Locks == 0 && !w.Extreme && !far, w.Idle, w.Locks > 0, w.Extreme, far} {
+	for i, is := range []bool{!w.Idle && w.Locks == 0 && !w.Extreme && !far && w.HTTPWorkers == 0, w.Idle, w.Locks > 0, w.Extreme, far, w.HTTPWorkers > 0} {
 		if is {
 			names = append(names, workloadNames[i])
 		}
@@ -99,6 +99,13 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			{"large", chaos{Duration: 30 * time.Minute, Gap: 20 * time.Second, Options: options{ElectionTimeout: 2 * time.Second}, Workload: workload{Semaphores: 12}, Ballast: 500}},
 			idle,
 			idle,
+		},
+		"with http": {
+			{"http", chaos{Duration: 15 * time.Minute, Gap: 8 * time.Second, Workload: workload{Clients: 3, Workers: 1, HTTPWorkers: 2, Think: time.Second, Semaphores: 3}}},
+			{"http, far", chaos{Duration: 30 * time.Minute, Gap: 15 * time.Second, Options: options{MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond, ElectionTimeout: 3 * time.Second},
+				Workload: workload{Clients: 3, Workers: 1, HTTPWorkers: 2}}},
+			{"http, long", chaos{Duration: 4 * time.Hour, Gap: 40 * time.Second, Options: options{ElectionTimeout: 10 * time.Second},
+				Workload: workload{Clients: 3, Workers: 1, HTTPWorkers: 2, Think: 20 * time.Second, Timeout: 15 * time.Second}}},
 		},
 		"dense": {
 			{"dense, 10 s", chaos{Duration: 3 * time.Hour, Gap: 20 * time.Second, Options: options{ElectionTimeout: 10 * time.Second}, Workload: workload{Think: 20 * time.Second, Timeout: 15 * time.Second}}},

@@ -28,6 +28,9 @@ type healthMonitor struct {
 	// onReachable, if set, is called in a new goroutine when a node can reach a leader again.
 	onReachable func(*cluster.Node)
 	callbacks   sync.WaitGroup
+	// trackLeaderless enables the recording of Timing.Leaderless.
+	trackLeaderless bool
+	leaderless      map[route]int // the index in timing.Leaderless of each current period
 
 	disturbed map[string]time.Time // by node: when it was last unhealthy or cut off from the leader
 	faulted   map[string]time.Time // likewise, but without the restarts of rolling-kill, which must cause no delay
@@ -36,10 +39,14 @@ type healthMonitor struct {
 	timing    history.Timing
 }
 
+// route is the path from a client machine to a node.
+type route struct{ client, node string }
+
 func newHealthMonitor(c *Cluster, n *nemesis, rec *history.Recorder) *healthMonitor {
 	rtt := 2 * c.opts.MaxLatency
 	return &healthMonitor{c: c, nemesis: n, rec: rec, disturbed: map[string]time.Time{}, faulted: map[string]time.Time{}, open: map[string]int{},
 		timing: history.Timing{
+			Leaderless: map[string][]history.Reachability{},
 			CrashLoss:  time.Second + healthPeriod + 2*rtt, // the interval of the clock entries, and the time to commit one
 			Slack:      2500*time.Millisecond + 4*rtt,      // nothing expires for 2 s after a leader's pause
 			MaxBackoff: client.DefaultBackoffMax,
@@ -73,6 +80,9 @@ func (h *healthMonitor) run(ctx context.Context) {
 
 // sample extends the current periods, or starts new ones.
 func (h *healthMonitor) sample(now time.Time) {
+	if h.trackLeaderless {
+		h.sampleLeaderless(now)
+	}
 	term, leader, nodes := h.workingNodes(now)
 	if term != h.term {
 		clear(h.open)
@@ -96,6 +106,33 @@ func (h *healthMonitor) sample(now time.Time) {
 	for _, cl := range h.c.allClients() { // a client may try any node, so all must work
 		reachable := len(nodes) == len(h.c.machines) && now.Sub(h.nemesis.lastAffected(cl.Name, now)) > healthPeriod
 		h.extend(cl.Name, at, reachable, false)
+	}
+}
+
+// sampleLeaderless extends or starts the periods in which a client can reach a node that has no leader.
+func (h *healthMonitor) sampleLeaderless(now time.Time) {
+	previous, at := h.leaderless, h.rec.At(now)
+	h.leaderless = nil
+	for _, m := range h.c.machines {
+		if node := m.running(); node == nil || !m.serves() || node.Leader().ID != "" {
+			continue
+		}
+		for _, cl := range h.c.allClients() {
+			if h.c.net.Impaired(cl.Name, m.id) || now.Sub(h.nemesis.lastAffected(cl.Name, now)) <= healthPeriod {
+				continue
+			}
+			i, ok := previous[route{cl.Name, m.id}]
+			if !ok {
+				i = len(h.timing.Leaderless[m.id])
+				h.timing.Leaderless[m.id] = append(h.timing.Leaderless[m.id],
+					history.Reachability{From: at, Machine: cl.Name, Limit: leaderlessLimit + 3*2*h.c.opts.MaxLatency})
+			}
+			h.timing.Leaderless[m.id][i].To = at
+			if h.leaderless == nil {
+				h.leaderless = map[route]int{}
+			}
+			h.leaderless[route{cl.Name, m.id}] = i
+		}
 	}
 }
 

@@ -23,6 +23,9 @@ type Workload struct {
 	Clients int
 	// Workers is the number of workers per client. Each makes one call at a time. The default is 2.
 	Workers int
+	// HTTPWorkers is the number of additional workers per client machine that use the HTTP API, through
+	// a proxy that repeats some of their requests. The default is none.
+	HTTPWorkers int
 	// Semaphores is the number of semaphores that the workers compete for. The default is 4.
 	Semaphores int
 	// Think is a worker's average pause between cycles. The default is 3 s.
@@ -95,7 +98,11 @@ func (w Workload) validate() error {
 	if w.Idle && w.Locks > 0 {
 		conflict = errors.New("testcluster: Workload.Idle cannot be combined with Workload.Locks, because renewals write to the log")
 	}
-	return errors.Join(conflict, within("Workload.Locks", w.Locks, 0, 1<<20), within("Workload.LockTimeout", w.LockTimeout, sema.MinTimeout, sema.MaxTimeout),
+	if w.Idle && w.HTTPWorkers > 0 {
+		conflict = errors.Join(conflict, errors.New("testcluster: Workload.Idle cannot be combined with Workload.HTTPWorkers, because their calls write to the log"))
+	}
+	return errors.Join(conflict, within("Workload.HTTPWorkers", w.HTTPWorkers, 0, maxWorkers),
+		within("Workload.Locks", w.Locks, 0, 1<<20), within("Workload.LockTimeout", w.LockTimeout, sema.MinTimeout, sema.MaxTimeout),
 		within("Workload.Clients", w.Clients, 1, maxWorkers), within("Workload.Workers", w.Workers, 1, maxWorkers),
 		within("Workload.Semaphores", w.Semaphores, 1, 1<<20), within("Workload.Think", w.Think, time.Millisecond, maxDuration),
 		within("Workload.Timeout", w.Timeout, sema.MinTimeout, sema.MaxTimeout/4))

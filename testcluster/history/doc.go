@@ -34,6 +34,16 @@
 //	responds in time          a single call completes within the documented time
 //	renewed in time           a client that can reach a working leader keeps its locks
 //
+// If the history has HTTP requests, their responses are compared with the journal; see [HTTP]:
+//
+//	rejection is final        an attempt that got 409, or only 503, holds no lock then or later
+//	not blocked by itself     a repeated attempt is never rejected because of its own lock
+//	attempt finished          410 means that the attempt's lock was released or has expired
+//	retry renews              the TTL of a text attempt counts from each request that got 200
+//	release is truthful       a release gets 200 only if it released the lock
+//	responds without a leader a wait with an attempt does not hang at a node without a leader
+//	expected status           no valid request gets a status such as 400 or 500
+//
 // If the order of two events is unknown, the checks assume the order that favors the service. A
 // Recorder numbers all events, so their order is known. Without numbers, events with the same time,
 // which are common in virtual time, may have happened in either order. If one call ends at the time

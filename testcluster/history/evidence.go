@@ -23,6 +23,9 @@ type evidence struct {
 	logErr     error            // why it cannot
 	seen       map[uint64]*Op   // by token: the answer that described the hold first
 	described  map[uint64][]*Op // by token: one answer for each name and owner that the hold was described with
+
+	overHTTP   []*httpCall             // nil if log is nil
+	leaderless map[string]reachability // Timing.Leaderless, by node
 }
 
 // semaphore has everything in the history about one name.
@@ -80,6 +83,15 @@ func newEvidence(h History, j Journal, l Limits) *evidence {
 	for _, s := range e.semaphores {
 		slices.SortStableFunc(s.ops, func(a, b *Op) int { return cmp.Or(cmp.Compare(a.StartSeq, b.StartSeq), cmp.Compare(a.Start, b.Start)) })
 		e.findGrants(s)
+	}
+	if e.log != nil {
+		e.overHTTP = e.httpCalls()
+	}
+	if l.Timing != nil {
+		e.leaderless = map[string]reachability{}
+		for node, periods := range l.Timing.Leaderless {
+			e.leaderless[node] = byMachine(periods)
+		}
 	}
 	return e
 }

@@ -206,4 +206,6 @@ type Hold struct {
 type History struct {
 	Ops   []Op   // in the order in which they began
 	Holds []Hold // likewise
+	// Requests lists the HTTP requests of the ops that were made over HTTP, in the order in which they ended.
+	Requests []Request
 }

@@ -19,6 +19,8 @@ type Recorder struct {
 	ops   []Op
 	holds []Hold
 	held  []bool // by hold: whether it has not ended yet
+
+	requests []Request
 }
 
 // NewRecorder returns a Recorder whose history begins now.
@@ -82,6 +84,13 @@ func (c *Call) End(outcome Outcome, info sema.Info, err error) {
 	}
 }
 
+// Request records an HTTP request that has ended. Its Op must be the ID of a call that has begun.
+func (r *Recorder) Request(req Request) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.requests = append(r.requests, req)
+}
+
 // Hold records that a client has obtained a lock handle. The caller sets Op, Client, Name, Owner,
 // Token and WindDown in h.
 func (r *Recorder) Hold(h Hold) *Held {
@@ -120,7 +129,7 @@ func (h *Held) End(lost bool, deadline time.Duration) {
 func (r *Recorder) History() History {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	h := History{Ops: slices.Clone(r.ops), Holds: slices.Clone(r.holds)}
+	h := History{Ops: slices.Clone(r.ops), Holds: slices.Clone(r.holds), Requests: slices.Clone(r.requests)}
 	for i := range h.Ops {
 		h.Ops[i].Places = slices.Clone(h.Ops[i].Places)
 	}

@@ -25,12 +25,16 @@ type Entry struct {
 
 // replayedLog is the result of applying a journal to a state machine.
 type replayedLog struct {
-	grants  map[uint64]granted  // by token
-	tokens  map[string][]uint64 // of the grants, by name
-	ended   map[uint64]ending   // by token
-	queues  map[requester]*lineHistory
-	asked   map[sema.Attempt]requester // Client and Seq only
-	waiting map[uint64]bool            // numbers of the tickets that are still in a line at the end
+	grants map[uint64]granted  // by token
+	tokens map[string][]uint64 // of the grants, by name
+	ended  map[uint64]ending   // by token
+	// lost has the first command, by token, after which the holder could not use the lock. That precedes
+	// its end if the lock was kept for its minimum hold time.
+	lost     map[uint64]ending
+	released map[uint64][]time.Duration // by token: when the successful releases with that token were stored
+	queues   map[requester]*lineHistory
+	asked    map[sema.Attempt]requester // Client and Seq only
+	waiting  map[uint64]bool            // numbers of the tickets that are still in a line at the end
 	logCheck
 }
 
@@ -43,9 +47,10 @@ type granted struct {
 
 // ending is the command that ended a hold.
 type ending struct {
-	by       fsm.Kind
-	finished bool // it had been released before, and was kept for its least duration
-	entry    Entry
+	by        fsm.Kind
+	finished  bool // it had been released before, and was kept for its least duration
+	byAttempt bool // the command was a release that named the attempt instead of the token
+	entry     Entry
 }
 
 // String says what ended the hold.
@@ -72,6 +77,7 @@ var commandTexts = map[fsm.Kind]string{fsm.Acquire: "an acquire that reclaimed i
 // replay applies a journal to a new state machine.
 func replay(j Journal, l Limits) (*replayedLog, error) {
 	led := &replayedLog{grants: map[uint64]granted{}, tokens: map[string][]uint64{}, ended: map[uint64]ending{},
+		lost: map[uint64]ending{}, released: map[uint64][]time.Duration{},
 		queues: map[requester]*lineHistory{}, asked: map[sema.Attempt]requester{}, waiting: map[uint64]bool{}, logCheck: newLogCheck(cmp.Or(l.Overstay, 30*time.Second))}
 	machine := fsm.New()
 	for _, e := range j {
@@ -112,13 +118,25 @@ func (l *replayedLog) addCommand(e Entry, c fsm.Command, r fsm.Result) {
 			l.queue(by).left = true
 		}
 	}
+	if c.Kind == fsm.Release && c.Token != 0 && r.Err == nil && (r.Ended == c.Token || r.Ended == 0 && r.Finished) {
+		l.released[c.Token] = append(l.released[c.Token], e.At)
+		l.lose(c.Token, ending{by: c.Kind, entry: e})
+	}
 	for _, f := range effects(r) {
 		if f.Ended != 0 {
-			l.ended[f.Ended] = ending{by: c.Kind, finished: f.Finished, entry: e}
+			l.ended[f.Ended] = ending{by: c.Kind, finished: f.Finished, byAttempt: c.Kind == fsm.Release && c.Token == 0, entry: e}
+			l.lose(f.Ended, l.ended[f.Ended])
 		}
 		if f.Granted != nil {
 			l.grant(e, f.Granted.Info)
 		}
+	}
+}
+
+// lose records that the holder can no longer use a lock, unless that is already recorded.
+func (l *replayedLog) lose(token uint64, end ending) {
+	if _, again := l.lost[token]; !again {
+		l.lost[token] = end
 	}
 }
 

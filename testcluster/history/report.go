@@ -90,10 +90,14 @@ var verdicts = []verdict{
 
 // Check runs all checks on a history.
 func Check(h History, j Journal, l Limits) Report {
-	if l.Timing == nil {
-		return judge(h, j, l, verdicts...)
+	checks := verdicts
+	if l.Timing != nil {
+		checks = slices.Concat(checks, timingVerdicts)
 	}
-	return judge(h, j, l, slices.Concat(verdicts, timingVerdicts)...)
+	if len(h.Requests) > 0 {
+		checks = slices.Concat(checks, httpVerdicts)
+	}
+	return judge(h, j, l, checks...)
 }
 
 // Enough checks that enough calls succeeded for the run to be conclusive.

@@ -23,6 +23,9 @@ type Timing struct {
 	Slack time.Duration
 	// Reachable lists the periods in which a client could reach a working leader.
 	Reachable []Reachability
+	// Leaderless lists, by node ID, the periods in which a client could reach that node while it was
+	// running and had no leader. Their Limit applies to HTTP waits that have an attempt.
+	Leaderless map[string][]Reachability
 	// MaxBackoff is a client's longest pause between tries. It is added to the limit of a call that has
 	// already been pending for longer than that when a leader becomes reachable.
 	MaxBackoff time.Duration
@@ -148,12 +151,12 @@ func (h *loggedHold) lastLease(at time.Duration) lease {
 	return h.leases[max(0, after-1)]
 }
 
-// reachability indexes the periods of Timing.Reachable by machine.
+// reachability indexes periods by machine.
 type reachability map[string][]Reachability
 
-func (t *Timing) byMachine() reachability {
+func byMachine(periods []Reachability) reachability {
 	r := reachability{}
-	for _, p := range t.Reachable {
+	for _, p := range periods {
 		r[p.Machine] = append(r[p.Machine], p)
 	}
 	return r
@@ -170,7 +173,7 @@ func (r reachability) during(client string, from, to time.Duration) []Reachabili
 // respondsInTime reports the calls that were slow or failed while their client could reach a leader.
 func respondsInTime(e *evidence) (f finding) {
 	timing := e.limits.Timing
-	reachable := timing.byMachine()
+	reachable := byMachine(timing.Reachable)
 	for i := range e.history.Ops {
 		op := &e.history.Ops[i]
 		if op.Kind == Wait || op.Outcome == Pending {
@@ -204,7 +207,7 @@ func (o *Op) closed() bool { return strings.Contains(o.Err, sema.ErrClosed.Error
 // reach a leader for a whole TTL. It ignores TTLs that are too short to outlast two slow calls.
 func renewedInTime(e *evidence) (f finding) {
 	timing := e.limits.Timing
-	reachable := timing.byMachine()
+	reachable := byMachine(timing.Reachable)
 	for _, s := range e.semaphores {
 		for _, h := range s.holds {
 			g := s.byToken[h.Token]

@@ -106,3 +106,8 @@ func (n *Network) blocked(from, to string) *Rule {
 	}
 	return nil
 }
+
+// Impaired reports whether any rule affects the link between two machines, in either direction.
+func (n *Network) Impaired(a, b string) bool {
+	return slices.ContainsFunc(*n.rules.Load(), func(r *Rule) bool { return r.Match(a, b) || r.Match(b, a) })
+}
