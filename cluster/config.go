@@ -15,6 +15,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/asynclog"
 	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/httpapi"
 )
 
 // Default values for [Config].
@@ -60,6 +61,12 @@ type Config struct {
 	// when they look up the leader. If empty, it is GRPCAddr if that has a host name and TLS is
 	// off. Otherwise it is the bound address, unless that is a wildcard address.
 	GRPCAdvertise string
+	// AllowedHosts lists additional host names under which HTTP clients reach this node without TLS,
+	// or under which a proxy serves the web UI. "*.example.com" matches all subdomains, and ports are
+	// ignored. IP addresses, the node's own names, names without a dot, and names under .localhost,
+	// .local, .home.arpa and .internal are always allowed. Other names are rejected to prevent DNS
+	// rebinding, so list only domains that you control.
+	AllowedHosts []string
 	// Page enables the web UI at http://GRPCAddr/, or https://GRPCAddr/ with TLS.
 	Page bool
 	// Peers lists the initial members, including this node. Every node must use the same list, and
@@ -181,6 +188,11 @@ func (c Config) Validate() error {
 	}
 	if c.GRPCAdvertise != "" {
 		errs = append(errs, member.ValidateAddr("grpc-advertise", c.GRPCAdvertise))
+	}
+	for _, host := range c.AllowedHosts {
+		if !httpapi.ValidHostPattern(host) {
+			errs = append(errs, member.Invalid("allowed-hosts", host, "a host name such as locks.example.com, or *.example.com"))
+		}
 	}
 	if c.RaftAdvertise != "" {
 		errs = append(errs, member.ValidateAddr("raft-advertise", c.RaftAdvertise))

@@ -20,7 +20,7 @@ type gatewayServices struct {
 // serveHTTP returns the handler for connections at the client port that do not speak gRPC.
 func (n *Node) serveHTTP(g *transport.Gateway) http.Handler {
 	n.overHTTP = client.NewLocal(gatewayServices{semav1.NewSemaClient(g), semav1.NewWatcherClient(g)}, n.log.Named("http"))
-	names := []string{n.cfg.GRPCAdvertise, n.cfg.GRPCAddr, n.cfg.RaftAdvertise, n.cfg.RaftAddr}
+	names := append([]string{n.cfg.GRPCAdvertise, n.cfg.GRPCAddr, n.cfg.RaftAdvertise, n.cfg.RaftAddr}, n.cfg.AllowedHosts...)
 	stopping, stop := context.WithCancel(context.Background())
 	n.endWaitsOverHTTP = stop
 	var shown http.Handler

@@ -58,6 +58,7 @@ const pageLocal = "local"
 type serveFlags struct {
 	cfg         cluster.Config
 	peers, join string
+	hosts       string
 	secure      *serveTLS
 	store       choice
 	page        choice
@@ -87,6 +88,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&cfg.RaftAddr, "raft-addr", "", "`HOST:PORT` to listen on for other nodes")
 	flags.StringVar(&cfg.GRPCAddr, "grpc-addr", "", "`HOST:PORT` to listen on for clients")
 	flags.StringVar(&cfg.GRPCAdvertise, "grpc-advertise", "", "`HOST:PORT` that clients connect to, if it differs from --grpc-addr")
+	flags.StringVar(&s.hosts, "allowed-hosts", "", "extra host names for HTTP without TLS, `NAME,...`; *.DOMAIN matches\nsubdomains")
 	addChoice(cmd, &s.page, "page", "", "`WHEN` to serve the web UI at --grpc-addr;\n"+pageLocal+" means only on a loopback address")
 	flags.StringVar(&s.peers, "peers", "", "initial members and their Raft addresses, `ID=HOST:PORT,...`")
 	flags.StringVar(&s.join, "join", "", "Raft addresses of a cluster to join, `HOST:PORT,...`; one reachable\nnode is enough")
@@ -117,6 +119,7 @@ func (s *serveFlags) settle(cmd *cobra.Command) (err error) {
 	cfg.Page = s.page.value == "on" || s.page.value == pageLocal && onLoopback(cfg.GRPCAddr)
 	cfg.Peers, err = cluster.ParsePeers(s.peers)
 	cfg.Join = addresses(s.join)
+	cfg.AllowedHosts = addresses(s.hosts)
 	cfg.Logger, cfg.AuditLogger = s.log.loggers(cmd.ErrOrStderr())
 	files := s.secure.apply(cfg, cfg.Logger)
 	if s.secure.clients != nil {

@@ -38,6 +38,7 @@ func (d *uiDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/secret" && d.takeCode(shown):
 		answerUI(w, http.StatusOK, map[string]string{"secret": d.secret})
 	case subtle.ConstantTimeCompare([]byte(shown), []byte(d.secret)) != 1:
+		w.Header().Set("WWW-Authenticate", "Sema-Secret")
 		answerUI(w, http.StatusUnauthorized, map[string]any{"error": map[string]string{"code": "NO_SECRET",
 			"message": "Open the full URL that “semanode ui” printed, including the part after the #."}})
 	default:

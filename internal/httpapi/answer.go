@@ -5,62 +5,93 @@ import (
 	"encoding/json"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 )
 
-// answer is what a caller gets.
+// answer is a JSON response.
 type answer struct {
 	status int
-	body   any // becomes JSON
-	// retryAfter, if set, is when it makes sense to ask again.
+	body   any // encoded as JSON
+	// retryAfter, if set, is sent as the Retry-After header.
 	retryAfter time.Duration
-	// undelivered, if set, is called if the caller cannot have got the answer, because it had gone before.
+	// undelivered, if set, is called if the client disconnected before it could have received the response.
 	undelivered func()
 }
 
-// errHungUp is the answer to a caller who is no longer there. Nobody reads it, but it must not be a 200.
+// errHungUp replaces the response to a client that has disconnected. The status must not be 200, in case the client
+// has closed only its sending side and still reads it.
 var errHungUp = &requestError{http.StatusServiceUnavailable, "CLOSED", "the client disconnected, so the lock was not acquired"}
 
-// hideToken writes the text "token", with its quotes, in another way that means the same in JSON. Somebody may hold who
-// calls himself that, and a client that searches the refusal for "token" would believe that it was granted one.
-func hideToken(answer []byte) []byte {
-	return bytes.ReplaceAll(answer, []byte(`"token"`), []byte(`"\u0074oken"`))
+// Header values that all responses share. They must not be modified in place.
+var (
+	jsonType        = []string{"application/json"}
+	bearerChallenge = []string{`Bearer realm="sema"`}
+)
+
+// hideToken replaces the JSON string "token" with an equivalent escaped form. Otherwise, a client that searches a
+// rejection for that text would believe that it holds the lock whenever the holder's name is "token".
+func hideToken(body []byte) []byte {
+	if plain := []byte(`"token"`); bytes.Contains(body, plain) { // ReplaceAll always copies
+		return bytes.ReplaceAll(body, plain, []byte(`"\u0074oken"`))
+	}
+	return body
 }
 
-// write sends the answer. It counts as delivered once the network has taken it: a caller who hangs up from then on may
-// do so because it has read the answer, as curl does.
+// encoder is a JSON encoder with a reusable output buffer.
+type encoder struct {
+	json *json.Encoder
+	out  bytes.Buffer
+}
+
+// maxPooledBytes keeps the buffers of large responses, such as lists, out of the pool.
+const maxPooledBytes = 4 << 10
+
+var encoders = sync.Pool{New: func() any {
+	e := new(encoder)
+	e.json = json.NewEncoder(&e.out)
+	e.json.SetEscapeHTML(false) // the guard's headers stop browsers from treating a response as HTML
+	return e
+}}
+
+func (e *encoder) release() {
+	if e.out.Cap() <= maxPooledBytes {
+		e.out.Reset()
+		encoders.Put(e)
+	}
+}
+
+// write sends the response. It counts as delivered once the connection has accepted it, because a client that
+// disconnects after that may have read it, as curl does.
 func (a answer) write(w http.ResponseWriter, r *http.Request) {
 	if a.undelivered != nil && r.Context().Err() != nil {
 		a.undelivered()
 		a = errorAnswer(errHungUp)
 	}
-	var body bytes.Buffer
-	encoder := json.NewEncoder(&body)
-	encoder.SetEscapeHTML(false) // the guard tells browsers that it is no HTML
-	if err := encoder.Encode(a.body); err != nil {
-		panic(err) // only for a type that has no JSON
+	e := encoders.Get().(*encoder)
+	defer e.release()
+	if err := e.json.Encode(a.body); err != nil {
+		panic(err) // the type of the body cannot be encoded
 	}
-	text := body.Bytes()
+	body := e.out.Bytes()
 	if a.status != http.StatusOK {
-		text = hideToken(text)
+		body = hideToken(body)
 	}
-	header := w.Header()
-	header.Set("Content-Type", "application/json")
-	header.Set("Content-Length", strconv.Itoa(len(text)))
+	h := w.Header()
+	h["Content-Type"] = jsonType
+	h["Content-Length"] = []string{strconv.Itoa(len(body))}
+	if a.status == http.StatusUnauthorized {
+		h["Www-Authenticate"] = bearerChallenge
+	}
 	if a.retryAfter > 0 {
-		header.Set("Retry-After", strconv.Itoa(int((a.retryAfter+time.Second-1)/time.Second)))
+		h.Set("Retry-After", strconv.Itoa(int((a.retryAfter+time.Second-1)/time.Second)))
 	}
-	control := http.NewResponseController(w)
-	_ = control.SetWriteDeadline(time.Now().Add(answerTime)) // not supported in unit tests
+	// The deadline must outlast the handler, because the server flushes afterwards. The server then clears it.
+	conn := http.NewResponseController(w)
+	_ = conn.SetWriteDeadline(time.Now().Add(answerTime)) // fails only in tests without a connection
 	w.WriteHeader(a.status)
-	_, err := w.Write(text)
-	if a.undelivered != nil {
-		if err == nil {
-			err = control.Flush()
-		}
-		if err != nil {
-			a.undelivered()
-		}
+	_, err := w.Write(body)
+	if a.undelivered != nil && (err != nil || conn.Flush() != nil) {
+		a.undelivered()
 	}
-	_ = control.SetWriteDeadline(time.Time{}) // other requests may follow on this connection
 }

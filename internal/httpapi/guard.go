@@ -1,14 +1,13 @@
 package httpapi
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
-	"slices"
+	"net/url"
 	"strings"
 	"time"
 
@@ -18,111 +17,158 @@ import (
 )
 
 const (
-	bodyTime = 10 * time.Second // for sending a whole body
-	pageTime = time.Minute      // for taking a whole file of the page
+	bodyTime = 10 * time.Second // for receiving a request body
+	pageTime = time.Minute      // for sending a file of the web UI
 )
 
-// guard keeps web sites from using the browsers of people who can reach this address. Such a page can send requests
-// here, or have a name of its own lead here and then read the answers. It also bounds the size of bodies, and the time
-// that they take.
-type guard struct {
-	next    http.Handler
-	names   []string // hosts that requests without TLS may name, in lower case
-	origins *http.CrossOriginProtection
-	log     *ratelimit.Logger
+// maxRequestBytes limits the size of a request body. It fits the longest reasonable name, owner and attempt, even if
+// every character is escaped.
+const maxRequestBytes = 16 << 10
+
+// uiHeader marks the requests of the web UI. See [guard.checkOrigin].
+const uiHeader = "Sema-Ui"
+
+// Header values that all responses share. They must not be modified in place.
+var (
+	noStore    = []string{"no-store"}
+	noContent  = []string{"default-src 'none'; frame-ancestors 'none'"}
+	sameOrigin = []string{"same-origin"}
+	noReferrer = []string{"no-referrer"}
+	noSniff    = []string{"nosniff"}
+)
+
+var (
+	errUnknownHost = &requestError{http.StatusMisdirectedRequest, "INVALID",
+		"host name not allowed without TLS (DNS rebinding protection): use an IP address, or add the name to the node's --allowed-hosts"}
+	errCrossOrigin   = &requestError{http.StatusForbidden, "DENIED", "cross-origin requests are not allowed"}
+	errUnknownOrigin = &requestError{http.StatusForbidden, "DENIED",
+		"the web UI is served under a host name that is not allowed (DNS rebinding protection): add the name to the node's --allowed-hosts"}
+)
+
+// bodyHandler serves a request whose body has already been read.
+type bodyHandler interface {
+	serve(w http.ResponseWriter, r *http.Request, body []byte)
 }
 
-func newGuard(names []string, logger hclog.Logger, next http.Handler) *guard {
-	g := &guard{next: next, names: []string{"localhost"}, origins: http.NewCrossOriginProtection(), log: ratelimit.NewLogger(logger)}
-	for _, name := range names {
-		g.names = append(g.names, normalHost(name))
-	}
-	return g
+// guard prevents web sites from reaching a node through a visitor's browser, by cross-origin requests or by DNS
+// rebinding. It also reads the request body, within limits on its size and duration.
+type guard struct {
+	next  bodyHandler
+	hosts allowedHosts
+	log   *ratelimit.Logger
+}
+
+func newGuard(hosts []string, logger hclog.Logger, next bodyHandler) *guard {
+	return &guard{next: next, hosts: newAllowedHosts(hosts), log: ratelimit.NewLogger(logger)}
 }
 
 // ServeHTTP implements [http.Handler].
 func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h.Set("Cache-Control", "no-store")
-	h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
-	h.Set("Cross-Origin-Resource-Policy", "same-origin")
-	h.Set("Referrer-Policy", "no-referrer")
-	h.Set("X-Content-Type-Options", "nosniff")
+	h["Cache-Control"] = noStore
+	h["Content-Security-Policy"] = noContent
+	h["Cross-Origin-Resource-Policy"] = sameOrigin
+	h["Referrer-Policy"] = noReferrer
+	h["X-Content-Type-Options"] = noSniff
 	conn := http.NewResponseController(w)
-	if r.ContentLength != 0 { // set even if the request is refused, because the server reads the rest of the body
-		_ = conn.SetReadDeadline(time.Now().Add(bodyTime)) // only tests have no connection
-	}
-	switch {
-	case r.TLS == nil && !g.knows(r.Host):
-		g.refuse(w, r, http.StatusMisdirectedRequest, "INVALID", "host name not allowed without TLS (DNS rebinding protection): use an IP address, localhost or the node's advertised client address")
-		return
-	case g.crossOrigin(r):
-		g.refuse(w, r, http.StatusForbidden, "DENIED", "cross-origin requests are not allowed")
-		return
-	}
 	if r.ContentLength != 0 {
-		body, err := readBody(w, r)
-		if err != nil {
-			w.Header().Set("Connection", "close") // what is left of the body would be taken for the next request
-			errorAnswer(bodyFault(err)).write(w, r)
-			return
-		}
-		_ = conn.SetReadDeadline(time.Time{})        // from now on the server reads only to notice that the client hangs up
-		r.Body = io.NopCloser(bytes.NewReader(body)) // the server closes the original
+		// A rejected request needs the deadline too, because the server discards its body. The server clears the
+		// deadline at the end of the body, so it does not limit how long a request may wait.
+		_ = conn.SetReadDeadline(time.Now().Add(bodyTime)) // fails only in tests without a connection
 	}
-	if !strings.HasPrefix(r.URL.Path, "/v1/") { // routes begin to count when they have their answer
+	if err := g.check(r); err != nil {
+		g.log.Warn("rejected HTTP request", "from", r.RemoteAddr, "host", r.Host, "origin", r.Header.Get("Origin"), "reason", err.message)
+		if r.ContentLength != 0 {
+			h.Set("Connection", "close") // otherwise the server waits for the body before it responds
+		}
+		errorAnswer(err).write(w, r)
+		return
+	}
+	body, err := readBody(w, r)
+	if err != nil {
+		h.Set("Connection", "close") // the rest of the body would be parsed as the next request
+		errorAnswer(bodyError(err)).write(w, r)
+		return
+	}
+	if !strings.HasPrefix(r.URL.Path, "/v1/") { // API routes set the deadline when their response is ready
 		_ = conn.SetWriteDeadline(time.Now().Add(pageTime))
 	}
-	g.next.ServeHTTP(w, r)
+	g.next.serve(w, r, body)
 }
 
-// knows reports whether a Host header names this node. A site that has its own name lead here, after its page was
-// loaded, could otherwise read the answers (DNS rebinding). A browser always sends the header. A name without a dot is
-// no web site's: only the resolver of this network knows it, such as that of containers.
-func (g *guard) knows(host string) bool {
-	if host == "" {
-		return true
+// check returns an error if a foreign web site may have caused the request. With TLS, the certificate already
+// restricts the host name.
+func (g *guard) check(r *http.Request) *requestError {
+	if r.TLS == nil && !g.hosts.contains(r.Host) {
+		return errUnknownHost
 	}
-	name := normalHost(host)
-	_, err := netip.ParseAddr(name)
-	return err == nil || !strings.Contains(name, ".") || slices.Contains(g.names, name)
+	return g.checkOrigin(r)
 }
 
-// normalHost returns the name or IP address of HOST or HOST:PORT.
-func normalHost(host string) string {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
+// checkOrigin rejects cross-origin requests. It follows [http.CrossOriginProtection], but also covers GET, because
+// reads are as expensive as writes. Only following a link to the web UI is exempt.
+//
+// Over plain HTTP, browsers send Origin but not Sec-Fetch-Site, and a proxy may have replaced the Host header that
+// Origin should match. Such a request is accepted on two conditions. It must have uiHeader, which a browser sends to
+// another origin only after a CORS preflight that the node never approves. And its Origin must be an allowed host,
+// because the proxy has hidden the Host that would reveal DNS rebinding.
+func (g *guard) checkOrigin(r *http.Request) *requestError {
+	if r.Method == http.MethodGet && r.URL.Path == "/" && header(r, "Sec-Fetch-Mode") == "navigate" && header(r, "Sec-Fetch-Dest") == "document" {
+		return nil
 	}
-	return strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
-}
-
-// crossOrigin reports whether a page of another origin makes the request. Those that only read are checked, too: they
-// take as much of the node. But people may follow a link to the page of the node.
-func (g *guard) crossOrigin(r *http.Request) bool {
-	if r.Method == http.MethodGet && r.URL.Path == "/" && r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document" {
-		return false
+	switch header(r, "Sec-Fetch-Site") {
+	case "":
+	case "same-origin", "none":
+		return nil
+	default:
+		return errCrossOrigin
 	}
-	asPost := *r // of a GET, CrossOriginProtection checks nothing
-	asPost.Method = http.MethodPost
-	return g.origins.Check(&asPost) != nil
+	text := header(r, "Origin")
+	if text == "" {
+		return nil
+	}
+	switch origin, err := url.Parse(text); {
+	case err != nil || origin.Host == "": // includes "null", the origin of files and sandboxed frames
+		return errCrossOrigin
+	case origin.Host == r.Host:
+		return nil
+	case header(r, uiHeader) == "":
+		return errCrossOrigin
+	case !g.hosts.contains(origin.Host):
+		return errUnknownOrigin
+	}
+	return nil
 }
 
-// refuse answers a request that was refused for where it comes from.
-func (g *guard) refuse(w http.ResponseWriter, r *http.Request, status int, code, message string) {
-	g.log.Warn("rejected HTTP request", "from", r.RemoteAddr, "host", r.Host, "origin", r.Header.Get("Origin"), "reason", message)
-	errorAnswer(&requestError{status, code, message}).write(w, r)
+// header is r.Header.Get for a name that is already in canonical form.
+func header(r *http.Request, name string) string {
+	if values := r.Header[name]; len(values) > 0 {
+		return values[0]
+	}
+	return ""
 }
 
-// readBody reads the whole body. Only then does the server notice that a client hangs up while its request waits.
+// readBody reads the whole request body. The server detects a disconnect only after the body has been read.
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
-	if r.ContentLength > maxRequestBytes { // before a client that asks first has sent it
+	switch {
+	case r.ContentLength == 0:
+		return nil, nil
+	case r.ContentLength < 0:
+		return io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequestBytes))
+	case r.ContentLength > maxRequestBytes: // a client that waits for "100 Continue" never has to send it
 		return nil, &http.MaxBytesError{Limit: maxRequestBytes}
 	}
-	return io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequestBytes))
+	// The spare byte makes the read continue until the body reports io.EOF.
+	body := make([]byte, r.ContentLength+1)
+	n, err := io.ReadFull(r.Body, body)
+	if int64(n) == r.ContentLength {
+		return body[:n], nil
+	}
+	return nil, cmp.Or(err, errors.New("it is longer than its Content-Length"))
 }
 
-// bodyFault returns the answer to a body that was not read to its end.
-func bodyFault(err error) *requestError {
+// bodyError converts an error from readBody to the error for the client.
+func bodyError(err error) *requestError {
 	var large *http.MaxBytesError
 	var network net.Error
 	switch {

@@ -15,8 +15,13 @@ import (
 	"time"
 )
 
-// echo answers with the body of the request.
-var echo = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) })
+// bodyHandlerFunc adapts a function to [bodyHandler].
+type bodyHandlerFunc func(http.ResponseWriter, *http.Request, []byte)
+
+func (f bodyHandlerFunc) serve(w http.ResponseWriter, r *http.Request, body []byte) { f(w, r, body) }
+
+// echo responds with the request body.
+var echo = bodyHandlerFunc(func(w http.ResponseWriter, _ *http.Request, body []byte) { _, _ = w.Write(body) })
 
 // refusal returns the status of an answer, and the error in it. It fails the test if an error is not in JSON.
 func refusal(t *testing.T, resp *http.Response) (status int, code, message string) {
@@ -36,7 +41,7 @@ func refusal(t *testing.T, resp *http.Response) (status int, code, message strin
 
 func TestGuardRefusesOtherSites(t *testing.T) {
 	t.Parallel()
-	g := newGuard([]string{"N1.example.com:7362", ":7362", ""}, nil, echo)
+	g := newGuard([]string{"N1.example.com:7362", ":7362", "", "*.Corp.example:80"}, nil, echo)
 	for _, tc := range []struct {
 		request string // method, URL
 		headers string // NAME: VALUE, ...
@@ -51,7 +56,18 @@ func TestGuardRefusesOtherSites(t *testing.T) {
 		{"GET http://n1.example.com/v1/list", "", 200},
 		{"POST http://10.0.0.1:7362/v1/acquire", "", 200},
 		{"POST http://sema:7362/v1/acquire", "", 200}, // in a network of containers
+		{"GET http://host.docker.internal:7362/v1/list", "", 200},
+		{"GET http://semanode.sema.svc.cluster.local.:7362/v1/list", "", 200},
+		{"GET http://Sema.Localhost/v1/list", "", 200},
+		{"GET http://pi.home.arpa/v1/list", "", 200},
+		{"GET http://a.b.corp.example/v1/list", "", 200},
 
+		{"GET http://corp.example/v1/list", "", 421},
+		{"GET http://notcorp.example/v1/list", "", 421},
+		{"GET http://a.n1.example.com/v1/list", "", 421},
+		{"GET http://a.internal.example.com/v1/list", "", 421},
+		{"GET http://example.notlocal/v1/list", "", 421},
+		{"GET http://example.com/v1/list", "X-Forwarded-Host: localhost, Sema-UI: 1", 421},
 		{"GET http://example.com:7362/v1/list", "", 421},
 		{"GET http://localhost.example.com/v1/list", "", 421},
 		{"GET http://127.0.0.1.example.com/v1/list", "", 421},
@@ -69,6 +85,19 @@ func TestGuardRefusesOtherSites(t *testing.T) {
 		{"GET http://10.0.0.1:7362/v1/list", "Origin: http://example.com", 403},
 		{"POST http://10.0.0.1:7362/v1/acquire", "Origin: null", 403}, // a page in a file, or in a sandbox
 
+		// A proxy has replaced the Host header, or removed its port.
+		{"POST http://127.0.0.1:7362/v1/acquire", "Origin: http://10.0.0.9:8080, Sema-UI: 1", 200},
+		{"POST http://10.0.0.9/v1/acquire", "Origin: http://10.0.0.9:8080, Sema-UI: 1", 200},
+		{"POST http://127.0.0.1:7362/v1/acquire", "Origin: http://locks.corp.example, Sema-UI: 1", 200},
+		{"POST https://n1.example.com/v1/acquire", "Origin: http://locks.internal, Sema-UI: 1", 200},
+		{"POST http://127.0.0.1:7362/v1/acquire", "Origin: http://10.0.0.9:8080", 403},
+		{"POST http://127.0.0.1:7362/v1/acquire", "Origin: http://locks.corp.example", 403},
+		{"POST http://127.0.0.1:7362/v1/acquire", "Origin: http://rebound.example.com, Sema-UI: 1", 403},
+		{"POST https://n1.example.com/v1/acquire", "Origin: http://rebound.example.com, Sema-UI: 1", 403},
+		{"POST http://127.0.0.1:7362/v1/acquire", "Origin: null, Sema-UI: 1", 403},
+		{"POST http://127.0.0.1:7362/v1/acquire", "Origin: http://10.0.0.9, Sema-UI: 1, Sec-Fetch-Site: cross-site", 403},
+		{"OPTIONS http://127.0.0.1:7362/v1/acquire", "Origin: http://10.0.0.9, Access-Control-Request-Headers: sema-ui", 403},
+
 		{"GET http://127.0.0.1:7362/", "Sec-Fetch-Site: cross-site, Sec-Fetch-Mode: navigate, Sec-Fetch-Dest: document", 200}, // a link
 		{"GET http://127.0.0.1:7362/", "Sec-Fetch-Site: cross-site, Sec-Fetch-Mode: navigate, Sec-Fetch-Dest: iframe", 403},
 		{"GET http://127.0.0.1:7362/v1/list", "Sec-Fetch-Site: cross-site, Sec-Fetch-Mode: navigate, Sec-Fetch-Dest: document", 403},
@@ -84,8 +113,12 @@ func TestGuardRefusesOtherSites(t *testing.T) {
 		w := httptest.NewRecorder()
 		g.ServeHTTP(w, r)
 		resp := w.Result()
-		if status, _, _ := refusal(t, resp); status != tc.want {
+		status, _, message := refusal(t, resp)
+		if status != tc.want {
 			t.Errorf("%s, %s: %d, want %d", tc.request, tc.headers, status, tc.want)
+		}
+		if status == http.StatusMisdirectedRequest && !strings.Contains(message, "--allowed-hosts") {
+			t.Errorf("%s: %q does not name the setting", tc.request, message)
 		}
 		if resp.Header.Get("Access-Control-Allow-Origin") != "" || resp.Header.Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%s: %v", tc.request, resp.Header)
@@ -140,13 +173,13 @@ func TestGuardBoundsTheTimeOfBodies(t *testing.T) {
 	for _, refused := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			lis := pipeListener{make(chan net.Conn, 1), make(chan struct{})}
-			long := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			long := bodyHandlerFunc(func(w http.ResponseWriter, r *http.Request, body []byte) {
 				select {
 				case <-time.After(time.Hour):
 				case <-r.Context().Done():
 					t.Error("the request ended")
 				}
-				echo(w, r)
+				echo(w, r, body)
 			})
 			server := &http.Server{Handler: newGuard(nil, nil, long)}
 			done := make(chan struct{})

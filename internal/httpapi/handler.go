@@ -29,8 +29,8 @@ type Config struct {
 	Caller func(context.Context) string
 	// Stopping, if set, ends waiting requests and streams when it is done.
 	Stopping context.Context
-	// Names lists the host names, with or without a port, that requests without TLS may use in addition
-	// to IP addresses and localhost.
+	// Names lists host names and *.DOMAIN patterns that requests without TLS may use in addition to IP
+	// addresses and private names. Ports are ignored.
 	Names []string
 	// Page, if set, serves the web UI at / and under /page/.
 	Page http.Handler

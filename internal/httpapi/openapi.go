@@ -3,19 +3,18 @@ package httpapi
 import (
 	_ "embed"
 	"net/http"
+	"strconv"
+	"time"
 )
 
-// openAPIDocument describes the routes to people and to generators of clients. The tests compare it with the routes, and
-// every answer that they get with it.
+// openAPIDocument describes the API. The tests check it against the routes and against every response they receive.
 //
 //go:embed openapi.json
 var openAPIDocument []byte
 
-func (a *api) openAPI(w http.ResponseWriter, r *http.Request) {
-	if err := readRequest(r, new(struct{})); err != nil {
-		errorAnswer(err).write(w, r)
-		return
-	}
+func (a *api) openAPI(w http.ResponseWriter, _ *http.Request, _ *struct{}) {
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(openAPIDocument) // whoever does not take it has gone
+	w.Header().Set("Content-Length", strconv.Itoa(len(openAPIDocument)))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTime)) // fails only in tests without a connection
+	_, _ = w.Write(openAPIDocument)                                                // fails only if the client is gone
 }

@@ -5,10 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"reflect"
+	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -16,159 +17,155 @@ import (
 	"github.com/semanode/sema/internal/suggest"
 )
 
-// maxRequestBytes bounds the body of a request. The longest name, owner and attempt that make sense fit into it, also if
-// every character is escaped.
-const maxRequestBytes = 16 << 10
+// fields lists the JSON names of a request struct's fields, in order. Its methods decode requests strictly: they reject
+// unknown and repeated fields, because ignoring a misspelled "timeout" would give a lock a different TTL than its
+// holder assumes.
+type fields []string
 
-// readRequest reads the fields of a struct from the body of a POST, or else from the query. What the struct does not
-// have is refused: a misspelt "timeout" that was ignored would give a lock another timeout than its caller believes.
-func readRequest(r *http.Request, request any) error {
-	fields := fieldsOf(request)
-	query, err := url.ParseQuery(r.URL.RawQuery)
-	if err != nil {
-		return &requestError{http.StatusBadRequest, "INVALID", "cannot parse the query string: " + err.Error()}
+// fieldsOf returns the fields of a struct type. Call it once per type, not per request.
+func fieldsOf[Request any]() fields {
+	t := reflect.TypeFor[Request]()
+	if t.NumField() > 64 {
+		panic("httpapi: too many fields for the bit set in readJSON")
 	}
-	if r.Method != http.MethodPost {
-		return fields.readQuery(query)
-	}
-	for name := range query {
-		return &sema.InvalidError{Field: name, Value: query.Get(name), Limit: "no query parameters: send the fields as JSON in the request body"}
-	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, maxRequestBytes+1)) // the guard has read it, within a time limit
-	switch {
-	case err != nil:
-		return err
-	case len(body) > maxRequestBytes:
-		return &requestError{http.StatusRequestEntityTooLarge, "INVALID", fmt.Sprintf("the request body is larger than %d bytes", maxRequestBytes)}
-	}
-	return fields.readJSON(body)
-}
-
-// fields are the fields of a request, by their names in JSON.
-type fields struct {
-	names  []string
-	values []reflect.Value
-}
-
-func fieldsOf(request any) fields {
-	var f fields
-	v := reflect.ValueOf(request).Elem()
-	for i := range v.NumField() {
-		name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
-		f.names, f.values = append(f.names, name), append(f.values, v.Field(i))
+	f := make(fields, t.NumField())
+	for i := range f {
+		f[i], _, _ = strings.Cut(t.Field(i).Tag.Get("json"), ",")
 	}
 	return f
 }
 
-// find returns the field with this name. If there is none, the error says which one was probably meant.
-func (f fields) find(name string) (reflect.Value, error) {
-	for i := range f.names {
-		if f.names[i] == name {
-			return f.values[i], nil
+// read decodes the body of a POST, or the query of any other request, into the struct that request points to.
+func (f fields) read(r *http.Request, body []byte, request any) error {
+	var query url.Values
+	if r.URL.RawQuery != "" {
+		var err error
+		if query, err = url.ParseQuery(r.URL.RawQuery); err != nil {
+			return &requestError{http.StatusBadRequest, "INVALID", "cannot parse the query string: " + err.Error()}
 		}
 	}
-	limit := "one of " + strings.Join(f.names, ", ")
-	switch i := suggest.Nearest(name, f.names, 2); {
-	case len(f.names) == 0:
-		limit = "none"
+	if r.Method != http.MethodPost {
+		return f.readQuery(query, request)
+	}
+	for name := range query {
+		return &sema.InvalidError{Field: name, Value: query.Get(name), Limit: "no query parameters: send the fields as JSON in the request body"}
+	}
+	// Windows tools start UTF-8 files with a byte order mark, which RFC 8259 lets parsers ignore.
+	body = bytes.TrimPrefix(body, []byte("\ufeff"))
+	if !isObject(body) {
+		return malformedBody(r.Header, body)
+	}
+	return f.readJSON(body, request)
+}
+
+// unknown returns the error for a name that is not in f. It suggests the closest match.
+func (f fields) unknown(name string) error {
+	want := "one of " + strings.Join(f, ", ")
+	switch i := suggest.Nearest(name, f, 2); {
+	case len(f) == 0:
+		want = "none"
 	case i >= 0:
-		limit = f.names[i] + " (closest match)"
+		want = f[i] + " (closest match)"
 	}
-	return reflect.Value{}, &unknownFieldError{name, limit}
+	return &unknownFieldError{name, want}
 }
 
-func (f fields) readQuery(query url.Values) error {
-	for name, given := range query {
-		field, err := f.find(name)
+func (f fields) readQuery(query url.Values, request any) error {
+	for name, values := range query {
+		i := slices.Index(f, name)
 		switch {
-		case err != nil:
-			return err
-		case len(given) > 1:
-			return &sema.InvalidError{Field: name, Value: given[1], Limit: "one value"}
-		case !utf8.ValidString(given[0]): // as in a body
-			return &sema.InvalidError{Field: name, Value: given[0], Limit: "valid UTF-8"}
+		case i < 0:
+			return f.unknown(name)
+		case len(values) > 1:
+			return &sema.InvalidError{Field: name, Value: values[1], Limit: "one value"}
+		case !utf8.ValidString(values[0]):
+			return &sema.InvalidError{Field: name, Value: values[0], Limit: "valid UTF-8"}
 		}
-		text, err := json.Marshal(given[0])
+		text, err := json.Marshal(values[0])
 		if err != nil {
 			return err
 		}
+		field := reflect.ValueOf(request).Elem().Field(i)
 		if field.Kind() == reflect.Int {
-			text = []byte(given[0])
+			text = []byte(values[0])
 		}
-		if err := setField(name, field, text); err != nil {
-			return err
+		if err := json.Unmarshal(text, field.Addr().Interface()); err != nil {
+			return invalidValue(name, field.Type(), text, err)
 		}
 	}
 	return nil
 }
 
-// example is shown to callers whose body is no JSON at all, such as that of a form.
-const example = `{"name": "nightly"}`
-
-func (f fields) readJSON(body []byte) error {
-	malformed := func(why string) error {
-		return &requestError{http.StatusBadRequest, "INVALID", "the body is not a JSON object such as " + example + ": " + why}
-	}
-	if !utf8.Valid(body) { // Go would replace what is not, and so take different texts for one
-		return malformed("it is not valid UTF-8")
-	}
-	in := json.NewDecoder(bytes.NewReader(body))
-	if t, err := in.Token(); err != nil || t != json.Delim('{') {
-		return malformed("it does not start with {")
-	}
-	seen := map[string]bool{}
-	for in.More() {
-		key, err := in.Token()
-		if err != nil {
-			return malformed(err.Error())
+// readJSON decodes a body for which [isObject] is true. A null value is the same as an omitted field.
+func (f fields) readJSON(body []byte, request any) error {
+	target := reflect.ValueOf(request).Elem()
+	var seen uint64
+	for name, value := range members(body) {
+		i := slices.IndexFunc(f, func(field string) bool { return field == string(name) })
+		switch {
+		case i < 0:
+			return f.unknown(string(name))
+		case seen&(1<<i) != 0:
+			return &sema.InvalidError{Field: f[i], Value: "given twice", Limit: "one value"}
 		}
-		name, _ := key.(string) // a key is nothing else
-		field, err := f.find(name)
-		if err != nil {
-			return err
+		seen |= 1 << i
+		field := target.Field(i)
+		if err := unmarshal(value, field.Addr().Interface()); err != nil {
+			return invalidValue(f[i], field.Type(), value, err)
 		}
-		if seen[name] {
-			return &sema.InvalidError{Field: name, Value: "given twice", Limit: "one value"}
-		}
-		seen[name] = true
-		var value json.RawMessage
-		if err := in.Decode(&value); err != nil {
-			return malformed(err.Error())
-		}
-		if err := setField(name, field, value); err != nil {
-			return err
-		}
-	}
-	if _, err := in.Token(); err != nil {
-		return malformed(err.Error())
-	}
-	if _, err := in.Token(); !errors.Is(err, io.EOF) {
-		return malformed("there is extra data after the object")
 	}
 	return nil
 }
 
-// setField sets a field to a value in JSON. null is the same as leaving the field out.
-func setField(name string, field reflect.Value, value []byte) error {
-	err := json.Unmarshal(value, field.Addr().Interface())
-	if err == nil {
-		return nil
+// unmarshal is [json.Unmarshal] for a valid JSON value, with shortcuts for the types of common fields.
+func unmarshal(value []byte, target any) (err error) {
+	if text, ok := plainString(value); ok {
+		switch target := target.(type) {
+		case *string:
+			*target = string(text)
+			return nil
+		case **string:
+			s := string(text)
+			*target = &s
+			return nil
+		case *duration:
+			return target.UnmarshalText(text)
+		case **duration:
+			*target = new(duration)
+			return (*target).UnmarshalText(text)
+		}
 	}
-	limit := "a quoted string"
-	switch kind := field.Kind(); {
-	case field.Type() == reflect.TypeFor[duration](), field.Type() == reflect.TypeFor[*duration]():
-		limit = `a quoted duration, such as "30s", "10m" or "1h30m"`
-	case field.Type() == reflect.TypeFor[token]():
-		limit = `the quoted token that acquire returned, such as "42"`
+	switch target := target.(type) {
+	case *token:
+		return target.UnmarshalJSON(value)
+	case *uint64:
+		if *target, err = strconv.ParseUint(string(value), 10, 64); err == nil {
+			return nil
+		}
+	}
+	return json.Unmarshal(value, target)
+}
+
+// invalidValue returns the error for a value that could not be decoded into a field of type t.
+func invalidValue(name string, t reflect.Type, value []byte, cause error) error {
+	want := "a quoted string"
+	var iso isoDurationError
+	switch kind := t.Kind(); {
+	case errors.As(cause, &iso):
+		want = iso.want
+	case t == reflect.TypeFor[duration](), t == reflect.TypeFor[*duration]():
+		want = `a quoted duration, such as "30s", "10m" or "1h30m"`
+	case t == reflect.TypeFor[token]():
+		want = `the quoted token that acquire returned, such as "42"`
 	case kind == reflect.Int, kind == reflect.Uint64:
-		limit = "an integer"
+		want = "an integer"
 	case kind == reflect.Bool:
-		limit = "true or false"
+		want = "true or false"
 	}
-	return &sema.InvalidError{Field: name, Value: shortened(value), Limit: limit}
+	return &sema.InvalidError{Field: name, Value: shortened(value), Limit: want}
 }
 
-// shortened returns a refused value for an error.
+// shortened truncates a rejected value for an error message.
 func shortened(value []byte) string {
 	const most = 64
 	text := strings.Trim(string(value), `"`)

@@ -1,27 +1,115 @@
 package httpapi
 
 import (
+	"bytes"
+	"compress/gzip"
 	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 )
 
-// Whatever body is accepted says to every other JSON library what it says here.
+// decode decodes a POST with the given body and "Name: value" header into a Request.
+func decode[Request any](body, header string) (request Request, err error) {
+	r := httptest.NewRequest(http.MethodPost, "/", nil)
+	if name, value, ok := strings.Cut(header, ": "); ok {
+		r.Header.Set(name, value)
+	}
+	err = fieldsOf[Request]().read(r, []byte(body), &request)
+	return request, err
+}
+
+func TestJSONIsAcceptedWhateverTheHeaders(t *testing.T) {
+	t.Parallel()
+	for _, header := range []string{"", "Content-Type: application/x-www-form-urlencoded", "Content-Type: multipart/form-data",
+		"Content-Type: text/plain; charset=utf-16", "Content-Encoding: utf-8", "Content-Encoding: gzip"} {
+		for _, body := range []string{`{"name":"a=b"}`, "\ufeff{\"name\": \"a=b\"}\r\n", " {\r\n\t\"n\\u0061me\" : \"a\\u003db\" } "} {
+			if got, err := decode[acquireRequest](body, header); err != nil || got.Name != "a=b" {
+				t.Errorf("%q with %q: name %q, error %v", body, header, got.Name, err)
+			}
+		}
+	}
+}
+
+func TestMalformedBodyNamesTheCause(t *testing.T) {
+	t.Parallel()
+	var zipped bytes.Buffer
+	zip := gzip.NewWriter(&zipped)
+	if _, err := zip.Write([]byte(`{"name":"a"}`)); err != nil || zip.Close() != nil {
+		t.Fatal("cannot compress:", err)
+	}
+	for _, tc := range []struct{ body, header, want string }{
+		{zipped.String(), "Content-Encoding: gzip", "compressed"},
+		{zipped.String(), "", "compressed"},
+		{"\x28\xb5\x2f\xfd\x00", "", "compressed"},
+		{"\x0b\x00\x80{}\x03", "Content-Encoding: BR", "compressed"},
+		{"\xff\xfe{\x00}\x00", "", "UTF-16"},
+		{"\xfe\xff\x00{\x00}", "", "UTF-16"},
+		{"{\x00}\x00", "", "UTF-16"},
+		{"\x00{\x00}", "", "UTF-16"},
+		{"\x00\x00\x00{\x00\x00\x00}", "", "UTF-32"},
+		{"name=nightly&timeout=30s", "Content-Type: application/x-www-form-urlencoded", "form-encoded"},
+		{"name=nightly", "Content-Type: application/json", "form-encoded"},
+		{"%7B%22name%22%3A%22a%22%7D", "", "form-encoded"},
+		{"--x\r\nContent-Disposition: form-data", "Content-Type: multipart/form-data; boundary=x", "form-encoded"},
+		{"{\"name\":\"\xe9\"}", "", "not valid UTF-8"},
+		{`{name:a=b}`, "Content-Type: application/x-www-form-urlencoded", "invalid character 'n'"},
+		{`{"name":"a",}`, "", "invalid character '}'"},
+		{`{"name":"a`, "", "unexpected EOF"},
+		{`{"name":"a"} {}`, "", "extra data"},
+		{"\ufeff\ufeff{}", "", "does not start with {"},
+		{"\ufeff", "", "does not start with {"},
+		{"", "", "does not start with {"},
+		{"null", "", "does not start with {"},
+	} {
+		_, err := decode[acquireRequest](tc.body, tc.header)
+		if err == nil || !strings.Contains(err.Error(), tc.want) || errorAnswer(err).status != http.StatusBadRequest {
+			t.Errorf("%q with %q: got %v, want status 400 and %q", tc.body, tc.header, err, tc.want)
+		}
+	}
+}
+
+// FuzzRequest checks the decoder against package json. A body is accepted exactly if package json decodes it and its
+// names are known and unique, and both produce the same values.
 func FuzzRequest(f *testing.F) {
 	for _, body := range []string{
-		`{"name": "nightly", "owner": "host-a", "timeout": "1m", "wait": "10m", "attempt": "x"}`,
+		`{"name": "nightly", "owner": "host-a", "timeout": "1m", "wait": "PT10M", "attempt": "x"}`,
 		`{"name": "gpu", "permits": 4, "weight": 2, "shared": false, "atLeast": "5s"}`,
-		`{"name": null, "timeout": null}`, `{"name": "a", "name": "b"}`, `{"Name": "a"}`, `{"name": "a"} {}`, `{"name": "\ud800"}`, "{\"name\": \"\xff\"}", `[]`,
+		`{"name":"a\\","token":"\u0031","lowestOpen":7 }`, `{"lowestOpen":18446744073709551616}`, `{"lowestOpen":null,"token":1}`,
+		`{"name":"\",:}","owner":{"a":["}",{}]}}`, `{ }`, `{"name":"a","n\u0061me":"b"}`,
+		`{"name": null, "timeout": null}`, `{"Name": "a"}`, `{"name": "a"} {}`, `{"name": "\ud800"}`, "{\"name\": \"\xff\"}", `[]`,
 	} {
-		f.Add([]byte(body))
+		f.Add(body)
 	}
-	f.Fuzz(func(t *testing.T, body []byte) {
-		var got, want acquireRequest
-		if fieldsOf(&got).readJSON(body) != nil {
-			return
-		}
-		if err := json.Unmarshal(body, &want); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%q is read as %+v, and by others as %+v, %v", body, got, want, err)
-		}
+	f.Fuzz(func(t *testing.T, body string) {
+		compareWithJSON[acquireRequest](t, body)
+		compareWithJSON[releaseRequest](t, body)
 	})
+}
+
+func compareWithJSON[Request any](t *testing.T, body string) {
+	got, err := decode[Request](body, "")
+	data := []byte(strings.TrimPrefix(body, "\ufeff"))
+	var want Request
+	valid := isObject(data) && json.Unmarshal(data, &want) == nil && hasUniqueNamesOf(fieldsOf[Request](), data)
+	if valid != (err == nil) || valid && !reflect.DeepEqual(got, want) {
+		t.Errorf("%q: got %+v and error %v, want %+v and valid = %t", body, got, err, want, valid)
+	}
+}
+
+func hasUniqueNamesOf(unused fields, object []byte) bool {
+	in := json.NewDecoder(bytes.NewReader(object))
+	_, _ = in.Token() // the object is valid
+	for in.More() {
+		name, _ := in.Token()
+		i := slices.Index(unused, name.(string))
+		if i < 0 || in.Decode(new(json.RawMessage)) != nil {
+			return false
+		}
+		unused = slices.Delete(unused, i, i+1)
+	}
+	return true
 }

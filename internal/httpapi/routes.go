@@ -7,14 +7,14 @@ import (
 	"github.com/semanode/sema/internal/suggest"
 )
 
-// route is a method and a path, and what they do.
+// route is an endpoint of the API. A GET route also serves HEAD.
 type route struct {
 	method, path string
-	request      any // a value of the struct that describes the body of a POST or the query of a GET
-	serve        func(*api, http.ResponseWriter, *http.Request)
+	request      any // the zero value of the struct that holds the body of a POST or the query of a GET
+	serve        func(a *api, w http.ResponseWriter, r *http.Request, body []byte)
 }
 
-// routes has all routes. openapi.json describes them.
+// routes lists all endpoints, the busiest first. openapi.json describes them.
 var routes = []route{
 	call("POST", "/v1/acquire", (*api).acquire),
 	call("POST", "/v1/touch", (*api).touch),
@@ -23,50 +23,73 @@ var routes = []route{
 	call("GET", "/v1/get", (*api).get),
 	call("GET", "/v1/list", (*api).list),
 	call("GET", "/v1/status", (*api).status),
-	{"GET", "/v1/watch", watchRequest{}, (*api).watch},
-	{"GET", "/v1/openapi.json", struct{}{}, (*api).openAPI},
+	handle("GET", "/v1/watch", (*api).watch),
+	handle("GET", "/v1/openapi.json", (*api).openAPI),
 }
 
-// call returns a route whose request is a struct and whose answer is one value.
-func call[Request any](method, path string, do func(*api, *http.Request, *Request) (answer, error)) route {
-	return route{method, path, *new(Request), func(a *api, w http.ResponseWriter, r *http.Request) {
+// handle returns a route that decodes a Request and passes it to do, which writes the response.
+func handle[Request any](method, path string, do func(*api, http.ResponseWriter, *http.Request, *Request)) route {
+	fields := fieldsOf[Request]()
+	return route{method, path, *new(Request), func(a *api, w http.ResponseWriter, r *http.Request, body []byte) {
 		request := new(Request)
-		err := readRequest(r, request)
-		var reply answer
-		if err == nil {
-			reply, err = do(a, r, request)
+		if err := fields.read(r, body, request); err != nil {
+			errorAnswer(err).write(w, r)
+			return
 		}
+		do(a, w, r, request)
+	}}
+}
+
+// call returns a route whose response is a single JSON value.
+func call[Request any](method, path string, do func(*api, *http.Request, *Request) (answer, error)) route {
+	return handle(method, path, func(a *api, w http.ResponseWriter, r *http.Request, request *Request) {
+		reply, err := do(a, r, request)
 		if err != nil {
 			reply = errorAnswer(err)
 		}
 		reply.write(w, r)
-	}}
+	})
 }
 
-// ServeHTTP implements [http.Handler].
-func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var paths []string
+// serve implements [bodyHandler].
+func (a *api) serve(w http.ResponseWriter, r *http.Request, body []byte) {
 	for i := range routes {
 		route := &routes[i]
-		switch {
-		case r.URL.Path != route.path:
-			paths = append(paths, route.path)
-		case r.Method != route.method:
-			w.Header().Set("Allow", route.method)
-			errorAnswer(&requestError{http.StatusMethodNotAllowed, "METHOD_NOT_ALLOWED", "use " + route.method + " for " + route.path}).write(w, r)
-			return
-		default:
-			route.serve(a, w, r)
-			return
+		if r.URL.Path != route.path {
+			continue
 		}
+		if r.Method == route.method || r.Method == http.MethodHead && route.method == http.MethodGet {
+			route.serve(a, w, r, body)
+		} else {
+			route.rejectMethod(w, r)
+		}
+		return
 	}
 	if a.Page != nil && (r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, "/page/")) {
 		a.Page.ServeHTTP(w, r)
 		return
 	}
+	errorAnswer(unknownPath(r.URL.Path)).write(w, r)
+}
+
+func (route *route) rejectMethod(w http.ResponseWriter, r *http.Request) {
+	allow := route.method
+	if allow == http.MethodGet {
+		allow = "GET, HEAD"
+	}
+	w.Header().Set("Allow", allow)
+	errorAnswer(&requestError{http.StatusMethodNotAllowed, "METHOD_NOT_ALLOWED", "use " + route.method + " for " + route.path}).write(w, r)
+}
+
+// unknownPath returns the error for a path without a route. It suggests the closest match.
+func unknownPath(path string) error {
+	paths := make([]string, len(routes))
+	for i := range routes {
+		paths[i] = routes[i].path
+	}
 	text := "no such path: GET /v1/openapi.json lists all paths"
-	if i := suggest.Nearest(r.URL.Path, paths, 4); i >= 0 {
+	if i := suggest.Nearest(path, paths, 4); i >= 0 {
 		text = "no such path: did you mean " + paths[i] + "?"
 	}
-	errorAnswer(&requestError{http.StatusNotFound, "NO_SUCH_PATH", text}).write(w, r)
+	return &requestError{http.StatusNotFound, "NO_SUCH_PATH", text}
 }

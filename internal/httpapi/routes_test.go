@@ -133,7 +133,7 @@ func TestMistakesAreNamed(t *testing.T) {
 			t.Errorf("%s %s %.60s: %s\nwant code %s, field %q, and %q in the message", tt.method, tt.path, tt.body, r.text, tt.code, tt.field, tt.says)
 		}
 	}
-	if allow := h.want(http.StatusMethodNotAllowed, "DELETE", "/v1/get", "").header.Get("Allow"); allow != "GET" {
+	if allow := h.want(http.StatusMethodNotAllowed, "DELETE", "/v1/get", "").header.Get("Allow"); allow != "GET, HEAD" {
 		t.Errorf("Allow: %q", allow)
 	}
 	if got := h.node.Requests(); len(got) != 0 {

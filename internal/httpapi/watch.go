@@ -51,12 +51,7 @@ func changeToJSON(c sema.Change) changeJSON {
 
 // watch sends changes as server-sent events until the caller hangs up or the node stops. The first one of each stream
 // is a restart, so that a browser, which connects again by itself, forgets what it knew.
-func (a *api) watch(w http.ResponseWriter, r *http.Request) {
-	var req watchRequest
-	if err := readRequest(r, &req); err != nil {
-		errorAnswer(err).write(w, r)
-		return
-	}
+func (a *api) watch(w http.ResponseWriter, r *http.Request, req *watchRequest) {
 	ctx, cancel := a.untilStopped(r.Context())
 	defer cancel()
 	changes := watchChanges(ctx, func(yield func(sema.Change, error) bool) { a.Client.Watch(ctx, req.Prefix)(yield) })
@@ -116,7 +111,7 @@ func (a *api) sendChanges(w http.ResponseWriter, r *http.Request, changes <-chan
 		case <-alive.C:
 			err = s.sendText(":\n\n")
 		}
-		if err != nil { // the reader has gone, or is too slow
+		if err != nil || r.Method == http.MethodHead { // the client is gone or too slow, or wants only the headers
 			return
 		}
 	}

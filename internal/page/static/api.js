@@ -56,6 +56,7 @@ export const throughCommand = secret !== '';
 async function send(path, params, options) {
   const query = new URLSearchParams(Object.entries(params).filter(([, value]) => value !== '')).toString();
   const headers = new Headers(options.headers);
+  headers.set('Sema-UI', '1'); // proves a same-origin request when a proxy has replaced the Host header
   if (secret) {
     headers.set('Sema-Secret', secret);
   }

@@ -1,0 +1,80 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"iter"
+	"unicode/utf8"
+)
+
+// isObject reports whether body is exactly one JSON object in valid UTF-8. Package json alone would replace invalid
+// UTF-8, and so map different lock names to the same one.
+func isObject(body []byte) bool {
+	return utf8.Valid(body) && json.Valid(body) && skipSpace(body)[0] == '{'
+}
+
+// members iterates over the decoded names and the raw values of an object, including duplicates. It does no validation
+// of its own: [isObject] must be true. Unlike a [json.Decoder], it allocates only for names with escapes.
+func members(object []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(name, value []byte) bool) {
+		for rest := skipSpace(object); rest[0] != '}'; { // rest starts with "{" or ","
+			if rest = skipSpace(rest[1:]); rest[0] == '}' {
+				return // the object is empty
+			}
+			var name, value []byte
+			name, rest = cutValue(rest)
+			value, rest = cutValue(skipSpace(rest[1:])) // after the colon
+			if !yield(unquote(name), value) {
+				return
+			}
+		}
+	}
+}
+
+// cutValue splits the remainder of a valid object after its first name or value, and drops the space that follows.
+func cutValue(data []byte) (value, rest []byte) {
+	depth := 0
+	for i := 0; ; i++ {
+		switch c := data[i]; {
+		case c == '"':
+			for i++; data[i] != '"'; i++ {
+				if data[i] == '\\' {
+					i++
+				}
+			}
+		case depth == 0 && (c == ',' || c == ':' || c == '}' || isSpace(c)):
+			return data[:i], skipSpace(data[i:])
+		case c == '{' || c == '[':
+			depth++
+		case c == '}' || c == ']':
+			depth--
+		}
+	}
+}
+
+// plainString returns the content of a valid JSON value if it is a string without escapes.
+func plainString(value []byte) (text []byte, ok bool) {
+	if value[0] != '"' || bytes.IndexByte(value, '\\') >= 0 {
+		return nil, false
+	}
+	return value[1 : len(value)-1], true
+}
+
+// unquote returns the content of a valid JSON string.
+func unquote(quoted []byte) []byte {
+	if text, ok := plainString(quoted); ok {
+		return text
+	}
+	var text string
+	_ = json.Unmarshal(quoted, &text) // cannot fail for a valid string
+	return []byte(text)
+}
+
+func skipSpace(data []byte) []byte {
+	for len(data) > 0 && isSpace(data[0]) {
+		data = data[1:]
+	}
+	return data
+}
+
+func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
