@@ -11,15 +11,14 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// backend is the node as the wire sees it: it implements [transport.Backend].
+// backend implements [transport.Backend] for a node.
 type backend struct{ *Node }
 
 // Backend returns the node's low-level API, which takes explicit fencing tokens and attempts
 // (idempotency keys). It is for programs that serve the node over their own protocol.
 func (n *Node) Backend() transport.Backend { return backend{n} }
 
-// leading returns what this node has as the leader. If another node leads, or none, it returns the error for the
-// caller.
+// leading returns the state of the current term as leader, or an error for the caller if this node does not lead.
 func (b backend) leading() (*leader, error) {
 	if o := b.leader.Load(); o != nil {
 		return o, nil
@@ -32,56 +31,27 @@ func (b backend) leading() (*leader, error) {
 	}
 }
 
-// acquireCommand turns a request into the command for the log.
-func acquireCommand(req *transport.AcquireRequest, wait bool) fsm.Command {
-	return fsm.Command{Kind: fsm.Acquire, Name: req.Name, Owner: req.Owner, Timeout: req.Timeout, Attempt: req.Attempt, Wait: wait,
-		Terms: req.Terms, Account: (*fsm.Account)(req.Account)}
-}
-
-// Acquire implements [transport.Backend]. Only one answer may come from the leader's memory: that somebody else
-// holds. All else is decided by the log. If the hold is overdue, the command asks to end it, with the token and the
-// deadline that this node has seen: if a touch came first, they no longer match, and the hold goes on.
+// Acquire implements [transport.Backend]. See [leader.admitAcquire] for when it bypasses the log.
 func (b backend) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
-	if err := req.Validate(); err != nil {
-		return sema.Info{}, err
-	}
-	l, err := b.leading()
-	if err != nil {
-		return sema.Info{}, err
-	}
-	command := acquireCommand(&req, false)
-	if view := b.machine.LookAsNow(req.Name, req.Terms, l.clock.now); view.Held {
-		switch overdue := view.Deadline <= l.clock.now(); {
-		case overdue && l.clock.mayExpire():
-			command.Token, command.Deadline = view.Token, view.Deadline
-		case !req.Retry && l.lease.verify(ctx, b.Node):
-			return view.Info, nil
-		}
-	}
-	if command.Token == 0 {
-		l.endOverdueAtLimit(ctx, command.Account)
-	}
-	full, err := l.admit(&command, req.Retry)
-	if err != nil {
-		return sema.Info{}, err
-	}
-	r, err := l.submit(ctx, command)
-	if full != nil && err == nil && r.Info.Status == sema.ReleasedInTheMeanTime {
-		return sema.Info{}, l.refuseFull(full)
-	}
-	return r.Info, err
+	call := req.Call(transport.MethodAcquire)
+	info, _, err := b.call(ctx, &call)
+	return info, err
 }
 
 // Touch implements [transport.Backend].
 func (b backend) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
-	r, err := b.proposeOwn(ctx, req.Validate(), fsm.Command{Kind: fsm.Touch, Name: req.Name, Token: req.Token, Attempt: req.Attempt}, req.Account)
-	return r.Info, err
+	info, _, err := b.call(ctx, &transport.Call{
+		Method: transport.MethodTouch, Name: req.Name, Token: req.Token, Attempt: req.Attempt, Account: req.Account,
+	})
+	return info, err
 }
 
 // Release implements [transport.Backend].
 func (b backend) Release(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
-	r, err := b.proposeOwn(ctx, req.Validate(), fsm.Command{Kind: fsm.Release, Name: req.Name, Token: req.Token, Attempt: req.Attempt}, req.Account)
-	return r.Ended != 0 || r.Finished, err
+	_, released, err = b.call(ctx, &transport.Call{
+		Method: transport.MethodRelease, Name: req.Name, Token: req.Token, Attempt: req.Attempt, Account: req.Account,
+	})
+	return released, err
 }
 
 // ForceRelease implements [transport.Backend].
@@ -217,27 +187,4 @@ func (b backend) propose(ctx context.Context, invalid error, c fsm.Command) (fsm
 		return fsm.Result{}, err
 	}
 	return l.submit(ctx, c)
-}
-
-// proposeOwn is propose for a touch or a release. A caller with an account can only reach its own holds, see
-// [leader.restrictToOwn].
-func (b backend) proposeOwn(ctx context.Context, invalid error, c fsm.Command, by *transport.Account) (fsm.Result, error) {
-	if invalid != nil {
-		return fsm.Result{}, invalid
-	}
-	l, err := b.leading()
-	if err != nil {
-		return fsm.Result{}, err
-	}
-	restricted := l.restrictToOwn(&c, by)
-	if err := l.forgetClient(&c); err != nil {
-		return fsm.Result{}, err
-	}
-	r, err := l.submit(ctx, c)
-	if restricted {
-		if err := l.checkTerm(); err != nil {
-			return fsm.Result{}, err
-		}
-	}
-	return r, err
 }

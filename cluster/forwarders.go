@@ -61,8 +61,8 @@ func (ws *waiters) disconnectIfSilent(call *waitCall) bool {
 		return false
 	}
 	call.disconnected = true
-	ws.leaveLocked(call, false)
-	call.answerWith(waitAnswer{err: &sema.OutcomeUnknownError{Cause: errSilentForwarder}})
+	ws.leave(call, false)
+	call.failIfQueued(&sema.OutcomeUnknownError{Cause: errSilentForwarder})
 	return true
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
 )
 
 type ignoreAnswer struct{}
@@ -21,21 +20,21 @@ func TestGrantIsWithheldFromSilentForwarder(t *testing.T) {
 	grant := &fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9, Status: sema.Acquired}}
 	paths := map[string]func(ws *waiters, call *waitCall, age time.Duration) error{
 		"queued without a goroutine": func(ws *waiters, call *waitCall, age time.Duration) error {
-			call.started = &transport.Started{By: ignoreAnswer{}}
-			ws.asyncAcquireDecided(call, fsm.Result{Ticket: 7}, nil)
+			call.blocking = false
+			ws.acquireDecided(call, &fsm.Result{Ticket: 7}, nil, nil)
 			time.Sleep(age)
 			ws.granted(grant)
-			return call.started.Err
+			return call.call.Err
 		},
 		"queued with a goroutine": func(ws *waiters, call *waitCall, age time.Duration) error {
-			ws.acquireDecided(call.id, fsm.Result{Ticket: 7}, nil)
+			ws.acquireDecided(call, &fsm.Result{Ticket: 7}, nil, nil)
 			time.Sleep(age)
 			ws.granted(grant)
-			return errors.Join((<-call.answer).err, ws.finish(call))
+			return errors.Join(call.call.Err, ws.finish(call))
 		},
 		"granted without queuing": func(ws *waiters, call *waitCall, age time.Duration) error {
 			time.Sleep(age)
-			ws.acquireDecided(call.id, fsm.Result{Info: grant.Info}, nil)
+			ws.acquireDecided(call, &fsm.Result{Info: grant.Info}, nil, nil)
 			return ws.finish(call)
 		},
 	}
@@ -59,10 +58,7 @@ func TestGrantIsWithheldFromSilentForwarder(t *testing.T) {
 						}
 						return time.Hour
 					}, time.Second)
-					call, err := ws.add("a", someAttempt, false, tc.forwarder)
-					if err != nil {
-						t.Fatal(err)
-					}
+					call := addCall(t, ws, tc.forwarder)
 					if err := run(ws, call, tc.age); errors.Is(err, sema.ErrOutcomeUnknown) != tc.withheld {
 						t.Errorf("got error %v, want withheld = %v", err, tc.withheld)
 					}

@@ -36,12 +36,13 @@ type leader struct {
 	behind            atomic.Pointer[[]string] // the members that understand less than this node; nil until all have said so, or do not answer
 	queue             chan *proposal
 	bulk              bulkQueue
-	queued            atomic.Int64  // commands in queue
-	wakeProposerAt    atomic.Int64  // the proposer is woken when so many commands are in the queue, see awaitBatch
-	queueFilled       chan struct{} // holds one token when the queue has reached wakeProposerAt
-	pendingBytes      atomic.Int64  // by how much the commands in the queue and on their way through the log will make the state grow
-	lastStamp         atomic.Int64  // cluster time of the last proposed entry
-	clockEntryDue     chan struct{} // holds one token when the proposer should write a clock entry
+	queued            atomic.Int64    // commands in queue
+	wakeProposerAt    atomic.Int64    // the proposer is woken when so many commands are in the queue, see awaitBatch
+	queueFilled       chan struct{}   // holds one token when the queue has reached wakeProposerAt
+	pendingBytes      atomic.Int64    // by how much the commands in the queue and on their way through the log will make the state grow
+	pendingAttempts   pendingAttempts // the attempts of the acquires among these commands
+	lastStamp         atomic.Int64    // cluster time of the last proposed entry
+	clockEntryDue     chan struct{}   // holds one token when the proposer should write a clock entry
 	ctx               context.Context
 	ended             chan struct{} // closed when the proposer has answered everything that it took
 	raftGone          chan struct{} // closed when nobody waits for raft's answers any more, see awaitRaft

@@ -55,9 +55,11 @@ type Node struct {
 	space          diskSpace
 	room           room
 	ownEntries     ownEntries
-	watches        *watches
-	leader         atomic.Pointer[leader] // nil: not leading
-	backupRunning  atomic.Bool            // a backup is being taken
+	// blockingCalls recycles *blockingCall. It is per node because channels cannot move between synctest bubbles.
+	blockingCalls sync.Pool
+	watches       *watches
+	leader        atomic.Pointer[leader] // nil: not leading
+	backupRunning atomic.Bool            // a backup is being taken
 
 	access            *access.Control  // nil: everybody may do everything
 	accessWithoutFile string           // what this node requires of clients if access is nil

@@ -5,13 +5,12 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// restrictToOwn keeps a caller that has an account from touching or releasing holds of others, and reports whether
-// the command tried to. by is nil for callers who may act on all holds: there is no access control, or the call comes
-// from within this process.
+// restrictToOwn prevents a caller from renewing or releasing another identity's lock, and reports whether the command
+// tried to. by is nil for unrestricted callers: access control is off, or the call comes from this process.
 //
-// Such a command is changed so that it names no hold, and still goes through the log. The caller is then told that
-// the hold is gone, after the check in checkTerm. An answer from this node's memory could be wrong: another leader
-// may have granted the caller that very hold in the meantime.
+// A restricted command is changed to name no lock but still goes through the log. If checkTerm then succeeds, the
+// caller gets the response for a lock that has ended. A response from memory could be wrong, because another leader
+// may have granted that lock to the caller in the meantime.
 func (l *leader) restrictToOwn(c *fsm.Command, by *transport.Account) (restricted bool) {
 	if by == nil || l.node.machine.Owned(c, by.Identity) {
 		return false
@@ -20,9 +19,8 @@ func (l *leader) restrictToOwn(c *fsm.Command, by *transport.Account) (restricte
 	return true
 }
 
-// checkTerm returns nil if no other node has led since this one became the leader. Then this node's state had every
-// grant that anybody was told of before the call came. Otherwise the hold may belong to the caller by now, although
-// this node saw another owner.
+// checkTerm returns nil if no other node has led since this term began. In that case the local state included every
+// grant that a client had received before the call arrived. Otherwise the caller may own the lock by now.
 func (l *leader) checkTerm() error {
 	if l.node.raft.CurrentTerm() != l.term {
 		return l.node.notLeader()

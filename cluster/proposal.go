@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
@@ -10,30 +9,23 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
 )
 
-// proposal is one command on its way through the log, or several that one caller sends together. They go into the
-// same entry.
+// A proposal is one or more commands that go into the same log entry, in order.
 type proposal struct {
-	commands []fsm.Command // one to maxProposalCommands, or to maxEntryCommands in a bulk renewal
-	// claimed decides between the proposer, which puts the proposal into an entry, and the caller, which may give up
-	// before. Whoever sets it first wins.
+	commands []fsm.Command // at most maxProposalCommands, or maxEntryCommands in a bulk renewal
+	// claimed is set by the proposer when it adds the proposal to an entry, or by the caller when it gives up.
+	// Whichever sets it first wins.
 	claimed atomic.Bool
-	// onAnswer, if set, is called with the answer before the caller gets it. It is called by the proposer, or by the
-	// caller if that gave up, and must not block. If started is set too, onAnswer has to answer the call itself.
-	onAnswer func(fsm.Result, error)
-	// started is the call to answer, if no goroutine waits for it. Otherwise done is closed as soon as results and
-	// err are set.
-	started *transport.Started
+	// request, if not nil, receives the results. Otherwise they are stored in results and err, and done is closed.
+	request *request
 	done    chan struct{}
-	// results are the answers to the commands, in order, if err is nil.
-	results []fsm.Result
+	results []fsm.Result // one per command if err is nil
 	err     error
-	// span is the trace span of the call, and inQueue that of its wait in the queue. Both are nil if the call is not
-	// traced.
+	// onAnswer, if not nil, is called by the proposer with the first result before done is closed. It must not block.
+	onAnswer func(fsm.Result, error)
+	// span is the call's trace span, and inQueue covers the time in the queue. Both are nil if the call is not traced.
 	span, inQueue trace.Span
-	single        [1]fsm.Command // backs commands if there is only one, which saves an allocation
 }
 
 const (
@@ -49,60 +41,44 @@ func newProposal(commands ...fsm.Command) *proposal {
 	return &proposal{commands: commands, done: make(chan struct{})}
 }
 
-// newAsyncProposal returns a proposal that answers a call for which no goroutine waits.
-func newAsyncProposal(s *transport.Started, c fsm.Command) *proposal {
-	p := &proposal{started: s, single: [1]fsm.Command{c}}
-	p.commands = p.single[:]
-	return p
-}
+// last returns the proposal's last command. If the proposal has an acquire, this is it.
+func (p *proposal) last() *fsm.Command { return &p.commands[len(p.commands)-1] }
 
-// isLate reports whether the caller's deadline has passed, so that it is not worth proposing the command.
+// isLate reports whether the caller's deadline has passed, so that proposing the command is pointless.
 func (p *proposal) isLate(now time.Time) bool {
-	return p.started != nil && !p.started.Deadline.IsZero() && !now.Before(p.started.Deadline)
+	if p.request == nil {
+		return false
+	}
+	deadline := p.request.call.Deadline
+	return !deadline.IsZero() && !now.Before(deadline)
 }
 
 // claim reserves the proposal for an entry. It returns false if the caller has given up.
 func (p *proposal) claim() bool { return p.claimed.CompareAndSwap(false, true) }
 
-// cancel is called when the caller gives up. It returns false if the proposal is in an entry already, and so may take
-// effect.
+// cancel abandons the proposal without completing it. It returns false if the proposal is already in an entry and may
+// take effect.
 func (p *proposal) cancel() bool {
-	canceled := p.claimed.CompareAndSwap(false, true)
+	canceled := p.claim()
 	if canceled {
 		p.endQueueSpan()
-	}
-	if canceled && p.onAnswer != nil {
-		p.onAnswer(fsm.Result{}, errCanceled)
 	}
 	return canceled
 }
 
-// refuse answers a call for which no goroutine waits, unless its proposal is in an entry already.
+// refuse completes a request with err, unless it is already in an entry. It ignores other proposals, whose callers
+// use [leader.awaitAnswer] to detect the end of the term.
 func (p *proposal) refuse(err error) {
-	if p.started != nil && p.claim() {
+	if p.request != nil && p.claim() {
 		p.answer(nil, err)
 	}
 }
 
-// errCanceled is what onAnswer is told when the caller gave up before the proposal was in an entry.
-var errCanceled = errors.New("canceled before it was proposed")
-
+// answer delivers the outcome of a claimed proposal.
 func (p *proposal) answer(results []fsm.Result, err error) {
 	p.endQueueSpan()
-	if s := p.started; s != nil {
-		if p.onAnswer != nil {
-			var r fsm.Result
-			if err == nil {
-				r = results[0]
-			}
-			p.onAnswer(r, err)
-			return
-		}
-		if s.Err = err; err == nil {
-			r := &results[0]
-			s.Info, s.Released, s.Err = r.Info, r.Ended != 0 || r.Finished, r.Err
-		}
-		s.By.Answered()
+	if p.request != nil {
+		p.request.complete(results, err)
 		return
 	}
 	p.results, p.err = results, err
@@ -116,27 +92,15 @@ func (p *proposal) answer(results []fsm.Result, err error) {
 	close(p.done)
 }
 
-// submit puts a command into the queue and waits for its answer. If the queue is full, it returns
-// [sema.ErrOverloaded].
+// submit queues a command that needs no admission and waits for its result. It returns [sema.ErrOverloaded] if the
+// queue is full.
 func (l *leader) submit(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	return l.submitWith(ctx, c, nil)
-}
-
-// submitWith is submit with a function that is called before it returns, whatever becomes of the command.
-func (l *leader) submitWith(ctx context.Context, c fsm.Command, onAnswer func(fsm.Result, error)) (fsm.Result, error) {
-	if ctx.Err() != nil { // the proposer must not get the chance to propose it before the caller cancels
-		if onAnswer != nil {
-			onAnswer(fsm.Result{}, errCanceled)
-		}
+	if ctx.Err() != nil { // otherwise the proposer could take the command before the caller cancels it
 		return fsm.Result{}, context.Cause(ctx)
 	}
 	p := newProposal(c)
-	p.onAnswer = onAnswer
-	l.traceProposal(p, ctx)
+	l.node.tracer.beginQueueSpan(p, l.node.tracer.spanOf(ctx))
 	if err := l.enqueue(p); err != nil {
-		if onAnswer != nil {
-			onAnswer(fsm.Result{}, err)
-		}
 		return fsm.Result{}, err
 	}
 	results, err := l.awaitAnswer(ctx, p)
@@ -146,7 +110,7 @@ func (l *leader) submitWith(ctx context.Context, c fsm.Command, onAnswer func(fs
 	return results[0], results[0].Err
 }
 
-// awaitAnswer waits for the answers to a proposal that is in the queue.
+// awaitAnswer waits for the results of a queued proposal that has no request.
 func (l *leader) awaitAnswer(ctx context.Context, p *proposal) ([]fsm.Result, error) {
 	select {
 	case <-p.done:
@@ -164,8 +128,8 @@ func (l *leader) awaitAnswer(ctx context.Context, p *proposal) ([]fsm.Result, er
 	return p.results, p.err
 }
 
-// enqueue puts a proposal into the queue, and never blocks. If there are too many commands in the queue, it returns
-// [sema.ErrOverloaded].
+// enqueue adds a proposal to the proposer's queue without blocking. It returns [sema.ErrOverloaded] if the queue is
+// full.
 func (l *leader) enqueue(p *proposal) error {
 	for i := range p.commands {
 		if err := l.limitLevel(&p.commands[i]); err != nil {
@@ -179,7 +143,7 @@ func (l *leader) enqueue(p *proposal) error {
 		l.refuse(n)
 		return sema.ErrOverloaded
 	}
-	l.pendingBytes.Add(p.stateBytes())
+	l.countPending(p, +1)
 	l.queue <- p // there is room
 	if queued >= l.wakeProposerAt.Load() {
 		select {
@@ -193,4 +157,13 @@ func (l *leader) enqueue(p *proposal) error {
 	default:
 	}
 	return nil
+}
+
+// countPending adds a proposal to the pending commands (delta +1) or removes it (delta -1). A proposal is pending from
+// when it is queued until it is applied or dropped. Only acquires matter, because only they make the state grow.
+func (l *leader) countPending(p *proposal, delta int32) {
+	if c := p.last(); c.Kind == fsm.Acquire {
+		l.pendingBytes.Add(int64(delta) * bytesOfAcquire(c))
+		l.pendingAttempts.add(c.Attempt, delta)
+	}
 }

@@ -134,9 +134,7 @@ func (l *leader) proposeEntries(f *inFlight) {
 		runtime.Gosched() // lets callers that are about to enqueue a command do so, for this entry
 		l.node.raft.AwaitTransfer(l.ctx)
 		if l.ctx.Err() != nil {
-			if next.started != nil {
-				next.refuse(l.node.notLeader())
-			}
+			next.refuse(l.node.notLeader())
 			return
 		}
 		var e *entry
@@ -171,12 +169,12 @@ func (l *leader) nextEntry(first *proposal) (e *entry, left *proposal) {
 		switch {
 		case !p.claim(): // the caller gave up
 			size -= len(p.commands)
-			l.pendingBytes.Add(-p.stateBytes())
+			l.countPending(p, -1)
 		case p.isLate(now): // nobody waits for the answer any more
 			size -= len(p.commands)
-			l.pendingBytes.Add(-p.stateBytes())
+			l.countPending(p, -1)
 			p.answer(nil, context.DeadlineExceeded)
-		case endsByTime(&p.commands[0]):
+		case endsByTime(p.last()):
 			e.expiries = append(e.expiries, p)
 		default:
 			e.batch = append(e.batch, p)
@@ -211,7 +209,7 @@ func (l *leader) answerEntry(e *entry, answered chan<- answeredEntry) {
 	}
 	kept := err != nil // the entry must not be reused: raft may still have it, and apply it later
 	for _, p := range e.batch {
-		l.pendingBytes.Add(-p.stateBytes())
+		l.countPending(p, -1)
 		if err != nil {
 			p.answer(nil, err)
 			continue
@@ -220,7 +218,7 @@ func (l *leader) answerEntry(e *entry, answered chan<- answeredEntry) {
 		for i := range n {
 			l.noteResult(&p.commands[i], &results[i])
 		}
-		kept = kept || p.started == nil // nor if a waiting caller gets its results, which are the entry's memory
+		kept = kept || p.request == nil // nor if a waiting caller gets its results, which are the entry's memory
 		p.answer(results[:n:n], nil)
 		results = results[n:]
 	}

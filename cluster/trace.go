@@ -63,13 +63,6 @@ func (t *tracer) beginQueueSpan(p *proposal, call trace.Span) {
 	}
 }
 
-// traceProposal begins the span of a proposal's wait in the queue, if the call of ctx is traced.
-func (l *leader) traceProposal(p *proposal, ctx context.Context) {
-	if t := &l.node.tracer; t.Tracer != nil {
-		t.beginQueueSpan(p, t.spanOf(ctx))
-	}
-}
-
 // beginEntrySpan begins the span of an entry, and ends the spans of its proposals' wait in the queue. The entry's
 // span is a child of the first call that is traced, and has links to the others.
 func (t *tracer) beginEntrySpan(e *entry) {

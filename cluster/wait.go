@@ -5,91 +5,199 @@ import (
 	"errors"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/transport"
 )
 
-// Wait implements [transport.Backend]. A place in line begins with a log entry, and also ends with one.
-func (b backend) Wait(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
-	if err := req.ValidateWait(); err != nil {
-		return sema.Info{}, err
-	}
-	l, err := b.leading()
-	if err != nil {
-		return sema.Info{}, err
-	}
-	c := acquireCommand(&req, true)
-	l.endOverdueAtLimit(ctx, c.Account)
-	full, err := l.admit(&c, req.Retry)
-	if err != nil {
-		return sema.Info{}, err
-	}
-	info, err := l.waitFor(ctx, c, req.Positions && told != nil, req.Forwarder, func(ctx context.Context, call *waitCall, r fsm.Result) (sema.Info, error) {
-		if told != nil && !req.Retry { // a new ticket is the last in line
-			l.waiters.setPosition(call, r.Info.Waiting)
-			told(sema.Place{Position: r.Info.Waiting, Holder: r.Info})
-		}
-		return l.waitInLine(ctx, call, told)
-	})
-	switch {
-	case err != nil || info.Status == sema.Acquired:
-		return info, err
-	case full != nil:
-		return sema.Info{}, l.refuseFull(full)
-	case info.Status == sema.OwnedBySomeoneElse: // an earlier copy was refused because memory was full, and that has decided the attempt
-		return sema.Info{}, sema.ErrAttemptFinished
-	}
-	return info, nil
+var _ transport.WaitStarter = backend{}
+
+// A waitCall is a Wait in progress at the leader. It needs no goroutine: whichever event ends the wait, such as the
+// grant or a disconnection, completes the call while holding waiters.mu, so the call gets exactly one response.
+type waitCall struct {
+	request
+	id          sema.Attempt // see attemptID
+	wantsPlaces bool         // the caller wants every change of its queue position
+	forwarder   string       // the member that forwarded the call; empty if the client called this node
+	// blocking is true if a goroutine waits for the response. The attempt then stays registered after a grant until
+	// that goroutine calls [waiters.finish], so the grant can be revoked if the goroutine never returns it.
+	blocking bool
+
+	// The remaining fields are guarded by waiters.mu.
+	state        waitState
+	position     int        // the last queue position that was reported
+	arrived      time.Time  // when a forwarded call was registered
+	disconnected bool       // the call was ended because its forwarder is silent
+	gone         error      // why the caller gave up, if it did so while the acquire was pending
+	goneForGood  bool       // and whether it will not resume the attempt
+	queueSpan    trace.Span // covers waitQueued if the call is traced
 }
 
-// waitFor proposes the acquire of a waiting call. If the attempt is queued, waitFor calls inLine to wait for the grant.
-func (l *leader) waitFor(ctx context.Context, c fsm.Command, positions bool, forwarder string,
-	inLine func(context.Context, *waitCall, fsm.Result) (sema.Info, error)) (info sema.Info, err error) {
+type waitState int8
 
-	call, err := l.waiters.add(c.Name, c.Attempt, positions, forwarder)
-	if err != nil {
-		return sema.Info{}, err
+const (
+	waitPending   waitState = iota // the acquire is on its way through the log
+	waitQueued                     // the attempt is in the lock's queue
+	waitCompleted                  // the response is set; the transport may have reused the call
+)
+
+// start registers an admitted Wait and submits its acquire.
+func (w *waitCall) start(l *leader, s *transport.Started, a *admission) {
+	w.init(l, s, a)
+	w.wait, w.id = w, attemptID(s.Attempt)
+	w.wantsPlaces, w.forwarder = s.Positions, s.Forwarder
+	if l.waiters.register(s.Name, w) {
+		w.submit()
 	}
-	returned := false // stays false if inLine panics
+}
+
+// waitRejection returns the error for a Wait whose acquire was decided without a grant, or nil if the result itself
+// is the response.
+func (r *request) waitRejection(result *fsm.Result, err error) error {
+	switch status := result.Info.Status; {
+	case err != nil, result.Err != nil, result.Ticket != 0, status == sema.Acquired:
+		return nil
+	case r.full != nil:
+		return r.leader.refuseFull(r.full)
+	case status == sema.OwnedBySomeoneElse: // another copy of the attempt recorded a rejection
+		return sema.ErrAttemptFinished
+	}
+	return nil
+}
+
+// enterQueue records that the attempt is queued behind holder. waiters.mu must be held.
+func (w *waitCall) enterQueue(holder *sema.Info) {
+	w.state = waitQueued
+	if w.span != nil {
+		w.queueSpan = w.leader.node.tracer.childSpan(w.span, "wait in line")
+	}
+	if !w.call.Retry { // a new waiter is the last in the queue
+		w.reportPlace(sema.Place{Position: holder.Waiting, Holder: *holder})
+	}
+}
+
+// reportPlace reports a queue position to the caller. waiters.mu must be held.
+func (w *waitCall) reportPlace(p sema.Place) {
+	w.position = p.Position
+	if by, ok := w.call.By.(transport.PlaceAsker); ok {
+		by.Placed(p)
+	}
+}
+
+// respond completes the call. waiters.mu must be held.
+func (w *waitCall) respond(info sema.Info, err error) {
+	w.state = waitCompleted
+	if w.queueSpan != nil {
+		transport.EndSpan(w.queueSpan, err)
+	}
+	if w.call.Err = err; err == nil {
+		w.call.Info = info
+	}
+	w.call.By.Answered()
+}
+
+// failIfQueued completes a queued call with err. A pending call is completed later, when its acquire is decided.
+// waiters.mu must be held.
+func (w *waitCall) failIfQueued(err error) {
+	if w.state == waitQueued {
+		w.respond(sema.Info{}, err)
+	}
+}
+
+// StartWait implements [transport.WaitStarter].
+func (b backend) StartWait(s *transport.Started) bool {
+	return s.Method == transport.MethodWait && b.start(s)
+}
+
+// EndWait implements [transport.WaitStarter].
+func (b backend) EndWait(s *transport.Started, cause error) {
+	if w, ok := s.Handle.(*waitCall); ok {
+		w.leader.waiters.end(w, cause, errors.Is(cause, context.DeadlineExceeded))
+	}
+}
+
+// A blockingWait is a Wait for which a goroutine waits.
+type blockingWait struct {
+	transport.Started
+	wait   waitCall
+	done   chan struct{}   // closed when the call completes
+	places chan sema.Place // holds the latest position; nil if the caller wants none
+}
+
+// Answered implements [transport.Asker].
+func (c *blockingWait) Answered() { close(c.done) }
+
+// Placed implements [transport.PlaceAsker]. Calls are serialized by waiters.mu, so the send never blocks.
+func (c *blockingWait) Placed(p sema.Place) {
+	if c.places == nil {
+		return
+	}
+	select {
+	case <-c.places:
+	default:
+	}
+	c.places <- p
+}
+
+// Wait implements [transport.Backend].
+func (b backend) Wait(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
+	c := &blockingWait{done: make(chan struct{})}
+	c.Call, c.By, c.wait.blocking = req.Call(transport.MethodWait), c, true
+	if onPlace != nil {
+		c.places = make(chan sema.Place, 1)
+	} else {
+		c.Positions = false
+	}
+	var a admission
+	l := b.prepare(ctx, &c.Started, &a)
+	if l == nil {
+		return sema.Info{}, c.Err
+	}
+	c.wait.start(l, &c.Started, &a)
+	panicked := true
 	defer func() {
-		switch {
-		case returned && errors.Is(err, sema.ErrInvalid):
-			l.waiters.forget(call)
-		case returned && err == nil:
-			if err = l.waiters.finish(call); err != nil {
-				info = sema.Info{}
-			}
-		default:
-			l.waiters.leave(call, errors.Is(err, sema.ErrAttemptFinished) || errors.Is(ctx.Err(), context.DeadlineExceeded))
+		if panicked { // in onPlace
+			l.waiters.end(&c.wait, context.Canceled, false)
 		}
 	}()
-	r, err := l.submitWith(ctx, c, func(r fsm.Result, err error) { l.waiters.acquireDecided(call.id, r, err) })
-	if info = r.Info; err == nil && r.Ticket != 0 {
-		info, err = inLine(ctx, call, r)
+	completed := c.await(ctx, onPlace)
+	panicked = false
+	if !completed {
+		return sema.Info{}, c.abandon(ctx)
 	}
-	returned = true
-	return info, err
-}
-
-// waitInLine waits for the grant, for a call that has its place in line.
-func (l *leader) waitInLine(ctx context.Context, call *waitCall, told func(sema.Place)) (info sema.Info, err error) {
-	if span := l.node.tracer.spanOf(ctx); span != nil {
-		inLine := l.node.tracer.childSpan(span, "wait in line")
-		defer func() { transport.EndSpan(inLine, err) }()
-	}
-	for {
-		select {
-		case a := <-call.answer:
-			return a.info, a.err
-		case place := <-call.places:
-			told(place)
-		case <-ctx.Done():
-			return sema.Info{}, &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
-		case <-l.ended:
-			return sema.Info{}, &sema.OutcomeUnknownError{Cause: l.node.notLeader()}
+	if c.Err == nil && c.Info.Status == sema.Acquired {
+		if err := l.waiters.finish(&c.wait); err != nil {
+			return sema.Info{}, err
 		}
 	}
+	return c.Info, c.Err
+}
+
+// await reports queue positions until the call completes. It returns false if ctx ends first.
+func (c *blockingWait) await(ctx context.Context, onPlace func(sema.Place)) bool {
+	for {
+		select {
+		case place := <-c.places:
+			onPlace(place)
+		case <-c.done:
+			if len(c.places) == 0 { // otherwise report that position first
+				return true
+			}
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// abandon ends the wait because ctx has ended, and returns the error for the caller.
+func (c *blockingWait) abandon(ctx context.Context) error {
+	cause := context.Cause(ctx)
+	if c.wait.leader.waiters.end(&c.wait, cause, errors.Is(ctx.Err(), context.DeadlineExceeded)) {
+		return cause
+	}
+	return &sema.OutcomeUnknownError{Cause: cause}
 }
 
 // undo implements [proposeUndo].
@@ -100,9 +208,9 @@ func (l *leader) undo(c fsm.Command, then func(fsm.Result, error)) bool {
 }
 
 const (
-	// linePage is how many places of a line are read at a time.
+	// linePage is the number of waiters that are read from a queue at a time.
 	linePage = 1024
-	// placesPeriod is how often waiters are told their places.
+	// placesPeriod is the interval at which queue positions are reported.
 	placesPeriod = time.Second
 )
 
@@ -111,7 +219,7 @@ const (
 func (l *leader) watchLines() {
 	ticker := time.NewTicker(clockTick)
 	defer ticker.Stop()
-	lastTold := time.Now()
+	lastReport := time.Now()
 	for {
 		select {
 		case <-l.ctx.Done():
@@ -125,23 +233,23 @@ func (l *leader) watchLines() {
 			l.waiters.undoDeparted(now, l.undo)
 			l.waiters.undoUnclaimed(now, l.node.machine, l.undo)
 		}
-		if now.Sub(lastTold) >= placesPeriod {
-			lastTold = now
+		if now.Sub(lastReport) >= placesPeriod {
+			lastReport = now
 			for name, watching := range l.waiters.copyWatchedLines() {
-				l.tellPlaces(name, watching)
+				l.reportPlaces(name, watching)
 			}
 		}
 	}
 }
 
-// tellPlaces tells callers their places in one line, if they want to know. It stops reading the line when it has
-// found them all.
-func (l *leader) tellPlaces(name string, watching int) {
+// reportPlaces reports the positions in one lock's queue. It stops reading the queue once it has found the given
+// number of callers that want them.
+func (l *leader) reportPlaces(name string, watching int) {
 	var after fsm.Place
 	for more := true; more && watching > 0 && l.ctx.Err() == nil; {
 		page := make([]fsm.Place, 0, linePage)
 		var holder sema.Info
 		holder, after, more = l.node.machine.Line(name, after, linePage, func(p fsm.Place) { page = append(page, p) })
-		watching -= l.waiters.tellPlaces(holder, page)
+		watching -= l.waiters.reportPlaces(holder, page)
 	}
 }

@@ -210,12 +210,12 @@ func TestNoTicketIsOrphaned(t *testing.T) {
 				again.Attempt.Client = sema.ClientID{1}
 				_, _ = n.Backend().Acquire(canceledContext(), again)
 			},
-			"it asks without waiting, and is told that it waits": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+			"it retries without waiting, which removes its ticket": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
 				leave()
 				<-ended
 				again := requestOf("a", 0, 1, true)
 				again.Attempt.Client = sema.ClientID{1}
-				if info, err := n.Backend().Acquire(t.Context(), again); err != nil || info.Status != sema.OwnedBySomeoneElse || info.Waiting != 1 {
+				if info, err := n.Backend().Acquire(t.Context(), again); err != nil || info.Status != sema.OwnedBySomeoneElse || info.Waiting != 0 {
 					t.Errorf("%+v, %v", info, err)
 				}
 			},

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"sync"
@@ -8,7 +9,6 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/transport"
 )
 
 // waiters tracks the connections of queued clients. Their tickets are in the log, but only the leader can tell whether
@@ -25,14 +25,14 @@ type waiters struct {
 
 	mu        sync.Mutex
 	byAttempt map[sema.Attempt]*waiter
-	// watchedLines has the lines in which somebody wants to know places, and how many callers do.
+	// watchedLines counts, by lock name, the calls that want their queue position reported.
 	watchedLines map[string]int
-	// gone has the attempts whose clients will not come back, and lingering those whose clients may. Both are in the
-	// order in which their time is up. An entry is skipped if its client came back, or has left again since.
+	// gone lists the attempts whose clients will not resume, and lingering those whose clients may. Both are ordered
+	// by due time. An entry is ignored if its client has resumed since.
 	gone, lingering []departure
-	// After an election, clients in line have until graceEnds to call the new leader. Then the attempts of all others
-	// are cancelled. Until that is done, seen has the attempts whose clients have come, and unclaimedGrants the holds
-	// that were granted to others. Afterwards seen is nil.
+	// After an election, queued clients have until graceEnds to call the new leader, which then cancels all other
+	// attempts. Until that is done, seen holds the attempts that were resumed and unclaimedGrants the locks that were
+	// granted to the others. Afterwards seen is nil.
 	graceEnds       time.Time
 	seen            map[sema.Attempt]bool
 	unclaimedGrants map[sema.Attempt]sema.Info
@@ -42,99 +42,33 @@ type waiters struct {
 // attemptID returns the part of an attempt that identifies it.
 func attemptID(a sema.Attempt) sema.Attempt { return sema.Attempt{Client: a.Client, Seq: a.Seq} }
 
-// waiter is an attempt for which a call waits, or did a moment ago.
+// A waiter is an attempt for which a call is waiting or recently was.
 type waiter struct {
 	name    string
-	call    *waitCall // nil: no call waits
-	leftAt  time.Time // when the call ended, if none waits
-	pending int       // how many acquires of the attempt are on their way through the log
-	ticket  bool      // it may have a place in line
-	granted uint64    // the token of a hold that was granted, if the client may not know of it yet; 0: none
+	call    *waitCall // nil if the client is disconnected
+	leftAt  time.Time // when the last call ended, if call is nil
+	pending int       // the number of the attempt's acquires that are on their way through the log
+	ticket  bool      // the attempt may be queued
+	granted uint64    // the token of a grant that the client may not have received, or 0
 }
 
 type departure struct {
 	id     sema.Attempt
-	leftAt time.Time // as in the waiter: if that differs, the client was back since
-	dueAt  time.Time // when the client must have come back
+	leftAt time.Time // differs from the waiter's if the client has resumed since
+	dueAt  time.Time // when the attempt is undone
 }
 
-// waitCall is a call that waits for one answer, with a goroutine or without, see [backend.StartWait].
-type waitCall struct {
-	id           sema.Attempt
-	wantsPlaces  bool            // its caller wants to know its place in line
-	position     int             // the last place that its caller was told
-	answer       chan waitAnswer // has room for the one answer
-	places       chan sema.Place // has room for the latest place
-	forwarder    string          // the member that forwarded the call; empty if the client called this node
-	arrived      time.Time       // when a forwarded call was registered
-	disconnected bool            // the call was ended because its forwarder is silent
-
-	started    *transport.Started // the call to answer; nil: a goroutine waits for the channels above
-	queued     *proposal          // its acquire, while that is on its way
-	inLine     bool               // it has a ticket, and no answer
-	callerGone error              // why its caller has given up, if that happened while the acquire was on its way
-}
-
-// errSuperseded ends a call when another call waits for the same attempt.
+// errSuperseded ends a call when a later request takes over its attempt.
 var errSuperseded = errors.New("superseded by another request for the same attempt")
-
-type waitAnswer struct {
-	info sema.Info
-	err  error
-}
-
-// answerWith answers the call, unless it was answered before. For a call without a goroutine waiters.mu is held, and
-// it does nothing until the acquire is decided.
-func (c *waitCall) answerWith(a waitAnswer) {
-	if c.started != nil {
-		if c.inLine {
-			c.inLine = false
-			c.started.Info, c.started.Err = a.info, a.err
-			c.started.By.Answered()
-		}
-		return
-	}
-	select {
-	case c.answer <- a:
-	default:
-	}
-}
-
-// tellPlace tells the call its place. waiters.mu is held.
-func (c *waitCall) tellPlace(p sema.Place) {
-	if c.started != nil {
-		if by, ok := c.started.By.(transport.PlaceAsker); ok {
-			by.Placed(p)
-		}
-		return
-	}
-	select {
-	case <-c.places: // only the latest place matters
-	default:
-	}
-	c.places <- p
-}
 
 func newWaiters(linger, grace time.Duration) *waiters {
 	return &waiters{linger: linger, byAttempt: map[sema.Attempt]*waiter{}, watchedLines: map[string]int{}, graceEnds: time.Now().Add(grace),
 		seen: map[sema.Attempt]bool{}, unclaimedGrants: map[sema.Attempt]sema.Info{}}
 }
 
-// add registers a call before its acquire is proposed. The caller must pass the result to acquireDecided. An earlier
-// call for the same attempt is ended, because its client has abandoned it.
-func (ws *waiters) add(name string, a sema.Attempt, positions bool, forwarder string) (*waitCall, error) {
-	call := &waitCall{id: attemptID(a), wantsPlaces: positions, forwarder: forwarder, answer: make(chan waitAnswer, 1)}
-	if positions {
-		call.places = make(chan sema.Place, 1)
-	}
-	if err := ws.register(name, call); err != nil {
-		return nil, err
-	}
-	return call, nil
-}
-
-// register is add for an existing waitCall.
-func (ws *waiters) register(name string, call *waitCall) error {
+// register adds a call before its acquire is proposed, and ends any earlier call for the same attempt. If it returns
+// true, the acquire's outcome must be passed to acquireDecided. Otherwise it has rejected the call.
+func (ws *waiters) register(name string, call *waitCall) bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := ws.byAttempt[call.id]
@@ -143,9 +77,10 @@ func (ws *waiters) register(name string, call *waitCall) error {
 		w = &waiter{name: name}
 		ws.byAttempt[call.id] = w
 	case w.name != name:
-		return &sema.InvalidError{Field: "name", Value: name, Limit: "the name that this attempt is waiting for"}
+		call.respond(sema.Info{}, &sema.InvalidError{Field: "name", Value: name, Limit: "the name that this attempt is waiting for"})
+		return false
 	case w.call != nil:
-		ws.detach(w).answerWith(waitAnswer{err: &sema.OutcomeUnknownError{Cause: errSuperseded}})
+		ws.detach(w).failIfQueued(&sema.OutcomeUnknownError{Cause: errSuperseded})
 	}
 	if grant, ok := ws.unclaimedGrants[call.id]; ok {
 		w.granted = grant.Token
@@ -160,7 +95,7 @@ func (ws *waiters) register(name string, call *waitCall) error {
 	if call.wantsPlaces {
 		ws.watchedLines[name]++
 	}
-	return nil
+	return true
 }
 
 // detach removes the call from a waiter and returns it. ws.mu is held.
@@ -176,19 +111,55 @@ func (ws *waiters) detach(w *waiter) *waitCall {
 	return call
 }
 
-// acquireDecided records the state machine's answer to an acquire, before the call gets it.
-func (ws *waiters) acquireDecided(id sema.Attempt, r fsm.Result, err error) {
+// isCurrent reports whether the call is still the one that is registered for its attempt. ws.mu is held.
+func (ws *waiters) isCurrent(call *waitCall) bool {
+	w := ws.byAttempt[call.id]
+	return w != nil && w.call == call
+}
+
+// acquireDecided handles the result r of a call's acquire, or err if there is no result. Afterwards the call is either
+// queued or completed. rejection, if not nil, replaces the result as the response.
+func (ws *waiters) acquireDecided(call *waitCall, r *fsm.Result, err, rejection error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
+	ws.record(call.id, r, err)
+	if err == nil {
+		err = r.Err
+	}
+	switch {
+	case call.gone != nil:
+		ws.leave(call, call.goneForGood)
+		if err == nil {
+			err = &sema.OutcomeUnknownError{Cause: call.gone}
+		}
+	case errors.Is(err, sema.ErrInvalid): // as if the call had never arrived
+		_ = ws.finishLocked(call) // the call returns its own error
+		delete(ws.seen, call.id)
+	case err != nil:
+		ws.leave(call, errors.Is(err, sema.ErrAttemptFinished) || errors.Is(err, context.DeadlineExceeded))
+	case r.Ticket != 0 && ws.isCurrent(call):
+		call.enterQueue(&r.Info)
+		return
+	case r.Info.Status == sema.Acquired && call.blocking: // its goroutine calls finish
+	default:
+		if err = ws.finishLocked(call); err == nil {
+			err = rejection
+		}
+	}
+	call.respond(r.Info, err)
+}
+
+// record updates an attempt's waiter with the outcome of one of its acquires. ws.mu is held.
+func (ws *waiters) record(id sema.Attempt, r *fsm.Result, err error) {
 	w := ws.byAttempt[id]
 	if w == nil {
 		return
 	}
 	w.pending--
 	switch {
-	case err != nil: // nothing was granted here; but after an election the attempt may have a ticket from before
+	case err != nil: // the attempt may still be queued from an earlier term
 		w.ticket = w.ticket || ws.seen != nil
-	case errors.Is(r.Err, sema.ErrAttemptFinished): // the client no longer wants an answer, but may still have a ticket
+	case errors.Is(r.Err, sema.ErrAttemptFinished): // the client has moved on, but the attempt may still be queued
 		w.ticket = true
 	case r.Ticket != 0:
 		w.ticket = true
@@ -206,25 +177,29 @@ func (ws *waiters) granted(g *fsm.Grant) {
 	case w != nil:
 		w.granted, w.ticket = g.Info.Token, false
 		call := w.call
-		if call == nil || ws.disconnectIfSilent(call) {
-			return
+		if call == nil || ws.disconnectIfSilent(call) || call.state != waitQueued {
+			return // a pending call gets the grant as the result of its acquire
 		}
-		if call.inLine { // the grant is its answer, so nothing is left to keep track of
+		if !call.blocking {
 			ws.detach(w)
 			delete(ws.byAttempt, id)
 		}
-		call.answerWith(waitAnswer{info: g.Info})
+		call.respond(g.Info, nil)
 	case ws.seen != nil && !ws.seen[id]:
 		ws.unclaimedGrants[id] = g.Info
 	}
 }
 
-// finish is called before a call sends its result, and stops tracking the attempt. If finish returns an error, the
-// call must return that error instead, because its client may be gone: another call has taken over the attempt, or the
-// forwarding member is silent.
+// finish stops tracking an attempt before its call returns a result. If finish returns an error, the call must return
+// that error instead, because its client may be gone: another call has taken over the attempt, or the forwarding member
+// is silent.
 func (ws *waiters) finish(call *waitCall) error {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
+	return ws.finishLocked(call)
+}
+
+func (ws *waiters) finishLocked(call *waitCall) error {
 	if !ws.isCurrent(call) || ws.disconnectIfSilent(call) {
 		if call.disconnected {
 			return &sema.OutcomeUnknownError{Cause: errSilentForwarder}
@@ -236,26 +211,38 @@ func (ws *waiters) finish(call *waitCall) error {
 	return nil
 }
 
-// forget removes a call that asked for something invalid, as if it had never come.
-func (ws *waiters) forget(call *waitCall) {
-	_ = ws.finish(call) // the call returns its own error
+// end ends a call whose caller has disconnected or timed out. It reports whether that kept the call's acquire out of
+// the log. See leave for forGood.
+func (ws *waiters) end(call *waitCall, cause error, forGood bool) (prevented bool) {
+	ws.mu.Lock()
+	if call.state != waitPending {
+		defer ws.mu.Unlock()
+		ws.leave(call, forGood)
+		call.failIfQueued(&sema.OutcomeUnknownError{Cause: cause})
+		return false
+	}
+	call.gone, call.goneForGood = cause, forGood // acquireDecided completes the call
+	ws.mu.Unlock()
+	if prevented = call.claim(); prevented {
+		call.answer(nil, cause)
+	}
+	return prevented
+}
+
+// endAll ends all queued calls when the term ends.
+func (ws *waiters) endAll(cause error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if ws.seen != nil {
-		delete(ws.seen, call.id)
+	for _, w := range ws.byAttempt {
+		if w.call != nil && w.call.state == waitQueued {
+			ws.detach(w).failIfQueued(&sema.OutcomeUnknownError{Cause: cause})
+		}
 	}
 }
 
-// leave is called when a call ends without an answer. Its client may come back with the same attempt for a while,
-// unless it is known not to (forGood). After that the ticket is cancelled, or the hold released.
+// leave disconnects a call that ends without delivering a result. Unless forGood is set, its client can resume the
+// attempt during the linger period. After that the ticket is canceled or the grant revoked. ws.mu is held.
 func (ws *waiters) leave(call *waitCall, forGood bool) {
-	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	ws.leaveLocked(call, forGood)
-}
-
-// leaveLocked is leave while ws.mu is held.
-func (ws *waiters) leaveLocked(call *waitCall, forGood bool) {
 	w := ws.byAttempt[call.id]
 	if w == nil || w.call != call {
 		return // another call has taken over the attempt
@@ -268,7 +255,8 @@ func (ws *waiters) leaveLocked(call *waitCall, forGood bool) {
 	ws.depart(call.id, w, forGood)
 }
 
-// depart starts the time in which a client may come back, which is zero if it left for good. ws.mu is held.
+// depart schedules the undo of an attempt: at once if forGood is set, or after the linger period. ws.mu is
+// held.
 func (ws *waiters) depart(id sema.Attempt, w *waiter, forGood bool) {
 	w.leftAt = time.Now()
 	d := departure{id: id, leftAt: w.leftAt, dueAt: w.leftAt}
@@ -290,27 +278,42 @@ func (ws *waiters) cancelled(a sema.Attempt) {
 	}
 	delete(ws.byAttempt, attemptID(a))
 	if w.call != nil {
-		ws.detach(w).answerWith(waitAnswer{err: sema.ErrAttemptFinished})
+		ws.detach(w).failIfQueued(sema.ErrAttemptFinished)
 	}
 }
 
-// setPosition records the place that a call's client was told.
-func (ws *waiters) setPosition(call *waitCall, position int) {
+// withdrawn handles an attempt that a non-waiting acquire has removed from the queue. r is that acquire's result. If it
+// is a grant, the acquire returns it, so it is not recorded here and is never revoked.
+func (ws *waiters) withdrawn(a sema.Attempt, r *fsm.Result) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	call.position = position
+	w := ws.byAttempt[attemptID(a)]
+	if w == nil {
+		return
+	}
+	w.ticket = false
+	call := w.call
+	if call == nil || call.state != waitQueued {
+		return // undoDeparted or acquireDecided removes the waiter
+	}
+	ws.leave(call, true)
+	if r.Err != nil || r.Info.Status == sema.Acquired {
+		call.failIfQueued(&sema.OutcomeUnknownError{Cause: errSuperseded})
+	} else {
+		call.failIfQueued(sema.ErrAttemptFinished)
+	}
 }
 
-// copyWatchedLines returns the lines in which somebody wants to know places, and how many callers do.
+// copyWatchedLines returns a copy of watchedLines.
 func (ws *waiters) copyWatchedLines() map[string]int {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	return maps.Clone(ws.watchedLines)
 }
 
-// tellPlaces tells callers in these places of a line where they stand, if they want to know and it has changed. It
-// returns how many want to know.
-func (ws *waiters) tellPlaces(holder sema.Info, places []fsm.Place) (watching int) {
+// reportPlaces reports changed queue positions to the calls that want them. It returns the number of calls among
+// places that want positions.
+func (ws *waiters) reportPlaces(holder sema.Info, places []fsm.Place) (watching int) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, p := range places {
@@ -319,11 +322,9 @@ func (ws *waiters) tellPlaces(holder sema.Info, places []fsm.Place) (watching in
 			continue
 		}
 		watching++
-		if w.call.position == p.Position || w.call.queued != nil { // while its acquire is on its way, the answer to that tells the place
-			continue
+		if w.call.state == waitQueued && w.call.position != p.Position {
+			w.call.reportPlace(sema.Place{Position: p.Position, Holder: holder})
 		}
-		w.call.position = p.Position
-		w.call.tellPlace(sema.Place{Position: p.Position, Holder: holder})
 	}
 	return watching
 }

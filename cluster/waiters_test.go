@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/transport"
 )
 
 // proposals stands for the queue and the log. The test decides when and how a proposal is answered.
@@ -40,14 +42,23 @@ var (
 	expiredLinger = -time.Hour // a negative time to come back, so that it is over at once
 )
 
+// addCall registers a blocking call for someAttempt whose acquire is already in an entry.
+func addCall(t *testing.T, ws *waiters, forwarder string) *waitCall {
+	t.Helper()
+	call := &waitCall{id: someAttempt, forwarder: forwarder, blocking: true}
+	call.call = &transport.Started{By: ignoreAnswer{}}
+	call.claim()
+	if !ws.register("a", call) {
+		t.Fatal(call.call.Err)
+	}
+	return call
+}
+
 // inLine adds a call that has a ticket.
 func inLine(t *testing.T, ws *waiters) *waitCall {
 	t.Helper()
-	call, err := ws.add("a", someAttempt, false, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ws.acquireDecided(call.id, fsm.Result{Ticket: 7}, nil)
+	call := addCall(t, ws, "")
+	ws.acquireDecided(call, &fsm.Result{Ticket: 7}, nil, nil)
 	return call
 }
 
@@ -56,7 +67,7 @@ func soon() time.Time { return time.Now().Add(time.Minute) }
 // TestUndoIsTriedUntilItIsAnswered: an undo is repeated when the queue is full, or its entry fails.
 func TestUndoIsTriedUntilItIsAnswered(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, 0), new(proposals)
-	ws.leave(inLine(t, ws), false)
+	ws.end(inLine(t, ws), context.Canceled, false)
 	log.full = true
 	ws.undoDeparted(soon(), log.propose)
 	log.full = false
@@ -74,7 +85,7 @@ func TestUndoIsTriedUntilItIsAnswered(t *testing.T) {
 // TestTicketServedBeforeItsCancellation: if a ticket turns into a hold before it is cancelled, the hold is released.
 func TestTicketServedBeforeItsCancellation(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, 0), new(proposals)
-	ws.leave(inLine(t, ws), false)
+	ws.end(inLine(t, ws), context.Canceled, false)
 	ws.undoDeparted(soon(), log.propose)
 	ws.granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
 	log.answer(t, fsm.Cancel, fsm.Result{}, nil)
@@ -92,45 +103,39 @@ func TestTicketServedBeforeItsCancellation(t *testing.T) {
 // later, its new acquire is decided after the undo.
 func TestReturningClientPreventsUndo(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, 0), new(proposals)
-	ws.leave(inLine(t, ws), false)
+	ws.end(inLine(t, ws), context.Canceled, false)
 	back := inLine(t, ws)
 	ws.undoDeparted(soon(), log.propose)
 	if len(log.commands) != 0 {
 		t.Fatalf("proposed while it is there: %+v", log.commands)
 	}
-	ws.leave(back, false)
+	ws.end(back, context.Canceled, false)
 	ws.undoDeparted(soon(), log.propose) // proposes the undo before the client comes back again
-	again, err := ws.add("a", someAttempt, false, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	again := addCall(t, ws, "")
 	log.answer(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
-	ws.acquireDecided(again.id, fsm.Result{Ticket: 8}, nil)
+	ws.acquireDecided(again, &fsm.Result{Ticket: 8}, nil, nil)
 	ws.undoDeparted(soon(), log.propose)
 	if len(log.commands) != 0 || len(ws.byAttempt) != 1 {
 		t.Fatalf("proposed %+v, known %+v", log.commands, ws.byAttempt)
 	}
-	ws.leave(again, false)
+	ws.end(again, context.Canceled, false)
 	ws.undoDeparted(soon(), log.propose)
 	log.answer(t, fsm.Cancel, fsm.Result{Ticket: 8}, nil)
 }
 
-// TestNothingIsUndoneBeforeItsOutcomeIsKnown: a call ends while its acquire is on its way through the log. The leader
+// TestNothingIsUndoneBeforeItsOutcomeIsKnown: a call ends while another acquire of its attempt is pending. The leader
 // must wait for the result before it undoes anything.
 func TestNothingIsUndoneBeforeItsOutcomeIsKnown(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, 0), new(proposals)
-	call, err := ws.add("a", someAttempt, false, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ws.leave(call, true)
+	superseded, call := addCall(t, ws, ""), addCall(t, ws, "")
+	ws.acquireDecided(call, &fsm.Result{}, context.DeadlineExceeded, nil)
 	for range 3 {
 		ws.undoDeparted(soon(), log.propose)
 	}
 	if len(log.commands) != 0 || len(ws.byAttempt) != 1 {
 		t.Fatalf("proposed %+v, known %+v", log.commands, ws.byAttempt)
 	}
-	ws.acquireDecided(call.id, fsm.Result{Info: sema.Info{Status: sema.Acquired, Token: 9}}, nil)
+	ws.acquireDecided(superseded, &fsm.Result{Info: sema.Info{Status: sema.Acquired, Token: 9}}, nil, nil)
 	ws.undoDeparted(soon(), log.propose)
 	log.answer(t, fsm.Cancel, fsm.Result{Ended: 9}, nil)
 }
@@ -141,10 +146,7 @@ func TestOnlyLatestCallMayAnswer(t *testing.T) {
 	ws := newWaiters(expiredLinger, 0)
 	first := inLine(t, ws)
 	ws.granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
-	second, err := ws.add("a", someAttempt, false, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	second := addCall(t, ws, "")
 	if ws.finish(first) == nil {
 		t.Error("the first may tell")
 	}
@@ -157,12 +159,9 @@ func TestOnlyLatestCallMayAnswer(t *testing.T) {
 // dies. The ticket must be cancelled.
 func TestTicketFromEarlierLeader(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, time.Hour), new(proposals)
-	call, err := ws.add("a", someAttempt, false, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ws.acquireDecided(call.id, fsm.Result{}, sema.ErrOverloaded)
-	ws.leave(call, false)
+	call := addCall(t, ws, "")
+	ws.acquireDecided(call, &fsm.Result{}, sema.ErrOverloaded, nil)
+	ws.end(call, context.Canceled, false)
 	ws.undoDeparted(soon(), log.propose)
 	log.answer(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
 }
@@ -172,12 +171,9 @@ func TestTicketFromEarlierLeader(t *testing.T) {
 func TestEarlyGrantWhoseClientDies(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, time.Hour), new(proposals)
 	ws.granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
-	call, err := ws.add("a", someAttempt, false, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ws.acquireDecided(call.id, fsm.Result{}, errCanceled)
-	ws.leave(call, false)
+	call := addCall(t, ws, "")
+	ws.acquireDecided(call, &fsm.Result{}, context.Canceled, nil)
+	ws.end(call, context.Canceled, false)
 	ws.undoDeparted(soon(), log.propose)
 	if log.commands[0].Token != 9 {
 		t.Errorf("proposed %+v", log.commands)

@@ -1,0 +1,117 @@
+package cluster
+
+import (
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/shellquote"
+)
+
+// When the cluster is full, the leader rejects new locks and waiters before they reach the log, and serves all other
+// requests. It compares the limit with the size of the state plus that of the pending commands. The state can still
+// exceed the limit slightly, because calls are admitted concurrently and because some rejections must be recorded; see
+// [leader.rejectInLog].
+
+// stateBytes returns the size of the state, including the estimated growth from pending commands.
+func (l *leader) stateBytes() uint64 {
+	return l.node.machine.Bytes() + uint64(max(0, l.pendingBytes.Load()))
+}
+
+// The kinds of shortage.
+const (
+	noMemory = iota // the state has reached its limit
+	noShare         // the client uses half of the limit
+	noDisks         // the disks of so many members are full that no majority is left
+	shortageKinds
+)
+
+var shortageNames = [shortageKinds]string{"memory", "share", "disks"}
+
+// A shortage is the reason why there is no capacity for an acquire.
+type shortage struct {
+	kind int
+	err  error
+}
+
+// refuseFull counts a rejection and returns the error for the caller.
+func (l *leader) refuseFull(short *shortage) error {
+	l.node.room.refused[short.kind].Add(1)
+	return short.err
+}
+
+// shortageFor returns nil if there is capacity for an acquire, or if it needs none.
+func (l *leader) shortageFor(c *fsm.Command) *shortage {
+	r := &l.node.room
+	most, used := r.maxState.Load(), l.stateBytes()
+	disks, big := r.fullDisks.Load(), r.biggest.Load()
+	greedy := big != nil && big.capped && big.matches(c)
+	if disks == nil && !greedy && (most == 0 || used+uint64(bytesOfAcquire(c)) <= most) {
+		return nil
+	}
+	if c.Token != 0 || l.node.machine.KnowsAttempt(c.Name, c.Attempt) {
+		return nil // neither reclaiming an expired lock nor repeating an attempt takes memory
+	}
+	switch {
+	case disks != nil:
+		return &shortage{noDisks, disks}
+	case used+uint64(bytesOfAcquire(c)) > most:
+		return &shortage{noMemory, l.fullMemory(c, used, most, big)}
+	}
+	return &shortage{noShare, &sema.FullError{Of: "per-client share (half) of the memory for locks", Used: big.Bytes, Most: most / 2, Advice: l.advice(c, big)}}
+}
+
+// fullMemory returns the error for a full state, which names the client that uses the most memory. With access control
+// it names that client only to itself.
+func (l *leader) fullMemory(c *fsm.Command, used, most uint64, big *biggestClient) error {
+	e := &sema.FullError{Of: "memory for locks", Used: used, Most: most, Advice: l.advice(c, big)}
+	if big != nil && (c.Account == nil && l.node.access == nil || big.matches(c)) {
+		e.By, e.Share = big.String(), big.share
+	}
+	return e
+}
+
+// advice returns the suggested fix for a full state.
+func (l *leader) advice(c *fsm.Command, big *biggestClient) string {
+	if c.Account != nil || l.node.access != nil {
+		return "release some locks, or ask the operator for more capacity"
+	}
+	what := "release unneeded locks (semanode release --force --prefix PREFIX)"
+	if big != nil && big.Prefix != "" {
+		what = "release its locks if they are not needed (semanode release --force --prefix " + shellquote.Quote(big.Prefix) + ")"
+	}
+	_, least := l.node.room.least()
+	return what + ", or give the nodes more memory (--max-memory); " + least + " has the least"
+}
+
+// rejectInLog rewrites a repeated acquire for which there is no capacity, so that it returns the grant of an earlier
+// copy if there is one and otherwise records a rejection. After a rejection from memory, a delayed copy could still be
+// granted without its caller's knowledge.
+//
+// The rewritten acquire names an expired lock that does not exist. Releasing the attempt instead would be wrong,
+// because another copy may already have returned a grant to its caller.
+func (l *leader) rejectInLog(c *fsm.Command) error {
+	c.Token, c.Deadline, c.Wait = fsm.NoHold, 0, false
+	return l.mayRemember(c)
+}
+
+// forgetClient removes the client ID from a renewal or release if there is no capacity to record another client. The
+// record only serves to detect duplicates, which are harmless for these commands.
+func (l *leader) forgetClient(c *fsm.Command) error {
+	most := l.node.room.maxState.Load()
+	if most == 0 || c.Attempt.Client.IsZero() || l.stateBytes() < most || l.node.machine.KnowsClient(c.Attempt.Client) {
+		return nil
+	}
+	if c.Kind == fsm.Release && c.Token == 0 && c.Attempt.Seq != 0 { // the attempt identifies the lock
+		return l.mayRemember(c)
+	}
+	c.Attempt = sema.Attempt{}
+	return nil
+}
+
+// mayRemember returns nil if the command's client can be recorded although the state has reached its limit. An
+// additional eighth of the limit is reserved for that.
+func (l *leader) mayRemember(c *fsm.Command) error {
+	if most := l.node.room.maxState.Load(); most != 0 && l.stateBytes() > most+most/8 && !l.node.machine.KnowsClient(c.Attempt.Client) {
+		return sema.ErrOverloaded
+	}
+	return nil
+}
