@@ -74,7 +74,7 @@ page:
 	cd internal/page/browsertest && go test ./...
 
 # Compares Sema with other systems and updates docs/benchmarks.md. BENCH passes flags, such as
-# BENCH='-only sema,etcd -rounds 1'; -help lists them.
+# BENCH='-workloads headline'; -help lists them.
 bench:
 	cd bench && go run . $(BENCH)
 

@@ -3,11 +3,16 @@
 // Bench runs the same load against Sema and other lock services on one machine, and writes
 // docs/benchmarks.md. Run it in the bench directory:
 //
-//	go run .                                    # everything, about half an hour
-//	go run . -only sema,etcd -workloads handoff # a subset
-//	go run . -duration 1s -rounds 1 -failover 0 -rolling 0 -out ""  # a trial run, printed to stdout
-//	go run . -rolling-only                      # update only the rolling kills, about five minutes
-//	go run . -render                            # regenerate the document from benchmarks.json
+//	go run .                                # everything, about half an hour
+//	go run . -workloads headline,clients    # these sections; the others keep their figures
+//	go run . -render                        # regenerate the document from benchmarks.json
+//
+// For tuning, -cases measures single cases and prints their CPU time per cycle instead of writing the
+// document:
+//
+//	go run . -only sema -rounds 1 -cases cycle/each/64,cycle/http/64 -profile profiles
+//	go run . -only sema -cases cycle/each/64 -baseline OLD_SEMANODE
+//	go run . -only sema -cases cycle/each/64 -pin -sema-flags '--processors 4'
 //
 // The other systems, called peers, are etcd, Redis and PostgreSQL. etcd's server code is linked
 // into this binary and runs in child processes. Bench skips a system that is not installed, and
@@ -15,11 +20,11 @@
 //
 // # Method
 //
-// A measurement covers one system, workload, worker count and round. It starts the system with
-// empty directories, measures each client configuration, and stops the system. Only one system
-// runs at a time. The systems take turns within a round, so that background load affects them
-// equally. Each table cell shows the median across rounds for the best client configuration.
-// Ratios are computed per round.
+// A measurement covers one system, case and round. It starts the system with empty directories,
+// measures each client configuration, and stops the system. Only one system runs at a time. The
+// systems take turns within a round, so that background load affects them equally. Each table cell
+// shows the median across rounds for the best client configuration. Ratios are computed per round.
+// A run replaces whole sections of the document, so each table comes from one run.
 //
 // Package internal/load generates the load, as it does for semanode bench.
 //
@@ -33,8 +38,8 @@
 // # Files
 //
 // main.go and options.go implement the command, plan.go orders the measurements, and measurement.go
-// runs one. counters.go collects additional counters, and failover.go and rolling.go measure failovers.
-// benchmarks.md.tmpl is the document's template. The internal packages provide additional workloads
-// (workload), the systems (peer), process control (proc), tables (report), charts (plot),
-// statistics (stat) and machine details (host).
+// runs one. counters.go collects additional counters, and usage.go CPU times and profiles. failover.go
+// and rolling.go measure failovers. benchmarks.md.tmpl is the document's template. The internal packages
+// provide the cases (workload), the systems (peer), process control (proc), tables (report), charts
+// (plot), statistics (stat) and machine details (host).
 package main

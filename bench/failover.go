@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/semanode/sema/bench/internal/peer"
@@ -16,7 +17,7 @@ const recoverTimeout = time.Minute
 
 // failovers measures, for every peer with a leader, how long the loss of the leader stops the service.
 func (b *bench) failovers(ctx context.Context) error {
-	if b.failover == 0 {
+	if !slices.Contains(b.sections, report.Failover) {
 		return nil
 	}
 	peers := b.peers
@@ -31,7 +32,10 @@ func (b *bench) failovers(ctx context.Context) error {
 		}
 	}
 	for _, p := range peers {
-		err := b.with(ctx, p, func(running peer.Running) error {
+		if p.about.Name == report.Baseline {
+			continue
+		}
+		err := b.with(ctx, p, peer.Options{}, func(running peer.Running) error {
 			cluster, ok := running.(peer.Cluster)
 			if !ok {
 				return nil

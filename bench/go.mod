@@ -13,6 +13,7 @@ require (
 	go.etcd.io/etcd/client/v3 v3.7.4 // etcd, newest stable
 	go.etcd.io/etcd/server/v3 v3.7.4
 	go.uber.org/zap v1.28.0 // to keep etcd's client quiet
+	golang.org/x/sync v0.24.0 // errgroup
 	golang.org/x/sys v0.51.0 // fdatasync, and what the machine is
 )
 
@@ -71,7 +72,6 @@ require (
 	go.yaml.in/yaml/v3 v3.0.6 // indirect
 	golang.org/x/crypto v0.58.0 // indirect
 	golang.org/x/net v0.62.0 // indirect
-	golang.org/x/sync v0.24.0 // indirect
 	golang.org/x/text v0.43.0 // indirect
 	golang.org/x/time v0.15.0 // indirect
 	google.golang.org/genproto/googleapis/api v0.0.0-20260825221802-da73d73af1c5 // indirect

@@ -9,9 +9,11 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -54,20 +56,34 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	var data report.Data
-	switch {
-	case o.render:
-		data, err = read(o.out)
-	case o.rollingOnly:
-		return updateRolling(ctx, o, stdout, stderr)
-	default:
-		data, err = measure(ctx, o, stderr)
+	pg := report.Page{}
+	if o.out != "" {
+		if pg, err = read(o.out); errors.Is(err, fs.ErrNotExist) && !o.render {
+			pg = report.Page{}
+		} else if err != nil {
+			return err
+		}
 	}
+	if o.render {
+		return write(pg, o.out, stdout)
+	}
+	data, err := measure(ctx, o, stderr)
 	if err != nil {
 		return err
 	}
-	if err := write(data, o.out, stdout); err != nil {
-		return err
+	if len(data.Runs) > 0 {
+		fmt.Fprintln(stdout, data.Details())
+	}
+	if slices.Contains(o.sections, report.Headline) {
+		fmt.Fprintf(stdout, "%s\n%s\n", data.Headline(), data.HeadlineRatios())
+	}
+	if len(o.cases) > 0 {
+		fmt.Fprint(stdout, data.Warnings())
+	} else {
+		pg.Update(data, o.sections)
+		if err := write(pg, o.out, stdout); err != nil {
+			return err
+		}
 	}
 	if n := len(data.Failures); n > 0 {
 		return fmt.Errorf("%d measurements failed:\n%s", n, strings.Join(data.Failures, "\n"))
@@ -75,51 +91,26 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return nil
 }
 
-// updateRolling measures the rolling kills and prints the result. Unless o.out is empty, it also
-// replaces that result in the existing document.
-func updateRolling(ctx context.Context, o options, stdout, stderr io.Writer) (err error) {
-	var data report.Data
-	if o.out != "" {
-		if data, err = read(o.out); err != nil {
-			return err
-		}
-	}
-	o.only, o.workloads, o.failover = []string{"sema"}, nil, 0
-	measured, err := measure(ctx, o, stderr)
-	if err != nil {
-		return err
-	}
-	if len(measured.Failures) > 0 {
-		return errors.New(strings.Join(measured.Failures, "\n"))
-	}
-	data.Rolling = measured.Rolling
-	fmt.Fprint(stdout, data.RollingFailover())
-	if o.out == "" {
-		return nil
-	}
-	return write(data, o.out, io.Discard)
-}
-
 // withSuffix returns the path of a file that belongs to the document: out with another ending.
 func withSuffix(out, suffix string) string {
 	return strings.TrimSuffix(out, filepath.Ext(out)) + suffix
 }
 
-func read(out string) (report.Data, error) {
+func read(out string) (report.Page, error) {
 	text, err := os.ReadFile(withSuffix(out, ".json"))
 	if err != nil {
-		return report.Data{}, err
+		return nil, err
 	}
 	return report.Decode(text)
 }
 
 // write writes the document and what goes with it, or prints it.
-func write(data report.Data, out string, stdout io.Writer) error {
+func write(pg report.Page, out string, stdout io.Writer) error {
 	base := "benchmarks"
 	if out != "" {
 		base = withSuffix(filepath.Base(out), "")
 	}
-	text, err := data.Document(document, base)
+	text, err := pg.Document(document, base)
 	if err != nil {
 		return err
 	}
@@ -127,7 +118,7 @@ func write(data report.Data, out string, stdout io.Writer) error {
 		_, err := stdout.Write(text)
 		return err
 	}
-	json, err := data.JSON()
+	json, err := pg.JSON()
 	if err != nil {
 		return err
 	}
@@ -135,7 +126,7 @@ func write(data report.Data, out string, stdout io.Writer) error {
 		return err
 	}
 	files := map[string][]byte{withSuffix(out, ".json"): json}
-	for name, chart := range data.Charts() {
+	for name, chart := range pg[report.Cycle].Charts() {
 		files[withSuffix(out, "-"+name+".svg")] = chart.SVG()
 	}
 	for path, content := range files {
@@ -143,6 +134,6 @@ func write(data report.Data, out string, stdout io.Writer) error {
 			return err
 		}
 	}
-	fmt.Fprintf(stdout, "%s\n%s\n%s\nwritten to %s\n", data.Setups(), data.CycleRatios(), data.OtherRatios(), out)
+	fmt.Fprintln(stdout, "written to", out)
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -18,34 +19,35 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// The whole way, of one peer and for a moment: from processes to the document.
+// TestSema runs the whole benchmark briefly for one peer, from starting processes to writing the document.
 func TestSema(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and starts three nodes")
 	}
 	dir, out := t.TempDir(), filepath.Join(t.TempDir(), "figures.md")
-	args := []string{"-only", "sema", "-workers", "4", "-waiters", "4", "-duration", "300ms", "-warmup", "50ms", "-rounds", "1", "-failover", "1", "-rolling", "0", "-dir", dir, "-out", out}
+	args := []string{"-only", "sema", "-workers", "4", "-clients", "4", "-waiters", "4", "-duration", "200ms", "-warmup", "50ms", "-rounds", "1", "-failover", "1", "-rolling", "0", "-dir", dir, "-out", out}
 	var stdout, progress bytes.Buffer
 	if err := run(t.Context(), args, &stdout, &progress); err != nil {
 		t.Fatalf("%v\n%s", err, progress.String())
 	}
-	data, err := read(out)
+	pg, err := read(out)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var modes []load.Mode
-	for _, r := range data.Runs {
-		modes = append(modes, r.Mode)
-		if r.Column != report.Ours || r.Errors > 0 || r.CyclesPerSecond <= 0 || r.P99Ms < r.P50Ms {
-			t.Errorf("%+v", r)
+	for name, section := range pg {
+		var cases []workload.Case
+		for _, r := range section.Runs {
+			cases = append(cases, r.Case())
+			if r.Column != report.Ours || r.Errors > 0 || r.CyclesPerSecond <= 0 || r.P99Ms < r.P50Ms {
+				t.Errorf("%+v", r)
+			}
+		}
+		if want := section.Settings.Cases(name); len(cases) != len(want) {
+			t.Errorf("section %s has the cases %v, want %v", name, cases, want)
 		}
 	}
-	modes = slices.Compact(modes) // over HTTP there are two ways
-	if want := workload.All(); !slices.Equal(modes, want) {
-		t.Errorf("measured %v, want %v", modes, want)
-	}
-	if len(data.Outages) != 2 {
-		t.Errorf("outages: %+v", data.Outages)
+	if len(pg) != len(report.Sections())-1 || len(pg[report.Failover].Outages) != 2 {
+		t.Errorf("got %d sections and the outages %+v; want all sections but one, and two outages", len(pg), pg[report.Failover].Outages)
 	}
 	document, err := os.ReadFile(out)
 	if err != nil {
@@ -71,8 +73,32 @@ func TestSema(t *testing.T) {
 	if err := run(t.Context(), []string{"-rolling-only", "-rolling", "2", "-dir", dir, "-out", out}, io.Discard, &progress); err != nil {
 		t.Fatalf("%v\n%s", err, progress.String())
 	}
-	if updated, err := read(out); err != nil || updated.Rolling == nil || len(updated.Rolling.Seconds) != 2 || len(updated.Runs) != len(data.Runs) {
-		t.Errorf("after -rolling-only: %+v, %v; want two kills and the earlier runs", updated, err)
+	updated, err := read(out)
+	if rolling := updated[report.Rolling].Rolling; err != nil || rolling == nil || len(rolling.Seconds) != 2 {
+		t.Errorf("after -rolling-only: %+v, %v; want two kills", rolling, err)
+	}
+	if delete(updated, report.Rolling); !reflect.DeepEqual(updated, pg) {
+		t.Error("-rolling-only changed other sections")
+	}
+}
+
+func TestCasesWriteProfiles(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds and starts a node")
+	}
+	profiles := t.TempDir()
+	args := []string{"-only", "sema", "-cases", "cycle/each/2", "-single", "-duration", "200ms", "-warmup", "0s", "-rounds", "1", "-dir", t.TempDir(), "-profile", profiles}
+	var stdout bytes.Buffer
+	if err := run(t.Context(), args, &stdout, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(stdout.String(), "| cycle/each/2 | Sema |") {
+		t.Errorf("the case is missing from the output:\n%s", &stdout)
+	}
+	for _, role := range []string{"load", "leader"} {
+		if info, err := os.Stat(filepath.Join(profiles, "sema-cycle-each-2-"+role+".pprof")); err != nil || info.Size() == 0 {
+			t.Errorf("the %s profile is missing or empty: %v", role, err)
+		}
 	}
 }
 
@@ -83,7 +109,7 @@ func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	dir := t.TempDir()
 	progress := writerFunc(func(text []byte) {
-		if bytes.Contains(text, []byte("cycle,")) { // one measurement is done, and another one begins
+		if bytes.Contains(text, []byte("cycle/")) { // one measurement is done, and another one begins
 			cancel()
 		}
 	})
@@ -105,11 +131,11 @@ func TestOptions(t *testing.T) {
 	if err != nil || !o.wants("etcd") || o.wants("redis") || !slices.Equal(o.workers, []int{1, 8}) || !slices.Equal(o.semaFlags, []string{"--log-store", "wal"}) {
 		t.Errorf("%+v, %v", o, err)
 	}
-	if o, err := parse([]string{"-out", ""}, io.Discard); err != nil || !o.wants("redis") || len(o.workloads) != len(workload.All()) {
+	if o, err := parse([]string{"-out", ""}, io.Discard); err != nil || !o.wants("redis") || !slices.Equal(o.sections, report.Sections()) {
 		t.Errorf("%+v, %v", o, err)
 	}
-	_, err = parse([]string{"-only", "zookeeper", "-workloads", "sleep", "-workers", "0", "-rounds", "0", "-duration", "-1s", "-out", "nowhere/x.md"}, io.Discard)
-	for _, fault := range []string{"zookeeper", "sleep", "0 workers", "-rounds", "-duration", "nowhere"} {
+	_, err = parse([]string{"-only", "zookeeper", "-workloads", "sleep", "-workers", "0", "-rounds", "0", "-duration", "-1s", "-pin", "-out", "nowhere/x.md"}, io.Discard)
+	for _, fault := range []string{"zookeeper", "sleep", "0 workers", "-rounds", "-duration", "-pin", "nowhere"} {
 		if err == nil || !strings.Contains(err.Error(), fault) {
 			t.Errorf("%q is not in %v", fault, err)
 		}

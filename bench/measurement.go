@@ -7,6 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/semanode/sema/bench/internal/host"
 	"github.com/semanode/sema/bench/internal/peer"
@@ -15,28 +21,27 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// measurement is one peer under one workload with a number of workers, in one round.
+// measurement is one case for one peer, in one round.
 type measurement struct {
 	*bench
-	peer    peer.Peer
-	mode    load.Mode
-	workers int
-	round   int // from 1
+	workload.Case
+	peer  peer.Peer
+	round int // from 1
 }
 
-func (t measurement) String() string {
-	return fmt.Sprintf("%s, %d workers, round %d, %s", t.mode, t.workers, t.round, t.peer.Name())
-}
-
-// run starts the peer, measures each way to set up its client, and stops the peer.
+// run starts the peer, measures each way that is needed, and stops the peer.
 func (t measurement) run(ctx context.Context) error {
-	return t.with(ctx, t.peer, func(running peer.Running) error {
-		ways := running.Ways(t.mode)
+	if !slices.ContainsFunc(t.peer.Columns(t.Case), func(column string) bool { return t.needs(t.Case, column) }) {
+		return nil
+	}
+	opts := peer.Options{TLS: t.Clients == workload.TLS, Profile: t.profile != "", Single: t.single}
+	return t.with(ctx, t.peer, opts, func(running peer.Running) error {
+		ways := slices.DeleteFunc(running.Ways(t.Case), func(w peer.Way) bool { return !t.needs(t.Case, w.Column) })
 		var errs []error
 		for i := range ways {
 			way := ways[(i+t.round-1)%len(ways)] // each round begins with another one, so that none is always measured first
 			if err := t.measure(ctx, running, way); err != nil {
-				errs = append(errs, fmt.Errorf("%v, %s (%s): %w", t, way.Column, way.Note, err))
+				errs = append(errs, fmt.Errorf("%s: %w", t.describe(way), err))
 			}
 			if ctx.Err() != nil {
 				break
@@ -46,8 +51,12 @@ func (t measurement) run(ctx context.Context) error {
 	})
 }
 
+func (t measurement) describe(way peer.Way) string {
+	return fmt.Sprintf("%v, round %d: %s", t.Case, t.round, strings.TrimSpace(way.Column+" "+way.Note))
+}
+
 // with starts a peer in an empty directory, calls do, and removes both.
-func (b *bench) with(ctx context.Context, p peer.Peer, do func(peer.Running) error) (err error) {
+func (b *bench) with(ctx context.Context, p peer.Peer, opts peer.Options, do func(peer.Running) error) (err error) {
 	dir, err := os.MkdirTemp(b.dir, p.Name())
 	if err != nil {
 		return err
@@ -56,7 +65,7 @@ func (b *bench) with(ctx context.Context, p peer.Peer, do func(peer.Running) err
 		err = errors.Join(err, os.RemoveAll(dir))
 		host.Settle() // so that the disk is idle when the next peer starts
 	}()
-	running, err := p.Start(ctx, dir)
+	running, err := p.Start(ctx, dir, opts)
 	if err != nil {
 		return fmt.Errorf("start %s: %w", p.Name(), err)
 	}
@@ -66,7 +75,18 @@ func (b *bench) with(ctx context.Context, p peer.Peer, do func(peer.Running) err
 
 // measure runs the load with one way to set up the client.
 func (t measurement) measure(ctx context.Context, running peer.Running, way peer.Way) (err error) {
-	mode, workers := workload.Load(t.mode, t.workers)
+	servers, err := running.Pids(ctx)
+	if err != nil {
+		return err
+	}
+	if t.pin {
+		unpin, pinErr := pinLeader(servers)
+		if pinErr != nil {
+			return pinErr
+		}
+		defer func() { err = errors.Join(err, unpin()) }()
+	}
+	mode, workers := t.Load()
 	access, err := way.Open(ctx, workers)
 	if err != nil {
 		return err
@@ -76,19 +96,30 @@ func (t measurement) measure(ctx context.Context, running peer.Running, way peer
 	dial := access.Dial
 	var hands handoffs
 	var writes writerGrants
-	switch t.mode {
+	switch t.Mode {
 	case load.Handoff:
 		dial = hands.count(dial)
 	case workload.Readers:
 		dial = writes.count(dial)
 	}
 	var log *logCounter
-	if indexer, ok := running.(peer.Indexer); ok && t.mode == load.Poll {
+	if indexer, ok := running.(peer.Indexer); ok && t.Mode == load.Poll {
 		log = &logCounter{ctx: ctx, indexer: indexer}
 		cfg.Progress = log.observe
 	}
-	result, err := load.Run(ctx, cfg, dial)
-	if err != nil {
+	var cores report.Cores
+	var observer errgroup.Group
+	result, err := load.Run(ctx, cfg, func(worker int) (load.Locker, error) {
+		l, err := dial(worker)
+		if err == nil && worker == workers-1 { // the warm-up starts after the last dial
+			observer.Go(func() (err error) {
+				cores, err = t.observe(ctx, running, servers, way)
+				return err
+			})
+		}
+		return l, err
+	})
+	if err := errors.Join(err, observer.Wait()); err != nil {
 		return err
 	}
 	if ctx.Err() != nil {
@@ -97,9 +128,9 @@ func (t measurement) measure(ctx context.Context, running peer.Running, way peer
 	if result.Cycles == 0 {
 		return fmt.Errorf("no cycle completed in %v: %v", t.duration, result.ErrorTexts)
 	}
-	result.Mode, result.Workers = t.mode, t.workers
-	run := report.Run{Column: way.Column, Setup: way.Note, Round: t.round, Result: result}
-	if t.mode == load.Handoff {
+	result.Mode, result.Workers = t.Mode, t.Workers
+	run := report.Run{Column: way.Column, Setup: way.Note, Clients: t.Clients, Round: t.round, Cores: cores, Result: result}
+	if t.Mode == load.Handoff {
 		run.Passed = hands.changedShare()
 	}
 	run.Writer = writes.share()
@@ -110,7 +141,30 @@ func (t measurement) measure(ctx context.Context, running peer.Running, way peer
 		run.Entries, run.EntriesUnits = log.entries(), log.cyclesDone()
 	}
 	t.data.Runs = append(t.data.Runs, run)
-	t.say("%s, %d workers, round %d: %s (%s): %.0f/s, p50 %.3g ms, p99 %.3g ms, %d errors",
-		t.mode, t.workers, t.round, way.Column, way.Note, result.CyclesPerSecond, result.P50Ms, result.P99Ms, result.Errors)
+	t.say("%s: %.0f/s, p50 %.3g ms, p99 %.3g ms, %d errors", t.describe(way), result.CyclesPerSecond, result.P50Ms, result.P99Ms, result.Errors)
 	return nil
+}
+
+// observe waits for the warm-up, and then measures the CPU usage and takes the requested profiles.
+func (t measurement) observe(ctx context.Context, running peer.Running, servers []int, way peer.Way) (cores report.Cores, err error) {
+	var nodes []string
+	if p, ok := running.(peer.Profiler); ok && t.profile != "" {
+		if nodes, err = p.ProfileAddrs(ctx); err != nil {
+			return cores, err
+		}
+	}
+	if err := sleep(ctx, t.warmup); err != nil {
+		return cores, err
+	}
+	var profiles errgroup.Group
+	if t.profile != "" {
+		name := strings.NewReplacer("/", "-", ", ", "-").Replace(fmt.Sprintf("%s/%v", way.Column, t.Case))
+		profiles.Go(func() error {
+			return writeProfiles(ctx, t.duration, filepath.Join(t.profile, strings.ToLower(name)), nodes)
+		})
+	}
+	if runtime.GOOS == "linux" {
+		cores, err = measureCores(ctx, t.duration, []int{os.Getpid()}, servers)
+	}
+	return cores, errors.Join(err, profiles.Wait())
 }

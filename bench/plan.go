@@ -8,12 +8,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/semanode/sema/bench/internal/host"
 	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/report"
-	"github.com/semanode/sema/internal/load"
+	"github.com/semanode/sema/bench/internal/workload"
 	"github.com/semanode/sema/internal/tuning"
 )
 
@@ -45,11 +46,19 @@ func measure(ctx context.Context, o options, log io.Writer) (_ report.Data, err 
 	if err := os.Chmod(dir, 0o711); err != nil { // PostgreSQL may have to run as another user
 		return report.Data{}, err
 	}
+	if o.profile != "" {
+		if err := os.MkdirAll(o.profile, 0o755); err != nil {
+			return report.Data{}, err
+		}
+	}
 	b := &bench{options: o, dir: dir, log: log}
 	b.data = report.Data{
-		Day:      time.Now().UTC().Format(time.DateOnly),
-		Machine:  host.Look(dir),
-		Settings: report.Settings{Duration: o.duration, Warmup: o.warmup, Rounds: o.rounds, Workers: o.workers, Waiters: o.waiters},
+		Day:     time.Now().UTC().Format(time.DateOnly),
+		Machine: host.Look(dir),
+		Settings: report.Settings{
+			Duration: o.duration, Warmup: o.warmup, Rounds: o.rounds,
+			Workers: o.workers, Clients: o.clients, Waiters: o.waiters, Baseline: o.baseline != "",
+		},
 	}
 	if err := b.find(ctx); err != nil {
 		return report.Data{}, err
@@ -72,9 +81,16 @@ func measure(ctx context.Context, o options, log io.Writer) (_ report.Data, err 
 
 // find records which peers are installed, and which are not.
 func (b *bench) find(ctx context.Context) error {
-	for _, p := range peer.All(peer.Config{Scratch: b.dir, Semanode: b.semanode, SemaFlags: b.semaFlags, Waiters: b.waiters}) {
+	waiters := b.waiters
+	for _, c := range b.cases {
+		waiters = max(waiters, c.Workers)
+	}
+	all := peer.All(peer.Config{Scratch: b.dir, Semanode: b.semanode, SemaFlags: b.semaFlags, Waiters: waiters})
+	if b.baseline != "" {
+		all = slices.Insert(all, 1, peer.OtherSema(report.Baseline, peer.Config{Semanode: b.baseline, SemaFlags: b.baselineFlags}))
+	}
+	for _, p := range all {
 		if !b.wants(p.Name()) {
-			b.data.Absent = append(b.data.Absent, p.Name()+" was not selected")
 			continue
 		}
 		about, err := p.Find(ctx)
@@ -99,29 +115,35 @@ func (b *bench) introduce(p peer.Peer, about peer.About) availablePeer {
 	return f
 }
 
-// rounds goes through workloads, numbers of workers, rounds and, in each, the peers.
+// rounds measures every case with every peer, once in each round.
 func (b *bench) rounds(ctx context.Context) error {
-	for _, mode := range b.workloads {
-		counts := b.workers
-		if mode != load.Cycle {
-			counts = []int{b.waiters}
+	cases := b.cases
+	for _, section := range b.sections {
+		for _, c := range b.data.Settings.Cases(section) {
+			if !slices.Contains(cases, c) { // sections share the runs of a case
+				cases = append(cases, c)
+			}
 		}
-		for _, workers := range counts {
-			for round := range b.options.rounds {
-				for _, p := range b.peers {
-					t := measurement{bench: b, peer: p, mode: mode, workers: workers, round: round + 1}
-					err := t.run(ctx)
-					if ctx.Err() != nil {
-						return ctx.Err()
-					}
-					if err != nil {
-						b.fail(err)
-					}
+	}
+	for round := range b.options.rounds {
+		for _, c := range cases {
+			for _, p := range b.peers {
+				err := measurement{bench: b, peer: p, Case: c, round: round + 1}.run(ctx)
+				if ctx.Err() != nil {
+					return ctx.Err()
+				}
+				if err != nil {
+					b.fail(err)
 				}
 			}
 		}
 	}
 	return nil
+}
+
+// needs reports whether a column has to be measured in case c.
+func (b *bench) needs(c workload.Case, column string) bool {
+	return len(b.cases) > 0 || slices.ContainsFunc(b.sections, func(s string) bool { return b.data.Settings.Shows(s, c, column) })
 }
 
 // say reports progress.

@@ -33,11 +33,11 @@ type semaCluster interface {
 // The restarted node often wins the election while the others still consider it unreachable.
 func (b *bench) rollingKills(ctx context.Context) error {
 	i := slices.IndexFunc(b.peers, func(p availablePeer) bool { return p.about.Name == report.Ours })
-	if i < 0 || b.rolling == 0 {
+	if i < 0 || !slices.Contains(b.sections, report.Rolling) {
 		return nil
 	}
-	result := report.RollingKills{Day: b.data.Day, Version: b.peers[i].about.Version}
-	err := b.with(ctx, b.peers[i], func(running peer.Running) error {
+	var result report.RollingKills
+	err := b.with(ctx, b.peers[i], peer.Options{}, func(running peer.Running) error {
 		cluster, ok := running.(semaCluster)
 		if !ok {
 			return errors.New("the cluster has no client endpoints")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/bench/internal/peer"
+	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/client"
 )
 
@@ -44,7 +45,7 @@ func (b *bench) start(ctx context.Context, holds int) (*fleet, error) {
 	if err != nil {
 		return nil, err
 	}
-	started, err := b.sema.Start(ctx, dir)
+	started, err := b.sema.Start(ctx, dir, peer.Options{})
 	if err != nil {
 		return nil, err
 	}
@@ -118,13 +119,13 @@ type byRole[T any] struct{ leader, follower T }
 
 // memory returns the resident memory of the leader, and that of the follower with more of it.
 func (f *fleet) memory(ctx context.Context) (byRole[int64], error) {
-	return ofNodes(ctx, f, resident, func(a, b int64) int64 { return max(a, b) })
+	return ofNodes(ctx, f, proc.Resident, func(a, b int64) int64 { return max(a, b) })
 }
 
 // processors returns the processor time that the leader has used, and that of both followers
 // together.
 func (f *fleet) processors(ctx context.Context) (byRole[time.Duration], error) {
-	return ofNodes(ctx, f, processorTime, func(a, b time.Duration) time.Duration { return a + b })
+	return ofNodes(ctx, f, proc.CPUTime, func(a, b time.Duration) time.Duration { return a + b })
 }
 
 func ofNodes[T any](ctx context.Context, f *fleet, ask func(pid int) (T, error), join func(a, b T) T) (r byRole[T], err error) {

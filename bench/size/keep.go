@@ -18,6 +18,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/bench/internal/host"
+	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/bench/internal/stat"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/load"
@@ -209,7 +210,7 @@ func (b *bench) use(ctx context.Context, f *fleet) (u use, err error) {
 	if u.memory, err = f.memory(ctx); err != nil {
 		return u, err
 	}
-	u.own, err = resident(os.Getpid())
+	u.own, err = proc.Resident(os.Getpid())
 	return u, err
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/bench/internal/stat"
+	"github.com/semanode/sema/bench/internal/workload"
 	"github.com/semanode/sema/internal/load"
 )
 
@@ -48,7 +49,7 @@ func (b *bench) latency(ctx context.Context, fleets []*fleet) error {
 
 // cycles measures workers that acquire and release for a few seconds.
 func cycles(ctx context.Context, f *fleet, workers int) (_ load.Result, err error) {
-	access, err := f.Ways(load.Cycle)[0].Open(ctx, workers)
+	access, err := f.Ways(workload.Case{Mode: load.Cycle, Clients: workload.Shared})[0].Open(ctx, workers)
 	if err != nil {
 		return load.Result{}, err
 	}

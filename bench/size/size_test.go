@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/bench/internal/proc"
 )
 
 // The program measures and writes its page, here with few holds and for a short time. Parts that
@@ -86,16 +88,16 @@ PASS
 
 func TestUsage(t *testing.T) {
 	pid := os.Getpid()
-	if n, err := resident(pid); err != nil || n < 1<<20 {
+	if n, err := proc.Resident(pid); err != nil || n < 1<<20 {
 		t.Errorf("%d bytes, %v", n, err)
 	}
-	before, err := processorTime(pid)
+	before, err := proc.CPUTime(pid)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for began := ownProcessorTime(); ownProcessorTime()-began < 50*time.Millisecond; {
 	}
-	if after, err := processorTime(pid); err != nil || after-before < 20*time.Millisecond {
+	if after, err := proc.CPUTime(pid); err != nil || after-before < 20*time.Millisecond {
 		t.Errorf("%v of 50 ms, %v", after-before, err)
 	}
 }

@@ -4,11 +4,11 @@ package peer
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/version"
@@ -32,6 +32,8 @@ func TunedEtcd() Peer { return &etcd{tuned: true} }
 
 func (*etcd) Name() string { return "etcd" }
 
+func (*etcd) Columns(c workload.Case) []string { return columns(new(etcdRunning).Ways(c)) }
+
 func (e *etcd) Find(context.Context) (About, error) {
 	about := About{Name: "etcd", Version: version.Version, Settings: "three processes running the embedded server; default settings"}
 	if e.tuned {
@@ -41,27 +43,34 @@ func (e *etcd) Find(context.Context) (About, error) {
 	return about, nil
 }
 
-func (e *etcd) Start(ctx context.Context, dir string) (_ Running, err error) {
+func (e *etcd) Start(ctx context.Context, dir string, opts Options) (_ Running, err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	ids := []string{"n1", "n2", "n3"}
-	clients, peers := freeAddrs(), freeAddrs()
+	ids := opts.nodeIDs()
+	r := &etcdRunning{endpoints: freeAddrs(len(ids))}
+	peers, scheme := freeAddrs(len(ids)), "http://"
+	var flags []string
+	if opts.TLS {
+		certs, err := newCertificates(dir)
+		if err != nil {
+			return nil, err
+		}
+		r.tls, scheme, flags = certs.client, "https://", []string{"-ca", certs.ca, "-cert", certs.cert, "-key", certs.key}
+	}
 	var specs []proc.Spec
 	for i, id := range ids {
-		args := []string{"peer", "etcd", "-name", id, "-dir", filepath.Join(dir, id), "-clients", "http://" + clients[i], "-peers", "http://" + peers[i],
-			"-cluster", pairs(ids, peers, "http://")}
+		args := append([]string{"peer", "etcd", "-name", id, "-dir", filepath.Join(dir, id), "-clients", scheme + r.endpoints[i],
+			"-peers", scheme + peers[i], "-cluster", pairs(ids, peers, scheme)}, flags...)
 		if e.tuned {
 			args = append(args, "-election", "400", "-heartbeat", "40")
 		}
 		specs = append(specs, proc.Spec{Path: self, Args: args, Ready: etcdReady})
 	}
-	all, err := startNodes(ctx, specs)
-	if err != nil {
+	if r.nodes, err = startNodes(ctx, specs); err != nil {
 		return nil, err
 	}
-	r := &etcdRunning{nodes: all, endpoints: clients}
 	if r.admin, err = r.client(r.endpoints...); err == nil {
 		err = r.Whole(ctx)
 	}
@@ -75,6 +84,7 @@ func (e *etcd) Start(ctx context.Context, dir string) (_ Running, err error) {
 type etcdRunning struct {
 	nodes
 	endpoints []string
+	tls       *tls.Config // nil without Options.TLS
 	admin     *clientv3.Client
 }
 
@@ -84,7 +94,7 @@ var (
 )
 
 func (r *etcdRunning) client(endpoints ...string) (*clientv3.Client, error) {
-	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
+	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: r.tls, Logger: zap.NewNop()})
 	if err != nil {
 		return nil, fmt.Errorf("etcd client: %w", err)
 	}
@@ -99,51 +109,36 @@ func (r *etcdRunning) Stop() error {
 	return errors.Join(err, r.stop())
 }
 
-// etcdSetups are the ways to set up clients. A client of all endpoints uses them in turn, and nodes
-// that do not lead pass its calls on.
-var etcdSetups = []struct {
-	note    string
-	clients int
-	all     bool
-}{
-	{"one shared client, leader", 1, false},
-	{"four shared clients, leader", 4, false},
-	{"one shared client, all nodes", 1, true},
+// Ways implements [Running]. Native clients connect to the leader, as Sema's do.
+func (r *etcdRunning) Ways(c workload.Case) []Way {
+	if c.Clients.OverHTTP() {
+		return []Way{
+			httpWay("etcd, txn", c.Clients, r, r.endpoints, r.crashed, r.newTxnOverHTTP),
+			httpWay("etcd, lock", c.Clients, r, r.endpoints, r.crashed, r.newLockOverHTTP),
+		}
+	}
+	way := func(column string, locker etcdLockerFunc) Way {
+		return Way{Column: column, Open: func(ctx context.Context, workers int) (*Access, error) {
+			endpoints, err := leaderFirst(ctx, r, r.endpoints)
+			if err != nil {
+				return nil, err
+			}
+			return r.open(ctx, c.Clients.Count(workers), endpoints[:1], locker)
+		}}
+	}
+	switch c.Mode {
+	case load.Cycle:
+		return []Way{way("etcd, txn", newEtcdTxn), way("etcd, Mutex", newEtcdMutex)}
+	case load.Handoff:
+		return []Way{way("etcd, Mutex", newEtcdWaiter)}
+	case load.Poll:
+		return []Way{way("etcd, txn", newEtcdTxn), way("etcd, read first", newEtcdReader)}
+	}
+	return nil
 }
 
-// Ways implements [Running].
-func (r *etcdRunning) Ways(mode load.Mode) []Way {
-	if mode == workload.HTTP {
-		return slices.Concat(httpWays("etcd, txn", r.endpoints, r.Leader, r.crashed, r.newTxnOverHTTP),
-			httpWays("etcd, lock", r.endpoints, r.Leader, r.crashed, r.newLockOverHTTP))
-	}
-	kinds := map[load.Mode]map[string]etcdLockerFunc{
-		load.Cycle:   {"etcd, txn": newEtcdTxn, "etcd, Mutex": newEtcdMutex},
-		load.Handoff: {"etcd, Mutex": newEtcdWaiter},
-		load.Poll:    {"etcd, txn": newEtcdTxn, "etcd, read first": newEtcdReader},
-	}
-	var ways []Way
-	for _, column := range []string{"etcd, txn", "etcd, read first", "etcd, Mutex"} {
-		open, ok := kinds[mode][column]
-		if !ok {
-			continue
-		}
-		for _, setup := range etcdSetups {
-			ways = append(ways, Way{Column: column, Note: setup.note, Open: func(ctx context.Context, _ int) (*Access, error) {
-				endpoints := r.endpoints
-				if !setup.all {
-					leader, err := r.Leader(ctx)
-					if err != nil {
-						return nil, err
-					}
-					endpoints = r.endpoints[leader : leader+1]
-				}
-				return r.open(ctx, setup.clients, endpoints, open)
-			}})
-		}
-	}
-	return ways
-}
+// Pids implements [Running].
+func (r *etcdRunning) Pids(ctx context.Context) ([]int, error) { return leaderFirst(ctx, r, r.pids()) }
 
 // status asks every node for its status, and returns the index of the leader.
 func (r *etcdRunning) status(ctx context.Context) (all []*clientv3.StatusResponse, leader int, err error) {

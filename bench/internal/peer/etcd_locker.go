@@ -21,31 +21,43 @@ const tryWithin = 100 * time.Millisecond
 // whole run, may be shared with other workers.
 type etcdLockerFunc func(s *concurrency.Session, worker int) (load.Locker, error)
 
-// open makes clients, each with a session, and spreads the workers over them.
-func (r *etcdRunning) open(ctx context.Context, clients int, endpoints []string, locker etcdLockerFunc) (_ *Access, err error) {
-	var sessions []*concurrency.Session
+// open connects clients, each with a session, and spreads the workers over them.
+func (r *etcdRunning) open(ctx context.Context, clients int, endpoints []string, locker etcdLockerFunc) (*Access, error) {
+	sessions := make([]*concurrency.Session, clients)
 	closeAll := func() error {
-		errs := []error{r.crashed()}
-		for _, s := range sessions {
-			errs = append(errs, s.Close(), s.Client().Close())
-		}
-		return errors.Join(errs...)
+		return errors.Join(r.crashed(), concurrently(context.WithoutCancel(ctx), clients, func(_ context.Context, i int) error {
+			if sessions[i] == nil {
+				return nil
+			}
+			return errors.Join(sessions[i].Close(), sessions[i].Client().Close())
+		}))
 	}
-	for range clients {
+	err := concurrently(ctx, clients, func(ctx context.Context, i int) error {
 		c, err := r.client(endpoints...)
 		if err != nil {
-			return nil, errors.Join(err, closeAll())
+			return err
 		}
-		s, err := concurrency.NewSession(c, concurrency.WithContext(context.WithoutCancel(ctx)))
-		if err != nil {
-			return nil, errors.Join(fmt.Errorf("etcd session: %w", err), c.Close(), closeAll())
+		if sessions[i], err = newEtcdSession(ctx, c, time.Minute); err != nil { // the library's default TTL
+			return errors.Join(err, c.Close())
 		}
-		sessions = append(sessions, s)
+		return nil
+	})
+	if err != nil {
+		return nil, errors.Join(err, closeAll())
 	}
 	return &Access{
 		Dial:  func(worker int) (load.Locker, error) { return locker(sessions[worker%clients], worker) },
 		Close: closeAll,
 	}, nil
+}
+
+// newEtcdSession returns a session that outlives ctx.
+func newEtcdSession(ctx context.Context, c *clientv3.Client, ttl time.Duration) (*concurrency.Session, error) {
+	lease, err := c.Grant(ctx, int64(ttl.Seconds()))
+	if err != nil {
+		return nil, fmt.Errorf("etcd lease: %w", err)
+	}
+	return concurrency.NewSession(c, concurrency.WithLease(lease.ID))
 }
 
 // etcdTxn is the simplest lock: a key with a lease, created if it is absent, and deleted. Release

@@ -54,10 +54,17 @@ func etcdConfig(args []string) (*embed.Config, error) {
 	flags.StringVar(&cfg.InitialCluster, "cluster", "", "")
 	flags.UintVar(&cfg.ElectionMs, "election", cfg.ElectionMs, "")
 	flags.UintVar(&cfg.TickMs, "heartbeat", cfg.TickMs, "")
+	flags.StringVar(&cfg.ClientTLSInfo.TrustedCAFile, "ca", "", "")
+	flags.StringVar(&cfg.ClientTLSInfo.CertFile, "cert", "", "")
+	flags.StringVar(&cfg.ClientTLSInfo.KeyFile, "key", "", "")
 	clients := flags.String("clients", "", "")
 	peers := flags.String("peers", "", "")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
+	}
+	if cfg.ClientTLSInfo.CertFile != "" {
+		cfg.ClientTLSInfo.ClientCertAuth = true
+		cfg.PeerTLSInfo = cfg.ClientTLSInfo
 	}
 	client, errC := url.Parse(*clients)
 	peer, errP := url.Parse(*peers)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -13,16 +14,30 @@ import (
 	"github.com/semanode/sema/internal/loopback"
 )
 
-// clusterSize is the number of nodes of replicated peers.
-const clusterSize = 3
+// nodeIDs returns the IDs of the nodes of a replicated peer.
+func (o Options) nodeIDs() []string {
+	if o.Single {
+		return []string{"n1"}
+	}
+	return []string{"n1", "n2", "n3"}
+}
 
-// freeAddrs returns a free address for each node.
-func freeAddrs() []string {
-	addrs := make([]string, clusterSize)
+// freeAddrs returns n free loopback addresses.
+func freeAddrs(n int) []string {
+	addrs := make([]string, n)
 	for i := range addrs {
 		addrs[i] = loopback.FreeAddr()
 	}
 	return addrs
+}
+
+// leaderFirst rotates items, which has one element per node, so that the leader's comes first.
+func leaderFirst[T any](ctx context.Context, c Cluster, items []T) ([]T, error) {
+	i, err := c.Leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(items[i:], items[:i]), nil
 }
 
 // Cluster is a replicated peer whose leader can be stopped.
@@ -96,6 +111,13 @@ func (all nodes) stop() error {
 
 // Node implements [Cluster].
 func (all nodes) Node(i int) *Node { return all[i] }
+
+func (all nodes) pids() (pids []int) {
+	for _, n := range all {
+		pids = append(pids, n.Pid())
+	}
+	return pids
+}
 
 // crashed returns an error if a node has ended by itself, which makes a measurement invalid.
 func (all nodes) crashed() error {

@@ -11,6 +11,9 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/semanode/sema/bench/internal/workload"
 	"github.com/semanode/sema/internal/load"
 )
 
@@ -33,9 +36,18 @@ type Peer interface {
 	// Find prepares the start and describes the peer. The error matches [ErrAbsent] if it is not
 	// installed.
 	Find(ctx context.Context) (About, error)
+	// Columns returns the columns of the ways that the peer offers for c, without starting it.
+	Columns(c workload.Case) []string
 	// Start starts the peer without data and waits until it serves. If it fails, no process is left
-	// running. dir is empty, and used by nobody else.
-	Start(ctx context.Context, dir string) (Running, error)
+	// running. dir must be empty.
+	Start(ctx context.Context, dir string, opts Options) (Running, error)
+}
+
+// Options configures one start of a peer.
+type Options struct {
+	TLS     bool // require mutual TLS; needed for the clients [workload.TLS]
+	Profile bool // serve CPU profiles; see [Profiler]
+	Single  bool // run one node instead of three
 }
 
 // About says what was measured, for people to read.
@@ -47,8 +59,11 @@ type About struct {
 
 // Running is a peer that has been started.
 type Running interface {
-	// Ways returns the ways to run a mode of load. There may be none.
-	Ways(mode load.Mode) []Way
+	// Ways returns the ways to run c. There may be none.
+	Ways(c workload.Case) []Way
+	// Pids returns the IDs of the server processes, the leader's first. It returns none if the server
+	// starts a process for each connection.
+	Pids(ctx context.Context) ([]int, error)
 	// Stop ends its processes.
 	Stop() error
 }
@@ -57,8 +72,15 @@ type Running interface {
 // differently set up clients. Only the best of them counts.
 type Way struct {
 	Column string // of a table
-	Note   string // how the client is set up
+	Note   string // distinguishes ways with the same column
 	Open   func(ctx context.Context, workers int) (*Access, error)
+}
+
+func columns(ways []Way) (names []string) {
+	for _, w := range ways {
+		names = append(names, w.Column)
+	}
+	return names
 }
 
 // Access is how workers reach a peer.
@@ -71,6 +93,12 @@ type Access struct {
 type Indexer interface {
 	// LogIndex returns the index of the leader's last log entry.
 	LogIndex(ctx context.Context) (uint64, error)
+}
+
+// Profiler is a peer that serves CPU profiles if it was started with [Options.Profile].
+type Profiler interface {
+	// ProfileAddrs returns the addresses that serve /debug/pprof/, the leader's first.
+	ProfileAddrs(ctx context.Context) ([]string, error)
 }
 
 // Config says how to run the peers.
@@ -125,4 +153,19 @@ func until(ctx context.Context, what string, ask func() error) error {
 			return fmt.Errorf("%s: %w: %w", what, ctxErr, err)
 		}
 	}
+}
+
+// concurrently calls do for 0 to n-1, at most 64 at a time, and returns the first error. Peers use it
+// to connect their clients before a measurement starts.
+func concurrently(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(64)
+	for i := range n {
+		group.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, startWithin)
+			defer cancel()
+			return do(ctx, i)
+		})
+	}
+	return group.Wait()
 }

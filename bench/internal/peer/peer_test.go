@@ -48,13 +48,27 @@ func TestEveryWayExcludes(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Run(about.Name, func(t *testing.T) {
-			running := start(t, p)
-			for _, mode := range []load.Mode{load.Cycle, load.Poll, load.Handoff, workload.HTTP} {
-				for _, way := range running.Ways(mode) {
-					if mode == load.Cycle && way.Column == "etcd, Mutex" {
-						continue // a Mutex excludes only other sessions, and the workers of this mode share one
+			plain, secure := start(t, p, peer.Options{}), peer.Running(nil)
+			if tls := (workload.Case{Mode: load.Cycle, Clients: workload.TLS}); len(p.Columns(tls)) > 0 {
+				secure = start(t, p, peer.Options{TLS: true})
+			}
+			for _, text := range []string{
+				"cycle/shared/2", "cycle/each/2", "cycle/tls/2", "cycle/http/2", "cycle/http-follower/2",
+				"poll/shared/2", "poll/each/2", "handoff/shared/2", "handoff/each/2",
+			} {
+				c, err := workload.ParseCase(text)
+				if err != nil {
+					t.Fatal(err)
+				}
+				running := plain
+				if c.Clients == workload.TLS && secure != nil {
+					running = secure
+				}
+				for _, way := range running.Ways(c) {
+					if c.Mode == load.Cycle && c.Clients == workload.Shared && way.Column == "etcd, Mutex" {
+						continue // a Mutex excludes only other sessions, and these workers share one
 					}
-					t.Run(fmt.Sprintf("%s/%s/%s", mode, way.Column, way.Note), func(t *testing.T) { excludes(t, mode, way) })
+					t.Run(fmt.Sprintf("%v/%s/%s", c, way.Column, way.Note), func(t *testing.T) { excludes(t, c.Mode, way) })
 				}
 			}
 		})
@@ -74,13 +88,13 @@ func TestSeveralHold(t *testing.T) {
 			t.Logf("%s is left out: %v", p.Name(), err)
 			continue
 		}
-		running := start(t, p)
-		for _, way := range running.Ways(workload.Permits) {
+		running := start(t, p, peer.Options{})
+		for _, way := range running.Ways(workload.Case{Mode: workload.Permits, Clients: workload.PerWorker}) {
 			t.Run(fmt.Sprintf("%s/permits/%s", p.Name(), way.Note), func(t *testing.T) {
 				holdTogether(t, way, []int{0, 1, 2, 3, 4, 5, 6, 7}, 8)
 			})
 		}
-		for _, way := range running.Ways(workload.Readers) {
+		for _, way := range running.Ways(workload.Case{Mode: workload.Readers, Clients: workload.PerWorker}) {
 			t.Run(fmt.Sprintf("%s/readers/%s", p.Name(), way.Note), func(t *testing.T) {
 				holdTogether(t, way, []int{1, 2, 3}, workload.Writer)
 				holdTogether(t, way, []int{workload.Writer}, 1)
@@ -126,14 +140,14 @@ func holdTogether(t *testing.T, way peer.Way, together []int, alone int) {
 	}
 }
 
-func start(t *testing.T, p peer.Peer) peer.Running {
+func start(t *testing.T, p peer.Peer, opts peer.Options) peer.Running {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "sema-bench-test") // t.TempDir's parent is not readable for the user that runs PostgreSQL
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	running, err := p.Start(t.Context(), dir)
+	running, err := p.Start(t.Context(), dir, opts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -76,7 +76,9 @@ func unprivileged() (*syscall.Credential, error) {
 	return nil, errors.New("cannot run PostgreSQL as root: create the user \"postgres\" or \"nobody\"")
 }
 
-func (p *postgres) Start(ctx context.Context, dir string) (Running, error) {
+func (*postgres) Columns(c workload.Case) []string { return columns(new(postgresRunning).Ways(c)) }
+
+func (p *postgres) Start(ctx context.Context, dir string, _ Options) (Running, error) {
 	if p.as != nil {
 		if err := os.Chown(dir, int(p.as.Uid), int(p.as.Gid)); err != nil {
 			return nil, err
@@ -138,20 +140,22 @@ func (r *postgresRunning) prepare(ctx context.Context) (err error) {
 	return err
 }
 
-// Ways implements [Running].
-func (r *postgresRunning) Ways(mode load.Mode) []Way {
-	switch mode {
-	case workload.Permits, workload.Readers, workload.HTTP:
-		return nil
-	case load.Handoff:
+// Pids implements [Running].
+func (*postgresRunning) Pids(context.Context) ([]int, error) { return nil, nil }
+
+// Ways implements [Running]. A shared client is a connection pool.
+func (r *postgresRunning) Ways(c workload.Case) []Way {
+	switch {
+	case c.Mode == load.Handoff && c.Clients == workload.PerWorker:
 		return []Way{
-			{"PostgreSQL, row lock", "connection per worker", r.dedicated(newPostgresTx)},
-			{"PostgreSQL, advisory lock", "connection per worker", r.dedicated(newPostgresAdvisory)},
+			{"PostgreSQL, row lock", "", r.dedicated(newPostgresTx)},
+			{"PostgreSQL, advisory lock", "", r.dedicated(newPostgresAdvisory)},
 		}
-	default:
+	case (c.Mode == load.Cycle || c.Mode == load.Poll) && c.Clients == workload.Shared:
 		return []Way{
 			{"PostgreSQL", "pool of 16 connections", r.pooled(16)},
 			{"PostgreSQL", "pool of 64 connections", r.pooled(64)},
 		}
 	}
+	return nil
 }

@@ -4,6 +4,7 @@ package peer
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -26,6 +27,8 @@ type redisPeer struct{ path string }
 
 func (*redisPeer) Name() string { return "redis" }
 
+func (*redisPeer) Columns(c workload.Case) []string { return columns(new(redisRunning).Ways(c)) }
+
 func (p *redisPeer) Find(ctx context.Context) (About, error) {
 	path, err := exec.LookPath("redis-server")
 	if err != nil {
@@ -42,15 +45,23 @@ func (p *redisPeer) Find(ctx context.Context) (About, error) {
 	return About{Name: "Redis", Version: text, Settings: "one process, no replica; appendonly yes, appendfsync always, no snapshots; otherwise default"}, nil
 }
 
-func (p *redisPeer) Start(ctx context.Context, dir string) (Running, error) {
+func (p *redisPeer) Start(ctx context.Context, dir string, opts Options) (Running, error) {
 	addr := loopback.FreeAddr()
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
 	}
+	listen := []string{"--port", port}
+	var certs certificates
+	if opts.TLS {
+		if certs, err = newCertificates(dir); err != nil {
+			return nil, err
+		}
+		listen = []string{"--port", "0", "--tls-port", port, "--tls-cert-file", certs.cert, "--tls-key-file", certs.key, "--tls-ca-cert-file", certs.ca}
+	}
 	server, err := proc.Start(proc.Spec{
 		Path: p.path, Dir: dir, Ready: "Ready to accept connections",
-		Args: []string{"--bind", host, "--port", port, "--dir", dir, "--appendonly", "yes", "--appendfsync", "always", "--save", ""},
+		Args: append(listen, "--bind", host, "--dir", dir, "--appendonly", "yes", "--appendfsync", "always", "--save", ""),
 	})
 	if err != nil {
 		return nil, err
@@ -60,37 +71,41 @@ func (p *redisPeer) Start(ctx context.Context, dir string) (Running, error) {
 	if err := server.WaitReady(ctx); err != nil {
 		return nil, errors.Join(err, server.Kill())
 	}
-	return &redisRunning{server: server, addr: addr}, nil
+	return &redisRunning{server: server, addr: addr, tls: certs.client}, nil
 }
 
 // redisRunning is a running server.
 type redisRunning struct {
 	server *proc.Process
 	addr   string
+	tls    *tls.Config // nil without Options.TLS
 }
 
 func (r *redisRunning) Stop() error { return r.server.Stop(syscall.SIGTERM, stopWithin) }
 
-// Ways implements [Running].
-func (r *redisRunning) Ways(mode load.Mode) []Way {
+// Pids implements [Running].
+func (r *redisRunning) Pids(context.Context) ([]int, error) { return []int{r.server.Pid()}, nil }
+
+// Ways implements [Running]. A shared client pipelines the workers' commands, and cannot block.
+func (r *redisRunning) Ways(c workload.Case) []Way {
 	const column = "Redis"
-	switch mode {
-	case workload.Permits, workload.Readers:
-		return r.several(mode)
-	case workload.HTTP:
+	plain := func(l redisTry) load.Locker { return &l }
+	waits := c.Mode != load.Cycle && c.Mode != load.Poll
+	switch {
+	case c.Clients.OverHTTP(), c.Clients == workload.Shared && waits:
 		return nil
-	case load.Handoff:
+	case c.Clients == workload.Shared:
+		return []Way{{Column: column + ", pipelined", Open: r.pipelined(plain)}}
+	case c.Mode == workload.Permits, c.Mode == workload.Readers:
+		return r.several(c.Mode)
+	case c.Mode == load.Handoff:
 		return []Way{
 			{column, "polling every 1 ms", r.pooled(redisPolls(time.Millisecond))},
 			{column, "polling every 10 ms", r.pooled(redisPolls(10 * time.Millisecond))},
 			{column, "woken by BLPOP", r.pooled(func(l redisTry) load.Locker { return &redisWoken{redisTry: l} })},
 		}
 	}
-	plain := func(l redisTry) load.Locker { return &l }
-	return []Way{
-		{column, "connection per worker", r.pooled(plain)},
-		{column + ", pipelined", "automatic pipelining", r.pipelined(plain)},
-	}
+	return []Way{{Column: column, Open: r.pooled(plain)}}
 }
 
 // redisLockerFunc makes a Locker that is based on a redisTry.
@@ -99,8 +114,21 @@ type redisLockerFunc func(redisTry) load.Locker
 // pooled gives every worker a connection.
 func (r *redisRunning) pooled(locker redisLockerFunc) func(context.Context, int) (*Access, error) {
 	return func(ctx context.Context, workers int) (*Access, error) {
-		return r.open(ctx, workers+1, func(c *redis.Client) (redis.Cmdable, error) { return c, nil }, locker)
+		return r.open(ctx, workers+1, func(c *redis.Client) (redis.Cmdable, error) { return c, fillPool(ctx, c, workers) }, locker)
 	}
+}
+
+// fillPool opens n connections and returns them to the pool of c.
+func fillPool(ctx context.Context, c *redis.Client, n int) error {
+	conns := make([]*redis.Conn, n)
+	errs := []error{concurrently(ctx, n, func(ctx context.Context, i int) error {
+		conns[i] = c.Conn()
+		return conns[i].Ping(ctx).Err()
+	})}
+	for _, conn := range conns {
+		errs = append(errs, conn.Close())
+	}
+	return errors.Join(errs...)
 }
 
 // pipelined shares few connections among all workers, and sends their waiting commands together, as
@@ -113,7 +141,7 @@ func (r *redisRunning) pipelined(locker redisLockerFunc) func(context.Context, i
 
 func (r *redisRunning) client(pool int) *redis.Client {
 	return redis.NewClient(&redis.Options{
-		Addr: r.addr, PoolSize: pool, ContextTimeoutEnabled: true,
+		Addr: r.addr, TLSConfig: r.tls, PoolSize: pool, ContextTimeoutEnabled: true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}, // the server does not support them
 	})
 }

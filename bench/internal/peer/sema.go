@@ -4,10 +4,12 @@ package peer
 
 import (
 	"context"
+	"crypto/tls"
+	"debug/buildinfo"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/semanode/sema"
@@ -20,25 +22,36 @@ import (
 
 // semaPeer is three semanode processes.
 type semaPeer struct {
+	column  string
 	scratch string
 	binary  string // empty until it was built
 	flags   []string
 }
 
 func newSema(cfg Config) *semaPeer {
-	return &semaPeer{scratch: cfg.Scratch, binary: cfg.Semanode, flags: cfg.SemaFlags}
+	return &semaPeer{column: "Sema", scratch: cfg.Scratch, binary: cfg.Semanode, flags: cfg.SemaFlags}
+}
+
+// OtherSema returns a second Sema, with its own binary and flags, that appears under the given column.
+func OtherSema(column string, cfg Config) Peer {
+	s := newSema(cfg)
+	s.column = column
+	return s
 }
 
 func (*semaPeer) Name() string { return "sema" }
 
+func (s *semaPeer) Columns(workload.Case) []string { return []string{s.column} }
+
 // Find builds semanode from the repository that this module belongs to.
 func (s *semaPeer) Find(ctx context.Context) (About, error) {
-	about := About{Name: "Sema", Version: "of " + s.binary, Settings: "three processes; default settings"}
+	about := About{Name: s.column, Settings: "three processes; default settings"}
 	if len(s.flags) > 0 {
 		about.Settings += " and " + strings.Join(s.flags, " ")
 	}
 	if s.binary != "" {
-		_, err := os.Stat(s.binary)
+		var err error
+		about.Version, err = binaryRevision(s.binary)
 		return about, err
 	}
 	root, err := proc.Run(ctx, proc.Spec{Path: "go", Args: []string{"list", "-m", "-f", "{{.Dir}}", "github.com/semanode/sema"}})
@@ -63,23 +76,52 @@ func revision(ctx context.Context, root string) string {
 	return text
 }
 
-func (s *semaPeer) Start(ctx context.Context, dir string) (_ Running, err error) {
-	raft, grpc := freeAddrs(), freeAddrs()
-	ids := []string{"n1", "n2", "n3"}
+// binaryRevision returns the commit from which a Go binary was built, or "unknown revision".
+func binaryRevision(path string) (string, error) {
+	info, err := buildinfo.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	commit, modified := "unknown revision", ""
+	for _, s := range info.Settings {
+		switch {
+		case s.Key == "vcs.revision":
+			commit = fmt.Sprintf("%.7s", s.Value)
+		case s.Key == "vcs.modified" && s.Value == "true":
+			modified = ", changed since"
+		}
+	}
+	return commit + modified, nil
+}
+
+func (s *semaPeer) Start(ctx context.Context, dir string, opts Options) (_ Running, err error) {
+	ids := opts.nodeIDs()
+	raft := freeAddrs(len(ids))
+	r := &semaRunning{column: s.column, ids: ids, endpoints: freeAddrs(len(ids))}
+	flags := s.flags
+	if opts.TLS {
+		certs, err := newCertificates(dir)
+		if err != nil {
+			return nil, err
+		}
+		r.tls = certs.client
+		flags = slices.Concat(flags, []string{"--tls-cert", certs.cert, "--tls-key", certs.key, "--tls-client-ca", certs.ca, "--peer-tls-ca", certs.ca})
+	}
+	if opts.Profile {
+		r.pprof = freeAddrs(len(ids))
+	}
 	var specs []proc.Spec
 	for i, id := range ids {
-		specs = append(specs, proc.Spec{
-			Path: s.binary,
-			Args: append([]string{"serve", "--id", id, "--data-dir", filepath.Join(dir, id), "--raft-addr", raft[i], "--grpc-addr", grpc[i],
-				"--peers", pairs(ids, raft, "")}, s.flags...),
-			Ready: "is ready",
-		})
+		args := []string{"serve", "--id", id, "--data-dir", filepath.Join(dir, id), "--raft-addr", raft[i], "--grpc-addr", r.endpoints[i],
+			"--peers", pairs(ids, raft, "")}
+		if opts.Profile {
+			args = append(args, "--pprof-addr", r.pprof[i])
+		}
+		specs = append(specs, proc.Spec{Path: s.binary, Args: append(args, flags...), Ready: "is ready"})
 	}
-	all, err := startNodes(ctx, specs)
-	if err != nil {
+	if r.nodes, err = startNodes(ctx, specs); err != nil {
 		return nil, err
 	}
-	r := &semaRunning{nodes: all, ids: ids, endpoints: grpc}
 	if r.admin, err = r.client(); err == nil {
 		err = r.Whole(ctx)
 	}
@@ -92,17 +134,21 @@ func (s *semaPeer) Start(ctx context.Context, dir string) (_ Running, err error)
 // semaRunning is a running cluster.
 type semaRunning struct {
 	nodes
+	column         string
 	ids, endpoints []string
+	pprof          []string    // empty without Options.Profile
+	tls            *tls.Config // nil without Options.TLS
 	admin          *client.Client
 }
 
 var (
-	_ Cluster = (*semaRunning)(nil)
-	_ Indexer = (*semaRunning)(nil)
+	_ Cluster  = (*semaRunning)(nil)
+	_ Indexer  = (*semaRunning)(nil)
+	_ Profiler = (*semaRunning)(nil)
 )
 
 func (r *semaRunning) client() (*client.Client, error) {
-	return client.New(client.Config{Endpoints: r.endpoints})
+	return client.New(client.Config{Endpoints: r.endpoints, TLS: r.tls})
 }
 
 func (r *semaRunning) Stop() error {
@@ -113,21 +159,54 @@ func (r *semaRunning) Stop() error {
 	return errors.Join(err, r.stop())
 }
 
-// Ways implements [Running]. All workers share one client, as the goroutines of a program do.
-func (r *semaRunning) Ways(mode load.Mode) []Way {
-	if mode == workload.HTTP {
-		return httpWays("Sema", r.endpoints, r.Leader, r.crashed, newSemaOverHTTP)
+// Ways implements [Running].
+func (r *semaRunning) Ways(c workload.Case) []Way {
+	if c.Clients.OverHTTP() {
+		return []Way{httpWay(r.column, c.Clients, r, r.endpoints, r.crashed, newSemaOverHTTP)}
 	}
-	return []Way{{Column: "Sema", Note: "one shared client", Open: func(context.Context, int) (*Access, error) {
-		c, err := r.client()
-		if err != nil {
-			return nil, err
+	return []Way{{Column: r.column, Open: func(ctx context.Context, workers int) (*Access, error) { return r.open(ctx, c, workers) }}}
+}
+
+// open connects the clients and spreads the workers over them. Each client is configured with all
+// nodes, and finds the leader with its first request.
+func (r *semaRunning) open(ctx context.Context, c workload.Case, workers int) (*Access, error) {
+	clients := make([]*client.Client, c.Clients.Count(workers))
+	closeAll := func() error {
+		errs := []error{r.crashed()}
+		for _, cl := range clients {
+			if cl != nil {
+				errs = append(errs, cl.Close())
+			}
 		}
-		return &Access{
-			Dial:  func(worker int) (load.Locker, error) { return newSemaLocker(c, worker, termsOf(mode, worker)), nil },
-			Close: func() error { return errors.Join(r.crashed(), c.Close()) },
-		}, nil
-	}}}
+		return errors.Join(errs...)
+	}
+	err := concurrently(ctx, len(clients), func(ctx context.Context, i int) (err error) {
+		if clients[i], err = r.client(); err != nil {
+			return err
+		}
+		name := fmt.Sprint("connect/", i)
+		if _, err := clients[i].Acquire(ctx, name, "bench", sema.DefaultTimeout); err != nil {
+			return err
+		}
+		return clients[i].Release(ctx, name)
+	})
+	if err != nil {
+		return nil, errors.Join(err, closeAll())
+	}
+	return &Access{
+		Dial: func(worker int) (load.Locker, error) {
+			return newSemaLocker(clients[worker%len(clients)], worker, termsOf(c.Mode, worker)), nil
+		},
+		Close: closeAll,
+	}, nil
+}
+
+// Pids implements [Running].
+func (r *semaRunning) Pids(ctx context.Context) ([]int, error) { return leaderFirst(ctx, r, r.pids()) }
+
+// ProfileAddrs implements [Profiler].
+func (r *semaRunning) ProfileAddrs(ctx context.Context) ([]string, error) {
+	return leaderFirst(ctx, r, r.pprof)
 }
 
 // Endpoints returns the addresses at which the nodes serve clients.

@@ -13,8 +13,8 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// semaLocker uses a client that is shared by all workers: its Service for single tries, and a Lock,
-// which renews itself, for waiting in line.
+// semaLocker uses a client, which other workers may share. It calls the client's Service for
+// non-blocking acquires, and uses a Lock, which renews itself, to wait in the queue.
 type semaLocker struct {
 	bare
 	client  *client.Client

@@ -2,21 +2,27 @@
 package report
 
 import (
-	"encoding/json"
-	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/semanode/sema/bench/internal/host"
 	"github.com/semanode/sema/bench/internal/stat"
+	"github.com/semanode/sema/bench/internal/workload"
 	"github.com/semanode/sema/internal/load"
 )
 
-// Ours is Sema's column, with which all others are compared.
-const Ours = "Sema"
+// Columns that the tables refer to.
+const (
+	Ours     = "Sema"     // all other columns are compared with this one
+	Baseline = "baseline" // a second Sema, with another binary or other flags
 
-// Data is everything that was measured. Its JSON is kept beside the document, so that the document
-// can be made again.
+	etcdTxn        = "etcd, txn"
+	redis          = "Redis"
+	redisPipelined = "Redis, pipelined"
+)
+
+// Data holds the results of one run of the benchmark, or the part of them that one section shows.
 type Data struct {
 	Day      string     `json:"day"`
 	Machine  host.Facts `json:"machine"`
@@ -25,7 +31,7 @@ type Data struct {
 	Settings Settings   `json:"settings"`
 	Peers    []About    `json:"peers"`
 	Absent   []string   `json:"absent,omitempty"` // one line each
-	Runs     []Run      `json:"runs"`
+	Runs     []Run      `json:"runs,omitempty"`
 	Failures []string   `json:"failures,omitempty"` // of measurements; one line each
 	Outages  []Outage   `json:"outages,omitempty"`
 
@@ -37,8 +43,10 @@ type Settings struct {
 	Duration time.Duration `json:"duration"`
 	Warmup   time.Duration `json:"warmup"`
 	Rounds   int           `json:"rounds"`
-	Workers  []int         `json:"workers"` // numbers of workers for cycles
-	Waiters  int           `json:"waiters"` // number of workers for the other workloads
+	Workers  []int         `json:"workers"` // worker counts for cycles with a shared client
+	Clients  []int         `json:"clients"` // worker counts for cycles with a client per worker
+	Waiters  int           `json:"waiters"` // worker count for the other workloads
+	Baseline bool          `json:"baseline,omitempty"`
 }
 
 // About describes a peer.
@@ -50,9 +58,10 @@ type About struct {
 
 // Run is one measurement.
 type Run struct {
-	Column string `json:"column"` // the system, and the kind of lock
-	Setup  string `json:"setup"`  // of the client
-	Round  int    `json:"round"`
+	Column  string           `json:"column"`          // the system, and the kind of lock
+	Setup   string           `json:"setup,omitempty"` // of the client
+	Clients workload.Clients `json:"clients"`
+	Round   int              `json:"round"`
 	// Entries is how many log entries were written during EntriesUnits units. Both are 0 if they
 	// were not counted.
 	Entries      uint64 `json:"entries,omitempty"`
@@ -62,7 +71,21 @@ type Run struct {
 	Passed float64 `json:"passed,omitempty"`
 	// Writer is the share of the grants that went to the writer among readers.
 	Writer float64 `json:"writer,omitempty"`
+	// Cores is the CPU usage during the run. It is zero if it was not measured.
+	Cores Cores `json:"cores,omitzero"`
 	load.Result
+}
+
+// Case returns the case that r measured.
+func (r Run) Case() workload.Case {
+	return workload.Case{Mode: r.Mode, Clients: r.Clients, Workers: r.Workers}
+}
+
+// Cores is the CPU time that processes used per second.
+type Cores struct {
+	Load      float64 `json:"load"`
+	Leader    float64 `json:"leader"`    // or the only server
+	Followers float64 `json:"followers"` // in total
 }
 
 // Outage is how long a cluster did not work, for each time that its leader was stopped.
@@ -72,11 +95,8 @@ type Outage struct {
 	Seconds []float64 `json:"seconds"`
 }
 
-// RollingKills holds the outage after each of many consecutive kills of Sema's leader. It has its own
-// date and version because it can be measured separately.
+// RollingKills holds the outage after each of many consecutive kills of Sema's leader.
 type RollingKills struct {
-	Day     string    `json:"day"`
-	Version string    `json:"version"`
 	Seconds []float64 `json:"seconds"`
 }
 
@@ -86,19 +106,11 @@ const (
 	Stop = "stop"
 )
 
-// Decode parses the result of [Data.JSON].
-func Decode(text []byte) (Data, error) {
-	var d Data
-	if err := json.Unmarshal(text, &d); err != nil {
-		return Data{}, fmt.Errorf("read the measurements: %w", err)
-	}
-	return d, nil
-}
-
-// JSON encodes the data.
-func (d Data) JSON() ([]byte, error) {
-	text, err := json.MarshalIndent(d, "", "\t")
-	return append(text, '\n'), err
+// measured reports whether d has any figure of the named peer.
+func (d Data) measured(peer string) bool {
+	return peer == Ours && d.Rolling != nil ||
+		slices.ContainsFunc(d.Runs, func(r Run) bool { return r.Column == peer || strings.HasPrefix(r.Column, peer+",") }) ||
+		slices.ContainsFunc(d.Outages, func(o Outage) bool { return o.Column == peer })
 }
 
 // cell is the result of one column for a workload: the runs of one setup, in the order of rounds.
@@ -124,10 +136,10 @@ func passed(r Run) float64    { return 100 * r.Passed }
 
 func (c cell) sum(of func(Run) float64) stat.Summary { return stat.Of(c.numbers(of)) }
 
-// columns returns the columns that have runs of one of these modes, in the order of the runs.
-func (d Data) columns(modes ...load.Mode) (names []string) {
+// columns returns the columns that have runs of one of these cases, in the order of the runs.
+func (d Data) columns(cases ...workload.Case) (names []string) {
 	for _, r := range d.Runs {
-		if slices.Contains(modes, r.Mode) && !slices.Contains(names, r.Column) {
+		if slices.Contains(cases, r.Case()) && !slices.Contains(names, r.Column) {
 			names = append(names, r.Column)
 		}
 	}
@@ -135,9 +147,9 @@ func (d Data) columns(modes ...load.Mode) (names []string) {
 }
 
 // setups returns a cell for every setup of a column.
-func (d Data) setups(mode load.Mode, workers int, column string) (all []cell) {
+func (d Data) setups(of workload.Case, column string) (all []cell) {
 	for _, r := range d.Runs {
-		if r.Mode != mode || r.Workers != workers || r.Column != column {
+		if r.Case() != of || r.Column != column {
 			continue
 		}
 		i := slices.IndexFunc(all, func(c cell) bool { return c.setup == r.Setup })
@@ -154,8 +166,8 @@ func (d Data) setups(mode load.Mode, workers int, column string) (all []cell) {
 }
 
 // best returns the cell of the setup with the highest median rate.
-func (d Data) best(mode load.Mode, workers int, column string) (best cell) {
-	for _, c := range d.setups(mode, workers, column) {
+func (d Data) best(of workload.Case, column string) (best cell) {
+	for _, c := range d.setups(of, column) {
 		if best.runs == nil || c.sum(perSecond).Median > best.sum(perSecond).Median {
 			best = c
 		}
@@ -163,11 +175,15 @@ func (d Data) best(mode load.Mode, workers int, column string) (best cell) {
 	return best
 }
 
-// ratio returns Sema's rate divided by that of a column, round by round.
-func (d Data) ratio(mode load.Mode, workers int, column string) stat.Summary {
-	ours := d.best(mode, workers, Ours)
-	theirs := d.best(mode, workers, column)
-	return stat.Of(stat.Ratios(byRound(ours, theirs)))
+// ratio returns the rate of a divided by that of b, round by round.
+func ratio(a, b cell) string { return stat.Of(stat.Ratios(byRound(a, b))).Text("×") }
+
+// oursOver returns Sema's rate divided by that of a column in the same case.
+func (d Data) oursOver(of workload.Case, column string) string {
+	if column == Ours {
+		return none
+	}
+	return ratio(d.best(of, Ours), d.best(of, column))
 }
 
 // byRound returns the rates of a and of b for the rounds that both have.

@@ -3,62 +3,75 @@ package report
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"text/template"
-	"time"
 
 	"github.com/semanode/sema/bench/internal/plot"
 	"github.com/semanode/sema/bench/internal/stat"
-	"github.com/semanode/sema/internal/load"
 )
 
-// Document fills the figures into text, a template. The template can call all methods of Data; Base
-// is the beginning of the drawings' file names.
-func (d Data) Document(text, base string) ([]byte, error) {
+// Document executes the template text. The template gets the fields Page and Base, which is the prefix
+// of the names of the chart files.
+func (p Page) Document(text, base string) ([]byte, error) {
 	t, err := template.New("document").Option("missingkey=error").Parse(text)
 	if err != nil {
 		return nil, err
 	}
 	var b bytes.Buffer
 	if err := t.Execute(&b, struct {
-		Data
+		Page Page
 		Base string
-	}{d, base}); err != nil {
+	}{p, base}); err != nil {
 		return nil, err
 	}
 	return b.Bytes(), nil
 }
 
-// What returns a table of the peers, their versions and settings.
-func (d Data) What() string {
-	t := table{{"", "version", "settings"}}
-	for _, p := range d.Peers {
-		t = append(t, []string{p.Name, p.Version, p.Settings})
+// Systems returns a table of the peers and their settings.
+func (p Page) Systems() string {
+	t := table{{"", "settings"}}
+	for _, d := range p.newestFirst() {
+		for _, a := range d.Peers {
+			if a.Name != Baseline && !slices.ContainsFunc(t, func(row []string) bool { return row[0] == a.Name && row[1] == a.Settings }) {
+				t = append(t, []string{a.Name, a.Settings})
+			}
+		}
 	}
 	return t.String()
 }
 
-// Where returns a table that describes the machine.
-func (d Data) Where() string {
-	memory := "unknown"
-	if d.Machine.MemoryGB > 0 {
-		memory = fmt.Sprintf("%d GB", d.Machine.MemoryGB)
+// Machine describes the machine of the latest run.
+func (p Page) Machine() string {
+	all := p.newestFirst()
+	if len(all) == 0 {
+		return "unknown"
 	}
-	sync := func(p50, p99 time.Duration) string {
-		return stat.Figure(p50.Seconds()*1000) + " / " + stat.Figure(p99.Seconds()*1000) + " ms"
+	m := all[0].Machine
+	return fmt.Sprintf("%d cores (%s), %d GB, %s, %s, %s", m.Cores, m.CPU, m.MemoryGB, m.Kernel, m.FileSystem, m.Go)
+}
+
+// Source returns a paragraph that identifies the run, followed by its warnings. It is empty if nothing
+// was measured.
+func (d Data) Source() string {
+	if d.Day == "" {
+		return ""
 	}
-	return table{
-		{"", ""},
-		{"CPU", d.Machine.CPU},
-		{"cores", fmt.Sprint(d.Machine.Cores)},
-		{"memory", memory},
-		{"kernel", d.Machine.Kernel},
-		{"file system", d.Machine.FileSystem},
-		{"4 kB write and fdatasync before the run, p50 / p99", sync(d.Before.P50, d.Before.P99)},
-		{"after the run", sync(d.After.P50, d.After.P99)},
-		{"Go", d.Machine.Go},
-		{"date", d.Day},
-	}.String()
+	var versions []string
+	for _, a := range d.Peers {
+		if version, _, _ := strings.Cut(a.Version, " ("); a.Name != Baseline && !strings.Contains(a.Name, ",") {
+			versions = append(versions, a.Name+" "+version)
+		}
+	}
+	text := fmt.Sprintf("%s, %d cores: %s", d.Day, d.Machine.Cores, strings.Join(versions, ", "))
+	if len(d.Runs) > 0 {
+		text += fmt.Sprintf("; %d × %v", d.Settings.Rounds, d.Settings.Duration)
+	}
+	text = fmt.Sprintf("*%s; fdatasync %s ms.*\n", text, stat.Figure(d.Before.P50.Seconds()*1000))
+	if warnings := d.Warnings(); warnings != "" {
+		text += "\n**Warnings:**\n\n" + warnings
+	}
+	return text
 }
 
 // Warnings returns a list of what makes the figures doubtful. It is empty if there is nothing.
@@ -75,8 +88,8 @@ func (d Data) Warnings() string {
 	}
 	for _, r := range d.Runs {
 		if r.Errors > 0 {
-			lines = append(lines, fmt.Sprintf("%s, %d workers, %s (%s), round %d: %d of %d failed: %s",
-				r.Mode, r.Workers, r.Column, r.Setup, r.Round, r.Errors, r.Cycles+r.Errors, strings.Join(r.ErrorTexts, "; ")))
+			lines = append(lines, fmt.Sprintf("%v, %s, round %d: %d of %d failed: %s",
+				r.Case(), label(r.Column, r.Setup), r.Round, r.Errors, r.Cycles+r.Errors, strings.Join(r.ErrorTexts, "; ")))
 		}
 	}
 	if len(lines) == 0 {
@@ -88,20 +101,21 @@ func (d Data) Warnings() string {
 	return strings.Join(lines, "")
 }
 
-// Charts returns the drawings of the document, by name.
+// Charts returns the charts of the section [Cycle] by name.
 func (d Data) Charts() map[string]plot.Chart {
 	charts := map[string]plot.Chart{
 		"cycles": {Title: "Cycles per second", X: "workers", Y: "acquire and release, per second"},
 		"p50":    {Title: "Median time of a cycle", X: "workers", Y: "milliseconds"},
 	}
 	values := map[string]func(Run) float64{"cycles": perSecond, "p50": p50}
+	cases := d.Settings.Cases(Cycle)
 	for name, chart := range charts {
-		for _, column := range d.columns(load.Cycle) {
+		for _, column := range d.columns(cases...) {
 			s := plot.Series{Name: column}
-			for _, workers := range d.Settings.Workers {
-				if c := d.best(load.Cycle, workers, column); len(c.runs) > 0 {
+			for _, of := range cases {
+				if c := d.best(of, column); len(c.runs) > 0 {
 					sum := c.sum(values[name])
-					s.Points = append(s.Points, plot.Point{X: float64(workers), Y: sum.Median, Low: sum.Min, High: sum.Max})
+					s.Points = append(s.Points, plot.Point{X: float64(of.Workers), Y: sum.Median, Low: sum.Min, High: sum.Max})
 				}
 			}
 			chart.Series = append(chart.Series, s)

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -32,150 +31,169 @@ func (t table) String() string {
 	return b.String()
 }
 
-func (d Data) workerHeads(first string) []string {
-	head := []string{first}
-	for i, n := range d.Settings.Workers {
-		text := stat.Figure(float64(n))
-		if n < 1000 {
-			text = strconv.Itoa(n)
-		}
-		if i == 0 {
-			text += map[bool]string{true: " worker", false: " workers"}[n == 1]
-		}
-		head = append(head, text)
+// clientNames holds the names of the client arrangements in tables.
+var clientNames = map[workload.Clients]string{
+	workload.Shared:       "shared",
+	workload.PerWorker:    "per worker",
+	workload.TLS:          "per worker, TLS",
+	workload.HTTP:         "HTTP, leader",
+	workload.HTTPFollower: "HTTP, follower",
+}
+
+func label(column, setup string) string {
+	if setup == "" {
+		return column
 	}
-	return head
+	return column + " (" + setup + ")"
 }
 
-// CycleRatios compares cycles per second: Sema's divided by those of each other column.
-func (d Data) CycleRatios() string {
-	t := table{d.workerHeads("Sema's rate relative to")}
-	for _, column := range d.columns(load.Cycle) {
-		if column == Ours {
-			continue
-		}
-		row := []string{column}
-		for _, workers := range d.Settings.Workers {
-			row = append(row, d.ratio(load.Cycle, workers, column).Text("×"))
-		}
-		t = append(t, row)
+func count(n int) string {
+	if n < 1000 {
+		return strconv.Itoa(n)
 	}
-	return t.String()
+	return stat.Figure(float64(n))
 }
 
-// OtherRatios compares the workloads that were measured with a single number of workers.
-func (d Data) OtherRatios() string {
-	t := table{{"Sema's rate relative to", "grants/s of one lock", "rejections/s of a busy lock"}}
-	for _, column := range d.columns(load.Handoff, load.Poll) {
-		if column == Ours {
-			continue
-		}
-		row := []string{column}
-		for _, mode := range []load.Mode{load.Handoff, load.Poll} {
-			row = append(row, d.ratio(mode, d.Settings.Waiters, column).Text("×"))
-		}
-		t = append(t, row)
-	}
-	return t.String()
-}
-
-// Cycles returns the cycles per second.
-func (d Data) Cycles() string {
-	return d.perWorkers("cycles/s", func(c cell) string { return c.sum(perSecond).Text("") })
-}
-
-// Latencies returns how long a cycle takes.
-func (d Data) Latencies() string {
-	return d.perWorkers("cycle p50 / p99, ms", latency)
-}
+func rate(c cell) string { return c.sum(perSecond).Text("") }
 
 func latency(c cell) string {
-	return stat.Figure(c.sum(p50).Median) + " / " + stat.Figure(c.sum(p99).Median)
-}
-
-func (d Data) perWorkers(head string, show func(cell) string) string {
-	t := table{d.workerHeads(head)}
-	for _, column := range d.columns(load.Cycle) {
-		row := []string{column}
-		for _, workers := range d.Settings.Workers {
-			row = append(row, orNone(d.best(load.Cycle, workers, column), show))
-		}
-		t = append(t, row)
-	}
-	return t.String()
-}
-
-func orNone(c cell, show func(cell) string) string {
 	if len(c.runs) == 0 {
 		return none
 	}
-	return show(c)
+	return stat.Figure(c.sum(p50).Median) + " / " + stat.Figure(c.sum(p99).Median)
+}
+
+// cycles returns the case of uncontended cycles with the default number of workers.
+func (d Data) cycles(clients workload.Clients) workload.Case {
+	return workload.Case{Mode: load.Cycle, Clients: clients, Workers: d.Settings.Waiters}
+}
+
+// Headline compares Sema with etcd and Redis for each client arrangement. Redis has no HTTP API, so
+// its figure for a connection per worker stands in.
+func (d Data) Headline() string {
+	t := table{{"clients", "Sema", "etcd", "Sema's ratio", "Redis", "Sema's ratio"}}
+	for _, clients := range []workload.Clients{workload.Shared, workload.PerWorker, workload.HTTP, workload.HTTPFollower} {
+		ours, etcd := d.best(d.cycles(clients), Ours), d.best(d.cycles(clients), etcdTxn)
+		single := d.best(d.cycles(workload.PerWorker), redis)
+		if clients == workload.Shared {
+			single = d.best(d.cycles(clients), redisPipelined)
+		}
+		if len(ours.runs) > 0 {
+			t = append(t, []string{clientNames[clients], rate(ours), rate(etcd), ratio(ours, etcd), rate(single), ratio(ours, single)})
+		}
+	}
+	return t.String()
+}
+
+// HeadlineRatios returns the main ratios of the section [Headline], both for Sema and for the baseline,
+// followed by Sema's rate relative to the baseline in each case.
+func (d Data) HeadlineRatios() string {
+	t := table{{"ratio", Baseline, Ours}}
+	each, leader, follower := d.cycles(workload.PerWorker), d.cycles(workload.HTTP), d.cycles(workload.HTTPFollower)
+	against := func(name string, of workload.Case, column string) {
+		theirs := d.best(of, column)
+		t = append(t, []string{name, ratio(d.best(of, Baseline), theirs), ratio(d.best(of, Ours), theirs)})
+	}
+	against("client per worker / etcd", each, etcdTxn)
+	against("client per worker / Redis", each, redis)
+	against("HTTP at the leader / etcd", leader, etcdTxn)
+	t = append(t, []string{"HTTP at a follower / at the leader",
+		ratio(d.best(follower, Baseline), d.best(leader, Baseline)), ratio(d.best(follower, Ours), d.best(leader, Ours))})
+	if d.Settings.Baseline {
+		for _, of := range d.Settings.Cases(Headline) {
+			t = append(t, []string{of.String() + " / baseline", none, d.oursOver(of, Baseline)})
+		}
+	}
+	return t.String()
+}
+
+// byWorkers returns a table for the section [Cycle], with one column for each number of workers.
+func (d Data) byWorkers(title string, withOurs bool, show func(of workload.Case, column string) string) string {
+	cases := d.Settings.Cases(Cycle)
+	head := []string{title}
+	for _, of := range cases {
+		head = append(head, count(of.Workers))
+	}
+	t := table{head}
+	for _, column := range d.columns(cases...) {
+		if column == Ours && !withOurs {
+			continue
+		}
+		row := []string{column}
+		for _, of := range cases {
+			row = append(row, show(of, column))
+		}
+		t = append(t, row)
+	}
+	return t.String()
+}
+
+// Cycles returns the cycles per second with a shared client.
+func (d Data) Cycles() string {
+	return d.byWorkers("cycles/s, by workers", true, func(of workload.Case, column string) string { return rate(d.best(of, column)) })
+}
+
+// CycleRatios returns Sema's rate with a shared client, divided by that of each other column.
+func (d Data) CycleRatios() string { return d.byWorkers("Sema's ratio", false, d.oursOver) }
+
+// Latencies returns the latency of a cycle with a shared client.
+func (d Data) Latencies() string {
+	return d.byWorkers("p50 / p99, ms", true, func(of workload.Case, column string) string { return latency(d.best(of, column)) })
+}
+
+// byCase returns a table with a row for each case of a section and each column. Ratios compare rows of
+// the same case. more returns the cells below moreHeads.
+func (d Data) byCase(section, unit string, moreHeads []string, more func(cell) []string) string {
+	t := table{append([]string{"clients", "", unit, "Sema's ratio"}, moreHeads...)}
+	for _, of := range d.Settings.Cases(section) {
+		clients := clientNames[of.Clients]
+		if section == Clients {
+			clients = count(of.Workers) + strings.TrimPrefix(clients, clientNames[workload.PerWorker])
+		}
+		for _, column := range d.columns(of) {
+			c := d.best(of, column)
+			t = append(t, append([]string{clients, column, rate(c), d.oursOver(of, column)}, more(c)...))
+			clients = ""
+		}
+	}
+	return t.String()
+}
+
+func (d Data) withLatency(section, unit string) string {
+	return d.byCase(section, unit, []string{"p50 / p99, ms"}, func(c cell) []string { return []string{latency(c)} })
+}
+
+// PerWorker returns the cycles per second with a client per worker.
+func (d Data) PerWorker() string { return d.withLatency(Clients, "cycles/s") }
+
+// OverHTTP returns the cycles per second over HTTP.
+func (d Data) OverHTTP() string { return d.withLatency(HTTP, "cycles/s") }
+
+// Permits returns the results for a counting semaphore.
+func (d Data) Permits() string {
+	return d.byCase(Permits, "semaphore grants/s", nil, func(cell) []string { return nil })
+}
+
+// Readers returns the results for a read-write lock.
+func (d Data) Readers() string {
+	return d.byCase(Readers, "read-write grants/s", []string{"writer grants/s"}, func(c cell) []string { return []string{c.sum(written).Text("")} })
 }
 
 // Handoff returns the results for one lock that all workers wait for.
 func (d Data) Handoff() string {
-	t := table{{"", "grants/s", "to a different worker, %", "wait p50 / p99 / max, ms"}}
-	for _, column := range d.columns(load.Handoff) {
-		c := d.best(load.Handoff, d.Settings.Waiters, column)
-		t = append(t, []string{column, c.sum(perSecond).Text(""), stat.Figure(c.sum(passed).Median), latency(c) + " / " + stat.Figure(c.sum(longest).Median)})
-	}
-	return t.String()
+	return d.byCase(Handoff, "grants/s", []string{"to a different worker, %", "wait p50 / p99 / max, ms"}, func(c cell) []string {
+		return []string{stat.Figure(c.sum(passed).Median), latency(c) + " / " + stat.Figure(c.sum(longest).Median)}
+	})
 }
 
-// Several returns the results for one semaphore that several may hold.
-func (d Data) Several() string {
-	eight := fmt.Sprintf("%d permits: grants/s", workload.AtATime)
-	t := table{{"", eight, "Sema's ratio", "read-write: grants/s", "Sema's ratio", "writer grants/s"}}
-	for _, column := range d.columns(workload.Permits, workload.Readers) {
-		row := []string{column}
-		for _, w := range []load.Mode{workload.Permits, workload.Readers} {
-			ratio := none
-			if column != Ours {
-				ratio = d.ratio(w, d.Settings.Waiters, column).Text("×")
-			}
-			row = append(row, orNone(d.best(w, d.Settings.Waiters, column), func(c cell) string { return c.sum(perSecond).Text("") }), ratio)
-		}
-		t = append(t, append(row, orNone(d.best(workload.Readers, d.Settings.Waiters, column), func(c cell) string { return c.sum(written).Text("") })))
-	}
-	return t.String()
-}
-
-// lookalike maps a column without cycles over a client of its own to the one that it is compared with.
-var lookalike = map[string]string{"etcd, read first": "etcd, txn", "etcd, lock": "etcd, Mutex"}
-
-// ownCycles compares a cell with the cycles of the same system, from as many workers.
-func (d Data) ownCycles(c cell, column string) string {
-	cycles := d.best(load.Cycle, d.Settings.Waiters, cmp.Or(lookalike[column], column))
-	if len(cycles.runs) == 0 {
-		return none
-	}
-	return stat.Of(stat.Ratios(byRound(c, cycles))).Text("×")
-}
-
-// OverHTTP returns the cycles per second over HTTP.
-func (d Data) OverHTTP() string {
-	t := table{{"", "cycles/s", "Sema's ratio", "p50 / p99, ms", "relative to native client"}}
-	for _, column := range d.columns(workload.HTTP) {
-		c, ratio := d.best(workload.HTTP, d.Settings.Waiters, column), none
-		if column != Ours {
-			ratio = d.ratio(workload.HTTP, d.Settings.Waiters, column).Text("×")
-		}
-		t = append(t, []string{column, c.sum(perSecond).Text(""), ratio, latency(c), d.ownCycles(c, column)})
-	}
-	return t.String()
-}
-
-// Poll returns the rate of refusals, and how many log entries they cost.
+// Poll returns the rate of rejections, and how many log entries they cost.
 func (d Data) Poll() string {
-	t := table{{"", "rejections/s", "p50 / p99, ms", "relative to own cycles/s", "log entries per 1,000"}}
-	for _, column := range d.columns(load.Poll) {
-		c := d.best(load.Poll, d.Settings.Waiters, column)
-		t = append(t, []string{column, c.sum(perSecond).Text(""), latency(c), d.ownCycles(c, column), entries(c)})
-	}
-	return t.String()
+	return d.byCase(Poll, "rejections/s", []string{"p50 / p99, ms", "log entries per 1,000"}, func(c cell) []string {
+		return []string{latency(c), entries(c)}
+	})
 }
 
-// entries returns the number of log entries per thousand units, and the counts that it is based on.
+// entries returns the number of log entries per thousand units.
 func entries(c cell) string {
 	var written uint64
 	var units int64
@@ -185,7 +203,7 @@ func entries(c cell) string {
 	if units == 0 {
 		return none
 	}
-	return fmt.Sprintf("%s (%s in %s)", stat.Figure(1000*float64(written)/float64(units)), stat.Figure(float64(written)), stat.Figure(float64(units)))
+	return stat.Figure(1000 * float64(written) / float64(units))
 }
 
 // Failover returns how long nobody could acquire anything after the leader was stopped.
@@ -215,52 +233,46 @@ func (d Data) Failover() string {
 
 // RollingFailover returns the distribution of the outages in the rolling kills.
 func (d Data) RollingFailover() string {
-	t := table{{"kills", "median, s", "p99, s", "maximum, s", "version", "date"}}
+	t := table{{"kills", "median, s", "p99, s", "maximum, s"}}
 	if r := d.Rolling; r != nil {
 		s := stat.Of(r.Seconds)
-		t = append(t, []string{fmt.Sprint(s.N), stat.Figure(s.Median), stat.Figure(stat.Percentile(r.Seconds, 99)), stat.Figure(s.Max), r.Version, r.Day})
+		t = append(t, []string{fmt.Sprint(s.N), stat.Figure(s.Median), stat.Figure(stat.Percentile(r.Seconds, 99)), stat.Figure(s.Max)})
 	}
 	return t.String()
 }
 
-// Setups returns the rates of all setups. The other tables show only the best of each column.
-func (d Data) Setups() string {
-	head := d.workerHeads("per second")
-	type place struct {
-		mode    load.Mode
-		workers int
-	}
-	var places []place
-	for _, n := range d.Settings.Workers {
-		places = append(places, place{load.Cycle, n})
-	}
-	for _, w := range workload.All()[1:] {
-		head = append(head, fmt.Sprintf("%s, %d", w, d.Settings.Waiters))
-		places = append(places, place{w, d.Settings.Waiters})
-	}
-	t := table{head}
-	for _, name := range d.names() {
-		row := []string{name[0] + ": " + name[1]}
-		for _, p := range places {
-			text := none
-			for _, c := range d.setups(p.mode, p.workers, name[0]) {
-				if c.setup == name[1] {
-					text = stat.Figure(c.sum(perSecond).Median)
-				}
-			}
-			row = append(row, text)
-		}
-		t = append(t, row)
-	}
-	return t.String()
-}
-
-// names returns all columns with their setups.
-func (d Data) names() (all [][2]string) {
+// Details returns the medians of every case, column and setup, with the CPU time per cycle. The other
+// tables show only the best setup of each column.
+func (d Data) Details() string {
+	t := table{{"case", "", "per second", "Sema's ratio", "p50 / p99, ms", "CPU µs: load", "leader", "followers", "leader's cores"}}
+	var cases []workload.Case
 	for _, r := range d.Runs {
-		if name := [2]string{r.Column, r.Setup}; !slices.Contains(all, name) {
-			all = append(all, name)
+		if !slices.Contains(cases, r.Case()) {
+			cases = append(cases, r.Case())
 		}
 	}
-	return all
+	for _, of := range cases {
+		for _, column := range d.columns(of) {
+			for _, c := range d.setups(of, column) {
+				median := func(get func(Run) float64) string {
+					if m := c.sum(get).Median; m > 0 {
+						return stat.Figure(m)
+					}
+					return none
+				}
+				relative := none
+				if column != Ours {
+					relative = ratio(d.best(of, Ours), c)
+				}
+				t = append(t, []string{
+					of.String(), label(column, c.setup), rate(c), relative, latency(c),
+					median(func(r Run) float64 { return 1e6 * r.Cores.Load / r.CyclesPerSecond }),
+					median(func(r Run) float64 { return 1e6 * r.Cores.Leader / r.CyclesPerSecond }),
+					median(func(r Run) float64 { return 1e6 * r.Cores.Followers / r.CyclesPerSecond }),
+					median(func(r Run) float64 { return r.Cores.Leader }),
+				})
+			}
+		}
+	}
+	return t.String()
 }

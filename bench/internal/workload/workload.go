@@ -1,37 +1,100 @@
-// Package workload adds to the modes of package load those in which several hold one semaphore, where all workers
-// wait in line for it as in [load.Handoff], and cycles over HTTP.
+// Package workload defines the cases that the benchmark measures. A case combines a mode of load,
+// an arrangement of clients and a number of workers. Systems are compared only within one case.
 package workload
 
-import "github.com/semanode/sema/internal/load"
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 
+	"github.com/semanode/sema/internal/load"
+)
+
+// These modes extend those of package load. As in [load.Handoff], all workers wait for one name.
 const (
-	// Permits lets AtATime workers hold at once.
+	// Permits lets AtATime workers hold a semaphore concurrently.
 	Permits load.Mode = "permits"
-	// Readers lets all workers hold at once but one more, the Writer, who wants to be alone.
+	// Readers lets all workers share a read lock, and adds one worker that takes the write lock.
 	Readers load.Mode = "readers"
-	// HTTP is [load.Cycle], but over HTTP and JSON, with a connection for each worker.
-	HTTP load.Mode = "http"
 )
 
 const (
-	AtATime = 8
-	Writer  = 0 // the number of that worker
+	AtATime = 8 // permit limit in mode Permits
+	Writer  = 0 // index of the writer in mode Readers
 )
 
-// All returns all workloads.
-func All() []load.Mode {
-	return []load.Mode{load.Cycle, load.Handoff, load.Poll, Permits, Readers, HTTP}
+// Modes returns all modes.
+func Modes() []load.Mode { return []load.Mode{load.Cycle, load.Handoff, load.Poll, Permits, Readers} }
+
+// Clients describes how workers connect to a system.
+type Clients string
+
+const (
+	// Shared is one native client for all workers, like the goroutines of one process.
+	Shared Clients = "shared"
+	// PerWorker is a native client and a connection for each worker, like separate processes.
+	PerWorker Clients = "each"
+	// TLS is PerWorker with mutual TLS, both for clients and between nodes.
+	TLS Clients = "tls"
+	// HTTP is an HTTP/1.1 connection to the leader for each worker.
+	HTTP Clients = "http"
+	// HTTPFollower is an HTTP/1.1 connection to one follower for each worker.
+	HTTPFollower Clients = "http-follower"
+)
+
+// Arrangements returns all values of Clients.
+func Arrangements() []Clients { return []Clients{Shared, PerWorker, TLS, HTTP, HTTPFollower} }
+
+// OverHTTP reports whether the workers use HTTP instead of a native client.
+func (c Clients) OverHTTP() bool { return c == HTTP || c == HTTPFollower }
+
+// Count returns the number of clients that the workers use.
+func (c Clients) Count(workers int) int {
+	if c == Shared {
+		return 1
+	}
+	return workers
 }
 
-// Load returns what [load.Run] has to be told for a workload with so many workers.
-func Load(w load.Mode, workers int) (load.Mode, int) {
-	switch w {
-	case Permits:
-		return load.Handoff, workers
-	case Readers:
-		return load.Handoff, workers + 1
-	case HTTP:
-		return load.Cycle, workers
+// Case is one workload that runs against every system.
+type Case struct {
+	Mode    load.Mode
+	Clients Clients
+	Workers int
+}
+
+// String returns the form that [ParseCase] accepts, such as "cycle/each/64".
+func (c Case) String() string { return fmt.Sprintf("%s/%s/%d", c.Mode, c.Clients, c.Workers) }
+
+// ParseCase parses MODE/CLIENTS/WORKERS.
+func ParseCase(text string) (Case, error) {
+	parts := strings.Split(text, "/")
+	if len(parts) != 3 {
+		return Case{}, fmt.Errorf("invalid case %q: want MODE/CLIENTS/WORKERS, such as cycle/each/64", text)
 	}
-	return w, workers
+	workers, err := strconv.Atoi(parts[2])
+	c := Case{load.Mode(parts[0]), Clients(parts[1]), workers}
+	switch {
+	case !slices.Contains(Modes(), c.Mode):
+		return Case{}, fmt.Errorf("invalid case %q: want a mode from %v", text, Modes())
+	case !slices.Contains(Arrangements(), c.Clients):
+		return Case{}, fmt.Errorf("invalid case %q: want clients from %v", text, Arrangements())
+	case err != nil || workers < 1 || workers > load.MaxWorkers:
+		return Case{}, fmt.Errorf("invalid case %q: want 1 to %d workers", text, load.MaxWorkers)
+	case c.Clients.OverHTTP() && c.Mode != load.Cycle:
+		return Case{}, fmt.Errorf("invalid case %q: HTTP supports only the mode %s", text, load.Cycle)
+	}
+	return c, nil
+}
+
+// Load returns the mode and the number of workers to pass to [load.Run].
+func (c Case) Load() (load.Mode, int) {
+	switch c.Mode {
+	case Permits:
+		return load.Handoff, c.Workers
+	case Readers:
+		return load.Handoff, c.Workers + 1
+	}
+	return c.Mode, c.Workers
 }

@@ -1,0 +1,13 @@
+//go:build unix && !linux
+
+package proc
+
+import "errors"
+
+var errNoAffinity = errors.New("CPU affinity requires Linux")
+
+// CPUs returns an error, because it requires Linux.
+func CPUs() ([]int, error) { return nil, errNoAffinity }
+
+// Pin returns an error, because it requires Linux.
+func Pin(int, []int) error { return errNoAffinity }
