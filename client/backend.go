@@ -73,6 +73,16 @@ func (c *caller) Release(ctx context.Context, req transport.ReleaseRequest) (rel
 	return released, err
 }
 
+// ReleaseStrict is like Release, but returns [sema.ErrOutcomeUnknown] where Release assumes success. It is for
+// "semanode ui".
+func (c *caller) ReleaseStrict(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
+	released, repeat, err := c.release(ctx, req)
+	if repeat && !released && (err == nil || errors.Is(err, sema.ErrNotHeld)) {
+		return false, &sema.OutcomeUnknownError{Cause: errors.New("the response was lost")}
+	}
+	return released, err
+}
+
 // release returns the response to the last try, and whether an earlier try may have been applied.
 func (c *caller) release(ctx context.Context, req transport.ReleaseRequest) (released, repeat bool, err error) {
 	call := newCall(transport.Call{Method: transport.MethodRelease, Name: req.Name, Token: req.Token, Attempt: req.Attempt})

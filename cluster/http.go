@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/httpapi"
 	"github.com/semanode/sema/internal/page"
@@ -17,6 +18,36 @@ type gatewayServices struct {
 	semav1.WatcherClient
 }
 
+type clientBackend interface {
+	transport.Backend
+	ReleaseStrict(ctx context.Context, req transport.ReleaseRequest) (released bool, err error)
+}
+
+// gatewayBackend adapts the node's in-process client to [httpapi.Backend].
+type gatewayBackend struct {
+	clientBackend
+	client   *client.Client
+	identity string
+}
+
+func (b gatewayBackend) Identity() string { return b.identity }
+
+func (b gatewayBackend) Release(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
+	return b.ReleaseStrict(ctx, req)
+}
+
+func (b gatewayBackend) Watch(ctx context.Context, req transport.WatchRequest, send func(transport.EncodedChange) error) error {
+	for change, err := range b.client.Watch(ctx, req.Prefix) {
+		if err == nil {
+			err = send(transport.AppendChange(nil, change))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return sema.ErrClosed
+}
+
 // serveHTTP returns the handler for connections at the client port that do not speak gRPC.
 func (n *Node) serveHTTP(g *transport.Gateway) http.Handler {
 	n.overHTTP = client.NewLocal(gatewayServices{semav1.NewSemaClient(g), semav1.NewWatcherClient(g)}, n.log.Named("http"))
@@ -27,5 +58,8 @@ func (n *Node) serveHTTP(g *transport.Gateway) http.Handler {
 	if n.cfg.Page {
 		shown = page.Handler()
 	}
-	return httpapi.New(httpapi.Config{Client: n.overHTTP, Caller: g.Caller, Stopping: stopping, Names: names, Page: shown, Logger: n.log})
+	backend := func(r *http.Request) httpapi.Backend {
+		return gatewayBackend{n.overHTTP.Backend().(clientBackend), n.overHTTP, g.Caller(r.Context())}
+	}
+	return httpapi.New(httpapi.Config{Backend: backend, Stopping: stopping, Names: names, Page: shown, Logger: n.log})
 }

@@ -47,10 +47,7 @@ var scenarios = []scenario{
 	{name: "LostReleaseRequest", run: lostRelease(stallRequests)},
 	{name: "LostReleaseResponse", run: lostRelease(stallResponses)},
 	{name: "DuplicatedWait", run: duplicatedAcquire(options{})},
-	{
-		name: "DuplicatedTry", run: duplicatedAcquire(options{tryOnce: true}),
-		expectedFailure: "the leader rejects an exact copy of a numbered acquire because of that acquire's own lock",
-	},
+	{name: "DuplicatedTry", run: duplicatedAcquire(options{tryOnce: true})},
 	{name: "DuplicatedResponse", run: duplicatedResponse},
 	{name: "ReplayedRequests", run: replayedRequests},
 

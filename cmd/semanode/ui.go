@@ -88,7 +88,8 @@ func (u *ui) run(ctx context.Context, c *client.Client) error {
 	}
 	stopping, stop := context.WithCancel(context.Background())
 	defer stop()
-	door := newUIDoor(httpapi.New(httpapi.Config{Client: c, Stopping: stopping, Page: page.Handler()}))
+	backend := func(*http.Request) httpapi.Backend { return newUIBackend(c) }
+	door := newUIDoor(httpapi.New(httpapi.Config{Backend: backend, Stopping: stopping, Page: page.Handler()}))
 	server := http.Server{Handler: door, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10}
 	at := "http://" + lis.Addr().String() + "/#"
 	printed, opened := at+door.secret, at+door.code

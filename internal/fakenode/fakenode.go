@@ -136,6 +136,11 @@ func (n *Node) command(c fsm.Command) fsm.Result {
 // Acquire implements [transport.Backend].
 func (n *Node) Acquire(ctx context.Context, req transport.AcquireRequest) (info sema.Info, err error) {
 	err = n.serve(ctx, req, func() error {
+		n.state()
+		if by := attemptOf(req.Attempt); req.Retry && n.waiters[by] != nil { // a retry without a wait decides a queued attempt
+			n.command(fsm.Command{Kind: fsm.Cancel, Name: req.Name, Attempt: by})
+			delete(n.waiters, by)
+		}
 		c := acquireCommand(req)
 		if v := n.state().LookAs(req.Name, req.Terms, n.now()); n.Ages && v.Held && v.Deadline <= n.now() {
 			c.Token, c.Deadline = v.Token, v.Deadline

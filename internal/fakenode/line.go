@@ -47,13 +47,16 @@ func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, told func
 			return r.Err
 		}
 		by := attemptOf(req.Attempt)
-		if mine = n.waiters[by]; mine == nil {
+		mine = n.waiters[by]
+		if mine == nil || !req.Retry {
+			place = sema.Place{Position: r.Info.Waiting, Holder: r.Info}
+		}
+		if mine == nil {
 			mine = &waiter{renewed: autorenew.FromContext(ctx), granted: make(chan sema.Info, 1), changed: make(chan struct{}, 1)}
 			if req.Positions {
 				mine.moved = make(chan sema.Place, 1)
 			}
 			n.waiters[by] = mine
-			place = sema.Place{Position: r.Info.Waiting, Holder: r.Info}
 		}
 		if n.expire(req.Name); len(mine.granted) > 0 {
 			place = sema.Place{} // it has not waited

@@ -1,14 +1,12 @@
 package httpapi
 
 import (
-	"context"
 	"errors"
 	"net"
 	"net/http"
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/transport"
 )
 
@@ -50,43 +48,49 @@ func refused(info sema.Info) answer {
 		Waiting: info.Waiting}}
 }
 
-// acquire answers with 200 only if the caller holds.
+// acquire responds with 200 only if the caller holds the lock.
 func (a *api) acquire(r *http.Request, req *acquireRequest) (answer, error) {
-	ctx, cancel := a.untilStopped(r.Context())
-	defer cancel()
-	caller := a.Caller(ctx)
+	backend := a.Backend(r)
+	caller := backend.Identity()
 	in, err := req.toTransport(caller, r.RemoteAddr)
 	if err != nil {
 		return answer{}, err
 	}
-	if req.Client != "" {
-		info, err := a.sessions.of(caller).Numbered(ctx, in, time.Duration(req.Wait))
-		return acquired(info, nil, err)
-	}
-	if req.Attempt != nil {
-		in.Attempt = namedAttempt(caller, req.Owner, req.Name, *req.Attempt)
-		info, err := a.sessions.of(caller).ObtainNamed(ctx, in, time.Duration(req.Wait))
-		if err == nil && !grantedAs(in, info) {
-			err = &sema.InvalidError{Field: "attempt", Value: *req.Attempt, Limit: "a new value, or the same timeout and lock options as the request that acquired the lock"}
+	ctx, op, wait := r.Context(), a.newOperation(backend), time.Duration(req.Wait)
+	if req.Attempt == nil {
+		info, attempt, err := op.acquireUnkeyed(ctx, a.numberers.get(caller), in, wait)
+		if err != nil {
+			return answer{}, err
 		}
-		return acquired(info, nil, err)
+		return acquired(info, func() {
+			op := a.newOperation(backend)
+			_ = op.undo(ctx, req.Name, attempt) // the caller has gone; if this fails, the lock expires
+		}), nil
 	}
-	s := a.sessions.of(caller)
-	var got session.Granted
-	if req.Wait > 0 {
-		waiting, cancel := context.WithTimeout(ctx, time.Duration(req.Wait))
-		defer cancel()
-		got, err = s.Obtain(waiting, session.ObtainRequest{AcquireRequest: in, Wait: true})
-	} else {
-		trying, cancel := withinAnswerTime(ctx)
-		defer cancel()
-		got, err = s.Try(trying, in)
+
+	if wait > 0 {
+		op.leaderSeen = time.Now()
 	}
-	return acquired(got.Info, func() { _ = s.GiveBack(ctx, got, context.Canceled) }, err)
+	if req.Client != "" {
+		info, err := op.acquireNumbered(ctx, in, wait)
+		return acquired(info, nil), op.result(err)
+	}
+	in.Attempt = namedAttempt(caller, req.Owner, req.Name, *req.Attempt)
+	info, err := op.acquireText(ctx, in, wait)
+	if err == nil && info.Status == sema.Acquired {
+		if !grantedAs(in, info) {
+			return answer{}, &sema.InvalidError{Field: "attempt", Value: *req.Attempt,
+				Limit: "a new value, or the same timeout and lock options as the request that acquired the lock"}
+		}
+		// An earlier copy may have acquired the lock long ago, but the caller counts the TTL from this request.
+		op.leaderSeen = time.Time{}
+		info, err = op.renewGrant(ctx, info)
+	}
+	return acquired(info, nil), op.result(err)
 }
 
-// grantedAs reports whether a hold is what a request asks for. The hold of an attempt may be that of an earlier request
-// with a shorter timeout, or with others beside it.
+// grantedAs reports whether a lock has the TTL and options of a request. They differ if an earlier request with the
+// same attempt acquired it with others.
 func grantedAs(req transport.AcquireRequest, hold sema.Info) bool {
 	var terms sema.Terms
 	if req.Terms != nil {
@@ -95,31 +99,15 @@ func grantedAs(req transport.AcquireRequest, hold sema.Info) bool {
 	return hold.Timeout == req.Timeout && hold.Sharing().Terms.Canonical() == terms
 }
 
-// acquired returns the answer to an acquire. giveBack undoes it if the caller has gone; nil if the caller may come back
-// for it.
-func acquired(info sema.Info, giveBack func(), err error) (answer, error) {
-	var held *sema.HeldError
-	switch {
-	case errors.As(err, &held):
-		info = held.Info
-		info.Status = sema.OwnedBySomeoneElse
-		return refused(info), nil
-	case err != nil:
-		return answer{}, err
-	case info.Status != sema.Acquired:
-		return refused(info), nil
+// acquired returns the response to an acquire. If undo is not nil, it is called when a grant cannot be delivered.
+func acquired(info sema.Info, undo func()) answer {
+	if info.Status != sema.Acquired {
+		return refused(info)
 	}
-	return answer{status: http.StatusOK, body: heldToJSON(info), undelivered: giveBack}, nil
+	return answer{status: http.StatusOK, body: heldToJSON(info), undelivered: undo}
 }
 
-// untilStopped returns a context that also ends when the node stops, so that callers who wait turn to another one.
-func (a *api) untilStopped(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(a.Stopping, func() { cancel(sema.ErrClosed) })
-	return ctx, func() { stop(); cancel(nil) }
-}
-
-// toTransport returns the request without the attempt that has a text, or all that is wrong with it.
+// toTransport converts the request, except for a text attempt. It returns all validation errors, joined.
 func (req *acquireRequest) toTransport(caller, from string) (in transport.AcquireRequest, err error) {
 	terms := sema.Terms{Permits: req.Permits, Weight: req.Weight, Shared: req.Shared, AtLeast: time.Duration(req.AtLeast)}
 	in = transport.AcquireRequest{Name: req.Name, Owner: req.Owner, Timeout: sema.DefaultTimeout}
@@ -145,8 +133,7 @@ func (req *acquireRequest) toTransport(caller, from string) (in transport.Acquir
 	return in, errors.Join(faults...)
 }
 
-// defaultOwner tells people who holds if the caller does not say: its name in the access file or, without one, its
-// address.
+// defaultOwner returns the owner for a request without one: the caller's identity, or else its address.
 func defaultOwner(caller, from string) string {
 	if caller != "" {
 		return caller

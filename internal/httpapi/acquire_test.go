@@ -38,7 +38,7 @@ func TestAttemptAcquiresOnceThroughAnyNode(t *testing.T) {
 		}
 		h.want(200, "POST", "/v1/release", `{"name": "a", "token": "`+first.str("token")+`"}`)
 		other.want(410, "POST", "/v1/acquire", mine)
-		other.want(200, "POST", "/v1/acquire", yours) // that it was refused once decides nothing
+		other.want(409, "POST", "/v1/acquire", yours) // a rejection is final
 	})
 }
 
@@ -57,12 +57,12 @@ func TestAttemptThatAsksForSomethingElse(t *testing.T) {
 
 // Two machines whose job has the same name on both must not believe that they are one.
 func TestSameAttemptOfOthersIsAnother(t *testing.T) {
-	caller := "anna"
-	inBubble(t, Config{Caller: func(context.Context) string { return caller }}, func(h *harness) {
+	inBubble(t, Config{}, func(h *harness) {
+		h.caller = "anna"
 		h.want(200, "POST", "/v1/acquire", `{"name": "a", "owner": "one", "attempt": "nightly"}`)
 		h.want(409, "POST", "/v1/acquire", `{"name": "a", "owner": "two", "attempt": "nightly"}`)
 		h.want(200, "POST", "/v1/acquire", `{"name": "b", "owner": "one", "attempt": "nightly"}`)
-		caller = "ben"
+		h.caller = "ben"
 		h.want(409, "POST", "/v1/acquire", `{"name": "a", "owner": "one", "attempt": "nightly"}`)
 	})
 }
@@ -197,10 +197,10 @@ func TestAttemptOutlastsAnElection(t *testing.T) {
 
 // The cluster remembers clients for hours, and may limit how many a caller can be.
 func TestCallersAreFewClients(t *testing.T) {
-	caller := ""
-	inBubble(t, Config{Caller: func(context.Context) string { return caller }}, func(h *harness) {
+	inBubble(t, Config{}, func(h *harness) {
 		clients := map[sema.ClientID]string{}
-		for _, caller = range []string{"anna", "ben"} {
+		for _, caller := range []string{"anna", "ben"} {
+			h.caller = caller
 			for i := range 20 {
 				h.want(200, "POST", "/v1/acquire", fmt.Sprintf(`{"name": "%s%d"}`, caller, i))
 				h.want(409, "POST", "/v1/acquire", fmt.Sprintf(`{"name": "%s%d", "wait": "1s"}`, caller, i))

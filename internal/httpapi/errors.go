@@ -1,13 +1,11 @@
 package httpapi
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/client"
 )
 
 // errorJSON is the body of an answer that says why nothing else could be answered.
@@ -88,9 +86,6 @@ func errorAnswer(err error) answer {
 			details.Field = name
 		}
 	}
-	if details.Code == "NOT_LEADER" && overloaded(err) {
-		details.Code = "OVERLOADED"
-	}
 	var limit *sema.LimitError
 	switch {
 	case errors.As(err, &limit):
@@ -100,23 +95,4 @@ func errorAnswer(err error) answer {
 	}
 	reply.body = errorJSON{details}
 	return reply
-}
-
-// overloaded reports whether a call got no answer because the leader had too much to do until its time was up.
-func overloaded(err error) bool {
-	var none *client.NoLeaderError
-	if !errors.As(err, &none) {
-		return false
-	}
-	for _, e := range none.Endpoints {
-		if errors.Is(e.Err, sema.ErrOverloaded) {
-			return true
-		}
-	}
-	return false
-}
-
-// withinAnswerTime returns the context for a call that does not wait for anybody.
-func withinAnswerTime(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, answerTime)
 }

@@ -13,20 +13,25 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/transport"
 )
 
-// answerTime is how long a call may take that does not wait for anybody.
+// answerTime limits a call that does not wait in a queue, including its retries.
 const answerTime = 10 * time.Second
+
+// Backend makes calls on behalf of the sender of one request. It must not report a guess as a result: if a call may have
+// taken effect, the error must match [sema.ErrOutcomeUnknown]. The handler retries where that is safe.
+type Backend interface {
+	transport.Watcher
+	// Identity returns the sender's identity, or "" if it is unknown. It keeps the idempotency keys of
+	// different callers separate.
+	Identity() string
+}
 
 // Config configures the handler.
 type Config struct {
-	// Client makes the calls, using each request's context. It is required.
-	Client *client.Client
-	// Caller returns the identity of the sender of the request with the given context, or "" if it is
-	// unknown. It keeps the idempotency keys of different callers separate. If Caller is nil, all
-	// requests have the same caller.
-	Caller func(context.Context) string
+	// Backend returns the backend for a request. It is required.
+	Backend func(*http.Request) Backend
 	// Stopping, if set, ends waiting requests and streams when it is done.
 	Stopping context.Context
 	// Names lists host names and *.DOMAIN patterns that requests without TLS may use in addition to IP
@@ -40,17 +45,14 @@ type Config struct {
 
 // New returns the handler for all routes.
 func New(cfg Config) http.Handler {
-	if cfg.Caller == nil {
-		cfg.Caller = func(context.Context) string { return "" }
-	}
 	if cfg.Stopping == nil {
 		cfg.Stopping = context.Background()
 	}
-	return newGuard(cfg.Names, cfg.Logger, &api{Config: cfg, sessions: newSessions(cfg.Client.Backend())})
+	return newGuard(cfg.Names, cfg.Logger, &api{Config: cfg})
 }
 
 // api is the handler.
 type api struct {
 	Config
-	sessions *sessions
+	numberers numberersByIdentity
 }

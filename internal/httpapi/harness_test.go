@@ -8,36 +8,33 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/transport"
 )
 
 // harness has a handler over a node in memory.
 type harness struct {
 	t       *testing.T
 	node    *fakenode.Node
-	client  *client.Client
+	caller  string // the identity of all requests
 	handler http.Handler
 }
 
+type fakeBackend struct {
+	*fakenode.Node
+	identity string
+}
+
+func (b fakeBackend) Identity() string { return b.identity }
+
 func newHarness(t *testing.T, cfg Config) *harness {
 	h := &harness{t: t, node: &fakenode.Node{Ages: true}}
-	local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: h.node})
-	h.client = client.NewLocal(local, nil)
-	t.Cleanup(func() {
-		local.Stop()
-		if err := h.client.Close(); err != nil {
-			t.Error(err)
-		}
-	})
 	return h.beside(cfg)
 }
 
 // beside returns the handler of another node of the same cluster.
 func (h *harness) beside(cfg Config) *harness {
 	other := *h
-	cfg.Client = h.client
+	cfg.Backend = func(*http.Request) Backend { return fakeBackend{other.node, other.caller} }
 	other.handler = New(cfg)
 	return &other
 }

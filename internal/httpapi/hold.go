@@ -36,10 +36,19 @@ func heldToJSON(info sema.Info) heldJSON {
 }
 
 func (a *api) touch(r *http.Request, req *holdRequest) (answer, error) {
-	ctx, cancel := withinAnswerTime(r.Context())
-	defer cancel()
-	info, err := a.Client.TouchToken(ctx, req.Name, uint64(req.Token))
-	return answer{status: http.StatusOK, body: heldToJSON(info)}, err
+	if err := validateHold(req.Name, req.Token); err != nil {
+		return answer{}, err
+	}
+	op := a.newOperation(a.Backend(r))
+	info, err := op.touch(r.Context(), transport.TouchRequest{Name: req.Name, Token: uint64(req.Token)})
+	return answer{status: http.StatusOK, body: heldToJSON(info)}, op.result(err)
+}
+
+func validateHold(name string, t token) error {
+	if err := sema.ValidateName(name); err != nil || t != 0 {
+		return err
+	}
+	return &sema.InvalidError{Field: "token", Value: "0", Limit: "the fencing token that acquire returned"}
 }
 
 // releaseRequest names a hold, or the attempt that may have acquired one.
@@ -57,41 +66,60 @@ type releasedJSON struct {
 	Released bool   `json:"released"` // true
 }
 
-// release ends the caller's hold. If there is none any more, that is an error, even if the semaphore is free: somebody
-// else may have held it in the meantime.
-//
-// It goes on if the caller hangs up, who wants the hold to end in any case.
+// errMaybeReleased is the result of a release whose retry found the lock gone. The first try may have released it, or it
+// may have been lost long before.
+var errMaybeReleased = &sema.OutcomeUnknownError{
+	Cause: errors.New("the lock is no longer held, but it is unknown whether this request released it")}
+
+// release releases the caller's lock. It fails if the lock is not held, even if the semaphore is free, because another
+// client may have held it in the meantime. It continues if the caller disconnects.
 func (a *api) release(r *http.Request, req *releaseRequest) (answer, error) {
-	ctx, cancel := withinAnswerTime(context.WithoutCancel(r.Context()))
-	defer cancel()
-	released, err := a.end(ctx, req)
-	if err == nil && !released {
-		err = sema.ErrNotHeld
+	backend := a.Backend(r)
+	in, err := req.toTransport(backend)
+	if err != nil {
+		return answer{}, err
 	}
+	op := a.newOperation(backend)
+	err = op.release(context.WithoutCancel(r.Context()), func(ctx context.Context) error {
+		released, err := backend.Release(ctx, in)
+		if err == nil && !released {
+			return sema.ErrNotHeld
+		}
+		return err
+	})
 	return answer{status: http.StatusOK, body: releasedJSON{req.Name, req.Token, true}}, err
 }
 
-func (a *api) end(ctx context.Context, req *releaseRequest) (released bool, err error) {
-	by := clientAttempt{a.Caller(ctx), req.Client, req.Attempt, req.LowestOpen}
-	if !by.given() {
-		return a.Client.ReleaseToken(ctx, req.Name, uint64(req.Token))
+// release retries a release or a forced release, and returns the error to report.
+func (op *operation) release(ctx context.Context, try func(context.Context) error) error {
+	err := op.call(ctx, try)
+	if op.submitted && (errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrNotFound)) {
+		return errMaybeReleased
 	}
-	in := transport.ReleaseRequest{Name: req.Name}
+	return op.result(err)
+}
+
+// toTransport converts the request. It returns all validation errors, joined.
+func (req *releaseRequest) toTransport(backend Backend) (in transport.ReleaseRequest, err error) {
+	in = transport.ReleaseRequest{Name: req.Name, Token: uint64(req.Token)}
+	by := clientAttempt{client: req.Client, attempt: req.Attempt, lowestOpen: req.LowestOpen}
+	if !by.given() {
+		return in, validateHold(req.Name, req.Token)
+	}
+	by.caller = backend.Identity()
 	in.Attempt, err = by.toTransport()
 	if req.Token != 0 {
-		err = errors.Join(err, &sema.InvalidError{Field: "token", Value: strconv.FormatUint(uint64(req.Token), 10), Limit: "either a token or an attempt, not both"})
+		err = errors.Join(err, &sema.InvalidError{Field: "token", Value: strconv.FormatUint(in.Token, 10),
+			Limit: "either a token or an attempt, not both"})
 	}
-	if err = errors.Join(err, in.Validate()); err != nil {
-		return false, err
-	}
-	return a.Client.Backend().Release(ctx, in)
+	return in, errors.Join(err, in.Validate())
 }
 
 // endedJSON is a hold that was ended by force.
 type endedJSON struct {
 	Status      sema.Status `json:"status"` // FORCED_RELEASED
 	Name        string      `json:"name"`
-	Owner       string      `json:"owner,omitempty"` // left out if the answer was lost on the way to this node
+	Owner       string      `json:"owner,omitempty"`
 	HolderToken token       `json:"holderToken"`
 	Timeout     duration    `json:"timeout,omitempty"`
 	ExpiresAt   time.Time   `json:"expiresAt,omitzero"`
@@ -104,9 +132,12 @@ func (a *api) forceRelease(r *http.Request, req *holdRequest) (answer, error) {
 	if err := in.Validate(); err != nil {
 		return answer{}, err
 	}
-	ctx, cancel := withinAnswerTime(r.Context())
-	defer cancel()
-	info, err := a.Client.Backend().ForceRelease(ctx, in)
+	var info sema.Info
+	op := a.newOperation(a.Backend(r))
+	err := op.release(r.Context(), func(ctx context.Context) (err error) {
+		info, err = op.backend.ForceRelease(ctx, in)
+		return err
+	})
 	return answer{status: http.StatusOK, body: endedJSON{Status: sema.ForcedReleased, Name: info.Name, Owner: info.Owner, HolderToken: token(info.Token),
 		Timeout: duration(info.Timeout), ExpiresAt: info.ExpiresAt.UTC(), CreatedAt: info.CreatedAt.UTC(), UpdatedAt: info.UpdatedAt.UTC()}}, err
 }

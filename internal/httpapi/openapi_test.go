@@ -18,14 +18,14 @@ import (
 
 // document is what these tests need of openapi.json.
 type document struct {
-	Paths      map[string]map[string]operation
+	Paths      map[string]map[string]documentedOperation
 	Components struct {
 		Schemas   map[string]*schema
 		Responses map[string]*response
 	}
 }
 
-type operation struct {
+type documentedOperation struct {
 	Parameters  []parameter
 	RequestBody struct{ Content map[string]media }
 	Responses   map[string]*response

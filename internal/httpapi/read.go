@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"net/http"
 
@@ -25,13 +26,12 @@ type getJSON struct {
 }
 
 func (a *api) get(r *http.Request, req *getRequest) (answer, error) {
-	ctx, cancel := withinAnswerTime(r.Context())
-	defer cancel()
 	in := transport.GetRequest{Name: req.Name, Line: req.Line, Holders: maxHolders}
 	if err := in.Validate(); err != nil {
 		return answer{}, err
 	}
-	got, err := a.Client.Backend().Get(ctx, in)
+	op := a.newOperation(a.Backend(r))
+	got, err := op.get(r.Context(), in)
 	if errors.Is(err, sema.ErrNotFound) {
 		free := true
 		return answer{status: http.StatusOK, body: getJSON{semaphoreJSON: semaphoreToJSON(sema.Semaphore{Name: req.Name}), Free: &free}}, nil
@@ -47,6 +47,15 @@ func (a *api) get(r *http.Request, req *getRequest) (answer, error) {
 	return answer{status: http.StatusOK, body: body}, nil
 }
 
+// get reads a semaphore.
+func (op *operation) get(ctx context.Context, req transport.GetRequest) (got transport.GetResult, err error) {
+	err = op.call(ctx, func(ctx context.Context) (err error) {
+		got, err = op.backend.Get(ctx, req)
+		return err
+	})
+	return got, err
+}
+
 type listRequest struct {
 	Prefix string `json:"prefix"`
 	After  string `json:"after"` // the last name of the page before
@@ -60,13 +69,16 @@ type pageJSON struct {
 }
 
 func (a *api) list(r *http.Request, req *listRequest) (answer, error) {
-	ctx, cancel := withinAnswerTime(r.Context())
-	defer cancel()
 	in := transport.ListRequest{Prefix: req.Prefix, After: req.After, Line: req.Line, Holders: maxHolders}
 	if err := in.Validate(); err != nil {
 		return answer{}, err
 	}
-	got, err := a.Client.Backend().List(ctx, in)
+	var got transport.ListResult
+	op := a.newOperation(a.Backend(r))
+	err := op.call(r.Context(), func(ctx context.Context) (err error) {
+		got, err = op.backend.List(ctx, in)
+		return err
+	})
 	if err != nil {
 		return answer{}, err
 	}

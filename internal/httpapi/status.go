@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/semanode/sema/transport"
@@ -42,9 +43,12 @@ type roomJSON struct {
 type statusRequest struct{}
 
 func (a *api) status(r *http.Request, _ *statusRequest) (answer, error) {
-	ctx, cancel := withinAnswerTime(r.Context())
-	defer cancel()
-	st, err := a.Client.Status(ctx)
+	var st transport.ClusterStatus
+	op := a.newOperation(a.Backend(r))
+	err := op.call(r.Context(), func(ctx context.Context) (err error) {
+		st, err = op.backend.Status(ctx, transport.StatusRequest{})
+		return err
+	})
 	if err != nil {
 		return answer{}, err
 	}

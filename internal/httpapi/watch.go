@@ -1,12 +1,19 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/transport/semav1"
 )
 
 const (
@@ -49,41 +56,57 @@ func changeToJSON(c sema.Change) changeJSON {
 	return out
 }
 
-// watch sends changes as server-sent events until the caller hangs up or the node stops. The first one of each stream
-// is a restart, so that a browser, which connects again by itself, forgets what it knew.
+// watch sends changes as server-sent events until the caller disconnects or the node stops.
 func (a *api) watch(w http.ResponseWriter, r *http.Request, req *watchRequest) {
-	ctx, cancel := a.untilStopped(r.Context())
-	defer cancel()
-	changes := watchChanges(ctx, func(yield func(sema.Change, error) bool) { a.Client.Watch(ctx, req.Prefix)(yield) })
+	in := transport.WatchRequest{Prefix: req.Prefix}
+	if err := in.Validate(); err != nil {
+		errorAnswer(err).write(w, r)
+		return
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	defer context.AfterFunc(a.Stopping, cancel)()
+	op, changes := a.newOperation(a.Backend(r)), make(chan change)
+	go func() {
+		defer close(changes)
+		if err := op.watch(ctx, in, changes); ctx.Err() == nil {
+			changes <- change{err: err}
+		}
+	}()
 	defer func() {
 		cancel()
-		for range changes { // until its goroutine has ended
+		for range changes { // until the goroutine has ended
 		}
 	}()
 	a.sendChanges(w, r, changes)
 }
 
-// change is one step of a watch: the last one may be an error.
+// change is one event of a watch, or the error that ends it.
 type change struct {
 	sema.Change
 	err error
 }
 
-// watchChanges passes changes on until ctx ends. Then it closes the channel.
-func watchChanges(ctx context.Context, all func(func(sema.Change, error) bool)) <-chan change {
-	changes := make(chan change)
-	go func() { // ends with ctx
-		defer close(changes)
-		all(func(c sema.Change, err error) bool {
-			select {
-			case changes <- change{c, err}:
-				return err == nil
-			case <-ctx.Done():
-				return false
+// watch sends changes until ctx is done or the backend rejects the watch. It starts again if the backend only
+// interrupts the watch, as it does when the caller's permissions change. Each start is sent as a restart, so that the
+// reader discards its state. That includes the first one, because browsers reconnect by themselves.
+func (op *operation) watch(ctx context.Context, req transport.WatchRequest, changes chan<- change) error {
+	for {
+		first := true
+		err := op.backend.Watch(ctx, req, func(encoded transport.EncodedChange) error {
+			var m semav1.WatchResponse
+			if err := proto.Unmarshal(encoded, &m); err != nil {
+				return err
 			}
+			c := transport.ChangeFromWire(&m)
+			c.Restart, first = c.Restart || first, false
+			changes <- change{Change: c}
+			return nil
 		})
-	}()
-	return changes
+		rejected := apierror.Documented(err) && !errors.Is(err, sema.ErrOutcomeUnknown)
+		if rejected || !op.sleep(ctx, maxPause) {
+			return cmp.Or(err, sema.ErrClosed)
+		}
+	}
 }
 
 // sendChanges writes the stream. An error that comes before anything else is answered like any other.
@@ -91,12 +114,14 @@ func (a *api) sendChanges(w http.ResponseWriter, r *http.Request, changes <-chan
 	s := eventStream{w: w, control: http.NewResponseController(w)}
 	alive := time.NewTicker(streamAlive)
 	defer alive.Stop()
-	first := true
 	for {
 		var err error
 		select {
 		case c, ok := <-changes:
 			switch {
+			case !ok && !s.begun:
+				errorAnswer(sema.ErrClosed).write(w, r)
+				return
 			case !ok:
 				return
 			case c.err != nil && !s.begun:
@@ -106,7 +131,6 @@ func (a *api) sendChanges(w http.ResponseWriter, r *http.Request, changes <-chan
 				_ = s.send("event: error\ndata: ", errorAnswer(c.err).body)
 				return
 			}
-			c.Restart, first = c.Restart || first, false
 			err = s.send("data: ", changeToJSON(c.Change))
 		case <-alive.C:
 			err = s.sendText(":\n\n")

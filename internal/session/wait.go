@@ -13,19 +13,12 @@ import (
 )
 
 // undoTimeout is the time limit for undoing an acquire whose caller has gone. If that fails, the
-// cluster cancels the acquire by itself later. A node that stops has less time.
-const (
-	undoTimeout     = 5 * time.Second
-	lastUndoTimeout = time.Second
-)
+// cluster cancels the acquire by itself later.
+const undoTimeout = 5 * time.Second
 
 // toUndo returns the context for undoing an acquire whose own context is ctx, which may have ended.
 func toUndo(ctx context.Context) (context.Context, context.CancelFunc) {
-	limit := undoTimeout
-	if errors.Is(context.Cause(ctx), sema.ErrClosed) {
-		limit = lastUndoTimeout
-	}
-	return context.WithTimeout(context.WithoutCancel(ctx), limit)
+	return context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 }
 
 // ObtainRequest is the request of [Session.Obtain].

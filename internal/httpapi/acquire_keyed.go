@@ -1,0 +1,104 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/transport"
+)
+
+// An acquire with an attempt can arrive several times, at any nodes and in any order, and a proxy repeats it without
+// "retry". Only the log may therefore accept or reject it. A node never undoes it, because another copy may already
+// have delivered the grant.
+
+// acquireText serves an acquire whose attempt is a text. Its response is final: a rejected attempt is never granted.
+//
+// An attempt that reclaims an expired lock is thereby decided, without a grant. The request then continues with the
+// next sequence number of the text's client ID. The log repeats that outcome to every copy, so all copies reach the
+// same number.
+func (op *operation) acquireText(ctx context.Context, req transport.AcquireRequest, wait time.Duration) (info sema.Info, err error) {
+	until := time.Now().Add(wait)
+	for ; req.Attempt.Seq <= maxRounds; req.Attempt.Seq++ {
+		info, err = op.decide(ctx, req, until)
+		if err != nil || info.Status != sema.ForcedReleased {
+			break
+		}
+	}
+	return info, err
+}
+
+// decide waits until the given time, and returns the log's decision on the attempt.
+func (op *operation) decide(ctx context.Context, req transport.AcquireRequest, until time.Time) (sema.Info, error) {
+	if time.Now().Before(until) {
+		info, over, err := op.wait(ctx, req, until, nil)
+		// A wait also returns ErrAttemptFinished if another copy was rejected.
+		if !over && !errors.Is(err, sema.ErrAttemptFinished) {
+			return info, err
+		}
+	}
+	// In one step, the log returns the attempt's grant, or removes its waiter and records the rejection. A leader of an
+	// earlier version leaves the waiter in the queue. It drops it a few seconds later, and revokes any grant to it.
+	req.Retry = true
+	return op.acquire(ctx, req)
+}
+
+// acquireNumbered serves an acquire whose attempt is a number. Without a wait, its response is final. After a wait, the
+// attempt stays queued, so that the caller can continue the wait with another request.
+func (op *operation) acquireNumbered(ctx context.Context, req transport.AcquireRequest, wait time.Duration) (sema.Info, error) {
+	if wait == 0 {
+		req.Retry = true
+		return op.acquire(ctx, req)
+	}
+	queued := req.Retry // the position of a retry is not reported
+	info, over, err := op.wait(ctx, req, time.Now().Add(wait), func(sema.Place) { queued = true })
+	switch {
+	case over && queued && op.submitted:
+		info, err = op.checkQueued(ctx, req)
+	case over && op.submitted:
+		info, err = op.enqueue(ctx, req)
+	}
+	if err == nil && info.Status == sema.ReleasedInTheMeanTime { // the attempt was canceled
+		err = sema.ErrAttemptFinished
+	}
+	return info, err
+}
+
+// checkQueued returns the current holder after a wait has ended, or the attempt's grant if that was in flight at the
+// time. The leader considers such a grant delivered, and would not revoke it.
+func (op *operation) checkQueued(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+	got, err := op.get(ctx, transport.GetRequest{Name: req.Name, Holders: maxHolders})
+	if transient(err) {
+		return sema.Info{}, err
+	}
+	if err == nil && !mayHold(got, req.Owner) {
+		got.Info.Status = sema.OwnedBySomeoneElse
+		return got.Info, nil
+	}
+	return op.enqueue(ctx, req) // only the log can tell whose lock it is
+}
+
+// enqueue waits only until the log returns the attempt's grant or confirms its queue position.
+func (op *operation) enqueue(ctx context.Context, req transport.AcquireRequest) (info sema.Info, err error) {
+	req.Retry = false // so that the position is reported
+	err = op.call(ctx, func(ctx context.Context) (err error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		var place sema.Place
+		info, err = checkStatus(op.backend.Wait(ctx, req, func(p sema.Place) { place = p; cancel() }))
+		if err != nil && place.Position > 0 {
+			info, err = place.Holder, nil
+			info.Status, info.Name = sema.OwnedBySomeoneElse, req.Name
+		}
+		return err
+	})
+	return info, err
+}
+
+// mayHold reports whether one of a semaphore's holders, listed or not, may have the given owner.
+func mayHold(got transport.GetResult, owner string) bool {
+	return got.Info.Owner == owner || got.Info.Sharing().Holders > max(1, len(got.Holders)) ||
+		slices.ContainsFunc(got.Holders, func(h sema.Info) bool { return h.Owner == owner })
+}

@@ -1,0 +1,184 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/transport"
+)
+
+const (
+	// tryTime limits one try of a call that does not wait in a queue. It ends a try at a leader that hangs.
+	tryTime = 2 * time.Second
+	// leaderlessTime is how long a wait with an attempt stays at a node that has no leader. Its caller must reach
+	// another node before the next leader drops its queue position.
+	leaderlessTime = 3 * time.Second
+	// The pause between two tries is random, up to a limit that doubles from minPause to maxPause.
+	minPause, maxPause = 25 * time.Millisecond, 500 * time.Millisecond
+)
+
+// errWaitOver is the cause with which a wait's context is canceled when its time is up.
+var errWaitOver = errors.New("the wait is over")
+
+// operation makes the backend calls for one request, and retries them through elections and overload. Its methods
+// never return [sema.ErrOutcomeUnknown]. They set submitted instead, and [operation.result] takes that into account.
+type operation struct {
+	backend  Backend
+	stopping context.Context
+
+	// submitted is true if a try may have taken effect that the response does not report.
+	submitted bool
+	// leaderSeen, if not zero, is the last time at which this node may have had a leader. The operation then gives up
+	// after leaderlessTime without one.
+	leaderSeen time.Time
+}
+
+func (a *api) newOperation(backend Backend) operation {
+	return operation{backend: backend, stopping: a.Stopping}
+}
+
+// result returns the error to report for a write that ended with err.
+func (op *operation) result(err error) error {
+	if op.unknown(err) {
+		return &sema.OutcomeUnknownError{Cause: err}
+	}
+	return err
+}
+
+// unknown reports whether a write that ended with err may have taken effect nevertheless.
+func (op *operation) unknown(err error) bool {
+	if err == nil || !op.submitted {
+		return false
+	}
+	return !errors.Is(err, sema.ErrNotHeld) && !errors.Is(err, sema.ErrNotFound) &&
+		!errors.Is(err, sema.ErrAttemptFinished) && !errors.Is(err, sema.ErrFull)
+}
+
+// transient reports whether a later try may succeed.
+func transient(err error) bool {
+	return leaderless(err) || errors.Is(err, sema.ErrOverloaded) || errors.Is(err, sema.ErrClosed)
+}
+
+func leaderless(err error) bool {
+	return errors.Is(err, sema.ErrNotLeader) || errors.Is(err, sema.ErrNoLeader)
+}
+
+// call retries a call that does not wait in a queue, for at most answerTime.
+func (op *operation) call(ctx context.Context, try func(context.Context) error) error {
+	return op.retry(ctx, time.Now().Add(answerTime-tryTime), func() error {
+		ctx, cancel := context.WithTimeout(ctx, tryTime)
+		defer cancel()
+		return try(ctx)
+	})
+}
+
+// retry calls try until it succeeds or fails permanently. It also gives up when ctx is done, when the node stops, and
+// after lastTry unless that is zero.
+func (op *operation) retry(ctx context.Context, lastTry time.Time, try func() error) error {
+	for limit := minPause; ; limit = min(2*limit, maxPause) {
+		err := try()
+		switch {
+		case err == nil:
+			return nil
+		case errors.Is(err, sema.ErrOutcomeUnknown) || !apierror.Documented(err):
+			err = op.noResponse(err)
+		case !transient(err):
+			return err
+		case leaderless(err) && !op.leaderSeen.IsZero() && time.Since(op.leaderSeen) >= leaderlessTime:
+			return err
+		}
+		pause := rand.N(limit)
+		expired := !lastTry.IsZero() && time.Until(lastTry) < pause
+		if expired || !op.sleep(ctx, pause) {
+			if op.stopping.Err() != nil {
+				return sema.ErrClosed
+			}
+			return err
+		}
+	}
+}
+
+// noResponse records a try whose outcome is unknown. It returns the error to report if the try turns out not to matter,
+// because it was a read or has been undone.
+func (op *operation) noResponse(err error) error {
+	op.submitted = true
+	if !op.leaderSeen.IsZero() {
+		op.leaderSeen = time.Now()
+	}
+	if unknown := (*sema.OutcomeUnknownError)(nil); errors.As(err, &unknown) && unknown.Cause != nil {
+		err = unknown.Cause
+	}
+	return apierror.WithKind(sema.ErrNoLeader, errors.New("no response from the leader: "+err.Error()))
+}
+
+// sleep returns false as soon as ctx is done or the node stops.
+func (op *operation) sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	case <-op.stopping.Done():
+	}
+	return ctx.Err() == nil && op.stopping.Err() == nil
+}
+
+// acquire sends an acquire that does not wait.
+func (op *operation) acquire(ctx context.Context, req transport.AcquireRequest) (info sema.Info, err error) {
+	err = op.call(ctx, func(ctx context.Context) (err error) {
+		req.Retry = req.Retry || op.submitted
+		info, err = checkStatus(op.backend.Acquire(ctx, req))
+		return err
+	})
+	return info, err
+}
+
+// wait waits in the queue until the given time, and keeps its position across leader changes. If that time passes
+// first, over is true, err is the last try's error, and the attempt may still be queued or already granted.
+func (op *operation) wait(ctx context.Context, req transport.AcquireRequest, until time.Time,
+	onPlace func(sema.Place)) (info sema.Info, over bool, err error) {
+
+	// The context has no deadline. The leader would drop the waiter at the deadline, and revoke a last-moment grant.
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer time.AfterFunc(time.Until(until), func() { cancel(errWaitOver) }).Stop()
+	defer context.AfterFunc(op.stopping, func() { cancel(sema.ErrClosed) })()
+	err = op.retry(ctx, time.Time{}, func() (err error) {
+		req.Retry = req.Retry || op.submitted
+		info, err = checkStatus(op.backend.Wait(ctx, req, onPlace))
+		return err
+	})
+	return info, transient(err) && errors.Is(context.Cause(ctx), errWaitOver), err
+}
+
+// touch renews a lock.
+func (op *operation) touch(ctx context.Context, req transport.TouchRequest) (info sema.Info, err error) {
+	err = op.call(ctx, func(ctx context.Context) (err error) {
+		info, err = op.backend.Touch(ctx, req)
+		return err
+	})
+	return info, err
+}
+
+// renewGrant restarts the TTL of a lock that was granted some time ago. If the lock is gone, it returns
+// [sema.ErrAttemptFinished].
+func (op *operation) renewGrant(ctx context.Context, grant sema.Info) (sema.Info, error) {
+	op.submitted = true // if the renewal fails, the lock is still held
+	info, err := op.touch(ctx, transport.TouchRequest{Name: grant.Name, Token: grant.Token})
+	if errors.Is(err, sema.ErrNotHeld) {
+		err = sema.ErrAttemptFinished
+	}
+	return info, err
+}
+
+// checkStatus treats a response that this version does not understand as lost, because it may be a grant.
+func checkStatus(info sema.Info, err error) (sema.Info, error) {
+	if err == nil && (!info.Status.Valid() || info.Status == sema.Acquired && info.Token == 0) {
+		err = &sema.OutcomeUnknownError{Cause: errors.New("unrecognized status " + info.Status.String())}
+	}
+	return info, err
+}

@@ -1,0 +1,25 @@
+package session
+
+import "github.com/semanode/sema"
+
+// Numberer allocates attempts for code that sends acquires without a [Session]. It uses as few client IDs as possible,
+// because the cluster remembers each one for hours. It is safe for concurrent use.
+type Numberer struct{ attempts *attempts }
+
+// NewNumberer returns a Numberer with a random client ID.
+func NewNumberer() Numberer { return Numberer{newAttempts(NewClientID())} }
+
+// Begin opens an attempt. The caller must call [OpenAttempt.End].
+func (n Numberer) Begin() OpenAttempt {
+	a := n.attempts.begin()
+	return OpenAttempt{n.attempts.toRequest(a), a}
+}
+
+// OpenAttempt is an attempt whose outcome the cluster must remember.
+type OpenAttempt struct {
+	sema.Attempt
+	open attempt
+}
+
+// End allows the cluster to forget the outcome. A release can still cancel the attempt.
+func (a OpenAttempt) End() { a.open.from.of.end(a.open) }
