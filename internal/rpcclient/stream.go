@@ -29,7 +29,8 @@ const (
 // wait for others.
 //
 // The first call opens the stream, and the next call reopens it if it breaks. A Stream runs one
-// sending and one receiving goroutine.
+// sending and one receiving goroutine. A caller that has the stream to itself sends its own call,
+// which saves two goroutine switches.
 type Stream struct {
 	conn     grpc.ClientConnInterface
 	nodeConn *Conn // conn, if it is a Conn: it is told when answers are awaited
@@ -72,20 +73,27 @@ func (s *Stream) Close() {
 	s.wg.Wait()
 }
 
-// clientStream is one gRPC stream of a [Stream], whose mu guards what follows wake.
+// clientStream is one gRPC stream of a [Stream], whose mu guards the fields from queue on.
 type clientStream struct {
 	stream *Stream
 	ctx    context.Context
 	cancel context.CancelFunc
 	wake   chan struct{} // holds one token: there is something to send
 
+	// sendMu serializes sending. It is locked before the Stream's mu, except by TryLock.
+	sendMu  sync.Mutex
+	rpc     grpc.ClientStream // set before anything is sent
+	message []byte            // encoding buffer
+
 	queue       []*pendingCall          // not sent yet
 	doneInQueue int                     // how many of queue are done
 	open        map[uint64]*pendingCall // by id; those that are not done
 	canceled    []uint64                // ids of calls that the node has to be told of
 	lastID      uint64
-	answered    bool // the node has sent something
-	draining    bool // the node takes no more calls
+	loneID      uint64 // ID of the only call in the last message, or 0 if it had none or several
+	flushed     bool   // the node has responded to loneID, so gRPC has written all messages
+	answered    bool   // the node has sent something
+	draining    bool   // the node takes no more calls
 	sweeper     *time.Timer
 	sweepAt     time.Time
 }
@@ -129,10 +137,13 @@ func (s *Stream) DoUntil(ctx context.Context, c *wire.Call, deadline time.Time, 
 	if d, ok := ctx.Deadline(); ok && (deadline.IsZero() || d.Before(deadline)) {
 		p.deadline = d
 	}
-	cs, err := s.enqueue(p)
+	cs, direct, err := s.enqueue(p)
 	if err != nil {
 		c.Err = err
 		return false
+	}
+	if direct {
+		cs.sendDirect()
 	}
 	for {
 		select {
@@ -162,18 +173,19 @@ func (s *Stream) DoUntil(ctx context.Context, c *wire.Call, deadline time.Time, 
 	}
 }
 
-// enqueue puts a call into the queue of the gRPC stream that is open, or of a new one.
-func (s *Stream) enqueue(p *pendingCall) (*clientStream, error) {
+// enqueue adds a call to the send queue, and opens a gRPC stream if necessary. If direct is true,
+// the caller must call sendDirect. Otherwise the sending goroutine sends the call.
+func (s *Stream) enqueue(p *pendingCall) (cs *clientStream, direct bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.life.Err() != nil {
-		return nil, status.Error(codes.Canceled, "the connection is closing")
+		return nil, false, status.Error(codes.Canceled, "the connection is closing")
 	}
 	if s.current == nil {
 		s.current = s.newClientStream()
 		s.wg.Go(s.current.run)
 	}
-	cs := s.current
+	cs = s.current
 	cs.lastID++
 	p.id = cs.lastID
 	cs.open[p.id] = p
@@ -181,11 +193,14 @@ func (s *Stream) enqueue(p *pendingCall) (*clientStream, error) {
 	if p.endsBySweep() {
 		cs.scheduleSweep(p.deadline)
 	}
-	signal(cs.wake)
 	if s.nodeConn != nil {
 		nodeconn.Check(s.nodeConn.Conn)
 	}
-	return cs, nil
+	if cs.claimDirect() {
+		return cs, true, nil
+	}
+	signal(cs.wake)
+	return cs, false, nil
 }
 
 func (s *Stream) newClientStream() *clientStream {

@@ -27,6 +27,7 @@ func (cs *clientStream) run() {
 		return
 	}
 	_ = st.Context() // after this gRPC does not retry the stream by itself, for which it would hold a lock that senders need
+	cs.rpc = st
 	received := make(chan struct{})
 	go func() {
 		defer close(received)
@@ -34,13 +35,12 @@ func (cs *clientStream) run() {
 		cs.fail(err)
 		cs.cancel() // ends send
 	}()
-	cs.send(st)
+	cs.send()
 	<-received
 }
 
-// send sends what is in the queue, until the stream breaks or the node takes no more.
-func (cs *clientStream) send(st grpc.ClientStream) {
-	var message []byte
+// send sends queued calls until the stream breaks or the node accepts no more calls.
+func (cs *clientStream) send() {
 	for {
 		select {
 		case <-cs.wake:
@@ -48,18 +48,57 @@ func (cs *clientStream) send(st grpc.ClientStream) {
 			return
 		}
 		cs.gather()
-		for more := true; more; {
-			var last bool
-			message, more, last = cs.nextMessage(message[:0])
-			if len(message) > 0 && st.SendMsg(wire.Encoded(message)) != nil {
-				return // receive returns the reason
-			}
-			if last {
-				_ = st.CloseSend() // never fails
-				return
-			}
+		if !cs.sendQueue() {
+			return
 		}
 	}
+}
+
+// sendQueue sends messages until the queue is empty, and reports whether the stream can send more.
+// It blocks while the node does not read.
+func (cs *clientStream) sendQueue() (open bool) {
+	cs.sendMu.Lock()
+	defer cs.sendMu.Unlock()
+	for {
+		more, last, err := cs.sendMessage()
+		switch {
+		case err != nil:
+			return false // receive returns the reason
+		case last:
+			_ = cs.rpc.CloseSend() // never fails
+			return false
+		case !more:
+			return true
+		}
+	}
+}
+
+// claimDirect reports whether the caller that just queued a call may send it on its own goroutine,
+// and if so locks sendMu. The Stream's mu must be held.
+//
+// The call must be the only open one, as the previous call was, so that concurrent callers still
+// share messages. The send must not block, because SendMsg ignores the caller's context. gRPC blocks
+// only while earlier messages of the stream are unwritten; other implementations of
+// [grpc.ClientConnInterface] make no such guarantee.
+func (cs *clientStream) claimDirect() bool {
+	return cs.flushed && len(cs.open) == 1 && cs.stream.nodeConn != nil && cs.sendMu.TryLock()
+}
+
+// sendDirect sends one message after a successful claimDirect, and unlocks sendMu.
+func (cs *clientStream) sendDirect() {
+	defer cs.sendMu.Unlock()
+	// Anything else that is left to send has woken the sending goroutine, and receive reports errors.
+	_, _, _ = cs.sendMessage()
+}
+
+// sendMessage sends the next message, if there is one. more and last are as for nextMessage. sendMu
+// must be held.
+func (cs *clientStream) sendMessage() (more, last bool, err error) {
+	cs.message, more, last = cs.nextMessage(cs.message[:0])
+	if len(cs.message) > 0 {
+		err = cs.rpc.SendMsg(wire.Encoded(cs.message))
+	}
+	return more, last, err
 }
 
 // gather lets goroutines that are about to call do so, in order to send their calls in the same
@@ -77,8 +116,8 @@ func (cs *clientStream) gather() {
 	}
 }
 
-// nextMessage appends what is in the queue to a message. more is true if not all of it fits, and
-// last if nothing may follow.
+// nextMessage moves queued cancellations and calls into message, which must be empty. more is true
+// if some did not fit, and last is true if no message may follow.
 func (cs *clientStream) nextMessage(message []byte) (_ []byte, more, last bool) {
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
@@ -97,6 +136,12 @@ func (cs *clientStream) nextMessage(message []byte) (_ []byte, more, last bool) 
 		}
 		p.sent = true
 		message = wire.AppendCall(message, p.id, p.call, remaining(now, p.deadline))
+	}
+	if len(message) > 0 {
+		cs.loneID, cs.flushed = 0, false
+		if n == 1 {
+			cs.loneID = cs.queue[0].id
+		}
 	}
 	cs.queue = slices.Delete(cs.queue, 0, n)
 	more = len(cs.queue)+len(cs.canceled) > 0
@@ -141,7 +186,7 @@ func (cs *clientStream) deliver(answers []wire.AnswerMessage, draining bool, wok
 	return woken
 }
 
-// assign stores answers with their calls, and returns these.
+// assign stores each response in its call, and appends the calls to woken.
 func (cs *clientStream) assign(answers []wire.AnswerMessage, draining bool, woken []*pendingCall) []*pendingCall {
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
@@ -151,6 +196,9 @@ func (cs *clientStream) assign(answers []wire.AnswerMessage, draining bool, woke
 		p := cs.open[m.ID]
 		if p == nil {
 			continue // its caller has gone
+		}
+		if m.ID == cs.loneID {
+			cs.flushed = true
 		}
 		if m.Queued && p.call.Method == wire.MethodWait {
 			p.place = m.Place
