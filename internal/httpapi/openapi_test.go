@@ -214,9 +214,11 @@ func TestDocumentHasTheFieldsOfAnswers(t *testing.T) {
 // Whatever goes wrong in the cluster, the answer is one that the document has for that route. And each of those that it
 // has can happen.
 func TestDocumentHasTheErrors(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t, Config{})
-	never := []error{sema.ErrNotLeader, sema.ErrOverloaded, sema.ErrNoLeader} // the client tries again for ten seconds
+	inBubble(t, Config{}, checkDocumentedErrors) // transient errors are retried for seconds
+}
+
+func checkDocumentedErrors(h *harness) {
+	t := h.t
 	for _, tt := range []struct {
 		method, path, query, body string
 		never                     []error // the cluster does not say that to such a request
@@ -234,7 +236,7 @@ func TestDocumentHasTheErrors(t *testing.T) {
 			seen["409"] = true
 		}
 		for _, row := range errorCodes {
-			if slices.Contains(tt.never, row.sentinel) || slices.Contains(never, row.sentinel) || errors.Is(row.sentinel, sema.ErrOutcomeUnknown) {
+			if slices.Contains(tt.never, row.sentinel) || errors.Is(row.sentinel, sema.ErrOutcomeUnknown) {
 				continue
 			}
 			h.node.Intercept(func(context.Context, any, func() error) error { return row.sentinel })
