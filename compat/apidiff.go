@@ -90,6 +90,7 @@ func importable(dir string) (map[string]*types.Package, error) {
 		return nil, err
 	}
 	found := map[string]*types.Package{}
+	var public []*types.Package
 	slices.SortFunc(loaded, func(a, b *packages.Package) int { return strings.Compare(a.PkgPath, b.PkgPath) })
 	for _, p := range loaded {
 		if p.Name == "main" || isInternal(p.PkgPath) {
@@ -98,36 +99,59 @@ func importable(dir string) (map[string]*types.Package, error) {
 		for _, e := range p.Errors {
 			err = errors.Join(err, e)
 		}
-		adoptAliasedTypes(p.Types)
+		public = append(public, p.Types)
 		found[p.PkgPath] = p.Types
 	}
+	adoptInternalTypes(public)
 	if err == nil && len(found) == 0 {
 		err = fmt.Errorf("%s has no packages", dir)
 	}
 	return found, err
 }
 
-// adoptAliasedTypes makes each internal type that pkg exports through an alias appear to be declared in pkg, under
-// the name of the alias. That is how an importing program sees it.
+// adoptInternalTypes makes the internal types that importing programs can use appear to be declared in the public
+// packages. A type that has an alias takes the name of its first alias. An embedded type without an alias cannot be named
+// by importers, so only its members matter, not its package.
 //
 // Package apidiff compares the fields and methods of a type only if the package under comparison declares it. Other
-// types are compared by package path and name. Replacing the type's name in place covers both cases, because all
-// references to the type share that object. If a type has several aliases, the first one adopts it.
-func adoptAliasedTypes(pkg *types.Package) {
-	for _, name := range pkg.Scope().Names() {
-		obj, ok := pkg.Scope().Lookup(name).(*types.TypeName)
-		if !ok || !obj.Exported() {
-			continue
+// types are compared by package path and name.
+func adoptInternalTypes(public []*types.Package) {
+	var exported []*types.TypeName
+	for _, pkg := range public {
+		for _, name := range pkg.Scope().Names() {
+			if obj, ok := pkg.Scope().Lookup(name).(*types.TypeName); ok && obj.Exported() {
+				exported = append(exported, obj)
+			}
 		}
-		alias, ok := obj.Type().(*types.Alias)
+	}
+	for _, obj := range exported {
+		if alias, ok := obj.Type().(*types.Alias); ok {
+			adopt(alias.Rhs(), obj.Pkg(), obj.Name())
+		}
+	}
+	for _, obj := range exported {
+		fields, ok := obj.Type().Underlying().(*types.Struct)
 		if !ok {
 			continue
 		}
-		target, ok := alias.Rhs().(*types.Named)
-		if !ok || target.Obj().Pkg() == nil || !isInternal(target.Obj().Pkg().Path()) {
-			continue
+		for field := range fields.Fields() {
+			typ := field.Type()
+			if pointer, ok := typ.(*types.Pointer); ok {
+				typ = pointer.Elem()
+			}
+			if field.Exported() && field.Embedded() {
+				adopt(typ, obj.Pkg(), obj.Name()+"."+field.Name())
+			}
 		}
-		*target.Obj() = *types.NewTypeName(obj.Pos(), pkg, name, target.Origin())
+	}
+}
+
+// adopt moves typ to pkg if an internal package declares it. It overwrites the type's name in place, because all
+// references to the type share that object.
+func adopt(typ types.Type, pkg *types.Package, name string) {
+	named, ok := typ.(*types.Named)
+	if ok && named.Obj().Pkg() != nil && isInternal(named.Obj().Pkg().Path()) {
+		*named.Obj() = *types.NewTypeName(named.Obj().Pos(), pkg, name, named.Origin())
 	}
 }
 

@@ -9,4 +9,6 @@ type (
 	Interface = moved.Interface
 )
 
+type Wrapper struct{ *moved.Embedded }
+
 const One = moved.One

@@ -1,6 +1,8 @@
 // Package api declares its types itself. In ../../new they are aliases.
 package api
 
+import "sample/internal/before"
+
 type Kept struct{ Next *Kept }
 
 func (Kept) Method(Renamed) {}
@@ -18,5 +20,7 @@ type Interface interface {
 	Removed()
 	Changed(Kept)
 }
+
+type Wrapper struct{ *before.Embedded }
 
 type NoAlias struct{}

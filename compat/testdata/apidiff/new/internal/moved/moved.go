@@ -22,4 +22,6 @@ type Interface interface {
 	Added()
 }
 
+type Embedded struct{ Kept int }
+
 type NoAlias struct{}

@@ -1,0 +1,5 @@
+package before
+
+type Embedded struct{ Kept int }
+
+func (*Embedded) Removed() {}
