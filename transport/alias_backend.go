@@ -11,92 +11,214 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Account identifies the quota that a lock or waiter counts toward, and its limits. The limits come
-// from the access rules of the node that the client called, at the time of the call. Zero means no
-// limit.
+// Account identifies the quota that a lock or waiter counts toward. Identity is the name of the client's identity.
+// The limits come from the access rules of the node that the client called, and zero means no limit:
+//
+//   - Holds: the identity's locks and waiters combined
+//   - Tickets: the identity's waiters
+//   - AllHolds, AllNames: all locks and all held names in the cluster
 type Account = wire.Account
 
-// AcquireRequest is a request to acquire a semaphore. The same type is used from the client to the
-// leader's proposer. A new field must be added here, to [Call], and to the encoding and decoding
-// functions in this file; no other code in this package depends on the fields.
+// AcquireRequest is a request to acquire a semaphore, with or without waiting:
+//
+//   - Name, Owner string: the semaphore, and the label of its holder
+//   - Timeout time.Duration: the TTL
+//   - Attempt [sema.Attempt]: the idempotency key
+//   - Retry bool: the request was sent before, so the log must decide it, not the leader's memory
+//   - Positions bool: Wait reports every change of the queue position, not only the initial position
+//   - Terms *[sema.Terms]: the lock options; nil for an exclusive lock
+//   - Account *[Account]: the quota to charge, or nil; exceeding it fails with a [sema.LimitError]
+//   - Forwarder string: the ID of the member that forwarded a Wait; set by the receiving node
+//
+// Validate checks the request for Acquire, and ValidateWait for Wait. Call(method) converts it to a [Call] with
+// [MethodAcquire] or [MethodWait].
 type AcquireRequest = wire.AcquireRequest
 
-// Backend is the interface that a node provides to its clients. It resembles [sema.Service], but
-// callers identify a lock by its token, because a node keeps no per-caller sessions. Its methods
-// are safe for concurrent use and return when ctx is done. On a node that is not the leader, they
-// change nothing and return [sema.NotLeaderError].
+// Backend is the interface that a node provides to its clients. It resembles [sema.Service], but callers identify a
+// lock by its token, because a node keeps no per-caller sessions.
+//
+//	Acquire(context.Context, AcquireRequest) (sema.Info, error)
+//	Wait(ctx context.Context, req AcquireRequest, onPosition func(sema.Place)) (sema.Info, error)
+//	Touch(context.Context, TouchRequest) (sema.Info, error)
+//	TouchAll(context.Context, TouchAllRequest) ([]TouchOutcome, error)
+//	Release(context.Context, ReleaseRequest) (released bool, err error)
+//	ForceRelease(context.Context, ForceReleaseRequest) (sema.Info, error)
+//	Get(context.Context, GetRequest) (GetResult, error)
+//	List(context.Context, ListRequest) (ListResult, error)
+//	Status(context.Context, StatusRequest) (ClusterStatus, error)
+//
+// The methods are safe for concurrent use and return when ctx is done. On a node that is not the leader, they
+// change nothing and return [sema.NotLeaderError]. Status and stale reads work on any node. The Validate method of
+// a request returns all of its errors, joined.
+//
+// Wait is like Acquire, but waits in the queue if necessary. If onPosition is not nil, Wait calls it on the calling
+// goroutine when the request joins the queue and, if req.Positions is set, whenever its position changes. If ctx is
+// done first, the outcome is unknown: the waiter keeps its position for a while, so that a retry with the same
+// attempt can resume it. A Release by attempt removes it immediately.
+//
+// TouchAll returns one outcome for each lock, in order. An error means either that no lock was renewed, or that the
+// outcome is unknown for all of them. Release returns false and no error if the semaphore was already free.
+// ForceRelease returns the lock that it revoked.
+//
+// A Backend may also implement [Watcher], [Forcer], [Membership], [Saver], [Starter] and [WaitStarter].
 type Backend = wire.Backend
 
-// TouchRequest renews the lock with the given token.
+// TouchRequest renews the lock with the given Name and Token. Attempt and Account are as in [ReleaseRequest], but
+// only Client and LowestOpen of Attempt are used. Validate checks the request.
 type TouchRequest = wire.TouchRequest
 
-// MaxTouches is the maximum number of locks in a [TouchAllRequest].
+// MaxTouches is the maximum number of locks in a [TouchAllRequest]: 50,000.
 const MaxTouches = wire.MaxTouches
 
-// TouchAllRequest renews many locks.
+// TouchAllRequest renews the locks in Holds, a slice of at most [MaxTouches] [HoldID] values. Attempt and Account
+// are as in [TouchRequest]. Validate checks the request, but reports only the first invalid entry of Holds.
 type TouchAllRequest = wire.TouchAllRequest
 
-// HoldID identifies one grant of a lock.
+// HoldID identifies one grant of a lock by its Name and Token.
 type HoldID = wire.HoldID
 
-// TouchOutcome is the result of one renewal in a [TouchAllRequest].
+// TouchOutcome is the result of one renewal in a [TouchAllRequest]. Err is nil if the lock was renewed. ExpiresAt
+// is its new expiry as a wall-clock time, for display.
 type TouchOutcome = wire.TouchOutcome
 
-// ReleaseRequest releases the lock with the given token. If Token is 0 and Attempt has a Seq, the
-// request cancels that attempt instead: it removes the waiter, releases any grant and prevents a
-// later one.
+// ReleaseRequest releases a lock:
+//
+//   - Name string, Token uint64: the lock
+//   - Attempt [sema.Attempt]: if it has a Seq and Token is 0, the request cancels this attempt instead. That
+//     removes the waiter, releases any grant and prevents a later one.
+//   - Account *[Account]: if not nil, the request fails with [sema.ErrNotHeld] for locks and waiters of other
+//     accounts
+//
+// Validate checks the request.
 type ReleaseRequest = wire.ReleaseRequest
 
-// ForceReleaseRequest revokes the lock with the given token, regardless of who holds it. Because it
-// includes the token, a repeated request cannot revoke a later lock.
+// ForceReleaseRequest revokes the lock with the given Name and Token, regardless of who holds it. Because it
+// includes the token, a repeated request cannot revoke a later lock. Validate checks the request.
 type ForceReleaseRequest = wire.ForceReleaseRequest
 
-// GetRequest requests the holders of a semaphore.
+// GetRequest requests the holders of a semaphore:
+//
+//   - Name string: the semaphore
+//   - Stale bool: read the node's local state, which may be out of date
+//   - Token uint64: the lock to describe, if it is still held; otherwise the result describes the oldest
+//   - Line, Holders int: the numbers of waiters and holders to return, each at most [MaxPageSize]
+//   - HoldersAfter uint64: the token of the last holder on the previous page
+//
+// Validate checks the request.
 type GetRequest = wire.GetRequest
 
-// GetResult describes the holders and waiters of a semaphore.
+// GetResult describes the holders and waiters of a semaphore:
+//
+//   - Info [sema.Info]: the lock that the request selected
+//   - Line []sema.Ticket: the first waiters in the queue
+//   - Holders []sema.Info: the requested page of holders, oldest first; [sema.Sharing] has the total number
+//   - Truncated bool: Holders was cut short to fit in a message; continue with HoldersAfter
+//   - ExpiresIn *time.Duration: the time until all holders, on every page, have expired unless one renews; nil if
+//     no holders were requested or the node's version does not report it
+//
+// Reclaimable reports whether every holder has expired and no waiter is queued, so that an exclusive acquire would
+// succeed. It returns false if ExpiresIn is nil.
 type GetResult = wire.GetResult
 
-// ListRequest requests one page of the held semaphores whose names start with Prefix, sorted by
-// name.
+// ListRequest requests one page of the held semaphores, sorted by name:
+//
+//   - Prefix string: only names that start with it
+//   - Within []string: if not empty, only names that start with one of these prefixes. They must be in ascending
+//     order, and none may start with another.
+//   - After string: only names that sort after it; use Next of the previous page
+//   - Limit int: the page size; [DefaultPageSize] if zero
+//   - Stale bool: read the node's local state, which may be out of date
+//   - Line, Holders int: the numbers of waiters and holders to return for each semaphore, each at most
+//     [MaxPageSize]
+//
+// Validate checks the request.
 type ListRequest = wire.ListRequest
 
 // MaxWithin is the maximum length of ListRequest.Within.
 const MaxWithin = wire.MaxWithin
 
-// ListResult is one page of held semaphores.
+// ListResult is one page of held semaphores:
+//
+//   - Infos []sema.Info: one entry for each semaphore
+//   - Lines map[string][]sema.Ticket: the first waiters of each semaphore that has a queue
+//   - Holders map[string][]sema.Info: the oldest holders of each semaphore that has more than one
+//   - Next string: After for the next page; empty on the last page. Pages are also limited in bytes, so a short
+//     page need not be the last.
 type ListResult = wire.ListResult
 
-// Forcer is a [Backend] that can count and release locks in bulk. On a node that is not the leader,
-// its methods return [sema.NotLeaderError]. Each call processes one page, which takes at most half
-// a second.
+// Forcer is a [Backend] that can count and release locks in bulk:
+//
+//	CountHolds(context.Context, HoldsRequest) (HoldsPage, error)
+//	EndHolds(context.Context, HoldsRequest) (HoldsPage, error)
+//
+// EndHolds releases the selected locks, regardless of who holds them. Repeating the request releases no other
+// locks. Each call processes one page, which takes at most half a second. On a node that is not the leader, both
+// methods return [sema.NotLeaderError].
 type Forcer = wire.Forcer
 
-// HoldsRequest selects the locks on names that start with Prefix and sort after After.
+// HoldsRequest selects the locks on names that start with Prefix and sort after After. UpTo is the highest token to
+// include, which excludes locks that were granted later. For CountHolds only, an UpTo of zero means the last token
+// granted. Validate checks the request.
 type HoldsRequest = wire.HoldsRequest
 
-// HoldsPage is the result for one page of locks.
+// HoldsPage is the result for one page of locks:
+//
+//   - Holds uint64: the number of locks counted or released
+//   - Unsure bool: Holds is only a lower bound, because the leader changed during the call
+//   - Next string, More bool: the last name examined, and whether to repeat the request with it as After
+//   - UpTo uint64: the requested UpTo or, if that was 0, the last token granted before the call
 type HoldsPage = wire.HoldsPage
 
 // TooOldToForce returns the error for a node whose version does not have the Force service. It
 // matches [sema.ErrUpgrading].
 func TooOldToForce(who string) error { return wire.TooOldToForce(who) }
 
-// Membership is a [Backend] that supports membership changes. Its methods return
-// [sema.NotLeaderError] on a node that is not the leader, and [sema.ErrMembership] for a change
-// that would be unsafe.
+// Membership is a [Backend] that supports membership changes:
+//
+//	Join(context.Context, JoinRequest) (index uint64, err error)
+//	Member(ctx context.Context, id string) (name string, err error)
+//	Remove(context.Context, RemoveRequest) error
+//	TransferLeadership(ctx context.Context, id string) (leader string, err error)
+//
+// Join returns the index of the log entry that added the node, or of a later entry. Member returns a node's member
+// name, or [sema.ErrNotFound]. TransferLeadership chooses any other node if id is empty, and returns the new
+// leader's ID. The methods return [sema.NotLeaderError] on a node that is not the leader, and [sema.ErrMembership]
+// for a change that would be unsafe.
 type Membership = wire.Membership
 
-// JoinRequest adds a node to the cluster, or updates a member's address.
+// JoinRequest adds a node to the cluster, or updates a member's address:
+//
+//   - ID, RaftAddr string: the node, and its host:port for other nodes
+//   - Incarnation [16]byte: identifies the node's disk, so that a node that has lost its record of votes cannot
+//     vote as its former self; zero for an initial member
+//   - Level int: the highest feature level that the node supports
+//   - Moves bool: only update RaftAddr; fails with [sema.ErrNotFound] for a non-member
+//   - Access string: as in [NodeStatus]; if empty, it is not compared with the other nodes
+//
+// Validate checks the request.
 type JoinRequest = wire.JoinRequest
 
-// RemoveRequest removes a member.
+// RemoveRequest permanently removes a member:
+//
+//   - ID string: the node
+//   - Member string: if not empty, the expected member name. If the node has rejoined with a new disk, the request
+//     fails with [sema.ErrNotFound].
+//   - Force bool: remove the node even if the reachable nodes that remain are not a majority
+//   - Audited bool: the node that the client called writes the audit log entry
+//
+// Validate checks the request.
 type RemoveRequest = wire.RemoveRequest
 
-// Saver is a [Backend] that can write backups.
+// Saver is a [Backend] that can write backups:
+//
+//	Save(ctx context.Context, req SaveRequest, to io.Writer) error
+//
+// Save returns the error of any failed write. On a node that is not the leader, it writes nothing and returns
+// [sema.NotLeaderError], unless req.Stale is set.
 type Saver = wire.Saver
 
-// SaveRequest requests a backup.
+// SaveRequest requests a backup. If Stale is true, the node saves its local state, which needs no leader but may be
+// out of date.
 type SaveRequest = wire.SaveRequest
 
 // ReceiveSave calls Save and copies the backup to the given writer. It returns the error of the
@@ -105,39 +227,72 @@ func ReceiveSave(c semav1.BackupClient, ctx context.Context, m *semav1.SaveReque
 	return wire.ReceiveSave(c, ctx, m, to, opts...)
 }
 
-// StatusRequest requests the status of the cluster.
+// StatusRequest requests the status of the cluster. If NodeOnly is true, the node reports only itself.
 type StatusRequest = wire.StatusRequest
 
-// ClusterStatus is the status of the cluster as seen by one node.
+// ClusterStatus is the status of the cluster as seen by one node:
+//
+//   - ClusterID string
+//   - Nodes []NodeStatus: sorted by ID
+//   - Access map[string]string: the last known Access of each member, by ID; set only with NodeOnly
+//
+// AccessWarnings returns human-readable warnings if the nodes' access control settings differ.
 type ClusterStatus = wire.ClusterStatus
 
-// NodeStatus is the status of one node.
+// NodeStatus is the status of one node:
+//
+//   - ID string
+//   - RaftAddr, GRPCAddr string: the addresses for other nodes and for clients; GRPCAddr is empty if unknown
+//   - Leader bool
+//   - State string: leader, follower, candidate, shutdown or unreachable
+//   - Err string: why the node is unreachable
+//   - Term, CommitIndex, AppliedIndex uint64: the node's Raft state
+//   - Voter bool: false until the node has caught up; not set with NodeOnly
+//   - Room [Room]: the node's capacity
+//   - Access string: [AccessOpen], [AccessCertificate], [AccessNone] or the first 16 hex digits of the SHA-256 of
+//     the active access file
+//
+// Room and Access are zero if the node's version does not report them.
 type NodeStatus = wire.NodeStatus
 
-// AccessControl describes how access control differs between the nodes of a cluster. Each node
-// checks only the calls on its own port, so a cluster is only as secure as its least strict node.
+// AccessControl describes how access control differs between the nodes of a cluster. Each node checks only the
+// calls on its own port, so a cluster is only as secure as its least strict node.
+//
+//   - Less []string: the IDs of the nodes that are less strict than others, sorted
+//   - More []string: the stricter nodes, or all nodes if there is no difference
+//   - Lacks string: the semanode flag that is set on More but not on Less
+//   - Files int: the number of different access files
 type AccessControl = wire.AccessControl
 
-// AccessControlOf compares the [NodeStatus.Access] values of nodes, keyed by ID. It ignores nodes
+// AccessControlOf compares the [NodeStatus].Access values of nodes, keyed by ID. It ignores nodes
 // that have no client port or whose value is unknown.
 func AccessControlOf(nodes map[string]string) (a AccessControl) { return wire.AccessControlOf(nodes) }
 
-// Room describes a node's memory and disk capacity for locks and waiting calls.
+// Room describes a node's memory and disk capacity for locks and waiting calls:
+//
+//   - State, StateMost uint64: the bytes used by locks, queues and remembered clients, and the limit
+//   - Waits, WaitsMost uint64: the number of waiting calls on this node, and the limit
+//   - DiskFree, DiskNeeded uint64: the free disk bytes, and the minimum below which the disk counts as full
+//   - Least uint64, LeastOf string: the smallest known StateMost, which limits the cluster, and its member
 type Room = wire.Room
 
-// Watcher is a [Backend] that streams changes. A node serves watches from its local state, so it
-// does not have to be the leader.
+// Watcher embeds [Backend] and adds a method that streams changes:
+//
+//	Watch(ctx context.Context, req WatchRequest, send func(EncodedChange) error) error
+//
+// Watch calls send with the messages that [semav1.WatcherServer] describes, until ctx is done or send returns an
+// error. A node serves watches from its local state, so it does not have to be the leader.
 type Watcher = wire.Watcher
 
-// EncodedChange is an encoded [semav1.WatchResponse]. It is encoded once and shared by all
-// watchers, so it must not be modified. The concatenation of two EncodedChanges is a valid message
-// that contains both.
+// EncodedChange is a byte slice with an encoded [semav1.WatchResponse]. It is encoded once and shared by all
+// watchers, so it must not be modified. The concatenation of two EncodedChanges is a valid message that contains
+// both. ProtoReflect decodes it for in-process streams.
 type EncodedChange = wire.EncodedChange
 
 // AppendChange appends the encoding of c to dst.
 func AppendChange(dst EncodedChange, c sema.Change) EncodedChange { return wire.AppendChange(dst, c) }
 
-// WatchRequest selects the names to watch.
+// WatchRequest selects the names to watch by Prefix and Within, as [ListRequest] does. Validate checks the request.
 type WatchRequest = wire.WatchRequest
 
 // ChangeFromWire converts a watch message to a Change.
@@ -146,15 +301,15 @@ func ChangeFromWire(m *semav1.WatchResponse) sema.Change { return wire.ChangeFro
 // ChangeToWire is the inverse of ChangeFromWire.
 func ChangeToWire(c sema.Change) *semav1.WatchResponse { return wire.ChangeToWire(c) }
 
-// Page sizes of [ListRequest].
+// The default and maximum page sizes of a [ListRequest]: 100 and 1,000.
 const (
 	DefaultPageSize = wire.DefaultPageSize
 	MaxPageSize     = wire.MaxPageSize
 )
 
-// The values of [NodeStatus].Access.
+// The values of [NodeStatus].Access for a node without an access file.
 const (
-	AccessOpen        = wire.AccessOpen
-	AccessCertificate = wire.AccessCertificate
-	AccessNone        = wire.AccessNone
+	AccessOpen        = wire.AccessOpen        // "open": any client that reaches the client port has full access
+	AccessCertificate = wire.AccessCertificate // "certificate": any client with a valid certificate has full access
+	AccessNone        = wire.AccessNone        // "none": the node has no client port
 )

@@ -12,30 +12,73 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Method identifies the operation of a [Call].
+// Method identifies the operation of a [Call]; see [MethodAcquire]. String returns its name, such as "Acquire", and
+// FullName its gRPC name, such as "/sema.v1.Sema/Acquire".
 type Method = wire.Method
 
-// Call holds a request and its response for the frequent [Backend] methods, which are multiplexed
-// over an Exchange stream. It is one flat type so that calls can be stored, sent and completed in
-// batches without allocating. Which fields apply depends on the method.
+// Call holds a request and its response for the frequent [Backend] methods, which are multiplexed over an Exchange
+// stream. It is one flat type so that calls can be stored, sent and completed in batches without allocating. Method
+// selects the fields that apply, which have the same meaning as in the request types:
+//
+//   - all methods: Name, Attempt, and Trace (see [TraceOf])
+//   - Acquire and Wait: Owner, Timeout, Retry, Terms, and for Wait also Positions
+//   - Touch and Release: Token
+//   - Get: Token, Stale and Line
+//
+// The node sets Account and Forwarder; they are not part of the message. The embedded [Answer] receives the
+// response.
+//
+//	AcquireRequest() AcquireRequest
+//	Unary(ctx context.Context, to semav1.SemaClient, onPosition func(sema.Place), opts ...grpc.CallOption) Answer
+//	ExplainError(node string, err error) error
+//
+// AcquireRequest returns the request of an Acquire or Wait. Unary makes the call through its own gRPC method, and
+// returns errors as gRPC statuses. ExplainError returns [sema.ErrUpgrading] if a node rejected the call because it
+// does not support Terms, and otherwise err.
 type Call = wire.Call
 
-// Answer is the response to a [Call].
+// Answer is the response to a [Call]:
+//
+//   - Err error: if not nil, only Leader is also valid
+//   - Info [sema.Info]: for all methods but Release
+//   - Released bool: for Release
+//   - Tickets []sema.Ticket: the first waiters, for Get
+//   - Leader string: the leader's client address, if the call was forwarded
 type Answer = wire.Answer
 
-// A Starter is a [Backend] that can run calls asynchronously, without a goroutine for each.
+// Starter is a [Backend] that can run calls asynchronously, without a goroutine for each:
+//
+//	Start(*Started) bool
+//	Abandon(*Started)
+//
+// Start starts a call and returns true. The call is then completed exactly once, now or later, on any goroutine. If
+// starting the call could block, Start does nothing and returns false. Abandon signals that the caller is no longer
+// waiting. A call that has not begun to execute then has no effect, but is still completed.
 type Starter = wire.Starter
 
-// Started is a call that a [Starter] is running.
+// Started embeds a [Call] that a [Starter] is running, and adds:
+//
+//   - Deadline time.Time: if not zero, a call that has not begun to execute by then has no effect
+//   - By [Asker]: the Starter completes the call by setting Answer and then notifying By
+//   - Span trace.Span: nil if the call is not traced
+//   - Handle any: reserved for the Starter
 type Started = wire.Started
 
-// Asker is notified when a call completes.
+// Asker is notified when a call completes. Its only method, Answered(), must not block.
 type Asker = wire.Asker
 
-// A WaitStarter is a [Starter] that can also run waiting calls without a goroutine for each.
+// WaitStarter embeds [Starter] and can also run waiting calls without a goroutine for each:
+//
+//	StartWait(s *Started) bool
+//	EndWait(s *Started, cause error)
+//
+// StartWait is like Start, for a Wait. If s.By is a [PlaceAsker], it is notified of the queue position. EndWait
+// ends a call as if its context were done with cause, which is [context.DeadlineExceeded] or [context.Canceled].
+// The call is always completed. If it has already completed, EndWait does nothing.
 type WaitStarter = wire.WaitStarter
 
-// PlaceAsker is an [Asker] that is also notified of the queue position.
+// PlaceAsker embeds [Asker] and is also notified of the queue position, through Placed(sema.Place), which must not
+// block.
 type PlaceAsker = wire.PlaceAsker
 
 // ReceiveWait calls Wait and returns the final response. It passes the queue position updates that
@@ -44,11 +87,10 @@ func ReceiveWait(c semav1.SemaClient, ctx context.Context, m *semav1.WaitRequest
 	return wire.ReceiveWait(c, ctx, m, onPosition, opts...)
 }
 
-// Encoded is an Exchange message that is already encoded. Its buffer may be reused after SendMsg
-// returns.
+// Encoded is a byte slice with an Exchange message that is already encoded. It may be reused after SendMsg returns.
 type Encoded = wire.Encoded
 
-// Undecoded receives an Exchange message without decoding it. It shares no memory with gRPC.
+// Undecoded is a byte slice that receives an Exchange message without decoding it. It shares no memory with gRPC.
 type Undecoded = wire.Undecoded
 
 // MaxMessageBytes is the maximum size of a message: 1 MiB.
