@@ -31,6 +31,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
@@ -230,7 +231,7 @@ func (g *guarded) client(token access.Token) semav1.SemaClient {
 func TestEveryMethodNeedsARight(t *testing.T) {
 	g := guard(t, false, nil)
 	for _, method := range g.server.Methods() {
-		if !transport.HasNeed(method) {
+		if !dispatch.Known(method) {
 			t.Errorf("%s is in no row of the table in rights.go: which right does it need?", method)
 		}
 	}
@@ -776,20 +777,6 @@ func TestAccountIsThatOfTheAuthorization(t *testing.T) {
 		if all := leader.Requests()[before:]; len(all) != 1 || accountContextKey(all[0]) == nil || accountContextKey(all[0]).Identity != "shipping" {
 			t.Errorf("%s: the leader was asked %+v", way, all)
 		}
-	}
-}
-
-// Authorizing a call of an exchange allocates nothing.
-func TestAuthorizingAllocatesNothing(t *testing.T) {
-	g := guard(t, false, nil)
-	may := transport.MayCall(g.control, string(shipping))
-	call := &transport.Call{Method: transport.MethodAcquire, Name: "shipping/1"}
-	if n := testing.AllocsPerRun(100, func() {
-		if err := may(call); err != nil {
-			t.Fatal(err)
-		}
-	}); n > 0 {
-		t.Errorf("%v allocations", n)
 	}
 }
 

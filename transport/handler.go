@@ -2,138 +2,156 @@ package transport
 
 import (
 	"context"
+	"fmt"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/clientport"
+	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// handler is the gRPC service over a Backend.
+// handler implements the gRPC services. Each method only decodes the request, passes it to the
+// dispatcher and encodes the response.
 type handler struct {
 	semav1.UnimplementedSemaServer
-	nodeID  string
-	backend Backend
-	peers   *Peers  // nil: it never passes calls on
-	leaders Leaders // nil: calls never wait for a leader
-	calls   *Calls  // for exchanges; nil: not counted
-	waits   *Waits  // nil: as many as come
-	// leaderWatches end calls that wait at another node when that leads no more.
-	leaderWatches leaderWatches
-	tracing       tracing
-	// stopping ends when the server stops, and with it everything that waits.
-	stopping  context.Context
-	fromNodes bool // callers are nodes
-	// fromClients is true if callers are clients, for whom nodes cannot join.
-	fromClients bool
-	// inProcess is the handler for callers in this process.
-	inProcess *Local
+	semav1.UnimplementedForceServer
+	semav1.UnimplementedWatcherServer
+	semav1.UnimplementedBackupServer
+
+	dispatcher *dispatch.Dispatcher
+	// caller returns the sender of the call with the given context, and the context with its trace.
+	caller func(context.Context) (context.Context, *dispatch.Caller)
+	// nodeID is sent in the response header. If it is empty, no header is set.
+	nodeID string
+	// fromNodes is true on the Raft port.
+	fromNodes bool
 }
 
-func newHandler(cfg ServerConfig, stopping context.Context) *handler {
-	h := &handler{nodeID: cfg.NodeID, backend: cfg.Backend, peers: cfg.Peers, leaders: cfg.Leaders, stopping: stopping, fromNodes: cfg.FromNodes, fromClients: cfg.FromClients, calls: cfg.Calls, waits: cfg.Waits, tracing: tracing{cfg.Tracer}}
-	h.inProcess = &Local{handler: h}
-	return h
+// respond converts the dispatcher's result to that of a gRPC handler.
+func respond[Resp any](ctx context.Context, h *handler, c *dispatch.Caller, resp *Resp, err error) (*Resp, error) {
+	if err != nil {
+		return nil, ErrorToStatus(err)
+	}
+	if h.nodeID != "" {
+		header := metadata.Pairs(NodeKey, h.nodeID)
+		if leader := c.ForwardedTo(); leader != nil {
+			header = metadata.Pairs(NodeKey, leader.ID, LeaderKey, leader.GRPCAddr)
+		}
+		_ = grpc.SetHeader(ctx, header) // it is only a hint
+	}
+	return resp, nil
 }
 
 func (h *handler) Acquire(ctx context.Context, m *semav1.AcquireRequest) (*semav1.AcquireResponse, error) {
-	return serve(ctx, h, m, semav1.SemaClient.Acquire, func() (*semav1.AcquireResponse, error) {
-		req, err := wire.AcquireFromWire(m, h.account(ctx))
-		if err != nil {
-			return nil, err
+	ctx, c := h.caller(ctx)
+	req, err := wire.AcquireFromWire(m)
+	call := req.Call(MethodAcquire)
+	call.Err = err
+	c.Do(ctx, &call, nil)
+	return respond(ctx, h, c, &semav1.AcquireResponse{Info: InfoToWire(call.Info)}, call.Err)
+}
+
+func (h *handler) Wait(m *semav1.WaitRequest, stream grpc.ServerStreamingServer[semav1.WaitResponse]) error {
+	return h.wait(stream.Context(), m, stream.Send)
+}
+
+// wait sends each queue position and then the result.
+func (h *handler) wait(ctx context.Context, m *semav1.WaitRequest, send func(*semav1.WaitResponse) error) error {
+	ctx, c := h.caller(ctx)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	req, err := wire.AcquireFromWire(m)
+	req.Positions = m.GetPositions()
+	call := req.Call(MethodWait)
+	call.Err = err
+	if n := proto.Size(m); n > clientport.SmallRequest { // the message stays in memory while the call waits
+		call.Err = &sema.InvalidError{Field: "request", Value: fmt.Sprint(n, " bytes"), Limit: "at most 4096 bytes"}
+	}
+	c.Do(ctx, &call, func(p sema.Place) {
+		if send(&semav1.WaitResponse{Position: uint32(p.Position), Holder: InfoToWire(p.Holder)}) != nil {
+			cancel() // the client has disconnected
 		}
-		if err := req.Validate(); err != nil {
-			return nil, err
-		}
-		info, err := h.backend.Acquire(ctx, req)
-		return &semav1.AcquireResponse{Info: InfoToWire(info)}, err
 	})
+	resp, err := respond(ctx, h, c, &semav1.WaitResponse{Info: InfoToWire(call.Info)}, call.Err)
+	if err != nil {
+		return err
+	}
+	return send(resp)
 }
 
 func (h *handler) Touch(ctx context.Context, m *semav1.TouchRequest) (*semav1.TouchResponse, error) {
-	return serve(ctx, h, m, semav1.SemaClient.Touch, func() (*semav1.TouchResponse, error) {
-		attempt, err := wire.AttemptFromWire(m.GetAttempt())
-		if err != nil {
-			return nil, err
-		}
-		req := TouchRequest{Name: m.GetName(), Token: m.GetToken(), Attempt: attempt, Account: h.account(ctx)}
-		if err := req.Validate(); err != nil {
-			return nil, err
-		}
-		info, err := h.backend.Touch(ctx, req)
-		return &semav1.TouchResponse{Info: InfoToWire(info)}, err
-	})
+	ctx, c := h.caller(ctx)
+	call := Call{Method: MethodTouch, Name: m.GetName(), Token: m.GetToken()}
+	call.Attempt, call.Err = wire.AttemptFromWire(m.GetAttempt())
+	c.Do(ctx, &call, nil)
+	return respond(ctx, h, c, &semav1.TouchResponse{Info: InfoToWire(call.Info)}, call.Err)
 }
 
 func (h *handler) TouchAll(ctx context.Context, m *semav1.TouchAllRequest) (*semav1.TouchAllResponse, error) {
-	return serve(ctx, h, m, semav1.SemaClient.TouchAll, func() (*semav1.TouchAllResponse, error) {
-		req, err := wire.TouchAllFromWire(m)
-		if err != nil {
-			return nil, err
-		}
-		req.Account = h.account(ctx)
-		if err := req.Validate(); err != nil {
-			return nil, err
-		}
-		outcomes, err := h.backend.TouchAll(ctx, req)
-		return wire.OutcomesToWire(outcomes), err
-	})
+	ctx, c := h.caller(ctx)
+	req, err := wire.TouchAllFromWire(m)
+	if err != nil {
+		return nil, ErrorToStatus(c.Reject(ctx, semav1.Sema_TouchAll_FullMethodName, err))
+	}
+	outcomes, err := c.TouchAll(ctx, req)
+	return respond(ctx, h, c, wire.OutcomesToWire(outcomes), err)
 }
 
 func (h *handler) Release(ctx context.Context, m *semav1.ReleaseRequest) (*semav1.ReleaseResponse, error) {
-	return serve(ctx, h, m, semav1.SemaClient.Release, func() (*semav1.ReleaseResponse, error) {
-		attempt, err := wire.AttemptFromWire(m.GetAttempt())
-		if err != nil {
-			return nil, err
-		}
-		req := ReleaseRequest{Name: m.GetName(), Token: m.GetToken(), Attempt: attempt, Account: h.account(ctx)}
-		if err := req.Validate(); err != nil {
-			return nil, err
-		}
-		released, err := h.backend.Release(ctx, req)
-		return &semav1.ReleaseResponse{Released: released}, err
-	})
+	ctx, c := h.caller(ctx)
+	call := Call{Method: MethodRelease, Name: m.GetName(), Token: m.GetToken()}
+	call.Attempt, call.Err = wire.AttemptFromWire(m.GetAttempt())
+	c.Do(ctx, &call, nil)
+	return respond(ctx, h, c, &semav1.ReleaseResponse{Released: call.Released}, call.Err)
 }
 
 func (h *handler) ForceRelease(ctx context.Context, m *semav1.ForceReleaseRequest) (*semav1.ForceReleaseResponse, error) {
-	return serve(ctx, h, m, semav1.SemaClient.ForceRelease, func() (*semav1.ForceReleaseResponse, error) {
-		req := ForceReleaseRequest{Name: m.GetName(), Token: m.GetToken()}
-		if err := req.Validate(); err != nil {
-			return nil, err
-		}
-		info, err := h.backend.ForceRelease(ctx, req)
-		return &semav1.ForceReleaseResponse{Info: InfoToWire(info)}, err
-	})
+	ctx, c := h.caller(ctx)
+	info, err := c.ForceRelease(ctx, ForceReleaseRequest{Name: m.GetName(), Token: m.GetToken()})
+	return respond(ctx, h, c, &semav1.ForceReleaseResponse{Info: InfoToWire(info)}, err)
+}
+
+func (h *handler) CountHolds(ctx context.Context, m *semav1.CountHoldsRequest) (*semav1.CountHoldsResponse, error) {
+	ctx, c := h.caller(ctx)
+	page, err := c.CountHolds(ctx, HoldsRequest{Prefix: m.GetPrefix(), After: m.GetAfter(), UpTo: m.GetUpTo()})
+	return respond(ctx, h, c, &semav1.CountHoldsResponse{Holds: page.Holds, Next: page.Next, More: page.More, UpTo: page.UpTo}, err)
+}
+
+func (h *handler) EndHolds(ctx context.Context, m *semav1.EndHoldsRequest) (*semav1.EndHoldsResponse, error) {
+	ctx, c := h.caller(ctx)
+	page, err := c.EndHolds(ctx, HoldsRequest{Prefix: m.GetPrefix(), After: m.GetAfter(), UpTo: m.GetUpTo()})
+	return respond(ctx, h, c, &semav1.EndHoldsResponse{Ended: page.Holds, Next: page.Next, More: page.More, PerhapsMoreEnded: page.Unsure}, err)
 }
 
 func (h *handler) Get(ctx context.Context, m *semav1.GetRequest) (*semav1.GetResponse, error) {
-	resp, err := serve(ctx, h, m, semav1.SemaClient.Get, func() (*semav1.GetResponse, error) {
-		req := GetRequest{Name: m.GetName(), Stale: m.GetStale(), Line: int(m.GetLine()), Token: m.GetToken(),
-			Holders: int(m.GetHolders()), HoldersAfter: m.GetHoldersAfter()}
-		if err := req.Validate(); err != nil {
-			return nil, err
-		}
-		got, err := h.backend.Get(ctx, req)
-		return wire.GetResultToWire(got), err
-	})
+	ctx, c := h.caller(ctx)
+	got, err := c.Get(ctx, GetRequest{Name: m.GetName(), Stale: m.GetStale(), Line: int(m.GetLine()), Token: m.GetToken(),
+		Holders: int(m.GetHolders()), HoldersAfter: m.GetHoldersAfter()})
+	resp := wire.GetResultToWire(got)
 	wire.FitGet(resp)
-	return resp, err
+	return respond(ctx, h, c, resp, err)
 }
 
 func (h *handler) List(ctx context.Context, m *semav1.ListRequest) (*semav1.ListResponse, error) {
-	resp, err := serve(ctx, h, m, semav1.SemaClient.List, func() (*semav1.ListResponse, error) {
-		req := ListRequest{Prefix: m.GetPrefix(), After: m.GetPageToken(), Limit: int(m.GetPageSize()), Stale: m.GetStale(), Line: int(m.GetLine()), Within: m.GetWithin(), Holders: int(m.GetHolders())}
-		if err := req.Validate(); err != nil {
-			return nil, err
-		}
-		page, err := h.backend.List(ctx, req)
-		return &semav1.ListResponse{Infos: wire.InfosToWire(page.Infos), NextPageToken: page.Next, Lines: wire.LinesToWire(page.Lines), Holders: wire.HoldersToWire(page.Holders)}, err
-	})
+	ctx, c := h.caller(ctx)
+	page, err := c.List(ctx, ListRequest{Prefix: m.GetPrefix(), After: m.GetPageToken(), Limit: int(m.GetPageSize()), Stale: m.GetStale(),
+		Line: int(m.GetLine()), Within: m.GetWithin(), Holders: int(m.GetHolders())})
+	resp := &semav1.ListResponse{Infos: wire.InfosToWire(page.Infos), NextPageToken: page.Next, Lines: wire.LinesToWire(page.Lines),
+		Holders: wire.HoldersToWire(page.Holders)}
 	wire.FitList(resp)
-	return resp, err
+	return respond(ctx, h, c, resp, err)
 }
 
-func (h *handler) Status(ctx context.Context, m *semav1.StatusRequest) (*semav1.StatusResponse, error) {
-	return serve(ctx, h, m, semav1.SemaClient.Status, func() (*semav1.StatusResponse, error) {
-		st, err := h.backend.Status(ctx, StatusRequest{NodeOnly: m.GetNodeOnly()})
-		return StatusToWire(st), err
-	})
+func (h *handler) Watch(m *semav1.WatchRequest, stream grpc.ServerStreamingServer[semav1.WatchResponse]) error {
+	return h.watch(stream.Context(), m, func(change EncodedChange) error { return stream.SendMsg(change) })
+}
+
+func (h *handler) watch(ctx context.Context, m *semav1.WatchRequest, send func(EncodedChange) error) error {
+	ctx, c := h.caller(ctx)
+	return ErrorToStatus(c.Watch(ctx, WatchRequest{Prefix: m.GetPrefix(), Within: m.GetWithin()}, send))
 }

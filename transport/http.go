@@ -59,9 +59,6 @@ func newHTTPServer(lis net.Listener, gateway *Gateway, handler http.Handler, log
 
 type httpConnKey struct{}
 
-// isOverHTTP reports whether a call has come through a [Gateway].
-func isOverHTTP(ctx context.Context) bool { return ctx.Value(httpConnKey{}) != nil }
-
 // count notes when the goroutine of a connection begins and ends.
 func (s *httpServer) count(_ net.Conn, state http.ConnState) {
 	switch state {
@@ -72,7 +69,7 @@ func (s *httpServer) count(_ net.Conn, state http.ConnState) {
 	}
 }
 
-// serve carries out a request. Its context tells the [Gateway] who calls.
+// serve passes a request to the handler, with the sender in its context for the [Gateway].
 func (s *httpServer) serve(w http.ResponseWriter, r *http.Request) {
 	conn := r.Context().Value(httpConnKey{}).(*clientport.HTTPConn)
 	conn.Requested()
@@ -80,7 +77,7 @@ func (s *httpServer) serve(w http.ResponseWriter, r *http.Request) {
 		refuseGRPC(w)
 		return
 	}
-	r = r.WithContext(callContext(r, conn.Peer()))
+	r = r.WithContext(s.gateway.withCaller(r, conn))
 	r.TLS = conn.TLS()
 	defer crashOnPanic()
 	s.handler.ServeHTTP(w, r)

@@ -30,6 +30,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
@@ -289,7 +290,7 @@ func TestStrangersDoNotEndRequestsThatWait(t *testing.T) {
 // A wait over HTTP counts with all the memory that it takes.
 func TestWaitsOverHTTPTakeMoreMemory(t *testing.T) {
 	t.Parallel()
-	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: callsOverHTTP, Waits: transport.NewWaits("n1", 3*transport.HTTPWaitBytes)})
+	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: callsOverHTTP, Waits: transport.NewWaits("n1", 3*dispatch.ExclusiveWaitBytes)})
 	waits := waitContexts(&node.Node)
 	web := newOverHTTP(t, node.addr, nil)
 	if err := web.acquire("a"); err != nil {

@@ -2,45 +2,91 @@ package transport
 
 import (
 	"context"
-	"slices"
+	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/transport/semav1"
 )
 
-// interceptors see each call before its handler does, the first one first.
-type interceptors struct {
-	unary  []grpc.UnaryServerInterceptor
-	stream []grpc.StreamServerInterceptor
+// guard has the dispatcher authorize the methods that it does not execute itself: the Exchange
+// stream, reflection, and any method that has no row in its table.
+type guard struct {
+	handler  *handler
+	enabled  bool           // access control is on
+	handlers sync.WaitGroup // of streams, which may outlive their interceptor
 }
 
-// chain joins several, in order.
-func chain(all ...interceptors) (joined interceptors) {
-	for _, i := range all {
-		joined.unary = append(joined.unary, i.unary...)
-		joined.stream = append(joined.stream, i.stream...)
-	}
-	return joined
-}
-
-// options returns the options that make a server use them.
-func (i interceptors) options() []grpc.ServerOption {
-	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(i.unary...), grpc.ChainStreamInterceptor(i.stream...)}
-}
-
-// interceptUnary carries out a call as a server with these interceptors does.
-func (i interceptors) interceptUnary(ctx context.Context, m any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	for _, intercept := range slices.Backward(i.unary) {
-		next := handle
-		handle = func(ctx context.Context, m any) (any, error) { return intercept(ctx, m, info, next) }
+// unary is a [grpc.UnaryServerInterceptor].
+func (g *guard) unary(ctx context.Context, m any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	if g.enabled && dispatch.NeedsOpen(info.FullMethod) {
+		_, c := g.handler.caller(ctx)
+		_, done, err := c.Open(ctx, info.FullMethod)
+		if err != nil {
+			return nil, ErrorToStatus(err)
+		}
+		defer done()
 	}
 	return handle(ctx, m)
 }
 
-// interceptStream does the same for a stream.
-func (i interceptors) interceptStream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	for _, intercept := range slices.Backward(i.stream) {
-		next := handle
-		handle = func(service any, stream grpc.ServerStream) error { return intercept(service, stream, info, next) }
+// stream is a [grpc.StreamServerInterceptor]. It ends the stream if the caller loses its permission.
+func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	if !g.enabled || !dispatch.NeedsOpen(info.FullMethod) {
+		return handle(srv, stream)
 	}
-	return handle(service, stream)
+	_, c := g.handler.caller(stream.Context())
+	ctx, done, err := c.Open(stream.Context(), info.FullMethod)
+	if err != nil {
+		return ErrorToStatus(err)
+	}
+	defer done()
+	ended := make(chan error, 1)
+	g.handlers.Go(func() { ended <- handle(srv, contextStream{stream, ctx}) })
+	select {
+	case err = <-ended:
+	case <-ctx.Done(): // a handler that reads from the stream ends only after this function has returned
+	}
+	if ctx.Err() == nil {
+		return err
+	}
+	// Omit the error's details, from which clients would conclude that their pending calls had no effect.
+	st := status.Convert(ErrorToStatus(context.Cause(ctx)))
+	return status.Error(st.Code(), st.Message())
 }
+
+// endWith ends streams when the server stops. Health and reflection streams, and those whose client
+// does not read, would otherwise stay open.
+func endWith(stopping context.Context) grpc.StreamServerInterceptor {
+	return func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+		switch info.FullMethod {
+		case semav1.Sema_Wait_FullMethodName, semav1.Sema_Exchange_FullMethodName: // they end by themselves
+			return handle(srv, stream)
+		}
+		ctx, cancel := context.WithCancel(stream.Context())
+		defer cancel()
+		defer context.AfterFunc(stopping, cancel)()
+		ended := make(chan error, 1)
+		go func() { ended <- handle(srv, contextStream{stream, ctx}) }()
+		select {
+		case err := <-ended:
+			if stopping.Err() == nil {
+				return err
+			}
+		case <-ctx.Done(): // a handler that reads from the stream ends only after this function has returned
+		}
+		return status.Error(codes.Unavailable, "the node is shutting down")
+	}
+}
+
+// contextStream is a stream with a different context.
+type contextStream struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+// Context implements [grpc.ServerStream].
+func (s contextStream) Context() context.Context { return s.ctx }

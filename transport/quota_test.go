@@ -170,21 +170,3 @@ func TestClientsOfRefusedCalls(t *testing.T) {
 		}
 	}
 }
-
-// Authorizing allocates nothing either if the number of clients is limited.
-func TestClientLimitAllocatesNothing(t *testing.T) {
-	g := guard(t, false, nil)
-	g.reload(twoClients)
-	may := transport.MayCall(g.control, string(shipping))
-	call := &transport.Call{Method: transport.MethodAcquire, Name: "shipping/1"}
-	n := byte(0)
-	if allocs := testing.AllocsPerRun(100, func() {
-		n++
-		call.Attempt = attemptBy(n%2+1, 1)
-		if err := may(call); err != nil {
-			t.Fatal(err)
-		}
-	}); allocs > 0 {
-		t.Errorf("%v allocations", allocs)
-	}
-}

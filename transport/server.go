@@ -7,27 +7,23 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
-	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/internal/clientport"
+	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
-
-const smallRequest = clientport.SmallRequest
 
 // ServerConfig configures a [Server].
 type ServerConfig struct {
@@ -65,9 +61,9 @@ type ServerConfig struct {
 	// FromClients marks the server on the client port, which rejects Join.
 	FromClients bool
 	// HTTP, if set, creates the handler for HTTP/1.1 connections on the same port. It requires
-	// MaxConns. The handler must make its calls through the Gateway, with each request's context. When
-	// the server stops, waiting calls end and new calls fail with [sema.ErrClosed], and the handler
-	// must then return promptly.
+	// MaxConns. The handler must make its calls through the Gateway. When the server stops, waiting
+	// calls end, new calls other than renewals and releases fail with [sema.ErrClosed], and the
+	// handler must then return promptly.
 	HTTP HTTPService
 }
 
@@ -94,68 +90,80 @@ type Leaders interface {
 // other languages.
 const minPing = 5 * time.Second
 
-// Server serves a Backend over gRPC.
+// Server serves a Backend over gRPC and, optionally, HTTP.
 type Server struct {
+	dispatcher *dispatch.Dispatcher
 	grpc       *grpc.Server
+	guard      *guard
 	health     *health.Server
 	port       *clientport.Port
-	authorizer *authorizer        // nil: everybody may do everything
-	stop       context.CancelFunc // tells what waits that the server stops
-	waits      *Waits             // nil: not bounded
-	http       *httpServer        // nil: only gRPC is served
+	waits      *Waits      // nil: no limit
+	http       *httpServer // nil: only gRPC is served
+}
+
+func newDispatcher(cfg ServerConfig) *dispatch.Dispatcher {
+	return dispatch.New(dispatch.Config{NodeID: cfg.NodeID, Backend: cfg.Backend, Leaders: cfg.Leaders, Peers: cfg.Peers, Calls: cfg.Calls,
+		Waits: cfg.Waits, Tracer: cfg.Tracer, Access: cfg.Access, InsecureTokens: cfg.InsecureTokens, FromNodes: cfg.FromNodes,
+		FromClients: cfg.FromClients})
 }
 
 // NewServer returns a Server that is not serving yet.
 func NewServer(cfg ServerConfig) *Server {
 	port := clientport.New(clientport.Config{MaxConns: cfg.MaxConns, Identities: cfg.Access != nil, HTTP: cfg.HTTP != nil, Logger: cfg.Logger})
-	streams := uint32(math.MaxUint32) // nodes pass on the calls of many clients over one connection
+	d := newDispatcher(cfg)
+	h := &handler{dispatcher: d, nodeID: cfg.NodeID, fromNodes: cfg.FromNodes, caller: func(ctx context.Context) (context.Context, *dispatch.Caller) {
+		if cfg.Tracer != nil {
+			ctx = wire.FromTraceparent(ctx)
+		}
+		return ctx, d.Caller(originOf(ctx))
+	}}
+	s := &Server{dispatcher: d, guard: &guard{handler: h, enabled: cfg.Access != nil}, health: health.NewServer(), port: port, waits: cfg.Waits}
+	s.grpc = grpc.NewServer(s.options(cfg, h)...)
+	semav1.RegisterSemaServer(s.grpc, h)
+	semav1.RegisterBackupServer(s.grpc, h)
+	semav1.RegisterForceServer(s.grpc, h)
+	semav1.RegisterWatcherServer(s.grpc, h)
+	healthv1.RegisterHealthServer(s.grpc, s.health)
+	reflection.Register(s.grpc)
+	if cfg.HTTP != nil && cfg.MaxConns > 0 {
+		gateway := newGateway(cfg, d)
+		s.http = newHTTPServer(port.HTTP(), gateway, cfg.HTTP.Handler(gateway), cfg.Logger)
+	}
+	s.SetServing(false)
+	return s
+}
+
+// options returns the options of the gRPC server. Its interceptors only enforce limits that are
+// specific to gRPC; all rules for requests are in the dispatcher.
+func (s *Server) options(cfg ServerConfig, h *handler) []grpc.ServerOption {
+	streams := uint32(math.MaxUint32) // a node forwards the calls of many clients over one connection
 	if cfg.MaxConns > 0 {
 		streams = clientport.MaxStreams
 	}
-	stopping, stop := context.WithCancel(context.Background())
-	guard := newAuthorizer(cfg, stopping)
-	h := newHandler(cfg, stopping)
-	counted, traced := cfg.Calls.interceptors(), tracing{cfg.Tracer}.interceptors() // first: what others refuse is counted too
-	allowed := guard.interceptors()
-	ending := interceptors{stream: []grpc.StreamServerInterceptor{endWith(stopping)}}
-	s := &Server{
-		port:       port,
-		authorizer: guard,
-		stop:       stop,
-		waits:      cfg.Waits,
-		grpc: grpc.NewServer(append(slices.Concat(chain(counted, traced,
-			interceptors{stream: []grpc.StreamServerInterceptor{port.LimitWatches}}, ending,
-			interceptors{unary: []grpc.UnaryServerInterceptor{clientport.LimitLargeRequests(ErrorToStatus(sema.ErrOverloaded))}},
-			allowed,
-			interceptors{unary: []grpc.UnaryServerInterceptor{clientport.LimitLargeAnswers(stopping)}}, // last: who is refused waits for nobody
-		).options(), guard.options(port)),
-			grpc.ForceServerCodecV2(wire.Codec),
-			grpc.Creds(port.Credentials(cfg.TLS)),
-			grpc.MaxRecvMsgSize(MaxMessageBytes),
-			grpc.StaticStreamWindowSize(1<<20),
-			grpc.StaticConnWindowSize(1<<20),
-			grpc.MaxConcurrentStreams(streams),
-			grpc.ConnectionTimeout(10*time.Second),
-			grpc.MaxHeaderListSize(16<<10),
-			grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
-			grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing, PermitWithoutStream: true}),
-		)...),
-		health: health.NewServer(),
+	overloaded := func(ctx context.Context, method string) error {
+		ctx, c := h.caller(ctx)
+		return ErrorToStatus(c.Reject(ctx, method, sema.ErrOverloaded))
 	}
-	semav1.RegisterSemaServer(s.grpc, h)
-	semav1.RegisterBackupServer(s.grpc, backupHandler{handler: h})
-	semav1.RegisterForceServer(s.grpc, forceHandler{handler: h})
-	semav1.RegisterWatcherServer(s.grpc, watchHandler{handler: h})
-	if cfg.HTTP != nil && cfg.MaxConns > 0 {
-		gateway := newGateway(chain(counted, traced, ending, allowed), guard, stopping) // a connection has one request at a time, so size is no matter
-		semav1.RegisterSemaServer(gateway, h)
-		semav1.RegisterWatcherServer(gateway, watchHandler{handler: h})
-		s.http = newHTTPServer(port.HTTP(), gateway, cfg.HTTP.Handler(gateway), cfg.Logger)
+	stopping := s.dispatcher.Stopping()
+	options := []grpc.ServerOption{
+		grpc.ChainUnaryInterceptor(s.guard.unary, clientport.LimitLargeRequests(overloaded), clientport.LimitLargeAnswers(stopping)),
+		grpc.ChainStreamInterceptor(s.port.LimitWatches, endWith(stopping), s.guard.stream),
+		grpc.ForceServerCodecV2(wire.Codec),
+		grpc.Creds(s.port.Credentials(cfg.TLS)),
+		grpc.MaxRecvMsgSize(MaxMessageBytes),
+		grpc.StaticStreamWindowSize(1 << 20),
+		grpc.StaticConnWindowSize(1 << 20),
+		grpc.MaxConcurrentStreams(streams),
+		grpc.ConnectionTimeout(10 * time.Second),
+		grpc.MaxHeaderListSize(16 << 10),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing, PermitWithoutStream: true}),
 	}
-	healthv1.RegisterHealthServer(s.grpc, s.health)
-	reflection.Register(s.grpc)
-	s.SetServing(false)
-	return s
+	if cfg.Access != nil {
+		identified := func(ctx context.Context) bool { return s.dispatcher.Caller(originOf(ctx)).Identity() != "" }
+		options = append(options, grpc.InTapHandle(s.port.LimitAnonymousCalls(identified)))
+	}
+	return options
 }
 
 // Serve accepts connections on lis until Stop is called, and then closes lis. If Stop has already
@@ -190,7 +198,7 @@ func (s *Server) SetServing(serving bool) {
 // ctx is done, and are then canceled. Stop waits for all handlers and is idempotent.
 func (s *Server) Stop(ctx context.Context) {
 	s.health.Shutdown()
-	s.stop()
+	s.dispatcher.Stop()
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
@@ -203,38 +211,5 @@ func (s *Server) Stop(ctx context.Context) {
 		s.grpc.Stop() // makes GracefulStop return
 		<-stopped
 	}
-	s.authorizer.wait()
+	s.guard.handlers.Wait()
 }
-
-// endWith ends streams when the server stops. Those of the health service and of reflection would
-// otherwise last until their clients end them.
-func endWith(stopping context.Context) grpc.StreamServerInterceptor {
-	return func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-		switch info.FullMethod {
-		case semav1.Sema_Wait_FullMethodName, semav1.Sema_Exchange_FullMethodName: // they end by themselves
-			return handle(srv, stream)
-		}
-		ctx, cancel := context.WithCancel(stream.Context())
-		defer cancel()
-		defer context.AfterFunc(stopping, cancel)()
-		ended := make(chan error, 1)
-		go func() { ended <- handle(srv, endingStream{stream, ctx}) }()
-		select {
-		case err := <-ended:
-			if stopping.Err() != nil { // the reason, whatever the handler returns
-				break
-			}
-			return err
-		case <-ctx.Done(): // do not wait: a handler that reads from the stream ends only after this has returned
-		}
-		return status.Error(codes.Unavailable, "the node is shutting down")
-	}
-}
-
-type endingStream struct {
-	grpc.ServerStream
-	ctx context.Context
-}
-
-// Context implements [grpc.ServerStream].
-func (s endingStream) Context() context.Context { return s.ctx }

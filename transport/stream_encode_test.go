@@ -532,7 +532,7 @@ type decodedCall struct {
 // decodeCalls decodes an ExchangeRequest.
 func decodeCalls(data []byte) (all []decodedCall, err error) {
 	err = wire.ReadCalls(data, func(m *wire.CallMessage) {
-		all = append(all, decodedCall{Call: m.Call, ID: m.ID, Timeout: m.Within, Cancel: m.Cancel, None: m.UnknownMethod})
+		all = append(all, decodedCall{Call: m.Call, ID: m.ID, Timeout: m.Within, Cancel: m.Cancel, None: m.Method == 0 && !m.Cancel})
 	})
 	return all, err
 }

@@ -12,7 +12,7 @@ import (
 // send sends answers and places in line, until the client has half-closed the stream and has all
 // its answers.
 func (s *serverStream) send(stream grpc.ServerStream) error {
-	stopping := s.h.stopping.Done()
+	stopping := s.stopping
 	var message []byte
 	var batch, spare []*serverCall
 	for {
@@ -27,13 +27,8 @@ func (s *serverStream) send(stream grpc.ServerStream) error {
 		runtime.Gosched() // goroutines that are about to answer do so now, and share the message
 		var over bool
 		message, batch, over = s.nextMessage(message, spare[:0])
-		s.h.calls.countAnswers(batch)
-		endTraces(batch)
 		for _, call := range batch {
-			if call.Method == MethodAcquire || call.Method == MethodWait {
-				s.caller.redact(call.Name, &call.Info)
-			}
-			message = wire.AppendAnswer(message, call.id, &call.Call)
+			message = wire.AppendAnswer(message, call.id, &call.Started.Call)
 			if len(message) >= wire.FullMessage {
 				if err := stream.SendMsg(Encoded(message)); err != nil {
 					return err
@@ -70,9 +65,7 @@ func (s *serverStream) nextMessage(message []byte, spare []*serverCall) (_ []byt
 			signal(s.wake)
 			break
 		}
-		call.placeQueued = false
 		if !call.canceled && s.open[call.id] == call {
-			s.caller.redact(call.Name, &call.place.Holder)
 			message = wire.AppendPlace(message, call.id, call.place, call.Name)
 		}
 		call.place = nil

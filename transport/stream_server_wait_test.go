@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -38,7 +39,7 @@ func (w waitStartingNode) EndWait(s *transport.Started, cause error) {
 
 // A wait without a goroutine: its places, its answer and its memory.
 func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
-	w, waits := newWaitStarter(), transport.NewWaits("n1", 2*transport.StartedBytes)
+	w, waits := newWaitStarter(), transport.NewWaits("n1", 2*dispatch.StartedBytes)
 	node := serveWith(t, transport.ServerConfig{NodeID: "n1", Backend: w, Waits: waits})
 	k := openTestExchange(t, within(t, patience), node.client)
 	k.ask(waitCall(1, 1), waitCall(2, 2), waitCall(3, 3))

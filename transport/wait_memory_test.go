@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
@@ -23,7 +24,7 @@ func retriedWait(id uint64, client byte) *semav1.Call {
 // Every kind of wait takes memory. If there is none left, a wait is refused and gets no place in
 // line. When another wait has ended, there is room again.
 func TestWaitsWithoutRoomAreRefused(t *testing.T) {
-	waits := transport.NewWaits("n1", 4*transport.WaitBytes)
+	waits := transport.NewWaits("n1", 4*dispatch.WaitBytes)
 	node := serveWith(t, transport.ServerConfig{NodeID: "n1", Waits: waits})
 	ctx := within(t, patience)
 	holdA(t, node.client)
@@ -39,7 +40,7 @@ func TestWaitsWithoutRoomAreRefused(t *testing.T) {
 
 	var full *sema.FullError
 	k.ask(waitCall(5, 5))
-	if err := k.errorOfNext(5); !errors.As(err, &full) || !strings.Contains(full.Of, "node n1") || full.Used != full.Most || full.Most != 4*transport.WaitBytes || full.Advice == "" {
+	if err := k.errorOfNext(5); !errors.As(err, &full) || !strings.Contains(full.Of, "node n1") || full.Used != full.Most || full.Most != 4*dispatch.WaitBytes || full.Advice == "" {
 		t.Errorf("the fifth was told %v", err)
 	}
 	expectEnd(t, startWait(t, ctx, node.client, waitForA(6, false)), sema.ErrFull)
@@ -70,7 +71,7 @@ func TestWaitsWithoutRoomAreRefused(t *testing.T) {
 func TestForwardedWaitsTakeMoreMemory(t *testing.T) {
 	leader := serve(t, "n1", nil)
 	holdA(t, leader.client)
-	waits := transport.NewWaits("n2", 2*transport.WaitBytes+transport.TogetherBytes)
+	waits := transport.NewWaits("n2", 2*dispatch.WaitBytes+dispatch.ForwardedBytes)
 	follower := serveWith(t, transport.ServerConfig{NodeID: "n2", Peers: passing(t), Waits: waits})
 	follower.follow("n1", leader.addr)
 	k := openTestExchange(t, within(t, patience), follower.client)

@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/peer"
 )
 
 // HTTPConn is the connection of a client that speaks HTTP/1.1, above TLS. There is one request at a time, so the limits
@@ -18,11 +17,6 @@ type HTTPConn struct {
 
 // Read implements [net.Conn].
 func (c *HTTPConn) Read(b []byte) (int, error) { return c.readPeeked(b) }
-
-// Peer describes the client as gRPC does for its own. See [AuthOf].
-func (c *HTTPConn) Peer() *peer.Peer {
-	return &peer.Peer{Addr: c.RemoteAddr(), LocalAddr: c.LocalAddr(), AuthInfo: connInfo{c.auth, c.Conn}}
-}
 
 // TLS returns the state of the connection's TLS, nil if it has none.
 func (c *HTTPConn) TLS() *tls.ConnectionState {

@@ -30,9 +30,9 @@ const (
 )
 
 // LimitLargeRequests returns a [grpc.UnaryServerInterceptor] that refuses calls beyond
-// [MaxRequested] with this error.
-func LimitLargeRequests(overloaded error) grpc.UnaryServerInterceptor {
-	return func(ctx context.Context, m any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+// [MaxRequested] with the error that reject returns.
+func LimitLargeRequests(reject func(ctx context.Context, method string) error) grpc.UnaryServerInterceptor {
+	return func(ctx context.Context, m any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		conn := connOf(ctx)
 		if conn == nil {
 			return handle(ctx, m)
@@ -44,7 +44,7 @@ func LimitLargeRequests(overloaded error) grpc.UnaryServerInterceptor {
 		done := func() { conn.requested.Add(-size) }
 		if conn.requested.Add(size) > MaxRequested {
 			done()
-			return nil, overloaded
+			return nil, reject(ctx, info.FullMethod)
 		}
 		if _, ok := m.(*semav1.TouchAllRequest); !ok {
 			defer done()

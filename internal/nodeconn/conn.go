@@ -159,6 +159,15 @@ func (c *Conn) connect(ctx context.Context) error {
 			limit = d
 		}
 	}
+	return Connect(ctx, c, limit)
+}
+
+// Connect is like connect, but waits for at most limit. It is not a method, because [Conn] is part
+// of an exported type.
+func Connect(ctx context.Context, c *Conn, limit time.Duration) error {
+	if c.current.Load() != nil {
+		return nil
+	}
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	c.mu.Lock()

@@ -84,11 +84,19 @@ func (p *Peers) Force(addr string) (semav1.ForceClient, error) {
 	return semav1.NewForceClient(conn), nil
 }
 
-// Exchange returns the exchange for calls that wait in line at another node. It marks them as passed
-// on by the node with the id by. Otherwise two nodes that take each other for the leader would pass
-// them on forever.
-func Exchange(p *Peers, addr, by string) (*Stream, error) {
+// PeerConn returns the connection to the node at the given Raft address.
+func PeerConn(p *Peers, addr string) (*Conn, error) { return p.conn(addr) }
+
+// Exchange returns the stream on which the node with the ID by forwards calls to the leader. The
+// stream marks them as forwarded, so that two nodes that each take the other for the leader do not
+// forward them forever. If there is no connection yet, Exchange waits for it for at most
+// [MaxLeaderWait].
+func Exchange(ctx context.Context, p *Peers, leader sema.Leader, by string) (*Stream, error) {
+	addr := leader.RaftAddr
 	conn, err := p.conn(addr)
+	if err == nil {
+		err = nodeconn.Connect(ctx, conn.Conn, MaxLeaderWait(ctx))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +145,7 @@ func (p *Peers) conn(addr string) (*Conn, error) {
 // maxConnectWait returns how long a call that is passed on may wait for a connection to the leader.
 // It is as long as for a leader, because no other node can take the call until this one is doubted.
 func maxConnectWait(ctx context.Context) time.Duration {
-	if _, leads := ForwardedTo(ctx); leads {
+	if _, leads := forwardedTo(ctx); leads {
 		return MaxLeaderWait(ctx)
 	}
 	return 0
@@ -237,7 +245,7 @@ func WithForwardedTo(ctx context.Context, leader sema.Leader) context.Context {
 	return context.WithValue(ctx, forwardedToKey{}, leader)
 }
 
-func ForwardedTo(ctx context.Context) (sema.Leader, bool) {
+func forwardedTo(ctx context.Context) (sema.Leader, bool) {
 	leader, ok := ctx.Value(forwardedToKey{}).(sema.Leader)
 	return leader, ok
 }

@@ -39,11 +39,6 @@ func (sentHandler) HandleRPC(ctx context.Context, s stats.RPCStats) {
 	if _, ok := s.(*stats.OutPayload); !ok {
 		return
 	}
-	MarkSent(ctx)
-}
-
-// MarkSent records that the call of ctx has left this process. See [WatchSent].
-func MarkSent(ctx context.Context) {
 	if sent, ok := ctx.Value(sentKey{}).(*Sent); ok {
 		sent.left.Store(true)
 	}

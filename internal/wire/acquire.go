@@ -65,13 +65,13 @@ func (c *Call) AcquireRequest() AcquireRequest {
 		Positions: c.Positions, Terms: c.Terms, Account: c.Account, Forwarder: c.Forwarder}
 }
 
-// acquireToWire and WaitToWire write the request as a call of its own.
+// acquireToWire and waitToWire write the request as a call of its own.
 func acquireToWire(c *Call) *semav1.AcquireRequest {
 	timeout, terms := termsToWire(c)
 	return &semav1.AcquireRequest{Name: c.Name, Owner: c.Owner, Timeout: timeout, Attempt: AttemptToWire(c.Attempt, c.Retry), Terms: terms}
 }
 
-func WaitToWire(c *Call) *semav1.WaitRequest {
+func waitToWire(c *Call) *semav1.WaitRequest {
 	timeout, terms := termsToWire(c)
 	return &semav1.WaitRequest{Name: c.Name, Owner: c.Owner, Timeout: timeout, Attempt: AttemptToWire(c.Attempt, c.Retry),
 		Positions: c.Positions, Terms: terms}
@@ -86,11 +86,11 @@ type AcquireMessage interface {
 	GetTerms() *semav1.Terms
 }
 
-// AcquireFromWire reads what both have.
-func AcquireFromWire(m AcquireMessage, on *Account) (AcquireRequest, error) {
+// AcquireFromWire decodes the fields that both messages have.
+func AcquireFromWire(m AcquireMessage) (AcquireRequest, error) {
 	attempt, err := AttemptFromWire(m.GetAttempt())
 	req := AcquireRequest{Name: m.GetName(), Owner: m.GetOwner(), Timeout: m.GetTimeout().AsDuration(), Attempt: attempt,
-		Retry: m.GetAttempt().GetRetry(), Account: on}
+		Retry: m.GetAttempt().GetRetry()}
 	if t := m.GetTerms(); t != nil {
 		terms := termsFromWire(t)
 		req.Timeout, req.Terms = t.GetTimeout().AsDuration(), &terms
@@ -98,13 +98,6 @@ func AcquireFromWire(m AcquireMessage, on *Account) (AcquireRequest, error) {
 			err = ErrTimeoutBesideTerms
 		}
 	}
-	return req, err
-}
-
-// WaitFromWire reads what a wait has besides, too.
-func WaitFromWire(m *semav1.WaitRequest, on *Account) (AcquireRequest, error) {
-	req, err := AcquireFromWire(m, on)
-	req.Positions = m.GetPositions()
 	return req, err
 }
 

@@ -68,7 +68,7 @@ type HoldID struct {
 // entry of Holds.
 func (r TouchAllRequest) Validate() error {
 	if n := len(r.Holds); n > MaxTouches {
-		return TooManyTouches(n)
+		return tooManyTouches(n)
 	}
 	for _, h := range r.Holds {
 		if err := sema.ValidateName(h.Name); err != nil {
@@ -78,7 +78,7 @@ func (r TouchAllRequest) Validate() error {
 	return ValidateAttempt(r.Attempt)
 }
 
-func TooManyTouches(n int) error { return invalidInt("holds", n, "at most 50000") }
+func tooManyTouches(n int) error { return invalidInt("holds", n, "at most 50000") }
 
 // TouchOutcome is the result of one renewal in a [TouchAllRequest].
 type TouchOutcome struct {

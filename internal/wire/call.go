@@ -40,8 +40,8 @@ type Call struct {
 	Stale     bool          // Get
 	Line      int           // Get
 	Trace     []byte        // see [TraceOf]; nil if the call is not traced
-	Account   *Account      // the client's account, set by the node; not sent over the wire
-	Forwarder string        // Wait: see [AcquireRequest]; not sent over the wire
+	Account   *Account      // the client's account, set by the node; sent only if Forwarder is set
+	Forwarder string        // see [AcquireRequest]; not sent over the wire
 
 	Answer
 }
@@ -93,7 +93,7 @@ func (c *Call) Unary(ctx context.Context, to semav1.SemaClient, onPosition func(
 		m, err := to.Acquire(ctx, acquireToWire(c), opts...)
 		a.Info, a.Err = InfoFromWire(m.GetInfo()), err
 	case MethodWait:
-		m, err := ReceiveWait(to, ctx, WaitToWire(c), func(m *semav1.WaitResponse) error {
+		m, err := ReceiveWait(to, ctx, waitToWire(c), func(m *semav1.WaitResponse) error {
 			onPosition(sema.Place{Position: int(m.GetPosition()), Holder: InfoFromWire(m.GetHolder())})
 			return nil
 		}, opts...)

@@ -208,7 +208,7 @@ func TouchAllFromWire(m *semav1.TouchAllRequest) (TouchAllRequest, error) {
 func OutcomesToWire(outcomes []TouchOutcome) *semav1.TouchAllResponse {
 	m := &semav1.TouchAllResponse{Outcomes: make([]*semav1.TouchOutcome, len(outcomes))}
 	for i, o := range outcomes {
-		m.Outcomes[i] = &semav1.TouchOutcome{Error: CodeOf(o.Err), ExpiresAt: timeToWire(o.ExpiresAt)}
+		m.Outcomes[i] = &semav1.TouchOutcome{Error: codeOf(o.Err), ExpiresAt: timeToWire(o.ExpiresAt)}
 	}
 	return m
 }

@@ -17,13 +17,13 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// CallMessage is a sema.v1.Call that was read. It shares no memory with the message.
+// CallMessage is a decoded sema.v1.Call. It shares no memory with the message. Its Method is zero
+// if this version does not support the request.
 type CallMessage struct {
 	Call
-	ID            uint64
-	Within        time.Duration // how long the caller waits; 0 means no limit
-	Cancel        bool          // the message cancels the call with this ID
-	UnknownMethod bool          // a method that this build does not know
+	ID     uint64
+	Within time.Duration // how long the caller waits; 0 means no limit
+	Cancel bool          // the message cancels the call with this ID
 }
 
 // MaxTimeout bounds how long a caller may say that it waits. Anything longer is taken for this.
@@ -36,7 +36,7 @@ func ReadCalls(data []byte, each func(*CallMessage)) error {
 	var m CallMessage
 	for f.next() {
 		if f.is(1, bytesType) {
-			m = CallMessage{UnknownMethod: true}
+			m = CallMessage{}
 			in := f.embedded()
 			m.read(&in)
 			f.leave(&in)
@@ -51,30 +51,59 @@ func ReadCalls(data []byte, each func(*CallMessage)) error {
 func (m *CallMessage) read(f *fields) {
 	var trace []byte
 	for f.next() {
-		switch method := f.num - methodField; {
+		switch {
 		case f.is(1, varintType):
 			m.ID = f.bits
 		case f.is(2, varintType):
 			m.Within = time.Duration(min(f.bits, uint64(MaxTimeout/time.Microsecond))) * time.Microsecond
 		case f.is(cancelField, bytesType):
-			m.Call, m.UnknownMethod, m.Cancel = Call{}, false, true
-		case f.typ == bytesType && method >= 1 && method <= protowire.Number(MethodGet):
-			m.Call, m.UnknownMethod, m.Cancel = Call{Method: Method(method)}, false, false // the last one counts
+			m.Call, m.Cancel = Call{}, true
+		case f.is(chargedField, bytesType):
 			in := f.embedded()
-			if m.Method == MethodAcquire || m.Method == MethodWait {
-				m.readAcquire(&in)
-			} else {
-				m.readRequest(&in)
-			}
+			m.readCharged(&in)
 			f.leave(&in)
 		case f.is(traceField, bytesType):
 			if trace = nil; len(f.data) == TraceBytes {
 				trace = f.data
 			}
+		default:
+			m.readMethod(f)
 		}
 	}
 	if m.Method != 0 && trace != nil {
 		m.Trace = append([]byte(nil), trace...)
+	}
+}
+
+// readMethod decodes the current field if it holds a request. The last such field counts.
+func (m *CallMessage) readMethod(f *fields) {
+	method := f.num - methodField
+	if f.typ != bytesType || method < 1 || method > protowire.Number(MethodGet) {
+		return
+	}
+	m.Call, m.Cancel = Call{Method: Method(method)}, false
+	in := f.embedded()
+	if m.Method == MethodAcquire || m.Method == MethodWait {
+		m.readAcquire(&in)
+	} else {
+		m.readRequest(&in)
+	}
+	f.leave(&in)
+}
+
+// readCharged decodes a sema.v1.ChargedCall.
+func (m *CallMessage) readCharged(f *fields) {
+	m.Call, m.Cancel = Call{}, false
+	var account []byte
+	for f.next() {
+		if f.is(1, bytesType) {
+			account = f.data
+		} else {
+			m.readMethod(f)
+		}
+	}
+	if m.Account = DecodeAccount(string(account)); m.Account == nil {
+		m.Call = Call{} // an unknown method: the call must not run without its limits
 	}
 }
 

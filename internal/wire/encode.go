@@ -141,6 +141,19 @@ func AppendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
 	if len(c.Trace) > 0 { // at the same place as in the generated code
 		b = protowire.AppendBytes(appendTag(b, traceField, bytesType), c.Trace)
 	}
+	if c.Account == nil || c.Forwarder == "" {
+		return end(appendRequest(b, c), outer)
+	}
+	b, at := begin(b, chargedField)
+	b = appendString(b, 1, EncodeAccount(c.Account))
+	return end(end(appendRequest(b, c), at), outer)
+}
+
+// chargedField is the field of a sema.v1.Call for a ChargedCall.
+const chargedField = 10
+
+// appendRequest writes the request of a sema.v1.Call or ChargedCall, which use the same fields.
+func appendRequest(b []byte, c *Call) []byte {
 	b, at := begin(b, methodField+protowire.Number(c.Method))
 	switch c.Method {
 	case MethodAcquire, MethodWait:
@@ -155,7 +168,7 @@ func AppendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
 		b = appendUint(b, 3, uint64(c.Line))
 		b = appendUint(b, 4, c.Token)
 	}
-	return end(end(b, at), outer)
+	return end(b, at)
 }
 
 // traceField is the field of a sema.v1.Call for its caller's span.

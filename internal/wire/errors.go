@@ -43,6 +43,9 @@ func ErrorToStatus(err error) error {
 	if err == nil {
 		return nil
 	}
+	if r, ok := err.(*relayedError); ok {
+		return r.status
+	}
 	text := fitText(err.Error())
 	for _, row := range errorTable {
 		if !errors.Is(err, row.sentinel) {
@@ -87,8 +90,8 @@ func errorDetail(code semav1.ErrorCode, err error) *semav1.ErrorDetail {
 	return detail
 }
 
-// CodeOf and errorOfCode convert errors where only their number crosses the wire.
-func CodeOf(err error) semav1.ErrorCode {
+// codeOf and errorOfCode convert errors where only their number crosses the wire.
+func codeOf(err error) semav1.ErrorCode {
 	if err == nil {
 		return semav1.ErrorCode_ERROR_CODE_UNSPECIFIED
 	}
@@ -227,3 +230,12 @@ func fullToWire(e *sema.FullError) *semav1.Full {
 func fullFromWire(m *semav1.Full) *sema.FullError {
 	return &sema.FullError{Of: m.GetOf(), Used: m.GetUsed(), Most: m.GetMost(), By: m.GetBy(), Share: int(m.GetShare()), Advice: m.GetAdvice()}
 }
+
+// Relay is like [ErrorFromStatus], but [ErrorToStatus] converts its result back to the same status.
+// A follower uses it to return the leader's errors unchanged, even those of a later version.
+func Relay(status error) error { return &relayedError{ErrorFromStatus(status), status} }
+
+type relayedError struct{ decoded, status error }
+
+func (e *relayedError) Error() string { return e.decoded.Error() }
+func (e *relayedError) Unwrap() error { return e.decoded }

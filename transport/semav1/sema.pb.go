@@ -2715,6 +2715,7 @@ type Call struct {
 	//	*Call_Release
 	//	*Call_Get
 	//	*Call_Cancel
+	//	*Call_Charged
 	Request isCall_Request `protobuf_oneof:"request"`
 	// The trace context, if the caller traces this call: 25 bytes with the trace ID, span ID and
 	// flags of a W3C traceparent. Any other value is ignored.
@@ -2828,6 +2829,15 @@ func (x *Call) GetCancel() *Cancel {
 	return nil
 }
 
+func (x *Call) GetCharged() *ChargedCall {
+	if x != nil {
+		if x, ok := x.Request.(*Call_Charged); ok {
+			return x.Charged
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetTrace() []byte {
 	if x != nil {
 		return x.Trace
@@ -2865,6 +2875,10 @@ type Call_Cancel struct {
 	Cancel *Cancel `protobuf:"bytes,8,opt,name=cancel,proto3,oneof"`
 }
 
+type Call_Charged struct {
+	Charged *ChargedCall `protobuf:"bytes,10,opt,name=charged,proto3,oneof"`
+}
+
 func (*Call_Acquire) isCall_Request() {}
 
 func (*Call_Wait) isCall_Request() {}
@@ -2876,6 +2890,8 @@ func (*Call_Release) isCall_Request() {}
 func (*Call_Get) isCall_Request() {}
 
 func (*Call_Cancel) isCall_Request() {}
+
+func (*Call_Charged) isCall_Request() {}
 
 type Cancel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2913,6 +2929,148 @@ func (*Cancel) Descriptor() ([]byte, []int) {
 	return file_sema_v1_sema_proto_rawDescGZIP(), []int{39}
 }
 
+// ChargedCall is a call that a follower forwards for an authenticated client. It wraps the request,
+// so that an older leader rejects it as UNIMPLEMENTED instead of ignoring the account.
+type ChargedCall struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The client's identity and limits, as in the "sema-account-bin" metadata. Only the Raft port
+	// trusts it.
+	Account []byte `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
+	// Types that are valid to be assigned to Request:
+	//
+	//	*ChargedCall_Acquire
+	//	*ChargedCall_Wait
+	//	*ChargedCall_Touch
+	//	*ChargedCall_Release
+	//	*ChargedCall_Get
+	Request       isChargedCall_Request `protobuf_oneof:"request"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChargedCall) Reset() {
+	*x = ChargedCall{}
+	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChargedCall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChargedCall) ProtoMessage() {}
+
+func (x *ChargedCall) ProtoReflect() protoreflect.Message {
+	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChargedCall.ProtoReflect.Descriptor instead.
+func (*ChargedCall) Descriptor() ([]byte, []int) {
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *ChargedCall) GetAccount() []byte {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
+func (x *ChargedCall) GetRequest() isChargedCall_Request {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *ChargedCall) GetAcquire() *AcquireRequest {
+	if x != nil {
+		if x, ok := x.Request.(*ChargedCall_Acquire); ok {
+			return x.Acquire
+		}
+	}
+	return nil
+}
+
+func (x *ChargedCall) GetWait() *WaitRequest {
+	if x != nil {
+		if x, ok := x.Request.(*ChargedCall_Wait); ok {
+			return x.Wait
+		}
+	}
+	return nil
+}
+
+func (x *ChargedCall) GetTouch() *TouchRequest {
+	if x != nil {
+		if x, ok := x.Request.(*ChargedCall_Touch); ok {
+			return x.Touch
+		}
+	}
+	return nil
+}
+
+func (x *ChargedCall) GetRelease() *ReleaseRequest {
+	if x != nil {
+		if x, ok := x.Request.(*ChargedCall_Release); ok {
+			return x.Release
+		}
+	}
+	return nil
+}
+
+func (x *ChargedCall) GetGet() *GetRequest {
+	if x != nil {
+		if x, ok := x.Request.(*ChargedCall_Get); ok {
+			return x.Get
+		}
+	}
+	return nil
+}
+
+type isChargedCall_Request interface {
+	isChargedCall_Request()
+}
+
+type ChargedCall_Acquire struct {
+	Acquire *AcquireRequest `protobuf:"bytes,3,opt,name=acquire,proto3,oneof"`
+}
+
+type ChargedCall_Wait struct {
+	Wait *WaitRequest `protobuf:"bytes,4,opt,name=wait,proto3,oneof"`
+}
+
+type ChargedCall_Touch struct {
+	Touch *TouchRequest `protobuf:"bytes,5,opt,name=touch,proto3,oneof"`
+}
+
+type ChargedCall_Release struct {
+	Release *ReleaseRequest `protobuf:"bytes,6,opt,name=release,proto3,oneof"`
+}
+
+type ChargedCall_Get struct {
+	Get *GetRequest `protobuf:"bytes,7,opt,name=get,proto3,oneof"`
+}
+
+func (*ChargedCall_Acquire) isChargedCall_Request() {}
+
+func (*ChargedCall_Wait) isChargedCall_Request() {}
+
+func (*ChargedCall_Touch) isChargedCall_Request() {}
+
+func (*ChargedCall_Release) isChargedCall_Request() {}
+
+func (*ChargedCall_Get) isChargedCall_Request() {}
+
 type ExchangeResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Answers []*Answer              `protobuf:"bytes,1,rep,name=answers,proto3" json:"answers,omitempty"`
@@ -2924,7 +3082,7 @@ type ExchangeResponse struct {
 
 func (x *ExchangeResponse) Reset() {
 	*x = ExchangeResponse{}
-	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	mi := &file_sema_v1_sema_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2936,7 +3094,7 @@ func (x *ExchangeResponse) String() string {
 func (*ExchangeResponse) ProtoMessage() {}
 
 func (x *ExchangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[40]
+	mi := &file_sema_v1_sema_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2949,7 +3107,7 @@ func (x *ExchangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeResponse.ProtoReflect.Descriptor instead.
 func (*ExchangeResponse) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{40}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ExchangeResponse) GetAnswers() []*Answer {
@@ -2989,7 +3147,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_sema_v1_sema_proto_msgTypes[41]
+	mi := &file_sema_v1_sema_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3001,7 +3159,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[41]
+	mi := &file_sema_v1_sema_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3014,7 +3172,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{41}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -3145,7 +3303,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_sema_v1_sema_proto_msgTypes[42]
+	mi := &file_sema_v1_sema_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3157,7 +3315,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[42]
+	mi := &file_sema_v1_sema_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3170,7 +3328,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{42}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Leader) GetId() string {
@@ -3212,7 +3370,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_sema_v1_sema_proto_msgTypes[43]
+	mi := &file_sema_v1_sema_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3224,7 +3382,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[43]
+	mi := &file_sema_v1_sema_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3237,7 +3395,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{43}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ErrorDetail) GetCode() ErrorCode {
@@ -3292,7 +3450,7 @@ type Full struct {
 
 func (x *Full) Reset() {
 	*x = Full{}
-	mi := &file_sema_v1_sema_proto_msgTypes[44]
+	mi := &file_sema_v1_sema_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3304,7 +3462,7 @@ func (x *Full) String() string {
 func (*Full) ProtoMessage() {}
 
 func (x *Full) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[44]
+	mi := &file_sema_v1_sema_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3317,7 +3475,7 @@ func (x *Full) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Full.ProtoReflect.Descriptor instead.
 func (*Full) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{44}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Full) GetOf() string {
@@ -3375,7 +3533,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_sema_v1_sema_proto_msgTypes[45]
+	mi := &file_sema_v1_sema_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3387,7 +3545,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[45]
+	mi := &file_sema_v1_sema_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3400,7 +3558,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{45}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Limit) GetOf() string {
@@ -3435,7 +3593,7 @@ type FieldViolation struct {
 
 func (x *FieldViolation) Reset() {
 	*x = FieldViolation{}
-	mi := &file_sema_v1_sema_proto_msgTypes[46]
+	mi := &file_sema_v1_sema_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3447,7 +3605,7 @@ func (x *FieldViolation) String() string {
 func (*FieldViolation) ProtoMessage() {}
 
 func (x *FieldViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_sema_v1_sema_proto_msgTypes[46]
+	mi := &file_sema_v1_sema_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3460,7 +3618,7 @@ func (x *FieldViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldViolation.ProtoReflect.Descriptor instead.
 func (*FieldViolation) Descriptor() ([]byte, []int) {
-	return file_sema_v1_sema_proto_rawDescGZIP(), []int{46}
+	return file_sema_v1_sema_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FieldViolation) GetField() string {
@@ -3672,7 +3830,7 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x1aTransferLeadershipResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"6\n" +
 	"\x0fExchangeRequest\x12#\n" +
-	"\x05calls\x18\x01 \x03(\v2\r.sema.v1.CallR\x05calls\"\xf7\x02\n" +
+	"\x05calls\x18\x01 \x03(\v2\r.sema.v1.CallR\x05calls\"\xa9\x03\n" +
 	"\x04Call\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12%\n" +
 	"\x0etimeout_micros\x18\x02 \x01(\x04R\rtimeoutMicros\x123\n" +
@@ -3681,10 +3839,20 @@ const file_sema_v1_sema_proto_rawDesc = "" +
 	"\x05touch\x18\x05 \x01(\v2\x15.sema.v1.TouchRequestH\x00R\x05touch\x123\n" +
 	"\arelease\x18\x06 \x01(\v2\x17.sema.v1.ReleaseRequestH\x00R\arelease\x12'\n" +
 	"\x03get\x18\a \x01(\v2\x13.sema.v1.GetRequestH\x00R\x03get\x12)\n" +
-	"\x06cancel\x18\b \x01(\v2\x0f.sema.v1.CancelH\x00R\x06cancel\x12\x14\n" +
+	"\x06cancel\x18\b \x01(\v2\x0f.sema.v1.CancelH\x00R\x06cancel\x120\n" +
+	"\acharged\x18\n" +
+	" \x01(\v2\x14.sema.v1.ChargedCallH\x00R\acharged\x12\x14\n" +
 	"\x05trace\x18\t \x01(\fR\x05traceB\t\n" +
 	"\arequest\"\b\n" +
-	"\x06Cancel\"Y\n" +
+	"\x06Cancel\"\xa0\x02\n" +
+	"\vChargedCall\x12\x18\n" +
+	"\aaccount\x18\x01 \x01(\fR\aaccount\x123\n" +
+	"\aacquire\x18\x03 \x01(\v2\x17.sema.v1.AcquireRequestH\x00R\aacquire\x12*\n" +
+	"\x04wait\x18\x04 \x01(\v2\x14.sema.v1.WaitRequestH\x00R\x04wait\x12-\n" +
+	"\x05touch\x18\x05 \x01(\v2\x15.sema.v1.TouchRequestH\x00R\x05touch\x123\n" +
+	"\arelease\x18\x06 \x01(\v2\x17.sema.v1.ReleaseRequestH\x00R\arelease\x12'\n" +
+	"\x03get\x18\a \x01(\v2\x13.sema.v1.GetRequestH\x00R\x03getB\t\n" +
+	"\arequest\"Y\n" +
 	"\x10ExchangeResponse\x12)\n" +
 	"\aanswers\x18\x01 \x03(\v2\x0f.sema.v1.AnswerR\aanswers\x12\x1a\n" +
 	"\bdraining\x18\x02 \x01(\bR\bdraining\"\xc7\x02\n" +
@@ -3784,7 +3952,7 @@ func file_sema_v1_sema_proto_rawDescGZIP() []byte {
 }
 
 var file_sema_v1_sema_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_sema_v1_sema_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_sema_v1_sema_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_sema_v1_sema_proto_goTypes = []any{
 	(Status)(0),                        // 0: sema.v1.Status
 	(ErrorCode)(0),                     // 1: sema.v1.ErrorCode
@@ -3828,34 +3996,35 @@ var file_sema_v1_sema_proto_goTypes = []any{
 	(*ExchangeRequest)(nil),            // 39: sema.v1.ExchangeRequest
 	(*Call)(nil),                       // 40: sema.v1.Call
 	(*Cancel)(nil),                     // 41: sema.v1.Cancel
-	(*ExchangeResponse)(nil),           // 42: sema.v1.ExchangeResponse
-	(*Answer)(nil),                     // 43: sema.v1.Answer
-	(*Leader)(nil),                     // 44: sema.v1.Leader
-	(*ErrorDetail)(nil),                // 45: sema.v1.ErrorDetail
-	(*Full)(nil),                       // 46: sema.v1.Full
-	(*Limit)(nil),                      // 47: sema.v1.Limit
-	(*FieldViolation)(nil),             // 48: sema.v1.FieldViolation
-	nil,                                // 49: sema.v1.StatusResponse.AccessEntry
-	(*durationpb.Duration)(nil),        // 50: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 51: google.protobuf.Timestamp
+	(*ChargedCall)(nil),                // 42: sema.v1.ChargedCall
+	(*ExchangeResponse)(nil),           // 43: sema.v1.ExchangeResponse
+	(*Answer)(nil),                     // 44: sema.v1.Answer
+	(*Leader)(nil),                     // 45: sema.v1.Leader
+	(*ErrorDetail)(nil),                // 46: sema.v1.ErrorDetail
+	(*Full)(nil),                       // 47: sema.v1.Full
+	(*Limit)(nil),                      // 48: sema.v1.Limit
+	(*FieldViolation)(nil),             // 49: sema.v1.FieldViolation
+	nil,                                // 50: sema.v1.StatusResponse.AccessEntry
+	(*durationpb.Duration)(nil),        // 51: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 52: google.protobuf.Timestamp
 }
 var file_sema_v1_sema_proto_depIdxs = []int32{
 	0,  // 0: sema.v1.Info.status:type_name -> sema.v1.Status
-	50, // 1: sema.v1.Info.timeout:type_name -> google.protobuf.Duration
-	51, // 2: sema.v1.Info.expires_at:type_name -> google.protobuf.Timestamp
-	51, // 3: sema.v1.Info.created_at:type_name -> google.protobuf.Timestamp
-	51, // 4: sema.v1.Info.updated_at:type_name -> google.protobuf.Timestamp
+	51, // 1: sema.v1.Info.timeout:type_name -> google.protobuf.Duration
+	52, // 2: sema.v1.Info.expires_at:type_name -> google.protobuf.Timestamp
+	52, // 3: sema.v1.Info.created_at:type_name -> google.protobuf.Timestamp
+	52, // 4: sema.v1.Info.updated_at:type_name -> google.protobuf.Timestamp
 	4,  // 5: sema.v1.Info.sharing:type_name -> sema.v1.Sharing
-	50, // 6: sema.v1.Terms.timeout:type_name -> google.protobuf.Duration
-	50, // 7: sema.v1.Terms.at_least:type_name -> google.protobuf.Duration
+	51, // 6: sema.v1.Terms.timeout:type_name -> google.protobuf.Duration
+	51, // 7: sema.v1.Terms.at_least:type_name -> google.protobuf.Duration
 	3,  // 8: sema.v1.Sharing.terms:type_name -> sema.v1.Terms
-	51, // 9: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
+	52, // 9: sema.v1.Ticket.since:type_name -> google.protobuf.Timestamp
 	3,  // 10: sema.v1.Ticket.terms:type_name -> sema.v1.Terms
-	50, // 11: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
+	51, // 11: sema.v1.AcquireRequest.timeout:type_name -> google.protobuf.Duration
 	6,  // 12: sema.v1.AcquireRequest.attempt:type_name -> sema.v1.Attempt
 	3,  // 13: sema.v1.AcquireRequest.terms:type_name -> sema.v1.Terms
 	2,  // 14: sema.v1.AcquireResponse.info:type_name -> sema.v1.Info
-	50, // 15: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	51, // 15: sema.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
 	6,  // 16: sema.v1.WaitRequest.attempt:type_name -> sema.v1.Attempt
 	3,  // 17: sema.v1.WaitRequest.terms:type_name -> sema.v1.Terms
 	2,  // 18: sema.v1.WaitResponse.info:type_name -> sema.v1.Info
@@ -3866,20 +4035,20 @@ var file_sema_v1_sema_proto_depIdxs = []int32{
 	6,  // 23: sema.v1.TouchAllRequest.attempt:type_name -> sema.v1.Attempt
 	16, // 24: sema.v1.TouchAllResponse.outcomes:type_name -> sema.v1.TouchOutcome
 	1,  // 25: sema.v1.TouchOutcome.error:type_name -> sema.v1.ErrorCode
-	51, // 26: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
+	52, // 26: sema.v1.TouchOutcome.expires_at:type_name -> google.protobuf.Timestamp
 	6,  // 27: sema.v1.ReleaseRequest.attempt:type_name -> sema.v1.Attempt
 	2,  // 28: sema.v1.ForceReleaseResponse.info:type_name -> sema.v1.Info
 	2,  // 29: sema.v1.GetResponse.info:type_name -> sema.v1.Info
 	5,  // 30: sema.v1.GetResponse.line:type_name -> sema.v1.Ticket
 	2,  // 31: sema.v1.GetResponse.holders:type_name -> sema.v1.Info
-	50, // 32: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
+	51, // 32: sema.v1.GetResponse.expires_in:type_name -> google.protobuf.Duration
 	2,  // 33: sema.v1.ListResponse.infos:type_name -> sema.v1.Info
 	26, // 34: sema.v1.ListResponse.lines:type_name -> sema.v1.Line
 	25, // 35: sema.v1.ListResponse.holders:type_name -> sema.v1.Holders
 	2,  // 36: sema.v1.Holders.infos:type_name -> sema.v1.Info
 	5,  // 37: sema.v1.Line.tickets:type_name -> sema.v1.Ticket
 	29, // 38: sema.v1.StatusResponse.nodes:type_name -> sema.v1.Node
-	49, // 39: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
+	50, // 39: sema.v1.StatusResponse.access:type_name -> sema.v1.StatusResponse.AccessEntry
 	30, // 40: sema.v1.Node.room:type_name -> sema.v1.Room
 	40, // 41: sema.v1.ExchangeRequest.calls:type_name -> sema.v1.Call
 	7,  // 42: sema.v1.Call.acquire:type_name -> sema.v1.AcquireRequest
@@ -3888,51 +4057,57 @@ var file_sema_v1_sema_proto_depIdxs = []int32{
 	17, // 45: sema.v1.Call.release:type_name -> sema.v1.ReleaseRequest
 	21, // 46: sema.v1.Call.get:type_name -> sema.v1.GetRequest
 	41, // 47: sema.v1.Call.cancel:type_name -> sema.v1.Cancel
-	43, // 48: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
-	8,  // 49: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
-	10, // 50: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
-	12, // 51: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
-	18, // 52: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
-	22, // 53: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
-	1,  // 54: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
-	48, // 55: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
-	44, // 56: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
-	47, // 57: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
-	46, // 58: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
-	50, // 59: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
-	7,  // 60: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
-	9,  // 61: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
-	11, // 62: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
-	13, // 63: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
-	17, // 64: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
-	19, // 65: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
-	21, // 66: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
-	23, // 67: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
-	31, // 68: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
-	33, // 69: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
-	35, // 70: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
-	37, // 71: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
-	27, // 72: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
-	39, // 73: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
-	8,  // 74: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
-	10, // 75: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
-	12, // 76: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
-	15, // 77: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
-	18, // 78: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
-	20, // 79: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
-	22, // 80: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
-	24, // 81: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
-	32, // 82: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
-	34, // 83: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
-	36, // 84: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
-	38, // 85: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
-	28, // 86: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
-	42, // 87: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
-	74, // [74:88] is the sub-list for method output_type
-	60, // [60:74] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	42, // 48: sema.v1.Call.charged:type_name -> sema.v1.ChargedCall
+	7,  // 49: sema.v1.ChargedCall.acquire:type_name -> sema.v1.AcquireRequest
+	9,  // 50: sema.v1.ChargedCall.wait:type_name -> sema.v1.WaitRequest
+	11, // 51: sema.v1.ChargedCall.touch:type_name -> sema.v1.TouchRequest
+	17, // 52: sema.v1.ChargedCall.release:type_name -> sema.v1.ReleaseRequest
+	21, // 53: sema.v1.ChargedCall.get:type_name -> sema.v1.GetRequest
+	44, // 54: sema.v1.ExchangeResponse.answers:type_name -> sema.v1.Answer
+	8,  // 55: sema.v1.Answer.acquire:type_name -> sema.v1.AcquireResponse
+	10, // 56: sema.v1.Answer.wait:type_name -> sema.v1.WaitResponse
+	12, // 57: sema.v1.Answer.touch:type_name -> sema.v1.TouchResponse
+	18, // 58: sema.v1.Answer.release:type_name -> sema.v1.ReleaseResponse
+	22, // 59: sema.v1.Answer.get:type_name -> sema.v1.GetResponse
+	1,  // 60: sema.v1.ErrorDetail.code:type_name -> sema.v1.ErrorCode
+	49, // 61: sema.v1.ErrorDetail.violations:type_name -> sema.v1.FieldViolation
+	45, // 62: sema.v1.ErrorDetail.leader:type_name -> sema.v1.Leader
+	48, // 63: sema.v1.ErrorDetail.limit:type_name -> sema.v1.Limit
+	47, // 64: sema.v1.ErrorDetail.full:type_name -> sema.v1.Full
+	51, // 65: sema.v1.Limit.retry_after:type_name -> google.protobuf.Duration
+	7,  // 66: sema.v1.Sema.Acquire:input_type -> sema.v1.AcquireRequest
+	9,  // 67: sema.v1.Sema.Wait:input_type -> sema.v1.WaitRequest
+	11, // 68: sema.v1.Sema.Touch:input_type -> sema.v1.TouchRequest
+	13, // 69: sema.v1.Sema.TouchAll:input_type -> sema.v1.TouchAllRequest
+	17, // 70: sema.v1.Sema.Release:input_type -> sema.v1.ReleaseRequest
+	19, // 71: sema.v1.Sema.ForceRelease:input_type -> sema.v1.ForceReleaseRequest
+	21, // 72: sema.v1.Sema.Get:input_type -> sema.v1.GetRequest
+	23, // 73: sema.v1.Sema.List:input_type -> sema.v1.ListRequest
+	31, // 74: sema.v1.Sema.Join:input_type -> sema.v1.JoinRequest
+	33, // 75: sema.v1.Sema.FindMember:input_type -> sema.v1.FindMemberRequest
+	35, // 76: sema.v1.Sema.Remove:input_type -> sema.v1.RemoveRequest
+	37, // 77: sema.v1.Sema.TransferLeadership:input_type -> sema.v1.TransferLeadershipRequest
+	27, // 78: sema.v1.Sema.Status:input_type -> sema.v1.StatusRequest
+	39, // 79: sema.v1.Sema.Exchange:input_type -> sema.v1.ExchangeRequest
+	8,  // 80: sema.v1.Sema.Acquire:output_type -> sema.v1.AcquireResponse
+	10, // 81: sema.v1.Sema.Wait:output_type -> sema.v1.WaitResponse
+	12, // 82: sema.v1.Sema.Touch:output_type -> sema.v1.TouchResponse
+	15, // 83: sema.v1.Sema.TouchAll:output_type -> sema.v1.TouchAllResponse
+	18, // 84: sema.v1.Sema.Release:output_type -> sema.v1.ReleaseResponse
+	20, // 85: sema.v1.Sema.ForceRelease:output_type -> sema.v1.ForceReleaseResponse
+	22, // 86: sema.v1.Sema.Get:output_type -> sema.v1.GetResponse
+	24, // 87: sema.v1.Sema.List:output_type -> sema.v1.ListResponse
+	32, // 88: sema.v1.Sema.Join:output_type -> sema.v1.JoinResponse
+	34, // 89: sema.v1.Sema.FindMember:output_type -> sema.v1.FindMemberResponse
+	36, // 90: sema.v1.Sema.Remove:output_type -> sema.v1.RemoveResponse
+	38, // 91: sema.v1.Sema.TransferLeadership:output_type -> sema.v1.TransferLeadershipResponse
+	28, // 92: sema.v1.Sema.Status:output_type -> sema.v1.StatusResponse
+	43, // 93: sema.v1.Sema.Exchange:output_type -> sema.v1.ExchangeResponse
+	80, // [80:94] is the sub-list for method output_type
+	66, // [66:80] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_sema_v1_sema_proto_init() }
@@ -3947,8 +4122,16 @@ func file_sema_v1_sema_proto_init() {
 		(*Call_Release)(nil),
 		(*Call_Get)(nil),
 		(*Call_Cancel)(nil),
+		(*Call_Charged)(nil),
 	}
-	file_sema_v1_sema_proto_msgTypes[41].OneofWrappers = []any{
+	file_sema_v1_sema_proto_msgTypes[40].OneofWrappers = []any{
+		(*ChargedCall_Acquire)(nil),
+		(*ChargedCall_Wait)(nil),
+		(*ChargedCall_Touch)(nil),
+		(*ChargedCall_Release)(nil),
+		(*ChargedCall_Get)(nil),
+	}
+	file_sema_v1_sema_proto_msgTypes[42].OneofWrappers = []any{
 		(*Answer_Acquire)(nil),
 		(*Answer_Wait)(nil),
 		(*Answer_Touch)(nil),
@@ -3962,7 +4145,7 @@ func file_sema_v1_sema_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sema_v1_sema_proto_rawDesc), len(file_sema_v1_sema_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   48,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,4 +1,4 @@
-package transport
+package dispatch
 
 import (
 	"fmt"
@@ -18,15 +18,15 @@ type Waits struct {
 	bytes uint64
 }
 
-// The resident memory that a node needs for each call that waits.
+// The resident memory that a node needs for each waiting call.
 const (
-	startedBytes  = 4 << 10  // without a goroutine
-	waitBytes     = 16 << 10 // with one
-	httpWaitBytes = 52 << 10 // over HTTP: with a connection of its own, and several goroutines
+	StartedBytes       = 4 << 10  // without a goroutine
+	WaitBytes          = 16 << 10 // with a goroutine
+	ExclusiveWaitBytes = 52 << 10 // with its own connection, as over HTTP
 
-	// In addition, if it waits at the leader.
-	forwardedBytes       = 1 << 10  // in the exchange that such calls share
-	forwardedStreamBytes = 24 << 10 // in a stream of its own
+	// The additional memory for a forwarded call.
+	ForwardedBytes       = 1 << 10  // on the shared stream
+	forwardedStreamBytes = 24 << 10 // on its own stream
 )
 
 // NewWaits returns a Waits for the given node ID, with a limit of most bytes.
@@ -48,21 +48,21 @@ func (w *Waits) Read() (now, most uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.calls == 0 {
-		return 0, w.most / startedBytes
+		return 0, w.most / StartedBytes
 	}
 	return w.calls, w.most / (w.bytes / w.calls)
 }
 
 // reserve reserves memory for a call that is about to wait, or returns sema.ErrFull. A retry may
-// already have a place in line, so its limit is a quarter higher. Beyond that, it gets
-// sema.ErrOverloaded and tries again, and its place is kept for a while.
+// already be queued, so its limit is a quarter higher. Beyond that, it gets sema.ErrOverloaded, and
+// keeps its queue position while it retries.
 func (w *Waits) reserve(bytes uint64, retry bool) error { return w.take(1, bytes, retry) }
 
 // release releases the memory that reserve has reserved.
 func (w *Waits) release(bytes uint64) { w.give(1, bytes) }
 
 // reserveForwarded and releaseForwarded do the same for the additional memory that a call needs
-// when it is passed on.
+// when it is forwarded.
 func (w *Waits) reserveForwarded(bytes uint64, retry bool) error { return w.take(0, bytes, retry) }
 func (w *Waits) releaseForwarded(bytes uint64)                   { w.give(0, bytes) }
 

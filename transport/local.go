@@ -4,131 +4,110 @@ import (
 	"context"
 	"errors"
 	"io"
-	"sync"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )
 
 // Local serves callers in the same process. Like a [Server], it forwards calls to the leader, but
 // callers reach it without a connection or encoding. It ignores call options.
-type Local struct {
-	handler *handler
-	calls   *Calls // nil: not counted
-	stop    context.CancelFunc
-}
+type Local struct{ handler *handler }
 
-var _ semav1.SemaClient = (*Local)(nil)
+var (
+	_ semav1.SemaClient    = (*Local)(nil)
+	_ semav1.ForceClient   = (*Local)(nil)
+	_ semav1.WatcherClient = (*Local)(nil)
+)
 
-// NewLocal returns a Local for the given configuration. It ignores cfg.TLS.
+// NewLocal returns a Local for the given configuration. It ignores cfg.TLS and cfg.Access.
 func NewLocal(cfg ServerConfig) *Local {
-	stopping, stop := context.WithCancel(context.Background())
-	return &Local{handler: newHandler(cfg, stopping), calls: cfg.Calls, stop: stop}
+	cfg.Access = nil
+	d := newDispatcher(cfg)
+	// The embedding program may call the Local while it serves a gRPC call of its own. The handler
+	// therefore neither reads the context's metadata nor sets headers.
+	return &Local{&handler{dispatcher: d, caller: func(ctx context.Context) (context.Context, *dispatch.Caller) {
+		return ctx, d.Caller(dispatch.Origin{InProcess: true})
+	}}}
 }
 
 // Stop ends all current and future calls that wait for a leader or in a queue.
-func (l *Local) Stop() { l.stop() }
-
-// inProcess returns ctx without the gRPC call that it may belong to. The program that embeds the
-// node may use it while that program itself serves a gRPC call. The metadata of that call is not
-// meant for this node, and the node must not set its headers. hint, unless nil, gets the address of
-// the leader.
-func inProcess(ctx context.Context, hint *leaderHint) context.Context {
-	if s, ok := grpc.ServerTransportStreamFromContext(ctx).(*leaderHint); ok && hint == nil && s != nil {
-		return ctx // it was returned by inProcess
-	}
-	ctx = metadata.NewOutgoingContext(metadata.NewIncomingContext(ctx, nil), nil)
-	if hint == nil {
-		return grpc.NewContextWithServerTransportStream(ctx, nil)
-	}
-	return grpc.NewContextWithServerTransportStream(ctx, hint)
-}
-
-// leaderHint takes the headers of an answer, and remembers the leader's address.
-type leaderHint struct {
-	mu   sync.Mutex
-	addr string
-}
-
-var _ grpc.ServerTransportStream = (*leaderHint)(nil)
-
-func (h *leaderHint) leader() string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.addr
-}
-
-// SetHeader implements [grpc.ServerTransportStream].
-func (h *leaderHint) SetHeader(md metadata.MD) error {
-	if values := md.Get(LeaderKey); len(values) > 0 {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.addr = values[0]
-	}
-	return nil
-}
-
-// SendHeader implements [grpc.ServerTransportStream].
-func (h *leaderHint) SendHeader(md metadata.MD) error { return h.SetHeader(md) }
-
-// Method implements [grpc.ServerTransportStream].
-func (h *leaderHint) Method() string { return semav1.Sema_Exchange_FullMethodName }
-
-// SetTrailer implements [grpc.ServerTransportStream].
-func (h *leaderHint) SetTrailer(metadata.MD) error { return nil }
-
-// callInProcess carries out a call and counts it.
-func callInProcess[Req, Resp any](l *Local, ctx context.Context, m *Req, method string, call func(*handler, context.Context, *Req) (*Resp, error)) (*Resp, error) {
-	ctx = inProcess(ctx, nil)
-	if l.calls == nil {
-		return call(l.handler, ctx, m)
-	}
-	resp, err := l.calls.countCall(ctx, method, func() (any, error) { return call(l.handler, ctx, m) })
-	return resp.(*Resp), err
-}
+func (l *Local) Stop() { l.handler.dispatcher.Stop() }
 
 // Acquire implements semav1.SemaClient.
 func (l *Local) Acquire(ctx context.Context, m *semav1.AcquireRequest, _ ...grpc.CallOption) (*semav1.AcquireResponse, error) {
-	return callInProcess(l, ctx, m, semav1.Sema_Acquire_FullMethodName, (*handler).Acquire)
+	return l.handler.Acquire(ctx, m)
 }
 
 // Touch implements semav1.SemaClient.
 func (l *Local) Touch(ctx context.Context, m *semav1.TouchRequest, _ ...grpc.CallOption) (*semav1.TouchResponse, error) {
-	return callInProcess(l, ctx, m, semav1.Sema_Touch_FullMethodName, (*handler).Touch)
+	return l.handler.Touch(ctx, m)
 }
 
 // TouchAll implements semav1.SemaClient.
 func (l *Local) TouchAll(ctx context.Context, m *semav1.TouchAllRequest, _ ...grpc.CallOption) (*semav1.TouchAllResponse, error) {
-	return callInProcess(l, ctx, m, semav1.Sema_TouchAll_FullMethodName, (*handler).TouchAll)
+	return l.handler.TouchAll(ctx, m)
 }
 
 // Release implements semav1.SemaClient.
 func (l *Local) Release(ctx context.Context, m *semav1.ReleaseRequest, _ ...grpc.CallOption) (*semav1.ReleaseResponse, error) {
-	return callInProcess(l, ctx, m, semav1.Sema_Release_FullMethodName, (*handler).Release)
+	return l.handler.Release(ctx, m)
 }
 
 // ForceRelease implements semav1.SemaClient.
 func (l *Local) ForceRelease(ctx context.Context, m *semav1.ForceReleaseRequest, _ ...grpc.CallOption) (*semav1.ForceReleaseResponse, error) {
-	return callInProcess(l, ctx, m, semav1.Sema_ForceRelease_FullMethodName, (*handler).ForceRelease)
+	return l.handler.ForceRelease(ctx, m)
 }
 
 // Get implements semav1.SemaClient.
 func (l *Local) Get(ctx context.Context, m *semav1.GetRequest, _ ...grpc.CallOption) (*semav1.GetResponse, error) {
-	return callInProcess(l, ctx, m, semav1.Sema_Get_FullMethodName, (*handler).Get)
+	return l.handler.Get(ctx, m)
 }
 
 // List implements semav1.SemaClient.
 func (l *Local) List(ctx context.Context, m *semav1.ListRequest, _ ...grpc.CallOption) (*semav1.ListResponse, error) {
-	return callInProcess(l, ctx, m, semav1.Sema_List_FullMethodName, (*handler).List)
+	return l.handler.List(ctx, m)
 }
 
 // Status implements semav1.SemaClient.
 func (l *Local) Status(ctx context.Context, m *semav1.StatusRequest, _ ...grpc.CallOption) (*semav1.StatusResponse, error) {
-	return callInProcess(l, ctx, m, semav1.Sema_Status_FullMethodName, (*handler).Status)
+	return l.handler.Status(ctx, m)
+}
+
+// Join implements semav1.SemaClient.
+func (l *Local) Join(ctx context.Context, m *semav1.JoinRequest, _ ...grpc.CallOption) (*semav1.JoinResponse, error) {
+	return l.handler.Join(ctx, m)
+}
+
+// FindMember implements semav1.SemaClient.
+func (l *Local) FindMember(ctx context.Context, m *semav1.FindMemberRequest, _ ...grpc.CallOption) (*semav1.FindMemberResponse, error) {
+	return l.handler.FindMember(ctx, m)
+}
+
+// Remove implements semav1.SemaClient.
+func (l *Local) Remove(ctx context.Context, m *semav1.RemoveRequest, _ ...grpc.CallOption) (*semav1.RemoveResponse, error) {
+	return l.handler.Remove(ctx, m)
+}
+
+// TransferLeadership implements semav1.SemaClient.
+func (l *Local) TransferLeadership(ctx context.Context, m *semav1.TransferLeadershipRequest, _ ...grpc.CallOption) (*semav1.TransferLeadershipResponse, error) {
+	return l.handler.TransferLeadership(ctx, m)
+}
+
+// CountHolds implements semav1.ForceClient.
+func (l *Local) CountHolds(ctx context.Context, m *semav1.CountHoldsRequest, _ ...grpc.CallOption) (*semav1.CountHoldsResponse, error) {
+	return l.handler.CountHolds(ctx, m)
+}
+
+// EndHolds implements semav1.ForceClient.
+func (l *Local) EndHolds(ctx context.Context, m *semav1.EndHoldsRequest, _ ...grpc.CallOption) (*semav1.EndHoldsResponse, error) {
+	return l.handler.EndHolds(ctx, m)
 }
 
 // Wait implements semav1.SemaClient. The caller must read the stream to its end or cancel ctx.
@@ -136,9 +115,34 @@ func (l *Local) Wait(ctx context.Context, m *semav1.WaitRequest, _ ...grpc.CallO
 	s := newLocalStream[semav1.WaitResponse](ctx)
 	go func() { // ends with ctx at the latest
 		defer close(s.end)
-		_, s.err = l.calls.countCall(ctx, semav1.Sema_Wait_FullMethodName, func() (any, error) { return nil, l.handler.wait(inProcess(ctx, nil), m, s.send) })
+		s.err = l.handler.wait(ctx, m, s.send)
 	}()
 	return s, nil
+}
+
+// Watch implements semav1.WatcherClient. The stream ends with [sema.ErrClosed] when the node shuts
+// down. The caller must read the stream to its end or cancel ctx.
+func (l *Local) Watch(ctx context.Context, m *semav1.WatchRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[semav1.WatchResponse], error) {
+	stopping := l.handler.dispatcher.Stopping()
+	if stopping.Err() != nil {
+		return nil, ErrorToStatus(sema.ErrClosed)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(stopping, cancel) // also ends a send that the caller does not receive
+	s := newLocalStream[semav1.WatchResponse](ctx)
+	go func() { // ends with ctx at the latest
+		defer close(s.end)
+		defer cancel()
+		defer stop()
+		s.err = l.handler.watch(ctx, m, func(c EncodedChange) error { return s.send(wire.DecodeChange(c)) })
+	}()
+	return s, nil
+}
+
+// Save writes a backup file, like Save of semav1.BackupServer.
+func (l *Local) Save(ctx context.Context, req SaveRequest, to io.Writer) error {
+	ctx, c := l.handler.caller(ctx)
+	return ErrorFromStatus(ErrorToStatus(c.Save(ctx, req, to)))
 }
 
 // Exchange implements semav1.SemaClient. It always fails, because multiplexing has no benefit in

@@ -1,4 +1,4 @@
-package transport
+package dispatch
 
 import (
 	"context"
@@ -7,9 +7,8 @@ import (
 	"github.com/semanode/sema"
 )
 
-// leaderWatches end calls that were passed on to a leader and wait in line there, when another node
-// becomes the leader. The old leader may be paused or cut off, and never answer. There is one
-// goroutine for each leader.
+// leaderWatches cancels forwarded waits when another node becomes the leader, because the old leader
+// may be paused or partitioned and never respond. It runs one goroutine per leader.
 type leaderWatches struct {
 	mu  sync.Mutex
 	all map[sema.Leader]*leaderWatch
@@ -20,7 +19,7 @@ type leaderWatch struct {
 	end   context.CancelFunc
 }
 
-// watch calls cancel when another node than this leader leads, unless stop is called before.
+// watch calls cancel when a different leader is elected, unless stop is called first.
 func (s *leaderWatches) watch(leaders Leaders, leader sema.Leader, cancel func()) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,7 +47,7 @@ func (s *leaderWatches) watch(leaders Leaders, leader sema.Leader, cancel func()
 	}
 }
 
-// changed ends the calls that wait at this leader, because another node leads now.
+// changed cancels the calls that wait at a former leader.
 func (s *leaderWatches) changed(leader sema.Leader, of *leaderWatch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

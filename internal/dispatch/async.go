@@ -1,0 +1,236 @@
+package dispatch
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
+)
+
+// Async runs the concurrent calls of one connection. On the leader they need no goroutine each,
+// because the backend completes them (see [wire.Starter]). Only a call that must block, for example
+// to be forwarded, gets a goroutine.
+//
+// One goroutine, usually the connection's reader, calls all methods of an Async.
+type Async struct {
+	caller  *Caller
+	ctx     context.Context
+	starter wire.Starter     // nil if the backend is not one
+	waiter  wire.WaitStarter // nil if the backend is not one
+	penalty time.Duration    // see Throttle
+	running sync.WaitGroup   // the goroutines of blocking calls
+	unwatch []func()
+
+	mu    sync.Mutex
+	waits map[*Call]struct{} // the waits that have no goroutine
+}
+
+// Call is an asynchronous call. The adapter sets the request and, optionally, the deadline.
+type Call struct {
+	wire.Started
+	request request
+	async   *Async
+	to      Receiver
+
+	mu        sync.Mutex
+	cancel    context.CancelFunc // set if the call has a goroutine
+	timer     *time.Timer        // ends a wait that has no goroutine at its deadline
+	reserved  bool               // it has reserved StartedBytes
+	canceled  bool
+	completed bool
+}
+
+// Receiver receives the events of a [Call], on any goroutine. Its methods must not block.
+type Receiver interface {
+	// Queued reports a waiter's queue position.
+	Queued(sema.Place)
+	// Completed is called exactly once, when the call's Answer is set.
+	Completed()
+}
+
+// Async returns an Async whose calls run until ctx is done. The adapter must close it.
+func (c *Caller) Async(ctx context.Context) *Async {
+	a := &Async{caller: c, ctx: ctx}
+	a.starter, _ = c.d.cfg.Backend.(wire.Starter)
+	a.waiter, _ = c.d.cfg.Backend.(wire.WaitStarter)
+	c.d.cfg.Calls.countStreams(1)
+	stop := context.AfterFunc(c.d.stopping, a.endWaits)
+	a.unwatch = append(a.unwatch, func() { stop() })
+	if control := c.d.cfg.Access; control != nil {
+		a.unwatch = append(a.unwatch, control.OnChange(a.endWaits))
+	}
+	return a
+}
+
+// Close waits for the goroutines of the calls. Every call must have completed or been canceled.
+func (a *Async) Close() {
+	a.running.Wait()
+	for _, stop := range a.unwatch {
+		stop()
+	}
+	a.caller.d.cfg.Calls.countStreams(-1)
+}
+
+// Throttle delays a connection whose recent calls exceeded a limit or were denied. The adapter calls
+// it before it reads more calls.
+func (a *Async) Throttle() {
+	a.caller.delay(a.ctx, a.penalty)
+	a.penalty = 0
+}
+
+// Start is like [Caller.Do], but does not block. received is when the call arrived.
+func (a *Async) Start(call *Call, received time.Time, to Receiver) {
+	call.async, call.to, call.By = a, to, call
+	r := &call.request
+	r.begin(wire.WithTrace(context.Background(), call.Trace), a.caller, commandOf(call.Method), received)
+	call.Span = r.span
+	admitted := r.admit(&call.Call)
+	a.penalty = max(a.penalty, r.penalty)
+	switch {
+	case !admitted:
+		call.Answered()
+	case call.Method == wire.MethodWait && a.startWait(call):
+	case call.Method != wire.MethodWait && a.starter != nil && a.starter.Start(&call.Started):
+	default:
+		call.mu.Lock()
+		defer call.mu.Unlock()
+		a.run(call)
+	}
+}
+
+// Cancel signals that the caller no longer needs the response. The call is still completed.
+func (a *Async) Cancel(call *Call) {
+	call.mu.Lock()
+	call.canceled = true
+	cancel, completed := call.cancel, call.completed
+	call.mu.Unlock()
+	switch {
+	case completed:
+	case cancel != nil:
+		cancel()
+	case call.Method != wire.MethodWait:
+		a.starter.Abandon(&call.Started)
+	case !call.Deadline.IsZero() && time.Until(call.Deadline) <= deadlineSlack: // see untilDeadline
+		a.waiter.EndWait(&call.Started, context.DeadlineExceeded)
+	default:
+		a.waiter.EndWait(&call.Started, context.Canceled)
+	}
+}
+
+// run executes a call on its own goroutine. call.mu must be held.
+func (a *Async) run(call *Call) {
+	var ctx context.Context
+	var cancel context.CancelFunc
+	if call.Deadline.IsZero() {
+		ctx, cancel = context.WithCancel(a.ctx)
+	} else {
+		ctx, cancel = context.WithDeadline(a.ctx, call.Deadline)
+	}
+	call.cancel = cancel
+	a.running.Go(func() {
+		defer cancel()
+		call.request.execute(call.request.withSpan(ctx), &call.Call, call.to.Queued)
+		call.Answered()
+	})
+}
+
+// startWait starts a wait without a goroutine, and reports whether that was possible. A traced wait
+// needs a goroutine for its spans.
+func (a *Async) startWait(call *Call) bool {
+	if a.waiter == nil || call.Span != nil {
+		return false
+	}
+	waits := a.caller.d.cfg.Waits
+	if call.Err = waits.reserve(StartedBytes, call.Retry); call.Err != nil {
+		call.Answered()
+		return true
+	}
+	call.reserved = true
+	if !a.waiter.StartWait(&call.Started) {
+		call.reserved = false
+		waits.release(StartedBytes)
+		return false
+	}
+	call.mu.Lock()
+	waiting := call.reserved // otherwise the backend has already responded
+	if waiting {
+		a.track(call, true)
+		if !call.Deadline.IsZero() {
+			call.timer = time.AfterFunc(time.Until(call.Deadline), func() { a.waiter.EndWait(&call.Started, context.DeadlineExceeded) })
+		}
+	}
+	call.mu.Unlock()
+	if waiting {
+		a.endIfRevoked(call) // endWaits may have run before the call was tracked
+	}
+	return true
+}
+
+func (a *Async) track(call *Call, waiting bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !waiting {
+		delete(a.waits, call)
+		return
+	}
+	if a.waits == nil {
+		a.waits = map[*Call]struct{}{}
+	}
+	a.waits[call] = struct{}{}
+}
+
+// endWaits runs when the node stops or the access rules change.
+func (a *Async) endWaits() {
+	a.mu.Lock()
+	waits := slices.Collect(maps.Keys(a.waits))
+	a.mu.Unlock()
+	for _, call := range waits {
+		a.endIfRevoked(call)
+	}
+}
+
+// endIfRevoked ends a wait that has no goroutine in the same cases as [request.wait].
+func (a *Async) endIfRevoked(call *Call) {
+	if a.caller.d.stopping.Err() != nil || call.request.recheck(target{name: call.Name}) != nil {
+		a.waiter.EndWait(&call.Started, context.Canceled)
+	}
+}
+
+// Placed implements [wire.PlaceAsker].
+func (call *Call) Placed(p sema.Place) {
+	call.async.caller.redact(call.Name, &p.Holder)
+	call.to.Queued(p)
+}
+
+// Answered implements [wire.Asker]. If the node turned out not to be the leader, the call is
+// executed again on a goroutine, which forwards it.
+func (call *Call) Answered() {
+	a := call.async
+	call.mu.Lock()
+	if call.reserved {
+		call.reserved = false
+		a.caller.d.cfg.Waits.release(StartedBytes)
+		a.track(call, false)
+		if call.timer != nil {
+			call.timer.Stop()
+		}
+	}
+	if _, notLeader := isNotLeader(call.Err); notLeader && call.cancel == nil && !call.canceled && a.ctx.Err() == nil {
+		call.Answer = wire.Answer{}
+		a.run(call)
+		call.mu.Unlock()
+		return
+	}
+	call.completed = true
+	result := call.Err
+	if call.canceled {
+		result = context.Canceled
+	}
+	call.mu.Unlock()
+	call.request.finish(&call.Call, result, call.Deadline)
+	call.to.Completed()
+}

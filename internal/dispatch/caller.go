@@ -1,0 +1,143 @@
+package dispatch
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/clientport"
+	"github.com/semanode/sema/internal/wire"
+)
+
+// Origin describes the sender of a request or stream. All fields are optional.
+type Origin struct {
+	Addr, LocalAddr net.Addr
+	TLS             *tls.ConnectionState // nil without TLS
+	Authorization   []string             // the values of the authorization header
+	Conn            *clientport.Conn     // slowed down if its requests are rejected
+
+	// Forwarded means that another node forwarded the request, so it is not forwarded again.
+	Forwarded bool
+	// Forwarder and Account are that node's ID and its client's account. Any sender can claim them,
+	// so they are ignored without [Config].FromNodes.
+	Forwarder string
+	Account   *wire.Account
+
+	// InProcess marks a caller in this process. It has its own spans, so the dispatcher adds none.
+	InProcess bool
+	// Exclusive marks a protocol that needs a connection for each pending request and cannot notify
+	// its clients of a shutdown, such as HTTP/1.1. Its waits use more memory, and while the node is
+	// stopping, only renewals and releases are accepted.
+	Exclusive bool
+	// Abort, if set, ends the caller's requests when it is done.
+	Abort context.Context
+}
+
+// Caller makes requests on behalf of one sender. It is safe for concurrent use.
+type Caller struct {
+	d           *Dispatcher
+	origin      Origin
+	auth        atomic.Pointer[authentication]
+	forwardedTo atomic.Pointer[sema.Leader]
+}
+
+var _ interface {
+	wire.Watcher
+	wire.Forcer
+	wire.Membership
+	wire.Saver
+} = (*Caller)(nil)
+
+// Caller returns the Caller for a sender.
+func (d *Dispatcher) Caller(origin Origin) *Caller {
+	if !d.cfg.FromNodes {
+		origin.Forwarder, origin.Account = "", nil
+	}
+	return &Caller{d: d, origin: origin}
+}
+
+// Identity returns the caller's name in the access rules. It returns "" if access control is
+// disabled or the caller is not authenticated.
+func (c *Caller) Identity() string {
+	if c.d.cfg.Access == nil {
+		return ""
+	}
+	return c.authenticate().name()
+}
+
+// ForwardedTo returns the leader that served the caller's latest forwarded request, or nil.
+func (c *Caller) ForwardedTo() *sema.Leader { return c.forwardedTo.Load() }
+
+// address returns the caller's address for the audit log.
+func (c *Caller) address() string {
+	if c.origin.Addr == nil {
+		return "unknown"
+	}
+	return c.origin.Addr.String()
+}
+
+// authentication is the result of identifying a caller under one version of the access rules.
+type authentication struct {
+	policy  *access.Policy
+	id      *access.Identity // nil if err is set
+	account *wire.Account
+	err     error // matches sema.ErrUnauthenticated
+}
+
+func (a *authentication) name() string {
+	if a.id == nil {
+		return ""
+	}
+	return a.id.Name()
+}
+
+// authenticate identifies the caller under the current access rules.
+func (c *Caller) authenticate() *authentication {
+	policy := c.d.cfg.Access.Policy()
+	if a := c.auth.Load(); a != nil && a.policy == policy {
+		return a
+	}
+	a := &authentication{policy: policy}
+	if a.id, a.err = c.identify(policy); a.id != nil {
+		own, cluster := a.id.Limits(), a.id.Cluster()
+		a.account = &wire.Account{Identity: a.id.Name(), Holds: own.Holds, Tickets: own.Tickets, AllHolds: cluster.Holds, AllNames: cluster.Names}
+		if c.origin.Conn != nil {
+			c.origin.Conn.Identify()
+		}
+	}
+	c.auth.Store(a)
+	return a
+}
+
+// identify looks up the caller's credentials. A token takes precedence over a certificate, because
+// the certificate may only be needed to connect.
+func (c *Caller) identify(policy *access.Policy) (*access.Identity, error) {
+	o := &c.origin
+	switch {
+	case len(o.Authorization) == 0 && o.TLS != nil && len(o.TLS.VerifiedChains) > 0 && len(o.TLS.VerifiedChains[0]) > 0:
+		return policy.ByCertificate(o.TLS.VerifiedChains[0][0])
+	case len(o.Authorization) == 0:
+		return nil, sema.ErrUnauthenticated
+	case len(o.Authorization) > 1:
+		return nil, fmt.Errorf("%w: more than one authorization header", sema.ErrUnauthenticated)
+	case o.TLS == nil && !c.d.cfg.InsecureTokens && !isLoopback(o.LocalAddr):
+		return nil, fmt.Errorf("%w: the token was rejected because it was sent without TLS and may have been intercepted: use TLS and a new token",
+			sema.ErrUnauthenticated)
+	}
+	scheme, token, _ := strings.Cut(o.Authorization[0], " ")
+	if !strings.EqualFold(scheme, "Bearer") || token == "" {
+		return nil, fmt.Errorf("%w: the authorization header must have the form \"Bearer TOKEN\"", sema.ErrUnauthenticated)
+	}
+	return policy.ByToken(token)
+}
+
+// isLoopback reports whether a connection to this address comes from this machine.
+func isLoopback(addr net.Addr) bool {
+	tcp, ok := addr.(*net.TCPAddr)
+	return ok && tcp.IP.IsLoopback()
+}

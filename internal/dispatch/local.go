@@ -1,0 +1,120 @@
+package dispatch
+
+import (
+	"context"
+	"io"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
+)
+
+// node executes authorized requests. It is either this node (local) or the leader (remote).
+type node interface {
+	// Do executes a call. It stores the response in the call, but returns the error.
+	Do(ctx context.Context, call *wire.Call, onPosition func(sema.Place)) error
+	TouchAll(context.Context, wire.TouchAllRequest) ([]wire.TouchOutcome, error)
+	ForceRelease(context.Context, wire.ForceReleaseRequest) (sema.Info, error)
+	Get(context.Context, wire.GetRequest) (wire.GetResult, error)
+	List(context.Context, wire.ListRequest) (wire.ListResult, error)
+	Status(context.Context, wire.StatusRequest) (wire.ClusterStatus, error)
+	wire.Forcer
+	wire.Membership
+	wire.Saver
+}
+
+// local is this node's backend. Requests for optional interfaces that the backend does not
+// implement fail with the gRPC code Unimplemented.
+type local struct{ wire.Backend }
+
+func unsupported(message string) error { return status.Error(codes.Unimplemented, message) }
+
+var (
+	errNoForcer     = unsupported("this node does not support releasing locks by prefix")
+	errNoMembership = unsupported("this cluster does not support membership changes")
+)
+
+// Do validates the call and executes it.
+func (l local) Do(ctx context.Context, c *wire.Call, onPosition func(sema.Place)) (err error) {
+	switch c.Method {
+	case wire.MethodAcquire:
+		req := c.AcquireRequest()
+		if err = req.Validate(); err == nil {
+			c.Info, err = l.Acquire(ctx, req)
+		}
+	case wire.MethodWait:
+		req := c.AcquireRequest()
+		if err = req.ValidateWait(); err == nil {
+			c.Info, err = l.Wait(ctx, req, onPosition)
+		}
+	case wire.MethodTouch:
+		req := wire.TouchRequest{Name: c.Name, Token: c.Token, Attempt: c.Attempt, Account: c.Account}
+		if err = req.Validate(); err == nil {
+			c.Info, err = l.Touch(ctx, req)
+		}
+	case wire.MethodRelease:
+		req := wire.ReleaseRequest{Name: c.Name, Token: c.Token, Attempt: c.Attempt, Account: c.Account}
+		if err = req.Validate(); err == nil {
+			c.Released, err = l.Release(ctx, req)
+		}
+	case wire.MethodGet:
+		req := wire.GetRequest{Name: c.Name, Stale: c.Stale, Line: c.Line, Token: c.Token}
+		if err = req.Validate(); err == nil {
+			var got wire.GetResult
+			got, err = l.Get(ctx, req)
+			c.Info, c.Tickets = got.Info, got.Line
+		}
+	}
+	return err
+}
+
+func (l local) CountHolds(ctx context.Context, req wire.HoldsRequest) (wire.HoldsPage, error) {
+	if b, ok := l.Backend.(wire.Forcer); ok {
+		return b.CountHolds(ctx, req)
+	}
+	return wire.HoldsPage{}, errNoForcer
+}
+
+func (l local) EndHolds(ctx context.Context, req wire.HoldsRequest) (wire.HoldsPage, error) {
+	if b, ok := l.Backend.(wire.Forcer); ok {
+		return b.EndHolds(ctx, req)
+	}
+	return wire.HoldsPage{}, errNoForcer
+}
+
+func (l local) Join(ctx context.Context, req wire.JoinRequest) (uint64, error) {
+	if b, ok := l.Backend.(wire.Membership); ok {
+		return b.Join(ctx, req)
+	}
+	return 0, errNoMembership
+}
+
+func (l local) Member(ctx context.Context, id string) (string, error) {
+	if b, ok := l.Backend.(wire.Membership); ok {
+		return b.Member(ctx, id)
+	}
+	return "", errNoMembership
+}
+
+func (l local) Remove(ctx context.Context, req wire.RemoveRequest) error {
+	if b, ok := l.Backend.(wire.Membership); ok {
+		return b.Remove(ctx, req)
+	}
+	return errNoMembership
+}
+
+func (l local) TransferLeadership(ctx context.Context, id string) (string, error) {
+	if b, ok := l.Backend.(wire.Membership); ok {
+		return b.TransferLeadership(ctx, id)
+	}
+	return "", errNoMembership
+}
+
+func (l local) Save(ctx context.Context, req wire.SaveRequest, to io.Writer) error {
+	if b, ok := l.Backend.(wire.Saver); ok {
+		return b.Save(ctx, req, to)
+	}
+	return unsupported("this node does not support backups")
+}

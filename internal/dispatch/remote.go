@@ -1,0 +1,181 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/rpcclient"
+	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+// remote forwards one request to the leader. Its errors are gRPC statuses. Those with an
+// ErrorDetail are definite results; see [request.forward].
+type remote struct {
+	d       *Dispatcher
+	leader  sema.Leader
+	conn    *rpcclient.Conn
+	account *wire.Account
+
+	streamed bool            // the request may have been sent on the shared stream
+	unary    *rpcclient.Sent // tracks the request if it has its own gRPC call
+}
+
+// maybeSent reports whether the request may have taken effect.
+func (n *remote) maybeSent() bool { return n.streamed || n.unary != nil && n.unary.Maybe() }
+
+// outgoing returns the context for a gRPC call to the leader. It replaces any outgoing metadata,
+// which would belong to the program that embeds the node.
+func (n *remote) outgoing(ctx context.Context) context.Context {
+	md := metadata.Pairs(wire.ForwardedKey, n.d.cfg.NodeID)
+	if n.account != nil {
+		md.Set(wire.AccountKey, wire.EncodeAccount(n.account))
+	}
+	ctx = metadata.NewOutgoingContext(rpcclient.WithForwardedTo(ctx, n.leader), md)
+	if n.d.traces(ctx) {
+		ctx = wire.WithTraceparent(ctx)
+	}
+	ctx, n.unary = rpcclient.WatchSent(ctx)
+	return ctx
+}
+
+// Invoke implements [grpc.ClientConnInterface].
+func (n *remote) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	return n.conn.Invoke(n.outgoing(ctx), method, args, reply, opts...)
+}
+
+// NewStream implements [grpc.ClientConnInterface].
+func (n *remote) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	return n.conn.NewStream(n.outgoing(ctx), desc, method, opts...)
+}
+
+func (n *remote) client() semav1.SemaClient { return semav1.NewSemaClient(n) }
+
+// Do sends the call on the stream that all forwarded calls share, which batches them. An older leader
+// rejects a call with an account on that stream, so the call is then sent as its own gRPC call.
+func (n *remote) Do(ctx context.Context, call *wire.Call, onPosition func(sema.Place)) error {
+	if call.Method == wire.MethodWait && n.d.cfg.Leaders != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
+		defer n.d.leaderWatches.watch(n.d.cfg.Leaders, n.leader, cancel)()
+	}
+	out := *call
+	out.Answer, out.Forwarder, out.Trace = wire.Answer{}, n.d.cfg.NodeID, nil
+	if n.d.traces(ctx) {
+		out.Trace = wire.TraceOf(ctx)
+	}
+	err := n.reserving(call, ForwardedBytes, func() error { return n.multiplex(ctx, &out, onPosition) })
+	if n.account != nil && status.Code(err) == codes.Unimplemented {
+		n.streamed = false
+		err = n.reserving(call, forwardedStreamBytes, func() error {
+			out.Answer = out.Unary(ctx, n.client(), onPosition)
+			return out.Err
+		})
+	}
+	if err == nil {
+		call.Answer = out.Answer
+	} else if explained := call.ExplainError(n.leader.ID, wire.ErrorFromStatus(err)); errors.Is(explained, sema.ErrUpgrading) {
+		return wire.ErrorToStatus(explained)
+	}
+	return err
+}
+
+// reserving calls send. For a Wait, it reserves the additional memory that forwarding needs.
+func (n *remote) reserving(call *wire.Call, bytes uint64, send func() error) error {
+	if call.Method == wire.MethodWait {
+		if err := n.d.cfg.Waits.reserveForwarded(bytes, call.Retry); err != nil {
+			return wire.ErrorToStatus(err)
+		}
+		defer n.d.cfg.Waits.releaseForwarded(bytes)
+	}
+	return send()
+}
+
+func (n *remote) multiplex(ctx context.Context, call *wire.Call, onPosition func(sema.Place)) error {
+	stream, err := rpcclient.Exchange(ctx, n.d.cfg.Peers, n.leader, n.d.cfg.NodeID)
+	if err != nil {
+		return wire.ErrorToStatus(err)
+	}
+	n.streamed = stream.Do(ctx, call, 0, onPosition)
+	return call.Err
+}
+
+func (n *remote) TouchAll(ctx context.Context, req wire.TouchAllRequest) ([]wire.TouchOutcome, error) {
+	m, err := n.client().TouchAll(ctx, wire.TouchAllToWire(req))
+	return wire.OutcomesFromWire(m), err
+}
+
+func (n *remote) ForceRelease(ctx context.Context, req wire.ForceReleaseRequest) (sema.Info, error) {
+	m, err := n.client().ForceRelease(ctx, &semav1.ForceReleaseRequest{Name: req.Name, Token: req.Token})
+	return wire.InfoFromWire(m.GetInfo()), err
+}
+
+func (n *remote) Get(ctx context.Context, req wire.GetRequest) (wire.GetResult, error) {
+	m, err := n.client().Get(ctx, &semav1.GetRequest{Name: req.Name, Stale: req.Stale, Line: uint32(req.Line), Token: req.Token,
+		Holders: uint32(req.Holders), HoldersAfter: req.HoldersAfter})
+	return wire.GetResultFromWire(m), err
+}
+
+func (n *remote) List(ctx context.Context, req wire.ListRequest) (wire.ListResult, error) {
+	m, err := n.client().List(ctx, &semav1.ListRequest{Prefix: req.Prefix, PageToken: req.After, PageSize: uint32(req.Limit), Stale: req.Stale,
+		Line: uint32(req.Line), Holders: uint32(req.Holders), Within: req.Within})
+	return wire.ListResult{Infos: wire.InfosFromWire(m.GetInfos()), Next: m.GetNextPageToken(), Lines: wire.LinesFromWire(m.GetLines()),
+		Holders: wire.HoldersFromWire(m.GetHolders())}, err
+}
+
+func (n *remote) Status(ctx context.Context, req wire.StatusRequest) (wire.ClusterStatus, error) {
+	m, err := n.client().Status(ctx, &semav1.StatusRequest{NodeOnly: req.NodeOnly})
+	return wire.StatusFromWire(m), err
+}
+
+func (n *remote) CountHolds(ctx context.Context, req wire.HoldsRequest) (wire.HoldsPage, error) {
+	m, err := semav1.NewForceClient(n).CountHolds(ctx, &semav1.CountHoldsRequest{Prefix: req.Prefix, After: req.After, UpTo: req.UpTo})
+	return wire.HoldsPage{Holds: m.GetHolds(), Next: m.GetNext(), More: m.GetMore(), UpTo: m.GetUpTo()}, n.explainForce(err)
+}
+
+func (n *remote) EndHolds(ctx context.Context, req wire.HoldsRequest) (wire.HoldsPage, error) {
+	m, err := semav1.NewForceClient(n).EndHolds(ctx, &semav1.EndHoldsRequest{Prefix: req.Prefix, After: req.After, UpTo: req.UpTo})
+	return wire.HoldsPage{Holds: m.GetEnded(), Next: m.GetNext(), More: m.GetMore(), UpTo: req.UpTo, Unsure: m.GetPerhapsMoreEnded()},
+		n.explainForce(err)
+}
+
+// explainForce replaces the error of a leader that does not have the Force service.
+func (n *remote) explainForce(err error) error {
+	if status.Code(err) == codes.Unimplemented {
+		return wire.ErrorToStatus(wire.TooOldToForce("node " + n.leader.ID + " (the leader)"))
+	}
+	return err
+}
+
+func (n *remote) Join(ctx context.Context, req wire.JoinRequest) (uint64, error) {
+	m, err := n.client().Join(ctx, &semav1.JoinRequest{Id: req.ID, Incarnation: req.Incarnation[:], RaftAddr: req.RaftAddr,
+		Level: uint32(req.Level), Moves: req.Moves, Access: req.Access})
+	return m.GetIndex(), err
+}
+
+func (n *remote) Member(ctx context.Context, id string) (string, error) {
+	m, err := n.client().FindMember(ctx, &semav1.FindMemberRequest{Id: id})
+	return m.GetMember(), err
+}
+
+func (n *remote) Remove(ctx context.Context, req wire.RemoveRequest) error {
+	_, err := n.client().Remove(ctx, &semav1.RemoveRequest{Id: req.ID, Member: req.Member, Force: req.Force})
+	return err
+}
+
+func (n *remote) TransferLeadership(ctx context.Context, id string) (string, error) {
+	m, err := n.client().TransferLeadership(ctx, &semav1.TransferLeadershipRequest{Id: id})
+	return m.GetId(), err
+}
+
+func (n *remote) Save(ctx context.Context, req wire.SaveRequest, to io.Writer) error {
+	return wire.ReceiveSave(semav1.NewBackupClient(n), ctx, &semav1.SaveRequest{Stale: req.Stale}, to)
+}

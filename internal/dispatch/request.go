@@ -1,0 +1,159 @@
+package dispatch
+
+import (
+	"context"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/clientport"
+	"github.com/semanode/sema/internal/wire"
+)
+
+// request is the dispatcher's state for one request, from begin to end.
+type request struct {
+	caller   *Caller
+	command  *command
+	received time.Time
+	span     trace.Span // nil if the request is not traced
+
+	// Set by authorize.
+	auth    *authentication // nil without access control, or if the request was rejected
+	account *wire.Account
+	within  []string      // for onReadable, the prefixes that the caller may read; nil means all
+	penalty time.Duration // how long to delay the caller, which exceeded a limit or was denied
+
+	details []any        // for the audit log
+	leader  *sema.Leader // the leader that served the request, if it was forwarded
+}
+
+// begin counts the request as open and starts its span, if ctx is traced. The caller of begin must
+// call end.
+func (r *request) begin(ctx context.Context, c *Caller, cmd *command, received time.Time) context.Context {
+	*r = request{caller: c, command: cmd, received: received, account: c.origin.Account}
+	c.d.cfg.Calls.begin(cmd)
+	if !cmd.streaming && !cmd.external && !c.origin.InProcess && c.d.traces(ctx) {
+		ctx, r.span = c.d.cfg.Tracer.Start(ctx, cmd.method[1:], trace.WithSpanKind(trace.SpanKindServer), wire.CallAttributes(cmd.method))
+	}
+	return ctx
+}
+
+// end records the request's result in the audit log, the metrics and its span.
+func (r *request) end(err error) {
+	cfg := &r.caller.d.cfg
+	if r.auth != nil && r.command.audit != "" {
+		cfg.Access.Audit(r.command.audit, r.auth.name(), r.caller.address(), err, r.details...)
+	}
+	cfg.Calls.end(r.command, err, r.received)
+	if r.span != nil {
+		wire.EndCall(r.span, err)
+	}
+}
+
+// traces reports whether the node adds spans to the trace of ctx. A node starts no traces itself,
+// so a request that its caller has not sampled costs nothing.
+func (d *Dispatcher) traces(ctx context.Context) bool {
+	return d.cfg.Tracer != nil && trace.SpanContextFromContext(ctx).IsSampled()
+}
+
+// serve runs a blocking request. It calls execute only if the caller is authorized for the target.
+func serve[Resp any](ctx context.Context, c *Caller, cmd *command, t target,
+	execute func(context.Context, *request) (Resp, error)) (resp Resp, err error) {
+
+	ctx, release := c.bind(ctx)
+	defer release()
+	r := new(request)
+	ctx = r.begin(ctx, c, cmd, time.Now())
+	if err = r.authorize(t); err == nil {
+		resp, err = execute(ctx, r)
+	}
+	r.end(err)
+	r.beforeResponse(ctx)
+	return resp, err
+}
+
+// bind returns a context that also ends with the caller's [Origin].Abort.
+func (c *Caller) bind(ctx context.Context) (context.Context, context.CancelFunc) {
+	if c.origin.Abort == nil {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(c.origin.Abort, cancel)
+	return ctx, func() { stop(); cancel() }
+}
+
+// beforeResponse is the last step of a blocking request.
+func (r *request) beforeResponse(ctx context.Context) {
+	if r.leader != nil {
+		r.caller.forwardedTo.Store(r.leader)
+	}
+	r.caller.delay(ctx, r.penalty)
+}
+
+// delay slows down a caller that exceeded a limit or was denied.
+func (c *Caller) delay(ctx context.Context, penalty time.Duration) {
+	if penalty == 0 || c.origin.Conn == nil {
+		return
+	}
+	ctx, cancel := c.d.untilStopped(ctx)
+	defer cancel()
+	c.origin.Conn.Delay(ctx, min(penalty, clientport.MaxDelay))
+}
+
+// Reject accounts for a request that the adapter cannot dispatch, for example because it is
+// malformed. It returns the error for the caller, which is reason unless the caller is
+// unauthenticated or over its rate.
+func (c *Caller) Reject(ctx context.Context, method string, reason error) error {
+	cmd := *lookup(method)
+	cmd.scope, cmd.audit = onEachItem, ""
+	_, err := serve(ctx, c, &cmd, target{}, func(context.Context, *request) (struct{}, error) { return struct{}{}, reason })
+	return err
+}
+
+// Open authorizes a method that the adapter executes itself, such as a stream of calls. If the caller
+// loses its permission later, the returned context is canceled, with the reason as its cause. Unless
+// Open fails, the adapter must call done when the method has ended.
+func (c *Caller) Open(ctx context.Context, method string) (_ context.Context, done func(), err error) {
+	r := &request{caller: c, command: lookup(method)}
+	if err := r.checkPermission(target{}); err != nil {
+		r.beforeResponse(ctx)
+		return nil, nil, err
+	}
+	if r.auth != nil && r.command != cmdExchange { // an Exchange is charged for each of its calls
+		if err := r.charge(1); err != nil {
+			r.beforeResponse(ctx)
+			return nil, nil, err
+		}
+	}
+	ctx, stop := r.whileAllowed(ctx, target{})
+	return ctx, func() { _ = stop() }, nil
+}
+
+// withSpan returns ctx with the request's span, if it has one.
+func (r *request) withSpan(ctx context.Context) context.Context {
+	if r.span == nil {
+		return ctx
+	}
+	return trace.ContextWithSpan(ctx, r.span)
+}
+
+// serveStream is like serve for a streaming command. It ends the request when the caller loses its
+// permission or the node stops.
+func (c *Caller) serveStream(ctx context.Context, cmd *command, t target, execute func(context.Context, *request) error) error {
+	_, err := serve(ctx, c, cmd, t, func(ctx context.Context, r *request) (struct{}, error) {
+		ctx, cancel := c.d.untilStopped(ctx)
+		defer cancel()
+		ctx, stop := r.whileAllowed(ctx, t)
+		err := execute(ctx, r)
+		switch revoked := stop(); {
+		case err == nil:
+		case revoked != nil:
+			err = revoked
+		case c.d.stopping.Err() != nil:
+			err = sema.ErrClosed
+		}
+		return struct{}{}, err
+	})
+	return err
+}

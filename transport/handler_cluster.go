@@ -1,0 +1,45 @@
+package transport
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+func (h *handler) Status(ctx context.Context, m *semav1.StatusRequest) (*semav1.StatusResponse, error) {
+	ctx, c := h.caller(ctx)
+	st, err := c.Status(ctx, StatusRequest{NodeOnly: m.GetNodeOnly()})
+	return respond(ctx, h, c, StatusToWire(st), err)
+}
+
+func (h *handler) Join(ctx context.Context, m *semav1.JoinRequest) (*semav1.JoinResponse, error) {
+	ctx, c := h.caller(ctx)
+	req := JoinRequest{ID: m.GetId(), RaftAddr: m.GetRaftAddr(), Moves: m.GetMoves(), Level: max(1, int(m.GetLevel())), Access: m.GetAccess()}
+	if n := len(m.GetIncarnation()); n != 0 && n != len(req.Incarnation) {
+		invalid := &sema.InvalidError{Field: "incarnation", Value: strconv.Itoa(n) + " bytes", Limit: "0 or 16 bytes"}
+		return nil, ErrorToStatus(c.Reject(ctx, semav1.Sema_Join_FullMethodName, invalid))
+	}
+	copy(req.Incarnation[:], m.GetIncarnation())
+	index, err := c.Join(ctx, req)
+	return respond(ctx, h, c, &semav1.JoinResponse{Index: index}, err)
+}
+
+func (h *handler) FindMember(ctx context.Context, m *semav1.FindMemberRequest) (*semav1.FindMemberResponse, error) {
+	ctx, c := h.caller(ctx)
+	name, err := c.Member(ctx, m.GetId())
+	return respond(ctx, h, c, &semav1.FindMemberResponse{Member: name}, err)
+}
+
+func (h *handler) Remove(ctx context.Context, m *semav1.RemoveRequest) (*semav1.RemoveResponse, error) {
+	ctx, c := h.caller(ctx)
+	err := c.Remove(ctx, RemoveRequest{ID: m.GetId(), Member: m.GetMember(), Force: m.GetForce()})
+	return respond(ctx, h, c, &semav1.RemoveResponse{}, err)
+}
+
+func (h *handler) TransferLeadership(ctx context.Context, m *semav1.TransferLeadershipRequest) (*semav1.TransferLeadershipResponse, error) {
+	ctx, c := h.caller(ctx)
+	leader, err := c.TransferLeadership(ctx, m.GetId())
+	return respond(ctx, h, c, &semav1.TransferLeadershipResponse{Id: leader}, err)
+}
