@@ -1,50 +1,246 @@
+//go:build unix
+
 package main
 
 import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
+	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/semanode/sema/internal/loopback"
 )
 
-// Variables for a web proxy do not affect connections to nodes, unless that is requested.
-func TestProxyVariables(t *testing.T) {
-	t.Parallel()
-	asked := make(chan string, 100)
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case asked <- r.Method + " " + r.Host:
-		default:
-		}
-		w.WriteHeader(http.StatusForbidden)
-	}))
-	defer proxy.Close()
-	raftAddr, grpcAddr := loopback.FreeAddr(), loopback.FreeAddr()
-	p := start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(t.TempDir(), "n1"), "--raft-addr", raftAddr, "--grpc-addr", grpcAddr, "--peers", "n1="+raftAddr)
-	p.waitForStdout("is ready")
-	_, port, err := net.SplitHostPort(grpcAddr)
+// requireProxies makes the tests fail instead of being skipped if nginx or HAProxy is missing. CI sets it.
+const requireProxies = "SEMA_REQUIRE_PROXIES"
+
+// nginxMain is the main configuration around the documented http block. It keeps all files in the prefix directory.
+const nginxMain = `daemon off; master_process off; pid nginx.pid; error_log stderr;
+events {}
+http {
+access_log off; client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
+%s}
+`
+
+// startProxy runs nginx or haproxy with the configuration from docs/http.md, less the lines that contain one of omit.
+// The first of the three nodes in the configuration is down, and the other two are node.
+func startProxy(t *testing.T, program, node string, omit ...string) httpEndpoint {
+	t.Helper()
+	binary, err := exec.LookPath(program)
+	if err != nil {
+		binary, err = exec.LookPath("/usr/sbin/" + program)
+	}
+	if err != nil && os.Getenv(requireProxies) == "" {
+		t.Skipf("%s is not installed (apt-get install %[1]s)", program)
+	}
 	must(t, err)
-	there := "0.0.0.0:" + port // also this machine; for 127.0.0.1 proxies are never used
-	var env []string
-	for _, name := range []string{"HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY"} {
-		env = append(env, name+"="+proxy.URL, strings.ToLower(name)+"="+proxy.URL)
+
+	block := regexp.MustCompile("(?s)```" + program + "\n(.*?)```").FindStringSubmatch(pages(t)["http.md"])
+	if block == nil {
+		t.Fatalf("docs/http.md has no configuration for %s", program)
 	}
-	env = append(env, "NO_PROXY=", "no_proxy=")
-	p = startEnv(t, env, "get", "a", "--endpoints", there)
-	if r := p.result(); r.code != exitOtherwise || len(asked) != 0 {
-		t.Errorf("it ended with %d, the proxy was asked %d times: %s", r.code, len(asked), r.stderr)
-	}
-	startEnv(t, env, "get", "a", "--endpoints", there, "--use-proxy", "--rpc-timeout", "1m")
-	select {
-	case got := <-asked:
-		if got != "CONNECT "+there {
-			t.Errorf("the proxy was asked for %s", got)
+	addr, dir := loopback.FreeAddr(), t.TempDir()
+	config := strings.NewReplacer("10.0.0.1:7362", loopback.FreeAddr(), "10.0.0.2:7362", node, "10.0.0.3:7362", node, "10.0.0.9:8080", addr).Replace(block[1])
+	for _, match := range regexp.MustCompile(`\S*:\d+`).FindAllString(config, -1) {
+		if !strings.HasPrefix(match, "127.") {
+			t.Fatalf("the configuration has the address %s, which this test does not replace", match)
 		}
-	case <-within(t).Done():
-		t.Error("with --use-proxy, the proxy was not asked")
 	}
+	config = strings.ReplaceAll(config, "90s", "1h") // a timeout must not pass for a forwarded disconnect
+	for _, text := range omit {
+		config = regexp.MustCompile(".*"+text+".*").ReplaceAllString(config, "")
+	}
+	file := filepath.Join(dir, "proxy.conf")
+	args := []string{"-db", "-n", "100", "-f", file}
+	if program == "nginx" {
+		config, args = fmt.Sprintf(nginxMain, config), []string{"-p", dir, "-c", file}
+	}
+	must(t, os.WriteFile(file, []byte(config), 0o600))
+
+	// The shell kills the proxy when its stdin closes, even if the test process crashes.
+	cmd := exec.Command("sh", append([]string{"-c", `"$@" & pid=$!; read -r _; kill -9 $pid; wait $pid`, "sh", binary}, args...)...)
+	var log output
+	cmd.Stdout, cmd.Stderr = &log, &log
+	stdin, err := cmd.StdinPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	t.Cleanup(func() {
+		stdin.Close()
+		_ = cmd.Wait() // fails because the proxy was killed
+		if t.Failed() {
+			t.Logf("%s:\n%s", program, log.String())
+		}
+	})
+	eventually(t, program+" is listening", func() bool {
+		conn, err := net.Dial("tcp", addr)
+		return err == nil && conn.Close() == nil
+	})
+	return httpEndpoint{t, addr}
+}
+
+// httpEndpoint sends requests to a node or a proxy.
+type httpEndpoint struct {
+	t    *testing.T
+	addr string
+}
+
+// do sends a POST if there is a body, and otherwise a GET. Headers have the form "Name: value".
+func (e httpEndpoint) do(ctx context.Context, path, body string, headers ...string) (*http.Response, error) {
+	method := http.MethodGet
+	if body != "" {
+		method = http.MethodPost
+	}
+	r, err := http.NewRequestWithContext(ctx, method, "http://"+e.addr+path, strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	for _, header := range headers {
+		name, value, _ := strings.Cut(header, ": ")
+		r.Header.Set(name, value)
+	}
+	r.Host = r.Header.Get("Host")
+	return http.DefaultClient.Do(r)
+}
+
+// expect sends a request, checks the status, and returns the response body.
+func (e httpEndpoint) expect(status int, path, body string, headers ...string) string {
+	e.t.Helper()
+	ctx, cancel := context.WithTimeout(e.t.Context(), patience)
+	defer cancel()
+	resp, err := e.do(ctx, path, body, headers...)
+	must(e.t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	must(e.t, err)
+	if resp.StatusCode != status {
+		e.t.Fatalf("%s %s %q: got %d %s, want %d", path, body, headers, resp.StatusCode, text, status)
+	}
+	return string(text)
+}
+
+// acquire acquires a lock and returns the body of the request that releases it.
+func (e httpEndpoint) acquire(name string) (release string) {
+	e.t.Helper()
+	var lock struct{ Token string }
+	must(e.t, json.Unmarshal([]byte(e.expect(200, "/v1/acquire", fmt.Sprintf(`{"name":%q,"timeout":"PT1H"}`, name))), &lock))
+	return fmt.Sprintf(`{"name":%q,"token":%q}`, name, lock.Token)
+}
+
+// wait starts a waiting acquire and returns a function that disconnects it.
+func (e httpEndpoint) wait(fields string) (disconnect func()) {
+	ctx, cancel := context.WithCancel(e.t.Context())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if resp, err := e.do(ctx, "/v1/acquire", `{"wait":"1h","timeout":"1h",`+fields+`}`); err == nil {
+			resp.Body.Close()
+		}
+	}()
+	disconnect = func() { cancel(); <-done }
+	e.t.Cleanup(disconnect)
+	return disconnect
+}
+
+// awaitQueue waits until exactly these owners are queued for a lock.
+func (e httpEndpoint) awaitQueue(name string, owners ...string) {
+	e.t.Helper()
+	type waiter struct{ Owner string }
+	eventually(e.t, fmt.Sprintf("the queue of %s is %q", name, owners), func() bool {
+		var lock struct{ Line []waiter }
+		must(e.t, json.Unmarshal([]byte(e.expect(200, "/v1/get?line=10&name="+name, "")), &lock))
+		return slices.EqualFunc(lock.Line, owners, func(w waiter, owner string) bool { return w.Owner == owner })
+	})
+}
+
+// The documented configurations pass on locks, disconnects and watch events, and keep the protection against other
+// web sites intact.
+func TestDocumentedProxies(t *testing.T) {
+	t.Parallel()
+	for _, program := range []string{"nginx", "haproxy"} {
+		t.Run(program, func(t *testing.T) {
+			t.Parallel()
+			node := startNodes(t, 1, "--allowed-hosts", "locks.example.com")
+			proxy := startProxy(t, program, node.grpc[0])
+
+			release := proxy.acquire("job")
+			disconnect := proxy.wait(`"name":"job","owner":"gone"`)
+			proxy.awaitQueue("job", "gone")
+			disconnect()
+			proxy.awaitQueue("job")
+
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			watch, err := proxy.do(ctx, "/v1/watch", "")
+			must(t, err)
+			defer watch.Body.Close()
+			event, err := bufio.NewReader(watch.Body).ReadString('\n')
+			must(t, err)
+			expectContains(t, event, `data: {"restart":true`)
+
+			proxy.expect(200, "/", "", "Host: locks.example.com:8080")
+			proxy.expect(421, "/v1/list", "", "Host: rebound.example.com:8080")
+			proxy.expect(403, "/v1/force-release", release, "Host: locks.example.com:8080", "Origin: http://locks.example.com")
+			proxy.expect(200, "/v1/force-release", release, "Host: locks.example.com:8080", "Origin: http://locks.example.com:8080")
+		})
+	}
+}
+
+// By default, nginx replaces the Host header, so the Origin of the web UI's requests does not match it.
+func TestWebUIBehindPlainNginx(t *testing.T) {
+	t.Parallel()
+	node := startNodes(t, 1, "--allowed-hosts", "locks.example.com")
+	proxy := startProxy(t, "nginx", node.grpc[0], "proxy_set_header")
+
+	release := proxy.acquire("job")
+	proxy.expect(403, "/v1/force-release", release, "Origin: http://"+proxy.addr)
+	expectContains(t, proxy.expect(403, "/v1/force-release", release, "Origin: http://rebound.example.com", "Sema-UI: 1"), "--allowed-hosts")
+	proxy.expect(200, "/v1/force-release", release, "Origin: http://"+proxy.addr, "Sema-UI: 1")
+	proxy.expect(200, "/v1/force-release", proxy.acquire("job"), "Origin: http://locks.example.com", "Sema-UI: 1")
+}
+
+// A client keeps its queue position when it splits a wait as docs/http.md describes.
+func TestLongWaitInPieces(t *testing.T) {
+	t.Parallel()
+	node := httpEndpoint{t, startNodes(t, 1).grpc[0]}
+	const first = `"name":"job","owner":"first","attempt":"6f1c"`
+	release := node.acquire("job")
+	disconnect := node.wait(first)
+	node.awaitQueue("job", "first")
+	node.wait(`"name":"job","owner":"second"`)
+	node.awaitQueue("job", "first", "second")
+	disconnect()
+	node.wait(first)
+	node.expect(200, "/v1/release", release)
+	node.expect(200, "/v1/acquire", `{"wait":"1m","timeout":"1h",`+first+`}`)
+	node.awaitQueue("job", "second")
+}
+
+func TestAllowedHostsSetting(t *testing.T) {
+	t.Parallel()
+	for source, env := range map[string]string{
+		"environment": "SEMANODE_ALLOWED_HOSTS=locks.example.com, *.sema.svc",
+		"file":        "SEMANODE_CONFIG=" + configFile(t, "allowed-hosts: [locks.example.com, '*.sema.svc']\n"),
+	} {
+		t.Run(source, func(t *testing.T) {
+			t.Parallel()
+			c := newNodes(t, 1)
+			startEnv(t, []string{env}, c.args(0)...).waitForStdout("is ready")
+			node := httpEndpoint{t, c.grpc[0]}
+			node.expect(200, "/v1/list", "", "Host: locks.example.com")
+			node.expect(200, "/v1/list", "", "Host: semanode.sema.svc:7362")
+			node.expect(421, "/v1/list", "", "Host: example.com")
+		})
+	}
+	r := semanode(t, append(newNodes(t, 1).args(0), "--allowed-hosts", "*")...)
+	expectContains(t, r.stderr, "allowed-hosts", "*.example.com")
 }
