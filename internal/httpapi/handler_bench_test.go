@@ -1,0 +1,77 @@
+package httpapi
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/transport"
+)
+
+// stubBackend grants every request immediately.
+type stubBackend struct {
+	Backend
+	lock sema.Info
+}
+
+func (*stubBackend) Identity() string { return "" }
+
+func (b *stubBackend) Acquire(context.Context, transport.AcquireRequest) (sema.Info, error) {
+	return b.lock, nil
+}
+
+func (b *stubBackend) Touch(context.Context, transport.TouchRequest) (sema.Info, error) {
+	return b.lock, nil
+}
+
+func (*stubBackend) Release(context.Context, transport.ReleaseRequest) (bool, error) {
+	return true, nil
+}
+
+// discardWriter is a response writer that allocates nothing.
+type discardWriter struct {
+	header http.Header
+	status int
+}
+
+func (w *discardWriter) Header() http.Header            { return w.header }
+func (w *discardWriter) WriteHeader(status int)         { w.status = status }
+func (*discardWriter) Write(p []byte) (int, error)      { return len(p), nil }
+func (*discardWriter) Flush()                           {}
+func (*discardWriter) SetReadDeadline(time.Time) error  { return nil }
+func (*discardWriter) SetWriteDeadline(time.Time) error { return nil }
+
+// BenchmarkHandler measures the work between net/http and the backend.
+func BenchmarkHandler(b *testing.B) {
+	now := time.Now()
+	backend := &stubBackend{lock: sema.Info{Status: sema.Acquired, Name: "orders/12345", Owner: "host-a", Token: 123456,
+		Timeout: 30 * time.Second, CreatedAt: now, ExpiresAt: now.Add(30 * time.Second)}}
+	handler := New(Config{Backend: func(*http.Request) Backend { return backend }})
+	for _, bc := range []struct{ name, path, body string }{
+		{"acquire", "/v1/acquire", `{"name":"orders/12345","owner":"host-a","timeout":"30s"}`},
+		{"acquire-numbered", "/v1/acquire", `{"name":"orders/12345","owner":"host-a","timeout":"30s","client":"b1946ac9","attempt":"7","lowestOpen":7}`},
+		{"touch", "/v1/touch", `{"name":"orders/12345","token":"123456"}`},
+		{"release", "/v1/release", `{"name":"orders/12345","token":"123456"}`},
+	} {
+		b.Run(bc.name, func(b *testing.B) {
+			r := httptest.NewRequest(http.MethodPost, "http://127.0.0.1:7362"+bc.path, strings.NewReader(bc.body))
+			body := new(strings.Reader)
+			r.Body = io.NopCloser(body)
+			w := &discardWriter{header: http.Header{}}
+			b.ReportAllocs()
+			for b.Loop() {
+				body.Reset(bc.body)
+				clear(w.header)
+				handler.ServeHTTP(w, r)
+				if w.status != http.StatusOK {
+					b.Fatalf("status %d", w.status)
+				}
+			}
+		})
+	}
+}
