@@ -201,6 +201,7 @@ func TestWebUIBehindPlainNginx(t *testing.T) {
 	node := startNodes(t, 1, "--allowed-hosts", "locks.example.com")
 	proxy := startProxy(t, "nginx", node.grpc[0], "proxy_set_header")
 
+	proxy.expect(200, "/page/api.js", "", "Origin: http://"+proxy.addr)
 	release := proxy.acquire("job")
 	proxy.expect(403, "/v1/force-release", release, "Origin: http://"+proxy.addr)
 	expectContains(t, proxy.expect(403, "/v1/force-release", release, "Origin: http://rebound.example.com", "Sema-UI: 1"), "--allowed-hosts")

@@ -132,6 +132,8 @@ func (g *guard) checkOrigin(r *http.Request) *requestError {
 		return errCrossOrigin
 	case origin.Host == r.Host:
 		return nil
+	case r.Method == http.MethodGet && strings.HasPrefix(r.URL.Path, "/page/"):
+		return nil // browsers load the UI's scripts with Origin but without uiHeader; the files are public
 	case header(r, uiHeader) == "":
 		return errCrossOrigin
 	case !g.hosts.contains(origin.Host):

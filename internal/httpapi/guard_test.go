@@ -90,6 +90,8 @@ func TestGuardRefusesOtherSites(t *testing.T) {
 		{"POST http://10.0.0.9/v1/acquire", "Origin: http://10.0.0.9:8080, Sema-UI: 1", 200},
 		{"POST http://127.0.0.1:7362/v1/acquire", "Origin: http://locks.corp.example, Sema-UI: 1", 200},
 		{"POST https://n1.example.com/v1/acquire", "Origin: http://locks.internal, Sema-UI: 1", 200},
+		{"GET http://127.0.0.1:7362/page/main.js", "Origin: http://10.0.0.9:8080", 200},
+		{"GET http://127.0.0.1:7362/v1/list", "Origin: http://10.0.0.9:8080", 403},
 		{"POST http://127.0.0.1:7362/v1/acquire", "Origin: http://10.0.0.9:8080", 403},
 		{"POST http://127.0.0.1:7362/v1/acquire", "Origin: http://locks.corp.example", 403},
 		{"POST http://127.0.0.1:7362/v1/acquire", "Origin: http://rebound.example.com, Sema-UI: 1", 403},

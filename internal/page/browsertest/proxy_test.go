@@ -25,6 +25,7 @@ func TestForceReleaseBehindProxy(t *testing.T) {
 	})
 
 	p := open(t, strings.Replace(proxy.URL, "127.0.0.1", proxyHost, 1))
+	p.shows("#semaphores", "nightly", "alice")
 	p.press("#semaphores button")
 	p.press("#semaphores .details button")
 	p.press("#release-confirm")
