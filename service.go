@@ -116,7 +116,7 @@ type Info struct {
 	Waiting int
 	// sharing is the zero handle for an exclusive lock. Equal values have equal handles, so
 	// programs can go on comparing Infos.
-	sharing unique.Handle[Sharing]
+	sharing unique.Handle[internedSharing]
 }
 
 // Ticket describes a waiter in a semaphore's queue, for display.

@@ -21,25 +21,46 @@ type Sharing struct {
 	Fence string
 }
 
+// internedSharing is the form of a Sharing that an Info refers to. Interning copies the strings of
+// each new value, and Holders differs with every grant. A long fence, which thousands of holders may
+// share, is therefore interned separately.
+type internedSharing struct {
+	Sharing                         // Fence is empty if longFence is set
+	longFence unique.Handle[string] // the zero handle for a fence of at most maxInlineFence bytes
+}
+
+// maxInlineFence is below the length of the shortest shared fence, which has 101 numbers.
+const maxInlineFence = 256
+
 // HasTerms reports whether the lock was acquired with non-default options, that is, whether Sharing
 // returns a non-zero value.
-func (i *Info) HasTerms() bool { return i.sharing != (unique.Handle[Sharing]{}) }
+func (i *Info) HasTerms() bool { return i.sharing != (unique.Handle[internedSharing]{}) }
 
 // Sharing returns the lock's options and related details. It returns the zero value for an
 // exclusive lock with no minimum hold time.
 func (i Info) Sharing() Sharing {
-	if i.sharing == (unique.Handle[Sharing]{}) {
+	if !i.HasTerms() {
 		return Sharing{}
 	}
-	return i.sharing.Value()
+	s := i.sharing.Value()
+	if s.longFence != (unique.Handle[string]{}) {
+		s.Fence = s.longFence.Value()
+	}
+	return s.Sharing
 }
 
 // SetSharing sets the value that Sharing returns. It is intended for transport implementations.
 // Infos with the same contents still compare equal.
 func (i *Info) SetSharing(s Sharing) {
-	if i.sharing = (unique.Handle[Sharing]{}); s != (Sharing{}) {
-		i.sharing = unique.Make(s)
+	if s == (Sharing{}) {
+		i.sharing = unique.Handle[internedSharing]{}
+		return
 	}
+	interned := internedSharing{Sharing: s}
+	if len(s.Fence) > maxInlineFence {
+		interned.Fence, interned.longFence = "", unique.Make(s.Fence)
+	}
+	i.sharing = unique.Make(interned)
 }
 
 // PermitUsage returns the number of permits that all holders of the semaphore take together, and

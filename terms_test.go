@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/semanode/sema"
 )
@@ -57,6 +58,24 @@ func TestInfosThatSayTheSameAreEqual(t *testing.T) {
 	lock.SetSharing(sema.Sharing{})
 	if lock != (sema.Info{Name: "exports", Token: 42}) || lock.HasTerms() || lock.Sharing() != (sema.Sharing{}) {
 		t.Errorf("%+v is no exclusive lock", lock)
+	}
+}
+
+func TestInfosShareLongFence(t *testing.T) {
+	with := func(holders int, fence string) (info sema.Info) {
+		info.SetSharing(sema.Sharing{Terms: sema.Terms{Shared: true}, Holders: holders, Fence: fence})
+		return info
+	}
+	fence := strings.Repeat("1000,", 100) + "1"
+	a, b := with(200, fence), with(201, strings.Clone(fence))
+	if a.Fence() != fence || a.Sharing().Holders != 200 {
+		t.Errorf("got %+v, want 200 holders and fence %s", a.Sharing(), fence)
+	}
+	if a != with(200, strings.Clone(fence)) || a == with(200, fence+"0") {
+		t.Error("Infos do not compare by their contents")
+	}
+	if unsafe.StringData(a.Fence()) != unsafe.StringData(b.Fence()) {
+		t.Error("each Info has its own copy of the fence")
 	}
 }
 

@@ -155,11 +155,10 @@ func (st *state) holdResult(s *semaphore, h *hold) Result {
 	return Result{Info: st.info(sema.Acquired, s, h), Deadline: h.deadline}
 }
 
-// grantTo grants a free permit to an acquire.
+// grantTo grants the lock to an acquire for which there are enough free permits.
 func (st *state) grantTo(c *Command, s *semaphore) Result {
-	r := st.holdResult(s, st.grant(s, c.Owner, c.Timeout, idOf(c.Attempt), st.accountOf(c), canonicalTerms(c.Terms)))
-	r.New = true
-	return r
+	h, m := st.grant(s, c.Owner, c.Timeout, idOf(c.Attempt), st.accountOf(c), canonicalTerms(c.Terms))
+	return Result{Info: st.memberInfo(sema.Acquired, s, h, m), Deadline: h.deadline, New: true}
 }
 
 // claimAgain answers a retry whose attempt has a hold.
@@ -214,15 +213,15 @@ func (st *state) repeatOutcome(c *Command, o outcome) Result {
 	return Result{Info: sema.Info{Status: sema.ReleasedInTheMeanTime, Name: c.Name}}
 }
 
-// touch moves a deadline to a full timeout from now, and never back. It also saves a hold that is overdue.
+// touch renews a hold for a full TTL, even if it has expired. It never moves the deadline back.
 func (st *state) touch(c *Command) Result {
 	st.updateClient(c)
 	s, held := st.semaphores.get(c.Name)
 	if !held {
 		return Result{Err: sema.ErrNotHeld}
 	}
-	h := s.find(c.Token)
-	if h == nil || s.isFinished(h) {
+	h, m := s.lookup(c.Token)
+	if h == nil || m != nil && m.finished {
 		return Result{Err: sema.ErrNotHeld}
 	}
 	return st.holdResult(s, st.change(s, h, func(h *hold) {
@@ -232,7 +231,7 @@ func (st *state) touch(c *Command) Result {
 	}))
 }
 
-// release frees a hold by its token or by its attempt.
+// release releases the hold that c identifies by its token or its attempt.
 func (st *state) release(c *Command) Result {
 	if c.Token == 0 && c.Attempt.Seq != 0 {
 		return st.releaseAttempt(c)
@@ -242,14 +241,15 @@ func (st *state) release(c *Command) Result {
 	if !held {
 		return Result{}
 	}
-	h := s.find(c.Token)
+	token := c.Token
 	if failpoint.On(failpoint.AnyRelease) {
-		h = s.first()
+		token = s.first().token
 	}
+	h, m := s.lookup(token)
 	if h == nil {
 		return Result{Err: sema.ErrNotHeld}
 	}
-	if m := s.member(h.token); m != nil && m.until > st.clock {
+	if m != nil && m.until > st.clock {
 		return st.finish(s, m)
 	}
 	_, r := st.end(s, h.token)

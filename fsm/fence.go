@@ -26,22 +26,16 @@ type fences struct {
 	inUse []fenceID // ascending; at most maxFenceIDs
 	full  string    // caches the fence that lists all of inUse, or is empty
 
-	// sharers counts the members that share each long fence (see [member.sharesFence]), and
-	// sharedBytes is the memory of those fences.
-	sharers     map[sharedFence]int
-	sharedBytes uint64
+	// sharedBytes is the memory of the shared fences (see [member.sharesFence]). Released members
+	// count as a separate copy: snapshots list them separately, so after a restore they have their own.
+	sharedBytes     uint64
+	finishedSharers map[uint64]int // the number of released members that share a fence, by ID
 }
 
 type fenceID struct {
 	id      uint64
 	holders int // unreleased members with this ID
-}
-
-// sharedFence identifies one copy of a shared fence. Snapshots list released members separately,
-// so after a restore they have a copy of their own.
-type sharedFence struct {
-	id       uint64
-	finished bool
+	sharers int // those of them that share a fence
 }
 
 // next returns the ID and the fence of a new holder with the given token, which joins the given
@@ -92,41 +86,69 @@ func (f *fences) fits(m *member) bool {
 	return m.finished || found || len(f.inUse) < maxFenceIDs
 }
 
-func (f *fences) add(m *member) {
-	if m.sharesFence() {
-		if f.sharers == nil {
-			f.sharers = map[sharedFence]int{}
-		}
-		key := sharedFence{m.fenceID, m.finished}
-		if f.sharers[key]++; f.sharers[key] == 1 {
-			f.sharedBytes += textBytes(m.fence)
-		}
-	}
+// sharers returns the number of members that share the copy of a fence that m would share.
+func (f *fences) sharers(m *member) int {
 	if m.finished {
+		return f.finishedSharers[m.fenceID]
+	}
+	if i, found := f.find(m.fenceID); found {
+		return f.inUse[i].sharers
+	}
+	return 0
+}
+
+func (f *fences) add(m *member) {
+	if m.finished {
+		f.countFinished(m, 1)
 		return
 	}
 	i, found := f.find(m.fenceID)
 	if !found {
 		f.inUse = slices.Insert(f.inUse, i, fenceID{id: m.fenceID})
 	}
-	f.inUse[i].holders++
+	id := &f.inUse[i]
+	id.holders++
+	id.sharers = f.countSharer(m, id.sharers, 1)
 }
 
 func (f *fences) remove(m *member) {
-	if m.sharesFence() {
-		key := sharedFence{m.fenceID, m.finished}
-		if f.sharers[key]--; f.sharers[key] == 0 {
-			delete(f.sharers, key)
-			f.sharedBytes -= textBytes(m.fence)
-		}
-	}
 	if m.finished {
+		f.countFinished(m, -1)
 		return
 	}
 	i, _ := f.find(m.fenceID)
-	if f.inUse[i].holders--; f.inUse[i].holders == 0 {
+	id := &f.inUse[i]
+	id.sharers = f.countSharer(m, id.sharers, -1)
+	if id.holders--; id.holders == 0 {
 		f.inUse, f.full = slices.Delete(f.inUse, i, i+1), ""
 	}
+}
+
+// countFinished adds (delta 1) or removes (delta -1) a released member.
+func (f *fences) countFinished(m *member, delta int) {
+	n := f.countSharer(m, f.finishedSharers[m.fenceID], delta)
+	switch {
+	case n == 0:
+		delete(f.finishedSharers, m.fenceID)
+	case f.finishedSharers == nil:
+		f.finishedSharers = map[uint64]int{m.fenceID: n}
+	default:
+		f.finishedSharers[m.fenceID] = n
+	}
+}
+
+// countSharer returns the number of sharers of a fence after m is added (delta 1) or removed
+// (delta -1). It updates sharedBytes for the first and the last sharer.
+func (f *fences) countSharer(m *member, sharers, delta int) int {
+	switch {
+	case !m.sharesFence():
+		return sharers
+	case sharers == 0:
+		f.sharedBytes += textBytes(m.fence)
+	case sharers+delta == 0:
+		f.sharedBytes -= textBytes(m.fence)
+	}
+	return sharers + delta
 }
 
 // sharesFence reports whether m was given the newest ID because all IDs were in use. Such members

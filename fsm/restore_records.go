@@ -89,7 +89,7 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 		case m.fence == "" && last != nil && last.sharesFence() && last.finished == m.finished:
 			m.fenceID, m.fence = last.fenceID, last.fence
 		case m.sharesFence():
-			if !d.countOnly && s.group.fences.sharers[sharedFence{m.fenceID, m.finished}] > 0 {
+			if !d.countOnly && s.group.fences.sharers(m) > 0 {
 				return malformed("semaphore %q repeats the shared fence of token %d", s.name, m.token)
 			}
 			st.size += textBytes(m.fence)

@@ -47,18 +47,24 @@ func (s *semaphore) fits(t *sema.Terms) bool {
 	return s.alone.token == 0 && (s.group == nil || s.group.fits(termsOf(t)))
 }
 
-// find returns the hold with this token, or nil. That of a group must not be changed, see [member].
+// find returns the hold with this token, or nil. The hold of a [member] must not be modified.
 func (s *semaphore) find(token uint64) *hold {
+	h, _ := s.lookup(token)
+	return h
+}
+
+// lookup is like find, but also returns the hold's member if it has lock options.
+func (s *semaphore) lookup(token uint64) (*hold, *member) {
 	if s.group != nil {
 		if m := s.group.find(token); m != nil {
-			return &m.hold
+			return &m.hold, m
 		}
-		return nil
+		return nil, nil
 	}
 	if token != 0 && s.alone.token == token {
-		return &s.alone
+		return &s.alone, nil
 	}
-	return nil
+	return nil, nil
 }
 
 // member returns the member of the group with this token, or nil.

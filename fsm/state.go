@@ -56,9 +56,10 @@ func (st *state) followWall(s Stamp) {
 // wall converts cluster time to wall-clock time.
 func (st *state) wall(t Time) int64 { return int64(t) + st.wallOffset }
 
-// grant makes somebody a holder, under the next token. The caller has saved the semaphore for copyOnWrite, and has made
-// sure that there is room and that nobody waits who comes first. on is the account that the hold counts on, or nil.
-func (st *state) grant(s *semaphore, owner string, timeout time.Duration, to attemptID, on *account, terms *sema.Terms) *hold {
+// grant creates a hold with the next token and charges it to the account on, which may be nil. It returns the hold and,
+// if terms is not nil, its member. The caller must have saved the semaphore for copyOnWrite, and checked that enough
+// permits are free and that no waiter comes first.
+func (st *state) grant(s *semaphore, owner string, timeout time.Duration, to attemptID, on *account, terms *sema.Terms) (*hold, *member) {
 	st.noteChange(s)
 	st.lastToken++
 	st.held++
@@ -76,11 +77,12 @@ func (st *state) grant(s *semaphore, owner string, timeout time.Duration, to att
 		account:  on,
 	}
 	if terms != nil {
-		return &st.grantMember(s, h, *terms).hold
+		m := st.grantMember(s, h, *terms)
+		return &m.hold, m
 	}
 	s.alone = h
 	st.size += s.sizeOf(&h)
-	return &s.alone
+	return &s.alone, nil
 }
 
 // deadline returns the deadline of a hold that is granted or touched now.
@@ -150,10 +152,10 @@ func (st *state) head(s *semaphore) *ticket {
 // serveTicket grants to a ticket, and records the outcome of its attempt.
 func (st *state) serveTicket(s *semaphore, t *ticket) *Grant {
 	st.dequeue(s, t)
-	h := st.grant(s, t.owner, t.timeout, t.attempt, t.account, t.terms)
+	h, m := st.grant(s, t.owner, t.timeout, t.attempt, t.account, t.terms)
 	st.clients.recordGrant(t.attempt, h.token, &st.cow)
 	return &Grant{Attempt: sema.Attempt{Client: t.attempt.client, Seq: t.attempt.seq},
-		Info: st.info(sema.Acquired, s, h), Deadline: h.deadline, Waited: st.since(t.since)}
+		Info: st.memberInfo(sema.Acquired, s, h, m), Deadline: h.deadline, Waited: st.since(t.since)}
 }
 
 // since returns how long ago something was by the wall clock, and 0 if that clock was set back.
@@ -163,9 +165,17 @@ func (st *state) since(wall int64) time.Duration {
 
 // info describes a current hold.
 func (st *state) info(status sema.Status, s *semaphore, h *hold) sema.Info {
-	info := st.describe(status, s.name, h)
+	return st.memberInfo(status, s, h, nil)
+}
+
+// memberInfo is like info. If m, the hold's member, is not nil, it saves a lookup.
+func (st *state) memberInfo(status sema.Status, s *semaphore, h *hold, m *member) (info sema.Info) {
+	info = st.describe(status, s.name, h)
 	info.Waiting, info.Expired = s.line.len(), h.overdue(st.clock)
-	if m := s.member(h.token); m != nil {
+	if m == nil {
+		m = s.member(h.token)
+	}
+	if m != nil {
 		info.SetSharing(m.sharing(s.group.len()))
 		info.SetPermitUsage(s.group.usage())
 	}
