@@ -2,6 +2,7 @@ package testcluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/shellquote"
 	"github.com/semanode/sema/transport"
 )
 
@@ -117,6 +119,74 @@ func TestLargestStateCanBeRead(t *testing.T) {
 		}
 		if seen != holders {
 			t.Errorf("got %d of %d holders", seen, holders)
+		}
+
+		admin := c.ClientOf(c.Follower().ID())
+		status, err := admin.Status(ctx)
+		if err != nil || len(status.Nodes) != len(c.IDs()) {
+			t.Fatalf("status describes %d of %d nodes: %v", len(status.Nodes), len(c.IDs()), err)
+		}
+		for _, node := range status.Nodes {
+			if want := uint64(holders * len(owner)); node.Err != "" || node.Room.State < want {
+				t.Errorf("status of %s reports a state of %d bytes and error %q, want at least %d bytes", node.ID, node.Room.State, node.Err, want)
+			}
+		}
+
+		// Slow commits make the release take several pages, which end in the middle of the pool's holders.
+		for _, id := range c.IDs() {
+			c.machine(id).disk.SetLatency(0, 20*time.Millisecond)
+		}
+		for _, step := range []struct {
+			prefix string
+			holds  uint64
+		}{{pool, holders}, {"", heavyLocks + 1}} { // the first release grants the pool to a waiter
+			holds, err := admin.CountHolds(ctx, step.prefix)
+			if err != nil || holds.Count != step.holds {
+				t.Fatalf("counted %d of %d locks: %v", holds.Count, step.holds, err)
+			}
+			pages := 1
+			ended, err := admin.ForceReleaseAll(ctx, holds, func(client.Ended) bool { pages++; return true })
+			if err != nil || ended != (client.Ended{Holds: step.holds}) || step.prefix == pool && pages == 1 {
+				t.Fatalf("released %+v of %d locks in %d pages: %v", ended, step.holds, pages, err)
+			}
+		}
+	})
+}
+
+// The error for a full cluster quotes the owner and the name prefix of the largest user. Each
+// character of both needs an escape sequence here.
+func TestFullErrorDescribesLargestUser(t *testing.T) {
+	t.Parallel()
+	const softHyphen, digits = "\u00ad", 4
+	owner := strings.Repeat(softHyphen, sema.MaxOwnerBytes/len(softHyphen))
+	prefix := strings.Repeat(softHyphen, (sema.MaxNameBytes-digits)/len(softHyphen))
+	Run(t, Options{}, func(t *testing.T, c *Cluster) {
+		for _, id := range c.IDs() {
+			c.machine(id).memory.Store(500_000)
+		}
+		<-time.After(5 * time.Second) // the leader reads the new limit
+		// Each client has a small share, so that the limit for a single client does not apply.
+		follower := c.ClientOf(c.Follower().ID())
+		acquire := func(i int) error {
+			_, err := follower.Fork().Acquire(t.Context(), fmt.Sprintf("%s%0*d", prefix, digits, i), owner, time.Hour)
+			return err
+		}
+		var full *sema.FullError
+		next := 0
+		c.Eventually("an acquire is rejected with the largest user", func() (err error) {
+			for ; err == nil && next < 1000; next++ {
+				err = acquire(next)
+			}
+			if !errors.As(err, &full) || full.By == "" {
+				return fmt.Errorf("got %v", err)
+			}
+			return nil
+		})
+		if want := fmt.Sprintf("owner %q with name prefix %q", owner, prefix); full.By != want {
+			t.Errorf("the largest user is %s, want %s", full.By, want)
+		}
+		if want := "--prefix " + shellquote.Quote(prefix); !strings.Contains(full.Advice, want) {
+			t.Errorf("the advice is %q, want it to contain %q", full.Advice, want)
 		}
 	})
 }

@@ -3,12 +3,16 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/transport"
 )
 
 // hidden has a bidirectional override, a zero-width space, a filler that %q does not escape, and a tag character
@@ -86,4 +90,28 @@ func TestOutputEscapesInvisibleCharacters(t *testing.T) {
 
 	offline("cert", "ca", "--name", "ca"+hidden, "--dir", dir).mustSucceed(t)
 	checkBoth(offline, "cert", "show", filepath.Join(dir, "ca.pem"))
+}
+
+// hiddenStatus is a node whose status has hidden characters in every text.
+type hiddenStatus struct{ fakenode.Node }
+
+func (*hiddenStatus) Status(context.Context, transport.StatusRequest) (transport.ClusterStatus, error) {
+	return transport.ClusterStatus{ClusterID: "c" + hidden, Nodes: []transport.NodeStatus{
+		{ID: "n1" + hidden, RaftAddr: "r" + hidden, GRPCAddr: "g" + hidden, Leader: true, State: "leader" + hidden,
+			Access: "a" + hidden, Room: transport.Room{Least: 1, LeastOf: "n1" + hidden}},
+		{ID: "n2" + hidden, State: "follower", Access: transport.AccessOpen}, // causes a warning that names both nodes
+		{ID: "n3", State: "unreachable", Err: "dial: no route" + hidden},
+	}}, nil
+}
+
+func TestStatusEscapesInvisibleCharacters(t *testing.T) {
+	t.Parallel()
+	endpoint, _ := serveBackend(t, "127.0.0.1:0", new(hiddenStatus))
+	for _, format := range []string{"text", "json"} {
+		r := semanode(t, "status", "--endpoints", endpoint, "-o", format)
+		wantEscaped(t, "status -o "+format, r)
+		if out := r.stdout + r.stderr; r.code != 0 || !strings.Contains(out, "access control can be bypassed") {
+			t.Errorf("status -o %s exited with %d and printed %+q, want 0 and a warning", format, r.code, out)
+		}
+	}
 }

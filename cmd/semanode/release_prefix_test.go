@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"io"
-	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -47,21 +46,8 @@ func (n *manyHolds) remain() uint64 {
 func serveMany(t *testing.T) (n *manyHolds, endpoint string) {
 	t.Helper()
 	n = &manyHolds{left: 100}
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: n})
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = server.Serve(lis)
-	}()
-	t.Cleanup(func() {
-		now, cancel := context.WithCancel(context.Background())
-		cancel()
-		server.Stop(now)
-		<-done
-	})
-	return n, lis.Addr().String()
+	endpoint, _ = serveBackend(t, "127.0.0.1:0", n)
+	return n, endpoint
 }
 
 // runHere runs a command in this process. Tests that use it cannot be parallel, as cobra has global

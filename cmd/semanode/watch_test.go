@@ -21,9 +21,19 @@ import (
 func serveFake(t *testing.T, addr string) (node *fakenode.Node, c *client.Client, endpoint string, stop func()) {
 	t.Helper()
 	node = new(fakenode.Node)
+	endpoint, stop = serveBackend(t, addr, node)
+	c, err := client.New(client.Config{Endpoints: []string{endpoint}})
+	must(t, err)
+	t.Cleanup(func() { must(t, c.Close()) })
+	return node, c, endpoint, stop
+}
+
+// serveBackend serves a backend at addr until stop is called or the test ends.
+func serveBackend(t *testing.T, addr string, backend transport.Backend) (endpoint string, stop func()) {
+	t.Helper()
 	lis, err := net.Listen("tcp", addr)
 	must(t, err)
-	server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: node})
+	server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: backend})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -36,10 +46,7 @@ func serveFake(t *testing.T, addr string) (node *fakenode.Node, c *client.Client
 		<-done
 	}
 	t.Cleanup(stop)
-	c, err = client.New(client.Config{Endpoints: []string{lis.Addr().String()}})
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Close()) })
-	return node, c, lis.Addr().String(), stop
+	return lis.Addr().String(), stop
 }
 
 func TestWatchForPeople(t *testing.T) {
