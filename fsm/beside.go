@@ -219,10 +219,9 @@ func (st *state) addMember(s *semaphore, m *member) {
 
 // removeMember removes a member from its group, and removes the group if it is then empty.
 func (st *state) removeMember(s *semaphore, token uint64) (_ hold, finished bool) {
-	m := s.group.find(token)
-	st.size -= s.group.fences.sharedBytes + m.size()
-	s.group.remove(m)
-	st.size += s.group.fences.sharedBytes
+	st.size -= s.group.fences.sharedBytes
+	m := s.group.remove(token)
+	st.size = st.size + s.group.fences.sharedBytes - m.size()
 	if m.finished {
 		st.finished--
 	}
@@ -242,7 +241,7 @@ func (g *group) change(token uint64, change func(*member)) *member {
 	m := *old
 	change(&m)
 	if m.finished != old.finished {
-		g.remove(old)
+		g.remove(token)
 		g.add(&m)
 		return &m
 	}

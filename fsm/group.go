@@ -98,16 +98,19 @@ func (g *group) add(m *member) {
 	g.working.Set(entry[uint64, *member]{m.token, m})
 }
 
-func (g *group) remove(m *member) {
+// remove removes and returns the member with this token, which must exist.
+func (g *group) remove(token uint64) *member {
+	key := entry[uint64, *member]{key: token}
+	e, working := g.working.Delete(key)
+	if !working {
+		e, _ = g.finished.Delete(key)
+	}
+	m := e.value
 	g.load.remove(m.terms)
 	g.slots.clear(m.slots)
 	g.fences.remove(m)
 	g.byEnd.Delete(m)
-	if m.finished {
-		g.finished.Delete(entry[uint64, *member]{key: m.token})
-		return
-	}
-	g.working.Delete(entry[uint64, *member]{key: m.token})
+	return m
 }
 
 // over returns a finished member whose time is over, or nil.
