@@ -38,8 +38,9 @@
 // # Files
 //
 // main.go and options.go implement the command, plan.go orders the measurements, and measurement.go
-// runs one. counters.go collects additional counters, and usage.go CPU times and profiles. failover.go
-// and rolling.go measure failovers. benchmarks.md.tmpl is the document's template. The internal packages
+// runs one. counters.go collects additional counters, and usage.go CPU times and profiles. idle.go
+// measures idle clients, and failover.go and rolling.go failovers.
+// benchmarks.md.tmpl is the document's template. The internal packages
 // provide the cases (workload), the systems (peer), process control (proc), tables (report), charts
 // (plot), statistics (stat) and machine details (host).
 package main

@@ -27,7 +27,7 @@ import (
 var document string
 
 func main() {
-	if len(os.Args) < 2 || os.Args[1] != "peer" { // etcd runs with its default timer slack
+	if len(os.Args) < 2 || os.Args[1] != "peer" { // child processes keep the default timer slack
 		tuning.TimerSlack() // semanode bench does the same
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -46,11 +46,10 @@ func main() {
 	}
 }
 
-// run runs the command. The program starts itself with the arguments "peer etcd" to get an etcd
-// server.
+// run runs the command, or one of its child processes if the first argument is "peer".
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	if len(args) >= 2 && args[0] == "peer" && args[1] == "etcd" {
-		return peer.ServeEtcd(ctx, args[2:], stdout)
+	if len(args) > 0 && args[0] == "peer" {
+		return peer.Serve(ctx, args[1:], stdout)
 	}
 	o, err := parse(args, stderr)
 	if err != nil {
@@ -76,6 +75,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 	if slices.Contains(o.sections, report.Headline) {
 		fmt.Fprintf(stdout, "%s\n%s\n", data.Headline(), data.HeadlineRatios())
+	}
+	if len(data.Idle) > 0 {
+		fmt.Fprintln(stdout, data.IdleClients())
 	}
 	if len(o.cases) > 0 {
 		fmt.Fprint(stdout, data.Warnings())

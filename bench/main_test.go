@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -19,13 +20,22 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
+// TestMain lets the test binary act as the benchmark's child processes.
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == "peer" {
+		main()
+		return
+	}
+	os.Exit(m.Run())
+}
+
 // TestSema runs the whole benchmark briefly for one peer, from starting processes to writing the document.
 func TestSema(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and starts three nodes")
 	}
 	dir, out := t.TempDir(), filepath.Join(t.TempDir(), "figures.md")
-	args := []string{"-only", "sema", "-workers", "4", "-clients", "4", "-waiters", "4", "-duration", "200ms", "-warmup", "50ms", "-rounds", "1", "-failover", "1", "-rolling", "0", "-dir", dir, "-out", out}
+	args := []string{"-only", "sema", "-workers", "4", "-clients", "4", "-waiters", "4", "-duration", "200ms", "-warmup", "50ms", "-rounds", "1", "-idle", "20", "-idle-for", "100ms", "-failover", "1", "-rolling", "0", "-dir", dir, "-out", out}
 	var stdout, progress bytes.Buffer
 	if err := run(t.Context(), args, &stdout, &progress); err != nil {
 		t.Fatalf("%v\n%s", err, progress.String())
@@ -48,6 +58,9 @@ func TestSema(t *testing.T) {
 	}
 	if len(pg) != len(report.Sections())-1 || len(pg[report.Failover].Outages) != 2 {
 		t.Errorf("got %d sections and the outages %+v; want all sections but one, and two outages", len(pg), pg[report.Failover].Outages)
+	}
+	if idle := pg[report.Idle].Idle; runtime.GOOS == "linux" && (len(idle) != 1 || idle[0].Sockets[0] < 20 || idle[0].Nodes[0] == 0) {
+		t.Errorf("idle clients: %+v; want a connection to the leader for each", idle)
 	}
 	document, err := os.ReadFile(out)
 	if err != nil {

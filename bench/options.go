@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/report"
 	"github.com/semanode/sema/bench/internal/workload"
 	"github.com/semanode/sema/internal/load"
@@ -30,6 +31,8 @@ type options struct {
 	duration time.Duration
 	warmup   time.Duration
 	rounds   int
+	idle     int
+	idleFor  time.Duration
 	failover int
 	rolling  int
 	out      string
@@ -54,9 +57,11 @@ func parse(args []string, usage io.Writer) (options, error) {
 	workers := flags.String("workers", "1,64,256,1024", "worker counts for cycles with a shared client")
 	clients := flags.String("clients", "64,1024", "worker counts for cycles with a client per worker")
 	flags.IntVar(&o.waiters, "waiters", 64, "worker count for the other workloads")
-	flags.DurationVar(&o.duration, "duration", 2*time.Second, "duration of each measurement")
+	flags.DurationVar(&o.duration, "duration", 5*time.Second, "duration of each measurement")
 	flags.DurationVar(&o.warmup, "warmup", time.Second, "warm-up time before each measurement")
 	flags.IntVar(&o.rounds, "rounds", 3, "number of rounds")
+	flags.IntVar(&o.idle, "idle", 10_000, "number of idle clients")
+	flags.DurationVar(&o.idleFor, "idle-for", peer.HolderTTL, "how long to measure idle clients")
 	flags.IntVar(&o.failover, "failover", 20, "number of times to kill the leader, and to stop it; 0 skips failover")
 	flags.IntVar(&o.rolling, "rolling", 200, "number of rolling kills of Sema's leader; 0 skips them")
 	rollingOnly := flags.Bool("rolling-only", false, "short for -workloads rolling")
@@ -132,6 +137,8 @@ func (o options) validate() error {
 	check(o.duration > 0, "-duration %v: want more than 0", o.duration)
 	check(o.warmup >= 0, "-warmup %v: want 0 or more", o.warmup)
 	check(o.rounds >= 1, "-rounds %d: want 1 or more", o.rounds)
+	check(o.idle >= 1, "-idle %d: want 1 or more", o.idle)
+	check(o.idleFor > 0, "-idle-for %v: want more than 0", o.idleFor)
 	check(o.failover >= 0, "-failover %d: want 0 or more", o.failover)
 	check(o.rolling >= 0, "-rolling %d: want 0 or more", o.rolling)
 	check(len(o.cases) > 0 || o.profile == "" && !o.single && !o.pin, "-profile, -single and -pin need -cases")

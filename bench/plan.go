@@ -69,6 +69,9 @@ func measure(ctx context.Context, o options, log io.Writer) (_ report.Data, err 
 	if err := b.rounds(ctx); err != nil {
 		return report.Data{}, err
 	}
+	if err := b.idleClients(ctx); err != nil {
+		return report.Data{}, err
+	}
 	if err := b.failovers(ctx); err != nil {
 		return report.Data{}, err
 	}

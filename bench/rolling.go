@@ -23,12 +23,6 @@ const (
 	downtimeJitter = 400 * time.Millisecond
 )
 
-// semaCluster is a cluster whose nodes can be called individually with Sema's client.
-type semaCluster interface {
-	peer.Cluster
-	Endpoints() []string
-}
-
 // rollingKills kills Sema's leader repeatedly, each time right after the previous victim has rejoined.
 // The restarted node often wins the election while the others still consider it unreachable.
 func (b *bench) rollingKills(ctx context.Context) error {
@@ -38,9 +32,9 @@ func (b *bench) rollingKills(ctx context.Context) error {
 	}
 	var result report.RollingKills
 	err := b.with(ctx, b.peers[i], peer.Options{}, func(running peer.Running) error {
-		cluster, ok := running.(semaCluster)
+		cluster, ok := running.(peer.Cluster)
 		if !ok {
-			return errors.New("the cluster has no client endpoints")
+			return errors.New("the peer is not a cluster")
 		}
 		leader, err := cluster.Leader(ctx)
 		if err != nil {
@@ -69,7 +63,7 @@ func (b *bench) rollingKills(ctx context.Context) error {
 
 // killAndRestart kills the leader and measures the time until an acquire has succeeded through each
 // of the other nodes. It then restarts the killed node and returns the new leader.
-func killAndRestart(ctx context.Context, cluster semaCluster, leader int, name string) (took time.Duration, next int, err error) {
+func killAndRestart(ctx context.Context, cluster peer.Cluster, leader int, name string) (took time.Duration, next int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	node, endpoints := cluster.Node(leader), cluster.Endpoints()

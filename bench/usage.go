@@ -30,23 +30,23 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// cpuTimes returns the CPU time that each process has used so far.
-func cpuTimes(pids []int) (times []time.Duration, err error) {
+// perProcess returns the result of get for each process.
+func perProcess[T any](pids []int, get func(pid int) (T, error)) (values []T, err error) {
 	for _, pid := range pids {
-		t, err := proc.CPUTime(pid)
+		v, err := get(pid)
 		if err != nil {
 			return nil, err
 		}
-		times = append(times, t)
+		values = append(values, v)
 	}
-	return times, nil
+	return values, nil
 }
 
 // measureCores waits for d, and returns how many cores the load processes and the servers used in that
 // time. The leader must be the first of the servers.
 func measureCores(ctx context.Context, d time.Duration, load, servers []int) (report.Cores, error) {
 	pids := slices.Concat(load, servers)
-	before, err := cpuTimes(pids)
+	before, err := perProcess(pids, proc.CPUTime)
 	if err != nil {
 		return report.Cores{}, err
 	}
@@ -54,7 +54,7 @@ func measureCores(ctx context.Context, d time.Duration, load, servers []int) (re
 	if err := sleep(ctx, d); err != nil {
 		return report.Cores{}, err
 	}
-	after, err := cpuTimes(pids)
+	after, err := perProcess(pids, proc.CPUTime)
 	if err != nil {
 		return report.Cores{}, err
 	}

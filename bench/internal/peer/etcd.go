@@ -137,6 +137,9 @@ func (r *etcdRunning) Ways(c workload.Case) []Way {
 	return nil
 }
 
+// Endpoints implements [Cluster].
+func (r *etcdRunning) Endpoints() []string { return r.endpoints }
+
 // Pids implements [Running].
 func (r *etcdRunning) Pids(ctx context.Context) ([]int, error) { return leaderFirst(ctx, r, r.pids()) }
 

@@ -16,9 +16,9 @@ import (
 // etcdReady is the line that a node prints when it serves.
 const etcdReady = "etcd is ready"
 
-// ServeEtcd runs one etcd server until ctx ends, with the code and the defaults of the program
+// serveEtcd runs one etcd server until ctx ends, with the code and the defaults of the program
 // etcd. The benchmark starts itself again to run it in a process of its own.
-func ServeEtcd(ctx context.Context, args []string, out io.Writer) error {
+func serveEtcd(ctx context.Context, args []string, out io.Writer) error {
 	cfg, err := etcdConfig(args)
 	if err != nil {
 		return err

@@ -47,6 +47,8 @@ type Cluster interface {
 	Leader(ctx context.Context) (int, error)
 	// Whole waits until all nodes know the leader and have its whole log.
 	Whole(ctx context.Context) error
+	// Endpoints returns the addresses at which the nodes serve clients.
+	Endpoints() []string
 	// Node returns one of the nodes.
 	Node(i int) *Node
 	// Probe returns a client.

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -112,6 +113,19 @@ type Config struct {
 // All returns the peers, Sema first.
 func All(cfg Config) []Peer {
 	return []Peer{newSema(cfg), &etcd{}, &redisPeer{}, &postgres{waiters: cfg.Waiters}}
+}
+
+// Serve runs a child process that this package started: an etcd server or a set of idle clients. A
+// program that uses the package must call it if its first argument is "peer", and pass the remaining
+// arguments.
+func Serve(ctx context.Context, args []string, out io.Writer) error {
+	switch {
+	case len(args) > 0 && args[0] == "etcd":
+		return serveEtcd(ctx, args[1:], out)
+	case len(args) > 0 && args[0] == "holders":
+		return serveHolders(ctx, args[1:], out)
+	}
+	return fmt.Errorf("unknown child process %q", args)
 }
 
 // bare is a Locker that supports nothing. Others embed it and add what they support.

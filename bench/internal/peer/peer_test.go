@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -20,10 +19,10 @@ import (
 
 // The test binary serves as an etcd node if it is started with these arguments.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 2 && slices.Equal(os.Args[1:3], []string{"peer", "etcd"}) {
+	if len(os.Args) > 1 && os.Args[1] == "peer" {
 		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 		defer stop()
-		if err := peer.ServeEtcd(ctx, os.Args[3:], os.Stdout); err != nil {
+		if err := peer.Serve(ctx, os.Args[2:], os.Stdout); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -38,7 +37,7 @@ func TestEveryWayExcludes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts every peer that is installed")
 	}
-	for _, p := range append(peer.All(peer.Config{Scratch: t.TempDir(), Waiters: 4}), peer.TunedEtcd()) {
+	for _, p := range peer.All(peer.Config{Scratch: t.TempDir(), Waiters: 4}) {
 		about, err := p.Find(t.Context())
 		if errors.Is(err, peer.ErrAbsent) {
 			t.Logf("%s is left out: %v", p.Name(), err)
@@ -69,6 +68,36 @@ func TestEveryWayExcludes(t *testing.T) {
 						continue // a Mutex excludes only other sessions, and these workers share one
 					}
 					t.Run(fmt.Sprintf("%v/%s/%s", c, way.Column, way.Note), func(t *testing.T) { excludes(t, c.Mode, way) })
+				}
+			}
+		})
+	}
+}
+
+func TestHoldersHoldTheirLocks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts Sema and etcd")
+	}
+	for _, p := range []peer.Peer{peer.All(peer.Config{Scratch: t.TempDir()})[0], peer.TunedEtcd()} {
+		t.Run(p.Name(), func(t *testing.T) {
+			if _, err := p.Find(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			cluster := start(t, p, peer.Options{Single: true}).(peer.Cluster)
+			holders, err := peer.StartHolders(t.Context(), p.Name(), cluster, 3)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer holders.Stop()
+			ways := cluster.Ways(workload.Case{Mode: load.Handoff, Clients: workload.Shared})
+			access, err := ways[0].Open(t.Context(), 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer access.Close()
+			for name, free := range map[string]bool{"idle/0": false, "idle/2": false, "idle/3": true} {
+				if got, err := dial(t, access, 0).TryAcquire(t.Context(), name); got != free || err != nil {
+					t.Errorf("TryAcquire(%q) = %v, %v, want %v", name, got, err, free)
 				}
 			}
 		})

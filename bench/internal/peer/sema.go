@@ -209,7 +209,7 @@ func (r *semaRunning) ProfileAddrs(ctx context.Context) ([]string, error) {
 	return leaderFirst(ctx, r, r.pprof)
 }
 
-// Endpoints returns the addresses at which the nodes serve clients.
+// Endpoints implements [Cluster].
 func (r *semaRunning) Endpoints() []string { return r.endpoints }
 
 // status returns the cluster's status and the index of the leader.

@@ -45,3 +45,15 @@ func Resident(pid int) (int64, error) {
 	}
 	return 0, fmt.Errorf("/proc/%d/status has no VmRSS", pid)
 }
+
+// Sockets returns the number of sockets that a process has open. It requires Linux.
+func Sockets(pid int) (n int64, err error) {
+	dir := fmt.Sprintf("/proc/%d/fd/", pid)
+	files, err := os.ReadDir(dir)
+	for _, f := range files {
+		if target, _ := os.Readlink(dir + f.Name()); strings.HasPrefix(target, "socket:") { // fails if it was closed meanwhile
+			n++
+		}
+	}
+	return n, err
+}

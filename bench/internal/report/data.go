@@ -35,6 +35,7 @@ type Data struct {
 	Failures []string   `json:"failures,omitempty"` // of measurements; one line each
 	Outages  []Outage   `json:"outages,omitempty"`
 
+	Idle    []IdleUsage   `json:"idle,omitempty"`
 	Rolling *RollingKills `json:"rolling,omitempty"`
 }
 
@@ -110,6 +111,7 @@ const (
 func (d Data) measured(peer string) bool {
 	return peer == Ours && d.Rolling != nil ||
 		slices.ContainsFunc(d.Runs, func(r Run) bool { return r.Column == peer || strings.HasPrefix(r.Column, peer+",") }) ||
+		slices.ContainsFunc(d.Idle, func(u IdleUsage) bool { return u.Column == peer }) ||
 		slices.ContainsFunc(d.Outages, func(o Outage) bool { return o.Column == peer })
 }
 

@@ -26,13 +26,14 @@ const (
 	Permits  = "permits"
 	Readers  = "readers"
 	Poll     = "poll"
+	Idle     = "idle"
 	Failover = "failover"
 	Rolling  = "rolling"
 )
 
 // Sections returns the names of all sections.
 func Sections() []string {
-	return []string{Headline, Cycle, Clients, HTTP, Handoff, Permits, Readers, Poll, Failover, Rolling}
+	return []string{Headline, Cycle, Clients, HTTP, Handoff, Permits, Readers, Poll, Idle, Failover, Rolling}
 }
 
 // Cases returns the cases that a section shows.
@@ -93,6 +94,9 @@ func (p Page) Update(d Data, sections []string) {
 	for _, section := range sections {
 		part := d
 		part.Runs = slices.DeleteFunc(slices.Clone(d.Runs), func(r Run) bool { return !d.Settings.Shows(section, r.Case(), r.Column) })
+		if section != Idle {
+			part.Idle = nil
+		}
 		if section != Failover {
 			part.Outages = nil
 		}

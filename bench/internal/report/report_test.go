@@ -54,6 +54,8 @@ func data() report.Data {
 			each, run("cycle/each/64", "etcd, txn", "", 1, 2000), run("cycle/each/64", "Redis", "", 1, 20_000),
 			run("cycle/each/64", report.Baseline, "", 1, 4000), run("cycle/tls/64", "Sema", "", 1, 5000),
 		},
+		Idle: []report.IdleUsage{{Column: "Sema", Clients: 1000, Empty: []int64{1e6, 1e6, 1e6}, Nodes: []int64{41e6, 6e6, 6e6},
+			Sockets: []int64{1000, 5, 5}, Holders: []int64{30e6, 40e6}}},
 		Outages: []report.Outage{
 			{Column: "Sema", Kind: report.Kill, Seconds: []float64{1.2, 0.9, 1}}, {Column: "Sema", Kind: report.Stop, Seconds: []float64{0.02}},
 			{Column: "etcd", Kind: report.Kill, Seconds: []float64{2}},
@@ -121,6 +123,7 @@ func TestTables(t *testing.T) {
 		{d.Failover(), "| etcd | 2.00 | 0.500× | – | – |"},
 		{d.Details(), "| cycle/each/64 | Sema | 8,000 | – | 0.125 / 0.625 | 50.0 | 100 | 25.0 | 0.800 |"},
 		{d.Details(), "| cycle/shared/64 | etcd (plain) | 3,000 | 3.67× (3.33 to 4.00) | 0.333 / 1.67 | – | – | – | – |"},
+		{d.IdleClients(), "| RSS per client in the cluster and in the client, kB | 50.0, 70.0 |"},
 		{d.Source(), "*2031-01-02, 2 cores: Sema v9; 2 × 5s; fdatasync 0.130 ms.*"},
 		{page().Systems(), "| Sema | default |"},
 		{page().Machine(), "2 cores (Abacus), 4 GB, Linux 7, ext4, go1.99"},
@@ -141,7 +144,7 @@ func TestRollingFailover(t *testing.T) {
 // Missing measurements are not shown as zeros.
 func TestNothingMeasured(t *testing.T) {
 	d := report.Data{Settings: report.Settings{Workers: []int{1}, Waiters: 64}}
-	for _, text := range []string{d.CycleRatios(), d.Headline(), d.PerWorker(), d.Cycles(), d.Latencies(), d.Handoff(), d.OverHTTP(), d.Permits(), d.Readers(), d.Poll(), d.Failover(), d.RollingFailover(), d.Details()} {
+	for _, text := range []string{d.CycleRatios(), d.Headline(), d.PerWorker(), d.IdleClients(), d.Cycles(), d.Latencies(), d.Handoff(), d.OverHTTP(), d.Permits(), d.Readers(), d.Poll(), d.Failover(), d.RollingFailover(), d.Details()} {
 		if text != "Not measured.\n" {
 			t.Errorf("got %q", text)
 		}
