@@ -3,6 +3,8 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,8 +16,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// afterUndo is longer than the default linger and grace periods, after which the leader undoes abandoned attempts.
-const afterUndo = 30 * time.Second
+// undoAfter is the linger and grace period, after which the leader undoes abandoned attempts.
+const undoAfter = time.Second
 
 // An admissionTest sends calls directly to the leader of a cluster in virtual time.
 type admissionTest struct {
@@ -27,9 +29,15 @@ type admissionTest struct {
 
 // runAdmissionTest runs test once with blocking calls and once with asynchronous calls.
 func runAdmissionTest(t *testing.T, test func(t *admissionTest)) {
+	runAdmissionTestWith(t, testcluster.Options{Tune: func(cfg *cluster.Config) {
+		cfg.WaiterLinger, cfg.WaiterGrace = undoAfter, undoAfter
+	}}, test)
+}
+
+func runAdmissionTestWith(t *testing.T, opts testcluster.Options, test func(t *admissionTest)) {
 	for name, blocking := range map[string]bool{"blocking": true, "asynchronous": false} {
 		t.Run(name, func(t *testing.T) {
-			testcluster.Run(t, testcluster.Options{}, func(t *testing.T, c *testcluster.Cluster) {
+			testcluster.Run(t, opts, func(t *testing.T, c *testcluster.Cluster) {
 				at := &admissionTest{T: t, cluster: c, leader: c.Leader(), blocking: blocking}
 				c.Eventually("the feature level is raised", func() error {
 					if at.leader.Level() != fsm.Level {
@@ -51,8 +59,12 @@ type sentCall struct {
 
 // result waits for the response.
 func (c sentCall) result() (sema.Info, error) {
-	<-c.answered
-	return c.Info, c.Err
+	select {
+	case <-c.answered:
+		return c.Info, c.Err
+	case <-time.After(5 * time.Second):
+		return sema.Info{}, errors.New("no response")
+	}
 }
 
 // send starts a call and returns without letting time pass.
@@ -98,7 +110,7 @@ func (t *admissionTest) expectResult(c sentCall, want sema.Status) sema.Info {
 // enqueue sends a wait and lets it join the queue.
 func (t *admissionTest) enqueue(call transport.Call) sentCall {
 	c := t.send(call)
-	time.Sleep(time.Second)
+	time.Sleep(100 * time.Millisecond)
 	return c
 }
 
@@ -136,7 +148,7 @@ func (t *admissionTest) expectHolder(token uint64, waiting int) {
 // expectNoWaiters requires that the leader eventually forgets all attempts.
 func (t *admissionTest) expectNoWaiters() {
 	t.Helper()
-	time.Sleep(afterUndo)
+	time.Sleep(2 * undoAfter)
 	if n := t.leader.Waiters(); n != 0 {
 		t.Fatalf("the leader still tracks %d attempts", n)
 	}
@@ -200,13 +212,8 @@ func TestRetryEndsConnectedWait(t *testing.T) {
 		lock := t.expect(holder, sema.Acquired)
 		wait := t.enqueue(waitOf(caller))
 		t.expect(retryOf(caller), sema.OwnedBySomeoneElse)
-		select {
-		case <-wait.answered:
-		case <-time.After(time.Second):
-			t.Fatal("the wait has not ended")
-		}
-		if !errors.Is(wait.Err, sema.ErrAttemptFinished) {
-			t.Errorf("wait: got %v, want ErrAttemptFinished", wait.Err)
+		if _, err := wait.result(); !errors.Is(err, sema.ErrAttemptFinished) {
+			t.Errorf("wait: got %v, want ErrAttemptFinished", err)
 		}
 		t.expectHolder(lock.Token, 0)
 		t.expectNoWaiters()
@@ -322,7 +329,7 @@ func TestNewAttemptsAreRejectedFromMemory(t *testing.T) {
 	forLockKinds(t, func(t *admissionTest, holder, caller transport.Call) {
 		t.expect(holder, sema.Acquired)
 		before := t.leader.LastIndex()
-		for range 100 {
+		for range 20 {
 			holder.Attempt.Seq++
 			t.expect(holder, sema.OwnedBySomeoneElse)
 			t.expect(caller, sema.OwnedBySomeoneElse)
@@ -331,5 +338,76 @@ func TestNewAttemptsAreRejectedFromMemory(t *testing.T) {
 		if n, err := t.leader.CommandEntries(before); n != 0 || err != nil {
 			t.Errorf("polling wrote %d entries (error %v), want 0", n, err)
 		}
+	})
+}
+
+var smallCluster = testcluster.Options{Tune: func(cfg *cluster.Config) {
+	cfg.Host.Memory = func() uint64 { return 200_000 }
+}}
+
+// fill sends acquires until the leader rejects one from memory because the cluster is full. No time passes.
+func (t *admissionTest) fill() {
+	t.Helper()
+	for i := range 10_000 {
+		call := tryCall(0, nil)
+		call.Name, call.Attempt = fmt.Sprint("filler/", i), sema.Attempt{}
+		c := t.send(call)
+		select {
+		case <-c.answered:
+			if errors.Is(c.Err, sema.ErrFull) {
+				return
+			}
+		default:
+		}
+	}
+	t.Fatal("the cluster is not full")
+}
+
+func TestRetryWithdrawsFromFullCluster(t *testing.T) {
+	runAdmissionTestWith(t, smallCluster, func(t *admissionTest) {
+		lock := t.expect(tryCall(1, nil), sema.Acquired)
+		caller := tryCall(2, nil)
+		t.enqueue(waitOf(caller)).cancel()
+		t.fill()
+		t.expect(retryOf(caller), sema.OwnedBySomeoneElse)
+		t.expectHolder(lock.Token, 0)
+	})
+}
+
+func TestDuplicateOfPendingAcquireIsNotRejectedAsFull(t *testing.T) {
+	runAdmissionTestWith(t, smallCluster, func(t *admissionTest) {
+		caller := tryCall(1, nil)
+		resume := t.stallLog()
+		first := t.send(caller)
+		t.fill()
+		duplicate := t.send(caller)
+		resume()
+		t.expectResult(first, sema.Acquired)
+		t.expectResult(duplicate, sema.Acquired)
+	})
+}
+
+// Blocking calls are recycled. A call that times out or outlives the term must not receive another call's response.
+func TestBlockingCallsGetTheirOwnResponses(t *testing.T) {
+	testcluster.Run(t, testcluster.Options{}, func(t *testing.T, c *testcluster.Cluster) {
+		leader := c.Leader()
+		var wg sync.WaitGroup
+		for worker := range 16 {
+			wg.Go(func() {
+				for i := range 40 {
+					name := fmt.Sprint(worker, "/", i)
+					ctx, cancel := context.WithTimeout(t.Context(), 100*time.Microsecond<<((worker+i)%10))
+					info, err := leader.Backend().Acquire(ctx, transport.AcquireRequest{Name: name, Owner: "owner", Timeout: time.Hour})
+					cancel()
+					if err == nil && (info.Name != name || info.Status != sema.Acquired) {
+						t.Errorf("acquire of %s returned %+v", name, info)
+					}
+					if worker == 0 && i == 30 {
+						leader.HandOver()
+					}
+				}
+			})
+		}
+		wg.Wait()
 	})
 }

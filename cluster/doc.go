@@ -29,8 +29,8 @@
 // that arrive while an entry is being committed go into the next one. Small entries are proposed
 // back to back. After a large entry the proposer waits for the result, and briefly longer if it
 // expects the same callers to send more requests. Once a majority has the entry on disk, the state
-// machine applies each command and the callers receive their responses. The only response that the
-// leader may serve from memory, without a log entry, is that another client holds the lock.
+// machine applies each command and the callers receive their responses. Without a log entry the
+// leader only rejects new attempts, because the lock is busy or the cluster is full.
 //
 // A request that waits for a lock is also a command. It completes when a later command grants it
 // the lock. The queue of waiters is replicated, but only the leader tracks which waiters are still

@@ -153,9 +153,9 @@ func (l *leader) proposeClockEntry(f *inFlight) {
 	}
 }
 
-// nextEntry makes an entry of first and what is in the queue. These commands came at the same time, so they may be
-// put into any order. Those that end a hold because of its deadline go last: then a touch in the same entry saves the
-// hold. left is the first proposal that does not fit any more.
+// nextEntry builds an entry from first and the queued proposals. These are concurrent, so any order is valid. Commands
+// that reclaim an expired lock go last, so that a renewal in the same entry saves the lock. left is the first proposal
+// that did not fit.
 func (l *leader) nextEntry(first *proposal) (e *entry, left *proposal) {
 	e = newEntry()
 	now := time.Now()
@@ -170,7 +170,7 @@ func (l *leader) nextEntry(first *proposal) (e *entry, left *proposal) {
 		case !p.claim(): // the caller gave up
 			size -= len(p.commands)
 			l.countPending(p, -1)
-		case p.isLate(now): // nobody waits for the answer any more
+		case p.isLate(now): // the caller's deadline has passed
 			size -= len(p.commands)
 			l.countPending(p, -1)
 			p.answer(nil, context.DeadlineExceeded)
@@ -193,7 +193,7 @@ func endsByTime(c *fsm.Command) bool {
 	return c.Kind == fsm.Expire || c.Kind == fsm.Acquire && c.Token != 0
 }
 
-// answerEntry waits until an entry is applied, and answers all callers whose commands are in it.
+// answerEntry waits until an entry is applied and completes its proposals.
 func (l *leader) answerEntry(e *entry, answered chan<- answeredEntry) {
 	results, err := l.awaitEntry(e)
 	l.node.tracer.endEntrySpan(e, err)
@@ -205,9 +205,9 @@ func (l *leader) answerEntry(e *entry, answered chan<- answeredEntry) {
 	answered <- done
 	counters := l.node.counters
 	if counters.enabled && err == nil && len(e.commands) > 0 {
-		counters.entry(e, results) // before the callers are answered: they may read the metrics next
+		counters.entry(e, results) // first, because a caller may read the metrics as soon as it has its response
 	}
-	kept := err != nil // the entry must not be reused: raft may still have it, and apply it later
+	kept := err != nil // Raft may still apply a failed entry, so it cannot be reused
 	for _, p := range e.batch {
 		l.countPending(p, -1)
 		if err != nil {
@@ -218,7 +218,7 @@ func (l *leader) answerEntry(e *entry, answered chan<- answeredEntry) {
 		for i := range n {
 			l.noteResult(&p.commands[i], &results[i])
 		}
-		kept = kept || p.request == nil // nor if a waiting caller gets its results, which are the entry's memory
+		kept = kept || p.request == nil // such a proposal retains results, which belong to the entry
 		p.answer(results[:n:n], nil)
 		results = results[n:]
 	}
@@ -228,8 +228,7 @@ func (l *leader) answerEntry(e *entry, answered chan<- answeredEntry) {
 	l.goOn()
 }
 
-// noteResult updates what only the leader keeps, the heaps of deadlines and the waiters, with the answer to a
-// command.
+// noteResult updates the leader's deadline heaps and waiters with the result of a command.
 func (l *leader) noteResult(c *fsm.Command, r *fsm.Result) {
 	for _, also := range r.More.All() {
 		l.noteEnd(also.Ended, also.Finished)

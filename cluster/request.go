@@ -160,7 +160,8 @@ type blockingCall struct {
 // Answered implements [transport.Asker].
 func (c *blockingCall) Answered() { c.done <- struct{}{} }
 
-// call serves an acquire, renewal or release, and waits for its response or the end of ctx.
+// call serves an acquire, renewal or release, and waits for its response or the end of ctx. It recycles the call's
+// memory only if the proposer can no longer refer to it.
 func (b backend) call(ctx context.Context, call *transport.Call) (info sema.Info, released bool, err error) {
 	c, _ := b.blockingCalls.Get().(*blockingCall)
 	if c == nil {
@@ -177,9 +178,12 @@ func (b backend) call(ctx context.Context, call *transport.Call) (info sema.Info
 			if c.request.cancel() {
 				return sema.Info{}, false, context.Cause(ctx)
 			}
-			return sema.Info{}, false, &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
+			if len(c.done) == 0 {
+				return sema.Info{}, false, &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
+			}
+			<-c.done
 		}
-		if errors.Is(c.Err, sema.ErrNotLeader) { // the request may still be in the queue, so it cannot be reused
+		if errors.Is(c.Err, sema.ErrNotLeader) { // the request may still be in the queue
 			return sema.Info{}, false, c.Err
 		}
 	}

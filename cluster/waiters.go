@@ -268,7 +268,7 @@ func (ws *waiters) depart(id sema.Attempt, w *waiter, forGood bool) {
 	ws.lingering = append(ws.lingering, d)
 }
 
-// cancelled ends a call whose attempt was cancelled by its own client.
+// cancelled ends the call of an attempt that its client has released.
 func (ws *waiters) cancelled(a sema.Attempt) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()

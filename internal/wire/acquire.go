@@ -19,7 +19,9 @@ type AcquireRequest struct {
 	Timeout time.Duration
 	Attempt sema.Attempt
 	// Retry is true if the request was sent before and its response was lost. A retry must be decided
-	// through the log, never from the leader's memory.
+	// through the log, never from the leader's memory. A retry that does not wait also decides a queued
+	// attempt: it returns the grant if there is one, and otherwise removes the waiter and records the
+	// rejection.
 	Retry bool
 	// Positions makes Wait report every change of the queue position, not only the initial position.
 	// The leader then scans the queue once per second.
