@@ -69,8 +69,7 @@ type Node struct {
 	peerServer        *transport.Server
 	doorServer        *transport.DoorServer
 	clientServer      *transport.Server // nil without GRPCAddr
-	overHTTP          *client.Client    // makes the calls that came over HTTP; nil without GRPCAddr
-	endWaitsOverHTTP  func()            // ends those that wait, and streams; nil without GRPCAddr
+	endWaitsOverHTTP  func()            // ends HTTP waits and watches; nil without GRPCAddr
 	grpcLis           net.Listener      // nil without GRPCAddr
 	grpcAddr          string            // the address that clients are told
 

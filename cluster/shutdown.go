@@ -179,7 +179,6 @@ func (n *Node) stopServers() {
 	if n.clientServer != nil {
 		n.endWaitsOverHTTP()
 		n.clientServer.Stop(ctx)
-		_ = n.overHTTP.Close() // it has no connections
 	}
 	if n.peerServer != nil {
 		n.peerServer.Stop(ctx)
