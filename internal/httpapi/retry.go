@@ -14,6 +14,8 @@ import (
 const (
 	// tryTime limits one try of a call that does not wait in a queue. It ends a try at a leader that hangs.
 	tryTime = 2 * time.Second
+	// minTryTime is the limit of a try that starts when leaderlessTime is nearly over.
+	minTryTime = 250 * time.Millisecond
 	// leaderlessTime is how long a wait with an attempt stays at a node that has no leader. Its caller must reach
 	// another node before the next leader drops its queue position.
 	leaderlessTime = 3 * time.Second
@@ -70,10 +72,19 @@ func leaderless(err error) bool {
 // call retries a call that does not wait in a queue, for at most answerTime.
 func (op *operation) call(ctx context.Context, try func(context.Context) error) error {
 	return op.retry(ctx, time.Now().Add(answerTime-tryTime), func() error {
-		ctx, cancel := context.WithTimeout(ctx, tryTime)
+		ctx, cancel := context.WithTimeout(ctx, op.tryLimit())
 		defer cancel()
 		return try(ctx)
 	})
+}
+
+// tryLimit returns the time limit of the next try. The backend uses most of it to wait for a leader, so it must not
+// extend far beyond leaderlessTime.
+func (op *operation) tryLimit() time.Duration {
+	if op.leaderSeen.IsZero() {
+		return tryTime
+	}
+	return min(tryTime, max(minTryTime, leaderlessTime-time.Since(op.leaderSeen)))
 }
 
 // retry calls try until it succeeds or fails permanently. It also gives up when ctx is done, when the node stops, and
@@ -92,6 +103,9 @@ func (op *operation) retry(ctx context.Context, lastTry time.Time, try func() er
 			return err
 		}
 		pause := rand.N(limit)
+		if left := leaderlessTime - time.Since(op.leaderSeen); !op.leaderSeen.IsZero() && left > 0 {
+			pause = min(pause, left)
+		}
 		expired := !lastTry.IsZero() && time.Until(lastTry) < pause
 		if expired || !op.sleep(ctx, pause) {
 			if op.stopping.Err() != nil {
