@@ -86,7 +86,7 @@ size:
 # Injects faults for DURATION of virtual time, replays earlier failures and prints a summary.
 # DURATION=10h takes about two minutes on two cores.
 # PROFILE=dense injects faults in quick succession. FAULTS=kill,isolate selects the faults.
-# WORKLOADS=idle,far selects among busy, idle, large-client, extreme and far (default: all).
+# WORKLOADS=idle,far selects among busy, idle, large-client, extreme, far and http (default: all).
 DURATION ?= 2000h
 chaos:
 	go test ./testcluster -run TestChaos -whole -v -timeout 0 -duration $(DURATION) $(if $(SEED),-seed $(SEED)) \

@@ -38,7 +38,7 @@ var workloadNames = []string{"busy", "idle", "large-client", "extreme", "far", "
 // workloads returns the workloads that a run belongs to.
 func (r chaosRun) workloads() (names []string) {
 	w, far := r.opts.Workload, r.opts.MinLatency >= 10*time.Millisecond
-	for i, is := range []bool{!w.Idle && w.Locks == 0 && !w.Extreme && !far && w.HTTPWorkers == 0, w.Idle, w.Locks > 0, w.Extreme, far, w.HTTPWorkers > 0} {
+	for i, is := range []bool{!w.Idle && w.Locks == 0 && !w.Extreme && !far, w.Idle, w.Locks > 0, w.Extreme, far, w.HTTPWorkers > 0} {
 		if is {
 			names = append(names, workloadNames[i])
 		}
@@ -76,9 +76,16 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 	idle := chaosRun{"idle", chaos{Duration: 7 * time.Hour, Gap: 5 * time.Minute, Options: options{ElectionTimeout: 30 * time.Second},
 		Workload: workload{Idle: true, Timeout: 2 * time.Hour}}}
 	long := chaosRun{"long", chaos{Duration: 8 * time.Hour, Gap: time.Minute, Options: options{ElectionTimeout: 10 * time.Second}, Workload: slow}}
+	overHTTP := func(w workload) workload {
+		w.Clients, w.Workers, w.HTTPWorkers, w.Semaphores = 3, 1, 2, 3
+		return w
+	}
 	profiles := map[string][]chaosRun{
 		"normal": { // the short runs come first, so that ten hours cover all workloads
 			{"default", chaos{Duration: 15 * time.Minute, Gap: 8 * time.Second, Workload: workload{Think: time.Second, Semaphores: 3}}},
+			{"http", chaos{Duration: 10 * time.Minute, Gap: 8 * time.Second, Workload: overHTTP(workload{Think: time.Second})}},
+			{"http, far", chaos{Duration: 10 * time.Minute, Gap: 15 * time.Second, Options: options{MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond, ElectionTimeout: 3 * time.Second},
+				Workload: overHTTP(workload{})}},
 			{"large client", chaos{Duration: 15 * time.Minute, Gap: 2 * time.Minute, Options: options{ElectionTimeout: 2 * time.Second},
 				Workload: workload{Clients: 1, Locks: 5000, LockTimeout: time.Minute}}},
 			{"extreme", chaos{Duration: 30 * time.Minute, Gap: 30 * time.Second, Options: options{ElectionTimeout: 5 * time.Second},
@@ -93,27 +100,20 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			long,
 			{"five nodes", chaos{Duration: 30 * time.Minute, Gap: 10 * time.Second, Options: options{Nodes: 5, ElectionTimeout: 2 * time.Second}}},
 			idle,
-			long,
+			{"http, long", chaos{Duration: 8 * time.Hour, Gap: time.Minute, Options: options{ElectionTimeout: 10 * time.Second}, Workload: overHTTP(slow)}},
 			{"on disk", chaos{Duration: 10 * time.Minute, Gap: 10 * time.Second, Options: options{OnDisk: true, ElectionTimeout: 2 * time.Second}}},
 			idle,
 			{"large", chaos{Duration: 30 * time.Minute, Gap: 20 * time.Second, Options: options{ElectionTimeout: 2 * time.Second}, Workload: workload{Semaphores: 12}, Ballast: 500}},
 			idle,
 			idle,
 		},
-		"with http": {
-			{"http", chaos{Duration: 15 * time.Minute, Gap: 8 * time.Second, Workload: workload{Clients: 3, Workers: 1, HTTPWorkers: 2, Think: time.Second, Semaphores: 3}}},
-			{"http, far", chaos{Duration: 30 * time.Minute, Gap: 15 * time.Second, Options: options{MinLatency: 50 * time.Millisecond, MaxLatency: 150 * time.Millisecond, ElectionTimeout: 3 * time.Second},
-				Workload: workload{Clients: 3, Workers: 1, HTTPWorkers: 2}}},
-			{"http, long", chaos{Duration: 4 * time.Hour, Gap: 40 * time.Second, Options: options{ElectionTimeout: 10 * time.Second},
-				Workload: workload{Clients: 3, Workers: 1, HTTPWorkers: 2, Think: 20 * time.Second, Timeout: 15 * time.Second}}},
-		},
 		"dense": {
-			{"dense, 10 s", chaos{Duration: 3 * time.Hour, Gap: 20 * time.Second, Options: options{ElectionTimeout: 10 * time.Second}, Workload: workload{Think: 20 * time.Second, Timeout: 15 * time.Second}}},
+			{"dense, 10 s", chaos{Duration: 3 * time.Hour, Gap: 20 * time.Second, Options: options{ElectionTimeout: 10 * time.Second}, Workload: workload{HTTPWorkers: 1, Think: 20 * time.Second, Timeout: 15 * time.Second}}},
 			{"dense, 2 s, five nodes", chaos{Duration: 30 * time.Minute, Gap: 4 * time.Second, Options: options{Nodes: 5, ElectionTimeout: 2 * time.Second}}},
 			{"dense, 2 s, large", chaos{Duration: 30 * time.Minute, Gap: 5 * time.Second, Options: options{ElectionTimeout: 2 * time.Second}, Ballast: 500}},
-			{"dense", chaos{Duration: 15 * time.Minute, Gap: 4 * time.Second, Workload: workload{Think: 2 * time.Second, Semaphores: 3}}},
-			{"dense, 10 s, five nodes", chaos{Duration: 2 * time.Hour, Gap: 15 * time.Second, Options: options{Nodes: 5, ElectionTimeout: 10 * time.Second}, Workload: workload{Think: 20 * time.Second, Timeout: 15 * time.Second}}},
-			{"dense, five nodes", chaos{Duration: 10 * time.Minute, Gap: 3 * time.Second, Options: options{Nodes: 5}, Workload: workload{Think: 2 * time.Second, Timeout: time.Second}}},
+			{"dense", chaos{Duration: 15 * time.Minute, Gap: 4 * time.Second, Workload: workload{HTTPWorkers: 1, Think: 2 * time.Second, Semaphores: 3}}},
+			{"dense, 10 s, five nodes", chaos{Duration: 2 * time.Hour, Gap: 15 * time.Second, Options: options{Nodes: 5, ElectionTimeout: 10 * time.Second}, Workload: workload{HTTPWorkers: 1, Think: 20 * time.Second, Timeout: 15 * time.Second}}},
+			{"dense, five nodes", chaos{Duration: 10 * time.Minute, Gap: 3 * time.Second, Options: options{Nodes: 5}, Workload: workload{HTTPWorkers: 1, Think: 2 * time.Second, Timeout: time.Second}}},
 		},
 	}
 	if runs := profiles[profile]; runs != nil {

@@ -17,9 +17,9 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// leaderlessLimit is how long a node without a leader may delay a wait that has an attempt: the
-// documented 3 s, and a margin.
-const leaderlessLimit = 3500 * time.Millisecond
+// leaderlessLimit is how long a node without a leader may delay a wait that has an attempt: up to 2 s
+// to give up a wait that it forwarded to a silent leader, and 3 s to find another leader.
+const leaderlessLimit = 5 * time.Second
 
 // httpCaller sends the HTTP requests of one client machine, and records them. It includes a
 // simulated proxy that spreads requests over the nodes and repeats some. It is safe for concurrent use.
@@ -44,7 +44,7 @@ func newHTTPCaller(stop context.Context, c *Cluster, machine *Client, rec *histo
 	return &httpCaller{
 		machine: machine, nodes: c.IDs(), rec: rec, stop: stop, chance: rand.New(rand.NewPCG(seed, 7)),
 		numbers:   attemptNumbers{client: machine.Name},
-		roundTrip: roundTrip, timeout: leaderlessLimit + time.Second/2 + 5*roundTrip,
+		roundTrip: roundTrip, timeout: 4*time.Second + 5*roundTrip,
 		transport: &http.Transport{
 			DialContext:     func(ctx context.Context, _, addr string) (net.Conn, error) { return machine.net.Dial(ctx, addr) },
 			IdleConnTimeout: 50 * time.Second, // less than a node's, so that no request races with the close

@@ -178,6 +178,9 @@ func falselyFinished(c *httpCall, r *Request) string {
 	if r.Status != http.StatusGone || r.Attempt == NumberedAttempt && c.abandonedBy(r.End) {
 		return ""
 	}
+	if at, ok := c.log.refused[requester{c.op.Name, c.op.Owner}]; ok && at <= r.End && r.Attempt == NumberedAttempt && r.Kind == Wait {
+		return "" // an earlier request got 429, which is final, unlike a 409 for such a wait
+	}
 	for _, token := range c.tokens {
 		if c.log.lostBy(token, r.End) && !c.log.lost[token].byAttempt {
 			return ""

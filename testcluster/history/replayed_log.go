@@ -31,7 +31,8 @@ type replayedLog struct {
 	// lost has the first command, by token, after which the holder could not use the lock. That precedes
 	// its end if the lock was kept for its minimum hold time.
 	lost     map[uint64]ending
-	released map[uint64][]time.Duration // by token: when the successful releases with that token were stored
+	released map[uint64][]time.Duration  // by token: when the successful releases with that token were stored
+	refused  map[requester]time.Duration // when the first acquire that the leader ordered the log to reject was stored
 	queues   map[requester]*lineHistory
 	asked    map[sema.Attempt]requester // Client and Seq only
 	waiting  map[uint64]bool            // numbers of the tickets that are still in a line at the end
@@ -77,7 +78,7 @@ var commandTexts = map[fsm.Kind]string{fsm.Acquire: "an acquire that reclaimed i
 // replay applies a journal to a new state machine.
 func replay(j Journal, l Limits) (*replayedLog, error) {
 	led := &replayedLog{grants: map[uint64]granted{}, tokens: map[string][]uint64{}, ended: map[uint64]ending{},
-		lost: map[uint64]ending{}, released: map[uint64][]time.Duration{},
+		lost: map[uint64]ending{}, released: map[uint64][]time.Duration{}, refused: map[requester]time.Duration{},
 		queues: map[requester]*lineHistory{}, asked: map[sema.Attempt]requester{}, waiting: map[uint64]bool{}, logCheck: newLogCheck(cmp.Or(l.Overstay, 30*time.Second))}
 	machine := fsm.New()
 	for _, e := range j {
@@ -107,6 +108,9 @@ func (l *replayedLog) addCommand(e Entry, c fsm.Command, r fsm.Result) {
 	case c.Kind == fsm.Acquire:
 		by := requester{c.Name, c.Owner}
 		l.asked[attempt] = by
+		if _, again := l.refused[by]; !again && c.Token == fsm.NoHold && r.Info.Status != sema.Acquired {
+			l.refused[by] = e.At
+		}
 		if r.Info.Status == sema.Acquired {
 			l.grant(e, r.Info)
 		}
