@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -86,6 +87,7 @@ func newNodes(cfg Config) (*nodes, error) {
 	}
 	ns := &nodes{unary: cfg.Unary, creds: creds, token: newTokenCredentials(cfg), options: []grpc.DialOption{
 		grpc.WithStaticStreamWindowSize(1 << 20), grpc.WithStaticConnWindowSize(1 << 20),
+		grpc.WithReadBufferSize(wire.ReadBufferBytes),
 		grpc.WithConnectParams(transport.ReconnectParams),
 		transport.SentOption(),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(transport.MaxMessageBytes)),

@@ -159,6 +159,9 @@ func (s *Server) options(cfg ServerConfig, h *handler) []grpc.ServerOption {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing, PermitWithoutStream: true}),
 	}
+	if !cfg.FromNodes {
+		options = append(options, grpc.ReadBufferSize(wire.ReadBufferBytes))
+	}
 	if cfg.Access != nil {
 		identified := func(ctx context.Context) bool { return s.dispatcher.Caller(originOf(ctx)).Identity() != "" }
 		options = append(options, grpc.InTapHandle(s.port.LimitAnonymousCalls(identified)))

@@ -10,6 +10,11 @@ import (
 	"github.com/semanode/sema/internal/clientport"
 )
 
+// ReadBufferBytes is the size of gRPC's read buffer at both ends of a client connection. gRPC keeps
+// the buffer while the connection is idle, and its default of 32 KiB would be most of the
+// connection's heap memory. The remainder of a larger frame bypasses the buffer.
+const ReadBufferBytes = 4 << 10
+
 // codec is gRPC's protobuf codec, which also takes messages that this package encodes and decodes
 // by hand.
 type codec struct{ encoding.CodecV2 }
