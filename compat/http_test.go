@@ -2,6 +2,8 @@ package compat_test
 
 import (
 	"bufio"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -92,13 +94,13 @@ var httpScenario = []httpCall{
 func TestHTTPResponses(t *testing.T) {
 	t.Parallel()
 	forHTTPReleases(t, func(t *testing.T, r release) {
-		oldNode, newNode := startNode(t, r.program(t)), startNode(t, currentProgram(t))
-		for _, addr := range []string{oldNode, newNode} {
+		oldNode, newNode := "http://"+startNode(t, r.program(t)), "http://"+startNode(t, currentProgram(t))
+		for _, node := range []string{oldNode, newNode} {
 			eventually(t, "the leader has enabled feature level 3", func() bool {
 				// This attempt was canceled in advance, so it does not use up a token.
 				const attempt = `"name":"probe","client":"probe","attempt":"1","lowestOpen":1`
-				send(t, addr, httpCall{identity: "operator", request: `POST /v1/release {` + attempt + `}`})
-				return send(t, addr, httpCall{identity: "operator", request: `POST /v1/acquire {"shared":true,` + attempt + `}`}).status == 409
+				send(t, node, httpCall{identity: "operator", request: `POST /v1/release {` + attempt + `}`})
+				return send(t, node, httpCall{identity: "operator", request: `POST /v1/acquire {"shared":true,` + attempt + `}`}).status == 409
 			})
 		}
 		for _, call := range httpScenario {
@@ -108,6 +110,42 @@ func TestHTTPResponses(t *testing.T) {
 			}
 			for _, difference := range compareResponses(want, got) {
 				t.Errorf("%.120s: %s", call.request, difference)
+			}
+		}
+	})
+}
+
+// TestForwardingHTTP is like TestHTTPResponses, but sends the requests to a follower. It compares each route with the
+// same route in which the first release with an HTTP API takes the place of this version.
+func TestForwardingHTTP(t *testing.T) {
+	t.Parallel()
+	baseline := func(r release) release {
+		if r == current {
+			return releases[slices.IndexFunc(releases, func(r release) bool { return r.http })]
+		}
+		return r
+	}
+	forRoutes(t, func(t *testing.T, from release, via route) {
+		if !via.follower.http || !from.http && via.leader == current {
+			t.Skip("the release has no HTTP API")
+		}
+		oldNode := "https://" + route{baseline(via.follower), baseline(via.leader)}.start(t, true)
+		newNode := "https://" + via.start(t, true)
+		for _, call := range httpScenario {
+			if call.status == http.StatusRequestEntityTooLarge {
+				continue // never forwarded, and the node may close the connection while the client still writes
+			}
+			// These requests read the follower's own state, which may be behind, so they are repeated.
+			local := strings.HasPrefix(call.request, "GET /v1/watch") || strings.HasPrefix(call.request, "GET /v1/status")
+			for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+				differences := compareResponses(send(t, oldNode, call), send(t, newNode, call))
+				if len(differences) == 0 {
+					break
+				}
+				if !local || time.Now().After(end) {
+					t.Errorf("%.120s: %s", call.request, strings.Join(differences, "; "))
+					break
+				}
 			}
 		}
 	})
@@ -128,11 +166,12 @@ type httpResponse struct {
 	body   any // decoded JSON; for an event stream, that of the first event
 }
 
-func send(t *testing.T, addr string, call httpCall) httpResponse {
+// send sends a call to the node at baseURL. With HTTPS, the node must use the recorded certificate.
+func send(t *testing.T, baseURL string, call httpCall) httpResponse {
 	t.Helper()
 	method, rest, _ := strings.Cut(call.request, " ")
 	target, body, _ := strings.Cut(rest, " ")
-	request, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+target, strings.NewReader(body))
+	request, err := http.NewRequestWithContext(t.Context(), method, baseURL+target, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +182,13 @@ func send(t *testing.T, addr string, call httpCall) httpResponse {
 		}
 		request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
 	}
-	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	ca, err := os.ReadFile(recordedCA)
+	if err != nil {
+		t.Fatal(err)
+	}
+	trust := &tls.Config{RootCAs: x509.NewCertPool()}
+	trust.RootCAs.AppendCertsFromPEM(ca)
+	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: trust}}
 	response, err := client.Do(request)
 	if err != nil {
 		t.Fatal(err)

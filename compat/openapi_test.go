@@ -17,8 +17,8 @@ func TestHTTPOpenAPI(t *testing.T) {
 		call := httpCall{request: "GET /v1/openapi.json"}
 		d := openAPIDiff{
 			t:        t,
-			released: asObject(send(t, startNode(t, r.program(t)), call).body),
-			current:  asObject(send(t, startNode(t, currentProgram(t)), call).body),
+			released: asObject(send(t, "http://"+startNode(t, r.program(t)), call).body),
+			current:  asObject(send(t, "http://"+startNode(t, currentProgram(t)), call).body),
 		}
 		if d.released["paths"] == nil {
 			t.Fatalf("the released node returned no OpenAPI document: %v", d.released)

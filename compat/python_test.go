@@ -53,3 +53,14 @@ func TestPythonProgram(t *testing.T) {
 		}
 	})
 }
+
+// TestForwardingPython runs the same program with the released package against a follower.
+func TestForwardingPython(t *testing.T) {
+	t.Parallel()
+	forRoutes(t, func(t *testing.T, from release, via route) {
+		if !from.http {
+			t.Skip("the release has no Python package")
+		}
+		command(t, python, pythonArgs("program.py", from.pythonPath(t), "https://"+via.start(t, true), recordedCA, "testdata")...)
+	})
+}

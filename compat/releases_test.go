@@ -20,6 +20,9 @@ var releases = []release{
 	{commit: "aff331e", testdata: "testdata/aff331e", sharing: true, watch: true, http: true},
 }
 
+// current is the version of this checkout.
+var current = release{commit: "current", sharing: true, watch: true, http: true}
+
 // program returns the path of the release's binary.
 func (r release) program(t *testing.T) string {
 	t.Helper()
@@ -35,7 +38,7 @@ func (r release) pythonPath(t *testing.T) string {
 // currentProgram returns the path of the binary built from this checkout.
 func currentProgram(t *testing.T) string {
 	t.Helper()
-	return prepared(t, "current", "semanode")
+	return current.program(t)
 }
 
 // prepared returns the path of a file that the script check has unpacked or built. It skips the

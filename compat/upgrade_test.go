@@ -25,27 +25,16 @@ func TestRollingUpgrade(t *testing.T) {
 			t.Parallel()
 			rollingUpgrade(t, from, nil, nil)
 		})
-		t.Run(from.commit+"/TLS", func(t *testing.T) { // with the recorded certificates, token and access file
+		t.Run(from.commit+"/TLS", func(t *testing.T) {
 			t.Parallel()
-			rollingUpgrade(t, from, []string{"--tls-cert", "testdata/config/n1.pem", "--tls-key", "testdata/config/n1-key.pem",
-				"--peer-tls-ca", "testdata/config/ca.pem", "--access-file", "testdata/access.yaml"},
-				[]string{"--tls-ca", "testdata/config/ca.pem", "--tls-server-name", "node.sema", "--token-file", "testdata/operator.token"})
+			rollingUpgrade(t, from, secureNodeFlags, secureClientFlags)
 		})
 	}
 }
 
 func rollingUpgrade(t *testing.T, from release, node, client []string) {
 	oldProgram, program := from.program(t), currentProgram(t)
-	c := &mixed{t: t, from: from, node: node, client: client}
-	for i := range c.programs {
-		c.dirs[i], c.raft[i], c.grpc[i] = t.TempDir(), loopback.FreeAddr(), loopback.FreeAddr()
-	}
-	for i := range c.programs {
-		c.launch(i, oldProgram)
-	}
-	for _, p := range c.processes {
-		p.ready()
-	}
+	c := startMixed(t, from, node, client)
 
 	// The lock commands keep their locks alive, and end if they lose them.
 	locks := []*process{c.lock(oldProgram, "old"), c.lock(program, "new")}
@@ -81,18 +70,8 @@ func rollingUpgrade(t *testing.T, from release, node, client []string) {
 	}
 
 	last := before["turn"].token()
-	for _, step := range []struct{ upgraded, leader int }{
-		{0, 1}, // an old node leads a new one,
-		{1, 0}, // a new one leads an old one,
-		{1, 2}, // an old one leads new ones,
-		{2, 0},
-	} {
-		if c.programs[step.upgraded] != program {
-			c.processes[step.upgraded].stop(syscall.SIGTERM)
-			c.launch(step.upgraded, program)
-			c.processes[step.upgraded].ready()
-		}
-		c.makeLeader(step.leader)
+	for _, step := range upgradeSteps {
+		c.advance(step)
 		c.share(program)
 		c.watch(program)
 		if from.watch {
@@ -143,6 +122,43 @@ type mixed struct {
 	dirs, raft, grpc [3]string
 	programs         [3]string
 	processes        [3]*process
+}
+
+// startMixed starts three nodes of a release.
+func startMixed(t *testing.T, from release, node, client []string) *mixed {
+	t.Helper()
+	c := &mixed{t: t, from: from, node: node, client: client}
+	for i := range c.programs {
+		c.dirs[i], c.raft[i], c.grpc[i] = t.TempDir(), loopback.FreeAddr(), loopback.FreeAddr()
+	}
+	for i := range c.programs {
+		c.launch(i, from.program(t))
+	}
+	for _, p := range c.processes {
+		p.ready()
+	}
+	return c
+}
+
+// upgradeStep names a node that must run this version, and the node that must lead afterwards.
+type upgradeStep struct{ upgraded, leader int }
+
+var upgradeSteps = []upgradeStep{
+	{0, 1}, // an old node leads a new one,
+	{1, 0}, // a new one leads an old one,
+	{1, 2}, // an old one leads new ones,
+	{2, 0},
+}
+
+func (c *mixed) advance(step upgradeStep) {
+	c.t.Helper()
+	program := currentProgram(c.t)
+	if c.programs[step.upgraded] != program {
+		c.processes[step.upgraded].stop(syscall.SIGTERM)
+		c.launch(step.upgraded, program)
+		c.processes[step.upgraded].ready()
+	}
+	c.makeLeader(step.leader)
 }
 
 func (c *mixed) launch(i int, program string) {

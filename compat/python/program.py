@@ -87,6 +87,7 @@ def shared_locks(client: Client, other: Client) -> None:
 
 def force_release(client: Client, other: Client) -> None:
     with raises(semanode.LockLost), client.lock("forced") as lock:
+        wait_until(lambda: next(other.watch("forced")).semaphores)  # A follower's state may be behind.
         changes = other.watch("forced")
         first = next(changes)
         assert first.restart and first.synced and first.semaphores[0].holders[0].token == lock.token

@@ -1,0 +1,150 @@
+package compat_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// The tests in this file run the test suites of the releases against current nodes. They take minutes, and the suites
+// depend on real time, so they run one at a time and need an idle machine.
+
+var suites = flag.Bool("suites", false, "run the test suites of the releases; see compat/check")
+
+// forSuites runs a subtest for each release.
+func forSuites(t *testing.T, test func(*testing.T, release)) {
+	t.Helper()
+	if !*suites {
+		t.Skip("run compat/check suites")
+	}
+	for _, r := range releases {
+		t.Run(r.commit, func(t *testing.T) { test(t, r) })
+	}
+}
+
+// TestSuiteGo runs the whole contract suite through each route.
+func TestSuiteGo(t *testing.T) {
+	forSuites(t, func(t *testing.T, r release) {
+		for _, via := range routes(r) {
+			t.Run(via.String(), func(t *testing.T) {
+				runGoClient(t, r, "-endpoints", via.start(t, true), "-ca", recordedCA, "-tokens", "testdata")
+			})
+		}
+	})
+}
+
+// TestSuiteGoDuringUpgrade keeps Go clients competing for a lock while the nodes are replaced and the leader changes.
+// The contract suite cannot run then, because it requires that expiry times stay the same.
+func TestSuiteGoDuringUpgrade(t *testing.T) {
+	forSuites(t, func(t *testing.T, r release) {
+		c := startMixed(t, r, secureNodeFlags, secureClientFlags)
+		endpoints := strings.Join(c.grpc[:], ",")
+		upgrading, upgraded := context.WithCancel(t.Context())
+		var rounds atomic.Int64
+		done := make(chan struct{})
+		defer func() {
+			upgraded()
+			<-done
+		}()
+		go func() {
+			defer close(done)
+			for upgrading.Err() == nil && !t.Failed() {
+				runGoClient(t, r, "-endpoints", endpoints, "-ca", recordedCA, "-tokens", "testdata", "-test.run", "TestContention")
+				rounds.Add(1)
+			}
+		}()
+		for _, step := range upgradeSteps {
+			c.advance(step)
+			// Let the clients work with this combination of versions before the next step.
+			want := rounds.Load() + 2
+			eventually(t, "the clients finish a round", func() bool { return rounds.Load() >= want || t.Failed() })
+		}
+	})
+}
+
+// TestSuitePython runs the tests of the released Python package.
+func TestSuitePython(t *testing.T) {
+	forSuites(t, func(t *testing.T, r release) {
+		if !r.http {
+			t.Skip("the release has no Python package")
+		}
+		forNodeVersions(t, r, func(t *testing.T, semanode string) {
+			cmd := exec.Command(python, "-m", "pytest", "-q", "-n", "4", "-p", "no:cacheprovider")
+			runSuite(t, cmd, filepath.Join(prepared(t, r.commit, "checkout"), "python"), "SEMANODE="+semanode)
+		})
+	})
+}
+
+// cliTestFiles are the files in a release's cmd/semanode that test client commands against running nodes. The other
+// files need no node, or test the node itself.
+var cliTestFiles = []string{
+	"command_lost", "commands", "compatibility", "failover", "http", "lock", "members", "release_prefix",
+	"scheduled_jobs", "self_deadlock", "snapshot", "stalled", "terms", "tls", "token", "ui", "watch",
+}
+
+// TestSuiteCLI runs the tests of the released client commands.
+func TestSuiteCLI(t *testing.T) {
+	forSuites(t, func(t *testing.T, r release) {
+		dir := filepath.Join(prepared(t, r.commit, "checkout"), "cmd", "semanode")
+		var names []string
+		for _, file := range cliTestFiles {
+			source, err := os.ReadFile(filepath.Join(dir, file+"_test.go"))
+			if err != nil && !os.IsNotExist(err) { // older releases have fewer files
+				t.Fatal(err)
+			}
+			for _, match := range regexp.MustCompile(`(?m)^func (Test\w+)`).FindAllSubmatch(source, -1) {
+				names = append(names, string(match[1]))
+			}
+		}
+		if len(names) == 0 {
+			t.Fatalf("no tests in %s", dir)
+		}
+		forNodeVersions(t, r, func(t *testing.T, semanode string) {
+			cmd := exec.Command(prepared(t, r.commit, "cli.test"), "-test.run", "^("+strings.Join(names, "|")+")$",
+				"-test.parallel", "4", "-test.timeout", (10 * time.Minute).String())
+			runSuite(t, cmd, dir, "SEMA_NODE_PROGRAM="+semanode)
+		})
+	})
+}
+
+// forNodeVersions runs a subtest for an upgraded cluster and for one in the middle of an upgrade. The test gets a script
+// that runs nodes with the current binary, and all other commands with the released one. In the mixed cluster, n2
+// also runs the released binary.
+func forNodeVersions(t *testing.T, r release, test func(t *testing.T, semanode string)) {
+	t.Helper()
+	for _, c := range []struct{ name, oldNode string }{{"upgraded", "none"}, {"mixed", "n2"}} {
+		t.Run(c.name, func(t *testing.T) {
+			script := filepath.Join(t.TempDir(), "semanode")
+			write(t, script, fmt.Sprintf(`#!/bin/sh
+case "$* " in
+serve*" --id %s "*) ;;
+"serve "* | "dev "*) exec '%s' "$@" ;;
+esac
+exec '%s' "$@"
+`, c.oldNode, currentProgram(t), r.program(t)))
+			if err := os.Chmod(script, 0o700); err != nil {
+				t.Fatal(err)
+			}
+			test(t, script)
+		})
+	}
+}
+
+func runSuite(t *testing.T, cmd *exec.Cmd, dir string, env ...string) {
+	t.Helper()
+	cmd.Dir, cmd.Env = dir, slices.Concat(os.Environ(), env)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	t.Logf("%s", out)
+}
