@@ -91,6 +91,16 @@ var cliTestFiles = []string{
 	"scheduled_jobs", "self_deadlock", "snapshot", "stalled", "terms", "tls", "token", "ui", "watch",
 }
 
+// outdatedCLITests are released tests that depend on behavior outside the compatibility guarantee.
+var outdatedCLITests = []string{
+	// The released binary reads a backup or data directory of a higher feature level, which is a downgrade.
+	"^TestSnapshot$", "^TestSnapshotRefused$", "^TestQuorumIsLost$", "^TestRecordedAnswers$", "^TestTerms$/four_at_a_time",
+	// They match the wording of a node's errors or log.
+	"^TestMembersFromOneToThreeAndBack$", "^TestMembersRefusesWrongUse$", "^TestRotation$",
+	// It rejects JSON fields that were added later.
+	"^TestTypeHTTPPage$",
+}
+
 // TestSuiteCLI runs the tests of the released client commands.
 func TestSuiteCLI(t *testing.T) {
 	forSuites(t, func(t *testing.T, r release) {
@@ -110,7 +120,7 @@ func TestSuiteCLI(t *testing.T) {
 		}
 		forNodeVersions(t, r, func(t *testing.T, semanode string) {
 			cmd := exec.Command(prepared(t, r.commit, "cli.test"), "-test.run", "^("+strings.Join(names, "|")+")$",
-				"-test.parallel", "4", "-test.timeout", (10 * time.Minute).String())
+				"-test.skip", strings.Join(outdatedCLITests, "|"), "-test.parallel", "4", "-test.timeout", (10 * time.Minute).String())
 			runSuite(t, cmd, dir, "SEMA_NODE_PROGRAM="+semanode)
 		})
 	})
