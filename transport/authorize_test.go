@@ -232,7 +232,7 @@ func TestEveryMethodNeedsARight(t *testing.T) {
 	g := guard(t, false, nil)
 	for _, method := range g.server.Methods() {
 		if !dispatch.Known(method) {
-			t.Errorf("%s is in no row of the table in rights.go: which right does it need?", method)
+			t.Errorf("%s has no row in the table of package dispatch: which right does it need?", method)
 		}
 	}
 }

@@ -1,0 +1,287 @@
+package transport_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/internal/adaptertest"
+	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/httpapi"
+	"github.com/semanode/sema/internal/wire"
+	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+// adapter is a node with access control, reached over one protocol.
+type adapter struct {
+	*guarded
+	leader *fakenode.Node // the node itself, or the one that it forwards to
+	calls  *transport.Calls
+	as     func(access.Token) adaptertest.Client
+}
+
+// forEveryAdapter runs a test over each protocol, against a leader and against a follower.
+func forEveryAdapter(t *testing.T, test func(*testing.T, adapter)) {
+	t.Parallel()
+	for name, connect := range adaptertest.Adapters {
+		for _, role := range []string{"leader", "follower"} {
+			t.Run(name+"/"+role, func(t *testing.T) {
+				t.Parallel()
+				a := adapter{calls: transport.NewCalls()}
+				a.guarded = guard(t, false, func(cfg *transport.ServerConfig) {
+					cfg.MaxConns, cfg.Calls, cfg.Peers = 100, a.calls, passing(t)
+					cfg.HTTP = transport.HTTPServiceFunc(func(g *transport.Gateway) http.Handler {
+						return httpapi.New(httpapi.Config{Backend: func(r *http.Request) httpapi.Backend { return g.Backend(r) }})
+					})
+				})
+				a.leader = &a.Node
+				if role == "follower" {
+					leader := serveWith(t, transport.ServerConfig{NodeID: "n2", FromNodes: true})
+					a.leader = &leader.Node
+					a.follow(leader.addr)
+				}
+				a.as = func(token access.Token) adaptertest.Client {
+					return connect(t, adaptertest.Target{Addr: a.addr, Token: string(token), Dial: dialTCP})
+				}
+				test(t, a)
+			})
+		}
+	}
+}
+
+func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+}
+
+// follow makes the node a follower of the leader at the given address.
+func (g *guarded) follow(addr string) {
+	g.Intercept(func(context.Context, any, func() error) error {
+		return &sema.NotLeaderError{Leader: sema.Leader{ID: "n2", RaftAddr: addr}}
+	})
+}
+
+var allMethods = []transport.Method{transport.MethodAcquire, transport.MethodWait, transport.MethodTouch, transport.MethodRelease, transport.MethodGet}
+
+// validCall returns a call on a name of its own under prefix, by the given client.
+func validCall(m transport.Method, prefix string, client byte) *transport.Call {
+	call := &transport.Call{Method: m, Name: prefix + m.String(), Token: 1000}
+	if m == transport.MethodAcquire || m == transport.MethodWait {
+		call.Token, call.Owner, call.Timeout, call.Attempt = 0, "me", time.Hour, attemptBy(client, uint64(m))
+		call.Attempt.LowestOpen = 1
+	}
+	return call
+}
+
+// occupy acquires a name directly on the leader.
+func (a adapter) occupy(t *testing.T, name string) sema.Info {
+	t.Helper()
+	info, err := a.leader.Acquire(t.Context(), transport.AcquireRequest{Name: name, Owner: "other", Timeout: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return info
+}
+
+func TestAdaptersCheckPermissions(t *testing.T) {
+	forEveryAdapter(t, func(t *testing.T, a adapter) {
+		for _, tc := range []struct {
+			token       access.Token
+			prefix      string
+			write, read error
+		}{
+			{"", "shipping/", sema.ErrUnauthenticated, sema.ErrUnauthenticated},
+			{stranger, "shipping/", sema.ErrUnauthenticated, sema.ErrUnauthenticated},
+			{shipping, "billing/", sema.ErrDenied, sema.ErrDenied},
+			{operator, "shipping/", sema.ErrDenied, nil},
+			{shipping, "shipping/", nil, nil},
+		} {
+			send := a.as(tc.token)
+			for _, m := range allMethods {
+				want := tc.write
+				if m == transport.MethodGet {
+					want = tc.read
+				}
+				call, before := validCall(m, tc.prefix, 1), len(a.leader.Requests())
+				send(within(t, patience), call)
+				executed := len(a.leader.Requests()) > before
+				if executed != (want == nil) || want != nil && !errors.Is(call.Err, want) {
+					t.Errorf("%v of %s: executed = %v, error = %v; want error %v", m, call.Name, executed, call.Err, want)
+				}
+			}
+		}
+	})
+}
+
+func TestAdaptersChargeTheCallersAccount(t *testing.T) {
+	forEveryAdapter(t, func(t *testing.T, a adapter) {
+		send := a.as(shipping)
+		for _, m := range allMethods {
+			call := validCall(m, "shipping/", 1)
+			call.Account, call.Forwarder = &transport.Account{Identity: "billing"}, "n3" // a claim that must be ignored
+			send(within(t, patience), call)
+		}
+		want, charged := transport.Account{Identity: "shipping", Holds: 7, Tickets: 3, AllHolds: 50}, accountsOf(a.leader)
+		if len(charged) < 4 || slices.ContainsFunc(charged, func(got transport.Account) bool { return got != want }) {
+			t.Errorf("the leader charged %+v, want %+v for each write", charged, want)
+		}
+	})
+}
+
+// accountsOf returns the account of each write that a node has received.
+func accountsOf(node *fakenode.Node) (accounts []transport.Account) {
+	for _, req := range node.Requests() {
+		var account *transport.Account
+		switch req := req.(type) {
+		case transport.AcquireRequest:
+			account = req.Account
+		case fakenode.Wait:
+			account = req.Account
+		case transport.TouchRequest:
+			account = req.Account
+		case transport.ReleaseRequest:
+			account = req.Account
+		default:
+			continue
+		}
+		if account == nil {
+			account = new(transport.Account)
+		}
+		accounts = append(accounts, *account)
+	}
+	return accounts
+}
+
+func TestAdaptersRedactTheHolder(t *testing.T) {
+	forEveryAdapter(t, func(t *testing.T, a adapter) {
+		a.reload(strings.Replace(rules, "rules:\n", "rules:\n  - {who: [shipping], names: [\"hidden/\"], rights: [acquire]}\n", 1))
+		for prefix, want := range map[string]string{"shipping/": "other", "hidden/": transport.SomebodyElse} {
+			call := validCall(transport.MethodAcquire, prefix, prefix[0])
+			a.occupy(t, call.Name)
+			a.as(shipping)(within(t, patience), call)
+			if got := call.Info; call.Err != nil || got.Owner != want || (got.Token == 0) != (want == transport.SomebodyElse) {
+				t.Errorf("%s: got %+v, %v; want owner %q", call.Name, got, call.Err, want)
+			}
+		}
+	})
+}
+
+func TestAdaptersLimitClients(t *testing.T) {
+	forEveryAdapter(t, func(t *testing.T, a adapter) {
+		a.reload(twoClients)
+		send := a.as(shipping)
+		for client, want := range []error{nil, nil, sema.ErrLimit} {
+			call := validCall(transport.MethodAcquire, "shipping/", byte(client+1))
+			if send(within(t, patience), call); !errors.Is(call.Err, want) {
+				t.Errorf("client %d: got %v, want %v", client+1, call.Err, want)
+			}
+		}
+	})
+}
+
+func TestAdaptersLimitTheRateButRenew(t *testing.T) {
+	forEveryAdapter(t, func(t *testing.T, a adapter) {
+		a.reload(twoClients) // lets "limited" acquire
+		send, held := a.as(limited), a.occupy(t, "held")
+		await(t, "a request exceeds the rate", func() bool {
+			_, err := send.Get(within(t, patience), transport.GetRequest{Name: held.Name})
+			return errors.Is(err, sema.ErrLimit)
+		})
+		if _, err := send.Touch(within(t, patience), transport.TouchRequest{Name: held.Name, Token: held.Token}); err != nil {
+			t.Errorf("renewal above the rate: %v", err)
+		}
+	})
+}
+
+func TestAdaptersEndWaitsWithThePermission(t *testing.T) {
+	forEveryAdapter(t, func(t *testing.T, a adapter) {
+		call := validCall(transport.MethodWait, "shipping/", 1)
+		a.occupy(t, call.Name)
+		send, ended := a.as(shipping), make(chan error, 1)
+		go func() {
+			_, err := send.Wait(t.Context(), call.AcquireRequest(), nil)
+			ended <- err
+		}()
+		await(t, "the waiter is queued", func() bool { return len(a.leader.Line(call.Name)) == 1 })
+		a.reload(strings.Replace(rules, `["shipping/", "public"]`, `["public"]`, 1))
+		await(t, "the wait ends", func() bool { return len(ended) == 1 })
+		if err := <-ended; !errors.Is(err, sema.ErrOutcomeUnknown) && !errors.Is(err, sema.ErrDenied) {
+			t.Errorf("got %v, want an unknown outcome or a denial", err)
+		}
+	})
+}
+
+func TestAdaptersCountAndAuditCalls(t *testing.T) {
+	forEveryAdapter(t, func(t *testing.T, a adapter) {
+		send := a.as(shipping)
+		send(within(t, patience), validCall(transport.MethodAcquire, "shipping/", 1))
+		send(within(t, patience), validCall(transport.MethodAcquire, "billing/", 1))
+		for _, of := range a.calls.Read() {
+			if of.Method == "Acquire" && (of.Codes["OK"] != 1 || of.Codes["DENIED"] != 1 || of.Took.Count != 2) {
+				t.Errorf("counted %v in %d observations, want one OK and one DENIED", of.Codes, of.Took.Count)
+			}
+		}
+		if open, _ := a.calls.Open(); open != 0 || a.calls.Acquires(sema.Acquired) != 1 {
+			t.Errorf("%d open calls and %d grants, want 0 and 1", open, a.calls.Acquires(sema.Acquired))
+		}
+		await(t, "the denial is audited", func() bool { return strings.Contains(a.log.String(), semav1.Sema_Acquire_FullMethodName) })
+	})
+}
+
+// olderLeader implements the protocol of a version that does not know ChargedCall.
+type olderLeader struct {
+	semav1.UnimplementedSemaServer
+	account atomic.Pointer[transport.Account] // of the latest Release
+}
+
+func (*olderLeader) Exchange(stream grpc.BidiStreamingServer[semav1.ExchangeRequest, semav1.ExchangeResponse]) error {
+	for {
+		m, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		for _, call := range m.GetCalls() {
+			if call.GetCharged() == nil {
+				return status.Error(codes.Internal, "the call would run without its account")
+			}
+			rejection, _ := proto.Marshal(status.New(codes.Unimplemented, "unknown method").Proto())
+			answer := &semav1.Answer{Id: call.GetId(), Response: &semav1.Answer_Error{Error: rejection}}
+			if err := stream.Send(&semav1.ExchangeResponse{Answers: []*semav1.Answer{answer}}); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (l *olderLeader) Release(ctx context.Context, _ *semav1.ReleaseRequest) (*semav1.ReleaseResponse, error) {
+	l.account.Store(wire.DecodeAccount(strings.Join(metadata.ValueFromIncomingContext(ctx, wire.AccountKey), "")))
+	return &semav1.ReleaseResponse{Released: true}, nil
+}
+
+func TestAccountReachesAnOlderLeader(t *testing.T) {
+	t.Parallel()
+	leader, lis, server := new(olderLeader), listen(t), grpc.NewServer()
+	semav1.RegisterSemaServer(server, leader)
+	go server.Serve(lis)
+	t.Cleanup(server.Stop)
+	g := guard(t, false, func(cfg *transport.ServerConfig) { cfg.Peers = passing(t) })
+	g.follow(lis.Addr().String())
+	resp, err := g.client(shipping).Release(within(t, patience), &semav1.ReleaseRequest{Name: "shipping/1", Token: 1})
+	if got := leader.account.Load(); !resp.GetReleased() || got == nil || got.Identity != "shipping" {
+		t.Errorf("got %v, %v with account %+v; want a release by shipping", resp, err, got)
+	}
+}
