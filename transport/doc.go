@@ -1,17 +1,12 @@
 // Package transport implements the gRPC protocol between clients and nodes, and between nodes.
 //
-// A call passes through these files:
+// A [Stream] multiplexes a client's concurrent calls over one gRPC stream, the Exchange method. A
+// [Server] receives them, as well as calls that use their own gRPC method and, through a [Gateway],
+// HTTP requests. For every protocol, it authenticates the client, checks its permissions and limits,
+// and passes the call to the node's [Backend]. [Starter] and [WaitStarter] avoid a goroutine per call.
 //
-//   - stream_client.go: a [Stream] multiplexes concurrent calls over one gRPC stream, the Exchange
-//     method. stream_encode.go and stream_decode.go contain its codec.
-//   - server.go, authenticate.go, authorize.go, quota.go: a [Server] receives the call,
-//     authenticates the client and checks its permissions. internal/clientport limits connections
-//     and per-client resource use.
-//   - stream_server.go, or handler.go for a call that uses its own gRPC method: the call is
-//     dispatched to the node's [Backend]. [Starter] and [WaitStarter] avoid a goroutine per call.
-//   - forward.go: on a follower, the Backend returns [sema.NotLeaderError], and the call is
-//     forwarded to the leader, once and with the same deadline. If there is no leader, the call
-//     waits for one.
+// On a follower, the Backend returns [sema.NotLeaderError], and the Server forwards the call to the
+// leader, once and with the same deadline. If there is no leader, the call waits for one.
 //
 // [Backend.Wait] runs for as long as the caller is queued. If the leader changes, the call returns
 // to the client, which resumes its queue position on the new leader. [Local] provides the same
