@@ -36,6 +36,8 @@ type replayedLog struct {
 	queues   map[requester]*lineHistory
 	asked    map[sema.Attempt]requester // Client and Seq only
 	waiting  map[uint64]bool            // numbers of the tickets that are still in a line at the end
+	// optionsAt is when the first entry was stored that needs the feature level of lock options, or 0.
+	optionsAt time.Duration
 	logCheck
 }
 
@@ -103,6 +105,9 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 // addCommand records the result of a command.
 func (l *replayedLog) addCommand(e Entry, c fsm.Command, r fsm.Result) {
 	attempt := sema.Attempt{Client: c.Attempt.Client, Seq: c.Attempt.Seq}
+	if l.optionsAt == 0 && c.Level() >= fsm.LevelTerms {
+		l.optionsAt = e.At
+	}
 	switch {
 	case r.Err != nil:
 	case c.Kind == fsm.Acquire:

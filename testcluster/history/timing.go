@@ -181,7 +181,11 @@ func respondsInTime(e *evidence) (f finding) {
 		}
 		for _, p := range reachable.during(op.Client, op.Start, op.End) {
 			limit := p.Limit
-			if p.From-op.Start > timing.MaxBackoff {
+			earlyOptions := e.log != nil && op.Terms.Pointer() != nil && op.Start < e.log.optionsAt
+			if earlyOptions { // a new cluster rejects lock options until it has raised its feature level
+				p.From = max(p.From, e.log.optionsAt)
+			}
+			if earlyOptions || p.From-op.Start > timing.MaxBackoff {
 				limit += timing.MaxBackoff
 			}
 			var text string

@@ -143,3 +143,17 @@ func TestRenewedInTime(t *testing.T) {
 		})
 	}
 }
+
+func TestRespondsInTimeAllowsForTheFeatureLevelOfANewCluster(t *testing.T) {
+	const s = time.Second
+	timing := history.Timing{MaxBackoff: s, Reachable: []history.Reachability{{Machine: "c1", From: s, To: 20 * s, Limit: 2 * s}}}
+	journal := history.Journal{{Index: 1, Term: 1, At: 5 * s, Batch: fsm.Batch{Stamp: fsm.Stamp{Term: 1}, Commands: []fsm.Command{fsm.Mark(fsm.Level)}}}}
+	for _, c := range []struct {
+		terms   sema.Terms
+		end     time.Duration
+		verdict string
+	}{{sema.Terms{Permits: 2}, 8 * s, ""}, {sema.Terms{Permits: 2}, 8*s + 1, "responds in time"}, {sema.Terms{}, 8 * s, "responds in time"}} {
+		op := history.Op{Client: "c1", Kind: history.Acquire, Name: "a", Owner: "o", Terms: c.terms, Start: 2 * s, End: c.end, Outcome: history.Unknown}
+		expectTimely(t, history.History{Ops: []history.Op{op}}, journal, timing, c.verdict)
+	}
+}
