@@ -285,3 +285,47 @@ func TestAccountReachesAnOlderLeader(t *testing.T) {
 		t.Errorf("got %v, %v with account %+v; want a release by shipping", resp, err, got)
 	}
 }
+
+func TestAdaptersCountADisconnectAsCanceled(t *testing.T) {
+	forEveryAdapter(t, func(t *testing.T, a adapter) {
+		call := validCall(transport.MethodWait, "shipping/", 1)
+		a.occupy(t, call.Name)
+		ctx, disconnect := context.WithCancel(t.Context())
+		defer disconnect()
+		go a.as(shipping)(ctx, call)
+		await(t, "the waiter is queued", func() bool { return len(a.leader.Line("shipping/Wait")) == 1 })
+		disconnect()
+		await(t, "the wait is counted as canceled", func() bool {
+			return slices.ContainsFunc(a.calls.Read(), func(of transport.CallsOf) bool { return of.Method == "Wait" && of.Codes["CANCELED"] == 1 })
+		})
+	})
+}
+
+func TestStreamsAreAuthenticatedBeforeTheirRequest(t *testing.T) {
+	t.Parallel()
+	conn := guard(t, false, nil).connect(stranger, nil)
+	for _, method := range []string{semav1.Sema_Wait_FullMethodName, semav1.Watcher_Watch_FullMethodName, semav1.Backup_Save_FullMethodName} {
+		stream, err := conn.NewStream(within(t, patience), &grpc.StreamDesc{ServerStreams: true}, method)
+		if err == nil {
+			err = stream.RecvMsg(new(semav1.WaitResponse))
+		}
+		if status.Code(err) != codes.Unauthenticated {
+			t.Errorf("%s: got %v, want Unauthenticated", method, err)
+		}
+	}
+}
+
+func TestLargeReadsDoNotUseTheSharedStream(t *testing.T) {
+	t.Parallel()
+	calls := transport.NewCalls()
+	leader, follower := serveWith(t, transport.ServerConfig{NodeID: "n2", Calls: calls}), serve(t, "n1", passing(t))
+	follower.follow("n2", leader.addr)
+	stream := newStream(t, follower.conn)
+	for _, tc := range []struct{ line, streams int }{{10, 0}, {0, 1}} {
+		call := &transport.Call{Method: transport.MethodGet, Name: "free", Line: tc.line}
+		stream.Do(within(t, patience), call, 0, nil)
+		if _, streams := calls.Open(); status.Code(call.Err) != codes.NotFound || streams != tc.streams {
+			t.Errorf("line %d: got %v with %d streams at the leader, want NotFound with %d", tc.line, call.Err, streams, tc.streams)
+		}
+	}
+}

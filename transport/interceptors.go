@@ -12,8 +12,8 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// guard has the dispatcher authorize the methods that it does not execute itself: the Exchange
-// stream, reflection, and any method that has no row in its table.
+// guard has the dispatcher authorize streams as soon as they open, and methods that have no row in its
+// table.
 type guard struct {
 	handler  *handler
 	enabled  bool           // access control is on
@@ -22,7 +22,7 @@ type guard struct {
 
 // unary is a [grpc.UnaryServerInterceptor].
 func (g *guard) unary(ctx context.Context, m any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	if g.enabled && dispatch.NeedsOpen(info.FullMethod) {
+	if g.enabled && dispatch.NeedsOpen(info.FullMethod, false) {
 		_, c := g.handler.caller(ctx)
 		_, done, err := c.Open(ctx, info.FullMethod)
 		if err != nil {
@@ -35,7 +35,7 @@ func (g *guard) unary(ctx context.Context, m any, info *grpc.UnaryServerInfo, ha
 
 // stream is a [grpc.StreamServerInterceptor]. It ends the stream if the caller loses its permission.
 func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	if !g.enabled || !dispatch.NeedsOpen(info.FullMethod) {
+	if !g.enabled || !dispatch.NeedsOpen(info.FullMethod, true) {
 		return handle(srv, stream)
 	}
 	_, c := g.handler.caller(stream.Context())
@@ -48,10 +48,10 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	g.handlers.Go(func() { ended <- handle(srv, contextStream{stream, ctx}) })
 	select {
 	case err = <-ended:
-	case <-ctx.Done(): // a handler that reads from the stream ends only after this function has returned
-	}
-	if ctx.Err() == nil {
-		return err
+		if ctx.Err() == nil {
+			return err
+		}
+	case <-ctx.Done(): // a handler that is blocked on the stream ends only after this function has returned
 	}
 	// Omit the error's details, from which clients would conclude that their pending calls had no effect.
 	st := status.Convert(ErrorToStatus(context.Cause(ctx)))

@@ -27,7 +27,7 @@ func (c *Caller) Do(ctx context.Context, call *wire.Call, onPosition func(sema.P
 		r.execute(ctx, call, onPosition)
 	}
 	deadline, _ := ctx.Deadline()
-	r.finish(call, call.Err, deadline)
+	r.finish(call, recorded(ctx, call.Err), deadline)
 	r.beforeResponse(ctx)
 }
 

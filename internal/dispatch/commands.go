@@ -120,8 +120,17 @@ func commandOf(m wire.Method) *command {
 // Known reports whether the table of commands has a row for the method.
 func Known(method string) bool { return byMethod[method] != nil }
 
-// NeedsOpen reports whether an adapter must call [Caller.Open] before it executes the method.
-func NeedsOpen(method string) bool {
+// NeedsOpen reports whether an adapter must call [Caller.Open] before it handles the method.
+func NeedsOpen(method string, stream bool) bool {
 	c := lookup(method)
-	return c.external && c.scope != withoutAuth
+	return (stream || c.external) && c.scope != withoutAuth
+}
+
+// withoutTarget returns the rules that apply while the names in a request are not known.
+func (cmd *command) withoutTarget() *command {
+	c := *cmd
+	if c.scope == onName || c.scope == onReadable || c.scope == onAllUnder {
+		c.scope = onEachItem
+	}
+	return &c
 }

@@ -96,8 +96,8 @@ func TestOnlyNodesMayNameForwarderAndAccount(t *testing.T) {
 
 func TestMethodWithoutARowIsDenied(t *testing.T) {
 	const method = "/sema.v1.Sema/Later"
-	if _, _, err := authenticated(t).Open(t.Context(), method); !NeedsOpen(method) || !errors.Is(err, sema.ErrDenied) {
-		t.Errorf("NeedsOpen = %v, Open = %v; want a denial", NeedsOpen(method), err)
+	if _, _, err := authenticated(t).Open(t.Context(), method); !NeedsOpen(method, false) || !errors.Is(err, sema.ErrDenied) {
+		t.Errorf("NeedsOpen = %v, Open = %v; want a denial", NeedsOpen(method, false), err)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/rpcclient"
 	"github.com/semanode/sema/internal/wire"
@@ -81,8 +82,9 @@ func isNotLeader(err error) (*sema.NotLeaderError, bool) {
 	if err == nil {
 		return nil, false
 	}
-	notLeader, ok := errors.AsType[*sema.NotLeaderError](err)
-	return notLeader, ok && !errors.Is(err, sema.ErrOutcomeUnknown)
+	var notLeader *sema.NotLeaderError
+	ok := errors.As(err, &notLeader) && !errors.Is(err, sema.ErrOutcomeUnknown)
+	return notLeader, ok
 }
 
 // nextLeader waits until the deadline for a leader other than failed. If the request was not sent
@@ -160,10 +162,10 @@ func (r *request) forward(ctx context.Context, leader sema.Leader, execute func(
 		ended, err = true, context.DeadlineExceeded
 	}
 	switch {
+	case ended && (r.command.right == access.Read || !to.maybeSent()):
+		return false, err
 	case to.maybeSent():
 		return false, &sema.OutcomeUnknownError{Cause: err}
-	case ended:
-		return false, err
 	}
 	return true, &sema.NotLeaderError{Leader: leader} // the client may be able to reach the leader itself
 }

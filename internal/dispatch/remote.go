@@ -58,8 +58,9 @@ func (n *remote) NewStream(ctx context.Context, desc *grpc.StreamDesc, method st
 
 func (n *remote) client() semav1.SemaClient { return semav1.NewSemaClient(n) }
 
-// Do sends the call on the stream that all forwarded calls share, which batches them. An older leader
-// rejects a call with an account on that stream, so the call is then sent as its own gRPC call.
+// Do sends the call on the stream that all forwarded calls share, which batches them. It uses a
+// separate gRPC call if the response can be large, so that it cannot delay renewals, and if the leader
+// is too old to accept an account on the stream.
 func (n *remote) Do(ctx context.Context, call *wire.Call, onPosition func(sema.Place)) error {
 	if call.Method == wire.MethodWait && n.d.cfg.Leaders != nil {
 		var cancel context.CancelFunc
@@ -72,8 +73,12 @@ func (n *remote) Do(ctx context.Context, call *wire.Call, onPosition func(sema.P
 	if n.d.traces(ctx) {
 		out.Trace = wire.TraceOf(ctx)
 	}
-	err := n.reserving(call, ForwardedBytes, func() error { return n.multiplex(ctx, &out, onPosition) })
-	if n.account != nil && status.Code(err) == codes.Unimplemented {
+	var err error
+	large := call.Line > 0
+	if !large {
+		err = n.reserving(call, ForwardedBytes, func() error { return n.multiplex(ctx, &out, onPosition) })
+	}
+	if large || n.account != nil && status.Code(err) == codes.Unimplemented {
 		n.streamed = false
 		err = n.reserving(call, forwardedStreamBytes, func() error {
 			out.Answer = out.Unary(ctx, n.client(), onPosition)

@@ -2,6 +2,8 @@ package dispatch
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -68,9 +70,18 @@ func serve[Resp any](ctx context.Context, c *Caller, cmd *command, t target,
 	if err = r.authorize(t); err == nil {
 		resp, err = execute(ctx, r)
 	}
-	r.end(err)
+	r.end(recorded(ctx, err))
 	r.beforeResponse(ctx)
 	return resp, err
+}
+
+// recorded returns the result to record for a blocking request. If the caller canceled it, an unknown
+// outcome is not an error of the node. The text is kept for the audit log.
+func recorded(ctx context.Context, err error) error {
+	if err != nil && ctx.Err() == context.Canceled && errors.Is(err, sema.ErrOutcomeUnknown) {
+		return fmt.Errorf("%w: %v", context.Canceled, err)
+	}
+	return err
 }
 
 // bind returns a context that also ends with the caller's [Origin].Abort.
@@ -102,29 +113,28 @@ func (c *Caller) delay(ctx context.Context, penalty time.Duration) {
 }
 
 // Reject accounts for a request that the adapter cannot dispatch, for example because it is
-// malformed. It returns the error for the caller, which is reason unless the caller is
-// unauthenticated or over its rate.
+// malformed. It returns the error for the caller, which is reason unless the caller is denied or
+// over its rate.
 func (c *Caller) Reject(ctx context.Context, method string, reason error) error {
-	cmd := *lookup(method)
-	cmd.scope, cmd.audit = onEachItem, ""
-	_, err := serve(ctx, c, &cmd, target{}, func(context.Context, *request) (struct{}, error) { return struct{}{}, reason })
+	cmd := lookup(method).withoutTarget()
+	_, err := serve(ctx, c, cmd, target{}, func(context.Context, *request) (struct{}, error) { return struct{}{}, reason })
 	return err
 }
 
-// Open authorizes a method that the adapter executes itself, such as a stream of calls. If the caller
-// loses its permission later, the returned context is canceled, with the reason as its cause. Unless
-// Open fails, the adapter must call done when the method has ended.
+// Open authorizes a stream before its first request, or a method that the adapter executes itself. If
+// the caller loses its permission later, the returned context is canceled, with the reason as its
+// cause. Unless Open fails, the adapter must call done when the method has ended.
 func (c *Caller) Open(ctx context.Context, method string) (_ context.Context, done func(), err error) {
-	r := &request{caller: c, command: lookup(method)}
-	if err := r.checkPermission(target{}); err != nil {
+	r := &request{caller: c, command: lookup(method).withoutTarget()}
+	err = r.checkPermission(target{})
+	if r.auth != nil && r.command.external && method != cmdExchange.method { // the others are charged for each request
+		err = r.charge(1)
+	}
+	if err != nil {
+		c.d.cfg.Calls.begin(r.command)
+		c.d.cfg.Calls.end(r.command, err, time.Now())
 		r.beforeResponse(ctx)
 		return nil, nil, err
-	}
-	if r.auth != nil && r.command != cmdExchange { // an Exchange is charged for each of its calls
-		if err := r.charge(1); err != nil {
-			r.beforeResponse(ctx)
-			return nil, nil, err
-		}
 	}
 	ctx, stop := r.whileAllowed(ctx, target{})
 	return ctx, func() { _ = stop() }, nil
