@@ -62,27 +62,28 @@ func (a *api) acquire(r *http.Request, req *acquireRequest) (answer, error) {
 		if err != nil {
 			return answer{}, err
 		}
-		return acquired(info, func() {
+		return acquired(info, func() error {
 			op := a.newOperation(backend)
-			_ = op.undo(ctx, req.Name, attempt) // the caller has gone; if this fails, the lock expires
+			return op.undo(ctx, req.Name, attempt)
 		}), nil
 	}
 
 	if wait > 0 {
 		op.leaderSeen = time.Now()
 	}
+	var info sema.Info
 	if req.Client != "" {
-		info, err := op.acquireNumbered(ctx, in, wait)
-		return acquired(info, nil), op.result(err)
-	}
-	in.Attempt = namedAttempt(caller, req.Owner, req.Name, *req.Attempt)
-	info, err := op.acquireText(ctx, in, wait)
-	if err == nil && info.Status == sema.Acquired {
-		if !grantedAs(in, info) {
+		info, err = op.acquireNumbered(ctx, in, wait)
+	} else {
+		in.Attempt = namedAttempt(caller, req.Owner, req.Name, *req.Attempt)
+		if info, err = op.acquireText(ctx, in, wait); err == nil && info.Status == sema.Acquired && !grantedAs(in, info) {
 			return answer{}, &sema.InvalidError{Field: "attempt", Value: *req.Attempt,
 				Limit: "a new value, or the same timeout and lock options as the request that acquired the lock"}
 		}
-		// An earlier copy may have acquired the lock long ago, but the caller counts the TTL from this request.
+	}
+	// An earlier request may have acquired the lock long ago, but the caller may count the TTL from this one. Only a
+	// numbered attempt shows whether it was sent before.
+	if err == nil && info.Status == sema.Acquired && (req.Client == "" || req.Retry) {
 		op.leaderSeen = time.Time{}
 		info, err = op.renewGrant(ctx, info)
 	}
@@ -100,7 +101,7 @@ func grantedAs(req transport.AcquireRequest, hold sema.Info) bool {
 }
 
 // acquired returns the response to an acquire. If undo is not nil, it is called when a grant cannot be delivered.
-func acquired(info sema.Info, undo func()) answer {
+func acquired(info sema.Info, undo func() error) answer {
 	if info.Status != sema.Acquired {
 		return refused(info)
 	}

@@ -14,7 +14,7 @@ import (
 // "retry". Only the log may therefore accept or reject it. A node never undoes it, because another copy may already
 // have delivered the grant.
 
-// acquireText serves an acquire whose attempt is a text. Its response is final: a rejected attempt is never granted.
+// acquireText serves an acquire whose attempt is a text. A 409 is final: the attempt is never granted later.
 //
 // An attempt that reclaims an expired lock is thereby decided, without a grant. The request then continues with the
 // next sequence number of the text's client ID. The log repeats that outcome to every copy, so all copies reach the
@@ -34,8 +34,14 @@ func (op *operation) acquireText(ctx context.Context, req transport.AcquireReque
 func (op *operation) decide(ctx context.Context, req transport.AcquireRequest, until time.Time) (sema.Info, error) {
 	if time.Now().Before(until) {
 		info, over, err := op.wait(ctx, req, until, nil)
-		// A wait also returns ErrAttemptFinished if another copy was rejected.
-		if !over && !errors.Is(err, sema.ErrAttemptFinished) {
+		switch {
+		case errors.Is(err, sema.ErrFull): // another copy may be queued or granted, or may still arrive
+			req.Retry = true
+			if info, undecided := op.acquire(ctx, req); undecided != nil || info.Status == sema.Acquired {
+				return info, undecided
+			}
+			return sema.Info{}, err
+		case !over && !errors.Is(err, sema.ErrAttemptFinished): // ErrAttemptFinished: another copy may have been rejected
 			return info, err
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/semanode/sema"
 )
 
 // answer is a JSON response.
@@ -16,7 +18,7 @@ type answer struct {
 	// retryAfter, if set, is sent as the Retry-After header.
 	retryAfter time.Duration
 	// undelivered, if set, is called if the client disconnected before it could have received the response.
-	undelivered func()
+	undelivered func() error
 }
 
 // errHungUp replaces the response to a client that has disconnected. The status must not be 200, in case the client
@@ -65,8 +67,11 @@ func (e *encoder) release() {
 // disconnects after that may have read it, as curl does.
 func (a answer) write(w http.ResponseWriter, r *http.Request) {
 	if a.undelivered != nil && r.Context().Err() != nil {
-		a.undelivered()
-		a = errorAnswer(errHungUp)
+		if err := a.undelivered(); err != nil {
+			a = errorAnswer(&sema.OutcomeUnknownError{Cause: err})
+		} else {
+			a = errorAnswer(errHungUp)
+		}
 	}
 	e := encoders.Get().(*encoder)
 	defer e.release()
@@ -92,6 +97,6 @@ func (a answer) write(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(a.status)
 	_, err := w.Write(body)
 	if a.undelivered != nil && (err != nil || conn.Flush() != nil) {
-		a.undelivered()
+		_ = a.undelivered() // the client cannot be notified; the lock expires
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -363,4 +364,41 @@ func TestWaitWithAttemptEndsWithTheNode(t *testing.T) {
 			h.t.Errorf("got %d %s with the queue %q, want 504 and the position to be kept", r.status, r.text, h.node.Line("a"))
 		}
 	})
+}
+
+func TestResentAttemptRenewsItsGrant(t *testing.T) {
+	inBubbles(t, []string{textAttempt, numberedAttempt + `, "retry": true`, numberedAttempt + `, "retry": true, "wait": "1s"`}, func(h *harness, options string) {
+		body := `{"name": "a", "timeout": "10s"` + options + `}`
+		h.want(200, "POST", "/v1/acquire", body)
+		time.Sleep(4 * time.Second)
+		h.want(200, "POST", "/v1/acquire", body)
+		if left := time.Until(h.node.Holder("a").ExpiresAt); left != 10*time.Second {
+			h.t.Errorf("the lock expires in %v, want the whole TTL", left)
+		}
+	})
+}
+
+func TestTextWaitAtAFullNodeIsDecidedByTheLog(t *testing.T) {
+	inBubble(t, Config{}, func(h *harness) {
+		const holder, late = `{"name": "a", "attempt": "holder", "wait": "1s"}`, `{"name": "a", "attempt": "late"`
+		token := h.want(200, "POST", "/v1/acquire", holder).str("token")
+		h.replaceWait(func(context.Context, transport.AcquireRequest, func(sema.Place)) (sema.Info, error) {
+			return sema.Info{}, &sema.FullError{Of: "memory for waiters"}
+		})
+		h.want(200, "POST", "/v1/acquire", holder)
+		h.want(429, "POST", "/v1/acquire", late+`, "wait": "1s"}`)
+		h.want(200, "POST", "/v1/release", `{"name": "a", "token": "`+token+`"}`)
+		h.want(409, "POST", "/v1/acquire", late+`}`)
+	})
+}
+
+func TestFailedUndoAfterADisconnectIsAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	ctx, disconnect := context.WithCancel(t.Context())
+	disconnect()
+	w := httptest.NewRecorder()
+	answer{status: 200, undelivered: func() error { return sema.ErrNoLeader }}.write(w, httptest.NewRequestWithContext(ctx, "POST", "/", nil))
+	if w.Code != http.StatusGatewayTimeout {
+		t.Errorf("got %d %s, want 504", w.Code, w.Body)
+	}
 }
