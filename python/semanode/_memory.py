@@ -232,8 +232,11 @@ class Memory:
                 held.unclaimed = None
                 return Outcome(Status.ACQUIRED, held.hold)
         status, hold = self._clients[by[0]].outcomes.get(by[1], (None, None))
-        if status is Status.ACQUIRED or status is Status.RELEASED_IN_THE_MEAN_TIME and waits:
+        rejected = status is Status.OWNED_BY_SOMEONE_ELSE
+        if status is Status.ACQUIRED or (rejected or status is Status.RELEASED_IN_THE_MEAN_TIME) and waits:
             raise _finished(name)
+        if rejected:
+            return self._refuse(name) if semaphore.holds else Outcome(Status.RELEASED_IN_THE_MEAN_TIME, None, 0)
         return None if status is None else Outcome(status, hold, len(semaphore.queue))
 
     def _try(self, request: Request, by: AttemptID) -> Outcome:
@@ -248,6 +251,7 @@ class Memory:
             if expired:
                 self._record(by, Status.FORCED_RELEASED, expired[0].hold)
                 return Outcome(Status.FORCED_RELEASED, expired[0].hold)
+        self._record(by, Status.OWNED_BY_SOMEONE_ELSE, None)
         return self._refuse(request.name)
 
     def _refuse(self, name: str) -> Outcome:
@@ -303,7 +307,7 @@ class Memory:
         self._notify(request.name)
         return held
 
-    def _record(self, by: AttemptID, status: Status, hold: Hold) -> None:
+    def _record(self, by: AttemptID, status: Status, hold: Hold | None) -> None:
         client, number = by
         if number >= self._clients[client].lowest_open:
             self._clients[client].outcomes[number] = (status, hold)

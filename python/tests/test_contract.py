@@ -228,11 +228,13 @@ async def test_an_attempt_is_undone_before_it_arrives(backend: Backend, anna: Ca
     assert (await backend.get(anna.name, 0)).holding == 0
 
 
-async def test_a_refused_attempt_may_acquire_later(backend: Backend, anna: Caller, ben: Caller) -> None:
+async def test_a_rejected_attempt_is_never_granted(backend: Backend, anna: Caller, ben: Caller) -> None:
     token, attempt = await anna.hold(), ben.attempt()
     assert (await ben.acquire(attempt=attempt)).status is Status.OWNED_BY_SOMEONE_ELSE
+    assert (await ben.acquire(attempt=attempt)).status is Status.OWNED_BY_SOMEONE_ELSE
     await backend.release(anna.name, token)
-    token_of(await ben.acquire(attempt=attempt))
+    assert (await ben.acquire(attempt=attempt)).status is Status.RELEASED_IN_THE_MEAN_TIME
+    token_of(await ben.acquire())
 
 
 async def test_first_come_first_served(backend: Backend, anna: Caller, ben: Caller) -> None:
