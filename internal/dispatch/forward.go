@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -152,20 +153,22 @@ func (r *request) forward(ctx context.Context, leader sema.Leader, execute func(
 		return false, nil
 	}
 	if st, ok := status.FromError(err); ok && len(st.Details()) > 0 {
-		return false, wire.Relay(err)
+		return false, wire.WithStatus(wire.ErrorFromStatus(err), err)
 	}
-	ended := ctx.Err() != nil && d.stopping.Err() == nil
+	var ended error // why the request's context ended
 	switch {
-	case ended:
-		err = context.Cause(ctx)
+	case ctx.Err() != nil && d.stopping.Err() == nil:
+		ended = context.Cause(ctx)
 	case status.Code(err) == codes.DeadlineExceeded: // the leader can reach the deadline first
-		ended, err = true, context.DeadlineExceeded
+		ended = context.DeadlineExceeded
 	}
 	switch {
-	case ended && (r.command.right == access.Read || !to.maybeSent()):
-		return false, err
+	case ended != nil && (r.command.right == access.Read || !to.maybeSent()):
+		return false, ended
+	case ended == context.DeadlineExceeded: // gRPC's own code for this also leaves the outcome open
+		return false, wire.WithStatus(&sema.OutcomeUnknownError{Cause: ended}, status.FromContextError(ended).Err())
 	case to.maybeSent():
-		return false, &sema.OutcomeUnknownError{Cause: err}
+		return false, &sema.OutcomeUnknownError{Cause: cmp.Or(ended, err)}
 	}
 	return true, &sema.NotLeaderError{Leader: leader} // the client may be able to reach the leader itself
 }

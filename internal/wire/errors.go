@@ -231,9 +231,9 @@ func fullFromWire(m *semav1.Full) *sema.FullError {
 	return &sema.FullError{Of: m.GetOf(), Used: m.GetUsed(), Most: m.GetMost(), By: m.GetBy(), Share: int(m.GetShare()), Advice: m.GetAdvice()}
 }
 
-// Relay is like [ErrorFromStatus], but [ErrorToStatus] converts its result back to the same status.
-// A follower uses it to return the leader's errors unchanged, even those of a later version.
-func Relay(status error) error { return &relayedError{ErrorFromStatus(status), status} }
+// WithStatus returns an error that wraps err, and that [ErrorToStatus] converts to the given status.
+// A follower uses it to return the leader's statuses unchanged, even those of a later version.
+func WithStatus(err, status error) error { return &relayedError{err, status} }
 
 type relayedError struct{ decoded, status error }
 
