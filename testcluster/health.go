@@ -123,9 +123,12 @@ func (h *healthMonitor) sampleLeaderless(now time.Time) {
 			}
 			i, ok := previous[route{cl.Name, m.id}]
 			if !ok {
+				// If the node can still reach the leader, but not the reverse, the leader ends the forwarded
+				// wait after an election timeout.
+				limit := max(leaderlessLimit, h.c.opts.ElectionTimeout+3500*time.Millisecond)
 				i = len(h.timing.Leaderless[m.id])
 				h.timing.Leaderless[m.id] = append(h.timing.Leaderless[m.id],
-					history.Reachability{From: at, Machine: cl.Name, Limit: leaderlessLimit + 3*2*h.c.opts.MaxLatency})
+					history.Reachability{From: at, Machine: cl.Name, Limit: limit + 3*2*h.c.opts.MaxLatency})
 			}
 			h.timing.Leaderless[m.id][i].To = at
 			if h.leaderless == nil {
