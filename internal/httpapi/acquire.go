@@ -84,7 +84,9 @@ func (a *api) acquire(r *http.Request, req *acquireRequest) (answer, error) {
 	// An earlier request may have acquired the lock long ago, but the caller may count the TTL from this one. Only a
 	// numbered attempt shows whether it was sent before.
 	if err == nil && info.Status == sema.Acquired && (req.Client == "" || req.Retry) {
-		op.leaderSeen = time.Time{}
+		if wait > 0 {
+			op.leaderSeen = time.Now() // the grant came from a leader
+		}
 		info, err = op.renewGrant(ctx, info)
 	}
 	return acquired(info, nil), op.result(err)

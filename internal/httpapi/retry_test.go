@@ -402,3 +402,17 @@ func TestFailedUndoAfterADisconnectIsAnUnknownOutcome(t *testing.T) {
 		t.Errorf("got %d %s, want 504", w.Code, w.Body)
 	}
 }
+
+func TestWaitEndsIfTheLeaderIsLostAfterTheGrant(t *testing.T) {
+	inBubbles(t, []string{textAttempt, numberedAttempt + `, "retry": true`}, func(h *harness, options string) {
+		h.replaceWait(func(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
+			defer h.loseLeader()
+			return h.node.Wait(ctx, req, onPlace)
+		})
+		began := time.Now()
+		h.want(504, "POST", "/v1/acquire", `{"name": "a", "wait": "1m"`+options+`}`)
+		if took := time.Since(began); took > leaderlessTime+minTryTime { // in virtual time
+			h.t.Errorf("the response took %v", took)
+		}
+	})
+}
