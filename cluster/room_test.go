@@ -272,8 +272,8 @@ func TestTheSmallestMemberCounts(t *testing.T) {
 // holds, it gets new ones again.
 func TestOneClientGetsHalfTheMemory(t *testing.T) {
 	t.Parallel()
-	h, _ := startSmall(t, 1, 1_250_000) // 40 % of it are for holds: half a million bytes
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	h, _ := startSmall(t, 1, 1_250_000)                                     // 40 % of it are for holds: half a million bytes
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute) // as in fillUp
 	defer cancel()
 	node := h.leader()
 	greedy, other := newClient(node), newClient(node)

@@ -346,9 +346,17 @@ func (p *prometheusServer) raisesNothing(t *testing.T) {
 		}
 		return len(found.Groups) > 0
 	})
-	for _, a := range p.alerts(t) {
-		if a.Name != "SemaDiskSlow" { // can be true on machines that run other tests
-			t.Errorf("a healthy cluster raises %+v", a)
+	// On a busy machine, a scrape can time out, which makes SemaNodeDown pending until the next one.
+	eventually(t, "every node is scraped", func() bool {
+		scraped := true
+		for _, a := range p.alerts(t) {
+			switch {
+			case a.Name == "SemaNodeDown" && a.State == "pending":
+				scraped = false
+			case a.Name != "SemaDiskSlow": // can be true on machines that run other tests
+				t.Fatalf("a healthy cluster raises %+v", a)
+			}
 		}
-	}
+		return scraped
+	})
 }

@@ -27,7 +27,7 @@ type Turn struct {
 // the number of turns so far.
 func TakeTurns(t testing.TB, c *client.Client, name string, waiters, turns int, during func(taken int)) []Turn {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute) // each turn syncs the disk, which other tests can saturate
 	defer cancel()
 	first, err := c.Lock(ctx, name, client.LockOptions{})
 	if err != nil {
