@@ -6,6 +6,7 @@ import (
 	"context"
 	"net"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -85,6 +86,10 @@ func (c Client) do(ctx context.Context, call wire.Call) wire.Answer {
 		return wire.Answer{Err: err}
 	}
 	c(ctx, &call)
+	if deadline, ok := ctx.Deadline(); ok && call.Err != nil && time.Until(deadline) < time.Millisecond {
+		<-ctx.Done() // the stream or the node can notice the deadline before the context does
+		call.Err = &sema.OutcomeUnknownError{Cause: ctx.Err()}
+	}
 	return call.Answer
 }
 
