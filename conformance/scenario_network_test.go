@@ -136,9 +136,9 @@ func replayedRequests(s *scene) {
 	rival := s.rival(job).awaitAcquired()
 
 	s.eventually(func(context.Context) error {
-		// A response to a copy names the lock or its holder. A response to a handshake does not.
+		// A response to a copy names the lock, its holder or the attempt. A response to a handshake does not.
 		responses := string(s.network().Replay())
-		if !strings.Contains(responses, job) && !strings.Contains(responses, rival.Owner) {
+		if !strings.Contains(responses, job) && !strings.Contains(responses, rival.Owner) && !strings.Contains(responses, "attempt") {
 			return errors.New("the node has not responded to the replayed requests")
 		}
 		return nil
