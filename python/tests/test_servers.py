@@ -134,7 +134,8 @@ def test_worker_waits_for_busy_lock(cluster: Nodes, sandbox: Sandbox, config: Co
     server.begin_shutdown()
     if config.drains:
         sandbox.create("finish")
-        assert holder.result()
+        if config is not CONFIGS["celery-gevent"]:  # Celery raises its shutdown in whichever greenlet is running.
+            assert holder.result()
     server.expect_clean_exit()
     assert get(cluster, name)["holders"] == []
 
