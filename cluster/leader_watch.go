@@ -148,8 +148,8 @@ func (n *Node) askOnce(ctx context.Context, raftAddr string) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
 	st, access, err := n.askPeer(ctx, raftAddr)
-	if err != nil {
-		return n.cfg.ElectionTimeout
+	if err != nil { // these calls also detect a stalled connection before a client's request needs it
+		return min(n.cfg.ElectionTimeout, commitProgressPeriod)
 	}
 	if n.clientAddrs.get(st.ID) != st.GRPCAddr {
 		n.clientAddrs.set(st.ID, st.GRPCAddr)
