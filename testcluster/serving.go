@@ -2,6 +2,7 @@ package testcluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -63,12 +64,25 @@ func (a *servingMonitor) probe(work context.Context, prober *Client, name string
 	ctx, cancel := context.WithTimeout(work, 2*a.limit)
 	defer cancel()
 	info, err := prober.Acquire(ctx, name, "prober", sema.MinTimeout)
-	if err != nil || info.Status == sema.OwnedBySomeoneElse {
+	// The leader keeps the last capacity of a member that it cannot reach, even if that member has recovered since.
+	stillFull := errors.Is(err, sema.ErrFull) && a.partitioned()
+	if err != nil && !stillFull || info.Status == sema.OwnedBySomeoneElse {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.granted = append(a.granted, a.at(time.Now()))
+}
+
+// partitioned reports whether any two nodes cannot reach each other.
+func (a *servingMonitor) partitioned() bool {
+	ids := a.c.IDs()
+	for i, id := range ids {
+		if slices.ContainsFunc(ids[:i], func(other string) bool { return !a.c.net.Connected(id, other) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkMajorities records which majorities are healthy now.
