@@ -102,8 +102,11 @@ func TestLimitsOutliveLeadersAndSnapshots(t *testing.T) {
 	acquire(t, c, "a/0", "me", 10*time.Minute)
 	full("one released and one acquired", c)
 	acquire(t, h.clientAs(reader), "a/other", "somebody", time.Minute) // the limit is that of one identity only
-	for i := range 20 {                                                // enough for a snapshot
-		acquire(t, h.leader(), fmt.Sprint("embedded/", i), "nobody's account", time.Minute)
+
+	embedded := h.leader().Client() // unlike the node itself, it retries if a slow disk causes an election
+	defer embedded.Close()
+	for i := range 20 { // enough for a snapshot
+		acquire(t, embedded, fmt.Sprint("embedded/", i), "no account", time.Minute)
 	}
 	var ids []string
 	for id, n := range h.nodes {
