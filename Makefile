@@ -71,7 +71,7 @@ postgres:
 
 # Tests the web UI in Chromium. Skipped if Chromium is not installed.
 page:
-	cd internal/page/browsertest && go test ./...
+	cd internal/webui/browsertest && go test ./...
 
 # Compares Sema with other systems and updates docs/benchmarks.md. BENCH passes flags, such as
 # BENCH='-workloads headline'; -help lists them.
@@ -102,7 +102,7 @@ TIMES ?= 200
 disk:
 	SEMA_REQUIRE_CRASHDISK=1 go test ./cluster -run 'TestPowerCuts|TestFullDisk|TestDamagedTails|TestConvertIsKilled' -v -timeout 0 -parallel 1 \
 		-cuts $(TIMES) -fills $(TIMES) -tails $(TIMES) -kills $(TIMES)
-	go test ./internal/disklog -v -timeout 0 -runs $(TIMES)
+	go test ./cluster/internal/disklog -v -timeout 0 -runs $(TIMES)
 
 # Breaks guarantees on purpose to verify that the history checks detect it.
 failpoint:
@@ -125,7 +125,7 @@ vulncheck:
 	$(tool) govulncheck -db $(VULNDB) ./...
 	cd bench && go tool -modfile=../tools/go.mod govulncheck -db $(VULNDB) ./...
 	cd fence/postgrestest && go tool -modfile=../../tools/go.mod govulncheck -db $(VULNDB) ./...
-	cd internal/page/browsertest && go tool -modfile=../../../tools/go.mod govulncheck -db $(VULNDB) ./...
+	cd internal/webui/browsertest && go tool -modfile=../../../tools/go.mod govulncheck -db $(VULNDB) ./...
 
 # Generates Go code from proto/, with the plugins that tools/go.mod pins.
 generate:

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/secret"
+	"github.com/semanode/sema/internal/text/secret"
 )
 
 // Errors returned by a [Service]. They are preserved over the network: with errors.Is, a client's

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/semanode/sema/internal/boottime"
+	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/lease"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/autorenew"
-	"github.com/semanode/sema/internal/boottime"
+	"github.com/semanode/sema/internal/host/boottime"
+	"github.com/semanode/sema/internal/lease/autorenew"
 )
 
 // Default values for [IsolateOptions].

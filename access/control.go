@@ -16,8 +16,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/semanode/sema/internal/secret"
-	"github.com/semanode/sema/internal/textfile"
+	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/text/textfile"
 )
 
 // DefaultEvery is the default interval at which a [Control] polls its file.

@@ -14,9 +14,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/secret"
-	"github.com/semanode/sema/internal/suggest"
-	"github.com/semanode/sema/internal/textfile"
+	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/text/suggest"
+	"github.com/semanode/sema/internal/text/textfile"
 )
 
 // Limits of an access file.

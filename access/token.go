@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/secret"
+	"github.com/semanode/sema/internal/text/secret"
 )
 
 const hashPrefix = "sha256:"

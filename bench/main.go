@@ -20,7 +20,7 @@ import (
 	"github.com/semanode/sema/bench/internal/page"
 	"github.com/semanode/sema/bench/internal/peer"
 	"github.com/semanode/sema/bench/internal/report"
-	"github.com/semanode/sema/internal/tuning"
+	"github.com/semanode/sema/internal/host/tuning"
 )
 
 //go:embed benchmarks.md.tmpl

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/secret"
+	"github.com/semanode/sema/internal/text/secret"
 	"github.com/semanode/sema/transport"
 )
 

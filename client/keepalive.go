@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/boottime"
+	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/lease"
 	"github.com/semanode/sema/internal/session"
 )

@@ -10,10 +10,10 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/autorenew"
-	"github.com/semanode/sema/internal/boottime"
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/lease"
+	"github.com/semanode/sema/internal/lease/autorenew"
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/transport"
 )

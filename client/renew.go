@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/boottime"
 	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/transport"
 )
 

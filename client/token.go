@@ -17,9 +17,9 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/hostport"
-	"github.com/semanode/sema/internal/secret"
-	"github.com/semanode/sema/internal/textfile"
+	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/text/textfile"
 	"github.com/semanode/sema/transport"
 )
 

@@ -3,7 +3,7 @@ package cluster
 import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/shellquote"
+	"github.com/semanode/sema/internal/text/shellquote"
 )
 
 // When the cluster is full, the leader rejects new locks and waiters before they reach the log, and serves all other

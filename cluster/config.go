@@ -13,9 +13,9 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/asynclog"
 	"github.com/semanode/sema/internal/host"
 	"github.com/semanode/sema/internal/httpapi"
+	"github.com/semanode/sema/internal/telemetry/asynclog"
 )
 
 // Default values for [Config].

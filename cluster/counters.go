@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/histogram"
+	"github.com/semanode/sema/internal/telemetry/histogram"
 	"github.com/semanode/sema/transport"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
-	"github.com/semanode/sema/internal/disklog"
+	"github.com/semanode/sema/cluster/internal/disklog"
 )
 
 // A disk counts as full while there is still room for what has to go on: touches, releases, and the snapshots by

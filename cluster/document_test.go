@@ -18,7 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/pki/pkitest"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
 var update = flag.Bool("update", false, "write the tables of the documentation anew")

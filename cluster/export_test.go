@@ -14,8 +14,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/semanode/sema/cluster/internal/datadir"
+	"github.com/semanode/sema/cluster/internal/disklog"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/disklog"
 	"github.com/semanode/sema/transport"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // harness is a cluster of nodes in this process, which talk over loopback and use real disks. If one of its methods

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/semanode/sema/internal/httpapi"
-	"github.com/semanode/sema/internal/page"
+	"github.com/semanode/sema/internal/webui"
 	"github.com/semanode/sema/transport"
 )
 
@@ -16,7 +16,7 @@ func (n *Node) serveHTTP(g *transport.Gateway) http.Handler {
 	n.endWaitsOverHTTP = stop
 	var shown http.Handler
 	if n.cfg.Page {
-		shown = page.Handler()
+		shown = webui.Handler()
 	}
 	backend := func(r *http.Request) httpapi.Backend { return g.Backend(r) }
 	return httpapi.New(httpapi.Config{Backend: backend, Stopping: stopping, Names: names, Page: shown, Logger: n.log})

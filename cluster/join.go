@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/raftport"
+	"github.com/semanode/sema/internal/network/raftport"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/hostport"
+	"github.com/semanode/sema/internal/network/hostport"
 	"github.com/semanode/sema/transport"
 )
 

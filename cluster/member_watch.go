@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/ratelimit"
+	"github.com/semanode/sema/internal/telemetry/ratelimit"
 )
 
 // What a node does to stay a member, once it takes part in its cluster.

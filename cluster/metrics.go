@@ -12,9 +12,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/asynclog"
-	"github.com/semanode/sema/internal/histogram"
 	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/telemetry/asynclog"
+	"github.com/semanode/sema/internal/telemetry/histogram"
 	"github.com/semanode/sema/transport"
 )
 

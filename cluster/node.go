@@ -20,12 +20,12 @@ import (
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/asynclog"
 	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/hostport"
-	"github.com/semanode/sema/internal/raftport"
-	"github.com/semanode/sema/internal/ratelimit"
+	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/internal/network/raftport"
 	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/telemetry/asynclog"
+	"github.com/semanode/sema/internal/telemetry/ratelimit"
 	"github.com/semanode/sema/transport"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/crashdisk"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil/crashdisk"
 )
 
 var cuts = flag.Int("cuts", 3, "how often the power of each cluster is cut")

@@ -7,9 +7,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semanode/sema/cluster/internal/boltfile"
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
-	"github.com/semanode/sema/internal/boltfile"
 )
 
 // stateName returns the name of a state as status calls and metrics use it, such as "leader".

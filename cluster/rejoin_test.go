@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/transport"
 )
 

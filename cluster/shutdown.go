@@ -10,7 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/asynclog"
+	"github.com/semanode/sema/internal/telemetry/asynclog"
 )
 
 // shutdownKind is why a node ends, which decides what it waits for.

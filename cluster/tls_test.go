@@ -13,8 +13,8 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/pki"
-	"github.com/semanode/sema/internal/pki/pkitest"
+	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
 // TestMutualTLS: three nodes that use TLS with each other and with clients form a cluster, pass calls on, and replace

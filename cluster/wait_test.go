@@ -17,8 +17,8 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/fairness"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil/fairness"
 	"github.com/semanode/sema/transport"
 )
 
@@ -126,7 +126,7 @@ var functionsOfNodes = []string{
 	"github.com/semanode/sema/cluster.(*Node).awaitRaft", "github.com/semanode/sema/cluster.(*Node).leaveWhenDiskIsSlow",
 	"github.com/semanode/sema/client.(*keepAlive).watchSuspensions", // the lock's
 	// A connection between nodes is made anew after half a second in which a busy machine did nothing.
-	"github.com/semanode/sema/internal/nodeconn.(*Conn).run",
+	"github.com/semanode/sema/internal/rpcclient/nodeconn.(*Conn).run",
 	"google.golang.org/grpc/internal/transport.(*http2Client).reader", "google.golang.org/grpc/internal/transport.(*http2Client).keepalive",
 	"google.golang.org/grpc/internal/transport.(*http2Server).HandleStreams", "google.golang.org/grpc/internal/transport.(*http2Server).keepalive",
 	"google.golang.org/grpc/internal/transport.(*loopyWriter).run",

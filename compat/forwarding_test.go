@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // Flags for TLS and access control with the recorded certificates, access file and token.

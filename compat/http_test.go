@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // httpCall is one request of httpScenario.

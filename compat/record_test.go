@@ -20,7 +20,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 var record = flag.String("record", "", "regenerate the test data of the release with this `commit`")

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // TestRollingUpgrade replaces each release with this version on three nodes, one node at a time, while

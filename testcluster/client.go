@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/testcluster/internal/gate"
-	"github.com/semanode/sema/testcluster/internal/memnet"
+	"github.com/semanode/sema/internal/host/gate"
+	"github.com/semanode/sema/internal/host/memnet"
 )
 
 // Client is a real client on its own simulated machine, which can be partitioned and paused like a

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/testcluster/internal/gate"
+	"github.com/semanode/sema/internal/host/gate"
 )
 
 // clock is a machine's clock, which may run fast or slow or be slewed, and whose wall clock

@@ -17,9 +17,9 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/testcluster/internal/gate"
-	"github.com/semanode/sema/testcluster/internal/memdisk"
-	"github.com/semanode/sema/testcluster/internal/memnet"
+	"github.com/semanode/sema/internal/host/gate"
+	"github.com/semanode/sema/internal/host/memdisk"
+	"github.com/semanode/sema/internal/host/memnet"
 	"github.com/semanode/sema/transport"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semanode/sema/testcluster/internal/gate"
+	"github.com/semanode/sema/internal/host/gate"
 )
 
 // When the rate of a clock changes, its time does not jump.

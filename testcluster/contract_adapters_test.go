@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/adaptertest"
 	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/testutil/adaptertest"
 )
 
 // The contract holds over every protocol. The calls go to a follower, so they are also forwarded.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/testcluster/internal/memnet"
+	"github.com/semanode/sema/internal/host/memnet"
 )
 
 // A leader with a hanging disk learns from one follower that its term is over, while the other

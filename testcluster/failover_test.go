@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/testcluster/internal/memnet"
+	"github.com/semanode/sema/internal/host/memnet"
 )
 
 // How long it takes after a failure of the leader until the next grant. The limits are fractions of

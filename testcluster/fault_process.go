@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/semanode/sema/testcluster/internal/gate"
+	"github.com/semanode/sema/internal/host/gate"
 )
 
 // powerFaults returns the faults that kill nodes or cut the power of their machines.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/testcluster/internal/memnet"
+	"github.com/semanode/sema/internal/host/memnet"
 )
 
 // senderFaults returns the faults of the goroutines with which a leader sends its log.

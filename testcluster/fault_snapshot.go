@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/testcluster/internal/gate"
+	"github.com/semanode/sema/internal/host/gate"
 )
 
 // snapshotFaults returns the faults that interrupt snapshots on their way from one node to another.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/semanode/sema/testcluster/internal/memnet"
+	"github.com/semanode/sema/internal/host/memnet"
 )
 
 // A leader to which no other node can connect hands over. Otherwise it could lead for ever and

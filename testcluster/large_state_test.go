@@ -12,7 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/shellquote"
+	"github.com/semanode/sema/internal/text/shellquote"
 	"github.com/semanode/sema/transport"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/semanode/sema/testcluster/internal/gate"
+	"github.com/semanode/sema/internal/host/gate"
 )
 
 // logCapture keeps the last lines of the nodes' logs, to show them if the test fails.

@@ -10,9 +10,9 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/testcluster/internal/gate"
-	"github.com/semanode/sema/testcluster/internal/memdisk"
-	"github.com/semanode/sema/testcluster/internal/memnet"
+	"github.com/semanode/sema/internal/host/gate"
+	"github.com/semanode/sema/internal/host/memdisk"
+	"github.com/semanode/sema/internal/host/memnet"
 )
 
 // machine is what a node runs on: a disk, clocks and a connection to the network. It outlives the node. The node

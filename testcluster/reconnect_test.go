@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/testcluster/internal/memnet"
+	"github.com/semanode/sema/internal/host/memnet"
 )
 
 // reconnectScenarios measure how long it takes to use a node again after connections to it failed.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/boottime"
+	"github.com/semanode/sema/internal/host/boottime"
 )
 
 // A holder that is cut off knows that its hold is lost before the next one is granted, however time

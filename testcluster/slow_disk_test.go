@@ -10,7 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/testcluster/internal/memnet"
+	"github.com/semanode/sema/internal/host/memnet"
 )
 
 // A leader with a slow or hanging disk does not affect anybody: clients continue, even if they know

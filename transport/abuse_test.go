@@ -20,10 +20,10 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/semanode/sema/internal/connlimit"
 	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/pki/pkitest"
-	"github.com/semanode/sema/internal/raftport"
+	"github.com/semanode/sema/internal/network/connlimit"
+	"github.com/semanode/sema/internal/network/raftport"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )

@@ -19,9 +19,9 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/internal/adaptertest"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/httpapi"
+	"github.com/semanode/sema/internal/testutil/adaptertest"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"

@@ -12,7 +12,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/internal/clientport"
+	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )

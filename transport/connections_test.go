@@ -16,10 +16,10 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/semanode/sema/internal/connlimit"
 	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/pki"
-	"github.com/semanode/sema/internal/pki/pkitest"
+	"github.com/semanode/sema/internal/network/connlimit"
+	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )

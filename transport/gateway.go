@@ -6,8 +6,8 @@ import (
 
 	"go.opentelemetry.io/otel/propagation"
 
-	"github.com/semanode/sema/internal/clientport"
 	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/transport/semav1"
 )
 

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/clientport"
 	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/semanode/sema/internal/clientport"
+	"github.com/semanode/sema/internal/network/clientport"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/semanode/sema/internal/raftport"
+	"github.com/semanode/sema/internal/network/raftport"
 )
 
 // NodeName is the DNS name that every node certificate must have among its subject alternative

@@ -22,7 +22,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc"
 
-	"github.com/semanode/sema/internal/pki/pkitest"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/transport/semav1"
 )
 

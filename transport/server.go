@@ -19,8 +19,8 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/internal/clientport"
 	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )

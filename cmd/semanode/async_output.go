@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/grpclog"
 
-	"github.com/semanode/sema/internal/asynclog"
+	"github.com/semanode/sema/internal/telemetry/asynclog"
 )
 
 // A node must go on, and be able to end, even if the program that reads its output stops reading

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // fullPipe returns a pipe that is full.

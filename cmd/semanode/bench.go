@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/host/tuning"
 	"github.com/semanode/sema/internal/load"
-	"github.com/semanode/sema/internal/tuning"
 )
 
 const benchHelp = `Bench generates load and reports throughput and latency (p50, p99 and max, in

@@ -13,7 +13,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/load"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // benchFields are the first fields of a result, in this order, and allBenchFields all of them.

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/hostport"
-	"github.com/semanode/sema/internal/pki"
+	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/transport"
 )
 

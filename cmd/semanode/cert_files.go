@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/semanode/sema/internal/pki"
-	"github.com/semanode/sema/internal/textfile"
+	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/text/textfile"
 )
 
 func readAuthority(cert, key string) (*pki.Authority, error) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/semanode/sema/internal/textfile"
+	"github.com/semanode/sema/internal/text/textfile"
 	"github.com/semanode/sema/transport"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/semanode/sema/internal/secret"
+	"github.com/semanode/sema/internal/text/secret"
 )
 
 func newConfigCmd() *cobra.Command {

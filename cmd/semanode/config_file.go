@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/semanode/sema/internal/secret"
-	"github.com/semanode/sema/internal/textfile"
+	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/text/textfile"
 )
 
 // configFlag names the config file, for the commands that read one.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // config check prints the settings with which serve would run, and does nothing else: ports may be

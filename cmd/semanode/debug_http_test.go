@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // fetch returns a page of a debug port.

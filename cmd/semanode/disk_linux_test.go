@@ -14,7 +14,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // ownDisk returns a command that runs another one with a disk of this size mounted on dir. The disk

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // A node's config is valid, but the environment has variables that are meant for clients. The error

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/semanode/sema/internal/shellquote"
+	"github.com/semanode/sema/internal/text/shellquote"
 )
 
 // Keys, tokens and access files should not be open to everybody on the machine. Warnings are about

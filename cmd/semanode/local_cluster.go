@@ -15,7 +15,7 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/host"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 const (

@@ -28,9 +28,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/semanode/sema/internal/escape"
-	"github.com/semanode/sema/internal/secret"
-	"github.com/semanode/sema/internal/tuning"
+	"github.com/semanode/sema/internal/host/tuning"
+	"github.com/semanode/sema/internal/text/escape"
+	"github.com/semanode/sema/internal/text/secret"
 )
 
 func main() {

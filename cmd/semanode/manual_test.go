@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // pages returns the documentation by file name.

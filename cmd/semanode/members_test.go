@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // TestMembersFromOneToThreeAndBack does what an operator does: a node joins, is listed, and becomes

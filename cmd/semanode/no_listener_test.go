@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // If nobody listens at the endpoint, commands fail soon and say how to start a cluster, instead of

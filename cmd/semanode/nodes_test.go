@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/transport"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // A node warns at its start if it may open fewer files than it may have connections. A low soft

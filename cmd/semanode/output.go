@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/semanode/sema/internal/escape"
+	"github.com/semanode/sema/internal/text/escape"
 	"github.com/semanode/sema/transport"
 )
 

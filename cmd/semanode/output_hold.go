@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/escape"
+	"github.com/semanode/sema/internal/text/escape"
 )
 
 // infoJSON is a hold as JSON. Unknown times are left out. The name of the field says whose token it

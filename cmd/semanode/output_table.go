@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/text/width"
 
-	"github.com/semanode/sema/internal/escape"
+	"github.com/semanode/sema/internal/text/escape"
 )
 
 // gap separates two columns.

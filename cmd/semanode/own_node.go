@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/nodesocket"
+	"github.com/semanode/sema/internal/network/nodesocket"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
-	"github.com/semanode/sema/internal/nodesocket"
+	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/network/nodesocket"
 )
 
 // "semanode status --data-dir" finds the node that runs there, although that wants certificates

@@ -22,7 +22,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // requirePrometheus is a variable that makes the tests fail without Prometheus, instead of skipping

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // requireProxies makes the tests fail instead of being skipped if nginx or HAProxy is missing. CI sets it.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/semanode/sema/internal/pki"
-	"github.com/semanode/sema/internal/secret"
+	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/text/secret"
 )
 
 // secretsOf returns secrets that must never be shown, by kind.

@@ -19,8 +19,8 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/asynclog"
-	"github.com/semanode/sema/internal/tuning"
+	"github.com/semanode/sema/internal/host/tuning"
+	"github.com/semanode/sema/internal/telemetry/asynclog"
 )
 
 const serveHelp = `Serve runs one node of a cluster. When the node is ready, serve prints one line

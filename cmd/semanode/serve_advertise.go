@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/hostport"
+	"github.com/semanode/sema/internal/network/hostport"
 	"github.com/semanode/sema/transport"
 )
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/loopback"
-	"github.com/semanode/sema/internal/pki"
-	"github.com/semanode/sema/internal/pki/pkitest"
+	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
 // A node advertises an address that its certificate is valid for, or says what to change.

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/secret"
+	"github.com/semanode/sema/internal/text/secret"
 )
 
 // The places that a setting comes from, besides variables and files.

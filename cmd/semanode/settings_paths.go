@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/semanode/sema/internal/secret"
+	"github.com/semanode/sema/internal/text/secret"
 )
 
 // readArgs corrects each argument that is a FILE in the usage of the command, see [settings.readPath].

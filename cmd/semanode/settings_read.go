@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/hostport"
-	"github.com/semanode/sema/internal/secret"
+	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/internal/text/secret"
 )
 
 // freeText are the flags that take any text. It is not corrected.

@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/escape"
+	"github.com/semanode/sema/internal/text/escape"
 )
 
 func newSnapshotCmd() *cobra.Command {

@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/fence"
-	"github.com/semanode/sema/internal/fairness"
+	"github.com/semanode/sema/internal/testutil/fairness"
 )
 
 // Variables that make the test binary a holder, with its mode and the resource to which it writes.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // A node continues after the reader of its log has gone.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/semanode/sema/internal/suggest"
+	"github.com/semanode/sema/internal/text/suggest"
 )
 
 // nearestName returns the name that a misspelt word probably means, "" if it is like none of them.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // serviceManager is the service manager's end of the notification socket.

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/escape"
+	"github.com/semanode/sema/internal/text/escape"
 )
 
 // termsFlags are the flags of locks that others may hold beside this one, or that outlive their work.

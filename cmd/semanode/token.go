@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/internal/shellquote"
+	"github.com/semanode/sema/internal/text/shellquote"
 )
 
 func newTokenCmd() *cobra.Command {

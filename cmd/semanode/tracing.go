@@ -16,7 +16,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/semanode/sema/internal/ratelimit"
+	"github.com/semanode/sema/internal/telemetry/ratelimit"
 )
 
 // flushTime is how long to try to send the last spans when the node stops.

@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/httpapi"
-	"github.com/semanode/sema/internal/page"
+	"github.com/semanode/sema/internal/webui"
 )
 
 func newUICmd() *cobra.Command {
@@ -89,7 +89,7 @@ func (u *ui) run(ctx context.Context, c *client.Client) error {
 	stopping, stop := context.WithCancel(context.Background())
 	defer stop()
 	backend := func(*http.Request) httpapi.Backend { return newUIBackend(c) }
-	door := newUIDoor(httpapi.New(httpapi.Config{Backend: backend, Stopping: stopping, Page: page.Handler()}))
+	door := newUIDoor(httpapi.New(httpapi.Config{Backend: backend, Stopping: stopping, Page: webui.Handler()}))
 	server := http.Server{Handler: door, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10}
 	at := "http://" + lis.Addr().String() + "/#"
 	printed, opened := at+door.secret, at+door.code

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // uiPage is what a browser has of "semanode ui".

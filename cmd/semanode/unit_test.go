@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 const unitFile = "../../deploy/semanode.service"

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 func TestEmbeddedNodeGrantsLock(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // The program runs unchanged against a real node, except for the address.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/examples/internal/tlsnode"
-	"github.com/semanode/sema/internal/pki/pkitest"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
 // The example works unchanged, except for the addresses.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/internal/clientport"
+	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/internal/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/clientport"
+	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/internal/wire"
 )
 

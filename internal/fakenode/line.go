@@ -5,7 +5,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/autorenew"
+	"github.com/semanode/sema/internal/lease/autorenew"
 	"github.com/semanode/sema/transport"
 )
 

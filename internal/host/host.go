@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/boottime"
+	"github.com/semanode/sema/internal/host/boottime"
 )
 
 // Host is a machine. Fields that are nil stand for the operating system's.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/boottime"
+	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/session"
 	"github.com/semanode/sema/transport"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/semanode/sema/internal/ratelimit"
+	"github.com/semanode/sema/internal/telemetry/ratelimit"
 )
 
 const (

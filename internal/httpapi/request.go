@@ -14,7 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/suggest"
+	"github.com/semanode/sema/internal/text/suggest"
 )
 
 // fields lists the JSON names of a request struct's fields, in order. Its methods decode requests strictly: they reject

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/semanode/sema/internal/suggest"
+	"github.com/semanode/sema/internal/text/suggest"
 )
 
 // route is an endpoint of the API. A GET route also serves HEAD.

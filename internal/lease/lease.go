@@ -18,7 +18,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semanode/sema/internal/boottime"
+	"github.com/semanode/sema/internal/host/boottime"
 )
 
 // Lease ends once, for good. It is safe for use by many goroutines.

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semanode/sema/internal/boottime"
+	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/lease"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/failpoint"
-	"github.com/semanode/sema/internal/nodeconn"
+	"github.com/semanode/sema/internal/rpcclient/nodeconn"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport/semav1"
 )

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/nodeconn"
+	"github.com/semanode/sema/internal/rpcclient/nodeconn"
 	"github.com/semanode/sema/internal/wire"
 )
 

@@ -1,5 +1,5 @@
 // Package tally has the type of one exported field, transport.CallsOf.Took, whose path is
-// part of the API. Everything else about histograms is in internal/histogram.
+// part of the API. Everything else about histograms is in internal/telemetry/histogram.
 package tally
 
 // Snapshot is what a histogram has counted.

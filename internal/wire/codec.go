@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
 
-	"github.com/semanode/sema/internal/clientport"
+	"github.com/semanode/sema/internal/network/clientport"
 )
 
 // ReadBufferBytes is the size of gRPC's read buffer at both ends of a client connection. gRPC keeps

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/pki/pkitest"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"go.uber.org/goleak"
 
-	"github.com/semanode/sema/internal/pki"
-	"github.com/semanode/sema/internal/pki/pkitest"
+	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 

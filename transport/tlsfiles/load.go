@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/semanode/sema/internal/secret"
-	"github.com/semanode/sema/internal/textfile"
+	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/text/textfile"
 	"github.com/semanode/sema/transport"
 )
 

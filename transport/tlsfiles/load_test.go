@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/internal/pki/pkitest"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
 // A file that is truncated within a certificate is not used. The test truncates a chain and a

@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/semanode/sema/internal/pki/pkitest"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 

@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"github.com/semanode/sema/bench/internal/proc"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // nodeIDs returns the IDs of the nodes of a replicated peer.

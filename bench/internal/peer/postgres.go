@@ -20,7 +20,7 @@ import (
 	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/bench/internal/workload"
 	"github.com/semanode/sema/internal/load"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // postgres is one PostgreSQL server.

@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema/bench/internal/proc"
 	"github.com/semanode/sema/bench/internal/workload"
 	"github.com/semanode/sema/internal/load"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // redisPeer is one Redis server that syncs every write.

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/semanode/sema/internal/pki"
+	"github.com/semanode/sema/internal/network/pki"
 )
 
 // certificates holds what a system needs for mutual TLS. All systems use the same kind of

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/semanode/sema/internal/tuning"
+	"github.com/semanode/sema/internal/host/tuning"
 )
 
 // outputDelay is how long to wait for output after the process has ended: children that it left may

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/semanode/sema/internal/histogram"
+	"github.com/semanode/sema/internal/telemetry/histogram"
 )
 
 // quickProbes is how many test writes in a row have to be quick before a disk that was slow is good enough for a

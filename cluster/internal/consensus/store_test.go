@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/internal/histogram"
 	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/telemetry/histogram"
 )
 
 // TestNothingIsWrittenAfterAFailure: after a write has failed, no other one reaches the disk.

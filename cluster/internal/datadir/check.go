@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
+	"github.com/semanode/sema/cluster/internal/boltfile"
 	"github.com/semanode/sema/cluster/internal/consensus"
+	"github.com/semanode/sema/cluster/internal/disklog"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/boltfile"
-	"github.com/semanode/sema/internal/disklog"
 )
 
 // RecoveryAdvice says how to replace a node whose disk is damaged. It may not simply start again under the same id

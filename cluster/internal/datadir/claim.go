@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/nodesocket"
+	"github.com/semanode/sema/internal/network/nodesocket"
 )
 
 // Owner is the node that a directory is claimed for.

@@ -14,8 +14,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/semanode/sema/cluster/internal/consensus"
+	"github.com/semanode/sema/cluster/internal/disklog"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/disklog"
 )
 
 // convertBatch is how many entries are copied at a time.

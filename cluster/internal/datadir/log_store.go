@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/semanode/sema/internal/boltfile"
-	"github.com/semanode/sema/internal/disklog"
+	"github.com/semanode/sema/cluster/internal/boltfile"
+	"github.com/semanode/sema/cluster/internal/disklog"
 	"github.com/semanode/sema/internal/failpoint"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/semanode/sema/internal/disklog"
+	"github.com/semanode/sema/cluster/internal/disklog"
 	"github.com/semanode/sema/internal/host"
 )
 

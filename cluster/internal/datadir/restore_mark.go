@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/semanode/sema/cluster/internal/member"
-	"github.com/semanode/sema/internal/nodesocket"
+	"github.com/semanode/sema/internal/network/nodesocket"
 )
 
 // restoreMark is a file that marks a directory into which a backup is being restored, and is locked while that goes

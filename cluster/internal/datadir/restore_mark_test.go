@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/nodesocket"
+	"github.com/semanode/sema/internal/network/nodesocket"
 )
 
 // restoreEmpty returns a directory into which a backup of an empty cluster was restored.

@@ -20,7 +20,7 @@ import (
 	"github.com/semanode/sema/conformance/internal/poll"
 	"github.com/semanode/sema/conformance/internal/proc"
 	"github.com/semanode/sema/conformance/internal/proxy"
-	"github.com/semanode/sema/internal/loopback"
+	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // Config describes a cluster.

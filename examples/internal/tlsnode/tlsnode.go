@@ -9,7 +9,7 @@ import (
 
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/internal/pki/pkitest"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/transport"
 )
 

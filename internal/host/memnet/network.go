@@ -1,0 +1,135 @@
+// Package memnet is a network in memory into which faults can be injected: machines with names,
+// listeners, and connections that behave as TCP's do. Data arrives in order and complete, or not at
+// all. So packet loss shows as a delay, the time until the packet is sent again; a blocked link
+// shows as silence, and everything arrives when the block is lifted; a broken connection shows as
+// an error at both ends.
+//
+// It works inside a bubble of testing/synctest and outside: goroutines wait on channels and timers
+// only, and hold no lock meanwhile. It has no goroutines of its own.
+//
+// A write copies its data, consults every rule in force, and wakes the reader. Changing a rule
+// wakes the readers of all connections.
+package memnet
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/semanode/sema/internal/host/gate"
+)
+
+// Network connects machines. Safe for use by many goroutines.
+type Network struct {
+	latency func() time.Duration // of a link without faults
+
+	rules   atomic.Pointer[[]*Rule] // in force; the slice is replaced, never changed
+	mu      sync.Mutex
+	rng     *rand.Rand
+	hosts   map[string]*Host
+	conns   map[*conn]struct{} // by the end that dialled
+	changed chan struct{}      // closed and replaced when rules or hosts change
+	closed  bool
+}
+
+// Latency is that of a network without faults: each piece of data takes a random time between the
+// two.
+type Latency struct{ Min, Max time.Duration }
+
+// New returns a network without machines. The seed determines all that is random in it.
+func New(latency Latency, seed uint64) *Network {
+	n := &Network{rng: rand.New(rand.NewPCG(seed, 1)), hosts: map[string]*Host{}, conns: map[*conn]struct{}{}, changed: make(chan struct{})}
+	n.latency = func() time.Duration {
+		if latency.Max <= latency.Min {
+			return latency.Min
+		}
+		return latency.Min + time.Duration(n.random()*float64(latency.Max-latency.Min))
+	}
+	n.rules.Store(&[]*Rule{})
+	return n
+}
+
+func (n *Network) random() float64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.rng.Float64()
+}
+
+// Host returns the machine with this name, which the first call creates. While the gate is shut,
+// the machine's network operations wait.
+func (n *Network) Host(name string, gate *gate.Gate) *Host {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	h := n.hosts[name]
+	if h == nil {
+		h = &Host{net: n, name: name, gate: gate, listeners: map[string]*listener{}}
+		n.hosts[name] = h
+	}
+	return h
+}
+
+// Close breaks every connection and closes every listener.
+func (n *Network) Close() error {
+	n.mu.Lock()
+	n.closed = true
+	hosts := slices.Collect(maps.Values(n.hosts))
+	n.mu.Unlock()
+	for _, h := range hosts {
+		h.closeListeners()
+	}
+	n.Reset(func(string, string) bool { return true })
+	n.wake()
+	return nil
+}
+
+// Reset breaks the connections between machines that match, in either order, and
+// returns how many there were.
+func (n *Network) Reset(match func(a, b string) bool) int {
+	return n.ResetDialled(func(from, to string) bool { return match(from, to) || match(to, from) })
+}
+
+// ResetDialled breaks the connections that match, where from is the machine that dialled. It
+// returns how many there were.
+func (n *Network) ResetDialled(match func(from, to string) bool) int {
+	broken := 0
+	for _, c := range n.connections() {
+		if match(c.host.name, c.peer.host.name) {
+			c.breakBothEnds(syscall.ECONNRESET)
+			broken++
+		}
+	}
+	return broken
+}
+
+func (n *Network) connections() []*conn {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	all := make([]*conn, 0, len(n.conns))
+	for c := range n.conns {
+		all = append(all, c)
+	}
+	return all
+}
+
+// wake makes every waiting goroutine look again.
+func (n *Network) wake() {
+	n.mu.Lock()
+	close(n.changed)
+	n.changed = make(chan struct{})
+	n.mu.Unlock()
+	for _, c := range n.connections() {
+		c.in.wake()
+		c.peer.in.wake()
+	}
+}
+
+// nextChange returns a channel that is closed at the next change of rules or hosts.
+func (n *Network) nextChange() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.changed
+}

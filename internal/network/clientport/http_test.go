@@ -1,0 +1,201 @@
+package clientport
+
+import (
+	"bufio"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc/credentials"
+
+	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/testutil/pkitest"
+)
+
+// pipes is a listener for connections within the test.
+type pipes chan net.Conn
+
+func (p pipes) Accept() (net.Conn, error) {
+	conn, ok := <-p
+	if !ok {
+		return nil, net.ErrClosed
+	}
+	return conn, nil
+}
+func (p pipes) Close() error   { close(p); return nil }
+func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
+
+// shake connects a client to a port and does what gRPC does with the connection: it sets a deadline, lets the port shake
+// hands, and takes the deadline away. If the port keeps the connection for HTTP, http is set, or else grpc.
+func shake(t *testing.T, port *Port, config *tls.Config) (client net.Conn, grpc <-chan net.Conn, http <-chan net.Conn) {
+	t.Helper()
+	waiting := make(pipes, 1)
+	lis := port.Listen(waiting)
+	near, far := net.Pipe()
+	waiting <- far
+	raw, err := lis.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	toGRPC, toHTTP := make(chan net.Conn, 1), make(chan net.Conn, 1)
+	go func() {
+		defer close(toHTTP)
+		if conn, err := port.HTTP().Accept(); err == nil {
+			toHTTP <- conn
+		}
+	}()
+	go func() {
+		defer close(toGRPC)
+		_ = raw.SetDeadline(time.Now().Add(10 * time.Second))
+		conn, _, err := port.Credentials(config).ServerHandshake(raw)
+		_ = raw.SetDeadline(time.Time{})
+		switch {
+		case err == nil:
+			toGRPC <- conn
+		case !errors.Is(err, credentials.ErrConnDispatched):
+			_ = raw.Close()
+		}
+		if !errors.Is(err, credentials.ErrConnDispatched) {
+			_ = port.HTTP().Close() // there is no other connection
+		}
+	}()
+	t.Cleanup(func() { _ = errors.Join(near.Close(), lis.Close(), port.HTTP().Close()) }) // a pipe closes without an error
+	return near, toGRPC, toHTTP
+}
+
+// Clients speak what they want, at the same port, whether their TLS can say so or not. How the first bytes are divided
+// does not matter, and none is lost.
+func TestBothProtocolsAtOnePort(t *testing.T) {
+	t.Parallel()
+	const request = "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
+	for _, tc := range []struct {
+		about  string
+		tls    bool
+		offers []string // in the handshake
+		says   string
+		http   bool
+	}{
+		{"gRPC", false, nil, http2.ClientPreface, false},
+		{"HTTP", false, nil, request, true},
+		{"TLS where none is spoken", false, nil, "\x16\x03\x01\x06\xb8\x01", false},
+		{"gRPC over TLS", true, []string{"h2"}, http2.ClientPreface, false},
+		{"HTTP over TLS", true, []string{"http/1.1"}, request, true},
+		{"a browser", true, []string{"h2", "http/1.1"}, request, true},
+		{"gRPC over a TLS that offers nothing", true, nil, http2.ClientPreface, false},
+		{"HTTP over a TLS that offers nothing", true, nil, request, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ca := pkitest.New(t)
+			var config *tls.Config
+			if tc.tls {
+				current := ca.Config(nil)
+				config = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return current, nil }} // as nodes have it
+			}
+			client, grpc, http := shake(t, New(Config{MaxConns: 1, HTTP: true}), config)
+			if tc.tls {
+				client = tls.Client(client, &tls.Config{RootCAs: ca.Pool(), ServerName: "127.0.0.1", NextProtos: tc.offers})
+			}
+			go func() {
+				for _, b := range []byte(tc.says) {
+					time.Sleep(10 * time.Millisecond) // of virtual time
+					if _, err := client.Write([]byte{b}); err != nil {
+						return // the test has failed
+					}
+				}
+			}()
+			conn, ok := <-grpc
+			if tc.http {
+				conn, ok = <-http
+			}
+			if !ok {
+				t.Fatalf("%s: it was given to the other server, or to none", tc.about)
+			}
+			got := make([]byte, len(tc.says))
+			if _, err := io.ReadFull(conn, got); err != nil || string(got) != tc.says {
+				t.Errorf("%s: read %q, %v", tc.about, got, err)
+			}
+			_ = conn.Close()
+		})
+	}
+}
+
+// Whoever connects and says nothing is hung up on after some time, and a probe that hangs up by itself costs nothing.
+func TestSilentClientsAreNotHandedOn(t *testing.T) {
+	t.Parallel()
+	for _, patient := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			client, grpc, http := shake(t, New(Config{MaxConns: 1, HTTP: true}), nil)
+			start := time.Now()
+			if _, err := client.Write([]byte("PR")); err != nil {
+				t.Fatal(err)
+			}
+			if !patient {
+				_ = client.Close()
+			}
+			for _, server := range []<-chan net.Conn{grpc, http} {
+				if conn := <-server; conn != nil {
+					t.Error("a server has it")
+				}
+			}
+			if took := time.Since(start); patient != (took == 10*time.Second) {
+				t.Errorf("it ended after %v", took)
+			}
+		})
+	}
+}
+
+// A connection over which HTTP is spoken also ends when its client's certificate expires.
+func TestHTTPEndsWithTheCertificate(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ca := pkitest.New(t)
+		server := ca.Config(nil)
+		server.ClientCAs, server.ClientAuth = server.RootCAs, tls.VerifyClientCertIfGiven
+		raw, _, accepted := shake(t, New(Config{MaxConns: 1, HTTP: true}), server)
+		config := ca.Config(func(r *pki.Request) {
+			pkitest.AsClient(r)
+			r.To = time.Now().Add(time.Hour)
+		})
+		config.ServerName, config.NextProtos = "127.0.0.1", []string{"http/1.1"}
+		client := tls.Client(raw, config)
+		if err := client.Handshake(); err != nil {
+			t.Fatal(err)
+		}
+		conn := <-accepted
+		if of := conn.(*HTTPConn).TLS(); of == nil || len(of.VerifiedChains) == 0 {
+			t.Error("it is not known who it is")
+		}
+		start := time.Now()
+		_, _ = io.Copy(io.Discard, conn)
+		if took := time.Since(start); (took - time.Hour).Abs() > time.Second {
+			t.Errorf("it ended after %v", took)
+		}
+		_ = conn.Close()
+	})
+}
+
+// Whoever forgets the s of https is told.
+func TestPlainHTTPToTLSIsAnswered(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		client, _, _ := shake(t, New(Config{MaxConns: 1, HTTP: true}), pkitest.New(t).Config(nil))
+		go func() {
+			_, _ = io.WriteString(client, "POST /v1/acquire HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}")
+		}()
+		resp, err := http.ReadResponse(bufio.NewReader(client), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if body, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != http.StatusBadRequest || !strings.Contains(string(body), "https") {
+			t.Errorf("%s: %s, %v", resp.Status, body, err)
+		}
+		_ = client.Close()
+	})
+}

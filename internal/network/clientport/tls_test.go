@@ -1,0 +1,115 @@
+package clientport
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/semanode/sema/internal/testutil/pkitest"
+)
+
+// patience is how long to wait before a test fails: far longer than anything takes, even with the
+// race detector on a busy machine.
+const patience = 2 * time.Minute
+
+// logged is closed when something is logged.
+type logged chan struct{}
+
+func (l logged) Write(p []byte) (int, error) {
+	close(l)
+	return len(p), nil
+}
+
+// refuse connects a client whose certificate has another authority. It returns after the client's
+// side of the handshake, when the server has refused the certificate. refused gets the server's
+// error when the server has closed the connection.
+func refuse(t *testing.T) (raw net.Conn, conn *tls.Conn, refused <-chan error) {
+	t.Helper()
+	lis, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lis.Close()
+	if raw, err = net.Dial("tcp", lis.Addr().String()); err != nil {
+		t.Fatal(err)
+	}
+	accepted, err := lis.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	config := pkitest.New(t).Config(nil)
+	config.ClientCAs, config.ClientAuth = config.RootCAs, tls.RequireAndVerifyClientCert
+	log, verdict := make(logged), make(chan error, 1)
+	creds := New(Config{MaxConns: 1, Logger: hclog.New(&hclog.LoggerOptions{Output: log})}).Credentials(config)
+	go func() {
+		_, _, err := creds.ServerHandshake(accepted)
+		verdict <- err
+	}()
+	t.Cleanup(func() { _ = raw.Close() })
+	other := pkitest.New(t).Config(pkitest.AsClient)
+	other.InsecureSkipVerify, other.NextProtos = true, []string{"h2"}
+	conn = tls.Client(raw, other)
+	if err := errors.Join(raw.SetDeadline(time.Now().Add(patience)), conn.Handshake()); err != nil {
+		t.Fatalf("TLS 1.3: the client should think that it is in: %v", err)
+	}
+	<-log
+	return raw, conn, verdict
+}
+
+func setHangupTime(t *testing.T, d time.Duration) {
+	was := hangupTime
+	hangupTime = d
+	t.Cleanup(func() { hangupTime = was })
+}
+
+// The connection stays open until a refused client has read the reason. With TLS 1.3 the client may
+// already be sending by then.
+func TestRefusedClientReadsTheReason(t *testing.T) {
+	setHangupTime(t, patience)
+	raw, conn, refused := refuse(t)
+	for range 50 {
+		if _, err := raw.Write([]byte("what a client says first")); err != nil {
+			t.Fatalf("it is reset before it has read why: %v", err)
+		}
+	}
+	if _, err := conn.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "unknown certificate authority") {
+		t.Errorf("it reads %v, want why it was refused", err)
+	}
+	_ = raw.Close()
+	if err := <-refused; err == nil {
+		t.Error("it was let in")
+	}
+}
+
+// A refused client that goes on sending loses the connection after a short time and a few bytes.
+func TestRefusedConnectionIsClosed(t *testing.T) {
+	for _, tc := range []struct {
+		name  string
+		time  time.Duration
+		talks bool
+	}{{"it says nothing", 50 * time.Millisecond, false}, {"it talks on", patience, true}} {
+		t.Run(tc.name, func(t *testing.T) {
+			setHangupTime(t, tc.time)
+			raw, _, refused := refuse(t)
+			var err error
+			if tc.talks {
+				for err == nil {
+					_, err = raw.Write(make([]byte, 32<<10))
+				}
+			} else {
+				_, err = io.Copy(io.Discard, raw)
+			}
+			if errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Error("nobody has hung up")
+			}
+			<-refused
+		})
+	}
+}

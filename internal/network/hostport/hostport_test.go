@@ -1,0 +1,92 @@
+package hostport_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/semanode/sema/internal/network/hostport"
+)
+
+// Addresses as people write them, and what they mean for dialling, for listening and as an address
+// for others. "!" begins the reason of a refusal.
+func TestAddresses(t *testing.T) {
+	for _, tc := range []struct{ text, dial, listen, remote string }{
+		{"10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362"},
+		{" 10.0.0.1:7362\n", "10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362"},
+		{"[::1]:7362", "[::1]:7362", "[::1]:7362", "[::1]:7362"},
+		{"::1:7362", "[::1]:7362", "[::1]:7362", "[::1]:7362"},
+		{"2001:db8::1:7362", "[2001:db8::1]:7362", "[2001:db8::1]:7362", "[2001:db8::1]:7362"},
+		{"1:2:3:4:5:6:7:8:90", "[1:2:3:4:5:6:7:8]:90", "[1:2:3:4:5:6:7:8]:90", "[1:2:3:4:5:6:7:8]:90"},
+		{"::1:65535", "[::1]:65535", "[::1]:65535", "[::1]:65535"},
+		{"::1", "!brackets and a port: [::1]:PORT", "!brackets", "!brackets"},
+		{"2001:db8::a:12", "!brackets", "!brackets", "!brackets"},
+		{"[::1]", "!missing port", "!missing port", "!missing port"},
+		{"[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362"},
+		{"fe80::1%eth0:7362", "[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362", "[fe80::1%eth0]:7362"},
+		{"n1.example.com:7362", "n1.example.com:7362", "n1.example.com:7362", "n1.example.com:7362"},
+		{"N1.Example.com.:7362", "N1.Example.com.:7362", "N1.Example.com.:7362", "N1.Example.com.:7362"},
+		{"LocalHost.:7362", "localhost:7362", "localhost:7362", "localhost:7362"},
+		{"n1.example.com", "!n1.example.com:PORT", "!missing port", "!missing port"},
+		{"7362", "!HOST:7362", "!HOST:7362", "!HOST:7362"},
+		{":7362", "127.0.0.1:7362", ":7362", "!missing host"},
+		{"*:7362", "!host *", ":7362", "!host *"},
+		{"0.0.0.0:0", "!port 0", "0.0.0.0:0", "!port 0"},
+		{"n1:http", "n1:80", "n1:80", "n1:80"},
+		{"n1:HTTPS", "n1:443", "n1:443", "n1:443"},
+		{"n1:no-such-port", "!unknown port name", "!unknown port", "!unknown port"},
+		{"n1:65536", "!invalid port", "!invalid port", "!invalid port"},
+		{"n1:-1", "!invalid port", "!invalid port", "!invalid port"},
+		{"n1:", "!invalid port", "!invalid port", "!invalid port"},
+		{"http://n1:7362", "n1:7362", "n1:7362", "n1:7362"},
+		{"https://n1:7362/", "n1:7362", "n1:7362", "n1:7362"},
+		{"TCP://10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362", "10.0.0.1:7362"},
+		{"dns:///n1:7362", "n1:7362", "n1:7362", "n1:7362"},
+		{"http://[::1]:7362", "[::1]:7362", "[::1]:7362", "[::1]:7362"},
+		{"http://n1", "!missing port", "!missing port", "!missing port"},
+		{"http://n1:7362/v1", "!unknown port", "!unknown port", "!unknown port"},
+		{"http://me@n1:7362", "!cannot contain @", "!cannot contain @", "!cannot contain @"},
+		{"unix:///run/x", "!", "!", "!"},
+		{"a b:7362", "!invalid host", "!invalid host", "!invalid host"},
+		{`"n1":7362`, "!invalid host", "!invalid host", "!invalid host"},
+		{"[n1:x]:7362", "!invalid IP address", "!invalid IP address", "!invalid IP address"},
+		{"", "!missing port", "!missing port", "!missing port"},
+	} {
+		for _, as := range []struct {
+			name string
+			read func(string) (string, error)
+			want string
+		}{{"Dial", hostport.Dial, tc.dial}, {"Listen", hostport.Listen, tc.listen}, {"Remote", hostport.Remote, tc.remote}} {
+			got, err := as.read(tc.text)
+			if why, refused := strings.CutPrefix(as.want, "!"); refused {
+				if err == nil || !strings.Contains(err.Error(), why) {
+					t.Errorf("%s(%q) is %q, %v; want an error with %q", as.name, tc.text, got, err, why)
+				}
+			} else if err != nil || got != as.want {
+				t.Errorf("%s(%q) is %q, %v; want %q", as.name, tc.text, got, err, as.want)
+			}
+		}
+	}
+}
+
+// The host for a certificate, from an address that somebody has copied.
+func TestHost(t *testing.T) {
+	for text, want := range map[string]string{
+		"10.0.0.1": "10.0.0.1", "10.0.0.1:7362": "10.0.0.1", "::1": "::1", "[::1]": "::1", "[2001:DB8::1]:7362": "2001:db8::1",
+		"2001:db8::1:7362": "2001:db8::1:7362", // an address, as no port is needed
+		"fe80::1%eth0":     "fe80::1", "[fe80::1%eth0]:7362": "fe80::1", "N1.Example.com.": "n1.example.com", "n1:7362": "n1",
+		"*.example.com": "*.example.com", "https://n1.example.com:7362/": "n1.example.com", "https://n1/": "n1", " n1 ": "n1", "a b": "a b",
+	} {
+		if got := hostport.Host(text); got != want {
+			t.Errorf("Host(%q) is %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestLoopback(t *testing.T) {
+	for host, want := range map[string]bool{"127.0.0.1": true, "127.9.9.9": true, "::1": true, "::1%lo": true, "::ffff:127.0.0.1": true,
+		"localhost": true, "LocalHost": true, "localhost.": false, "0.0.0.0": false, "n1": false, "": false, "localhost.example.com": false} {
+		if got := hostport.Loopback(host); got != want {
+			t.Errorf("Loopback(%q) is %v", host, got)
+		}
+	}
+}

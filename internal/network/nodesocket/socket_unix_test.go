@@ -1,0 +1,67 @@
+//go:build unix
+
+package nodesocket_test
+
+import (
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/semanode/sema/internal/network/nodesocket"
+)
+
+func TestOneProcessHasTheSocket(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), strings.Repeat("long/", 30))
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		t.Fatal(err)
+	}
+	dial := func() error {
+		conn, err := nodesocket.Dial(t.Context(), dir)
+		if err == nil {
+			err = conn.Close()
+		}
+		return err
+	}
+	if err := dial(); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("without a node: %v", err)
+	}
+	left, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: filepath.Join(t.TempDir(), nodesocket.Name)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	left.SetUnlinkOnClose(false)
+	if err := errors.Join(left.Close(), os.Rename(left.Addr().String(), filepath.Join(dir, nodesocket.Name))); err != nil {
+		t.Fatal(err)
+	}
+	if err := dial(); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("after a node was killed: %v", err)
+	}
+	for range 2 {
+		lis, err := nodesocket.Listen(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := nodesocket.Listen(dir); !errors.Is(err, nodesocket.ErrBusy) {
+			t.Errorf("a second one: %v", err)
+		}
+		if err := dial(); err != nil {
+			t.Error(err)
+		}
+		info, err := os.Stat(filepath.Join(dir, nodesocket.Name))
+		if err != nil || info.Mode().Perm() != 0o640 { // the group may read the directory, and not write there
+			t.Errorf("%v, %v", info, err)
+		}
+		if err := lis.Close(); err != nil {
+			t.Error(err)
+		}
+		if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
+			t.Errorf("left behind: %v, %v", entries, err)
+		}
+	}
+}

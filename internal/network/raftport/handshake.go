@@ -1,0 +1,186 @@
+package raftport
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/semanode/sema/internal/network/connlimit"
+)
+
+// A connection between nodes begins with a TLS handshake, if the nodes use TLS. Then the node that
+// has connected sends a hello: "SEMA", the version, the kind of stream, the cluster id, and the
+// member that it wants to reach (see [Mux.Admit]), as a length byte and the name. The name is empty
+// if any node will do. The other node answers with a code of one byte, after which the stream
+// begins.
+const (
+	magic        = "SEMA"
+	helloVersion = 2
+	helloSize    = len(magic) + 2 + 16 + 1 // without the member's name
+	maxMember    = 128                     // bytes
+)
+
+const (
+	handshakeTimeout = 3 * time.Second // with that of TLS
+	maxGuests        = 64              // at a time: each asks one question
+	// maxHandshakes leaves room for connections that were evicted and whose goroutine has not
+	// noticed yet.
+	maxHandshakes = 2 * connlimit.MaxPending
+)
+
+// The codes with which a hello is answered. Numbers are on the wire: append only.
+const (
+	codeOK           = 1
+	codeOtherCluster = 2
+	codeOtherVersion = 3
+	codeUnknownKind  = 4
+	codeOtherNode    = 5
+	codeNoMember     = 6
+	codeSpeakTLS     = 7
+	codeStarting     = 8
+)
+
+// refusals has the meanings of the codes.
+var refusals = map[byte]error{
+	codeOtherCluster: errors.New("the peer belongs to another cluster: check --peers and --cluster-name on both"),
+	codeOtherVersion: errors.New("the nodes use different versions of the peer protocol"),
+	codeUnknownKind:  errors.New("unsupported stream type"),
+	codeOtherNode:    errors.New("the address now belongs to another node"),
+	codeNoMember:     errors.New("the node is not a member of the cluster yet, or was removed"),
+	codeStarting:     errors.New("the node is starting"),
+	codeSpeakTLS:     errors.New("only one of the two nodes uses TLS: give both --peer-tls-ca and a node certificate"),
+}
+
+var errNoNode = errors.New("the peer is not a Sema node")
+
+func appendHello(b []byte, kind StreamKind, cluster [16]byte, member string) ([]byte, error) {
+	if len(member) > maxMember {
+		return nil, fmt.Errorf("member name %q is too long", member)
+	}
+	b = append(append(b, magic...), helloVersion, byte(kind))
+	b = append(append(b, cluster[:]...), byte(len(member)))
+	return append(b, member...), nil
+}
+
+// clientHandshake is the handshake on the side of the node that has connected.
+func (m *Mux) clientHandshake(ctx context.Context, raw *muxConn, hello []byte) (net.Conn, error) {
+	deadline := time.Now().Add(handshakeTimeout)
+	if d, ok := ctx.Deadline(); ok && d.Before(deadline) {
+		deadline = d
+	}
+	if err := raw.SetDeadline(deadline); err != nil {
+		return nil, err
+	}
+	conn, unlimit, err := m.tlsHandshake(raw, tls.Client)
+	switch {
+	case errors.Is(err, io.EOF):
+		return nil, errors.New("the peer closed the connection during the TLS handshake: check that it uses TLS")
+	case err != nil:
+		return nil, fmt.Errorf("TLS handshake: %w", err)
+	}
+	if _, err := conn.Write(hello); err != nil {
+		return nil, err
+	}
+	var code [1]byte
+	if _, err := io.ReadFull(conn, code[:]); err != nil { // with TLS 1.3, also if it refuses our certificate
+		return nil, fmt.Errorf("no response to the peer handshake: %w", err)
+	}
+	if refusal := refusals[code[0]]; refusal != nil {
+		return nil, fmt.Errorf("peer handshake rejected: %w", refusal)
+	} else if code[0] != codeOK {
+		return nil, fmt.Errorf("peer handshake rejected with code %d", code[0])
+	}
+	unlimit()
+	return conn, raw.SetDeadline(time.Time{})
+}
+
+// serverHandshake is the handshake on the other side. It returns which kind of stream the
+// connection is for.
+func (m *Mux) serverHandshake(raw *muxConn) (net.Conn, StreamKind, error) {
+	if err := raw.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
+		return nil, 0, err
+	}
+	conn, unlimit, err := m.tlsHandshake(raw, tls.Server)
+	var plain tls.RecordHeaderError
+	if errors.As(err, &plain) {
+		if string(plain.RecordHeader[:len(magic)]) != magic {
+			return nil, 0, errors.New("the peer does not use TLS")
+		}
+		_, _ = raw.Write([]byte{codeSpeakTLS}) // so that the other node logs the reason too
+		return nil, 0, refusals[codeSpeakTLS]
+	}
+	if err != nil {
+		return nil, 0, fmt.Errorf("TLS handshake: %w", err)
+	}
+	kind, err := m.answerHello(conn)
+	if err != nil {
+		return nil, 0, err
+	}
+	unlimit()
+	return conn, kind, raw.SetDeadline(time.Time{})
+}
+
+// answerHello reads a hello and answers it. Data that is no hello gets no answer.
+func (m *Mux) answerHello(conn io.ReadWriter) (StreamKind, error) {
+	var hello [helloSize]byte
+	if _, err := io.ReadFull(conn, hello[:]); err != nil {
+		return 0, fmt.Errorf("read peer handshake: %w", err)
+	}
+	if string(hello[:len(magic)]) != magic {
+		if hello[0] == 0x16 && hello[1] == 3 && m.cfg.TLS == nil { // the first bytes of a TLS handshake
+			return 0, refusals[codeSpeakTLS]
+		}
+		return 0, errNoNode
+	}
+	rest := hello[len(magic):]
+	var name [maxMember]byte
+	n := 0
+	if rest[0] == helloVersion { // other versions may have something else in the last byte
+		if n = int(rest[len(rest)-1]); n > maxMember {
+			return 0, errNoNode
+		}
+		if _, err := io.ReadFull(conn, name[:n]); err != nil {
+			return 0, fmt.Errorf("read peer handshake: %w", err)
+		}
+	}
+	kind := StreamKind(rest[1])
+	code := m.judge(rest[0], kind, [16]byte(rest[2:]), name[:n])
+	_, err := conn.Write([]byte{code})
+	if refusal := refusals[code]; refusal != nil {
+		return 0, refusal
+	}
+	return kind, err
+}
+
+// judge returns the code that answers a hello.
+func (m *Mux) judge(version byte, kind StreamKind, cluster [16]byte, member []byte) (code byte) {
+	ours, self := m.self()
+	outside := byte(codeNoMember)
+	if m.cfg.Returning {
+		outside = codeStarting
+	}
+	switch {
+	case version != helloVersion:
+		return codeOtherVersion
+	case m.streams[kind] == nil:
+		return codeUnknownKind
+	case kind == GuestStream:
+		return codeOK
+	case ours == [16]byte{}: // this node does not know its cluster yet
+		return outside
+	case cluster != ours:
+		if kind == RaftStream && len(member) > 0 && string(member) == self && m.cfg.Claimed != nil {
+			m.cfg.Claimed()
+		}
+		return codeOtherCluster
+	case kind == RaftStream && self == "":
+		return outside
+	case len(member) > 0 && string(member) != self:
+		return codeOtherNode
+	}
+	return codeOK
+}

@@ -1,0 +1,53 @@
+package raftport_test
+
+import (
+	"context"
+	"net"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/semanode/sema/internal/network/raftport"
+)
+
+// TCP keepalive is on at both ends of a connection, so that a machine that has vanished is noticed.
+func TestVanishedMachinesAreNoticed(t *testing.T) {
+	t.Parallel()
+	lis := acceptedBy{listen(t), make(chan net.Conn, 1)}
+	dialed := make(chan net.Conn, 1)
+	m := raftport.NewMux(raftport.MuxConfig{Listener: lis, Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		dialed <- conn
+		return conn, err
+	}})
+	defer m.Close()
+	conn, err := m.Dial(t.Context(), raftport.GuestStream, lis.Addr().String(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	for side, conn := range map[string]net.Conn{"dialed": <-dialed, "accepted": <-lis.conns} {
+		raw, err := conn.(*net.TCPConn).SyscallConn()
+		if err != nil {
+			t.Fatal(err)
+		}
+		var idle int
+		if err := raw.Control(func(fd uintptr) { idle, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPIDLE) }); err != nil || idle != 3 {
+			t.Errorf("%s: keepalive after %d s, %v", side, idle, err)
+		}
+	}
+}
+
+// acceptedBy is a listener that passes on to the test what it accepts.
+type acceptedBy struct {
+	net.Listener
+	conns chan net.Conn
+}
+
+func (l acceptedBy) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err == nil {
+		l.conns <- conn
+	}
+	return conn, err
+}

@@ -1,0 +1,118 @@
+// Package textfile reads text files in the forms in which editors and shells save them: in UTF-8 or
+// UTF-16, with or without a byte order mark, and with any line ends.
+package textfile
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/semanode/sema/internal/text/secret"
+)
+
+// Fault is an error in a line of a file.
+type Fault struct {
+	Line int // from 1
+	Why  string
+}
+
+// Error implements error.
+func (f *Fault) Error() string { return fmt.Sprintf("line %d: %s", f.Line, f.Why) }
+
+// Plain returns the text of a file in UTF-8, without a byte order mark and with \n as the line end.
+// Data that is no text, and bytes that are not valid UTF-8, stay as they are: see [Check].
+func Plain(data []byte) []byte {
+	if order, wide := utf16(data); wide {
+		if text, err := unicode.UTF16(order, unicode.UseBOM).NewDecoder().Bytes(data); err == nil {
+			data = text
+		}
+	}
+	data = bytes.TrimPrefix(data, []byte("\ufeff"))
+	if bytes.IndexByte(data, '\r') < 0 || bytes.IndexByte(data, 0) >= 0 {
+		return data
+	}
+	return bytes.ReplaceAll(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
+}
+
+// utf16 reports whether a file is in UTF-16. It recognises that by the byte order mark or, since
+// all files here begin with ASCII, by the first character.
+func utf16(data []byte) (unicode.Endianness, bool) {
+	switch {
+	case len(data) < 2 || len(data)%2 != 0:
+	case data[0] == 0xff && data[1] == 0xfe, data[0] != 0 && data[0] < utf8.RuneSelf && data[1] == 0:
+		return unicode.LittleEndian, true
+	case data[0] == 0xfe && data[1] == 0xff, data[0] == 0 && data[1] != 0 && data[1] < utf8.RuneSelf:
+		return unicode.BigEndian, true
+	}
+	return unicode.LittleEndian, false
+}
+
+// Check returns a [Fault] for the first character that cannot be read.
+func Check(text []byte) error {
+	for rest := text; len(rest) > 0; {
+		r, size := utf8.DecodeRune(rest)
+		if r == utf8.RuneError && size == 1 {
+			line := 1 + bytes.Count(text[:len(text)-len(rest)], []byte("\n"))
+			return &Fault{line, fmt.Sprintf("byte 0x%02X is not valid UTF-8: save the file as UTF-8 (accented characters may be in another encoding)", rest[0])}
+		}
+		rest = rest[size:]
+	}
+	return nil
+}
+
+// reasons maps messages of the YAML library to explanations for the author of the file.
+var reasons = []struct{ said, means string }{
+	{"cannot start any token", "a value that begins with @, ` or % must be quoted"},
+	{"unknown anchor", "a value that begins with * must be quoted"},
+	{"mapping values are not allowed", "unexpected colon: check the indentation, and quote any value that contains a colon followed by a space"},
+	{"could not find expected ':'", "missing colon and space after the key"},
+	{"unexpected end of stream", "a quote before this line is not closed"},
+	{"expected ',' or ']'", "a [ is not closed, or a comma is missing"},
+	{"expected ',' or '}'", "a { is not closed, or a comma is missing"},
+	{"hexdecimal number", `invalid \ escape in double quotes: use single quotes`},
+	{"unknown escape character", `invalid \ escape in double quotes: use single quotes`},
+	{"expected alphabetic or numeric character", "a value that begins with * or & must be quoted"},
+	{"expected <document start>", "a later line is indented less than the first line"},
+	{"control characters are not allowed", "the file contains control characters: it is damaged or not a text file"},
+	{"did not find expected '-' indicator", "expected a list item: start the line with - or indent it less"},
+}
+
+// Explain returns the line and the cause of an error of the YAML library. The library's own
+// messages count lines from 0 or from 1, and leave out the first.
+func Explain(text []byte, err error) *Fault {
+	f := &Fault{1, strings.TrimPrefix(err.Error(), "yaml: ")}
+	if number, why, found := strings.Cut(strings.TrimPrefix(f.Why, "line "), ": "); found {
+		if n, err := strconv.Atoi(number); err == nil {
+			f.Line, f.Why = max(n, 1), why
+		}
+	}
+	lines := strings.Split(string(text), "\n")
+	if _, anchor, found := strings.Cut(f.Why, "unknown anchor '"); found { // this message has no line
+		anchor, _, _ = strings.Cut(anchor, "'")
+		f.Line = 1 + max(0, slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, "*"+anchor) }))
+	}
+	for n, line := range lines[:min(f.Line+1, len(lines))] {
+		indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]
+		switch {
+		case n+1 >= f.Line && strings.Contains(indent, "\t"):
+			return &Fault{n + 1, "the line is indented with a tab: YAML requires spaces"}
+		case strings.Contains(line, "\u00a0"): // the cause may be in an earlier line, as such a space does not end a value
+			return &Fault{n + 1, "the line contains a no-break space, probably copied from a web page: replace it with a normal space"}
+		case strings.HasPrefix(line, "```"):
+			return &Fault{n + 1, "``` is a Markdown code fence, probably copied from a web page: remove the line"}
+		}
+	}
+	for _, r := range reasons {
+		if strings.Contains(f.Why, r.said) {
+			f.Why = r.means
+			return f
+		}
+	}
+	f.Why = secret.Suspect(f.Why)
+	return f
+}

@@ -1,0 +1,115 @@
+package browsertest_test
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/network/loopback"
+)
+
+// nodes is a cluster in this process, whose nodes serve the page.
+type nodes struct {
+	*testing.T
+	cfgs []cluster.Config
+	all  []*cluster.Node
+}
+
+// startNodes starts n nodes and waits for a leader.
+func startNodes(t *testing.T, n int, accessFile string) nodes {
+	t.Helper()
+	c := nodes{T: t}
+	dir := t.TempDir()
+	var peers []cluster.Peer
+	for i := range n {
+		peers = append(peers, cluster.Peer{ID: "n" + strconv.Itoa(i+1), Addr: loopback.FreeAddr()})
+	}
+	for _, peer := range peers {
+		c.cfgs = append(c.cfgs, cluster.Config{ID: peer.ID, DataDir: filepath.Join(dir, peer.ID), RaftAddr: peer.Addr,
+			GRPCAddr: loopback.FreeAddr(), Peers: peers, Page: true, AccessFile: accessFile,
+			ElectionTimeout: time.Second}) // long, so that a busy machine does not cause elections
+		c.all = append(c.all, nil)
+		c.start(len(c.all) - 1)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	if err := c.all[0].WaitLeader(ctx); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// start starts a node that does not run.
+func (c nodes) start(i int) {
+	c.Helper()
+	node, err := cluster.Open(c.Context(), c.cfgs[i])
+	if err != nil {
+		c.Fatal(err)
+	}
+	c.Cleanup(func() { _ = node.Close() }) // a node that was killed says so
+	c.all[i] = node
+}
+
+// leader waits until one of the nodes leads, and returns which.
+func (c nodes) leader() int {
+	c.Helper()
+	for late := time.After(patience); ; {
+		if i := slices.IndexFunc(c.all, (*cluster.Node).IsLeader); i >= 0 {
+			return i
+		}
+		select {
+		case <-late:
+			c.Fatal("no node leads")
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+}
+
+// url returns the address of a node's page.
+func (c nodes) url(i int) string { return "http://" + c.all[i].GRPCAddr() + "/" }
+
+// client returns a client at a node, for another program than the page.
+func (c nodes) client(i int) *client.Client {
+	made := c.all[i].Client()
+	c.Cleanup(func() { _ = made.Close() })
+	return made
+}
+
+// hold acquires a name for an hour, as soon as it can be had. It returns the token.
+func (c nodes) hold(by *client.Client, name, owner string) uint64 {
+	c.Helper()
+	ctx, cancel := context.WithTimeout(c.Context(), patience)
+	defer cancel()
+	info, err := by.AcquireWait(ctx, name, owner, time.Hour, nil)
+	if err != nil {
+		c.Fatalf("acquire %s: %v", name, err)
+	}
+	return info.Token
+}
+
+// holdMany acquires names that are made of numbers.
+func (c nodes) holdMany(by *client.Client, n int, name func(i int) string) {
+	c.Helper()
+	var working sync.WaitGroup
+	todo := make(chan int)
+	for range 256 {
+		working.Go(func() {
+			for i := range todo {
+				if _, err := by.Acquire(c.Context(), name(i), "worker", time.Hour); err != nil {
+					c.Errorf("acquire %s: %v", name(i), err)
+				}
+			}
+		})
+	}
+	for i := range n {
+		todo <- i
+	}
+	close(todo)
+	working.Wait()
+}

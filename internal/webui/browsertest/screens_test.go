@@ -1,0 +1,156 @@
+package browsertest_test
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/chromedp"
+
+	"github.com/semanode/sema/internal/webui"
+)
+
+var screens = flag.String("screens", "", "write pictures of the page to this `DIR`, to look at")
+
+type object = map[string]any
+
+// ago is a time so long before the answer that tells it.
+type ago time.Duration
+
+// MarshalText implements [encoding.TextMarshaler].
+func (a ago) MarshalText() ([]byte, error) {
+	return time.Now().Add(-time.Duration(a)).UTC().MarshalText()
+}
+
+// scene is what a server tells the page that makes up its answers.
+type scene struct {
+	status     object
+	semaphores []object
+	ended      []object
+	denied     bool // to watch and list
+	next       string
+	click      string // what to click at before the picture is taken
+}
+
+func (s scene) serve(t *testing.T) string {
+	mux := http.NewServeMux()
+	mux.Handle("/", webui.Handler())
+	answer := func(code int, body any) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(code)
+			_ = json.NewEncoder(w).Encode(body)
+		}
+	}
+	refusal := func(code, message string) object { return object{"error": object{"code": code, "message": message}} }
+	mux.Handle("GET /v1/status", answer(200, s.status))
+	mux.Handle("GET /v1/list", answer(200, object{"semaphores": s.semaphores, "next": s.next}))
+	mux.Handle("POST /v1/force-release", answer(403, refusal("DENIED", "client alice may not force-release nightly-report")))
+	mux.HandleFunc("GET /v1/watch", func(w http.ResponseWriter, r *http.Request) {
+		text, _ := json.Marshal(object{"semaphores": s.semaphores, "ended": s.ended, "synced": true})
+		fmt.Fprintf(w, "data: %s\n\n", text)
+		w.(http.Flusher).Flush()
+		<-r.Context().Done()
+	})
+	if s.denied {
+		mux = http.NewServeMux()
+		mux.Handle("/", webui.Handler())
+		mux.Handle("/v1/", answer(401, refusal("UNAUTHENTICATED", "the request has no access token")))
+	}
+	server := httptest.NewServer(mux)
+	t.Cleanup(server.CloseClientConnections)
+	return server.URL
+}
+
+// TestScreens draws the page in states that are hard to bring about, for people who change it.
+func TestScreens(t *testing.T) {
+	if *screens == "" {
+		t.Skip("run it with -screens DIR")
+	}
+	node := func(id, state string, applied int) object {
+		return object{"id": id, "grpcAddr": "10.0.0." + id[1:] + ":7362", "raftAddr": "10.0.0." + id[1:] + ":7373", "leader": state == "leader", "state": state,
+			"term": 7, "commitIndex": 182734, "appliedIndex": applied}
+	}
+	healthy := object{"nodes": []object{node("n1", "follower", 182734), node("n2", "leader", 182734), node("n3", "follower", 182734)}}
+	hold := func(name, owner string, since, left time.Duration, waiters ...string) object {
+		line := []object{}
+		for i, w := range waiters {
+			line = append(line, object{"position": i + 1, "owner": w, "since": ago(len(waiters)-i) * ago(47*time.Second)})
+		}
+		return object{"name": name, "holding": 1, "waiting": len(waiters), "line": line,
+			"holders": []object{{"owner": owner, "holderToken": "4711", "timeout": "1m0s", "createdAt": ago(since), "expiresAt": ago(-left)}}}
+	}
+	busy := []object{
+		hold("backup/db-1", "host-a", 4*time.Minute, 52*time.Second),
+		hold("backup/db-2", "host-b", 75*time.Minute, 31*time.Second, "host-c", "host-d"),
+		hold("deploy", "ci-runner-17", 26*time.Hour, -3*time.Minute),
+		hold("nightly-report", "cron@reports", 12*time.Second, 48*time.Second, "cron@reports-2", "alice", "bob"),
+		{"name": "license/cad", "holding": 3, "waiting": 1, "line": []object{{"position": 1, "owner": "ws-9", "since": ago(9 * time.Minute)}}, "holders": []object{
+			{"owner": "ws-1", "holderToken": "51", "timeout": "5m0s", "createdAt": ago(time.Hour), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{0}},
+			{"owner": "ws-4", "holderToken": "54", "timeout": "5m0s", "createdAt": ago(time.Minute), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{2}},
+			{"owner": "ws-5", "holderToken": "55", "timeout": "5m0s", "createdAt": ago(time.Second), "expiresAt": ago(-4 * time.Minute), "permits": 3, "weight": 1, "slots": []int{1}},
+		}},
+	}
+	ended := []object{
+		{"name": "backup/db-7", "owner": "host-f", "holderToken": "12", "at": ago(2 * time.Hour)},
+		{"name": "deploy", "owner": "ci-runner-3", "holderToken": "13", "forced": true, "at": ago(7 * time.Minute)},
+	}
+	many := []object{}
+	for i := range 2500 {
+		many = append(many, hold(fmt.Sprintf("job/%05d", i), fmt.Sprintf("worker-%d", i%40), time.Duration(i)*time.Second, time.Minute))
+	}
+	long := strings.Repeat("a-very-long-name-without-any-blanks/", 7)
+	gone := node("n3", "unreachable", 0)
+	gone["error"] = "rpc error: code = Unavailable desc = connection error: dial tcp 10.0.0.3:7373: connect: connection refused"
+	for name, s := range map[string]scene{
+		"busy":    {status: healthy, semaphores: busy, ended: ended},
+		"details": {status: healthy, semaphores: busy, ended: ended, click: `document.querySelectorAll('.toggle').forEach((b) => b.click())`},
+		"empty":   {status: healthy},
+		"many":    {status: healthy, semaphores: many, click: `document.getElementById('more').scrollIntoView()`},
+		"long": {status: object{"nodes": []object{node("n1", "leader", 182734)}}, ended: []object{{"name": long, "owner": long, "holderToken": "1", "forced": true, "at": ago(0)}},
+			semaphores: []object{hold(long, long, time.Minute, time.Minute, long), hold("<b>bold</b>", "\u202eevil<img src=x onerror=alert(1)>", time.Minute, time.Minute), hold("short", "", 0, 0)},
+			click:      `document.querySelectorAll('.toggle')[0].click()`},
+		"no-leader": {status: object{"nodes": []object{node("n1", "follower", 182734), node("n2", "candidate", 170000), gone}, "warnings": []string{"n1 and n2 have different access files: use the same file on every node"}}, semaphores: busy},
+		"denied":    {denied: true},
+		"ask":       {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => document.querySelector('.details .danger').click(), 300)`},
+		"refused":   {status: healthy, semaphores: busy, click: `document.querySelectorAll('.toggle')[1].click(); setTimeout(() => { document.querySelector('.details .danger').click(); document.getElementById('release-confirm').click() }, 300)`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			url := s.serve(t)
+			for size, width := range map[string]int64{"wide": 1200, "phone": 390} {
+				for _, scheme := range []string{"light", "dark"} {
+					p := open(t, url, chromedp.EmulateViewport(width, 844), colors(scheme))
+					p.until(`document.getElementById('connection').textContent !== 'Connecting…'`)
+					p.do(chromedp.Evaluate[chromedp.Void](s.click), chromedp.Sleep(700*time.Millisecond))
+					picture, err := chromedp.Run(p.ctx, chromedp.CaptureScreenshot())
+					if err != nil {
+						t.Fatal(err)
+					}
+					p.close()
+					if err := os.WriteFile(filepath.Join(*screens, name+"-"+size+"-"+scheme+".png"), picture, 0o644); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+		})
+	}
+}
+
+// colors makes the browser prefer light or dark.
+func colors(scheme string) action {
+	return func(ctx context.Context, t *chromedp.Target) (none chromedp.Void, err error) {
+		_, err = cdp.Call(ctx, t, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+			Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}},
+		})
+		return none, err
+	}
+}
