@@ -1,0 +1,10 @@
+// Package testutil holds the helpers that the tests of several packages share. Its subpackages
+// provide larger fixtures. Product code must not import any of them.
+//
+// Tests run in three tiers:
+//
+//   - "go test -short" skips the tests that call [Slow].
+//   - "go test" runs at least one test of every guarantee.
+//   - With SEMA_LONG=1, which CI sets, the tests that call [Long] also run, and [Scale] increases
+//     the number of repetitions.
+package testutil
