@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+
+	"github.com/semanode/sema/internal/protoenc"
 )
 
 // The layout of a log entry: one byte format version, four bytes CRC-32C of the
@@ -57,9 +59,9 @@ func AppendBatch(dst []byte, b Batch) ([]byte, error) {
 	}
 	start := len(dst)
 	dst = append(dst, batchVersion, 0, 0, 0, 0)
-	dst = appendUint(dst, 1, b.Term)
-	dst = appendUint(dst, 2, uint64(b.Clock))
-	dst = appendUint(dst, 3, uint64(b.Wall))
+	dst = protoenc.Uint(dst, 1, b.Term)
+	dst = protoenc.Uint(dst, 2, uint64(b.Clock))
+	dst = protoenc.Uint(dst, 3, uint64(b.Wall))
 	for i := range b.Commands {
 		dst = appendMessage(dst, 4, func(dst []byte) []byte { return appendCommand(dst, &b.Commands[i]) })
 	}

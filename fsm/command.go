@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/protoenc"
 )
 
 // Limits of a log entry.
@@ -116,23 +117,23 @@ func (c *Command) check() error {
 }
 
 func appendCommand(dst []byte, c *Command) []byte {
-	dst = appendUint(dst, 1, uint64(c.Kind))
-	dst = appendText(dst, 2, c.Name)
-	dst = appendText(dst, 3, c.Owner)
-	dst = appendUint(dst, 4, uint64(c.Timeout))
-	dst = appendUint(dst, 5, c.Token)
-	dst = appendUint(dst, 6, uint64(c.Deadline))
+	dst = protoenc.Uint(dst, 1, uint64(c.Kind))
+	dst = protoenc.String(dst, 2, c.Name)
+	dst = protoenc.String(dst, 3, c.Owner)
+	dst = protoenc.Uint(dst, 4, uint64(c.Timeout))
+	dst = protoenc.Uint(dst, 5, c.Token)
+	dst = protoenc.Uint(dst, 6, uint64(c.Deadline))
 	dst = appendClient(dst, 7, c.Attempt.Client)
-	dst = appendUint(dst, 8, c.Attempt.Seq)
-	dst = appendUint(dst, 9, c.Attempt.LowestOpen)
-	dst = appendBool(dst, 10, c.Wait)
+	dst = protoenc.Uint(dst, 8, c.Attempt.Seq)
+	dst = protoenc.Uint(dst, 9, c.Attempt.LowestOpen)
+	dst = protoenc.Bool(dst, 10, c.Wait)
 	if c.Account != nil {
 		dst = appendMessage(dst, 11, c.Account.append)
 	}
 	if c.Terms != nil {
 		dst = appendMessage(dst, 12, func(dst []byte) []byte { return appendTerms(dst, c.Terms) })
 	}
-	return appendUint(dst, 13, uint64(c.MinLevel))
+	return protoenc.Uint(dst, 13, uint64(c.MinLevel))
 }
 
 func (c *Command) decode(body []byte) error {

@@ -5,6 +5,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/protoenc"
 )
 
 // maxIdentityBytes bounds the name of an identity, so that [MaxCommands] of the largest commands fit into a
@@ -32,11 +33,11 @@ func (a *Account) check() error {
 }
 
 func (a *Account) append(b []byte) []byte {
-	b = appendText(b, 1, a.Identity)
-	b = appendUint(b, 2, uint64(a.Holds))
-	b = appendUint(b, 3, uint64(a.Tickets))
-	b = appendUint(b, 4, uint64(a.AllHolds))
-	return appendUint(b, 5, uint64(a.AllNames))
+	b = protoenc.String(b, 1, a.Identity)
+	b = protoenc.Uint(b, 2, uint64(a.Holds))
+	b = protoenc.Uint(b, 3, uint64(a.Tickets))
+	b = protoenc.Uint(b, 4, uint64(a.AllHolds))
+	return protoenc.Uint(b, 5, uint64(a.AllNames))
 }
 
 func (a *Account) decode(body []byte) error {

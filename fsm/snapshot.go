@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/protoenc"
 )
 
 // The layout of a snapshot: eight bytes magic, four bytes format version (big
@@ -101,16 +102,16 @@ func (c *capture) write(to io.Writer) error {
 	header := binary.BigEndian.AppendUint32([]byte(snapshotMagic), snapshotVersion)
 	w.raw(header)
 	w.record(stateRecord, func(b []byte) []byte {
-		b = appendUint(b, 1, uint64(c.clock))
-		b = appendUint(b, 2, protowire.EncodeZigZag(c.wallOffset))
-		b = appendUint(b, 3, c.lastToken)
-		b = appendUint(b, 4, uint64(c.rotateAt))
-		b = appendUint(b, 5, uint64(c.held))
-		b = appendUint(b, 6, uint64(c.clients[0].Len()+c.clients[1].Len()))
-		b = appendUint(b, 7, c.lastTicket)
-		b = appendUint(b, 8, uint64(c.tickets.Len()))
+		b = protoenc.Uint(b, 1, uint64(c.clock))
+		b = protoenc.Uint(b, 2, protowire.EncodeZigZag(c.wallOffset))
+		b = protoenc.Uint(b, 3, c.lastToken)
+		b = protoenc.Uint(b, 4, uint64(c.rotateAt))
+		b = protoenc.Uint(b, 5, uint64(c.held))
+		b = protoenc.Uint(b, 6, uint64(c.clients[0].Len()+c.clients[1].Len()))
+		b = protoenc.Uint(b, 7, c.lastTicket)
+		b = protoenc.Uint(b, 8, uint64(c.tickets.Len()))
 		if c.level > LevelBase {
-			b = appendUint(b, 9, c.level)
+			b = protoenc.Uint(b, 9, c.level)
 		}
 		return b
 	})
@@ -183,8 +184,8 @@ func (c *capture) saveGroups(page []entry[string, *semaphore]) {
 func (h *holders) write(w *recordWriter, name string) {
 	if h.working == nil {
 		w.add(semaphoreRecord, func(b []byte) []byte {
-			b = appendText(b, 1, name)
-			b = appendUint(b, 2, 1)
+			b = protoenc.String(b, 1, name)
+			b = protoenc.Uint(b, 2, 1)
 			return appendMessage(b, 3, h.alone.append)
 		})
 		return
@@ -197,7 +198,7 @@ func (h *holders) write(w *recordWriter, name string) {
 		}
 		if len(page) > 0 {
 			w.add(semaphoreRecord, func(b []byte) []byte {
-				b = appendText(b, 1, name)
+				b = protoenc.String(b, 1, name)
 				for _, m := range page {
 					b = appendMessage(b, 3, func(b []byte) []byte { return m.append(b, prev) })
 					prev = m
@@ -219,22 +220,22 @@ func (h *holders) write(w *recordWriter, name string) {
 }
 
 func (h *hold) append(b []byte) []byte {
-	b = appendUint(b, 1, h.token)
-	b = appendText(b, 2, h.owner)
-	b = appendUint(b, 3, uint64(h.timeout))
-	b = appendUint(b, 4, uint64(h.deadline))
-	b = appendUint(b, 5, uint64(h.created))
-	b = appendUint(b, 6, uint64(h.updated))
+	b = protoenc.Uint(b, 1, h.token)
+	b = protoenc.String(b, 2, h.owner)
+	b = protoenc.Uint(b, 3, uint64(h.timeout))
+	b = protoenc.Uint(b, 4, uint64(h.deadline))
+	b = protoenc.Uint(b, 5, uint64(h.created))
+	b = protoenc.Uint(b, 6, uint64(h.updated))
 	b = appendClient(b, 7, h.client)
-	b = appendUint(b, 8, h.seq)
-	b = appendBool(b, 9, h.claimed)
-	return appendText(b, 10, h.account.name())
+	b = protoenc.Uint(b, 8, h.seq)
+	b = protoenc.Bool(b, 9, h.claimed)
+	return protoenc.String(b, 10, h.account.name())
 }
 
 func (c *client) append(b []byte, id sema.ClientID, generation uint64) []byte {
 	b = appendClient(b, 1, id)
-	b = appendUint(b, 2, generation)
-	b = appendUint(b, 3, c.lowestOpen)
+	b = protoenc.Uint(b, 2, generation)
+	b = protoenc.Uint(b, 3, c.lowestOpen)
 	for i := range c.outcomes {
 		b = appendMessage(b, 4, c.outcomes[i].append)
 	}
@@ -242,9 +243,9 @@ func (c *client) append(b []byte, id sema.ClientID, generation uint64) []byte {
 }
 
 func (o *outcome) append(b []byte) []byte {
-	b = appendUint(b, 1, o.seq)
-	b = appendUint(b, 2, uint64(o.status))
-	b = appendUint(b, 3, o.token)
+	b = protoenc.Uint(b, 1, o.seq)
+	b = protoenc.Uint(b, 2, uint64(o.status))
+	b = protoenc.Uint(b, 3, o.token)
 	if o.ended != nil {
 		b = appendMessage(b, 4, o.ended.append)
 	}
@@ -252,14 +253,14 @@ func (o *outcome) append(b []byte) []byte {
 }
 
 func (t *ticket) append(b []byte) []byte {
-	b = appendUint(b, 1, t.number)
-	b = appendText(b, 2, t.name)
-	b = appendText(b, 3, t.owner)
-	b = appendUint(b, 4, uint64(t.timeout))
-	b = appendUint(b, 5, uint64(t.since))
+	b = protoenc.Uint(b, 1, t.number)
+	b = protoenc.String(b, 2, t.name)
+	b = protoenc.String(b, 3, t.owner)
+	b = protoenc.Uint(b, 4, uint64(t.timeout))
+	b = protoenc.Uint(b, 5, uint64(t.since))
 	b = appendClient(b, 6, t.attempt.client)
-	b = appendUint(b, 7, t.attempt.seq)
-	b = appendText(b, 8, t.account.name())
+	b = protoenc.Uint(b, 7, t.attempt.seq)
+	b = protoenc.String(b, 8, t.account.name())
 	if t.terms != nil {
 		b = appendMessage(b, 9, func(b []byte) []byte { return appendTerms(b, t.terms) })
 	}

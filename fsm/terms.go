@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/protoenc"
 )
 
 // termsOf returns canonical terms, also for nil.
@@ -32,10 +33,10 @@ func canonicalTerms(t *sema.Terms) *sema.Terms {
 
 func appendTerms(b []byte, t *sema.Terms) []byte {
 	c := t.Canonical()
-	b = appendUint(b, 1, uint64(c.Permits))
-	b = appendUint(b, 2, uint64(c.Weight))
-	b = appendBool(b, 3, c.Shared)
-	return appendUint(b, 4, uint64(c.AtLeast))
+	b = protoenc.Uint(b, 1, uint64(c.Permits))
+	b = protoenc.Uint(b, 2, uint64(c.Weight))
+	b = protoenc.Bool(b, 3, c.Shared)
+	return protoenc.Uint(b, 4, uint64(c.AtLeast))
 }
 
 // terms reads a message with terms, which must be canonical.
@@ -139,8 +140,8 @@ func (m *member) append(b []byte, prev *member) []byte {
 	b = m.hold.append(b)
 	return appendMessage(b, 11, func(b []byte) []byte {
 		b = appendMessage(b, 1, func(b []byte) []byte { return appendTerms(b, &m.terms) })
-		b = appendUint(b, 2, uint64(m.until))
-		b = appendBool(b, 3, m.finished)
+		b = protoenc.Uint(b, 2, uint64(m.until))
+		b = protoenc.Bool(b, 3, m.finished)
 		b = appendNumbers(b, 4, m.slots)
 		if m.repeatsFence(prev) {
 			return b

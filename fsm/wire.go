@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/protoenc"
 )
 
 // fields reads a message field by field, without allocating:
@@ -181,47 +182,16 @@ func (f *fields) message(decode func([]byte) error) {
 	f.err = decode(f.data)
 }
 
-// The append functions leave out zero values, as proto3 does.
-
-func appendUint(dst []byte, num protowire.Number, v uint64) []byte {
-	if v == 0 {
-		return dst
-	}
-	return protowire.AppendVarint(protowire.AppendTag(dst, num, protowire.VarintType), v)
-}
-
-func appendBool(dst []byte, num protowire.Number, v bool) []byte {
-	if !v {
-		return dst
-	}
-	return appendUint(dst, num, 1)
-}
-
-func appendText(dst []byte, num protowire.Number, s string) []byte {
-	if s == "" {
-		return dst
-	}
-	return protowire.AppendString(protowire.AppendTag(dst, num, protowire.BytesType), s)
-}
-
+// appendClient appends a client ID, unless it is zero.
 func appendClient(dst []byte, num protowire.Number, id sema.ClientID) []byte {
 	if id.IsZero() {
 		return dst
 	}
-	return protowire.AppendBytes(protowire.AppendTag(dst, num, protowire.BytesType), id[:])
+	return protoenc.Bytes(dst, num, id[:])
 }
 
-// appendMessage writes body behind its length. The length of a small message
-// takes one byte; a larger one is moved once it is known.
+// appendMessage appends an embedded message whose fields are appended by body.
 func appendMessage(dst []byte, num protowire.Number, body func([]byte) []byte) []byte {
-	dst = protowire.AppendTag(dst, num, protowire.BytesType)
-	at := len(dst)
-	dst = body(append(dst, 0))
-	size := len(dst) - at - 1
-	if extra := protowire.SizeVarint(uint64(size)) - 1; extra > 0 {
-		dst = append(dst, make([]byte, extra)...)
-		copy(dst[at+1+extra:], dst[at+1:at+1+size])
-	}
-	protowire.AppendVarint(dst[:at], uint64(size))
-	return dst
+	dst, start := protoenc.Begin(dst, num)
+	return protoenc.End(body(dst), start)
 }

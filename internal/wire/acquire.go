@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/protoenc"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -105,13 +106,13 @@ func AcquireFromWire(m AcquireMessage) (AcquireRequest, error) {
 
 // appendAcquire writes the fields of either message into an exchange.
 func appendAcquire(b []byte, c *Call) []byte {
-	b = appendString(b, 1, c.Name)
-	b = appendString(b, 2, c.Owner)
+	b = protoenc.String(b, 1, c.Name)
+	b = protoenc.String(b, 2, c.Owner)
 	if c.Terms == nil {
 		b = appendDuration(b, 3, c.Timeout)
 	}
 	b = appendAttempt(b, 4, &c.Attempt, c.Retry)
-	b = appendBool(b, 5, c.Positions && c.Method == MethodWait)
+	b = protoenc.Bool(b, 5, c.Positions && c.Method == MethodWait)
 	return appendTerms(b, 6, c.Terms, c.Timeout)
 }
 

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/protoenc"
 )
 
 // The messages of an exchange are written and read by hand. They carry every frequent call, and the
@@ -20,69 +21,12 @@ const (
 	varintType = protowire.VarintType
 )
 
-// appendTag is protowire's, and faster for tags of one byte, which all fields here have.
-func appendTag(b []byte, num protowire.Number, typ protowire.Type) []byte {
-	if num < 0x80>>3 {
-		return append(b, byte(num)<<3|byte(typ))
-	}
-	return protowire.AppendTag(b, num, typ)
-}
-
-// appendVarint is protowire's, and faster for numbers of one byte, which most are.
-func appendVarint(b []byte, v uint64) []byte {
-	if v < 0x80 {
-		return append(b, byte(v))
-	}
-	return protowire.AppendVarint(b, v)
-}
-
-// begin starts an embedded message, and leaves one byte for its length. end writes the length, and
-// moves the message if that takes more bytes.
-func begin(b []byte, num protowire.Number) (_ []byte, at int) {
-	b = append(appendTag(b, num, bytesType), 0)
-	return b, len(b)
-}
-
-func end(b []byte, at int) []byte {
-	n := len(b) - at
-	if n < 0x80 {
-		b[at-1] = byte(n)
-		return b
-	}
-	more := protowire.SizeVarint(uint64(n)) - 1
-	b = append(b, make([]byte, more)...)
-	copy(b[at+more:], b[at:at+n])
-	protowire.AppendVarint(b[:at-1], uint64(n))
-	return b
-}
-
-func appendUint(b []byte, num protowire.Number, v uint64) []byte {
-	if v == 0 {
-		return b
-	}
-	return appendVarint(appendTag(b, num, varintType), v)
-}
-
-func appendBool(b []byte, num protowire.Number, v bool) []byte {
-	if !v {
-		return b
-	}
-	return appendUint(b, num, 1)
-}
-
-func appendString(b []byte, num protowire.Number, s string) []byte {
-	if s == "" {
-		return b
-	}
-	return append(appendVarint(appendTag(b, num, bytesType), uint64(len(s))), s...)
-}
-
 // appendSpan writes a Duration or a Timestamp: both are seconds and nanoseconds.
 func appendSpan(b []byte, num protowire.Number, seconds, nanos int64) []byte {
-	b, at := begin(b, num)
-	b = appendUint(b, 1, uint64(seconds))
-	b = appendUint(b, 2, uint64(nanos))
-	return end(b, at)
+	b, at := protoenc.Begin(b, num)
+	b = protoenc.Uint(b, 1, uint64(seconds))
+	b = protoenc.Uint(b, 2, uint64(nanos))
+	return protoenc.End(b, at)
 }
 
 func appendDuration(b []byte, num protowire.Number, d time.Duration) []byte {
@@ -100,33 +44,33 @@ func appendAttempt(b []byte, num protowire.Number, a *sema.Attempt, retry bool) 
 	if a.Client.IsZero() {
 		return b
 	}
-	b, at := begin(b, num)
-	b = protowire.AppendBytes(appendTag(b, 1, bytesType), a.Client[:])
-	b = appendUint(b, 2, a.Seq)
-	b = appendUint(b, 3, a.LowestOpen)
-	b = appendBool(b, 4, retry)
-	return end(b, at)
+	b, at := protoenc.Begin(b, num)
+	b = protoenc.Bytes(b, 1, a.Client[:])
+	b = protoenc.Uint(b, 2, a.Seq)
+	b = protoenc.Uint(b, 3, a.LowestOpen)
+	b = protoenc.Bool(b, 4, retry)
+	return protoenc.End(b, at)
 }
 
 // appendInfo leaves out the name if it is the one that was asked for.
 func appendInfo(b []byte, num protowire.Number, info *sema.Info, asked string) []byte {
-	b, at := begin(b, num)
-	b = appendUint(b, 1, uint64(info.Status))
+	b, at := protoenc.Begin(b, num)
+	b = protoenc.Uint(b, 1, uint64(info.Status))
 	if info.Name != asked {
-		b = appendString(b, 2, info.Name)
+		b = protoenc.String(b, 2, info.Name)
 	}
-	b = appendString(b, 3, info.Owner)
+	b = protoenc.String(b, 3, info.Owner)
 	b = appendDuration(b, 4, info.Timeout)
-	b = appendUint(b, 5, info.Token)
+	b = protoenc.Uint(b, 5, info.Token)
 	b = appendTime(b, 6, info.ExpiresAt)
 	b = appendTime(b, 7, info.CreatedAt)
 	b = appendTime(b, 8, info.UpdatedAt)
-	b = appendUint(b, 9, uint64(info.Waiting))
+	b = protoenc.Uint(b, 9, uint64(info.Waiting))
 	if info.HasTerms() {
 		b = appendSharing(b, 10, info)
 	}
-	b = appendBool(b, 11, info.Expired)
-	return end(b, at)
+	b = protoenc.Bool(b, 11, info.Expired)
+	return protoenc.End(b, at)
 }
 
 // methodField plus the number of a [Method] is the field for that method, in a sema.v1.Call as well
@@ -135,18 +79,18 @@ const methodField = 2
 
 // AppendCall writes a sema.v1.Call into an ExchangeRequest.
 func AppendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
-	b, outer := begin(b, 1)
-	b = appendUint(b, 1, id)
-	b = appendUint(b, 2, uint64(timeout.Microseconds()))
+	b, outer := protoenc.Begin(b, 1)
+	b = protoenc.Uint(b, 1, id)
+	b = protoenc.Uint(b, 2, uint64(timeout.Microseconds()))
 	if len(c.Trace) > 0 { // at the same place as in the generated code
-		b = protowire.AppendBytes(appendTag(b, traceField, bytesType), c.Trace)
+		b = protoenc.Bytes(b, traceField, c.Trace)
 	}
 	if c.Account == nil || c.Forwarder == "" {
-		return end(appendRequest(b, c), outer)
+		return protoenc.End(appendRequest(b, c), outer)
 	}
-	b, at := begin(b, chargedField)
-	b = appendString(b, 1, EncodeAccount(c.Account))
-	return end(end(appendRequest(b, c), at), outer)
+	b, at := protoenc.Begin(b, chargedField)
+	b = protoenc.String(b, 1, EncodeAccount(c.Account))
+	return protoenc.End(protoenc.End(appendRequest(b, c), at), outer)
 }
 
 // chargedField is the field of a sema.v1.Call for a ChargedCall.
@@ -154,21 +98,21 @@ const chargedField = 10
 
 // appendRequest writes the request of a sema.v1.Call or ChargedCall, which use the same fields.
 func appendRequest(b []byte, c *Call) []byte {
-	b, at := begin(b, methodField+protowire.Number(c.Method))
+	b, at := protoenc.Begin(b, methodField+protowire.Number(c.Method))
 	switch c.Method {
 	case MethodAcquire, MethodWait:
 		b = appendAcquire(b, c)
 	case MethodTouch, MethodRelease:
-		b = appendString(b, 1, c.Name)
-		b = appendUint(b, 2, c.Token)
+		b = protoenc.String(b, 1, c.Name)
+		b = protoenc.Uint(b, 2, c.Token)
 		b = appendAttempt(b, 3, &c.Attempt, false)
 	case MethodGet:
-		b = appendString(b, 1, c.Name)
-		b = appendBool(b, 2, c.Stale)
-		b = appendUint(b, 3, uint64(c.Line))
-		b = appendUint(b, 4, c.Token)
+		b = protoenc.String(b, 1, c.Name)
+		b = protoenc.Bool(b, 2, c.Stale)
+		b = protoenc.Uint(b, 3, uint64(c.Line))
+		b = protoenc.Uint(b, 4, c.Token)
 	}
-	return end(b, at)
+	return protoenc.End(b, at)
 }
 
 // traceField is the field of a sema.v1.Call for its caller's span.
@@ -178,10 +122,10 @@ const traceField = 9
 const cancelField = 8
 
 func AppendCancel(b []byte, id uint64) []byte {
-	b, outer := begin(b, 1)
-	b = appendUint(b, 1, id)
-	b, at := begin(b, cancelField)
-	return end(end(b, at), outer)
+	b, outer := protoenc.Begin(b, 1)
+	b = protoenc.Uint(b, 1, id)
+	b, at := protoenc.Begin(b, cancelField)
+	return protoenc.End(protoenc.End(b, at), outer)
 }
 
 // errorField is the field of a sema.v1.Answer for its error.
@@ -189,56 +133,56 @@ const errorField = 8
 
 // AppendAnswer writes the answer to a call into an ExchangeResponse.
 func AppendAnswer(b []byte, id uint64, c *Call) []byte {
-	b, outer := begin(b, 1)
-	b = appendUint(b, 1, id)
-	b = appendString(b, 2, c.Leader)
+	b, outer := protoenc.Begin(b, 1)
+	b = protoenc.Uint(b, 1, id)
+	b = protoenc.String(b, 2, c.Leader)
 	if c.Err != nil {
 		st, _ := status.FromError(ErrorToStatus(c.Err))
 		data, err := proto.Marshal(st.Proto())
 		if err != nil { // the text of a status that came from elsewhere is not UTF-8
 			data = nil // reads as code OK, of which readError makes an error
 		}
-		b = protowire.AppendBytes(appendTag(b, errorField, bytesType), data)
-		return end(b, outer)
+		b = protoenc.Bytes(b, errorField, data)
+		return protoenc.End(b, outer)
 	}
-	b, at := begin(b, methodField+protowire.Number(c.Method))
+	b, at := protoenc.Begin(b, methodField+protowire.Number(c.Method))
 	switch c.Method {
 	case MethodAcquire, MethodTouch:
 		b = appendInfo(b, 1, &c.Info, c.Name)
 	case MethodWait:
 		b = appendInfo(b, 2, &c.Info, c.Name)
 	case MethodRelease:
-		b = appendBool(b, 1, c.Released)
+		b = protoenc.Bool(b, 1, c.Released)
 	case MethodGet:
 		b = appendInfo(b, 1, &c.Info, c.Name)
 		for _, t := range c.Tickets {
 			b = appendTicket(b, 2, t)
 		}
 	}
-	return end(end(b, at), outer)
+	return protoenc.End(protoenc.End(b, at), outer)
 }
 
 // AppendPlace writes the place in line of a Wait into an ExchangeResponse.
 func AppendPlace(b []byte, id uint64, p *sema.Place, asked string) []byte {
-	b, outer := begin(b, 1)
-	b = appendUint(b, 1, id)
-	b, at := begin(b, methodField+protowire.Number(MethodWait))
-	b = appendUint(b, 1, uint64(p.Position))
+	b, outer := protoenc.Begin(b, 1)
+	b = protoenc.Uint(b, 1, id)
+	b, at := protoenc.Begin(b, methodField+protowire.Number(MethodWait))
+	b = protoenc.Uint(b, 1, uint64(p.Position))
 	b = appendInfo(b, 3, &p.Holder, asked)
-	return end(end(b, at), outer)
+	return protoenc.End(protoenc.End(b, at), outer)
 }
 
 func appendTicket(b []byte, num protowire.Number, t sema.Ticket) []byte {
-	b, at := begin(b, num)
-	b = appendUint(b, 1, uint64(t.Position))
-	b = appendString(b, 2, t.Owner)
+	b, at := protoenc.Begin(b, num)
+	b = protoenc.Uint(b, 1, uint64(t.Position))
+	b = protoenc.String(b, 2, t.Owner)
 	b = appendTime(b, 3, t.Since)
 	b = appendTerms(b, 4, t.Terms.Pointer(), 0)
-	return end(b, at)
+	return protoenc.End(b, at)
 }
 
 // drainingField is the field of a sema.v1.ExchangeResponse that says that the node stops.
 const drainingField = 2
 
 // AppendDraining notifies the client, in an ExchangeResponse, that the node is shutting down.
-func AppendDraining(b []byte) []byte { return appendBool(b, drainingField, true) }
+func AppendDraining(b []byte) []byte { return protoenc.Bool(b, drainingField, true) }

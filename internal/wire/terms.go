@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/protoenc"
 	"github.com/semanode/sema/transport/semav1"
 )
 
@@ -52,17 +53,17 @@ func appendTerms(b []byte, num protowire.Number, t *sema.Terms, timeout time.Dur
 	if t == nil {
 		return b
 	}
-	b, at := begin(b, num)
+	b, at := protoenc.Begin(b, num)
 	if timeout != 0 {
 		b = appendDuration(b, 1, timeout)
 	}
-	b = appendUint(b, 2, uint64(uint32(t.Permits)))
-	b = appendUint(b, 3, uint64(uint32(t.Weight)))
-	b = appendBool(b, 4, t.Shared)
+	b = protoenc.Uint(b, 2, uint64(uint32(t.Permits)))
+	b = protoenc.Uint(b, 3, uint64(uint32(t.Weight)))
+	b = protoenc.Bool(b, 4, t.Shared)
 	if t.AtLeast != 0 {
 		b = appendDuration(b, 5, t.AtLeast)
 	}
-	return end(b, at)
+	return protoenc.End(b, at)
 }
 
 func readTerms(f *fields, t *sema.Terms) (timeout time.Duration) {
@@ -101,15 +102,15 @@ func sharingFromWire(m *semav1.Sharing, info *sema.Info) {
 func appendSharing(b []byte, num protowire.Number, info *sema.Info) []byte {
 	s := info.Sharing()
 	inUse, limit := info.PermitUsage()
-	b, at := begin(b, num)
+	b, at := protoenc.Begin(b, num)
 	b = appendTerms(b, 1, &s.Terms, 0)
-	b = appendUint(b, 2, uint64(uint32(s.Holders)))
-	b = appendBool(b, 3, s.Finished)
-	b = appendString(b, 4, s.Slots)
-	b = appendString(b, 5, s.Fence)
-	b = appendUint(b, 6, uint64(inUse))
-	b = appendUint(b, 7, uint64(limit))
-	return end(b, at)
+	b = protoenc.Uint(b, 2, uint64(uint32(s.Holders)))
+	b = protoenc.Bool(b, 3, s.Finished)
+	b = protoenc.String(b, 4, s.Slots)
+	b = protoenc.String(b, 5, s.Fence)
+	b = protoenc.Uint(b, 6, uint64(inUse))
+	b = protoenc.Uint(b, 7, uint64(limit))
+	return protoenc.End(b, at)
 }
 
 // readSharing reads the message in this field.
