@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"time"
 
+	"github.com/semanode/sema/internal/httpapi"
 	"github.com/semanode/sema/internal/text/escape"
 	"github.com/semanode/sema/transport"
 )
@@ -47,47 +49,6 @@ func (p printer) refusal(name, text string) error {
 	}{name, text})
 }
 
-// statusJSON is a cluster's status as JSON. Term and CommitIndex are the
-// leader's, 0 if there is none.
-type statusJSON struct {
-	ClusterID   string     `json:"clusterId"`
-	Term        uint64     `json:"term"`
-	CommitIndex uint64     `json:"commitIndex"`
-	Nodes       []nodeJSON `json:"nodes"`
-	Warnings    []string   `json:"warnings,omitempty"`
-}
-
-type nodeJSON struct {
-	ID           string `json:"id"`
-	RaftAddr     string `json:"raftAddr"`
-	GRPCAddr     string `json:"grpcAddr"`
-	Leader       bool   `json:"leader"`
-	State        string `json:"state"`
-	Term         uint64 `json:"term"`
-	CommitIndex  uint64 `json:"commitIndex"`
-	AppliedIndex uint64 `json:"appliedIndex"`
-	Error        string `json:"error,omitempty"`
-	Room         *room  `json:"room,omitempty"`   // left out if the node does not report it
-	Access       string `json:"access,omitempty"` // only if the nodes differ; see transport.ClusterStatus.AccessWarnings
-}
-
-// room is a node's free memory and disk space, as JSON. Values that are unlimited or unknown are 0.
-type room struct {
-	StateBytes      uint64 `json:"stateBytes"`
-	StateLimitBytes uint64 `json:"stateLimitBytes"`
-	Waiting         uint64 `json:"waiting"`
-	WaitingLimit    uint64 `json:"waitingLimit"`
-	DiskFreeBytes   uint64 `json:"diskFreeBytes"`
-	DiskNeededBytes uint64 `json:"diskNeededBytes"`
-}
-
-func roomOf(r transport.Room) *room {
-	if r == (transport.Room{}) {
-		return nil
-	}
-	return &room{r.State, r.StateMost, r.Waits, r.WaitsMost, r.DiskFree, r.DiskNeeded}
-}
-
 // percent returns how much of the limit is used, "" if there is none.
 func percent(used, most uint64) string {
 	if most == 0 {
@@ -109,23 +70,19 @@ func disk(r transport.Room) string {
 
 // status prints the status of the cluster, one node per line.
 func (p printer) status(st transport.ClusterStatus) error {
+	differ := len(st.AccessWarnings()) > 0 // access control is shown only if it differs between nodes
 	if p.json {
-		out := statusJSON{ClusterID: st.ClusterID, Nodes: make([]nodeJSON, len(st.Nodes)), Warnings: st.AccessWarnings()}
-		if leader := leaderOf(st); leader != nil {
-			out.Term, out.CommitIndex = leader.Term, leader.CommitIndex
-		}
-		for i, n := range st.Nodes {
-			if len(out.Warnings) == 0 {
-				n.Access = ""
+		if !differ {
+			st.Nodes = slices.Clone(st.Nodes)
+			for i := range st.Nodes {
+				st.Nodes[i].Access = ""
 			}
-			out.Nodes[i] = nodeJSON{n.ID, n.RaftAddr, n.GRPCAddr, n.Leader, n.State, n.Term, n.CommitIndex, n.AppliedIndex, n.Err, roomOf(n.Room), n.Access}
 		}
-		return p.encode(out)
+		return p.encode(httpapi.StatusToJSON(st))
 	}
 	if err := p.printf("cluster %s\n\n", cmp.Or(st.ClusterID, "-")); err != nil {
 		return err
 	}
-	differ := len(st.AccessWarnings()) > 0 // otherwise the column would say nothing
 	t := p.table()
 	row := func(access, why string, cells ...string) {
 		if differ {

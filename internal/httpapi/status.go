@@ -52,6 +52,10 @@ func (a *api) status(r *http.Request, _ *statusRequest) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	return answer{status: http.StatusOK, body: statusToJSON(st)}, nil
+}
+
+func statusToJSON(st transport.ClusterStatus) statusJSON {
 	out := statusJSON{ClusterID: st.ClusterID, Nodes: []nodeJSON{}, Warnings: st.AccessWarnings()}
 	for _, n := range st.Nodes {
 		if n.Leader && n.Term >= out.Term { // a deposed node may still believe that it leads, in an earlier term
@@ -60,7 +64,7 @@ func (a *api) status(r *http.Request, _ *statusRequest) (answer, error) {
 		out.Nodes = append(out.Nodes, nodeJSON{ID: n.ID, RaftAddr: n.RaftAddr, GRPCAddr: n.GRPCAddr, Leader: n.Leader, State: n.State, Term: n.Term,
 			CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err, Room: roomToJSON(n.Room), Access: n.Access})
 	}
-	return answer{status: http.StatusOK, body: out}, nil
+	return out
 }
 
 func roomToJSON(r transport.Room) *roomJSON {
