@@ -16,17 +16,17 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Each node checks the calls that come in at its own port. So a single node that lacks an access file, or asks
-// clients for no certificate, opens the whole cluster to everybody. To notice this, the nodes tell each other how
-// they check clients: it is part of the status for which the leader asks each member once a second, and each follower
-// asks the leader. So the leader knows of a change within a second, and all others within two.
+// Each node authorizes the calls that arrive at its own port, so a single node without an access file
+// or client certificates exposes the whole cluster. To detect this, nodes include their access mode in
+// their status. The leader polls every member once per second, and each follower polls the leader, so
+// the leader sees a change within one second and the followers within two.
 //
-// Members that check less than others are only reported. Otherwise access control could not be introduced one node
-// after the other. But if the access file says that access control is required, new nodes that check less are
-// refused.
+// Members with weaker checks are only reported, because otherwise access control could not be rolled
+// out one node at a time. However, if the access file requires access control, new nodes with weaker
+// checks cannot join.
 
-// openAccess reads the access file, if one is configured. The node does not start with a faulty
-// one: whether to serve everybody or nobody would be a guess.
+// openAccess loads the access file, if one is configured. An invalid file prevents the node from
+// starting, because neither allowing nor denying everything is a safe guess.
 func (n *Node) openAccess() (err error) {
 	if n.cfg.AccessFile == "" {
 		return nil
@@ -35,14 +35,14 @@ func (n *Node) openAccess() (err error) {
 	return err
 }
 
-// closeAccess is called when no server runs any more. It is idempotent.
+// closeAccess must be called after all servers have stopped. It is idempotent.
 func (n *Node) closeAccess() {
 	if n.access != nil {
 		n.access.Close()
 	}
 }
 
-// ownAccess says how this node checks clients, as [transport.NodeStatus.Access] has it.
+// ownAccess returns this node's access mode; see [transport.NodeStatus.Access].
 func (n *Node) ownAccess() string {
 	if n.grpcLis == nil || n.access == nil {
 		return n.accessWithoutFile
@@ -51,7 +51,7 @@ func (n *Node) ownAccess() string {
 	return fmt.Sprintf("%x", sum[:8])
 }
 
-// accessWithoutFile says how a node checks clients that has no access file.
+// accessWithoutFile returns the access mode of a node that has no access file.
 func (c Config) accessWithoutFile() string {
 	if c.GRPCAddr == "" {
 		return transport.AccessNone
@@ -66,20 +66,20 @@ func (c Config) accessWithoutFile() string {
 	return transport.AccessOpen
 }
 
-// accessByMember is what a node knows of how the other members check clients.
+// accessByMember tracks the access modes of the other members.
 type accessByMember struct {
 	mu      sync.Mutex
-	members map[string]lastAccess // by node id; bounded by the membership
+	members map[string]lastAccess // by node ID; bounded by the membership
 	log     accessLog
 }
 
-// lastAccess is the last answer of a member.
+// lastAccess is the access mode that a member reported last.
 type lastAccess struct {
 	access     string
-	unanswered int // questions since then
+	unanswered int // polls without a response since then
 }
 
-// noteAnswer records how a member says that it checks clients, or that it did not answer this leader.
+// recordPoll records the access mode that a member reported to this leader, or that it did not respond.
 func (a *accessByMember) noteAnswer(member, access string, answered bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -94,7 +94,7 @@ func (a *accessByMember) noteAnswer(member, access string, answered bool) {
 	}
 }
 
-// toldByLeader replaces what this node knows of the others by what the leader knows.
+// setFromLeader replaces the known access modes with the leader's view.
 func (a *accessByMember) toldByLeader(members map[string]string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -104,7 +104,7 @@ func (a *accessByMember) toldByLeader(members map[string]string) {
 	}
 }
 
-// of returns what is known of the members, by node id. One that no longer answers is left out.
+// of returns the members' access modes by node ID, omitting members that no longer respond.
 func (a *accessByMember) of(servers []raft.Server) map[string]string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -120,20 +120,20 @@ func (a *accessByMember) of(servers []raft.Server) map[string]string {
 	return known
 }
 
-// memberAccess returns how the members check clients, this node among them, by node id.
+// memberAccess returns the access modes of all members, including this node, by node ID.
 func (n *Node) memberAccess() map[string]string {
 	known := n.accessByMember.of(n.raft.GetConfiguration().Configuration().Servers)
 	known[n.cfg.ID] = n.ownAccess()
 	return known
 }
 
-// bypasses reports whether a new node checks clients less strictly than the access file requires. Two kinds of nodes
-// are let in: those without a port for clients, and older versions, which do not say how they check.
+// bypassesAccess reports whether a new node's access mode is weaker than the access file requires.
+// Nodes without a client port are accepted, and so are older versions, which do not report a mode.
 func (n *Node) bypasses(access string) bool {
 	return n.access != nil && n.access.Policy().Required() && (access == transport.AccessOpen || access == transport.AccessCertificate)
 }
 
-// logAccess logs what has changed in how the members check clients.
+// logAccess logs changes in the members' access modes.
 func (n *Node) logAccess() {
 	known := n.memberAccess()
 	n.accessByMember.mu.Lock()
@@ -142,19 +142,19 @@ func (n *Node) logAccess() {
 }
 
 const (
-	// accessLogPeriod is how often the same difference between the nodes is logged while it lasts.
+	// accessLogPeriod is the interval at which a persistent difference between nodes is logged again.
 	accessLogPeriod = 24 * time.Hour
-	// accessFilesGrace is how long the nodes may have different access files before that is logged. Operators replace
-	// them one after the other.
+	// accessFilesGrace is how long access files may differ before that is logged, because operators
+	// replace them one node at a time.
 	accessFilesGrace = 10 * time.Minute
 )
 
-// accessLog remembers what was logged about the members' access.
+// accessLog rate-limits the warnings about differing access modes.
 type accessLog struct {
-	bypassedBy     string    // the nodes that check less than the others; "": none
-	bypassLoggedAt time.Time // when that was logged last
-	differSince    time.Time // when the files became different; zero: they are the same
-	differLoggedAt time.Time // when that was logged last; zero: it was not
+	bypassedBy     string    // the nodes with weaker checks, or ""
+	bypassLoggedAt time.Time // when bypassedBy was last logged
+	differSince    time.Time // when the files began to differ; zero if they match
+	differLoggedAt time.Time // when the difference was last logged; zero if never
 }
 
 func (s *accessLog) report(log hclog.Logger, now time.Time, known map[string]string) {

@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// A difference in how the members check clients is logged once when it changes, and then once a day while it lasts.
+// A difference in access modes is logged when it changes, and then once a day while it lasts.
 func TestAccessLog(t *testing.T) {
 	t.Parallel()
 	const file, other = "0123456789abcdef", "fedcba9876543210"
@@ -23,7 +23,7 @@ func TestAccessLog(t *testing.T) {
 		what  string
 		after time.Duration
 		known map[string]string
-		want  string // words of the one line that is logged; "": nothing is
+		want  string // words of the expected log line; "" if none is expected
 	}{
 		{"nobody checks", 0, map[string]string{"n1": transport.AccessOpen, "n2": transport.AccessOpen}, ""},
 		{"versions that do not tell", 0, map[string]string{"n1": file, "n2": "", "n3": transport.AccessNone}, ""},
@@ -54,13 +54,13 @@ func TestAccessLog(t *testing.T) {
 	}
 }
 
-// A leader forgets how a member checks clients when that no longer answers, or was removed.
+// A leader forgets the access mode of a member that stops responding or was removed.
 func TestAccessByMember(t *testing.T) {
 	t.Parallel()
 	var a accessByMember
 	members := []raft.Server{{ID: "n1"}, {ID: "n2"}}
 	a.toldByLeader(map[string]string{"n1": "open", "n2": "open", "n3": "open"})
-	a.noteAnswer("n1", "", true) // it went back to a version that does not say how it checks clients
+	a.noteAnswer("n1", "", true) // downgraded to a version that reports no access mode
 	for range maxUnanswered - 1 {
 		a.noteAnswer("n2", "", false)
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Admission is what the leader does with an acquire, wait, renewal or release before it reaches the log. The rules
-// are the same for blocking and asynchronous calls: both go through [leader.admit].
+// Admission is what the leader does with an acquire, wait, renewal or release before it reaches the
+// log. The rules are the same for blocking and asynchronous calls: both go through [Leader.admit].
 
 // A decision is the result of [leader.admit].
 type decision int

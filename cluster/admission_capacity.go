@@ -16,7 +16,7 @@ func (l *leader) stateBytes() uint64 {
 	return l.node.machine.Bytes() + uint64(max(0, l.pendingBytes.Load()))
 }
 
-// The kinds of shortage.
+// The kinds of [Shortage].
 const (
 	noMemory = iota // the state has reached its limit
 	noShare         // the client uses half of the limit
@@ -26,19 +26,20 @@ const (
 
 var shortageNames = [shortageKinds]string{"memory", "share", "disks"}
 
-// A shortage is the reason why there is no capacity for an acquire.
+// A Shortage is the reason why there is no capacity for an acquire.
 type shortage struct {
 	kind int
 	err  error
 }
 
-// refuseFull counts a rejection and returns the error for the caller.
+// Reject counts a rejection and returns the error for the caller.
 func (l *leader) refuseFull(short *shortage) error {
 	l.node.room.refused[short.kind].Add(1)
 	return short.err
 }
 
-// shortageFor returns nil if there is capacity for an acquire, or if it needs none.
+// Check returns nil if there is capacity for an acquire, or if it needs none. used is the size of the
+// state, including the growth expected from pending commands.
 func (l *leader) shortageFor(c *fsm.Command) *shortage {
 	r := &l.node.room
 	most, used := r.maxState.Load(), l.stateBytes()

@@ -88,14 +88,13 @@ func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.G
 	return got, nil
 }
 
-// List reads this node's state after an entry of its own was applied. So it has seen everything that was decided before
-// the call. The same is true of Get with a line.
+// List implements [transport.Backend]. Unless the request allows stale results, the page reflects every
+// command that was committed before the call. The same holds for a Get that includes the queue.
 func (b backend) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
 	if err := req.Validate(); err != nil {
 		return transport.ListResult{}, err
 	}
 	if !req.Stale {
-		// The query is only there to have an entry: once that is applied, so is everything before it.
 		if _, err := b.propose(ctx, nil, fsm.Command{Kind: fsm.Query}); !errors.Is(err, sema.ErrNotFound) {
 			return transport.ListResult{}, b.readError(ctx, err)
 		}
@@ -159,8 +158,8 @@ func (b backend) listWithin(req transport.ListRequest, limit int) (page transpor
 	return page
 }
 
-// readError turns the error of a call that only reads into the one for its caller. Such a call never has an unknown
-// outcome, because it changes nothing.
+// readError returns the caller's error for a failed read. A read changes nothing, so its outcome is
+// never unknown.
 func (b backend) readError(ctx context.Context, err error) error {
 	switch {
 	case !errors.Is(err, sema.ErrOutcomeUnknown):
@@ -176,8 +175,7 @@ func (b backend) proposeInfo(ctx context.Context, invalid error, c fsm.Command) 
 	return r.Info, err
 }
 
-// propose puts a command into the log and returns the state machine's answer. If the request was invalid, it returns
-// that error instead.
+// propose commits a command and returns the state machine's result.
 func (b backend) propose(ctx context.Context, invalid error, c fsm.Command) (fsm.Result, error) {
 	if invalid != nil {
 		return fsm.Result{}, invalid

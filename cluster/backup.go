@@ -16,13 +16,13 @@ import (
 
 var _ transport.Saver = backend{}
 
-// errSaving refuses a second backup at the same time. While one is written, the state machine keeps a copy of all
-// that changes, which costs memory.
+// errSaving rejects a second concurrent backup. Each backup costs memory, because the state machine
+// keeps a copy of everything that changes while it is written.
 var errSaving = fmt.Errorf("%w: another backup of this node is in progress", sema.ErrOverloaded)
 
-// Save implements [transport.Saver]. Before it copies the state, it has an entry of its own applied here. So the
-// backup has everything that was acknowledged before the call, even if this node is deposed while the backup is
-// written.
+// Save implements [transport.Saver]. It applies an entry of its own before it copies the state, so the
+// backup contains everything that was acknowledged before the call, even if this node is deposed while
+// writing it.
 func (b backend) Save(ctx context.Context, req transport.SaveRequest, to io.Writer) error {
 	if !req.Stale {
 		if _, err := b.leading(); err != nil {
@@ -36,7 +36,6 @@ func (b backend) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 	source := backup.Stale
 	if !req.Stale {
 		source = backup.Leader
-		// The query is only there to have an entry: once that is applied, so is everything before it.
 		if _, err := b.propose(ctx, nil, fsm.Command{Kind: fsm.Query}); err != nil && !errors.Is(err, sema.ErrNotFound) {
 			return b.readError(ctx, err)
 		}
@@ -52,7 +51,7 @@ func (b backend) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 	defer state.Release()
 	if facts := state.Facts(); facts.Index > 0 {
 		header.Facts = facts
-	} else { // nothing was applied since the node started, and a restored snapshot does not tell the state machine its index
+	} else { // nothing was applied since startup, and the state machine does not know the index of a restored snapshot
 		index, term := header.Facts.Index, header.Facts.Term
 		header.Facts = facts
 		header.Facts.Index, header.Facts.Term = index, term
@@ -65,8 +64,8 @@ func (b backend) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 	return nil
 }
 
-// backupHeader describes this node and its cluster for a backup. Index and term are those of the entry that raft
-// applied last.
+// backupHeader describes this node and its cluster. The index and term are those of the last entry that
+// Raft applied.
 func (n *Node) backupHeader(source backup.Source) (backup.Header, error) {
 	founding := n.founding.get()
 	h := backup.Header{ClusterName: founding.ClusterName, NodeID: n.cfg.ID, Source: source, Taken: n.cfg.Host.Clock.Wall()}

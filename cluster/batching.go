@@ -2,34 +2,35 @@ package cluster
 
 import "time"
 
-// batchWait says how long the proposer waits for more commands before it proposes the next entry.
+// batchWait decides how long the proposer waits for more commands before it proposes the next entry.
 //
-// Under a steady load, most callers that are answered together also call again together. If the next entry is
-// proposed just before they do, it only has the few commands that came earlier. From then on there are two groups of
-// callers that take turns: each entry is half as large as it could be, and there are twice as many, each of which
-// costs every node the same work.
+// Under steady load, callers that get their responses together mostly send their next requests
+// together. An entry that is proposed just before they do contains only the few commands that arrived
+// earlier. The callers then form two alternating groups, which halves the size of entries and doubles
+// their number. Each entry has a fixed cost on every node.
 //
-// So after an entry with n commands, the proposer waits until most of n new ones have come, but no longer than the
-// entry took. If it has waited in vain, it does not wait after the next entry. Each further wait in vain doubles the
-// number of entries after which it does not wait.
+// After an entry with n commands, the proposer therefore waits until most of n new commands have
+// arrived, but no longer than the entry took to commit. After a wait times out, it skips the next wait.
+// Each further timeout doubles the number of waits that it skips.
 type batchWait struct {
-	want     int       // how many commands the proposer waits for; 0: it does not wait
-	until    time.Time // when it stops waiting in any case
-	skipNext int       // how many of the next entries it does not wait for
-	penalty  int       // skipNext after the next wait that is in vain
+	want     int       // the number of commands to wait for; 0 if there is no wait
+	until    time.Time // the deadline of the wait
+	skipNext int       // the number of waits still to skip
+	penalty  int       // the value of skipNext after the last timeout; 0 after a successful wait
 }
 
-// batchShare is which share of the expected commands must have come, in percent, for the wait to end.
+// batchShare is the percentage of the expected commands that ends the wait.
 const batchShare = 75
 
-// maxBatchWait bounds the wait. An entry can take long for reasons that have nothing to do with its callers.
+// maxBatchWait bounds the wait, because an entry can be slow for reasons unrelated to its callers.
 const maxBatchWait = 20 * time.Millisecond
 
-// maxSkip is the most entries in a row that the proposer does not wait for.
+// maxSkip is the maximum number of consecutive waits that are skipped.
 const maxSkip = 1024
 
-// expect has the proposer wait before the next entry. An entry was just answered that took this long, and its callers
-// may ask again at once. n is how many commands there will be then, with those that are in the queue already.
+// expect schedules a wait before the next entry. took is the latency of the entry that just completed.
+// n is the number of commands expected if its callers send new requests at once, including those
+// already queued.
 func (r *batchWait) expect(n int, took time.Duration) {
 	if r.skipNext > 0 {
 		r.skipNext--
@@ -38,8 +39,8 @@ func (r *batchWait) expect(n int, took time.Duration) {
 	r.want, r.until = min(n*batchShare/100, maxEntryCommands), time.Now().Add(min(took, maxBatchWait))
 }
 
-// awaitBatch waits for the commands that expect has announced. taken is how many of them the proposer took out of the
-// queue before.
+// awaitBatch performs the wait that expect scheduled. taken is the number of commands that the proposer
+// has already removed from the queue.
 func (l *leader) awaitBatch(r *batchWait, taken int) {
 	want := int64(r.want - taken)
 	r.want = 0
@@ -53,7 +54,7 @@ func (l *leader) awaitBatch(r *batchWait, taken int) {
 	defer patience.Stop()
 	for l.queued.Load() < want {
 		select {
-		case <-l.queueFilled: // the token may be left over from an earlier wait, so the loop checks again
+		case <-l.queueFilled: // possibly a stale signal from an earlier wait, so the loop checks again
 		case <-patience.C:
 			r.penalty = min(max(1, 2*r.penalty), maxSkip)
 			r.skipNext = r.penalty
@@ -65,5 +66,5 @@ func (l *leader) awaitBatch(r *batchWait, taken int) {
 	r.penalty = 0
 }
 
-// neverWake is more commands than the queue can hold, so that the proposer is not woken.
+// neverWake exceeds the queue's capacity, so enqueue never signals the proposer.
 const neverWake = 2 * maxQueued

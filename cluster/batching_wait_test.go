@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// If the expected callers do not come, the proposer waits for them less and less often. When they come again, it
-// waits after each entry again.
+// If the expected callers do not return, the proposer waits less and less often. Once they do, it waits
+// after every entry again.
 func TestBatchWaitSkipsAfterVainWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &leader{queue: make(chan *proposal, 100), queueFilled: make(chan struct{}, 1), ctx: context.Background()}
@@ -19,7 +19,7 @@ func TestBatchWaitSkipsAfterVainWaits(t *testing.T) {
 			r.expect(20, 5*time.Millisecond)
 			return took(func() { l.awaitBatch(&r, 1) })
 		}
-		var waited []int // the entries after which the proposer has waited
+		var waited []int // the entries after which the proposer waited
 		for i := range 40 {
 			switch waits() {
 			case 5 * time.Millisecond:
@@ -35,7 +35,7 @@ func TestBatchWaitSkipsAfterVainWaits(t *testing.T) {
 		r.skipNext = 0
 		l.queueFilled <- struct{}{} // left over from an earlier wait
 		time.AfterFunc(2*time.Millisecond, func() {
-			l.queued.Store(14) // 15 of 20, with the one taken
+			l.queued.Store(14) // 15 of 20, including the one already taken
 			l.queueFilled <- struct{}{}
 		})
 		if d := waits(); d != 2*time.Millisecond || r.penalty != 0 {

@@ -7,11 +7,11 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// besideLines are the names for which somebody waits while others hold on terms. There the end of one hold may not be
-// enough to let the next one in. So the leader does not wait for a single deadline, but looks at all of them once in a
-// tick.
+// sharedQueues is the set of lock names that have waiters and whose holders use lock options, such as
+// permits. One expiry may not free enough permits for the next waiter, so the leader scans these names
+// once per tick instead of waiting for a single deadline.
 type besideLines struct {
-	nextLook time.Duration // by the host's monotonic clock: with very many, they are looked at less often
+	nextLook time.Duration // on the host's monotonic clock; large sets are scanned less often
 
 	mu    sync.Mutex
 	names map[string]struct{}
@@ -26,8 +26,8 @@ func (b *besideLines) add(name string) {
 	b.names[name] = struct{}{}
 }
 
-// take returns the names, and forgets them. Whoever takes them adds those that it still needs. So none is lost for which
-// somebody begins to wait meanwhile.
+// take empties the set and returns its contents. The caller adds back the names that still have
+// waiters, so a name that gains a waiter during the scan is not lost.
 func (b *besideLines) take() map[string]struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -36,11 +36,12 @@ func (b *besideLines) take() map[string]struct{} {
 	return names
 }
 
-// besidePauseFactor limits what it costs to look at them all: the leader pauses for so many times as long as it took.
+// sharedScanPauseFactor bounds the cost of scanning: the pause after a scan is this multiple of its
+// duration.
 const besidePauseFactor = 10
 
-// endInTheWay proposes to end the overdue holds that keep somebody in line. If that would let nobody in, it ends none of
-// them: their owners may still touch them.
+// evictBlockers proposes to reclaim the expired holds that block a waiter. If reclaiming them would
+// admit no waiter, it leaves them, because their holders may still renew.
 func (l *leader) endInTheWay() {
 	clock := l.node.cfg.Host.Clock
 	began := clock.Monotonic()
@@ -55,25 +56,26 @@ func (l *leader) endInTheWay() {
 		}
 		l.besideLines.add(name)
 		if first.Token != 0 && proposed < maxExpiries {
-			proposed++ // the queue may be full: then the next tick tries again
+			proposed++ // if the queue is full, the next tick retries
 			_ = l.enqueue(newProposal(fsm.Command{Kind: fsm.Expire, Name: name, Token: first.Token, Deadline: first.At, Wait: true}))
 		}
 	}
 	l.besideLines.nextLook = began + besidePauseFactor*(clock.Monotonic()-began)
 }
 
-// lookAgain has the leader look at once whether more is in the way of those who wait for a name: an entry ends only so many
-// holds.
+// rescanAfterEviction triggers an immediate scan if a lock still has waiters after an eviction, because
+// one entry reclaims only a limited number of holds.
 func (l *leader) lookAgain(c *fsm.Command, r *fsm.Result) {
 	if c.Kind == fsm.Expire && c.Wait && r.Ended != 0 && r.Info.Waiting > 0 {
 		l.awaitedDeadlines.wake()
 	}
 }
 
-// goOn proposes an entry if the last one has left somebody in line for whom there is room, see [fsm.Machine.Unserved]. Any
-// other entry would do, but none may come.
+// continueGrants proposes an entry if the last one reached its grant limit while a waiter could still
+// be served; see [fsm.Machine.Unserved]. Any entry continues the work, but an idle cluster may have
+// none.
 func (l *leader) goOn() {
 	if l.node.machine.Unserved() {
-		_ = l.enqueue(newProposal(fsm.Command{Kind: fsm.Query})) // if the queue is full, there are others
+		_ = l.enqueue(newProposal(fsm.Command{Kind: fsm.Query})) // a full queue means that other entries follow
 	}
 }

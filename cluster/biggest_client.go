@@ -7,11 +7,11 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// biggestClient is the client that takes most of the state's memory, as of the last time that this was measured.
+// largestClient is the client that used the most state memory at the last measurement.
 type biggestClient struct {
 	fsm.User
-	share  int  // of the state, in percent
-	capped bool // it has half of what the state may take, and gets no more
+	share  int  // percentage of the state
+	capped bool // it uses half of the state limit, so its new acquires are rejected
 }
 
 // matches reports whether a command comes from this client.
@@ -36,22 +36,26 @@ func (b *biggestClient) String() string {
 }
 
 const (
-	// biggestClientMinPercent is how full the state must be, in percent, for its biggest client to matter.
+	// largestClientMinPercent is the percentage of the state limit below which clients are not
+	// measured.
 	biggestClientMinPercent = 45
-	// biggestClientPauseFactor limits the cost: after each search the leader pauses for so many times as long as the search took.
+	// largestClientPauseFactor bounds the cost of measuring: the pause after a scan is this multiple of
+	// its duration.
 	biggestClientPauseFactor = 10
-	// biggestClientMaxAge is how long a result counts if the size of the state has hardly changed.
+	// largestClientMaxAge is how long a measurement stays valid if the size of the state has barely
+	// changed.
 	biggestClientMaxAge = time.Minute
 )
 
-// watchUsers keeps track of which client takes most of the state, while this node leads.
+// WatchClients tracks the client that uses the most state memory, until ctx is done. Only the leader
+// runs it.
 func (l *leader) watchUsers() {
 	n := l.node
 	defer n.room.biggest.Store(nil)
 	next := time.NewTimer(0)
 	defer next.Stop()
 	var measuredAt time.Time
-	var measuredSize uint64 // the size of the state at that time
+	var measuredSize uint64 // the size of the state at measuredAt
 	for {
 		select {
 		case <-l.ctx.Done():

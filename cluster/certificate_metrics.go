@@ -11,7 +11,7 @@ var (
 	descCertificateBegin = describe("certificate_not_before_seconds", "Start of the validity period of the TLS certificate on the client or peer port, as a Unix timestamp.", "port")
 )
 
-// certificates writes when the node's present certificates begin and end.
+// certificates exports the validity periods of the node's current certificates.
 func (m metrics) certificates(out metricWriter) {
 	if m.node.cfg.PeerTLS != nil {
 		out.certificateLife("raft", m.node.cfg.PeerTLS())
@@ -26,8 +26,9 @@ func (m metrics) certificates(out metricWriter) {
 	}
 }
 
-// configForNobody returns the TLS configuration for an unknown client, or nil. The function that decides belongs to
-// the embedding program. It may panic because there is no client's connection, which must not end the process.
+// probeTLSConfig calls c.GetConfigForClient without a client, and returns nil if that fails. The
+// callback belongs to the embedding program and may panic without a connection, which must not crash
+// the process.
 func configForNobody(c *tls.Config) (current *tls.Config) {
 	defer func() {
 		if recover() != nil {
@@ -47,7 +48,7 @@ func (s metricWriter) certificateLife(port string, c *tls.Config) {
 	}
 	leaf := c.Certificates[0].Leaf
 	if leaf == nil && len(c.Certificates[0].Certificate) > 0 {
-		leaf, _ = x509.ParseCertificate(c.Certificates[0].Certificate[0]) // nil on an error: then no handshake succeeds either
+		leaf, _ = x509.ParseCertificate(c.Certificates[0].Certificate[0]) // nil on error, in which case handshakes fail too
 	}
 	if leaf != nil {
 		s.gauge(descCertificate, float64(leaf.NotAfter.UnixNano())/float64(time.Second), port)

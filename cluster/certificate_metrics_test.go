@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// GetConfigForClient may panic without a client's connection. That does not end the process when metrics are read.
+// GetConfigForClient may panic without a connection, which must not crash a metrics scrape.
 func TestConfigForNobody(t *testing.T) {
 	t.Parallel()
 	want := &tls.Config{}

@@ -10,24 +10,23 @@ import (
 )
 
 const (
-	// clockTick is how often the leader looks at its own clock.
+	// clockTick is the interval at which the leader reads its clock.
 	clockTick = 100 * time.Millisecond
-	// A tick that comes later than it should by more than pauseLimit means that this process, or its machine, was
-	// stopped.
+	// A tick that is late by more than pauseLimit means that the process or its machine was paused.
 	pauseLimit = time.Second
-	// pauseGrace is for how long nothing expires after a pause, so that touches that wait in sockets and queues are
-	// heard first.
+	// pauseGrace is how long nothing expires after a pause, so that renewals waiting in sockets and
+	// queues are processed first.
 	pauseGrace = 2 * time.Second
 )
 
-// clock counts cluster time for one term as leader. It begins with the state machine's clock, and goes on with this
-// machine's raw clock. Clients count their leases with theirs, which no time service slews: slewed clocks could
-// differ by a fifth. While the machine is suspended, the raw clock and cluster time stand still, so holds last
-// longer, never shorter.
+// clock measures cluster time during one term. It starts at the state machine's clock and advances with
+// the host's raw clock. Clients also measure their leases with a raw clock, because clocks slewed by
+// NTP could differ by 20%. While the machine is suspended, the raw clock and cluster time stop, so
+// locks can last longer than their TTL but never shorter.
 type clock struct {
 	base    fsm.Time
 	machine host.Clock
-	start   time.Duration // by the machine's raw clock
+	start   time.Duration // on the host's raw clock
 
 	mu        sync.Mutex
 	lastTick  time.Duration // since start
@@ -52,8 +51,8 @@ func (c *clock) elapsed() time.Duration { return c.raw() - c.start }
 // now returns cluster time.
 func (c *clock) now() fsm.Time { return c.base.Add(c.elapsed()) }
 
-// mayExpire reports whether overdue holds may be ended now, which is not so for a while after a pause. It notices a
-// pause because watchDeadlines calls it every clockTick.
+// mayExpire reports whether expired locks may be reclaimed now. It returns false for pauseGrace after a
+// pause, which it can detect because watchDeadlines calls it every clockTick.
 func (c *clock) mayExpire() bool {
 	now := c.elapsed()
 	c.mu.Lock()

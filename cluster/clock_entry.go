@@ -47,9 +47,9 @@ func (l *leader) stamp() fsm.Stamp {
 	return s
 }
 
-// finalClockEntry returns an encoded clock entry to write before a leadership transfer, so that the transfer loses no
-// cluster time. It returns nil if this node is not serving as the leader. It also returns nil right after a pause,
-// because the next leader would expire locks without waiting for their pending renewals.
+// FinalClockEntry returns an encoded clock entry to write before a leadership transfer, so that the
+// transfer loses no cluster time. It returns nil right after a pause, because the next leader would
+// expire locks without waiting for their pending renewals.
 func (n *Node) finalClockEntry() []byte {
 	l := n.leader.Load()
 	if l == nil || !l.clock.mayExpire() || failpoint.On(failpoint.NoTransferEntry) {

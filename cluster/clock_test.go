@@ -27,7 +27,7 @@ func TestNothingExpiresRightAfterAPause(t *testing.T) {
 				t.Fatal("a clock that ticks is taken for a pause")
 			}
 		}
-		pass(5 * time.Second) // without a call, as if the process was stopped
+		pass(5 * time.Second) // without a call, as if the process were paused
 		for waited := time.Duration(0); waited < pauseGrace; waited += clockTick {
 			if c.mayExpire() {
 				t.Fatalf("may expire %v after a pause, before touches that wait", waited)

@@ -197,7 +197,7 @@ func (c Config) Validate() error {
 	if c.RaftAdvertise != "" {
 		errs = append(errs, member.ValidateAddr("raft-advertise", c.RaftAdvertise))
 	}
-	if len(c.Join) > 0 { // a node that is not among the peers joins
+	if len(c.Join) > 0 { // a node that is not in Peers joins
 		errs = append(errs, member.ValidatePeers(toMembers(c.Peers)))
 	} else if len(c.Peers) > 0 {
 		errs = append(errs, member.ValidateFounder(c.ID, toMembers(c.Peers)))

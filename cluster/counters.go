@@ -9,33 +9,33 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// counters has everything that a node counts for its [metrics]. Many goroutines share them, so the commands of an
-// entry are added up first. Without a registry the counters are the zero value: only rare events are counted, and
-// nothing is timed.
+// Stats counts the work of a node's log entries, over all of its terms as leader. The counts of an
+// entry are summed locally first, to limit contention. The zero value is for a node without metrics: it
+// counts only rare events and times nothing.
 type counters struct {
 	enabled                   bool
-	clients, peers, inProcess *transport.Calls // by the kind of caller; nil unless enabled
+	clients, peers, inProcess *transport.Calls // by type of caller; nil unless enabled
 
-	entryCommands, entryTook     *histogram.Histogram // of entries that this node proposed
+	entryCommands, entryTook     *histogram.Histogram // of the entries that this node proposed
 	logWrites, termWrites        *histogram.Histogram
-	waited, held                 *histogram.Histogram // of holds that this node's entries granted and ended
+	waited, held                 *histogram.Histogram // of the locks that these entries granted and ended
 	grantedAtOnce, grantedInLine atomic.Uint64
 	ended                        [endings]atomic.Uint64
-	overloaded                   atomic.Uint64 // commands refused by a full queue
+	overloaded                   atomic.Uint64 // commands rejected because the queue was full
 
 	leaderChanges           atomic.Uint64
 	snapshots               snapshotCounters
-	diskBytes               atomic.Int64 // of log, term and vote; -1: not known
-	overdue, overdueCounted atomic.Int64 // how many holds are overdue, and when they were counted, by the host's raw clock; 0: not yet
+	diskBytes               atomic.Int64 // size of the log, term and vote; -1 if unknown
+	overdue, overdueCounted atomic.Int64 // the number of expired locks, and the raw clock when they were counted (0 if never)
 }
 
-// The ways in which a hold ends.
+// The reasons for which a lock ends.
 const (
-	endReleased = iota // by its owner
-	endExpired         // overdue, and somebody waited for it or wanted to acquire
-	endSwept           // overdue for the whole retention time
+	endReleased = iota // by its holder
+	endExpired         // expired, and reclaimed for a waiter or a new acquire
+	endSwept           // expired for the whole retention period
 	endForced          // by an administrator
-	endUndone          // its owner had gone before it could be told
+	endUndone          // its client left before it received the grant
 	endings
 )
 
@@ -67,7 +67,7 @@ type entryCounts struct {
 	ended                        [endings]uint64
 }
 
-// note adds one command to the counts of its entry.
+// countCommand adds one command to the counts of its entry.
 func (m *counters) note(t *entryCounts, c *fsm.Command, r *fsm.Result) {
 	if r.Ended != 0 {
 		t.ended[endingOf(c, r)]++
@@ -96,7 +96,7 @@ func (m *counters) note(t *entryCounts, c *fsm.Command, r *fsm.Result) {
 	}
 }
 
-// endingOf returns in which way a command has ended a hold.
+// endCause returns the reason for which a command ended a lock.
 func endingOf(c *fsm.Command, r *fsm.Result) int {
 	switch {
 	case c.Kind == fsm.Release && c.Token != 0, c.Kind == fsm.Expire && r.Finished:
@@ -111,7 +111,7 @@ func endingOf(c *fsm.Command, r *fsm.Result) int {
 	return endUndone
 }
 
-// entry counts the commands of an entry that was applied.
+// countEntry counts the commands of an applied entry.
 func (m *counters) entry(e *entry, results []fsm.Result) {
 	var t entryCounts
 	for _, p := range e.batch {

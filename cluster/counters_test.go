@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// countedEntry returns an entry with n commands, which acquire and release in turn, and their results.
+// countedEntry returns an entry with n alternating acquires and releases, and their results.
 func countedEntry(n int) (*entry, []fsm.Result) {
 	e := &entry{commands: make([]fsm.Command, n), took: time.Millisecond}
 	var results []fsm.Result
@@ -23,7 +23,7 @@ func countedEntry(n int) (*entry, []fsm.Result) {
 	return e, results
 }
 
-// It is not parallel, because allocations are counted for the whole process.
+// This test is not parallel, because allocations are counted for the whole process.
 func TestCountersAllocateNothing(t *testing.T) {
 	m := newCounters()
 	e, results := countedEntry(100)
@@ -41,7 +41,7 @@ func TestEndingOf(t *testing.T) {
 		want string
 	}{
 		{fsm.Command{Kind: fsm.Release, Token: 7}, fsm.Result{}, "released"},
-		{fsm.Command{Kind: fsm.Release}, fsm.Result{}, "undone"}, // names the hold by its attempt only
+		{fsm.Command{Kind: fsm.Release}, fsm.Result{}, "undone"}, // identifies the lock only by its attempt
 		{fsm.Command{Kind: fsm.Cancel}, fsm.Result{}, "undone"},
 		{fsm.Command{Kind: fsm.ForceRelease}, fsm.Result{Granted: granted}, "forced"},
 		{fsm.Command{Kind: fsm.Expire}, fsm.Result{Granted: granted}, "expired"},

@@ -10,8 +10,8 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// Functions for the data directory of a node that is stopped. The work is done in package datadir. Its types are
-// repeated here, so that this package's documentation shows them.
+// This file has the operations on the data directory of a stopped node. Package datadir implements
+// them. Its types are repeated here so that they appear in this package's documentation.
 
 // Founding is the bootstrap record of a data directory: it identifies the node and cluster that the
 // directory belongs to. It is written on the node's first start and checked on every later start.

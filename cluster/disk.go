@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/datadir"
 )
 
-// foundingRecord holds the founding record of a running node.
+// bootstrapRecord holds the bootstrap record of a running node.
 type foundingRecord struct {
 	mu    sync.Mutex
 	value datadir.Founding
@@ -27,12 +27,12 @@ func (r *foundingRecord) set(value datadir.Founding) {
 	r.value = value
 }
 
-// foundingKey is the key of the founding record on a disk that comes from Config.Host. It is stored beside the votes.
-// In a data directory the record is a file of its own.
+// bootstrapKey is the key of the bootstrap record on a disk from Config.Host, where it is stored with
+// the votes. In a data directory the record is a separate file.
 var foundingKey = []byte(datadir.FoundingFile)
 
-// openDisk makes sure that the node's disk belongs to this node, and claims it if it is new. It returns the founding
-// record.
+// openDisk verifies that the disk belongs to this node, or claims it if it is new. It returns the
+// bootstrap record.
 func (n *Node) openDisk() (datadir.Founding, error) {
 	owner := datadir.Owner{NodeID: n.cfg.ID, ClusterName: n.cfg.ClusterName, Peers: toMembers(n.cfg.Peers), Join: n.cfg.Join}
 	if n.cfg.Host.OpenDisk == nil {
@@ -49,7 +49,7 @@ func (n *Node) openDisk() (datadir.Founding, error) {
 	}
 	if len(data) == 0 {
 		founding, err := datadir.NewFounding(owner)
-		if err != nil || founding.Joined { // one that joins is claimed when its cluster is known
+		if err != nil || founding.Joined { // a joining node claims the disk once it has found its cluster
 			return founding, err
 		}
 		return founding, n.writeFounding(founding)
@@ -61,10 +61,10 @@ func (n *Node) openDisk() (datadir.Founding, error) {
 	return founding, founding.BelongsTo(owner, n.cfg.DataDir)
 }
 
-// openLog opens the log, the votes and the snapshots in the data directory.
+// openLog opens the log, votes and snapshots in the data directory.
 func (n *Node) openLog(founding datadir.Founding) error {
 	if n.disk != nil {
-		return nil // the disk of Config.Host has all three
+		return nil // a disk from Config.Host is already open
 	}
 	disk, err := datadir.Open(datadir.Options{
 		Dir: n.cfg.DataDir, Founding: founding, Level: n.ownLevel(), MaxState: n.maxStateAtStart(), SegmentSize: n.cfg.LogSegmentSize, Logger: n.log,
@@ -86,8 +86,8 @@ func (n *Node) openLog(founding datadir.Founding) error {
 	return nil
 }
 
-// claim writes the founding record of a node that joins. If the disk is not open, it had none when the node was
-// started, and still must have none: it may be another process's by now.
+// claimDisk writes the bootstrap record of a joining node. If the disk is not open, it had no record at
+// startup and must still have none, because another process may have claimed it since.
 func (n *Node) claim(founding datadir.Founding) error {
 	if n.disk == nil {
 		return datadir.Create(n.cfg.DataDir, founding)
@@ -95,7 +95,7 @@ func (n *Node) claim(founding datadir.Founding) error {
 	return n.writeFounding(founding)
 }
 
-// writeFounding replaces the founding record.
+// writeRecord replaces the bootstrap record.
 func (n *Node) writeFounding(founding datadir.Founding) error {
 	if n.cfg.Host.OpenDisk == nil {
 		return datadir.Write(n.cfg.DataDir, founding)

@@ -15,46 +15,43 @@ import (
 	"github.com/semanode/sema/cluster/internal/disklog"
 )
 
-// A disk counts as full while there is still room for what has to go on: touches, releases, and the snapshots by
-// which the log gets shorter.
-
 const (
-	// diskSpacePeriod is how often a node checks how much of its disk is free. When that is little, it checks every
-	// shortDiskSpacePeriod: a busy node may write megabytes in between.
+	// checkPeriod is the interval at which free space is measured. When space is low the interval is
+	// lowSpacePeriod, because a busy node can write megabytes between checks.
 	diskSpacePeriod      = 200 * time.Millisecond
 	shortDiskSpacePeriod = 50 * time.Millisecond
-	// trailingLogsWhenFull is how many entries a snapshot leaves in the log for followers while the disk is short of
-	// room: about what is on its way to them. An entry may have half a megabyte.
+	// trailingLogsWhenFull is the number of entries that a snapshot leaves in the log for followers
+	// while space is low. It is roughly the number in flight to them. An entry can take 0.5 MB.
 	trailingLogsWhenFull = consensus.MaxAppendEntries
-	// snapshotRetryPause is how long a node waits after a snapshot that was to free disk space has failed.
+	// snapshotRetryPause is the delay after a snapshot that should have freed space has failed.
 	snapshotRetryPause = 10 * time.Second
-	// If the log is in BoltDB, a snapshot is only taken to free space if that removes at least minBoltEntries
-	// entries. The file does not get shorter, but later entries can use the space.
+	// minBoltEntries is the number of entries that a snapshot must remove from a BoltDB log to be worth
+	// taking. The file does not shrink, but later entries reuse the space.
 	minBoltEntries = 4096
 )
 
-// diskSpace is what a node knows of the space on its disk. Its zero value knows nothing.
+// A Monitor tracks the free space on a node's disk.
 type diskSpace struct {
-	measure  func() (free, size uint64) // returns zeros if it is not known
-	segments *disklog.Log               // nil: the log is in another store
-	unused   func() uint64              // returns how many bytes of the log's file can be used again; nil: none
+	measure  func() (free, size uint64) // returns zeros if unknown
+	segments *disklog.Log               // nil unless the log is a WAL
+	unused   func() uint64              // returns the reusable bytes in the log's file; nil if there are none
 
-	latest  atomic.Pointer[diskUsage] // nil: not known
+	latest  atomic.Pointer[diskUsage] // nil if unknown
 	freeing atomic.Bool               // set while a snapshot is taken to free space; guards retryAt
 	retryAt time.Time
 
-	mu            sync.Mutex // guards what follows
+	mu            sync.Mutex // guards the fields below
 	snapshotBytes uint64     // size of the newest snapshot
-	stateBytes    uint64     // what its state took in memory
+	stateBytes    uint64     // memory used by that snapshot's state
 }
 
-// diskUsage is in bytes. The disk counts as full if fewer are free than needed.
+// usage is a measurement in bytes. The disk is full if fewer are free than needed.
 type diskUsage struct{ free, needed uint64 }
 
 func (f diskUsage) full() bool { return f.free < f.needed }
 
-// diskRoom returns how many bytes are free on this node's disk, and how many are needed for it not to count as full.
-// Both are zero if that is not known. It does not wait for the disk.
+// Usage returns the free bytes on the disk, and the number below which it is considered full. Both are
+// zero if unknown. It does not block.
 func (n *Node) diskRoom() (free, needed uint64) {
 	if f := n.space.latest.Load(); f != nil {
 		return f.free, f.needed
@@ -62,20 +59,20 @@ func (n *Node) diskRoom() (free, needed uint64) {
 	return 0, 0
 }
 
-// initDiskSpace chooses how the node finds out how much is free. It is called before raft runs.
+// New returns a monitor for the disk of a data directory, or for the simulated disk of h.
 func (n *Node) initDiskSpace() {
 	host := n.cfg.Host
 	switch {
 	case host.DiskRoom != nil:
 		n.space.measure = host.DiskRoom
-	case host.OpenDisk != nil || host.WrapDisk != nil: // the disk is simulated, so this machine's free space means nothing
+	case host.OpenDisk != nil || host.WrapDisk != nil: // a simulated disk, for which this machine's free space is irrelevant
 		n.space.measure = func() (free, size uint64) { return 0, 0 }
 	default:
 		n.space.measure = func() (free, size uint64) { return disklog.Room(n.cfg.DataDir) }
 	}
 }
 
-// noteSnapshot records the size of the newest snapshot, and how much memory its state takes.
+// RecordSnapshot records the size of the newest snapshot, and the memory that its state uses.
 func (n *Node) noteSnapshot(size int64) {
 	r := &n.space
 	r.mu.Lock()
@@ -83,7 +80,7 @@ func (n *Node) noteSnapshot(size int64) {
 	r.snapshotBytes, r.stateBytes = uint64(max(0, size)), n.machine.Bytes()
 }
 
-// snapshotSize estimates how many bytes a snapshot of the present state would take.
+// snapshotSize estimates the size in bytes of a snapshot of the current state.
 func (n *Node) snapshotSize() uint64 {
 	r := &n.space
 	r.mu.Lock()
@@ -95,7 +92,7 @@ func (n *Node) snapshotSize() uint64 {
 	return uint64(float64(r.snapshotBytes) * float64(now) / float64(r.stateBytes))
 }
 
-// watchSpace looks how much of the disk is free, until ctx ends.
+// Run measures free space periodically, and compacts the log when space is low, until ctx is done.
 func (n *Node) watchSpace(ctx context.Context) {
 	tick := time.NewTicker(diskSpacePeriod)
 	defer tick.Stop()
@@ -108,7 +105,7 @@ func (n *Node) watchSpace(ctx context.Context) {
 			log := n.logNeeds(size)
 			now := diskUsage{free, log + 2*n.snapshotSize()}
 			if full {
-				now.needed += now.needed / 8 // hysteresis: otherwise a disk near the limit would change between full and not full all the time
+				now.needed += now.needed / 8 // hysteresis, so that a disk near the limit does not flap
 			}
 			n.space.latest.Store(&now)
 			if now.full() != full {
@@ -118,7 +115,7 @@ func (n *Node) watchSpace(ctx context.Context) {
 			if free < 2*now.needed {
 				next = shortDiskSpacePeriod
 			}
-			if full && n.IsLeader() && asking.CompareAndSwap(false, true) { // the others write the same log, so their disks fill up as fast
+			if full && n.IsLeader() && asking.CompareAndSwap(false, true) { // the followers write the same log, so their disks fill up as fast
 				n.wg.Go(func() {
 					defer asking.Store(false)
 					n.askMembers(ctx)
@@ -154,7 +151,7 @@ func (n *Node) logDiskSpace(now diskUsage) {
 
 func megabytes(n uint64) string { return fmt.Sprintf("%.1f MB", float64(n)/1e6) }
 
-// logNeeds returns how many more bytes the log will soon take, on a disk of this size.
+// logNeeds returns the additional bytes that the log will soon need on a disk of the given size.
 func (n *Node) logNeeds(disk uint64) uint64 {
 	if n.space.segments != nil {
 		return n.space.segments.Needs(disk)
@@ -166,8 +163,9 @@ func (n *Node) logNeeds(disk uint64) uint64 {
 	return needs
 }
 
-// freeDiskSpace takes a snapshot and leaves only the newest entries in the log, if that frees anything. A follower
-// that lacks older ones is sent the snapshot. On a full disk all snapshots but the newest are removed first.
+// compact takes a snapshot and keeps only the newest log entries, if that frees space. A follower that
+// needs older entries gets the snapshot. On a full disk it first removes all snapshots except the
+// newest.
 func (n *Node) freeDiskSpace(full bool) error {
 	if free, _ := n.space.measure(); n.cfg.Host.OpenDisk == nil && (full || free < n.snapshotSize()*5/4) {
 		if err := datadir.KeepNewestSnapshot(n.cfg.DataDir, n.disk); err != nil {
@@ -187,10 +185,10 @@ func (n *Node) freeDiskSpace(full bool) error {
 	}
 	taken := n.raft.Snapshot()
 	consensus.EndWith(taken, n.aborted)
-	return errors.Join(taken.Error(), n.raft.ReloadConfig(usual)) // raft has logged the first error
+	return errors.Join(taken.Error(), n.raft.ReloadConfig(usual)) // Raft has logged the first error
 }
 
-// wouldFreeLog reports whether space gets free if the log is removed up to this entry.
+// wouldFreeLog reports whether truncating the log up to the given index frees space.
 func (n *Node) wouldFreeLog(upto uint64) bool {
 	if n.space.segments != nil {
 		return n.space.segments.Freed(upto) > 0
@@ -199,7 +197,7 @@ func (n *Node) wouldFreeLog(upto uint64) bool {
 	return err == nil && first > 0 && upto >= first+minBoltEntries
 }
 
-// wouldShrinkSnapshot reports whether a new snapshot would be much smaller than the newest there is.
+// wouldShrinkSnapshot reports whether a new snapshot would be much smaller than the latest.
 func (n *Node) wouldShrinkSnapshot() bool {
 	n.space.mu.Lock()
 	saved := n.space.snapshotBytes
@@ -207,10 +205,11 @@ func (n *Node) wouldShrinkSnapshot() bool {
 	return saved > 1<<20 && saved > 2*n.snapshotSize()
 }
 
-// errNoRoom is why a snapshot is not begun: if it did not fit, it would take the space that the log needs.
+// errNoSpace rejects a snapshot that would not fit, because it would use up the space that the log
+// needs.
 var errNoRoom = errors.New("not enough disk space for a snapshot")
 
-// snapshotsWithRoom refuses to begin a snapshot for which there is no space on the disk.
+// guardedSnapshots is the store that [Monitor.Guard] returns.
 type snapshotsWithRoom struct {
 	raft.SnapshotStore
 	node *Node

@@ -11,22 +11,22 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// entry is a log entry that this node proposes, with everything that is needed to answer its callers. Entries are
-// reused, to save memory, see [entry.release].
+// An entry is a log entry that this node proposes, with what is needed to respond to its callers.
+// Entries are pooled; see [entry.release].
 type entry struct {
 	batch      []*proposal   // proposals, in the order of their commands
-	expiries   []*proposal   // those that are appended to batch at the end, see nextEntry
+	expiries   []*proposal   // proposals that nextEntry appends to batch last
 	commands   []fsm.Command // of the whole batch, in order
 	bulk       bool          // the entry belongs to a bulk renewal
 	stamp      fsm.Stamp
 	encoded    []byte
-	data       []byte // a copy of encoded, which raft keeps
+	data       []byte // a copy of encoded, which Raft retains
 	future     raft.ApplyFuture
-	err        error         // why it could not be proposed
-	proposedAt time.Duration // by the host's monotonic clock
-	took       time.Duration // from proposedAt to its answer
-	span       trace.Span    // nil: none of its calls is traced
-	results    []fsm.Result  // of the commands, once it is applied
+	err        error         // why the entry could not be proposed
+	proposedAt time.Duration // on the host's monotonic clock
+	took       time.Duration // from proposedAt until the result
+	span       trace.Span    // nil if none of its calls is traced
+	results    []fsm.Result  // one per command, once the entry is applied
 }
 
 var entryPool = sync.Pool{New: func() any { return new(entry) }}
@@ -37,7 +37,7 @@ func newEntry(batch ...*proposal) *entry {
 	return e
 }
 
-// release gives the memory back for the next entry. Nobody may use any of it any more.
+// release returns the entry to the pool. Neither it nor its slices may be used afterwards.
 func (e *entry) release() {
 	clear(e.batch)
 	clear(e.expiries)
@@ -45,7 +45,7 @@ func (e *entry) release() {
 	entryPool.Put(e)
 }
 
-// singleCommands returns how many commands came alone, each from a caller of its own.
+// singleCommands returns the number of proposals that consist of one command.
 func (e *entry) singleCommands() (n int) {
 	for _, p := range e.batch {
 		if len(p.commands) == 1 {
@@ -55,12 +55,12 @@ func (e *entry) singleCommands() (n int) {
 	return n
 }
 
-// ownEntries are the entries that this node has proposed and that are not answered yet. Raft hands the state machine
-// the same bytes that it was given, so the entry is found by their address. Then the entry need not be decoded again,
-// and the state machine writes the answers where the callers find them.
+// ownEntries holds the entries that this node has proposed and whose results are outstanding. Raft
+// passes the proposed slice to the state machine unchanged, so an entry can be found by the address of
+// its data. The state machine can then skip decoding, and write the results directly into the entry.
 type ownEntries struct {
 	mu      sync.Mutex
-	entries []*entry // a few
+	entries []*entry // only a few
 }
 
 func (ps *ownEntries) add(e *entry) {
@@ -76,7 +76,8 @@ func (ps *ownEntries) remove(e *entry) {
 	ps.entries = slices.Delete(ps.entries, i, i+1)
 }
 
-// find returns the entry with these bytes, or nil if another node has proposed it, or nobody waits for it any more.
+// find returns the entry with this data. It returns nil if another node proposed it, or if its result
+// is no longer awaited.
 func (ps *ownEntries) find(data []byte) *entry {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()

@@ -12,28 +12,30 @@ import (
 	"github.com/semanode/sema/cluster/internal/member"
 )
 
-// Events that an operator wants to know of: one line when something begins, and one when it
-// is over. Calls are not logged.
+// This file logs events for operators: one line when a condition begins and one when it ends.
+// Individual calls are not logged.
 
-// logLeader logs that there is another leader, and counts the changes.
+// logLeader logs and counts a change of leader.
 func (n *Node) logLeader(before, now sema.Leader) {
 	if now.ID == before.ID || now.ID == "" {
 		return
 	}
-	if now.ID != n.cfg.ID { // this node logs by itself that it leads
+	if now.ID != n.cfg.ID { // serveTerm logs this node's own election
 		n.log.Info("leader changed", "leader", now.ID, "raftAddr", now.RaftAddr)
 	}
 	n.counters.leaderChanges.Add(1)
 }
 
-// absentLeaderTimeout is for how long there may be no leader before that is logged. An election takes less.
+// absentLeaderTimeout is how long the cluster may lack a leader before that is logged. It exceeds the
+// duration of an election.
 func (n *Node) absentLeaderTimeout() time.Duration { return max(4*n.cfg.ElectionTimeout, time.Second) }
 
-// silenceTimeout is for how long a node must not answer before that is logged. A restart takes less.
+// silenceTimeout is how long a node may be unreachable before that is logged. It exceeds the duration
+// of a restart.
 const silenceTimeout = 5 * time.Second
 
-// watchPeers logs, while this node leads, which nodes no longer answer, and which answer again.
-// It runs until ctx ends.
+// watchPeers logs which nodes become unreachable or reachable again while this node leads. It runs
+// until ctx is done.
 func (n *Node) watchPeers(ctx context.Context) {
 	observations := make(chan raft.Observation, 64)
 	n.raft.RegisterObserver(raft.NewObserver(observations, false, func(o *raft.Observation) bool {
@@ -42,7 +44,7 @@ func (n *Node) watchPeers(ctx context.Context) {
 			return true
 		}
 		return false
-	})) // never deregistered, as raft ends with the node
+	})) // never deregistered, because Raft stops with the node
 	silent := map[raft.ServerID]bool{}
 	for {
 		select {
@@ -50,9 +52,9 @@ func (n *Node) watchPeers(ctx context.Context) {
 			return
 		case o := <-observations:
 			switch seen := o.Data.(type) {
-			case raft.RaftState: // only a leader hears of heartbeats
+			case raft.RaftState: // only a leader observes heartbeats
 				clear(silent)
-			case raft.FailedHeartbeatObservation: // raft reports it again for each heartbeat
+			case raft.FailedHeartbeatObservation: // repeated for every failed heartbeat
 				if !silent[seen.PeerID] && time.Since(seen.LastContact) > silenceTimeout {
 					silent[seen.PeerID] = true
 					n.log.Warn("node is unreachable", "node", member.NodeID(seen.PeerID), "lastContact", seen.LastContact.UTC())
@@ -67,17 +69,18 @@ func (n *Node) watchPeers(ctx context.Context) {
 	}
 }
 
-// overload logs when the proposer's queue begins to refuse commands, and when that is over.
+// overload tracks a period during which the proposal queue rejects commands, so that its start and end
+// are logged once.
 type overload struct {
 	active  atomic.Bool
-	refused atomic.Uint64 // commands, since it began
-	last    atomic.Int64  // when, in Unix nanoseconds
+	refused atomic.Uint64 // commands rejected since the overload began
+	last    atomic.Int64  // time of the last rejection, in Unix nanoseconds
 }
 
-// overloadEndsAfter is how long nothing must have been refused for an overload to be over.
+// overloadEndsAfter is the time without rejections after which an overload is over.
 const overloadEndsAfter = 10 * time.Second
 
-// refuse counts n commands that were refused because the queue is full.
+// countOverload counts n commands that were rejected because the queue is full.
 func (l *leader) refuse(n int64) {
 	over := &l.node.overload
 	l.node.counters.overloaded.Add(uint64(n))
@@ -88,15 +91,15 @@ func (l *leader) refuse(n int64) {
 	}
 }
 
-// endIfOver ends the overload if nothing was refused for a while. It is called now and then.
+// endIfOver ends the overload if nothing was rejected recently. It is called periodically.
 func (v *overload) endIfOver(n *Node) {
 	if v.active.Load() && time.Now().UnixNano()-v.last.Load() > int64(overloadEndsAfter) && v.active.CompareAndSwap(true, false) {
 		n.log.Info("no longer overloaded", "refused", v.refused.Swap(0))
 	}
 }
 
-// logSlowDisk is called when a disk operation takes long, and when it has ended. On a disk that
-// stays slow only some of these are logged.
+// logSlowDisk is called when a disk operation becomes slow and when it finishes. Its output is
+// rate-limited.
 func (n *Node) logSlowDisk(operation string, ended bool) {
 	omitted, ok := n.slowDiskLogs.Allow()
 	switch {
@@ -109,11 +112,11 @@ func (n *Node) logSlowDisk(operation string, ended bool) {
 	}
 }
 
-// logSizePeriod is how often the size of the log is measured.
+// logSizePeriod is the interval at which the size of the log is measured.
 const logSizePeriod = 15 * time.Second
 
-// watchLogSize measures the size of the log until ctx ends. Metrics do not do that when they are
-// read, as they would have to wait for the disk.
+// watchLogSize measures the size of the log until ctx is done. A metrics scrape cannot do that itself,
+// because it must not block on the disk.
 func (n *Node) watchLogSize(ctx context.Context) {
 	tick := time.NewTicker(logSizePeriod)
 	defer tick.Stop()

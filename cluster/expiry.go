@@ -8,25 +8,25 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// deadlines is a heap of holds, ordered by deadline. A new leader builds it from the state, and updates it with the
-// answers to its entries. It may be out of date, because the state machine checks token and deadline again before it
-// ends a hold.
+// deadlines is a heap of locks, ordered by deadline. A new leader builds it from the state and updates
+// it with the results of its entries. It may be stale, which is safe because the state machine checks
+// the token and deadline again before it expires a lock.
 //
-// A touch does not move its hold in the heap: that would cost O(log n) for the most frequent command. Instead, when
-// the old deadline has come, the hold is put back with the new one.
+// A renewal does not update the heap, because that would cost O(log n) for the most frequent command.
+// Instead, the lock is reinserted with its new deadline when the old one is reached.
 type deadlines struct {
-	changed chan struct{} // holds one token when the earliest deadline has changed
+	changed chan struct{} // signals that the earliest deadline has changed
 
 	mu      sync.Mutex
 	heap    deadlineHeap
-	byToken map[uint64]uint32 // the slot of each hold
+	byToken map[uint64]uint32 // the slot of each lock
 }
 
 func newDeadlines() *deadlines {
 	return &deadlines{changed: make(chan struct{}, 1), byToken: map[uint64]uint32{}}
 }
 
-// add puts a hold into the heap, or moves it.
+// add inserts a lock, or updates its deadline.
 func (e *deadlines) add(d fsm.Deadline) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -44,7 +44,7 @@ func (e *deadlines) add(d fsm.Deadline) {
 	}
 }
 
-// wake has the leader look at the deadlines at once.
+// wake makes watchDeadlines check the deadlines immediately.
 func (e *deadlines) wake() {
 	select {
 	case e.changed <- struct{}{}:
@@ -52,7 +52,7 @@ func (e *deadlines) wake() {
 	}
 }
 
-// next returns the earliest deadline, if there is a hold.
+// next returns the earliest deadline, or false if the heap is empty.
 func (e *deadlines) next() (at fsm.Time, ok bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -71,7 +71,7 @@ func (e *deadlines) remove(token uint64) {
 	}
 }
 
-// takeDue removes the holds whose deadline has passed, up to limit, and returns them.
+// takeDue removes and returns up to limit locks whose deadline has passed.
 func (e *deadlines) takeDue(now fsm.Time, limit int) []fsm.Deadline {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -86,20 +86,21 @@ func (e *deadlines) takeDue(now fsm.Time, limit int) []fsm.Deadline {
 	return due
 }
 
-// drop forgets a hold that is no longer in the heap.
+// drop frees the slot of a lock that was removed from the heap.
 func (e *deadlines) drop(slot uint32) {
 	delete(e.byToken, e.heap.slots.at(slot).token)
 	e.heap.slots.free(slot)
 }
 
-// deadlinePage is how many semaphores are read at a time when the heap is made.
+// deadlinePage is the number of locks read from the state machine at a time.
 const deadlinePage = 1024
 
-// maxExpiries is the most holds that are ended at a time.
+// maxExpiries is the maximum number of locks expired at a time.
 const maxExpiries = 256
 
-// watchDeadlines builds the heaps and then runs until the term ends. It expires a hold at its deadline if it has waiters
-// or was released during its minimum hold time, and otherwise after the retention time. It also requests clock entries.
+// watchDeadlines builds the heaps and then runs until the term ends. It expires a lock at its deadline
+// if it has waiters or was released during its minimum hold time, and otherwise after the retention
+// period. It also requests clock entries.
 func (l *leader) watchDeadlines() {
 	l.goOn()
 	for next, more := "", true; more && l.ctx.Err() == nil; more = next != "" {
@@ -139,8 +140,8 @@ func (l *leader) watchDeadlines() {
 	}
 }
 
-// untilDeadline returns how long to wait for the next deadline. It is a tick at most, because the clock only notices
-// a pause of the process if it is read that often.
+// untilDeadline returns the time until the next deadline, but at most clockTick, because the clock must
+// be read that often to detect a pause.
 func (l *leader) untilDeadline() time.Duration {
 	wait, now := clockTick, l.clock.now()
 	for _, deadlines := range []*deadlines{l.awaitedDeadlines, l.finishedDeadlines} {
@@ -151,7 +152,8 @@ func (l *leader) untilDeadline() time.Duration {
 	return wait
 }
 
-// endOverdue proposes to end the holds that have been overdue for the retention time, if wanted agrees.
+// expireDue proposes to expire the locks whose deadline passed at least retention ago and for which
+// wanted returns true.
 func (l *leader) endOverdue(from *deadlines, retention time.Duration, wanted func(fsm.Deadline) bool) {
 	now := l.clock.now()
 	for _, due := range from.takeDue(now.Add(-retention), maxExpiries) {
@@ -159,12 +161,12 @@ func (l *leader) endOverdue(from *deadlines, retention time.Duration, wanted fun
 		if !held || !wanted(d) {
 			continue
 		}
-		if d.At.Add(retention) > now { // it was touched
+		if d.At.Add(retention) > now { // it was renewed
 			from.add(d)
 			continue
 		}
-		// When the expiry is decided, noteResult removes the hold. Until then it is in the heap again, one second
-		// ahead, in case the queue is full or a touch saves the hold.
+		// trackResult removes the lock once the expiry is applied. Until then it is rescheduled for one
+		// second from now, in case the queue is full or a renewal saves it.
 		retry := d
 		retry.At = now.Add(time.Second - retention)
 		from.add(retry)
@@ -172,15 +174,15 @@ func (l *leader) endOverdue(from *deadlines, retention time.Duration, wanted fun
 	}
 }
 
-// deadlineHeap is a binary heap (Williams, 1964). With a pointer for each of a million holds, every garbage
-// collection would have to follow them all. So the heap has none, except those to the names, which the state machine
-// keeps in any case.
+// deadlineHeap is a binary heap (Williams, 1964). It avoids a pointer per lock, which the garbage
+// collector would have to follow for each of a million locks. Its only pointers are to the names, which
+// the state machine retains anyway.
 type deadlineHeap struct {
-	order []heapItem // the parent of i is at (i-1)/2, and not later
+	order []heapItem // the parent of i is at (i-1)/2, and its deadline is not later
 	slots slots
 }
 
-// heapItem is a hold in the heap. Its deadline is from when it was put there, and may be out of date.
+// A heapItem is a lock's position in the heap. Its deadline dates from its insertion and may be stale.
 type heapItem struct {
 	at   fsm.Time
 	slot uint32
@@ -200,7 +202,7 @@ func (h *deadlineHeap) remove(index int) {
 	}
 }
 
-// settle puts d where it belongs, up or down from a free place at index.
+// settle sifts d up or down from the vacant position at index.
 func (h *deadlineHeap) settle(index int, d heapItem) {
 	for index > 0 && d.at < h.order[(index-1)/2].at {
 		h.put(index, h.order[(index-1)/2])
@@ -225,14 +227,14 @@ func (h *deadlineHeap) put(index int, d heapItem) {
 	h.slots.at(d.slot).index = uint32(index)
 }
 
-// heapHold is a hold in the heap.
+// A heapLock identifies a lock in the heap.
 type heapHold struct {
 	name  string
 	token uint64
-	index uint32 // in order
+	index uint32 // its position in deadlineHeap.order
 }
 
-// slots stores holds under numbers. It allocates them in chunks, which are never moved and never freed.
+// slots stores locks by number, in chunks that are never moved or freed.
 type slots struct {
 	chunks []*[slotChunk]heapHold
 	unused []uint32
@@ -242,7 +244,7 @@ const slotChunk = 1 << 10
 
 func (s *slots) at(slot uint32) *heapHold { return &s.chunks[slot/slotChunk][slot%slotChunk] }
 
-// add stores a hold, and returns the number of its slot.
+// add stores a lock and returns its slot number.
 func (s *slots) add(hold heapHold) uint32 {
 	if len(s.unused) == 0 {
 		first := uint32(len(s.chunks)) * slotChunk
@@ -257,7 +259,7 @@ func (s *slots) add(hold heapHold) uint32 {
 	return slot
 }
 
-// free makes a slot available for another hold.
+// free makes a slot available for reuse.
 func (s *slots) free(slot uint32) {
 	*s.at(slot) = heapHold{}
 	s.unused = append(s.unused, slot)

@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// TestExpiryAgainstAList compares the heap of deadlines with a plain list, after random operations.
+// The deadline heap matches a map after random operations.
 func TestExpiryAgainstAList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		named := func(token uint64) string { return fmt.Sprint("name", token) }

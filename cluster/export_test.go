@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// ApplyEntry proposes an entry without the proposer, and returns the future for its answers.
+// ApplyEntry proposes an entry without the proposer, and returns the future for its results.
 func (n *Node) ApplyEntry(batch fsm.Batch) raft.ApplyFuture {
 	data, err := fsm.AppendBatch(nil, batch)
 	if err != nil {
@@ -41,20 +41,20 @@ func (b *ownEntryFuture) Error() error {
 	return b.ApplyFuture.Error()
 }
 
-// Term returns raft's current term.
+// Term returns Raft's current term.
 func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }
 
 // Clock returns cluster time as of the last entry applied.
 func (n *Node) Clock() fsm.Time { return n.machine.Clock() }
 
-// Level returns the level that the log has reached.
+// Level returns the log's feature level.
 func (n *Node) Level() int { return n.machine.Level() }
 
 // AppliedIndex returns the index of the last entry applied.
 func (n *Node) AppliedIndex() uint64 { return n.raft.AppliedIndex() }
 
-// LastIndex returns the index of the last entry in the log. When a caller has its answer, this includes the caller's
-// entry. AppliedIndex may be later.
+// LastIndex returns the index of the last log entry. Once a caller has its response, this includes the
+// caller's entry, whereas AppliedIndex may lag.
 func (n *Node) LastIndex() uint64 { return n.raft.LastIndex() }
 
 // CommandEntries returns the number of log entries after the given index that contain commands. It omits clock entries,
@@ -94,11 +94,11 @@ func (n *Node) DiskRoom() (free, needed uint64) { return n.diskRoom() }
 // LastSnapshot returns the index of the last snapshot.
 func (n *Node) LastSnapshot() string { return n.raft.Stats()["last_snapshot_index"] }
 
-// HandOver gives leadership away without ending the node.
+// HandOver transfers leadership without stopping the node.
 func (n *Node) HandOver() { n.resign() }
 
-// StallDisk makes every write of the log hang until resume is called, as on a disk that does not answer. For that it
-// takes the lock that the log store needs for writing.
+// StallDisk blocks every log write until resume is called, like a hung disk. It does so by taking the
+// log store's write lock.
 func (n *Node) StallDisk() (resume func()) {
 	switch log := n.disk.(*datadir.Disk).LogStore.(type) {
 	case *raftboltdb.BoltStore:
@@ -159,10 +159,10 @@ func SameEntry(a, b *raft.Log) bool {
 		string(a.Data) == string(b.Data) && string(a.Extensions) == string(b.Extensions)
 }
 
-// CloseLog makes every later operation of raft on its disk fail.
+// CloseLog makes all later disk operations of Raft fail.
 func (n *Node) CloseLog() error { return n.disk.Close() }
 
-// Heap returns how many deadlines the leader watches, or -1 if this node does not lead.
+// Heap returns the number of deadlines that the leader tracks, or -1 if this node does not lead.
 func (n *Node) Heap() int {
 	o := n.leader.Load()
 	if o == nil {
@@ -173,7 +173,7 @@ func (n *Node) Heap() int {
 	return len(o.deadlines.heap.order)
 }
 
-// Waiters returns how many waiting attempts the leader keeps track of, connected or not.
+// Waiters returns the number of waiting attempts that the leader tracks, connected or not.
 func (n *Node) Waiters() int {
 	ws := n.leader.Load().waiters
 	ws.mu.Lock()
@@ -181,7 +181,7 @@ func (n *Node) Waiters() int {
 	return len(ws.byAttempt) + len(ws.unclaimedGrants)
 }
 
-// Entered returns how many calls wait in line at this moment.
+// Entered returns the number of connected waiters.
 func (n *Node) Entered() int {
 	ws := n.leader.Load().waiters
 	ws.mu.Lock()
@@ -198,10 +198,11 @@ func (n *Node) Entered() int {
 // UpdateRoom recalculates the cluster's limits at once.
 func (n *Node) UpdateRoom() { n.updateRoom() }
 
-// MaxWatches is how many may watch a node.
+// MaxWatches is the limit on watches per node.
 const MaxWatches = maxWatches
 
-// WatchMachine returns a function that watches a machine as a node's clients do, and one that ends all that watch.
+// WatchMachine returns a function that watches a state machine as a node's clients do, and one that
+// stops all watches.
 func WatchMachine(m *fsm.Machine) (watch func(context.Context, transport.WatchRequest, func(transport.EncodedChange) error) error, stop func()) {
 	stopping := make(chan struct{})
 	ws := &watches{machine: m, stopping: stopping}

@@ -13,13 +13,13 @@ import (
 var _ transport.Forcer = backend{}
 
 const (
-	// forcePageTime is how long a page of many holds may take. It is a fraction of what a client gives a node for an
-	// answer.
+	// forcePageTime is the time limit for one page of CountHolds or EndHolds. It is a fraction of the
+	// client's timeout for a response.
 	forcePageTime = 500 * time.Millisecond
-	// maxForcedPerEntry is how many holds end in one entry. More of them would go little faster, and hold up all others for
-	// longer.
+	// maxForcedPerEntry is the number of locks force-released per entry. Larger entries would gain
+	// little and delay other commands.
 	maxForcedPerEntry = maxProposalCommands / 4
-	// countBatch is how many holds are counted before CountHolds checks the time again.
+	// countBatch is the number of locks that CountHolds counts between checks of the time.
 	countBatch = 4096
 )
 
@@ -39,8 +39,8 @@ func (b backend) CountHolds(ctx context.Context, req transport.HoldsRequest) (tr
 	return page, nil
 }
 
-// EndHolds implements [transport.Forcer]. It has only one proposal under way at a time. So each entry has room for
-// the commands of others, and delays them by one entry at most.
+// EndHolds implements [transport.Forcer]. It has one proposal in flight at a time, so each entry has
+// space for other commands, which are delayed by at most one entry.
 func (b backend) EndHolds(ctx context.Context, req transport.HoldsRequest) (transport.HoldsPage, error) {
 	l, page, err := b.beginPage(ctx, &req)
 	if err != nil {
@@ -48,10 +48,10 @@ func (b backend) EndHolds(ctx context.Context, req transport.HoldsRequest) (tran
 	}
 	for until := b.pageEnd(ctx); page.More && b.cfg.Host.Clock.Monotonic() < until; {
 		ended, next, more, err := l.forceNext(ctx, &req, page.Next)
-		if err != nil && page.Holds == 0 && page.Next == req.After { // no hold was ended yet, so the error says it all
+		if err != nil && page.Holds == 0 && page.Next == req.After { // no lock was released yet, so there is no progress to report
 			return transport.HoldsPage{}, err
 		}
-		if err != nil { // the next page tries these again, at this leader or another
+		if err != nil { // the next page retries these locks, possibly at another leader
 			page.Unsure = errors.Is(err, sema.ErrOutcomeUnknown)
 			break
 		}
@@ -64,8 +64,9 @@ func (b backend) EndHolds(ctx context.Context, req transport.HoldsRequest) (tran
 	return page, nil
 }
 
-// beginPage begins a page of many holds. It first has an entry applied, so that this node's state has everything that
-// was decided before. Otherwise a leader that was deposed without knowing it yet could say that no holds are left.
+// beginPage starts a page of CountHolds or EndHolds. It first applies an entry, so that the local state
+// includes every earlier command. Otherwise a leader that was unknowingly deposed could report that no
+// locks remain.
 func (b backend) beginPage(ctx context.Context, req *transport.HoldsRequest) (*leader, transport.HoldsPage, error) {
 	if err := req.Validate(); err != nil {
 		return nil, transport.HoldsPage{}, err
@@ -74,7 +75,6 @@ func (b backend) beginPage(ctx context.Context, req *transport.HoldsRequest) (*l
 	if err != nil {
 		return nil, transport.HoldsPage{}, err
 	}
-	// The query is only there to have an entry: once that is applied, so is everything before it.
 	if _, err := l.submit(ctx, fsm.Command{Kind: fsm.Query}); !errors.Is(err, sema.ErrNotFound) {
 		return nil, transport.HoldsPage{}, b.readError(ctx, err)
 	}
@@ -84,7 +84,7 @@ func (b backend) beginPage(ctx context.Context, req *transport.HoldsRequest) (*l
 	return l, transport.HoldsPage{Next: req.After, More: true, UpTo: req.UpTo}, nil
 }
 
-// pageEnd returns when a page that begins now has to end, so that there is time left for the answer.
+// pageEnd returns the deadline for a page that starts now, leaving time for the response.
 func (b backend) pageEnd(ctx context.Context) time.Duration {
 	page := forcePageTime
 	if deadline, ok := ctx.Deadline(); ok {
@@ -93,8 +93,9 @@ func (b backend) pageEnd(ctx context.Context) time.Duration {
 	return b.cfg.Host.Clock.Monotonic() + page
 }
 
-// forceNext ends the next holds after a name, in one proposal. It returns how many it has ended, and after which name to go
-// on. That may be the same one again, if many hold the next semaphore.
+// forceNext force-releases the next locks whose names sort after the given one, in one proposal. It
+// returns the number released and the name to continue after, which is unchanged if the next name has
+// more holders than fit.
 func (l *leader) forceNext(ctx context.Context, req *transport.HoldsRequest, after string) (ended uint64, next string, more bool, err error) {
 	found, next, more, err := l.node.machine.HoldsWithPrefix(ctx, req.Prefix, after, req.UpTo, maxForcedPerEntry)
 	if err != nil || len(found) == 0 {

@@ -10,14 +10,15 @@ import (
 	"github.com/semanode/sema/cluster/internal/member"
 )
 
-// handOver makes another member the leader, and returns which one. If to is "", that is whichever member is ready
-// first. Calls that come in the meantime wait until it is decided who leads. If the handover fails, this node goes on
-// leading. Nothing in it waits for this node's disk, so that a leader whose disk hangs can be replaced.
+// handOver transfers leadership to the given member, or to the first that is ready if to is "", and
+// returns the new leader. Calls that arrive meanwhile wait for the outcome. If the transfer fails, this
+// node remains the leader. No step waits for this node's disk, so a leader whose disk hangs can be
+// replaced.
 func (n *Node) handOver(ctx context.Context, to raft.ServerID) (raft.Server, error) {
 	next, err := n.raft.TransferLeadership(ctx, consensus.Successors{
 		Able:       func() ([]raft.Server, error) { return n.ableToLead(to) },
 		FinalEntry: n.finalClockEntry,
-		BeforeElection: func() { // from now on another node may be elected at any moment, also during this leader's lease
+		BeforeElection: func() { // another node may now be elected at any time, even during the lease
 			if l := n.leader.Load(); l != nil {
 				l.lease.revoked.Store(true)
 			}
@@ -33,7 +34,8 @@ func (n *Node) handOver(ctx context.Context, to raft.ServerID) (raft.Server, err
 	return next, err
 }
 
-// ableToLead returns the members that may become the leader: only the given one, or all others if to is "".
+// successors returns the members that may take over leadership: the given one, or all other voters if
+// to is "".
 func (n *Node) ableToLead(to raft.ServerID) (able []raft.Server, err error) {
 	known := to == ""
 	for _, s := range n.raft.GetConfiguration().Configuration().Servers {

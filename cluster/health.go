@@ -12,14 +12,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// maxSilentTimeouts is for how many election timeouts a node may hear nothing from the leader and still be ready.
+// maxSilentTimeouts is the number of election timeouts without contact from the leader after which a
+// node is not ready.
 const maxSilentTimeouts = 2
 
-// check is the result of one check of the node's health.
+// A check is the result of one health check.
 type check struct {
 	name  string
-	wrong string // empty if the check has passed
-	note  string // something else that is worth knowing, or empty
+	wrong string // empty if the check passed
+	note  string // optional detail that is not a failure
 }
 
 // Unready returns human-readable reasons why the node should not receive requests now, or none if
@@ -32,7 +33,7 @@ func (n *Node) readiness() []check {
 	return []check{n.checkEnding(), n.checkFault(), n.checkLeader(), n.checkBehind(), n.checkDisk()}
 }
 
-// liveness returns the checks that can only succeed again after a restart of the node.
+// liveness returns the checks whose failure requires a restart.
 func (n *Node) liveness() []check { return []check{n.checkFault()} }
 
 func failures(checks []check) []string {
@@ -87,14 +88,14 @@ func (n *Node) checkDisk() check {
 	if n.store.SlowOperations() > 0 {
 		c.wrong = fmt.Sprintf("stalled: an operation has taken more than %v", n.store.SlowAfter())
 	}
-	if free, needed := n.diskRoom(); free < needed { // a note only: the node still serves touches and releases
+	if free, needed := n.diskRoom(); free < needed { // not a failure: the node still serves renewals and releases
 		c.note = fmt.Sprintf("nearly full: %s free, %s needed", megabytes(free), megabytes(needed))
 	}
 	return c
 }
 
-// sinceContact returns how long ago this node last heard the leader. It is zero on the leader itself, and if there
-// was no leader yet.
+// sinceContact returns the time since the last contact from the leader. It is zero on the leader, and
+// before the first contact.
 func (n *Node) sinceContact() time.Duration {
 	last := n.raft.LastContact()
 	if last.IsZero() || n.raft.State() == raft.Leader {
@@ -170,5 +171,5 @@ func writeChecks(w http.ResponseWriter, checks []check, verbose bool) {
 	if len(wrong) > 0 {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
-	_, _ = io.WriteString(w, b.String()) // an error means that the client is gone
+	_, _ = io.WriteString(w, b.String()) // fails only if the client has disconnected
 }

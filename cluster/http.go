@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// serveHTTP returns the handler for connections at the client port that do not speak gRPC.
+// httpHandler returns the handler for connections to the client port that do not use gRPC.
 func (n *Node) serveHTTP(g *transport.Gateway) http.Handler {
 	names := append([]string{n.cfg.GRPCAdvertise, n.cfg.GRPCAddr, n.cfg.RaftAdvertise, n.cfg.RaftAddr}, n.cfg.AllowedHosts...)
 	stopping, stop := context.WithCancel(context.Background())

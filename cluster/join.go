@@ -22,21 +22,21 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// How a node becomes, and stays, a member. Until it has entered, raft's streams do not
-// pass its port, in either direction: so it neither votes nor acknowledges anything.
+// This file implements how a node becomes a member. Until it is one, its port blocks Raft's streams in
+// both directions, so it neither votes nor acknowledges entries.
 //
-// A founding member enters when every other one has said, once, that it has not taken
-// part in the cluster yet, or that it has and knows this very disk from then. Who says
-// so has written down this node's incarnation before it takes part. A node that lost
-// its disk has a new incarnation; if any node has ever taken a vote or an
-// acknowledgement of the old disk, that node knows the old incarnation, and so the new
-// disk never enters. The price: for the founding all members have to run.
+// An initial member starts to participate once every other initial member has confirmed either that it
+// is not participating yet, or that it is and recorded this node's current disk when it began. Every
+// node records the others' incarnations before it participates. A node that lost its disk has a new
+// incarnation, and any node that ever counted a vote or acknowledgement from the old disk has recorded
+// the old one, so the new disk is never accepted. The price is that bootstrapping requires all initial
+// members to be running.
 //
-// A node that joins enters when the leader has made it a member, by a name that
-// contains its incarnation. See [Config.Join], and rejoin.go for nodes that may do either.
+// A joining node starts to participate when the leader has added it, under a name that includes its
+// incarnation. See [Config.Join], and rejoin.go for nodes that are configured to do either.
 
 const (
-	// How often a node asks again, at first and at most.
+	// The initial and maximum delay between attempts to join.
 	firstAskPeriod = 50 * time.Millisecond
 	askPeriod      = time.Second
 	// An identity request needs a new connection, and so several round trips. Its timeout is the election timeout, which
@@ -52,10 +52,11 @@ var ErrRemoved = fmt.Errorf("%w: this node was removed from the cluster; to rejo
 // cluster while another cluster lists it as a member.
 var ErrFoundedAgain = fmt.Errorf("%w: another cluster lists this node as a member, but this node bootstrapped its own single-node cluster. If its disk was lost, remove it from the other cluster (semanode remove), empty its data directory, and start it with --join and without --peers. Otherwise the other cluster is dialing the address of a former member: keep the data directory and give this node another address (--raft-addr)", sema.ErrMembership)
 
-// claimedByOtherCluster is called when a node of another cluster has this one for a member. If this node is alone in
-// its own cluster, that other one is probably where it belonged before it lost its disk. So it must not grant what is
-// held there, and ends. But if its cluster was restored from a backup, it has taken the place of the other one on
-// purpose. Then the caller is left over from that, and is turned away like any stranger.
+// claimedByOtherCluster is called when a node of another cluster lists this node as a member. If this
+// node is alone in its cluster, it probably belonged to the other one before it lost its disk. It then
+// shuts down, so that it does not grant locks that are held there. A cluster that was restored from a
+// backup replaces the other one on purpose, however, so in that case the caller is a leftover and is
+// merely rejected.
 func (n *Node) claimedByOtherCluster() {
 	if n.founding.get().Restored != "" {
 		n.claimedOnce.Do(func() {
@@ -68,8 +69,8 @@ func (n *Node) claimedByOtherCluster() {
 	}
 }
 
-// joinCluster lets the node take part in its cluster as soon as it may. Then it watches whether it still may, until ctx
-// ends.
+// joinCluster makes the node a member if it is not one yet, admits Raft traffic, and then monitors the
+// node's membership until ctx is done.
 func (n *Node) joinCluster(ctx context.Context) {
 	if !n.founding.get().IsMember() {
 		attempt := n.foundCluster
@@ -84,8 +85,8 @@ func (n *Node) joinCluster(ctx context.Context) {
 	n.watchMembership(ctx)
 }
 
-// retry calls attempt until it succeeds. It returns false if ctx ended, or the error is a [permanentError], which ends
-// the node.
+// retry calls attempt until it succeeds. It returns false if ctx is done or the error is a
+// [permanentError], which shuts the node down.
 func (n *Node) retry(ctx context.Context, attempt func(context.Context) error) bool {
 	period, said, at := firstAskPeriod, "", time.Time{}
 	began, warned := time.Now(), false
@@ -103,7 +104,7 @@ func (n *Node) retry(ctx context.Context, attempt func(context.Context) error) b
 		case period <= firstAskPeriod*4:
 		case shortReason(err) != said && time.Since(at) > changeAfter, time.Since(at) > repeatAfter, !warned && time.Since(began) > changeAfter:
 			said, at = shortReason(err), time.Now()
-			level := hclog.Info // the others may just be starting
+			level := hclog.Info // the other nodes may still be starting
 			if warned = time.Since(began) > changeAfter; warned {
 				level = hclog.Warn
 			}
@@ -118,13 +119,13 @@ func (n *Node) retry(ctx context.Context, attempt func(context.Context) error) b
 	}
 }
 
-// repeatAfter is after how long the same reason is logged again.
+// repeatAfter is the interval at which an unchanged reason for waiting is logged again.
 const repeatAfter = time.Minute
 
-// changeAfter is for how long a reason stands in the log before another one is logged.
+// changeAfter is the minimum interval before a different reason is logged.
 const changeAfter = 5 * time.Second
 
-// shortReason is the text of an error without what gRPC puts before it and what it says twice.
+// shortReason returns an error's text without gRPC's prefixes.
 func shortReason(err error) string {
 	text := err.Error()
 	const frame, dialing = "rpc error: code = Unavailable desc = ", `connection error: desc = "transport: Error while dialing: `
@@ -137,15 +138,15 @@ func shortReason(err error) string {
 	return text
 }
 
-// permanentError is an error that does not go away by itself.
+// A permanentError is an error that retrying cannot fix.
 type permanentError struct{ error }
 
 func (f *permanentError) Unwrap() error { return f.error }
 
-// member is this node's name in raft's configuration.
+// serverID returns this node's name in the Raft configuration.
 func (n *Node) member() raft.ServerID { return n.founding.get().ServerID() }
 
-// introduction says who this node is to those whom it asks.
+// introduction identifies this node in identity requests.
 func (n *Node) introduction() transport.Introduction {
 	r := n.founding.get()
 	in := transport.Introduction{ID: r.NodeID, Incarnation: r.Incarnation}
@@ -188,7 +189,8 @@ func (n *Node) Identify(in transport.Introduction) transport.Identity {
 	return i
 }
 
-// foundCluster asks all other founding members whether this node may take part.
+// bootstrap checks with all other initial members that this node may participate, and if so makes it a
+// member.
 func (n *Node) foundCluster(ctx context.Context) error {
 	r := n.founding.get()
 	peers, err := member.ParsePeers(r.Peers)
@@ -199,7 +201,7 @@ func (n *Node) foundCluster(ctx context.Context) error {
 	if n.diskIsLost(ctx, r) {
 		return &permanentError{errDiskLost}
 	}
-	disks := "" // the incarnations that a node knows which has founded the cluster already
+	disks := "" // the incarnations recorded by a node that has already bootstrapped
 	for _, p := range peers {
 		if p.ID == r.NodeID {
 			continue
@@ -234,7 +236,7 @@ func (n *Node) foundCluster(ctx context.Context) error {
 	return n.becomeMember(r)
 }
 
-// becomeMember writes down that this node is a member now, so that a power cut does not undo it.
+// becomeMember durably records that this node is a member.
 func (n *Node) becomeMember(r datadir.Founding) error {
 	r.Bootstrapped = true
 	if err := n.writeFounding(r); err != nil {
@@ -244,14 +246,14 @@ func (n *Node) becomeMember(r datadir.Founding) error {
 	return nil
 }
 
-// admittedKey is stored beside the votes: if it is missing, so are the votes.
+// admittedKey is stored with the votes, so its absence shows that they were lost.
 var admittedKey = []byte("SemaAdmitted")
 
-// askToBeAdded asks the leader to make this node a member.
+// requestJoin asks the leader to add this node as a member.
 func (n *Node) askToBeAdded(ctx context.Context) error {
 	r := n.founding.get()
 	index, err := n.announce(ctx, n.joinAddrs(), false)
-	waits := len(n.cfg.Peers) > 0 // until it may join, because nobody changes its settings for that
+	waits := len(n.cfg.Peers) > 0 // keep retrying until the old membership is removed, since the configuration will not change
 	if errors.Is(err, sema.ErrMembership) && !waits || errors.Is(err, sema.ErrInvalid) {
 		return &permanentError{err}
 	}
@@ -269,8 +271,8 @@ func (n *Node) askToBeAdded(ctx context.Context) error {
 	return nil
 }
 
-// announce tells the leader of this node and its address. Those at addrs know who leads. moves is true if the node is a
-// member already.
+// announce sends this node's identity and address to the leader, which it finds through addrs. moves is
+// true if the node is already a member.
 func (n *Node) announce(ctx context.Context, addrs []string, moves bool) (index uint64, err error) {
 	leader, err := n.findLeader(ctx, addrs)
 	if err != nil {
@@ -291,7 +293,7 @@ func (n *Node) announce(ctx context.Context, addrs []string, moves bool) (index 
 	return resp.GetIndex(), transport.ErrorFromStatus(err)
 }
 
-// findLeader returns the raft address of the leader. It asks those at addrs, one after the other.
+// findLeader returns the leader's Raft address. It queries addrs in order.
 func (n *Node) findLeader(ctx context.Context, addrs []string) (string, error) {
 	var faults []error
 	for _, addr := range addrs {
@@ -313,7 +315,7 @@ func (n *Node) findLeader(ctx context.Context, addrs []string) (string, error) {
 	return "", errors.Join(faults...)
 }
 
-// findCluster finds out which cluster a new node is to join, and claims its disk for that.
+// findCluster discovers the cluster that a new node joins, and claims the disk for it.
 func (n *Node) findCluster(ctx context.Context, r datadir.Founding) (datadir.Founding, error) {
 	n.founding.set(r)
 	ask := func(ctx context.Context) error {
@@ -336,7 +338,7 @@ func (n *Node) findCluster(ctx context.Context, r datadir.Founding) (datadir.Fou
 	return r, n.claim(r)
 }
 
-// foundingOf is the founding record of a node that joins the cluster of the node at addr.
+// recordForJoin returns the bootstrap record for joining the cluster of the node at addr.
 func foundingOf(r datadir.Founding, i transport.Identity, addr string) (datadir.Founding, error) {
 	if !i.Founded || i.ClusterID == [16]byte{} {
 		return r, fmt.Errorf("the node at %s is not a member of a cluster yet", addr)

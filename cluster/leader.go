@@ -15,40 +15,40 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// leader is what a node has while it leads, for one term.
+// A Leader serves requests for one term.
 type leader struct {
 	node      *Node
 	term      uint64
 	clock     *clock
 	lease     *lease
-	startedAt time.Time  // the wall time at which the host's monotonic clock showed zero, as calculated when the term began
-	deadlines *deadlines // of all holds
-	// awaitedDeadlines has only the holds for which somebody waits in line. The leader ends these at their deadline.
-	// It ends others only when somebody asks for their semaphore, or after the retention time.
+	startedAt time.Time  // the wall time at which the monotonic clock was zero, as of the start of the term
+	deadlines *deadlines // of all locks
+	// contendedDeadlines has only the locks with waiters, which are expired at their deadline. Other
+	// locks are expired when a client tries to acquire them, or after the retention period.
 	awaitedDeadlines *deadlines
-	// finishedDeadlines has those holds that were released and last until their deadline. Nobody comes back to them, so
-	// they are ended then.
+	// releasedDeadlines has the locks that were released during their minimum hold time. No client
+	// returns for them, so they are removed at their deadline.
 	finishedDeadlines *deadlines
 	besideLines       besideLines
 	waiters           *waiters
 	overdueSearch     overdueSearch
-	level             atomic.Int32             // commands up to this level are known to all members
-	behind            atomic.Pointer[[]string] // the members that understand less than this node; nil until all have said so, or do not answer
+	level             atomic.Int32             // the feature level that all members support
+	behind            atomic.Pointer[[]string] // members with a lower level than this node; nil until all have responded or timed out
 	queue             chan *proposal
 	bulk              bulkQueue
 	queued            atomic.Int64    // commands in queue
-	wakeProposerAt    atomic.Int64    // the proposer is woken when so many commands are in the queue, see awaitBatch
-	queueFilled       chan struct{}   // holds one token when the queue has reached wakeProposerAt
-	pendingBytes      atomic.Int64    // by how much the commands in the queue and on their way through the log will make the state grow
+	wakeProposerAt    atomic.Int64    // the queue length at which enqueue signals queueFilled; see awaitBatch
+	queueFilled       chan struct{}   // signals that the queue has reached wakeProposerAt
+	pendingBytes      atomic.Int64    // the expected growth of the state from queued and in-flight commands
 	pendingAttempts   pendingAttempts // the attempts of the acquires among these commands
 	lastStamp         atomic.Int64    // cluster time of the last proposed entry
-	clockEntryDue     chan struct{}   // holds one token when the proposer should write a clock entry
+	clockEntryDue     chan struct{}   // signals that the proposer should write a clock entry
 	ctx               context.Context
-	ended             chan struct{} // closed when the proposer has answered everything that it took
-	raftGone          chan struct{} // closed when nobody waits for raft's answers any more, see awaitRaft
+	ended             chan struct{} // closed when the proposer has completed every proposal that it took
+	raftGone          chan struct{} // closed when Raft's results are no longer worth waiting for
 }
 
-// lead begins and ends terms as leader when raft says so, until ctx ends.
+// lead starts and stops terms as leader, following Raft's state, until ctx is done.
 func (n *Node) lead(ctx context.Context) {
 	stop := func() {}
 	defer func() { stop() }()
@@ -57,12 +57,12 @@ func (n *Node) lead(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-n.raft.Deposed():
-			if n.raft.State() != raft.Leader { // otherwise it has been elected again since
+			if n.raft.State() != raft.Leader { // otherwise it was re-elected in the meantime
 				stop()
 				stop = func() {}
 			}
 		case leading := <-n.raft.LeaderCh():
-			// The channel keeps only the latest value. So true may follow true, and then a new term has begun.
+			// The channel keeps only the latest value, so true can follow true if a new term has begun.
 			stop()
 			stop = func() {}
 			if leading {
@@ -72,7 +72,7 @@ func (n *Node) lead(ctx context.Context) {
 	}
 }
 
-// startLeading begins a term as leader and returns at once. stop ends the term, and waits until it has ended.
+// startLeading starts a term as leader in the background. stop ends the term and waits for it.
 func (n *Node) startLeading(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -92,13 +92,13 @@ func (n *Node) startLeading(ctx context.Context) (stop func()) {
 	}
 }
 
-// serveTerm runs everything that a leader does, for one term. It ends with ctx.
+// serveTerm runs all duties of a leader until ctx is done.
 func (n *Node) serveTerm(ctx context.Context, raftGone chan struct{}) {
 	l, err := n.newLeader(ctx, raftGone)
 	if err != nil {
-		return // deposed again, or stopping; raft says so through LeaderCh
+		return // deposed or stopping; lead learns of it through LeaderCh
 	}
-	n.updateRoom() // from what the last leader has told, until the members have answered this one
+	n.updateRoom() // from the previous leader's data, until the members respond
 	n.leader.Store(l)
 	n.watcher.wake()
 	n.log.Info("became the leader", "term", l.term, "clusterTime", time.Duration(l.clock.base).String())
@@ -120,9 +120,12 @@ func (n *Node) serveTerm(ctx context.Context, raftGone chan struct{}) {
 	n.log.Info("no longer the leader", "term", l.term)
 }
 
-// newLeader waits until this node has applied everything that was committed before its term. Cluster time then goes
-// on from where the last leader left it, so no hold has grown older while there was no leader. newLeader also
-// proposes an entry of its own, which tells the others the present wall time.
+// New begins a term, which lasts until ctx is done. The caller must then call [Leader.Run]. Closing
+// raftGone stops the leader from waiting for the results of its entries.
+//
+// New waits until the node has applied all entries of earlier terms. Cluster time continues from the
+// last of them, so locks do not age while there is no leader. New then commits an empty entry, which
+// gives the followers the current wall time. It returns an error if the node is deposed first.
 func (n *Node) newLeader(ctx context.Context, raftGone chan struct{}) (*leader, error) {
 	for {
 		n.raft.AwaitTransfer(ctx)
@@ -137,8 +140,8 @@ func (n *Node) newLeader(ctx context.Context, raftGone chan struct{}) (*leader, 
 			}
 			l := &leader{
 				node: n,
-				// If this node was deposed and elected again since the barrier, its entries get a later term than
-				// this one. Then the state machine ignores their stamps.
+				// If this node was deposed and re-elected since the barrier, its entries get a later
+				// term than this one, and the state machine ignores their timestamps.
 				term:              n.raft.CurrentTerm(),
 				clock:             newClock(base, n.cfg.Host.Clock),
 				startedAt:         monotonicZero(n.cfg.Host.Clock),

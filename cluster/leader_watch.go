@@ -10,20 +10,20 @@ import (
 	"github.com/semanode/sema"
 )
 
-// leaderWatcher knows who leads, and wakes those who wait for a leader.
+// leaderWatcher tracks the current leader, and notifies goroutines that wait for a change.
 type leaderWatcher struct {
-	wakeup chan struct{} // holds one token: who leads may have changed
+	wakeup chan struct{} // signals that the leader may have changed
 
 	mu      sync.Mutex
 	leader  sema.Leader   // as last seen
-	changed chan struct{} // closed, and replaced, when leader changes
+	changed chan struct{} // closed and replaced when leader changes
 }
 
 func newLeaderWatcher() *leaderWatcher {
 	return &leaderWatcher{wakeup: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
-// wake makes watchLeader check again who leads. It never blocks.
+// wake makes watchLeader check the current leader again. It never blocks.
 func (w *leaderWatcher) wake() {
 	select {
 	case w.wakeup <- struct{}{}:
@@ -31,7 +31,7 @@ func (w *leaderWatcher) wake() {
 	}
 }
 
-// set records who leads, and wakes those who wait for a change.
+// set records the current leader, and notifies waiting goroutines if it has changed.
 func (w *leaderWatcher) set(leader sema.Leader) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -53,7 +53,7 @@ func (w *leaderWatcher) AwaitLeader(ctx context.Context, failed sema.Leader) (se
 	for {
 		leader, changed := w.get()
 		if leader.ID != failed.ID || failed.Term != 0 && leader.Term > failed.Term {
-			failed = sema.Leader{} // that leadership is over; if the same node leads again, it is another one
+			failed = sema.Leader{} // that term is over, so the same node is acceptable if it is re-elected
 		}
 		if leader.ID != "" && leader.ID != failed.ID {
 			return leader, nil
@@ -74,20 +74,20 @@ func (n *Node) watchLeader(ctx context.Context) {
 		_, ok := o.Data.(raft.LeaderObservation)
 		return ok
 	})
-	n.raft.RegisterObserver(observer) // never deregistered: that could wait for the disk, because raft holds its lock on observers while the log is flushed
-	lastAddr := ""                    // the raft address of the last leader
+	n.raft.RegisterObserver(observer) // never deregistered: Raft holds the observer lock while it syncs the log, so that could block
+	lastAddr := ""                    // the Raft address of the last leader
 	last, absent := "", time.After(n.absentLeaderTimeout())
-	isMember := false // when absent began; before that, joinCluster says whom the node waits for
+	isMember := false // as of the start of absent; until then, joinCluster logs why the node is waiting
 	for {
 		before, _ := n.watcher.get()
 		leader := n.Leader()
 		if leader.RaftAddr != before.RaftAddr || leader.Term != before.Term {
-			n.peers.Reconnect(leader.RaftAddr) // it may have been down a moment ago
+			n.peers.Reconnect(leader.RaftAddr) // the connection may be backing off
 		}
 		n.watcher.set(leader)
 		n.logLeader(before, leader)
 		if before.RaftAddr != leader.RaftAddr {
-			n.peers.Doubt(before.RaftAddr) // calls that were passed on to the old leader need not wait for its answer
+			n.peers.Doubt(before.RaftAddr) // calls forwarded to the old leader need not wait for its response
 		}
 		if leader.RaftAddr != "" && leader.RaftAddr != lastAddr {
 			if n.raft.LeaderWasSilent() {
@@ -117,9 +117,9 @@ func (n *Node) watchLeader(ctx context.Context) {
 	}
 }
 
-// askLeader asks each leader at which address clients reach it, and then keeps asking how far the log is committed,
-// until ctx ends. The log has only raft addresses, and a node may come back with another address for clients. And
-// raft tells a follower only about committed entries that the follower has already.
+// pollLeader fetches the leader's client address and commit index periodically, until ctx is done. Raft
+// provides neither: the log has only Raft addresses, a node can restart with another client address,
+// and a follower's commit index never exceeds its own log.
 func (n *Node) askLeader(ctx context.Context) {
 	again := time.NewTimer(0)
 	defer again.Stop()
@@ -129,7 +129,7 @@ func (n *Node) askLeader(ctx context.Context) {
 		case "":
 			again.Stop()
 		case n.cfg.ID:
-			n.commitProgress.leaderCommitted(n.raft.AppliedIndex()) // a node that serves as leader has applied everything from before its term
+			n.commitProgress.leaderCommitted(n.raft.AppliedIndex()) // a serving leader has applied all entries of earlier terms
 			again.Stop()
 		default:
 			again.Reset(n.askOnce(ctx, leader.RaftAddr))
@@ -143,7 +143,7 @@ func (n *Node) askLeader(ctx context.Context) {
 	}
 }
 
-// askOnce asks the leader once, and returns how long to wait before it is asked again.
+// pollLeaderOnce fetches the leader's status, and returns the delay until the next poll.
 func (n *Node) askOnce(ctx context.Context, raftAddr string) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
@@ -155,7 +155,7 @@ func (n *Node) askOnce(ctx context.Context, raftAddr string) time.Duration {
 		n.clientAddrs.set(st.ID, st.GRPCAddr)
 		n.watcher.wake()
 	}
-	if !st.Leader { // it was elected just now, and does not know yet what is committed
+	if !st.Leader { // it was just elected, and its commit index is not final yet
 		return n.cfg.ElectionTimeout / 8
 	}
 	n.commitProgress.leaderCommitted(st.CommitIndex)

@@ -8,24 +8,25 @@ import (
 	"github.com/semanode/sema/internal/host"
 )
 
-// maxVerifyRounds is how often a call asks the quorum at most. Raft may confirm that this node leads, and there is
-// still no contact that counts, such as after a change of the term.
+// maxVerifyRounds limits the quorum checks per call. Raft can confirm leadership without a contact that
+// extends the lease, for example after the term has changed.
 const maxVerifyRounds = 3
 
-// lease is the time for which a leader may refuse an acquire from its memory, so that polling a busy semaphore writes
-// nothing. It begins when the leader sent the latest message that a quorum has answered: for a part of the election
-// timeout from then on, no other node can be elected. A caller may be refused a moment after the hold has ended, but
-// nothing is ever granted because of a lease.
+// A lease is the period during which the leader may reject an acquire from memory, so that polling a
+// busy lock writes nothing. It starts when the leader sent the latest message that a quorum has
+// acknowledged. For a fraction of the election timeout after that, no other node can be elected. A
+// caller may be rejected just after the lock was freed, but nothing is ever granted on the basis of a
+// lease.
 //
-// The lease is counted with the clock that raft's own timers use on all nodes. So it does not matter if that clock is
+// The lease uses the same clock as Raft's timers on all nodes, so it does not matter if that clock is
 // slewed.
 type lease struct {
 	length        time.Duration
 	clock         host.Clock
-	quorumContact func() time.Duration // returns when the latest message was sent that a quorum has answered
-	confirmed     atomic.Int64         // what quorumContact returned last, in nanoseconds
-	revoked       atomic.Bool          // never valid again in this term: a follower was told to stand for election, and can win during the lease
-	asking        chan struct{}        // holds one token: only one call asks the quorum at a time
+	quorumContact func() time.Duration // returns the send time of the latest message that a quorum acknowledged
+	confirmed     atomic.Int64         // the latest such time seen, in nanoseconds
+	revoked       atomic.Bool          // set for the rest of the term once a follower was told to campaign, as it can win during the lease
+	asking        chan struct{}        // a semaphore: one call at a time contacts the quorum
 }
 
 func newLease(length time.Duration, clock host.Clock) *lease {
@@ -34,7 +35,7 @@ func newLease(length time.Duration, clock host.Clock) *lease {
 	return l
 }
 
-// confirm records that a quorum has answered a message that was sent at that time.
+// confirm records that a quorum acknowledged a message that was sent at the given time.
 func (l *lease) confirm(sent time.Duration) {
 	for was := l.confirmed.Load(); int64(sent) > was && !l.confirmed.CompareAndSwap(was, int64(sent)); was = l.confirmed.Load() {
 	}
@@ -55,8 +56,8 @@ func (l *lease) lasts() bool {
 	return l.clock.Monotonic()-time.Duration(l.confirmed.Load()) < l.length
 }
 
-// verify reports whether this node still leads. If the lease is over, it asks the quorum. If it returns false, the log
-// has to decide.
+// verify reports whether this node still leads, and contacts a quorum if the lease has expired. If it
+// returns false, the request must go through the log.
 func (l *lease) verify(ctx context.Context, n *Node) bool {
 	asked := l.clock.Monotonic()
 	if l.isFresh() {
@@ -68,8 +69,8 @@ func (l *lease) verify(ctx context.Context, n *Node) bool {
 	case <-ctx.Done():
 		return false
 	}
-	// VerifyLeader may also count an answer to an earlier message, one for each member. So it can take several rounds
-	// until a quorum has answered something that was sent after this call came.
+	// VerifyLeader may count one response per member to an earlier message, so it can take several
+	// rounds until a quorum has acknowledged a message that was sent after this call arrived.
 	for round := 0; !l.revoked.Load() && time.Duration(l.confirmed.Load()) < asked; round++ {
 		if round == maxVerifyRounds {
 			return false

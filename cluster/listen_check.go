@@ -13,14 +13,13 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// The flags of semanode that keep strangers away from the ports, for error messages.
+// The semanode flags that protect the ports, for use in error messages.
 const (
 	peerTLSFlags    = "--peer-tls-ca, with a node certificate in --tls-cert and --tls-key"
 	clientAuthFlags = "--tls-client-ca (to require client certificates) or --access-file"
 )
 
-// validateListen refuses ports that everybody on the network could use, unless the configuration allows that
-// explicitly.
+// validateListen rejects ports that anyone on the network could use, unless Insecure is set.
 func (c Config) validateListen() error {
 	var errs []error
 	if c.MaxConns < 0 {
@@ -31,7 +30,7 @@ func (c Config) validateListen() error {
 			errs = append(errs, member.Invalid("peer-tls", "", "a valid TLS configuration for a node: "+err.Error()))
 		}
 	}
-	if c.Insecure || c.Host.Network != nil { // a simulated network has no strangers
+	if c.Insecure || c.Host.Network != nil { // a simulated network is not exposed
 		return errors.Join(errs...)
 	}
 	refuse := func(field, addr, need string) {
@@ -99,8 +98,8 @@ func (c Config) Openings() (all []Opening) {
 	return append(all, Opening{"grpc-addr", c.GRPCAddr, what, mend})
 }
 
-// needsCertificate reports whether clients must have a certificate that is verified. known is false if a function of
-// the embedding program decides that.
+// needsCertificate reports whether clients must present a verified certificate. known is false if a
+// callback of the embedding program decides.
 func needsCertificate(c *tls.Config) (needed, known bool) {
 	if c != nil && c.GetConfigForClient != nil {
 		if c = configForNobody(c); c == nil {
@@ -113,8 +112,8 @@ func needsCertificate(c *tls.Config) (needed, known bool) {
 	return false, c.VerifyPeerCertificate == nil && c.VerifyConnection == nil
 }
 
-// beyondLoopback reports whether other machines may reach an address. A name that has to be
-// looked up counts as such. An address that cannot be parsed does not: that is another error.
+// beyondLoopback reports whether other machines may be able to reach addr. It returns true for a host
+// name that needs a lookup, and false for a malformed address, which is reported separately.
 func beyondLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	return err == nil && !hostport.Loopback(host)

@@ -13,11 +13,11 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// replicatedMachine is the state machine as raft sees it. If a snapshot cannot be restored, it ends the node: raft
-// has stored the snapshot already, and would go on with the state from before.
+// replicatedMachine adapts the state machine to Raft. If a snapshot cannot be restored, it shuts the
+// node down, because Raft has already stored the snapshot and would continue with the old state.
 //
-// It also keeps the committed membership, which raft tells only to the state machine. What raft's GetConfiguration
-// returns may not be committed yet, and comes without its index.
+// It also records the committed membership, which Raft reports only to the state machine. The result of
+// GetConfiguration may be uncommitted, and lacks its index.
 type replicatedMachine struct {
 	*fsm.Machine
 	node *Node
@@ -36,7 +36,7 @@ func (m replicatedMachine) restore(snapshot io.ReadCloser) error {
 		m.node.fail(m.node.explainRoomError(fmt.Errorf("cannot restore snapshot: %w", err)))
 		return err
 	}
-	metas, err := m.node.disk.List() // newest first; this one is the newest
+	metas, err := m.node.disk.List() // the first is the newest, which was just restored
 	if err == nil && len(metas) > 0 {
 		m.node.noteSnapshot(metas[0].Size)
 		m.node.members.set(metas[0].ConfigurationIndex, metas[0].Configuration)
@@ -64,20 +64,20 @@ func (m replicatedMachine) Snapshot() (raft.FSMSnapshot, error) {
 	return meteredSnapshot{snapshot, m.node}, nil
 }
 
-// snapshotCounters count a node's snapshots.
+// SnapshotCounters count a node's snapshots.
 type snapshotCounters struct {
 	taken, failed, restored atomic.Uint64
-	bytes, took             atomic.Int64 // of the last one that was taken
+	bytes, took             atomic.Int64 // of the last snapshot taken
 }
 
-// meteredSnapshot counts and logs a snapshot that was written. Failures are only counted: raft logs them, and tries
-// again.
+// meteredSnapshot counts and logs a snapshot when it is written. It only counts failures, because Raft
+// logs and retries them.
 type meteredSnapshot struct {
 	raft.FSMSnapshot
 	node *Node
 }
 
-// countedSnapshots counts the snapshots that cannot be begun.
+// countedSnapshots counts the snapshots that cannot be created.
 type countedSnapshots struct {
 	raft.SnapshotStore
 	counters *counters

@@ -10,10 +10,9 @@ import (
 	"github.com/semanode/sema/internal/telemetry/ratelimit"
 )
 
-// What a node does to stay a member, once it takes part in its cluster.
-
-// watchMembership tells the cluster this node's new address if that has changed, and ends the node if it was removed.
-// In both cases no leader reaches this node. So it asks the others only when it knows no leader, or has moved.
+// watchMembership announces this node's address if it has changed, and shuts the node down if it was
+// removed. In both cases no leader can reach the node, so it queries the others only if it has no
+// leader or has moved.
 func (n *Node) watchMembership(ctx context.Context) {
 	failureLogs := ratelimit.New(time.Minute, 1)
 	for {
@@ -35,7 +34,7 @@ func (n *Node) watchMembership(ctx context.Context) {
 	}
 }
 
-// otherAddrs returns the raft addresses of the other members, and those at which there may be more.
+// otherAddrs returns the Raft addresses of the other members, followed by joinAddrs.
 func (n *Node) otherAddrs() (addrs []string) {
 	membership := n.raft.GetConfiguration()
 	if membership.Error() != nil {
@@ -49,7 +48,7 @@ func (n *Node) otherAddrs() (addrs []string) {
 	return append(addrs, n.joinAddrs()...)
 }
 
-// hasMoved reports whether this node has another address than the one in the membership.
+// hasMoved reports whether this node's address differs from the one in the membership.
 func (n *Node) hasMoved() bool {
 	membership := n.raft.GetConfiguration()
 	if membership.Error() != nil {
@@ -63,8 +62,8 @@ func (n *Node) hasMoved() bool {
 	return false
 }
 
-// checkMembership asks the others whether this node is still a member. If they know another address of it, it tells
-// them the present one. failureLogs limits how often a failure to do so is logged.
+// checkMembership asks the other nodes whether this node is still a member, and announces its address
+// if it has moved. failureLogs rate-limits the warning about a failed announcement.
 func (n *Node) checkMembership(ctx context.Context, failureLogs *ratelimit.Limiter) error {
 	addrs := n.otherAddrs()
 	index, _ := n.members.get()

@@ -21,22 +21,22 @@ import (
 var _ transport.Membership = backend{}
 
 const (
-	// changeTimeout is how long a change of the membership may take.
+	// changeTimeout is the time limit for a membership change.
 	changeTimeout = 10 * time.Second
-	// promotePeriod is how often the leader checks whether members without a vote have caught up. A member gets its
-	// vote when two checks in a row find that it has.
+	// promotePeriod is the interval at which the leader checks whether non-voters have caught up. A
+	// member is promoted after two consecutive successful checks.
 	promotePeriod = 500 * time.Millisecond
-	// maxVoterLag is how many entries a member may be behind to get a vote.
+	// maxVoterLag is the number of entries by which a member may lag and still be promoted.
 	maxVoterLag = 1024
 )
 
-// membershipError says why a change of the membership is refused. It matches [sema.ErrMembership].
+// membershipError returns an error that rejects a membership change. It matches [sema.ErrMembership].
 func membershipError(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{sema.ErrMembership}, args...)...)
 }
 
-// change calls do with the current membership, and lets nobody else change it until do returns. So each change is
-// decided by what the one before has left.
+// withMembership calls do with the current membership, and blocks other changes until do returns. Each
+// change therefore sees the result of the previous one.
 func (b backend) change(ctx context.Context, do func(m raft.Configuration) error) error {
 	if _, err := b.leading(); err != nil {
 		return err
@@ -52,7 +52,7 @@ func (b backend) change(ctx context.Context, do func(m raft.Configuration) error
 		return err
 	}
 	err := do(m.Configuration())
-	if errors.Is(err, sema.ErrNotFound) { // the member may be missing only because of a removal that is not committed yet
+	if errors.Is(err, sema.ErrNotFound) { // the member may be missing only because of an uncommitted removal
 		if uncommitted := b.awaitCommittedMembership(ctx); uncommitted != nil {
 			return uncommitted
 		}
@@ -60,8 +60,8 @@ func (b backend) change(ctx context.Context, do func(m raft.Configuration) error
 	return err
 }
 
-// awaitCommittedMembership waits until the membership that raft uses is committed. Raft uses a new membership as soon
-// as it is in the log, and would go back to the old one if another leader replaced the entry.
+// awaitCommittedMembership waits until Raft's current membership is committed. Raft uses a new
+// membership as soon as it is in the log, and reverts it if another leader replaces the entry.
 func (b backend) awaitCommittedMembership(ctx context.Context) error {
 	b.raft.AwaitTransfer(ctx)
 	barrier := b.raft.Barrier(changeTimeout)
@@ -70,15 +70,15 @@ func (b backend) awaitCommittedMembership(ctx context.Context) error {
 	return err
 }
 
-// membershipIndex returns the index of the committed membership on which a change is based. Raft refuses the change
-// if there is a newer membership by then.
+// membershipIndex returns the index of the committed membership on which a change is based. Raft
+// rejects the change if a newer membership exists by then.
 func (b backend) membershipIndex() uint64 {
 	index, _ := b.members.get()
 	return index
 }
 
-// awaitChange waits until raft has carried out a change of the membership, and returns the index of its entry. It
-// turns raft's errors into those that callers know.
+// awaitChange waits for a membership change and returns the index of its entry. It converts Raft's
+// errors to Sema's.
 func (b backend) awaitChange(ctx context.Context, f raft.IndexFuture) (index uint64, err error) {
 	err = b.raft.Await(ctx, f)
 	switch {
@@ -86,7 +86,7 @@ func (b backend) awaitChange(ctx context.Context, f raft.IndexFuture) (index uin
 		return f.Index(), nil
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
 		return 0, b.notLeader()
-	case strings.Contains(err.Error(), "configuration changed since"): // raft exports no error value for this
+	case strings.Contains(err.Error(), "configuration changed since"): // Raft exports no error value for this
 		return 0, sema.ErrOverloaded
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown), ctx.Err() != nil:
 		return 0, &sema.OutcomeUnknownError{Cause: err}
@@ -94,7 +94,7 @@ func (b backend) awaitChange(ctx context.Context, f raft.IndexFuture) (index uin
 	return 0, membershipError("%w", err)
 }
 
-// barrierFuture makes a barrier usable where a future with an index is expected. A barrier has none.
+// barrierFuture adapts a barrier, which has no index, to [raft.IndexFuture].
 type barrierFuture struct{ raft.Future }
 
 // Index implements [raft.IndexFuture].
@@ -132,7 +132,7 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 		event := "member joined"
 		if known {
 			event = "member moved"
-			// If the new address were wrong, the others could no longer reach the member, and its vote would be lost.
+			// A wrong address would make the member unreachable, and the cluster would lose its vote.
 			if i, err := b.askIdentity(ctx, req.RaftAddr); err != nil || i.Member != string(name) {
 				return membershipError("node %s is not reachable at its advertised address %s: start it with the correct --raft-advertise", req.ID, req.RaftAddr)
 			}
@@ -147,8 +147,8 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 	return index, err
 }
 
-// admit decides whether a node may join, under which name in raft's configuration, and whether with a vote. unchanged
-// is true if the membership has the node already, at this address.
+// checkJoin decides whether a node may join, and returns its name and suffrage in the Raft
+// configuration. unchanged is true if the node is already a member at this address.
 func admit(m raft.Configuration, req transport.JoinRequest) (name raft.ServerID, suffrage raft.ServerSuffrage, unchanged bool, err error) {
 	name, suffrage = raft.ServerID(req.ID), raft.Nonvoter
 	founder := req.Incarnation == [16]byte{}
@@ -204,8 +204,9 @@ func (b backend) Remove(ctx context.Context, req transport.RemoveRequest) error 
 			return err
 		}
 		if member.ID == b.member() {
-			// A leader must not remove itself: it would go on counting acknowledgements while it is no longer part of
-			// the majority. So another node leads first, and the caller asks that one.
+			// A leader must not remove itself, because it would keep counting acknowledgements while it
+			// is no longer part of the majority. It transfers leadership instead, and the caller
+			// retries at the new leader.
 			if _, err := b.handOver(ctx, ""); err != nil {
 				return err
 			}
@@ -220,10 +221,10 @@ func (b backend) Remove(ctx context.Context, req transport.RemoveRequest) error 
 	})
 }
 
-// checkRemoval returns the member to remove. It refuses if the remaining members would be no majority that answers,
-// unless the caller insists.
+// checkRemoval returns the member to remove. Unless req.Force is set, it returns an error if a majority
+// of the remaining voters is not reachable.
 func (b backend) checkRemoval(ctx context.Context, m raft.Configuration, req transport.RemoveRequest) (target raft.Server, err error) {
-	var remaining []raft.Server // the other members with a vote
+	var remaining []raft.Server // the other voters
 	for _, s := range m.Servers {
 		switch {
 		case member.NodeID(s.ID) == req.ID:
@@ -248,8 +249,9 @@ func (b backend) checkRemoval(ctx context.Context, m raft.Configuration, req tra
 	return target, nil
 }
 
-// countAnswering returns how many of these members answer, this node included. It opens a new connection to each: if
-// a member was down a moment ago, the connection that is kept for calls may not be tried again for a second.
+// countReachable returns how many of the members respond, including this node. It opens a new
+// connection to each, because the pooled connection to a member that was just down may back off for a
+// second.
 func (b backend) countAnswering(ctx context.Context, members []raft.Server) int {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -274,7 +276,7 @@ func (b backend) countAnswering(ctx context.Context, members []raft.Server) int 
 func (b backend) TransferLeadership(ctx context.Context, id string) (leader string, err error) {
 	err = b.change(ctx, func(m raft.Configuration) error {
 		if id == b.cfg.ID {
-			return nil // it leads already
+			return nil // already the leader
 		}
 		to := raft.ServerID("")
 		for _, s := range m.Servers {
@@ -299,10 +301,10 @@ func (b backend) TransferLeadership(ctx context.Context, id string) (leader stri
 	return now.ID, err
 }
 
-// promote gives a vote to each member that has caught up, until this node ceases to lead.
+// promoteMembers promotes non-voters that have caught up, until ctx is done.
 func (l *leader) promote() {
 	b := backend{l.node}
-	caughtUpBefore := map[raft.ServerID]bool{} // by the check before this one
+	caughtUpBefore := map[raft.ServerID]bool{} // at the previous check
 	for {
 		select {
 		case <-l.ctx.Done():
@@ -326,8 +328,8 @@ func (l *leader) promote() {
 	}
 }
 
-// hasCaughtUp reports whether a member is ready for a vote. It must run with the disk with which it joined, must have
-// applied the current membership, and may lack no more than maxVoterLag entries.
+// hasCaughtUp reports whether a member can be promoted. It must still have the disk with which it
+// joined, must have applied the current membership, and may lag by at most maxVoterLag entries.
 func (b backend) hasCaughtUp(ctx context.Context, s raft.Server) bool {
 	if i, err := b.askIdentity(ctx, string(s.Address)); err != nil || i.Member != string(s.ID) {
 		return false
@@ -335,7 +337,7 @@ func (b backend) hasCaughtUp(ctx context.Context, s raft.Server) bool {
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
 	since, _ := b.members.get()
-	commit := b.raft.CommitIndex() // read before the member is asked: it cannot have entries that are committed later
+	commit := b.raft.CommitIndex() // read before the request, so that later commits do not count against the member
 	st, _, err := b.askPeer(ctx, string(s.Address))
 	return err == nil && st.ID == member.NodeID(s.ID) && st.AppliedIndex >= since && st.AppliedIndex+maxVoterLag >= commit
 }
@@ -352,7 +354,7 @@ func (b backend) giveVote(ctx context.Context, id raft.ServerID) {
 				return err
 			}
 		}
-		return nil // removed meanwhile
+		return nil // removed in the meantime
 	})
 	if err != nil && ctx.Err() == nil {
 		b.log.Warn("failed to promote a node to voter", "id", member.NodeID(id), "error", err)
@@ -362,7 +364,7 @@ func (b backend) giveVote(ctx context.Context, id raft.ServerID) {
 // committedMembership holds the newest membership that this node knows to be committed.
 type committedMembership struct {
 	mu      sync.Mutex
-	index   uint64 // of the log entry with this membership; 0: none is known yet
+	index   uint64 // of the membership's log entry; 0 if none is known yet
 	members []raft.Server
 }
 
@@ -374,7 +376,7 @@ func (m *committedMembership) set(index uint64, c raft.Configuration) {
 	}
 }
 
-// get returns the membership. The caller must not change the slice.
+// get returns the membership. The caller must not modify the slice.
 func (m *committedMembership) get() (index uint64, members []raft.Server) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -8,20 +8,21 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// How much of a node's memory may be used for what, in percent. The sum is well below 100: a follower that installs a
-// snapshot has the state twice for a while, and Go's heap is larger than the values in it.
+// The percentages of a node's memory that are available for each purpose. They add up to well below
+// 100, because a follower briefly holds the state twice while it installs a snapshot, and Go's heap is
+// larger than its live data.
 const (
-	stateShare = 40 // the state
-	waitsShare = 20 // calls that wait in line at this node
+	stateShare = 40 // the replicated state
+	waitsShare = 20 // calls that wait for a lock at this node
 )
 
-// minMemory is what a node needs even if there are few holds.
+// minMemory is the memory that a node needs even with few locks.
 const minMemory = 64_000_000
 
-// maxMemory is how many bytes of memory this node may use. Zero: it is not known.
+// Total returns the number of bytes that the node may use, or zero if that is unknown.
 func (n *Node) maxMemory() uint64 { return cmp.Or(n.cfg.MaxMemory, n.cfg.Host.Memory()) }
 
-// limitWaits bounds the calls that wait in line at this node by its memory.
+// limitWaits limits the calls that may wait at this node according to its memory.
 func (n *Node) limitWaits() {
 	most := n.maxMemory() / 100 * waitsShare
 	if most == 0 {
@@ -30,10 +31,10 @@ func (n *Node) limitWaits() {
 	n.waits.Bound(most)
 }
 
-// ownRoom is how much room this node has, and what it knows of the cluster's.
+// ownCapacity returns this node's capacity and usage, and the cluster's limit as far as it is known.
 func (n *Node) ownRoom() transport.Room {
 	r := transport.Room{State: n.machine.Bytes(), StateMost: n.maxMemory() / 100 * stateShare}
-	if r.StateMost != 0 { // if it is not limited, waiting calls are not either
+	if r.StateMost != 0 { // waiting calls are limited only if the state is
 		r.Waits, r.WaitsMost = n.waits.Read()
 	}
 	r.DiskFree, r.DiskNeeded = n.diskRoom()
@@ -41,8 +42,8 @@ func (n *Node) ownRoom() transport.Room {
 	return r
 }
 
-// bytesOfAcquire estimates by how much an acquire makes the state grow: by the hold or the place in line, and by what
-// is remembered of the client. It is rather too high than too low.
+// AcquireBytes estimates how much an acquire adds to the state: the lock or waiter, and the client's
+// record. It errs on the high side.
 func bytesOfAcquire(c *fsm.Command) int64 {
 	return minAcquireBytes + int64(len(c.Name)+len(c.Owner)) + int64(fsm.TermsBytes(c.Terms))
 }

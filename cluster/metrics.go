@@ -18,12 +18,12 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// metrics are a node's counters and state as Prometheus reads them. They are read when they are asked for, which costs
-// O(1), and O(n) in the open streams between nodes and clients. Nothing waits for a disk.
+// A Collector exports a node's counters and state to Prometheus. It reads them on demand, in O(1) plus
+// O(n) in the number of open streams, and never blocks on the disk.
 //
-// A gauge that only the leader knows, or that is the same on all nodes, is exported by the leader only, so that a sum
-// over the nodes is right. Counters are each node's own: a node that no longer leads still exports what it counted as
-// leader.
+// Only the leader exports the gauges that only it knows or that are the same on all nodes, so that sums
+// over nodes are correct. Counters belong to each node: a former leader still exports what it counted
+// as leader.
 type metrics struct{ node *Node }
 
 var _ prometheus.Collector = metrics{}
@@ -32,7 +32,7 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("sema_"+name, help, labels, nil)
 }
 
-// The metrics of every node; docs/metrics.md is made from them.
+// The metrics. docs/metrics.md is generated from them.
 var (
 	descBuild = describe("build_info", "Sema and Go versions of this build. Always 1.", "version", "go")
 
@@ -93,7 +93,7 @@ var (
 	descLease       = describe("lease_age_seconds", "Time since a quorum last confirmed this leader. Once it exceeds the lease, the leader contacts a quorum before it reports a lock as busy. It grows while the cluster is idle.")
 )
 
-// register makes the node's metrics known to its registry.
+// registerMetrics registers the node's metrics with Config.Metrics, if that is set.
 func (n *Node) register() error {
 	if n.cfg.Metrics == nil {
 		return nil
@@ -141,14 +141,14 @@ func (m metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// access writes how the nodes differ in what they ask of clients.
+// access exports the differences between the nodes' access modes.
 func (m metrics) access(out metricWriter) {
 	all := transport.AccessControlOf(m.node.memberAccess())
 	out.gauge(descUnchecked, float64(len(all.Less)))
 	out.gauge(descAccessFiles, float64(all.Files))
 }
 
-// work writes what the log entries of this node have done.
+// work exports the effects of this node's log entries.
 func (m metrics) work(out metricWriter) {
 	t := m.node.counters
 	out.counter(descGrants, t.grantedAtOnce.Load(), "free")
@@ -179,7 +179,7 @@ func (m metrics) disk(out metricWriter) {
 	out.counter(descRestores, s.restored.Load())
 }
 
-// room writes how much room there is for more holds.
+// capacity exports the memory and disk space that is available for more locks.
 func (m metrics) room(out metricWriter) {
 	r := m.node.ownRoom()
 	out.gauge(descStateBytes, float64(r.State))
@@ -221,7 +221,7 @@ func (m metrics) raft(out metricWriter) {
 	out.gauge(descReady, boolGauge(len(m.node.Unready()) == 0))
 }
 
-// leader writes what only the leader exports.
+// leader exports the metrics that only the leader has.
 func (m metrics) leader(out metricWriter, l *leader) {
 	counts := m.node.machine.Counts()
 	out.gauge(descHolds, float64(counts.Holds))
@@ -245,11 +245,11 @@ func (m metrics) leader(out metricWriter, l *leader) {
 	out.gauge(descLease, age.Seconds())
 }
 
-// lag returns by how much the wall clock has gained on the monotonic one since this node began to lead. Slewing
-// changes both, so the difference only grows if the wall clock is set or the machine is suspended.
+// lag returns how far the wall clock has advanced beyond the monotonic clock during this term. Slewing
+// affects both, so the difference changes only if the wall clock is set or the machine is suspended.
 func (l *leader) lag() time.Duration { return monotonicZero(l.node.cfg.Host.Clock).Sub(l.startedAt) }
 
-// monotonicZero is the wall time at which the monotonic clock showed zero.
+// monotonicZero returns the wall time at which the monotonic clock was zero.
 func monotonicZero(c host.Clock) time.Time { return c.Wall().Add(-c.Monotonic()) }
 
 // metricWriter sends values to Prometheus.
@@ -301,7 +301,7 @@ func boolGauge(b bool) float64 {
 	return 0
 }
 
-// buildVersion is the version of this module, as the Go tool recorded it.
+// buildVersion returns the version of this module from the binary's build information.
 func buildVersion() string {
 	const module = "github.com/semanode/sema"
 	info, ok := debug.ReadBuildInfo()
@@ -319,9 +319,9 @@ func buildVersion() string {
 	return "(devel)"
 }
 
-// countOverdue counts the overdue holds again and again while this node leads. The heap of deadlines does not know
-// which holds were touched, so all deadlines have to be read from the state, a page at a time. That takes a hundredth
-// of the time at most.
+// countExpired counts the expired locks periodically until the term ends. The deadline heap does not
+// reflect renewals, so it reads all deadlines from the state, one page at a time. It uses at most 1% of
+// the time.
 func (l *leader) countOverdue() {
 	m, clock := l.node.counters, l.node.cfg.Host.Clock
 	pause := time.NewTimer(0)

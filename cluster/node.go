@@ -37,9 +37,9 @@ type Node struct {
 	log     hclog.Logger
 	session *session.Session
 
-	founding       foundingRecord // which cluster this node's disk belongs to
+	founding       foundingRecord // identifies the cluster that this node's disk belongs to
 	members        committedMembership
-	membershipLock chan struct{} // a mutex that callers can stop waiting for: it is held while it has a value
+	membershipLock chan struct{} // a mutex that supports cancellation; locked while it contains a value
 
 	machine        *fsm.Machine
 	disk           host.Disk
@@ -48,7 +48,7 @@ type Node struct {
 	trans          *consensus.Transport
 	raft           *consensus.Raft
 	peers          *transport.Peers
-	askedForStatus atomic.Bool // another node has asked for the status since watchReachability last looked
+	askedForStatus atomic.Bool // another node has polled this one since the last check by watchReachability
 	clientAddrs    addressBook
 	watcher        *leaderWatcher
 	commitProgress commitProgress
@@ -58,43 +58,43 @@ type Node struct {
 	// blockingCalls recycles *blockingCall. It is per node because channels cannot move between synctest bubbles.
 	blockingCalls sync.Pool
 	watches       *watches
-	leader        atomic.Pointer[leader] // nil: not leading
-	backupRunning atomic.Bool            // a backup is being taken
+	leader        atomic.Pointer[leader] // nil unless this node is serving as leader
+	backupRunning atomic.Bool
 
-	access            *access.Control  // nil: everybody may do everything
-	accessWithoutFile string           // what this node requires of clients if access is nil
-	accessByMember    accessByMember   // how the other members check their clients
-	waits             *transport.Waits // calls that wait in line at this node, also those that other nodes pass on
+	access            *access.Control // nil without an access file
+	accessWithoutFile string          // this node's access mode if access is nil
+	accessByMember    accessByMember
+	waits             *transport.Waits // calls that wait for a lock at this node, including forwarded ones
 	local             *transport.Local // serves the clients that Client returns
 	peerServer        *transport.Server
 	doorServer        *transport.DoorServer
 	clientServer      *transport.Server // nil without GRPCAddr
 	endWaitsOverHTTP  func()            // ends HTTP waits and watches; nil without GRPCAddr
 	grpcLis           net.Listener      // nil without GRPCAddr
-	grpcAddr          string            // the address that clients are told
+	grpcAddr          string            // the address advertised to clients
 
 	counters     *counters
-	registered   bool // the metrics are registered with cfg.Metrics
+	registered   bool // nil unless registered with cfg.Metrics
 	overload     overload
 	tracer       tracer
 	slowDiskLogs *ratelimit.Limiter
 
-	cancel context.CancelFunc // ends the node's own goroutines
-	wg     sync.WaitGroup     // the node's own goroutines
+	cancel context.CancelFunc // stops the node's goroutines
+	wg     sync.WaitGroup     // waits for them
 
-	claimedOnce sync.Once // limits a warning to one line, see claimedByOtherCluster
+	claimedOnce sync.Once // logs the warning of claimedByOtherCluster only once
 
 	stopOnce    sync.Once
 	stopping    chan struct{} // closed when the node begins to shut down
 	stopNowOnce sync.Once
-	stopNow     chan struct{} // closed when the shutdown must not wait for calls or other nodes: after Kill or a fault
+	stopNow     chan struct{} // closed after Kill or a fatal error: the shutdown must not wait for calls or other nodes
 	abortOnce   sync.Once
-	aborted     chan struct{} // closed when nobody waits for raft any more
+	aborted     chan struct{} // closed to abandon all waits for Raft
 	done        chan struct{} // closed when the node has shut down
 	closeErr    error         // set before done is closed
 
 	causeMu sync.Mutex // guards cause
-	cause   error      // the first fault that was reported to fail
+	cause   error      // the first error passed to fail
 }
 
 var (
@@ -149,8 +149,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// open acquires what the node needs, one thing after the other. If it fails, releaseAll gives back what it has
-// acquired so far.
+// open acquires the node's resources in order. If it fails, releaseAll releases those acquired so far.
 func (n *Node) open(ctx context.Context) error {
 	if err := n.openAccess(); err != nil {
 		return err
@@ -190,7 +189,7 @@ func (n *Node) open(ctx context.Context) error {
 	return nil
 }
 
-// listen opens the node's ports, and sets up the connections to other nodes.
+// listen opens the node's ports and sets up the transports to other nodes.
 func (n *Node) listen(ctx context.Context, founding datadir.Founding) error {
 	network := n.cfg.Host.Network
 	lis, err := network.Listen(ctx, n.cfg.RaftAddr)
@@ -205,7 +204,7 @@ func (n *Node) listen(ctx context.Context, founding datadir.Founding) error {
 	self := lis.Addr().String()
 	host, _, _ := net.SplitHostPort(self)
 	for _, p := range peers {
-		if p.ID == n.cfg.ID && (!founding.Joined || net.ParseIP(host).IsUnspecified()) { // it may have joined after it lost its disk
+		if p.ID == n.cfg.ID && (!founding.Joined || net.ParseIP(host).IsUnspecified()) { // it may have rejoined after losing its disk
 			self = p.Addr
 		}
 	}
@@ -235,15 +234,15 @@ func (n *Node) listen(ctx context.Context, founding datadir.Founding) error {
 		return fmt.Errorf("grpc address: %w", err)
 	}
 	advertise := n.cfg.GRPCAdvertise
-	if advertise == "" && n.cfg.TLS == nil { // the certificate may be for the IP address only
+	if advertise == "" && n.cfg.TLS == nil { // with TLS, the certificate may cover only the IP address
 		advertise = namedAddr(n.cfg.GRPCAddr)
 	}
 	n.grpcAddr = advertisedGRPC(advertise, n.grpcLis.Addr())
 	return nil
 }
 
-// differentAddress reports whether the advertised address is certainly not the one that the node listens on. Nothing
-// is certain about a host name, or if the node listens on all addresses.
+// differentAddress reports whether the advertised address definitely differs from the listen address.
+// Host names and wildcard addresses are compared by port only.
 func differentAddress(advertised, listening string) bool {
 	advertisedHost, advertisedPort, _ := net.SplitHostPort(advertised)
 	host, port, _ := net.SplitHostPort(listening)
@@ -251,8 +250,8 @@ func differentAddress(advertised, listening string) bool {
 	return advertisedPort != port || a != nil && b != nil && !b.IsUnspecified() && !a.Equal(b)
 }
 
-// setFounding stores the founding record. If the cluster exists already, the node's port accepts its members from now
-// on.
+// setRecord stores the bootstrap record. If the cluster ID is known, the Raft port accepts that
+// cluster's members from now on.
 func (n *Node) setFounding(founding datadir.Founding) {
 	n.founding.set(founding)
 	if id, known := founding.Cluster(); known {
@@ -260,7 +259,7 @@ func (n *Node) setFounding(founding datadir.Founding) {
 	}
 }
 
-// clusterID returns the cluster's id in hexadecimal, or "" while the cluster is being founded.
+// clusterID returns the cluster ID in hexadecimal, or "" during bootstrap.
 func (n *Node) clusterID() string {
 	id, known := n.founding.get().Cluster()
 	if !known {
@@ -269,8 +268,8 @@ func (n *Node) clusterID() string {
 	return hex.EncodeToString(id[:])
 }
 
-// namedAddr returns an address if it has the name of a machine, and otherwise "". The IP address behind a name may be
-// another one after the next start, as that of a container is.
+// namedAddr returns addr if it has a host name, and "" otherwise. A name is preferable to its IP
+// address, which can change across restarts, as a container's does.
 func namedAddr(addr string) string {
 	host, port, _ := net.SplitHostPort(addr)
 	if host == "" || hostport.Loopback(host) || port == "0" || net.ParseIP(host) != nil {
@@ -279,8 +278,8 @@ func namedAddr(addr string) string {
 	return addr
 }
 
-// advertisedGRPC returns the address that clients are told. If the node listens on all addresses and none is
-// configured, that is "": an address such as 0.0.0.0 would lead each client to its own machine.
+// advertisedGRPC returns the address to advertise to clients. It returns "" if none is configured and
+// the node listens on a wildcard address, because 0.0.0.0 would direct each client to its own machine.
 func advertisedGRPC(configured string, bound net.Addr) string {
 	if configured != "" {
 		return configured
@@ -291,7 +290,7 @@ func advertisedGRPC(configured string, bound net.Addr) string {
 	return bound.String()
 }
 
-// start starts the node's own goroutines, which the package documentation lists.
+// start starts the node's goroutines, which the package documentation lists.
 func (n *Node) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
@@ -318,23 +317,24 @@ func (n *Node) start() {
 	if n.counters.enabled && n.cfg.Host.OpenDisk == nil {
 		n.wg.Go(func() { n.watchLogSize(ctx) })
 	}
-	go n.supervise() // waited for through n.done
+	go n.supervise() // awaited through n.done
 }
 
-// mainLoopTimeout is how long raft's main loop may take to answer before the node ends. It is the watchdog's timeout
-// for the disk, but never less than the default: the main loop may be late only because the machine is busy.
+// mainLoopTimeout is how long Raft's main loop may be unresponsive before the node shuts down. It is
+// the disk watchdog's timeout, but at least the default, because a busy machine can also delay the main
+// loop.
 func (n *Node) mainLoopTimeout() time.Duration {
 	return max(n.cfg.WatchdogTimeout, DefaultWatchdogTimeout)
 }
 
-// serve runs a server until it is stopped. Any other end of the server ends the node.
+// serve runs a server until it is stopped. If the server fails, the node shuts down.
 func (n *Node) serve(s interface{ Serve(net.Listener) error }, lis net.Listener) {
 	if err := s.Serve(lis); err != nil && !errors.Is(err, net.ErrClosed) {
 		n.fail(fmt.Errorf("serving on %s: %w", lis.Addr(), err))
 	}
 }
 
-// watchMachine ends the node when the state machine cannot go on.
+// watchMachine shuts the node down if the state machine fails.
 func (n *Node) watchMachine(ctx context.Context) {
 	select {
 	case <-ctx.Done():

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// openWithin calls open, and releases everything if that fails. A disk may never answer. So if open still hangs,
-// openWithin returns an error soon after ctx has ended, or after the disk was found to have stalled. If open succeeds
-// after that, the node is ended.
+// openWithin calls open, and releases everything if that fails. A disk can hang forever, so openWithin
+// gives up shortly after ctx is done or the disk is found to have stalled. If open succeeds later, the
+// node is killed.
 func (n *Node) openWithin(ctx context.Context) error {
 	opened := make(chan error, 1)
 	go func() {
@@ -34,7 +34,7 @@ func (n *Node) openWithin(ctx context.Context) error {
 	}
 	go func() {
 		if <-opened == nil {
-			n.Kill() // nobody wants it any more
+			n.Kill() // Open has already returned an error
 		}
 	}()
 	cause := n.Err()

@@ -7,12 +7,13 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// An overdue hold counts towards limits until it is ended, which happens only when somebody asks for its semaphore.
-// So jobs that crashed could lock out the next ones, which have other names. To prevent that, an acquire that has
-// reached a limit on holds first ends the overdue ones that count towards it.
+// An expired lock counts against quotas until it is reclaimed, which normally happens only when a
+// client tries to acquire the same name. Crashed jobs could therefore block later jobs that use other
+// names. To prevent that, an acquire that has reached a quota first reclaims the expired locks that
+// count against it.
 
-// retention returns how long an overdue hold is kept that nobody asks for. It is zero when the memory for holds is
-// nearly full, or when one client has so much of it that it gets no more.
+// retention returns how long an expired lock is kept if no client tries to acquire it. It is zero when
+// memory is short.
 func (l *leader) retention() time.Duration {
 	most, big := l.node.room.maxState.Load(), l.node.room.biggest.Load()
 	if most > 0 && l.stateBytes() >= most/100*fullUntil || big != nil && big.capped {
@@ -21,24 +22,24 @@ func (l *leader) retention() time.Duration {
 	return l.node.cfg.OverdueRetention
 }
 
-// overdueSearchPauseFactor limits the cost of searching for overdue holds: after a search the leader pauses for so many
-// times as long as the search took.
+// expiredScanPauseFactor bounds the cost of scanning for expired locks: the pause after a scan is this
+// multiple of its duration.
 const overdueSearchPauseFactor = 10
 
-// overdueSearch is the state of the search for overdue holds that keep an acquire out.
+// expiredScan serializes and rate-limits the scans of reclaimForQuota.
 type overdueSearch struct {
-	running chan struct{} // holds one token: only one call searches at a time
-	nextAt  time.Time     // when the next search may begin
+	running chan struct{} // a semaphore: one call scans at a time
+	nextAt  time.Time     // the earliest start of the next scan
 }
 
-// atLimit reports whether an acquire may meet a limit on holds.
+// atQuota reports whether an acquire may exceed a quota on locks.
 func (l *leader) atLimit(a *fsm.Account) bool {
 	own, all := l.limitsReached(a)
 	return own || all
 }
 
-// limitsReached reports whether an acquire may be refused because of the limit of its identity (own) or of the whole
-// cluster (all). It counts as if everything that is on its way were granted.
+// quotasReached reports whether an acquire may exceed the quota of its identity (own) or of the cluster
+// (all). It assumes that all pending acquires are granted.
 func (l *leader) limitsReached(a *fsm.Account) (own, all bool) {
 	if a == nil {
 		return false, false
@@ -49,15 +50,16 @@ func (l *leader) limitsReached(a *fsm.Account) (own, all bool) {
 		own = has.Holds+has.Tickets+coming >= int(a.Holds)
 	}
 	if a.AllHolds != 0 || a.AllNames != 0 {
-		held := l.node.machine.AllHolds() + coming // the number of names is never higher
+		held := l.node.machine.AllHolds() + coming // an upper bound for the number of names
 		all = a.AllHolds != 0 && held >= int(a.AllHolds) || a.AllNames != 0 && held >= int(a.AllNames)
 	}
 	return own, all
 }
 
-// endOverdueAtLimit ends overdue holds if an acquire may be refused because of them: up to [maxExpiries] of the
-// acquire's identity or, at the cluster's limit, of anybody. The search reads all names, so it may take a tenth of
-// the time at most. While none is allowed, overdue holds count towards the limits.
+// reclaimForQuota reclaims up to [maxExpiries] expired locks if an acquire may be rejected because of
+// them: those of the caller's identity, or of any identity if the cluster's quota is reached. A scan
+// reads all names, so scans may use at most a tenth of the time. Between scans, expired locks count
+// against the quotas.
 func (l *leader) endOverdueAtLimit(ctx context.Context, a *fsm.Account) {
 	own, all := l.limitsReached(a)
 	if !own && !all || !l.clock.mayExpire() {
@@ -93,6 +95,6 @@ func (l *leader) endOverdueOf(ctx context.Context, whose func(identity string) b
 	}
 	p := newProposal(commands...)
 	if l.enqueue(p) == nil {
-		_, _ = l.awaitAnswer(ctx, p) // no error is handled: if this has failed, so will the acquire that follows
+		_, _ = l.awaitAnswer(ctx, p) // if this fails, so does the acquire that follows
 	}
 }

@@ -29,11 +29,12 @@ type proposal struct {
 }
 
 const (
-	// maxEntryCommands is the most commands in an entry. The state machine would take more. But it answers nobody
-	// else while it applies an entry, and with so many commands the fixed cost of an entry hardly counts.
+	// maxEntryCommands is the maximum number of commands in an entry. The state machine accepts more,
+	// but it blocks readers while it applies an entry, and at this size the fixed cost of an entry is
+	// already negligible.
 	maxEntryCommands = fsm.MaxCommands / 2
-	// maxProposalCommands is the most commands in one proposal. It is a part of maxEntryCommands, so that an entry
-	// also has room for the commands of others.
+	// MaxProposalCommands is the maximum number of commands in a proposal. It is a fraction of
+	// maxEntryCommands, so that an entry has space for other proposals too.
 	maxProposalCommands = maxEntryCommands / 2
 )
 
@@ -66,8 +67,8 @@ func (p *proposal) cancel() bool {
 	return canceled
 }
 
-// refuse completes a request with err, unless it is already in an entry. It ignores other proposals, whose callers
-// use [leader.awaitAnswer] to detect the end of the term.
+// reject completes a request with err, unless it is already in an entry. It ignores other proposals,
+// whose callers use [Leader.awaitResults] to detect the end of the term.
 func (p *proposal) refuse(err error) {
 	if p.request != nil && p.claim() {
 		p.answer(nil, err)
@@ -123,7 +124,7 @@ func (l *leader) awaitAnswer(ctx context.Context, p *proposal) ([]fsm.Result, er
 		if p.cancel() {
 			return nil, l.node.notLeader()
 		}
-		<-p.done // the proposer answers everything that it has taken before it ends
+		<-p.done // the proposer completes every proposal that it took before it stops
 	}
 	return p.results, p.err
 }
@@ -144,7 +145,7 @@ func (l *leader) enqueue(p *proposal) error {
 		return sema.ErrOverloaded
 	}
 	l.countPending(p, +1)
-	l.queue <- p // there is room
+	l.queue <- p // cannot block, because queued is within the capacity
 	if queued >= l.wakeProposerAt.Load() {
 		select {
 		case l.queueFilled <- struct{}{}:
@@ -152,7 +153,7 @@ func (l *leader) enqueue(p *proposal) error {
 		}
 	}
 	select {
-	case <-l.ended: // the proposer may have emptied the queue before this proposal came
+	case <-l.ended: // the proposer may have drained the queue before this proposal arrived
 		p.refuse(l.node.notLeader())
 	default:
 	}

@@ -69,7 +69,7 @@ func TestExpiriesGoLast(t *testing.T) {
 	l := testLeader(8)
 	kinds := []fsm.Command{
 		{Kind: fsm.Expire, Name: "a"},
-		{Kind: fsm.Acquire, Name: "b", Token: 7}, // asks to end an overdue hold
+		{Kind: fsm.Acquire, Name: "b", Token: 7}, // reclaims an expired lock
 		{Kind: fsm.Touch, Name: "a"},
 		{Kind: fsm.Acquire, Name: "c"},
 		{Kind: fsm.Release, Name: "b"},
@@ -101,8 +101,8 @@ func TestBatchesAreBounded(t *testing.T) {
 	}
 }
 
-// TestProposalCountsEachCommand: each command of a proposal counts towards the limits of the queue and of an entry.
-// If a proposal does not fit into an entry, it is the first of the next one.
+// Each command of a proposal counts against the limits of the queue and of an entry. A proposal that
+// does not fit into an entry starts the next one.
 func TestProposalCountsEachCommand(t *testing.T) {
 	together := make([]fsm.Command, maxProposalCommands)
 	for i := range together {

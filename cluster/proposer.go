@@ -16,25 +16,28 @@ import (
 )
 
 const (
-	// maxQueued is the most commands in the queue. Beyond it, callers get sema.ErrOverloaded.
+	// MaxQueued is the capacity of the proposal queue, in commands. Further commands get
+	// sema.ErrOverloaded.
 	maxQueued = 64 * fsm.MaxCommands
-	// enqueueTimeout is how long raft may take to accept an entry.
+	// enqueueTimeout is how long Raft may take to accept an entry.
 	enqueueTimeout = 5 * time.Second
 )
 
 const (
-	// An entry is proposed without waiting for the answers to earlier ones, as long as fewer than maxEntriesInFlight
-	// are not answered yet, and these have fewer than smallCommands commands together.
+	// An entry is proposed without waiting for earlier ones if fewer than maxEntriesInFlight are
+	// outstanding and they have fewer than smallCommands commands in total.
 	maxEntriesInFlight = 4
 	smallCommands      = 8
 )
 
-// propose is the proposer. It takes all commands that have come while the last entry was being committed, stamps them
-// with cluster time, and proposes them as one entry. This is group commit (Gawlick and Kinkade, 1985): the size of
-// entries adapts to the load, and no timer delays a command that comes alone.
+// propose runs the proposer. It takes all commands that arrived while the previous entry was being
+// committed, stamps them with cluster time, and proposes them as one entry. This is group commit
+// (Gawlick and Kinkade, 1985): the size of entries adapts to the load, and no timer delays a lone
+// command.
 //
-// Small entries do not wait for each other. So a lock can be handed over before its last owner is back in line. After
-// a large entry the proposer waits a moment for callers that ask again at once, see [batchWait].
+// Small entries are pipelined, so a lock can be handed over before its previous holder has queued
+// again. After a large entry the proposer briefly waits for its callers' next requests; see
+// [batchWait].
 func (l *leader) propose() {
 	const capacity = maxEntriesInFlight + maxBulkEntries
 	f := inFlight{entries: make(chan *entry, capacity), answered: make(chan answeredEntry, capacity)}
@@ -50,7 +53,7 @@ func (l *leader) propose() {
 	<-finished
 	close(l.ended)
 	l.waiters.endAll(l.node.notLeader())
-	for { // a proposal that comes after this is refused by enqueue, because l.ended is closed
+	for { // enqueue rejects any later proposal, because l.ended is closed
 		select {
 		case p := <-l.queue:
 			p.refuse(l.node.notLeader())
@@ -60,9 +63,9 @@ func (l *leader) propose() {
 	}
 }
 
-// inFlight keeps track of the entries that are proposed and not answered yet.
+// inFlight tracks the entries that are proposed but not yet completed.
 type inFlight struct {
-	entries  chan *entry // in the order of the log; sending never blocks
+	entries  chan *entry // in log order; sending never blocks
 	answered chan answeredEntry
 	count    int // entries
 	commands int
@@ -70,16 +73,16 @@ type inFlight struct {
 	bulk     bulkWindow // bulk entries are not included in count and commands
 }
 
-// answeredEntry tells the proposer that an entry was committed, or never will be.
+// A completedEntry notifies the proposer that an entry was applied or has failed.
 type answeredEntry struct {
 	commands  int
 	bytes     int
 	bulk      bool
-	returning int           // callers who may ask again at once
-	took      time.Duration // from proposing the entry to its answer
+	returning int           // callers that may send another request at once
+	took      time.Duration // from proposing the entry until its result
 }
 
-// isFull reports whether the next entry has to wait until one of these is answered.
+// isFull reports whether the next entry must wait for an earlier one to complete.
 func (f *inFlight) isFull() bool {
 	return f.count == maxEntriesInFlight || f.count > 0 && f.commands >= smallCommands
 }
@@ -90,7 +93,7 @@ func (f *inFlight) add(e *entry) {
 	f.entries <- e
 }
 
-// done removes an entry that is answered. waiting is how many commands are in the queue for the next one.
+// done removes a completed entry. waiting is the number of commands queued for the next one.
 func (f *inFlight) done(done answeredEntry, waiting int) {
 	if f.bulk.latency = done.took; done.bulk {
 		f.bulk.entries, f.bulk.bytes = f.bulk.entries-1, f.bulk.bytes-done.bytes
@@ -102,7 +105,7 @@ func (f *inFlight) done(done answeredEntry, waiting int) {
 	}
 }
 
-// proposeEntries proposes entries until this node ceases to lead.
+// proposeEntries proposes entries until the term ends.
 func (l *leader) proposeEntries(f *inFlight) {
 	var next *proposal // the proposal that did not fit into the last entry
 	for {
@@ -131,7 +134,7 @@ func (l *leader) proposeEntries(f *inFlight) {
 			}
 		}
 		l.awaitBatch(&f.batching, len(next.commands))
-		runtime.Gosched() // lets callers that are about to enqueue a command do so, for this entry
+		runtime.Gosched() // let callers that are about to enqueue a command join this entry
 		l.node.raft.AwaitTransfer(l.ctx)
 		if l.ctx.Err() != nil {
 			next.refuse(l.node.notLeader())
@@ -252,7 +255,8 @@ func (l *leader) noteResult(c *fsm.Command, r *fsm.Result) {
 	}
 }
 
-// noteEnd forgets a hold that has ended. 0 is none. finished is true if it had been released before.
+// trackEnd removes a lock that has ended from the heaps, unless token is 0. finished is true if the
+// lock had been released during its minimum hold time.
 func (l *leader) noteEnd(token uint64, finished bool) {
 	switch {
 	case token == 0:
@@ -264,7 +268,8 @@ func (l *leader) noteEnd(token uint64, finished bool) {
 	}
 }
 
-// noteGrant notes a hold that was granted to somebody in line, and answers the call that waits for it. nil is none.
+// trackGrant tracks a lock that was granted to a waiter, and responds to the waiting call. g may be
+// nil.
 func (l *leader) noteGrant(g *fsm.Grant) {
 	if g == nil {
 		return
@@ -276,7 +281,7 @@ func (l *leader) noteGrant(g *fsm.Grant) {
 	l.waiters.granted(g)
 }
 
-// awaitEnd notes that somebody waits for a hold to end.
+// trackContended records that a lock has waiters.
 func (l *leader) awaitEnd(hold *sema.Info, deadline fsm.Time) {
 	if !hold.HasTerms() {
 		l.awaitedDeadlines.add(fsm.Deadline{Name: hold.Name, Token: hold.Token, At: deadline})
@@ -285,7 +290,7 @@ func (l *leader) awaitEnd(hold *sema.Info, deadline fsm.Time) {
 	l.besideLines.add(hold.Name)
 }
 
-// proposeEntry hands an entry to raft. The caller has to call awaitEntry next.
+// proposeEntry submits an entry to Raft. The caller must then call awaitEntry.
 func (l *leader) proposeEntry(e *entry) *entry {
 	for _, p := range e.batch {
 		e.commands = append(e.commands, p.commands...)
@@ -296,15 +301,15 @@ func (l *leader) proposeEntry(e *entry) *entry {
 	if e.encoded, e.err = fsm.AppendBatch(e.encoded[:0], fsm.Batch{Stamp: e.stamp, Commands: e.commands}); e.err != nil {
 		return e
 	}
-	e.data = bytes.Clone(e.encoded) // a copy without spare capacity, because raft keeps it for long
+	e.data = bytes.Clone(e.encoded) // without spare capacity, because Raft retains it for a long time
 	l.node.ownEntries.add(e)
 	e.future = l.node.raft.Apply(e.data, enqueueTimeout)
 	consensus.EndWith(e.future, l.raftGone)
 	return e
 }
 
-// awaitEntry waits for the answers to an entry. It goes on waiting after this node has ceased to lead, because the
-// callers want to know what became of their commands.
+// awaitEntry waits for the results of an entry. It keeps waiting after the term has ended, because the
+// callers need to know the outcome of their commands.
 func (l *leader) awaitEntry(e *entry) ([]fsm.Result, error) {
 	if e.err != nil {
 		return nil, e.err
@@ -323,8 +328,8 @@ func (l *leader) awaitEntry(e *entry) ([]fsm.Result, error) {
 	return results, nil
 }
 
-// applyError returns the error for the callers of an entry. If raft has not taken the entry, nothing has happened,
-// and they may try again. In all other cases the outcome is unknown.
+// applyError converts a Raft error to the error for an entry's callers. If Raft did not accept the
+// entry, nothing happened and they may retry. In all other cases the outcome is unknown.
 func (l *leader) applyError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):

@@ -12,11 +12,11 @@ import (
 	"github.com/semanode/sema/cluster/internal/datadir"
 )
 
-// stateName returns the name of a state as status calls and metrics use it, such as "leader".
+// StateName returns the name of a Raft state in status responses and metrics, such as "leader".
 func stateName(s raft.RaftState) string { return strings.ToLower(s.String()) }
 
-// startRaft starts raft, which restores the newest snapshot. If the store is empty, it writes the founding members
-// into it first: every founding member writes the same list.
+// startRaft starts Raft, which restores the newest snapshot. If the store is empty, it first writes the
+// initial membership, which is the same on every initial member.
 func (n *Node) startRaft(founding datadir.Founding) error {
 	conf := consensus.Config{
 		Member: n.member(), InCluster: func() bool { return n.founding.get().IsMember() },
@@ -66,7 +66,7 @@ func (n *Node) startRaft(founding datadir.Founding) error {
 	})
 }
 
-// checkAdmitted refuses to start a node that has joined the cluster before and has lost its votes since.
+// checkAdmitted returns an error if the node joined the cluster earlier and has since lost its votes.
 func (n *Node) checkAdmitted(founding datadir.Founding) error {
 	admitted, err := n.store.GetUint64(admittedKey)
 	if err != nil && err.Error() != consensus.KeyNotFound {

@@ -13,11 +13,11 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// maxUnaskedChecks is how many checks in a row may find that no node has asked a leader for its status. Then the
-// leader finds out why. Each follower asks once a second, see askLeader, and the leader checks as often.
+// maxUnpolledChecks is the number of consecutive checks without a poll from any follower after which a
+// leader investigates. Followers poll once per second (see pollLeader), and the leader checks as often.
 const maxUnaskedChecks = 3
 
-// peerBackend serves the other nodes, and notes that they reach this one.
+// peerBackend serves other nodes, and records that they can reach this one.
 type peerBackend struct {
 	backend
 	askedForStatus *atomic.Bool
@@ -29,12 +29,13 @@ func (b peerBackend) Status(ctx context.Context, req transport.StatusRequest) (t
 	return b.backend.Status(ctx, req)
 }
 
-// watchReachability hands leadership over when no other node can connect to this one, such as behind a firewall that
-// rejects all incoming connections. This node opens the connections for heartbeats and entries itself, so it would
-// stay the leader for ever. But calls are passed on over connections that the others open, so it would serve nobody.
+// watchReachability transfers leadership if no other node can connect to this one, for example because
+// a firewall rejects all incoming connections. The leader opens the connections for heartbeats and
+// entries itself, so it would stay the leader indefinitely. But followers open the connections for
+// forwarded calls, so it could not serve their clients.
 func (l *leader) watchReachability() {
 	n := l.node
-	n.askedForStatus.Store(false) // a question from before this node led says nothing about now
+	n.askedForStatus.Store(false) // polls from before this term are irrelevant
 	look := time.NewTicker(commitProgressPeriod)
 	defer look.Stop()
 	for unreached := 0; ; {
@@ -60,10 +61,10 @@ func (l *leader) watchReachability() {
 	}
 }
 
-// canAskOthers reports whether any other member answers this node. It asks them for the status of the whole cluster,
-// for which they in turn try to reach this node.
+// canReachVoters reports whether any other voter responds. It requests the status of the whole cluster,
+// which makes each voter try to connect to this node.
 func (n *Node) canAskOthers(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, 2*peerStatusTimeout) // they wait for members that do not answer
+	ctx, cancel := context.WithTimeout(ctx, 2*peerStatusTimeout) // the voters wait for unresponsive members
 	defer cancel()
 	var answered atomic.Bool
 	var wg sync.WaitGroup

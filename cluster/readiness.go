@@ -7,20 +7,19 @@ import (
 )
 
 const (
-	// maxBehind is how many committed entries a ready node may not have applied yet.
+	// maxBehind is the number of committed entries that a ready node may have left to apply.
 	maxBehind = 1000
-	// commitProgressPeriod is how often the leader is asked how far the log is committed.
+	// commitProgressPeriod is the interval at which followers poll the leader for its commit index.
 	commitProgressPeriod = time.Second
-	// readyPollPeriod is how often to look while waiting for a node to be ready.
+	// readyPollPeriod is the polling interval of WaitReady.
 	readyPollPeriod = 10 * time.Millisecond
 )
 
-// commitProgress is how far the log is committed, as leaders have reported it since this node started. On a follower,
-// raft's own commit index is of no use for that: it never goes beyond the end of the follower's log, however far
-// behind that is. The zero value has heard of no leader.
+// commitProgress tracks the commit indexes that leaders have reported since this node started. Raft's
+// own commit index cannot show how far a follower lags, because it never exceeds the follower's log.
 type commitProgress struct {
-	first atomic.Uint64 // the first commit index that a leader has reported; 0: none yet
-	last  atomic.Uint64 // the highest
+	first atomic.Uint64 // the first commit index reported; 0 if none
+	last  atomic.Uint64 // the highest commit index reported
 }
 
 // leaderCommitted records the commit index of a leader. Only one goroutine may call it.
@@ -29,8 +28,9 @@ func (p *commitProgress) leaderCommitted(committed uint64) {
 	p.first.CompareAndSwap(0, committed)
 }
 
-// behind says, in words, why a node that has applied the log up to an entry is not ready, or returns "". The node
-// must first apply everything that was committed when it started. From then on it may lag a little.
+// behind returns the reason why a node with the given applied index is not ready, or "". The node must
+// first apply everything that was committed when it started. After that it may lag by maxBehind
+// entries.
 func (p *commitProgress) behind(applied, committed uint64) string {
 	first := p.first.Load()
 	last := max(p.last.Load(), committed)

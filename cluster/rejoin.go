@@ -11,45 +11,49 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Nodes that are all started in the same way, such as the pods of a StatefulSet, have both [Config.Peers] and
-// [Config.Join]. So a founding member whose disk is empty has to find out what that means: the cluster is to be founded,
-// or it exists and the disk was lost. Then the node must not take part as the founding member that it was, whose votes
-// are gone. It joins, as a member with another name.
+// Nodes that share one configuration, such as the pods of a StatefulSet, set both [Config.Peers] and
+// [Config.Join]. An initial member with an empty disk must then determine whether the cluster is being
+// bootstrapped, or already exists and the disk was lost. In the second case its votes are gone, so it
+// must not participate under its old name. It joins as a new member instead.
 //
-// Who may vote does not depend on the answer. A node that founds enters only as the top of join.go says, and one that
-// joins only when a leader has made it a member. If the answer is wrong, a node waits that could go on, and no more:
+// Safety does not depend on this decision. A bootstrapping node participates only under the rules in
+// join.go, and a joining node only after a leader has added it. A wrong decision only makes a node
+// wait:
 //
-//   - Others are down, or a partition hides them, and nobody says that the cluster exists. The node goes on as a founder.
-//     It cannot found another cluster, because that takes all founding members, and those are several. It asks again
-//     until one says so. By then raft runs under the founding member's name, so the node ends, and joins when it is
-//     started again.
-//   - The disks of all founding members are lost, and members that joined later have theirs. Those are in [Config.Join],
-//     and are asked, too. So nothing is founded beside what they hold, and somebody can restore it. Only if a partition
-//     hides all of those from all founding members is a second cluster founded, as it would be without Config.Join.
-//   - The disk was lost while the cluster was founded. Some have then entered with the old disk, and others cannot. The
-//     node waits for a leader that there will never be. Nothing was acknowledged, and the log says to begin again.
-//   - The cluster is being founded with this very disk, and this node is late. Whoever has entered knows the disk, and
-//     the node goes on as a founder.
+//   - The other nodes are down or partitioned away, so none reports that the cluster exists. The node
+//     tries to bootstrap. It cannot create a second cluster, because that requires all initial members
+//     and there are several. It retries until a node reports the cluster. By then Raft is running under
+//     the old name, so the node exits, and joins after its restart.
+//   - All initial members have lost their disks, but members that joined later have not. Those are in
+//     [Config.Join] and are queried too, so no second cluster is bootstrapped, and an operator can
+//     restore from their data. A second cluster arises only if a partition hides all of them from all
+//     initial members, as it would without Config.Join.
+//   - The disk was lost during bootstrap. Some nodes have recorded the old disk, and the others cannot
+//     participate. The node waits for a leader that will never be elected. Nothing was acknowledged,
+//     and the log message advises starting over.
+//   - The cluster is being bootstrapped with the current disk, and this node is late. The participating
+//     nodes have recorded this disk, so the node continues to bootstrap.
 //
-// Its old membership stays until somebody removes it. A node cannot know whether its old disk is lost or only missing
-// for a while, and removing members by itself could leave a majority that nobody meant.
+// The old membership remains until an operator removes it. A node cannot know whether its old disk is
+// lost or only temporarily missing, and removing members automatically could leave an unintended
+// majority.
 
-// errDiskLost ends a node that has to join and was started as a founding member.
+// errDiskLost stops a node that started to bootstrap but must join instead.
 var errDiskLost = errors.New("the cluster already exists and recorded a different disk for this node, so that disk is presumed lost: restart the node to join as a new member")
 
-// rejoinIfDiskIsLost returns the founding record with which a new node goes on: its own, or that of a node that joins if
-// it was a founding member and has lost its disk.
+// rejoinIfDiskIsLost returns the bootstrap record with which a new node continues: r itself, or the
+// record of a joining node if this is an initial member that has lost its disk.
 func (n *Node) rejoinIfDiskIsLost(ctx context.Context, r datadir.Founding) (datadir.Founding, error) {
 	if r.Joined || r.IsMember() || !n.diskIsLost(ctx, r) {
 		return r, nil
 	}
 	n.log.Warn("the cluster recorded a different disk for this node, presumed lost: joining as a new member", "id", r.NodeID)
-	// The disk may have the log of an attempt to found the cluster. It has the founding membership, and nothing that
-	// this node has voted for or acknowledged. Opening it locks the directory.
+	// The disk may have a log from an attempt to bootstrap. That log contains the initial membership,
+	// but nothing that this node voted for or acknowledged. Opening it locks the directory.
 	if err := n.openLog(r); err != nil {
 		return r, err
 	}
-	r.Bootstrapped = false // or an empty log would count as lost
+	r.Bootstrapped = false // otherwise the empty log would be treated as lost
 	if err := n.writeFounding(r); err != nil {
 		return r, err
 	}
@@ -64,14 +68,15 @@ func (n *Node) rejoinIfDiskIsLost(ctx context.Context, r datadir.Founding) (data
 	return r.Rejoining(), err
 }
 
-// diskIsLost asks the other founding members, and those to join, whether they have founded the cluster with another disk
-// of this node. One that says so is enough, unless another knows the disk that is there. A disk to which a backup was
-// restored is none that was lost: the others may be left over from the cluster before.
+// diskIsLost asks the nodes at joinAddrs whether they bootstrapped the cluster with a different disk
+// for this node. One such response is enough, unless another node has recorded the current disk. A disk
+// that was restored from a backup is never considered lost, because the other nodes may be left over
+// from the previous cluster.
 func (n *Node) diskIsLost(ctx context.Context, r datadir.Founding) bool {
 	if len(n.cfg.Join) == 0 || r.Restored != "" {
 		return false
 	}
-	n.founding.set(r) // introduces this node
+	n.founding.set(r) // for the introduction in identity requests
 	var lost, known atomic.Bool
 	var wg sync.WaitGroup
 	for _, addr := range n.joinAddrs() {
@@ -91,14 +96,14 @@ func (n *Node) diskIsLost(ctx context.Context, r datadir.Founding) bool {
 	return lost.Load() && !known.Load()
 }
 
-// hasFounded reports whether a node has taken part in the cluster that a founding record is about. That may have been
-// restored from a backup since.
+// hasBootstrapped reports whether a node has participated in the cluster that r describes, or in one
+// that was later restored from its backup.
 func hasFounded(i transport.Identity, r datadir.Founding) bool {
 	return i.Founded && i.Founders == r.Peers && i.ClusterName == r.ClusterName
 }
 
-// joinAddrs returns the raft addresses at which there may be members of the cluster: those to join and, if they are
-// given, too, the other founding members.
+// joinAddrs returns the Raft addresses at which to look for members: Config.Join and, if that is set,
+// the other initial members.
 func (n *Node) joinAddrs() []string {
 	addrs := slices.Clone(n.cfg.Join)
 	if len(addrs) == 0 {

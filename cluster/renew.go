@@ -89,9 +89,9 @@ func (l *leader) enqueueBulk(ctx context.Context, p *proposal, cutoff <-chan tim
 	}
 }
 
-// TouchAll implements [transport.Backend]. It renews the locks in request order. After half of the time until the
-// deadline it rejects the remaining ones with [sema.ErrOverloaded], so that the caller learns in time which locks were
-// renewed.
+// TouchAll implements [transport.Backend] for a valid request. It renews the locks in request order.
+// After half of the time until the deadline it rejects the remaining ones with [sema.ErrOverloaded], so
+// that the caller learns in time which locks were renewed.
 func (b backend) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
 	if err := req.Validate(); err != nil {
 		return nil, err

@@ -96,7 +96,8 @@ func (b backend) Start(s *transport.Started) bool {
 	}
 }
 
-// start admits and submits a call. It returns false, and does nothing, if that would block or this node does not lead.
+// Start admits and submits a call without blocking. It returns false, and does nothing, if admission
+// would block.
 func (b backend) start(s *transport.Started) bool {
 	l := b.leader.Load()
 	if l == nil {
@@ -132,8 +133,7 @@ func (b backend) Abandon(s *transport.Started) {
 	}
 }
 
-// prepare validates and admits a blocking call. It returns the leader to submit the call to, or nil if the call's
-// response is already set.
+// prepare admits a valid blocking call. It returns false if the call's response is already set.
 func (b backend) prepare(ctx context.Context, s *transport.Started, a *admission) *leader {
 	if s.Err = validateCall(&s.Call); s.Err != nil {
 		return nil
@@ -160,8 +160,8 @@ type blockingCall struct {
 // Answered implements [transport.Asker].
 func (c *blockingCall) Answered() { c.done <- struct{}{} }
 
-// call serves an acquire, renewal or release, and waits for its response or the end of ctx. It recycles the call's
-// memory only if the proposer can no longer refer to it.
+// Call serves a valid acquire, renewal or release, and waits for its response or until ctx is done. It
+// recycles the call's memory only if the proposer can no longer refer to it.
 func (b backend) call(ctx context.Context, call *transport.Call) (info sema.Info, released bool, err error) {
 	c, _ := b.blockingCalls.Get().(*blockingCall)
 	if c == nil {

@@ -17,42 +17,44 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// askMembersPeriod is how often a leader asks the members how much room they have.
+// PollPeriod is the interval at which the leader polls the members for their capacity.
 const askMembersPeriod = time.Second
 
-// maxUnanswered is how many questions in a row a member may leave unanswered before it no longer counts as one that
-// has space on its disk.
+// MaxMissedPolls is the number of consecutive polls that a member may miss before it no longer counts
+// as having disk space.
 const maxUnanswered = 3
 
-// room is how much the members have room for, as far as this node knows. All have the same state, so the member with
-// the least memory decides how large it may be. The leader asks all members once a second, and tells the followers
-// which one has the least. So the next leader knows the limit even if that member does not answer then.
+// A Tracker computes the cluster's capacity from what the members report. Every member stores the whole
+// state, so the one with the least memory limits its size. The leader polls all members once per second
+// and shares the smallest limit with the followers, so the next leader knows the limit even if that
+// member is unreachable by then.
 type room struct {
-	maxState  atomic.Uint64                  // bytes that the state may take; 0: not known, or not limited
-	fullDisks atomic.Pointer[sema.FullError] // nil: a majority has space on disk
-	// biggest is the client that takes most of the state. Nil: the state is small, or this node does not lead.
+	maxState  atomic.Uint64                  // the limit for the state, in bytes; 0 if unknown or unlimited
+	fullDisks atomic.Pointer[sema.FullError] // nil if a majority has disk space
+	// largest is the client that uses the most state memory. It is nil if the state is small or this
+	// node does not lead.
 	biggest atomic.Pointer[biggestClient]
-	refused [shortageKinds]atomic.Uint64 // how many acquires and waits were refused, by kind of shortage
+	refused [shortageKinds]atomic.Uint64 // rejected acquires and waits, by kind of shortage
 
 	mu          sync.Mutex
-	members     map[string]memberRoom // by node id; bounded by the membership
-	leastMember string                // the member with the least memory; "" if none is known to have a limit
+	members     map[string]memberRoom // by node ID; bounded by the membership
+	leastMember string                // the member with the least memory; "" if no limit is known
 }
 
-// memberRoom is the last answer of a member.
+// memberReport is the capacity that a member reported last.
 type memberRoom struct {
 	transport.Room
-	unanswered int // questions since then
+	unanswered int // polls without a response since then
 }
 
-// least returns how large the state may be, and which member's memory limits it.
+// Least returns the limit for the state, and the member whose memory determines it.
 func (r *room) least() (most uint64, member string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.maxState.Load(), r.leastMember
 }
 
-// noteAnswer records how much room a member has, or that it did not answer this leader.
+// RecordPoll records the capacity that a member reported to this leader, or that it did not respond.
 func (r *room) noteAnswer(member string, said transport.Room, answered bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,7 +69,7 @@ func (r *room) noteAnswer(member string, said transport.Room, answered bool) {
 	}
 }
 
-// toldByLeader replaces what this node knows of the others by what the leader knows.
+// SetFromLeader replaces the members' reports with the smallest limit that the leader knows.
 func (r *room) toldByLeader(leader transport.Room) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,7 +79,7 @@ func (r *room) toldByLeader(leader transport.Room) {
 	}
 }
 
-// update calculates the limits of the cluster from this node's own room and the answers of the other members.
+// Update computes the cluster's limits from this node's own capacity and the other members' reports.
 func (r *room) update(self string, own transport.Room, servers []raft.Server) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -115,17 +117,18 @@ func (r *room) update(self string, own transport.Room, servers []raft.Server) {
 		slices.Sort(short)
 		disks = &sema.FullError{Of: "disks", Advice: "fewer than a majority of the nodes have space for the log and a snapshot: free disk space on " + strings.Join(short, " and ")}
 	}
-	r.fullDisks.Store(disks) // with a single Store: a call must not find room in between
+	r.fullDisks.Store(disks) // a single Store, so that no call sees an intermediate value
 }
 
-// updateRoom calculates the limits of the cluster, as far as this node knows them. It is called at least once a
-// second while there is a leader.
+// updateCapacity recomputes the cluster's limits. It is called at least once per second while there is
+// a leader.
 func (n *Node) updateRoom() {
 	n.limitWaits()
 	n.room.update(n.cfg.ID, n.ownRoom(), n.raft.GetConfiguration().Configuration().Servers)
 }
 
-// askMembers asks the other members for their room and access, all at once, and waits for a second at most.
+// pollMembers fetches the capacity and access mode of all other members concurrently. It waits for at
+// most one second.
 func (n *Node) askMembers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
@@ -137,7 +140,7 @@ func (n *Node) askMembers(ctx context.Context) {
 		wg.Go(func() {
 			st := n.peerStatus(ctx, s)
 			if errors.Is(ctx.Err(), context.Canceled) {
-				return // this node has stopped asking, which says nothing about the member
+				return // canceled by this node, which is not the member's failure
 			}
 			n.room.noteAnswer(st.ID, st.Room, st.Err == "")
 			n.updateRoom()
@@ -147,7 +150,7 @@ func (n *Node) askMembers(ctx context.Context) {
 	wg.Wait()
 }
 
-// watchRoom keeps the limits of the cluster up to date while this node leads.
+// watchCapacity keeps the cluster's limits up to date during a term as leader.
 func (l *leader) watchRoom() {
 	again := time.NewTicker(askMembersPeriod)
 	defer again.Stop()

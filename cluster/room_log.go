@@ -2,15 +2,16 @@ package cluster
 
 import "time"
 
-// roomLog logs when the memory for holds gets scarce, when it is full, and when that is over: one line each.
+// A Log writes one line when state memory runs low, when the cluster becomes full, and when either
+// condition ends. The zero value is ready for use during one term.
 type roomLog struct {
 	stage         int       // the stage that was logged last
-	refused       uint64    // how many calls had been refused at the last report
-	refusedAt     time.Time // when a report last found new refusals
-	refusedBefore uint64    // how many calls had been refused before the stage became full
+	refused       uint64    // the number of rejections at the last report
+	refusedAt     time.Time // when a report last found new rejections
+	refusedBefore uint64    // the number of rejections before the cluster became full
 }
 
-// The stages of roomLog.
+// The stages of a Log.
 const (
 	roomy = iota
 	scarce
@@ -18,14 +19,16 @@ const (
 )
 
 const (
-	scarceFrom  = 80 // percent of what the state may take
+	scarceFrom  = 80 // percentage of the state limit
 	scarceUntil = 75
 	fullUntil   = 95
-	// fullEndsAfter is how long no call must have been refused for the stage full to end.
+	// fullEndsAfter is the time without rejections after which the cluster is no longer considered
+	// full.
 	fullEndsAfter = 10 * time.Second
 )
 
-// report checks how much room there is, and logs a change of the stage.
+// Report logs a change of stage. used is the size of the state, including the growth expected from
+// pending commands.
 func (s *roomLog) report(l *leader) {
 	r, now := &l.node.room, time.Now()
 	refused := r.refused[noMemory].Load() + r.refused[noDisks].Load()
@@ -33,7 +36,7 @@ func (s *roomLog) report(l *leader) {
 	if s.refused = refused; refused != before && !s.refusedAt.IsZero() {
 		s.refusedAt = now
 	}
-	if s.refusedAt.IsZero() { // the first report: refusals from before this node led do not count
+	if s.refusedAt.IsZero() { // the first report ignores rejections from earlier terms
 		before, s.refusedAt = refused, now.Add(-fullEndsAfter)
 	}
 	used, most := l.stateBytes(), r.maxState.Load()
@@ -68,8 +71,8 @@ func (s *roomLog) report(l *leader) {
 	}
 }
 
-// next returns the stage, given how much of the memory is used, and whether calls were refused since the last report.
-// A stage ends at a lower value than it begins, so that it does not change all the time.
+// next returns the stage, given the percentage of memory in use and whether calls were rejected since
+// the last report. Each stage ends at a lower percentage than it begins, to avoid flapping.
 func (s *roomLog) next(percent uint64, refused bool, now time.Time) int {
 	switch {
 	case refused, s.stage == full && (percent >= fullUntil || now.Sub(s.refusedAt) < fullEndsAfter):

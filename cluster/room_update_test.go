@@ -11,14 +11,14 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// TestRoomOfDisks: new holds are refused if no majority of the members with a vote has room on disk.
+// New locks are rejected unless a majority of the voters has disk space.
 func TestRoomOfDisks(t *testing.T) {
 	t.Parallel()
 	some, none := transport.Room{DiskFree: 10, DiskNeeded: 10}, transport.Room{DiskFree: 9, DiskNeeded: 10}
 	for _, c := range []struct {
 		name    string
 		members []transport.Room // n1 is this node
-		unheard string           // members that do not answer
+		unheard string           // members that do not respond
 		full    string           // the members that the error names
 	}{
 		{name: "one alone", members: []transport.Room{some}},
@@ -55,8 +55,7 @@ func TestRoomOfDisks(t *testing.T) {
 	}
 }
 
-// TestRoomOfMembers: the member with the least memory sets the limit, even if it does not answer, until it is
-// removed.
+// The member with the least memory sets the limit until it is removed, even if it does not respond.
 func TestRoomOfMembers(t *testing.T) {
 	t.Parallel()
 	var r room
@@ -81,7 +80,7 @@ func TestRoomOfMembers(t *testing.T) {
 	want("a member was removed", 50, "n1")
 }
 
-// TestRoomLogStages: a shortage is reported at once, and its end only when it is clearly over.
+// A shortage is logged at once, and its end only when it is clearly over.
 func TestRoomLogStages(t *testing.T) {
 	t.Parallel()
 	at := time.Now()
@@ -106,7 +105,7 @@ func TestRoomLogStages(t *testing.T) {
 	}
 }
 
-// TestFullNamesNobodyElse: with access control, the error for full memory tells a client only about its own share.
+// With access control, the error for full memory reveals only the caller's own share.
 func TestFullNamesNobodyElse(t *testing.T) {
 	t.Parallel()
 	big := &biggestClient{User: fsm.User{Identity: "billing", Owner: "worker", Prefix: "bills/"}, share: 40}

@@ -13,24 +13,24 @@ import (
 	"github.com/semanode/sema/internal/telemetry/asynclog"
 )
 
-// shutdownKind is why a node ends, which decides what it waits for.
+// shutdownKind is the reason for a shutdown, which determines what it waits for.
 type shutdownKind int
 
 const (
-	byClose shutdownKind = iota // Close was called: leadership is handed over, and calls under way are finished
-	byKill                      // Kill was called: the node ends at once, as if the process had died
-	byFault                     // the node has met a fault: it ends at once
+	byClose shutdownKind = iota // transfer leadership and finish the calls in flight
+	byKill                      // stop at once, as if the process had crashed
+	byFault                     // stop at once after a fatal error
 )
 
 const (
-	// drainTimeout is how long Close waits for calls under way.
+	// drainTimeout is how long Close waits for calls in flight.
 	drainTimeout = 5 * time.Second
-	// abortTimeout is how long a node that ends at once waits for its disk, which may never answer.
+	// abortTimeout is how long an immediate shutdown waits for the disk, which may hang forever.
 	abortTimeout = 2 * time.Second
-	// closeTimeout is how long a graceful shutdown may take, whatever does not answer. Together with abortTimeout it
-	// is less than the 30 s after which Kubernetes kills the process.
+	// closeTimeout is the time limit for a graceful shutdown. Together with abortTimeout it is below
+	// the 30 s after which Kubernetes kills the process.
 	closeTimeout = 25 * time.Second
-	// logTimeout is how long a node that has ended waits for the logger to take its last lines.
+	// logTimeout is how long a stopped node waits for the logger to write its last lines.
 	logTimeout = 500 * time.Millisecond
 )
 
@@ -68,7 +68,7 @@ func (n *Node) Err() error {
 	}
 }
 
-// closedError returns the error for calls on a node that has ended.
+// closedError returns the error for calls on a stopped node.
 func (n *Node) closedError() error {
 	if err := n.Err(); err != nil {
 		return fmt.Errorf("%w: %w", sema.ErrClosed, err)
@@ -76,8 +76,8 @@ func (n *Node) closedError() error {
 	return sema.ErrClosed
 }
 
-// fail ends the node because of a fault. It does not wait, so it may be called from anywhere. If the node is already
-// shutting down gracefully, it now ends at once.
+// fail shuts the node down because of a fatal error, cutting short any graceful shutdown. It does not
+// block, so it can be called from anywhere.
 func (n *Node) fail(err error) { n.stop(byFault, err) }
 
 func (n *Node) stop(how shutdownKind, cause error) {
@@ -86,12 +86,12 @@ func (n *Node) stop(how shutdownKind, cause error) {
 		n.stopNowOnce.Do(func() { close(n.stopNow) })
 	}
 	n.stopOnce.Do(func() { close(n.stopping) })
-	if first { // logged only now, so that a slow logger does not delay the shutdown
+	if first { // logged last, so that a slow logger does not delay the shutdown
 		n.log.Error("fatal error, shutting down", "cause", cause)
 	}
 }
 
-// setCause keeps the first cause and reports whether this is it.
+// setCause records the first fatal error, and reports whether cause is the first.
 func (n *Node) setCause(cause error) bool {
 	n.causeMu.Lock()
 	defer n.causeMu.Unlock()
@@ -102,8 +102,8 @@ func (n *Node) setCause(cause error) bool {
 	return true
 }
 
-// supervise waits until the node has to end, and shuts it down. If that must be quick, or takes too long, it gives up
-// waiting for a disk that may never answer.
+// supervise waits for a request to stop, and shuts the node down. If the shutdown must be immediate or
+// takes too long, it stops waiting for the disk.
 func (n *Node) supervise() {
 	defer close(n.done)
 	defer asynclog.Flush(logTimeout, n.cfg.Logger, n.cfg.AuditLogger)
@@ -127,14 +127,14 @@ func (n *Node) supervise() {
 	}
 }
 
-// abort ends all waiting for raft, and closes the node's connections, so that another node leads.
+// abort abandons all waits for Raft and closes the node's connections, so that another node is elected.
 func (n *Node) abort() {
 	n.abortOnce.Do(func() { close(n.aborted) })
-	_ = n.trans.Close() // first: then raft does not log the end of its listener as an error
+	_ = n.trans.Close() // first, so that Raft does not log the closed listener as an error
 	_ = n.mux.Close()   // the connections are closed even if this returns an error
 }
 
-// shutdown stops everything, in an order in which nothing waits for a part that has already stopped.
+// shutdown stops all components, in an order in which none waits for another that has already stopped.
 func (n *Node) shutdown() error {
 	n.setServing(false)
 	select {
@@ -151,7 +151,7 @@ func (n *Node) shutdown() error {
 	return err
 }
 
-// resign gives leadership to another node, if this one leads and there is one.
+// resign transfers leadership, if this node is the leader and has peers.
 func (n *Node) resign() {
 	if n.raft.State() != raft.Leader || len(n.raft.GetConfiguration().Configuration().Servers) < 2 {
 		return
@@ -164,11 +164,11 @@ func (n *Node) resign() {
 	n.log.Info("transferred leadership before shutdown", "to", member.NodeID(next.ID))
 }
 
-// stopServers stops taking calls, and gives those under way up to drainTimeout to finish.
+// stopServers stops accepting calls, and gives those in flight up to drainTimeout to finish.
 func (n *Node) stopServers() {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
-	go func() { // ends with ctx
+	go func() { // exits when ctx is done
 		select {
 		case <-n.stopNow:
 			cancel()
@@ -188,7 +188,7 @@ func (n *Node) stopServers() {
 	}
 }
 
-// releaseAll gives back everything that open has acquired, also if open has failed halfway.
+// releaseAll releases everything that open acquired, even if open failed partway.
 func (n *Node) releaseAll() error {
 	var errs []error
 	n.unregister()
@@ -196,7 +196,7 @@ func (n *Node) releaseAll() error {
 		if err := n.raft.Stop(n.mux.Close); err != nil {
 			errs = append(errs, fmt.Errorf("raft: %w", err))
 		}
-		n.abortOnce.Do(func() { close(n.aborted) }) // raft has stopped, and answers nobody any more
+		n.abortOnce.Do(func() { close(n.aborted) }) // Raft has stopped and completes no more futures
 	}
 	if n.trans != nil {
 		n.trans.CloseStreams()

@@ -11,28 +11,29 @@ import (
 )
 
 const (
-	// diskChecksPerTimeout is how often per election timeout a leader checks whether its disk is slower than those of
-	// the others.
+	// diskChecksPerTimeout is the number of times per election timeout that a leader compares its disk
+	// with its followers'.
 	diskChecksPerTimeout = 8
-	// After how many election timeouts a leader tries to hand over again if that has failed: at first, and at most.
+	// The initial and maximum delay before a failed transfer is retried, in election timeouts.
 	firstRetry, longestRetry = 5, 75
 )
 
-// leaveWhenDiskIsSlow hands leadership over if this node's disk is slower than those of a quorum of its followers.
-// That is so if they have had an entry for a whole election timeout that this node has not written yet, or for
-// shorter times again and again.
+// resignIfDiskIsSlow transfers leadership if this node's disk is slower than those of a quorum of
+// followers. That is the case if they have stored an entry for a whole election timeout that this node
+// has not written yet, or repeatedly for shorter periods.
 //
-// As long as the followers are a quorum by themselves, nobody waits for this node's disk, see package consensus. But
-// if one of them failed, everybody would have to. And if the disk hangs, this node ends. If the others are no
-// quicker, there is no reason to hand over.
+// While the followers form a quorum on their own, commits do not wait for this node's disk (see package
+// consensus). But if one of them failed, every commit would, and if the disk hangs, this node shuts
+// down. If the followers are no faster, a transfer gains nothing.
 //
-// The checks begin when the node is elected. They do not need its disk, which may have hung since it wrote the vote.
+// The checks start at the election. They do not use the disk, which may have hung since the vote was
+// written.
 func (n *Node) leaveWhenDiskIsSlow(ctx context.Context) {
 	look := time.NewTicker(n.cfg.ElectionTimeout / diskChecksPerTimeout)
 	defer look.Stop()
 	retry := firstRetry * n.cfg.ElectionTimeout
 	var late uint64
-	for behind := 0; ; { // behind is counted in checks: a pause of the process counts as one, however long it is
+	for behind := 0; ; { // behind counts checks, so a process pause of any length counts as one
 		select {
 		case <-ctx.Done():
 			return
@@ -63,12 +64,12 @@ func (n *Node) leaveWhenDiskIsSlow(ctx context.Context) {
 	}
 }
 
-// errNoAnswer ends the wait for an entry whose outcome this node cannot learn any more.
+// errResultLost ends the wait for an entry whose outcome this node can no longer learn.
 var errNoAnswer = errors.New("this node is no longer the leader, and its disk is not responding")
 
-// awaitRaft returns when there is no point in waiting for raft's answers to the entries of a term any more. Either
-// all are answered, which closes served, or the node ends, or another node leads while raft's main loop waits for the
-// disk.
+// awaitRaft returns when it is pointless to wait longer for the results of a term's entries: all have
+// completed (served is closed), the node is aborting, or another node leads while Raft's main loop is
+// blocked on the disk.
 func (n *Node) awaitRaft(ctx context.Context, served <-chan struct{}) {
 	select {
 	case <-n.aborted:

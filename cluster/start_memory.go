@@ -9,15 +9,14 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// If the state needs more memory than a node has, the system would kill the node while it reads the state, and again
-// after each restart. So the node checks the size while it reads, and ends by itself, with an error that has the
-// figures.
-
-// startShare is how much of its memory a node may fill with the state while it starts, in percent. Leaders keep the
-// state below [stateShare]. It can only be larger if the node had more memory before, or ran an older version.
+// startShare is the percentage of its memory that a starting node may fill with the state. Leaders keep
+// the state below [stateShare], so it can be larger only if the node previously had more memory or ran
+// an older version.
 const startShare = 60
 
-// maxStateAtStart is how many bytes the state may take while the node starts. Zero: any.
+// StartLimit returns the limit for the state while the node starts, or zero if there is none. Without
+// it, the operating system would kill a node whose state does not fit, again at every restart. With it,
+// the node stops with an error that gives the figures; see [Memory.Explain].
 func (n *Node) maxStateAtStart() uint64 { return n.maxMemory() / 100 * startShare }
 
 // limitStateAtStart makes the state machine fail if the state takes more than maxStateAtStart, until hasStarted lifts
@@ -34,7 +33,7 @@ func (n *Node) hasStarted() bool {
 	return true
 }
 
-// explainRoomError adds what to do to an error that comes from too little memory. It returns other errors unchanged.
+// Explain adds the fix to an error caused by a lack of memory. It returns other errors unchanged.
 func (n *Node) explainRoomError(err error) error {
 	var room *fsm.MemoryLimitError
 	if !errors.As(err, &room) {
@@ -44,7 +43,7 @@ func (n *Node) explainRoomError(err error) error {
 		megabytes(room.Needed), megabytes(room.Allowed), startShare, n.memoryLimitSource(), megabytes(room.Needed/stateShare*100), err)
 }
 
-// memoryLimitSource says how much memory the node may use, and which setting decides that.
+// describe returns the node's memory limit and the setting that determines it.
 func (n *Node) memoryLimitSource() string {
 	memory := n.maxMemory()
 	by := "the memory of this machine or control group"

@@ -18,13 +18,13 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// peerStatusTimeout bounds how long a status waits for a node that is gone.
+// peerStatusTimeout is how long a status request waits for an unresponsive node.
 const peerStatusTimeout = time.Second
 
 // Leader returns the current leader as seen by this node. It returns the zero value if there is
 // none, or if this node has just been elected and is not serving as leader yet.
 func (n *Node) Leader() sema.Leader {
-	term := n.raft.CurrentTerm() // read before the leader: if both change in between, the watcher is woken, and calls this again
+	term := n.raft.CurrentTerm() // read first: if both change in between, the watcher is woken and calls Leader again
 	addr, id := n.raft.KnownLeader()
 	switch {
 	case id == "" || id == n.member() && !n.IsLeader():
@@ -38,8 +38,8 @@ func (n *Node) Leader() sema.Leader {
 // IsLeader reports whether this node is serving as the leader.
 func (n *Node) IsLeader() bool { return n.leader.Load() != nil }
 
-// Status implements [transport.Backend]. It asks all other nodes at the same time, and takes as long as the slowest
-// of them, a second at most.
+// Status implements [transport.Backend]. It queries all other nodes concurrently, and waits for at most
+// one second.
 func (b backend) Status(ctx context.Context, req transport.StatusRequest) (transport.ClusterStatus, error) {
 	st := transport.ClusterStatus{ClusterID: b.clusterID(), Nodes: []transport.NodeStatus{b.nodeStatus()}}
 	if req.NodeOnly {
@@ -127,7 +127,7 @@ func (n *Node) askPeer(ctx context.Context, raftAddr string) (node transport.Nod
 	n.awaitRecovery(ctx, raftAddr)
 	m, err := peer.Status(ctx, &semav1.StatusRequest{NodeOnly: true})
 	if err != nil {
-		return node, nil, errors.New(status.Convert(err).Message()) // without gRPC's prefix: people read it in one column of a table
+		return node, nil, errors.New(status.Convert(err).Message()) // without gRPC's prefix, because it is shown in a table column
 	}
 	st := transport.StatusFromWire(m)
 	if len(st.Nodes) != 1 {
@@ -136,11 +136,11 @@ func (n *Node) askPeer(ctx context.Context, raftAddr string) (node transport.Nod
 	return st.Nodes[0], st.Access, nil
 }
 
-// addressBook remembers the addresses at which clients reach the other nodes, because the log has only raft
-// addresses. The membership bounds its size.
+// addressBook caches the client addresses of other nodes, because the log has only Raft addresses. Its
+// size is bounded by the membership.
 type addressBook struct {
 	mu   sync.Mutex
-	grpc map[string]string // by node id
+	grpc map[string]string // by node ID
 }
 
 func (a *addressBook) get(id string) string {

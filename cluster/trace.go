@@ -14,21 +14,21 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// maxLinks bounds the calls that the span of an entry is linked to.
+// maxLinks limits the number of calls that an entry's span links to.
 const maxLinks = 32
 
-// tracer records spans for commands whose callers trace them: the wait in the queue, the entry, applying it, and the
-// wait in line. Its zero value traces nothing.
+// tracer records spans for traced calls: the wait in the proposal queue, the entry, and its
+// application. The zero value traces nothing.
 type tracer struct {
-	trace.Tracer // nil: nothing is traced
+	trace.Tracer // nil if tracing is off
 
-	entries atomic.Int64 // traced entries that are under way
+	entries atomic.Int64 // traced entries in flight
 
 	mu      sync.Mutex
-	applied map[uint64]applyTimes // by index, while there are traced entries
+	applied map[uint64]applyTimes // by log index, while traced entries are in flight
 }
 
-// applyTimes is when an entry was applied.
+// applyTimes is the interval during which an entry was applied.
 type applyTimes struct{ from, to time.Time }
 
 func (t *tracer) init(p trace.TracerProvider) {
@@ -49,13 +49,13 @@ func (t *tracer) spanOf(ctx context.Context) trace.Span {
 	return nil
 }
 
-// childSpan begins a span as a child of another.
+// childSpan starts a child of the given span.
 func (t *tracer) childSpan(parent trace.Span, name string, more ...trace.SpanStartOption) trace.Span {
 	_, span := t.Start(trace.ContextWithSpan(context.Background(), parent), name, more...)
 	return span
 }
 
-// beginQueueSpan begins the span of a proposal's wait in the queue.
+// beginQueueSpan starts the span of a proposal's wait in the queue.
 func (t *tracer) beginQueueSpan(p *proposal, call trace.Span) {
 	if call != nil && t.Tracer != nil {
 		p.span = call
@@ -63,8 +63,8 @@ func (t *tracer) beginQueueSpan(p *proposal, call trace.Span) {
 	}
 }
 
-// beginEntrySpan begins the span of an entry, and ends the spans of its proposals' wait in the queue. The entry's
-// span is a child of the first call that is traced, and has links to the others.
+// beginEntrySpan starts an entry's span and ends the queue spans of its proposals. The entry's span is
+// a child of the first traced call and links to the others.
 func (t *tracer) beginEntrySpan(e *entry) {
 	if t.Tracer == nil {
 		return
@@ -88,7 +88,7 @@ func (t *tracer) beginEntrySpan(e *entry) {
 	}
 }
 
-// endEntrySpan ends the span of an entry, and adds one for the time in which it was applied.
+// endEntrySpan ends an entry's span, and adds a child for its application.
 func (t *tracer) endEntrySpan(e *entry, err error) {
 	if e.span == nil {
 		return
@@ -104,8 +104,8 @@ func (t *tracer) endEntrySpan(e *entry, err error) {
 	t.entries.Add(-1)
 }
 
-// takeApplied returns when an entry was applied. Entries are answered in their order, so everything before it is
-// forgotten.
+// takeApplied returns when an entry was applied. Entries complete in order, so it also discards the
+// times of earlier ones.
 func (t *tracer) takeApplied(index uint64) (a applyTimes, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -118,7 +118,8 @@ func (t *tracer) takeApplied(index uint64) (a applyTimes, ok bool) {
 	return a, ok
 }
 
-// Apply implements [raft.FSM].
+// Apply applies a committed entry to the state machine, on leaders and followers alike. The node's
+// [raft.FSM] must delegate to it.
 func (m replicatedMachine) Apply(e *raft.Log) any {
 	t := &m.node.tracer
 	if t.entries.Load() == 0 {
@@ -129,13 +130,13 @@ func (m replicatedMachine) Apply(e *raft.Log) any {
 	a.to = time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.applied) < 2*maxEntriesInFlight { // otherwise nobody has taken the times, as for entries of another leader
+	if len(t.applied) < 2*maxEntriesInFlight { // otherwise the times are not being collected, as for another leader's entries
 		t.applied[e.Index] = a
 	}
 	return result
 }
 
-// apply applies an entry. If this node has proposed it, the state machine also returns the answers for the callers.
+// apply applies an entry. The state machine builds results only if this node proposed it.
 func (m replicatedMachine) apply(log *raft.Log) any {
 	if own := m.node.ownEntries.find(log.Data); own != nil {
 		return m.Machine.ApplyOwn(log, fsm.Batch{Stamp: own.stamp, Commands: own.commands}, own.results)
@@ -143,9 +144,9 @@ func (m replicatedMachine) apply(log *raft.Log) any {
 	return m.Machine.Follow(log)
 }
 
-// endQueueSpan ends the span of the wait in the queue, for a proposal that never came into an entry.
+// endQueueSpan ends the queue span of a proposal that never reached an entry.
 func (p *proposal) endQueueSpan() {
 	if p.inQueue != nil {
-		p.inQueue.End() // if it was in an entry, the span has ended before, and this does nothing
+		p.inQueue.End() // no effect if beginEntrySpan has already ended it
 	}
 }

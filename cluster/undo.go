@@ -8,19 +8,19 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// How waiters takes back the tickets and holds of clients that have not come back. The type's documentation says why
-// that is safe.
+// This file cancels the tickets and revokes the grants of clients that did not resume. See [Registry]
+// for why that is safe.
 
-// proposeUndo proposes a command, and calls then with its answer. It returns false, and never calls then, if the
-// queue is full.
+// A ProposeFunc proposes a command and later calls then with its result. If the proposal queue is full,
+// it returns false and never calls then.
 type proposeUndo func(c fsm.Command, then func(r fsm.Result, err error)) bool
 
-// undoDeparted undoes the attempts of clients whose time to come back is up.
+// UndoDeparted undoes the attempts of clients that did not resume in time.
 func (ws *waiters) undoDeparted(now time.Time, propose proposeUndo) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, list := range []*[]departure{&ws.gone, &ws.lingering} {
-		for range len(*list) { // only those that are in the list now: undo may append to it
+		for range len(*list) { // only the current entries, because undo may append more
 			d := (*list)[0]
 			if d.dueAt.After(now) {
 				break
@@ -36,11 +36,11 @@ func (ws *waiters) undoDeparted(now time.Time, propose proposeUndo) {
 	}
 }
 
-// undo proposes to end the ticket or hold of an attempt. An attempt that has neither is forgotten. undo returns false
-// if the queue is full. ws.mu is held.
+// undo proposes to cancel an attempt's ticket or revoke its grant. It forgets an attempt that has
+// neither. It returns false if the proposal queue is full. ws.mu is held.
 func (ws *waiters) undo(id sema.Attempt, w *waiter, propose proposeUndo) bool {
 	switch {
-	case w.pending > 0: // an acquire is on its way, so it is not known yet what there is to undo
+	case w.pending > 0: // an acquire is in flight, so it is not yet known what to undo
 		ws.depart(id, w, true)
 		return true
 	case w.granted == 0 && !w.ticket:
@@ -52,8 +52,8 @@ func (ws *waiters) undo(id sema.Attempt, w *waiter, propose proposeUndo) bool {
 	return propose(c, func(r fsm.Result, err error) { ws.undoDecided(id, w, left, c, errors.Join(err, r.Err)) })
 }
 
-// undoDecided handles the answer to an undo. left is when the client had left at that time. The undo is tried again
-// if it has failed, or if the ticket turned into a hold just before.
+// undoDecided handles the result of an undo. left is the waiter's leftAt when the undo was proposed.
+// The undo is retried if it failed, or if the ticket was granted just before it.
 func (ws *waiters) undoDecided(id sema.Attempt, w *waiter, left time.Time, c fsm.Command, err error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -68,7 +68,7 @@ func (ws *waiters) undoDecided(id sema.Attempt, w *waiter, left time.Time, c fsm
 		w.granted = 0
 	}
 	switch {
-	case w.call != nil || !w.leftAt.Equal(left): // the client has come back since
+	case w.call != nil || !w.leftAt.Equal(left): // the client has resumed since
 	case w.granted == 0 && !w.ticket:
 		delete(ws.byAttempt, id)
 	default:
@@ -76,12 +76,12 @@ func (ws *waiters) undoDecided(id sema.Attempt, w *waiter, left time.Time, c fsm
 	}
 }
 
-// gracePage is how many tickets are checked at a time when the grace has ended.
+// gracePage is the number of tickets checked at a time after the grace period.
 const gracePage = 1024
 
-// undoUnclaimed runs when the grace after an election has ended. It undoes the attempts of all clients that waited
-// when this node became the leader and have not called it since. Each call does one page of tickets, until there are
-// no more.
+// UndoUnclaimed undoes the attempts of clients that were queued when this term began and did not resume
+// within the grace period. It does nothing until that period has ended, and then processes one page of
+// tickets per call.
 func (ws *waiters) undoUnclaimed(now time.Time, m *fsm.Machine, propose proposeUndo) {
 	if now.Before(ws.graceEnds) || !ws.isInGrace() {
 		return
@@ -91,7 +91,7 @@ func (ws *waiters) undoUnclaimed(now time.Time, m *fsm.Machine, propose proposeU
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, p := range page {
-		if _, served := ws.unclaimedGrants[attemptID(p.Attempt)]; served { // the ticket turned into a hold after the page was read
+		if _, served := ws.unclaimedGrants[attemptID(p.Attempt)]; served { // granted after the page was read
 			ws.lastChecked = p.Number
 			continue
 		}
@@ -112,8 +112,8 @@ func (ws *waiters) undoUnclaimed(now time.Time, m *fsm.Machine, propose proposeU
 	ws.seen = nil
 }
 
-// addAndUndo undoes an attempt whose client has not called this leader, unless it has by now. The attempt has to be
-// registered for that. ws.mu is held.
+// addAndUndo registers and undoes an attempt, unless its client has called this leader by now. ws.mu is
+// held.
 func (ws *waiters) addAndUndo(id sema.Attempt, w *waiter, propose proposeUndo) bool {
 	if ws.seen[id] || ws.byAttempt[id] != nil {
 		return true

@@ -15,28 +15,28 @@ import (
 )
 
 const (
-	// How often the leader asks which log entries the others know, at first and at most.
+	// The initial and maximum interval at which the leader polls the members' feature levels.
 	firstLevelPeriod = 20 * time.Millisecond
 	levelPeriod      = time.Second
-	// A member that has not answered by then counts as one of an older version.
+	// A member that has not responded after levelResponseTimeout is treated as an older version.
 	levelsAnswered = 3 * time.Second
 )
 
 const (
-	// If a member is not heard from, or is too old, limits do not count. The leader logs that after
-	// ignoredLimitsAfter, and again every ignoredLimitsPeriod.
+	// Quotas are not enforced while a member is unreachable or too old to support them. The leader logs
+	// that after ignoredQuotasAfter, and then every ignoredQuotasPeriod.
 	ignoredLimitsAfter  = 3 * time.Second
 	ignoredLimitsPeriod = 10 * time.Minute
 )
 
-// ownLevel returns the highest level of log entries that this node understands.
+// ownLevel returns the highest feature level that this node supports.
 func (n *Node) ownLevel() int { return cmp.Or(n.cfg.Host.Level, fsm.Level) }
 
-// limitLevel makes sure that every member understands a command. If some do not know accounts yet, it removes the
-// account from an acquire, which then counts towards no limit: during an upgrade it is better to ignore limits than
-// to keep callers waiting. Any other command that is too new is refused.
+// checkLevel ensures that every member can apply a command. If some do not support accounts yet, it
+// removes the account from an acquire, which then counts against no quota: during an upgrade, ignoring
+// quotas is better than blocking callers. It rejects any other command that is too new.
 func (l *leader) limitLevel(c *fsm.Command) error {
-	behind := l.behind.Load() // before the level, which is raised before nobody is behind any more
+	behind := l.behind.Load() // read before the level, which is raised before this list is cleared
 	known := max(fsm.LevelBase, int(l.level.Load()))
 	if c.Level() <= known {
 		return nil
@@ -47,13 +47,13 @@ func (l *leader) limitLevel(c *fsm.Command) error {
 	switch {
 	case c.Level() <= known:
 		return nil
-	case behind == nil: // in the first moments of a cluster, callers try again instead
+	case behind == nil: // the cluster has only just started, so callers should retry
 		return fmt.Errorf("%w: not all nodes have reported yet whether they support more than exclusive locks", sema.ErrOverloaded)
 	}
 	return fmt.Errorf("%w: until then, only exclusive locks without a minimum hold time are available: %s", sema.ErrUpgrading, strings.Join(*behind, ", "))
 }
 
-// watchUpgrade raises the level of the log as soon as all members understand a higher one.
+// watchUpgrade raises the log's feature level as soon as all members support a higher one.
 func (l *leader) watchUpgrade() {
 	n, period := l.node, firstLevelPeriod
 	warnAt, heardAt := time.Now().Add(ignoredLimitsAfter), time.Now().Add(levelsAnswered)
@@ -81,17 +81,17 @@ func (l *leader) watchUpgrade() {
 	l.behind.Store(new([]string))
 }
 
-// ignoresLimits reports whether limits are configured that do not count yet, because not all members know them.
+// ignoresQuotas reports whether quotas are configured but not enforced, because some members do not
+// support them.
 func (l *leader) ignoresLimits() bool {
 	return int(l.level.Load()) < fsm.LevelAccounts && l.node.access != nil && l.node.access.Policy().Counts()
 }
 
-// raiseLevel writes the level that all members understand into the log. From then on, commands of that level are
-// proposed.
+// raiseLevel commits the highest feature level that all members support.
 //
-// What the members have answered may soon be wrong: a member that understands less may join, or one may go back to an
-// older version. So they are asked again here, where nobody can join. Once the level is in the log, a node that
-// understands less is neither taken in nor able to start.
+// Earlier responses may be outdated, because an older node may have joined or a member may have been
+// downgraded. It therefore polls the members again while membership changes are blocked. Once the level
+// is in the log, a node that does not support it can neither join nor start.
 func (l *leader) raiseLevel() error {
 	n := l.node
 	return backend{n}.change(l.ctx, func(raft.Configuration) error {
@@ -113,9 +113,9 @@ func (l *leader) raiseLevel() error {
 	})
 }
 
-// lowestLevel returns the highest level of log entries that all members understand. A member that does not answer
-// counts as an old one. behind lists the members that do not answer, or understand less than this node, and silent
-// counts those that do not answer.
+// lowestLevel returns the highest feature level that all members support. An unreachable member counts
+// as supporting only the base level. outdated lists the members that are unreachable or support less
+// than this node, and silent is the number of unreachable ones.
 func (n *Node) lowestLevel(ctx context.Context) (lowest int, behind []string, silent int) {
 	membership := n.raft.GetConfiguration()
 	if membership.Error() != nil {

@@ -14,15 +14,17 @@ import (
 
 var _ transport.WaitStarter = backend{}
 
-// A waitCall is a Wait in progress at the leader. It needs no goroutine: whichever event ends the wait, such as the
-// grant or a disconnection, completes the call while holding waiters.mu, so the call gets exactly one response.
+// A Call is a Wait in progress at the leader. It needs no goroutine: whichever event ends the wait,
+// such as the grant or a disconnection, completes the call while holding Registry.mu, so the call gets
+// exactly one response.
 type waitCall struct {
 	request
 	id          sema.Attempt // see attemptID
 	wantsPlaces bool         // the caller wants every change of its queue position
 	forwarder   string       // the member that forwarded the call; empty if the client called this node
-	// blocking is true if a goroutine waits for the response. The attempt then stays registered after a grant until
-	// that goroutine calls [waiters.finish], so the grant can be revoked if the goroutine never returns it.
+	// blocking is true if a goroutine waits for the response. The attempt then stays registered after a
+	// grant until that goroutine calls [Registry.Finish], so the grant can be revoked if the goroutine
+	// never returns it.
 	blocking bool
 
 	// The remaining fields are guarded by waiters.mu.
@@ -200,7 +202,7 @@ func (c *blockingWait) abandon(ctx context.Context) error {
 	return &sema.OutcomeUnknownError{Cause: cause}
 }
 
-// undo implements [proposeUndo].
+// undo implements [waiters.ProposeFunc].
 func (l *leader) undo(c fsm.Command, then func(fsm.Result, error)) bool {
 	p := newProposal(c)
 	p.onAnswer = then

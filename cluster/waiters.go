@@ -11,14 +11,16 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// waiters tracks the connections of queued clients. Their tickets are in the log, but only the leader can tell whether
-// they are connected. A disconnected client can resume with the same attempt for a while. After that, the leader
-// cancels its ticket, or revokes the lock that it was granted in the meantime.
+// A Registry tracks the connections of queued clients during one term. Their tickets are in the log,
+// but only the leader can tell whether they are connected. A disconnected client can resume with the
+// same attempt for a while. After that, the leader cancels its ticket, or revokes the lock that it was
+// granted in the meantime.
 //
-// A grant that may have reached its client must never be revoked. The leader therefore removes a waiter from byAttempt
-// before it sends the grant, and revokes only the grants of waiters that remain. The revocation is queued while mu is
-// held, and a retry registers while mu is held, so an earlier retry prevents the revocation and a later one is applied
-// after it. The state machine also refuses to revoke a lock that was renewed or whose attempt was retried.
+// A grant that may have reached its client must never be revoked. The leader therefore removes a waiter
+// from byAttempt before it sends the grant, and revokes only the grants of waiters that remain. The
+// revocation is queued while mu is held, and a retry registers while mu is held, so an earlier retry
+// prevents the revocation and a later one is applied after it. The state machine also refuses to revoke
+// a lock that was renewed or whose attempt was retried.
 type waiters struct {
 	linger     time.Duration
 	forwarders forwarders // guarded by mu
@@ -211,8 +213,8 @@ func (ws *waiters) finishLocked(call *waitCall) error {
 	return nil
 }
 
-// end ends a call whose caller has disconnected or timed out. It reports whether that kept the call's acquire out of
-// the log. See leave for forGood.
+// End ends a call whose caller has disconnected or timed out. If the call's acquire is still pending,
+// End returns true, and AcquireDecided completes the call later. See leave for final.
 func (ws *waiters) end(call *waitCall, cause error, forGood bool) (prevented bool) {
 	ws.mu.Lock()
 	if call.state != waitPending {
@@ -248,7 +250,7 @@ func (ws *waiters) leave(call *waitCall, forGood bool) {
 		return // another call has taken over the attempt
 	}
 	ws.detach(w)
-	if w.pending == 0 && !w.ticket && w.granted == 0 { // it has neither a ticket nor a hold
+	if w.pending == 0 && !w.ticket && w.granted == 0 { // it has neither a ticket nor a grant
 		delete(ws.byAttempt, call.id)
 		return
 	}
@@ -304,7 +306,7 @@ func (ws *waiters) withdrawn(a sema.Attempt, r *fsm.Result) {
 	}
 }
 
-// copyWatchedLines returns a copy of watchedLines.
+// WatchedQueues returns, by lock name, the number of calls that want their queue position reported.
 func (ws *waiters) copyWatchedLines() map[string]int {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()

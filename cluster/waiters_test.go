@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// proposals stands for the queue and the log. The test decides when and how a proposal is answered.
+// proposals fakes the proposal queue and the log. The test decides when and how a proposal completes.
 type proposals struct {
 	full     bool
 	commands []fsm.Command
@@ -26,7 +26,7 @@ func (p *proposals) propose(c fsm.Command, then func(fsm.Result, error)) bool {
 	return true
 }
 
-// answer answers the only proposal. It must be of this kind.
+// resolve completes the only proposal, which must be of the given kind.
 func (p *proposals) answer(t *testing.T, kind fsm.Kind, r fsm.Result, err error) {
 	t.Helper()
 	if len(p.commands) != 1 || p.commands[0].Kind != kind {
@@ -39,7 +39,7 @@ func (p *proposals) answer(t *testing.T, kind fsm.Kind, r fsm.Result, err error)
 
 var (
 	someAttempt   = sema.Attempt{Client: sema.ClientID{1}, Seq: 1}
-	expiredLinger = -time.Hour // a negative time to come back, so that it is over at once
+	expiredLinger = -time.Hour // negative, so that the linger period is over at once
 )
 
 // addCall registers a blocking call for someAttempt whose acquire is already in an entry.
@@ -54,7 +54,7 @@ func addCall(t *testing.T, ws *waiters, forwarder string) *waitCall {
 	return call
 }
 
-// inLine adds a call that has a ticket.
+// addQueued adds a call that has a ticket.
 func inLine(t *testing.T, ws *waiters) *waitCall {
 	t.Helper()
 	call := addCall(t, ws, "")
@@ -64,7 +64,7 @@ func inLine(t *testing.T, ws *waiters) *waitCall {
 
 func soon() time.Time { return time.Now().Add(time.Minute) }
 
-// TestUndoIsTriedUntilItIsAnswered: an undo is repeated when the queue is full, or its entry fails.
+// An undo is retried if the proposal queue is full or its entry fails.
 func TestUndoIsTriedUntilItIsAnswered(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, 0), new(proposals)
 	ws.end(inLine(t, ws), context.Canceled, false)
@@ -82,7 +82,7 @@ func TestUndoIsTriedUntilItIsAnswered(t *testing.T) {
 	}
 }
 
-// TestTicketServedBeforeItsCancellation: if a ticket turns into a hold before it is cancelled, the hold is released.
+// If a ticket is granted before its cancellation is applied, the grant is revoked.
 func TestTicketServedBeforeItsCancellation(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, 0), new(proposals)
 	ws.end(inLine(t, ws), context.Canceled, false)
@@ -99,8 +99,8 @@ func TestTicketServedBeforeItsCancellation(t *testing.T) {
 	}
 }
 
-// TestReturningClientPreventsUndo: if a client comes back before the undo is proposed, nothing is undone. If it comes
-// later, its new acquire is decided after the undo.
+// If a client resumes before the undo is proposed, nothing is undone. If it resumes later, its new
+// acquire is applied after the undo.
 func TestReturningClientPreventsUndo(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, 0), new(proposals)
 	ws.end(inLine(t, ws), context.Canceled, false)
@@ -110,7 +110,7 @@ func TestReturningClientPreventsUndo(t *testing.T) {
 		t.Fatalf("proposed while it is there: %+v", log.commands)
 	}
 	ws.end(back, context.Canceled, false)
-	ws.undoDeparted(soon(), log.propose) // proposes the undo before the client comes back again
+	ws.undoDeparted(soon(), log.propose) // proposes the undo before the client resumes again
 	again := addCall(t, ws, "")
 	log.answer(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
 	ws.acquireDecided(again, &fsm.Result{Ticket: 8}, nil, nil)
@@ -123,8 +123,8 @@ func TestReturningClientPreventsUndo(t *testing.T) {
 	log.answer(t, fsm.Cancel, fsm.Result{Ticket: 8}, nil)
 }
 
-// TestNothingIsUndoneBeforeItsOutcomeIsKnown: a call ends while another acquire of its attempt is pending. The leader
-// must wait for the result before it undoes anything.
+// A call ends while another acquire of its attempt is pending. The leader must wait for the result
+// before it undoes anything.
 func TestNothingIsUndoneBeforeItsOutcomeIsKnown(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, 0), new(proposals)
 	superseded, call := addCall(t, ws, ""), addCall(t, ws, "")
@@ -140,8 +140,8 @@ func TestNothingIsUndoneBeforeItsOutcomeIsKnown(t *testing.T) {
 	log.answer(t, fsm.Cancel, fsm.Result{Ended: 9}, nil)
 }
 
-// TestOnlyLatestCallMayAnswer: if two calls wait with the same attempt, only the later one may pass its answer on. If
-// that one's client leaves, the hold is taken back, so nobody else may have been told of it.
+// If two calls wait with the same attempt, only the later one may return the grant. The grant is
+// revoked if that call's client leaves, so no other call may have returned it.
 func TestOnlyLatestCallMayAnswer(t *testing.T) {
 	ws := newWaiters(expiredLinger, 0)
 	first := inLine(t, ws)
@@ -155,8 +155,8 @@ func TestOnlyLatestCallMayAnswer(t *testing.T) {
 	}
 }
 
-// TestTicketFromEarlierLeader: a client has a ticket from an earlier leader. It calls the new one, is refused, and
-// dies. The ticket must be cancelled.
+// A client with a ticket from an earlier term calls the new leader, is rejected, and crashes. Its
+// ticket must be canceled.
 func TestTicketFromEarlierLeader(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, time.Hour), new(proposals)
 	call := addCall(t, ws, "")
@@ -166,8 +166,8 @@ func TestTicketFromEarlierLeader(t *testing.T) {
 	log.answer(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
 }
 
-// TestEarlyGrantWhoseClientDies: after an election, a client is granted a hold before it has called the new leader.
-// Then it calls, and dies. The hold must be released.
+// After an election, a waiter is granted the lock before it has called the new leader. It then calls
+// and crashes. The grant must be revoked.
 func TestEarlyGrantWhoseClientDies(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, time.Hour), new(proposals)
 	ws.granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})

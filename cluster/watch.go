@@ -15,7 +15,7 @@ import (
 
 var _ transport.Watcher = backend{}
 
-// Watch implements [transport.Watcher]. It ends as soon as the node begins to shut down.
+// Watch implements [transport.Watcher]. It returns as soon as the node begins to shut down.
 func (b backend) Watch(ctx context.Context, req transport.WatchRequest, send func(transport.EncodedChange) error) error {
 	if err := req.Validate(); err != nil {
 		return err
@@ -27,8 +27,8 @@ func (b backend) Watch(ctx context.Context, req transport.WatchRequest, send fun
 	return err
 }
 
-// watchedPrefixes returns the prefixes of all names that a request is about. They are in ascending order, and none is
-// the beginning of another.
+// watchedPrefixes returns the prefixes of all names that a request covers, in ascending order. None is
+// a prefix of another.
 func watchedPrefixes(req transport.WatchRequest) (prefixes []string) {
 	if len(req.Within) == 0 {
 		return []string{req.Prefix}
@@ -44,26 +44,28 @@ func watchedPrefixes(req transport.WatchRequest) (prefixes []string) {
 	return prefixes
 }
 
-// maxWatches is how many calls may watch a node: each takes memory, and the time until somebody is told grows with them.
+// MaxWatches limits the watches per node, because each takes memory and increases the notification
+// delay.
 const maxWatches = 5000
 
-// watches has those who watch this node's semaphores. While there are any, they have a [changeFeed].
+// A Hub serves the watches of one node. While there are any, they share a [changeFeed].
 type watches struct {
 	machine  *fsm.Machine
 	stopping <-chan struct{} // closed when the node begins to shut down
-	running  sync.WaitGroup  // feeds
+	running  sync.WaitGroup  // the feeds' goroutines
 
 	mu     sync.Mutex
 	closed bool
-	feed   *changeFeed // nil: nobody watches
+	feed   *changeFeed // nil if there are no watches
 }
 
-// watch is a call that watches.
+// A subscriber is one call of [Hub.Watch].
 type watch struct {
-	wake chan struct{} // holds a token when there may be something new
+	wake chan struct{} // signals that there may be new messages
 }
 
-// watch tells the changes until ctx ends, the node stops or send returns an error.
+// Watch sends the current state and then each change, until ctx is done or send fails. It returns
+// [sema.ErrClosed] when the node stops.
 func (ws *watches) watch(ctx context.Context, req transport.WatchRequest, send func(transport.EncodedChange) error) error {
 	feed, w, err := ws.join()
 	if err != nil {
@@ -85,7 +87,7 @@ func (ws *watches) watch(ctx context.Context, req transport.WatchRequest, send f
 	return err
 }
 
-// join returns what a new call reads from.
+// join adds a subscriber, and starts the feed if necessary.
 func (ws *watches) join() (*changeFeed, *watch, error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -111,7 +113,8 @@ func (ws *watches) leave(feed *changeFeed, w *watch) {
 	}
 }
 
-// close ends the feed, and waits for that. The calls end by themselves, as the node is stopping.
+// Close stops the feed and waits for it. Calls of Watch return on their own, because the node is
+// stopping.
 func (ws *watches) close() {
 	ws.mu.Lock()
 	ws.closed = true
@@ -122,13 +125,13 @@ func (ws *watches) close() {
 	ws.running.Wait()
 }
 
-// endFeed ends the feed. The next call begins another one. mu is held.
+// endFeed stops the feed. The next subscriber starts a new one. mu is held.
 func (ws *watches) endFeed() {
 	close(ws.feed.stop)
 	ws.feed = nil
 }
 
-// add returns false if there are too many.
+// add adds a subscriber. It returns false if there are too many.
 func (f *changeFeed) add(w *watch) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -139,7 +142,7 @@ func (f *changeFeed) add(w *watch) bool {
 	return true
 }
 
-// remove returns how many are left.
+// remove removes a subscriber and returns the number that remain.
 func (f *changeFeed) remove(w *watch) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()

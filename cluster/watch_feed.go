@@ -11,56 +11,59 @@ import (
 )
 
 const (
-	// flushInterval is the least time between two flushes, flushPerWatch that for each call that watches. To tell one
-	// takes some 50 microseconds here and there, so all together take a twentieth of a processor.
+	// The minimum time between flushes is flushInterval, or flushPerWatch for each subscriber if that
+	// is longer. Notifying a subscriber costs about 50 µs on both ends, so all watches together use
+	// about 5% of a CPU.
 	flushInterval = 20 * time.Millisecond
 	flushPerWatch = time.Millisecond
-	// wokenAtOnce is how many calls go on at a time, and wakePause how long the next ones wait. A thousand at once would
-	// hold up everybody else.
+	// Subscribers are woken in groups of wakeGroupSize, wakePause apart. Waking a thousand at once
+	// would delay all other requests.
 	wokenAtOnce = 8
 	wakePause   = 2 * time.Millisecond
 
-	// A feed keeps so many messages, of so many bytes together. Who has not read the oldest by then begins anew.
+	// The limits on the messages that a feed retains. A subscriber that falls further behind restarts
+	// from the full state.
 	maxKeptMessages = 1024
 	maxKeptBytes    = 8 << 20
-	// A message is sent once it has so many bytes.
+	// changeBytes is the size at which a message is sent.
 	changeBytes = 64 << 10
 	// statePageBytes is the size at which a page of the initial state ends. One semaphore takes at
 	// most about 380 kB, so a page and the changes sent with it fit in [transport.MaxMessageBytes].
 	statePageBytes = transport.MaxMessageBytes / 4
 )
 
-// changeFeed tells all who watch what changes. At each flush it reads the state of the names that have changed, once,
-// and keeps it in messages that all calls share.
+// A changeFeed distributes changes to all subscribers. At each flush it reads the state of every
+// changed name once, and stores it in messages that the subscribers share.
 type changeFeed struct {
 	machine *fsm.Machine
 	changes *fsm.Watch
-	stop    chan struct{} // closed when nobody watches any more
+	stop    chan struct{} // closed when the last subscriber has left
 
-	// reading is held while the state is read: at a flush, for all who watch, and for a page, for one of them. So
-	// whatever a message says is newer than the pages that were read before.
+	// reading is held while the state is read, either for a flush or for one subscriber's page. A
+	// message is therefore always newer than the pages that were read before it.
 	reading   sync.Mutex
-	lastToken uint64          // the newest hold as of the last flush
-	early     map[string]bool // names that somebody was told are held under a newer one
+	lastToken uint64          // the newest fencing token at the last flush
+	early     map[string]bool // names that were reported as held with a token above lastToken
 
-	mu       sync.Mutex // guards what follows
-	watches  []*watch   // replaced when one leaves
-	first    uint64     // the number of the oldest message
+	mu       sync.Mutex // guards the fields below
+	watches  []*watch   // copied on removal, because wakeAll reads it without the lock
+	first    uint64     // the sequence number of the oldest message
 	messages []*changeMessage
-	bytes    int // of all messages
+	bytes    int // total size of messages
 }
 
-// changeMessage is what one flush tells, or a part of it. It never changes.
+// A changeMessage holds the changes of one flush, or a part of them. It is immutable.
 type changeMessage struct {
 	encoded transport.EncodedChange
 	parts   []changePart
 }
 
-// changePart is a semaphore, or a hold that ended, which begins in the message where the one before ends.
+// A changePart locates one semaphore or ended lock in a message. It starts where the previous part
+// ends.
 type changePart struct {
 	name  string
 	end   int
-	ended bool // it is a hold that ended
+	ended bool // the part describes an ended lock
 }
 
 func newChangeFeed(machine *fsm.Machine) *changeFeed {
@@ -69,7 +72,7 @@ func newChangeFeed(machine *fsm.Machine) *changeFeed {
 	return f
 }
 
-// run flushes changes, until nobody watches.
+// run flushes changes until the feed is stopped.
 func (f *changeFeed) run() {
 	defer f.changes.Close()
 	for {
@@ -83,7 +86,7 @@ func (f *changeFeed) run() {
 	}
 }
 
-// wakeAll tells all calls that there is something new, some at a time, and returns when it is time for the next flush.
+// wakeAll notifies all subscribers, a group at a time, and returns when the next flush is due.
 func (f *changeFeed) wakeAll() {
 	f.mu.Lock()
 	watches := f.watches
@@ -108,10 +111,10 @@ func (f *changeFeed) wakeAll() {
 	}
 }
 
-// flush reads what has changed, and keeps it for all who watch.
+// flush reads the changed names and stores their state as messages.
 //
-// Most holds are short, and begin and end between two flushes. Nobody is told of those, unless the state was read in
-// between.
+// Most locks are short-lived, and are acquired and released between two flushes. They are not reported,
+// unless their state was read in between.
 func (f *changeFeed) flush() {
 	f.reading.Lock()
 	defer f.reading.Unlock()
@@ -122,7 +125,7 @@ func (f *changeFeed) flush() {
 		return
 	}
 	m := new(changeMessage)
-	add := func(name string, ended bool) { // what was appended to m
+	add := func(name string, ended bool) { // records the part that was just appended to m
 		m.parts = append(m.parts, changePart{name, len(m.encoded), ended})
 		if len(m.encoded) >= changeBytes {
 			f.keep(m)
@@ -160,16 +163,16 @@ func (f *changeFeed) appendState(dst transport.EncodedChange, s sema.Semaphore) 
 	return transport.AppendChange(dst, sema.Change{Semaphores: []sema.Semaphore{s}})
 }
 
-// statePage is a part of everything that there is.
+// A statePage is one page of the full state.
 type statePage struct {
 	encoded transport.EncodedChange
 	last    string // the last name
-	more    bool   // there may be others above it
-	next    uint64 // the number of the first message that is newer
-	lost    bool   // a snapshot was restored, and the next flush will say so
+	more    bool   // more names may follow
+	next    uint64 // the sequence number of the first newer message
+	lost    bool   // a snapshot was restored, which the next flush will report
 }
 
-// page reads the next semaphores whose names start with prefix and sort after after.
+// page reads the next semaphores whose names start with prefix and sort after the given name.
 func (f *changeFeed) page(prefix, after string) (p statePage) {
 	f.reading.Lock()
 	defer f.reading.Unlock()
@@ -185,7 +188,7 @@ func (f *changeFeed) page(prefix, after string) (p statePage) {
 	return p
 }
 
-// keep adds a message, and drops the oldest if there are too many.
+// keep appends a message, and drops the oldest ones beyond the limits.
 func (f *changeFeed) keep(m *changeMessage) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -199,22 +202,22 @@ func (f *changeFeed) keep(m *changeMessage) {
 	}
 }
 
-// loseAll makes everybody begin anew.
+// restartAll discards all messages, which makes every subscriber restart from the full state.
 func (f *changeFeed) loseAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.first += uint64(len(f.messages)) + 1 // also those who have read everything
+	f.first += uint64(len(f.messages)) + 1 // the gap also restarts subscribers that are up to date
 	f.messages, f.bytes = nil, 0
 }
 
-// end returns the number that the next message will have.
+// end returns the sequence number of the next message.
 func (f *changeFeed) end() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.first + uint64(len(f.messages))
 }
 
-// message returns the message with this number, or nil if it is not kept any more. It must be below end.
+// message returns the message with a sequence number below end, or nil if it was dropped.
 func (f *changeFeed) message(number uint64) *changeMessage {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -10,21 +10,21 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// allNames is above every name, as no text in UTF-8 has this byte.
+// allNames sorts after every name, because valid UTF-8 never contains this byte.
 const allNames = "\xff"
 
-// watchReader is how far a call that watches has come.
+// A reader is one subscriber's position in the feed.
 type watchReader struct {
 	feed     *changeFeed
-	prefixes []string // of the names to tell of, see watchedPrefixes
+	prefixes []string // of the watched names; see watchedPrefixes
 	send     func(transport.EncodedChange) error
 
-	next   uint64                  // the number of the next message to read
-	upTo   string                  // names above this one are still to be told, in pages
-	unsent transport.EncodedChange // collects changes until all names were told
+	next   uint64                  // the sequence number of the next message to read
+	upTo   string                  // the state of names above this one has not been sent yet
+	unsent transport.EncodedChange // buffers changes until the full state has been sent
 }
 
-// tellNew tells what has changed.
+// sendChanges sends the new messages, or restarts from the full state if some were dropped.
 func (r *watchReader) tellNew(ctx context.Context) error {
 	kept, err := r.tellBefore(r.feed.end())
 	if err == nil && !kept {
@@ -33,7 +33,7 @@ func (r *watchReader) tellNew(ctx context.Context) error {
 	return err
 }
 
-// tellAll tells everything that there is. restart is true if something was told before.
+// sendState sends the full state. restart is true if the client must discard what it received before.
 func (r *watchReader) tellAll(ctx context.Context, restart bool) error {
 	for {
 		kept, err := r.tellPages(ctx, restart)
@@ -44,8 +44,9 @@ func (r *watchReader) tellAll(ctx context.Context, restart bool) error {
 	}
 }
 
-// tellPages tells everything, a page at a time. Entries are applied in between. So before each page it tells what has
-// changed in those before. It returns false if that is not kept any more.
+// sendPages sends the full state, one page at a time. Entries are applied between pages, so before each
+// page it sends the changes to the earlier ones. It returns false if some of those changes were
+// dropped.
 func (r *watchReader) tellPages(ctx context.Context, restart bool) (kept bool, err error) {
 	r.next, r.upTo, r.unsent = r.feed.end(), "", nil
 	if restart {
@@ -55,7 +56,7 @@ func (r *watchReader) tellPages(ctx context.Context, restart bool) (kept bool, e
 		for end := prefix + allNames; r.upTo < end; {
 			p := r.feed.page(prefix, r.upTo)
 			if p.lost {
-				return true, nil // the next flush makes everybody begin anew
+				return true, nil // the next flush restarts all subscribers
 			}
 			if kept, err := r.tellBefore(p.next); err != nil || !kept {
 				return kept, err
@@ -65,7 +66,7 @@ func (r *watchReader) tellPages(ctx context.Context, restart bool) (kept bool, e
 			}
 			if r.upTo = end; p.more {
 				r.upTo = p.last
-				time.Sleep(50 * time.Microsecond) // lets others work
+				time.Sleep(50 * time.Microsecond) // yield to other work
 			}
 			if ctx.Err() != nil {
 				return true, context.Cause(ctx)
@@ -78,8 +79,8 @@ func (r *watchReader) tellPages(ctx context.Context, restart bool) (kept bool, e
 	return true, r.send(last)
 }
 
-// tellBefore tells what the messages before the one with this number say. It returns false if some are not kept any
-// more.
+// sendBefore sends the unread messages with sequence numbers below end. It returns false if some were
+// dropped.
 func (r *watchReader) tellBefore(end uint64) (kept bool, err error) {
 	for r.next < end {
 		m := r.feed.message(r.next)
@@ -94,7 +95,8 @@ func (r *watchReader) tellBefore(end uint64) (kept bool, err error) {
 	return true, nil
 }
 
-// partOf returns what to tell of a message. For those who watch everything, that is the message itself.
+// partOf returns the part of a message that this subscriber needs. If it watches all names, that is the
+// message itself.
 func (r *watchReader) partOf(m *changeMessage) (told transport.EncodedChange) {
 	if r.prefixes[0] == "" && r.upTo == allNames {
 		return m.encoded
@@ -109,13 +111,15 @@ func (r *watchReader) partOf(m *changeMessage) (told transport.EncodedChange) {
 	return told
 }
 
-// watches reports whether to tell of a name. Only the last prefix that is not above it can be its beginning.
+// watches reports whether a name is watched. Only the last prefix that does not sort after the name can
+// match it.
 func (r *watchReader) watches(name string) bool {
 	i, found := slices.BinarySearch(r.prefixes, name)
 	return found || i > 0 && strings.HasPrefix(name, r.prefixes[i-1])
 }
 
-// tell sends a change at once or, until all names were told, with others.
+// emit sends a change. Until the full state has been sent, it combines small changes into larger
+// messages.
 func (r *watchReader) tell(c transport.EncodedChange) error {
 	if r.upTo != allNames {
 		if r.unsent = append(r.unsent, c...); len(r.unsent) < changeBytes {

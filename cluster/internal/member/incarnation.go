@@ -10,12 +10,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Incarnation identifies a disk of a node. A node that has lost its disk gets a new one with the next. The zero value
-// means that the disk was claimed by a version without incarnations.
+// An Incarnation identifies a node's disk. A node that loses its disk gets a new incarnation. The zero
+// value means that the disk was claimed by a version without incarnations.
 //
-// In raft's configuration, the name of a founding member is its id. The name of a node that has joined also contains
-// its incarnation. So if such a node loses its disk, it becomes another member, which has no vote until the cluster
-// has taken it in. Therefore no member can vote twice in a term.
+// In the Raft configuration, an initial member's name is its ID, and a joined node's name also includes
+// its incarnation. A joined node that loses its disk therefore becomes a different member, which cannot
+// vote until the cluster has added it. This ensures that no member votes twice in a term.
 type Incarnation [16]byte
 
 // NewIncarnation returns a random incarnation.
@@ -45,12 +45,12 @@ func (i *Incarnation) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// ServerID returns the name in raft's configuration of a node that has joined with this disk.
+// ServerID returns the name in the Raft configuration of a node that joined with this disk.
 func (i Incarnation) ServerID(nodeID string) raft.ServerID {
 	return raft.ServerID(nodeID + "@" + i.String())
 }
 
-// NodeID returns the id of a node from its name in raft's configuration.
+// NodeID extracts a node's ID from its name in the Raft configuration.
 func NodeID(server raft.ServerID) string {
 	id, _, _ := strings.Cut(string(server), "@")
 	return id

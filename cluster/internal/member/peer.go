@@ -11,13 +11,13 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Peer is a founding member of a cluster.
+// Peer is an initial member of a cluster.
 type Peer struct {
 	ID   string
-	Addr string // host:port at which other nodes reach its raft port
+	Addr string // host:port at which other nodes reach its Raft port
 }
 
-// ParsePeers reads a list such as "n1=10.0.0.1:7373,n2=10.0.0.2:7373".
+// ParsePeers parses a list such as "n1=10.0.0.1:7373,n2=10.0.0.2:7373".
 func ParsePeers(list string) ([]Peer, error) {
 	if list == "" {
 		return nil, nil
@@ -33,8 +33,8 @@ func ParsePeers(list string) ([]Peer, error) {
 	return peers, nil
 }
 
-// FormatPeers is the inverse of [ParsePeers]. It sorts by id, so that the result does not depend on the order in
-// which the peers were given.
+// FormatPeers is the inverse of [ParsePeers]. It sorts by ID, so the result does not depend on the
+// order of peers.
 func FormatPeers(peers []Peer) string {
 	sorted := slices.SortedFunc(slices.Values(peers), func(a, b Peer) int { return strings.Compare(a.ID, b.ID) })
 	items := make([]string, len(sorted))
@@ -44,7 +44,7 @@ func FormatPeers(peers []Peer) string {
 	return strings.Join(items, ",")
 }
 
-// ValidatePeers checks a list of peers. It returns all faults, joined. Each is a [sema.InvalidError].
+// ValidatePeers checks a list of peers and returns all errors, joined. Each is a [sema.InvalidError].
 func ValidatePeers(peers []Peer) error {
 	var errs []error
 	ids, addrs := map[string]bool{}, map[string]bool{}
@@ -70,7 +70,7 @@ func ValidateFounder(id string, peers []Peer) error {
 	return err
 }
 
-// ValidateID checks a node's id. field is the setting that it was given as, for the error.
+// ValidateID checks a node ID. field names the setting in the error.
 func ValidateID(field, id string) error {
 	ok := len(id) >= 1 && len(id) <= 64
 	for _, r := range id {
@@ -85,7 +85,8 @@ func ValidateID(field, id string) error {
 // ValidateAddr checks an address at which other machines connect.
 func ValidateAddr(field, addr string) error { return validateAddr(field, addr, false) }
 
-// ValidateListenAddr checks an address to listen on. It needs no host, and port 0 stands for any free port.
+// ValidateListenAddr checks an address to listen on. The host may be empty, and port 0 selects a free
+// port.
 func ValidateListenAddr(field, addr string) error { return validateAddr(field, addr, true) }
 
 func validateAddr(field, addr string, listens bool) error {
@@ -99,7 +100,8 @@ func validateAddr(field, addr string, listens bool) error {
 	return Invalid(field, addr, "HOST:PORT")
 }
 
-// Invalid returns the error for a setting. It shortens the value, which may have megabytes.
+// Invalid returns the error for an invalid setting. It truncates the value, which can be megabytes
+// long.
 func Invalid(field, value, limit string) error {
 	if len(value) > 256 {
 		value = fmt.Sprintf("%s… (%d bytes)", value[:256], len(value))
