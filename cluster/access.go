@@ -75,27 +75,27 @@ type accessByMember struct {
 
 // lastAccess is the access mode that a member reported last.
 type lastAccess struct {
-	access     string
-	unanswered int // polls without a response since then
+	access      string
+	missedPolls int // polls without a response since then
 }
 
 // recordPoll records the access mode that a member reported to this leader, or that it did not respond.
-func (a *accessByMember) noteAnswer(member, access string, answered bool) {
+func (a *accessByMember) recordPoll(member, access string, responded bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.members == nil {
 		a.members = map[string]lastAccess{}
 	}
-	if m := a.members[member]; answered {
+	if m := a.members[member]; responded {
 		a.members[member] = lastAccess{access: access}
 	} else {
-		m.unanswered++
+		m.missedPolls++
 		a.members[member] = m
 	}
 }
 
 // setFromLeader replaces the known access modes with the leader's view.
-func (a *accessByMember) toldByLeader(members map[string]string) {
+func (a *accessByMember) setFromLeader(members map[string]string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.members = map[string]lastAccess{}
@@ -110,7 +110,7 @@ func (a *accessByMember) of(servers []raft.Server) map[string]string {
 	defer a.mu.Unlock()
 	known := map[string]string{}
 	for _, s := range servers {
-		if m, heard := a.members[member.NodeID(s.ID)]; heard && m.unanswered < maxUnanswered {
+		if m, ok := a.members[member.NodeID(s.ID)]; ok && m.missedPolls < maxMissedPolls {
 			known[member.NodeID(s.ID)] = m.access
 		}
 	}
@@ -129,7 +129,7 @@ func (n *Node) memberAccess() map[string]string {
 
 // bypassesAccess reports whether a new node's access mode is weaker than the access file requires.
 // Nodes without a client port are accepted, and so are older versions, which do not report a mode.
-func (n *Node) bypasses(access string) bool {
+func (n *Node) bypassesAccess(access string) bool {
 	return n.access != nil && n.access.Policy().Required() && (access == transport.AccessOpen || access == transport.AccessCertificate)
 }
 

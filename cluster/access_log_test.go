@@ -14,7 +14,7 @@ import (
 )
 
 // A difference in access modes is logged when it changes, and then once a day while it lasts.
-func TestAccessLog(t *testing.T) {
+func TestAccessLogRateLimitsWarnings(t *testing.T) {
 	t.Parallel()
 	const file, other = "0123456789abcdef", "fedcba9876543210"
 	var log accessLog
@@ -55,19 +55,19 @@ func TestAccessLog(t *testing.T) {
 }
 
 // A leader forgets the access mode of a member that stops responding or was removed.
-func TestAccessByMember(t *testing.T) {
+func TestAccessByMemberForgetsUnreachableMembers(t *testing.T) {
 	t.Parallel()
 	var a accessByMember
 	members := []raft.Server{{ID: "n1"}, {ID: "n2"}}
-	a.toldByLeader(map[string]string{"n1": "open", "n2": "open", "n3": "open"})
-	a.noteAnswer("n1", "", true) // downgraded to a version that reports no access mode
-	for range maxUnanswered - 1 {
-		a.noteAnswer("n2", "", false)
+	a.setFromLeader(map[string]string{"n1": "open", "n2": "open", "n3": "open"})
+	a.recordPoll("n1", "", true) // downgraded to a version that reports no access mode
+	for range maxMissedPolls - 1 {
+		a.recordPoll("n2", "", false)
 	}
 	if got := a.of(members); !maps.Equal(got, map[string]string{"n1": "", "n2": "open"}) {
 		t.Errorf("it knows %v", got)
 	}
-	a.noteAnswer("n2", "", false)
+	a.recordPoll("n2", "", false)
 	if got := a.of(members); !maps.Equal(got, map[string]string{"n1": ""}) {
 		t.Errorf("of one that is silent it knows %v", got)
 	}

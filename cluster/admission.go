@@ -65,7 +65,7 @@ func (l *leader) admit(call *transport.Call, done preparation, a *admission) dec
 	}
 	c.Token = call.Token
 	a.restricted = l.restrictToOwn(c, call.Account)
-	return proposeUnless(call, l.forgetClient(c))
+	return proposeUnless(call, l.dropClientIfFull(c))
 }
 
 // admitAcquire is the part of admit that handles acquires and waits.
@@ -96,7 +96,7 @@ func (l *leader) admitAcquire(call *transport.Call, done preparation, a *admissi
 			return verifyLease
 		}
 	}
-	if c.Token == 0 && !done.reclaimed && l.atLimit(c.Account) {
+	if c.Token == 0 && !done.reclaimed && l.atQuota(c.Account) {
 		return reclaimExpired
 	}
 	switch a.full = l.shortageFor(c); {
@@ -126,7 +126,7 @@ func (l *leader) admitBlocking(ctx context.Context, call *transport.Call, a *adm
 		case verifyLease:
 			done.leaseChecked, done.leaseValid = true, l.lease.verify(ctx, l.node)
 		case reclaimExpired:
-			l.endOverdueAtLimit(ctx, a.command.Account)
+			l.reclaimForQuota(ctx, a.command.Account)
 			done.reclaimed = true
 		default:
 			return d

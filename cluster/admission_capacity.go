@@ -34,7 +34,7 @@ type shortage struct {
 
 // Reject counts a rejection and returns the error for the caller.
 func (l *leader) refuseFull(short *shortage) error {
-	l.node.room.refused[short.kind].Add(1)
+	l.node.room.rejected[short.kind].Add(1)
 	return short.err
 }
 
@@ -42,10 +42,10 @@ func (l *leader) refuseFull(short *shortage) error {
 // state, including the growth expected from pending commands.
 func (l *leader) shortageFor(c *fsm.Command) *shortage {
 	r := &l.node.room
-	most, used := r.maxState.Load(), l.stateBytes()
-	disks, big := r.fullDisks.Load(), r.biggest.Load()
-	greedy := big != nil && big.capped && big.matches(c)
-	if disks == nil && !greedy && (most == 0 || used+uint64(bytesOfAcquire(c)) <= most) {
+	limit, used := r.maxState.Load(), l.stateBytes()
+	disks, largest := r.fullDisks.Load(), r.largest.Load()
+	overShare := largest != nil && largest.capped && largest.matches(c)
+	if disks == nil && !overShare && (limit == 0 || used+uint64(bytesOfAcquire(c)) <= limit) {
 		return nil
 	}
 	if c.Token != 0 || l.node.machine.KnowsAttempt(c.Name, c.Attempt) {
@@ -54,30 +54,30 @@ func (l *leader) shortageFor(c *fsm.Command) *shortage {
 	switch {
 	case disks != nil:
 		return &shortage{noDisks, disks}
-	case used+uint64(bytesOfAcquire(c)) > most:
-		return &shortage{noMemory, l.fullMemory(c, used, most, big)}
+	case used+uint64(bytesOfAcquire(c)) > limit:
+		return &shortage{noMemory, l.fullMemory(c, used, limit, largest)}
 	}
-	return &shortage{noShare, &sema.FullError{Of: "per-client share (half) of the memory for locks", Used: big.Bytes, Most: most / 2, Advice: l.advice(c, big)}}
+	return &shortage{noShare, &sema.FullError{Of: "per-client share (half) of the memory for locks", Used: largest.Bytes, Most: limit / 2, Advice: l.advice(c, largest)}}
 }
 
 // fullMemory returns the error for a full state, which names the client that uses the most memory. With access control
 // it names that client only to itself.
-func (l *leader) fullMemory(c *fsm.Command, used, most uint64, big *biggestClient) error {
-	e := &sema.FullError{Of: "memory for locks", Used: used, Most: most, Advice: l.advice(c, big)}
-	if big != nil && (c.Account == nil && l.node.access == nil || big.matches(c)) {
-		e.By, e.Share = big.String(), big.share
+func (l *leader) fullMemory(c *fsm.Command, used, limit uint64, largest *largestClient) error {
+	e := &sema.FullError{Of: "memory for locks", Used: used, Most: limit, Advice: l.advice(c, largest)}
+	if largest != nil && (c.Account == nil && l.node.access == nil || largest.matches(c)) {
+		e.By, e.Share = largest.String(), largest.share
 	}
 	return e
 }
 
 // advice returns the suggested fix for a full state.
-func (l *leader) advice(c *fsm.Command, big *biggestClient) string {
+func (l *leader) advice(c *fsm.Command, largest *largestClient) string {
 	if c.Account != nil || l.node.access != nil {
 		return "release some locks, or ask the operator for more capacity"
 	}
 	what := "release unneeded locks (semanode release --force --prefix PREFIX)"
-	if big != nil && big.Prefix != "" {
-		what = "release its locks if they are not needed (semanode release --force --prefix " + shellquote.Quote(big.Prefix) + ")"
+	if largest != nil && largest.Prefix != "" {
+		what = "release its locks if they are not needed (semanode release --force --prefix " + shellquote.Quote(largest.Prefix) + ")"
 	}
 	_, least := l.node.room.least()
 	return what + ", or give the nodes more memory (--max-memory); " + least + " has the least"
@@ -91,27 +91,27 @@ func (l *leader) advice(c *fsm.Command, big *biggestClient) string {
 // because another copy may already have returned a grant to its caller.
 func (l *leader) rejectInLog(c *fsm.Command) error {
 	c.Token, c.Deadline, c.Wait = fsm.NoHold, 0, false
-	return l.mayRemember(c)
+	return l.checkClientRecord(c)
 }
 
-// forgetClient removes the client ID from a renewal or release if there is no capacity to record another client. The
+// dropClientIfFull removes the client ID from a renewal or release if there is no capacity to record another client. The
 // record only serves to detect duplicates, which are harmless for these commands.
-func (l *leader) forgetClient(c *fsm.Command) error {
-	most := l.node.room.maxState.Load()
-	if most == 0 || c.Attempt.Client.IsZero() || l.stateBytes() < most || l.node.machine.KnowsClient(c.Attempt.Client) {
+func (l *leader) dropClientIfFull(c *fsm.Command) error {
+	limit := l.node.room.maxState.Load()
+	if limit == 0 || c.Attempt.Client.IsZero() || l.stateBytes() < limit || l.node.machine.KnowsClient(c.Attempt.Client) {
 		return nil
 	}
 	if c.Kind == fsm.Release && c.Token == 0 && c.Attempt.Seq != 0 { // the attempt identifies the lock
-		return l.mayRemember(c)
+		return l.checkClientRecord(c)
 	}
 	c.Attempt = sema.Attempt{}
 	return nil
 }
 
-// mayRemember returns nil if the command's client can be recorded although the state has reached its limit. An
+// checkClientRecord returns nil if the command's client can be recorded although the state has reached its limit. An
 // additional eighth of the limit is reserved for that.
-func (l *leader) mayRemember(c *fsm.Command) error {
-	if most := l.node.room.maxState.Load(); most != 0 && l.stateBytes() > most+most/8 && !l.node.machine.KnowsClient(c.Attempt.Client) {
+func (l *leader) checkClientRecord(c *fsm.Command) error {
+	if limit := l.node.room.maxState.Load(); limit != 0 && l.stateBytes() > limit+limit/8 && !l.node.machine.KnowsClient(c.Attempt.Client) {
 		return sema.ErrOverloaded
 	}
 	return nil

@@ -74,16 +74,16 @@ func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.G
 			return transport.GetResult{Info: info}, b.readError(ctx, err)
 		}
 	}
-	shown, held := b.machine.Describe(req.Name, fsm.Wanted{Token: req.Token, Line: req.Line, Holders: req.Holders, HoldersAfter: req.HoldersAfter})
+	desc, held := b.machine.Describe(req.Name, fsm.Wanted{Token: req.Token, Line: req.Line, Holders: req.Holders, HoldersAfter: req.HoldersAfter})
 	if !held {
 		return transport.GetResult{}, sema.ErrNotFound
 	}
-	got := transport.GetResult{Info: shown.Info, Line: shown.Line, Holders: shown.Holders}
+	got := transport.GetResult{Info: desc.Info, Line: desc.Line, Holders: desc.Holders}
 	if req.Holders > 0 {
 		if l := b.leader.Load(); l != nil && !l.clock.mayExpire() { // an acquire would not reclaim anything yet
-			shown.ExpiresIn = max(shown.ExpiresIn, clockTick)
+			desc.ExpiresIn = max(desc.ExpiresIn, clockTick)
 		}
-		got.ExpiresIn = &shown.ExpiresIn
+		got.ExpiresIn = &desc.ExpiresIn
 	}
 	return got, nil
 }

@@ -67,9 +67,9 @@ func (b backend) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 // backupHeader describes this node and its cluster. The index and term are those of the last entry that
 // Raft applied.
 func (n *Node) backupHeader(source backup.Source) (backup.Header, error) {
-	founding := n.founding.get()
-	h := backup.Header{ClusterName: founding.ClusterName, NodeID: n.cfg.ID, Source: source, Taken: n.cfg.Host.Clock.Wall()}
-	h.ClusterID, _ = founding.Cluster()
+	record := n.record.get()
+	h := backup.Header{ClusterName: record.ClusterName, NodeID: n.cfg.ID, Source: source, Taken: n.cfg.Host.Clock.Wall()}
+	h.ClusterID, _ = record.Cluster()
 	future := n.raft.GetConfiguration()
 	if err := future.Error(); err != nil {
 		return h, fmt.Errorf("membership: %w", err)

@@ -50,12 +50,12 @@ func (l *leader) awaitBatch(r *batchWait, taken int) {
 	}
 	l.wakeProposerAt.Store(want)
 	defer l.wakeProposerAt.Store(neverWake)
-	patience := time.NewTimer(left)
-	defer patience.Stop()
+	timeout := time.NewTimer(left)
+	defer timeout.Stop()
 	for l.queued.Load() < want {
 		select {
 		case <-l.queueFilled: // possibly a stale signal from an earlier wait, so the loop checks again
-		case <-patience.C:
+		case <-timeout.C:
 			r.penalty = min(max(1, 2*r.penalty), maxSkip)
 			r.skipNext = r.penalty
 			return

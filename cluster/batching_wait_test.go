@@ -10,7 +10,7 @@ import (
 
 // If the expected callers do not return, the proposer waits less and less often. Once they do, it waits
 // after every entry again.
-func TestBatchWaitSkipsAfterVainWaits(t *testing.T) {
+func TestBatchWaitBacksOffAfterTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &leader{queue: make(chan *proposal, 100), queueFilled: make(chan struct{}, 1), ctx: context.Background()}
 		l.wakeProposerAt.Store(neverWake)

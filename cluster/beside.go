@@ -10,14 +10,14 @@ import (
 // sharedQueues is the set of lock names that have waiters and whose holders use lock options, such as
 // permits. One expiry may not free enough permits for the next waiter, so the leader scans these names
 // once per tick instead of waiting for a single deadline.
-type besideLines struct {
-	nextLook time.Duration // on the host's monotonic clock; large sets are scanned less often
+type sharedQueues struct {
+	nextScan time.Duration // on the host's monotonic clock; large sets are scanned less often
 
 	mu    sync.Mutex
 	names map[string]struct{}
 }
 
-func (b *besideLines) add(name string) {
+func (b *sharedQueues) add(name string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.names == nil {
@@ -28,7 +28,7 @@ func (b *besideLines) add(name string) {
 
 // take empties the set and returns its contents. The caller adds back the names that still have
 // waiters, so a name that gains a waiter during the scan is not lost.
-func (b *besideLines) take() map[string]struct{} {
+func (b *sharedQueues) take() map[string]struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	names := b.names
@@ -38,43 +38,43 @@ func (b *besideLines) take() map[string]struct{} {
 
 // sharedScanPauseFactor bounds the cost of scanning: the pause after a scan is this multiple of its
 // duration.
-const besidePauseFactor = 10
+const sharedScanPauseFactor = 10
 
 // evictBlockers proposes to reclaim the expired holds that block a waiter. If reclaiming them would
 // admit no waiter, it leaves them, because their holders may still renew.
-func (l *leader) endInTheWay() {
+func (l *leader) evictBlockers() {
 	clock := l.node.cfg.Host.Clock
 	began := clock.Monotonic()
-	if began < l.besideLines.nextLook {
+	if began < l.sharedQueues.nextScan {
 		return
 	}
 	now, proposed := l.clock.now(), 0
-	for name := range l.besideLines.take() {
+	for name := range l.sharedQueues.take() {
 		first, waits := l.node.machine.InTheWay(name, now)
 		if !waits {
 			continue
 		}
-		l.besideLines.add(name)
+		l.sharedQueues.add(name)
 		if first.Token != 0 && proposed < maxExpiries {
 			proposed++ // if the queue is full, the next tick retries
 			_ = l.enqueue(newProposal(fsm.Command{Kind: fsm.Expire, Name: name, Token: first.Token, Deadline: first.At, Wait: true}))
 		}
 	}
-	l.besideLines.nextLook = began + besidePauseFactor*(clock.Monotonic()-began)
+	l.sharedQueues.nextScan = began + sharedScanPauseFactor*(clock.Monotonic()-began)
 }
 
 // rescanAfterEviction triggers an immediate scan if a lock still has waiters after an eviction, because
 // one entry reclaims only a limited number of holds.
-func (l *leader) lookAgain(c *fsm.Command, r *fsm.Result) {
+func (l *leader) rescanAfterEviction(c *fsm.Command, r *fsm.Result) {
 	if c.Kind == fsm.Expire && c.Wait && r.Ended != 0 && r.Info.Waiting > 0 {
-		l.awaitedDeadlines.wake()
+		l.contendedDeadlines.wake()
 	}
 }
 
 // continueGrants proposes an entry if the last one reached its grant limit while a waiter could still
 // be served; see [fsm.Machine.Unserved]. Any entry continues the work, but an idle cluster may have
 // none.
-func (l *leader) goOn() {
+func (l *leader) continueGrants() {
 	if l.node.machine.Unserved() {
 		_ = l.enqueue(newProposal(fsm.Command{Kind: fsm.Query})) // a full queue means that other entries follow
 	}

@@ -14,22 +14,22 @@ var (
 // certificates exports the validity periods of the node's current certificates.
 func (m metrics) certificates(out metricWriter) {
 	if m.node.cfg.PeerTLS != nil {
-		out.certificateLife("raft", m.node.cfg.PeerTLS())
+		out.certificateValidity("raft", m.node.cfg.PeerTLS())
 	}
 	if c := m.node.cfg.TLS; c != nil {
 		if c.GetConfigForClient != nil {
-			if current := configForNobody(c); current != nil {
+			if current := probeTLSConfig(c); current != nil {
 				c = current
 			}
 		}
-		out.certificateLife("grpc", c)
+		out.certificateValidity("grpc", c)
 	}
 }
 
 // probeTLSConfig calls c.GetConfigForClient without a client, and returns nil if that fails. The
 // callback belongs to the embedding program and may panic without a connection, which must not crash
 // the process.
-func configForNobody(c *tls.Config) (current *tls.Config) {
+func probeTLSConfig(c *tls.Config) (current *tls.Config) {
 	defer func() {
 		if recover() != nil {
 			current = nil
@@ -42,7 +42,7 @@ func configForNobody(c *tls.Config) (current *tls.Config) {
 	return current
 }
 
-func (s metricWriter) certificateLife(port string, c *tls.Config) {
+func (s metricWriter) certificateValidity(port string, c *tls.Config) {
 	if c == nil || len(c.Certificates) == 0 {
 		return
 	}

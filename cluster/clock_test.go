@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/internal/host"
 )
 
-func TestClockGoesOnFromTheBase(t *testing.T) {
+func TestClockAdvancesFromBase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClock(1000, host.System().Clock)
 		pass(3 * time.Second)

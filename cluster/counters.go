@@ -16,17 +16,17 @@ type counters struct {
 	enabled                   bool
 	clients, peers, inProcess *transport.Calls // by type of caller; nil unless enabled
 
-	entryCommands, entryTook     *histogram.Histogram // of the entries that this node proposed
-	logWrites, termWrites        *histogram.Histogram
-	waited, held                 *histogram.Histogram // of the locks that these entries granted and ended
-	grantedAtOnce, grantedInLine atomic.Uint64
-	ended                        [endings]atomic.Uint64
-	overloaded                   atomic.Uint64 // commands rejected because the queue was full
+	entryCommands, entryTook             *histogram.Histogram // of the entries that this node proposed
+	logWrites, termWrites                *histogram.Histogram
+	waited, held                         *histogram.Histogram // of the locks that these entries granted and ended
+	grantedImmediately, grantedFromQueue atomic.Uint64
+	ended                                [endCauses]atomic.Uint64
+	overloaded                           atomic.Uint64 // commands rejected because the queue was full
 
-	leaderChanges           atomic.Uint64
-	snapshots               snapshotCounters
-	diskBytes               atomic.Int64 // size of the log, term and vote; -1 if unknown
-	overdue, overdueCounted atomic.Int64 // the number of expired locks, and the raw clock when they were counted (0 if never)
+	leaderChanges             atomic.Uint64
+	snapshots                 snapshotCounters
+	diskBytes                 atomic.Int64 // size of the log, term and vote; -1 if unknown
+	expired, expiredCountedAt atomic.Int64 // the number of expired locks, and the raw clock when they were counted (0 if never)
 }
 
 // The reasons for which a lock ends.
@@ -36,10 +36,10 @@ const (
 	endSwept           // expired for the whole retention period
 	endForced          // by an administrator
 	endUndone          // its client left before it received the grant
-	endings
+	endCauses
 )
 
-var endingNames = [endings]string{"released", "expired", "swept", "forced", "undone"}
+var endCauseNames = [endCauses]string{"released", "expired", "swept", "forced", "undone"}
 
 func newCounters() *counters {
 	disk := []time.Duration{100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond, time.Millisecond, 2500 * time.Microsecond,
@@ -63,22 +63,22 @@ func newCounters() *counters {
 
 // entryCounts are the counts of one log entry.
 type entryCounts struct {
-	grantedAtOnce, grantedInLine uint64
-	ended                        [endings]uint64
+	grantedImmediately, grantedFromQueue uint64
+	ended                                [endCauses]uint64
 }
 
 // countCommand adds one command to the counts of its entry.
-func (m *counters) note(t *entryCounts, c *fsm.Command, r *fsm.Result) {
+func (m *counters) countCommand(t *entryCounts, c *fsm.Command, r *fsm.Result) {
 	if r.Ended != 0 {
-		t.ended[endingOf(c, r)]++
+		t.ended[endCause(c, r)]++
 		m.held.Observe(int64(r.Held))
 	}
 	if r.Granted != nil {
-		t.grantedInLine++
+		t.grantedFromQueue++
 		m.waited.Observe(int64(r.Granted.Waited))
 	}
 	if r.New {
-		t.grantedAtOnce++
+		t.grantedImmediately++
 	}
 	for _, also := range r.More.All() {
 		if also.Ended != 0 {
@@ -90,14 +90,14 @@ func (m *counters) note(t *entryCounts, c *fsm.Command, r *fsm.Result) {
 			}
 		}
 		if also.Granted != nil {
-			t.grantedInLine++
+			t.grantedFromQueue++
 			m.waited.Observe(int64(also.Granted.Waited))
 		}
 	}
 }
 
 // endCause returns the reason for which a command ended a lock.
-func endingOf(c *fsm.Command, r *fsm.Result) int {
+func endCause(c *fsm.Command, r *fsm.Result) int {
 	switch {
 	case c.Kind == fsm.Release && c.Token != 0, c.Kind == fsm.Expire && r.Finished:
 		return endReleased
@@ -116,14 +116,14 @@ func (m *counters) entry(e *entry, results []fsm.Result) {
 	var t entryCounts
 	for _, p := range e.batch {
 		for i := range p.commands {
-			m.note(&t, &p.commands[i], &results[i])
+			m.countCommand(&t, &p.commands[i], &results[i])
 		}
 		results = results[len(p.commands):]
 	}
 	m.entryCommands.Observe(int64(len(e.commands)))
 	m.entryTook.Observe(int64(e.took))
-	add(&m.grantedAtOnce, t.grantedAtOnce)
-	add(&m.grantedInLine, t.grantedInLine)
+	add(&m.grantedImmediately, t.grantedImmediately)
+	add(&m.grantedFromQueue, t.grantedFromQueue)
 	for i := range t.ended {
 		add(&m.ended[i], t.ended[i])
 	}

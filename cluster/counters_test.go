@@ -32,7 +32,7 @@ func TestCountersAllocateNothing(t *testing.T) {
 	}
 }
 
-func TestEndingOf(t *testing.T) {
+func TestEndCauseClassifiesCommands(t *testing.T) {
 	t.Parallel()
 	granted := &fsm.Grant{}
 	for _, tc := range []struct {
@@ -48,7 +48,7 @@ func TestEndingOf(t *testing.T) {
 		{fsm.Command{Kind: fsm.Expire}, fsm.Result{}, "swept"},
 		{fsm.Command{Kind: fsm.Acquire, Token: 7}, fsm.Result{}, "expired"},
 	} {
-		if got := endingNames[endingOf(&tc.c, &tc.r)]; got != tc.want {
+		if got := endCauseNames[endCause(&tc.c, &tc.r)]; got != tc.want {
 			t.Errorf("%v with %v: %s, want %s", tc.c.Kind, tc.r.Granted, got, tc.want)
 		}
 	}

@@ -10,18 +10,18 @@ import (
 )
 
 // bootstrapRecord holds the bootstrap record of a running node.
-type foundingRecord struct {
+type bootstrapRecord struct {
 	mu    sync.Mutex
 	value datadir.Founding
 }
 
-func (r *foundingRecord) get() datadir.Founding {
+func (r *bootstrapRecord) get() datadir.Founding {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.value
 }
 
-func (r *foundingRecord) set(value datadir.Founding) {
+func (r *bootstrapRecord) set(value datadir.Founding) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.value = value
@@ -29,7 +29,7 @@ func (r *foundingRecord) set(value datadir.Founding) {
 
 // bootstrapKey is the key of the bootstrap record on a disk from Config.Host, where it is stored with
 // the votes. In a data directory the record is a separate file.
-var foundingKey = []byte(datadir.FoundingFile)
+var bootstrapKey = []byte(datadir.FoundingFile)
 
 // openDisk verifies that the disk belongs to this node, or claims it if it is new. It returns the
 // bootstrap record.
@@ -43,31 +43,31 @@ func (n *Node) openDisk() (datadir.Founding, error) {
 	if n.disk, err = n.cfg.Host.OpenDisk(); err != nil {
 		return datadir.Founding{}, fmt.Errorf("disk: %w", err)
 	}
-	data, err := n.disk.Get(foundingKey)
+	data, err := n.disk.Get(bootstrapKey)
 	if err != nil && err.Error() != consensus.KeyNotFound {
 		return datadir.Founding{}, fmt.Errorf("disk: %w", err)
 	}
 	if len(data) == 0 {
-		founding, err := datadir.NewFounding(owner)
-		if err != nil || founding.Joined { // a joining node claims the disk once it has found its cluster
-			return founding, err
+		record, err := datadir.NewFounding(owner)
+		if err != nil || record.Joined { // a joining node claims the disk once it has found its cluster
+			return record, err
 		}
-		return founding, n.writeFounding(founding)
+		return record, n.writeRecord(record)
 	}
-	founding, err := datadir.ParseFounding(data, datadir.FoundingFile)
+	record, err := datadir.ParseFounding(data, datadir.FoundingFile)
 	if err != nil {
-		return founding, err
+		return record, err
 	}
-	return founding, founding.BelongsTo(owner, n.cfg.DataDir)
+	return record, record.BelongsTo(owner, n.cfg.DataDir)
 }
 
 // openLog opens the log, votes and snapshots in the data directory.
-func (n *Node) openLog(founding datadir.Founding) error {
+func (n *Node) openLog(record datadir.Founding) error {
 	if n.disk != nil {
 		return nil // a disk from Config.Host is already open
 	}
 	disk, err := datadir.Open(datadir.Options{
-		Dir: n.cfg.DataDir, Founding: founding, Level: n.ownLevel(), MaxState: n.maxStateAtStart(), SegmentSize: n.cfg.LogSegmentSize, Logger: n.log,
+		Dir: n.cfg.DataDir, Founding: record, Level: n.ownLevel(), MaxState: n.maxStateAtStart(), SegmentSize: n.cfg.LogSegmentSize, Logger: n.log,
 		Short: func() bool {
 			free, size := n.space.measure()
 			return size > 0 && free < n.logNeeds(size)
@@ -88,21 +88,21 @@ func (n *Node) openLog(founding datadir.Founding) error {
 
 // claimDisk writes the bootstrap record of a joining node. If the disk is not open, it had no record at
 // startup and must still have none, because another process may have claimed it since.
-func (n *Node) claim(founding datadir.Founding) error {
+func (n *Node) claimDisk(record datadir.Founding) error {
 	if n.disk == nil {
-		return datadir.Create(n.cfg.DataDir, founding)
+		return datadir.Create(n.cfg.DataDir, record)
 	}
-	return n.writeFounding(founding)
+	return n.writeRecord(record)
 }
 
 // writeRecord replaces the bootstrap record.
-func (n *Node) writeFounding(founding datadir.Founding) error {
+func (n *Node) writeRecord(record datadir.Founding) error {
 	if n.cfg.Host.OpenDisk == nil {
-		return datadir.Write(n.cfg.DataDir, founding)
+		return datadir.Write(n.cfg.DataDir, record)
 	}
-	data, err := json.Marshal(founding)
+	data, err := json.Marshal(record)
 	if err != nil {
 		return err
 	}
-	return n.disk.Set(foundingKey, data)
+	return n.disk.Set(bootstrapKey, data)
 }

@@ -18,8 +18,8 @@ import (
 const (
 	// checkPeriod is the interval at which free space is measured. When space is low the interval is
 	// lowSpacePeriod, because a busy node can write megabytes between checks.
-	diskSpacePeriod      = 200 * time.Millisecond
-	shortDiskSpacePeriod = 50 * time.Millisecond
+	checkPeriod    = 200 * time.Millisecond
+	lowSpacePeriod = 50 * time.Millisecond
 	// trailingLogsWhenFull is the number of entries that a snapshot leaves in the log for followers
 	// while space is low. It is roughly the number in flight to them. An entry can take 0.5 MB.
 	trailingLogsWhenFull = consensus.MaxAppendEntries
@@ -94,12 +94,12 @@ func (n *Node) snapshotSize() uint64 {
 
 // Run measures free space periodically, and compacts the log when space is low, until ctx is done.
 func (n *Node) watchSpace(ctx context.Context) {
-	tick := time.NewTicker(diskSpacePeriod)
+	tick := time.NewTicker(checkPeriod)
 	defer tick.Stop()
 	full, started := false, false
-	var asking atomic.Bool
+	var polling atomic.Bool
 	for {
-		next := diskSpacePeriod
+		next := checkPeriod
 		started = started || n.hasStarted()
 		if free, size := n.space.measure(); size > 0 {
 			log := n.logNeeds(size)
@@ -113,18 +113,18 @@ func (n *Node) watchSpace(ctx context.Context) {
 				n.logDiskSpace(now)
 			}
 			if free < 2*now.needed {
-				next = shortDiskSpacePeriod
+				next = lowSpacePeriod
 			}
-			if full && n.IsLeader() && asking.CompareAndSwap(false, true) { // the followers write the same log, so their disks fill up as fast
+			if full && n.IsLeader() && polling.CompareAndSwap(false, true) { // the followers write the same log, so their disks fill up as fast
 				n.wg.Go(func() {
-					defer asking.Store(false)
-					n.askMembers(ctx)
+					defer polling.Store(false)
+					n.pollMembers(ctx)
 				})
 			}
 			if free < now.needed+2*log && n.space.freeing.CompareAndSwap(false, true) {
 				n.wg.Go(func() {
 					defer n.space.freeing.Store(false)
-					if time.Now().After(n.space.retryAt) && n.freeDiskSpace(now.full()) != nil {
+					if time.Now().After(n.space.retryAt) && n.compact(now.full()) != nil {
 						n.space.retryAt = time.Now().Add(snapshotRetryPause)
 					}
 				})
@@ -166,7 +166,7 @@ func (n *Node) logNeeds(disk uint64) uint64 {
 // compact takes a snapshot and keeps only the newest log entries, if that frees space. A follower that
 // needs older entries gets the snapshot. On a full disk it first removes all snapshots except the
 // newest.
-func (n *Node) freeDiskSpace(full bool) error {
+func (n *Node) compact(full bool) error {
 	if free, _ := n.space.measure(); n.cfg.Host.OpenDisk == nil && (full || free < n.snapshotSize()*5/4) {
 		if err := datadir.KeepNewestSnapshot(n.cfg.DataDir, n.disk); err != nil {
 			n.log.Warn("failed to remove old snapshots to free disk space", "error", err)
@@ -207,18 +207,18 @@ func (n *Node) wouldShrinkSnapshot() bool {
 
 // errNoSpace rejects a snapshot that would not fit, because it would use up the space that the log
 // needs.
-var errNoRoom = errors.New("not enough disk space for a snapshot")
+var errNoSpace = errors.New("not enough disk space for a snapshot")
 
 // guardedSnapshots is the store that [Monitor.Guard] returns.
-type snapshotsWithRoom struct {
+type guardedSnapshots struct {
 	raft.SnapshotStore
 	node *Node
 }
 
 // Create implements [raft.SnapshotStore].
-func (s snapshotsWithRoom) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (s guardedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	if free, size := s.node.space.measure(); size > 0 && free < s.node.snapshotSize()*7/8 {
-		return nil, fmt.Errorf("%w: %s free, about %s needed", errNoRoom, megabytes(free), megabytes(s.node.snapshotSize()))
+		return nil, fmt.Errorf("%w: %s free, about %s needed", errNoSpace, megabytes(free), megabytes(s.node.snapshotSize()))
 	}
 	return s.SnapshotStore.Create(version, index, term, members, membersIndex, trans)
 }

@@ -45,10 +45,10 @@
 //	joinCluster    joins, then monitors its membership       polls other nodes
 //	lead           starts and stops leader duties            raft's LeaderCh
 //	watchLeader    tracks the leader for health and waiters  raft's observer
-//	askLeader      fetches the leader's address and status   watchLeader; periodic
+//	pollLeader      fetches the leader's address and status   watchLeader; periodic
 //	watchMachine   stops the node if the FSM fails           fsm.Machine.Failed
 //	watchSpace     checks free disk space                    periodic
-//	freeDiskSpace  takes a snapshot when space is low        one at a time, from watchSpace
+//	compact  takes a snapshot when space is low        one at a time, from watchSpace
 //	watchPeers     logs unreachable nodes                    raft's observer
 //	watchLogSize   measures the log, if metrics are on       periodic
 //	access.Control reloads the access file                   periodic; stops after the servers
@@ -59,17 +59,17 @@
 //
 //	serveTerm           runs one term as leader                    until leadership ends
 //	awaitRaft           detects that raft has stopped              until all entries complete
-//	leaveWhenDiskIsSlow transfers leadership if its disk lags      periodic
+//	resignIfDiskIsSlow transfers leadership if its disk lags      periodic
 //	propose             batches commands into entries              the proposal queue
-//	answerEntry         delivers results in log order              the proposer
+//	completeEntry         delivers results in log order              the proposer
 //	watchDeadlines      reclaims expired locks, records the time   periodic, and at deadlines
-//	watchLines          drops absent waiters, reports positions    periodic
+//	watchQueues          drops absent waiters, reports positions    periodic
 //	promote             promotes caught-up members to voters       periodic
 //	watchUpgrade        raises the feature level                   until it is this build's
 //	watchReachability   checks that peers can connect to it        periodic
-//	watchRoom           tracks the members' capacity               periodic
-//	watchUsers          finds the largest client of a large state  periodic
-//	countOverdue        counts expired locks, if metrics are on    periodic
+//	watchCapacity           tracks the members' capacity               periodic
+//	watchClients          finds the largest client of a large state  periodic
+//	countExpired        counts expired locks, if metrics are on    periodic
 //
 // # Performance
 //

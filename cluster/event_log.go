@@ -72,19 +72,19 @@ func (n *Node) watchPeers(ctx context.Context) {
 // overload tracks a period during which the proposal queue rejects commands, so that its start and end
 // are logged once.
 type overload struct {
-	active  atomic.Bool
-	refused atomic.Uint64 // commands rejected since the overload began
-	last    atomic.Int64  // time of the last rejection, in Unix nanoseconds
+	active   atomic.Bool
+	rejected atomic.Uint64 // commands rejected since the overload began
+	last     atomic.Int64  // time of the last rejection, in Unix nanoseconds
 }
 
 // overloadEndsAfter is the time without rejections after which an overload is over.
 const overloadEndsAfter = 10 * time.Second
 
 // countOverload counts n commands that were rejected because the queue is full.
-func (l *leader) refuse(n int64) {
+func (l *leader) countOverload(n int64) {
 	over := &l.node.overload
 	l.node.counters.overloaded.Add(uint64(n))
-	over.refused.Add(uint64(n))
+	over.rejected.Add(uint64(n))
 	over.last.Store(time.Now().UnixNano())
 	if over.active.CompareAndSwap(false, true) {
 		l.node.log.Warn("overloaded: rejecting commands until the proposal queue drains", "queue", cap(l.queue))
@@ -94,7 +94,7 @@ func (l *leader) refuse(n int64) {
 // endIfOver ends the overload if nothing was rejected recently. It is called periodically.
 func (v *overload) endIfOver(n *Node) {
 	if v.active.Load() && time.Now().UnixNano()-v.last.Load() > int64(overloadEndsAfter) && v.active.CompareAndSwap(true, false) {
-		n.log.Info("no longer overloaded", "refused", v.refused.Swap(0))
+		n.log.Info("no longer overloaded", "refused", v.rejected.Swap(0))
 	}
 }
 

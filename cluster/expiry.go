@@ -35,7 +35,7 @@ func (e *deadlines) add(d fsm.Deadline) {
 		index := int(e.heap.slots.at(slot).index)
 		e.heap.settle(index, heapItem{d.At, slot})
 	} else {
-		slot = e.heap.slots.add(heapHold{name: d.Name, token: d.Token})
+		slot = e.heap.slots.add(heapLock{name: d.Name, token: d.Token})
 		e.byToken[d.Token] = slot
 		e.heap.push(heapItem{d.At, slot})
 	}
@@ -79,8 +79,8 @@ func (e *deadlines) takeDue(now fsm.Time, limit int) []fsm.Deadline {
 	for len(e.heap.order) > 0 && len(due) < limit && e.heap.order[0].at <= now {
 		first := e.heap.order[0]
 		e.heap.remove(0)
-		hold := e.heap.slots.at(first.slot)
-		due = append(due, fsm.Deadline{Name: hold.name, Token: hold.token, At: first.at})
+		lock := e.heap.slots.at(first.slot)
+		due = append(due, fsm.Deadline{Name: lock.name, Token: lock.token, At: first.at})
 		e.drop(first.slot)
 	}
 	return due
@@ -102,19 +102,19 @@ const maxExpiries = 256
 // if it has waiters or was released during its minimum hold time, and otherwise after the retention
 // period. It also requests clock entries.
 func (l *leader) watchDeadlines() {
-	l.goOn()
+	l.continueGrants()
 	for next, more := "", true; more && l.ctx.Err() == nil; more = next != "" {
 		next = l.node.machine.Deadlines(next, deadlinePage, func(d fsm.Deadline) {
 			if d.Finished {
-				l.finishedDeadlines.add(d)
+				l.releasedDeadlines.add(d)
 			} else {
 				l.deadlines.add(d)
 			}
 			switch {
 			case d.Waiting && d.Beside:
-				l.besideLines.add(d.Name)
+				l.sharedQueues.add(d.Name)
 			case d.Waiting:
-				l.awaitedDeadlines.add(d)
+				l.contendedDeadlines.add(d)
 			}
 		})
 	}
@@ -125,15 +125,15 @@ func (l *leader) watchDeadlines() {
 		case <-l.ctx.Done():
 			return
 		case <-timer.C:
-		case <-l.awaitedDeadlines.changed:
-		case <-l.finishedDeadlines.changed:
+		case <-l.contendedDeadlines.changed:
+		case <-l.releasedDeadlines.changed:
 		}
 		wait := clockTick
 		if l.clock.mayExpire() && !failpoint.On(failpoint.NoExpiry) {
-			l.endOverdue(l.awaitedDeadlines, 0, func(d fsm.Deadline) bool { return d.Waiting && !d.Beside })
-			l.endOverdue(l.finishedDeadlines, 0, func(d fsm.Deadline) bool { return d.Finished })
-			l.endInTheWay()
-			l.endOverdue(l.deadlines, l.retention(), func(fsm.Deadline) bool { return true })
+			l.expireDue(l.contendedDeadlines, 0, func(d fsm.Deadline) bool { return d.Waiting && !d.Beside })
+			l.expireDue(l.releasedDeadlines, 0, func(d fsm.Deadline) bool { return d.Finished })
+			l.evictBlockers()
+			l.expireDue(l.deadlines, l.retention(), func(fsm.Deadline) bool { return true })
 			wait = min(l.untilDeadline(), l.requestClockEntry())
 		}
 		timer.Reset(wait)
@@ -144,7 +144,7 @@ func (l *leader) watchDeadlines() {
 // be read that often to detect a pause.
 func (l *leader) untilDeadline() time.Duration {
 	wait, now := clockTick, l.clock.now()
-	for _, deadlines := range []*deadlines{l.awaitedDeadlines, l.finishedDeadlines} {
+	for _, deadlines := range []*deadlines{l.contendedDeadlines, l.releasedDeadlines} {
 		if at, ok := deadlines.next(); ok {
 			wait = min(wait, max(time.Millisecond, time.Duration(at-now)))
 		}
@@ -154,7 +154,7 @@ func (l *leader) untilDeadline() time.Duration {
 
 // expireDue proposes to expire the locks whose deadline passed at least retention ago and for which
 // wanted returns true.
-func (l *leader) endOverdue(from *deadlines, retention time.Duration, wanted func(fsm.Deadline) bool) {
+func (l *leader) expireDue(from *deadlines, retention time.Duration, wanted func(fsm.Deadline) bool) {
 	now := l.clock.now()
 	for _, due := range from.takeDue(now.Add(-retention), maxExpiries) {
 		d, held := l.node.machine.DeadlineOf(due.Name, due.Token)
@@ -228,7 +228,7 @@ func (h *deadlineHeap) put(index int, d heapItem) {
 }
 
 // A heapLock identifies a lock in the heap.
-type heapHold struct {
+type heapLock struct {
 	name  string
 	token uint64
 	index uint32 // its position in deadlineHeap.order
@@ -236,31 +236,31 @@ type heapHold struct {
 
 // slots stores locks by number, in chunks that are never moved or freed.
 type slots struct {
-	chunks []*[slotChunk]heapHold
+	chunks []*[slotChunk]heapLock
 	unused []uint32
 }
 
 const slotChunk = 1 << 10
 
-func (s *slots) at(slot uint32) *heapHold { return &s.chunks[slot/slotChunk][slot%slotChunk] }
+func (s *slots) at(slot uint32) *heapLock { return &s.chunks[slot/slotChunk][slot%slotChunk] }
 
 // add stores a lock and returns its slot number.
-func (s *slots) add(hold heapHold) uint32 {
+func (s *slots) add(lock heapLock) uint32 {
 	if len(s.unused) == 0 {
 		first := uint32(len(s.chunks)) * slotChunk
-		s.chunks = append(s.chunks, new([slotChunk]heapHold))
+		s.chunks = append(s.chunks, new([slotChunk]heapLock))
 		for i := range uint32(slotChunk) {
 			s.unused = append(s.unused, first+slotChunk-1-i)
 		}
 	}
 	slot := s.unused[len(s.unused)-1]
 	s.unused = s.unused[:len(s.unused)-1]
-	*s.at(slot) = hold
+	*s.at(slot) = lock
 	return slot
 }
 
 // free makes a slot available for reuse.
 func (s *slots) free(slot uint32) {
-	*s.at(slot) = heapHold{}
+	*s.at(slot) = heapLock{}
 	s.unused = append(s.unused, slot)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // The deadline heap matches a map after random operations.
-func TestExpiryAgainstAList(t *testing.T) {
+func TestDeadlineHeapMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		named := func(token uint64) string { return fmt.Sprint("name", token) }
 		e, list := newDeadlines(), map[uint64]fsm.Time{}

@@ -196,7 +196,7 @@ func (n *Node) Entered() int {
 }
 
 // UpdateRoom recalculates the cluster's limits at once.
-func (n *Node) UpdateRoom() { n.updateRoom() }
+func (n *Node) UpdateRoom() { n.updateCapacity() }
 
 // MaxWatches is the limit on watches per node.
 const MaxWatches = maxWatches

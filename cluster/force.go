@@ -109,7 +109,7 @@ func (l *leader) forceNext(ctx context.Context, req *transport.HoldsRequest, aft
 	if err := l.enqueue(p); err != nil {
 		return 0, after, true, err
 	}
-	results, err := l.awaitAnswer(ctx, p)
+	results, err := l.awaitResults(ctx, p)
 	for i := range results {
 		if results[i].Ended != 0 {
 			ended++

@@ -16,7 +16,7 @@ import (
 // replaced.
 func (n *Node) handOver(ctx context.Context, to raft.ServerID) (raft.Server, error) {
 	next, err := n.raft.TransferLeadership(ctx, consensus.Successors{
-		Able:       func() ([]raft.Server, error) { return n.ableToLead(to) },
+		Able:       func() ([]raft.Server, error) { return n.successors(to) },
 		FinalEntry: n.finalClockEntry,
 		BeforeElection: func() { // another node may now be elected at any time, even during the lease
 			if l := n.leader.Load(); l != nil {
@@ -36,21 +36,21 @@ func (n *Node) handOver(ctx context.Context, to raft.ServerID) (raft.Server, err
 
 // successors returns the members that may take over leadership: the given one, or all other voters if
 // to is "".
-func (n *Node) ableToLead(to raft.ServerID) (able []raft.Server, err error) {
+func (n *Node) successors(to raft.ServerID) (servers []raft.Server, err error) {
 	known := to == ""
 	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
 		known = known || s.ID == to
-		if s.Suffrage == raft.Voter && s.ID != n.member() && (to == "" || s.ID == to) {
-			able = append(able, s)
+		if s.Suffrage == raft.Voter && s.ID != n.serverID() && (to == "" || s.ID == to) {
+			servers = append(servers, s)
 		}
 	}
 	switch {
 	case !known:
 		return nil, notMemberError(member.NodeID(to))
-	case len(able) == 0 && to != "":
+	case len(servers) == 0 && to != "":
 		return nil, membershipError("node %s is not a voter yet: wait until it has caught up", member.NodeID(to))
-	case len(able) == 0:
+	case len(servers) == 0:
 		return nil, membershipError("no other voter can become the leader")
 	}
-	return able, nil
+	return servers, nil
 }

@@ -18,9 +18,9 @@ const maxSilentTimeouts = 2
 
 // A check is the result of one health check.
 type check struct {
-	name  string
-	wrong string // empty if the check passed
-	note  string // optional detail that is not a failure
+	name    string
+	problem string // empty if the check passed
+	note    string // optional detail that is not a failure
 }
 
 // Unready returns human-readable reasons why the node should not receive requests now, or none if
@@ -30,38 +30,38 @@ type check struct {
 func (n *Node) Unready() []string { return failures(n.readiness()) }
 
 func (n *Node) readiness() []check {
-	return []check{n.checkEnding(), n.checkFault(), n.checkLeader(), n.checkBehind(), n.checkDisk()}
+	return []check{n.checkRunning(), n.checkFatalError(), n.checkLeader(), n.checkBehind(), n.checkDisk()}
 }
 
 // liveness returns the checks whose failure requires a restart.
-func (n *Node) liveness() []check { return []check{n.checkFault()} }
+func (n *Node) liveness() []check { return []check{n.checkFatalError()} }
 
 func failures(checks []check) []string {
 	var all []string
 	for _, c := range checks {
-		if c.wrong != "" {
-			all = append(all, c.name+": "+c.wrong)
+		if c.problem != "" {
+			all = append(all, c.name+": "+c.problem)
 		}
 	}
 	return all
 }
 
-func (n *Node) checkEnding() check {
+func (n *Node) checkRunning() check {
 	c := check{name: "running"}
 	select {
 	case <-n.stopping:
-		c.wrong = "the node is shutting down"
+		c.problem = "the node is shutting down"
 	default:
 	}
 	return c
 }
 
-func (n *Node) checkFault() check {
+func (n *Node) checkFatalError() check {
 	c := check{name: "sound"}
 	if err := n.Err(); err != nil {
-		c.wrong = err.Error()
+		c.problem = err.Error()
 	} else if err := n.machine.Err(); err != nil {
-		c.wrong = err.Error()
+		c.problem = err.Error()
 	}
 	return c
 }
@@ -69,7 +69,7 @@ func (n *Node) checkFault() check {
 func (n *Node) checkLeader() check {
 	c := check{name: "leader"}
 	if leader, _ := n.watcher.get(); leader.ID == "" {
-		c.wrong = "no leader: check that a majority of the nodes is running and reachable from this node"
+		c.problem = "no leader: check that a majority of the nodes is running and reachable from this node"
 	}
 	return c
 }
@@ -77,8 +77,8 @@ func (n *Node) checkLeader() check {
 func (n *Node) checkBehind() check {
 	c := check{name: "up-to-date"}
 	silence, limit := n.sinceContact(), maxSilentTimeouts*n.cfg.ElectionTimeout
-	if c.wrong = n.commitProgress.behind(n.raft.AppliedIndex(), n.raft.CommitIndex()); c.wrong == "" && silence > limit {
-		c.wrong = fmt.Sprintf("last contact with the leader was %v ago (limit %v)", silence.Round(time.Millisecond), limit)
+	if c.problem = n.commitProgress.behind(n.raft.AppliedIndex(), n.raft.CommitIndex()); c.problem == "" && silence > limit {
+		c.problem = fmt.Sprintf("last contact with the leader was %v ago (limit %v)", silence.Round(time.Millisecond), limit)
 	}
 	return c
 }
@@ -86,7 +86,7 @@ func (n *Node) checkBehind() check {
 func (n *Node) checkDisk() check {
 	c := check{name: "disk"}
 	if n.store.SlowOperations() > 0 {
-		c.wrong = fmt.Sprintf("stalled: an operation has taken more than %v", n.store.SlowAfter())
+		c.problem = fmt.Sprintf("stalled: an operation has taken more than %v", n.store.SlowAfter())
 	}
 	if free, needed := n.diskRoom(); free < needed { // not a failure: the node still serves renewals and releases
 		c.note = fmt.Sprintf("nearly full: %s free, %s needed", megabytes(free), megabytes(needed))
@@ -140,13 +140,13 @@ func healthHandler(node func() *Node) http.Handler {
 		})
 	}
 	serve("/livez", (*Node).liveness, check{name: "opening"})
-	serve("/readyz", (*Node).readiness, check{name: "opening", wrong: "the node is starting"})
+	serve("/readyz", (*Node).readiness, check{name: "opening", problem: "the node is starting"})
 	return mux
 }
 
 // writeChecks writes the results of checks as an HTTP response.
 func writeChecks(w http.ResponseWriter, checks []check, verbose bool) {
-	wrong := failures(checks)
+	problem := failures(checks)
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -155,20 +155,20 @@ func writeChecks(w http.ResponseWriter, checks []check, verbose bool) {
 	case verbose:
 		for _, c := range checks {
 			switch {
-			case c.wrong != "":
-				fmt.Fprintf(&b, "[-] %s: %s\n", c.name, c.wrong)
+			case c.problem != "":
+				fmt.Fprintf(&b, "[-] %s: %s\n", c.name, c.problem)
 			case c.note != "":
 				fmt.Fprintf(&b, "[+] %s: %s\n", c.name, c.note)
 			default:
 				fmt.Fprintf(&b, "[+] %s\n", c.name)
 			}
 		}
-	case len(wrong) == 0:
+	case len(problem) == 0:
 		b.WriteString("ok\n")
 	default:
-		b.WriteString(strings.Join(wrong, "\n") + "\n")
+		b.WriteString(strings.Join(problem, "\n") + "\n")
 	}
-	if len(wrong) > 0 {
+	if len(problem) > 0 {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
 	_, _ = io.WriteString(w, b.String()) // fails only if the client has disconnected

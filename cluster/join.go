@@ -37,8 +37,8 @@ import (
 
 const (
 	// The initial and maximum delay between attempts to join.
-	firstAskPeriod = 50 * time.Millisecond
-	askPeriod      = time.Second
+	firstRetryDelay = 50 * time.Millisecond
+	maxRetryDelay   = time.Second
 	// An identity request needs a new connection, and so several round trips. Its timeout is the election timeout, which
 	// is at least ten round trips, within these bounds.
 	minIdentifyTimeout, maxIdentifyTimeout = time.Second, 3 * time.Second
@@ -58,7 +58,7 @@ var ErrFoundedAgain = fmt.Errorf("%w: another cluster lists this node as a membe
 // backup replaces the other one on purpose, however, so in that case the caller is a leftover and is
 // merely rejected.
 func (n *Node) claimedByOtherCluster() {
-	if n.founding.get().Restored != "" {
+	if n.record.get().Restored != "" {
 		n.claimedOnce.Do(func() {
 			n.log.Warn("rejected a node of another cluster that lists this node as a member: if it is left over from before the restore, stop it and remove its data directory")
 		})
@@ -72,49 +72,49 @@ func (n *Node) claimedByOtherCluster() {
 // joinCluster makes the node a member if it is not one yet, admits Raft traffic, and then monitors the
 // node's membership until ctx is done.
 func (n *Node) joinCluster(ctx context.Context) {
-	if !n.founding.get().IsMember() {
-		attempt := n.foundCluster
-		if n.founding.get().Joined {
-			attempt = n.askToBeAdded
+	if !n.record.get().IsMember() {
+		attempt := n.bootstrap
+		if n.record.get().Joined {
+			attempt = n.requestJoin
 		}
 		if !n.retry(ctx, attempt) {
 			return
 		}
 	}
-	n.mux.Admit(string(n.member()))
+	n.mux.Admit(string(n.serverID()))
 	n.watchMembership(ctx)
 }
 
 // retry calls attempt until it succeeds. It returns false if ctx is done or the error is a
 // [permanentError], which shuts the node down.
 func (n *Node) retry(ctx context.Context, attempt func(context.Context) error) bool {
-	period, said, at := firstAskPeriod, "", time.Time{}
+	period, logged, at := firstRetryDelay, "", time.Time{}
 	began, warned := time.Now(), false
 	for {
 		err := attempt(ctx)
-		var fault *permanentError
+		var permanent *permanentError
 		switch {
 		case err == nil:
 			return true
 		case ctx.Err() != nil:
 			return false
-		case errors.As(err, &fault):
+		case errors.As(err, &permanent):
 			n.fail(err)
 			return false
-		case period <= firstAskPeriod*4:
-		case shortReason(err) != said && time.Since(at) > changeAfter, time.Since(at) > repeatAfter, !warned && time.Since(began) > changeAfter:
-			said, at = shortReason(err), time.Now()
+		case period <= firstRetryDelay*4:
+		case shortReason(err) != logged && time.Since(at) > changeAfter, time.Since(at) > repeatAfter, !warned && time.Since(began) > changeAfter:
+			logged, at = shortReason(err), time.Now()
 			level := hclog.Info // the other nodes may still be starting
 			if warned = time.Since(began) > changeAfter; warned {
 				level = hclog.Warn
 			}
-			n.log.Log(level, "waiting to join the cluster", "because", said)
+			n.log.Log(level, "waiting to join the cluster", "because", logged)
 		}
 		select {
 		case <-ctx.Done():
 			return false
 		case <-time.After(period):
-			period = min(2*period, askPeriod)
+			period = min(2*period, maxRetryDelay)
 		}
 	}
 }
@@ -144,11 +144,11 @@ type permanentError struct{ error }
 func (f *permanentError) Unwrap() error { return f.error }
 
 // serverID returns this node's name in the Raft configuration.
-func (n *Node) member() raft.ServerID { return n.founding.get().ServerID() }
+func (n *Node) serverID() raft.ServerID { return n.record.get().ServerID() }
 
 // introduction identifies this node in identity requests.
 func (n *Node) introduction() transport.Introduction {
-	r := n.founding.get()
+	r := n.record.get()
 	in := transport.Introduction{ID: r.NodeID, Incarnation: r.Incarnation}
 	if r.IsMember() {
 		in.Member = string(r.ServerID())
@@ -156,8 +156,8 @@ func (n *Node) introduction() transport.Introduction {
 	return in
 }
 
-// askIdentity requests the identity of the node at a Raft address. It sets its own timeout.
-func (n *Node) askIdentity(ctx context.Context, addr string) (transport.Identity, error) {
+// fetchIdentity requests the identity of the node at a Raft address. It sets its own timeout.
+func (n *Node) fetchIdentity(ctx context.Context, addr string) (transport.Identity, error) {
 	ctx, cancel := context.WithTimeout(ctx, min(max(n.cfg.ElectionTimeout, minIdentifyTimeout), maxIdentifyTimeout))
 	defer cancel()
 	i, err := transport.AskDoor(ctx, addr, func(ctx context.Context, addr string) (net.Conn, error) {
@@ -171,7 +171,7 @@ func (n *Node) askIdentity(ctx context.Context, addr string) (transport.Identity
 
 // Identify implements [transport.Door].
 func (n *Node) Identify(in transport.Introduction) transport.Identity {
-	r := n.founding.get()
+	r := n.record.get()
 	i := transport.Identity{ID: r.NodeID, Incarnation: r.Incarnation, ClusterName: r.ClusterName, Founders: r.Peers, Restored: r.Restored, Founded: r.IsMember(), Known: r.Incarnations()[in.ID]}
 	i.ClusterID, _ = r.Cluster()
 	i.Disks, i.Level = r.Founders, n.ownLevel()
@@ -191,8 +191,8 @@ func (n *Node) Identify(in transport.Introduction) transport.Identity {
 
 // bootstrap checks with all other initial members that this node may participate, and if so makes it a
 // member.
-func (n *Node) foundCluster(ctx context.Context) error {
-	r := n.founding.get()
+func (n *Node) bootstrap(ctx context.Context) error {
+	r := n.record.get()
 	peers, err := member.ParsePeers(r.Peers)
 	if err != nil {
 		return err
@@ -206,7 +206,7 @@ func (n *Node) foundCluster(ctx context.Context) error {
 		if p.ID == r.NodeID {
 			continue
 		}
-		i, err := n.askIdentity(ctx, p.Addr)
+		i, err := n.fetchIdentity(ctx, p.Addr)
 		switch {
 		case failpoint.On(failpoint.LostVotes) && err != nil:
 			continue
@@ -239,10 +239,10 @@ func (n *Node) foundCluster(ctx context.Context) error {
 // becomeMember durably records that this node is a member.
 func (n *Node) becomeMember(r datadir.Founding) error {
 	r.Bootstrapped = true
-	if err := n.writeFounding(r); err != nil {
+	if err := n.writeRecord(r); err != nil {
 		return &permanentError{fmt.Errorf("write bootstrap record: %w", err)}
 	}
-	n.setFounding(r)
+	n.setRecord(r)
 	return nil
 }
 
@@ -250,11 +250,11 @@ func (n *Node) becomeMember(r datadir.Founding) error {
 var admittedKey = []byte("SemaAdmitted")
 
 // requestJoin asks the leader to add this node as a member.
-func (n *Node) askToBeAdded(ctx context.Context) error {
-	r := n.founding.get()
+func (n *Node) requestJoin(ctx context.Context) error {
+	r := n.record.get()
 	index, err := n.announce(ctx, n.joinAddrs(), false)
-	waits := len(n.cfg.Peers) > 0 // keep retrying until the old membership is removed, since the configuration will not change
-	if errors.Is(err, sema.ErrMembership) && !waits || errors.Is(err, sema.ErrInvalid) {
+	keepTrying := len(n.cfg.Peers) > 0 // keep retrying until the old membership is removed, since the configuration will not change
+	if errors.Is(err, sema.ErrMembership) && !keepTrying || errors.Is(err, sema.ErrInvalid) {
 		return &permanentError{err}
 	}
 	if err != nil {
@@ -282,7 +282,7 @@ func (n *Node) announce(ctx context.Context, addrs []string, moves bool) (index 
 	if err != nil {
 		return 0, err
 	}
-	r := n.founding.get()
+	r := n.record.get()
 	req := &semav1.JoinRequest{Id: r.NodeID, RaftAddr: string(n.trans.LocalAddr()), Moves: moves, Level: uint32(n.ownLevel()), Access: n.ownAccess()}
 	if r.Joined {
 		req.Incarnation = r.Incarnation[:]
@@ -295,51 +295,51 @@ func (n *Node) announce(ctx context.Context, addrs []string, moves bool) (index 
 
 // findLeader returns the leader's Raft address. It queries addrs in order.
 func (n *Node) findLeader(ctx context.Context, addrs []string) (string, error) {
-	var faults []error
+	var errs []error
 	for _, addr := range addrs {
-		i, err := n.askIdentity(ctx, addr)
+		i, err := n.fetchIdentity(ctx, addr)
 		switch {
 		case err != nil:
-			faults = append(faults, err)
+			errs = append(errs, err)
 		case hex.EncodeToString(i.ClusterID[:]) != n.clusterID():
-			faults = append(faults, fmt.Errorf("the node at %s belongs to another cluster", addr))
+			errs = append(errs, fmt.Errorf("the node at %s belongs to another cluster", addr))
 		case i.LeaderRaftAddr == "":
-			faults = append(faults, fmt.Errorf("the node at %s has no leader", addr))
+			errs = append(errs, fmt.Errorf("the node at %s has no leader", addr))
 		default:
 			return i.LeaderRaftAddr, nil
 		}
 	}
-	if len(faults) == 0 {
+	if len(errs) == 0 {
 		return "", errors.New("cannot find the leader: no address of another node is known")
 	}
-	return "", errors.Join(faults...)
+	return "", errors.Join(errs...)
 }
 
 // findCluster discovers the cluster that a new node joins, and claims the disk for it.
 func (n *Node) findCluster(ctx context.Context, r datadir.Founding) (datadir.Founding, error) {
-	n.founding.set(r)
-	ask := func(ctx context.Context) error {
-		var faults []error
+	n.record.set(r)
+	discover := func(ctx context.Context) error {
+		var errs []error
 		for _, addr := range n.joinAddrs() {
-			i, err := n.askIdentity(ctx, addr)
+			i, err := n.fetchIdentity(ctx, addr)
 			if err == nil {
-				r, err = foundingOf(r, i, addr)
+				r, err = recordForJoin(r, i, addr)
 			}
 			if err == nil {
 				return nil
 			}
-			faults = append(faults, err)
+			errs = append(errs, err)
 		}
-		return errors.Join(faults...)
+		return errors.Join(errs...)
 	}
-	if !n.retry(ctx, ask) {
+	if !n.retry(ctx, discover) {
 		return r, context.Cause(ctx)
 	}
-	return r, n.claim(r)
+	return r, n.claimDisk(r)
 }
 
 // recordForJoin returns the bootstrap record for joining the cluster of the node at addr.
-func foundingOf(r datadir.Founding, i transport.Identity, addr string) (datadir.Founding, error) {
+func recordForJoin(r datadir.Founding, i transport.Identity, addr string) (datadir.Founding, error) {
 	if !i.Founded || i.ClusterID == [16]byte{} {
 		return r, fmt.Errorf("the node at %s is not a member of a cluster yet", addr)
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestShortReason(t *testing.T) {
+func TestShortReasonStripsGRPCPrefixes(t *testing.T) {
 	for text, want := range map[string]string{
 		`a: rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp h:1: refused"; b`: "a: dial tcp h:1: refused; b",
 		"a: rpc error: code = Unavailable desc = closed": "a: closed",

@@ -25,15 +25,15 @@ type leader struct {
 	deadlines *deadlines // of all locks
 	// contendedDeadlines has only the locks with waiters, which are expired at their deadline. Other
 	// locks are expired when a client tries to acquire them, or after the retention period.
-	awaitedDeadlines *deadlines
+	contendedDeadlines *deadlines
 	// releasedDeadlines has the locks that were released during their minimum hold time. No client
 	// returns for them, so they are removed at their deadline.
-	finishedDeadlines *deadlines
-	besideLines       besideLines
+	releasedDeadlines *deadlines
+	sharedQueues      sharedQueues
 	waiters           *waiters
-	overdueSearch     overdueSearch
+	expiredScan       expiredScan
 	level             atomic.Int32             // the feature level that all members support
-	behind            atomic.Pointer[[]string] // members with a lower level than this node; nil until all have responded or timed out
+	outdated          atomic.Pointer[[]string] // members with a lower level than this node; nil until all have responded or timed out
 	queue             chan *proposal
 	bulk              bulkQueue
 	queued            atomic.Int64    // commands in queue
@@ -85,7 +85,7 @@ func (n *Node) startLeading(ctx context.Context) (stop func()) {
 		defer close(raftGone)
 		n.awaitRaft(ctx, served)
 	})
-	wg.Go(func() { n.leaveWhenDiskIsSlow(ctx) })
+	wg.Go(func() { n.resignIfDiskIsSlow(ctx) })
 	return func() {
 		cancel()
 		wg.Wait()
@@ -98,21 +98,21 @@ func (n *Node) serveTerm(ctx context.Context, raftGone chan struct{}) {
 	if err != nil {
 		return // deposed or stopping; lead learns of it through LeaderCh
 	}
-	n.updateRoom() // from the previous leader's data, until the members respond
+	n.updateCapacity() // from the previous leader's data, until the members respond
 	n.leader.Store(l)
 	n.watcher.wake()
 	n.log.Info("became the leader", "term", l.term, "clusterTime", time.Duration(l.clock.base).String())
 	var wg sync.WaitGroup
 	wg.Go(l.propose)
 	wg.Go(l.watchDeadlines)
-	wg.Go(l.watchLines)
-	wg.Go(l.promote)
+	wg.Go(l.watchQueues)
+	wg.Go(l.promoteMembers)
 	wg.Go(l.watchUpgrade)
 	wg.Go(l.watchReachability)
-	wg.Go(l.watchRoom)
-	wg.Go(l.watchUsers)
+	wg.Go(l.watchCapacity)
+	wg.Go(l.watchClients)
 	if n.counters.enabled {
-		wg.Go(l.countOverdue)
+		wg.Go(l.countExpired)
 	}
 	<-ctx.Done()
 	n.leader.CompareAndSwap(l, nil)
@@ -142,22 +142,22 @@ func (n *Node) newLeader(ctx context.Context, raftGone chan struct{}) (*leader, 
 				node: n,
 				// If this node was deposed and re-elected since the barrier, its entries get a later
 				// term than this one, and the state machine ignores their timestamps.
-				term:              n.raft.CurrentTerm(),
-				clock:             newClock(base, n.cfg.Host.Clock),
-				startedAt:         monotonicZero(n.cfg.Host.Clock),
-				lease:             newLease(consensus.LeaseDuration(n.cfg.ElectionTimeout), n.cfg.Host.Clock),
-				deadlines:         newDeadlines(),
-				awaitedDeadlines:  newDeadlines(),
-				finishedDeadlines: newDeadlines(),
-				waiters:           newWaiters(n.cfg.WaiterLinger, n.cfg.WaiterGrace),
-				overdueSearch:     overdueSearch{running: make(chan struct{}, 1)},
-				queue:             make(chan *proposal, maxQueued),
-				bulk:              bulkQueue{next: make(chan *proposal)},
-				queueFilled:       make(chan struct{}, 1),
-				clockEntryDue:     make(chan struct{}, 1),
-				ctx:               ctx,
-				ended:             make(chan struct{}),
-				raftGone:          raftGone,
+				term:               n.raft.CurrentTerm(),
+				clock:              newClock(base, n.cfg.Host.Clock),
+				startedAt:          monotonicZero(n.cfg.Host.Clock),
+				lease:              newLease(consensus.LeaseDuration(n.cfg.ElectionTimeout), n.cfg.Host.Clock),
+				deadlines:          newDeadlines(),
+				contendedDeadlines: newDeadlines(),
+				releasedDeadlines:  newDeadlines(),
+				waiters:            newWaiters(n.cfg.WaiterLinger, n.cfg.WaiterGrace),
+				expiredScan:        expiredScan{running: make(chan struct{}, 1)},
+				queue:              make(chan *proposal, maxQueued),
+				bulk:               bulkQueue{next: make(chan *proposal)},
+				queueFilled:        make(chan struct{}, 1),
+				clockEntryDue:      make(chan struct{}, 1),
+				ctx:                ctx,
+				ended:              make(chan struct{}),
+				raftGone:           raftGone,
 			}
 			l.lease.quorumContact = func() time.Duration { return n.raft.QuorumContact(l.term) }
 			l.waiters.forwarders = newForwarders(n.raft.Silence, n.cfg.ElectionTimeout)

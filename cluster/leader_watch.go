@@ -109,7 +109,7 @@ func (n *Node) watchLeader(ctx context.Context) {
 			if isMember {
 				n.log.Warn("no leader: check that a majority of the nodes is running and reachable from this node", "last", last, "for", n.absentLeaderTimeout().String())
 			} else {
-				isMember, absent = n.founding.get().IsMember(), time.After(n.absentLeaderTimeout())
+				isMember, absent = n.record.get().IsMember(), time.After(n.absentLeaderTimeout())
 			}
 		case <-observations:
 		case <-n.watcher.wakeup:
@@ -120,7 +120,7 @@ func (n *Node) watchLeader(ctx context.Context) {
 // pollLeader fetches the leader's client address and commit index periodically, until ctx is done. Raft
 // provides neither: the log has only Raft addresses, a node can restart with another client address,
 // and a follower's commit index never exceeds its own log.
-func (n *Node) askLeader(ctx context.Context) {
+func (n *Node) pollLeader(ctx context.Context) {
 	again := time.NewTimer(0)
 	defer again.Stop()
 	for {
@@ -132,7 +132,7 @@ func (n *Node) askLeader(ctx context.Context) {
 			n.commitProgress.leaderCommitted(n.raft.AppliedIndex()) // a serving leader has applied all entries of earlier terms
 			again.Stop()
 		default:
-			again.Reset(n.askOnce(ctx, leader.RaftAddr))
+			again.Reset(n.pollLeaderOnce(ctx, leader.RaftAddr))
 		}
 		select {
 		case <-ctx.Done():
@@ -144,10 +144,10 @@ func (n *Node) askLeader(ctx context.Context) {
 }
 
 // pollLeaderOnce fetches the leader's status, and returns the delay until the next poll.
-func (n *Node) askOnce(ctx context.Context, raftAddr string) time.Duration {
+func (n *Node) pollLeaderOnce(ctx context.Context, raftAddr string) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
-	st, access, err := n.askPeer(ctx, raftAddr)
+	st, access, err := n.fetchStatus(ctx, raftAddr)
 	if err != nil { // these calls also detect a stalled connection before a client's request needs it
 		return min(n.cfg.ElectionTimeout, commitProgressPeriod)
 	}
@@ -159,20 +159,20 @@ func (n *Node) askOnce(ctx context.Context, raftAddr string) time.Duration {
 		return n.cfg.ElectionTimeout / 8
 	}
 	n.commitProgress.leaderCommitted(st.CommitIndex)
-	n.room.toldByLeader(st.Room)
-	n.updateRoom()
-	n.accessByMember.toldByLeader(access)
+	n.room.setFromLeader(st.Room)
+	n.updateCapacity()
+	n.accessByMember.setFromLeader(access)
 	n.logAccess()
 	return commitProgressPeriod
 }
 
 // WaitReady blocks until the node is ready; see [Node.Unready].
 func (n *Node) WaitReady(ctx context.Context) error {
-	look := time.NewTicker(readyPollPeriod)
-	defer look.Stop()
+	ticker := time.NewTicker(readyPollPeriod)
+	defer ticker.Stop()
 	for len(n.Unready()) > 0 {
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-n.done:

@@ -26,11 +26,11 @@ type lease struct {
 	quorumContact func() time.Duration // returns the send time of the latest message that a quorum acknowledged
 	confirmed     atomic.Int64         // the latest such time seen, in nanoseconds
 	revoked       atomic.Bool          // set for the rest of the term once a follower was told to campaign, as it can win during the lease
-	asking        chan struct{}        // a semaphore: one call at a time contacts the quorum
+	verifying     chan struct{}        // a semaphore: one call at a time contacts the quorum
 }
 
 func newLease(length time.Duration, clock host.Clock) *lease {
-	l := &lease{length: length, clock: clock, asking: make(chan struct{}, 1)}
+	l := &lease{length: length, clock: clock, verifying: make(chan struct{}, 1)}
 	l.confirm(clock.Monotonic() - length)
 	return l
 }
@@ -45,33 +45,33 @@ func (l *lease) isFresh() bool {
 	if l.revoked.Load() {
 		return false
 	}
-	if l.lasts() {
+	if l.unexpired() {
 		return true
 	}
 	l.confirm(l.quorumContact())
-	return l.lasts()
+	return l.unexpired()
 }
 
-func (l *lease) lasts() bool {
+func (l *lease) unexpired() bool {
 	return l.clock.Monotonic()-time.Duration(l.confirmed.Load()) < l.length
 }
 
 // verify reports whether this node still leads, and contacts a quorum if the lease has expired. If it
 // returns false, the request must go through the log.
 func (l *lease) verify(ctx context.Context, n *Node) bool {
-	asked := l.clock.Monotonic()
+	arrived := l.clock.Monotonic()
 	if l.isFresh() {
 		return true
 	}
 	select {
-	case l.asking <- struct{}{}:
-		defer func() { <-l.asking }()
+	case l.verifying <- struct{}{}:
+		defer func() { <-l.verifying }()
 	case <-ctx.Done():
 		return false
 	}
 	// VerifyLeader may count one response per member to an earlier message, so it can take several
 	// rounds until a quorum has acknowledged a message that was sent after this call arrived.
-	for round := 0; !l.revoked.Load() && time.Duration(l.confirmed.Load()) < asked; round++ {
+	for round := 0; !l.revoked.Load() && time.Duration(l.confirmed.Load()) < arrived; round++ {
 		if round == maxVerifyRounds {
 			return false
 		}

@@ -33,15 +33,15 @@ func (c Config) validateListen() error {
 	if c.Insecure || c.Host.Network != nil { // a simulated network is not exposed
 		return errors.Join(errs...)
 	}
-	refuse := func(field, addr, need string) {
+	reject := func(field, addr, need string) {
 		errs = append(errs, &sema.InvalidError{Field: field, Value: addr, Limit: "TLS on a non-loopback address (" + need + "), " +
 			"or --insecure to give full access to anyone who can reach the port"})
 	}
 	if c.PeerTLS == nil && beyondLoopback(c.RaftAddr) {
-		refuse("raft-addr", c.RaftAddr, peerTLSFlags)
+		reject("raft-addr", c.RaftAddr, peerTLSFlags)
 	}
 	if c.TLS == nil && c.GRPCAddr != "" && beyondLoopback(c.GRPCAddr) {
-		refuse("grpc-addr", c.GRPCAddr, "--tls-cert and --tls-key, and for clients "+clientAuthFlags)
+		reject("grpc-addr", c.GRPCAddr, "--tls-cert and --tls-key, and for clients "+clientAuthFlags)
 	}
 	return errors.Join(errs...)
 }
@@ -82,27 +82,27 @@ func (c Config) Openings() (all []Opening) {
 	if c.GRPCAddr == "" || !beyondLoopback(c.GRPCAddr) {
 		return all
 	}
-	what, mend := "", "--tls-cert and --tls-key"
+	what, fix := "", "--tls-cert and --tls-key"
 	switch {
 	case c.TLS == nil && c.AccessFile == "":
-		what, mend = "listening without TLS: anyone who can reach the port can acquire and release any lock", mend+", and "+clientAuthFlags
+		what, fix = "listening without TLS: anyone who can reach the port can acquire and release any lock", fix+", and "+clientAuthFlags
 	case c.TLS == nil && c.InsecureTokens:
 		what = "listening without TLS: anyone on the network path can read and reuse access tokens"
 	case c.TLS == nil:
 		what = "listening without TLS: access tokens from other machines are rejected, and anyone on the network path can read and modify traffic"
 	case c.AccessFile == "" && !certificate && known:
-		what, mend = "TLS without client authentication: anyone who can reach the port can acquire and release any lock", clientAuthFlags
+		what, fix = "TLS without client authentication: anyone who can reach the port can acquire and release any lock", clientAuthFlags
 	default:
 		return all
 	}
-	return append(all, Opening{"grpc-addr", c.GRPCAddr, what, mend})
+	return append(all, Opening{"grpc-addr", c.GRPCAddr, what, fix})
 }
 
 // needsCertificate reports whether clients must present a verified certificate. known is false if a
 // callback of the embedding program decides.
 func needsCertificate(c *tls.Config) (needed, known bool) {
 	if c != nil && c.GetConfigForClient != nil {
-		if c = configForNobody(c); c == nil {
+		if c = probeTLSConfig(c); c == nil {
 			return false, false
 		}
 	}

@@ -19,7 +19,7 @@ func (n *Node) watchMembership(ctx context.Context) {
 		leader, changed := n.watcher.get()
 		var again <-chan time.Time
 		if leader.ID == "" || n.hasMoved() {
-			again = time.After(max(askPeriod, 2*n.cfg.ElectionTimeout))
+			again = time.After(max(maxRetryDelay, 2*n.cfg.ElectionTimeout))
 		}
 		select {
 		case <-ctx.Done():
@@ -41,7 +41,7 @@ func (n *Node) otherAddrs() (addrs []string) {
 		return nil
 	}
 	for _, s := range membership.Configuration().Servers {
-		if s.ID != n.member() {
+		if s.ID != n.serverID() {
 			addrs = append(addrs, string(s.Address))
 		}
 	}
@@ -55,7 +55,7 @@ func (n *Node) hasMoved() bool {
 		return false
 	}
 	for _, s := range membership.Configuration().Servers {
-		if s.ID == n.member() {
+		if s.ID == n.serverID() {
 			return s.Address != n.trans.LocalAddr()
 		}
 	}
@@ -67,12 +67,12 @@ func (n *Node) hasMoved() bool {
 func (n *Node) checkMembership(ctx context.Context, failureLogs *ratelimit.Limiter) error {
 	addrs := n.otherAddrs()
 	index, _ := n.members.get()
-	since := max(index, n.founding.get().Admitted, 1)
-	var faults []error
+	since := max(index, n.record.get().Admitted, 1)
+	var errs []error
 	for _, addr := range addrs {
-		i, err := n.askIdentity(ctx, addr)
+		i, err := n.fetchIdentity(ctx, addr)
 		if err != nil {
-			faults = append(faults, err)
+			errs = append(errs, err)
 			continue
 		}
 		if i.MembershipIndex >= since && !i.IsMember && hex.EncodeToString(i.ClusterID[:]) == n.clusterID() {
@@ -94,5 +94,5 @@ func (n *Node) checkMembership(ctx context.Context, failureLogs *ratelimit.Limit
 		}
 		n.log.Info("announced this node's new address", "raftAddr", string(n.trans.LocalAddr()))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }

@@ -37,7 +37,7 @@ func membershipError(format string, args ...any) error {
 
 // withMembership calls do with the current membership, and blocks other changes until do returns. Each
 // change therefore sees the result of the previous one.
-func (b backend) change(ctx context.Context, do func(m raft.Configuration) error) error {
+func (b backend) withMembership(ctx context.Context, do func(m raft.Configuration) error) error {
 	if _, err := b.leading(); err != nil {
 		return err
 	}
@@ -105,11 +105,11 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 	if err := errors.Join(req.Validate(), member.ValidateID("id", req.ID)); err != nil {
 		return 0, err
 	}
-	err = b.change(ctx, func(m raft.Configuration) error {
+	err = b.withMembership(ctx, func(m raft.Configuration) error {
 		if level, known := b.machine.Level(), max(fsm.LevelBase, req.Level); known < level {
 			return membershipError("the log is at feature level %d, but node %s supports only level %d: upgrade the node", level, req.ID, known)
 		}
-		name, suffrage, unchanged, err := admit(m, req)
+		name, suffrage, unchanged, err := checkJoin(m, req)
 		if err != nil {
 			return err
 		}
@@ -121,7 +121,7 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 			return nil
 		}
 		known := slices.ContainsFunc(m.Servers, func(s raft.Server) bool { return s.ID == name })
-		if !known && b.bypasses(req.Access) {
+		if !known && b.bypassesAccess(req.Access) {
 			b.log.Warn("rejected a new node without --access-file: it would bypass access control", "id", req.ID, "raft-addr", req.RaftAddr)
 			return membershipError("node %s has no access file, but this cluster requires one: the node's clients would have full access. Start it with --access-file and the same file as the other nodes", req.ID)
 		}
@@ -133,7 +133,7 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 		if known {
 			event = "member moved"
 			// A wrong address would make the member unreachable, and the cluster would lose its vote.
-			if i, err := b.askIdentity(ctx, req.RaftAddr); err != nil || i.Member != string(name) {
+			if i, err := b.fetchIdentity(ctx, req.RaftAddr); err != nil || i.Member != string(name) {
 				return membershipError("node %s is not reachable at its advertised address %s: start it with the correct --raft-advertise", req.ID, req.RaftAddr)
 			}
 		}
@@ -149,7 +149,7 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 
 // checkJoin decides whether a node may join, and returns its name and suffrage in the Raft
 // configuration. unchanged is true if the node is already a member at this address.
-func admit(m raft.Configuration, req transport.JoinRequest) (name raft.ServerID, suffrage raft.ServerSuffrage, unchanged bool, err error) {
+func checkJoin(m raft.Configuration, req transport.JoinRequest) (name raft.ServerID, suffrage raft.ServerSuffrage, unchanged bool, err error) {
 	name, suffrage = raft.ServerID(req.ID), raft.Nonvoter
 	founder := req.Incarnation == [16]byte{}
 	if !founder {
@@ -177,7 +177,7 @@ func admit(m raft.Configuration, req transport.JoinRequest) (name raft.ServerID,
 
 // Member implements [transport.Membership].
 func (b backend) Member(ctx context.Context, id string) (name string, err error) {
-	err = b.change(ctx, func(m raft.Configuration) error {
+	err = b.withMembership(ctx, func(m raft.Configuration) error {
 		for _, s := range m.Servers {
 			if member.NodeID(s.ID) == id {
 				name = string(s.ID)
@@ -198,12 +198,12 @@ func (b backend) Remove(ctx context.Context, req transport.RemoveRequest) error 
 	if err := req.Validate(); err != nil {
 		return err
 	}
-	return b.change(ctx, func(m raft.Configuration) error {
+	return b.withMembership(ctx, func(m raft.Configuration) error {
 		member, err := b.checkRemoval(ctx, m, req)
 		if err != nil {
 			return err
 		}
-		if member.ID == b.member() {
+		if member.ID == b.serverID() {
 			// A leader must not remove itself, because it would keep counting acknowledgements while it
 			// is no longer part of the majority. It transfers leadership instead, and the caller
 			// retries at the new leader.
@@ -243,7 +243,7 @@ func (b backend) checkRemoval(ctx context.Context, m raft.Configuration, req tra
 	case target.Suffrage != raft.Voter || req.Force:
 		return target, nil
 	}
-	if n := b.countAnswering(ctx, remaining); n <= len(remaining)/2 {
+	if n := b.countReachable(ctx, remaining); n <= len(remaining)/2 {
 		return target, membershipError("only %d of the %d remaining voters are reachable, which is not a majority: start the others, or override with --force", n, len(remaining))
 	}
 	return target, nil
@@ -252,14 +252,14 @@ func (b backend) checkRemoval(ctx context.Context, m raft.Configuration, req tra
 // countReachable returns how many of the members respond, including this node. It opens a new
 // connection to each, because the pooled connection to a member that was just down may back off for a
 // second.
-func (b backend) countAnswering(ctx context.Context, members []raft.Server) int {
+func (b backend) countReachable(ctx context.Context, members []raft.Server) int {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	n := 0
 	for _, s := range members {
 		wg.Go(func() {
-			if s.ID != b.member() {
-				if i, err := b.askIdentity(ctx, string(s.Address)); err != nil || i.Member != string(s.ID) {
+			if s.ID != b.serverID() {
+				if i, err := b.fetchIdentity(ctx, string(s.Address)); err != nil || i.Member != string(s.ID) {
 					return
 				}
 			}
@@ -274,7 +274,7 @@ func (b backend) countAnswering(ctx context.Context, members []raft.Server) int 
 
 // TransferLeadership implements [transport.Membership].
 func (b backend) TransferLeadership(ctx context.Context, id string) (leader string, err error) {
-	err = b.change(ctx, func(m raft.Configuration) error {
+	err = b.withMembership(ctx, func(m raft.Configuration) error {
 		if id == b.cfg.ID {
 			return nil // already the leader
 		}
@@ -302,7 +302,7 @@ func (b backend) TransferLeadership(ctx context.Context, id string) (leader stri
 }
 
 // promoteMembers promotes non-voters that have caught up, until ctx is done.
-func (l *leader) promote() {
+func (l *leader) promoteMembers() {
 	b := backend{l.node}
 	caughtUpBefore := map[raft.ServerID]bool{} // at the previous check
 	for {
@@ -320,7 +320,7 @@ func (l *leader) promote() {
 			if s.Suffrage == raft.Nonvoter && b.hasCaughtUp(l.ctx, s) {
 				caughtUpNow[s.ID] = true
 				if caughtUpBefore[s.ID] {
-					b.giveVote(l.ctx, s.ID)
+					b.promote(l.ctx, s.ID)
 				}
 			}
 		}
@@ -331,19 +331,19 @@ func (l *leader) promote() {
 // hasCaughtUp reports whether a member can be promoted. It must still have the disk with which it
 // joined, must have applied the current membership, and may lag by at most maxVoterLag entries.
 func (b backend) hasCaughtUp(ctx context.Context, s raft.Server) bool {
-	if i, err := b.askIdentity(ctx, string(s.Address)); err != nil || i.Member != string(s.ID) {
+	if i, err := b.fetchIdentity(ctx, string(s.Address)); err != nil || i.Member != string(s.ID) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
 	since, _ := b.members.get()
 	commit := b.raft.CommitIndex() // read before the request, so that later commits do not count against the member
-	st, _, err := b.askPeer(ctx, string(s.Address))
+	st, _, err := b.fetchStatus(ctx, string(s.Address))
 	return err == nil && st.ID == member.NodeID(s.ID) && st.AppliedIndex >= since && st.AppliedIndex+maxVoterLag >= commit
 }
 
-func (b backend) giveVote(ctx context.Context, id raft.ServerID) {
-	err := b.change(ctx, func(m raft.Configuration) error {
+func (b backend) promote(ctx context.Context, id raft.ServerID) {
+	err := b.withMembership(ctx, func(m raft.Configuration) error {
 		for _, s := range m.Servers {
 			if s.ID == id && s.Suffrage == raft.Nonvoter {
 				b.raft.AwaitTransfer(ctx)

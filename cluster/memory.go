@@ -24,15 +24,15 @@ func (n *Node) maxMemory() uint64 { return cmp.Or(n.cfg.MaxMemory, n.cfg.Host.Me
 
 // limitWaits limits the calls that may wait at this node according to its memory.
 func (n *Node) limitWaits() {
-	most := n.maxMemory() / 100 * waitsShare
-	if most == 0 {
-		most = math.MaxInt64
+	limit := n.maxMemory() / 100 * waitsShare
+	if limit == 0 {
+		limit = math.MaxInt64
 	}
-	n.waits.Bound(most)
+	n.waits.Bound(limit)
 }
 
 // ownCapacity returns this node's capacity and usage, and the cluster's limit as far as it is known.
-func (n *Node) ownRoom() transport.Room {
+func (n *Node) ownCapacity() transport.Room {
 	r := transport.Room{State: n.machine.Bytes(), StateMost: n.maxMemory() / 100 * stateShare}
 	if r.StateMost != 0 { // waiting calls are limited only if the state is
 		r.Waits, r.WaitsMost = n.waits.Read()

@@ -94,7 +94,7 @@ var (
 )
 
 // registerMetrics registers the node's metrics with Config.Metrics, if that is set.
-func (n *Node) register() error {
+func (n *Node) registerMetrics() error {
 	if n.cfg.Metrics == nil {
 		return nil
 	}
@@ -151,10 +151,10 @@ func (m metrics) access(out metricWriter) {
 // work exports the effects of this node's log entries.
 func (m metrics) work(out metricWriter) {
 	t := m.node.counters
-	out.counter(descGrants, t.grantedAtOnce.Load(), "free")
-	out.counter(descGrants, t.grantedInLine.Load(), "line")
+	out.counter(descGrants, t.grantedImmediately.Load(), "free")
+	out.counter(descGrants, t.grantedFromQueue.Load(), "line")
 	for how := range t.ended {
-		out.counter(descEnded, t.ended[how].Load(), endingNames[how])
+		out.counter(descEnded, t.ended[how].Load(), endCauseNames[how])
 	}
 	out.seconds(descWaited, t.waited)
 	out.seconds(descHeld, t.held)
@@ -181,7 +181,7 @@ func (m metrics) disk(out metricWriter) {
 
 // capacity exports the memory and disk space that is available for more locks.
 func (m metrics) room(out metricWriter) {
-	r := m.node.ownRoom()
+	r := m.node.ownCapacity()
 	out.gauge(descStateBytes, float64(r.State))
 	if r.StateMost > 0 {
 		out.gauge(descStateLimit, float64(r.StateMost))
@@ -193,7 +193,7 @@ func (m metrics) room(out metricWriter) {
 		out.gauge(descDiskNeeded, float64(r.DiskNeeded))
 	}
 	for what := range shortageNames {
-		out.counter(descFull, m.node.room.refused[what].Load(), shortageNames[what])
+		out.counter(descFull, m.node.room.rejected[what].Load(), shortageNames[what])
 	}
 }
 
@@ -228,13 +228,13 @@ func (m metrics) leader(out metricWriter, l *leader) {
 	out.gauge(descNames, float64(counts.Names))
 	out.gauge(descFinished, float64(counts.Finished))
 	out.gauge(descTickets, float64(counts.Tickets))
-	if m.node.counters.overdueCounted.Load() >= int64(l.clock.start) {
-		out.gauge(descOverdue, float64(m.node.counters.overdue.Load()))
+	if m.node.counters.expiredCountedAt.Load() >= int64(l.clock.start) {
+		out.gauge(descOverdue, float64(m.node.counters.expired.Load()))
 	}
 	out.gauge(descQueue, float64(l.queued.Load()))
 	out.gauge(descQueueMax, maxQueued)
 	share := 0
-	if big := m.node.room.biggest.Load(); big != nil {
+	if big := m.node.room.largest.Load(); big != nil {
 		share = big.share
 	}
 	out.gauge(descBiggest, float64(share)/100)
@@ -322,7 +322,7 @@ func buildVersion() string {
 // countExpired counts the expired locks periodically until the term ends. The deadline heap does not
 // reflect renewals, so it reads all deadlines from the state, one page at a time. It uses at most 1% of
 // the time.
-func (l *leader) countOverdue() {
+func (l *leader) countExpired() {
 	m, clock := l.node.counters, l.node.cfg.Host.Clock
 	pause := time.NewTimer(0)
 	defer pause.Stop()
@@ -332,17 +332,17 @@ func (l *leader) countOverdue() {
 			return
 		case <-pause.C:
 		}
-		began, overdue := clock.Monotonic(), int64(0)
+		began, expired := clock.Monotonic(), int64(0)
 		for next, more := "", true; more && l.ctx.Err() == nil; more = next != "" {
 			now := l.clock.now()
 			next = l.node.machine.Deadlines(next, deadlinePage, func(d fsm.Deadline) {
 				if d.At <= now && !d.Finished {
-					overdue++
+					expired++
 				}
 			})
 		}
-		m.overdue.Store(overdue)
-		m.overdueCounted.Store(int64(clock.Raw()))
+		m.expired.Store(expired)
+		m.expiredCountedAt.Store(int64(clock.Raw()))
 		pause.Reset(max(time.Second, 100*(clock.Monotonic()-began)))
 	}
 }

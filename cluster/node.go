@@ -37,7 +37,7 @@ type Node struct {
 	log     hclog.Logger
 	session *session.Session
 
-	founding       foundingRecord // identifies the cluster that this node's disk belongs to
+	record         bootstrapRecord // identifies the cluster that this node's disk belongs to
 	members        committedMembership
 	membershipLock chan struct{} // a mutex that supports cancellation; locked while it contains a value
 
@@ -48,7 +48,7 @@ type Node struct {
 	trans          *consensus.Transport
 	raft           *consensus.Raft
 	peers          *transport.Peers
-	askedForStatus atomic.Bool // another node has polled this one since the last check by watchReachability
+	polledByPeer   atomic.Bool // another node has polled this one since the last check by watchReachability
 	clientAddrs    addressBook
 	watcher        *leaderWatcher
 	commitProgress commitProgress
@@ -67,9 +67,9 @@ type Node struct {
 	waits             *transport.Waits // calls that wait for a lock at this node, including forwarded ones
 	local             *transport.Local // serves the clients that Client returns
 	peerServer        *transport.Server
-	doorServer        *transport.DoorServer
+	discoveryServer   *transport.DoorServer
 	clientServer      *transport.Server // nil without GRPCAddr
-	endWaitsOverHTTP  func()            // ends HTTP waits and watches; nil without GRPCAddr
+	stopHTTPWaits     func()            // ends HTTP waits and watches; nil without GRPCAddr
 	grpcLis           net.Listener      // nil without GRPCAddr
 	grpcAddr          string            // the address advertised to clients
 
@@ -154,23 +154,23 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openAccess(); err != nil {
 		return err
 	}
-	founding, err := n.openDisk()
+	record, err := n.openDisk()
 	if err != nil {
 		return err
 	}
-	if err := n.listen(ctx, founding); err != nil {
+	if err := n.listen(ctx, record); err != nil {
 		return err
 	}
-	if founding, err = n.rejoinIfDiskIsLost(ctx, founding); err != nil {
+	if record, err = n.rejoinIfDiskIsLost(ctx, record); err != nil {
 		return err
 	}
-	if founding.ClusterID == "" {
-		if founding, err = n.findCluster(ctx, founding); err != nil {
+	if record.ClusterID == "" {
+		if record, err = n.findCluster(ctx, record); err != nil {
 			return fmt.Errorf("cannot find a cluster to join: %w", err)
 		}
 	}
-	n.setFounding(founding)
-	if err := n.openLog(founding); err != nil {
+	n.setRecord(record)
+	if err := n.openLog(record); err != nil {
 		return err
 	}
 	n.store = consensus.NewStore(consensus.StoreConfig{Disk: n.disk, Clock: n.cfg.Host.Clock, Timeout: n.cfg.WatchdogTimeout, SlowWrite: n.cfg.ElectionTimeout / 4,
@@ -178,11 +178,11 @@ func (n *Node) open(ctx context.Context) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	if err := n.startRaft(founding); err != nil {
+	if err := n.startRaft(record); err != nil {
 		return err
 	}
 	n.session = session.New(n.Backend(), session.NewClientID())
-	if err := n.register(); err != nil {
+	if err := n.registerMetrics(); err != nil {
 		return err
 	}
 	n.start()
@@ -190,21 +190,21 @@ func (n *Node) open(ctx context.Context) error {
 }
 
 // listen opens the node's ports and sets up the transports to other nodes.
-func (n *Node) listen(ctx context.Context, founding datadir.Founding) error {
+func (n *Node) listen(ctx context.Context, record datadir.Founding) error {
 	network := n.cfg.Host.Network
 	lis, err := network.Listen(ctx, n.cfg.RaftAddr)
 	if err != nil {
 		return fmt.Errorf("raft address: %w", err)
 	}
-	n.mux = raftport.NewMux(raftport.MuxConfig{Listener: lis, TLS: n.cfg.PeerTLS, Dial: network.Dial, Logger: n.log, Returning: founding.IsMember(), Claimed: n.claimedByOtherCluster})
-	peers, err := member.ParsePeers(founding.Peers)
+	n.mux = raftport.NewMux(raftport.MuxConfig{Listener: lis, TLS: n.cfg.PeerTLS, Dial: network.Dial, Logger: n.log, Returning: record.IsMember(), Claimed: n.claimedByOtherCluster})
+	peers, err := member.ParsePeers(record.Peers)
 	if err != nil {
 		return err
 	}
 	self := lis.Addr().String()
 	host, _, _ := net.SplitHostPort(self)
 	for _, p := range peers {
-		if p.ID == n.cfg.ID && (!founding.Joined || net.ParseIP(host).IsUnspecified()) { // it may have rejoined after losing its disk
+		if p.ID == n.cfg.ID && (!record.Joined || net.ParseIP(host).IsUnspecified()) { // it may have rejoined after losing its disk
 			self = p.Addr
 		}
 	}
@@ -213,7 +213,7 @@ func (n *Node) listen(ctx context.Context, founding datadir.Founding) error {
 	} else if !strings.HasSuffix(n.cfg.RaftAddr, ":0") && differentAddress(self, lis.Addr().String()) {
 		n.log.Warn("advertised address differs from the listen address: if this node has moved, set --raft-advertise", "told", self, "listening", lis.Addr().String())
 	}
-	if host, _, _ = net.SplitHostPort(self); founding.Joined && net.ParseIP(host).IsUnspecified() {
+	if host, _, _ = net.SplitHostPort(self); record.Joined && net.ParseIP(host).IsUnspecified() {
 		return member.Invalid("raft-advertise", "", "the HOST:PORT at which other nodes reach this node, because raft-addr has no specific host")
 	}
 	n.trans = consensus.NewTransport(consensus.TransportConfig{
@@ -252,16 +252,16 @@ func differentAddress(advertised, listening string) bool {
 
 // setRecord stores the bootstrap record. If the cluster ID is known, the Raft port accepts that
 // cluster's members from now on.
-func (n *Node) setFounding(founding datadir.Founding) {
-	n.founding.set(founding)
-	if id, known := founding.Cluster(); known {
+func (n *Node) setRecord(record datadir.Founding) {
+	n.record.set(record)
+	if id, known := record.Cluster(); known {
 		n.mux.Found(id)
 	}
 }
 
 // clusterID returns the cluster ID in hexadecimal, or "" during bootstrap.
 func (n *Node) clusterID() string {
-	id, known := n.founding.get().Cluster()
+	id, known := n.record.get().Cluster()
 	if !known {
 		return ""
 	}
@@ -295,20 +295,20 @@ func (n *Node) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
 	n.local = transport.NewLocal(transport.ServerConfig{NodeID: n.cfg.ID, Backend: n.Backend(), Leaders: n.watcher, Peers: n.peers, Calls: n.counters.inProcess, Waits: n.waits, Tracer: n.tracer.Tracer})
-	n.peerServer = transport.NewServer(transport.ServerConfig{NodeID: n.cfg.ID, Backend: peerBackend{backend{n}, &n.askedForStatus}, Leaders: n.watcher, FromNodes: true, Calls: n.counters.peers, Waits: n.waits, Tracer: n.tracer.Tracer})
+	n.peerServer = transport.NewServer(transport.ServerConfig{NodeID: n.cfg.ID, Backend: peerBackend{backend{n}, &n.polledByPeer}, Leaders: n.watcher, FromNodes: true, Calls: n.counters.peers, Waits: n.waits, Tracer: n.tracer.Tracer})
 	n.wg.Go(func() { n.serve(n.peerServer, n.mux.Listener(raftport.GRPCStream)) })
 	if n.grpcLis != nil {
 		n.clientServer = transport.NewServer(transport.ServerConfig{NodeID: n.cfg.ID, Backend: n.Backend(), Leaders: n.watcher, Peers: n.peers,
-			Calls: n.counters.clients, Waits: n.waits, Tracer: n.tracer.Tracer, TLS: n.cfg.TLS, MaxConns: n.cfg.MaxConns, FromClients: true, HTTP: transport.HTTPServiceFunc(n.serveHTTP), Logger: n.log, Access: n.access, InsecureTokens: n.cfg.InsecureTokens})
+			Calls: n.counters.clients, Waits: n.waits, Tracer: n.tracer.Tracer, TLS: n.cfg.TLS, MaxConns: n.cfg.MaxConns, FromClients: true, HTTP: transport.HTTPServiceFunc(n.httpHandler), Logger: n.log, Access: n.access, InsecureTokens: n.cfg.InsecureTokens})
 		n.wg.Go(func() { n.serve(n.clientServer, n.grpcLis) })
 	}
-	n.doorServer = transport.NewDoorServer(n)
-	n.wg.Go(func() { n.serve(n.doorServer, n.mux.Listener(raftport.GuestStream)) })
+	n.discoveryServer = transport.NewDoorServer(n)
+	n.wg.Go(func() { n.serve(n.discoveryServer, n.mux.Listener(raftport.GuestStream)) })
 	n.wg.Go(func() { n.joinCluster(ctx) })
 	n.wg.Go(func() { n.lead(ctx) })
 	n.wg.Go(func() { n.watchLeader(ctx) })
 	n.wg.Go(func() { n.raft.StandForElection(ctx, n.stopping) })
-	n.wg.Go(func() { n.askLeader(ctx) })
+	n.wg.Go(func() { n.pollLeader(ctx) })
 	n.wg.Go(func() { n.watchMachine(ctx) })
 	n.wg.Go(func() { n.store.WatchHealth(ctx) })
 	n.wg.Go(func() { n.watchSpace(ctx) })

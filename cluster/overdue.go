@@ -15,8 +15,8 @@ import (
 // retention returns how long an expired lock is kept if no client tries to acquire it. It is zero when
 // memory is short.
 func (l *leader) retention() time.Duration {
-	most, big := l.node.room.maxState.Load(), l.node.room.biggest.Load()
-	if most > 0 && l.stateBytes() >= most/100*fullUntil || big != nil && big.capped {
+	limit, big := l.node.room.maxState.Load(), l.node.room.largest.Load()
+	if limit > 0 && l.stateBytes() >= limit/100*fullUntil || big != nil && big.capped {
 		return 0
 	}
 	return l.node.cfg.OverdueRetention
@@ -24,33 +24,33 @@ func (l *leader) retention() time.Duration {
 
 // expiredScanPauseFactor bounds the cost of scanning for expired locks: the pause after a scan is this
 // multiple of its duration.
-const overdueSearchPauseFactor = 10
+const expiredScanPauseFactor = 10
 
 // expiredScan serializes and rate-limits the scans of reclaimForQuota.
-type overdueSearch struct {
+type expiredScan struct {
 	running chan struct{} // a semaphore: one call scans at a time
 	nextAt  time.Time     // the earliest start of the next scan
 }
 
 // atQuota reports whether an acquire may exceed a quota on locks.
-func (l *leader) atLimit(a *fsm.Account) bool {
-	own, all := l.limitsReached(a)
+func (l *leader) atQuota(a *fsm.Account) bool {
+	own, all := l.quotasReached(a)
 	return own || all
 }
 
 // quotasReached reports whether an acquire may exceed the quota of its identity (own) or of the cluster
 // (all). It assumes that all pending acquires are granted.
-func (l *leader) limitsReached(a *fsm.Account) (own, all bool) {
+func (l *leader) quotasReached(a *fsm.Account) (own, all bool) {
 	if a == nil {
 		return false, false
 	}
-	coming := int(max(0, l.pendingBytes.Load()) / minAcquireBytes)
+	pending := int(max(0, l.pendingBytes.Load()) / minAcquireBytes)
 	if a.Holds != 0 {
-		has := l.node.machine.Usage(a.Identity)
-		own = has.Holds+has.Tickets+coming >= int(a.Holds)
+		usage := l.node.machine.Usage(a.Identity)
+		own = usage.Holds+usage.Tickets+pending >= int(a.Holds)
 	}
 	if a.AllHolds != 0 || a.AllNames != 0 {
-		held := l.node.machine.AllHolds() + coming // an upper bound for the number of names
+		held := l.node.machine.AllHolds() + pending // an upper bound for the number of names
 		all = a.AllHolds != 0 && held >= int(a.AllHolds) || a.AllNames != 0 && held >= int(a.AllNames)
 	}
 	return own, all
@@ -60,41 +60,41 @@ func (l *leader) limitsReached(a *fsm.Account) (own, all bool) {
 // them: those of the caller's identity, or of any identity if the cluster's quota is reached. A scan
 // reads all names, so scans may use at most a tenth of the time. Between scans, expired locks count
 // against the quotas.
-func (l *leader) endOverdueAtLimit(ctx context.Context, a *fsm.Account) {
-	own, all := l.limitsReached(a)
+func (l *leader) reclaimForQuota(ctx context.Context, a *fsm.Account) {
+	own, all := l.quotasReached(a)
 	if !own && !all || !l.clock.mayExpire() {
 		return
 	}
 	select {
-	case l.overdueSearch.running <- struct{}{}:
-		defer func() { <-l.overdueSearch.running }()
+	case l.expiredScan.running <- struct{}{}:
+		defer func() { <-l.expiredScan.running }()
 	case <-ctx.Done():
 		return
 	}
 	began := time.Now()
-	if began.Before(l.overdueSearch.nextAt) {
+	if began.Before(l.expiredScan.nextAt) {
 		return
 	}
 	if own {
-		l.endOverdueOf(ctx, func(identity string) bool { return identity == a.Identity })
+		l.reclaimExpiredOf(ctx, func(identity string) bool { return identity == a.Identity })
 	}
 	if all {
-		l.endOverdueOf(ctx, func(string) bool { return true })
+		l.reclaimExpiredOf(ctx, func(string) bool { return true })
 	}
-	l.overdueSearch.nextAt = time.Now().Add(overdueSearchPauseFactor * time.Since(began))
+	l.expiredScan.nextAt = time.Now().Add(expiredScanPauseFactor * time.Since(began))
 }
 
-func (l *leader) endOverdueOf(ctx context.Context, whose func(identity string) bool) {
-	overdue, err := l.node.machine.Overdue(ctx, l.clock.now(), maxExpiries, whose)
-	if err != nil || len(overdue) == 0 {
+func (l *leader) reclaimExpiredOf(ctx context.Context, match func(identity string) bool) {
+	expired, err := l.node.machine.Overdue(ctx, l.clock.now(), maxExpiries, match)
+	if err != nil || len(expired) == 0 {
 		return
 	}
-	commands := make([]fsm.Command, len(overdue))
-	for i, d := range overdue {
+	commands := make([]fsm.Command, len(expired))
+	for i, d := range expired {
 		commands[i] = fsm.Command{Kind: fsm.Expire, Name: d.Name, Token: d.Token, Deadline: d.At}
 	}
 	p := newProposal(commands...)
 	if l.enqueue(p) == nil {
-		_, _ = l.awaitAnswer(ctx, p) // if this fails, so does the acquire that follows
+		_, _ = l.awaitResults(ctx, p) // if this fails, so does the acquire that follows
 	}
 }

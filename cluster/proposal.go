@@ -22,8 +22,8 @@ type proposal struct {
 	done    chan struct{}
 	results []fsm.Result // one per command if err is nil
 	err     error
-	// onAnswer, if not nil, is called by the proposer with the first result before done is closed. It must not block.
-	onAnswer func(fsm.Result, error)
+	// onResult, if not nil, is called by the proposer with the first result before done is closed. It must not block.
+	onResult func(fsm.Result, error)
 	// span is the call's trace span, and inQueue covers the time in the queue. Both are nil if the call is not traced.
 	span, inQueue trace.Span
 }
@@ -69,26 +69,26 @@ func (p *proposal) cancel() bool {
 
 // reject completes a request with err, unless it is already in an entry. It ignores other proposals,
 // whose callers use [Leader.awaitResults] to detect the end of the term.
-func (p *proposal) refuse(err error) {
+func (p *proposal) reject(err error) {
 	if p.request != nil && p.claim() {
-		p.answer(nil, err)
+		p.resolve(nil, err)
 	}
 }
 
-// answer delivers the outcome of a claimed proposal.
-func (p *proposal) answer(results []fsm.Result, err error) {
+// resolve delivers the outcome of a claimed proposal.
+func (p *proposal) resolve(results []fsm.Result, err error) {
 	p.endQueueSpan()
 	if p.request != nil {
 		p.request.complete(results, err)
 		return
 	}
 	p.results, p.err = results, err
-	if p.onAnswer != nil {
+	if p.onResult != nil {
 		var r fsm.Result
 		if err == nil {
 			r = results[0]
 		}
-		p.onAnswer(r, err)
+		p.onResult(r, err)
 	}
 	close(p.done)
 }
@@ -104,15 +104,15 @@ func (l *leader) submit(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 	if err := l.enqueue(p); err != nil {
 		return fsm.Result{}, err
 	}
-	results, err := l.awaitAnswer(ctx, p)
+	results, err := l.awaitResults(ctx, p)
 	if err != nil {
 		return fsm.Result{}, err
 	}
 	return results[0], results[0].Err
 }
 
-// awaitAnswer waits for the results of a queued proposal that has no request.
-func (l *leader) awaitAnswer(ctx context.Context, p *proposal) ([]fsm.Result, error) {
+// awaitResults waits for the results of a queued proposal that has no request.
+func (l *leader) awaitResults(ctx context.Context, p *proposal) ([]fsm.Result, error) {
 	select {
 	case <-p.done:
 	case <-ctx.Done():
@@ -133,7 +133,7 @@ func (l *leader) awaitAnswer(ctx context.Context, p *proposal) ([]fsm.Result, er
 // full.
 func (l *leader) enqueue(p *proposal) error {
 	for i := range p.commands {
-		if err := l.limitLevel(&p.commands[i]); err != nil {
+		if err := l.checkLevel(&p.commands[i]); err != nil {
 			return err
 		}
 	}
@@ -141,7 +141,7 @@ func (l *leader) enqueue(p *proposal) error {
 	queued := l.queued.Add(n)
 	if queued > int64(cap(l.queue)) {
 		l.queued.Add(-n)
-		l.refuse(n)
+		l.countOverload(n)
 		return sema.ErrOverloaded
 	}
 	l.countPending(p, +1)
@@ -154,7 +154,7 @@ func (l *leader) enqueue(p *proposal) error {
 	}
 	select {
 	case <-l.ended: // the proposer may have drained the queue before this proposal arrived
-		p.refuse(l.node.notLeader())
+		p.reject(l.node.notLeader())
 	default:
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 
 // testLeader returns a leader without a proposer. The test takes proposals out of the queue itself.
 func testLeader(queue int) *leader {
-	return &leader{node: &Node{log: hclog.NewNullLogger(), counters: new(counters)}, queue: make(chan *proposal, queue), ended: make(chan struct{}), deadlines: newDeadlines(), awaitedDeadlines: newDeadlines()}
+	return &leader{node: &Node{log: hclog.NewNullLogger(), counters: new(counters)}, queue: make(chan *proposal, queue), ended: make(chan struct{}), deadlines: newDeadlines(), contendedDeadlines: newDeadlines()}
 }
 
 func TestFullQueueIsOverloaded(t *testing.T) {
@@ -28,19 +28,19 @@ func TestFullQueueIsOverloaded(t *testing.T) {
 	}
 }
 
-func TestCallerWhoGivesUpInTheQueueFails(t *testing.T) {
+func TestCancelWhileQueuedFailsDefinitely(t *testing.T) {
 	l := testLeader(1)
 	ctx, cancel := context.WithCancel(context.Background())
-	answer := make(chan error)
+	result := make(chan error)
 	go func() {
 		_, err := l.submit(ctx, fsm.Command{})
-		answer <- err
+		result <- err
 	}()
 	for len(l.queue) == 0 {
 		runtime.Gosched()
 	}
 	cancel()
-	if err := <-answer; !errors.Is(err, context.Canceled) || errors.Is(err, sema.ErrOutcomeUnknown) {
+	if err := <-result; !errors.Is(err, context.Canceled) || errors.Is(err, sema.ErrOutcomeUnknown) {
 		t.Fatalf("gave up in the queue: %v", err)
 	}
 	if e, _ := l.nextEntry(<-l.queue); len(e.batch) != 0 {
@@ -48,19 +48,19 @@ func TestCallerWhoGivesUpInTheQueueFails(t *testing.T) {
 	}
 }
 
-func TestCallerWhoGivesUpInABatchDoesNotKnow(t *testing.T) {
+func TestCancelAfterBatchingHasUnknownOutcome(t *testing.T) {
 	l := testLeader(1)
 	ctx, cancel := context.WithCancel(context.Background())
-	answer := make(chan error)
+	result := make(chan error)
 	go func() {
 		_, err := l.submit(ctx, fsm.Command{})
-		answer <- err
+		result <- err
 	}()
 	if e, _ := l.nextEntry(<-l.queue); len(e.batch) != 1 {
 		t.Fatal("not gathered")
 	}
 	cancel()
-	if err := <-answer; !errors.Is(err, sema.ErrOutcomeUnknown) || !errors.Is(err, context.Canceled) {
+	if err := <-result; !errors.Is(err, sema.ErrOutcomeUnknown) || !errors.Is(err, context.Canceled) {
 		t.Fatalf("gave up in a batch: %v", err)
 	}
 }

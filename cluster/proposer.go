@@ -40,12 +40,12 @@ const (
 // [batchWait].
 func (l *leader) propose() {
 	const capacity = maxEntriesInFlight + maxBulkEntries
-	f := inFlight{entries: make(chan *entry, capacity), answered: make(chan answeredEntry, capacity)}
+	f := inFlight{entries: make(chan *entry, capacity), completed: make(chan completedEntry, capacity)}
 	finished := make(chan struct{})
 	go func() {
 		defer close(finished)
 		for e := range f.entries {
-			l.answerEntry(e, f.answered)
+			l.completeEntry(e, f.completed)
 		}
 	}()
 	l.proposeEntries(&f)
@@ -56,7 +56,7 @@ func (l *leader) propose() {
 	for { // enqueue rejects any later proposal, because l.ended is closed
 		select {
 		case p := <-l.queue:
-			p.refuse(l.node.notLeader())
+			p.reject(l.node.notLeader())
 		default:
 			return
 		}
@@ -65,16 +65,16 @@ func (l *leader) propose() {
 
 // inFlight tracks the entries that are proposed but not yet completed.
 type inFlight struct {
-	entries  chan *entry // in log order; sending never blocks
-	answered chan answeredEntry
-	count    int // entries
-	commands int
-	batching batchWait
-	bulk     bulkWindow // bulk entries are not included in count and commands
+	entries   chan *entry // in log order; sending never blocks
+	completed chan completedEntry
+	count     int // entries
+	commands  int
+	batching  batchWait
+	bulk      bulkWindow // bulk entries are not included in count and commands
 }
 
 // A completedEntry notifies the proposer that an entry was applied or has failed.
-type answeredEntry struct {
+type completedEntry struct {
 	commands  int
 	bytes     int
 	bulk      bool
@@ -94,7 +94,7 @@ func (f *inFlight) add(e *entry) {
 }
 
 // done removes a completed entry. waiting is the number of commands queued for the next one.
-func (f *inFlight) done(done answeredEntry, waiting int) {
+func (f *inFlight) done(done completedEntry, waiting int) {
 	if f.bulk.latency = done.took; done.bulk {
 		f.bulk.entries, f.bulk.bytes = f.bulk.entries-1, f.bulk.bytes-done.bytes
 		return
@@ -113,7 +113,7 @@ func (l *leader) proposeEntries(f *inFlight) {
 			select {
 			case <-l.ctx.Done():
 				return
-			case done := <-f.answered:
+			case done := <-f.completed:
 				f.done(done, 0)
 				continue
 			case p := <-l.nextBulk(f):
@@ -127,7 +127,7 @@ func (l *leader) proposeEntries(f *inFlight) {
 		}
 		for f.isFull() {
 			select {
-			case done := <-f.answered:
+			case done := <-f.completed:
 				f.done(done, len(next.commands)+int(l.queued.Load()))
 			case p := <-l.nextBulk(f):
 				l.proposeBulk(f, p)
@@ -137,7 +137,7 @@ func (l *leader) proposeEntries(f *inFlight) {
 		runtime.Gosched() // let callers that are about to enqueue a command join this entry
 		l.node.raft.AwaitTransfer(l.ctx)
 		if l.ctx.Err() != nil {
-			next.refuse(l.node.notLeader())
+			next.reject(l.node.notLeader())
 			return
 		}
 		var e *entry
@@ -176,8 +176,8 @@ func (l *leader) nextEntry(first *proposal) (e *entry, left *proposal) {
 		case p.isLate(now): // the caller's deadline has passed
 			size -= len(p.commands)
 			l.countPending(p, -1)
-			p.answer(nil, context.DeadlineExceeded)
-		case endsByTime(p.last()):
+			p.resolve(nil, context.DeadlineExceeded)
+		case reclaimsExpired(p.last()):
 			e.expiries = append(e.expiries, p)
 		default:
 			e.batch = append(e.batch, p)
@@ -192,20 +192,20 @@ func (l *leader) nextEntry(first *proposal) (e *entry, left *proposal) {
 	return e, left
 }
 
-func endsByTime(c *fsm.Command) bool {
+func reclaimsExpired(c *fsm.Command) bool {
 	return c.Kind == fsm.Expire || c.Kind == fsm.Acquire && c.Token != 0
 }
 
-// answerEntry waits until an entry is applied and completes its proposals.
-func (l *leader) answerEntry(e *entry, answered chan<- answeredEntry) {
+// completeEntry waits until an entry is applied and completes its proposals.
+func (l *leader) completeEntry(e *entry, completed chan<- completedEntry) {
 	results, err := l.awaitEntry(e)
 	l.node.tracer.endEntrySpan(e, err)
 	e.took = l.node.cfg.Host.Clock.Monotonic() - e.proposedAt
-	done := answeredEntry{commands: len(e.commands), bytes: len(e.data), bulk: e.bulk, took: e.took}
+	done := completedEntry{commands: len(e.commands), bytes: len(e.data), bulk: e.bulk, took: e.took}
 	if e.err == nil {
 		done.returning = e.singleCommands()
 	}
-	answered <- done
+	completed <- done
 	counters := l.node.counters
 	if counters.enabled && err == nil && len(e.commands) > 0 {
 		counters.entry(e, results) // first, because a caller may read the metrics as soon as it has its response
@@ -214,42 +214,42 @@ func (l *leader) answerEntry(e *entry, answered chan<- answeredEntry) {
 	for _, p := range e.batch {
 		l.countPending(p, -1)
 		if err != nil {
-			p.answer(nil, err)
+			p.resolve(nil, err)
 			continue
 		}
 		n := len(p.commands)
 		for i := range n {
-			l.noteResult(&p.commands[i], &results[i])
+			l.trackResult(&p.commands[i], &results[i])
 		}
 		kept = kept || p.request == nil // such a proposal retains results, which belong to the entry
-		p.answer(results[:n:n], nil)
+		p.resolve(results[:n:n], nil)
 		results = results[n:]
 	}
 	if !kept {
 		e.release()
 	}
-	l.goOn()
+	l.continueGrants()
 }
 
-// noteResult updates the leader's deadline heaps and waiters with the result of a command.
-func (l *leader) noteResult(c *fsm.Command, r *fsm.Result) {
+// trackResult updates the leader's deadline heaps and waiters with the result of a command.
+func (l *leader) trackResult(c *fsm.Command, r *fsm.Result) {
 	for _, also := range r.More.All() {
-		l.noteEnd(also.Ended, also.Finished)
-		l.noteGrant(also.Granted)
+		l.trackEnd(also.Ended, also.Finished)
+		l.trackGrant(also.Granted)
 	}
-	l.noteEnd(r.Ended, r.Finished)
+	l.trackEnd(r.Ended, r.Finished)
 	if r.Finished && r.Ended == 0 {
-		l.noteEnd(c.Token, false)
-		l.finishedDeadlines.add(fsm.Deadline{Name: c.Name, Token: c.Token, At: r.Deadline})
+		l.trackEnd(c.Token, false)
+		l.releasedDeadlines.add(fsm.Deadline{Name: c.Name, Token: c.Token, At: r.Deadline})
 	}
-	l.lookAgain(c, r)
+	l.rescanAfterEviction(c, r)
 	if r.Err == nil && c.Kind == fsm.Acquire && r.Info.Status == sema.Acquired {
 		l.deadlines.add(fsm.Deadline{Name: r.Info.Name, Token: r.Info.Token, At: r.Deadline})
 	}
 	if c.Kind == fsm.Acquire && r.Ticket != 0 {
-		l.awaitEnd(&r.Info, r.Deadline)
+		l.trackContended(&r.Info, r.Deadline)
 	}
-	l.noteGrant(r.Granted)
+	l.trackGrant(r.Granted)
 	if r.Err == nil && c.Kind == fsm.Release && c.Token == 0 {
 		l.waiters.cancelled(c.Attempt)
 	}
@@ -257,37 +257,37 @@ func (l *leader) noteResult(c *fsm.Command, r *fsm.Result) {
 
 // trackEnd removes a lock that has ended from the heaps, unless token is 0. finished is true if the
 // lock had been released during its minimum hold time.
-func (l *leader) noteEnd(token uint64, finished bool) {
+func (l *leader) trackEnd(token uint64, finished bool) {
 	switch {
 	case token == 0:
 	case finished:
-		l.finishedDeadlines.remove(token)
+		l.releasedDeadlines.remove(token)
 	default:
 		l.deadlines.remove(token)
-		l.awaitedDeadlines.remove(token)
+		l.contendedDeadlines.remove(token)
 	}
 }
 
 // trackGrant tracks a lock that was granted to a waiter, and responds to the waiting call. g may be
 // nil.
-func (l *leader) noteGrant(g *fsm.Grant) {
+func (l *leader) trackGrant(g *fsm.Grant) {
 	if g == nil {
 		return
 	}
 	l.deadlines.add(fsm.Deadline{Name: g.Info.Name, Token: g.Info.Token, At: g.Deadline})
 	if g.Info.Waiting > 0 {
-		l.awaitEnd(&g.Info, g.Deadline)
+		l.trackContended(&g.Info, g.Deadline)
 	}
 	l.waiters.granted(g)
 }
 
 // trackContended records that a lock has waiters.
-func (l *leader) awaitEnd(hold *sema.Info, deadline fsm.Time) {
-	if !hold.HasTerms() {
-		l.awaitedDeadlines.add(fsm.Deadline{Name: hold.Name, Token: hold.Token, At: deadline})
+func (l *leader) trackContended(lock *sema.Info, deadline fsm.Time) {
+	if !lock.HasTerms() {
+		l.contendedDeadlines.add(fsm.Deadline{Name: lock.Name, Token: lock.Token, At: deadline})
 		return
 	}
-	l.besideLines.add(hold.Name)
+	l.sharedQueues.add(lock.Name)
 }
 
 // proposeEntry submits an entry to Raft. The caller must then call awaitEntry.
@@ -337,7 +337,7 @@ func (l *leader) applyError(err error) error {
 	case errors.Is(err, raft.ErrEnqueueTimeout):
 		return sema.ErrOverloaded
 	case errors.Is(err, raft.ErrRaftShutdown) && l.node.Err() == nil:
-		err = errNoAnswer
+		err = errResultLost
 	}
 	return &sema.OutcomeUnknownError{Cause: err}
 }

@@ -17,15 +17,15 @@ func stateName(s raft.RaftState) string { return strings.ToLower(s.String()) }
 
 // startRaft starts Raft, which restores the newest snapshot. If the store is empty, it first writes the
 // initial membership, which is the same on every initial member.
-func (n *Node) startRaft(founding datadir.Founding) error {
+func (n *Node) startRaft(record datadir.Founding) error {
 	conf := consensus.Config{
-		Member: n.member(), InCluster: func() bool { return n.founding.get().IsMember() },
-		Store: n.store, Snapshots: countedSnapshots{snapshotsWithRoom{n.disk, n}, n.counters}, Machine: replicatedMachine{n.machine, n},
+		Member: n.serverID(), InCluster: func() bool { return n.record.get().IsMember() },
+		Store: n.store, Snapshots: countedSnapshots{guardedSnapshots{n.disk, n}, n.counters}, Machine: replicatedMachine{n.machine, n},
 		Transport: n.trans, WrapTransport: n.cfg.Host.WrapTransport, OnRead: n.cfg.Host.BeforeReadLog,
 		SnapshotInterval: n.cfg.SnapshotInterval, SnapshotThreshold: n.cfg.SnapshotThreshold, TrailingLogs: n.cfg.TrailingLogs,
 		Aborted: n.aborted,
 	}
-	if !founding.Bootstrapped {
+	if !record.Bootstrapped {
 		if err := n.store.ForgetHalfBootstrap(); err != nil {
 			return err
 		}
@@ -34,15 +34,15 @@ func (n *Node) startRaft(founding datadir.Founding) error {
 	switch {
 	case err != nil:
 		return err
-	case founding.Joined:
-		if err := n.checkAdmitted(founding); err != nil {
+	case record.Joined:
+		if err := n.checkAdmitted(record); err != nil {
 			return err
 		}
-	case !exists && founding.Bootstrapped:
+	case !exists && record.Bootstrapped:
 		return fmt.Errorf("the log in %s is unexpectedly empty, so this node's votes are lost; %s",
 			cmp.Or(n.cfg.DataDir, "the disk"), datadir.RecoveryAdvice)
 	case !exists:
-		members, err := founding.Membership()
+		members, err := record.Membership()
 		if err != nil {
 			return err
 		}
@@ -50,12 +50,12 @@ func (n *Node) startRaft(founding datadir.Founding) error {
 			return err
 		}
 	}
-	if !founding.Bootstrapped && !founding.Joined {
-		founding.Bootstrapped = true
-		if err := n.writeFounding(founding); err != nil {
+	if !record.Bootstrapped && !record.Joined {
+		record.Bootstrapped = true
+		if err := n.writeRecord(record); err != nil {
 			return err
 		}
-		n.founding.set(founding)
+		n.record.set(record)
 	}
 	if n.cfg.Host.OnOpen != nil {
 		n.cfg.Host.OnOpen(n.machine)
@@ -67,12 +67,12 @@ func (n *Node) startRaft(founding datadir.Founding) error {
 }
 
 // checkAdmitted returns an error if the node joined the cluster earlier and has since lost its votes.
-func (n *Node) checkAdmitted(founding datadir.Founding) error {
+func (n *Node) checkAdmitted(record datadir.Founding) error {
 	admitted, err := n.store.GetUint64(admittedKey)
 	if err != nil && err.Error() != consensus.KeyNotFound {
 		return err
 	}
-	if founding.Bootstrapped && admitted != founding.Admitted {
+	if record.Bootstrapped && admitted != record.Admitted {
 		return fmt.Errorf("this node's votes are missing from %s; %s", cmp.Or(n.cfg.DataDir, "the disk"), datadir.RecoveryAdvice)
 	}
 	return nil

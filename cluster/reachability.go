@@ -15,17 +15,17 @@ import (
 
 // maxUnpolledChecks is the number of consecutive checks without a poll from any follower after which a
 // leader investigates. Followers poll once per second (see pollLeader), and the leader checks as often.
-const maxUnaskedChecks = 3
+const maxUnpolledChecks = 3
 
 // peerBackend serves other nodes, and records that they can reach this one.
 type peerBackend struct {
 	backend
-	askedForStatus *atomic.Bool
+	polledByPeer *atomic.Bool
 }
 
 // Status implements [transport.Backend].
 func (b peerBackend) Status(ctx context.Context, req transport.StatusRequest) (transport.ClusterStatus, error) {
-	b.askedForStatus.Store(true)
+	b.polledByPeer.Store(true)
 	return b.backend.Status(ctx, req)
 }
 
@@ -35,23 +35,23 @@ func (b peerBackend) Status(ctx context.Context, req transport.StatusRequest) (t
 // forwarded calls, so it could not serve their clients.
 func (l *leader) watchReachability() {
 	n := l.node
-	n.askedForStatus.Store(false) // polls from before this term are irrelevant
-	look := time.NewTicker(commitProgressPeriod)
-	defer look.Stop()
+	n.polledByPeer.Store(false) // polls from before this term are irrelevant
+	ticker := time.NewTicker(commitProgressPeriod)
+	defer ticker.Stop()
 	for unreached := 0; ; {
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-l.ctx.Done():
 			return
 		}
-		if unreached++; n.askedForStatus.Swap(false) {
+		if unreached++; n.polledByPeer.Swap(false) {
 			unreached = 0
 		}
-		if unreached < maxUnaskedChecks || failpoint.On(failpoint.UnreachedLeader) {
+		if unreached < maxUnpolledChecks || failpoint.On(failpoint.UnreachedLeader) {
 			continue
 		}
 		unreached = 0
-		if !n.canAskOthers(l.ctx) || n.askedForStatus.Load() {
+		if !n.canReachVoters(l.ctx) || n.polledByPeer.Load() {
 			continue
 		}
 		n.log.Warn("no other node can connect to this leader, transferring leadership: check whether a firewall blocks its raft address")
@@ -63,23 +63,23 @@ func (l *leader) watchReachability() {
 
 // canReachVoters reports whether any other voter responds. It requests the status of the whole cluster,
 // which makes each voter try to connect to this node.
-func (n *Node) canAskOthers(ctx context.Context) bool {
+func (n *Node) canReachVoters(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*peerStatusTimeout) // the voters wait for unresponsive members
 	defer cancel()
-	var answered atomic.Bool
+	var responded atomic.Bool
 	var wg sync.WaitGroup
 	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
-		if s.ID == n.member() || s.Suffrage != raft.Voter {
+		if s.ID == n.serverID() || s.Suffrage != raft.Voter {
 			continue
 		}
 		wg.Go(func() {
 			if peer, err := n.peers.Client(string(s.Address)); err == nil {
 				if _, err := peer.Status(ctx, &semav1.StatusRequest{}); err == nil {
-					answered.Store(true)
+					responded.Store(true)
 				}
 			}
 		})
 	}
 	wg.Wait()
-	return answered.Load()
+	return responded.Load()
 }

@@ -54,7 +54,7 @@ func (n *Node) rejoinIfDiskIsLost(ctx context.Context, r datadir.Founding) (data
 		return r, err
 	}
 	r.Bootstrapped = false // otherwise the empty log would be treated as lost
-	if err := n.writeFounding(r); err != nil {
+	if err := n.writeRecord(r); err != nil {
 		return r, err
 	}
 	first, err := n.disk.FirstIndex()
@@ -76,13 +76,13 @@ func (n *Node) diskIsLost(ctx context.Context, r datadir.Founding) bool {
 	if len(n.cfg.Join) == 0 || r.Restored != "" {
 		return false
 	}
-	n.founding.set(r) // for the introduction in identity requests
+	n.record.set(r) // for the introduction in identity requests
 	var lost, known atomic.Bool
 	var wg sync.WaitGroup
 	for _, addr := range n.joinAddrs() {
 		wg.Go(func() {
-			i, err := n.askIdentity(ctx, addr)
-			if err != nil || !hasFounded(i, r) {
+			i, err := n.fetchIdentity(ctx, addr)
+			if err != nil || !hasBootstrapped(i, r) {
 				return
 			}
 			if i.Known == r.Incarnation {
@@ -98,7 +98,7 @@ func (n *Node) diskIsLost(ctx context.Context, r datadir.Founding) bool {
 
 // hasBootstrapped reports whether a node has participated in the cluster that r describes, or in one
 // that was later restored from its backup.
-func hasFounded(i transport.Identity, r datadir.Founding) bool {
+func hasBootstrapped(i transport.Identity, r datadir.Founding) bool {
 	return i.Founded && i.Founders == r.Peers && i.ClusterName == r.ClusterName
 }
 

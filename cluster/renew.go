@@ -58,7 +58,7 @@ func (l *leader) nextBulk(f *inFlight) <-chan *proposal {
 func (l *leader) proposeBulk(f *inFlight, p *proposal) {
 	l.node.raft.AwaitTransfer(l.ctx)
 	if l.ctx.Err() != nil || !p.claim() {
-		return // awaitAnswer returns the error
+		return // awaitResults returns the error
 	}
 	e := newEntry(p)
 	e.bulk = true
@@ -74,7 +74,7 @@ func (l *leader) enqueueBulk(ctx context.Context, p *proposal, cutoff <-chan tim
 	n := int64(len(p.commands))
 	defer l.bulk.waiting.Add(-n)
 	if l.bulk.waiting.Add(n) > maxQueued {
-		l.refuse(n)
+		l.countOverload(n)
 		return sema.ErrOverloaded
 	}
 	select {
@@ -171,7 +171,7 @@ func (r *renewal) commands(holds []transport.HoldID) []fsm.Command {
 		if r.req.Account != nil {
 			r.restricted = append(r.restricted, r.leader.restrictToOwn(&commands[i], r.req.Account))
 		}
-		_ = r.leader.forgetClient(&commands[i]) // never fails for a renewal
+		_ = r.leader.dropClientIfFull(&commands[i]) // never fails for a renewal
 	}
 	return commands
 }
@@ -180,7 +180,7 @@ func (r *renewal) commands(holds []transport.HoldID) []fsm.Command {
 func (r *renewal) collect(ctx context.Context) {
 	p := r.pending[0]
 	r.pending = slices.Delete(r.pending, 0, 1)
-	results, err := r.leader.awaitAnswer(ctx, p)
+	results, err := r.leader.awaitResults(ctx, p)
 	for i := range p.commands {
 		outcome := transport.TouchOutcome{Err: err}
 		if err == nil {

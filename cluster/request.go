@@ -45,7 +45,7 @@ func (r *request) init(l *leader, call *transport.Started, a *admission) {
 func (r *request) submit() {
 	r.leader.node.tracer.beginQueueSpan(&r.proposal, r.call.Span)
 	if err := r.leader.enqueue(&r.proposal); err != nil {
-		r.refuse(err)
+		r.reject(err)
 	}
 }
 
@@ -129,7 +129,7 @@ func (b backend) start(s *transport.Started) bool {
 // Abandon implements [transport.Starter].
 func (b backend) Abandon(s *transport.Started) {
 	if r, ok := s.Handle.(*request); ok {
-		r.refuse(context.Canceled)
+		r.reject(context.Canceled)
 	}
 }
 

@@ -18,11 +18,11 @@ import (
 )
 
 // PollPeriod is the interval at which the leader polls the members for their capacity.
-const askMembersPeriod = time.Second
+const pollPeriod = time.Second
 
 // MaxMissedPolls is the number of consecutive polls that a member may miss before it no longer counts
 // as having disk space.
-const maxUnanswered = 3
+const maxMissedPolls = 3
 
 // A Tracker computes the cluster's capacity from what the members report. Every member stores the whole
 // state, so the one with the least memory limits its size. The leader polls all members once per second
@@ -33,49 +33,49 @@ type room struct {
 	fullDisks atomic.Pointer[sema.FullError] // nil if a majority has disk space
 	// largest is the client that uses the most state memory. It is nil if the state is small or this
 	// node does not lead.
-	biggest atomic.Pointer[biggestClient]
-	refused [shortageKinds]atomic.Uint64 // rejected acquires and waits, by kind of shortage
+	largest  atomic.Pointer[largestClient]
+	rejected [shortageKinds]atomic.Uint64 // rejected acquires and waits, by kind of shortage
 
 	mu          sync.Mutex
-	members     map[string]memberRoom // by node ID; bounded by the membership
-	leastMember string                // the member with the least memory; "" if no limit is known
+	members     map[string]memberReport // by node ID; bounded by the membership
+	leastMember string                  // the member with the least memory; "" if no limit is known
 }
 
 // memberReport is the capacity that a member reported last.
-type memberRoom struct {
+type memberReport struct {
 	transport.Room
-	unanswered int // polls without a response since then
+	missedPolls int // polls without a response since then
 }
 
 // Least returns the limit for the state, and the member whose memory determines it.
-func (r *room) least() (most uint64, member string) {
+func (r *room) least() (limit uint64, member string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.maxState.Load(), r.leastMember
 }
 
 // RecordPoll records the capacity that a member reported to this leader, or that it did not respond.
-func (r *room) noteAnswer(member string, said transport.Room, answered bool) {
+func (r *room) recordPoll(member string, report transport.Room, responded bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.members == nil {
-		r.members = map[string]memberRoom{}
+		r.members = map[string]memberReport{}
 	}
-	if m := r.members[member]; answered {
-		r.members[member] = memberRoom{Room: said}
+	if m := r.members[member]; responded {
+		r.members[member] = memberReport{Room: report}
 	} else {
-		m.unanswered++
+		m.missedPolls++
 		r.members[member] = m
 	}
 }
 
 // SetFromLeader replaces the members' reports with the smallest limit that the leader knows.
-func (r *room) toldByLeader(leader transport.Room) {
+func (r *room) setFromLeader(leader transport.Room) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.members = map[string]memberRoom{}
+	r.members = map[string]memberReport{}
 	if leader.LeastOf != "" {
-		r.members[leader.LeastOf] = memberRoom{Room: transport.Room{StateMost: leader.Least}}
+		r.members[leader.LeastOf] = memberReport{Room: transport.Room{StateMost: leader.Least}}
 	}
 }
 
@@ -83,37 +83,37 @@ func (r *room) toldByLeader(leader transport.Room) {
 func (r *room) update(self string, own transport.Room, servers []raft.Server) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	most, by := own.StateMost, self
-	voters, unheard, short := 0, 0, []string(nil)
+	limit, by := own.StateMost, self
+	voters, unreachable, short := 0, 0, []string(nil)
 	ids := map[string]bool{}
 	for _, s := range servers {
 		id := member.NodeID(s.ID)
 		ids[id] = true
 		m := r.members[id]
 		if id == self {
-			m = memberRoom{Room: own}
+			m = memberReport{Room: own}
 		}
-		if m.StateMost != 0 && (most == 0 || m.StateMost < most) {
-			most, by = m.StateMost, id
+		if m.StateMost != 0 && (limit == 0 || m.StateMost < limit) {
+			limit, by = m.StateMost, id
 		}
 		switch {
 		case s.Suffrage != raft.Voter:
 			continue
 		case m.DiskFree < m.DiskNeeded:
 			short = append(short, id)
-		case m.unanswered >= maxUnanswered:
-			unheard++
+		case m.missedPolls >= maxMissedPolls:
+			unreachable++
 		}
 		voters++
 	}
-	maps.DeleteFunc(r.members, func(id string, _ memberRoom) bool { return !ids[id] })
-	if most == 0 {
+	maps.DeleteFunc(r.members, func(id string, _ memberReport) bool { return !ids[id] })
+	if limit == 0 {
 		by = ""
 	}
-	r.maxState.Store(most)
+	r.maxState.Store(limit)
 	r.leastMember = by
 	var disks *sema.FullError
-	if len(short) > 0 && voters-unheard-len(short) <= voters/2 {
+	if len(short) > 0 && voters-unreachable-len(short) <= voters/2 {
 		slices.Sort(short)
 		disks = &sema.FullError{Of: "disks", Advice: "fewer than a majority of the nodes have space for the log and a snapshot: free disk space on " + strings.Join(short, " and ")}
 	}
@@ -122,19 +122,19 @@ func (r *room) update(self string, own transport.Room, servers []raft.Server) {
 
 // updateCapacity recomputes the cluster's limits. It is called at least once per second while there is
 // a leader.
-func (n *Node) updateRoom() {
+func (n *Node) updateCapacity() {
 	n.limitWaits()
-	n.room.update(n.cfg.ID, n.ownRoom(), n.raft.GetConfiguration().Configuration().Servers)
+	n.room.update(n.cfg.ID, n.ownCapacity(), n.raft.GetConfiguration().Configuration().Servers)
 }
 
 // pollMembers fetches the capacity and access mode of all other members concurrently. It waits for at
 // most one second.
-func (n *Node) askMembers(ctx context.Context) {
+func (n *Node) pollMembers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
-		if s.ID == n.member() {
+		if s.ID == n.serverID() {
 			continue
 		}
 		wg.Go(func() {
@@ -142,28 +142,28 @@ func (n *Node) askMembers(ctx context.Context) {
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return // canceled by this node, which is not the member's failure
 			}
-			n.room.noteAnswer(st.ID, st.Room, st.Err == "")
-			n.updateRoom()
-			n.accessByMember.noteAnswer(st.ID, st.Access, st.Err == "")
+			n.room.recordPoll(st.ID, st.Room, st.Err == "")
+			n.updateCapacity()
+			n.accessByMember.recordPoll(st.ID, st.Access, st.Err == "")
 		})
 	}
 	wg.Wait()
 }
 
 // watchCapacity keeps the cluster's limits up to date during a term as leader.
-func (l *leader) watchRoom() {
-	again := time.NewTicker(askMembersPeriod)
-	defer again.Stop()
-	var told roomLog
+func (l *leader) watchCapacity() {
+	ticker := time.NewTicker(pollPeriod)
+	defer ticker.Stop()
+	var capacityLog roomLog
 	for {
-		l.node.askMembers(l.ctx)
-		l.node.updateRoom()
-		told.report(l)
+		l.node.pollMembers(l.ctx)
+		l.node.updateCapacity()
+		capacityLog.report(l)
 		l.node.logAccess()
 		select {
 		case <-l.ctx.Done():
 			return
-		case <-again.C:
+		case <-ticker.C:
 		}
 	}
 }

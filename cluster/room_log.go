@@ -5,23 +5,23 @@ import "time"
 // A Log writes one line when state memory runs low, when the cluster becomes full, and when either
 // condition ends. The zero value is ready for use during one term.
 type roomLog struct {
-	stage         int       // the stage that was logged last
-	refused       uint64    // the number of rejections at the last report
-	refusedAt     time.Time // when a report last found new rejections
-	refusedBefore uint64    // the number of rejections before the cluster became full
+	stage          int       // the stage that was logged last
+	rejected       uint64    // the number of rejections at the last report
+	rejectedAt     time.Time // when a report last found new rejections
+	rejectedBefore uint64    // the number of rejections before the cluster became full
 }
 
 // The stages of a Log.
 const (
-	roomy = iota
-	scarce
-	full
+	stageNormal = iota
+	stageLow
+	stageFull
 )
 
 const (
-	scarceFrom  = 80 // percentage of the state limit
-	scarceUntil = 75
-	fullUntil   = 95
+	lowFrom   = 80 // percentage of the state limit
+	lowUntil  = 75
+	fullUntil = 95
 	// fullEndsAfter is the time without rejections after which the cluster is no longer considered
 	// full.
 	fullEndsAfter = 10 * time.Second
@@ -31,40 +31,40 @@ const (
 // pending commands.
 func (s *roomLog) report(l *leader) {
 	r, now := &l.node.room, time.Now()
-	refused := r.refused[noMemory].Load() + r.refused[noDisks].Load()
-	before := s.refused
-	if s.refused = refused; refused != before && !s.refusedAt.IsZero() {
-		s.refusedAt = now
+	rejected := r.rejected[noMemory].Load() + r.rejected[noDisks].Load()
+	before := s.rejected
+	if s.rejected = rejected; rejected != before && !s.rejectedAt.IsZero() {
+		s.rejectedAt = now
 	}
-	if s.refusedAt.IsZero() { // the first report ignores rejections from earlier terms
-		before, s.refusedAt = refused, now.Add(-fullEndsAfter)
+	if s.rejectedAt.IsZero() { // the first report ignores rejections from earlier terms
+		before, s.rejectedAt = rejected, now.Add(-fullEndsAfter)
 	}
-	used, most := l.stateBytes(), r.maxState.Load()
+	used, limit := l.stateBytes(), r.maxState.Load()
 	percent := uint64(0)
-	if most > 0 {
-		percent = 100 * used / most
+	if limit > 0 {
+		percent = 100 * used / limit
 	}
-	stage := s.next(percent, refused != before, now)
+	stage := s.next(percent, rejected != before, now)
 	if stage == s.stage {
 		return
 	}
 	was := s.stage
 	s.stage = stage
 	_, least := r.least()
-	args := []any{"used", megabytes(used), "limit", megabytes(most), "leastMemory", least}
-	if big := r.biggest.Load(); big != nil {
-		args = append(args, "mostBy", big.String(), "share", big.share)
+	args := []any{"used", megabytes(used), "limit", megabytes(limit), "leastMemory", least}
+	if largest := r.largest.Load(); largest != nil {
+		args = append(args, "mostBy", largest.String(), "share", largest.share)
 	}
 	if disks := r.fullDisks.Load(); disks != nil {
 		args = append(args, "disks", disks.Advice)
 	}
 	switch {
-	case stage == full:
-		s.refusedBefore = before
+	case stage == stageFull:
+		s.rejectedBefore = before
 		l.node.log.Warn("cluster is full: rejecting new locks and waiters, still serving other requests", args...)
-	case was == full:
-		l.node.log.Info("cluster has capacity for new locks again", append(args, "refused", refused-s.refusedBefore)...)
-	case stage == scarce:
+	case was == stageFull:
+		l.node.log.Info("cluster has capacity for new locks again", append(args, "refused", rejected-s.rejectedBefore)...)
+	case stage == stageLow:
 		l.node.log.Warn("memory for locks is running low", args...)
 	default:
 		l.node.log.Info("memory for locks is no longer low", args...)
@@ -73,12 +73,12 @@ func (s *roomLog) report(l *leader) {
 
 // next returns the stage, given the percentage of memory in use and whether calls were rejected since
 // the last report. Each stage ends at a lower percentage than it begins, to avoid flapping.
-func (s *roomLog) next(percent uint64, refused bool, now time.Time) int {
+func (s *roomLog) next(percent uint64, rejected bool, now time.Time) int {
 	switch {
-	case refused, s.stage == full && (percent >= fullUntil || now.Sub(s.refusedAt) < fullEndsAfter):
-		return full
-	case percent >= scarceFrom, s.stage != roomy && percent >= scarceUntil:
-		return scarce
+	case rejected, s.stage == stageFull && (percent >= fullUntil || now.Sub(s.rejectedAt) < fullEndsAfter):
+		return stageFull
+	case percent >= lowFrom, s.stage != stageNormal && percent >= lowUntil:
+		return stageLow
 	}
-	return roomy
+	return stageNormal
 }

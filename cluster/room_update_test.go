@@ -12,20 +12,20 @@ import (
 )
 
 // New locks are rejected unless a majority of the voters has disk space.
-func TestRoomOfDisks(t *testing.T) {
+func TestDisksAreFullWithoutMajority(t *testing.T) {
 	t.Parallel()
 	some, none := transport.Room{DiskFree: 10, DiskNeeded: 10}, transport.Room{DiskFree: 9, DiskNeeded: 10}
 	for _, c := range []struct {
-		name    string
-		members []transport.Room // n1 is this node
-		unheard string           // members that do not respond
-		full    string           // the members that the error names
+		name        string
+		members     []transport.Room // n1 is this node
+		unreachable string           // members that do not respond
+		full        string           // the members that the error names
 	}{
 		{name: "one alone", members: []transport.Room{some}},
 		{name: "one alone is full", members: []transport.Room{none}, full: "n1"},
 		{name: "one of three", members: []transport.Room{some, none, some}},
-		{name: "one of three, and one does not answer", members: []transport.Room{some, none, some}, unheard: "n3", full: "n2"},
-		{name: "one of three does not answer", members: []transport.Room{some, some, some}, unheard: "n3"},
+		{name: "one of three, and one does not answer", members: []transport.Room{some, none, some}, unreachable: "n3", full: "n2"},
+		{name: "one of three does not answer", members: []transport.Room{some, some, some}, unreachable: "n3"},
 		{name: "two of three", members: []transport.Room{none, some, none}, full: "n1 and n3"},
 		{name: "two of four", members: []transport.Room{some, some, none, none}, full: "n3 and n4"},
 		{name: "two of five", members: []transport.Room{some, some, none, none, some}},
@@ -33,15 +33,15 @@ func TestRoomOfDisks(t *testing.T) {
 	} {
 		var r room
 		var servers []raft.Server
-		for i, said := range c.members {
+		for i, report := range c.members {
 			id := "n" + string(rune('1'+i))
 			servers = append(servers, raft.Server{ID: raft.ServerID(id)})
 			if i > 0 {
-				r.noteAnswer(id, said, true)
+				r.recordPoll(id, report, true)
 			}
-			for range maxUnanswered {
-				if strings.Contains(c.unheard, id) {
-					r.noteAnswer(id, transport.Room{}, false)
+			for range maxMissedPolls {
+				if strings.Contains(c.unreachable, id) {
+					r.recordPoll(id, transport.Room{}, false)
 				}
 			}
 		}
@@ -56,7 +56,7 @@ func TestRoomOfDisks(t *testing.T) {
 }
 
 // The member with the least memory sets the limit until it is removed, even if it does not respond.
-func TestRoomOfMembers(t *testing.T) {
+func TestSmallestMemberSetsStateLimit(t *testing.T) {
 	t.Parallel()
 	var r room
 	servers := []raft.Server{{ID: "n1"}, {ID: "n2@0a"}, {ID: "n3"}}
@@ -69,52 +69,52 @@ func TestRoomOfMembers(t *testing.T) {
 		}
 	}
 	want("nobody has answered", 50, "n1")
-	r.toldByLeader(transport.Room{Least: 20, LeastOf: "n2"})
+	r.setFromLeader(transport.Room{Least: 20, LeastOf: "n2"})
 	want("the leader has told", 20, "n2")
-	r.noteAnswer("n3", most(40), true)
-	r.noteAnswer("n2", transport.Room{}, false)
+	r.recordPoll("n3", most(40), true)
+	r.recordPoll("n2", transport.Room{}, false)
 	want("a member does not answer", 20, "n2")
-	r.noteAnswer("n2", most(60), true)
+	r.recordPoll("n2", most(60), true)
 	want("it has more memory now", 40, "n3")
 	servers = servers[:2]
 	want("a member was removed", 50, "n1")
 }
 
 // A shortage is logged at once, and its end only when it is clearly over.
-func TestRoomLogStages(t *testing.T) {
+func TestLogStagesHaveHysteresis(t *testing.T) {
 	t.Parallel()
 	at := time.Now()
-	s := roomLog{refusedAt: at.Add(-time.Hour)}
+	s := roomLog{rejectedAt: at.Add(-time.Hour)}
 	for i, step := range []struct {
-		percent uint64
-		refused bool
-		after   time.Duration
-		want    int
+		percent  uint64
+		rejected bool
+		after    time.Duration
+		want     int
 	}{
-		{79, false, 0, roomy}, {80, false, 0, scarce}, {76, false, 0, scarce}, {74, false, 0, roomy}, {85, false, 0, scarce}, {99, false, 0, scarce},
-		{99, true, 0, full}, {50, false, time.Second, full}, {96, false, time.Minute, full}, {94, false, 0, scarce}, {10, false, 0, roomy},
-		{0, true, 0, full}, {0, false, 9 * time.Second, full}, {0, false, time.Second, roomy},
+		{79, false, 0, stageNormal}, {80, false, 0, stageLow}, {76, false, 0, stageLow}, {74, false, 0, stageNormal}, {85, false, 0, stageLow}, {99, false, 0, stageLow},
+		{99, true, 0, stageFull}, {50, false, time.Second, stageFull}, {96, false, time.Minute, stageFull}, {94, false, 0, stageLow}, {10, false, 0, stageNormal},
+		{0, true, 0, stageFull}, {0, false, 9 * time.Second, stageFull}, {0, false, time.Second, stageNormal},
 	} {
 		at = at.Add(step.after)
-		if step.refused {
-			s.refusedAt = at
+		if step.rejected {
+			s.rejectedAt = at
 		}
-		if s.stage = s.next(step.percent, step.refused, at); s.stage != step.want {
+		if s.stage = s.next(step.percent, step.rejected, at); s.stage != step.want {
 			t.Errorf("step %d: stage %d, want %d", i, s.stage, step.want)
 		}
 	}
 }
 
 // With access control, the error for full memory reveals only the caller's own share.
-func TestFullNamesNobodyElse(t *testing.T) {
+func TestFullErrorHidesOtherClients(t *testing.T) {
 	t.Parallel()
-	big := &biggestClient{User: fsm.User{Identity: "billing", Owner: "worker", Prefix: "bills/"}, share: 40}
+	largest := &largestClient{User: fsm.User{Identity: "billing", Owner: "worker", Prefix: "bills/"}, share: 40}
 	l := &leader{node: &Node{}}
 	for _, c := range []struct {
 		account *fsm.Account
 		names   bool
 	}{{nil, true}, {&fsm.Account{Identity: "billing"}, true}, {&fsm.Account{Identity: "nightly"}, false}} {
-		text := l.fullMemory(&fsm.Command{Account: c.account}, 9, 10, big).Error()
+		text := l.fullMemory(&fsm.Command{Account: c.account}, 9, 10, largest).Error()
 		if strings.Contains(text, "billing") != c.names || c.account != nil && strings.Contains(text, "bills/") {
 			t.Errorf("%+v is told: %s", c.account, text)
 		}

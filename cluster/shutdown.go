@@ -17,9 +17,9 @@ import (
 type shutdownKind int
 
 const (
-	byClose shutdownKind = iota // transfer leadership and finish the calls in flight
-	byKill                      // stop at once, as if the process had crashed
-	byFault                     // stop at once after a fatal error
+	byClose      shutdownKind = iota // transfer leadership and finish the calls in flight
+	byKill                           // stop at once, as if the process had crashed
+	byFatalError                     // stop at once after a fatal error
 )
 
 const (
@@ -78,7 +78,7 @@ func (n *Node) closedError() error {
 
 // fail shuts the node down because of a fatal error, cutting short any graceful shutdown. It does not
 // block, so it can be called from anywhere.
-func (n *Node) fail(err error) { n.stop(byFault, err) }
+func (n *Node) fail(err error) { n.stop(byFatalError, err) }
 
 func (n *Node) stop(how shutdownKind, cause error) {
 	first := n.setCause(cause)
@@ -177,14 +177,14 @@ func (n *Node) stopServers() {
 	}()
 	n.local.Stop()
 	if n.clientServer != nil {
-		n.endWaitsOverHTTP()
+		n.stopHTTPWaits()
 		n.clientServer.Stop(ctx)
 	}
 	if n.peerServer != nil {
 		n.peerServer.Stop(ctx)
 	}
-	if n.doorServer != nil {
-		n.doorServer.Stop()
+	if n.discoveryServer != nil {
+		n.discoveryServer.Stop()
 	}
 }
 

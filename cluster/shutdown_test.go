@@ -19,7 +19,7 @@ func (l blockedLog) Error(string, ...any) {
 	<-l.read
 }
 
-func TestFaultIsReportedWhileLogBlocks(t *testing.T) {
+func TestFatalErrorIsRecordedWhileLoggerBlocks(t *testing.T) {
 	t.Parallel()
 	log := blockedLog{hclog.NewNullLogger(), make(chan struct{}), make(chan struct{})}
 	n := &Node{log: log, stopping: make(chan struct{}), stopNow: make(chan struct{})}

@@ -28,16 +28,16 @@ const (
 //
 // The checks start at the election. They do not use the disk, which may have hung since the vote was
 // written.
-func (n *Node) leaveWhenDiskIsSlow(ctx context.Context) {
-	look := time.NewTicker(n.cfg.ElectionTimeout / diskChecksPerTimeout)
-	defer look.Stop()
+func (n *Node) resignIfDiskIsSlow(ctx context.Context) {
+	ticker := time.NewTicker(n.cfg.ElectionTimeout / diskChecksPerTimeout)
+	defer ticker.Stop()
 	retry := firstRetry * n.cfg.ElectionTimeout
 	var late uint64
 	for behind := 0; ; { // behind counts checks, so a process pause of any length counts as one
 		select {
 		case <-ctx.Done():
 			return
-		case <-look.C:
+		case <-ticker.C:
 		}
 		if now := n.raft.LaggingEntry(); now != 0 && now == late {
 			behind++
@@ -65,7 +65,7 @@ func (n *Node) leaveWhenDiskIsSlow(ctx context.Context) {
 }
 
 // errResultLost ends the wait for an entry whose outcome this node can no longer learn.
-var errNoAnswer = errors.New("this node is no longer the leader, and its disk is not responding")
+var errResultLost = errors.New("this node is no longer the leader, and its disk is not responding")
 
 // awaitRaft returns when it is pointless to wait longer for the results of a term's entries: all have
 // completed (served is closed), the node is aborting, or another node leads while Raft's main loop is

@@ -26,7 +26,7 @@ func (n *Node) limitStateAtStart() { n.machine.SetMemoryLimit(n.maxStateAtStart(
 // hasStarted reports whether the node has applied everything that was committed when it started. Then it also lifts
 // the limit of limitStateAtStart.
 func (n *Node) hasStarted() bool {
-	if n.checkBehind().wrong != "" {
+	if n.checkBehind().problem != "" {
 		return false
 	}
 	n.machine.SetMemoryLimit(0)

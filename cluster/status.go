@@ -27,9 +27,9 @@ func (n *Node) Leader() sema.Leader {
 	term := n.raft.CurrentTerm() // read first: if both change in between, the watcher is woken and calls Leader again
 	addr, id := n.raft.KnownLeader()
 	switch {
-	case id == "" || id == n.member() && !n.IsLeader():
+	case id == "" || id == n.serverID() && !n.IsLeader():
 		return sema.Leader{}
-	case id == n.member():
+	case id == n.serverID():
 		return sema.Leader{ID: n.cfg.ID, RaftAddr: string(addr), GRPCAddr: n.GRPCAddr(), Term: term}
 	}
 	return sema.Leader{ID: member.NodeID(id), RaftAddr: string(addr), GRPCAddr: n.clientAddrs.get(member.NodeID(id)), Term: term}
@@ -56,12 +56,12 @@ func (b backend) Status(ctx context.Context, req transport.StatusRequest) (trans
 	var wg sync.WaitGroup
 	servers := future.Configuration().Servers
 	for _, server := range servers {
-		if server.ID == b.member() {
+		if server.ID == b.serverID() {
 			st.Nodes[0].Voter = server.Suffrage == raft.Voter
 		}
 	}
 	for _, server := range servers {
-		if server.ID == b.member() {
+		if server.ID == b.serverID() {
 			continue
 		}
 		wg.Go(func() {
@@ -87,7 +87,7 @@ func (b backend) nodeStatus() transport.NodeStatus {
 		Term:         b.raft.CurrentTerm(),
 		CommitIndex:  b.raft.CommitIndex(),
 		AppliedIndex: b.raft.AppliedIndex(),
-		Room:         b.ownRoom(),
+		Room:         b.ownCapacity(),
 		Access:       b.ownAccess(),
 	}
 }
@@ -106,7 +106,7 @@ func (n *Node) awaitRecovery(ctx context.Context, raftAddr string) {
 // peerStatus requests the status of another node. If the request fails, the state is "unreachable".
 func (n *Node) peerStatus(ctx context.Context, server raft.Server) transport.NodeStatus {
 	id := member.NodeID(server.ID)
-	st, _, err := n.askPeer(ctx, string(server.Address))
+	st, _, err := n.fetchStatus(ctx, string(server.Address))
 	if err == nil && st.ID != id {
 		err = fmt.Errorf("its address now belongs to node %s", st.ID)
 	}
@@ -118,8 +118,8 @@ func (n *Node) peerStatus(ctx context.Context, server raft.Server) transport.Nod
 	return st
 }
 
-// askPeer requests the status of the node at a Raft address, and its view of each member's access control mode.
-func (n *Node) askPeer(ctx context.Context, raftAddr string) (node transport.NodeStatus, access map[string]string, err error) {
+// fetchStatus requests the status of the node at a Raft address, and its view of each member's access control mode.
+func (n *Node) fetchStatus(ctx context.Context, raftAddr string) (node transport.NodeStatus, access map[string]string, err error) {
 	peer, err := n.peers.Client(raftAddr)
 	if err != nil {
 		return node, nil, err

@@ -19,9 +19,9 @@ var _ transport.WaitStarter = backend{}
 // exactly one response.
 type waitCall struct {
 	request
-	id          sema.Attempt // see attemptID
-	wantsPlaces bool         // the caller wants every change of its queue position
-	forwarder   string       // the member that forwarded the call; empty if the client called this node
+	id             sema.Attempt // see attemptID
+	wantsPositions bool         // the caller wants every change of its queue position
+	forwarder      string       // the member that forwarded the call; empty if the client called this node
 	// blocking is true if a goroutine waits for the response. The attempt then stays registered after a
 	// grant until that goroutine calls [Registry.Finish], so the grant can be revoked if the goroutine
 	// never returns it.
@@ -33,7 +33,7 @@ type waitCall struct {
 	arrived      time.Time  // when a forwarded call was registered
 	disconnected bool       // the call was ended because its forwarder is silent
 	gone         error      // why the caller gave up, if it did so while the acquire was pending
-	goneForGood  bool       // and whether it will not resume the attempt
+	goneFinal    bool       // and whether it will not resume the attempt
 	queueSpan    trace.Span // covers waitQueued if the call is traced
 }
 
@@ -49,7 +49,7 @@ const (
 func (w *waitCall) start(l *leader, s *transport.Started, a *admission) {
 	w.init(l, s, a)
 	w.wait, w.id = w, attemptID(s.Attempt)
-	w.wantsPlaces, w.forwarder = s.Positions, s.Forwarder
+	w.wantsPositions, w.forwarder = s.Positions, s.Forwarder
 	if l.waiters.register(s.Name, w) {
 		w.submit()
 	}
@@ -76,12 +76,12 @@ func (w *waitCall) enterQueue(holder *sema.Info) {
 		w.queueSpan = w.leader.node.tracer.childSpan(w.span, "wait in line")
 	}
 	if !w.call.Retry { // a new waiter is the last in the queue
-		w.reportPlace(sema.Place{Position: holder.Waiting, Holder: *holder})
+		w.reportPosition(sema.Place{Position: holder.Waiting, Holder: *holder})
 	}
 }
 
-// reportPlace reports a queue position to the caller. waiters.mu must be held.
-func (w *waitCall) reportPlace(p sema.Place) {
+// reportPosition reports a queue position to the caller. waiters.mu must be held.
+func (w *waitCall) reportPosition(p sema.Place) {
 	w.position = p.Position
 	if by, ok := w.call.By.(transport.PlaceAsker); ok {
 		by.Placed(p)
@@ -205,20 +205,20 @@ func (c *blockingWait) abandon(ctx context.Context) error {
 // undo implements [waiters.ProposeFunc].
 func (l *leader) undo(c fsm.Command, then func(fsm.Result, error)) bool {
 	p := newProposal(c)
-	p.onAnswer = then
+	p.onResult = then
 	return l.enqueue(p) == nil
 }
 
 const (
-	// linePage is the number of waiters that are read from a queue at a time.
-	linePage = 1024
-	// placesPeriod is the interval at which queue positions are reported.
-	placesPeriod = time.Second
+	// queuePage is the number of waiters that are read from a queue at a time.
+	queuePage = 1024
+	// positionPeriod is the interval at which queue positions are reported.
+	positionPeriod = time.Second
 )
 
-// watchLines cancels the tickets and revokes the undelivered grants of disconnected waiters, and reports queue positions
+// watchQueues cancels the tickets and revokes the undelivered grants of disconnected waiters, and reports queue positions
 // to the others. It runs until leadership ends.
-func (l *leader) watchLines() {
+func (l *leader) watchQueues() {
 	ticker := time.NewTicker(clockTick)
 	defer ticker.Stop()
 	lastReport := time.Now()
@@ -235,23 +235,23 @@ func (l *leader) watchLines() {
 			l.waiters.undoDeparted(now, l.undo)
 			l.waiters.undoUnclaimed(now, l.node.machine, l.undo)
 		}
-		if now.Sub(lastReport) >= placesPeriod {
+		if now.Sub(lastReport) >= positionPeriod {
 			lastReport = now
 			for name, watching := range l.waiters.copyWatchedLines() {
-				l.reportPlaces(name, watching)
+				l.reportPositions(name, watching)
 			}
 		}
 	}
 }
 
-// reportPlaces reports the positions in one lock's queue. It stops reading the queue once it has found the given
+// reportPositions reports the positions in one lock's queue. It stops reading the queue once it has found the given
 // number of callers that want them.
-func (l *leader) reportPlaces(name string, watching int) {
+func (l *leader) reportPositions(name string, watching int) {
 	var after fsm.Place
 	for more := true; more && watching > 0 && l.ctx.Err() == nil; {
-		page := make([]fsm.Place, 0, linePage)
+		page := make([]fsm.Place, 0, queuePage)
 		var holder sema.Info
-		holder, after, more = l.node.machine.Line(name, after, linePage, func(p fsm.Place) { page = append(page, p) })
-		watching -= l.waiters.reportPlaces(holder, page)
+		holder, after, more = l.node.machine.Line(name, after, queuePage, func(p fsm.Place) { page = append(page, p) })
+		watching -= l.waiters.reportPositions(holder, page)
 	}
 }

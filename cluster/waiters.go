@@ -27,8 +27,8 @@ type waiters struct {
 
 	mu        sync.Mutex
 	byAttempt map[sema.Attempt]*waiter
-	// watchedLines counts, by lock name, the calls that want their queue position reported.
-	watchedLines map[string]int
+	// watchedQueues counts, by lock name, the calls that want their queue position reported.
+	watchedQueues map[string]int
 	// gone lists the attempts whose clients will not resume, and lingering those whose clients may. Both are ordered
 	// by due time. An entry is ignored if its client has resumed since.
 	gone, lingering []departure
@@ -64,7 +64,7 @@ type departure struct {
 var errSuperseded = errors.New("superseded by another request for the same attempt")
 
 func newWaiters(linger, grace time.Duration) *waiters {
-	return &waiters{linger: linger, byAttempt: map[sema.Attempt]*waiter{}, watchedLines: map[string]int{}, graceEnds: time.Now().Add(grace),
+	return &waiters{linger: linger, byAttempt: map[sema.Attempt]*waiter{}, watchedQueues: map[string]int{}, graceEnds: time.Now().Add(grace),
 		seen: map[sema.Attempt]bool{}, unclaimedGrants: map[sema.Attempt]sema.Info{}}
 }
 
@@ -94,8 +94,8 @@ func (ws *waiters) register(name string, call *waitCall) bool {
 	w.call = call
 	w.pending++
 	ws.forwarders.add(call)
-	if call.wantsPlaces {
-		ws.watchedLines[name]++
+	if call.wantsPositions {
+		ws.watchedQueues[name]++
 	}
 	return true
 }
@@ -105,9 +105,9 @@ func (ws *waiters) detach(w *waiter) *waitCall {
 	call := w.call
 	w.call = nil
 	ws.forwarders.remove(call)
-	if call.wantsPlaces {
-		if ws.watchedLines[w.name]--; ws.watchedLines[w.name] == 0 {
-			delete(ws.watchedLines, w.name)
+	if call.wantsPositions {
+		if ws.watchedQueues[w.name]--; ws.watchedQueues[w.name] == 0 {
+			delete(ws.watchedQueues, w.name)
 		}
 	}
 	return call
@@ -130,7 +130,7 @@ func (ws *waiters) acquireDecided(call *waitCall, r *fsm.Result, err, rejection 
 	}
 	switch {
 	case call.gone != nil:
-		ws.leave(call, call.goneForGood)
+		ws.leave(call, call.goneFinal)
 		if err == nil {
 			err = &sema.OutcomeUnknownError{Cause: call.gone}
 		}
@@ -215,18 +215,18 @@ func (ws *waiters) finishLocked(call *waitCall) error {
 
 // End ends a call whose caller has disconnected or timed out. If the call's acquire is still pending,
 // End returns true, and AcquireDecided completes the call later. See leave for final.
-func (ws *waiters) end(call *waitCall, cause error, forGood bool) (prevented bool) {
+func (ws *waiters) end(call *waitCall, cause error, final bool) (prevented bool) {
 	ws.mu.Lock()
 	if call.state != waitPending {
 		defer ws.mu.Unlock()
-		ws.leave(call, forGood)
+		ws.leave(call, final)
 		call.failIfQueued(&sema.OutcomeUnknownError{Cause: cause})
 		return false
 	}
-	call.gone, call.goneForGood = cause, forGood // acquireDecided completes the call
+	call.gone, call.goneFinal = cause, final // acquireDecided completes the call
 	ws.mu.Unlock()
 	if prevented = call.claim(); prevented {
-		call.answer(nil, cause)
+		call.resolve(nil, cause)
 	}
 	return prevented
 }
@@ -242,9 +242,9 @@ func (ws *waiters) endAll(cause error) {
 	}
 }
 
-// leave disconnects a call that ends without delivering a result. Unless forGood is set, its client can resume the
+// leave disconnects a call that ends without delivering a result. Unless final is set, its client can resume the
 // attempt during the linger period. After that the ticket is canceled or the grant revoked. ws.mu is held.
-func (ws *waiters) leave(call *waitCall, forGood bool) {
+func (ws *waiters) leave(call *waitCall, final bool) {
 	w := ws.byAttempt[call.id]
 	if w == nil || w.call != call {
 		return // another call has taken over the attempt
@@ -254,15 +254,15 @@ func (ws *waiters) leave(call *waitCall, forGood bool) {
 		delete(ws.byAttempt, call.id)
 		return
 	}
-	ws.depart(call.id, w, forGood)
+	ws.depart(call.id, w, final)
 }
 
-// depart schedules the undo of an attempt: at once if forGood is set, or after the linger period. ws.mu is
+// depart schedules the undo of an attempt: at once if final is set, or after the linger period. ws.mu is
 // held.
-func (ws *waiters) depart(id sema.Attempt, w *waiter, forGood bool) {
+func (ws *waiters) depart(id sema.Attempt, w *waiter, final bool) {
 	w.leftAt = time.Now()
 	d := departure{id: id, leftAt: w.leftAt, dueAt: w.leftAt}
-	if forGood {
+	if final {
 		ws.gone = append(ws.gone, d)
 		return
 	}
@@ -310,22 +310,22 @@ func (ws *waiters) withdrawn(a sema.Attempt, r *fsm.Result) {
 func (ws *waiters) copyWatchedLines() map[string]int {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	return maps.Clone(ws.watchedLines)
+	return maps.Clone(ws.watchedQueues)
 }
 
-// reportPlaces reports changed queue positions to the calls that want them. It returns the number of calls among
+// reportPositions reports changed queue positions to the calls that want them. It returns the number of calls among
 // places that want positions.
-func (ws *waiters) reportPlaces(holder sema.Info, places []fsm.Place) (watching int) {
+func (ws *waiters) reportPositions(holder sema.Info, places []fsm.Place) (watching int) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, p := range places {
 		w := ws.byAttempt[attemptID(p.Attempt)]
-		if w == nil || w.call == nil || !w.call.wantsPlaces {
+		if w == nil || w.call == nil || !w.call.wantsPositions {
 			continue
 		}
 		watching++
 		if w.call.state == waitQueued && w.call.position != p.Position {
-			w.call.reportPlace(sema.Place{Position: p.Position, Holder: holder})
+			w.call.reportPosition(sema.Place{Position: p.Position, Holder: holder})
 		}
 	}
 	return watching

@@ -27,7 +27,7 @@ func (p *proposals) propose(c fsm.Command, then func(fsm.Result, error)) bool {
 }
 
 // resolve completes the only proposal, which must be of the given kind.
-func (p *proposals) answer(t *testing.T, kind fsm.Kind, r fsm.Result, err error) {
+func (p *proposals) resolve(t *testing.T, kind fsm.Kind, r fsm.Result, err error) {
 	t.Helper()
 	if len(p.commands) != 1 || p.commands[0].Kind != kind {
 		t.Fatalf("proposed: %+v, want one of kind %d", p.commands, kind)
@@ -55,7 +55,7 @@ func addCall(t *testing.T, ws *waiters, forwarder string) *waitCall {
 }
 
 // addQueued adds a call that has a ticket.
-func inLine(t *testing.T, ws *waiters) *waitCall {
+func addQueued(t *testing.T, ws *waiters) *waitCall {
 	t.Helper()
 	call := addCall(t, ws, "")
 	ws.acquireDecided(call, &fsm.Result{Ticket: 7}, nil, nil)
@@ -65,35 +65,35 @@ func inLine(t *testing.T, ws *waiters) *waitCall {
 func soon() time.Time { return time.Now().Add(time.Minute) }
 
 // An undo is retried if the proposal queue is full or its entry fails.
-func TestUndoIsTriedUntilItIsAnswered(t *testing.T) {
+func TestUndoIsRetriedUntilApplied(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, 0), new(proposals)
-	ws.end(inLine(t, ws), context.Canceled, false)
+	ws.end(addQueued(t, ws), context.Canceled, false)
 	log.full = true
 	ws.undoDeparted(soon(), log.propose)
 	log.full = false
 	for _, failure := range []error{sema.ErrOverloaded, &sema.NotLeaderError{}, errors.New("who knows")} {
 		ws.undoDeparted(soon(), log.propose)
-		log.answer(t, fsm.Cancel, fsm.Result{}, failure)
+		log.resolve(t, fsm.Cancel, fsm.Result{}, failure)
 	}
 	ws.undoDeparted(soon(), log.propose)
-	log.answer(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
+	log.resolve(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
 	if len(ws.byAttempt) != 0 {
 		t.Errorf("known: %+v", ws.byAttempt)
 	}
 }
 
 // If a ticket is granted before its cancellation is applied, the grant is revoked.
-func TestTicketServedBeforeItsCancellation(t *testing.T) {
+func TestGrantBeforeCancelIsRevoked(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, 0), new(proposals)
-	ws.end(inLine(t, ws), context.Canceled, false)
+	ws.end(addQueued(t, ws), context.Canceled, false)
 	ws.undoDeparted(soon(), log.propose)
 	ws.granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
-	log.answer(t, fsm.Cancel, fsm.Result{}, nil)
+	log.resolve(t, fsm.Cancel, fsm.Result{}, nil)
 	ws.undoDeparted(soon(), log.propose)
 	if log.commands[0].Token != 9 {
 		t.Errorf("proposed %+v", log.commands)
 	}
-	log.answer(t, fsm.Cancel, fsm.Result{Ended: 9}, nil)
+	log.resolve(t, fsm.Cancel, fsm.Result{Ended: 9}, nil)
 	if len(ws.byAttempt) != 0 {
 		t.Errorf("known: %+v", ws.byAttempt)
 	}
@@ -103,8 +103,8 @@ func TestTicketServedBeforeItsCancellation(t *testing.T) {
 // acquire is applied after the undo.
 func TestReturningClientPreventsUndo(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, 0), new(proposals)
-	ws.end(inLine(t, ws), context.Canceled, false)
-	back := inLine(t, ws)
+	ws.end(addQueued(t, ws), context.Canceled, false)
+	back := addQueued(t, ws)
 	ws.undoDeparted(soon(), log.propose)
 	if len(log.commands) != 0 {
 		t.Fatalf("proposed while it is there: %+v", log.commands)
@@ -112,7 +112,7 @@ func TestReturningClientPreventsUndo(t *testing.T) {
 	ws.end(back, context.Canceled, false)
 	ws.undoDeparted(soon(), log.propose) // proposes the undo before the client resumes again
 	again := addCall(t, ws, "")
-	log.answer(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
+	log.resolve(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
 	ws.acquireDecided(again, &fsm.Result{Ticket: 8}, nil, nil)
 	ws.undoDeparted(soon(), log.propose)
 	if len(log.commands) != 0 || len(ws.byAttempt) != 1 {
@@ -120,7 +120,7 @@ func TestReturningClientPreventsUndo(t *testing.T) {
 	}
 	ws.end(again, context.Canceled, false)
 	ws.undoDeparted(soon(), log.propose)
-	log.answer(t, fsm.Cancel, fsm.Result{Ticket: 8}, nil)
+	log.resolve(t, fsm.Cancel, fsm.Result{Ticket: 8}, nil)
 }
 
 // A call ends while another acquire of its attempt is pending. The leader must wait for the result
@@ -137,14 +137,14 @@ func TestNothingIsUndoneBeforeItsOutcomeIsKnown(t *testing.T) {
 	}
 	ws.acquireDecided(superseded, &fsm.Result{Info: sema.Info{Status: sema.Acquired, Token: 9}}, nil, nil)
 	ws.undoDeparted(soon(), log.propose)
-	log.answer(t, fsm.Cancel, fsm.Result{Ended: 9}, nil)
+	log.resolve(t, fsm.Cancel, fsm.Result{Ended: 9}, nil)
 }
 
 // If two calls wait with the same attempt, only the later one may return the grant. The grant is
 // revoked if that call's client leaves, so no other call may have returned it.
-func TestOnlyLatestCallMayAnswer(t *testing.T) {
+func TestOnlyLatestCallReturnsGrant(t *testing.T) {
 	ws := newWaiters(expiredLinger, 0)
-	first := inLine(t, ws)
+	first := addQueued(t, ws)
 	ws.granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
 	second := addCall(t, ws, "")
 	if ws.finish(first) == nil {
@@ -157,18 +157,18 @@ func TestOnlyLatestCallMayAnswer(t *testing.T) {
 
 // A client with a ticket from an earlier term calls the new leader, is rejected, and crashes. Its
 // ticket must be canceled.
-func TestTicketFromEarlierLeader(t *testing.T) {
+func TestTicketFromEarlierTermIsCanceled(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, time.Hour), new(proposals)
 	call := addCall(t, ws, "")
 	ws.acquireDecided(call, &fsm.Result{}, sema.ErrOverloaded, nil)
 	ws.end(call, context.Canceled, false)
 	ws.undoDeparted(soon(), log.propose)
-	log.answer(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
+	log.resolve(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
 }
 
 // After an election, a waiter is granted the lock before it has called the new leader. It then calls
 // and crashes. The grant must be revoked.
-func TestEarlyGrantWhoseClientDies(t *testing.T) {
+func TestUnclaimedGrantIsRevokedAfterClientCrash(t *testing.T) {
 	ws, log := newWaiters(expiredLinger, time.Hour), new(proposals)
 	ws.granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
 	call := addCall(t, ws, "")
@@ -178,5 +178,5 @@ func TestEarlyGrantWhoseClientDies(t *testing.T) {
 	if log.commands[0].Token != 9 {
 		t.Errorf("proposed %+v", log.commands)
 	}
-	log.answer(t, fsm.Cancel, fsm.Result{Ended: 9}, nil)
+	log.resolve(t, fsm.Cancel, fsm.Result{Ended: 9}, nil)
 }

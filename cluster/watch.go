@@ -72,12 +72,12 @@ func (ws *watches) watch(ctx context.Context, req transport.WatchRequest, send f
 		return err
 	}
 	defer ws.leave(feed, w)
-	r := watchReader{feed: feed, prefixes: watchedPrefixes(req), send: send}
-	err = r.tellAll(ctx, false)
+	r := reader{feed: feed, prefixes: watchedPrefixes(req), send: send}
+	err = r.sendState(ctx, false)
 	for err == nil {
 		select {
 		case <-w.wake:
-			err = r.tellNew(ctx)
+			err = r.sendChanges(ctx)
 		case <-ws.stopping:
 			err = sema.ErrClosed
 		case <-ctx.Done():

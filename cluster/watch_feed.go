@@ -18,8 +18,8 @@ const (
 	flushPerWatch = time.Millisecond
 	// Subscribers are woken in groups of wakeGroupSize, wakePause apart. Waking a thousand at once
 	// would delay all other requests.
-	wokenAtOnce = 8
-	wakePause   = 2 * time.Millisecond
+	wakeGroupSize = 8
+	wakePause     = 2 * time.Millisecond
 
 	// The limits on the messages that a feed retains. A subscriber that falls further behind restarts
 	// from the full state.
@@ -92,7 +92,7 @@ func (f *changeFeed) wakeAll() {
 	watches := f.watches
 	f.mu.Unlock()
 	next := time.After(max(flushInterval, time.Duration(len(watches))*flushPerWatch))
-	for some := range slices.Chunk(watches, wokenAtOnce) {
+	for some := range slices.Chunk(watches, wakeGroupSize) {
 		for _, w := range some {
 			select {
 			case w.wake <- struct{}{}:
@@ -121,7 +121,7 @@ func (f *changeFeed) flush() {
 	changes, early := f.changes.Take(), f.early
 	f.lastToken, f.early = changes.LastToken, map[string]bool{}
 	if changes.Lost {
-		f.loseAll()
+		f.restartAll()
 		return
 	}
 	m := new(changeMessage)
@@ -136,7 +136,7 @@ func (f *changeFeed) flush() {
 		m.encoded = transport.AppendChange(m.encoded, sema.Change{Ended: changes.Ended[i : i+1]})
 		add(e.Name, true)
 	}
-	tell := func(names []string, wereHeld bool) {
+	addStates := func(names []string, wereHeld bool) {
 		for len(names) > 0 {
 			read := f.machine.Semaphores(names)
 			for _, s := range read {
@@ -148,8 +148,8 @@ func (f *changeFeed) flush() {
 			names = names[len(read):]
 		}
 	}
-	tell(changes.Held, true)
-	tell(changes.Free, false)
+	addStates(changes.Held, true)
+	addStates(changes.Free, false)
 	if len(m.parts) > 0 {
 		f.keep(m)
 	}
@@ -203,7 +203,7 @@ func (f *changeFeed) keep(m *changeMessage) {
 }
 
 // restartAll discards all messages, which makes every subscriber restart from the full state.
-func (f *changeFeed) loseAll() {
+func (f *changeFeed) restartAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.first += uint64(len(f.messages)) + 1 // the gap also restarts subscribers that are up to date

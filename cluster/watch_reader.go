@@ -14,7 +14,7 @@ import (
 const allNames = "\xff"
 
 // A reader is one subscriber's position in the feed.
-type watchReader struct {
+type reader struct {
 	feed     *changeFeed
 	prefixes []string // of the watched names; see watchedPrefixes
 	send     func(transport.EncodedChange) error
@@ -25,18 +25,18 @@ type watchReader struct {
 }
 
 // sendChanges sends the new messages, or restarts from the full state if some were dropped.
-func (r *watchReader) tellNew(ctx context.Context) error {
-	kept, err := r.tellBefore(r.feed.end())
+func (r *reader) sendChanges(ctx context.Context) error {
+	kept, err := r.sendBefore(r.feed.end())
 	if err == nil && !kept {
-		err = r.tellAll(ctx, true)
+		err = r.sendState(ctx, true)
 	}
 	return err
 }
 
 // sendState sends the full state. restart is true if the client must discard what it received before.
-func (r *watchReader) tellAll(ctx context.Context, restart bool) error {
+func (r *reader) sendState(ctx context.Context, restart bool) error {
 	for {
-		kept, err := r.tellPages(ctx, restart)
+		kept, err := r.sendPages(ctx, restart)
 		if err != nil || kept {
 			return err
 		}
@@ -47,7 +47,7 @@ func (r *watchReader) tellAll(ctx context.Context, restart bool) error {
 // sendPages sends the full state, one page at a time. Entries are applied between pages, so before each
 // page it sends the changes to the earlier ones. It returns false if some of those changes were
 // dropped.
-func (r *watchReader) tellPages(ctx context.Context, restart bool) (kept bool, err error) {
+func (r *reader) sendPages(ctx context.Context, restart bool) (kept bool, err error) {
 	r.next, r.upTo, r.unsent = r.feed.end(), "", nil
 	if restart {
 		r.unsent = transport.AppendChange(nil, sema.Change{Restart: true})
@@ -58,10 +58,10 @@ func (r *watchReader) tellPages(ctx context.Context, restart bool) (kept bool, e
 			if p.lost {
 				return true, nil // the next flush restarts all subscribers
 			}
-			if kept, err := r.tellBefore(p.next); err != nil || !kept {
+			if kept, err := r.sendBefore(p.next); err != nil || !kept {
 				return kept, err
 			}
-			if err := r.tell(p.encoded); err != nil {
+			if err := r.emit(p.encoded); err != nil {
 				return true, err
 			}
 			if r.upTo = end; p.more {
@@ -81,14 +81,14 @@ func (r *watchReader) tellPages(ctx context.Context, restart bool) (kept bool, e
 
 // sendBefore sends the unread messages with sequence numbers below end. It returns false if some were
 // dropped.
-func (r *watchReader) tellBefore(end uint64) (kept bool, err error) {
+func (r *reader) sendBefore(end uint64) (kept bool, err error) {
 	for r.next < end {
 		m := r.feed.message(r.next)
 		if m == nil {
 			return false, nil
 		}
 		r.next++
-		if err := r.tell(r.partOf(m)); err != nil {
+		if err := r.emit(r.partOf(m)); err != nil {
 			return true, err
 		}
 	}
@@ -97,30 +97,30 @@ func (r *watchReader) tellBefore(end uint64) (kept bool, err error) {
 
 // partOf returns the part of a message that this subscriber needs. If it watches all names, that is the
 // message itself.
-func (r *watchReader) partOf(m *changeMessage) (told transport.EncodedChange) {
+func (r *reader) partOf(m *changeMessage) (needed transport.EncodedChange) {
 	if r.prefixes[0] == "" && r.upTo == allNames {
 		return m.encoded
 	}
 	begin := 0
 	for _, part := range m.parts {
 		if r.watches(part.name) && (part.ended || part.name <= r.upTo) {
-			told = append(told, m.encoded[begin:part.end]...)
+			needed = append(needed, m.encoded[begin:part.end]...)
 		}
 		begin = part.end
 	}
-	return told
+	return needed
 }
 
 // watches reports whether a name is watched. Only the last prefix that does not sort after the name can
 // match it.
-func (r *watchReader) watches(name string) bool {
+func (r *reader) watches(name string) bool {
 	i, found := slices.BinarySearch(r.prefixes, name)
 	return found || i > 0 && strings.HasPrefix(name, r.prefixes[i-1])
 }
 
 // emit sends a change. Until the full state has been sent, it combines small changes into larger
 // messages.
-func (r *watchReader) tell(c transport.EncodedChange) error {
+func (r *reader) emit(c transport.EncodedChange) error {
 	if r.upTo != allNames {
 		if r.unsent = append(r.unsent, c...); len(r.unsent) < changeBytes {
 			return nil
