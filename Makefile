@@ -1,7 +1,8 @@
 # The commands in CONTRIBUTING.md, for people and for CI.
 tool = go tool -modfile=tools/go.mod
 
-.PHONY: build image image-layout packages release reproducible test conformance postgres page bench size race chaos verdicts disk failpoint lint vulncheck generate fuzz ci
+.PHONY: build image image-layout packages release reproducible lint long failpoint compat postgres webui python test ci
+.PHONY: conformance bench size race chaos verdicts disk vulncheck generate fuzz
 
 # Builds a static, reproducible binary. If the sources have no Git history, set the version
 # yourself: VERSION=v1.2.3 COMMIT=… DATE=….
@@ -56,22 +57,22 @@ reproducible:
 	cmp "$$dir/one.bin" "$$dir/another.bin"; "$$dir/one.bin" version; sha256sum "$$dir/one.bin"; \
 	diff -r "$$dir/one.image" "$$dir/another.image"; cat "$$dir/one.image/index.json"
 
+# These targets are the CI steps of the same names; .ci/run --help lists all steps.
+lint long failpoint compat postgres webui python:
+	.ci/run $@
+
 test:
-	go test ./...
+	.ci/run unit
+
+# Runs all steps, after installing what they need.
+ci:
+	.ci/run
 
 # Tests all clients against real nodes under faults, RUNS times. CONFORMANCE has more flags, such as
 # CONFORMANCE='-v -drivers go'; see conformance/README.md.
 RUNS ?= 1
 conformance:
 	go test ./conformance -count=$(RUNS) -timeout 0 -drivers all $(CONFORMANCE)
-
-# Tests the fencing recipes on a temporary PostgreSQL server. Skipped if PostgreSQL is not installed.
-postgres:
-	cd fence/postgrestest && go test ./...
-
-# Tests the web UI in Chromium. Skipped if Chromium is not installed.
-page:
-	cd internal/webui/browsertest && go test ./...
 
 # Compares Sema with other systems and updates docs/benchmarks.md. BENCH passes flags, such as
 # BENCH='-workloads headline'; -help lists them.
@@ -100,23 +101,13 @@ verdicts:
 # Tests power failures, full disks, damaged logs and killed conversions, TIMES each. Requires root.
 TIMES ?= 200
 disk:
-	SEMA_REQUIRE_CRASHDISK=1 go test ./cluster -run 'TestPowerCuts|TestFullDisk|TestDamagedTails|TestConvertIsKilled' -v -timeout 0 -parallel 1 \
+	SEMA_LONG=1 SEMA_REQUIRE_CRASHDISK=1 go test ./cluster -run 'TestPowerCuts|TestFullDisk|TestDamagedTails|TestConvertIsKilled' -v -timeout 0 -parallel 1 \
 		-cuts $(TIMES) -fills $(TIMES) -tails $(TIMES) -kills $(TIMES)
 	go test ./cluster/internal/disklog -v -timeout 0 -runs $(TIMES)
 
-# Breaks guarantees on purpose to verify that the history checks detect it.
-failpoint:
-	go test -tags failpoint -run Failpoint -v ./testcluster ./cluster ./client
-
+# Runs every Go test with the race detector, including those that the CI step leaves out.
 race:
-	go test -race ./...
-
-lint:
-	gofmt -l .
-	go vet ./...
-	GOOS=darwin go vet ./...
-	GOOS=windows go vet ./...
-	$(tool) staticcheck ./...
+	SEMA_LONG=1 go test -race -timeout 0 ./...
 
 # Checks all modules for known vulnerabilities. Requires access to vuln.go.dev
 # or a copy: VULNDB=file:///path/to/vulndb.
@@ -141,6 +132,3 @@ fuzz:
 			go test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) $$pkg || exit 1; \
 		done; \
 	done
-
-ci:
-	.ci/run

@@ -1,0 +1,61 @@
+# Each job runs steps of .ci/run, so a failure can be reproduced locally with the same command.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  # These steps need nothing but Go and Python, and run as a normal user.
+  go:
+    name: ${{ matrix.steps }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        steps: [lint, unit, race, failpoint, compat]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache-dependency-path: "**/go.sum"
+      - run: .ci/run ${{ matrix.steps }}
+
+  # .ci/setup installs Debian packages. The container is privileged because the tests create
+  # namespaces, loop devices and a Docker engine, which cannot keep its data on an overlay.
+  debian:
+    name: ${{ matrix.steps }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container:
+      image: node:22-bookworm
+      options: --privileged --init
+      volumes: [/tmp]
+    strategy:
+      fail-fast: false
+      matrix:
+        steps: [scripts long, python conformance, webui postgres bench, docker, kubernetes]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the version of a build comes from the Git history
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache-dependency-path: "**/go.sum"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/setup ${{ matrix.steps }}
+      - run: .ci/run ${{ matrix.steps }}
