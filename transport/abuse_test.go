@@ -28,7 +28,6 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// network is where the ports of a test listen.
 type network struct {
 	listen func(t testing.TB) net.Listener
 	dial   func(ctx context.Context, lis net.Listener) (net.Conn, error)
@@ -38,19 +37,18 @@ var loopback = network{listen, func(ctx context.Context, lis net.Listener) (net.
 	return new(net.Dialer).DialContext(ctx, "tcp", lis.Addr().String())
 }}
 
-// memory is for virtual time, which stands still while anybody waits for the system's network.
 var memory = network{func(testing.TB) net.Listener { return bufconn.Listen(64 << 10) }, func(ctx context.Context, lis net.Listener) (net.Conn, error) {
 	return lis.(*bufconn.Listener).DialContext(ctx)
 }}
 
-// port is one of a node's ports with somebody who uses it as intended.
+// port is one of a node's two ports.
 type port struct {
 	name string
 	dial func() (net.Conn, error)
-	use  func(ctx context.Context) error // connects anew and has an answer
+	use  func(ctx context.Context) error // makes a valid request on a new connection
 }
 
-// ports are the raft port and the port for clients, each with TLS.
+// ports starts a Raft port and a client port, both with TLS.
 func ports(t *testing.T, in network) []port {
 	ca := pkitest.New(t)
 	config := func() *tls.Config { return ca.Config(nil) }
@@ -72,7 +70,7 @@ func ports(t *testing.T, in network) []port {
 		}
 	}()
 	t.Cleanup(func() {
-		_, _ = raft.Close(), node.Close() // the listeners have nothing to say
+		_, _ = raft.Close(), node.Close()
 		<-done
 	})
 	s := serveTLSAt(t, in.listen(t), ca, 10_000)
@@ -82,7 +80,7 @@ func ports(t *testing.T, in network) []port {
 			if err != nil {
 				return err
 			}
-			_ = conn.Close() // the other side may have been faster
+			_ = conn.Close() // the peer may have closed it first
 			return nil
 		}},
 		{"client port", func() (net.Conn, error) { return in.dial(t.Context(), s.lis) }, func(ctx context.Context) error {
@@ -101,7 +99,7 @@ func justNotFound(err error) error {
 	return fmt.Errorf("want not found, got %v", err)
 }
 
-// tlsServer is a server for clients over TLS that wants certificates of them.
+// tlsServer is a client port that requires client certificates.
 type tlsServer struct {
 	lis  net.Listener
 	addr string
@@ -146,8 +144,8 @@ func (s *tlsServer) dial(t testing.TB, ca *pkitest.CA, options ...grpc.DialOptio
 	return conn, semav1.NewSemaClient(conn)
 }
 
-// TestNonsenseIsTurnedAway sends to each port what does not belong there: it is hung up on
-// without an answer, and whoever comes next is served.
+// Each port closes a connection that sends invalid data, without a response, and serves the next
+// client.
 func TestNonsenseIsTurnedAway(t *testing.T) {
 	for _, p := range ports(t, loopback) {
 		for name, bytes := range map[string][]byte{
@@ -169,7 +167,7 @@ func TestNonsenseIsTurnedAway(t *testing.T) {
 				}
 				defer conn.Close()
 				_ = conn.SetDeadline(time.Now().Add(patience))
-				_, _ = conn.Write(bytes) // it may be hung up on before it has said all
+				_, _ = conn.Write(bytes) // the server may close the connection first
 				_ = conn.(*net.TCPConn).CloseWrite()
 				got, err := io.ReadAll(conn)
 				if errors.Is(err, os.ErrDeadlineExceeded) || len(got) > 16 {
@@ -183,11 +181,11 @@ func TestNonsenseIsTurnedAway(t *testing.T) {
 	}
 }
 
-// TestSlowLoris sends the beginning of a handshake a byte at a time: it is hung up on in
-// time, and others are served meanwhile.
+// A peer that sends its handshake one byte at a time is disconnected at the handshake timeout. Other
+// clients are served in the meantime.
 func TestSlowLoris(t *testing.T) {
 	t.Parallel()
-	hello := append([]byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"), make([]byte, 501)...) // as TLS has it
+	hello := append([]byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"), make([]byte, 501)...) // the start of a ClientHello
 	synctest.Test(t, func(t *testing.T) {
 		for _, p := range ports(t, memory) {
 			conn, err := p.dial()
@@ -218,8 +216,7 @@ func TestSlowLoris(t *testing.T) {
 	})
 }
 
-// TestHalfOpenConnections opens far more connections than may say nothing at a time, while
-// somebody connects as intended.
+// A client can connect while more silent connections are open than a port allows.
 func TestHalfOpenConnections(t *testing.T) {
 	for _, p := range ports(t, loopback) {
 		t.Run(p.name, func(t *testing.T) {

@@ -77,7 +77,7 @@ func (g *guarded) follow(addr string) {
 
 var allMethods = []transport.Method{transport.MethodAcquire, transport.MethodWait, transport.MethodTouch, transport.MethodRelease, transport.MethodGet}
 
-// validCall returns a call on a name of its own under prefix, by the given client.
+// validCall returns a call by the given client. Each method uses a different name under prefix.
 func validCall(m transport.Method, prefix string, client byte) *transport.Call {
 	call := &transport.Call{Method: m, Name: prefix + m.String(), Token: 1000}
 	if m == transport.MethodAcquire || m == transport.MethodWait {

@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// opener opens calls whose requests never come.
+// rawClient sends HTTP/2 frames, so that it can open calls without sending their requests.
 type opener struct {
 	t       *testing.T
 	method  string
@@ -42,8 +42,8 @@ func openCalls(t *testing.T, addr string) *opener {
 	return o
 }
 
-// open opens n calls more, with a token unless it is "", and returns why the connection has
-// ended, nil if it stands. It may be hung up on before it has said all.
+// open opens n more calls, with the token unless it is empty. It returns an error if the server has
+// closed the connection. It ignores write errors, which have the same cause.
 func (o *opener) open(n int, token access.Token) error {
 	o.t.Helper()
 	fields := []hpack.HeaderField{{Name: ":method", Value: "POST"}, {Name: ":scheme", Value: "http"}, {Name: ":path", Value: o.method},
@@ -54,7 +54,7 @@ func (o *opener) open(n int, token access.Token) error {
 	for range n {
 		o.headers.Reset()
 		for _, f := range fields {
-			_ = o.encode.WriteField(f) // to memory
+			_ = o.encode.WriteField(f) // writes to memory
 		}
 		o.last += 2
 		_ = o.frames.WriteHeaders(http2.HeadersFrameParam{StreamID: o.last - 1, BlockFragment: o.headers.Bytes(), EndHeaders: true})
@@ -72,8 +72,9 @@ func (o *opener) open(n int, token access.Token) error {
 	}
 }
 
-// TestCallsOfStrangersAreBounded: each costs memory from its headers on. Who has most is hung
-// up on when all have too many, and not who asks whether the node lives, nor who is known.
+// Each open call uses memory as soon as its headers arrive. At the limit, the server closes the
+// unauthenticated connections that have many calls. Health checks and authenticated clients are not
+// affected.
 func TestCallsOfStrangersAreBounded(t *testing.T) {
 	g := guard(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 	first := openCalls(t, g.addr)

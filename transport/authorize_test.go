@@ -38,7 +38,6 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// authority signs certificates for one test.
 type authority struct {
 	t    testing.TB
 	cert *x509.Certificate
@@ -86,7 +85,7 @@ func (a *authority) pool() *x509.CertPool {
 	return pool
 }
 
-// The access tokens that the rules know.
+// Access tokens. The rules define an identity for all but unknownToken.
 var (
 	shipping, operator, limited = access.NewToken(), access.NewToken(), access.NewToken()
 	stranger                    = access.NewToken()
@@ -107,7 +106,7 @@ rules:
 cluster: {holds: 50}
 `
 
-// guarded is a node on loopback with access control.
+// securedNode is a node with access control.
 type guarded struct {
 	fakenode.Node
 	t       testing.TB
@@ -226,8 +225,7 @@ func (g *guarded) client(token access.Token) semav1.SemaClient {
 	return semav1.NewSemaClient(g.connect(token, nil))
 }
 
-// Every method is in the table of rights. A new method is denied to everybody until it is added
-// there.
+// The table of commands covers every method. A new method is denied to all callers until it has a row.
 func TestEveryMethodNeedsARight(t *testing.T) {
 	g := guard(t, false, nil)
 	for _, method := range g.server.Methods() {
@@ -237,10 +235,10 @@ func TestEveryMethodNeedsARight(t *testing.T) {
 	}
 }
 
-// errWaitAccepted is returned for a wait that the node has accepted.
+// errQueued ends a wait after the node has queued it.
 var errWaitAccepted = errors.New("in line")
 
-// callsOnNames are the calls that name a semaphore. None waits for one that is held.
+// namedCalls makes one call of each method for a name. None of them blocks if the lock is held.
 var callsOnNames = map[string]func(ctx context.Context, c semav1.SemaClient, name string) error{
 	"Acquire": func(ctx context.Context, c semav1.SemaClient, name string) error {
 		_, err := c.Acquire(ctx, &semav1.AcquireRequest{Name: name, Owner: "o", Timeout: durationpb.New(time.Minute)})
@@ -300,8 +298,7 @@ var callsOnNames = map[string]func(ctx context.Context, c semav1.SemaClient, nam
 	},
 }
 
-// TestWhoMayDoWhat makes all calls over TLS with a certificate, a token, an unknown token, and
-// nothing.
+// The test makes every call over TLS with each kind of valid and invalid credentials.
 func TestWhoMayDoWhat(t *testing.T) {
 	g := guard(t, true, nil)
 	billing, other := g.ca.sign("whoever", "billing.example.com"), g.ca.sign("whoever")
@@ -358,7 +355,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 	}
 }
 
-// A denial is the same for held and for free names, and the backend is not asked.
+// A denial is the same for held and free names, and the request does not reach the backend.
 func TestDenialRevealsNothing(t *testing.T) {
 	g := guard(t, true, nil)
 	if _, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "billing/h", Owner: "o", Timeout: time.Minute}); err != nil {
@@ -388,13 +385,13 @@ func TestDenialRevealsNothing(t *testing.T) {
 	}
 }
 
-// List asks the backend only for prefixes that the caller may read, whatever was requested.
+// The backend receives only the prefixes that the caller may read, whatever the request contains.
 func TestListIsFiltered(t *testing.T) {
 	g := guard(t, true, nil)
 	for _, tc := range []struct {
 		prefix string
 		within []string
-		want   string // prefixes that are asked for; "" if the call is denied
+		want   string // the prefixes that reach the backend; "" if the call is denied, "?" if it is invalid
 	}{
 		{"", nil, "public shipping/"},
 		{"p", nil, "public"},
@@ -417,7 +414,7 @@ func TestListIsFiltered(t *testing.T) {
 	}
 }
 
-// In an exchange each call is authorized by itself. A denied one does not affect the others.
+// Each call on a multiplexed stream is authorized separately. A denial does not affect the other calls.
 func TestExchangeAuthorizesEachCall(t *testing.T) {
 	g := guard(t, true, nil)
 	k := openTestExchange(t, within(t, patience), g.client(shipping))
@@ -433,7 +430,7 @@ func TestExchangeAuthorizesEachCall(t *testing.T) {
 	if got := g.Requests(); len(got) != 1 || got[0].(transport.AcquireRequest).Account.Identity != "shipping" {
 		t.Errorf("the node was asked %v", got)
 	}
-	// Streams that are open follow changed rules.
+	// New rules apply to open streams.
 	g.reload(strings.ReplaceAll(rules, `"shipping/"`, `"billing/"`))
 	k.ask(get(3, "shipping/1"))
 	k.expectError(3, codes.PermissionDenied)
@@ -449,7 +446,7 @@ func TestExchangeAuthorizesEachCall(t *testing.T) {
 	}
 }
 
-// A wait ends when the right to it is withdrawn, in an exchange, too.
+// A wait ends when its permission is revoked, both as a separate gRPC call and on a multiplexed stream.
 func TestWaitEndsWithTheRight(t *testing.T) {
 	g := guard(t, true, nil)
 	if _, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "shipping/1", Owner: "o", Timeout: time.Minute}); err != nil {
@@ -477,7 +474,7 @@ func TestWaitEndsWithTheRight(t *testing.T) {
 	}
 }
 
-// A denied touch does not keep the others of a TouchAll from being carried out.
+// A denied renewal does not prevent the other renewals of a TouchAll.
 func TestTouchAllAuthorizesEachHold(t *testing.T) {
 	g := guard(t, true, nil)
 	info, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "shipping/1", Owner: "o", Timeout: time.Minute})
@@ -496,7 +493,7 @@ func TestTouchAllAuthorizesEachHold(t *testing.T) {
 	}
 }
 
-// elsewhere is a listener whose connections seem to come from another machine.
+// remoteListener makes its connections appear to come from another machine.
 type elsewhere struct{ net.Listener }
 
 type remoteConn struct{ net.Conn }
@@ -511,7 +508,7 @@ func (l elsewhere) Accept() (net.Conn, error) {
 	return remoteConn{c}, nil
 }
 
-// Tokens are accepted over TLS only, except from this machine or if the configuration allows it.
+// Tokens require TLS, unless the connection is local or InsecureTokens is set.
 func TestTokensNeedTLS(t *testing.T) {
 	for name, tc := range map[string]struct {
 		elsewhere, insecure bool
@@ -542,8 +539,8 @@ func TestTokensNeedTLS(t *testing.T) {
 	}
 }
 
-// A call counts on the account of its caller's identity, also if a node forwards it. Clients cannot
-// name another account.
+// A call is charged to its caller's account, even if it is forwarded. A client cannot claim another
+// account.
 func TestAccountTravels(t *testing.T) {
 	leader := &fakenode.Node{}
 	claim := metadata.AppendToOutgoingContext(within(t, patience), "sema-account-bin", wire.EncodeAccount(&transport.Account{Identity: "billing"}))
@@ -586,7 +583,7 @@ func TestAccountTravels(t *testing.T) {
 	}
 }
 
-// serveLeader starts a server for other nodes, as the leader n2 has one.
+// serveLeader starts the peer server of a leader with the ID n2.
 func serveLeader(t *testing.T, leader transport.Backend) sema.Leader {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -602,7 +599,7 @@ func serveLeader(t *testing.T, leader transport.Backend) sema.Leader {
 	return sema.Leader{ID: "n2", RaftAddr: lis.Addr().String()}
 }
 
-// accountContextKey returns the account of a request to the backend.
+// accountOf returns the account of a backend request, or nil.
 func accountContextKey(req any) *transport.Account {
 	switch req := req.(type) {
 	case transport.AcquireRequest:
@@ -631,7 +628,7 @@ func TestAudit(t *testing.T) {
 	if _, err := g.client(operator).Remove(ctx, &semav1.RemoveRequest{Id: "n4"}); err != nil {
 		t.Fatal(err)
 	}
-	_, _ = g.client(operator).ForceRelease(ctx, &semav1.ForceReleaseRequest{Name: "shipping/2", Token: 1}) // fails, as nobody holds it
+	_, _ = g.client(operator).ForceRelease(ctx, &semav1.ForceReleaseRequest{Name: "shipping/2", Token: 1}) // fails, because the lock is free
 	for range 100 {
 		_ = callsOnNames["Get"](ctx, g.client(shipping), "billing/1")
 	}
@@ -655,8 +652,8 @@ func TestAudit(t *testing.T) {
 	}
 }
 
-// When a reload has returned, the new rules apply to all later calls. No call is denied that old
-// and new rules both allow.
+// New rules apply to every call that starts after the reload has returned. A call that both versions
+// allow is never denied.
 func TestRulesChangeUnderLoad(t *testing.T) {
 	g := guard(t, true, nil)
 	ctx, cancel := context.WithCancel(within(t, patience))
@@ -686,7 +683,8 @@ func TestRulesChangeUnderLoad(t *testing.T) {
 	wg.Wait()
 }
 
-// An identity that exceeds its burst is told when to retry. Others are not affected.
+// An identity that exceeds its burst gets an error with a retry delay. Other identities are not
+// affected.
 func TestRequestsAreLimited(t *testing.T) {
 	g := guard(t, true, nil)
 	client := g.client(limited)
@@ -708,8 +706,8 @@ func TestRequestsAreLimited(t *testing.T) {
 	}
 }
 
-// Touches and releases are never refused because of the rate, so that clients keep their holds.
-// They count nevertheless, and other calls wait longer.
+// The rate limit never rejects renewals and releases, so that clients keep their locks. They still
+// count toward the rate, which delays other calls.
 func TestHoldsAreKeptBeyondTheRate(t *testing.T) {
 	g := guard(t, true, nil)
 	g.reload(strings.Replace(rules, `names: [""], rights: [read]}`, `names: [""], rights: [read, acquire]}`, 1))
@@ -743,7 +741,7 @@ func TestHoldsAreKeptBeyondTheRate(t *testing.T) {
 	}
 }
 
-// Only callers with an identity learn that a TouchAll is too large.
+// An oversized TouchAll is authenticated before it is validated.
 func TestTooManyTouchesNeedAnIdentity(t *testing.T) {
 	g := guard(t, true, nil)
 	m := &semav1.TouchAllRequest{Holds: make([]*semav1.Hold, transport.MaxTouches+1)}
@@ -760,8 +758,8 @@ func TestTooManyTouchesNeedAnIdentity(t *testing.T) {
 	}
 }
 
-// A call counts on the account with which it was authorized, even if the identity is removed before
-// the call is carried out. Otherwise it would count on no account and pass all limits.
+// A call is charged to the account that authorized it, even if the identity is removed before the call
+// executes. Otherwise the call would have no account and bypass all quotas.
 func TestAccountIsThatOfTheAuthorization(t *testing.T) {
 	leader := &fakenode.Node{}
 	led := serveLeader(t, leader)

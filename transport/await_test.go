@@ -15,9 +15,9 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// fakeLeaders is a Leaders whose result the test decides.
+// fakeLeaders is a Leaders that returns the leaders that the test sends to elected.
 type fakeLeaders struct {
-	asked   chan sema.Leader // gets the failed leader with each call of AwaitLeader
+	asked   chan sema.Leader // receives the argument of each AwaitLeader call
 	elected chan sema.Leader
 }
 
@@ -35,7 +35,7 @@ func (e *fakeLeaders) AwaitLeader(ctx context.Context, failed sema.Leader) (sema
 	}
 }
 
-// followNobody makes m answer that it knows no leader.
+// loseLeader makes m respond as a follower that has no leader.
 func (m *member) followNobody() {
 	m.Intercept(func(context.Context, any, func() error) error { return &sema.NotLeaderError{} })
 }
@@ -89,8 +89,8 @@ func TestACallIsAnsweredByTheNodeThatTakesOffice(t *testing.T) {
 	}
 }
 
-// A call without a leader fails shortly before its deadline. If the deadline passed first, the
-// caller could not know that nothing has happened.
+// Without a leader, a call fails shortly before its deadline. If the deadline passed first, the caller
+// could not tell that the call had no effect.
 func TestCallWithoutALeaderEndsBeforeItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := new(fakenode.Node)
@@ -104,8 +104,8 @@ func TestCallWithoutALeaderEndsBeforeItsDeadline(t *testing.T) {
 	})
 }
 
-// If connecting to the leader takes long, a call waits for that, and not for another leader. If
-// there is another leader, it stops waiting for the connection.
+// While the connection to the leader is being established, a call waits for it. If another leader is
+// elected first, the call is forwarded there.
 func TestACallWaitsForTheConnectionToTheLeader(t *testing.T) {
 	for what, tc := range map[string]struct{ connects, most time.Duration }{"slow": {time.Second, 1100 * time.Millisecond}, "gone": {time.Hour, 2100 * time.Millisecond}} {
 		t.Run(what, func(t *testing.T) {

@@ -9,8 +9,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// cannedBackend gives the same answers with many fields to every request, or the same error, and
-// records the requests.
+// cannedBackend records requests and returns fixed, fully populated responses, or a fixed error.
 type cannedBackend struct {
 	mu    sync.Mutex
 	err   error
@@ -28,7 +27,7 @@ var (
 	cannedStatus  = transport.ClusterStatus{ClusterID: "c", Nodes: []transport.NodeStatus{{ID: "n1", State: "leader", Leader: true, Term: 3}}}
 )
 
-// record records a request and returns the error to answer with.
+// record records a request and returns the configured error.
 func (c *cannedBackend) record(req any) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -36,7 +35,7 @@ func (c *cannedBackend) record(req any) error {
 	return c.err
 }
 
-// fail makes all later answers this error.
+// fail makes all later requests return err.
 func (c *cannedBackend) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -56,7 +55,7 @@ func (c *cannedBackend) Acquire(_ context.Context, req transport.AcquireRequest)
 	return cannedInfo, c.record(req)
 }
 
-// Wait reports two places before it grants.
+// Wait reports two queue positions and then grants the lock.
 func (c *cannedBackend) Wait(_ context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
 	err := c.record(req)
 	told(sema.Place{Position: 2, Holder: cannedInfo})

@@ -24,8 +24,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// When a server is at its limit of connections, the next one is refused. It is accepted after
-// another has closed.
+// At its connection limit, a server rejects new connections until one is closed.
 func TestTooManyConnections(t *testing.T) {
 	ca := pkitest.New(t)
 	s := serveTLS(t, ca, 2)
@@ -55,7 +54,7 @@ func TestTooManyConnections(t *testing.T) {
 	}
 }
 
-// listenerFrom is a listener whose connections have addresses that the test chooses.
+// spoofingListener is a listener whose connections report the remote address in from.
 type listenerFrom struct {
 	net.Listener
 	from atomic.Pointer[net.TCPAddr]
@@ -73,8 +72,8 @@ func (l *listenerFrom) Accept() (net.Conn, error) {
 	return connFrom{conn, l.from.Load()}, err
 }
 
-// At the limit, the machine with most connections loses one to a machine that has none. Its other
-// connections stay, but it gets no new one.
+// At the limit, the address with the most connections loses one to an address that has none. It keeps
+// its other connections, but cannot open a new one.
 func TestOneMachineDoesNotTakeAllConnections(t *testing.T) {
 	lis := &listenerFrom{Listener: listen(t)}
 	log := &logged{}
@@ -103,7 +102,7 @@ func TestOneMachineDoesNotTakeAllConnections(t *testing.T) {
 		return justNotFound(err)
 	}
 	var greedy []*grpc.ClientConn
-	for i := range 4 { // each from a different address of the same network
+	for i := range 4 { // different addresses in the same /64
 		conn := connect(fmt.Sprint("2001:db8::", i+1))
 		greedy = append(greedy, conn)
 		if err := ask(conn); err != nil {
@@ -126,7 +125,8 @@ func TestOneMachineDoesNotTakeAllConnections(t *testing.T) {
 	}
 }
 
-// More unauthenticated connections come than are allowed. Authenticated clients stay connected.
+// When there are too many unauthenticated connections, the oldest is closed. Authenticated clients stay
+// connected.
 func TestStrangersDoNotPushOutClients(t *testing.T) {
 	ca := pkitest.New(t)
 	s := serveTLS(t, ca, 10_000)
@@ -139,7 +139,7 @@ func TestStrangersDoNotPushOutClients(t *testing.T) {
 	if err := get(); err != nil {
 		t.Fatal(err)
 	}
-	// gRPC uses a connection a moment before it says that it is ready.
+	// gRPC uses a connection shortly before it reports it as ready.
 	await(t, "the client is connected", func() bool { return conn.GetState() == connectivity.Ready })
 	lost := make(chan bool, 1)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -178,7 +178,7 @@ func dialSilently(t *testing.T, addr string) io.ReadWriteCloser {
 	return conn
 }
 
-// The server logs clients that it refuses, since gRPC does not.
+// The server logs failed TLS handshakes, which gRPC does not.
 func TestRefusedClientsAreLogged(t *testing.T) {
 	ca := pkitest.New(t)
 	for name, s := range map[string]struct {
@@ -200,7 +200,7 @@ func TestRefusedClientsAreLogged(t *testing.T) {
 			server := serveTLS(t, ca, 100)
 			s.config.RootCAs, s.config.NextProtos, s.config.ServerName = ca.Pool(), []string{"h2"}, "127.0.0.1"
 			conn, err := tls.Dial("tcp", server.addr, s.config)
-			if err == nil { // with TLS 1.3 the server refuses after the client's handshake is complete
+			if err == nil { // in TLS 1.3, the server rejects a certificate after the client's handshake is complete
 				_, err = io.ReadAll(conn)
 				conn.Close()
 			}

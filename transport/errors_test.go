@@ -117,8 +117,8 @@ func TestTheLeaderCrosses(t *testing.T) {
 	}
 }
 
-// An error about an unknown outcome may wrap another one, but is never sent as that one, which
-// would claim that nothing has happened.
+// An unknown outcome may wrap another error. It must never be sent as that error, which would claim
+// that the request had no effect.
 func TestUnknownOutcomeIsNeverSentAsAFailure(t *testing.T) {
 	for _, row := range wireErrors {
 		err := sendError(t, &sema.OutcomeUnknownError{Cause: row.sentinel})
@@ -138,7 +138,7 @@ func TestOtherErrors(t *testing.T) {
 		{fmt.Errorf("waiting: %w", context.Canceled), codes.Canceled, "waiting: context canceled"},
 		{errors.New("disk on fire"), codes.Internal, "disk on fire"},
 		{status.Error(codes.Unimplemented, "not here"), codes.Unimplemented, "not here"},
-		{fmt.Errorf("bytes \xff: %w", sema.ErrNotHeld), codes.Unknown, "bytes \uFFFD: sema: not held"}, // an error of the contract whose text is not valid UTF-8
+		{fmt.Errorf("bytes \xff: %w", sema.ErrNotHeld), codes.Unknown, "bytes \uFFFD: sema: not held"}, // the text is not valid UTF-8
 	} {
 		got := sendError(t, tc.err)
 		if status.Code(got) != tc.code || !strings.Contains(got.Error(), tc.text) {

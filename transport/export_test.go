@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// LowerExchangeLimits lowers the limits of open calls and of waits in an exchange until the test
+// LowerExchangeLimits lowers a multiplexed stream's limits on open and waiting calls until the test
 // ends. Call it before starting a server.
 func LowerExchangeLimits(t testing.TB, open, waits int) {
 	before, waitsBefore := maxOpen, maxWaits

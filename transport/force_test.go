@@ -18,12 +18,12 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// forceNode is a backend that ends one page of holds per call.
+// forceNode is a backend that returns the next of its pages for each call.
 type forceNode struct {
 	fakenode.Node
 	asked []transport.HoldsRequest
 	pages []transport.HoldsPage
-	errs  []error // errors by number of the call; others succeed
+	errs  []error // the error of each call, by index; later calls succeed
 }
 
 func (f *forceNode) CountHolds(_ context.Context, req transport.HoldsRequest) (transport.HoldsPage, error) {
@@ -39,7 +39,7 @@ func (f *forceNode) EndHolds(ctx context.Context, req transport.HoldsRequest) (t
 	return f.CountHolds(ctx, req)
 }
 
-// serveOldNode starts a node without this service, as in earlier versions.
+// serveOldNode starts a server without the Force service, like an earlier version.
 func serveOldNode(t *testing.T) (addr string) {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -59,8 +59,8 @@ func serveOldNode(t *testing.T) (addr string) {
 	return lis.Addr().String()
 }
 
-// An older node cannot end many holds at once. The error says so, whether a client or a newer node
-// asks.
+// An older node cannot release locks in bulk. The error names that node, whether a client or a newer
+// node calls it.
 func TestOldNodesCannotForceAll(t *testing.T) {
 	t.Parallel()
 	addr := serveOldNode(t)
@@ -88,8 +88,8 @@ func TestOldNodesCannotForceAll(t *testing.T) {
 	}
 }
 
-// The client continues after the last page with the same limit, adds up the results, and stops when
-// it is told to.
+// The client requests each page with the same token limit, sums the results, and stops if the callback
+// returns false.
 func TestForceAllGoesOn(t *testing.T) {
 	t.Parallel()
 	pages := []transport.HoldsPage{{Holds: 5, Next: "jobs/5", More: true, UpTo: 9}, {Holds: 0, Next: "jobs/7", More: true, UpTo: 9, Unsure: true}, {Holds: 2, Next: "jobs/9", UpTo: 9}}
@@ -122,7 +122,7 @@ func TestForceAllGoesOn(t *testing.T) {
 	}
 }
 
-// Requests that make no sense are refused before any hold is read.
+// Invalid requests do not reach the backend.
 func TestForceAllRefuses(t *testing.T) {
 	t.Parallel()
 	f := new(forceNode)

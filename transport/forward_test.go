@@ -95,7 +95,7 @@ func TestAnAnswerTellsWhoAnswered(t *testing.T) {
 func TestACallIsPassedOnOnce(t *testing.T) {
 	one, two := serve(t, "n1", passing(t)), serve(t, "n2", passing(t))
 	one.follow("n2", two.addr)
-	two.follow("n1", one.addr) // each believes that the other one leads
+	two.follow("n1", one.addr) // each node considers the other the leader
 	_, err := one.client.Acquire(within(t, patience), acquireA())
 	var notLeader *sema.NotLeaderError
 	if !errors.As(transport.ErrorFromStatus(err), &notLeader) || notLeader.Leader.ID != "n1" {
@@ -143,7 +143,7 @@ func TestAnswersOfTheLeaderArePassedBackWhole(t *testing.T) {
 		})
 		_, direct := leader.client.Acquire(within(t, patience), acquireA())
 		_, passed := follower.client.Acquire(within(t, patience), acquireA())
-		sameText := row.sentinel == sema.ErrNotLeader || direct.Error() == passed.Error() // each node answers "not the leader" with its own text
+		sameText := row.sentinel == sema.ErrNotLeader || direct.Error() == passed.Error() // each node uses its own text for ErrNotLeader
 		if direct == nil || passed == nil || !sameText ||
 			!errors.Is(transport.ErrorFromStatus(passed), row.sentinel) {
 			t.Errorf("%v: the leader says %v, passed on it is %v", row.sentinel, direct, passed)
@@ -199,8 +199,8 @@ func TestForwardingConnectionBreaks(t *testing.T) {
 	})
 }
 
-// A leader that was deposed during a call does not know the outcome. It knows the new leader, but
-// must not forward the call: that could carry it out twice.
+// If a leader is deposed during a call, the outcome is unknown. It must not forward the call to the new
+// leader, which could execute it a second time.
 func TestAnUnknownOutcomeIsNotPassedOn(t *testing.T) {
 	deposed, leader := serve(t, "n2", passing(t)), serve(t, "n1", nil)
 	deposed.Intercept(func(context.Context, any, func() error) error {
@@ -237,7 +237,7 @@ func TestSentTellsFailedFromUnknown(t *testing.T) {
 		}
 	}
 	node.kill()
-	for range 3 { // the first one may still use the old connection
+	for range 3 { // the first call may still use the old connection
 		ctx, sent := transport.WatchSent(within(t, patience))
 		if _, err := node.client.Release(ctx, &semav1.ReleaseRequest{Name: "a"}); err == nil {
 			t.Fatal("a dead node answered")
@@ -249,8 +249,8 @@ func TestSentTellsFailedFromUnknown(t *testing.T) {
 	t.Error("a refused connection counts as sent")
 }
 
-// A wait is forwarded once only, like every other call. Otherwise two nodes that name each other as
-// the leader would forward it for ever.
+// A wait is forwarded at most once, like any other call. Otherwise two nodes that each consider the
+// other the leader would forward it forever.
 func TestAWaitIsPassedOnOnce(t *testing.T) {
 	asked := make(chan string, 100)
 	takes := func(m, leader *member) {

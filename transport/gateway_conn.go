@@ -68,7 +68,7 @@ func (g *Gateway) Invoke(ctx context.Context, method string, request, reply any,
 	return nil
 }
 
-// headerRecorder is a [grpc.ServerTransportStream] that keeps the response header.
+// headerRecorder is a [grpc.ServerTransportStream] that records the response header.
 type headerRecorder struct {
 	method string
 	md     metadata.MD
@@ -88,7 +88,7 @@ func (g *Gateway) NewStream(ctx context.Context, _ *grpc.StreamDesc, method stri
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(g.life, cancel)
 	s := &gatewayStream{ctx: ctx, request: make(chan proto.Message, 1), answers: make(chan proto.Message), ended: make(chan struct{})}
-	g.guard.handlers.Go(func() { // ends with ctx at the latest
+	g.guard.handlers.Go(func() { // exits when ctx is done, at the latest
 		defer cancel()
 		defer stop()
 		defer close(s.ended)
@@ -97,7 +97,8 @@ func (g *Gateway) NewStream(ctx context.Context, _ *grpc.StreamDesc, method stri
 	return s, nil
 }
 
-// share gives an empty message the fields of another one, without copying lists and messages in them.
+// share makes the empty message to a shallow copy of from. The two then share their lists and nested
+// messages.
 func share(to, from any) {
 	m := to.(proto.Message).ProtoReflect()
 	from.(proto.Message).ProtoReflect().Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
@@ -106,8 +107,8 @@ func share(to, from any) {
 	})
 }
 
-// gatewayStream is the client's side of a stream without a connection. As with any stream, the caller reads it to its
-// end or cancels ctx.
+// gatewayStream is the client side of an in-process stream. As with any gRPC stream, the caller must
+// read it to its end or cancel ctx.
 type gatewayStream struct {
 	ctx     context.Context
 	request chan proto.Message
@@ -128,7 +129,7 @@ func (s *gatewayStream) CloseSend() error { return nil }
 // Context implements [grpc.ClientStream].
 func (s *gatewayStream) Context() context.Context { return s.ctx }
 
-// SendMsg implements [grpc.ClientStream]. There is one request.
+// SendMsg implements [grpc.ClientStream]. It must be called only once.
 func (s *gatewayStream) SendMsg(m any) error {
 	s.request <- m.(proto.Message)
 	return nil
@@ -148,7 +149,7 @@ func (s *gatewayStream) RecvMsg(m any) error {
 	return ErrorToStatus(s.err)
 }
 
-// gatewayServerStream is the server's side.
+// gatewayServerStream is the server side of a gatewayStream.
 type gatewayServerStream struct{ *gatewayStream }
 
 // SetHeader implements [grpc.ServerStream].

@@ -42,7 +42,7 @@ func respond[Resp any](ctx context.Context, h *handler, c *dispatch.Caller, resp
 		if leader := c.ForwardedTo(); leader != nil {
 			header = metadata.Pairs(NodeKey, leader.ID, LeaderKey, leader.GRPCAddr)
 		}
-		_ = grpc.SetHeader(ctx, header) // it is only a hint
+		_ = grpc.SetHeader(ctx, header) // the header is only a hint
 	}
 	return resp, nil
 }

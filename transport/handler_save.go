@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// saveStall is how long a client may pause while it reads a backup. During the backup, the state
-	// machine retains a growing number of old values.
+	// saveStallTimeout is how long a client may pause while it reads a backup. It is limited because
+	// the state machine retains a growing number of old values during the backup.
 	saveStall = 30 * time.Second
-	// savePiece is the maximum number of bytes in one message.
+	// saveChunkBytes is the maximum number of bytes in one message.
 	savePiece = 128 << 10
 )
 
-// Save returns if the client reads nothing for too long. That ends the stream, and with it the
-// goroutine that is blocked in sending.
+// Save streams a backup. It returns early if the client stalls, which ends the stream and unblocks the
+// sending goroutine.
 func (h *handler) Save(m *semav1.SaveRequest, stream grpc.ServerStreamingServer[semav1.SaveResponse]) error {
 	ctx, c := h.caller(stream.Context())
 	stalled := make(chan struct{})
@@ -37,10 +37,10 @@ func (h *handler) Save(m *semav1.SaveRequest, stream grpc.ServerStreamingServer[
 	}
 }
 
-// saveWriter sends a backup in pieces.
+// saveWriter sends a backup in chunks.
 type saveWriter struct {
 	stream grpc.ServerStreamingServer[semav1.SaveResponse]
-	stall  *time.Timer // runs while a piece is being sent
+	stall  *time.Timer // runs while a chunk is being sent
 }
 
 // Write implements [io.Writer].

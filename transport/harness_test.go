@@ -26,8 +26,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// member is a node on loopback, with a client. Its gRPC address is also its raft address, at which
-// other members reach it.
+// testNode is a server with a fake backend and a connected client. It has one address for both clients
+// and other nodes.
 type member struct {
 	fakenode.Node
 	client semav1.SemaClient
@@ -35,28 +35,28 @@ type member struct {
 	addr   string
 	conn   *grpc.ClientConn
 	server *transport.Server
-	kill   func() // stops it at once, with all its connections
+	kill   func() // stops the server immediately and closes its connections
 }
 
-// serve starts a member. With peers it forwards calls to the leader.
+// serve starts a node. If peers is not nil, it forwards calls to the leader.
 func serve(t testing.TB, id string, peers *transport.Peers) *member {
 	t.Helper()
 	return serveAwaiting(t, id, peers, nil)
 }
 
-// serveAwaiting starts a member whose calls wait for a leader.
+// serveAwaiting starts a node whose calls wait for a leader.
 func serveAwaiting(t testing.TB, id string, peers *transport.Peers, leaders transport.Leaders) *member {
 	t.Helper()
 	return serveBackend(t, id, nil, peers, leaders)
 }
 
-// serveBackend starts a member with another backend than the fake node.
+// serveBackend starts a node with the given backend.
 func serveBackend(t testing.TB, id string, backend transport.Backend, peers *transport.Peers, leaders transport.Leaders) *member {
 	t.Helper()
 	return serveWith(t, transport.ServerConfig{NodeID: id, Backend: backend, Peers: peers, Leaders: leaders})
 }
 
-// serveWith starts a member. If cfg has no backend, it uses the fake node.
+// serveWith starts a node. If cfg has no backend, it uses the embedded fake.
 func serveWith(t testing.TB, cfg transport.ServerConfig) *member {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -91,7 +91,7 @@ func serveWith(t testing.TB, cfg transport.ServerConfig) *member {
 	return m
 }
 
-// passing returns Peers that reach members over TCP.
+// newPeers returns Peers that connect to the test's nodes.
 func passing(t testing.TB) *transport.Peers {
 	peers := transport.NewPeers(func(ctx context.Context, addr string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -100,7 +100,7 @@ func passing(t testing.TB) *transport.Peers {
 	return peers
 }
 
-// follow makes m answer that another node leads, at this raft address.
+// follow makes m respond as a follower of the given leader.
 func (m *member) follow(id, raftAddr string) {
 	m.Intercept(func(context.Context, any, func() error) error {
 		return &sema.NotLeaderError{Leader: sema.Leader{ID: id, RaftAddr: raftAddr, GRPCAddr: "clients.of." + id + ":1"}}
@@ -111,7 +111,7 @@ func (m *member) follow(id, raftAddr string) {
 // race detector on a busy machine.
 const patience = 2 * time.Minute
 
-// within returns a context that ends after d.
+// withTimeout returns a context that ends after d, or with the test.
 func within(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)

@@ -18,20 +18,20 @@ import (
 
 const (
 	maxHTTPHeaderBytes = 16 << 10
-	httpHeaderTime     = 10 * time.Second // for the headers of a request
-	httpIdleTime       = 2 * time.Minute  // between two requests of a connection
+	httpHeaderTime     = 10 * time.Second // for reading the headers of a request
+	httpIdleTime       = 2 * time.Minute  // between two requests on a connection
 )
 
-// httpServer serves the connections of the client port over which HTTP/1.1 is spoken.
+// httpServer serves the HTTP/1.1 connections of the client port.
 type httpServer struct {
 	http    http.Server
 	gateway *Gateway
 	handler http.Handler
 	served  chan struct{}  // closed when Serve has returned
-	conns   sync.WaitGroup // each has a goroutine of its own
+	conns   sync.WaitGroup // the goroutines of the connections
 }
 
-// newHTTPServer returns a server that is serving already. Until there are connections, that is one goroutine.
+// newHTTPServer starts a server on lis. It uses one goroutine, plus one for each connection.
 func newHTTPServer(lis net.Listener, gateway *Gateway, handler http.Handler, logger hclog.Logger) *httpServer {
 	if logger == nil {
 		logger = hclog.NewNullLogger()
@@ -50,16 +50,16 @@ func newHTTPServer(lis net.Listener, gateway *Gateway, handler http.Handler, log
 		ErrorLog:          log.New(httpLog{logger.Named("http")}, "", 0),
 	}
 	s.http.Protocols.SetHTTP1(true)
-	go func() { // ends with stop
+	go func() { // exits when stop is called
 		defer close(s.served)
-		_ = s.http.Serve(lis) // it always returns an error: that it was closed
+		_ = s.http.Serve(lis) // always an error, because the listener was closed
 	}()
 	return s
 }
 
 type httpConnKey struct{}
 
-// count notes when the goroutine of a connection begins and ends.
+// trackConn counts the goroutines of connections, so that stop can wait for them.
 func (s *httpServer) count(_ net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
@@ -83,12 +83,12 @@ func (s *httpServer) serve(w http.ResponseWriter, r *http.Request) {
 	s.handler.ServeHTTP(w, r)
 }
 
-// crashOnPanic, when deferred, lets a panic end the process, as in a handler of gRPC. [http.Server] would go on, with
-// whatever the request had locked.
+// crashOnPanic, when deferred, makes a panic terminate the process, as it does in a gRPC handler.
+// [http.Server] would recover and continue, although the handler may still hold mutexes.
 func crashOnPanic() {
 	switch fault := recover(); fault {
 	case nil:
-	case http.ErrAbortHandler: // a handler's way to break off an answer
+	case http.ErrAbortHandler: // the handler aborted its response deliberately
 		panic(fault)
 	default:
 		message := fmt.Sprintf("%v\n\n%s", fault, debug.Stack())
@@ -97,8 +97,8 @@ func crashOnPanic() {
 	}
 }
 
-// refuseGRPC tells a client of gRPC why it cannot be served. One that takes its connections from a library for HTTP may
-// offer HTTP/1.1 in the TLS handshake, and gets it.
+// rejectGRPC explains to a gRPC client why it cannot be served. A client that is built on a general
+// HTTP library may offer HTTP/1.1 in the TLS handshake, and the server then selects it.
 func refuseGRPC(w http.ResponseWriter) {
 	h := w.Header()
 	h.Set("Content-Type", "application/grpc")
@@ -106,8 +106,8 @@ func refuseGRPC(w http.ResponseWriter) {
 	h.Set("Grpc-Message", "gRPC requires HTTP/2: configure the client to offer only h2 in the TLS handshake (ALPN)")
 }
 
-// stop lets requests under way finish until ctx ends, and ends them then. It waits for all of them. A nil server has
-// stopped.
+// stop lets pending requests finish until ctx is done, then cancels them and waits for them. It does
+// nothing on a nil server.
 func (s *httpServer) stop(ctx context.Context) {
 	if s == nil {
 		return
@@ -121,7 +121,8 @@ func (s *httpServer) stop(ctx context.Context) {
 	s.gateway.stop()
 }
 
-// httpLog takes what [http.Server] logs. Clients can cause all of it.
+// httpLog receives the log of [http.Server]. It logs at debug level, because clients can trigger every
+// message.
 type httpLog struct{ log hclog.Logger }
 
 // Write implements [io.Writer].

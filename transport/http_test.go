@@ -36,14 +36,14 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// callsOverHTTP answers some calls: the path is gRPC's name of the method, the body the request. The status of gRPC is in
-// a header.
+// gatewayService serves some methods through the Gateway. The path is the full gRPC method name, the
+// body is the request in JSON, and the Status header has the gRPC code.
 var callsOverHTTP = transport.HTTPServiceFunc(func(g *transport.Gateway) http.Handler {
 	c := semav1.NewSemaClient(g)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
-			return // the client has gone
+			return // the client has disconnected
 		}
 		read := func(m proto.Message) { err = protojson.Unmarshal(body, m) }
 		var answer proto.Message
@@ -74,17 +74,17 @@ var callsOverHTTP = transport.HTTPServiceFunc(func(g *transport.Gateway) http.Ha
 	})
 })
 
-// overHTTP is a client that makes calls of callsOverHTTP.
+// httpClient is a client of gatewayService.
 type overHTTP struct {
 	t    testing.TB
 	base string
 	http *http.Client
-	// What it shows; the zero values mean nothing.
+	// Optional request headers.
 	token       access.Token
 	traceparent string
 }
 
-// newOverHTTP returns a client without TLS if config is nil. It keeps its connections.
+// newHTTPClient returns a client that reuses its connections. If config is nil, it does not use TLS.
 func newOverHTTP(t testing.TB, addr string, config *tls.Config) *overHTTP {
 	c := &overHTTP{t: t, base: "http://" + addr, http: &http.Client{Transport: &http.Transport{TLSClientConfig: config}}}
 	if config != nil {
@@ -130,8 +130,8 @@ func (c *overHTTP) acquire(name string) error {
 	return c.call(within(c.t, patience), semav1.Sema_Acquire_FullMethodName, &semav1.AcquireRequest{Name: name, Owner: "me", Timeout: durationpb.New(time.Minute)}, new(semav1.AcquireResponse))
 }
 
-// One address serves gRPC and HTTP, also over TLS, to clients that may do the same. Calls count under their methods, and
-// continue the traces of their callers.
+// One address serves gRPC and HTTP with the same permissions, with or without TLS. HTTP calls are
+// counted under their gRPC methods and continue their callers' traces.
 func TestHTTPBesideGRPC(t *testing.T) {
 	t.Parallel()
 	for _, withTLS := range []bool{false, true} {
@@ -170,7 +170,7 @@ func TestHTTPBesideGRPC(t *testing.T) {
 	}
 }
 
-// Over HTTP, callers are who they are over gRPC, and may do the same.
+// Callers have the same identities and permissions over HTTP as over gRPC.
 func TestRightsOverHTTP(t *testing.T) {
 	t.Parallel()
 	g := guard(t, true, func(c *transport.ServerConfig) { c.MaxConns, c.HTTP = 100, callsOverHTTP })
@@ -213,7 +213,7 @@ func TestRightsOverHTTP(t *testing.T) {
 		t.Errorf("the audit log does not say who ended the hold: %s", log)
 	}
 	busy, refused := as(limited), false
-	for range 7 { // five at once, and then one a second
+	for range 7 { // the burst is five
 		err := busy.call(within(t, patience), semav1.Sema_List_FullMethodName, new(semav1.ListRequest), list)
 		refused = refused || status.Code(err) == codes.ResourceExhausted
 	}
@@ -222,7 +222,7 @@ func TestRightsOverHTTP(t *testing.T) {
 	}
 }
 
-// Without TLS, tokens count over HTTP where they do over gRPC.
+// Without TLS, HTTP accepts tokens in the same cases as gRPC.
 func TestTokensOverHTTPNeedTLS(t *testing.T) {
 	t.Parallel()
 	for _, insecure := range []bool{false, true} {
@@ -245,14 +245,14 @@ func TestTokensOverHTTPNeedTLS(t *testing.T) {
 	}
 }
 
-// Connections that are silent, or slow with their headers or bodies, cost nobody a place in line, whether there is an
-// access file or not.
+// Connections that are silent, or stall in their headers or body, do not evict a waiting request, with
+// or without access control.
 func TestStrangersDoNotEndRequestsThatWait(t *testing.T) {
 	t.Parallel()
 	for _, withAccess := range []bool{true, false} {
 		for _, sends := range []string{"", "GET / HTTP/1.1\r\nHost: 127", "POST /sema.v1.Sema/Wait HTTP/1.1\r\nHost: a\r\nContent-Length: 1000\r\n\r\n{"} {
 			if !withAccess && strings.Contains(sends, "\r\n\r\n") {
-				continue // there is no difference between such a client and an honest one
+				continue // indistinguishable from a legitimate client
 			}
 			g := guard(t, false, func(c *transport.ServerConfig) {
 				c.MaxConns, c.HTTP = 10, callsOverHTTP
@@ -274,9 +274,9 @@ func TestStrangersDoNotEndRequestsThatWait(t *testing.T) {
 			}()
 			<-waits
 			for range 30 {
-				_, _ = io.WriteString(dialSilently(t, g.addr), sends) // it may be hung up on already
+				_, _ = io.WriteString(dialSilently(t, g.addr), sends) // the server may have closed it already
 			}
-			if err := web.acquire("shipping/b"); err != nil { // a new connection, as the other one is in use
+			if err := web.acquire("shipping/b"); err != nil { // uses a new connection, because the first is busy
 				t.Errorf("a new request, with access %v, beside %q: %v", withAccess, sends, err)
 			}
 			g.End("shipping/a")
@@ -287,7 +287,7 @@ func TestStrangersDoNotEndRequestsThatWait(t *testing.T) {
 	}
 }
 
-// A wait over HTTP counts with all the memory that it takes.
+// A wait over HTTP also reserves the memory of its connection.
 func TestWaitsOverHTTPTakeMoreMemory(t *testing.T) {
 	t.Parallel()
 	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: callsOverHTTP, Waits: transport.NewWaits("n1", 3*dispatch.ExclusiveWaitBytes)})
@@ -310,7 +310,7 @@ func TestWaitsOverHTTPTakeMoreMemory(t *testing.T) {
 	}
 }
 
-// The limit of connections is one for both protocols.
+// gRPC and HTTP connections count toward the same limit.
 func TestConnectionsOfBothProtocolsCountTogether(t *testing.T) {
 	t.Parallel()
 	log := new(logged)
@@ -333,8 +333,8 @@ func TestConnectionsOfBothProtocolsCountTogether(t *testing.T) {
 	await(t, "there is room when one has gone", func() bool { return second.acquire("c") == nil })
 }
 
-// When the server stops, a request under way is finished, one that waits ends, and neither idle connections nor clients
-// that say nothing hold it up.
+// Stop lets a pending request finish and ends a waiting one. Idle and silent connections do not delay
+// it.
 func TestStopOverHTTP(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t)
@@ -397,7 +397,7 @@ func TestStopOverHTTP(t *testing.T) {
 	}
 }
 
-// A client of gRPC that gets HTTP/1.1 is told why.
+// A gRPC client that uses HTTP/1.1 receives an explanation.
 func TestGRPCOverHTTP1IsExplained(t *testing.T) {
 	t.Parallel()
 	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: callsOverHTTP})
@@ -412,7 +412,7 @@ func TestGRPCOverHTTP1IsExplained(t *testing.T) {
 	}
 }
 
-// Someone who connects without a word, and goes, is not worth a line in the log.
+// A connection that is closed without sending anything, such as a TCP health probe, is not logged.
 func TestProbesAreNotLogged(t *testing.T) {
 	t.Parallel()
 	log := new(logged)
@@ -431,7 +431,7 @@ func TestProbesAreNotLogged(t *testing.T) {
 	}
 }
 
-// pipes is a listener for connections within the test.
+// pipeListener accepts the connections that the test sends to it.
 type pipes chan net.Conn
 
 func (p pipes) Accept() (net.Conn, error) {
@@ -444,19 +444,19 @@ func (p pipes) Accept() (net.Conn, error) {
 func (p pipes) Close() error   { close(p); return nil }
 func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
-// Who is slow to ask, asks for too much, or asks no more, is hung up on.
+// The server closes a connection that is silent, slow, idle or sends oversized headers.
 func TestConnectionsOverHTTPEnd(t *testing.T) {
 	t.Parallel()
 	const request = "GET / HTTP/1.1\r\nHost: a\r\n"
 	for _, tc := range []struct {
 		about, says string
-		pause       time.Duration // after each byte
-		answer      string        // how it begins
-		after       time.Duration // it ends
+		pause       time.Duration // before each byte
+		answer      string        // the prefix of the response
+		after       time.Duration // when the connection is closed
 	}{
 		{"silent", "", 0, "", 10 * time.Second},
 		{"slow from the first byte on", request, 4 * time.Second, "", 10 * time.Second},
-		{"slow with the headers", request, time.Second, "HTTP/1.1 400 ", 13 * time.Second}, // three bytes tell that it is HTTP, and then the time for headers begins
+		{"slow with the headers", request, time.Second, "HTTP/1.1 400 ", 13 * time.Second}, // the header timeout starts after the three bytes that identify the protocol
 		{"headers without an end", request + "X: " + strings.Repeat("x", 64<<10), 0, "HTTP/1.1 431 ", 500 * time.Millisecond},
 		{"idle", request + "\r\n", 0, "HTTP/1.1 204 ", 2 * time.Minute},
 	} {
@@ -474,17 +474,17 @@ func TestConnectionsOverHTTPEnd(t *testing.T) {
 				for says := tc.says; says != ""; {
 					n := len(says)
 					if tc.pause > 0 {
-						time.Sleep(tc.pause) // of virtual time
+						time.Sleep(tc.pause)
 						n = 1
 					}
 					if _, err := io.WriteString(client, says[:n]); err != nil {
-						return // it was hung up on
+						return // the server closed the connection
 					}
 					says = says[n:]
 				}
 			})
 			_ = client.SetReadDeadline(start.Add(time.Hour))
-			answer, _ := io.ReadAll(client) // until the server hangs up
+			answer, _ := io.ReadAll(client) // until the server closes the connection
 			if took := time.Since(start); took != tc.after || !strings.HasPrefix(string(answer), tc.answer) || tc.answer == "" && len(answer) > 0 {
 				t.Errorf("%s: it ended after %v, with %q", tc.about, took, answer)
 			}
@@ -495,10 +495,10 @@ func TestConnectionsOverHTTPEnd(t *testing.T) {
 	}
 }
 
-// panicking is set in the environment of a process whose handler is to panic.
+// panicEnv is set in the environment of the child process whose handler panics.
 const panicking = "SEMA_TEST_PANIC"
 
-// A handler that panics may have locked something. So the process ends, as with gRPC.
+// A handler that panics may still hold a mutex, so the process exits, as it does with gRPC.
 func TestPanicOverHTTPEndsTheProcess(t *testing.T) {
 	t.Parallel()
 	if os.Getenv(panicking) == "" {

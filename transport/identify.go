@@ -46,7 +46,8 @@ type Door interface {
 	Identify(in Introduction) Identity
 }
 
-// maxDoorBytes is the largest size of an answer. A list of founders fits.
+// maxIdentityBytes limits the size of a response. It leaves enough space for the list of initial
+// members.
 const maxDoorBytes = 64 << 10
 
 // DoorServer serves a [Door] on the Raft port, to any peer that can reach the port.
@@ -91,7 +92,7 @@ func (h doorHandler) Identify(_ context.Context, m *semav1.IdentifyRequest) (*se
 	return resp, nil
 }
 
-// incarnation returns the 16 bytes that were sent, or zero if their number is another.
+// idFromWire converts a 16-byte ID. It returns zero if b has any other length.
 func incarnation(b []byte) (i [16]byte) {
 	if len(b) == len(i) {
 		copy(i[:], b)

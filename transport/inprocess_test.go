@@ -22,13 +22,13 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// exchange is a valid call and all messages of its answer.
+// methodCall makes a valid call of one method and returns all response messages.
 type exchange struct {
 	method string
 	call   func(ctx context.Context, c semav1.SemaClient) ([]proto.Message, error)
 }
 
-// unaryExchange returns an exchange for a method with a single answer.
+// unaryCall returns the methodCall for a unary method.
 func unaryExchange[Req any, Resp proto.Message](method string, rpc func(semav1.SemaClient, context.Context, *Req, ...grpc.CallOption) (Resp, error), m *Req) exchange {
 	return exchange{method, func(ctx context.Context, c semav1.SemaClient) ([]proto.Message, error) {
 		resp, err := rpc(c, ctx, m)
@@ -39,7 +39,7 @@ func unaryExchange[Req any, Resp proto.Message](method string, rpc func(semav1.S
 	}}
 }
 
-// drain reads all answers to a wait.
+// drain reads all responses of a wait.
 func drain(ctx context.Context, c semav1.SemaClient, m *semav1.WaitRequest) (all []proto.Message, err error) {
 	stream, err := c.Wait(ctx, m)
 	for err == nil {
@@ -54,7 +54,7 @@ func drain(ctx context.Context, c semav1.SemaClient, m *semav1.WaitRequest) (all
 	return all, err
 }
 
-// exchanges returns a valid call of each method.
+// methodCalls returns a valid call of each method.
 func exchanges() []exchange {
 	attempt := &semav1.Attempt{Client: make16(9), Seq: 5, LowestOpen: 4, Retry: true}
 	return []exchange{
@@ -83,7 +83,7 @@ func TestLocalAnswersAsOverTheWire(t *testing.T) {
 	defer local.Stop()
 	ctx := within(t, patience)
 	all := exchanges()
-	// The method Exchange carries the other calls. Within a process it is not used.
+	// Exchange only carries other calls, and is not supported in process.
 	if want := len(semav1.Sema_ServiceDesc.Methods) + len(semav1.Sema_ServiceDesc.Streams) - 1; len(all) != want {
 		t.Errorf("%d methods are tried, and the service has %d", len(all), want)
 	}
@@ -161,7 +161,7 @@ func TestLocalPassesOnToTheLeader(t *testing.T) {
 		direct, _ := x.call(ctx, leader.client)
 		asked := backend.requests()
 		passed, err := x.call(ctx, local)
-		if x.method == "Wait" { // only the latest place in line is forwarded, and none once there is an answer
+		if x.method == "Wait" { // a follower relays only the latest queue position, and none after the grant
 			direct, passed = direct[len(direct)-1:], passed[max(0, len(passed)-1):]
 		}
 		if err != nil || !equalMessages(passed, direct) || !reflect.DeepEqual(backend.requests(), asked) {
@@ -170,7 +170,8 @@ func TestLocalPassesOnToTheLeader(t *testing.T) {
 	}
 }
 
-// header is the stream of a gRPC call that another server is answering.
+// headerStream is the stream of a gRPC call that the embedding program is serving. It records the
+// header.
 type header struct {
 	grpc.ServerTransportStream
 	set metadata.MD
@@ -213,7 +214,7 @@ func TestLocalLeavesItsCallersMetadataAlone(t *testing.T) {
 	}
 }
 
-// localWithHeldSemaphore returns a node in this process on which another client holds the semaphore a.
+// localWithHeldLock returns a Local on which another client holds the lock "a".
 func localWithHeldSemaphore(t *testing.T) (*transport.Local, *fakenode.Node) {
 	node := new(fakenode.Node)
 	local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: node})
@@ -241,8 +242,8 @@ func TestLocalWaitTellsPlacesAndThenGrants(t *testing.T) {
 	})
 }
 
-// waitStages are the states in which a wait may be when it is ended. Each function brings a new wait to
-// that state.
+// waitStages are the stages at which a wait can be canceled. Each function brings a new wait to its
+// stage.
 var waitStages = []struct {
 	what string
 	take func(t *testing.T, node *fakenode.Node, stream func() waitStream)
@@ -262,7 +263,7 @@ var waitStages = []struct {
 	}},
 }
 
-// synctest fails the test if a goroutine of the call is left.
+// synctest fails the test if the call leaks a goroutine.
 func TestLocalWaitEndsWithItsContextAtEveryStage(t *testing.T) {
 	for _, stage := range waitStages {
 		t.Run(stage.what, func(t *testing.T) {
@@ -315,14 +316,14 @@ func TestLocalWaitWithAContextThatHasEnded(t *testing.T) {
 				t.Fatalf("it ended with %v, %v, want an error", m, err)
 			}
 			if err != nil {
-				return // a place may come first, if the node had accepted the wait
+				return // a queue position may come first, if the node has accepted the wait
 			}
 		}
 	})
 }
 
-// A wait that is stopped in line may have been granted, so its outcome is unknown. One that waits
-// for a leader has changed nothing.
+// A queued wait may have been granted, so Stop ends it with an unknown outcome. A call that waits for a
+// leader has had no effect.
 func TestLocalStopEndsWhatWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, e := new(fakenode.Node), newFakeLeaders()
@@ -340,11 +341,11 @@ func TestLocalStopEndsWhatWaits(t *testing.T) {
 		local.Stop()
 		expectEnd(t, inLine, sema.ErrOutcomeUnknown)
 		expectEnd(t, leaderless, sema.ErrNotLeader)
-		expectEnd(t, startWait(t, t.Context(), local, waitForA(3, false)), sema.ErrNotLeader) // calls after Stop fail at once
+		expectEnd(t, startWait(t, t.Context(), local, waitForA(3, false)), sema.ErrNotLeader) // calls after Stop fail immediately
 		node.Intercept(nil)
 		late := startWait(t, t.Context(), local, waitForA(4, false))
 		synctest.Wait()
-		if m, err := late.Recv(); err == nil && m.GetInfo() == nil { // a place that came before the stop
+		if m, err := late.Recv(); err == nil && m.GetInfo() == nil { // a queue position may precede the error
 			expectEnd(t, late, sema.ErrOutcomeUnknown)
 		} else if !errors.Is(transport.ErrorFromStatus(err), sema.ErrOutcomeUnknown) {
 			t.Errorf("a wait after the stop: %v, %v", m, err)

@@ -12,12 +12,12 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// guard has the dispatcher authorize streams as soon as they open, and methods that have no row in its
-// table.
+// guard holds the interceptors for access control. They authorize streams when they open, and unary
+// methods that the dispatcher does not execute itself.
 type guard struct {
 	handler  *handler
 	enabled  bool           // access control is on
-	handlers sync.WaitGroup // of streams, which may outlive their interceptor
+	handlers sync.WaitGroup // stream handlers, which may outlive their interceptor
 }
 
 // unary is a [grpc.UnaryServerInterceptor].
@@ -63,7 +63,7 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 func endWith(stopping context.Context) grpc.StreamServerInterceptor {
 	return func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 		switch info.FullMethod {
-		case semav1.Sema_Wait_FullMethodName, semav1.Sema_Exchange_FullMethodName: // they end by themselves
+		case semav1.Sema_Wait_FullMethodName, semav1.Sema_Exchange_FullMethodName: // these handle shutdown themselves
 			return handle(srv, stream)
 		}
 		ctx, cancel := context.WithCancel(stream.Context())

@@ -21,7 +21,8 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// ask makes n calls. Requests are compressed, as a few bytes can be many then.
+// call makes n calls. It compresses the requests, as a client that maximizes the server's memory use
+// would.
 func (o *opener) ask(method string, n int, m proto.Message) {
 	o.t.Helper()
 	o.method = method
@@ -31,7 +32,7 @@ func (o *opener) ask(method string, n int, m proto.Message) {
 	var body bytes.Buffer
 	plain, _ := proto.Marshal(m)
 	zip := gzip.NewWriter(&body)
-	_, _ = zip.Write(plain) // to memory
+	_, _ = zip.Write(plain) // writes to memory
 	_ = zip.Close()
 	message := append(binary.BigEndian.AppendUint32([]byte{1}, uint32(body.Len())), body.Bytes()...)
 	for i := range uint32(n) {
@@ -39,9 +40,9 @@ func (o *opener) ask(method string, n int, m proto.Message) {
 	}
 }
 
-// TestPagesThatNobodyReadsAreBounded asks for many pages with the window closed: no more are
-// made than the connection has places for. Others are served, and so is whatever is small.
-// The places are free again when the client has given up, and when it has read.
+// A client requests many pages but keeps its flow-control window closed. The server builds only a
+// limited number of them, and still serves small responses and other clients. Both canceling and
+// reading a response free its capacity.
 func TestPagesThatNobodyReadsAreBounded(t *testing.T) {
 	g := guard(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 	for i := range 10 {
@@ -95,8 +96,8 @@ func TestPagesThatNobodyReadsAreBounded(t *testing.T) {
 	}
 }
 
-// TestTouchesWhoseAnswersNobodyReadsAreBounded has many holds touched, most of which it may
-// not touch, with the window closed. Calls beyond the bound are refused.
+// A client sends large TouchAll requests, mostly for names that it may not renew, and keeps its
+// flow-control window closed. The calls beyond the limit are rejected.
 func TestTouchesWhoseAnswersNobodyReadsAreBounded(t *testing.T) {
 	g := guard(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 	many := &semav1.TouchAllRequest{Holds: []*semav1.Hold{{Name: "shipping/1", Token: 1}}}
@@ -120,8 +121,7 @@ func TestTouchesWhoseAnswersNobodyReadsAreBounded(t *testing.T) {
 	await(t, "the others are carried out", func() bool { return len(g.Requests()) == most })
 }
 
-// TestWaitsKeepNoLargeRequests: a call that waits keeps its request, with all that the node
-// does not know of it.
+// A waiting call keeps its request in memory, including unknown fields, so its size is limited.
 func TestWaitsKeepNoLargeRequests(t *testing.T) {
 	g := guard(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 	m := &semav1.WaitRequest{Name: "shipping/1", Owner: "o", Timeout: durationpb.New(time.Minute), Attempt: &semav1.Attempt{Client: bytes.Repeat([]byte{7}, 16), Seq: 1}}

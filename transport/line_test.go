@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// tickets generates lines of any length.
+// tickets generates queues of up to five waiters.
 var tickets = rapid.Custom(func(t *rapid.T) (line []sema.Ticket) {
 	for range rapid.IntRange(0, 5).Draw(t, "length") {
 		line = append(line, sema.Ticket{
@@ -43,7 +43,7 @@ func roundTrip[M proto.Message](t interface{ Fatal(...any) }, m M) M {
 	return got.(M)
 }
 
-// lineTeller is a node whose lines are those that the test has generated.
+// queueBackend returns the queues that the test has generated.
 type lineTeller struct {
 	fakenode.Node
 	got  transport.GetResult
@@ -58,7 +58,7 @@ func (b *lineTeller) List(context.Context, transport.ListRequest) (transport.Lis
 	return b.page, nil
 }
 
-// Clients get lines exactly as the backend returns them.
+// Clients receive queues exactly as the backend returns them.
 func TestLinesCrossUnchanged(t *testing.T) {
 	b := &lineTeller{}
 	local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: b})
@@ -116,7 +116,7 @@ func TestMissingFieldsOfALineAreZero(t *testing.T) {
 	}
 }
 
-// The whole way: an administrator sees over the network who waits.
+// Get and List report the waiters, also through a follower.
 func TestGetAndListTellWhoWaits(t *testing.T) {
 	leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
 	ctx := within(t, patience)

@@ -113,7 +113,7 @@ func (l *Local) EndHolds(ctx context.Context, m *semav1.EndHoldsRequest, _ ...gr
 // Wait implements semav1.SemaClient. The caller must read the stream to its end or cancel ctx.
 func (l *Local) Wait(ctx context.Context, m *semav1.WaitRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[semav1.WaitResponse], error) {
 	s := newLocalStream[semav1.WaitResponse](ctx)
-	go func() { // ends with ctx at the latest
+	go func() { // exits when ctx is done, at the latest
 		defer close(s.end)
 		s.err = l.handler.wait(ctx, m, s.send)
 	}()
@@ -130,7 +130,7 @@ func (l *Local) Watch(ctx context.Context, m *semav1.WatchRequest, _ ...grpc.Cal
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(stopping, cancel) // also ends a send that the caller does not receive
 	s := newLocalStream[semav1.WatchResponse](ctx)
-	go func() { // ends with ctx at the latest
+	go func() { // exits when ctx is done, at the latest
 		defer close(s.end)
 		defer cancel()
 		defer stop()
@@ -151,7 +151,7 @@ func (l *Local) Exchange(context.Context, ...grpc.CallOption) (grpc.BidiStreamin
 	return nil, status.Error(codes.Unimplemented, "Exchange is not supported in process")
 }
 
-// localStream is a stream of answers without a connection.
+// localStream is an in-process stream of responses.
 type localStream[M any] struct {
 	ctx      context.Context
 	messages chan *M
@@ -184,8 +184,6 @@ func (s *localStream[M]) Recv() (*M, error) {
 	}
 	return nil, s.err
 }
-
-// The other methods of grpc.ClientStream have no use without a connection.
 
 // Header implements grpc.ClientStream.
 func (s *localStream[M]) Header() (metadata.MD, error) { return nil, nil }

@@ -22,7 +22,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// dialStranger speaks HTTP/2 to the port of clients, with neither certificate nor token.
+// dialUnauthenticated opens an HTTP/2 connection to the client port, without a certificate or token.
 func dialStranger(t *testing.T, g *guarded) (net.Conn, *http2.Framer) {
 	t.Helper()
 	conn, err := tls.Dial("tcp", g.addr, &tls.Config{RootCAs: g.ca.pool(), NextProtos: []string{"h2"}, ServerName: "127.0.0.1"})
@@ -40,8 +40,8 @@ func dialStranger(t *testing.T, g *guarded) (net.Conn, *http2.Framer) {
 	return conn, f
 }
 
-// TestStrangersFillNoMemory begins hundreds of calls with messages of a MiB that lack a
-// byte: gRPC would keep them all, before anybody is asked who it is.
+// An unauthenticated client starts hundreds of 1 MiB messages and completes none. gRPC alone would
+// buffer them all before the client is authenticated.
 func TestStrangersFillNoMemory(t *testing.T) {
 	log := new(logged)
 	g := guard(t, true, func(c *transport.ServerConfig) {
@@ -66,7 +66,7 @@ func TestStrangersFillNoMemory(t *testing.T) {
 		headers.Reset()
 		for _, h := range [][2]string{{":method", "POST"}, {":scheme", "https"}, {":path", semav1.Sema_Get_FullMethodName}, {":authority", "node"},
 			{"content-type", "application/grpc"}, {"te", "trailers"}} {
-			_ = encode.WriteField(hpack.HeaderField{Name: h[0], Value: h[1]}) // to memory
+			_ = encode.WriteField(hpack.HeaderField{Name: h[0], Value: h[1]}) // writes to memory
 		}
 		err := f.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: headers.Bytes(), EndHeaders: true})
 		data := make([]byte, 16<<10)
@@ -76,7 +76,7 @@ func TestStrangersFillNoMemory(t *testing.T) {
 			data = make([]byte, 16<<10)
 		}
 		if err != nil {
-			break // hung up on
+			break // the server closed the connection
 		}
 	}
 	<-gone
@@ -86,8 +86,7 @@ func TestStrangersFillNoMemory(t *testing.T) {
 	await(t, "the log tells why", func() bool { return strings.Contains(log.String(), "too many incomplete messages") })
 }
 
-// TestPlacesAreForThoseWhoCall: neither connections that say nothing nor those without an
-// identity keep out somebody who has one.
+// Silent and unauthenticated connections do not keep authenticated clients from connecting.
 func TestPlacesAreForThoseWhoCall(t *testing.T) {
 	for name, come := range map[string]func(*testing.T, *guarded){
 		"silent": func(t *testing.T, g *guarded) { dialSilently(t, g.addr) },
@@ -124,14 +123,14 @@ func TestPlacesAreForThoseWhoCall(t *testing.T) {
 	}
 }
 
-// TestStopDoesNotWaitForStrangers: the time that a stop is given counts.
+// A connection that has not completed its handshake does not delay Stop beyond its context.
 func TestStopDoesNotWaitForStrangers(t *testing.T) {
 	g := guard(t, true, func(c *transport.ServerConfig) { c.MaxConns = 10 })
 	dialSilently(t, g.addr)
 	if err := justNotFound(func() error {
 		_, err := g.client(shipping).Get(within(t, patience), &semav1.GetRequest{Name: "shipping/a"})
 		return err
-	}()); err != nil { // so the one before has been accepted
+	}()); err != nil { // the silent connection has now been accepted too
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)

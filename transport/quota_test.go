@@ -15,11 +15,12 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// twoClients are rules that limit the number of clients of the identities shipping and limited.
+// twoClients is a version of the rules that limits the identities "shipping" and "limited" to two
+// clients each.
 var twoClients = strings.ReplaceAll(strings.Replace(rules, `names: [""], rights: [read]}`, `names: [""], rights: [read, acquire]}`, 1),
 	"limits: {", "limits: {clients: 2, ")
 
-// callsIn returns functions that make a call in an exchange, and as a call of its own.
+// grpcAdapters returns functions that make a call on a multiplexed stream and as a separate gRPC call.
 func callsIn(t *testing.T, conn *grpc.ClientConn) map[string]func(*transport.Call) {
 	s := transport.NewStream(conn)
 	t.Cleanup(s.Close)
@@ -32,12 +33,12 @@ func callsIn(t *testing.T, conn *grpc.ClientConn) map[string]func(*transport.Cal
 	}
 }
 
-// attemptBy returns an attempt of a client.
+// attemptBy returns an attempt of the given client.
 func attemptBy(client byte, seq uint64) sema.Attempt {
 	return sema.Attempt{Client: sema.ClientID{client}, Seq: seq, LowestOpen: min(seq, 1)}
 }
 
-// attemptOf returns the attempt of a request to the backend.
+// attemptOf returns the attempt of a backend request.
 func attemptOf(req any) sema.Attempt {
 	switch req := req.(type) {
 	case transport.AcquireRequest:
@@ -54,8 +55,8 @@ func attemptOf(req any) sema.Attempt {
 	return sema.Attempt{}
 }
 
-// A client beyond the limit of its identity can neither acquire nor undo an attempt. It can still
-// touch and release what it holds, for which it needs no attempt.
+// A client beyond its identity's limit can neither acquire a lock nor cancel an attempt. It can still
+// renew and release by token, which needs no attempt.
 func TestClientsAreLimited(t *testing.T) {
 	const x, y = "shipping/x", "shipping/y"
 	nobody, limit := sema.Attempt{}, &sema.LimitError{Of: "clients for identity shipping", Most: 2}
@@ -70,7 +71,7 @@ func TestClientsAreLimited(t *testing.T) {
 			name   string
 			by     sema.Attempt
 			undo   bool
-			asked  sema.Attempt // attempt that reaches the node, if err is nil
+			asked  sema.Attempt // the attempt that reaches the backend, if err is nil
 			err    error
 		}{
 			{"an acquire by the first", transport.MethodAcquire, x, attemptBy(1, 1), false, attemptBy(1, 1), nil},
@@ -103,8 +104,8 @@ func TestClientsAreLimited(t *testing.T) {
 	}
 }
 
-// matchesRefusal reports whether err is the wanted error. The time after which to retry may differ,
-// but must be there.
+// matchesError reports whether err matches want. For a LimitError, RetryAfter must be long but need not
+// be equal.
 func matchesRefusal(err, want error) bool {
 	var got, limit *sema.LimitError
 	if errors.As(want, &limit) {
@@ -113,7 +114,7 @@ func matchesRefusal(err, want error) bool {
 	return errors.Is(err, want)
 }
 
-// A TouchAll of a client beyond the limit is carried out without a client id, also if part of it is
+// A TouchAll from a client beyond the limit is executed without its client ID, even if part of it is
 // denied.
 func TestClientsOfManyTouches(t *testing.T) {
 	g := guard(t, true, nil)
@@ -141,7 +142,7 @@ func touchAll(t *testing.T, ctx context.Context, g *guarded, c semav1.SemaClient
 	}
 }
 
-// A call that is refused because of the rate does not count as a new client.
+// A call that the rate limit rejects does not count as a new client.
 func TestClientsOfRefusedCalls(t *testing.T) {
 	for _, way := range []string{"in an exchange", "of its own"} {
 		g := guard(t, true, nil)

@@ -26,9 +26,9 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// TestRapidReset opens calls and resets them at once, as fast as they go, while another
-// client makes calls. Who resets is another process: in this one its goroutines would be in
-// the way of those that are measured, which no client of a node is.
+// TestRapidResetLatency measures a client's latency while other connections open and reset calls as
+// fast as they can. docs/security.md quotes its output. The resets come from a child process, so that
+// their goroutines do not compete with the measured ones.
 func TestRapidReset(t *testing.T) {
 	ca := pkitest.New(t)
 	lis := &countingListener{Listener: listen(t)}
@@ -47,7 +47,7 @@ func TestRapidReset(t *testing.T) {
 		}
 		return percentile(all, 50), percentile(all, 99)
 	}
-	latency(50 * time.Millisecond) // warm
+	latency(50 * time.Millisecond) // warm up
 	quiet50, quiet99 := latency(200 * time.Millisecond)
 	start := time.Now()
 	end := attack(t, ca, s.addr)
@@ -59,16 +59,16 @@ func TestRapidReset(t *testing.T) {
 		t.Errorf("%d connections, want %d", len(resets), attackers)
 	}
 	for _, n := range resets {
-		if most := 600 + 2000*took; n > most { // half of them count, a few are free, and some may have come and wait
+		if most := 600 + 2000*took; n > most { // a reset costs half a credit net; the rest allows for initial credit and buffering
 			t.Errorf("%.0f calls of a connection were opened and reset, want %.0f at the most: a client that only costs is to wait", n, most)
 		}
 	}
-	if p99 > 10*time.Second { // a machine that is busy with other tests may take a second or two
+	if p99 > 10*time.Second {
 		t.Errorf("another client's p99 is %v: it was %v", p99, quiet99)
 	}
 }
 
-// countingListener counts what is read from each connection.
+// countingListener counts the bytes that are read from each connection.
 type countingListener struct {
 	net.Listener
 
@@ -99,10 +99,10 @@ func (c *countingConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// resets returns how many calls were opened and reset on each connection but the first, which is that of
-// the client whose calls are answered.
+// resets returns the number of calls that were opened and reset on each connection except the first,
+// which belongs to the legitimate client.
 func (l *countingListener) resets() (calls []float64) {
-	const size = 28 // of both frames
+	const size = 28 // the bytes of a HEADERS and an RST_STREAM frame
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, conn := range l.conns[1:] {
@@ -116,15 +116,15 @@ func percentile(all []time.Duration, p int) time.Duration {
 	return sorted[(len(sorted)-1)*p/100]
 }
 
-// attackDir is set in the environment of a process that is to attack: what it needs is in
-// that directory.
+// attackDir is set in the environment of the child process. It names a directory with the server's
+// address and the certificates.
 const attackDir = "SEMA_TEST_ATTACK"
 
-// attackers is on how many connections calls are reset at the same time.
+// attackers is the number of connections that reset calls concurrently.
 const attackers = 4
 
-// attack starts a process that resets calls until end is called. It waits until that is under way: on a
-// busy machine, a process takes seconds to start.
+// attack starts a child process that resets calls until end is called. It waits for the first resets,
+// because a process can take seconds to start on a busy machine.
 func attack(t *testing.T, ca *pkitest.CA, addr string) (end func()) {
 	t.Helper()
 	dir, pair := t.TempDir(), ca.Issue(pkitest.AsClient)
@@ -146,7 +146,7 @@ func attack(t *testing.T, ca *pkitest.CA, addr string) (end func()) {
 		t.Fatal(err)
 	}
 	end = sync.OnceFunc(func() {
-		_ = alive.Close() // by which it is told
+		_ = alive.Close() // signals the child to exit
 		if err := cmd.Wait(); err != nil {
 			t.Errorf("the attacker: %v", err)
 		}
@@ -158,7 +158,7 @@ func attack(t *testing.T, ca *pkitest.CA, addr string) (end func()) {
 	return end
 }
 
-// attacker is that process. It ends when its standard input does.
+// attacker is the main function of the child process. It returns when standard input is closed.
 func attacker(dir string) (code int) {
 	if err := resetAll(dir, os.Stdin, os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, "attacker:", err)
@@ -192,7 +192,7 @@ func resetAll(dir string, until io.Reader, out io.Writer) error {
 	for range attackers {
 		begun := sync.OnceFunc(underWay.Done)
 		all.Go(func() {
-			defer begun() // it may be told to end before
+			defer begun() // ctx may end before the first resets
 			resetRapidly(ctx, string(texts[1]), config, begun)
 		})
 	}
@@ -202,8 +202,8 @@ func resetAll(dir string, until io.Reader, out io.Writer) error {
 	return err
 }
 
-// resetRapidly resets calls until ctx ends. It connects again as often as it is hung up on. begun is
-// called when it has reset many calls of a connection.
+// resetRapidly resets calls until ctx is done, and reconnects whenever it is disconnected. It calls
+// begun after it has reset many calls on one connection.
 func resetRapidly(ctx context.Context, addr string, config *tls.Config, begun func()) {
 	for ctx.Err() == nil {
 		conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", addr)
@@ -212,7 +212,7 @@ func resetRapidly(ctx context.Context, addr string, config *tls.Config, begun fu
 		}
 		stop := context.AfterFunc(ctx, func() { conn.Close() })
 		done := make(chan struct{})
-		go func() { // what it is told, it does not care for
+		go func() { // discards the server's frames
 			defer close(done)
 			_, _ = io.Copy(io.Discard, conn)
 		}()
@@ -223,8 +223,8 @@ func resetRapidly(ctx context.Context, addr string, config *tls.Config, begun fu
 	}
 }
 
-// resetOn opens calls and resets them until the connection ends. All but the first are the
-// same but for their number: an attacker has better things to do than to encode headers.
+// resetOn opens and resets calls until the connection is closed. To be as fast as possible, it encodes
+// the frames once and then changes only the stream ID.
 func resetOn(conn net.Conn, begun func()) {
 	var headers, call bytes.Buffer
 	encode, framer := hpack.NewEncoder(&headers), http2.NewFramer(&call, nil)
@@ -232,7 +232,7 @@ func resetOn(conn net.Conn, begun func()) {
 		headers.Reset()
 		for _, f := range [][2]string{{":method", "POST"}, {":scheme", "https"}, {":path", semav1.Sema_Get_FullMethodName}, {":authority", "node"},
 			{"content-type", "application/grpc"}, {"te", "trailers"}} {
-			_ = encode.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}) // to memory
+			_ = encode.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}) // writes to memory
 		}
 		_ = framer.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: headers.Bytes(), EndHeaders: true})
 		_ = framer.WriteRSTStream(1, http2.ErrCodeCancel)
@@ -245,8 +245,8 @@ func resetOn(conn net.Conn, begun func()) {
 	}
 	call.Reset()
 	write()
-	const frameHeader, idAt, rst = 9, 5, 4 // bytes of a frame's header, where in it the stream's number is, and of a reset
-	const atOnce = 100                     // calls in each message of TLS
+	const frameHeader, idAt, rst = 9, 5, 4 // the size of a frame header, the offset of its stream ID, and the size of an RST_STREAM payload
+	const atOnce = 100                     // calls per write
 	frames := bytes.Repeat(call.Bytes(), atOnce)
 	for id := uint32(3); id < 1<<31; {
 		for call := range slices.Chunk(frames, call.Len()) {

@@ -15,13 +15,13 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Callers who may acquire a name but not read it learn that it is held, and until when, but neither
-// by whom nor the token. That is so for every kind of call, and also if another node decides it.
+// A caller that may acquire a name but not read it learns that the lock is held and when it expires,
+// but not its owner or token. This applies to every kind of call, including forwarded ones.
 func TestHolderIsForReaders(t *testing.T) {
 	clients := byte(0)
 	const name = "shipping/1"
 	minute := durationpb.New(time.Minute)
-	wait := func() *semav1.WaitRequest { // each time of another client
+	wait := func() *semav1.WaitRequest { // a new client for each call
 		clients++
 		return &semav1.WaitRequest{Name: name, Owner: "o", Timeout: minute, Attempt: &semav1.Attempt{Client: bytes.Repeat([]byte{clients}, 16), Seq: 1}}
 	}
@@ -95,7 +95,7 @@ func TestHolderIsForReaders(t *testing.T) {
 	}
 }
 
-// besideOthers is a node on which every hold has a fence.
+// sharedLockNode reports every lock as one of several holders, so that it has a fence.
 type besideOthers struct{ *fakenode.Node }
 
 func withFence(info sema.Info) sema.Info {
@@ -114,8 +114,8 @@ func (n besideOthers) Wait(ctx context.Context, req transport.AcquireRequest, to
 	return withFence(info), err
 }
 
-// The audit log names the owner of a hold that was ended by force. The caller learns the owner only
-// with the right to read.
+// The audit log names the owner of a force-released lock. The response names it only if the caller has
+// the read permission.
 func TestForceTellsReadersWhose(t *testing.T) {
 	for rights, want := range map[string]string{"[read, force]": "the holder", "[force]": transport.SomebodyElse} {
 		g := guard(t, true, nil)

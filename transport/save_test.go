@@ -19,12 +19,12 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// saver is a backend that writes the same backup to everybody, in pieces.
+// saver is a backend that writes a fixed backup in pieces.
 type saver struct {
 	cannedBackend
 	pieces [][]byte
-	pause  time.Duration // pause before each piece
-	ended  chan error    // gets the error of each backup
+	pause  time.Duration // before each piece
+	ended  chan error    // receives the result of each backup
 }
 
 func (s *saver) Save(_ context.Context, req transport.SaveRequest, to io.Writer) (err error) {
@@ -33,7 +33,7 @@ func (s *saver) Save(_ context.Context, req transport.SaveRequest, to io.Writer)
 		return err
 	}
 	for _, p := range s.pieces {
-		time.Sleep(s.pause) // in virtual time, or 0
+		time.Sleep(s.pause)
 		if _, err := to.Write(p); err != nil {
 			return err
 		}
@@ -41,7 +41,7 @@ func (s *saver) Save(_ context.Context, req transport.SaveRequest, to io.Writer)
 	return nil
 }
 
-// saveStream is the server's end of a stream whose client reads only when the test allows it.
+// saveStream is the server side of a backup stream. Its read function plays the client.
 type saveStream struct {
 	grpc.ServerStream
 	ctx  context.Context
@@ -51,14 +51,14 @@ type saveStream struct {
 func (s *saveStream) Context() context.Context          { return s.ctx }
 func (s *saveStream) Send(m *semav1.SaveResponse) error { return s.read(m) }
 
-// The server gives up on a client that stops reading its backup, but not on a slow one.
+// The server aborts a backup if the client stops reading, but not if it reads slowly.
 func TestSaveStalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := &saver{pieces: [][]byte{[]byte("one"), make([]byte, 300<<10), []byte("three")}, ended: make(chan error, 1)}
 		var file bytes.Buffer
 		slow := &saveStream{ctx: t.Context(), read: func(m *semav1.SaveResponse) error {
-			time.Sleep(transport.SaveStall - time.Second) // virtual
+			time.Sleep(transport.SaveStall - time.Second)
 			file.Write(m.GetData())
 			return nil
 		}}
@@ -87,7 +87,7 @@ func TestSaveStalls(t *testing.T) {
 	})
 }
 
-// If the backend is slow, that does not count as the client's delay.
+// Time spent in the backend does not count as a stall of the client.
 func TestSaveIsLongInComing(t *testing.T) {
 	t.Parallel()
 	for _, pieces := range [][][]byte{{[]byte("one")}, {[]byte("one"), []byte("two")}} {
@@ -102,7 +102,7 @@ func TestSaveIsLongInComing(t *testing.T) {
 	}
 }
 
-// Errors of a backup keep their meaning. A backend without backups returns an error that says so.
+// Backup errors keep their identity. A backend that does not support backups returns Unimplemented.
 func TestSaveRefused(t *testing.T) {
 	t.Parallel()
 	nobody := &saveStream{ctx: t.Context(), read: func(*semav1.SaveResponse) error { return errors.New("nothing was to be sent") }}

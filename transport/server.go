@@ -85,8 +85,8 @@ type Leaders interface {
 	AwaitLeader(ctx context.Context, failed sema.Leader) (sema.Leader, error)
 }
 
-// minPing is the least time between keepalive pings of a client: gRPC closes the connection of a
-// client that sends more. Go's gRPC sends one every 10 s at most; docs/limits.md tells clients in
+// minPingInterval is the minimum time between a client's keepalive pings. gRPC disconnects a client
+// that pings more often. Go clients ping at most every 10 s, and docs/limits.md documents the limit for
 // other languages.
 const minPing = 5 * time.Second
 

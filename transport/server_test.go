@@ -116,7 +116,7 @@ func TestHealth(t *testing.T) {
 			t.Errorf("%q is %v, %v, want %v", service, resp.GetStatus(), err, want)
 		}
 	}
-	expect("", ready) // it has answered
+	expect("", ready) // the server is healthy whenever it responds
 	expect("sema.v1.Sema", notReady)
 	node.server.SetServing(true)
 	expect("sema.v1.Sema", ready)

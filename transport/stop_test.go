@@ -9,8 +9,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Health watches and calls that wait for a leader do not delay a stop. Otherwise they would keep
-// the node until the end of its grace period.
+// Health watches and calls that wait for a leader do not delay Stop. Otherwise every shutdown would
+// take its whole grace period.
 func TestStopDoesNotWaitForIdleCalls(t *testing.T) {
 	e := newFakeLeaders()
 	m := serveAwaiting(t, "n1", passing(t), e)

@@ -24,7 +24,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// newStream returns a Stream over a connection. Both are closed at the end of the test.
+// newStream returns a Stream that is closed when the test ends.
 func newStream(t testing.TB, conn *grpc.ClientConn) *transport.Stream {
 	s := transport.NewStream(conn)
 	t.Cleanup(s.Close)
@@ -45,7 +45,7 @@ func pollUntil(t testing.TB, what string, condition func() bool) {
 	}
 }
 
-// messages counts the messages that a connection sends.
+// messageCounter counts the messages that a connection sends.
 type messages struct{ sent atomic.Int64 }
 
 func (m *messages) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
@@ -100,7 +100,7 @@ func TestStreamCallsTravelTogether(t *testing.T) {
 	}
 }
 
-// A thousand calls of the largest size are sent in several messages, none of which is too large.
+// Many calls of the maximum size are split into several messages, none of which is too large.
 func TestStreamMessagesAreOfBoundedSize(t *testing.T) {
 	node, count := serve(t, "n1", nil), new(messages)
 	conn, open := delayedConn(t, node.addr, grpc.WithStatsHandler(count))
@@ -200,7 +200,7 @@ func TestStreamTimeLimitIsOneCallsOwn(t *testing.T) {
 		}
 	}
 	var wg sync.WaitGroup
-	for i := range 100 { // at different stages of the call
+	for i := range 100 {
 		wg.Go(func() {
 			c := acquiring("slow")
 			if s.Do(t.Context(), c, time.Duration(1+i%20)*time.Millisecond, nil); status.Code(c.Err) != codes.DeadlineExceeded {
@@ -214,8 +214,8 @@ func TestStreamTimeLimitIsOneCallsOwn(t *testing.T) {
 	}
 }
 
-// Calls that cannot be encoded, or are too large, are refused alone. They must not affect other
-// calls in the same message.
+// A call that is too large or cannot be encoded fails by itself. It must not affect the other calls in
+// the message.
 func TestStreamRefusesInvalidCalls(t *testing.T) {
 	node := serve(t, "n1", nil)
 	s := newStream(t, node.conn)
@@ -240,7 +240,7 @@ func TestStreamRefusesInvalidCalls(t *testing.T) {
 	if rpcclient.Inspect(s).Active {
 		t.Error("there is an exchange")
 	}
-	empty := acquiring("") // valid here; the node refuses it
+	empty := acquiring("") // can be encoded, but the node rejects it
 	if s.Do(t.Context(), empty, patience, nil); !errors.Is(transport.ErrorFromStatus(empty.Err), sema.ErrInvalid) {
 		t.Errorf("no name: %v", empty.Err)
 	}
@@ -299,7 +299,7 @@ func TestStreamToNobody(t *testing.T) {
 	}
 }
 
-// scriptedServer is a server whose exchanges are handled by a function of the test.
+// scriptedServer handles Exchange with a function of the test.
 type scriptedServer struct {
 	semav1.UnimplementedSemaServer
 	exchange func(grpc.BidiStreamingServer[semav1.ExchangeRequest, semav1.ExchangeResponse]) error
@@ -328,13 +328,13 @@ func script(t testing.TB, exchange func(grpc.BidiStreamingServer[semav1.Exchange
 	return newStream(t, dialing(t, &addr))
 }
 
-// The error with which an exchange ends does not settle the outcome of its calls, which may have
-// been carried out. Only if the exchange itself was refused, callers get that error, as a retry may
-// be pointless.
+// The error that ends a stream does not decide the outcome of its calls, which may have been executed.
+// Callers receive that error only if the stream itself was rejected, because a retry may then be
+// pointless.
 func TestStreamEndLeavesOutcomesUnknown(t *testing.T) {
 	for _, tc := range []struct {
 		ends  error
-		after bool // ends after one answer
+		after bool // the stream ends after one response
 		want  codes.Code
 	}{
 		{nil, false, codes.Unavailable},
@@ -377,7 +377,7 @@ func TestStreamEndLeavesOutcomesUnknown(t *testing.T) {
 	}
 }
 
-// The client copes with any answer that a node may send.
+// The client tolerates any response from a node.
 func TestStreamInvalidAnswers(t *testing.T) {
 	place := &semav1.Answer_Wait{Wait: &semav1.WaitResponse{Position: 1}}
 	for _, tc := range []struct {
@@ -440,7 +440,7 @@ func TestStreamClose(t *testing.T) {
 	transport.NewStream(node.conn).Close() // a Stream that was never used
 }
 
-// The race detector would notice if another goroutine reported the place.
+// The race detector would report it if the callback ran on another goroutine.
 func TestStreamReportsPlacesOnTheCallersGoroutine(t *testing.T) {
 	node := serve(t, "n1", nil)
 	release := holdA(t, node.client)
@@ -457,7 +457,7 @@ func TestStreamReportsPlacesOnTheCallersGoroutine(t *testing.T) {
 			t.Errorf("the holder is %+v", p.Holder)
 		}
 		switch p.Position {
-		case 4: // the line moves on while the caller is being told
+		case 4: // the queue advances while the callback runs
 			for client := range byte(3) {
 				if _, err := node.client.Release(within(t, patience), &semav1.ReleaseRequest{Name: "a", Attempt: waitForA(client+1, false).GetAttempt()}); err != nil {
 					t.Error(err)
@@ -490,13 +490,13 @@ func TestStreamWaitWithoutAnybodyToTell(t *testing.T) {
 		t.Errorf("sent %v, %v", sent, c.Err)
 	}
 	eventually(t, "it waits no more", atNode.Done())
-	if line := node.Line("a"); len(line) != 1 { // the place in line is kept
+	if line := node.Line("a"); len(line) != 1 { // the waiter keeps its position
 		t.Errorf("in line are %v", line)
 	}
 }
 
-// Calls that were sent before the node announced its stop are answered there. Later ones use
-// another exchange.
+// A node responds to the calls that were sent before it announced its shutdown. Later calls use a new
+// stream.
 func TestStreamDrains(t *testing.T) {
 	first, second := serve(t, "n1", nil), serve(t, "n2", nil)
 	asked, proceed := make(chan struct{}, 100), make(chan struct{})
@@ -541,8 +541,7 @@ func TestStreamDrains(t *testing.T) {
 	eventually(t, "it stopped", stopped)
 }
 
-// While a node stops, each call is answered, or not sent, or fails with an unknown outcome. None is
-// lost.
+// During a shutdown, each call succeeds, is not sent, or fails with an unknown outcome. None is lost.
 func TestStreamLosesNoCallWhenANodeStops(t *testing.T) {
 	node := serve(t, "n1", nil)
 	s := newStream(t, node.conn)

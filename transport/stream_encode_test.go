@@ -42,7 +42,7 @@ func callToWire(id uint64, c *wire.Call, timeout time.Duration) *semav1.Call {
 	return m
 }
 
-// termsToWire returns the timeout of an acquire where it belongs: within the terms, if there are any.
+// termsToWire returns either the TTL of an acquire or its lock options, which then contain the TTL.
 func termsToWire(c *wire.Call) (*durationpb.Duration, *semav1.Terms) {
 	if c.Terms == nil {
 		return durationpb.New(c.Timeout), nil
@@ -58,7 +58,7 @@ func orAbsent(d time.Duration) *durationpb.Duration {
 	return durationpb.New(d)
 }
 
-// acquireFromWire reads the timeout and the terms.
+// acquireFromWire decodes the TTL and the lock options.
 func acquireFromWire(c *wire.Call, timeout *durationpb.Duration, terms *semav1.Terms) {
 	if c.Timeout = timeout.AsDuration(); terms == nil {
 		return
@@ -70,7 +70,7 @@ func acquireFromWire(c *wire.Call, timeout *durationpb.Duration, terms *semav1.T
 	}
 }
 
-// small returns a number as it can be on every machine.
+// clampInt32 limits n to the range of an int on every platform.
 func small(n uint32) int { return int(min(n, math.MaxInt32)) }
 
 // callFromWire returns the expected result of decoding a generated message.
@@ -112,7 +112,7 @@ func callFromWire(m *semav1.Call) decodedCall {
 	return got
 }
 
-// answerToWire returns an answer as a generated message.
+// answerToWire returns a response as a generated message.
 func answerToWire(t testing.TB, id uint64, c *wire.Call) *semav1.Answer {
 	m := &semav1.Answer{Id: id, Leader: c.Leader}
 	if c.Err != nil {
@@ -154,8 +154,8 @@ func answerToWire(t testing.TB, id uint64, c *wire.Call) *semav1.Answer {
 	return m
 }
 
-// answerFromWire returns the expected result of decoding a generated answer. Of an error it only
-// tells whether there is one.
+// answerFromWire returns the expected result of decoding a generated response. For an error, it only
+// sets failed.
 func answerFromWire(m *semav1.Answer) (got decodedAnswer, failed bool) {
 	got.ID, got.Leader = m.GetId(), m.GetLeader()
 	switch r := m.GetResponse().(type) {
@@ -176,7 +176,7 @@ func answerFromWire(m *semav1.Answer) (got decodedAnswer, failed bool) {
 	return got, failed
 }
 
-// Generators. Text may be longer than the valid maximum, so that lengths take two bytes.
+// drawText may exceed the maximum valid length, so that some lengths take two bytes.
 
 func drawText(t *rapid.T, label string) string {
 	return rapid.StringN(0, 400, 1000).Draw(t, label)
@@ -240,7 +240,7 @@ func drawCall(t *rapid.T) wire.Call {
 	return c
 }
 
-// drawAnswer draws an answer to a call.
+// drawAnswer draws a response to a call.
 func drawAnswer(t *rapid.T, c *wire.Call) {
 	c.Leader = rapid.SampledFrom([]string{"", "10.0.0.1:7501"}).Draw(t, "leader")
 	if rapid.IntRange(0, 4).Draw(t, "fails") == 0 {
@@ -341,7 +341,7 @@ func TestExchangeAnswersAreProtobuf(t *testing.T) {
 				rt.Errorf("%v came back as %v", c.Err, got[i].Err)
 			}
 			got[i].Err = nil
-			if got[i].Info != want[i].Info { // programs compare them so
+			if got[i].Info != want[i].Info { // programs compare Infos with ==
 				rt.Errorf("%+v is not equal to %+v", got[i].Info, want[i].Info)
 			}
 		}
@@ -351,7 +351,7 @@ func TestExchangeAnswersAreProtobuf(t *testing.T) {
 	})
 }
 
-// The order and repetition of fields do not matter where protobuf says so.
+// The decoder accepts unknown, reordered and repeated fields, as protobuf requires.
 func TestExchangeReadsAnyValidEncoding(t *testing.T) {
 	get := callToWire(1, &wire.Call{Method: wire.MethodGet, Name: "a"}, 0)
 	unknown := marshal(t, get)
@@ -386,7 +386,7 @@ func TestExchangeReadsAnyValidEncoding(t *testing.T) {
 	}
 }
 
-// An error that cannot be decoded is still an error, and so is one with the code OK.
+// An error status that cannot be decoded, or has the code OK, is still an error.
 func TestExchangeErrorsAreNeverNil(t *testing.T) {
 	for what, data := range map[string][]byte{"empty": {}, "OK": {0x08, 0x00}, "garbage": {0xff}} {
 		message := marshal(t, &semav1.ExchangeResponse{Answers: []*semav1.Answer{{Id: 1, Response: &semav1.Answer_Error{Error: data}}}})
@@ -428,11 +428,11 @@ func exchangeSeeds(f *testing.F) {
 	}
 	f.Add([]byte{})
 	f.Add([]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x07})       // a length beyond the end of the message
-	f.Add([]byte{0x0b, 0x0c, 0x0a, 0x02, 0x1a, 0x00, 0x0c}) // groups, one without its beginning
+	f.Add([]byte{0x0b, 0x0c, 0x0a, 0x02, 0x1a, 0x00, 0x0c}) // an end-group tag without a start
 	f.Add(wire.AppendCall(nil, 1, &wire.Call{Method: wire.MethodTouch, Name: strings.Repeat("x", 300)}, 0))
 }
 
-// Every message that the generated code accepts is accepted here, and has the same meaning.
+// The hand-written decoder accepts every message that the generated code accepts, with the same result.
 func FuzzExchangeRequests(f *testing.F) {
 	exchangeSeeds(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -481,9 +481,9 @@ func FuzzExchangeAnswers(f *testing.F) {
 	})
 }
 
-// Encoding a call allocates nothing, as buffers are reused. Decoding one allocates its texts, so
-// that it shares no memory with the message. A message costs two more allocations, however many
-// calls it has. The generated code needs about ten per call.
+// Encoding allocates nothing, because buffers are reused. Decoding allocates a call's strings, so that
+// it shares no memory with the message, and two more objects per message. The generated code needs
+// about ten per call.
 func TestExchangeAllocatesLittle(t *testing.T) {
 	const calls = 100
 	acquire := wire.Call{Method: wire.MethodAcquire, Name: "jobs/nightly", Owner: "worker 1", Timeout: time.Minute,
@@ -520,7 +520,6 @@ func TestExchangeAllocatesLittle(t *testing.T) {
 	}
 }
 
-// decodedCall is a decoded call.
 type decodedCall struct {
 	wire.Call
 	ID      uint64
@@ -543,7 +542,6 @@ func countCalls(data []byte) (n int) {
 	return n
 }
 
-// decodedAnswer is a decoded answer.
 type decodedAnswer struct {
 	wire.Answer
 	ID     uint64
@@ -566,7 +564,7 @@ func decodeAnswers(data []byte) (all []decodedAnswer, draining bool, err error) 
 }
 
 // countAnswers returns a function that decodes an ExchangeResponse and returns only the number of
-// answers. It reuses its memory.
+// responses. It reuses its memory.
 func countAnswers() func(data []byte) (n int) {
 	var answers []wire.AnswerMessage
 	return func(data []byte) int {

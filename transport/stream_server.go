@@ -29,8 +29,8 @@ var (
 	maxWaits = 4 * maxOpen
 )
 
-// maxTickets limits the tickets that open calls request. A response with a thousand tickets is as
-// large as a thousand other responses.
+// maxTickets limits the total number of waiters that open Get calls request. A response that lists a
+// thousand waiters is as large as a thousand other responses.
 const maxTickets = 64 * MaxPageSize
 
 // serverStream is the node's end of an Exchange stream, which multiplexes concurrent calls. It
@@ -47,7 +47,7 @@ type serverStream struct {
 	mu         sync.Mutex
 	open       map[uint64]*serverCall // calls without a response, by ID
 	waiting    int                    // the number of waits in open
-	tickets    int                    // requested by the calls in open, answered and sending
+	tickets    int                    // the waiters requested by calls that are open, completed or being sent
 	answered   []*serverCall          // calls whose response is not sent yet
 	sending    int                    // the number of responses being sent
 	moved      []*serverCall          // calls whose queue position is not sent yet
@@ -101,7 +101,7 @@ func (s *serverStream) receive(stream grpc.ServerStream) error {
 			return err
 		}
 		received := time.Now()
-		var refused error // of the first call that breaks the protocol; later ones are not started
+		var refused error // the first protocol violation; later calls are not started
 		err := wire.ReadCalls(message, func(m *wire.CallMessage) {
 			if refused == nil {
 				refused = s.start(m, received)
@@ -117,7 +117,7 @@ func (s *serverStream) receive(stream grpc.ServerStream) error {
 	}
 }
 
-// add adds a call to those that are open. It waits while there are too many.
+// add registers a call as open. It blocks while the stream is at its limits.
 func (s *serverStream) add(call *serverCall) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,25 +146,25 @@ func (s *serverStream) add(call *serverCall) error {
 	return nil
 }
 
-// mayWait returns an error if too many calls wait in line. The new one is counted already. mu is
-// held.
+// checkWaitLimit returns an error if the stream has too many waiting calls, including the new one. s.mu
+// must be held.
 func (s *serverStream) mayWait(retry bool) error {
 	switch {
 	case s.fromNodes, s.waiting <= maxWaits, retry && s.waiting <= maxWaits+maxWaits/4:
 		return nil
-	case retry: // it may have a place in line already, which "full" would deny
+	case retry: // it may already be queued, and ErrFull would claim that it is not
 		return sema.ErrOverloaded
 	}
 	return &sema.FullError{Of: fmt.Sprintf("the connection has %d waiting requests", maxWaits),
 		Advice: "reduce the number of waiters, or use an additional client"}
 }
 
-// tickets returns how many tickets the answer may have.
+// tickets returns the maximum number of waiters in the call's response.
 func (call *serverCall) tickets() int {
 	if call.Method != MethodGet {
 		return 0
 	}
-	return min(call.Line, MaxPageSize) // a request for more is refused
+	return min(call.Line, MaxPageSize) // validation rejects a request for more
 }
 
 // start dispatches a received call, or cancels the one that the message names.
@@ -240,7 +240,7 @@ func (s *serverStream) cancelAll() {
 	}
 }
 
-// halfClose notes that the client sends no more calls.
+// halfClose records that the client sends no more calls.
 func (s *serverStream) halfClose() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -248,7 +248,7 @@ func (s *serverStream) halfClose() {
 	signal(s.wake)
 }
 
-// signal wakes the goroutine that waits for the channel, or lets it pass when it comes.
+// signal wakes the goroutine that receives from c, now or at its next receive. It does not block.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -9,8 +9,8 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// send sends answers and places in line, until the client has half-closed the stream and has all
-// its answers.
+// send sends responses and queue positions until the client has half-closed the stream and every call
+// has its response.
 func (s *serverStream) send(stream grpc.ServerStream) error {
 	stopping := s.stopping
 	var message []byte
@@ -24,7 +24,7 @@ func (s *serverStream) send(stream grpc.ServerStream) error {
 		case <-s.ctx.Done():
 			return status.FromContextError(s.ctx.Err()).Err()
 		}
-		runtime.Gosched() // goroutines that are about to answer do so now, and share the message
+		runtime.Gosched() // lets calls that are about to complete join this message
 		var over bool
 		message, batch, over = s.nextMessage(message, spare[:0])
 		for _, call := range batch {
@@ -53,8 +53,8 @@ func (s *serverStream) send(stream grpc.ServerStream) error {
 	}
 }
 
-// nextMessage appends the places in line to the message, and returns the calls whose answers are to
-// be sent. over is true if nothing can follow.
+// nextMessage appends the pending queue positions to message, and returns the calls whose responses are
+// ready. last is true if nothing more will be sent.
 func (s *serverStream) nextMessage(message []byte, spare []*serverCall) (_ []byte, batch []*serverCall, over bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,12 +78,12 @@ func (s *serverStream) nextMessage(message []byte, spare []*serverCall) (_ []byt
 	return message, batch, s.halfClosed && len(s.open) == 0 && left == 0
 }
 
-// sent notes that gRPC has taken the answers of these calls.
+// sent releases the capacity of calls whose responses gRPC has accepted.
 func (s *serverStream) sent(batch []*serverCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sending = 0
-	if s.tickets > 0 { // only calls for a line have any
+	if s.tickets > 0 { // only Get calls that list waiters have any
 		for _, call := range batch {
 			s.tickets -= call.tickets()
 		}

@@ -25,7 +25,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// startingNode is a node that starts calls and leaves the answers to the test.
+// startingNode is a Starter whose calls the test completes.
 type startingNode struct {
 	fakenode.Node
 	started   chan *transport.Started
@@ -61,17 +61,17 @@ func take[T any](t testing.TB, from <-chan T, what string) T {
 	}
 }
 
-// grant answers a started call with a hold.
+// grant completes a started call with a granted lock.
 func grant(call *transport.Started) {
 	call.Info = sema.Info{Status: sema.Acquired, Name: call.Name, Owner: call.Owner, Token: 7}
 	call.By.Answered()
 }
 
-// testExchange is the client's side of an exchange, message by message.
+// testExchange is the client side of a multiplexed stream, driven message by message.
 type testExchange struct {
 	t      testing.TB
 	stream grpc.BidiStreamingClient[semav1.ExchangeRequest, semav1.ExchangeResponse]
-	got    []*semav1.Answer // received answers that the test has not read yet
+	got    []*semav1.Answer // received responses that the test has not read yet
 	drains bool
 }
 
@@ -91,7 +91,7 @@ func (k *testExchange) ask(calls ...*semav1.Call) {
 	}
 }
 
-// answer returns the next answer, which must be to this call.
+// response returns the next response, which must belong to the given call.
 func (k *testExchange) answer(id uint64) *semav1.Answer {
 	k.t.Helper()
 	a := k.next()
@@ -115,7 +115,7 @@ func (k *testExchange) next() *semav1.Answer {
 	return a
 }
 
-// expectError expects the next answer to be this error for this call.
+// expectError expects the next response to be an error with this code for the given call.
 func (k *testExchange) expectError(id uint64, code codes.Code) {
 	k.t.Helper()
 	if err := k.failed(id); status.Code(err) != code {
@@ -123,7 +123,7 @@ func (k *testExchange) expectError(id uint64, code codes.Code) {
 	}
 }
 
-// errorOfNext returns the error of this call, whose answer must be the next.
+// errorOfNext returns the error of the next response, which must belong to the given call.
 func (k *testExchange) errorOfNext(id uint64) error { return transport.ErrorFromStatus(k.failed(id)) }
 
 func (k *testExchange) failed(id uint64) error {
@@ -131,7 +131,7 @@ func (k *testExchange) failed(id uint64) error {
 	return k.errorOf(k.answer(id))
 }
 
-// nextFailure returns the error of the next answer, whichever call it is for.
+// nextFailure returns the error of the next final response, whichever call it belongs to.
 func (k *testExchange) nextFailure() error {
 	k.t.Helper()
 	for {
@@ -150,7 +150,7 @@ func (k *testExchange) errorOf(a *semav1.Answer) error {
 	return read[0].Err
 }
 
-// expectEnd expects the stream to end with this code, without further answers.
+// expectEnd expects the stream to end with this code, without further responses.
 func (k *testExchange) expectEnd(code codes.Code) {
 	k.t.Helper()
 	for {
@@ -197,8 +197,8 @@ func TestExchangeAnswersInAnyOrder(t *testing.T) {
 	k.expectEnd(codes.OK)
 }
 
-// delaySlowCalls makes a node hold up calls for the name "slow" until their context ends. came gets a value
-// for each such call, and ended the reason for its end.
+// delaySlowCalls makes a node block each acquire of the name "slow" until its context is done. arrived
+// receives a value for each such call, and ended receives its context's error.
 func delaySlowCalls(node *fakenode.Node) (came chan struct{}, ended chan error) {
 	came, ended = make(chan struct{}, 1000), make(chan error, 1000)
 	node.Intercept(func(ctx context.Context, req any, apply func() error) error {
@@ -285,7 +285,7 @@ func TestExchangeCancelsOneThatWaits(t *testing.T) {
 	if err := k.stream.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
-	k.expectEnd(codes.OK) // no answer comes, and the stream ends
+	k.expectEnd(codes.OK) // canceled calls have no response
 }
 
 func TestExchangeCancelsOneThatWasStarted(t *testing.T) {
@@ -305,7 +305,7 @@ func TestExchangeCancelsOneThatWasStarted(t *testing.T) {
 	k.answer(2)
 	grant(third)
 	k.answer(3)
-	grant(first) // the grant comes too late to be prevented; nobody gets the answer, and the stream ends
+	grant(first) // too late to be prevented; its response is dropped
 	k.expectEnd(codes.OK)
 }
 
@@ -320,14 +320,14 @@ func TestExchangeRefusesTwoOpenCallsWithOneID(t *testing.T) {
 	if call := take(t, s.abandoned, "what was open was given up"); call != first || len(s.started) != 0 {
 		t.Errorf("given up was %q, and %d were begun after the fault", call.Name, len(s.started))
 	}
-	grant(first)                                           // nobody gets the answer
+	grant(first)                                           // its response is dropped
 	k = openTestExchange(t, within(t, patience), m.client) // the connection can still be used
 	k.ask(acquireCall(1, "d"))
 	grant(s.next(t))
 	k.answer(1)
 }
 
-// A huge message full of errors costs no more than its first one.
+// The server stops processing a large message at its first protocol violation.
 func TestExchangeStopsAtTheFirstFault(t *testing.T) {
 	s := newStarter()
 	m := serveBackend(t, "n1", s, nil, nil)
@@ -336,7 +336,7 @@ func TestExchangeStopsAtTheFirstFault(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	message := bytes.Repeat([]byte{0x0a, 0x02, 0x3a, 0x00}, 250_000) // all have the id 0
+	message := bytes.Repeat([]byte{0x0a, 0x02, 0x3a, 0x00}, 250_000) // all have the ID 0
 	if err := stream.SendMsg(&message); err != nil {
 		t.Fatal(err)
 	}
@@ -379,7 +379,7 @@ func TestExchangeRefusesOneCallAlone(t *testing.T) {
 	k.ask(acquireCall(3, ""))
 	k.expectError(3, codes.InvalidArgument)
 	nobody := acquireCall(5, "a")
-	nobody.GetAcquire().Attempt = &semav1.Attempt{Seq: 7, LowestOpen: 7} // an attempt without a client, which could not be recognised again
+	nobody.GetAcquire().Attempt = &semav1.Attempt{Seq: 7, LowestOpen: 7} // an attempt without a client ID, which cannot identify a retry
 	k.ask(nobody)
 	k.expectError(5, codes.InvalidArgument)
 	if len(node.Requests()) != 0 {
@@ -391,11 +391,11 @@ func TestExchangeRefusesOneCallAlone(t *testing.T) {
 	}
 }
 
-// quickNode is a node that answers calls at once and counts them.
+// quickNode grants calls immediately and counts them.
 type quickNode struct {
 	fakenode.Node
 	begun atomic.Int64
-	full  chan struct{} // closed when a given number was started
+	full  chan struct{} // closed when limit calls have started
 	limit int64
 }
 
@@ -420,8 +420,8 @@ func fixedWindowClient(t testing.TB, m *member) semav1.SemaClient {
 	return semav1.NewSemaClient(conn)
 }
 
-// If a client does not read its answers, the server stops reading its calls. Others are not
-// affected. When the client reads again, it gets all answers.
+// If a client does not read its responses, the server stops reading its calls. Other clients are not
+// affected. When the client resumes reading, it receives every response.
 func TestExchangeStopsReadingWhileAnswersAreUnread(t *testing.T) {
 	const open, all, together = 1000, 20_000, 100
 	transport.LowerExchangeLimits(t, open, 4*open)
@@ -451,8 +451,8 @@ func TestExchangeStopsReadingWhileAnswersAreUnread(t *testing.T) {
 		other.ask(acquireCall(id, "b"))
 		other.answer(id)
 	}
-	// Calls are not open once gRPC has taken their answers: as many as fit into its windows, and
-	// the last message.
+	// A call stops counting as open once gRPC has accepted its response. gRPC accepts as many as fit in
+	// its windows, plus one message.
 	if n := q.begun.Load() - 200; n > 6*open {
 		t.Errorf("%d of %d calls were begun, and no answer was read", n, all)
 	}
@@ -473,7 +473,7 @@ func TestExchangeStopsReadingWhileAnswersAreUnread(t *testing.T) {
 	}
 }
 
-// While the limit of open calls is reached, no further one is started, even from the same message.
+// At the limit of open calls, the server starts no further call, even from the same message.
 func TestExchangeLimitsOpenCalls(t *testing.T) {
 	const open = 10
 	transport.LowerExchangeLimits(t, open, 4*open)
@@ -494,7 +494,7 @@ func TestExchangeLimitsOpenCalls(t *testing.T) {
 	}
 }
 
-// Answers with a long line need much more memory, so fewer of them may be open.
+// Responses that list many waiters need much more memory, so fewer of them may be open.
 func TestExchangeLimitsTickets(t *testing.T) {
 	const all = 4 * transport.MaxTickets / transport.MaxPageSize
 	m := serve(t, "n1", nil)
@@ -526,7 +526,7 @@ func TestExchangeLimitsTickets(t *testing.T) {
 	}
 }
 
-// waitsForEver is a node whose waits never end by themselves.
+// blockingWaitNode is a node whose waits end only with their context.
 type waitsForEver struct {
 	fakenode.Node
 	came chan struct{}
@@ -538,7 +538,7 @@ func (w *waitsForEver) Wait(ctx context.Context, _ transport.AcquireRequest, _ f
 	return sema.Info{}, ctx.Err()
 }
 
-// Waits in line must not block the exchange, as they may wait for a release that the same client is
+// Waiting calls must not block the stream, because they may need a release that the same client is
 // about to send.
 func TestExchangeReadsOnWhileManyWaitInLine(t *testing.T) {
 	const open, waits = 10, 40
@@ -558,7 +558,7 @@ func TestExchangeReadsOnWhileManyWaitInLine(t *testing.T) {
 		t.Errorf("one more was told %v", err)
 	}
 	k.ask(cancelCall(0))
-	for id := uint64(2000); len(w.came) == 0; id++ { // there is room once the first wait has ended
+	for id := uint64(2000); len(w.came) == 0; id++ { // a new wait is accepted once the first has ended
 		k.ask(waitCall(id, 102), acquireCall(id+1_000_000, "a"))
 		for last := uint64(0); last != id+1_000_000; k.got = k.got[1:] {
 			if len(k.got) == 0 {
@@ -573,7 +573,7 @@ func TestExchangeReadsOnWhileManyWaitInLine(t *testing.T) {
 	}
 }
 
-// A deposed node forwards the calls that it had started, once, and says where the new leader is.
+// A deposed leader forwards the calls that it had started, once, and reports the new leader's address.
 func TestExchangeForwardsStartedCalls(t *testing.T) {
 	leader, s := serve(t, "n1", nil), newStarter()
 	notLeader := &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: leader.addr, GRPCAddr: "clients.of.n1:1"}}
@@ -597,7 +597,7 @@ func TestExchangeForwardsStartedCalls(t *testing.T) {
 	call.By.Answered()
 	k.expectError(2, codes.Unknown)
 
-	k.ask(acquireCall(3, "c")) // nor is a call that was cancelled
+	k.ask(acquireCall(3, "c")) // nor is a canceled call
 	call = s.next(t)
 	k.ask(cancelCall(3))
 	take(t, s.abandoned, "it was given up")
@@ -631,12 +631,12 @@ func TestExchangeGivesUpWhatIsOpenWhenItsClientIsGone(t *testing.T) {
 		call.Err = &sema.NotLeaderError{}
 		call.By.Answered()
 	}
-	if n := len(s.Requests()); n > 1 { // the wait only
+	if n := len(s.Requests()); n > 1 { // only the wait
 		t.Errorf("it asked elsewhere, %d times", n)
 	}
 }
 
-// All calls are answered before the stream ends.
+// During a shutdown, every call receives its response before the stream ends.
 func TestExchangeDrains(t *testing.T) {
 	s := newStarter()
 	m := serveBackend(t, "n1", s, nil, nil)
@@ -655,7 +655,7 @@ func TestExchangeDrains(t *testing.T) {
 		}
 		k.drains = resp.GetDraining()
 	}
-	k.ask(acquireCall(2, "b")) // sent before the client knew of the stop
+	k.ask(acquireCall(2, "b")) // sent before the client noticed the shutdown
 	second := s.next(t)
 	if err := k.stream.CloseSend(); err != nil {
 		t.Fatal(err)
@@ -678,7 +678,7 @@ func TestExchangeStopEndsWhatWaitsInLine(t *testing.T) {
 	holdA(t, m.client)
 	k := openTestExchange(t, within(t, patience), m.client)
 	k.ask(waitCall(1, 1))
-	k.answer(1) // its place
+	k.answer(1) // the queue position
 	var wg sync.WaitGroup
 	wg.Go(func() { m.server.Stop(context.Background()) })
 	k.expectError(1, codes.Unknown)
@@ -689,7 +689,7 @@ func TestExchangeStopEndsWhatWaitsInLine(t *testing.T) {
 	wg.Wait()
 }
 
-// dialing returns a connection to the address that addr has when a connection is made.
+// dialCurrent returns a connection that dials the current value of addr whenever it connects.
 func dialing(t testing.TB, addr *atomic.Value, opts ...grpc.DialOption) *grpc.ClientConn {
 	t.Helper()
 	conn, err := grpc.NewClient("passthrough:///somewhere", append([]grpc.DialOption{

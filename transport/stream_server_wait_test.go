@@ -14,8 +14,8 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// waitStartingNode is a startingNode that also starts waits. Like a node, it answers those that it is told to
-// end.
+// waitStartingNode is a startingNode that also starts waits. Like a real node, it completes a call in
+// EndWait.
 type waitStartingNode struct {
 	*startingNode
 	ended chan error
@@ -37,7 +37,8 @@ func (w waitStartingNode) EndWait(s *transport.Started, cause error) {
 	})
 }
 
-// A wait without a goroutine: its places, its answer and its memory.
+// An asynchronous wait reports its queue position and its grant, and reserves memory until it
+// completes.
 func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
 	w, waits := newWaitStarter(), transport.NewWaits("n1", 2*dispatch.StartedBytes)
 	node := serveWith(t, transport.ServerConfig{NodeID: "n1", Backend: w, Waits: waits})
@@ -65,7 +66,8 @@ func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
 	}
 }
 
-// Whether a wait keeps its place in line depends on why it ended.
+// The backend receives the reason why a wait ended, which determines whether the waiter keeps its
+// position.
 func TestEndsOfAWaitWithoutAGoroutine(t *testing.T) {
 	ends := func(t *testing.T, w waitStartingNode, want error) {
 		t.Helper()
@@ -84,7 +86,7 @@ func TestEndsOfAWaitWithoutAGoroutine(t *testing.T) {
 		k := openTestExchange(t, ctx, serveBackend(t, "n1", w, nil, nil).client)
 		k.ask(waitCall(1, 1), cancelCall(1))
 		ends(t, w, context.Canceled)
-		k.ask(timed(2, 50*time.Millisecond), cancelCall(2)) // its deadline is so close that it counts as passed
+		k.ask(timed(2, 50*time.Millisecond), cancelCall(2)) // so close to its deadline that it counts as timed out
 		ends(t, w, context.DeadlineExceeded)
 		k.ask(timed(3, time.Millisecond))
 		ends(t, w, context.DeadlineExceeded)
@@ -129,8 +131,8 @@ func TestEndsOfAWaitWithoutAGoroutine(t *testing.T) {
 	})
 }
 
-// Forwarded calls wait at the leader in a single exchange. One goroutine watches for a new leader,
-// for all of them.
+// A follower forwards all waits on one stream, and one goroutine watches for a new leader on behalf of
+// all of them.
 func TestAFollowerPassesWaitsOnTogether(t *testing.T) {
 	const waits = 20
 	e, calls := newFakeLeaders(), transport.NewCalls()

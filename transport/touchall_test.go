@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// touchNode is a node whose answers to TouchAll the test decides.
+// touchNode returns the given outcomes from TouchAll.
 type touchNode struct {
 	fakenode.Node
 	outcomes []transport.TouchOutcome
@@ -43,7 +43,7 @@ func TestTouchAllAnswersForEachInOrder(t *testing.T) {
 		}
 		h := transport.HoldID{Name: m.Name, Token: held.GetInfo().GetToken()}
 		if i%3 == 0 {
-			h.Token += 1000 // the hold of somebody else
+			h.Token += 1000 // not the holder's token
 		}
 		req.Holds = append(req.Holds, h)
 	}
@@ -70,8 +70,8 @@ func TestTouchAllAnswersForEachInOrder(t *testing.T) {
 	}
 }
 
-// Errors of single touches are sent as numbers. Every error of the contract arrives as itself, and
-// any other as "unknown", neither as success nor as a failure.
+// The error of each renewal is sent as a number. Errors of package sema keep their identity. Any other
+// error arrives as an unknown outcome, never as a success or a definite failure.
 func TestErrorsOfSingleTouchesSurviveTheWire(t *testing.T) {
 	n := new(touchNode)
 	c := serveBackend(t, "n1", n, nil, nil).client
@@ -130,7 +130,7 @@ func TestUnknownTouchCodeIsNoSuccess(t *testing.T) {
 	}
 }
 
-// manyHolds returns a request for n holds, with names of this length.
+// manyHolds returns a request for n locks with names of the given length.
 func manyHolds(n, nameBytes int) *semav1.TouchAllRequest {
 	m := new(semav1.TouchAllRequest)
 	for range n {
@@ -176,7 +176,7 @@ func TestTouchAllHasLimits(t *testing.T) {
 	}
 }
 
-// The largest TouchAll fits into one message, and so does its answer.
+// The largest TouchAll request and its response each fit in one message.
 func TestLargestTouchAll(t *testing.T) {
 	n := &touchNode{outcomes: make([]transport.TouchOutcome, transport.MaxTouches)}
 	for i := range n.outcomes {

@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// stopInTime stops a member, and fails the test if it used up its whole grace period.
+// stopInTime stops a node, and fails the test if that takes the whole grace period.
 func stopInTime(t testing.TB, m *member) {
 	t.Helper()
 	patience := within(t, patience)
@@ -43,7 +43,7 @@ func TestStopEndsWaitsAsUnknown(t *testing.T) {
 			stopped := tc.stop(leader, follower)
 			waits := make([]waitStream, 10)
 			for i := range waits {
-				asked := []*member{stopped, follower}[i%2] // once directly and once through the other node
+				asked := []*member{stopped, follower}[i%2] // alternately the stopping node and the follower
 				waits[i] = startWait(t, within(t, patience), asked.client, waitForA(byte(20+i), false))
 				expectPlace(t, waits[i], uint32(i+1), "me")
 			}
@@ -55,7 +55,7 @@ func TestStopEndsWaitsAsUnknown(t *testing.T) {
 	}
 }
 
-// A wait that had found no leader before the stop has changed nothing, and its error says so.
+// A call that is still waiting for a leader has had no effect, so it fails with ErrNotLeader.
 func TestStopEndsAWaitWithoutALeader(t *testing.T) {
 	e := newFakeLeaders()
 	m := serveAwaiting(t, "n1", passing(t), e)
@@ -66,7 +66,7 @@ func TestStopEndsAWaitWithoutALeader(t *testing.T) {
 	expectEnd(t, stream, sema.ErrNotLeader)
 }
 
-// The node stops while a wait is being decided: the client has called, but has no place yet.
+// The node stops after it has received a wait, but before the waiter is queued.
 func TestStopDuringTheDecisionOfAWait(t *testing.T) {
 	node := serve(t, "n1", nil)
 	asked := make(chan struct{})
@@ -81,7 +81,7 @@ func TestStopDuringTheDecisionOfAWait(t *testing.T) {
 	expectEnd(t, stream, sema.ErrOutcomeUnknown)
 }
 
-// Streams that would last as long as their clients like end with the server, just as waits do.
+// Stop also ends the streams that would otherwise last as long as their clients keep them open.
 func TestStopEndsEveryKindOfStream(t *testing.T) {
 	node := serve(t, "n1", nil)
 	ctx := within(t, patience)
@@ -108,7 +108,7 @@ func TestStopEndsEveryKindOfStream(t *testing.T) {
 	expectPlace(t, wait, 1, "me")
 
 	stopInTime(t, node)
-	for range 2 { // the first answer may be that of the health service about the stop
+	for range 2 { // the first response may be the status change that Stop causes
 		_, err = health.Recv()
 	}
 	if status.Code(err) != codes.Unavailable {
@@ -152,15 +152,15 @@ func TestAClientThatLeavesEndsItsWait(t *testing.T) {
 	}
 }
 
-// A client that waits with a deadline does not come back afterwards, so the backend has to learn
-// that the wait has ended for good.
+// A client does not resume a wait after its deadline, so the backend must see a timeout rather than a
+// cancellation.
 func TestWaitEndsForGoodAtItsDeadline(t *testing.T) {
 	leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
 	follower.follow("n1", leader.addr)
 	holdA(t, leader.client)
 	for _, asked := range []*member{leader, follower} {
 		atLeader := waitContexts(&leader.Node)
-		for len(atLeader) == 0 { // on a busy machine the first tries may not reach the leader in time
+		for len(atLeader) == 0 {
 			stream, err := asked.client.Wait(within(t, 100*time.Millisecond), waitForA(1, false))
 			for err == nil {
 				_, err = stream.Recv()
@@ -177,12 +177,12 @@ func TestWaitEndsForGoodAtItsDeadline(t *testing.T) {
 	}
 }
 
-// placeTeller is a node whose waits never end by themselves. The test decides which places it
-// reports.
+// positionNode is a node whose waits end only with their context. Its report function reports queue
+// positions.
 type placeTeller struct {
 	fakenode.Node
 	tell func(ctx context.Context, told func(sema.Place))
-	ends chan error // gets the error with which each wait ends
+	ends chan error // receives the context error of each wait
 }
 
 func (k *placeTeller) Wait(ctx context.Context, _ transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
@@ -192,11 +192,10 @@ func (k *placeTeller) Wait(ctx context.Context, _ transport.AcquireRequest, told
 	return sema.Info{}, &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
 }
 
-// If a message cannot be sent, the client will never see it. For this node, that means that nobody
-// waits any more.
+// If a queue position cannot be sent, the node treats the client as disconnected.
 func TestUnsendableMessageEndsTheWait(t *testing.T) {
 	k := &placeTeller{ends: make(chan error, 1), tell: func(_ context.Context, told func(sema.Place)) {
-		told(sema.Place{Position: 1, Holder: sema.Info{Owner: "no UTF-8: \xff"}}) // protobuf does not encode this
+		told(sema.Place{Position: 1, Holder: sema.Info{Owner: "no UTF-8: \xff"}}) // protobuf cannot encode this
 	}}
 	node := serveBackend(t, "n1", k, nil, nil)
 	stream := startWait(t, within(t, patience), node.client, waitForA(1, true))
@@ -208,8 +207,8 @@ func TestUnsendableMessageEndsTheWait(t *testing.T) {
 	}
 }
 
-// A client asks for places and never reads them. As long as they fit into the connection's buffers,
-// about a thousand, Stop is not delayed. With more, it waits for its whole grace period. Other
+// A client requests queue positions and never reads them. While they fit in the connection's buffers,
+// which hold about a thousand, Stop is not delayed. Beyond that, it takes its whole grace period. Other
 // calls are never affected.
 func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 	const fit = 100
@@ -229,7 +228,7 @@ func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 				}
 			}}
 			node := serveBackend(t, "n1", k, nil, nil)
-			startWait(t, within(t, patience), node.client, waitForA(1, true)) // and nobody reads the answers
+			startWait(t, within(t, patience), node.client, waitForA(1, true)) // the responses are never read
 			eventually(t, "the wait has a lot to read", talked)
 			for i := range 200 {
 				m := acquireA()
@@ -248,7 +247,7 @@ func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 	}
 }
 
-// Many waits share a connection and a line. All are served, in order.
+// Many waits share a connection and a queue. They are granted in FIFO order.
 func TestManyWaitsOnOneConnection(t *testing.T) {
 	const waits, ofOneClient = 500, 300
 	node := serve(t, "n1", nil)

@@ -14,15 +14,15 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// retriedWait returns a wait that may already have its place in line.
+// retriedWait returns a wait that may already be queued.
 func retriedWait(id uint64, client byte) *semav1.Call {
 	c := waitCall(id, client)
 	c.GetWait().Attempt.Retry = true
 	return c
 }
 
-// Every kind of wait takes memory. If there is none left, a wait is refused and gets no place in
-// line. When another wait has ended, there is room again.
+// Every kind of wait reserves memory. If none is left, a wait is rejected without being queued, until
+// another wait ends.
 func TestWaitsWithoutRoomAreRefused(t *testing.T) {
 	waits := transport.NewWaits("n1", 4*dispatch.WaitBytes)
 	node := serveWith(t, transport.ServerConfig{NodeID: "n1", Waits: waits})
@@ -67,7 +67,7 @@ func TestWaitsWithoutRoomAreRefused(t *testing.T) {
 	k.expectPlaces(9)
 }
 
-// Forwarding a wait needs additional memory. If there is none, the node does not ask the leader.
+// Forwarding a wait needs additional memory. If none is left, the wait is not forwarded.
 func TestForwardedWaitsTakeMoreMemory(t *testing.T) {
 	leader := serve(t, "n1", nil)
 	holdA(t, leader.client)
@@ -90,7 +90,8 @@ func TestForwardedWaitsTakeMoreMemory(t *testing.T) {
 	}
 }
 
-// expectPlaces waits until these calls have been told a place in line. No other answers may come.
+// expectPositions waits until each of these calls has received a queue position. Any other response
+// fails the test.
 func (k *testExchange) expectPlaces(ids ...uint64) {
 	k.t.Helper()
 	for told := map[uint64]bool{}; !containsAll(told, ids); {

@@ -21,14 +21,14 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// waitForA returns a client's request to wait for the semaphore a. With positions, it wants to know
-// each change of its place.
+// waitForA returns a client's request to wait for the lock "a". If positions is true, it requests every
+// change of its queue position.
 func waitForA(client byte, positions bool) *semav1.WaitRequest {
 	return &semav1.WaitRequest{Name: "a", Owner: fmt.Sprint("owner ", client), Timeout: durationpb.New(30 * time.Second),
 		Attempt: &semav1.Attempt{Client: make16(client), Seq: 1, LowestOpen: 1}, Positions: positions}
 }
 
-// holdA acquires the semaphore a. release ends the hold.
+// holdA acquires the lock "a" and returns a function that releases it.
 func holdA(t testing.TB, c semav1.SemaClient) (release func()) {
 	t.Helper()
 	held, err := c.Acquire(within(t, patience), acquireA())
@@ -46,7 +46,7 @@ func releaseA(t testing.TB, c semav1.SemaClient, hold *semav1.Info) {
 	}
 }
 
-// waitStream is the client's side of a call of Wait.
+// waitStream is the client side of a Wait call.
 type waitStream = grpc.ServerStreamingClient[semav1.WaitResponse]
 
 func startWait(t testing.TB, ctx context.Context, c semav1.SemaClient, m *semav1.WaitRequest) waitStream {
@@ -58,7 +58,7 @@ func startWait(t testing.TB, ctx context.Context, c semav1.SemaClient, m *semav1
 	return stream
 }
 
-// expectPlace expects the next message to be this place in line.
+// expectPosition expects the next message to report this queue position and holder.
 func expectPlace(t testing.TB, stream waitStream, position uint32, holder string) {
 	t.Helper()
 	m, err := stream.Recv()
@@ -67,7 +67,7 @@ func expectPlace(t testing.TB, stream waitStream, position uint32, holder string
 	}
 }
 
-// expectGrant expects the next message to be a grant, and the last one.
+// expectGrant expects the next message to be a grant, followed by the end of the stream.
 func expectGrant(t testing.TB, stream waitStream, owner string) *semav1.Info {
 	t.Helper()
 	m, err := stream.Recv()
@@ -99,8 +99,7 @@ func eventually(t testing.TB, what string, done <-chan struct{}) {
 	}
 }
 
-// waitContexts makes a node send the context of each new wait to the channel. All requests are carried
-// out.
+// waitContexts returns a channel that receives the context of each wait that reaches the node.
 func waitContexts(node *fakenode.Node) <-chan context.Context {
 	seen := make(chan context.Context, 16)
 	node.Intercept(func(ctx context.Context, req any, apply func() error) error {
@@ -129,8 +128,8 @@ func TestAWaitForWhatIsFreeIsAnAcquire(t *testing.T) {
 	expectGrant(t, startWait(t, within(t, patience), node.client, waitForA(1, true)), "owner 1")
 }
 
-// The third in line has asked for its place, and is told each change. The second has not, and only
-// gets its first place and then the grant.
+// The third waiter requests position updates and receives each change. The second does not, and
+// receives only its initial position and the grant.
 func TestPlacesAreSentOnRequest(t *testing.T) {
 	node := serve(t, "n1", nil)
 	ctx := within(t, patience)

@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// watch opens a health watch, which stays open until cancel.
+// watchHealth opens a health watch, which stays open until cancel is called.
 func watch(t *testing.T, conn *grpc.ClientConn) (cancel context.CancelFunc, err error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(within(t, patience))
@@ -28,7 +28,7 @@ func watch(t *testing.T, conn *grpc.ClientConn) (cancel context.CancelFunc, err 
 	return cancel, err
 }
 
-// Health watches are limited, per connection and altogether. A watch that ends frees its place.
+// Health watches are limited per connection and in total. A watch that ends frees its capacity.
 func TestHealthWatchesAreBounded(t *testing.T) {
 	g := guard(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 	full := func(conn *grpc.ClientConn) (n int, cancels []context.CancelFunc) {
@@ -62,7 +62,7 @@ func TestHealthWatchesAreBounded(t *testing.T) {
 	}
 }
 
-// Watches of unknown services with long names leave no memory behind when they have ended.
+// Watches of unknown services with long names retain no memory after they end.
 func TestWatchesOfUnknownServicesLeaveNothing(t *testing.T) {
 	g := guard(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 	client := healthv1.NewHealthClient(g.connect("", nil))

@@ -80,7 +80,7 @@ func TestClusterStatusCrossesUnchanged(t *testing.T) {
 	}
 }
 
-// raw is a codec that sends bytes without encoding them.
+// rawCodec sends bytes without encoding them.
 type raw struct{}
 
 func (raw) Name() string                  { return "proto" }
@@ -90,7 +90,7 @@ func (raw) Unmarshal(data []byte, v any) error {
 	return nil
 }
 
-// methods are all methods of the service, each with a valid request.
+// fuzzMethods holds a valid request for each fuzzed method.
 var methods = []struct {
 	name    string
 	request proto.Message
@@ -106,8 +106,8 @@ var methods = []struct {
 	{"TouchAll", &semav1.TouchAllRequest{Holds: []*semav1.Hold{{Name: "a", Token: 1}, {Name: "b"}}, Attempt: &semav1.Attempt{Client: make16(1), LowestOpen: 1}}},
 }
 
-// A request may consist of any bytes. The server answers or refuses it, and the backend gets valid
-// requests only.
+// The server responds to any bytes with a result or an error, and the backend receives only valid
+// requests.
 func FuzzRequests(f *testing.F) {
 	for i, method := range methods {
 		encoded, err := proto.Marshal(method.request)
@@ -161,7 +161,7 @@ func matchesContract(err error) bool {
 	return false
 }
 
-// An answer may consist of any bytes, too.
+// The conversion functions accept any response without panicking.
 func FuzzAnswers(f *testing.F) {
 	encoded, err := proto.Marshal(&semav1.ListResponse{Infos: []*semav1.Info{transport.InfoToWire(sema.Info{Name: "a", ExpiresAt: time.Now()})}})
 	if err != nil {

@@ -53,7 +53,7 @@ func (r *request) authorize(t target) error {
 	return err
 }
 
-// checkPermission authenticates the caller and checks the command's right. The request keeps this
+// checkPermission authenticates the caller and checks the command's permission. The request keeps this
 // version of the caller's identity, even if the rules change before it is executed.
 func (r *request) checkPermission(t target) error {
 	c := r.caller
@@ -89,8 +89,8 @@ func (r *request) charge(cost int) (err error) {
 	return err
 }
 
-// permits returns an error unless the identity has the command's right on the target. For
-// onReadable, it returns the prefixes on which it has the right.
+// permits returns an error unless the identity has the command's permission on the target. For
+// onReadable, it returns the prefixes on which it has the permission.
 func (cmd *command) permits(auth *authentication, t target) (within []string, err error) {
 	if auth.err != nil {
 		return nil, auth.err
@@ -113,8 +113,8 @@ func (cmd *command) permits(auth *authentication, t target) (within []string, er
 	return nil, &sema.DeniedError{Identity: id.Name(), Right: "to call a method with no assigned permission"}
 }
 
-// permittedPrefixes returns the parts of the requested prefixes on which an identity has a right, in
-// the order of the request. It returns an error if there are none.
+// permittedPrefixes returns the parts of the requested prefixes on which an identity has a permission,
+// in the order of the request. It returns an error if there are none.
 func permittedPrefixes(id *access.Identity, right access.Right, t target) (within []string, denied error) {
 	requested := t.within[:min(len(t.within), wire.MaxWithin)] // validation rejects more
 	if len(requested) == 0 {
@@ -133,9 +133,9 @@ func permittedPrefixes(id *access.Identity, right access.Right, t target) (withi
 	return nil, denied
 }
 
-// mayOnAll returns nil if an identity has the right on all names with this prefix. A request for
-// which it has the right only in part is rejected as a whole. Otherwise some locks would remain
-// without an explanation.
+// mayOnAll returns nil if an identity has a permission on all names with this prefix. A request that is
+// only partly permitted is rejected as a whole. Otherwise some locks would remain without an
+// explanation.
 func mayOnAll(id *access.Identity, right access.Right, prefix string) error {
 	if id.Has(right, prefix) {
 		return nil
@@ -147,10 +147,10 @@ func mayOnAll(id *access.Identity, right access.Right, prefix string) error {
 	return &partlyDenied{sema.DeniedError{Identity: id.Name(), Right: right.String(), Name: prefix}, within}
 }
 
-// partlyDenied is the error for a right that an identity has on only some of the names.
+// partlyDenied is the error for a permission that an identity has on only some of the names.
 type partlyDenied struct {
 	denied sema.DeniedError
-	within []string // the prefixes on which it has the right
+	within []string // the permitted prefixes
 }
 
 // shownPrefixes is the number of prefixes that the error lists.

@@ -12,8 +12,8 @@ import (
 	"github.com/semanode/sema/internal/wire"
 )
 
-// The frequent commands are represented as a [wire.Call]. They can block (this file) or run
-// asynchronously (async.go), and a follower forwards them in batches.
+// The frequent commands are represented as a [wire.Call], which a follower forwards in batches. This
+// file runs them on the caller's goroutine, and async.go runs them asynchronously.
 
 // Do executes a call and stores its response in it. If call.Err is already set, because the call is
 // malformed, the call is authorized and counted but not executed. For a Wait, onPosition is called

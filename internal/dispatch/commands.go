@@ -30,7 +30,7 @@ type command struct {
 	index int // in commands
 }
 
-// scope selects the names on which a caller needs a command's right.
+// scope selects the names on which a caller needs a command's permission.
 type scope int
 
 const (
@@ -44,7 +44,7 @@ const (
 	forbidden                // no caller is allowed
 )
 
-// The table of commands. TestEveryMethodNeedsARight checks that it covers every gRPC method.
+// The table of commands. TestEveryMethodHasAPermission checks that it covers every gRPC method.
 var (
 	cmdAcquire  = add(command{method: semav1.Sema_Acquire_FullMethodName, right: access.Acquire})
 	cmdWait     = add(command{method: semav1.Sema_Wait_FullMethodName, right: access.Acquire})

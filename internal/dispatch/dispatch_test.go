@@ -53,7 +53,7 @@ func authenticated(tb testing.TB) *Caller {
 	return d.Caller(Origin{TLS: new(tls.ConnectionState), Authorization: []string{"Bearer " + string(token)}})
 }
 
-// acquirer returns a function that dispatches an asynchronous acquire, always in the same memory.
+// acquirer returns a function that dispatches an asynchronous acquire. It reuses one Call.
 func acquirer(tb testing.TB, c *Caller) func() {
 	async, call, now := c.Async(tb.Context()), new(Call), time.Now()
 	tb.Cleanup(async.Close)

@@ -1,17 +1,17 @@
 // Package dispatch executes the requests that a node receives, whatever their protocol.
 //
 // A protocol adapter describes the sender as an [Origin], decodes a request, calls a method of the
-// resulting [Caller], and encodes the result. Every request then takes the same steps, driven by
-// its row in the table of commands.go:
+// resulting [Caller] or of its [Async], and encodes the result. Every request then takes the same
+// steps, driven by its row in the table in commands.go:
+//   - Start a span and count the request (request.go).
+//   - Authenticate the caller, check its permission and apply its limits (authorize.go).
+//   - Validate the request and run it on the node's backend. If the node is not the leader, forward it
+//     to the leader, once, waiting for an election if necessary (forward.go, remote.go).
+//   - Redact what the caller may not read, and record the result in the audit log and the metrics
+//     (request.go).
 //
-//  1. Start a span and count the request (request.go, metrics.go).
-//  2. Authenticate the caller, check its permission and apply its limits (caller.go, authorize.go).
-//  3. Validate the request and run it on the node's backend. If the node is not the leader, forward
-//     it to the leader, once, waiting for an election if necessary (forward.go, remote.go).
-//  4. Write the audit log, and redact what the caller may not read.
-//
-// Errors are those of package sema, not gRPC statuses. The dispatcher never repeats a request that
-// may have taken effect: it returns [sema.ErrOutcomeUnknown].
+// Errors are those of package sema, not gRPC statuses. The dispatcher never repeats a request that may
+// have taken effect: it returns [sema.ErrOutcomeUnknown].
 package dispatch
 
 import (

@@ -31,7 +31,7 @@ func (s *leaderWatches) watch(leaders Leaders, leader sema.Leader, cancel func()
 			s.all = map[sema.Leader]*leaderWatch{}
 		}
 		s.all[leader] = of
-		go func() { // ends with the last call
+		go func() { // exits when the last call stops watching
 			if _, err := leaders.AwaitLeader(ctx, leader); err == nil {
 				s.changed(leader, of)
 			}

@@ -42,9 +42,9 @@ func (r *request) wait(ctx context.Context, call *wire.Call, onPosition func(sem
 // timed out.
 const deadlineSlack = 100 * time.Millisecond
 
-// untilDeadline returns a context that ends with ctx. A caller that times out also disconnects, and
-// the node may notice either first. In both cases this context ends with DeadlineExceeded, which
-// tells the leader that the waiter will not resume.
+// untilDeadline returns a context that ends with ctx. A caller that times out also disconnects, and the
+// node may notice either first. In both cases this context ends with DeadlineExceeded, which signals to
+// the leader that the waiter will not resume.
 func untilDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	deadline, ok := ctx.Deadline()
 	if !ok {

@@ -58,7 +58,7 @@ func (w *Waits) Read() (now, most uint64) {
 // keeps its queue position while it retries.
 func (w *Waits) reserve(bytes uint64, retry bool) error { return w.take(1, bytes, retry) }
 
-// release releases the memory that reserve has reserved.
+// release undoes reserve.
 func (w *Waits) release(bytes uint64) { w.give(1, bytes) }
 
 // reserveForwarded and releaseForwarded do the same for the additional memory that a call needs

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// fileCredentials use gRPC's credentials for TLS, with the current files in every handshake.
+// fileCredentials wraps gRPC's TLS credentials, and uses the current files for every handshake.
 type fileCredentials struct {
 	files      *Files
 	serverName string
@@ -28,18 +28,17 @@ func (c *fileCredentials) ClientHandshake(ctx context.Context, authority string,
 	return &attentiveConn{conn}, info, nil
 }
 
-// attentiveConn is a client's connection that explains failed writes. In TLS 1.3 a server checks
-// the client's certificate after the client's side of the handshake is complete. So it may have
-// refused the client and closed the connection before the first request is written. The write then
-// returns the server's reason.
+// alertConn is a client connection that reports the server's TLS alert when a write fails. In TLS 1.3,
+// the server verifies the client's certificate after the client has completed its handshake, so it may
+// reject the client and close the connection before the first request is written.
 type attentiveConn struct{ net.Conn }
 
 // Write implements [net.Conn].
 func (c *attentiveConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	if errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) {
-		// The connection is closed, so this does not block. If somebody else reads it, too, they
-		// get the same error, as crypto/tls keeps it.
+		// The connection is closed, so this read does not block. A concurrent reader gets the same
+		// error, because crypto/tls stores it.
 		if _, said := c.Read(make([]byte, 1)); said != nil && !errors.Is(said, io.EOF) {
 			err = said
 		}

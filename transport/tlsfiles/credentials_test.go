@@ -13,8 +13,8 @@ import (
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
-// A client whose certificate is refused reads the reason, even if the server has closed the
-// connection before the client writes for the first time.
+// A client whose certificate is rejected receives the reason, even if the server closes the connection
+// before the client's first write.
 func TestRefusalIsReadAfterALateWrite(t *testing.T) {
 	ca, another := pkitest.New(t), pkitest.New(t)
 	f := newFolder(t)
@@ -58,7 +58,7 @@ func TestRefusalIsReadAfterALateWrite(t *testing.T) {
 	if err := conn.SetWriteDeadline(time.Now().Add(30 * time.Second)); err != nil {
 		t.Fatal(err)
 	}
-	for err == nil { // the first write succeeds, and is answered by a reset
+	for err == nil { // the first write succeeds and triggers a reset
 		_, err = conn.Write([]byte("hello"))
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) || !strings.Contains(err.Error(), "unknown certificate authority") {

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// How long before the end of a certificate to warn. Certificates that are valid for a few days only
-// have no warning in the first part of that time.
+// When to warn about a certificate's expiry. For a short-lived certificate, urgencyOf reduces the first
+// two to a fraction of its lifetime.
 const (
 	soon     = 30 * 24 * time.Hour
 	verySoon = 7 * 24 * time.Hour
 	again    = 24 * time.Hour
 )
 
-// urgency says how soon a certificate expires.
+// urgency classifies how soon a certificate expires.
 type urgency int
 
 const (
@@ -36,8 +36,8 @@ func urgencyOf(c *x509.Certificate, now time.Time) urgency {
 	return fine
 }
 
-// warn logs which certificate expires first, once a day and whenever it gets more urgent. f.mu is
-// held, or f is not in use yet.
+// warnOfExpiry logs the most urgent expiry among the certificates, once a day and whenever the urgency
+// rises. f.mu must be held, unless f is not shared yet.
 func (f *Files) warn(m *material, now time.Time) {
 	worst, path, first := fine, f.cfg.Cert, m.leaf
 	if first != nil {

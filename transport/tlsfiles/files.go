@@ -69,8 +69,8 @@ type Files struct {
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
-	mu       sync.Mutex // held while the files are read; guards what follows
-	refused  string     // the last error that was logged; "" if the files are in use
+	mu       sync.Mutex // held while the files are read; guards the fields below
+	refused  string     // the last logged error; empty if the files are valid
 	warned   time.Time  // when an expiry was last logged
 	warnedOf urgency    // its urgency
 }
@@ -110,7 +110,7 @@ func (f *Files) watch(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-			_ = f.Reload() // it was logged
+			_ = f.Reload() // Reload logs its error
 		}
 	}
 }

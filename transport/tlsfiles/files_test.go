@@ -24,7 +24,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// folder is a directory with the TLS files of a node.
+// tlsDir is a directory with the TLS files of a node. It also collects the log.
 type folder struct {
 	t   *testing.T
 	dir string
@@ -40,7 +40,7 @@ func (f *folder) Write(p []byte) (int, error) {
 	return f.log.Write(p)
 }
 
-// said returns what was logged since its last call.
+// takeLog returns what was logged since its last call.
 func (f *folder) said() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -75,7 +75,7 @@ func (f *folder) open() *tlsfiles.Files {
 	return files
 }
 
-// The files are renewed, damaged and repaired, in virtual time.
+// The files are renewed, corrupted and repaired.
 func TestFilesAreWatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := pkitest.New(t)
@@ -86,7 +86,7 @@ func TestFilesAreWatched(t *testing.T) {
 		first := files.Leaf().SerialNumber
 		want := func(what, log string, lines int) {
 			t.Helper()
-			time.Sleep(3 * tlsfiles.PollEvery) // several checks, but one line in the log
+			time.Sleep(3 * tlsfiles.PollEvery) // several polls, which must log only once
 			synctest.Wait()
 			said := folder.said()
 			if !strings.Contains(said, log) || strings.Count(said, "\n") != lines {
@@ -130,8 +130,7 @@ func TestFilesAreWatched(t *testing.T) {
 	})
 }
 
-// Kubernetes replaces a mounted secret by changing the symbolic link through which all its files
-// are reached.
+// Kubernetes updates a mounted secret by replacing the symbolic link that leads to its files.
 func TestKubernetes(t *testing.T) {
 	ca := pkitest.New(t)
 	folder := newFolder(t)
@@ -175,8 +174,7 @@ func (f *folderAt) link(t *testing.T, at string) {
 	}
 }
 
-// The log warns before a certificate expires, and afterwards. The test checks once an hour until
-// after the end.
+// The log warns before and after a certificate expires. The test reloads the files once an hour.
 func TestExpiryIsTold(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -185,7 +183,7 @@ func TestExpiryIsTold(t *testing.T) {
 		now := time.Now()
 		folder.put(ca.Issue(func(r *pki.Request) { r.From, r.To = now, now.Add(72*time.Hour) }), ca.PEM)
 		files := folder.open()
-		files.Close() // stops the regular checks, so that only the test makes them
+		files.Close() // stops the polling, so that only the test reloads
 		folder.said()
 		look := func() {
 			t.Helper()
@@ -220,7 +218,7 @@ func TestExpiryIsTold(t *testing.T) {
 	})
 }
 
-// All faults are reported at once: each file has one, of all kinds in turn.
+// Open reports the errors of all files at once.
 func TestEveryFaultAtOnce(t *testing.T) {
 	ca := pkitest.New(t)
 	good := ca.Issue(nil)
@@ -270,7 +268,7 @@ func TestEveryFaultAtOnce(t *testing.T) {
 	}
 }
 
-// New connections use the renewed certificate and the renewed authority.
+// New connections use the renewed certificate and CA.
 func TestServerUsesWhatIsRenewed(t *testing.T) {
 	before, after := pkitest.New(t), pkitest.New(t)
 	folder := newFolder(t)
@@ -325,8 +323,8 @@ func TestServerUsesWhatIsRenewed(t *testing.T) {
 	}
 }
 
-// PEM files with Windows line ends and a byte order mark are accepted. For anything that is not
-// PEM, the error says what it is.
+// PEM files may have Windows or Mac line endings and a byte order mark. For a DER file, the error
+// explains how to convert it.
 func TestFilesAsTheyAreSaved(t *testing.T) {
 	f := newFolder(t)
 	ca := pkitest.New(t)

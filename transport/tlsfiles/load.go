@@ -19,10 +19,10 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// maxFileBytes is how much is read of a file, which may be anything.
+// maxFileBytes limits how much of a file is read, in case a path names the wrong file.
 const maxFileBytes = 1 << 20
 
-// material is the content of the files at one moment, checked and parsed. It is immutable.
+// material is one validated and parsed version of the files. It is immutable.
 type material struct {
 	sum          [sha256.Size]byte // of all files
 	leaf         *x509.Certificate // nil without Cert
@@ -30,7 +30,7 @@ type material struct {
 	server, both *tls.Config
 }
 
-// contents are the bytes of the files, and errors from reading them.
+// contents holds the raw files, and the errors from reading them.
 type contents struct {
 	cert, key, ca []byte
 	sum           [sha256.Size]byte
@@ -53,7 +53,7 @@ func read(cfg Config) (c contents) {
 	return c
 }
 
-// check parses and checks the files. The error has all faults.
+// check parses and validates the files. It returns all errors, joined.
 func (c contents) check(cfg Config, now time.Time) (*material, error) {
 	errs := append(cfg.faults(), c.faults...)
 	m := &material{sum: c.sum}
@@ -81,7 +81,7 @@ func (c contents) check(cfg Config, now time.Time) (*material, error) {
 		return nil, err
 	}
 	m.both = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: shown, RootCAs: pool}
-	m.server = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: shown, SessionTicketsDisabled: true} // so that every connection has a full handshake with a certificate
+	m.server = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: shown, SessionTicketsDisabled: true} // every connection must present its certificate in a full handshake
 	if pool != nil {
 		m.server.ClientCAs, m.server.ClientAuth = pool, tls.RequireAndVerifyClientCert
 		if cfg.Optional {
@@ -91,7 +91,7 @@ func (c contents) check(cfg Config, now time.Time) (*material, error) {
 	return m, nil
 }
 
-// faults returns the faults of the configuration itself.
+// validate returns the errors in the configuration itself.
 func (cfg Config) faults() (errs []error) {
 	switch {
 	case (cfg.Cert == "") != (cfg.Key == ""):
@@ -105,7 +105,7 @@ func (cfg Config) faults() (errs []error) {
 	return errs
 }
 
-// readFile returns the content of a file, nothing if the path is empty.
+// readFile returns the contents of a PEM file, or nil if path is empty.
 func readFile(path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
@@ -123,7 +123,7 @@ func readFile(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%s: file is empty", path)
 	case len(data) > maxFileBytes:
 		return nil, fmt.Errorf("%s: file is larger than 1 MiB, too large for a certificate or key", path)
-	case data[0] == 0x30 && !bytes.Contains(data, []byte("-----BEGIN")): // the first byte of binary certificates (DER)
+	case data[0] == 0x30 && !bytes.Contains(data, []byte("-----BEGIN")): // the first byte of a DER file
 		return nil, fmt.Errorf("%s: file is in DER or PKCS #12 format: convert it to PEM with \"openssl x509 -inform der\" or \"openssl pkcs12 -nodes\"", path)
 	}
 	return textfile.Plain(data), nil
@@ -138,8 +138,9 @@ func sumOf(files ...[]byte) [sha256.Size]byte {
 	return sha256.Sum256(sums)
 }
 
-// ends returns an error if the file ends in the middle of a block, because it is still being
-// written. If it ends between two blocks, that cannot be noticed.
+// checkTrailer returns an error if rest, the text after the last complete PEM block, starts another
+// block. The file is then still being written. A file that is truncated between two blocks cannot be
+// detected.
 func ends(rest []byte) error {
 	for line := range bytes.Lines(rest) {
 		if bytes.HasPrefix(line, []byte("-")) {
@@ -149,7 +150,7 @@ func ends(rest []byte) error {
 	return nil
 }
 
-// chainEnds returns an error if a chain of certificates is still being written.
+// checkChainComplete returns an error if a certificate chain is truncated.
 func chainEnds(chain []byte) error {
 	for rest := chain; ; {
 		var block *pem.Block
@@ -159,7 +160,7 @@ func chainEnds(chain []byte) error {
 	}
 }
 
-// pairOf checks a certificate with its key.
+// parseKeyPair parses a certificate and its key, and validates them for cfg.Use.
 func pairOf(cfg Config, cert, key []byte, now time.Time) (tls.Certificate, error) {
 	if err := chainEnds(cert); err != nil {
 		return tls.Certificate{}, fmt.Errorf("certificate %s: %w", cfg.Cert, err)
@@ -192,7 +193,7 @@ func mayBe(leaf *x509.Certificate, usage x509.ExtKeyUsage, what string) error {
 	return fmt.Errorf("the certificate of %q is not valid for %s authentication", leaf.Subject, what)
 }
 
-// timely returns an error if a certificate is not valid now.
+// checkValidity returns an error if now is outside the certificate's validity period.
 func timely(c *x509.Certificate, now time.Time) error {
 	switch {
 	case now.Before(c.NotBefore):
@@ -203,8 +204,8 @@ func timely(c *x509.Certificate, now time.Time) error {
 	return nil
 }
 
-// authoritiesOf parses a bundle of authorities. At least one must be valid now; expired ones may be
-// left in the file.
+// parseCAs parses a bundle of CA certificates. The bundle may contain expired ones, but at least one
+// must be valid now.
 func authoritiesOf(bundle []byte, now time.Time) (all []*x509.Certificate, err error) {
 	var late []error
 	for rest := bundle; ; {

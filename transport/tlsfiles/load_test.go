@@ -20,7 +20,7 @@ func TestHalfWrittenFiles(t *testing.T) {
 		end := len(whole) - len(other.PEM) // end of the first certificate
 		for n := 1; n <= len(whole); n++ {
 			if n >= end-1 && n <= end {
-				continue // a cut between two certificates cannot be noticed
+				continue // truncation between two certificates cannot be detected
 			}
 			c := contents{cert: chain, key: pair.Key, ca: bundle}
 			if name == cfg.Cert {

@@ -9,8 +9,7 @@ import (
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
-// Where access tokens are accepted, clients need no certificate. One of another authority is
-// refused nevertheless.
+// With Optional, a client needs no certificate, but one from another CA is still rejected.
 func TestOptional(t *testing.T) {
 	ca, other := pkitest.New(t), pkitest.New(t)
 	folder := newFolder(t)
@@ -46,7 +45,7 @@ func TestOptional(t *testing.T) {
 				there.Close()
 			}()
 			conn := tls.Client(here, client)
-			_ = conn.Handshake() // with TLS 1.3 the server may refuse the certificate after the handshake
+			_ = conn.Handshake() // in TLS 1.3, the server may reject the certificate after the handshake
 			go func() { _, _ = conn.Read(make([]byte, 1)) }()
 			if err := <-shaken; (err == nil) != c.in {
 				t.Errorf("optional %v, %s: %v, want in %v", optional, name, err, c.in)
