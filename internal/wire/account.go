@@ -17,9 +17,9 @@ type Account struct {
 	AllNames uint32 // all held names in the cluster
 }
 
-// AccountKey is the key of the metadata that takes the account of a call to the leader: four
-// numbers of four bytes, little endian, and the identity. It counts only at the port between nodes,
-// as a client could claim to be anybody.
+// AccountKey is the metadata key that carries the account of a forwarded call to the leader. Its value
+// is the four limits as little-endian uint32s, followed by the identity. Only the Raft port trusts it,
+// because a client could claim any account.
 const AccountKey = "sema-account-bin"
 
 // EncodeAccount returns the value of [AccountKey] for an account.

@@ -68,7 +68,7 @@ func (c *Call) AcquireRequest() AcquireRequest {
 		Positions: c.Positions, Terms: c.Terms, Account: c.Account, Forwarder: c.Forwarder}
 }
 
-// acquireToWire and waitToWire write the request as a call of its own.
+// acquireToWire and waitToWire convert a call to the request of its own gRPC method.
 func acquireToWire(c *Call) *semav1.AcquireRequest {
 	timeout, terms := termsToWire(c)
 	return &semav1.AcquireRequest{Name: c.Name, Owner: c.Owner, Timeout: timeout, Attempt: AttemptToWire(c.Attempt, c.Retry), Terms: terms}
@@ -104,7 +104,7 @@ func AcquireFromWire(m AcquireMessage) (AcquireRequest, error) {
 	return req, err
 }
 
-// appendAcquire writes the fields of either message into an exchange.
+// appendAcquire encodes the fields of an AcquireRequest or WaitRequest for the multiplexed stream.
 func appendAcquire(b []byte, c *Call) []byte {
 	b = protoenc.String(b, 1, c.Name)
 	b = protoenc.String(b, 2, c.Owner)
@@ -118,7 +118,7 @@ func appendAcquire(b []byte, c *Call) []byte {
 
 // readAcquire is the inverse of appendAcquire.
 func (m *CallMessage) readAcquire(f *fields) {
-	outside := false // there is a timeout where terms do not have it
+	outside := false // the TTL is set outside of the terms
 	for f.next() {
 		switch {
 		case f.is(1, bytesType):

@@ -216,6 +216,7 @@ func (r ListRequest) Validate() error {
 	return errors.Join(prefix, after, limit, validateLine(r.Line), validateHolders(r.Holders), ValidateWithin(r.Within))
 }
 
+// ValidateWithin checks the prefixes of [ListRequest].Within.
 func ValidateWithin(within []string) error {
 	if n := len(within); n > MaxWithin {
 		return invalidInt("within", n, "at most 1024")

@@ -132,7 +132,7 @@ type PlaceAsker interface {
 	Placed(p sema.Place)
 }
 
-// fullMethods has gRPC's full names of the methods that travel in an exchange.
+// fullMethods holds the full gRPC name of each Method.
 var fullMethods = [MethodGet + 1]string{MethodAcquire: semav1.Sema_Acquire_FullMethodName, MethodWait: semav1.Sema_Wait_FullMethodName,
 	MethodTouch: semav1.Sema_Touch_FullMethodName, MethodRelease: semav1.Sema_Release_FullMethodName, MethodGet: semav1.Sema_Get_FullMethodName}
 
@@ -155,7 +155,7 @@ func (m Method) String() string {
 // ReceiveWait calls Wait and returns the final response. It passes the queue position updates that
 // precede it to onPosition.
 func ReceiveWait(c semav1.SemaClient, ctx context.Context, m *semav1.WaitRequest, onPosition func(*semav1.WaitResponse) error, opts ...grpc.CallOption) (*semav1.WaitResponse, error) {
-	ctx, cancel := context.WithCancel(ctx) // a stream that is not read to its end must be cancelled
+	ctx, cancel := context.WithCancel(ctx) // releases the stream if it is not read to its end
 	defer cancel()
 	stream, err := c.Wait(ctx, m, opts...)
 	if err != nil {

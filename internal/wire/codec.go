@@ -15,8 +15,7 @@ import (
 // connection's heap memory. The remainder of a larger frame bypasses the buffer.
 const ReadBufferBytes = 4 << 10
 
-// codec is gRPC's protobuf codec, which also takes messages that this package encodes and decodes
-// by hand.
+// codec extends gRPC's protobuf codec to the messages that this package encodes and decodes by hand.
 type codec struct{ encoding.CodecV2 }
 
 // Codec is the codec of all Sema connections.
@@ -35,7 +34,7 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	case Encoded:
 		return mem.BufferSlice{mem.Copy(m, mem.DefaultBufferPool())}, nil
 	case EncodedChange:
-		return mem.BufferSlice{mem.SliceBuffer(m)}, nil // not copied: nobody changes it
+		return mem.BufferSlice{mem.SliceBuffer(m)}, nil // immutable, so it needs no copy
 	case clientport.CountedAnswer:
 		return m.Marshal()
 	}

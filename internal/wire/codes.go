@@ -10,14 +10,14 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// The codes that a call may end with are numbered: zero is success, then come Sema's own codes, and
-// from GRPCCodes on those of gRPC.
+// Result codes are numbered so that they can index an array of length CallCodes. Zero is success,
+// Sema's error codes follow, and gRPC's codes start at grpcCodes.
 const (
 	GRPCCodes = 32
 	CallCodes = GRPCCodes + int(codes.Unauthenticated) + 1
 )
 
-// CodeNumber returns the number of the code that a call ended with.
+// CodeNumber returns the number of a call's result code.
 func CodeNumber(err error) int {
 	if err == nil {
 		return 0
@@ -40,7 +40,7 @@ func CodeNumber(err error) int {
 	return GRPCCodes + int(codes.Unknown)
 }
 
-// CodeName returns the name of a code, in capitals as in the protocol.
+// CodeName returns the name of a result code, in upper case as in the protocol.
 func CodeName(number int) string {
 	switch {
 	case number == 0:
@@ -51,7 +51,7 @@ func CodeName(number int) string {
 	return capitals(codes.Code(number - GRPCCodes).String())
 }
 
-// capitals writes DeadlineExceeded as DEADLINE_EXCEEDED.
+// upperSnakeCase converts a name such as DeadlineExceeded to DEADLINE_EXCEEDED.
 func capitals(s string) string {
 	var b []byte
 	for i := range len(s) {

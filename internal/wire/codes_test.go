@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Every error of the contract has its own name in the metrics, both as a Go error and as a gRPC
-// status. So has every gRPC code.
+// Every error of package sema has its own name in the metrics, whether it is a Go error or a gRPC
+// status. So does every gRPC code.
 func TestCodes(t *testing.T) {
 	t.Parallel()
 	for _, row := range errorTable {

@@ -49,7 +49,8 @@ func InfoFromWire(m *semav1.Info) sema.Info {
 	return info
 }
 
-// statusFromWire keeps an unknown number recognisably unknown.
+// statusFromWire maps an out-of-range number to an invalid status, so that it cannot wrap around to a
+// valid one.
 func statusFromWire(s semav1.Status) sema.Status {
 	if s < 0 || s > 255 {
 		return 0
@@ -79,6 +80,7 @@ func AttemptToWire(a sema.Attempt, retry bool) *semav1.Attempt {
 	return &semav1.Attempt{Client: a.Client[:], Seq: a.Seq, LowestOpen: a.LowestOpen, Retry: retry}
 }
 
+// AttemptFromWire is the inverse of AttemptToWire. It fails if the client ID has the wrong length.
 func AttemptFromWire(m *semav1.Attempt) (sema.Attempt, error) {
 	a := sema.Attempt{Seq: m.GetSeq(), LowestOpen: m.GetLowestOpen()}
 	switch len(m.GetClient()) {
@@ -91,7 +93,7 @@ func AttemptFromWire(m *semav1.Attempt) (sema.Attempt, error) {
 	return a, nil
 }
 
-// InfosToWire converts a page.
+// InfosToWire converts a list of Infos to protobuf messages.
 func InfosToWire(infos []sema.Info) []*semav1.Info {
 	out := make([]*semav1.Info, len(infos))
 	for i, info := range infos {
@@ -129,6 +131,7 @@ func LineFromWire(ms []*semav1.Ticket) []sema.Ticket {
 	return out
 }
 
+// GetResultToWire is the inverse of GetResultFromWire.
 func GetResultToWire(got GetResult) *semav1.GetResponse {
 	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: InfosToWire(got.Holders), Truncated: got.Truncated}
 	if got.ExpiresIn != nil {
@@ -147,6 +150,7 @@ func GetResultFromWire(m *semav1.GetResponse) GetResult {
 	return got
 }
 
+// LinesToWire converts the queues of a List response, sorted by name.
 func LinesToWire(lines map[string][]sema.Ticket) []*semav1.Line {
 	var out []*semav1.Line
 	for _, name := range slices.Sorted(maps.Keys(lines)) {
@@ -167,6 +171,7 @@ func LinesFromWire(ms []*semav1.Line) map[string][]sema.Ticket {
 	return out
 }
 
+// HoldersToWire converts the holders of a List response, sorted by name.
 func HoldersToWire(holders map[string][]sema.Info) []*semav1.Holders {
 	var out []*semav1.Holders
 	for _, name := range slices.Sorted(maps.Keys(holders)) {
@@ -196,6 +201,7 @@ func TouchAllToWire(req TouchAllRequest) *semav1.TouchAllRequest {
 	return m
 }
 
+// TouchAllFromWire is the inverse of TouchAllToWire.
 func TouchAllFromWire(m *semav1.TouchAllRequest) (TouchAllRequest, error) {
 	attempt, err := AttemptFromWire(m.GetAttempt())
 	req := TouchAllRequest{Attempt: attempt, Holds: make([]HoldID, len(m.GetHolds()))}
@@ -205,6 +211,7 @@ func TouchAllFromWire(m *semav1.TouchAllRequest) (TouchAllRequest, error) {
 	return req, err
 }
 
+// OutcomesToWire is the inverse of OutcomesFromWire.
 func OutcomesToWire(outcomes []TouchOutcome) *semav1.TouchAllResponse {
 	m := &semav1.TouchAllResponse{Outcomes: make([]*semav1.TouchOutcome, len(outcomes))}
 	for i, o := range outcomes {

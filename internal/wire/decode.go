@@ -26,11 +26,11 @@ type CallMessage struct {
 	Cancel bool          // the message cancels the call with this ID
 }
 
-// MaxTimeout bounds how long a caller may say that it waits. Anything longer is taken for this.
+// MaxTimeout is the longest time limit of a call. Longer ones are reduced to it.
 const MaxTimeout = 365 * 24 * time.Hour
 
-// ReadCalls reads a sema.v1.ExchangeRequest, and calls each for every call in it. The CallMessage
-// is used again when each has returned.
+// ReadCalls decodes a sema.v1.ExchangeRequest and passes every call in it to each. It reuses the
+// CallMessage after each returns.
 func ReadCalls(data []byte, each func(*CallMessage)) error {
 	f := fields{rest: data}
 	var m CallMessage
@@ -75,7 +75,7 @@ func (m *CallMessage) read(f *fields) {
 	}
 }
 
-// readMethod decodes the current field if it holds a request. The last such field counts.
+// readMethod decodes the current field if it holds a request. If there are several, the last one wins.
 func (m *CallMessage) readMethod(f *fields) {
 	method := f.num - methodField
 	if f.typ != bytesType || method < 1 || method > protowire.Number(MethodGet) {
@@ -118,7 +118,7 @@ func (m *CallMessage) readRequest(f *fields) {
 			m.Line = int(uint32(f.bits))
 		case m.Method == MethodGet && f.is(4, varintType):
 			m.Token = f.bits
-		case m.Method == MethodGet: // what follows is of touches and releases
+		case m.Method == MethodGet: // the remaining cases are for Touch and Release
 		case f.is(2, varintType):
 			m.Token = f.bits
 		case f.is(3, bytesType):
@@ -146,7 +146,7 @@ func (m *CallMessage) readAttempt(f *fields) {
 	}
 }
 
-// AnswerMessage is a sema.v1.Answer that was read. It shares no memory with the message.
+// AnswerMessage is a decoded sema.v1.Answer. It shares no memory with the message.
 type AnswerMessage struct {
 	Answer
 	ID     uint64
@@ -155,7 +155,7 @@ type AnswerMessage struct {
 	Queued bool        // the message reports a queue position and is not the final response
 }
 
-// ReadAnswers appends the answers of a sema.v1.ExchangeResponse to dst.
+// ReadAnswers decodes a sema.v1.ExchangeResponse and appends its responses to dst.
 func ReadAnswers(dst []AnswerMessage, data []byte) (_ []AnswerMessage, draining bool, err error) {
 	f := fields{rest: data}
 	for f.next() {
@@ -225,8 +225,8 @@ func (m *AnswerMessage) readResponse(f *fields) {
 	}
 }
 
-// readError reads a google.rpc.Status. It never returns nil: a call that failed must not look as if
-// it had succeeded, even if its error cannot be read.
+// readError decodes a google.rpc.Status. It never returns nil, so that a failed call cannot appear
+// successful even if its error is malformed.
 func readError(data []byte) error {
 	var st spb.Status
 	if err := proto.Unmarshal(data, &st); err != nil {
@@ -287,21 +287,21 @@ func readTicket(f *fields, t *sema.Ticket) {
 func (f *fields) duration() time.Duration {
 	seconds, nanos := f.span()
 	d := durationpb.Duration{Seconds: seconds, Nanos: int32(nanos)}
-	return d.AsDuration() // which stays within the range of a time.Duration
+	return d.AsDuration() // saturates instead of overflowing
 }
 
 func (f *fields) time() time.Time { return time.Unix(f.span()).UTC() }
 
-// fields reads a message field by field. As protobuf demands, unknown fields are skipped, and if a
-// field comes twice, the last one counts.
+// fields iterates over the fields of a message. As protobuf requires, its users skip unknown fields and
+// let the last of repeated values win.
 type fields struct {
 	rest []byte
 	err  error
 
 	num  protowire.Number
 	typ  protowire.Type
-	bits uint64 // of a varint
-	data []byte // of bytes; shares memory with the input
+	bits uint64 // the value of a varint field
+	data []byte // the value of a bytes field; shares memory with the input
 }
 
 func (f *fields) next() bool {
@@ -333,8 +333,8 @@ func (f *fields) next() bool {
 	return false
 }
 
-// consumeTag, consumeVarint and consumeBytes are protowire's, and faster for numbers of one byte,
-// which nearly all are.
+// consumeTag, consumeVarint and consumeBytes are like protowire's functions, with a fast path for
+// one-byte values, which are the most common.
 func consumeTag(b []byte) (protowire.Number, protowire.Type, int) {
 	if len(b) > 0 && 1<<3 <= b[0] && b[0] < 0x80 {
 		return protowire.Number(b[0] >> 3), protowire.Type(b[0] & 7), 1
@@ -376,8 +376,8 @@ func (f *fields) fail(err error) {
 	}
 }
 
-// embedded returns the fields of the message in this field. The caller passes them to leave when it
-// has read them.
+// embedded returns the fields of the message in the current field. After reading them, the caller must
+// pass them to leave, which propagates any error.
 func (f *fields) embedded() fields { return fields{rest: f.data} }
 
 func (f *fields) leave(inner *fields) {
@@ -386,7 +386,7 @@ func (f *fields) leave(inner *fields) {
 	}
 }
 
-// span reads a Duration or a Timestamp.
+// secondsNanos decodes a Duration or a Timestamp.
 func (f *fields) span() (seconds, nanos int64) {
 	inner := f.embedded()
 	for inner.next() {

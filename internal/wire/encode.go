@@ -11,17 +11,17 @@ import (
 	"github.com/semanode/sema/internal/protoenc"
 )
 
-// The messages of an exchange are written and read by hand. They carry every frequent call, and the
-// generated code would allocate some twenty objects for each. The bytes are the same as those of
-// the generated sema.v1.ExchangeRequest and sema.v1.ExchangeResponse, as TestExchangeIsProtobuf
-// shows.
+// The messages of the multiplexed stream are encoded and decoded by hand, because they carry every
+// frequent call and the generated code would allocate about twenty objects for each. The bytes are the
+// same as those of the generated sema.v1.ExchangeRequest and sema.v1.ExchangeResponse, which
+// TestCallEncodingMatchesProtobuf and TestResponseEncodingMatchesProtobuf in package transport check.
 
 const (
 	bytesType  = protowire.BytesType
 	varintType = protowire.VarintType
 )
 
-// appendSpan writes a Duration or a Timestamp: both are seconds and nanoseconds.
+// appendSecondsNanos encodes a Duration or a Timestamp, which have the same fields.
 func appendSpan(b []byte, num protowire.Number, seconds, nanos int64) []byte {
 	b, at := protoenc.Begin(b, num)
 	b = protoenc.Uint(b, 1, uint64(seconds))
@@ -52,7 +52,7 @@ func appendAttempt(b []byte, num protowire.Number, a *sema.Attempt, retry bool) 
 	return protoenc.End(b, at)
 }
 
-// appendInfo leaves out the name if it is the one that was asked for.
+// appendInfo omits the name if it equals the requested one, which the client already has.
 func appendInfo(b []byte, num protowire.Number, info *sema.Info, asked string) []byte {
 	b, at := protoenc.Begin(b, num)
 	b = protoenc.Uint(b, 1, uint64(info.Status))
@@ -73,16 +73,16 @@ func appendInfo(b []byte, num protowire.Number, info *sema.Info, asked string) [
 	return protoenc.End(b, at)
 }
 
-// methodField plus the number of a [Method] is the field for that method, in a sema.v1.Call as well
-// as in a sema.v1.Answer.
+// methodField plus a [Method] is the field number of that method, in both sema.v1.Call and
+// sema.v1.Answer.
 const methodField = 2
 
-// AppendCall writes a sema.v1.Call into an ExchangeRequest.
+// AppendCall appends a sema.v1.Call to an ExchangeRequest.
 func AppendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
 	b, outer := protoenc.Begin(b, 1)
 	b = protoenc.Uint(b, 1, id)
 	b = protoenc.Uint(b, 2, uint64(timeout.Microseconds()))
-	if len(c.Trace) > 0 { // at the same place as in the generated code
+	if len(c.Trace) > 0 { // in the same order as the generated code
 		b = protoenc.Bytes(b, traceField, c.Trace)
 	}
 	if c.Account == nil || c.Forwarder == "" {
@@ -96,7 +96,7 @@ func AppendCall(b []byte, id uint64, c *Call, timeout time.Duration) []byte {
 // chargedField is the field of a sema.v1.Call for a ChargedCall.
 const chargedField = 10
 
-// appendRequest writes the request of a sema.v1.Call or ChargedCall, which use the same fields.
+// appendRequest encodes the request of a sema.v1.Call or ChargedCall, which use the same fields.
 func appendRequest(b []byte, c *Call) []byte {
 	b, at := protoenc.Begin(b, methodField+protowire.Number(c.Method))
 	switch c.Method {
@@ -118,9 +118,10 @@ func appendRequest(b []byte, c *Call) []byte {
 // traceField is the field of a sema.v1.Call for its caller's span.
 const traceField = 9
 
-// cancelField is the field of a sema.v1.Call that cancels the one with the same id.
+// cancelField is the field of a sema.v1.Call that cancels the call with the same ID.
 const cancelField = 8
 
+// AppendCancel appends the cancellation of a call to an ExchangeRequest.
 func AppendCancel(b []byte, id uint64) []byte {
 	b, outer := protoenc.Begin(b, 1)
 	b = protoenc.Uint(b, 1, id)
@@ -131,7 +132,7 @@ func AppendCancel(b []byte, id uint64) []byte {
 // errorField is the field of a sema.v1.Answer for its error.
 const errorField = 8
 
-// AppendAnswer writes the answer to a call into an ExchangeResponse.
+// AppendAnswer appends the response of a call to an ExchangeResponse.
 func AppendAnswer(b []byte, id uint64, c *Call) []byte {
 	b, outer := protoenc.Begin(b, 1)
 	b = protoenc.Uint(b, 1, id)
@@ -139,8 +140,8 @@ func AppendAnswer(b []byte, id uint64, c *Call) []byte {
 	if c.Err != nil {
 		st, _ := status.FromError(ErrorToStatus(c.Err))
 		data, err := proto.Marshal(st.Proto())
-		if err != nil { // the text of a status that came from elsewhere is not UTF-8
-			data = nil // reads as code OK, of which readError makes an error
+		if err != nil { // a status from another source may have text that is not UTF-8
+			data = nil // decodes as code OK, which readError converts to an error
 		}
 		b = protoenc.Bytes(b, errorField, data)
 		return protoenc.End(b, outer)
@@ -162,7 +163,7 @@ func AppendAnswer(b []byte, id uint64, c *Call) []byte {
 	return protoenc.End(protoenc.End(b, at), outer)
 }
 
-// AppendPlace writes the place in line of a Wait into an ExchangeResponse.
+// AppendPlace appends the queue position of a Wait to an ExchangeResponse.
 func AppendPlace(b []byte, id uint64, p *sema.Place, asked string) []byte {
 	b, outer := protoenc.Begin(b, 1)
 	b = protoenc.Uint(b, 1, id)
@@ -181,7 +182,7 @@ func appendTicket(b []byte, num protowire.Number, t sema.Ticket) []byte {
 	return protoenc.End(b, at)
 }
 
-// drainingField is the field of a sema.v1.ExchangeResponse that says that the node stops.
+// drainingField is the field of a sema.v1.ExchangeResponse that announces the node's shutdown.
 const drainingField = 2
 
 // AppendDraining notifies the client, in an ExchangeResponse, that the node is shutting down.

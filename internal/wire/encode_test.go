@@ -35,7 +35,7 @@ func TestConsumeMatchesProtowire(t *testing.T) {
 	}
 }
 
-// BenchmarkWire measures encoding and decoding of a refused acquire.
+// BenchmarkWire measures encoding and decoding of an acquire of a busy lock.
 func BenchmarkWire(b *testing.B) {
 	now := time.Unix(1_700_000_000, 123_456_789)
 	c := Call{Method: MethodAcquire, Name: "jobs/nightly", Owner: "host-12345", Timeout: 30 * time.Second,

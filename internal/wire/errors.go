@@ -13,9 +13,9 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// errorTable has all errors that cross the wire, and is used in both directions. Append only:
-// numbers and codes are part of the protocol. The first row that matches counts. So "outcome
-// unknown" comes first: whatever caused it, it must not arrive as a failure.
+// errorTable lists the errors that are sent over the wire, and is used in both directions. Only append
+// to it: the numbers and codes are part of the protocol. The first matching row applies, so
+// ErrOutcomeUnknown comes first: whatever error it wraps, it must not arrive as a definite failure.
 var errorTable = []struct {
 	sentinel error
 	code     semav1.ErrorCode
@@ -90,7 +90,7 @@ func errorDetail(code semav1.ErrorCode, err error) *semav1.ErrorDetail {
 	return detail
 }
 
-// codeOf and errorOfCode convert errors where only their number crosses the wire.
+// codeOf and errorOfCode convert errors that are sent only as a number.
 func codeOf(err error) semav1.ErrorCode {
 	if err == nil {
 		return semav1.ErrorCode_ERROR_CODE_UNSPECIFIED
@@ -100,7 +100,7 @@ func codeOf(err error) semav1.ErrorCode {
 			return row.code
 		}
 	}
-	return semav1.ErrorCode_OUTCOME_UNKNOWN // nothing else is safe for an error that the table does not have
+	return semav1.ErrorCode_OUTCOME_UNKNOWN // the only safe code for an error that is not in the table
 }
 
 func errorOfCode(code semav1.ErrorCode) error {
@@ -115,7 +115,7 @@ func errorOfCode(code semav1.ErrorCode) error {
 	return fmt.Errorf("sema: unknown error code %d", code)
 }
 
-// faults collects every InvalidError of a tree of joined errors.
+// violations returns every InvalidError in a tree of wrapped and joined errors.
 func faults(err error) []*sema.InvalidError {
 	switch err := err.(type) {
 	case *sema.InvalidError:
@@ -172,7 +172,7 @@ func ErrorFromStatus(err error) error {
 	return err
 }
 
-// wireError returns an error with the text that was sent, which matches the sentinel.
+// wireError returns an error that has the received text and matches the sentinel.
 func wireError(sentinel error, message string) error {
 	if message == sentinel.Error() {
 		return sentinel

@@ -60,7 +60,7 @@ func (r RemoveRequest) Validate() error {
 	return errors.Join(ValidateNodeID(r.ID), validateMember(r.Member))
 }
 
-// maxMemberBytes is room for a node's id and its disk's incarnation.
+// maxMemberBytes is enough for a node ID and its incarnation.
 const maxMemberBytes = 128
 
 func validateMember(name string) error {
@@ -70,6 +70,7 @@ func validateMember(name string) error {
 	return nil
 }
 
+// ValidateNodeID checks the length of a node ID.
 func ValidateNodeID(id string) error {
 	if len(id) < 1 || len(id) > 64 {
 		return &sema.InvalidError{Field: "id", Value: id[:min(len(id), 64)], Limit: "a node ID of 1 to 64 bytes"}

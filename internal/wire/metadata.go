@@ -1,6 +1,6 @@
 package wire
 
-// The metadata keys of the protocol. See the package documentation.
+// The metadata keys of the protocol. Package transport documents them.
 const (
 	ForwardedKey = "sema-forwarded"
 	LeaderKey    = "sema-leader"

@@ -26,7 +26,7 @@ type SaveRequest struct {
 // ReceiveSave calls Save and copies the backup to the given writer. It returns the error of the
 // call or of a failed write.
 func ReceiveSave(c semav1.BackupClient, ctx context.Context, m *semav1.SaveRequest, to io.Writer, opts ...grpc.CallOption) error {
-	ctx, cancel := context.WithCancel(ctx) // a stream that is not read to its end must be cancelled
+	ctx, cancel := context.WithCancel(ctx) // releases the stream if it is not read to its end
 	defer cancel()
 	stream, err := c.Save(ctx, m, opts...)
 	if err != nil {

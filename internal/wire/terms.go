@@ -14,14 +14,15 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// Terms travel with the request's timeout, which is missing where it usually is. A node that is too
-// old to know them takes that for an invalid request. Without this it would ignore them, and grant an
-// exclusive lock to a reader.
+// A request with lock options carries its TTL inside the terms and omits the usual timeout field. A
+// node that is too old to support terms then rejects the request as invalid. Otherwise it would ignore
+// the terms, and grant an exclusive lock to a reader.
 
-// ErrTimeoutBesideTerms is for clients that would be granted one by an old node.
+// ErrTimeoutBesideTerms rejects a request that has both terms and the usual timeout field, because an
+// old node would grant it as an exclusive lock.
 var ErrTimeoutBesideTerms = &sema.InvalidError{Field: "terms", Value: "set together with timeout", Limit: "the timeout only inside terms"}
 
-// termsToWire returns the timeout of an acquire, or its terms with the timeout in them.
+// termsToWire returns either the TTL of an acquire or its terms, which then contain the TTL.
 func termsToWire(c *Call) (*durationpb.Duration, *semav1.Terms) {
 	if c.Terms == nil {
 		return durationpb.New(c.Timeout), nil
@@ -45,8 +46,8 @@ func termsFromWire(m *semav1.Terms) sema.Terms {
 	return sema.Terms{Permits: count(uint64(m.GetPermits())), Weight: count(uint64(m.GetWeight())), Shared: m.GetShared(), AtLeast: m.GetAtLeast().AsDuration()}
 }
 
-// count converts a number of 32 bits as protobuf does. On a machine where it is too large for an int, it is
-// still too large to be valid.
+// countFromWire truncates a varint to 32 bits, as protobuf does, and limits it to the range of an int
+// on every platform. A value that is reduced is still too large to be valid.
 func count(bits uint64) int { return int(min(uint64(uint32(bits)), math.MaxInt32)) }
 
 func appendTerms(b []byte, num protowire.Number, t *sema.Terms, timeout time.Duration) []byte {
@@ -113,7 +114,7 @@ func appendSharing(b []byte, num protowire.Number, info *sema.Info) []byte {
 	return protoenc.End(b, at)
 }
 
-// readSharing reads the message in this field.
+// readSharing decodes the sema.v1.Sharing in the current field.
 func readSharing(f *fields, info *sema.Info) {
 	var s sema.Sharing
 	var inUse, limit int

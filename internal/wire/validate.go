@@ -15,8 +15,7 @@ func invalidInt(field string, value int, limit string) error {
 	return &sema.InvalidError{Field: field, Value: strconv.Itoa(value), Limit: limit}
 }
 
-// renameField gives the fault of a text that is checked like a name its own
-// field's name.
+// renameField changes the field of an InvalidError, for values that are validated like a name.
 func renameField(field string, err error) error {
 	var invalid *sema.InvalidError
 	if !errors.As(err, &invalid) {
@@ -27,6 +26,7 @@ func renameField(field string, err error) error {
 	return &renamed
 }
 
+// ValidateAttempt checks that an attempt is absent or has a client, and that Seq is close to LowestOpen.
 func ValidateAttempt(a sema.Attempt) error {
 	switch {
 	case a.Client.IsZero() && (a.Seq != 0 || a.LowestOpen != 0):
@@ -39,8 +39,8 @@ func ValidateAttempt(a sema.Attempt) error {
 	return nil
 }
 
-// CheckEncodable returns an error for a call that would make the message invalid, which would fail all others
-// in it.
+// CheckEncodable returns an error for a call that would make its message invalid, and so fail all other
+// calls in that message.
 func CheckEncodable(c *Call) error {
 	acquires := c.Method == MethodAcquire || c.Method == MethodWait
 	switch {

@@ -28,7 +28,7 @@ type EncodedChange []byte
 // AppendChange appends the encoding of c to dst.
 func AppendChange(dst EncodedChange, c sema.Change) EncodedChange {
 	encoded, err := proto.MarshalOptions{}.MarshalAppend(dst, ChangeToWire(c))
-	if err != nil { // only text that is not UTF-8 is refused, and names and owners are
+	if err != nil { // only invalid UTF-8 fails, and names and owners have been validated
 		return dst
 	}
 	return encoded
