@@ -87,12 +87,12 @@ func ports(t *testing.T, in network) []port {
 			conn, client := s.dial(t, ca, grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return in.dial(ctx, s.lis) }))
 			defer conn.Close()
 			_, err := client.Get(ctx, &semav1.GetRequest{Name: "a"}, grpc.WaitForReady(true))
-			return justNotFound(err)
+			return expectNotFound(err)
 		}},
 	}
 }
 
-func justNotFound(err error) error {
+func expectNotFound(err error) error {
 	if err != nil && strings.Contains(err.Error(), "not found") {
 		return nil
 	}
@@ -146,7 +146,7 @@ func (s *tlsServer) dial(t testing.TB, ca *pkitest.CA, options ...grpc.DialOptio
 
 // Each port closes a connection that sends invalid data, without a response, and serves the next
 // client.
-func TestNonsenseIsTurnedAway(t *testing.T) {
+func TestPortsRejectInvalidHandshakes(t *testing.T) {
 	for _, p := range ports(t, loopback) {
 		for name, bytes := range map[string][]byte{
 			"http":                    []byte("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"),
@@ -173,7 +173,7 @@ func TestNonsenseIsTurnedAway(t *testing.T) {
 				if errors.Is(err, os.ErrDeadlineExceeded) || len(got) > 16 {
 					t.Errorf("it was answered %q, %v", got, err)
 				}
-				if err := p.use(within(t, patience)); err != nil {
+				if err := p.use(testContext(t)); err != nil {
 					t.Errorf("whoever comes next: %v", err)
 				}
 			})
@@ -183,7 +183,7 @@ func TestNonsenseIsTurnedAway(t *testing.T) {
 
 // A peer that sends its handshake one byte at a time is disconnected at the handshake timeout. Other
 // clients are served in the meantime.
-func TestSlowLoris(t *testing.T) {
+func TestSlowLorisIsDisconnected(t *testing.T) {
 	t.Parallel()
 	hello := append([]byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"), make([]byte, 501)...) // the start of a ClientHello
 	synctest.Test(t, func(t *testing.T) {
@@ -192,10 +192,10 @@ func TestSlowLoris(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			start, hungUp := time.Now(), make(chan time.Time, 1)
+			start, closed := time.Now(), make(chan time.Time, 1)
 			go func() {
 				_, _ = conn.Read(make([]byte, 1))
-				hungUp <- time.Now()
+				closed <- time.Now()
 			}()
 			for i, b := range hello {
 				time.Sleep(200 * time.Millisecond)
@@ -203,12 +203,12 @@ func TestSlowLoris(t *testing.T) {
 					break
 				}
 				if i%10 == 0 {
-					if err := p.use(within(t, patience)); err != nil {
+					if err := p.use(testContext(t)); err != nil {
 						t.Fatalf("%s: another one: %v", p.name, err)
 					}
 				}
 			}
-			if took := (<-hungUp).Sub(start); took > 11*time.Second {
+			if took := (<-closed).Sub(start); took > 11*time.Second {
 				t.Errorf("%s: it is listened to for %v", p.name, took)
 			}
 			_ = conn.Close()
@@ -217,7 +217,7 @@ func TestSlowLoris(t *testing.T) {
 }
 
 // A client can connect while more silent connections are open than a port allows.
-func TestHalfOpenConnections(t *testing.T) {
+func TestHalfOpenConnectionsDoNotBlockClients(t *testing.T) {
 	for _, p := range ports(t, loopback) {
 		t.Run(p.name, func(t *testing.T) {
 			const many = 3 * connlimit.MaxPending
@@ -240,7 +240,7 @@ func TestHalfOpenConnections(t *testing.T) {
 				open = append(open, conn)
 				if i%200 == 0 {
 					start := time.Now()
-					if err := p.use(within(t, patience)); err != nil {
+					if err := p.use(testContext(t)); err != nil {
 						t.Fatalf("beside %d half open connections: %v", i, err)
 					}
 					longest = max(longest, time.Since(start))

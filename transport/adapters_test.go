@@ -29,7 +29,7 @@ import (
 
 // adapter is a node with access control, reached over one protocol.
 type adapter struct {
-	*guarded
+	*securedNode
 	leader *fakenode.Node // the node itself, or the one that it forwards to
 	calls  *transport.Calls
 	as     func(access.Token) adaptertest.Client
@@ -43,8 +43,8 @@ func forEveryAdapter(t *testing.T, test func(*testing.T, adapter)) {
 			t.Run(name+"/"+role, func(t *testing.T) {
 				t.Parallel()
 				a := adapter{calls: transport.NewCalls()}
-				a.guarded = guard(t, false, func(cfg *transport.ServerConfig) {
-					cfg.MaxConns, cfg.Calls, cfg.Peers = 100, a.calls, passing(t)
+				a.securedNode = serveSecured(t, false, func(cfg *transport.ServerConfig) {
+					cfg.MaxConns, cfg.Calls, cfg.Peers = 100, a.calls, newPeers(t)
 					cfg.HTTP = transport.HTTPServiceFunc(func(g *transport.Gateway) http.Handler {
 						return httpapi.New(httpapi.Config{Backend: func(r *http.Request) httpapi.Backend { return g.Backend(r) }})
 					})
@@ -69,7 +69,7 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // follow makes the node a follower of the leader at the given address.
-func (g *guarded) follow(addr string) {
+func (g *securedNode) follow(addr string) {
 	g.Intercept(func(context.Context, any, func() error) error {
 		return &sema.NotLeaderError{Leader: sema.Leader{ID: "n2", RaftAddr: addr}}
 	})
@@ -105,7 +105,7 @@ func TestAdaptersCheckPermissions(t *testing.T) {
 			write, read error
 		}{
 			{"", "shipping/", sema.ErrUnauthenticated, sema.ErrUnauthenticated},
-			{stranger, "shipping/", sema.ErrUnauthenticated, sema.ErrUnauthenticated},
+			{unknownToken, "shipping/", sema.ErrUnauthenticated, sema.ErrUnauthenticated},
 			{shipping, "billing/", sema.ErrDenied, sema.ErrDenied},
 			{operator, "shipping/", sema.ErrDenied, nil},
 			{shipping, "shipping/", nil, nil},
@@ -117,7 +117,7 @@ func TestAdaptersCheckPermissions(t *testing.T) {
 					want = tc.read
 				}
 				call, before := validCall(m, tc.prefix, 1), len(a.leader.Requests())
-				send(within(t, patience), call)
+				send(testContext(t), call)
 				executed := len(a.leader.Requests()) > before
 				if executed != (want == nil) || want != nil && !errors.Is(call.Err, want) {
 					t.Errorf("%v of %s: executed = %v, error = %v; want error %v", m, call.Name, executed, call.Err, want)
@@ -133,7 +133,7 @@ func TestAdaptersChargeTheCallersAccount(t *testing.T) {
 		for _, m := range allMethods {
 			call := validCall(m, "shipping/", 1)
 			call.Account, call.Forwarder = &transport.Account{Identity: "billing"}, "n3" // a claim that must be ignored
-			send(within(t, patience), call)
+			send(testContext(t), call)
 		}
 		want, charged := transport.Account{Identity: "shipping", Holds: 7, Tickets: 3, AllHolds: 50}, accountsOf(a.leader)
 		if len(charged) < 4 || slices.ContainsFunc(charged, func(got transport.Account) bool { return got != want }) {
@@ -172,7 +172,7 @@ func TestAdaptersRedactTheHolder(t *testing.T) {
 		for prefix, want := range map[string]string{"shipping/": "other", "hidden/": transport.SomebodyElse} {
 			call := validCall(transport.MethodAcquire, prefix, prefix[0])
 			a.occupy(t, call.Name)
-			a.as(shipping)(within(t, patience), call)
+			a.as(shipping)(testContext(t), call)
 			if got := call.Info; call.Err != nil || got.Owner != want || (got.Token == 0) != (want == transport.SomebodyElse) {
 				t.Errorf("%s: got %+v, %v; want owner %q", call.Name, got, call.Err, want)
 			}
@@ -186,7 +186,7 @@ func TestAdaptersLimitClients(t *testing.T) {
 		send := a.as(shipping)
 		for client, want := range []error{nil, nil, sema.ErrLimit} {
 			call := validCall(transport.MethodAcquire, "shipping/", byte(client+1))
-			if send(within(t, patience), call); !errors.Is(call.Err, want) {
+			if send(testContext(t), call); !errors.Is(call.Err, want) {
 				t.Errorf("client %d: got %v, want %v", client+1, call.Err, want)
 			}
 		}
@@ -198,16 +198,16 @@ func TestAdaptersLimitTheRateButRenew(t *testing.T) {
 		a.reload(twoClients) // lets "limited" acquire
 		send, held := a.as(limited), a.occupy(t, "held")
 		await(t, "a request exceeds the rate", func() bool {
-			_, err := send.Get(within(t, patience), transport.GetRequest{Name: held.Name})
+			_, err := send.Get(testContext(t), transport.GetRequest{Name: held.Name})
 			return errors.Is(err, sema.ErrLimit)
 		})
-		if _, err := send.Touch(within(t, patience), transport.TouchRequest{Name: held.Name, Token: held.Token}); err != nil {
+		if _, err := send.Touch(testContext(t), transport.TouchRequest{Name: held.Name, Token: held.Token}); err != nil {
 			t.Errorf("renewal above the rate: %v", err)
 		}
 	})
 }
 
-func TestAdaptersEndWaitsWithThePermission(t *testing.T) {
+func TestAdaptersEndWaitsWhenPermissionIsRevoked(t *testing.T) {
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		call := validCall(transport.MethodWait, "shipping/", 1)
 		a.occupy(t, call.Name)
@@ -228,8 +228,8 @@ func TestAdaptersEndWaitsWithThePermission(t *testing.T) {
 func TestAdaptersCountAndAuditCalls(t *testing.T) {
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		send := a.as(shipping)
-		send(within(t, patience), validCall(transport.MethodAcquire, "shipping/", 1))
-		send(within(t, patience), validCall(transport.MethodAcquire, "billing/", 1))
+		send(testContext(t), validCall(transport.MethodAcquire, "shipping/", 1))
+		send(testContext(t), validCall(transport.MethodAcquire, "billing/", 1))
 		for _, of := range a.calls.Read() {
 			if of.Method == "Acquire" && (of.Codes["OK"] != 1 || of.Codes["DENIED"] != 1 || of.Took.Count != 2) {
 				t.Errorf("counted %v in %d observations, want one OK and one DENIED", of.Codes, of.Took.Count)
@@ -278,9 +278,9 @@ func TestAccountReachesAnOlderLeader(t *testing.T) {
 	semav1.RegisterSemaServer(server, leader)
 	go server.Serve(lis)
 	t.Cleanup(server.Stop)
-	g := guard(t, false, func(cfg *transport.ServerConfig) { cfg.Peers = passing(t) })
+	g := serveSecured(t, false, func(cfg *transport.ServerConfig) { cfg.Peers = newPeers(t) })
 	g.follow(lis.Addr().String())
-	resp, err := g.client(shipping).Release(within(t, patience), &semav1.ReleaseRequest{Name: "shipping/1", Token: 1})
+	resp, err := g.client(shipping).Release(testContext(t), &semav1.ReleaseRequest{Name: "shipping/1", Token: 1})
 	if got := leader.account.Load(); !resp.GetReleased() || got == nil || got.Identity != "shipping" {
 		t.Errorf("got %v, %v with account %+v; want a release by shipping", resp, err, got)
 	}
@@ -303,9 +303,9 @@ func TestAdaptersCountADisconnectAsCanceled(t *testing.T) {
 
 func TestStreamsAreAuthenticatedBeforeTheirRequest(t *testing.T) {
 	t.Parallel()
-	conn := guard(t, false, nil).connect(stranger, nil)
+	conn := serveSecured(t, false, nil).connect(unknownToken, nil)
 	for _, method := range []string{semav1.Sema_Wait_FullMethodName, semav1.Watcher_Watch_FullMethodName, semav1.Backup_Save_FullMethodName} {
-		stream, err := conn.NewStream(within(t, patience), &grpc.StreamDesc{ServerStreams: true}, method)
+		stream, err := conn.NewStream(testContext(t), &grpc.StreamDesc{ServerStreams: true}, method)
 		if err == nil {
 			err = stream.RecvMsg(new(semav1.WaitResponse))
 		}
@@ -318,12 +318,12 @@ func TestStreamsAreAuthenticatedBeforeTheirRequest(t *testing.T) {
 func TestLargeReadsDoNotUseTheSharedStream(t *testing.T) {
 	t.Parallel()
 	calls := transport.NewCalls()
-	leader, follower := serveWith(t, transport.ServerConfig{NodeID: "n2", Calls: calls}), serve(t, "n1", passing(t))
+	leader, follower := serveWith(t, transport.ServerConfig{NodeID: "n2", Calls: calls}), serve(t, "n1", newPeers(t))
 	follower.follow("n2", leader.addr)
 	stream := newStream(t, follower.conn)
 	for _, tc := range []struct{ line, streams int }{{10, 0}, {0, 1}} {
 		call := &transport.Call{Method: transport.MethodGet, Name: "free", Line: tc.line}
-		stream.Do(within(t, patience), call, 0, nil)
+		stream.Do(testContext(t), call, 0, nil)
 		if _, streams := calls.Open(); status.Code(call.Err) != codes.NotFound || streams != tc.streams {
 			t.Errorf("line %d: got %v with %d streams at the leader, want NotFound with %d", tc.line, call.Err, streams, tc.streams)
 		}

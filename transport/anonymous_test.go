@@ -18,7 +18,7 @@ import (
 )
 
 // rawClient sends HTTP/2 frames, so that it can open calls without sending their requests.
-type opener struct {
+type rawClient struct {
 	t       *testing.T
 	method  string
 	conn    net.Conn
@@ -28,14 +28,14 @@ type opener struct {
 	last    uint32
 }
 
-func openCalls(t *testing.T, addr string) *opener {
+func dialRaw(t *testing.T, addr string) *rawClient {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	o := &opener{t: t, method: semav1.Sema_Get_FullMethodName, conn: conn, frames: http2.NewFramer(conn, conn)}
+	o := &rawClient{t: t, method: semav1.Sema_Get_FullMethodName, conn: conn, frames: http2.NewFramer(conn, conn)}
 	o.encode = hpack.NewEncoder(&o.headers)
 	_, _ = conn.Write([]byte(http2.ClientPreface))
 	_ = o.frames.WriteSettings()
@@ -44,7 +44,7 @@ func openCalls(t *testing.T, addr string) *opener {
 
 // open opens n more calls, with the token unless it is empty. It returns an error if the server has
 // closed the connection. It ignores write errors, which have the same cause.
-func (o *opener) open(n int, token access.Token) error {
+func (o *rawClient) open(n int, token access.Token) error {
 	o.t.Helper()
 	fields := []hpack.HeaderField{{Name: ":method", Value: "POST"}, {Name: ":scheme", Value: "http"}, {Name: ":path", Value: o.method},
 		{Name: ":authority", Value: "node"}, {Name: "content-type", Value: "application/grpc"}, {Name: "te", Value: "trailers"}, {Name: "grpc-encoding", Value: gzip.Name}}
@@ -75,27 +75,27 @@ func (o *opener) open(n int, token access.Token) error {
 // Each open call uses memory as soon as its headers arrive. At the limit, the server closes the
 // unauthenticated connections that have many calls. Health checks and authenticated clients are not
 // affected.
-func TestCallsOfStrangersAreBounded(t *testing.T) {
-	g := guard(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
-	first := openCalls(t, g.addr)
+func TestUnauthenticatedCallsAreLimited(t *testing.T) {
+	g := serveSecured(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
+	first := dialRaw(t, g.addr)
 	if err := first.open(clientport.MaxAnonymousCalls, ""); err != nil {
 		t.Fatalf("with as many as there may be: %v", err)
 	}
-	second := openCalls(t, g.addr)
-	if err := second.open(clientport.FewAnonymousCalls, stranger); err != nil {
+	second := dialRaw(t, g.addr)
+	if err := second.open(clientport.FewAnonymousCalls, unknownToken); err != nil {
 		t.Errorf("a few of another one: %v", err)
 	}
-	if _, err := healthv1.NewHealthClient(g.connect("", nil)).Check(within(t, patience), &healthv1.HealthCheckRequest{}); err != nil {
+	if _, err := healthv1.NewHealthClient(g.connect("", nil)).Check(testContext(t), &healthv1.HealthCheckRequest{}); err != nil {
 		t.Errorf("whether the node lives: %v", err)
 	}
-	if err := openCalls(t, g.addr).open(2*clientport.MaxAnonymousCalls, shipping); err != nil {
+	if err := dialRaw(t, g.addr).open(2*clientport.MaxAnonymousCalls, shipping); err != nil {
 		t.Errorf("who is known: %v", err)
 	}
-	if err := second.open(1, stranger); err == nil {
+	if err := second.open(1, unknownToken); err == nil {
 		t.Error("the other one may open more than a few")
 	}
 	if err := first.open(1, ""); err == nil {
 		t.Error("one more is let in")
 	}
-	await(t, "the calls of those who have gone are forgotten", func() bool { return openCalls(t, g.addr).open(2*clientport.FewAnonymousCalls, "") == nil })
+	await(t, "the calls of those who have gone are forgotten", func() bool { return dialRaw(t, g.addr).open(2*clientport.FewAnonymousCalls, "") == nil })
 }

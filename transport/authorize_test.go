@@ -88,7 +88,7 @@ func (a *authority) pool() *x509.CertPool {
 // Access tokens. The rules define an identity for all but unknownToken.
 var (
 	shipping, operator, limited = access.NewToken(), access.NewToken(), access.NewToken()
-	stranger                    = access.NewToken()
+	unknownToken                = access.NewToken()
 )
 
 var rules = `
@@ -107,7 +107,7 @@ cluster: {holds: 50}
 `
 
 // securedNode is a node with access control.
-type guarded struct {
+type securedNode struct {
 	fakenode.Node
 	t       testing.TB
 	addr    string
@@ -135,9 +135,9 @@ func (l *lines) String() string {
 	return l.buf.String()
 }
 
-func guard(t testing.TB, withTLS bool, change func(*transport.ServerConfig)) *guarded {
+func serveSecured(t testing.TB, withTLS bool, change func(*transport.ServerConfig)) *securedNode {
 	t.Helper()
-	g := &guarded{t: t, file: filepath.Join(t.TempDir(), "access.yaml"), log: new(lines)}
+	g := &securedNode{t: t, file: filepath.Join(t.TempDir(), "access.yaml"), log: new(lines)}
 	g.write(rules)
 	var err error
 	g.control, err = access.Open(access.Config{File: g.file, Every: time.Hour, Settle: time.Millisecond, Logger: hclog.New(&hclog.LoggerOptions{Output: g.log})})
@@ -173,7 +173,7 @@ func guard(t testing.TB, withTLS bool, change func(*transport.ServerConfig)) *gu
 	return g
 }
 
-func (g *guarded) write(text string) {
+func (g *securedNode) write(text string) {
 	g.t.Helper()
 	if err := os.WriteFile(g.file, []byte(text), 0o600); err != nil {
 		g.t.Fatal(err)
@@ -181,7 +181,7 @@ func (g *guarded) write(text string) {
 }
 
 // reload replaces the rules.
-func (g *guarded) reload(text string) {
+func (g *securedNode) reload(text string) {
 	g.t.Helper()
 	g.write(text)
 	if err := g.control.Reload(); err != nil {
@@ -199,7 +199,7 @@ func (bearer) RequireTransportSecurity() bool { return false }
 
 // connect returns a connection with this token and certificate. An empty token and a nil certificate
 // mean none.
-func (g *guarded) connect(token access.Token, cert *tls.Certificate) *grpc.ClientConn {
+func (g *securedNode) connect(token access.Token, cert *tls.Certificate) *grpc.ClientConn {
 	g.t.Helper()
 	creds := insecure.NewCredentials()
 	if g.ca != nil {
@@ -221,13 +221,13 @@ func (g *guarded) connect(token access.Token, cert *tls.Certificate) *grpc.Clien
 	return conn
 }
 
-func (g *guarded) client(token access.Token) semav1.SemaClient {
+func (g *securedNode) client(token access.Token) semav1.SemaClient {
 	return semav1.NewSemaClient(g.connect(token, nil))
 }
 
 // The table of commands covers every method. A new method is denied to all callers until it has a row.
-func TestEveryMethodNeedsARight(t *testing.T) {
-	g := guard(t, false, nil)
+func TestEveryMethodHasAPermission(t *testing.T) {
+	g := serveSecured(t, false, nil)
 	for _, method := range g.server.Methods() {
 		if !dispatch.Known(method) {
 			t.Errorf("%s has no row in the table of package dispatch: which right does it need?", method)
@@ -236,17 +236,17 @@ func TestEveryMethodNeedsARight(t *testing.T) {
 }
 
 // errQueued ends a wait after the node has queued it.
-var errWaitAccepted = errors.New("in line")
+var errQueued = errors.New("in line")
 
 // namedCalls makes one call of each method for a name. None of them blocks if the lock is held.
-var callsOnNames = map[string]func(ctx context.Context, c semav1.SemaClient, name string) error{
+var namedCalls = map[string]func(ctx context.Context, c semav1.SemaClient, name string) error{
 	"Acquire": func(ctx context.Context, c semav1.SemaClient, name string) error {
 		_, err := c.Acquire(ctx, &semav1.AcquireRequest{Name: name, Owner: "o", Timeout: durationpb.New(time.Minute)})
 		return err
 	},
 	"Wait": func(ctx context.Context, c semav1.SemaClient, name string) error {
 		_, err := transport.ReceiveWait(c, ctx, &semav1.WaitRequest{Name: name, Owner: "o", Timeout: durationpb.New(time.Minute),
-			Attempt: &semav1.Attempt{Client: bytes.Repeat([]byte{7}, 16), Seq: 1}}, func(*semav1.WaitResponse) error { return errWaitAccepted })
+			Attempt: &semav1.Attempt{Client: bytes.Repeat([]byte{7}, 16), Seq: 1}}, func(*semav1.WaitResponse) error { return errQueued })
 		return err
 	},
 	"Touch": func(ctx context.Context, c semav1.SemaClient, name string) error {
@@ -299,28 +299,28 @@ var callsOnNames = map[string]func(ctx context.Context, c semav1.SemaClient, nam
 }
 
 // The test makes every call over TLS with each kind of valid and invalid credentials.
-func TestWhoMayDoWhat(t *testing.T) {
-	g := guard(t, true, nil)
+func TestPermissionsOfEachCredential(t *testing.T) {
+	g := serveSecured(t, true, nil)
 	billing, other := g.ca.sign("whoever", "billing.example.com"), g.ca.sign("whoever")
 	callers := map[string]semav1.SemaClient{
 		"billing":                     semav1.NewSemaClient(g.connect("", &billing)),
 		"shipping":                    g.client(shipping),
 		"operator":                    g.client(operator),
 		"unknown certificate":         semav1.NewSemaClient(g.connect("", &other)),
-		"unknown token":               g.client(stranger),
-		"bad token, good certificate": semav1.NewSemaClient(g.connect(stranger, &billing)),
+		"unknown token":               g.client(unknownToken),
+		"bad token, good certificate": semav1.NewSemaClient(g.connect(unknownToken, &billing)),
 		"nobody":                      g.client(""),
 	}
 	all := func(who, name string) map[string]codes.Code {
 		want := map[string]codes.Code{}
-		for way := range callsOnNames {
-			want[way] = codes.Unauthenticated
+		for method := range namedCalls {
+			want[method] = codes.Unauthenticated
 		}
 		may := func(allowed string) {
-			for way := range callsOnNames {
-				want[way] = codes.PermissionDenied
-				if strings.Contains(" "+allowed+" ", " "+way+" ") {
-					want[way] = codes.OK
+			for method := range namedCalls {
+				want[method] = codes.PermissionDenied
+				if strings.Contains(" "+allowed+" ", " "+method+" ") {
+					want[method] = codes.OK
 				}
 			}
 		}
@@ -337,57 +337,57 @@ func TestWhoMayDoWhat(t *testing.T) {
 	}
 	for who, client := range callers {
 		for _, name := range []string{"billing/1", "shipping/1"} {
-			for way, want := range all(who, name) {
-				err := callsOnNames[way](within(t, patience), client, name)
+			for method, want := range all(who, name) {
+				err := namedCalls[method](testContext(t), client, name)
 				got := status.Code(err)
 				if want == codes.OK && got != codes.PermissionDenied && got != codes.Unauthenticated {
 					continue // other tests check the result
 				}
 				if got != want {
-					t.Errorf("%s, %s on %s: %v, want %v", who, way, name, err, want)
+					t.Errorf("%s, %s on %s: %v, want %v", who, method, name, err, want)
 				}
 			}
 		}
 	}
 	conn := g.connect("", nil)
-	if _, err := healthv1.NewHealthClient(conn).Check(within(t, patience), &healthv1.HealthCheckRequest{}); err != nil {
+	if _, err := healthv1.NewHealthClient(conn).Check(testContext(t), &healthv1.HealthCheckRequest{}); err != nil {
 		t.Errorf("health is for anyone: %v", err)
 	}
 }
 
 // A denial is the same for held and free names, and the request does not reach the backend.
 func TestDenialRevealsNothing(t *testing.T) {
-	g := guard(t, true, nil)
+	g := serveSecured(t, true, nil)
 	if _, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "billing/h", Owner: "o", Timeout: time.Minute}); err != nil {
 		t.Fatal(err)
 	}
-	asked := len(g.Requests())
-	for _, token := range []access.Token{shipping, stranger, ""} {
+	before := len(g.Requests())
+	for _, token := range []access.Token{shipping, unknownToken, ""} {
 		client := g.client(token)
-		for way, call := range callsOnNames {
-			if way == "Status" || way == "List" || way == "TouchAll" && token == shipping {
+		for method, call := range namedCalls {
+			if method == "Status" || method == "List" || method == "TouchAll" && token == shipping {
 				continue
 			}
-			held, free := call(within(t, patience), client, "billing/h"), call(within(t, patience), client, "billing/f")
+			held, free := call(testContext(t), client, "billing/h"), call(testContext(t), client, "billing/f")
 			h, f := status.Convert(held), status.Convert(free)
 			if h.Code() != f.Code() || strings.ReplaceAll(h.Message(), "billing/h", "billing/f") != f.Message() || len(h.Details()) != 1 {
-				t.Errorf("%s of what is held: %v, of what is free: %v", way, held, free)
+				t.Errorf("%s of what is held: %v, of what is free: %v", method, held, free)
 			}
 			var err error = transport.ErrorFromStatus(held)
 			if token == shipping && (!errors.Is(err, sema.ErrDenied) || !strings.Contains(err.Error(), "lacks the right")) ||
 				token != shipping && !errors.Is(err, sema.ErrUnauthenticated) {
-				t.Errorf("%s: %v", way, err)
+				t.Errorf("%s: %v", method, err)
 			}
 		}
 	}
-	if got := g.Requests()[asked:]; len(got) > 0 {
+	if got := g.Requests()[before:]; len(got) > 0 {
 		t.Errorf("the node was asked: %v", got)
 	}
 }
 
 // The backend receives only the prefixes that the caller may read, whatever the request contains.
-func TestListIsFiltered(t *testing.T) {
-	g := guard(t, true, nil)
+func TestListIsLimitedToReadablePrefixes(t *testing.T) {
+	g := serveSecured(t, true, nil)
 	for _, tc := range []struct {
 		prefix string
 		within []string
@@ -402,7 +402,7 @@ func TestListIsFiltered(t *testing.T) {
 		{"", []string{"z", "s"}, "?"}, // not sorted
 	} {
 		before := len(g.Requests())
-		_, err := g.client(shipping).List(within(t, patience), &semav1.ListRequest{Prefix: tc.prefix, Within: tc.within})
+		_, err := g.client(shipping).List(testContext(t), &semav1.ListRequest{Prefix: tc.prefix, Within: tc.within})
 		got := g.Requests()[before:]
 		switch {
 		case tc.want == "?" && status.Code(err) == codes.InvalidArgument && len(got) == 0:
@@ -416,15 +416,15 @@ func TestListIsFiltered(t *testing.T) {
 
 // Each call on a multiplexed stream is authorized separately. A denial does not affect the other calls.
 func TestExchangeAuthorizesEachCall(t *testing.T) {
-	g := guard(t, true, nil)
-	k := openTestExchange(t, within(t, patience), g.client(shipping))
+	g := serveSecured(t, true, nil)
+	k := openTestExchange(t, testContext(t), g.client(shipping))
 	get := func(id uint64, name string) *semav1.Call {
 		return &semav1.Call{Id: id, Request: &semav1.Call_Acquire{Acquire: &semav1.AcquireRequest{Name: name, Owner: "o", Timeout: durationpb.New(time.Minute)}}}
 	}
-	k.ask(get(1, "billing/1"))
+	k.send(get(1, "billing/1"))
 	k.expectError(1, codes.PermissionDenied)
-	k.ask(get(2, "shipping/1"))
-	if a := k.answer(2); a.GetAcquire().GetInfo().GetStatus() != semav1.Status_ACQUIRED {
+	k.send(get(2, "shipping/1"))
+	if a := k.response(2); a.GetAcquire().GetInfo().GetStatus() != semav1.Status_ACQUIRED {
 		t.Errorf("answered %v", a)
 	}
 	if got := g.Requests(); len(got) != 1 || got[0].(transport.AcquireRequest).Account.Identity != "shipping" {
@@ -432,23 +432,23 @@ func TestExchangeAuthorizesEachCall(t *testing.T) {
 	}
 	// New rules apply to open streams.
 	g.reload(strings.ReplaceAll(rules, `"shipping/"`, `"billing/"`))
-	k.ask(get(3, "shipping/1"))
+	k.send(get(3, "shipping/1"))
 	k.expectError(3, codes.PermissionDenied)
-	k.ask(get(4, "billing/1"))
-	k.answer(4)
+	k.send(get(4, "billing/1"))
+	k.response(4)
 	// A stream ends when its identity is removed.
-	g.reload(strings.ReplaceAll(rules, shipping.Hash().String(), stranger.Hash().String()))
+	g.reload(strings.ReplaceAll(rules, shipping.Hash().String(), unknownToken.Hash().String()))
 	if _, err := k.stream.Recv(); status.Code(err) != codes.Unauthenticated || len(status.Convert(err).Details()) != 0 {
 		t.Errorf("the stream of somebody who is not known: %v, want no detail: calls may be under way", err)
 	}
-	if _, err := g.client(stranger).Status(within(t, patience), &semav1.StatusRequest{}); err != nil {
+	if _, err := g.client(unknownToken).Status(testContext(t), &semav1.StatusRequest{}); err != nil {
 		t.Errorf("the new token: %v", err)
 	}
 }
 
 // A wait ends when its permission is revoked, both as a separate gRPC call and on a multiplexed stream.
-func TestWaitEndsWithTheRight(t *testing.T) {
-	g := guard(t, true, nil)
+func TestWaitEndsWhenPermissionIsRevoked(t *testing.T) {
+	g := serveSecured(t, true, nil)
 	if _, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "shipping/1", Owner: "o", Timeout: time.Minute}); err != nil {
 		t.Fatal(err)
 	}
@@ -457,31 +457,31 @@ func TestWaitEndsWithTheRight(t *testing.T) {
 	placed := make(chan struct{}, 2)
 	ended := make(chan error, 1)
 	go func() {
-		_, err := transport.ReceiveWait(c, within(t, patience), m, func(*semav1.WaitResponse) error { placed <- struct{}{}; return nil })
+		_, err := transport.ReceiveWait(c, testContext(t), m, func(*semav1.WaitResponse) error { placed <- struct{}{}; return nil })
 		ended <- err
 	}()
 	take(t, placed, "a place in line")
-	k := openTestExchange(t, within(t, patience), c)
-	k.ask(&semav1.Call{Id: 1, Request: &semav1.Call_Wait{Wait: &semav1.WaitRequest{Name: "shipping/1", Owner: "o", Timeout: m.Timeout,
+	k := openTestExchange(t, testContext(t), c)
+	k.send(&semav1.Call{Id: 1, Request: &semav1.Call_Wait{Wait: &semav1.WaitRequest{Name: "shipping/1", Owner: "o", Timeout: m.Timeout,
 		Attempt: &semav1.Attempt{Client: bytes.Repeat([]byte{8}, 16), Seq: 1}}}})
-	k.answer(1)
+	k.response(1)
 	g.reload(strings.ReplaceAll(rules, `"shipping/"`, `"else/"`))
 	if err := take(t, ended, "the wait ends"); err == nil {
 		t.Error("granted without the right")
 	}
-	if a := k.answer(1); len(a.GetError()) == 0 {
+	if a := k.response(1); len(a.GetError()) == 0 {
 		t.Errorf("in the exchange: %v", a)
 	}
 }
 
 // A denied renewal does not prevent the other renewals of a TouchAll.
-func TestTouchAllAuthorizesEachHold(t *testing.T) {
-	g := guard(t, true, nil)
+func TestTouchAllAuthorizesEachLock(t *testing.T) {
+	g := serveSecured(t, true, nil)
 	info, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "shipping/1", Owner: "o", Timeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp, err := g.client(shipping).TouchAll(within(t, patience), &semav1.TouchAllRequest{Holds: []*semav1.Hold{
+	resp, err := g.client(shipping).TouchAll(testContext(t), &semav1.TouchAllRequest{Holds: []*semav1.Hold{
 		{Name: "billing/1", Token: 1}, {Name: "shipping/1", Token: info.Token}, {Name: "billing/2", Token: 2}, {Name: "shipping/2", Token: 3}}})
 	if err != nil {
 		t.Fatal(err)
@@ -494,13 +494,13 @@ func TestTouchAllAuthorizesEachHold(t *testing.T) {
 }
 
 // remoteListener makes its connections appear to come from another machine.
-type elsewhere struct{ net.Listener }
+type remoteListener struct{ net.Listener }
 
 type remoteConn struct{ net.Conn }
 
 func (remoteConn) LocalAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 7362} }
 
-func (l elsewhere) Accept() (net.Conn, error) {
+func (l remoteListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
@@ -518,7 +518,7 @@ func TestTokensNeedTLS(t *testing.T) {
 		"from elsewhere":            {true, false, codes.Unauthenticated},
 		"from elsewhere, on demand": {true, true, codes.OK},
 	} {
-		g := guard(t, false, func(c *transport.ServerConfig) { c.InsecureTokens = tc.insecure })
+		g := serveSecured(t, false, func(c *transport.ServerConfig) { c.InsecureTokens = tc.insecure })
 		if tc.elsewhere {
 			lis, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
@@ -528,11 +528,11 @@ func TestTokensNeedTLS(t *testing.T) {
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
-				_ = g.server.Serve(elsewhere{lis})
+				_ = g.server.Serve(remoteListener{lis})
 			}()
 			t.Cleanup(func() { _ = lis.Close(); <-done })
 		}
-		_, err := g.client(shipping).Status(within(t, patience), &semav1.StatusRequest{})
+		_, err := g.client(shipping).Status(testContext(t), &semav1.StatusRequest{})
 		if status.Code(err) != tc.want {
 			t.Errorf("%s: %v, want %v", name, err, tc.want)
 		}
@@ -541,12 +541,12 @@ func TestTokensNeedTLS(t *testing.T) {
 
 // A call is charged to its caller's account, even if it is forwarded. A client cannot claim another
 // account.
-func TestAccountTravels(t *testing.T) {
+func TestAccountIsForwardedButCannotBeClaimed(t *testing.T) {
 	leader := &fakenode.Node{}
-	claim := metadata.AppendToOutgoingContext(within(t, patience), "sema-account-bin", wire.EncodeAccount(&transport.Account{Identity: "billing"}))
+	claim := metadata.AppendToOutgoingContext(testContext(t), "sema-account-bin", wire.EncodeAccount(&transport.Account{Identity: "billing"}))
 	last := func(n *fakenode.Node) *transport.Account {
 		all := n.Requests()
-		return accountContextKey(all[len(all)-1])
+		return accountOf(all[len(all)-1])
 	}
 	acquire := &semav1.AcquireRequest{Name: "shipping/1", Owner: "o", Timeout: durationpb.New(time.Minute)}
 	open := serveBackend(t, "open", leader, nil, nil) // a node without access control
@@ -557,28 +557,28 @@ func TestAccountTravels(t *testing.T) {
 		t.Errorf("a client claimed the account of %v", a)
 	}
 
-	led := serveLeader(t, leader)
-	g := guard(t, true, func(c *transport.ServerConfig) { c.Peers = passing(t) })
+	leaderInfo := serveLeader(t, leader)
+	g := serveSecured(t, true, func(c *transport.ServerConfig) { c.Peers = newPeers(t) })
 	g.Intercept(func(context.Context, any, func() error) error {
-		return &sema.NotLeaderError{Leader: led}
+		return &sema.NotLeaderError{Leader: leaderInfo}
 	})
 	want := transport.Account{Identity: "shipping", Holds: 7, Tickets: 3, AllHolds: 50}
 	if _, err := g.client(shipping).Acquire(claim, acquire); err != nil || *last(leader) != want {
 		t.Errorf("passed on: %+v, %v, want %+v", last(leader), err, want)
 	}
-	for _, way := range []string{"Touch", "TouchAll", "Release"} {
-		_ = callsOnNames[way](claim, g.client(shipping), "shipping/"+way) // the result does not matter
+	for _, method := range []string{"Touch", "TouchAll", "Release"} {
+		_ = namedCalls[method](claim, g.client(shipping), "shipping/"+method) // the result does not matter
 		if a := last(leader); a == nil || *a != want {
-			t.Errorf("passed on in %s: %+v, want %+v", way, a, want)
+			t.Errorf("passed on in %s: %+v, want %+v", method, a, want)
 		}
 	}
 	k := openTestExchange(t, claim, g.client(shipping))
-	k.ask(&semav1.Call{Id: 1, Request: &semav1.Call_Acquire{Acquire: acquire}})
-	if k.answer(1); *last(leader) != want {
+	k.send(&semav1.Call{Id: 1, Request: &semav1.Call_Acquire{Acquire: acquire}})
+	if k.response(1); *last(leader) != want {
 		t.Errorf("in an exchange: %+v, want %+v", last(leader), want)
 	}
-	k.ask(&semav1.Call{Id: 2, Request: &semav1.Call_Release{Release: &semav1.ReleaseRequest{Name: "shipping/1", Token: 1}}})
-	if k.answer(2); last(leader) == nil || *last(leader) != want {
+	k.send(&semav1.Call{Id: 2, Request: &semav1.Call_Release{Release: &semav1.ReleaseRequest{Name: "shipping/1", Token: 1}}})
+	if k.response(2); last(leader) == nil || *last(leader) != want {
 		t.Errorf("in an exchange, of a release: %+v, want %+v", last(leader), want)
 	}
 }
@@ -600,7 +600,7 @@ func serveLeader(t *testing.T, leader transport.Backend) sema.Leader {
 }
 
 // accountOf returns the account of a backend request, or nil.
-func accountContextKey(req any) *transport.Account {
+func accountOf(req any) *transport.Account {
 	switch req := req.(type) {
 	case transport.AcquireRequest:
 		return req.Account
@@ -615,13 +615,13 @@ func accountContextKey(req any) *transport.Account {
 }
 
 // A forced release and a denial are each logged, with the identity and the address.
-func TestAudit(t *testing.T) {
-	g := guard(t, true, nil)
+func TestAuditLogRecordsAdminCallsAndDenials(t *testing.T) {
+	g := serveSecured(t, true, nil)
 	info, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "shipping/1", Owner: "the owner", Timeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx := within(t, patience)
+	ctx := testContext(t)
 	if _, err := g.client(operator).ForceRelease(ctx, &semav1.ForceReleaseRequest{Name: "shipping/1", Token: info.Token}); err != nil {
 		t.Fatal(err)
 	}
@@ -630,7 +630,7 @@ func TestAudit(t *testing.T) {
 	}
 	_, _ = g.client(operator).ForceRelease(ctx, &semav1.ForceReleaseRequest{Name: "shipping/2", Token: 1}) // fails, because the lock is free
 	for range 100 {
-		_ = callsOnNames["Get"](ctx, g.client(shipping), "billing/1")
+		_ = namedCalls["Get"](ctx, g.client(shipping), "billing/1")
 	}
 	for _, want := range []string{
 		`audit: hold ended by force: identity=operator from=127.0.0.1:`, `name=shipping/1`, `owner="the owner"`,
@@ -655,14 +655,14 @@ func TestAudit(t *testing.T) {
 // New rules apply to every call that starts after the reload has returned. A call that both versions
 // allow is never denied.
 func TestRulesChangeUnderLoad(t *testing.T) {
-	g := guard(t, true, nil)
-	ctx, cancel := context.WithCancel(within(t, patience))
+	g := serveSecured(t, true, nil)
+	ctx, cancel := context.WithCancel(testContext(t))
 	var wg sync.WaitGroup
 	for range 4 {
 		client := g.client(shipping)
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				if err := callsOnNames["Get"](ctx, client, "public"); status.Code(err) == codes.PermissionDenied || status.Code(err) == codes.Unauthenticated {
+				if err := namedCalls["Get"](ctx, client, "public"); status.Code(err) == codes.PermissionDenied || status.Code(err) == codes.Unauthenticated {
 					t.Errorf("both rules allow it: %v", err)
 				}
 			}
@@ -675,7 +675,7 @@ func TestRulesChangeUnderLoad(t *testing.T) {
 			text, want = strings.ReplaceAll(rules, `"shipping/"`, `"billing/"`), codes.NotFound
 		}
 		g.reload(text)
-		if err := callsOnNames["Get"](ctx, probe, "billing/1"); status.Code(err) != want {
+		if err := namedCalls["Get"](ctx, probe, "billing/1"); status.Code(err) != want {
 			t.Errorf("after reload %d: %v, want %v", i, err, want)
 		}
 	}
@@ -685,45 +685,45 @@ func TestRulesChangeUnderLoad(t *testing.T) {
 
 // An identity that exceeds its burst gets an error with a retry delay. Other identities are not
 // affected.
-func TestRequestsAreLimited(t *testing.T) {
-	g := guard(t, true, nil)
+func TestRateLimitRejectsExcessRequests(t *testing.T) {
+	g := serveSecured(t, true, nil)
 	client := g.client(limited)
-	refused := 0
+	rejected := 0
 	for range 10 {
-		err := transport.ErrorFromStatus(callsOnNames["Get"](within(t, patience), client, "a"))
+		err := transport.ErrorFromStatus(namedCalls["Get"](testContext(t), client, "a"))
 		var limit *sema.LimitError
 		if errors.As(err, &limit) && limit.RetryAfter > 0 && limit.RetryAfter <= time.Second {
-			refused++
+			rejected++
 		} else if !errors.Is(err, sema.ErrNotFound) {
 			t.Error(err)
 		}
 	}
-	if refused < 3 || refused > 5 {
-		t.Errorf("%d of 10 were refused, want 5, or a little less if it took seconds", refused)
+	if rejected < 3 || rejected > 5 {
+		t.Errorf("%d of 10 were refused, want 5, or a little less if it took seconds", rejected)
 	}
-	if err := callsOnNames["Get"](within(t, patience), g.client(operator), "a"); status.Code(err) != codes.NotFound {
+	if err := namedCalls["Get"](testContext(t), g.client(operator), "a"); status.Code(err) != codes.NotFound {
 		t.Error(err)
 	}
 }
 
 // The rate limit never rejects renewals and releases, so that clients keep their locks. They still
 // count toward the rate, which delays other calls.
-func TestHoldsAreKeptBeyondTheRate(t *testing.T) {
-	g := guard(t, true, nil)
+func TestRateLimitAllowsRenewalsAndReleases(t *testing.T) {
+	g := serveSecured(t, true, nil)
 	g.reload(strings.Replace(rules, `names: [""], rights: [read]}`, `names: [""], rights: [read, acquire]}`, 1))
 	c := g.client(limited)
-	ctx := within(t, patience)
+	ctx := testContext(t)
 	r, err := c.Acquire(ctx, &semav1.AcquireRequest{Name: "x", Owner: "o", Timeout: durationpb.New(time.Minute)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	token := r.GetInfo().GetToken()
 	for status.Code(err) != codes.ResourceExhausted {
-		err = callsOnNames["Get"](ctx, c, "x")
+		err = namedCalls["Get"](ctx, c, "x")
 	}
 	k := openTestExchange(t, ctx, c)
-	k.ask(&semav1.Call{Id: 1, Request: &semav1.Call_Touch{Touch: &semav1.TouchRequest{Name: "x", Token: token}}})
-	if a := k.answer(1); a.GetTouch().GetInfo().GetToken() != token {
+	k.send(&semav1.Call{Id: 1, Request: &semav1.Call_Touch{Touch: &semav1.TouchRequest{Name: "x", Token: token}}})
+	if a := k.response(1); a.GetTouch().GetInfo().GetToken() != token {
 		t.Errorf("a touch in an exchange: %v", a)
 	}
 	if _, err := c.Touch(ctx, &semav1.TouchRequest{Name: "x", Token: token}); err != nil {
@@ -736,20 +736,20 @@ func TestHoldsAreKeptBeyondTheRate(t *testing.T) {
 		t.Errorf("a release: %v, %v", m, err)
 	}
 	var limit *sema.LimitError
-	if err := transport.ErrorFromStatus(callsOnNames["Get"](ctx, c, "x")); !errors.As(err, &limit) || limit.RetryAfter < 2*time.Second {
+	if err := transport.ErrorFromStatus(namedCalls["Get"](ctx, c, "x")); !errors.As(err, &limit) || limit.RetryAfter < 2*time.Second {
 		t.Errorf("what is read waits until four calls are paid: %v", err)
 	}
 }
 
 // An oversized TouchAll is authenticated before it is validated.
-func TestTooManyTouchesNeedAnIdentity(t *testing.T) {
-	g := guard(t, true, nil)
+func TestOversizedTouchAllIsAuthenticatedFirst(t *testing.T) {
+	g := serveSecured(t, true, nil)
 	m := &semav1.TouchAllRequest{Holds: make([]*semav1.Hold, transport.MaxTouches+1)}
 	for i := range m.Holds {
 		m.Holds[i] = &semav1.Hold{Name: "s"}
 	}
-	for token, want := range map[access.Token]codes.Code{stranger: codes.Unauthenticated, shipping: codes.InvalidArgument} {
-		if _, err := g.client(token).TouchAll(within(t, patience), m); status.Code(err) != want {
+	for token, want := range map[access.Token]codes.Code{unknownToken: codes.Unauthenticated, shipping: codes.InvalidArgument} {
+		if _, err := g.client(token).TouchAll(testContext(t), m); status.Code(err) != want {
 			t.Errorf("%v, want %v", err, want)
 		}
 	}
@@ -760,20 +760,20 @@ func TestTooManyTouchesNeedAnIdentity(t *testing.T) {
 
 // A call is charged to the account that authorized it, even if the identity is removed before the call
 // executes. Otherwise the call would have no account and bypass all quotas.
-func TestAccountIsThatOfTheAuthorization(t *testing.T) {
+func TestAccountIsFixedAtAuthorization(t *testing.T) {
 	leader := &fakenode.Node{}
-	led := serveLeader(t, leader)
-	g := guard(t, true, func(c *transport.ServerConfig) { c.Peers = passing(t) })
+	leaderInfo := serveLeader(t, leader)
+	g := serveSecured(t, true, func(c *transport.ServerConfig) { c.Peers = newPeers(t) })
 	g.Intercept(func(context.Context, any, func() error) error {
-		g.reload(strings.ReplaceAll(rules, shipping.Hash().String(), stranger.Hash().String())) // between authorization and execution
-		return &sema.NotLeaderError{Leader: led}
+		g.reload(strings.ReplaceAll(rules, shipping.Hash().String(), unknownToken.Hash().String())) // between authorization and execution
+		return &sema.NotLeaderError{Leader: leaderInfo}
 	})
-	for _, way := range []string{"Acquire", "Touch", "Release"} {
+	for _, method := range []string{"Acquire", "Touch", "Release"} {
 		g.reload(rules)
 		before := len(leader.Requests())
-		_ = callsOnNames[way](within(t, patience), g.client(shipping), "shipping/1")
-		if all := leader.Requests()[before:]; len(all) != 1 || accountContextKey(all[0]) == nil || accountContextKey(all[0]).Identity != "shipping" {
-			t.Errorf("%s: the leader was asked %+v", way, all)
+		_ = namedCalls[method](testContext(t), g.client(shipping), "shipping/1")
+		if all := leader.Requests()[before:]; len(all) != 1 || accountOf(all[0]) == nil || accountOf(all[0]).Identity != "shipping" {
+			t.Errorf("%s: the leader was asked %+v", method, all)
 		}
 	}
 }

@@ -17,16 +17,16 @@ import (
 
 // fakeLeaders is a Leaders that returns the leaders that the test sends to elected.
 type fakeLeaders struct {
-	asked   chan sema.Leader // receives the argument of each AwaitLeader call
-	elected chan sema.Leader
+	awaiting chan sema.Leader // receives the argument of each AwaitLeader call
+	elected  chan sema.Leader
 }
 
 func newFakeLeaders() *fakeLeaders {
-	return &fakeLeaders{asked: make(chan sema.Leader, 16), elected: make(chan sema.Leader, 16)}
+	return &fakeLeaders{awaiting: make(chan sema.Leader, 16), elected: make(chan sema.Leader, 16)}
 }
 
 func (e *fakeLeaders) AwaitLeader(ctx context.Context, failed sema.Leader) (sema.Leader, error) {
-	e.asked <- failed
+	e.awaiting <- failed
 	select {
 	case leader := <-e.elected:
 		return leader, nil
@@ -36,16 +36,16 @@ func (e *fakeLeaders) AwaitLeader(ctx context.Context, failed sema.Leader) (sema
 }
 
 // loseLeader makes m respond as a follower that has no leader.
-func (m *member) followNobody() {
+func (m *testNode) loseLeader() {
 	m.Intercept(func(context.Context, any, func() error) error { return &sema.NotLeaderError{} })
 }
 
-func TestACallWaitsForALeader(t *testing.T) {
+func TestCallWaitsForElection(t *testing.T) {
 	e := newFakeLeaders()
-	leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", passing(t), e)
-	follower.followNobody()
+	leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), e)
+	follower.loseLeader()
 	e.elected <- sema.Leader{ID: "n1", RaftAddr: leader.addr}
-	if _, err := follower.client.Acquire(within(t, patience), acquireA()); err != nil {
+	if _, err := follower.client.Acquire(testContext(t), acquireA()); err != nil {
 		t.Fatal(err)
 	}
 	if len(leader.Requests()) != 1 {
@@ -53,7 +53,7 @@ func TestACallWaitsForALeader(t *testing.T) {
 	}
 }
 
-func TestACallWaitsForTheSuccessorOfADeadLeader(t *testing.T) {
+func TestCallWaitsForSuccessorOfDeadLeader(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -61,27 +61,27 @@ func TestACallWaitsForTheSuccessorOfADeadLeader(t *testing.T) {
 	dead := lis.Addr().String()
 	lis.Close()
 	e := newFakeLeaders()
-	leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", passing(t), e)
+	leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), e)
 	follower.follow("n3", dead)
 	e.elected <- sema.Leader{ID: "n1", RaftAddr: leader.addr}
-	if _, err := follower.client.Acquire(within(t, patience), acquireA()); err != nil {
+	if _, err := follower.client.Acquire(testContext(t), acquireA()); err != nil {
 		t.Fatal(err)
 	}
-	if failed := <-e.asked; failed.ID != "n3" {
+	if failed := <-e.awaiting; failed.ID != "n3" {
 		t.Fatalf("it waited for a successor of %q, want n3", failed.ID)
 	}
 }
 
-func TestACallIsAnsweredByTheNodeThatTakesOffice(t *testing.T) {
+func TestCallRunsLocallyWhenNodeIsElected(t *testing.T) {
 	e := newFakeLeaders()
 	m := serveAwaiting(t, "n1", nil, e)
-	m.followNobody()
+	m.loseLeader()
 	done := make(chan error)
 	go func() {
-		_, err := m.client.Acquire(within(t, patience), acquireA())
+		_, err := m.client.Acquire(testContext(t), acquireA())
 		done <- err
 	}()
-	<-e.asked
+	<-e.awaiting
 	m.Intercept(nil)
 	e.elected <- sema.Leader{ID: "n1", RaftAddr: m.addr}
 	if err := <-done; err != nil {
@@ -97,7 +97,7 @@ func TestCallWithoutALeaderEndsBeforeItsDeadline(t *testing.T) {
 		node.Intercept(func(context.Context, any, func() error) error { return &sema.NotLeaderError{} })
 		local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: node, Leaders: newFakeLeaders()})
 		defer local.Stop()
-		_, err := local.Acquire(within(t, time.Second), acquireA())
+		_, err := local.Acquire(withTimeout(t, time.Second), acquireA())
 		if !errors.Is(transport.ErrorFromStatus(err), sema.ErrNotLeader) {
 			t.Fatalf("without a leader: %v", err)
 		}
@@ -106,7 +106,7 @@ func TestCallWithoutALeaderEndsBeforeItsDeadline(t *testing.T) {
 
 // While the connection to the leader is being established, a call waits for it. If another leader is
 // elected first, the call is forwarded there.
-func TestACallWaitsForTheConnectionToTheLeader(t *testing.T) {
+func TestCallWaitsForConnectionToLeader(t *testing.T) {
 	for what, tc := range map[string]struct{ connects, most time.Duration }{"slow": {time.Second, 1100 * time.Millisecond}, "gone": {time.Hour, 2100 * time.Millisecond}} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -133,7 +133,7 @@ func TestACallWaitsForTheConnectionToTheLeader(t *testing.T) {
 					peers.Doubt("first")
 					e.elected <- sema.Leader{ID: "n3", RaftAddr: "second"}
 				})
-				if _, err := local.Acquire(within(t, patience), acquireA()); err != nil || time.Since(began) > tc.most {
+				if _, err := local.Acquire(testContext(t), acquireA()); err != nil || time.Since(began) > tc.most {
 					t.Errorf("after %v: %v", time.Since(began), err)
 				}
 				local.Stop()
@@ -145,13 +145,13 @@ func TestACallWaitsForTheConnectionToTheLeader(t *testing.T) {
 	}
 }
 
-func TestCircularHintsEnd(t *testing.T) {
+func TestCircularLeaderHintsDoNotLoop(t *testing.T) {
 	a, b := newFakeLeaders(), newFakeLeaders()
-	peers := passing(t)
+	peers := newPeers(t)
 	one, two := serveAwaiting(t, "n1", peers, a), serveAwaiting(t, "n2", peers, b)
 	one.follow("n2", two.addr)
 	two.follow("n1", one.addr)
-	_, err := one.client.Acquire(within(t, 200*time.Millisecond), acquireA())
+	_, err := one.client.Acquire(withTimeout(t, 200*time.Millisecond), acquireA())
 	if err == nil {
 		t.Fatal("nobody leads, and somebody answered")
 	}

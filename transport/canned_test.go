@@ -11,18 +11,18 @@ import (
 
 // cannedBackend records requests and returns fixed, fully populated responses, or a fixed error.
 type cannedBackend struct {
-	mu    sync.Mutex
-	err   error
-	asked []any
+	mu       sync.Mutex
+	err      error
+	received []any
 }
 
 var (
 	cannedTime = time.Date(2024, 2, 29, 23, 59, 59, 123456789, time.UTC)
 	cannedInfo = sema.Info{Status: sema.Acquired, Name: "a", Owner: "me", Timeout: 30 * time.Second, Token: 1<<63 + 1,
 		ExpiresAt: cannedTime, CreatedAt: cannedTime.Add(-time.Hour), UpdatedAt: cannedTime.Add(-time.Minute), Waiting: 3}
-	cannedLine = []sema.Ticket{{Position: 1, Owner: "first", Since: cannedTime}, {Position: 2, Owner: "second", Since: cannedTime.Add(time.Second)}}
-	cannedPage = transport.ListResult{Infos: []sema.Info{cannedInfo, {Name: "b", Token: 7}}, Next: "b",
-		Lines: map[string][]sema.Ticket{"b": cannedLine[:1], "a": cannedLine}}
+	cannedQueue = []sema.Ticket{{Position: 1, Owner: "first", Since: cannedTime}, {Position: 2, Owner: "second", Since: cannedTime.Add(time.Second)}}
+	cannedPage  = transport.ListResult{Infos: []sema.Info{cannedInfo, {Name: "b", Token: 7}}, Next: "b",
+		Lines: map[string][]sema.Ticket{"b": cannedQueue[:1], "a": cannedQueue}}
 	cannedTouches = []transport.TouchOutcome{{ExpiresAt: cannedTime}, {Err: sema.ErrNotHeld}}
 	cannedStatus  = transport.ClusterStatus{ClusterID: "c", Nodes: []transport.NodeStatus{{ID: "n1", State: "leader", Leader: true, Term: 3}}}
 )
@@ -31,7 +31,7 @@ var (
 func (c *cannedBackend) record(req any) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.asked = append(c.asked, req)
+	c.received = append(c.received, req)
 	return c.err
 }
 
@@ -46,9 +46,9 @@ func (c *cannedBackend) fail(err error) {
 func (c *cannedBackend) requests() []any {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	asked := c.asked
-	c.asked = nil
-	return asked
+	received := c.received
+	c.received = nil
+	return received
 }
 
 func (c *cannedBackend) Acquire(_ context.Context, req transport.AcquireRequest) (sema.Info, error) {
@@ -56,10 +56,10 @@ func (c *cannedBackend) Acquire(_ context.Context, req transport.AcquireRequest)
 }
 
 // Wait reports two queue positions and then grants the lock.
-func (c *cannedBackend) Wait(_ context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
+func (c *cannedBackend) Wait(_ context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
 	err := c.record(req)
-	told(sema.Place{Position: 2, Holder: cannedInfo})
-	told(sema.Place{Position: 1, Holder: cannedInfo})
+	onPosition(sema.Place{Position: 2, Holder: cannedInfo})
+	onPosition(sema.Place{Position: 1, Holder: cannedInfo})
 	return cannedInfo, err
 }
 
@@ -80,7 +80,7 @@ func (c *cannedBackend) ForceRelease(_ context.Context, req transport.ForceRelea
 }
 
 func (c *cannedBackend) Get(_ context.Context, req transport.GetRequest) (transport.GetResult, error) {
-	return transport.GetResult{Info: cannedInfo, Line: cannedLine}, c.record(req)
+	return transport.GetResult{Info: cannedInfo, Line: cannedQueue}, c.record(req)
 }
 
 func (c *cannedBackend) List(_ context.Context, req transport.ListRequest) (transport.ListResult, error) {

@@ -25,20 +25,20 @@ import (
 )
 
 // At its connection limit, a server rejects new connections until one is closed.
-func TestTooManyConnections(t *testing.T) {
+func TestConnectionLimitRejectsNewConnections(t *testing.T) {
 	ca := pkitest.New(t)
 	s := serveTLS(t, ca, 2)
 	first, client := s.dial(t, ca)
 	defer first.Close()
-	ask := func(c semav1.SemaClient) error {
-		_, err := c.Get(within(t, patience), &semav1.GetRequest{Name: "a"}, grpc.WaitForReady(true))
-		return justNotFound(err)
+	get := func(c semav1.SemaClient) error {
+		_, err := c.Get(testContext(t), &semav1.GetRequest{Name: "a"}, grpc.WaitForReady(true))
+		return expectNotFound(err)
 	}
-	if err := ask(client); err != nil {
+	if err := get(client); err != nil {
 		t.Fatal(err)
 	}
 	second, client := s.dial(t, ca)
-	if err := ask(client); err != nil {
+	if err := get(client); err != nil {
 		t.Fatal(err)
 	}
 	third, client := s.dial(t, ca)
@@ -49,33 +49,33 @@ func TestTooManyConnections(t *testing.T) {
 		t.Error("a third one is served")
 	}
 	second.Close()
-	if err := ask(client); err != nil {
+	if err := get(client); err != nil {
 		t.Errorf("when there is room again: %v", err)
 	}
 }
 
 // spoofingListener is a listener whose connections report the remote address in from.
-type listenerFrom struct {
+type spoofingListener struct {
 	net.Listener
 	from atomic.Pointer[net.TCPAddr]
 }
 
-type connFrom struct {
+type spoofedConn struct {
 	net.Conn
 	from *net.TCPAddr
 }
 
-func (c connFrom) RemoteAddr() net.Addr { return c.from }
+func (c spoofedConn) RemoteAddr() net.Addr { return c.from }
 
-func (l *listenerFrom) Accept() (net.Conn, error) {
+func (l *spoofingListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
-	return connFrom{conn, l.from.Load()}, err
+	return spoofedConn{conn, l.from.Load()}, err
 }
 
 // At the limit, the address with the most connections loses one to an address that has none. It keeps
 // its other connections, but cannot open a new one.
 func TestOneMachineDoesNotTakeAllConnections(t *testing.T) {
-	lis := &listenerFrom{Listener: listen(t)}
+	lis := &spoofingListener{Listener: listen(t)}
 	log := &logged{}
 	server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node), MaxConns: 4, Logger: hclog.New(&hclog.LoggerOptions{Output: log})})
 	done := make(chan struct{})
@@ -84,7 +84,7 @@ func TestOneMachineDoesNotTakeAllConnections(t *testing.T) {
 		_ = server.Serve(lis)
 	}()
 	defer func() {
-		server.Stop(within(t, 0))
+		server.Stop(withTimeout(t, 0))
 		<-done
 	}()
 	connect := func(from string) *grpc.ClientConn {
@@ -97,27 +97,27 @@ func TestOneMachineDoesNotTakeAllConnections(t *testing.T) {
 		t.Cleanup(func() { conn.Close() })
 		return conn
 	}
-	ask := func(conn *grpc.ClientConn) error {
-		_, err := semav1.NewSemaClient(conn).Get(within(t, patience), &semav1.GetRequest{Name: "a"}, grpc.WaitForReady(true))
-		return justNotFound(err)
+	get := func(conn *grpc.ClientConn) error {
+		_, err := semav1.NewSemaClient(conn).Get(testContext(t), &semav1.GetRequest{Name: "a"}, grpc.WaitForReady(true))
+		return expectNotFound(err)
 	}
 	var greedy []*grpc.ClientConn
 	for i := range 4 { // different addresses in the same /64
 		conn := connect(fmt.Sprint("2001:db8::", i+1))
 		greedy = append(greedy, conn)
-		if err := ask(conn); err != nil {
+		if err := get(conn); err != nil {
 			t.Fatal(err)
 		}
 	}
 	other := connect("192.0.2.1")
-	if err := ask(other); err != nil {
+	if err := get(other); err != nil {
 		t.Fatalf("somebody else: %v", err)
 	}
 	await(t, "the newest of many is gone", func() bool { return greedy[3].GetState() != connectivity.Ready })
 	lis.from.Store(&net.TCPAddr{IP: net.ParseIP("2001:db8::1"), Port: 1})
-	turnedAway := strings.Count(log.String(), "connection limit reached")
+	rejections := strings.Count(log.String(), "connection limit reached")
 	greedy[3].Connect()
-	await(t, "it gets no other one", func() bool { return strings.Count(log.String(), "connection limit reached") > turnedAway })
+	await(t, "it gets no other one", func() bool { return strings.Count(log.String(), "connection limit reached") > rejections })
 	for _, conn := range append(greedy[:3], other) {
 		if conn.GetState() != connectivity.Ready {
 			t.Error("another one is gone, too")
@@ -127,14 +127,14 @@ func TestOneMachineDoesNotTakeAllConnections(t *testing.T) {
 
 // When there are too many unauthenticated connections, the oldest is closed. Authenticated clients stay
 // connected.
-func TestStrangersDoNotPushOutClients(t *testing.T) {
+func TestUnauthenticatedConnectionsDoNotEvictClients(t *testing.T) {
 	ca := pkitest.New(t)
 	s := serveTLS(t, ca, 10_000)
 	conn, client := s.dial(t, ca)
 	defer conn.Close()
 	get := func() error {
-		_, err := client.Get(within(t, patience), &semav1.GetRequest{Name: "a"}, grpc.WaitForReady(true))
-		return justNotFound(err)
+		_, err := client.Get(testContext(t), &semav1.GetRequest{Name: "a"}, grpc.WaitForReady(true))
+		return expectNotFound(err)
 	}
 	if err := get(); err != nil {
 		t.Fatal(err)
@@ -179,7 +179,7 @@ func dialSilently(t *testing.T, addr string) io.ReadWriteCloser {
 }
 
 // The server logs failed TLS handshakes, which gRPC does not.
-func TestRefusedClientsAreLogged(t *testing.T) {
+func TestRejectedCertificatesAreLogged(t *testing.T) {
 	ca := pkitest.New(t)
 	for name, s := range map[string]struct {
 		config *tls.Config

@@ -58,7 +58,7 @@ func sendError(t testing.TB, err error) error {
 	return transport.ErrorFromStatus(status.ErrorProto(&decoded))
 }
 
-func TestErrorsSurviveTheWire(t *testing.T) {
+func TestErrorsRoundTrip(t *testing.T) {
 	if len(wireErrors)+1 != len(semav1.ErrorCode_name) {
 		t.Errorf("%d errors are tried, and the protocol has %d and one for none", len(wireErrors), len(semav1.ErrorCode_name)-1)
 	}
@@ -87,7 +87,7 @@ func TestErrorsSurviveTheWire(t *testing.T) {
 	}
 }
 
-func TestEveryFaultCrosses(t *testing.T) {
+func TestJoinedValidationErrorsRoundTrip(t *testing.T) {
 	err := errors.Join(sema.Validate("a\nb", "", 0), fmt.Errorf("and: %w", sema.ValidateName("")))
 	got := sendError(t, err)
 	var texts []string
@@ -107,7 +107,7 @@ func TestEveryFaultCrosses(t *testing.T) {
 	}
 }
 
-func TestTheLeaderCrosses(t *testing.T) {
+func TestLeaderHintRoundTrips(t *testing.T) {
 	for _, leader := range []sema.Leader{{}, {ID: "n2", RaftAddr: "10.0.0.2:7500", GRPCAddr: "10.0.0.2:7400"}, {ID: "n2"}} {
 		var notLeader *sema.NotLeaderError
 		err := sendError(t, fmt.Errorf("acquire: %w", &sema.NotLeaderError{Leader: leader}))
@@ -128,7 +128,7 @@ func TestUnknownOutcomeIsNeverSentAsAFailure(t *testing.T) {
 	}
 }
 
-func TestOtherErrors(t *testing.T) {
+func TestOtherErrorsKeepCodeAndText(t *testing.T) {
 	for _, tc := range []struct {
 		err  error
 		code codes.Code
@@ -151,7 +151,7 @@ func TestOtherErrors(t *testing.T) {
 	}
 }
 
-func TestUnknownErrorCode(t *testing.T) {
+func TestUnknownErrorCodeMatchesNoSentinel(t *testing.T) {
 	st, err := status.New(codes.Aborted, "quota used up").WithDetails(&semav1.ErrorDetail{Code: 99})
 	if err != nil {
 		t.Fatal(err)

@@ -16,8 +16,8 @@ func LowerExchangeLimits(t testing.TB, open, waits int) {
 	maxOpen, maxWaits = open, waits
 }
 
-// SaveStall is how long a client may stop reading its backup.
-const SaveStall = saveStall
+// SaveStallTimeout is how long a client may stop reading its backup.
+const SaveStallTimeout = saveStallTimeout
 
 // Methods returns the full names of all methods of the server.
 func (s *Server) Methods() (all []string) {

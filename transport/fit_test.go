@@ -58,7 +58,7 @@ func largestHolders(name string, after uint64, n int) (holders []sema.Info) {
 	return holders
 }
 
-func longestLine(n int) (line []sema.Ticket) {
+func longestQueue(n int) (line []sema.Ticket) {
 	for i := range n {
 		line = append(line, sema.Ticket{Position: i + 1, Owner: longestOwner, Since: latestTime, Terms: longestTerms})
 	}
@@ -71,7 +71,7 @@ type largestBackend struct{ cannedBackend }
 const largestBackendNames = 25
 
 func (*largestBackend) Get(_ context.Context, req transport.GetRequest) (transport.GetResult, error) {
-	return transport.GetResult{Info: largestInfo(req.Name, math.MaxUint64, sema.MaxPermits), Line: longestLine(req.Line),
+	return transport.GetResult{Info: largestInfo(req.Name, math.MaxUint64, sema.MaxPermits), Line: longestQueue(req.Line),
 		Holders: largestHolders(req.Name, req.HoldersAfter, req.Holders)}, nil
 }
 
@@ -88,7 +88,7 @@ func (*largestBackend) List(_ context.Context, req transport.ListRequest) (trans
 			page.Holders[name] = largestHolders(name, 1<<63, req.Holders)
 		}
 		if i%8 == 0 && req.Line > 0 {
-			page.Lines[name] = longestLine(req.Line)
+			page.Lines[name] = longestQueue(req.Line)
 		}
 	}
 	return page, nil
@@ -193,7 +193,7 @@ func TestExchangeSplitsLargestResponses(t *testing.T) {
 // A watch splits its messages only between semaphores, and relies on this bound.
 func TestLargestWatchedSemaphoreFitsInHalfAMessage(t *testing.T) {
 	name := longestName(0)
-	s := sema.Semaphore{Name: name, Holders: largestHolders(name, 1<<63, fsm.MaxShown), Holding: math.MaxInt32, Line: longestLine(fsm.MaxShown), Waiting: fsm.MaxWaiting}
+	s := sema.Semaphore{Name: name, Holders: largestHolders(name, 1<<63, fsm.MaxShown), Holding: math.MaxInt32, Line: longestQueue(fsm.MaxShown), Waiting: fsm.MaxWaiting}
 	if size := len(transport.AppendChange(nil, sema.Change{Semaphores: []sema.Semaphore{s}})); size > transport.MaxMessageBytes/2 {
 		t.Errorf("the largest semaphore takes %d bytes", size)
 	}

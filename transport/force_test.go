@@ -21,14 +21,14 @@ import (
 // forceNode is a backend that returns the next of its pages for each call.
 type forceNode struct {
 	fakenode.Node
-	asked []transport.HoldsRequest
-	pages []transport.HoldsPage
-	errs  []error // the error of each call, by index; later calls succeed
+	received []transport.HoldsRequest
+	pages    []transport.HoldsPage
+	errs     []error // the error of each call, by index; later calls succeed
 }
 
 func (f *forceNode) CountHolds(_ context.Context, req transport.HoldsRequest) (transport.HoldsPage, error) {
-	f.asked = append(f.asked, req)
-	i := len(f.asked) - 1
+	f.received = append(f.received, req)
+	i := len(f.received) - 1
 	if i < len(f.errs) && f.errs[i] != nil {
 		return transport.HoldsPage{}, f.errs[i]
 	}
@@ -61,14 +61,14 @@ func serveOldNode(t *testing.T) (addr string) {
 
 // An older node cannot release locks in bulk. The error names that node, whether a client or a newer
 // node calls it.
-func TestOldNodesCannotForceAll(t *testing.T) {
+func TestBulkReleaseFailsOnOldNodes(t *testing.T) {
 	t.Parallel()
 	addr := serveOldNode(t)
-	follower := serve(t, "n2", passing(t))
+	follower := serve(t, "n2", newPeers(t))
 	follower.follow("n1", addr)
 	follows := &forceNode{errs: []error{&sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}, &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}}}
-	newer := serveBackend(t, "n3", follows, passing(t), nil)
-	for name, tc := range map[string]struct{ endpoint, says string }{
+	newer := serveBackend(t, "n3", follows, newPeers(t), nil)
+	for name, tc := range map[string]struct{ endpoint, message string }{
 		"asked by a client":                  {addr, addr + " runs a version"},
 		"asked by a newer node":              {newer.addr, "node n1 (the leader) runs a version"},
 		"a newer one, with an older backend": {follower.addr, follower.addr + " runs a version"},
@@ -78,10 +78,10 @@ func TestOldNodesCannotForceAll(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		_, countErr := c.CountHolds(within(t, patience), "jobs/")
-		_, endErr := c.ForceReleaseAll(within(t, patience), client.Holds{Prefix: "jobs/", LastToken: 7}, nil)
+		_, countErr := c.CountHolds(testContext(t), "jobs/")
+		_, endErr := c.ForceReleaseAll(testContext(t), client.Holds{Prefix: "jobs/", LastToken: 7}, nil)
 		for _, err := range []error{countErr, endErr} {
-			if !errors.Is(err, sema.ErrUpgrading) || !strings.Contains(err.Error(), tc.says) {
+			if !errors.Is(err, sema.ErrUpgrading) || !strings.Contains(err.Error(), tc.message) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -90,7 +90,7 @@ func TestOldNodesCannotForceAll(t *testing.T) {
 
 // The client requests each page with the same token limit, sums the results, and stops if the callback
 // returns false.
-func TestForceAllGoesOn(t *testing.T) {
+func TestBulkReleaseRequestsEveryPage(t *testing.T) {
 	t.Parallel()
 	pages := []transport.HoldsPage{{Holds: 5, Next: "jobs/5", More: true, UpTo: 9}, {Holds: 0, Next: "jobs/7", More: true, UpTo: 9, Unsure: true}, {Holds: 2, Next: "jobs/9", UpTo: 9}}
 	f := &forceNode{pages: append(pages, append(pages, pages...)...)}
@@ -100,36 +100,36 @@ func TestForceAllGoesOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	holds, err := c.CountHolds(within(t, patience), "jobs/")
+	holds, err := c.CountHolds(testContext(t), "jobs/")
 	if err != nil || holds != (client.Holds{Prefix: "jobs/", Count: 7, LastToken: 9}) {
 		t.Fatalf("%+v, %v", holds, err)
 	}
-	var told []client.Ended
-	ended, err := c.ForceReleaseAll(within(t, patience), holds, func(e client.Ended) bool {
-		told = append(told, e)
+	var progress []client.Ended
+	ended, err := c.ForceReleaseAll(testContext(t), holds, func(e client.Ended) bool {
+		progress = append(progress, e)
 		return true
 	})
-	if err != nil || ended != (client.Ended{Holds: 7, AtLeast: true}) || len(told) != 2 || told[0] != (client.Ended{Holds: 5}) {
-		t.Errorf("%+v, %v, on the way %+v", ended, err, told)
+	if err != nil || ended != (client.Ended{Holds: 7, AtLeast: true}) || len(progress) != 2 || progress[0] != (client.Ended{Holds: 5}) {
+		t.Errorf("%+v, %v, on the way %+v", ended, err, progress)
 	}
-	if ended, err = c.ForceReleaseAll(within(t, patience), holds, func(client.Ended) bool { return false }); err != nil || ended.Holds != 5 || len(f.asked) != 7 {
-		t.Errorf("stopped after the first page: %+v, %v, %d calls", ended, err, len(f.asked))
+	if ended, err = c.ForceReleaseAll(testContext(t), holds, func(client.Ended) bool { return false }); err != nil || ended.Holds != 5 || len(f.received) != 7 {
+		t.Errorf("stopped after the first page: %+v, %v, %d calls", ended, err, len(f.received))
 	}
 	for i, want := range []transport.HoldsRequest{{}, {After: "jobs/5", UpTo: 9}, {After: "jobs/7", UpTo: 9}, {UpTo: 9}, {After: "jobs/5", UpTo: 9}, {After: "jobs/7", UpTo: 9}, {UpTo: 9}} {
-		if want.Prefix = "jobs/"; f.asked[i] != want {
-			t.Errorf("call %d was %+v, want %+v", i, f.asked[i], want)
+		if want.Prefix = "jobs/"; f.received[i] != want {
+			t.Errorf("call %d was %+v, want %+v", i, f.received[i], want)
 		}
 	}
 }
 
 // Invalid requests do not reach the backend.
-func TestForceAllRefuses(t *testing.T) {
+func TestBulkReleaseRejectsInvalidRequests(t *testing.T) {
 	t.Parallel()
 	f := new(forceNode)
 	m := serveBackend(t, "n1", f, nil, nil)
 	c := semav1.NewForceClient(m.conn)
 	for _, req := range []*semav1.EndHoldsRequest{{Prefix: "jobs/"}, {Prefix: "a\nb", UpTo: 1}, {After: strings.Repeat("x", sema.MaxNameBytes+1), UpTo: 1}} {
-		if _, err := c.EndHolds(within(t, patience), req); status.Code(err) != codes.InvalidArgument || len(f.asked) > 0 {
+		if _, err := c.EndHolds(testContext(t), req); status.Code(err) != codes.InvalidArgument || len(f.received) > 0 {
 			t.Errorf("%v: %v", req, err)
 		}
 	}

@@ -22,19 +22,19 @@ import (
 
 func acquireA() *semav1.AcquireRequest {
 	return &semav1.AcquireRequest{Name: "a", Owner: "me", Timeout: durationpb.New(30 * time.Second),
-		Attempt: &semav1.Attempt{Client: make16(7), Seq: 3, LowestOpen: 2, Retry: true}}
+		Attempt: &semav1.Attempt{Client: id16(7), Seq: 3, LowestOpen: 2, Retry: true}}
 }
 
-func make16(b byte) []byte {
+func id16(b byte) []byte {
 	id := make([]byte, 16)
 	id[0] = b
 	return id
 }
 
-func TestAFollowerPassesEveryCallOn(t *testing.T) {
-	leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
+func TestFollowerForwardsEveryMethod(t *testing.T) {
+	leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 	follower.follow("n1", leader.addr)
-	ctx := within(t, patience)
+	ctx := testContext(t)
 	acquired, err := follower.client.Acquire(ctx, acquireA())
 	if err != nil || acquired.GetInfo().GetStatus() != semav1.Status_ACQUIRED {
 		t.Fatalf("acquire: %v, %v", acquired, err)
@@ -62,41 +62,41 @@ func TestAFollowerPassesEveryCallOn(t *testing.T) {
 			t.Errorf("call %d: %v", i, err)
 		}
 	}
-	if asked, passed := fmt.Sprint(follower.Requests()), fmt.Sprint(leader.Requests()); asked != passed {
-		t.Errorf("passed on\n%s\nof\n%s", passed, asked)
+	if received, forwarded := fmt.Sprint(follower.Requests()), fmt.Sprint(leader.Requests()); received != forwarded {
+		t.Errorf("passed on\n%s\nof\n%s", forwarded, received)
 	}
 	want := transport.AcquireRequest{Name: "a", Owner: "me", Timeout: 30 * time.Second, Retry: true,
-		Attempt: sema.Attempt{Client: sema.ClientID(make16(7)), Seq: 3, LowestOpen: 2}}
+		Attempt: sema.Attempt{Client: sema.ClientID(id16(7)), Seq: 3, LowestOpen: 2}}
 	if got := leader.Requests()[0]; got != want {
 		t.Errorf("the leader was asked %+v, want %+v", got, want)
 	}
 }
 
-func TestAnAnswerTellsWhoAnswered(t *testing.T) {
-	leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
+func TestResponseHeaderNamesNodeAndLeader(t *testing.T) {
+	leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 	follower.follow("n1", leader.addr)
 	for _, tc := range []struct {
-		asked  *member
+		target *testNode
 		leader []string
 	}{{leader, nil}, {follower, []string{"clients.of.n1:1"}}} {
 		var header metadata.MD
-		if _, err := tc.asked.client.Acquire(within(t, patience), acquireA(), grpc.Header(&header)); err != nil {
+		if _, err := tc.target.client.Acquire(testContext(t), acquireA(), grpc.Header(&header)); err != nil {
 			t.Fatal(err)
 		}
 		if got := header.Get(transport.NodeKey); len(got) != 1 || got[0] != "n1" {
-			t.Errorf("asked %s, answered by %q", tc.asked.id, got)
+			t.Errorf("asked %s, answered by %q", tc.target.id, got)
 		}
 		if got := header.Get(transport.LeaderKey); fmt.Sprint(got) != fmt.Sprint(tc.leader) {
-			t.Errorf("asked %s, told that the leader is at %q, want %q", tc.asked.id, got, tc.leader)
+			t.Errorf("asked %s, told that the leader is at %q, want %q", tc.target.id, got, tc.leader)
 		}
 	}
 }
 
-func TestACallIsPassedOnOnce(t *testing.T) {
-	one, two := serve(t, "n1", passing(t)), serve(t, "n2", passing(t))
+func TestCallIsForwardedOnlyOnce(t *testing.T) {
+	one, two := serve(t, "n1", newPeers(t)), serve(t, "n2", newPeers(t))
 	one.follow("n2", two.addr)
 	two.follow("n1", one.addr) // each node considers the other the leader
-	_, err := one.client.Acquire(within(t, patience), acquireA())
+	_, err := one.client.Acquire(testContext(t), acquireA())
 	var notLeader *sema.NotLeaderError
 	if !errors.As(transport.ErrorFromStatus(err), &notLeader) || notLeader.Leader.ID != "n1" {
 		t.Errorf("got %v, want what the second one said", err)
@@ -106,8 +106,8 @@ func TestACallIsPassedOnOnce(t *testing.T) {
 	}
 }
 
-func TestTheDeadlineTravels(t *testing.T) {
-	leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
+func TestDeadlineIsForwarded(t *testing.T) {
+	leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 	follower.follow("n1", leader.addr)
 	left := make(chan time.Duration, 1)
 	leader.Intercept(func(ctx context.Context, _ any, apply func() error) error {
@@ -118,7 +118,7 @@ func TestTheDeadlineTravels(t *testing.T) {
 		left <- time.Until(deadline)
 		return apply()
 	})
-	if _, err := follower.client.Acquire(within(t, time.Hour), acquireA()); err != nil {
+	if _, err := follower.client.Acquire(withTimeout(t, time.Hour), acquireA()); err != nil {
 		t.Fatal(err)
 	}
 	if d := <-left; d > time.Hour || d < time.Hour-time.Minute {
@@ -129,70 +129,70 @@ func TestTheDeadlineTravels(t *testing.T) {
 		<-ctx.Done()
 		return ctx.Err()
 	})
-	if _, err := follower.client.Acquire(within(t, 100*time.Millisecond), acquireA()); status.Code(err) != codes.DeadlineExceeded {
+	if _, err := follower.client.Acquire(withTimeout(t, 100*time.Millisecond), acquireA()); status.Code(err) != codes.DeadlineExceeded {
 		t.Errorf("got %v, want the end of the deadline", err)
 	}
 }
 
-func TestAnswersOfTheLeaderArePassedBackWhole(t *testing.T) {
-	leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
+func TestLeaderErrorsAreRelayedUnchanged(t *testing.T) {
+	leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 	follower.follow("n1", leader.addr)
 	for _, row := range wireErrors {
 		leader.Intercept(func(context.Context, any, func() error) error {
 			return fmt.Errorf("as the leader says: %w", row.sentinel)
 		})
-		_, direct := leader.client.Acquire(within(t, patience), acquireA())
-		_, passed := follower.client.Acquire(within(t, patience), acquireA())
-		sameText := row.sentinel == sema.ErrNotLeader || direct.Error() == passed.Error() // each node uses its own text for ErrNotLeader
-		if direct == nil || passed == nil || !sameText ||
-			!errors.Is(transport.ErrorFromStatus(passed), row.sentinel) {
-			t.Errorf("%v: the leader says %v, passed on it is %v", row.sentinel, direct, passed)
+		_, direct := leader.client.Acquire(testContext(t), acquireA())
+		_, forwarded := follower.client.Acquire(testContext(t), acquireA())
+		sameText := row.sentinel == sema.ErrNotLeader || direct.Error() == forwarded.Error() // each node uses its own text for ErrNotLeader
+		if direct == nil || forwarded == nil || !sameText ||
+			!errors.Is(transport.ErrorFromStatus(forwarded), row.sentinel) {
+			t.Errorf("%v: the leader says %v, passed on it is %v", row.sentinel, direct, forwarded)
 		}
 	}
 }
 
-func TestForwardingConnectionBreaks(t *testing.T) {
+func TestForwardingFailuresReportOutcome(t *testing.T) {
 	t.Run("before anything was sent", func(t *testing.T) {
 		lis, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		lis.Close()
-		follower := serve(t, "n2", passing(t))
+		follower := serve(t, "n2", newPeers(t))
 		follower.follow("n1", lis.Addr().String())
-		_, err = follower.client.Acquire(within(t, patience), acquireA())
+		_, err = follower.client.Acquire(testContext(t), acquireA())
 		if err := transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrNotLeader) || errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Errorf("got %v, want ErrNotLeader", err)
 		}
 	})
 	t.Run("after that", func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
+		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		leader.Intercept(func(ctx context.Context, _ any, _ func() error) error {
 			go leader.kill()
 			<-ctx.Done()
 			return ctx.Err()
 		})
-		_, err := follower.client.Acquire(within(t, patience), acquireA())
+		_, err := follower.client.Acquire(testContext(t), acquireA())
 		if err := transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Errorf("got %v, want ErrOutcomeUnknown", err)
 		}
 	})
 	t.Run("because the leader has no idea", func(t *testing.T) {
-		leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
+		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		leader.Intercept(func(context.Context, any, func() error) error { return errors.New("no idea") })
-		_, err := follower.client.Acquire(within(t, patience), acquireA())
+		_, err := follower.client.Acquire(testContext(t), acquireA())
 		if err := transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Errorf("got %v, want ErrOutcomeUnknown", err)
 		}
 	})
 	t.Run("because this node stops", func(t *testing.T) {
-		peers := passing(t)
+		peers := newPeers(t)
 		follower := serve(t, "n2", peers)
 		follower.follow("n1", "127.0.0.1:1")
 		_ = peers.Close()
-		_, err := follower.client.Acquire(within(t, patience), acquireA())
+		_, err := follower.client.Acquire(testContext(t), acquireA())
 		if err := transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrClosed) {
 			t.Errorf("got %v, want ErrClosed", err)
 		}
@@ -201,28 +201,28 @@ func TestForwardingConnectionBreaks(t *testing.T) {
 
 // If a leader is deposed during a call, the outcome is unknown. It must not forward the call to the new
 // leader, which could execute it a second time.
-func TestAnUnknownOutcomeIsNotPassedOn(t *testing.T) {
-	deposed, leader := serve(t, "n2", passing(t)), serve(t, "n1", nil)
+func TestUnknownOutcomeIsNotForwarded(t *testing.T) {
+	deposed, leader := serve(t, "n2", newPeers(t)), serve(t, "n1", nil)
 	deposed.Intercept(func(context.Context, any, func() error) error {
 		return &sema.OutcomeUnknownError{Cause: &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: leader.addr}}}
 	})
-	_, err := deposed.client.Acquire(within(t, patience), acquireA())
+	_, err := deposed.client.Acquire(testContext(t), acquireA())
 	if !errors.Is(transport.ErrorFromStatus(err), sema.ErrOutcomeUnknown) || len(leader.Requests()) != 0 {
 		t.Errorf("got %v, and the other one was asked %d times", err, len(leader.Requests()))
 	}
 }
 
-func TestWithoutPeersTheHintIsTheAnswer(t *testing.T) {
+func TestFollowerWithoutPeersReturnsLeaderHint(t *testing.T) {
 	follower := serve(t, "n2", nil)
 	follower.follow("n1", "10.0.0.1:7500")
-	_, err := follower.client.Acquire(within(t, patience), acquireA())
+	_, err := follower.client.Acquire(testContext(t), acquireA())
 	var notLeader *sema.NotLeaderError
 	if !errors.As(transport.ErrorFromStatus(err), &notLeader) || notLeader.Leader.GRPCAddr != "clients.of.n1:1" {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestSentTellsFailedFromUnknown(t *testing.T) {
+func TestSentDistinguishesUnsentCalls(t *testing.T) {
 	node := serve(t, "n1", nil)
 	for _, tc := range []struct {
 		what  string
@@ -230,7 +230,7 @@ func TestSentTellsFailedFromUnknown(t *testing.T) {
 		want  bool
 	}{{"answered", nil, true}, {"refused by the node", sema.ErrOverloaded, true}, {"lost", fakenode.ErrLost, true}} {
 		node.Intercept(func(context.Context, any, func() error) error { return tc.error })
-		ctx, sent := transport.WatchSent(within(t, patience))
+		ctx, sent := transport.WatchSent(testContext(t))
 		_, _ = node.client.Release(ctx, &semav1.ReleaseRequest{Name: "a"})
 		if sent.Maybe() != tc.want {
 			t.Errorf("%s: sent is %v", tc.what, sent.Maybe())
@@ -238,7 +238,7 @@ func TestSentTellsFailedFromUnknown(t *testing.T) {
 	}
 	node.kill()
 	for range 3 { // the first call may still use the old connection
-		ctx, sent := transport.WatchSent(within(t, patience))
+		ctx, sent := transport.WatchSent(testContext(t))
 		if _, err := node.client.Release(ctx, &semav1.ReleaseRequest{Name: "a"}); err == nil {
 			t.Fatal("a dead node answered")
 		}
@@ -251,26 +251,26 @@ func TestSentTellsFailedFromUnknown(t *testing.T) {
 
 // A wait is forwarded at most once, like any other call. Otherwise two nodes that each consider the
 // other the leader would forward it forever.
-func TestAWaitIsPassedOnOnce(t *testing.T) {
-	asked := make(chan string, 100)
-	takes := func(m, leader *member) {
+func TestWaitIsForwardedOnlyOnce(t *testing.T) {
+	visited := make(chan string, 100)
+	follow := func(m, leader *testNode) {
 		m.Intercept(func(context.Context, any, func() error) error {
 			select {
-			case asked <- m.id:
+			case visited <- m.id:
 			default:
 			}
 			return &sema.NotLeaderError{Leader: sema.Leader{ID: leader.id, RaftAddr: leader.addr}}
 		})
 	}
-	one, two := serve(t, "n1", passing(t)), serve(t, "n2", passing(t))
-	takes(one, two)
-	takes(two, one)
-	_, err := drain(within(t, patience), one.client, &semav1.WaitRequest{Name: "a", Owner: "me", Timeout: durationpb.New(30 * time.Second),
-		Attempt: &semav1.Attempt{Client: make16(7), Seq: 3, LowestOpen: 2}})
+	one, two := serve(t, "n1", newPeers(t)), serve(t, "n2", newPeers(t))
+	follow(one, two)
+	follow(two, one)
+	_, err := drain(testContext(t), one.client, &semav1.WaitRequest{Name: "a", Owner: "me", Timeout: durationpb.New(30 * time.Second),
+		Attempt: &semav1.Attempt{Client: id16(7), Seq: 3, LowestOpen: 2}})
 	if !errors.Is(transport.ErrorFromStatus(err), sema.ErrNotLeader) {
 		t.Errorf("error %v", err)
 	}
-	if n := len(asked); n != 2 {
+	if n := len(visited); n != 2 {
 		t.Errorf("%d nodes were asked, want each once", n)
 	}
 }

@@ -18,8 +18,8 @@ import (
 type Gateway struct {
 	dispatcher *dispatch.Dispatcher
 	traced     bool
-	life       context.Context // canceled when the server stops waiting for pending requests
-	end        context.CancelFunc
+	aborted    context.Context // canceled when the server stops waiting for pending requests
+	abort      context.CancelFunc
 
 	methods map[string]gatewayMethod // by full name
 	guard   *guard
@@ -36,7 +36,7 @@ type RequestBackend interface {
 
 func newGateway(cfg ServerConfig, d *dispatch.Dispatcher) *Gateway {
 	g := &Gateway{dispatcher: d, traced: cfg.Tracer != nil, methods: map[string]gatewayMethod{}}
-	g.life, g.end = context.WithCancel(context.Background())
+	g.aborted, g.abort = context.WithCancel(context.Background())
 	h := &handler{dispatcher: d, nodeID: cfg.NodeID, caller: func(ctx context.Context) (context.Context, *dispatch.Caller) {
 		return ctx, g.callerOf(ctx)
 	}}
@@ -62,7 +62,7 @@ func (g *Gateway) withCaller(r *http.Request, conn *clientport.HTTPConn) context
 		ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
 	}
 	return context.WithValue(ctx, callerKey{}, g.dispatcher.Caller(dispatch.Origin{Addr: conn.RemoteAddr(), LocalAddr: conn.LocalAddr(),
-		TLS: conn.TLS(), Authorization: r.Header["Authorization"], Conn: conn.Conn, Exclusive: true, Abort: g.life}))
+		TLS: conn.TLS(), Authorization: r.Header["Authorization"], Conn: conn.Conn, Exclusive: true, Abort: g.aborted}))
 }
 
 // callerOf returns the sender of the request with the given context. A context that belongs to no
@@ -71,11 +71,11 @@ func (g *Gateway) callerOf(ctx context.Context) *dispatch.Caller {
 	if c, ok := ctx.Value(callerKey{}).(*dispatch.Caller); ok {
 		return c
 	}
-	return g.dispatcher.Caller(dispatch.Origin{Exclusive: true, Abort: g.life})
+	return g.dispatcher.Caller(dispatch.Origin{Exclusive: true, Abort: g.aborted})
 }
 
 // stop ends all pending calls and waits for them. All HTTP requests must have ended.
 func (g *Gateway) stop() {
-	g.end()
+	g.abort()
 	g.guard.handlers.Wait()
 }

@@ -86,8 +86,8 @@ func (g *Gateway) NewStream(ctx context.Context, _ *grpc.StreamDesc, method stri
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(g.life, cancel)
-	s := &gatewayStream{ctx: ctx, request: make(chan proto.Message, 1), answers: make(chan proto.Message), ended: make(chan struct{})}
+	stop := context.AfterFunc(g.aborted, cancel)
+	s := &gatewayStream{ctx: ctx, request: make(chan proto.Message, 1), responses: make(chan proto.Message), ended: make(chan struct{})}
 	g.guard.handlers.Go(func() { // exits when ctx is done, at the latest
 		defer cancel()
 		defer stop()
@@ -110,11 +110,11 @@ func share(to, from any) {
 // gatewayStream is the client side of an in-process stream. As with any gRPC stream, the caller must
 // read it to its end or cancel ctx.
 type gatewayStream struct {
-	ctx     context.Context
-	request chan proto.Message
-	answers chan proto.Message
-	ended   chan struct{} // closed after err is set
-	err     error
+	ctx       context.Context
+	request   chan proto.Message
+	responses chan proto.Message
+	ended     chan struct{} // closed after err is set
+	err       error
 }
 
 // Header implements [grpc.ClientStream].
@@ -138,8 +138,8 @@ func (s *gatewayStream) SendMsg(m any) error {
 // RecvMsg implements [grpc.ClientStream].
 func (s *gatewayStream) RecvMsg(m any) error {
 	select {
-	case answer := <-s.answers:
-		share(m, answer)
+	case response := <-s.responses:
+		share(m, response)
 		return nil
 	case <-s.ended:
 	}
@@ -175,7 +175,7 @@ func (s gatewayServerStream) RecvMsg(m any) error {
 // SendMsg implements [grpc.ServerStream].
 func (s gatewayServerStream) SendMsg(m any) error {
 	select {
-	case s.answers <- m.(proto.Message):
+	case s.responses <- m.(proto.Message):
 		return nil
 	case <-s.ctx.Done():
 		return status.FromContextError(s.ctx.Err()).Err()

@@ -15,9 +15,9 @@ import (
 const (
 	// saveStallTimeout is how long a client may pause while it reads a backup. It is limited because
 	// the state machine retains a growing number of old values during the backup.
-	saveStall = 30 * time.Second
+	saveStallTimeout = 30 * time.Second
 	// saveChunkBytes is the maximum number of bytes in one message.
-	savePiece = 128 << 10
+	saveChunkBytes = 128 << 10
 )
 
 // Save streams a backup. It returns early if the client stalls, which ends the stream and unblocks the
@@ -25,7 +25,7 @@ const (
 func (h *handler) Save(m *semav1.SaveRequest, stream grpc.ServerStreamingServer[semav1.SaveResponse]) error {
 	ctx, c := h.caller(stream.Context())
 	stalled := make(chan struct{})
-	w := &saveWriter{stream: stream, stall: time.AfterFunc(saveStall, sync.OnceFunc(func() { close(stalled) }))}
+	w := &saveWriter{stream: stream, stall: time.AfterFunc(saveStallTimeout, sync.OnceFunc(func() { close(stalled) }))}
 	w.stall.Stop()
 	ended := make(chan error, 1)
 	go func() { ended <- c.Save(ctx, SaveRequest{Stale: m.GetStale()}, w) }()
@@ -33,7 +33,7 @@ func (h *handler) Save(m *semav1.SaveRequest, stream grpc.ServerStreamingServer[
 	case err := <-ended:
 		return ErrorToStatus(err)
 	case <-stalled:
-		return status.Errorf(codes.DeadlineExceeded, "backup aborted: the client read nothing for %v", saveStall)
+		return status.Errorf(codes.DeadlineExceeded, "backup aborted: the client read nothing for %v", saveStallTimeout)
 	}
 }
 
@@ -46,12 +46,12 @@ type saveWriter struct {
 // Write implements [io.Writer].
 func (w *saveWriter) Write(p []byte) (n int, err error) {
 	defer w.stall.Stop()
-	for piece := range slices.Chunk(p, savePiece) {
-		w.stall.Reset(saveStall)
-		if err := w.stream.Send(&semav1.SaveResponse{Data: piece}); err != nil {
+	for chunk := range slices.Chunk(p, saveChunkBytes) {
+		w.stall.Reset(saveStallTimeout)
+		if err := w.stream.Send(&semav1.SaveResponse{Data: chunk}); err != nil {
 			return n, err
 		}
-		n += len(piece)
+		n += len(chunk)
 	}
 	return n, nil
 }

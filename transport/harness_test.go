@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 
 // testNode is a server with a fake backend and a connected client. It has one address for both clients
 // and other nodes.
-type member struct {
+type testNode struct {
 	fakenode.Node
 	client semav1.SemaClient
 	id     string
@@ -39,31 +39,31 @@ type member struct {
 }
 
 // serve starts a node. If peers is not nil, it forwards calls to the leader.
-func serve(t testing.TB, id string, peers *transport.Peers) *member {
+func serve(t testing.TB, id string, peers *transport.Peers) *testNode {
 	t.Helper()
 	return serveAwaiting(t, id, peers, nil)
 }
 
 // serveAwaiting starts a node whose calls wait for a leader.
-func serveAwaiting(t testing.TB, id string, peers *transport.Peers, leaders transport.Leaders) *member {
+func serveAwaiting(t testing.TB, id string, peers *transport.Peers, leaders transport.Leaders) *testNode {
 	t.Helper()
 	return serveBackend(t, id, nil, peers, leaders)
 }
 
 // serveBackend starts a node with the given backend.
-func serveBackend(t testing.TB, id string, backend transport.Backend, peers *transport.Peers, leaders transport.Leaders) *member {
+func serveBackend(t testing.TB, id string, backend transport.Backend, peers *transport.Peers, leaders transport.Leaders) *testNode {
 	t.Helper()
 	return serveWith(t, transport.ServerConfig{NodeID: id, Backend: backend, Peers: peers, Leaders: leaders})
 }
 
 // serveWith starts a node. If cfg has no backend, it uses the embedded fake.
-func serveWith(t testing.TB, cfg transport.ServerConfig) *member {
+func serveWith(t testing.TB, cfg transport.ServerConfig) *testNode {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &member{id: cfg.NodeID, addr: lis.Addr().String()}
+	m := &testNode{id: cfg.NodeID, addr: lis.Addr().String()}
 	if cfg.Backend == nil {
 		cfg.Backend = &m.Node
 	}
@@ -92,7 +92,7 @@ func serveWith(t testing.TB, cfg transport.ServerConfig) *member {
 }
 
 // newPeers returns Peers that connect to the test's nodes.
-func passing(t testing.TB) *transport.Peers {
+func newPeers(t testing.TB) *transport.Peers {
 	peers := transport.NewPeers(func(ctx context.Context, addr string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	})
@@ -101,7 +101,7 @@ func passing(t testing.TB) *transport.Peers {
 }
 
 // follow makes m respond as a follower of the given leader.
-func (m *member) follow(id, raftAddr string) {
+func (m *testNode) follow(id, raftAddr string) {
 	m.Intercept(func(context.Context, any, func() error) error {
 		return &sema.NotLeaderError{Leader: sema.Leader{ID: id, RaftAddr: raftAddr, GRPCAddr: "clients.of." + id + ":1"}}
 	})
@@ -112,7 +112,7 @@ func (m *member) follow(id, raftAddr string) {
 const patience = 2 * time.Minute
 
 // withTimeout returns a context that ends after d, or with the test.
-func within(t testing.TB, d time.Duration) context.Context {
+func withTimeout(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
@@ -160,3 +160,6 @@ func (l *logged) String() string {
 	defer l.mu.Unlock()
 	return l.buf.String()
 }
+
+// testContext returns a context whose timeout only ends a test that hangs.
+func testContext(t testing.TB) context.Context { return withTimeout(t, patience) }

@@ -42,7 +42,7 @@ func newHTTPServer(lis net.Listener, gateway *Gateway, handler http.Handler, log
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
 			return context.WithValue(ctx, httpConnKey{}, conn)
 		},
-		ConnState:         s.count,
+		ConnState:         s.trackConn,
 		Protocols:         new(http.Protocols),
 		ReadHeaderTimeout: httpHeaderTime,
 		IdleTimeout:       httpIdleTime,
@@ -60,7 +60,7 @@ func newHTTPServer(lis net.Listener, gateway *Gateway, handler http.Handler, log
 type httpConnKey struct{}
 
 // trackConn counts the goroutines of connections, so that stop can wait for them.
-func (s *httpServer) count(_ net.Conn, state http.ConnState) {
+func (s *httpServer) trackConn(_ net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
 		s.conns.Add(1)
@@ -74,7 +74,7 @@ func (s *httpServer) serve(w http.ResponseWriter, r *http.Request) {
 	conn := r.Context().Value(httpConnKey{}).(*clientport.HTTPConn)
 	conn.Requested()
 	if strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
-		refuseGRPC(w)
+		rejectGRPC(w)
 		return
 	}
 	r = r.WithContext(s.gateway.withCaller(r, conn))
@@ -86,12 +86,12 @@ func (s *httpServer) serve(w http.ResponseWriter, r *http.Request) {
 // crashOnPanic, when deferred, makes a panic terminate the process, as it does in a gRPC handler.
 // [http.Server] would recover and continue, although the handler may still hold mutexes.
 func crashOnPanic() {
-	switch fault := recover(); fault {
+	switch panicValue := recover(); panicValue {
 	case nil:
 	case http.ErrAbortHandler: // the handler aborted its response deliberately
-		panic(fault)
+		panic(panicValue)
 	default:
-		message := fmt.Sprintf("%v\n\n%s", fault, debug.Stack())
+		message := fmt.Sprintf("%v\n\n%s", panicValue, debug.Stack())
 		go panic(message)
 		select {}
 	}
@@ -99,7 +99,7 @@ func crashOnPanic() {
 
 // rejectGRPC explains to a gRPC client why it cannot be served. A client that is built on a general
 // HTTP library may offer HTTP/1.1 in the TLS handshake, and the server then selects it.
-func refuseGRPC(w http.ResponseWriter) {
+func rejectGRPC(w http.ResponseWriter) {
 	h := w.Header()
 	h.Set("Content-Type", "application/grpc")
 	h.Set("Grpc-Status", "12") // unimplemented
@@ -113,7 +113,7 @@ func (s *httpServer) stop(ctx context.Context) {
 		return
 	}
 	if err := s.http.Shutdown(ctx); err != nil {
-		s.gateway.end()
+		s.gateway.abort()
 		_ = s.http.Close() // the connections are closed even if this returns an error
 	}
 	<-s.served

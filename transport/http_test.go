@@ -38,7 +38,7 @@ import (
 
 // gatewayService serves some methods through the Gateway. The path is the full gRPC method name, the
 // body is the request in JSON, and the Status header has the gRPC code.
-var callsOverHTTP = transport.HTTPServiceFunc(func(g *transport.Gateway) http.Handler {
+var gatewayService = transport.HTTPServiceFunc(func(g *transport.Gateway) http.Handler {
 	c := semav1.NewSemaClient(g)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -46,36 +46,36 @@ var callsOverHTTP = transport.HTTPServiceFunc(func(g *transport.Gateway) http.Ha
 			return // the client has disconnected
 		}
 		read := func(m proto.Message) { err = protojson.Unmarshal(body, m) }
-		var answer proto.Message
+		var response proto.Message
 		switch ctx := r.Context(); r.URL.Path {
 		case semav1.Sema_Acquire_FullMethodName:
 			m := new(semav1.AcquireRequest)
 			read(m)
-			answer, err = c.Acquire(ctx, m)
+			response, err = c.Acquire(ctx, m)
 		case semav1.Sema_ForceRelease_FullMethodName:
 			m := new(semav1.ForceReleaseRequest)
 			read(m)
-			answer, err = c.ForceRelease(ctx, m)
+			response, err = c.ForceRelease(ctx, m)
 		case semav1.Sema_List_FullMethodName:
 			m := new(semav1.ListRequest)
 			read(m)
-			answer, err = c.List(ctx, m)
+			response, err = c.List(ctx, m)
 		case semav1.Sema_Status_FullMethodName:
-			answer, err = c.Status(ctx, new(semav1.StatusRequest))
+			response, err = c.Status(ctx, new(semav1.StatusRequest))
 		case semav1.Sema_Wait_FullMethodName:
 			m := new(semav1.WaitRequest)
 			read(m)
-			answer, err = transport.ReceiveWait(c, ctx, m, func(*semav1.WaitResponse) error { return nil })
+			response, err = transport.ReceiveWait(c, ctx, m, func(*semav1.WaitResponse) error { return nil })
 		}
 		w.Header().Set("Status", strconv.Itoa(int(status.Code(err))))
 		if err == nil {
-			_, _ = io.WriteString(w, protojson.Format(answer))
+			_, _ = io.WriteString(w, protojson.Format(response))
 		}
 	})
 })
 
 // httpClient is a client of gatewayService.
-type overHTTP struct {
+type httpClient struct {
 	t    testing.TB
 	base string
 	http *http.Client
@@ -85,8 +85,8 @@ type overHTTP struct {
 }
 
 // newHTTPClient returns a client that reuses its connections. If config is nil, it does not use TLS.
-func newOverHTTP(t testing.TB, addr string, config *tls.Config) *overHTTP {
-	c := &overHTTP{t: t, base: "http://" + addr, http: &http.Client{Transport: &http.Transport{TLSClientConfig: config}}}
+func newHTTPClient(t testing.TB, addr string, config *tls.Config) *httpClient {
+	c := &httpClient{t: t, base: "http://" + addr, http: &http.Client{Transport: &http.Transport{TLSClientConfig: config}}}
 	if config != nil {
 		c.base = "https://" + addr
 	}
@@ -94,7 +94,7 @@ func newOverHTTP(t testing.TB, addr string, config *tls.Config) *overHTTP {
 	return c
 }
 
-func (c *overHTTP) call(ctx context.Context, method string, m, answer proto.Message) error {
+func (c *httpClient) call(ctx context.Context, method string, m, response proto.Message) error {
 	c.t.Helper()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+method, strings.NewReader(protojson.Format(m)))
 	if err != nil {
@@ -122,34 +122,34 @@ func (c *overHTTP) call(ctx context.Context, method string, m, answer proto.Mess
 	if code != 0 {
 		return status.Error(codes.Code(code), "over HTTP")
 	}
-	return protojson.Unmarshal(body, answer)
+	return protojson.Unmarshal(body, response)
 }
 
-func (c *overHTTP) acquire(name string) error {
+func (c *httpClient) acquire(name string) error {
 	c.t.Helper()
-	return c.call(within(c.t, patience), semav1.Sema_Acquire_FullMethodName, &semav1.AcquireRequest{Name: name, Owner: "me", Timeout: durationpb.New(time.Minute)}, new(semav1.AcquireResponse))
+	return c.call(testContext(c.t), semav1.Sema_Acquire_FullMethodName, &semav1.AcquireRequest{Name: name, Owner: "me", Timeout: durationpb.New(time.Minute)}, new(semav1.AcquireResponse))
 }
 
 // One address serves gRPC and HTTP with the same permissions, with or without TLS. HTTP calls are
 // counted under their gRPC methods and continue their callers' traces.
-func TestHTTPBesideGRPC(t *testing.T) {
+func TestOnePortServesHTTPAndGRPC(t *testing.T) {
 	t.Parallel()
 	for _, withTLS := range []bool{false, true} {
 		calls, spans := transport.NewCalls(), tracetest.NewInMemoryExporter()
 		provider := sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans))
-		g := guard(t, withTLS, func(c *transport.ServerConfig) {
-			c.MaxConns, c.HTTP, c.Calls, c.Tracer = 10, callsOverHTTP, calls, provider.Tracer(transport.TracerName)
+		g := serveSecured(t, withTLS, func(c *transport.ServerConfig) {
+			c.MaxConns, c.HTTP, c.Calls, c.Tracer = 10, gatewayService, calls, provider.Tracer(transport.TracerName)
 		})
 		var config *tls.Config
 		if withTLS {
 			config = &tls.Config{RootCAs: g.ca.pool()}
 		}
-		web := newOverHTTP(t, g.addr, config)
+		web := newHTTPClient(t, g.addr, config)
 		web.token, web.traceparent = shipping, "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 		if err := web.acquire("shipping/a"); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := g.client(shipping).Get(within(t, patience), &semav1.GetRequest{Name: "shipping/a"}); err != nil || got.GetInfo().GetOwner() != "me" {
+		if got, err := g.client(shipping).Get(testContext(t), &semav1.GetRequest{Name: "shipping/a"}); err != nil || got.GetInfo().GetOwner() != "me" {
 			t.Errorf("over gRPC: %v, %v", got, err)
 		}
 		if err := web.acquire("billing/a"); status.Code(err) != codes.PermissionDenied {
@@ -171,22 +171,22 @@ func TestHTTPBesideGRPC(t *testing.T) {
 }
 
 // Callers have the same identities and permissions over HTTP as over gRPC.
-func TestRightsOverHTTP(t *testing.T) {
+func TestPermissionsApplyOverHTTP(t *testing.T) {
 	t.Parallel()
-	g := guard(t, true, func(c *transport.ServerConfig) { c.MaxConns, c.HTTP = 100, callsOverHTTP })
-	as := func(token access.Token, certs ...tls.Certificate) *overHTTP {
-		c := newOverHTTP(t, g.addr, &tls.Config{RootCAs: g.ca.pool(), Certificates: certs})
+	g := serveSecured(t, true, func(c *transport.ServerConfig) { c.MaxConns, c.HTTP = 100, gatewayService })
+	as := func(token access.Token, certs ...tls.Certificate) *httpClient {
+		c := newHTTPClient(t, g.addr, &tls.Config{RootCAs: g.ca.pool(), Certificates: certs})
 		c.token = token
 		return c
 	}
 	for name, tc := range map[string]struct {
-		client *overHTTP
+		client *httpClient
 		on     string
 		want   codes.Code
 	}{
 		"a token":                  {as(shipping), "shipping/a", codes.OK},
 		"a token without a right":  {as(shipping), "billing/a", codes.PermissionDenied},
-		"a token that nobody has":  {as(stranger), "shipping/b", codes.Unauthenticated},
+		"a token that nobody has":  {as(unknownToken), "shipping/b", codes.Unauthenticated},
 		"nothing":                  {as(""), "shipping/b", codes.Unauthenticated},
 		"a certificate":            {as("", g.ca.sign("billing", "billing.example.com")), "billing/a", codes.OK},
 		"a certificate of nobody":  {as("", g.ca.sign("nobody")), "billing/b", codes.Unauthenticated},
@@ -198,26 +198,26 @@ func TestRightsOverHTTP(t *testing.T) {
 	}
 
 	hold, list := g.Holder("shipping/a"), new(semav1.ListResponse)
-	if err := as(shipping).call(within(t, patience), semav1.Sema_List_FullMethodName, new(semav1.ListRequest), list); err != nil {
+	if err := as(shipping).call(testContext(t), semav1.Sema_List_FullMethodName, new(semav1.ListRequest), list); err != nil {
 		t.Error(err)
 	}
 	all := g.Requests()
-	if asked, ok := all[len(all)-1].(transport.ListRequest); !ok || !slices.Equal(asked.Within, []string{"public", "shipping/"}) {
+	if got, ok := all[len(all)-1].(transport.ListRequest); !ok || !slices.Equal(got.Within, []string{"public", "shipping/"}) {
 		t.Errorf("the list is not limited to what the caller may read: %+v", all[len(all)-1])
 	}
 	force := &semav1.ForceReleaseRequest{Name: hold.Name, Token: hold.Token}
-	if err := as(operator).call(within(t, patience), semav1.Sema_ForceRelease_FullMethodName, force, new(semav1.ForceReleaseResponse)); err != nil {
+	if err := as(operator).call(testContext(t), semav1.Sema_ForceRelease_FullMethodName, force, new(semav1.ForceReleaseResponse)); err != nil {
 		t.Error(err)
 	}
 	if log := g.log.String(); !strings.Contains(log, "hold ended by force") || !strings.Contains(log, "identity=operator") {
 		t.Errorf("the audit log does not say who ended the hold: %s", log)
 	}
-	busy, refused := as(limited), false
+	busy, rejected := as(limited), false
 	for range 7 { // the burst is five
-		err := busy.call(within(t, patience), semav1.Sema_List_FullMethodName, new(semav1.ListRequest), list)
-		refused = refused || status.Code(err) == codes.ResourceExhausted
+		err := busy.call(testContext(t), semav1.Sema_List_FullMethodName, new(semav1.ListRequest), list)
+		rejected = rejected || status.Code(err) == codes.ResourceExhausted
 	}
-	if !refused {
+	if !rejected {
 		t.Error("the rate of an identity does not count")
 	}
 }
@@ -226,19 +226,19 @@ func TestRightsOverHTTP(t *testing.T) {
 func TestTokensOverHTTPNeedTLS(t *testing.T) {
 	t.Parallel()
 	for _, insecure := range []bool{false, true} {
-		g := guard(t, false, func(c *transport.ServerConfig) {
-			c.MaxConns, c.HTTP, c.InsecureTokens = 10, callsOverHTTP, insecure
+		g := serveSecured(t, false, func(c *transport.ServerConfig) {
+			c.MaxConns, c.HTTP, c.InsecureTokens = 10, gatewayService, insecure
 		})
 		lis, done := listen(t), make(chan struct{})
 		go func() {
 			defer close(done)
-			_ = g.server.Serve(elsewhere{lis})
+			_ = g.server.Serve(remoteListener{lis})
 		}()
 		t.Cleanup(func() { _ = lis.Close(); <-done })
 		for addr, want := range map[string]bool{g.addr: true, lis.Addr().String(): insecure} {
-			web := newOverHTTP(t, addr, nil)
+			web := newHTTPClient(t, addr, nil)
 			web.token = shipping
-			if err := web.call(within(t, patience), semav1.Sema_Status_FullMethodName, new(semav1.StatusRequest), new(semav1.StatusResponse)); (err == nil) != want {
+			if err := web.call(testContext(t), semav1.Sema_Status_FullMethodName, new(semav1.StatusRequest), new(semav1.StatusResponse)); (err == nil) != want {
 				t.Errorf("insecure tokens %v, from elsewhere %v: %v", insecure, addr != g.addr, err)
 			}
 		}
@@ -247,21 +247,21 @@ func TestTokensOverHTTPNeedTLS(t *testing.T) {
 
 // Connections that are silent, or stall in their headers or body, do not evict a waiting request, with
 // or without access control.
-func TestStrangersDoNotEndRequestsThatWait(t *testing.T) {
+func TestStalledConnectionsDoNotEvictHTTPWaits(t *testing.T) {
 	t.Parallel()
 	for _, withAccess := range []bool{true, false} {
 		for _, sends := range []string{"", "GET / HTTP/1.1\r\nHost: 127", "POST /sema.v1.Sema/Wait HTTP/1.1\r\nHost: a\r\nContent-Length: 1000\r\n\r\n{"} {
 			if !withAccess && strings.Contains(sends, "\r\n\r\n") {
 				continue // indistinguishable from a legitimate client
 			}
-			g := guard(t, false, func(c *transport.ServerConfig) {
-				c.MaxConns, c.HTTP = 10, callsOverHTTP
+			g := serveSecured(t, false, func(c *transport.ServerConfig) {
+				c.MaxConns, c.HTTP = 10, gatewayService
 				if !withAccess {
 					c.Access = nil
 				}
 			})
 			waits := waitContexts(&g.Node)
-			web := newOverHTTP(t, g.addr, nil)
+			web := newHTTPClient(t, g.addr, nil)
 			web.token = shipping
 			if err := web.acquire("shipping/a"); err != nil {
 				t.Fatal(err)
@@ -270,7 +270,7 @@ func TestStrangersDoNotEndRequestsThatWait(t *testing.T) {
 			go func() {
 				m := waitForA(1, false)
 				m.Name = "shipping/a"
-				granted <- web.call(within(t, patience), semav1.Sema_Wait_FullMethodName, m, new(semav1.WaitResponse))
+				granted <- web.call(testContext(t), semav1.Sema_Wait_FullMethodName, m, new(semav1.WaitResponse))
 			}()
 			<-waits
 			for range 30 {
@@ -290,15 +290,15 @@ func TestStrangersDoNotEndRequestsThatWait(t *testing.T) {
 // A wait over HTTP also reserves the memory of its connection.
 func TestWaitsOverHTTPTakeMoreMemory(t *testing.T) {
 	t.Parallel()
-	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: callsOverHTTP, Waits: transport.NewWaits("n1", 3*dispatch.ExclusiveWaitBytes)})
+	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: gatewayService, Waits: transport.NewWaits("n1", 3*dispatch.ExclusiveWaitBytes)})
 	waits := waitContexts(&node.Node)
-	web := newOverHTTP(t, node.addr, nil)
+	web := newHTTPClient(t, node.addr, nil)
 	if err := web.acquire("a"); err != nil {
 		t.Fatal(err)
 	}
 	granted := make(chan error, 1)
 	go func() {
-		granted <- web.call(within(t, patience), semav1.Sema_Wait_FullMethodName, waitForA(1, false), new(semav1.WaitResponse))
+		granted <- web.call(testContext(t), semav1.Sema_Wait_FullMethodName, waitForA(1, false), new(semav1.WaitResponse))
 	}()
 	<-waits
 	if now, most := node.server.Waits(); now != 1 || most != 3 {
@@ -314,11 +314,11 @@ func TestWaitsOverHTTPTakeMoreMemory(t *testing.T) {
 func TestConnectionsOfBothProtocolsCountTogether(t *testing.T) {
 	t.Parallel()
 	log := new(logged)
-	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 2, HTTP: callsOverHTTP, Logger: hclog.New(&hclog.LoggerOptions{Output: log})})
-	if _, err := node.client.Acquire(within(t, patience), acquireA()); err != nil {
+	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 2, HTTP: gatewayService, Logger: hclog.New(&hclog.LoggerOptions{Output: log})})
+	if _, err := node.client.Acquire(testContext(t), acquireA()); err != nil {
 		t.Fatal(err)
 	}
-	first, second := newOverHTTP(t, node.addr, nil), newOverHTTP(t, node.addr, nil)
+	first, second := newHTTPClient(t, node.addr, nil), newHTTPClient(t, node.addr, nil)
 	if err := first.acquire("b"); err != nil {
 		t.Fatal(err)
 	}
@@ -335,11 +335,11 @@ func TestConnectionsOfBothProtocolsCountTogether(t *testing.T) {
 
 // Stop lets a pending request finish and ends a waiting one. Idle and silent connections do not delay
 // it.
-func TestStopOverHTTP(t *testing.T) {
+func TestStopDrainsHTTPRequests(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t)
 	config := &tls.Config{Certificates: []tls.Certificate{ca.sign("node")}}
-	slow, goOn := make(chan struct{}), make(chan struct{})
+	slow, proceed := make(chan struct{}), make(chan struct{})
 	backend := new(fakenode.Node)
 	waits := make(chan struct{}, 1)
 	backend.Intercept(func(_ context.Context, req any, apply func() error) error {
@@ -349,18 +349,18 @@ func TestStopOverHTTP(t *testing.T) {
 		case transport.AcquireRequest:
 			if req.Name == "slow" {
 				close(slow)
-				<-goOn
+				<-proceed
 			}
 		}
 		return apply()
 	})
-	server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: backend, TLS: config, MaxConns: 10, HTTP: callsOverHTTP})
+	server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: backend, TLS: config, MaxConns: 10, HTTP: gatewayService})
 	lis, done := listen(t), make(chan struct{})
 	go func() {
 		defer close(done)
 		_ = server.Serve(lis)
 	}()
-	web := newOverHTTP(t, lis.Addr().String(), &tls.Config{RootCAs: ca.pool()})
+	web := newHTTPClient(t, lis.Addr().String(), &tls.Config{RootCAs: ca.pool()})
 	if err := web.acquire("a"); err != nil {
 		t.Fatal(err)
 	}
@@ -371,7 +371,7 @@ func TestStopOverHTTP(t *testing.T) {
 	defer silent.Close()
 	waited, finished := make(chan error, 1), make(chan error, 1)
 	go func() {
-		waited <- web.call(within(t, patience), semav1.Sema_Wait_FullMethodName, waitForA(1, false), new(semav1.WaitResponse))
+		waited <- web.call(testContext(t), semav1.Sema_Wait_FullMethodName, waitForA(1, false), new(semav1.WaitResponse))
 	}()
 	<-waits
 	go func() { finished <- web.acquire("slow") }()
@@ -386,7 +386,7 @@ func TestStopOverHTTP(t *testing.T) {
 	if err := <-waited; err == nil {
 		t.Error("a wait has been granted what is held")
 	}
-	close(goOn)
+	close(proceed)
 	if err := <-finished; err != nil {
 		t.Errorf("a request under way: %v", err)
 	}
@@ -400,8 +400,8 @@ func TestStopOverHTTP(t *testing.T) {
 // A gRPC client that uses HTTP/1.1 receives an explanation.
 func TestGRPCOverHTTP1IsExplained(t *testing.T) {
 	t.Parallel()
-	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: callsOverHTTP})
-	client := newOverHTTP(t, node.addr, nil).http
+	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: gatewayService})
+	client := newHTTPClient(t, node.addr, nil).http
 	resp, err := client.Post("http://"+node.addr+semav1.Sema_Get_FullMethodName, "application/grpc+proto", new(bytes.Buffer))
 	if err != nil {
 		t.Fatal(err)
@@ -416,14 +416,14 @@ func TestGRPCOverHTTP1IsExplained(t *testing.T) {
 func TestProbesAreNotLogged(t *testing.T) {
 	t.Parallel()
 	log := new(logged)
-	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: callsOverHTTP, Logger: hclog.New(&hclog.LoggerOptions{Output: log})})
+	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: gatewayService, Logger: hclog.New(&hclog.LoggerOptions{Output: log})})
 	for range 3 {
 		conn, err := net.Dial("tcp", node.addr)
 		if err = errors.Join(err, conn.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := newOverHTTP(t, node.addr, nil).acquire("a"); err != nil {
+	if err := newHTTPClient(t, node.addr, nil).acquire("a"); err != nil {
 		t.Fatal(err)
 	}
 	if log.String() != "" {
@@ -432,26 +432,26 @@ func TestProbesAreNotLogged(t *testing.T) {
 }
 
 // pipeListener accepts the connections that the test sends to it.
-type pipes chan net.Conn
+type pipeListener chan net.Conn
 
-func (p pipes) Accept() (net.Conn, error) {
+func (p pipeListener) Accept() (net.Conn, error) {
 	conn, ok := <-p
 	if !ok {
 		return nil, net.ErrClosed
 	}
 	return conn, nil
 }
-func (p pipes) Close() error   { close(p); return nil }
-func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
+func (p pipeListener) Close() error   { close(p); return nil }
+func (p pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // The server closes a connection that is silent, slow, idle or sends oversized headers.
-func TestConnectionsOverHTTPEnd(t *testing.T) {
+func TestHTTPConnectionTimeouts(t *testing.T) {
 	t.Parallel()
 	const request = "GET / HTTP/1.1\r\nHost: a\r\n"
 	for _, tc := range []struct {
-		about, says string
+		name, sends string
 		pause       time.Duration // before each byte
-		answer      string        // the prefix of the response
+		response    string        // the prefix of the response
 		after       time.Duration // when the connection is closed
 	}{
 		{"silent", "", 0, "", 10 * time.Second},
@@ -464,29 +464,29 @@ func TestConnectionsOverHTTPEnd(t *testing.T) {
 			server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node), MaxConns: 10, HTTP: transport.HTTPServiceFunc(func(*transport.Gateway) http.Handler {
 				return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
 			})})
-			lis := make(pipes)
+			lis := make(pipeListener)
 			var wg sync.WaitGroup
 			wg.Go(func() { _ = server.Serve(lis) })
 			client, conn := net.Pipe()
 			lis <- conn
 			start := time.Now()
 			wg.Go(func() {
-				for says := tc.says; says != ""; {
-					n := len(says)
+				for sends := tc.sends; sends != ""; {
+					n := len(sends)
 					if tc.pause > 0 {
 						time.Sleep(tc.pause)
 						n = 1
 					}
-					if _, err := io.WriteString(client, says[:n]); err != nil {
+					if _, err := io.WriteString(client, sends[:n]); err != nil {
 						return // the server closed the connection
 					}
-					says = says[n:]
+					sends = sends[n:]
 				}
 			})
 			_ = client.SetReadDeadline(start.Add(time.Hour))
-			answer, _ := io.ReadAll(client) // until the server closes the connection
-			if took := time.Since(start); took != tc.after || !strings.HasPrefix(string(answer), tc.answer) || tc.answer == "" && len(answer) > 0 {
-				t.Errorf("%s: it ended after %v, with %q", tc.about, took, answer)
+			response, _ := io.ReadAll(client) // until the server closes the connection
+			if took := time.Since(start); took != tc.after || !strings.HasPrefix(string(response), tc.response) || tc.response == "" && len(response) > 0 {
+				t.Errorf("%s: it ended after %v, with %q", tc.name, took, response)
 			}
 			_ = client.Close()
 			server.Stop(t.Context())
@@ -496,14 +496,14 @@ func TestConnectionsOverHTTPEnd(t *testing.T) {
 }
 
 // panicEnv is set in the environment of the child process whose handler panics.
-const panicking = "SEMA_TEST_PANIC"
+const panicEnv = "SEMA_TEST_PANIC"
 
 // A handler that panics may still hold a mutex, so the process exits, as it does with gRPC.
 func TestPanicOverHTTPEndsTheProcess(t *testing.T) {
 	t.Parallel()
-	if os.Getenv(panicking) == "" {
-		child := exec.CommandContext(within(t, patience), os.Args[0], "-test.run=^"+t.Name()+"$")
-		child.Env = append(os.Environ(), panicking+"=1")
+	if os.Getenv(panicEnv) == "" {
+		child := exec.CommandContext(testContext(t), os.Args[0], "-test.run=^"+t.Name()+"$")
+		child.Env = append(os.Environ(), panicEnv+"=1")
 		if out, err := child.CombinedOutput(); err == nil || !strings.Contains(string(out), "panic: oh") {
 			t.Errorf("it went on: %v\n%s", err, out)
 		}
@@ -512,7 +512,7 @@ func TestPanicOverHTTPEndsTheProcess(t *testing.T) {
 	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: transport.HTTPServiceFunc(func(*transport.Gateway) http.Handler {
 		return http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("oh") })
 	})})
-	if err := newOverHTTP(t, node.addr, nil).acquire("a"); err != nil {
+	if err := newHTTPClient(t, node.addr, nil).acquire("a"); err != nil {
 		t.Log(err)
 	}
 }

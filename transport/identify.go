@@ -48,7 +48,7 @@ type Door interface {
 
 // maxIdentityBytes limits the size of a response. It leaves enough space for the list of initial
 // members.
-const maxDoorBytes = 64 << 10
+const maxIdentityBytes = 64 << 10
 
 // DoorServer serves a [Door] on the Raft port, to any peer that can reach the port.
 type DoorServer struct{ grpc *grpc.Server }
@@ -79,7 +79,7 @@ type doorHandler struct {
 
 // Identify implements semav1.DoorServer.
 func (h doorHandler) Identify(_ context.Context, m *semav1.IdentifyRequest) (*semav1.IdentifyResponse, error) {
-	in := Introduction{ID: m.GetId(), Incarnation: incarnation(m.GetIncarnation()), Member: m.GetMember()}
+	in := Introduction{ID: m.GetId(), Incarnation: idFromWire(m.GetIncarnation()), Member: m.GetMember()}
 	if err := wire.ValidateNodeID(in.ID); err != nil {
 		return nil, ErrorToStatus(err)
 	}
@@ -93,7 +93,7 @@ func (h doorHandler) Identify(_ context.Context, m *semav1.IdentifyRequest) (*se
 }
 
 // idFromWire converts a 16-byte ID. It returns zero if b has any other length.
-func incarnation(b []byte) (i [16]byte) {
+func idFromWire(b []byte) (i [16]byte) {
 	if len(b) == len(i) {
 		copy(i[:], b)
 	}
@@ -105,7 +105,7 @@ func AskDoor(ctx context.Context, addr string, dial func(ctx context.Context, ad
 	conn, err := grpc.NewClient("passthrough:///"+addr,
 		grpc.WithContextDialer(dial),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxDoorBytes)))
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxIdentityBytes)))
 	if err != nil {
 		return Identity{}, err
 	}
@@ -114,8 +114,8 @@ func AskDoor(ctx context.Context, addr string, dial func(ctx context.Context, ad
 	if err != nil {
 		return Identity{}, ErrorFromStatus(err)
 	}
-	i := Identity{ID: m.GetId(), Incarnation: incarnation(m.GetIncarnation()), ClusterID: incarnation(m.GetClusterId()), ClusterName: m.GetClusterName(),
-		Founders: m.GetFounders(), Restored: m.GetRestored(), Disks: m.GetFounderDisks(), Member: m.GetMember(), Founded: m.GetFounded(), Known: incarnation(m.GetKnown()), MembershipIndex: m.GetMembershipIndex(),
+	i := Identity{ID: m.GetId(), Incarnation: idFromWire(m.GetIncarnation()), ClusterID: idFromWire(m.GetClusterId()), ClusterName: m.GetClusterName(),
+		Founders: m.GetFounders(), Restored: m.GetRestored(), Disks: m.GetFounderDisks(), Member: m.GetMember(), Founded: m.GetFounded(), Known: idFromWire(m.GetKnown()), MembershipIndex: m.GetMembershipIndex(),
 		IsMember: m.GetIsMember(), LeaderRaftAddr: m.GetLeaderRaftAddr(), Level: max(1, int(m.GetLevel()))}
 	if wire.ValidateNodeID(i.ID) != nil {
 		return i, &sema.InvalidError{Field: "id", Value: i.ID[:min(len(i.ID), 64)], Limit: "a node ID"}

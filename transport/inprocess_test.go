@@ -23,14 +23,14 @@ import (
 )
 
 // methodCall makes a valid call of one method and returns all response messages.
-type exchange struct {
+type methodCall struct {
 	method string
 	call   func(ctx context.Context, c semav1.SemaClient) ([]proto.Message, error)
 }
 
 // unaryCall returns the methodCall for a unary method.
-func unaryExchange[Req any, Resp proto.Message](method string, rpc func(semav1.SemaClient, context.Context, *Req, ...grpc.CallOption) (Resp, error), m *Req) exchange {
-	return exchange{method, func(ctx context.Context, c semav1.SemaClient) ([]proto.Message, error) {
+func unaryCall[Req any, Resp proto.Message](method string, rpc func(semav1.SemaClient, context.Context, *Req, ...grpc.CallOption) (Resp, error), m *Req) methodCall {
+	return methodCall{method, func(ctx context.Context, c semav1.SemaClient) ([]proto.Message, error) {
 		resp, err := rpc(c, ctx, m)
 		if err != nil {
 			return nil, err
@@ -55,34 +55,34 @@ func drain(ctx context.Context, c semav1.SemaClient, m *semav1.WaitRequest) (all
 }
 
 // methodCalls returns a valid call of each method.
-func exchanges() []exchange {
-	attempt := &semav1.Attempt{Client: make16(9), Seq: 5, LowestOpen: 4, Retry: true}
-	return []exchange{
-		unaryExchange("Acquire", semav1.SemaClient.Acquire, acquireA()),
+func methodCalls() []methodCall {
+	attempt := &semav1.Attempt{Client: id16(9), Seq: 5, LowestOpen: 4, Retry: true}
+	return []methodCall{
+		unaryCall("Acquire", semav1.SemaClient.Acquire, acquireA()),
 		{"Wait", func(ctx context.Context, c semav1.SemaClient) ([]proto.Message, error) {
 			return drain(ctx, c, waitForA(1, true))
 		}},
-		unaryExchange("Touch", semav1.SemaClient.Touch, &semav1.TouchRequest{Name: "a", Token: 3, Attempt: attempt}),
-		unaryExchange("TouchAll", semav1.SemaClient.TouchAll, &semav1.TouchAllRequest{Attempt: attempt, Holds: []*semav1.Hold{{Name: "a", Token: 3}, {Name: "b", Token: 4}}}),
-		unaryExchange("Release", semav1.SemaClient.Release, &semav1.ReleaseRequest{Name: "a", Attempt: attempt}),
-		unaryExchange("ForceRelease", semav1.SemaClient.ForceRelease, &semav1.ForceReleaseRequest{Name: "a", Token: 3}),
-		unaryExchange("Get", semav1.SemaClient.Get, &semav1.GetRequest{Name: "a", Stale: true, Line: 10}),
-		unaryExchange("List", semav1.SemaClient.List, &semav1.ListRequest{Prefix: "a", PageSize: 2, PageToken: "ab", Stale: true, Line: 10}),
-		unaryExchange("Join", semav1.SemaClient.Join, &semav1.JoinRequest{Id: "n4", Incarnation: make16(7), RaftAddr: "10.0.0.4:7373"}),
-		unaryExchange("FindMember", semav1.SemaClient.FindMember, &semav1.FindMemberRequest{Id: "n4"}),
-		unaryExchange("Remove", semav1.SemaClient.Remove, &semav1.RemoveRequest{Id: "n4", Force: true, Member: "n4@1"}),
-		unaryExchange("TransferLeadership", semav1.SemaClient.TransferLeadership, &semav1.TransferLeadershipRequest{Id: "n2"}),
-		unaryExchange("Status", semav1.SemaClient.Status, &semav1.StatusRequest{NodeOnly: true}),
+		unaryCall("Touch", semav1.SemaClient.Touch, &semav1.TouchRequest{Name: "a", Token: 3, Attempt: attempt}),
+		unaryCall("TouchAll", semav1.SemaClient.TouchAll, &semav1.TouchAllRequest{Attempt: attempt, Holds: []*semav1.Hold{{Name: "a", Token: 3}, {Name: "b", Token: 4}}}),
+		unaryCall("Release", semav1.SemaClient.Release, &semav1.ReleaseRequest{Name: "a", Attempt: attempt}),
+		unaryCall("ForceRelease", semav1.SemaClient.ForceRelease, &semav1.ForceReleaseRequest{Name: "a", Token: 3}),
+		unaryCall("Get", semav1.SemaClient.Get, &semav1.GetRequest{Name: "a", Stale: true, Line: 10}),
+		unaryCall("List", semav1.SemaClient.List, &semav1.ListRequest{Prefix: "a", PageSize: 2, PageToken: "ab", Stale: true, Line: 10}),
+		unaryCall("Join", semav1.SemaClient.Join, &semav1.JoinRequest{Id: "n4", Incarnation: id16(7), RaftAddr: "10.0.0.4:7373"}),
+		unaryCall("FindMember", semav1.SemaClient.FindMember, &semav1.FindMemberRequest{Id: "n4"}),
+		unaryCall("Remove", semav1.SemaClient.Remove, &semav1.RemoveRequest{Id: "n4", Force: true, Member: "n4@1"}),
+		unaryCall("TransferLeadership", semav1.SemaClient.TransferLeadership, &semav1.TransferLeadershipRequest{Id: "n2"}),
+		unaryCall("Status", semav1.SemaClient.Status, &semav1.StatusRequest{NodeOnly: true}),
 	}
 }
 
-func TestLocalAnswersAsOverTheWire(t *testing.T) {
+func TestLocalMatchesServer(t *testing.T) {
 	backend := new(cannedBackend)
 	wire := serveBackend(t, "n1", backend, nil, nil).client
 	local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: backend})
 	defer local.Stop()
-	ctx := within(t, patience)
-	all := exchanges()
+	ctx := testContext(t)
+	all := methodCalls()
 	// Exchange only carries other calls, and is not supported in process.
 	if want := len(semav1.Sema_ServiceDesc.Methods) + len(semav1.Sema_ServiceDesc.Streams) - 1; len(all) != want {
 		t.Errorf("%d methods are tried, and the service has %d", len(all), want)
@@ -95,10 +95,10 @@ func TestLocalAnswersAsOverTheWire(t *testing.T) {
 		backend.fail(outcome)
 		for _, x := range all {
 			overWire, wireErr := x.call(ctx, wire)
-			wireAsked := backend.requests()
+			wireReceived := backend.requests()
 			inProcess, localErr := x.call(ctx, local)
-			if asked := backend.requests(); len(asked) != 1 || !reflect.DeepEqual(asked, wireAsked) {
-				t.Errorf("%s asked for %+v, and over the wire %+v", x.method, asked, wireAsked)
+			if received := backend.requests(); len(received) != 1 || !reflect.DeepEqual(received, wireReceived) {
+				t.Errorf("%s asked for %+v, and over the wire %+v", x.method, received, wireReceived)
 			}
 			if outcome == nil && len(inProcess) == 0 || !equalMessages(inProcess, overWire) {
 				t.Errorf("%s (%v) answered %v, and over the wire %v", x.method, outcome, inProcess, overWire)
@@ -122,18 +122,18 @@ func equalMessages(a, b []proto.Message) bool {
 	return true
 }
 
-func TestLocalRefusesWhatTheWireRefuses(t *testing.T) {
+func TestLocalRejectsInvalidRequests(t *testing.T) {
 	backend := new(cannedBackend)
 	local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: backend})
-	ctx := within(t, patience)
-	for _, x := range []exchange{
-		unaryExchange("Acquire", semav1.SemaClient.Acquire, new(semav1.AcquireRequest)),
-		unaryExchange("Touch", semav1.SemaClient.Touch, new(semav1.TouchRequest)),
-		unaryExchange("TouchAll", semav1.SemaClient.TouchAll, &semav1.TouchAllRequest{Holds: []*semav1.Hold{nil}}),
-		unaryExchange("Release", semav1.SemaClient.Release, new(semav1.ReleaseRequest)),
-		unaryExchange("ForceRelease", semav1.SemaClient.ForceRelease, new(semav1.ForceReleaseRequest)),
-		unaryExchange("Get", semav1.SemaClient.Get, new(semav1.GetRequest)),
-		unaryExchange("List", semav1.SemaClient.List, &semav1.ListRequest{PageSize: 1001}),
+	ctx := testContext(t)
+	for _, x := range []methodCall{
+		unaryCall("Acquire", semav1.SemaClient.Acquire, new(semav1.AcquireRequest)),
+		unaryCall("Touch", semav1.SemaClient.Touch, new(semav1.TouchRequest)),
+		unaryCall("TouchAll", semav1.SemaClient.TouchAll, &semav1.TouchAllRequest{Holds: []*semav1.Hold{nil}}),
+		unaryCall("Release", semav1.SemaClient.Release, new(semav1.ReleaseRequest)),
+		unaryCall("ForceRelease", semav1.SemaClient.ForceRelease, new(semav1.ForceReleaseRequest)),
+		unaryCall("Get", semav1.SemaClient.Get, new(semav1.GetRequest)),
+		unaryCall("List", semav1.SemaClient.List, &semav1.ListRequest{PageSize: 1001}),
 		{"Wait", func(ctx context.Context, c semav1.SemaClient) ([]proto.Message, error) {
 			return drain(ctx, c, &semav1.WaitRequest{Name: "a", Owner: "me", Timeout: durationpb.New(time.Second)})
 		}},
@@ -142,49 +142,49 @@ func TestLocalRefusesWhatTheWireRefuses(t *testing.T) {
 			t.Errorf("%s: %v, %v, want ErrInvalid", x.method, got, err)
 		}
 	}
-	if asked := backend.requests(); len(asked) != 0 {
-		t.Errorf("the backend was asked %v", asked)
+	if received := backend.requests(); len(received) != 0 {
+		t.Errorf("the backend was asked %v", received)
 	}
 }
 
-func TestLocalPassesOnToTheLeader(t *testing.T) {
+func TestLocalForwardsToLeader(t *testing.T) {
 	backend := new(cannedBackend)
 	leader := serveBackend(t, "n1", backend, nil, nil)
 	follower := new(fakenode.Node)
 	follower.Intercept(func(context.Context, any, func() error) error {
 		return &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: leader.addr}}
 	})
-	local := transport.NewLocal(transport.ServerConfig{NodeID: "n2", Backend: follower, Peers: passing(t)})
+	local := transport.NewLocal(transport.ServerConfig{NodeID: "n2", Backend: follower, Peers: newPeers(t)})
 	defer local.Stop()
-	ctx := within(t, patience)
-	for _, x := range exchanges() {
+	ctx := testContext(t)
+	for _, x := range methodCalls() {
 		direct, _ := x.call(ctx, leader.client)
-		asked := backend.requests()
-		passed, err := x.call(ctx, local)
+		received := backend.requests()
+		forwarded, err := x.call(ctx, local)
 		if x.method == "Wait" { // a follower relays only the latest queue position, and none after the grant
-			direct, passed = direct[len(direct)-1:], passed[max(0, len(passed)-1):]
+			direct, forwarded = direct[len(direct)-1:], forwarded[max(0, len(forwarded)-1):]
 		}
-		if err != nil || !equalMessages(passed, direct) || !reflect.DeepEqual(backend.requests(), asked) {
-			t.Errorf("%s: passed on it is %v, %v, want %v", x.method, passed, err, direct)
+		if err != nil || !equalMessages(forwarded, direct) || !reflect.DeepEqual(backend.requests(), received) {
+			t.Errorf("%s: passed on it is %v, %v, want %v", x.method, forwarded, err, direct)
 		}
 	}
 }
 
 // headerStream is the stream of a gRPC call that the embedding program is serving. It records the
 // header.
-type header struct {
+type headerStream struct {
 	grpc.ServerTransportStream
 	set metadata.MD
 }
 
-func (h *header) SetHeader(md metadata.MD) error {
+func (h *headerStream) SetHeader(md metadata.MD) error {
 	h.set = metadata.Join(h.set, md)
 	return nil
 }
 
 // A program that embeds a node may serve gRPC itself, and call the node with the context of such a
 // call. The metadata of the two calls must not mix.
-func TestLocalLeavesItsCallersMetadataAlone(t *testing.T) {
+func TestLocalIgnoresCallerMetadata(t *testing.T) {
 	leader, follower := serve(t, "n1", nil), new(fakenode.Node)
 	atLeader := metadata.MD{}
 	leader.Intercept(func(ctx context.Context, _ any, _ func() error) error {
@@ -195,13 +195,13 @@ func TestLocalLeavesItsCallersMetadataAlone(t *testing.T) {
 	follower.Intercept(func(context.Context, any, func() error) error {
 		return &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: leader.addr, GRPCAddr: leader.addr}}
 	})
-	local := transport.NewLocal(transport.ServerConfig{NodeID: "n2", Backend: follower, Peers: passing(t)})
+	local := transport.NewLocal(transport.ServerConfig{NodeID: "n2", Backend: follower, Peers: newPeers(t)})
 	defer local.Stop()
-	callers := new(header)
-	ctx := grpc.NewContextWithServerTransportStream(within(t, patience), callers)
+	callers := new(headerStream)
+	ctx := grpc.NewContextWithServerTransportStream(testContext(t), callers)
 	ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(transport.ForwardedKey, "n9"))
 	ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "for somebody else")
-	for _, x := range exchanges() {
+	for _, x := range methodCalls() {
 		if _, err := x.call(ctx, local); err != nil {
 			t.Errorf("%s: %v", x.method, err)
 		}
@@ -209,13 +209,13 @@ func TestLocalLeavesItsCallersMetadataAlone(t *testing.T) {
 	if len(callers.set) != 0 {
 		t.Errorf("it answered its caller's client with %v", callers.set)
 	}
-	if by := atLeader.Get(transport.ForwardedKey); len(by) != len(exchanges()) || by[0] != "n2" || atLeader.Get("authorization") != nil {
-		t.Errorf("the leader was told %v: %d of %d, %q", atLeader, len(by), len(exchanges()), by)
+	if by := atLeader.Get(transport.ForwardedKey); len(by) != len(methodCalls()) || by[0] != "n2" || atLeader.Get("authorization") != nil {
+		t.Errorf("the leader was told %v: %d of %d, %q", atLeader, len(by), len(methodCalls()), by)
 	}
 }
 
 // localWithHeldLock returns a Local on which another client holds the lock "a".
-func localWithHeldSemaphore(t *testing.T) (*transport.Local, *fakenode.Node) {
+func localWithHeldLock(t *testing.T) (*transport.Local, *fakenode.Node) {
 	node := new(fakenode.Node)
 	local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: node})
 	if _, err := local.Acquire(t.Context(), acquireA()); err != nil {
@@ -224,15 +224,15 @@ func localWithHeldSemaphore(t *testing.T) (*transport.Local, *fakenode.Node) {
 	return local, node
 }
 
-func TestLocalWaitTellsPlacesAndThenGrants(t *testing.T) {
+func TestLocalWaitReportsPositionsThenGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		local, node := localWithHeldSemaphore(t)
+		local, node := localWithHeldLock(t)
 		first := startWait(t, t.Context(), local, waitForA(1, false))
-		expectPlace(t, first, 1, "me")
+		expectPosition(t, first, 1, "me")
 		second := startWait(t, t.Context(), local, waitForA(2, true))
-		expectPlace(t, second, 2, "me")
+		expectPosition(t, second, 2, "me")
 		node.End("a")
-		expectPlace(t, second, 1, "owner 1")
+		expectPosition(t, second, 1, "owner 1")
 		expectGrant(t, first, "owner 1")
 		node.End("a")
 		expectGrant(t, second, "owner 2")
@@ -255,10 +255,10 @@ var waitStages = []struct {
 		})
 		stream()
 	}},
-	{"in line", func(t *testing.T, _ *fakenode.Node, stream func() waitStream) { expectPlace(t, stream(), 1, "me") }},
+	{"in line", func(t *testing.T, _ *fakenode.Node, stream func() waitStream) { expectPosition(t, stream(), 1, "me") }},
 	{"with a place that nobody read", func(_ *testing.T, _ *fakenode.Node, stream func() waitStream) { stream() }},
 	{"with an answer that nobody read", func(t *testing.T, node *fakenode.Node, stream func() waitStream) {
-		expectPlace(t, stream(), 1, "me")
+		expectPosition(t, stream(), 1, "me")
 		node.End("a")
 	}},
 }
@@ -268,7 +268,7 @@ func TestLocalWaitEndsWithItsContextAtEveryStage(t *testing.T) {
 	for _, stage := range waitStages {
 		t.Run(stage.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				local, node := localWithHeldSemaphore(t)
+				local, node := localWithHeldLock(t)
 				ctx, cancel := context.WithCancel(t.Context())
 				var stream waitStream
 				stage.take(t, node, func() waitStream {
@@ -290,12 +290,12 @@ func TestLocalWaitEndsWithItsContextAtEveryStage(t *testing.T) {
 
 func TestLocalWaitEndsWithItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		local, node := localWithHeldSemaphore(t)
+		local, node := localWithHeldLock(t)
 		atNode := waitContexts(node)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		stream := startWait(t, ctx, local, waitForA(1, true))
-		expectPlace(t, stream, 1, "me")
+		expectPosition(t, stream, 1, "me")
 		if m, err := stream.Recv(); err == nil || err == io.EOF {
 			t.Errorf("it ended with %v, %v, want an error", m, err)
 		}
@@ -305,9 +305,9 @@ func TestLocalWaitEndsWithItsDeadline(t *testing.T) {
 	})
 }
 
-func TestLocalWaitWithAContextThatHasEnded(t *testing.T) {
+func TestLocalWaitFailsWithCanceledContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		local, _ := localWithHeldSemaphore(t)
+		local, _ := localWithHeldLock(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		for {
@@ -324,22 +324,22 @@ func TestLocalWaitWithAContextThatHasEnded(t *testing.T) {
 
 // A queued wait may have been granted, so Stop ends it with an unknown outcome. A call that waits for a
 // leader has had no effect.
-func TestLocalStopEndsWhatWaits(t *testing.T) {
+func TestLocalStopEndsWaitingCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, e := new(fakenode.Node), newFakeLeaders()
 		local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: node, Leaders: e})
 		if _, err := local.Acquire(t.Context(), acquireA()); err != nil {
 			t.Fatal(err)
 		}
-		inLine := startWait(t, t.Context(), local, waitForA(1, false))
-		expectPlace(t, inLine, 1, "me")
+		queued := startWait(t, t.Context(), local, waitForA(1, false))
+		expectPosition(t, queued, 1, "me")
 		node.Intercept(func(context.Context, any, func() error) error { return &sema.NotLeaderError{} })
 		leaderless := startWait(t, t.Context(), local, waitForA(2, false))
-		<-e.asked
+		<-e.awaiting
 
 		began := time.Now()
 		local.Stop()
-		expectEnd(t, inLine, sema.ErrOutcomeUnknown)
+		expectEnd(t, queued, sema.ErrOutcomeUnknown)
 		expectEnd(t, leaderless, sema.ErrNotLeader)
 		expectEnd(t, startWait(t, t.Context(), local, waitForA(3, false)), sema.ErrNotLeader) // calls after Stop fail immediately
 		node.Intercept(nil)

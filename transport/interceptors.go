@@ -58,9 +58,9 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	return status.Error(st.Code(), st.Message())
 }
 
-// endWith ends streams when the server stops. Health and reflection streams, and those whose client
+// endOnStop ends streams when the server stops. Health and reflection streams, and those whose client
 // does not read, would otherwise stay open.
-func endWith(stopping context.Context) grpc.StreamServerInterceptor {
+func endOnStop(stopping context.Context) grpc.StreamServerInterceptor {
 	return func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 		switch info.FullMethod {
 		case semav1.Sema_Wait_FullMethodName, semav1.Sema_Exchange_FullMethodName: // these handle shutdown themselves

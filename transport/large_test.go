@@ -23,7 +23,7 @@ import (
 
 // call makes n calls. It compresses the requests, as a client that maximizes the server's memory use
 // would.
-func (o *opener) ask(method string, n int, m proto.Message) {
+func (o *rawClient) call(method string, n int, m proto.Message) {
 	o.t.Helper()
 	o.method = method
 	if err := o.open(n, shipping); err != nil {
@@ -43,14 +43,14 @@ func (o *opener) ask(method string, n int, m proto.Message) {
 // A client requests many pages but keeps its flow-control window closed. The server builds only a
 // limited number of them, and still serves small responses and other clients. Both canceling and
 // reading a response free its capacity.
-func TestPagesThatNobodyReadsAreBounded(t *testing.T) {
-	g := guard(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
+func TestUnreadPagesAreLimited(t *testing.T) {
+	g := serveSecured(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 	for i := range 10 {
 		if _, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: fmt.Sprint("shipping/", i), Owner: strings.Repeat("o", 250), Timeout: time.Minute}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	made := func() (n int) {
+	built := func() (n int) {
 		for _, req := range g.Requests() {
 			if _, ok := req.(transport.ListRequest); ok {
 				n++
@@ -58,34 +58,34 @@ func TestPagesThatNobodyReadsAreBounded(t *testing.T) {
 		}
 		return n
 	}
-	const most, asked = clientport.MaxLargeAnswers, 5 * clientport.MaxLargeAnswers
-	o := openCalls(t, g.addr)
+	const most, total = clientport.MaxLargeAnswers, 5 * clientport.MaxLargeAnswers
+	o := dialRaw(t, g.addr)
 	_ = o.frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
-	ask := o.ask
+	call := o.call
 	list := &semav1.ListRequest{Prefix: "shipping/"}
-	ask(semav1.Sema_List_FullMethodName, asked, list)
-	await(t, "as many pages are made as may be", func() bool { return made() >= most })
+	call(semav1.Sema_List_FullMethodName, total, list)
+	await(t, "as many pages are made as may be", func() bool { return built() >= most })
 	before := len(g.Requests())
-	ask(semav1.Sema_Get_FullMethodName, 100, &semav1.GetRequest{Name: "shipping/1"})
+	call(semav1.Sema_Get_FullMethodName, 100, &semav1.GetRequest{Name: "shipping/1"})
 	await(t, "small answers are made", func() bool { return len(g.Requests()) >= before+100 })
-	if n := made(); n != most {
+	if n := built(); n != most {
 		t.Errorf("%d pages are made, want %d", n, most)
 	}
-	if _, err := g.client(shipping).List(within(t, patience), list); err != nil {
+	if _, err := g.client(shipping).List(testContext(t), list); err != nil {
 		t.Errorf("another client: %v", err)
 	}
 
 	for id := uint32(1); id < o.last; id += 2 {
 		_ = o.frames.WriteRSTStream(id, http2.ErrCodeCancel)
 	}
-	before = made()
-	ask(semav1.Sema_List_FullMethodName, asked, list)
-	await(t, "pages are made when others were given up", func() bool { return made() >= before+most })
+	before = built()
+	call(semav1.Sema_List_FullMethodName, total, list)
+	await(t, "pages are made when others were given up", func() bool { return built() >= before+most })
 
 	_ = o.frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 20})
 	_ = o.frames.WriteWindowUpdate(0, 1<<30)
 	_ = o.conn.SetReadDeadline(time.Now().Add(patience))
-	for read := 0; read < asked; {
+	for read := 0; read < total; {
 		frame, err := o.frames.ReadFrame()
 		if err != nil {
 			t.Fatalf("after %d answers: %v", read, err)
@@ -98,35 +98,35 @@ func TestPagesThatNobodyReadsAreBounded(t *testing.T) {
 
 // A client sends large TouchAll requests, mostly for names that it may not renew, and keeps its
 // flow-control window closed. The calls beyond the limit are rejected.
-func TestTouchesWhoseAnswersNobodyReadsAreBounded(t *testing.T) {
-	g := guard(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
+func TestUnreadTouchAllResponsesAreLimited(t *testing.T) {
+	g := serveSecured(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 	many := &semav1.TouchAllRequest{Holds: []*semav1.Hold{{Name: "shipping/1", Token: 1}}}
 	for len(many.Holds) < 2000 {
 		many.Holds = append(many.Holds, &semav1.Hold{Name: strings.Repeat("b", 500), Token: 1})
 	}
 	most := clientport.MaxRequested / proto.Size(many)
-	o := openCalls(t, g.addr)
+	o := dialRaw(t, g.addr)
 	_ = o.frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
-	o.ask(semav1.Sema_TouchAll_FullMethodName, most+5, many)
-	refused := 0
-	for refused < 5 {
+	o.call(semav1.Sema_TouchAll_FullMethodName, most+5, many)
+	rejected := 0
+	for rejected < 5 {
 		frame, err := o.frames.ReadFrame()
 		if err != nil {
 			t.Fatal(err)
 		}
 		if headers, ok := frame.(*http2.HeadersFrame); ok && headers.StreamEnded() {
-			refused++
+			rejected++
 		}
 	}
 	await(t, "the others are carried out", func() bool { return len(g.Requests()) == most })
 }
 
 // A waiting call keeps its request in memory, including unknown fields, so its size is limited.
-func TestWaitsKeepNoLargeRequests(t *testing.T) {
-	g := guard(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
+func TestLargeWaitRequestIsRejected(t *testing.T) {
+	g := serveSecured(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 	m := &semav1.WaitRequest{Name: "shipping/1", Owner: "o", Timeout: durationpb.New(time.Minute), Attempt: &semav1.Attempt{Client: bytes.Repeat([]byte{7}, 16), Seq: 1}}
 	m.Timeout.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, 1000, protowire.BytesType), make([]byte, 100<<10)))
-	_, err := transport.ReceiveWait(g.client(shipping), within(t, patience), m, func(*semav1.WaitResponse) error { return nil })
+	_, err := transport.ReceiveWait(g.client(shipping), testContext(t), m, func(*semav1.WaitResponse) error { return nil })
 	if !errors.Is(transport.ErrorFromStatus(err), sema.ErrInvalid) {
 		t.Errorf("%v, want that it is too large", err)
 	}

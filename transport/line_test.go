@@ -44,23 +44,23 @@ func roundTrip[M proto.Message](t interface{ Fatal(...any) }, m M) M {
 }
 
 // queueBackend returns the queues that the test has generated.
-type lineTeller struct {
+type queueBackend struct {
 	fakenode.Node
 	got  transport.GetResult
 	page transport.ListResult
 }
 
-func (b *lineTeller) Get(context.Context, transport.GetRequest) (transport.GetResult, error) {
+func (b *queueBackend) Get(context.Context, transport.GetRequest) (transport.GetResult, error) {
 	return b.got, nil
 }
 
-func (b *lineTeller) List(context.Context, transport.ListRequest) (transport.ListResult, error) {
+func (b *queueBackend) List(context.Context, transport.ListRequest) (transport.ListResult, error) {
 	return b.page, nil
 }
 
 // Clients receive queues exactly as the backend returns them.
-func TestLinesCrossUnchanged(t *testing.T) {
-	b := &lineTeller{}
+func TestQueuesRoundTrip(t *testing.T) {
+	b := &queueBackend{}
 	local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: b})
 	rapid.Check(t, func(t *rapid.T) {
 		b.got = transport.GetResult{Info: cannedInfo, Line: tickets.Draw(t, "line")}
@@ -104,7 +104,7 @@ func TestLinesCrossUnchanged(t *testing.T) {
 	})
 }
 
-func TestMissingFieldsOfALineAreZero(t *testing.T) {
+func TestMissingQueueFieldsAreZero(t *testing.T) {
 	if got := transport.LineFromWire([]*semav1.Ticket{nil, {}}); len(got) != 2 || got[0] != (sema.Ticket{}) || got[1] != got[0] {
 		t.Errorf("empty tickets became %+v", got)
 	}
@@ -117,13 +117,13 @@ func TestMissingFieldsOfALineAreZero(t *testing.T) {
 }
 
 // Get and List report the waiters, also through a follower.
-func TestGetAndListTellWhoWaits(t *testing.T) {
-	leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
-	ctx := within(t, patience)
+func TestGetAndListReportWaiters(t *testing.T) {
+	leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+	ctx := testContext(t)
 	holdA(t, leader.client)
 	began := time.Now()
 	for client := range byte(3) {
-		expectPlace(t, startWait(t, ctx, leader.client, waitForA(client+1, false)), uint32(client)+1, "me")
+		expectPosition(t, startWait(t, ctx, leader.client, waitForA(client+1, false)), uint32(client)+1, "me")
 	}
 	follower.follow("n1", leader.addr)
 	for _, tc := range []struct{ line, want int }{{0, 0}, {2, 2}, {transport.MaxPageSize, 3}} {
@@ -150,10 +150,10 @@ func TestGetAndListTellWhoWaits(t *testing.T) {
 	}
 }
 
-func TestLinesHaveLimits(t *testing.T) {
+func TestNumberOfListedWaitersIsLimited(t *testing.T) {
 	node := serve(t, "n1", nil)
-	ctx := within(t, patience)
-	refused := func(what string, err error) {
+	ctx := testContext(t)
+	expectInvalid := func(what string, err error) {
 		t.Helper()
 		var invalid *sema.InvalidError
 		if !errors.As(transport.ErrorFromStatus(err), &invalid) || invalid.Field != "line" {
@@ -162,13 +162,13 @@ func TestLinesHaveLimits(t *testing.T) {
 	}
 	for _, n := range []uint32{transport.MaxPageSize + 1, 1<<31 - 1, 1 << 31, math.MaxUint32} {
 		_, err := node.client.Get(ctx, &semav1.GetRequest{Name: "a", Line: n})
-		refused("get", err)
+		expectInvalid("get", err)
 		_, err = node.client.List(ctx, &semav1.ListRequest{Line: n})
-		refused("list", err)
+		expectInvalid("list", err)
 	}
 	for _, n := range []int{-1, math.MinInt, transport.MaxPageSize + 1} {
-		refused("get in the process", transport.GetRequest{Name: "a", Line: n}.Validate())
-		refused("list in the process", transport.ListRequest{Line: n}.Validate())
+		expectInvalid("get in the process", transport.GetRequest{Name: "a", Line: n}.Validate())
+		expectInvalid("list in the process", transport.ListRequest{Line: n}.Validate())
 	}
 	for _, n := range []int{0, 1, transport.MaxPageSize} {
 		if err := errors.Join(transport.GetRequest{Name: "a", Line: n}.Validate(), transport.ListRequest{Line: n}.Validate()); err != nil {

@@ -23,7 +23,7 @@ import (
 )
 
 // dialUnauthenticated opens an HTTP/2 connection to the client port, without a certificate or token.
-func dialStranger(t *testing.T, g *guarded) (net.Conn, *http2.Framer) {
+func dialUnauthenticated(t *testing.T, g *securedNode) (net.Conn, *http2.Framer) {
 	t.Helper()
 	conn, err := tls.Dial("tcp", g.addr, &tls.Config{RootCAs: g.ca.pool(), NextProtos: []string{"h2"}, ServerName: "127.0.0.1"})
 	if err != nil {
@@ -42,12 +42,12 @@ func dialStranger(t *testing.T, g *guarded) (net.Conn, *http2.Framer) {
 
 // An unauthenticated client starts hundreds of 1 MiB messages and completes none. gRPC alone would
 // buffer them all before the client is authenticated.
-func TestStrangersFillNoMemory(t *testing.T) {
+func TestIncompleteUnauthenticatedMessagesAreLimited(t *testing.T) {
 	log := new(logged)
-	g := guard(t, true, func(c *transport.ServerConfig) {
+	g := serveSecured(t, true, func(c *transport.ServerConfig) {
 		c.MaxConns, c.Logger = 100, hclog.New(&hclog.LoggerOptions{Output: log})
 	})
-	conn, f := dialStranger(t, g)
+	conn, f := dialUnauthenticated(t, g)
 	gone := make(chan struct{})
 	go func() {
 		defer close(gone)
@@ -87,31 +87,31 @@ func TestStrangersFillNoMemory(t *testing.T) {
 }
 
 // Silent and unauthenticated connections do not keep authenticated clients from connecting.
-func TestPlacesAreForThoseWhoCall(t *testing.T) {
-	for name, come := range map[string]func(*testing.T, *guarded){
-		"silent": func(t *testing.T, g *guarded) { dialSilently(t, g.addr) },
-		"nameless": func(t *testing.T, g *guarded) {
+func TestUnauthenticatedConnectionsDoNotBlockClients(t *testing.T) {
+	for name, connect := range map[string]func(*testing.T, *securedNode){
+		"silent": func(t *testing.T, g *securedNode) { dialSilently(t, g.addr) },
+		"nameless": func(t *testing.T, g *securedNode) {
 			conn := g.connect("", nil)
 			conn.Connect()
 			for s := conn.GetState(); s != connectivity.Ready; s = conn.GetState() {
-				if !conn.WaitForStateChange(within(t, patience), s) {
+				if !conn.WaitForStateChange(testContext(t), s) {
 					t.Fatal("not let in")
 				}
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := guard(t, true, func(c *transport.ServerConfig) { c.MaxConns = 10 })
+			g := serveSecured(t, true, func(c *transport.ServerConfig) { c.MaxConns = 10 })
 			mine := g.client(shipping)
 			get := func(c semav1.SemaClient) error {
-				_, err := c.Get(within(t, patience), &semav1.GetRequest{Name: "shipping/a"}, grpc.WaitForReady(true))
-				return justNotFound(err)
+				_, err := c.Get(testContext(t), &semav1.GetRequest{Name: "shipping/a"}, grpc.WaitForReady(true))
+				return expectNotFound(err)
 			}
 			if err := get(mine); err != nil {
 				t.Fatal(err)
 			}
 			for range 30 {
-				come(t, g)
+				connect(t, g)
 			}
 			if err := get(g.client(shipping)); err != nil {
 				t.Errorf("a new client: %v", err)
@@ -124,11 +124,11 @@ func TestPlacesAreForThoseWhoCall(t *testing.T) {
 }
 
 // A connection that has not completed its handshake does not delay Stop beyond its context.
-func TestStopDoesNotWaitForStrangers(t *testing.T) {
-	g := guard(t, true, func(c *transport.ServerConfig) { c.MaxConns = 10 })
+func TestStopDoesNotWaitForHandshakes(t *testing.T) {
+	g := serveSecured(t, true, func(c *transport.ServerConfig) { c.MaxConns = 10 })
 	dialSilently(t, g.addr)
-	if err := justNotFound(func() error {
-		_, err := g.client(shipping).Get(within(t, patience), &semav1.GetRequest{Name: "shipping/a"})
+	if err := expectNotFound(func() error {
+		_, err := g.client(shipping).Get(testContext(t), &semav1.GetRequest{Name: "shipping/a"})
 		return err
 	}()); err != nil { // the silent connection has now been accepted too
 		t.Fatal(err)

@@ -21,14 +21,14 @@ var twoClients = strings.ReplaceAll(strings.Replace(rules, `names: [""], rights:
 	"limits: {", "limits: {clients: 2, ")
 
 // grpcAdapters returns functions that make a call on a multiplexed stream and as a separate gRPC call.
-func callsIn(t *testing.T, conn *grpc.ClientConn) map[string]func(*transport.Call) {
+func grpcAdapters(t *testing.T, conn *grpc.ClientConn) map[string]func(*transport.Call) {
 	s := transport.NewStream(conn)
 	t.Cleanup(s.Close)
-	told := func(sema.Place) {}
+	onPosition := func(sema.Place) {}
 	return map[string]func(*transport.Call){
-		"in an exchange": func(c *transport.Call) { s.Do(within(t, patience), c, 0, told) },
+		"in an exchange": func(c *transport.Call) { s.Do(testContext(t), c, 0, onPosition) },
 		"of its own": func(c *transport.Call) {
-			c.Answer = c.Unary(within(t, patience), semav1.NewSemaClient(conn), told)
+			c.Answer = c.Unary(testContext(t), semav1.NewSemaClient(conn), onPosition)
 		},
 	}
 }
@@ -57,35 +57,35 @@ func attemptOf(req any) sema.Attempt {
 
 // A client beyond its identity's limit can neither acquire a lock nor cancel an attempt. It can still
 // renew and release by token, which needs no attempt.
-func TestClientsAreLimited(t *testing.T) {
+func TestClientLimitRejectsOnlyNewAttempts(t *testing.T) {
 	const x, y = "shipping/x", "shipping/y"
-	nobody, limit := sema.Attempt{}, &sema.LimitError{Of: "clients for identity shipping", Most: 2}
-	for _, way := range []string{"in an exchange", "of its own"} {
-		g := guard(t, true, nil)
+	none, limit := sema.Attempt{}, &sema.LimitError{Of: "clients for identity shipping", Most: 2}
+	for _, adapter := range []string{"in an exchange", "of its own"} {
+		g := serveSecured(t, true, nil)
 		g.reload(twoClients)
-		do := callsIn(t, g.connect(shipping, nil))[way]
+		do := grpcAdapters(t, g.connect(shipping, nil))[adapter]
 		var token uint64
 		for _, step := range []struct {
-			what   string
-			method transport.Method
-			name   string
-			by     sema.Attempt
-			undo   bool
-			asked  sema.Attempt // the attempt that reaches the backend, if err is nil
-			err    error
+			what     string
+			method   transport.Method
+			name     string
+			by       sema.Attempt
+			undo     bool
+			received sema.Attempt // the attempt that reaches the backend, if err is nil
+			err      error
 		}{
 			{"an acquire by the first", transport.MethodAcquire, x, attemptBy(1, 1), false, attemptBy(1, 1), nil},
 			{"a wait by the second", transport.MethodWait, y, attemptBy(2, 1), false, attemptBy(2, 1), nil},
-			{"an acquire by a third", transport.MethodAcquire, x, attemptBy(3, 1), false, nobody, limit},
-			{"a wait by a third", transport.MethodWait, x, attemptBy(3, 1), false, nobody, limit},
-			{"an undo by a third", transport.MethodRelease, x, attemptBy(3, 1), true, nobody, limit},
+			{"an acquire by a third", transport.MethodAcquire, x, attemptBy(3, 1), false, none, limit},
+			{"a wait by a third", transport.MethodWait, x, attemptBy(3, 1), false, none, limit},
+			{"an undo by a third", transport.MethodRelease, x, attemptBy(3, 1), true, none, limit},
 			{"an undo by the first", transport.MethodRelease, y, attemptBy(1, 7), true, attemptBy(1, 7), nil},
-			{"a touch by a third", transport.MethodTouch, x, attemptBy(3, 0), false, nobody, nil},
+			{"a touch by a third", transport.MethodTouch, x, attemptBy(3, 0), false, none, nil},
 			{"a touch by the second", transport.MethodTouch, x, attemptBy(2, 0), false, attemptBy(2, 0), nil},
-			{"a get", transport.MethodGet, x, attemptBy(3, 1), false, nobody, nil},
-			{"a denial, which comes first", transport.MethodAcquire, "billing/1", attemptBy(3, 1), false, nobody, sema.ErrDenied},
-			{"a release by a third", transport.MethodRelease, x, attemptBy(3, 1), false, nobody, nil},
-			{"an acquire by no client", transport.MethodAcquire, x, nobody, false, nobody, nil},
+			{"a get", transport.MethodGet, x, attemptBy(3, 1), false, none, nil},
+			{"a denial, which comes first", transport.MethodAcquire, "billing/1", attemptBy(3, 1), false, none, sema.ErrDenied},
+			{"a release by a third", transport.MethodRelease, x, attemptBy(3, 1), false, none, nil},
+			{"an acquire by no client", transport.MethodAcquire, x, none, false, none, nil},
 		} {
 			before := len(g.Requests())
 			c := &transport.Call{Method: step.method, Name: step.name, Owner: "o", Timeout: time.Minute, Token: token, Attempt: step.by}
@@ -96,9 +96,9 @@ func TestClientsAreLimited(t *testing.T) {
 			if step.method == transport.MethodAcquire && c.Err == nil {
 				token = c.Info.Token
 			}
-			asked, err := g.Requests()[before:], transport.ErrorFromStatus(c.Err)
-			if !matchesRefusal(err, step.err) || step.err == nil && (len(asked) != 1 || attemptOf(asked[0]) != step.asked) || step.err != nil && len(asked) > 0 {
-				t.Errorf("%s %s: %v, and the node was asked %+v; want %v, or it to be asked as %v", step.what, way, err, asked, step.err, step.asked)
+			received, err := g.Requests()[before:], transport.ErrorFromStatus(c.Err)
+			if !matchesError(err, step.err) || step.err == nil && (len(received) != 1 || attemptOf(received[0]) != step.received) || step.err != nil && len(received) > 0 {
+				t.Errorf("%s %s: %v, and the node was asked %+v; want %v, or it to be asked as %v", step.what, adapter, err, received, step.err, step.received)
 			}
 		}
 	}
@@ -106,7 +106,7 @@ func TestClientsAreLimited(t *testing.T) {
 
 // matchesError reports whether err matches want. For a LimitError, RetryAfter must be long but need not
 // be equal.
-func matchesRefusal(err, want error) bool {
+func matchesError(err, want error) bool {
 	var got, limit *sema.LimitError
 	if errors.As(want, &limit) {
 		return errors.As(err, &got) && got.Of == limit.Of && got.Most == limit.Most && got.RetryAfter > time.Hour
@@ -116,11 +116,11 @@ func matchesRefusal(err, want error) bool {
 
 // A TouchAll from a client beyond the limit is executed without its client ID, even if part of it is
 // denied.
-func TestClientsOfManyTouches(t *testing.T) {
-	g := guard(t, true, nil)
+func TestClientLimitAllowsTouchAll(t *testing.T) {
+	g := serveSecured(t, true, nil)
 	g.reload(twoClients)
 	c := g.client(shipping)
-	ctx := within(t, patience)
+	ctx := testContext(t)
 	for client, want := range map[byte]sema.Attempt{1: attemptBy(1, 0), 2: attemptBy(2, 0)} {
 		touchAll(t, ctx, g, c, client, want, "shipping/1")
 	}
@@ -129,7 +129,7 @@ func TestClientsOfManyTouches(t *testing.T) {
 	touchAll(t, ctx, g, c, 1, attemptBy(1, 0), "shipping/1", "billing/1")
 }
 
-func touchAll(t *testing.T, ctx context.Context, g *guarded, c semav1.SemaClient, client byte, want sema.Attempt, names ...string) {
+func touchAll(t *testing.T, ctx context.Context, g *securedNode, c semav1.SemaClient, client byte, want sema.Attempt, names ...string) {
 	t.Helper()
 	m := &semav1.TouchAllRequest{Attempt: transport.AttemptToWire(attemptBy(client, 0), false)}
 	for _, name := range names {
@@ -137,17 +137,17 @@ func touchAll(t *testing.T, ctx context.Context, g *guarded, c semav1.SemaClient
 	}
 	before := len(g.Requests())
 	_, err := c.TouchAll(ctx, m)
-	if asked := g.Requests()[before:]; err != nil || len(asked) != 1 || attemptOf(asked[0]) != want {
-		t.Errorf("%v by client %d: the node was asked %+v, %v, want it to be as %v", names, client, asked, err, want)
+	if received := g.Requests()[before:]; err != nil || len(received) != 1 || attemptOf(received[0]) != want {
+		t.Errorf("%v by client %d: the node was asked %+v, %v, want it to be as %v", names, client, received, err, want)
 	}
 }
 
 // A call that the rate limit rejects does not count as a new client.
-func TestClientsOfRefusedCalls(t *testing.T) {
-	for _, way := range []string{"in an exchange", "of its own"} {
-		g := guard(t, true, nil)
+func TestClientLimitIgnoresRateLimitedCalls(t *testing.T) {
+	for _, adapter := range []string{"in an exchange", "of its own"} {
+		g := serveSecured(t, true, nil)
 		g.reload(twoClients)
-		do := callsIn(t, g.connect(limited, nil))[way]
+		do := grpcAdapters(t, g.connect(limited, nil))[adapter]
 		for range 15 { // far beyond the rate of one per second
 			do(&transport.Call{Method: transport.MethodTouch, Name: "x", Token: 1, Attempt: attemptBy(1, 0)})
 		}
@@ -159,15 +159,15 @@ func TestClientsOfRefusedCalls(t *testing.T) {
 		for client := byte(2); client < 4; client++ {
 			var limit *sema.LimitError
 			if err := acquire(client); !errors.As(err, &limit) || !strings.HasPrefix(limit.Of, "requests") {
-				t.Errorf("%s, beyond the rate: %v", way, err)
+				t.Errorf("%s, beyond the rate: %v", adapter, err)
 			}
 		}
 		g.reload(strings.Replace(twoClients, "requests-per-second: 1, burst: 5", "requests-per-second: 1000000", 1))
 		if err := acquire(4); err != nil {
-			t.Errorf("%s, the second that is let in: %v", way, err)
+			t.Errorf("%s, the second that is let in: %v", adapter, err)
 		}
 		if err := acquire(5); !errors.Is(err, sema.ErrLimit) {
-			t.Errorf("%s, the third: %v", way, err)
+			t.Errorf("%s, the third: %v", adapter, err)
 		}
 	}
 }

@@ -29,7 +29,7 @@ import (
 // TestRapidResetLatency measures a client's latency while other connections open and reset calls as
 // fast as they can. docs/security.md quotes its output. The resets come from a child process, so that
 // their goroutines do not compete with the measured ones.
-func TestRapidReset(t *testing.T) {
+func TestRapidResetLatency(t *testing.T) {
 	ca := pkitest.New(t)
 	lis := &countingListener{Listener: listen(t)}
 	s := serveTLSAt(t, lis, ca, 10_000)
@@ -39,8 +39,8 @@ func TestRapidReset(t *testing.T) {
 		var all []time.Duration
 		for end := time.Now().Add(d); time.Now().Before(end); {
 			start := time.Now()
-			_, err := client.Get(within(t, patience), &semav1.GetRequest{Name: "a"}, grpc.WaitForReady(true))
-			if err := justNotFound(err); err != nil {
+			_, err := client.Get(testContext(t), &semav1.GetRequest{Name: "a"}, grpc.WaitForReady(true))
+			if err := expectNotFound(err); err != nil {
 				t.Fatal(err)
 			}
 			all = append(all, time.Since(start))

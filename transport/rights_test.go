@@ -17,7 +17,7 @@ import (
 
 // A caller that may acquire a name but not read it learns that the lock is held and when it expires,
 // but not its owner or token. This applies to every kind of call, including forwarded ones.
-func TestHolderIsForReaders(t *testing.T) {
+func TestHolderIsRedactedWithoutReadPermission(t *testing.T) {
 	clients := byte(0)
 	const name = "shipping/1"
 	minute := durationpb.New(time.Minute)
@@ -47,27 +47,27 @@ func TestHolderIsForReaders(t *testing.T) {
 		},
 		"acquire in an exchange": func(ctx context.Context, c semav1.SemaClient) *semav1.Info {
 			k := openTestExchange(t, ctx, c)
-			k.ask(&semav1.Call{Id: 1, Request: &semav1.Call_Acquire{Acquire: &semav1.AcquireRequest{Name: name, Owner: "o", Timeout: minute}}})
-			return k.answer(1).GetAcquire().GetInfo()
+			k.send(&semav1.Call{Id: 1, Request: &semav1.Call_Acquire{Acquire: &semav1.AcquireRequest{Name: name, Owner: "o", Timeout: minute}}})
+			return k.response(1).GetAcquire().GetInfo()
 		},
 		"wait in an exchange": func(ctx context.Context, c semav1.SemaClient) *semav1.Info {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			k := openTestExchange(t, ctx, c)
-			k.ask(&semav1.Call{Id: 1, Request: &semav1.Call_Wait{Wait: wait()}})
-			return k.answer(1).GetWait().GetHolder()
+			k.send(&semav1.Call{Id: 1, Request: &semav1.Call_Wait{Wait: wait()}})
+			return k.response(1).GetWait().GetHolder()
 		},
 	}
-	blind := strings.Replace(rules, `names: ["shipping/", "public"], rights: [read, acquire]`, `names: ["shipping/"], rights: [acquire]`, 1)
-	for _, decidedBy := range []string{"this node", "the leader"} {
-		g := guard(t, true, func(c *transport.ServerConfig) {
-			c.Peers, c.Backend = passing(t), besideOthers{c.Backend.(*fakenode.Node)}
+	withoutRead := strings.Replace(rules, `names: ["shipping/", "public"], rights: [read, acquire]`, `names: ["shipping/"], rights: [acquire]`, 1)
+	for _, servedBy := range []string{"this node", "the leader"} {
+		g := serveSecured(t, true, func(c *transport.ServerConfig) {
+			c.Peers, c.Backend = newPeers(t), sharedLockNode{c.Backend.(*fakenode.Node)}
 		})
 		node := &g.Node
-		if decidedBy == "the leader" {
+		if servedBy == "the leader" {
 			node = &fakenode.Node{}
-			led := serveLeader(t, besideOthers{node})
-			g.Intercept(func(context.Context, any, func() error) error { return &sema.NotLeaderError{Leader: led} })
+			leaderInfo := serveLeader(t, sharedLockNode{node})
+			g.Intercept(func(context.Context, any, func() error) error { return &sema.NotLeaderError{Leader: leaderInfo} })
 		}
 		held, err := node.Acquire(t.Context(), transport.AcquireRequest{Name: name, Owner: "the holder", Timeout: time.Minute})
 		if err != nil {
@@ -76,19 +76,19 @@ func TestHolderIsForReaders(t *testing.T) {
 		for _, reads := range []bool{true, false} {
 			wantOwner, wantToken := "the holder", held.Token
 			if !reads {
-				g.reload(blind)
+				g.reload(withoutRead)
 				wantOwner, wantToken = transport.SomebodyElse, 0
 			}
-			for way, call := range calls {
-				info := call(within(t, patience), g.client(shipping))
+			for kind, call := range calls {
+				info := call(testContext(t), g.client(shipping))
 				if info.GetOwner() != wantOwner || info.GetToken() != wantToken {
-					t.Errorf("%s, decided by %s, with the right to read %v: held by %q with token %d", way, decidedBy, reads, info.GetOwner(), info.GetToken())
+					t.Errorf("%s, decided by %s, with the right to read %v: held by %q with token %d", kind, servedBy, reads, info.GetOwner(), info.GetToken())
 				}
 				if fence := info.GetSharing().GetFence(); (fence != "") != reads {
-					t.Errorf("%s, decided by %s, with the right to read %v: the fence %q has tokens", way, decidedBy, reads, fence)
+					t.Errorf("%s, decided by %s, with the right to read %v: the fence %q has tokens", kind, servedBy, reads, fence)
 				}
 				if info.GetStatus() != semav1.Status_OWNED_BY_SOMEONE_ELSE || info.GetExpiresAt() == nil || info.GetCreatedAt() == nil {
-					t.Errorf("%s, decided by %s: clients need the status and the times of %v", way, decidedBy, info)
+					t.Errorf("%s, decided by %s: clients need the status and the times of %v", kind, servedBy, info)
 				}
 			}
 		}
@@ -96,7 +96,7 @@ func TestHolderIsForReaders(t *testing.T) {
 }
 
 // sharedLockNode reports every lock as one of several holders, so that it has a fence.
-type besideOthers struct{ *fakenode.Node }
+type sharedLockNode struct{ *fakenode.Node }
 
 func withFence(info sema.Info) sema.Info {
 	info.SetPermitUsage(2, 2)
@@ -104,27 +104,27 @@ func withFence(info sema.Info) sema.Info {
 	return info
 }
 
-func (n besideOthers) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+func (n sharedLockNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
 	info, err := n.Node.Acquire(ctx, req)
 	return withFence(info), err
 }
 
-func (n besideOthers) Wait(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
-	info, err := n.Node.Wait(ctx, req, func(p sema.Place) { p.Holder = withFence(p.Holder); told(p) })
+func (n sharedLockNode) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+	info, err := n.Node.Wait(ctx, req, func(p sema.Place) { p.Holder = withFence(p.Holder); onPosition(p) })
 	return withFence(info), err
 }
 
 // The audit log names the owner of a force-released lock. The response names it only if the caller has
 // the read permission.
-func TestForceTellsReadersWhose(t *testing.T) {
+func TestForceReleaseRedactsOwnerWithoutReadPermission(t *testing.T) {
 	for rights, want := range map[string]string{"[read, force]": "the holder", "[force]": transport.SomebodyElse} {
-		g := guard(t, true, nil)
+		g := serveSecured(t, true, nil)
 		g.reload(strings.Replace(rules, "[read, force]", rights, 1))
 		held, err := g.Acquire(t.Context(), transport.AcquireRequest{Name: "x", Owner: "the holder", Timeout: time.Minute})
 		if err != nil {
 			t.Fatal(err)
 		}
-		resp, err := g.client(operator).ForceRelease(within(t, patience), &semav1.ForceReleaseRequest{Name: "x", Token: held.Token})
+		resp, err := g.client(operator).ForceRelease(testContext(t), &semav1.ForceReleaseRequest{Name: "x", Token: held.Token})
 		if err != nil || resp.GetInfo().GetOwner() != want || resp.GetInfo().GetToken() != held.Token {
 			t.Errorf("with %s: %v, %v; want owner %q", rights, resp, err, want)
 		}

@@ -52,13 +52,13 @@ func (s *saveStream) Context() context.Context          { return s.ctx }
 func (s *saveStream) Send(m *semav1.SaveResponse) error { return s.read(m) }
 
 // The server aborts a backup if the client stops reading, but not if it reads slowly.
-func TestSaveStalls(t *testing.T) {
+func TestSaveAbortsOnlyForStalledClient(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := &saver{pieces: [][]byte{[]byte("one"), make([]byte, 300<<10), []byte("three")}, ended: make(chan error, 1)}
 		var file bytes.Buffer
 		slow := &saveStream{ctx: t.Context(), read: func(m *semav1.SaveResponse) error {
-			time.Sleep(transport.SaveStall - time.Second)
+			time.Sleep(transport.SaveStallTimeout - time.Second)
 			file.Write(m.GetData())
 			return nil
 		}}
@@ -71,13 +71,13 @@ func TestSaveStalls(t *testing.T) {
 		<-b.ended
 
 		ctx, gone := context.WithCancel(t.Context())
-		deaf := &saveStream{ctx: ctx, read: func(*semav1.SaveResponse) error {
+		stalled := &saveStream{ctx: ctx, read: func(*semav1.SaveResponse) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}}
 		begun := time.Now()
-		err := transport.SaveOver(b, &semav1.SaveRequest{}, deaf)
-		if status.Code(err) != codes.DeadlineExceeded || !strings.Contains(err.Error(), "backup aborted") || time.Since(begun) != transport.SaveStall {
+		err := transport.SaveOver(b, &semav1.SaveRequest{}, stalled)
+		if status.Code(err) != codes.DeadlineExceeded || !strings.Contains(err.Error(), "backup aborted") || time.Since(begun) != transport.SaveStallTimeout {
 			t.Errorf("a client that does not read, after %v: %v", time.Since(begun), err)
 		}
 		gone() // gRPC cancels the context when the handler has returned
@@ -88,11 +88,11 @@ func TestSaveStalls(t *testing.T) {
 }
 
 // Time spent in the backend does not count as a stall of the client.
-func TestSaveIsLongInComing(t *testing.T) {
+func TestSaveToleratesSlowBackend(t *testing.T) {
 	t.Parallel()
 	for _, pieces := range [][][]byte{{[]byte("one")}, {[]byte("one"), []byte("two")}} {
 		synctest.Test(t, func(t *testing.T) {
-			b := &saver{pieces: pieces, pause: 2 * transport.SaveStall, ended: make(chan error, 1)}
+			b := &saver{pieces: pieces, pause: 2 * transport.SaveStallTimeout, ended: make(chan error, 1)}
 			quick := &saveStream{ctx: t.Context(), read: func(*semav1.SaveResponse) error { return nil }}
 			if err := transport.SaveOver(b, &semav1.SaveRequest{}, quick); err != nil {
 				t.Errorf("%d pieces: %v", len(pieces), err)
@@ -103,10 +103,10 @@ func TestSaveIsLongInComing(t *testing.T) {
 }
 
 // Backup errors keep their identity. A backend that does not support backups returns Unimplemented.
-func TestSaveRefused(t *testing.T) {
+func TestSaveErrorsKeepIdentity(t *testing.T) {
 	t.Parallel()
-	nobody := &saveStream{ctx: t.Context(), read: func(*semav1.SaveResponse) error { return errors.New("nothing was to be sent") }}
-	if err := transport.SaveOver(&cannedBackend{}, &semav1.SaveRequest{}, nobody); status.Code(err) != codes.Unimplemented {
+	unused := &saveStream{ctx: t.Context(), read: func(*semav1.SaveResponse) error { return errors.New("nothing was to be sent") }}
+	if err := transport.SaveOver(&cannedBackend{}, &semav1.SaveRequest{}, unused); status.Code(err) != codes.Unimplemented {
 		t.Errorf("of a backend without backups: %v", err)
 	}
 	b := &saver{ended: make(chan error, 1)}
@@ -115,7 +115,7 @@ func TestSaveRefused(t *testing.T) {
 		if errors.Is(want, sema.ErrNotLeader) {
 			b.fail(&sema.NotLeaderError{})
 		}
-		err := transport.ErrorFromStatus(transport.SaveOver(b, &semav1.SaveRequest{}, nobody))
+		err := transport.ErrorFromStatus(transport.SaveOver(b, &semav1.SaveRequest{}, unused))
 		if !errors.Is(err, want) {
 			t.Errorf("%v became %v", want, err)
 		}

@@ -88,7 +88,7 @@ type Leaders interface {
 // minPingInterval is the minimum time between a client's keepalive pings. gRPC disconnects a client
 // that pings more often. Go clients ping at most every 10 s, and docs/limits.md documents the limit for
 // other languages.
-const minPing = 5 * time.Second
+const minPingInterval = 5 * time.Second
 
 // Server serves a Backend over gRPC and, optionally, HTTP.
 type Server struct {
@@ -147,7 +147,7 @@ func (s *Server) options(cfg ServerConfig, h *handler) []grpc.ServerOption {
 	stopping := s.dispatcher.Stopping()
 	options := []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(s.guard.unary, clientport.LimitLargeRequests(overloaded), clientport.LimitLargeAnswers(stopping)),
-		grpc.ChainStreamInterceptor(s.port.LimitWatches, endWith(stopping), s.guard.stream),
+		grpc.ChainStreamInterceptor(s.port.LimitWatches, endOnStop(stopping), s.guard.stream),
 		grpc.ForceServerCodecV2(wire.Codec),
 		grpc.Creds(s.port.Credentials(cfg.TLS)),
 		grpc.MaxRecvMsgSize(MaxMessageBytes),
@@ -157,7 +157,7 @@ func (s *Server) options(cfg ServerConfig, h *handler) []grpc.ServerOption {
 		grpc.ConnectionTimeout(10 * time.Second),
 		grpc.MaxHeaderListSize(16 << 10),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing, PermitWithoutStream: true}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
 	}
 	if !cfg.FromNodes {
 		options = append(options, grpc.ReadBufferSize(wire.ReadBufferBytes))

@@ -18,16 +18,16 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-func TestAMessageOverAMegabyteIsRefused(t *testing.T) {
+func TestOversizedMessageIsRejected(t *testing.T) {
 	node := serve(t, "n1", nil)
-	_, err := node.client.Get(within(t, patience), &semav1.GetRequest{Name: strings.Repeat("x", transport.MaxMessageBytes)})
+	_, err := node.client.Get(testContext(t), &semav1.GetRequest{Name: strings.Repeat("x", transport.MaxMessageBytes)})
 	if status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("got %v, want ResourceExhausted", err)
 	}
 	if n := len(node.Requests()); n != 0 {
 		t.Error("the backend was asked")
 	}
-	_, err = node.client.Get(within(t, patience), &semav1.GetRequest{Name: strings.Repeat("x", transport.MaxMessageBytes-100)})
+	_, err = node.client.Get(testContext(t), &semav1.GetRequest{Name: strings.Repeat("x", transport.MaxMessageBytes-100)})
 	if !errors.Is(transport.ErrorFromStatus(err), sema.ErrInvalid) || len(err.Error()) > 1000 {
 		t.Errorf("just below: got %.2000v, want a short ErrInvalid", err)
 	}
@@ -35,7 +35,7 @@ func TestAMessageOverAMegabyteIsRefused(t *testing.T) {
 
 func TestInvalidRequestsDoNotReachTheBackend(t *testing.T) {
 	node := serve(t, "n1", nil)
-	ctx := within(t, patience)
+	ctx := testContext(t)
 	fields := func(err error) (all []string) {
 		for _, detail := range status.Convert(err).Details() {
 			for _, v := range detail.(*semav1.ErrorDetail).GetViolations() {
@@ -44,7 +44,7 @@ func TestInvalidRequestsDoNotReachTheBackend(t *testing.T) {
 		}
 		return all
 	}
-	some := make16(1)
+	some := id16(1)
 	for _, tc := range []struct {
 		what string
 		call func() error
@@ -105,13 +105,13 @@ func TestInvalidRequestsDoNotReachTheBackend(t *testing.T) {
 	}
 }
 
-func TestHealth(t *testing.T) {
+func TestHealthFollowsSetServing(t *testing.T) {
 	node := serve(t, "n1", nil)
 	health := healthv1.NewHealthClient(node.conn)
 	const ready, notReady = healthv1.HealthCheckResponse_SERVING, healthv1.HealthCheckResponse_NOT_SERVING
 	expect := func(service string, want healthv1.HealthCheckResponse_ServingStatus) {
 		t.Helper()
-		resp, err := health.Check(within(t, patience), &healthv1.HealthCheckRequest{Service: service})
+		resp, err := health.Check(testContext(t), &healthv1.HealthCheckRequest{Service: service})
 		if err != nil || resp.GetStatus() != want {
 			t.Errorf("%q is %v, %v, want %v", service, resp.GetStatus(), err, want)
 		}
@@ -125,9 +125,9 @@ func TestHealth(t *testing.T) {
 	expect("", ready)
 }
 
-func TestReflection(t *testing.T) {
+func TestReflectionListsServices(t *testing.T) {
 	node := serve(t, "n1", nil)
-	stream, err := reflectionv1.NewServerReflectionClient(node.conn).ServerReflectionInfo(within(t, patience))
+	stream, err := reflectionv1.NewServerReflectionClient(node.conn).ServerReflectionInfo(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,18 +152,18 @@ func TestReflection(t *testing.T) {
 
 func TestStopLetsCallsFinish(t *testing.T) {
 	node := serve(t, "n1", nil)
-	asked, proceed := make(chan struct{}), make(chan struct{})
+	received, proceed := make(chan struct{}), make(chan struct{})
 	node.Intercept(func(_ context.Context, _ any, apply func() error) error {
-		close(asked)
+		close(received)
 		<-proceed
 		return apply()
 	})
 	acquired, stopped := make(chan error, 1), make(chan struct{})
 	go func() {
-		_, err := node.client.Acquire(within(t, patience), acquireA())
+		_, err := node.client.Acquire(testContext(t), acquireA())
 		acquired <- err
 	}()
-	<-asked
+	<-received
 	go func() {
 		defer close(stopped)
 		node.server.Stop(t.Context())
@@ -174,27 +174,27 @@ func TestStopLetsCallsFinish(t *testing.T) {
 	}
 	<-stopped
 	node.server.Stop(t.Context()) // a second call does nothing
-	if _, err := node.client.Acquire(within(t, patience), acquireA()); status.Code(err) != codes.Unavailable {
+	if _, err := node.client.Acquire(testContext(t), acquireA()); status.Code(err) != codes.Unavailable {
 		t.Errorf("a call after that: %v", err)
 	}
 }
 
 func TestStopEndsCallsThatTakeTooLong(t *testing.T) {
 	node := serve(t, "n1", nil)
-	asked, handlerGone := make(chan struct{}), make(chan struct{})
+	received, handlerGone := make(chan struct{}), make(chan struct{})
 	node.Intercept(func(ctx context.Context, _ any, _ func() error) error {
 		defer close(handlerGone)
-		close(asked)
+		close(received)
 		<-ctx.Done()
 		return ctx.Err()
 	})
 	acquired := make(chan error, 1)
 	go func() {
-		_, err := node.client.Acquire(within(t, patience), acquireA())
+		_, err := node.client.Acquire(testContext(t), acquireA())
 		acquired <- err
 	}()
-	<-asked
-	node.server.Stop(within(t, 50*time.Millisecond))
+	<-received
+	node.server.Stop(withTimeout(t, 50*time.Millisecond))
 	select {
 	case <-handlerGone:
 	default:

@@ -13,9 +13,9 @@ import (
 // take its whole grace period.
 func TestStopDoesNotWaitForIdleCalls(t *testing.T) {
 	e := newFakeLeaders()
-	m := serveAwaiting(t, "n1", passing(t), e)
-	m.followNobody()
-	watch, err := healthv1.NewHealthClient(m.conn).Watch(within(t, patience), &healthv1.HealthCheckRequest{})
+	m := serveAwaiting(t, "n1", newPeers(t), e)
+	m.loseLeader()
+	watch, err := healthv1.NewHealthClient(m.conn).Watch(testContext(t), &healthv1.HealthCheckRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,10 +24,10 @@ func TestStopDoesNotWaitForIdleCalls(t *testing.T) {
 	}
 	call := make(chan error, 1)
 	go func() {
-		_, err := m.client.Acquire(within(t, patience), acquireA())
+		_, err := m.client.Acquire(testContext(t), acquireA())
 		call <- err
 	}()
-	<-e.asked
+	<-e.awaiting
 
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

@@ -31,7 +31,7 @@ func newStream(t testing.TB, conn *grpc.ClientConn) *transport.Stream {
 	return s
 }
 
-func acquiring(name string) *transport.Call {
+func newAcquire(name string) *transport.Call {
 	return &transport.Call{Method: transport.MethodAcquire, Name: name, Owner: "me", Timeout: time.Minute}
 }
 
@@ -46,16 +46,18 @@ func pollUntil(t testing.TB, what string, condition func() bool) {
 }
 
 // messageCounter counts the messages that a connection sends.
-type messages struct{ sent atomic.Int64 }
+type messageCounter struct{ sent atomic.Int64 }
 
-func (m *messages) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
-func (m *messages) HandleRPC(_ context.Context, s stats.RPCStats) {
+func (m *messageCounter) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+func (m *messageCounter) HandleRPC(_ context.Context, s stats.RPCStats) {
 	if _, ok := s.(*stats.OutPayload); ok {
 		m.sent.Add(1)
 	}
 }
-func (m *messages) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
-func (m *messages) HandleConn(context.Context, stats.ConnStats)                       {}
+func (m *messageCounter) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
+	return ctx
+}
+func (m *messageCounter) HandleConn(context.Context, stats.ConnStats) {}
 
 // delayedConn returns a connection that is not established before open is called.
 func delayedConn(t testing.TB, addr string, opts ...grpc.DialOption) (conn *grpc.ClientConn, open func()) {
@@ -77,16 +79,16 @@ func delayedConn(t testing.TB, addr string, opts ...grpc.DialOption) (conn *grpc
 	return conn, sync.OnceFunc(func() { close(gate) })
 }
 
-func TestStreamCallsTravelTogether(t *testing.T) {
+func TestStreamBatchesConcurrentCalls(t *testing.T) {
 	const callers = 1000
-	node, count := serve(t, "n1", nil), new(messages)
+	node, count := serve(t, "n1", nil), new(messageCounter)
 	conn, open := delayedConn(t, node.addr, grpc.WithStatsHandler(count))
 	s := newStream(t, conn)
 	var wg sync.WaitGroup
 	for i := range callers {
 		wg.Go(func() {
 			name := fmt.Sprint("lock ", i)
-			c := acquiring(name)
+			c := newAcquire(name)
 			if sent := s.Do(t.Context(), c, patience, nil); !sent || c.Err != nil || c.Info.Name != name || c.Info.Status != sema.Acquired {
 				t.Errorf("%s: sent %v, %+v", name, sent, c.Answer)
 			}
@@ -101,14 +103,14 @@ func TestStreamCallsTravelTogether(t *testing.T) {
 }
 
 // Many calls of the maximum size are split into several messages, none of which is too large.
-func TestStreamMessagesAreOfBoundedSize(t *testing.T) {
-	node, count := serve(t, "n1", nil), new(messages)
+func TestStreamSplitsLargeBatches(t *testing.T) {
+	node, count := serve(t, "n1", nil), new(messageCounter)
 	conn, open := delayedConn(t, node.addr, grpc.WithStatsHandler(count))
 	s := newStream(t, conn)
 	var wg sync.WaitGroup
 	for i := range 2500 {
 		wg.Go(func() {
-			c := acquiring(fmt.Sprintf("%0*d", sema.MaxNameBytes, i))
+			c := newAcquire(fmt.Sprintf("%0*d", sema.MaxNameBytes, i))
 			c.Owner = strings.Repeat("o", sema.MaxOwnerBytes)
 			if s.Do(t.Context(), c, patience, nil); c.Err != nil {
 				t.Error(c.Err)
@@ -123,13 +125,13 @@ func TestStreamMessagesAreOfBoundedSize(t *testing.T) {
 	}
 }
 
-func TestStreamContextThatEndsBeforeAnythingIsSent(t *testing.T) {
+func TestStreamCancelBeforeSendHasNoEffect(t *testing.T) {
 	node := serve(t, "n1", nil)
 	conn, open := delayedConn(t, node.addr)
 	s := newStream(t, conn)
 	over, end := context.WithCancel(t.Context())
 	end()
-	c := acquiring("a")
+	c := newAcquire("a")
 	if sent := s.Do(over, c, 0, nil); sent || status.Code(c.Err) != codes.Canceled || rpcclient.Inspect(s).Active {
 		t.Errorf("with a context that had ended: sent %v, %v", sent, c.Err)
 	}
@@ -137,7 +139,7 @@ func TestStreamContextThatEndsBeforeAnythingIsSent(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 3000 {
 		wg.Go(func() {
-			c := acquiring("a")
+			c := newAcquire("a")
 			if sent := s.Do(ctx, c, 0, nil); sent || status.Code(c.Err) != codes.Canceled {
 				t.Errorf("sent %v, %v", sent, c.Err)
 			}
@@ -149,12 +151,12 @@ func TestStreamContextThatEndsBeforeAnythingIsSent(t *testing.T) {
 	if n := rpcclient.Inspect(s).Queued; n > 2500 {
 		t.Errorf("%d calls that were given up wait to be sent", n)
 	}
-	c = acquiring("b")
+	c = newAcquire("b")
 	if sent := s.Do(t.Context(), c, time.Millisecond, nil); sent || status.Code(c.Err) != codes.DeadlineExceeded {
 		t.Errorf("with a time limit: sent %v, %v", sent, c.Err)
 	}
 	open()
-	c = acquiring("c")
+	c = newAcquire("c")
 	if sent := s.Do(t.Context(), c, patience, nil); !sent || c.Err != nil {
 		t.Errorf("then: sent %v, %v", sent, c.Err)
 	}
@@ -163,15 +165,15 @@ func TestStreamContextThatEndsBeforeAnythingIsSent(t *testing.T) {
 	}
 }
 
-func TestStreamContextThatEndsAfterTheCallWasSent(t *testing.T) {
+func TestStreamCancelAfterSendReachesNode(t *testing.T) {
 	node := serve(t, "n1", nil)
-	came, ended := delaySlowCalls(&node.Node)
+	arrived, ended := delaySlowCalls(&node.Node)
 	s := newStream(t, node.conn)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan bool, 1)
-	c := acquiring("slow")
+	c := newAcquire("slow")
 	go func() { done <- s.Do(ctx, c, time.Hour, nil) }()
-	take(t, came, "the node was asked")
+	take(t, arrived, "the node was asked")
 	cancel()
 	if sent := take(t, done, "the call ended"); !sent || status.Code(c.Err) != codes.Canceled {
 		t.Errorf("sent %v, %v", sent, c.Err)
@@ -181,7 +183,7 @@ func TestStreamContextThatEndsAfterTheCallWasSent(t *testing.T) {
 	}
 }
 
-func TestStreamTimeLimitIsOneCallsOwn(t *testing.T) {
+func TestStreamTimeoutIsPerCall(t *testing.T) {
 	node := serve(t, "n1", nil)
 	_, ended := delaySlowCalls(&node.Node)
 	s := newStream(t, node.conn)
@@ -189,12 +191,12 @@ func TestStreamTimeLimitIsOneCallsOwn(t *testing.T) {
 		what   string
 		within time.Duration
 		ctx    context.Context
-	}{{"within", 20 * time.Millisecond, t.Context()}, {"of the context", 0, within(t, 20*time.Millisecond)}} {
-		c := acquiring("slow")
+	}{{"within", 20 * time.Millisecond, t.Context()}, {"of the context", 0, withTimeout(t, 20*time.Millisecond)}} {
+		c := newAcquire("slow")
 		if sent := s.Do(limit.ctx, c, limit.within, nil); status.Code(c.Err) != codes.DeadlineExceeded {
 			t.Errorf("%s: sent %v, %v", limit.what, sent, c.Err)
 		}
-		c = acquiring(limit.what)
+		c = newAcquire(limit.what)
 		if s.Do(t.Context(), c, patience, nil); c.Err != nil {
 			t.Errorf("%s: the next one: %v", limit.what, c.Err)
 		}
@@ -202,7 +204,7 @@ func TestStreamTimeLimitIsOneCallsOwn(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 100 {
 		wg.Go(func() {
-			c := acquiring("slow")
+			c := newAcquire("slow")
 			if s.Do(t.Context(), c, time.Duration(1+i%20)*time.Millisecond, nil); status.Code(c.Err) != codes.DeadlineExceeded {
 				t.Error(c.Err)
 			}
@@ -216,10 +218,10 @@ func TestStreamTimeLimitIsOneCallsOwn(t *testing.T) {
 
 // A call that is too large or cannot be encoded fails by itself. It must not affect the other calls in
 // the message.
-func TestStreamRefusesInvalidCalls(t *testing.T) {
+func TestStreamRejectsUnencodableCalls(t *testing.T) {
 	node := serve(t, "n1", nil)
 	s := newStream(t, node.conn)
-	longOwner, odd := acquiring("a"), acquiring("a")
+	longOwner, odd := newAcquire("a"), newAcquire("a")
 	longOwner.Owner = strings.Repeat("x", sema.MaxOwnerBytes+1)
 	odd.Method = 6
 	for _, tc := range []struct {
@@ -227,7 +229,7 @@ func TestStreamRefusesInvalidCalls(t *testing.T) {
 		call *transport.Call
 		want codes.Code
 	}{
-		{"a name of a megabyte", acquiring(strings.Repeat("x", 2<<20)), codes.InvalidArgument},
+		{"a name of a megabyte", newAcquire(strings.Repeat("x", 2<<20)), codes.InvalidArgument},
 		{"a name that is not UTF-8", &transport.Call{Method: transport.MethodTouch, Name: "\xff"}, codes.InvalidArgument},
 		{"a long owner", longOwner, codes.InvalidArgument},
 		{"another method", odd, codes.Unimplemented},
@@ -240,23 +242,23 @@ func TestStreamRefusesInvalidCalls(t *testing.T) {
 	if rpcclient.Inspect(s).Active {
 		t.Error("there is an exchange")
 	}
-	empty := acquiring("") // can be encoded, but the node rejects it
+	empty := newAcquire("") // can be encoded, but the node rejects it
 	if s.Do(t.Context(), empty, patience, nil); !errors.Is(transport.ErrorFromStatus(empty.Err), sema.ErrInvalid) {
 		t.Errorf("no name: %v", empty.Err)
 	}
 }
 
-func TestStreamThatBreaks(t *testing.T) {
+func TestStreamReconnectsAfterFailure(t *testing.T) {
 	first, second := serve(t, "n1", nil), serve(t, "n2", nil)
-	came, _ := delaySlowCalls(&first.Node)
+	arrived, _ := delaySlowCalls(&first.Node)
 	var addr atomic.Value
 	addr.Store(first.addr)
-	s := newStream(t, dialing(t, &addr))
+	s := newStream(t, dialCurrent(t, &addr))
 	const callers = 50
 	var wg sync.WaitGroup
 	for range callers {
 		wg.Go(func() {
-			c := acquiring("slow")
+			c := newAcquire("slow")
 			sent := s.Do(t.Context(), c, 0, nil)
 			if code := status.Code(c.Err); !sent || code != codes.Unavailable && code != codes.Canceled && code != codes.DeadlineExceeded {
 				t.Errorf("sent %v, %v", sent, c.Err)
@@ -264,13 +266,13 @@ func TestStreamThatBreaks(t *testing.T) {
 		})
 	}
 	for range callers {
-		take(t, came, "the node was asked")
+		take(t, arrived, "the node was asked")
 	}
 	addr.Store(second.addr)
 	first.kill()
 	wg.Wait()
 	pollUntil(t, "the next node answers", func() bool {
-		c := acquiring("b")
+		c := newAcquire("b")
 		sent := s.Do(t.Context(), c, patience, nil)
 		if c.Err != nil && status.Code(c.Err) != codes.Unavailable {
 			t.Errorf("sent %v, %v", sent, c.Err)
@@ -282,7 +284,7 @@ func TestStreamThatBreaks(t *testing.T) {
 	}
 }
 
-func TestStreamToNobody(t *testing.T) {
+func TestStreamToClosedPortSendsNothing(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -290,9 +292,9 @@ func TestStreamToNobody(t *testing.T) {
 	var addr atomic.Value
 	addr.Store(lis.Addr().String())
 	lis.Close()
-	s := newStream(t, dialing(t, &addr))
+	s := newStream(t, dialCurrent(t, &addr))
 	for range 3 {
-		c := acquiring("a")
+		c := newAcquire("a")
 		if sent := s.Do(t.Context(), c, patience, nil); sent || status.Code(c.Err) != codes.Unavailable {
 			t.Errorf("sent %v, %v", sent, c.Err)
 		}
@@ -325,7 +327,7 @@ func script(t testing.TB, exchange func(grpc.BidiStreamingServer[semav1.Exchange
 	t.Cleanup(func() { server.Stop(); <-done })
 	var addr atomic.Value
 	addr.Store(lis.Addr().String())
-	return newStream(t, dialing(t, &addr))
+	return newStream(t, dialCurrent(t, &addr))
 }
 
 // The error that ends a stream does not decide the outcome of its calls, which may have been executed.
@@ -363,13 +365,13 @@ func TestStreamEndLeavesOutcomesUnknown(t *testing.T) {
 			}
 			return tc.ends
 		})
-		c := acquiring("a")
+		c := newAcquire("a")
 		if tc.after {
 			s.Do(t.Context(), c, patience, nil)
 			if c.Err != nil {
 				t.Fatal(c.Err)
 			}
-			c = acquiring("b")
+			c = newAcquire("b")
 		}
 		if sent := s.Do(t.Context(), c, patience, nil); !sent || status.Code(c.Err) != tc.want {
 			t.Errorf("%v: sent %v, %v, want %v", tc.ends, sent, c.Err, tc.want)
@@ -378,7 +380,7 @@ func TestStreamEndLeavesOutcomesUnknown(t *testing.T) {
 }
 
 // The client tolerates any response from a node.
-func TestStreamInvalidAnswers(t *testing.T) {
+func TestStreamToleratesInvalidResponses(t *testing.T) {
 	place := &semav1.Answer_Wait{Wait: &semav1.WaitResponse{Position: 1}}
 	for _, tc := range []struct {
 		what    string
@@ -401,28 +403,28 @@ func TestStreamInvalidAnswers(t *testing.T) {
 			<-stream.Context().Done()
 			return nil
 		})
-		c := acquiring("a")
+		c := newAcquire("a")
 		if sent := s.Do(t.Context(), c, patience, nil); !sent || status.Code(c.Err) != tc.want {
 			t.Errorf("%s: sent %v, %v, want %v", tc.what, sent, c.Err, tc.want)
 		}
 	}
 }
 
-func TestStreamClose(t *testing.T) {
+func TestStreamCloseCancelsCalls(t *testing.T) {
 	node := serve(t, "n1", nil)
-	came, ended := delaySlowCalls(&node.Node)
+	arrived, ended := delaySlowCalls(&node.Node)
 	s := transport.NewStream(node.conn)
 	var wg sync.WaitGroup
 	for range 10 {
 		wg.Go(func() {
-			c := acquiring("slow")
+			c := newAcquire("slow")
 			if sent := s.Do(t.Context(), c, 0, nil); !sent || status.Code(c.Err) != codes.Canceled {
 				t.Errorf("sent %v, %v", sent, c.Err)
 			}
 		})
 	}
 	for range 10 {
-		take(t, came, "the node was asked")
+		take(t, arrived, "the node was asked")
 	}
 	s.Close()
 	if rpcclient.Inspect(s).Active {
@@ -430,7 +432,7 @@ func TestStreamClose(t *testing.T) {
 	}
 	wg.Wait()
 	s.Close() // a second call does nothing
-	c := acquiring("a")
+	c := newAcquire("a")
 	if sent := s.Do(t.Context(), c, 0, nil); sent || status.Code(c.Err) != codes.Canceled {
 		t.Errorf("after that: sent %v, %v", sent, c.Err)
 	}
@@ -441,17 +443,17 @@ func TestStreamClose(t *testing.T) {
 }
 
 // The race detector would report it if the callback ran on another goroutine.
-func TestStreamReportsPlacesOnTheCallersGoroutine(t *testing.T) {
+func TestStreamReportsPositionsOnCallersGoroutine(t *testing.T) {
 	node := serve(t, "n1", nil)
 	release := holdA(t, node.client)
 	for client := range byte(3) {
-		expectPlace(t, startWait(t, within(t, patience), node.client, waitForA(client+1, false)), uint32(client)+1, "me")
+		expectPosition(t, startWait(t, testContext(t), node.client, waitForA(client+1, false)), uint32(client)+1, "me")
 	}
 	s := newStream(t, node.conn)
-	c := acquiring("a")
-	c.Method, c.Positions, c.Attempt = transport.MethodWait, true, sema.Attempt{Client: sema.ClientID(make16(9)), Seq: 1, LowestOpen: 1}
+	c := newAcquire("a")
+	c.Method, c.Positions, c.Attempt = transport.MethodWait, true, sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 1, LowestOpen: 1}
 	var places []int
-	sent := s.Do(within(t, patience), c, 0, func(p sema.Place) {
+	sent := s.Do(testContext(t), c, 0, func(p sema.Place) {
 		places = append(places, p.Position)
 		if p.Holder.Name != "a" {
 			t.Errorf("the holder is %+v", p.Holder)
@@ -459,7 +461,7 @@ func TestStreamReportsPlacesOnTheCallersGoroutine(t *testing.T) {
 		switch p.Position {
 		case 4: // the queue advances while the callback runs
 			for client := range byte(3) {
-				if _, err := node.client.Release(within(t, patience), &semav1.ReleaseRequest{Name: "a", Attempt: waitForA(client+1, false).GetAttempt()}); err != nil {
+				if _, err := node.client.Release(testContext(t), &semav1.ReleaseRequest{Name: "a", Attempt: waitForA(client+1, false).GetAttempt()}); err != nil {
 					t.Error(err)
 				}
 				pollUntil(t, "the place has come", func() bool { return rpcclient.Inspect(s).Position == 3-int(client) })
@@ -473,13 +475,13 @@ func TestStreamReportsPlacesOnTheCallersGoroutine(t *testing.T) {
 	}
 }
 
-func TestStreamWaitWithoutAnybodyToTell(t *testing.T) {
+func TestStreamWaitWithoutPositionCallback(t *testing.T) {
 	node := serve(t, "n1", nil)
 	waits := waitContexts(&node.Node)
 	holdA(t, node.client)
 	s := newStream(t, node.conn)
-	c := acquiring("a")
-	c.Method, c.Attempt = transport.MethodWait, sema.Attempt{Client: sema.ClientID(make16(9)), Seq: 1, LowestOpen: 1}
+	c := newAcquire("a")
+	c.Method, c.Attempt = transport.MethodWait, sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 1, LowestOpen: 1}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan bool, 1)
 	go func() { done <- s.Do(ctx, c, 0, nil) }()
@@ -499,27 +501,27 @@ func TestStreamWaitWithoutAnybodyToTell(t *testing.T) {
 // stream.
 func TestStreamDrains(t *testing.T) {
 	first, second := serve(t, "n1", nil), serve(t, "n2", nil)
-	asked, proceed := make(chan struct{}, 100), make(chan struct{})
+	received, proceed := make(chan struct{}, 100), make(chan struct{})
 	first.Intercept(func(_ context.Context, _ any, apply func() error) error {
-		asked <- struct{}{}
+		received <- struct{}{}
 		<-proceed
 		return apply()
 	})
 	var addr atomic.Value
 	addr.Store(first.addr)
-	s := newStream(t, dialing(t, &addr))
+	s := newStream(t, dialCurrent(t, &addr))
 	const callers = 50
 	var wg sync.WaitGroup
 	for i := range callers {
 		wg.Go(func() {
-			c := acquiring(fmt.Sprint("early ", i))
+			c := newAcquire(fmt.Sprint("early ", i))
 			if s.Do(t.Context(), c, 0, nil); c.Err != nil {
 				t.Errorf("a call that was under way: %v", c.Err)
 			}
 		})
 	}
 	for range callers {
-		take(t, asked, "the node was asked")
+		take(t, received, "the node was asked")
 	}
 	addr.Store(second.addr)
 	stopped := make(chan struct{})
@@ -529,7 +531,7 @@ func TestStreamDrains(t *testing.T) {
 	}()
 	pollUntil(t, "the node has said that it stops", func() bool { return !rpcclient.Inspect(s).Active })
 	pollUntil(t, "another node answers", func() bool {
-		c := acquiring("late")
+		c := newAcquire("late")
 		s.Do(t.Context(), c, 100*time.Millisecond, nil)
 		return c.Err == nil
 	})
@@ -550,7 +552,7 @@ func TestStreamLosesNoCallWhenANodeStops(t *testing.T) {
 	for i := range 20 {
 		wg.Go(func() {
 			for n := 0; ; n++ {
-				c := acquiring(fmt.Sprint("lock ", i, " ", n))
+				c := newAcquire(fmt.Sprint("lock ", i, " ", n))
 				sent := s.Do(t.Context(), c, patience, nil)
 				if held := node.Holder(c.Name).Owner == "me"; c.Err == nil != held && !(sent && c.Err != nil) {
 					t.Errorf("sent %v, %v, and held is %v", sent, c.Err, held)
@@ -565,6 +567,6 @@ func TestStreamLosesNoCallWhenANodeStops(t *testing.T) {
 		})
 	}
 	eventually(t, "calls were answered", stopping)
-	node.server.Stop(within(t, patience))
+	node.server.Stop(testContext(t))
 	wg.Wait()
 }

@@ -64,14 +64,14 @@ func acquireFromWire(c *wire.Call, timeout *durationpb.Duration, terms *semav1.T
 		return
 	}
 	c.Timeout = terms.GetTimeout().AsDuration()
-	c.Terms = &sema.Terms{Permits: small(terms.GetPermits()), Weight: small(terms.GetWeight()), Shared: terms.GetShared(), AtLeast: terms.GetAtLeast().AsDuration()}
+	c.Terms = &sema.Terms{Permits: clampInt32(terms.GetPermits()), Weight: clampInt32(terms.GetWeight()), Shared: terms.GetShared(), AtLeast: terms.GetAtLeast().AsDuration()}
 	if timeout != nil {
 		c.Err = wire.ErrTimeoutBesideTerms
 	}
 }
 
 // clampInt32 limits n to the range of an int on every platform.
-func small(n uint32) int { return int(min(n, math.MaxInt32)) }
+func clampInt32(n uint32) int { return int(min(n, math.MaxInt32)) }
 
 // callFromWire returns the expected result of decoding a generated message.
 func callFromWire(m *semav1.Call) decodedCall {
@@ -182,7 +182,7 @@ func drawText(t *rapid.T, label string) string {
 	return rapid.StringN(0, 400, 1000).Draw(t, label)
 }
 
-func drawMoment(t *rapid.T, label string) time.Time {
+func drawTime(t *rapid.T, label string) time.Time {
 	nanos := rapid.Int64().Draw(t, label)
 	if nanos == 0 {
 		return time.Time{}
@@ -200,7 +200,7 @@ func drawInfo(t *rapid.T) sema.Info {
 	info := sema.Info{
 		Status: sema.Status(rapid.Byte().Draw(t, "status")), Name: drawText(t, "info.name"), Owner: drawText(t, "info.owner"),
 		Timeout: time.Duration(rapid.Int64().Draw(t, "info.timeout")), Token: rapid.Uint64().Draw(t, "info.token"),
-		ExpiresAt: drawMoment(t, "expires"), CreatedAt: drawMoment(t, "created"), UpdatedAt: drawMoment(t, "updated"),
+		ExpiresAt: drawTime(t, "expires"), CreatedAt: drawTime(t, "created"), UpdatedAt: drawTime(t, "updated"),
 		Waiting: int(rapid.Uint32().Draw(t, "waiting")), Expired: rapid.Bool().Draw(t, "expired"),
 	}
 	if rapid.Bool().Draw(t, "on terms") {
@@ -254,7 +254,7 @@ func drawAnswer(t *rapid.T, c *wire.Call) {
 		return
 	case wire.MethodGet:
 		for range rapid.IntRange(0, 3).Draw(t, "tickets") {
-			c.Tickets = append(c.Tickets, sema.Ticket{Position: int(rapid.Uint32().Draw(t, "position")), Owner: drawText(t, "ticket.owner"), Since: drawMoment(t, "since")})
+			c.Tickets = append(c.Tickets, sema.Ticket{Position: int(rapid.Uint32().Draw(t, "position")), Owner: drawText(t, "ticket.owner"), Since: drawTime(t, "since")})
 			if rapid.Bool().Draw(t, "waits on terms") {
 				c.Tickets[len(c.Tickets)-1].Terms = drawTerms(t).Canonical()
 			}
@@ -274,38 +274,38 @@ func marshal(t interface{ Fatal(...any) }, m proto.Message) []byte {
 	return data
 }
 
-func TestExchangeIsProtobuf(t *testing.T) {
+func TestCallEncodingMatchesProtobuf(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var byHand []byte
+		var encoded []byte
 		generated := new(semav1.ExchangeRequest)
 		var want []decodedCall
 		for range rapid.IntRange(0, 4).Draw(t, "calls") {
 			id := rapid.Uint64().Draw(t, "id")
 			if rapid.IntRange(0, 5).Draw(t, "cancel") == 0 {
-				byHand = wire.AppendCancel(byHand, id)
+				encoded = wire.AppendCancel(encoded, id)
 				generated.Calls = append(generated.Calls, &semav1.Call{Id: id, Request: &semav1.Call_Cancel{Cancel: new(semav1.Cancel)}})
 				want = append(want, decodedCall{ID: id, Cancel: true})
 				continue
 			}
 			c := drawCall(t)
 			timeout := time.Duration(rapid.Int64Range(0, int64(wire.MaxTimeout/time.Microsecond)).Draw(t, "waits")) * time.Microsecond
-			byHand = wire.AppendCall(byHand, id, &c, timeout)
+			encoded = wire.AppendCall(encoded, id, &c, timeout)
 			generated.Calls = append(generated.Calls, callToWire(id, &c, timeout))
 			want = append(want, decodedCall{Call: c, ID: id, Timeout: timeout})
 		}
-		if data := marshal(t, generated); !bytes.Equal(byHand, data) {
-			t.Fatalf("wrote %x, and the generated code %x", byHand, data)
+		if data := marshal(t, generated); !bytes.Equal(encoded, data) {
+			t.Fatalf("wrote %x, and the generated code %x", encoded, data)
 		}
-		got, err := decodeCalls(byHand)
+		got, err := decodeCalls(encoded)
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("read %+v, %v, want %+v", got, err, want)
 		}
 	})
 }
 
-func TestExchangeAnswersAreProtobuf(t *testing.T) {
+func TestResponseEncodingMatchesProtobuf(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		var byHand []byte
+		var encoded []byte
 		generated := new(semav1.ExchangeResponse)
 		var want []decodedAnswer
 		var calls []wire.Call
@@ -314,7 +314,7 @@ func TestExchangeAnswersAreProtobuf(t *testing.T) {
 			m := new(semav1.Answer)
 			if c.Method == wire.MethodWait && rapid.Bool().Draw(rt, "in line") {
 				place := sema.Place{Position: int(rapid.Uint32().Draw(rt, "position")), Holder: drawInfo(rt)}
-				byHand = wire.AppendPlace(byHand, id, &place, c.Name)
+				encoded = wire.AppendPlace(encoded, id, &place, c.Name)
 				holder := wire.InfoToWire(place.Holder)
 				if place.Holder.Name == c.Name {
 					holder.Name = ""
@@ -322,17 +322,17 @@ func TestExchangeAnswersAreProtobuf(t *testing.T) {
 				m = &semav1.Answer{Id: id, Response: &semav1.Answer_Wait{Wait: &semav1.WaitResponse{Position: uint32(place.Position), Holder: holder}}}
 			} else {
 				drawAnswer(rt, &c)
-				byHand = wire.AppendAnswer(byHand, id, &c)
+				encoded = wire.AppendAnswer(encoded, id, &c)
 				m = answerToWire(t, id, &c)
 			}
 			generated.Answers = append(generated.Answers, m)
 			answer, _ := answerFromWire(m)
 			want, calls = append(want, answer), append(calls, c)
 		}
-		if data := marshal(rt, generated); !bytes.Equal(byHand, data) {
-			rt.Fatalf("wrote %x, and the generated code %x", byHand, data)
+		if data := marshal(rt, generated); !bytes.Equal(encoded, data) {
+			rt.Fatalf("wrote %x, and the generated code %x", encoded, data)
 		}
-		got, draining, err := decodeAnswers(byHand)
+		got, draining, err := decodeAnswers(encoded)
 		if err != nil || draining || len(got) != len(want) {
 			rt.Fatalf("read %+v, %v, %v, want %+v", got, draining, err, want)
 		}
@@ -403,12 +403,12 @@ func TestExchangeErrorsAreNeverNil(t *testing.T) {
 }
 
 func exchangeSeeds(f *testing.F) {
-	attempt := sema.Attempt{Client: sema.ClientID(make16(1)), Seq: 3, LowestOpen: 2}
+	attempt := sema.Attempt{Client: sema.ClientID(id16(1)), Seq: 3, LowestOpen: 2}
 	var requests, answers []byte
 	for method := wire.MethodAcquire; method <= wire.MethodGet; method++ {
 		c := wire.Call{Method: method, Name: "a", Owner: "me", Timeout: time.Minute, Attempt: attempt, Retry: true, Positions: true, Line: 7, Token: math.MaxUint64}
 		requests = wire.AppendCall(requests, uint64(method), &c, time.Second)
-		c.Info, c.Released, c.Leader, c.Tickets = cannedInfo, true, "n1:1", cannedLine
+		c.Info, c.Released, c.Leader, c.Tickets = cannedInfo, true, "n1:1", cannedQueue
 		answers = wire.AppendAnswer(answers, uint64(method), &c)
 		c.Err = errors.Join(sema.ValidateName(""), sema.ErrNotHeld)
 		answers = wire.AppendAnswer(answers, uint64(method), &c)
@@ -487,7 +487,7 @@ func FuzzExchangeAnswers(f *testing.F) {
 func TestExchangeAllocatesLittle(t *testing.T) {
 	const calls = 100
 	acquire := wire.Call{Method: wire.MethodAcquire, Name: "jobs/nightly", Owner: "worker 1", Timeout: time.Minute,
-		Attempt: sema.Attempt{Client: sema.ClientID(make16(1)), Seq: 300, LowestOpen: 299}}
+		Attempt: sema.Attempt{Client: sema.ClientID(id16(1)), Seq: 300, LowestOpen: 299}}
 	acquire.Info = cannedInfo
 	acquire.Info.Name = acquire.Name
 	message := make([]byte, 0, 64<<10)

@@ -42,13 +42,13 @@ type serverStream struct {
 	calls     *dispatch.Async
 	fromNodes bool          // the peer is a follower, which has its own limit on waits
 	wake      chan struct{} // capacity 1: there may be something to send
-	room      chan struct{} // capacity 1: there may be capacity for more calls
+	capacity  chan struct{} // capacity 1: there may be capacity for more calls
 
 	mu         sync.Mutex
 	open       map[uint64]*serverCall // calls without a response, by ID
 	waiting    int                    // the number of waits in open
 	tickets    int                    // the waiters requested by calls that are open, completed or being sent
-	answered   []*serverCall          // calls whose response is not sent yet
+	completed  []*serverCall          // calls whose response is not sent yet
 	sending    int                    // the number of responses being sent
 	moved      []*serverCall          // calls whose queue position is not sent yet
 	halfClosed bool                   // the client sends no more calls
@@ -62,7 +62,7 @@ type serverCall struct {
 
 	// Guarded by stream.mu.
 	canceled bool        // the client does not want the response
-	place    *sema.Place // the latest queue position; set while the call is in stream.moved
+	position *sema.Place // the latest queue position; set while the call is in stream.moved
 }
 
 func (h *handler) Exchange(stream grpc.BidiStreamingServer[semav1.ExchangeRequest, semav1.ExchangeResponse]) error {
@@ -70,7 +70,7 @@ func (h *handler) Exchange(stream grpc.BidiStreamingServer[semav1.ExchangeReques
 	defer cancel()
 	_, caller := h.caller(ctx)
 	s := &serverStream{ctx: ctx, stopping: h.dispatcher.Stopping().Done(), calls: caller.Async(ctx), fromNodes: h.fromNodes,
-		wake: make(chan struct{}, 1), room: make(chan struct{}, 1), open: map[uint64]*serverCall{}}
+		wake: make(chan struct{}, 1), capacity: make(chan struct{}, 1), open: map[uint64]*serverCall{}}
 	defer s.calls.Close()
 	sent := make(chan error, 1)
 	go func() {
@@ -101,14 +101,14 @@ func (s *serverStream) receive(stream grpc.ServerStream) error {
 			return err
 		}
 		received := time.Now()
-		var refused error // the first protocol violation; later calls are not started
+		var violation error // the first protocol violation; later calls are not started
 		err := wire.ReadCalls(message, func(m *wire.CallMessage) {
-			if refused == nil {
-				refused = s.start(m, received)
+			if violation == nil {
+				violation = s.start(m, received)
 			}
 		})
-		if refused != nil {
-			return refused
+		if violation != nil {
+			return violation
 		}
 		if err != nil {
 			return status.Errorf(codes.InvalidArgument, "cannot decode ExchangeRequest: %v", err)
@@ -122,10 +122,10 @@ func (s *serverStream) add(call *serverCall) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	tickets := call.tickets()
-	for len(s.open)-s.waiting+len(s.answered)+s.sending >= maxOpen || tickets > 0 && s.tickets+tickets > maxTickets {
+	for len(s.open)-s.waiting+len(s.completed)+s.sending >= maxOpen || tickets > 0 && s.tickets+tickets > maxTickets {
 		s.mu.Unlock()
 		select {
-		case <-s.room:
+		case <-s.capacity:
 		case <-s.ctx.Done():
 		}
 		s.mu.Lock()
@@ -133,14 +133,14 @@ func (s *serverStream) add(call *serverCall) error {
 			return status.FromContextError(err).Err()
 		}
 	}
-	if _, twice := s.open[call.id]; twice {
+	if _, duplicate := s.open[call.id]; duplicate {
 		return status.Errorf(codes.InvalidArgument, "duplicate call ID %d", call.id)
 	}
 	s.open[call.id] = call
 	s.tickets += tickets
 	if call.Method == MethodWait {
 		if s.waiting++; call.Err == nil {
-			call.Err = s.mayWait(call.Retry)
+			call.Err = s.checkWaitLimit(call.Retry)
 		}
 	}
 	return nil
@@ -148,7 +148,7 @@ func (s *serverStream) add(call *serverCall) error {
 
 // checkWaitLimit returns an error if the stream has too many waiting calls, including the new one. s.mu
 // must be held.
-func (s *serverStream) mayWait(retry bool) error {
+func (s *serverStream) checkWaitLimit(retry bool) error {
 	switch {
 	case s.fromNodes, s.waiting <= maxWaits, retry && s.waiting <= maxWaits+maxWaits/4:
 		return nil
@@ -200,7 +200,7 @@ func (call *serverCall) Completed() {
 	if call.canceled {
 		s.tickets -= call.tickets()
 	} else {
-		s.answered = append(s.answered, call)
+		s.completed = append(s.completed, call)
 	}
 	signal(s.wake) // even without a response: send frees capacity, and returns after the last call
 }
@@ -210,10 +210,10 @@ func (call *serverCall) Queued(p sema.Place) {
 	s := call.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if call.place == nil {
+	if call.position == nil {
 		s.moved = append(s.moved, call)
 	}
-	call.place = &p
+	call.position = &p
 	signal(s.wake)
 }
 

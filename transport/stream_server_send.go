@@ -25,8 +25,8 @@ func (s *serverStream) send(stream grpc.ServerStream) error {
 			return status.FromContextError(s.ctx.Err()).Err()
 		}
 		runtime.Gosched() // lets calls that are about to complete join this message
-		var over bool
-		message, batch, over = s.nextMessage(message, spare[:0])
+		var last bool
+		message, batch, last = s.nextMessage(message, spare[:0])
 		for _, call := range batch {
 			message = wire.AppendAnswer(message, call.id, &call.Started.Call)
 			if len(message) >= wire.FullMessage {
@@ -47,7 +47,7 @@ func (s *serverStream) send(stream grpc.ServerStream) error {
 			clear(batch)
 		}
 		spare = batch
-		if over {
+		if last {
 			return nil
 		}
 	}
@@ -55,7 +55,7 @@ func (s *serverStream) send(stream grpc.ServerStream) error {
 
 // nextMessage appends the pending queue positions to message, and returns the calls whose responses are
 // ready. last is true if nothing more will be sent.
-func (s *serverStream) nextMessage(message []byte, spare []*serverCall) (_ []byte, batch []*serverCall, over bool) {
+func (s *serverStream) nextMessage(message []byte, spare []*serverCall) (_ []byte, batch []*serverCall, last bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	left := 0
@@ -66,15 +66,15 @@ func (s *serverStream) nextMessage(message []byte, spare []*serverCall) (_ []byt
 			break
 		}
 		if !call.canceled && s.open[call.id] == call {
-			message = wire.AppendPlace(message, call.id, call.place, call.Name)
+			message = wire.AppendPlace(message, call.id, call.position, call.Name)
 		}
-		call.place = nil
+		call.position = nil
 	}
 	clear(s.moved[left:])
 	s.moved = s.moved[:left]
-	batch, s.answered = s.answered, spare
+	batch, s.completed = s.completed, spare
 	s.sending = len(batch)
-	signal(s.room)
+	signal(s.capacity)
 	return message, batch, s.halfClosed && len(s.open) == 0 && left == 0
 }
 
@@ -88,5 +88,5 @@ func (s *serverStream) sent(batch []*serverCall) {
 			s.tickets -= call.tickets()
 		}
 	}
-	signal(s.room)
+	signal(s.capacity)
 }

@@ -84,7 +84,7 @@ func openTestExchange(t testing.TB, ctx context.Context, c semav1.SemaClient) *t
 	return &testExchange{t: t, stream: stream}
 }
 
-func (k *testExchange) ask(calls ...*semav1.Call) {
+func (k *testExchange) send(calls ...*semav1.Call) {
 	k.t.Helper()
 	if err := k.stream.Send(&semav1.ExchangeRequest{Calls: calls}); err != nil {
 		k.t.Fatal(err)
@@ -92,7 +92,7 @@ func (k *testExchange) ask(calls ...*semav1.Call) {
 }
 
 // response returns the next response, which must belong to the given call.
-func (k *testExchange) answer(id uint64) *semav1.Answer {
+func (k *testExchange) response(id uint64) *semav1.Answer {
 	k.t.Helper()
 	a := k.next()
 	if a.GetId() != id {
@@ -128,7 +128,7 @@ func (k *testExchange) errorOfNext(id uint64) error { return transport.ErrorFrom
 
 func (k *testExchange) failed(id uint64) error {
 	k.t.Helper()
-	return k.errorOf(k.answer(id))
+	return k.errorOf(k.response(id))
 }
 
 // nextFailure returns the error of the next final response, whichever call it belongs to.
@@ -178,15 +178,15 @@ func waitCall(id uint64, client byte) *semav1.Call {
 	return &semav1.Call{Id: id, Request: &semav1.Call_Wait{Wait: waitForA(client, true)}}
 }
 
-func TestExchangeAnswersInAnyOrder(t *testing.T) {
+func TestExchangeRespondsOutOfOrder(t *testing.T) {
 	s := newStarter()
-	k := openTestExchange(t, within(t, patience), serveBackend(t, "n1", s, nil, nil).client)
-	k.ask(acquireCall(1, "a"), acquireCall(2, "b"))
-	k.ask(acquireCall(3, "c"))
-	begun := []*transport.Started{s.next(t), s.next(t), s.next(t)}
+	k := openTestExchange(t, testContext(t), serveBackend(t, "n1", s, nil, nil).client)
+	k.send(acquireCall(1, "a"), acquireCall(2, "b"))
+	k.send(acquireCall(3, "c"))
+	started := []*transport.Started{s.next(t), s.next(t), s.next(t)}
 	for _, i := range []int{2, 0, 1} {
-		grant(begun[i])
-		a := k.answer(uint64(i) + 1)
+		grant(started[i])
+		a := k.response(uint64(i) + 1)
 		if info := a.GetAcquire().GetInfo(); info.GetStatus() != semav1.Status_ACQUIRED || info.GetToken() != 7 || info.GetName() != "" {
 			t.Errorf("answered %v", a)
 		}
@@ -199,48 +199,48 @@ func TestExchangeAnswersInAnyOrder(t *testing.T) {
 
 // delaySlowCalls makes a node block each acquire of the name "slow" until its context is done. arrived
 // receives a value for each such call, and ended receives its context's error.
-func delaySlowCalls(node *fakenode.Node) (came chan struct{}, ended chan error) {
-	came, ended = make(chan struct{}, 1000), make(chan error, 1000)
+func delaySlowCalls(node *fakenode.Node) (arrived chan struct{}, ended chan error) {
+	arrived, ended = make(chan struct{}, 1000), make(chan error, 1000)
 	node.Intercept(func(ctx context.Context, req any, apply func() error) error {
 		if req, ok := req.(transport.AcquireRequest); !ok || req.Name != "slow" {
 			return apply()
 		}
-		came <- struct{}{}
+		arrived <- struct{}{}
 		<-ctx.Done()
 		ended <- ctx.Err()
 		return ctx.Err()
 	})
-	return came, ended
+	return arrived, ended
 }
 
-func TestExchangeDeadlineIsOneCallsOwn(t *testing.T) {
+func TestExchangeDeadlineIsPerCall(t *testing.T) {
 	node := serve(t, "n1", nil)
 	_, ended := delaySlowCalls(&node.Node)
-	k := openTestExchange(t, within(t, patience), node.client)
+	k := openTestExchange(t, testContext(t), node.client)
 	soon, late := acquireCall(1, "slow"), acquireCall(2, "slow")
 	soon.TimeoutMicros = 20_000
 	late.TimeoutMicros = 3600 * 1e6
-	k.ask(soon, late)
+	k.send(soon, late)
 	k.expectError(1, codes.DeadlineExceeded)
-	k.ask(acquireCall(3, "b"))
-	if a := k.answer(3); a.GetAcquire() == nil {
+	k.send(acquireCall(3, "b"))
+	if a := k.response(3); a.GetAcquire() == nil {
 		t.Errorf("answered %v", a)
 	}
 	if err := take(t, ended, "the call ended"); err != context.DeadlineExceeded || len(ended) != 0 {
 		t.Errorf("it ended with %v, and %d others did", err, len(ended))
 	}
-	k.ask(cancelCall(2))
+	k.send(cancelCall(2))
 	if err := take(t, ended, "the call ended"); err != context.Canceled {
 		t.Errorf("the other one ended with %v", err)
 	}
 }
 
-func TestExchangeTellsAStarterTheDeadline(t *testing.T) {
+func TestExchangePassesDeadlineToStarter(t *testing.T) {
 	s := newStarter()
-	k := openTestExchange(t, within(t, patience), serveBackend(t, "n1", s, nil, nil).client)
+	k := openTestExchange(t, testContext(t), serveBackend(t, "n1", s, nil, nil).client)
 	limited := acquireCall(1, "a")
 	limited.TimeoutMicros = 3600 * 1e6
-	k.ask(limited, acquireCall(2, "b"))
+	k.send(limited, acquireCall(2, "b"))
 	if left := time.Until(s.next(t).Deadline); left > time.Hour || left < time.Hour-time.Minute {
 		t.Errorf("%v left, want the hour", left)
 	}
@@ -249,37 +249,37 @@ func TestExchangeTellsAStarterTheDeadline(t *testing.T) {
 	}
 }
 
-func TestExchangeCancelsOneThatWaits(t *testing.T) {
+func TestExchangeCancelsWait(t *testing.T) {
 	node := serve(t, "n1", nil)
 	holdA(t, node.client)
 	waits := waitContexts(&node.Node)
-	k := openTestExchange(t, within(t, patience), node.client)
-	k.ask(waitCall(1, 1), waitCall(2, 2))
-	told := map[uint64]bool{}
+	k := openTestExchange(t, testContext(t), node.client)
+	k.send(waitCall(1, 1), waitCall(2, 2))
+	queued := map[uint64]bool{}
 	for range 2 {
 		m, err := k.stream.Recv()
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, a := range m.GetAnswers() {
-			told[a.GetId()] = a.GetWait().GetPosition() > 0 && a.GetWait().GetInfo() == nil
+			queued[a.GetId()] = a.GetWait().GetPosition() > 0 && a.GetWait().GetInfo() == nil
 		}
-		if len(told) == 2 {
+		if len(queued) == 2 {
 			break
 		}
 	}
-	if !told[1] || !told[2] {
-		t.Fatalf("told %v", told)
+	if !queued[1] || !queued[2] {
+		t.Fatalf("told %v", queued)
 	}
 	ctxs := []context.Context{take(t, waits, "a wait came"), take(t, waits, "a wait came")}
-	k.ask(cancelCall(1), cancelCall(99)) // there is no call 99
+	k.send(cancelCall(1), cancelCall(99)) // there is no call 99
 	select {
 	case <-ctxs[0].Done():
 	case <-ctxs[1].Done():
 	case <-time.After(patience):
 		t.Fatal("the wait goes on")
 	}
-	k.ask(cancelCall(2))
+	k.send(cancelCall(2))
 	eventually(t, "the wait ended", ctxs[0].Done())
 	eventually(t, "the wait ended", ctxs[1].Done())
 	if err := k.stream.CloseSend(); err != nil {
@@ -288,12 +288,12 @@ func TestExchangeCancelsOneThatWaits(t *testing.T) {
 	k.expectEnd(codes.OK) // canceled calls have no response
 }
 
-func TestExchangeCancelsOneThatWasStarted(t *testing.T) {
+func TestExchangeCancelsStartedCall(t *testing.T) {
 	s := newStarter()
-	k := openTestExchange(t, within(t, patience), serveBackend(t, "n1", s, nil, nil).client)
-	k.ask(acquireCall(1, "a"), acquireCall(2, "b"))
+	k := openTestExchange(t, testContext(t), serveBackend(t, "n1", s, nil, nil).client)
+	k.send(acquireCall(1, "a"), acquireCall(2, "b"))
 	first, second := s.next(t), s.next(t)
-	k.ask(cancelCall(1), acquireCall(3, "c"))
+	k.send(cancelCall(1), acquireCall(3, "c"))
 	if call := take(t, s.abandoned, "the call was given up"); call != first {
 		t.Fatalf("given up was %q", call.Name)
 	}
@@ -302,37 +302,37 @@ func TestExchangeCancelsOneThatWasStarted(t *testing.T) {
 		t.Fatal(err)
 	}
 	grant(second)
-	k.answer(2)
+	k.response(2)
 	grant(third)
-	k.answer(3)
+	k.response(3)
 	grant(first) // too late to be prevented; its response is dropped
 	k.expectEnd(codes.OK)
 }
 
-func TestExchangeRefusesTwoOpenCallsWithOneID(t *testing.T) {
+func TestExchangeRejectsDuplicateCallID(t *testing.T) {
 	s := newStarter()
 	m := serveBackend(t, "n1", s, nil, nil)
-	k := openTestExchange(t, within(t, patience), m.client)
-	k.ask(acquireCall(1, "a"))
+	k := openTestExchange(t, testContext(t), m.client)
+	k.send(acquireCall(1, "a"))
 	first := s.next(t)
-	k.ask(acquireCall(1, "b"), acquireCall(2, "c"))
+	k.send(acquireCall(1, "b"), acquireCall(2, "c"))
 	k.expectEnd(codes.InvalidArgument)
 	if call := take(t, s.abandoned, "what was open was given up"); call != first || len(s.started) != 0 {
 		t.Errorf("given up was %q, and %d were begun after the fault", call.Name, len(s.started))
 	}
-	grant(first)                                           // its response is dropped
-	k = openTestExchange(t, within(t, patience), m.client) // the connection can still be used
-	k.ask(acquireCall(1, "d"))
+	grant(first)                                      // its response is dropped
+	k = openTestExchange(t, testContext(t), m.client) // the connection can still be used
+	k.send(acquireCall(1, "d"))
 	grant(s.next(t))
-	k.answer(1)
+	k.response(1)
 }
 
 // The server stops processing a large message at its first protocol violation.
-func TestExchangeStopsAtTheFirstFault(t *testing.T) {
+func TestExchangeStopsAtFirstViolation(t *testing.T) {
 	s := newStarter()
 	m := serveBackend(t, "n1", s, nil, nil)
-	stream, err := m.conn.NewStream(within(t, patience), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true},
-		semav1.Sema_Exchange_FullMethodName, grpc.ForceCodec(raw{}))
+	stream, err := m.conn.NewStream(testContext(t), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true},
+		semav1.Sema_Exchange_FullMethodName, grpc.ForceCodec(rawCodec{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -349,10 +349,10 @@ func TestExchangeStopsAtTheFirstFault(t *testing.T) {
 	}
 }
 
-func TestExchangeOfAMessageThatCannotBeRead(t *testing.T) {
+func TestExchangeRejectsMalformedMessage(t *testing.T) {
 	m := serve(t, "n1", nil)
-	stream, err := m.conn.NewStream(within(t, patience), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true},
-		semav1.Sema_Exchange_FullMethodName, grpc.ForceCodec(raw{}))
+	stream, err := m.conn.NewStream(testContext(t), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true},
+		semav1.Sema_Exchange_FullMethodName, grpc.ForceCodec(rawCodec{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -365,28 +365,28 @@ func TestExchangeOfAMessageThatCannotBeRead(t *testing.T) {
 	}
 }
 
-func TestExchangeRefusesOneCallAlone(t *testing.T) {
+func TestExchangeRejectsInvalidCallsIndividually(t *testing.T) {
 	node := serve(t, "n1", nil)
-	k := openTestExchange(t, within(t, patience), node.client)
+	k := openTestExchange(t, testContext(t), node.client)
 	later := &semav1.Call{Id: 1}
 	later.ProtoReflect().SetUnknown([]byte{0x7a, 0x00}) // a method of a later version
 	short := acquireCall(2, "a")
 	short.GetAcquire().Attempt = &semav1.Attempt{Client: []byte("short")}
-	k.ask(later)
+	k.send(later)
 	k.expectError(1, codes.Unimplemented)
-	k.ask(short)
+	k.send(short)
 	k.expectError(2, codes.InvalidArgument)
-	k.ask(acquireCall(3, ""))
+	k.send(acquireCall(3, ""))
 	k.expectError(3, codes.InvalidArgument)
-	nobody := acquireCall(5, "a")
-	nobody.GetAcquire().Attempt = &semav1.Attempt{Seq: 7, LowestOpen: 7} // an attempt without a client ID, which cannot identify a retry
-	k.ask(nobody)
+	anonymous := acquireCall(5, "a")
+	anonymous.GetAcquire().Attempt = &semav1.Attempt{Seq: 7, LowestOpen: 7} // an attempt without a client ID, which cannot identify a retry
+	k.send(anonymous)
 	k.expectError(5, codes.InvalidArgument)
 	if len(node.Requests()) != 0 {
 		t.Errorf("the backend was asked %v", node.Requests())
 	}
-	k.ask(acquireCall(4, "a"))
-	if a := k.answer(4); a.GetAcquire().GetInfo().GetStatus() != semav1.Status_ACQUIRED {
+	k.send(acquireCall(4, "a"))
+	if a := k.response(4); a.GetAcquire().GetInfo().GetStatus() != semav1.Status_ACQUIRED {
 		t.Errorf("answered %v", a)
 	}
 }
@@ -410,7 +410,7 @@ func (q *quickNode) Start(call *transport.Started) bool {
 func (q *quickNode) Abandon(*transport.Started) {}
 
 // fixedWindowClient returns a client whose flow-control windows do not grow.
-func fixedWindowClient(t testing.TB, m *member) semav1.SemaClient {
+func fixedWindowClient(t testing.TB, m *testNode) semav1.SemaClient {
 	conn, err := grpc.NewClient("passthrough:///"+m.addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithInitialWindowSize(65_535), grpc.WithInitialConnWindowSize(65_535))
 	if err != nil {
@@ -422,12 +422,12 @@ func fixedWindowClient(t testing.TB, m *member) semav1.SemaClient {
 
 // If a client does not read its responses, the server stops reading its calls. Other clients are not
 // affected. When the client resumes reading, it receives every response.
-func TestExchangeStopsReadingWhileAnswersAreUnread(t *testing.T) {
+func TestExchangeStopsReadingWhileResponsesAreUnread(t *testing.T) {
 	const open, all, together = 1000, 20_000, 100
 	transport.LowerExchangeLimits(t, open, 4*open)
 	q := &quickNode{full: make(chan struct{}), limit: open}
 	m := serveBackend(t, "n1", q, nil, nil)
-	k := openTestExchange(t, within(t, patience), fixedWindowClient(t, m))
+	k := openTestExchange(t, testContext(t), fixedWindowClient(t, m))
 	sent := make(chan error, 1)
 	go func() {
 		for id := 0; id < all; id += together {
@@ -446,10 +446,10 @@ func TestExchangeStopsReadingWhileAnswersAreUnread(t *testing.T) {
 	}()
 	eventually(t, "as many were begun as may be open", q.full)
 
-	other := openTestExchange(t, within(t, patience), m.client)
+	other := openTestExchange(t, testContext(t), m.client)
 	for id := range uint64(200) {
-		other.ask(acquireCall(id, "b"))
-		other.answer(id)
+		other.send(acquireCall(id, "b"))
+		other.response(id)
 	}
 	// A call stops counting as open once gRPC has accepted its response. gRPC accepts as many as fit in
 	// its windows, plus one message.
@@ -478,24 +478,24 @@ func TestExchangeLimitsOpenCalls(t *testing.T) {
 	const open = 10
 	transport.LowerExchangeLimits(t, open, 4*open)
 	s := newStarter()
-	k := openTestExchange(t, within(t, patience), serveBackend(t, "n1", s, nil, nil).client)
+	k := openTestExchange(t, testContext(t), serveBackend(t, "n1", s, nil, nil).client)
 	req := new(semav1.ExchangeRequest)
 	for id := range uint64(3 * open) {
 		req.Calls = append(req.Calls, acquireCall(id, "a"))
 	}
-	k.ask(req.GetCalls()...)
+	k.send(req.GetCalls()...)
 	for id := range uint64(3 * open) {
 		call := s.next(t)
 		if n := len(s.started); n > open-1 {
 			t.Fatalf("%d are open", n+1)
 		}
 		grant(call)
-		k.answer(id)
+		k.response(id)
 	}
 }
 
 // Responses that list many waiters need much more memory, so fewer of them may be open.
-func TestExchangeLimitsTickets(t *testing.T) {
+func TestExchangeLimitsListedWaiters(t *testing.T) {
 	const all = 4 * transport.MaxTickets / transport.MaxPageSize
 	m := serve(t, "n1", nil)
 	var open, most atomic.Int64
@@ -508,12 +508,12 @@ func TestExchangeLimitsTickets(t *testing.T) {
 		<-answer
 		return sema.ErrNotFound
 	})
-	k := openTestExchange(t, within(t, patience), m.client)
+	k := openTestExchange(t, testContext(t), m.client)
 	req := new(semav1.ExchangeRequest)
 	for id := range uint64(all) {
 		req.Calls = append(req.Calls, &semav1.Call{Id: id, Request: &semav1.Call_Get{Get: &semav1.GetRequest{Name: "a", Line: transport.MaxPageSize}}})
 	}
-	k.ask(req.GetCalls()...)
+	k.send(req.GetCalls()...)
 	for range all {
 		answer <- struct{}{}
 		m, err := k.stream.Recv()
@@ -527,39 +527,39 @@ func TestExchangeLimitsTickets(t *testing.T) {
 }
 
 // blockingWaitNode is a node whose waits end only with their context.
-type waitsForEver struct {
+type blockingWaitNode struct {
 	fakenode.Node
-	came chan struct{}
+	arrived chan struct{}
 }
 
-func (w *waitsForEver) Wait(ctx context.Context, _ transport.AcquireRequest, _ func(sema.Place)) (sema.Info, error) {
-	w.came <- struct{}{}
+func (w *blockingWaitNode) Wait(ctx context.Context, _ transport.AcquireRequest, _ func(sema.Place)) (sema.Info, error) {
+	w.arrived <- struct{}{}
 	<-ctx.Done()
 	return sema.Info{}, ctx.Err()
 }
 
 // Waiting calls must not block the stream, because they may need a release that the same client is
 // about to send.
-func TestExchangeReadsOnWhileManyWaitInLine(t *testing.T) {
+func TestExchangeKeepsReadingAtWaitLimit(t *testing.T) {
 	const open, waits = 10, 40
 	transport.LowerExchangeLimits(t, open, waits)
-	w := &waitsForEver{came: make(chan struct{}, waits)}
-	k := openTestExchange(t, within(t, patience), serveBackend(t, "n1", w, nil, nil).client)
+	w := &blockingWaitNode{arrived: make(chan struct{}, waits)}
+	k := openTestExchange(t, testContext(t), serveBackend(t, "n1", w, nil, nil).client)
 	for id := range uint64(waits) {
-		k.ask(waitCall(id, byte(id+1)))
+		k.send(waitCall(id, byte(id+1)))
 	}
 	for range waits {
-		<-w.came
+		<-w.arrived
 	}
-	k.ask(acquireCall(1000, "a"))
-	k.answer(1000)
-	k.ask(waitCall(1001, 101))
+	k.send(acquireCall(1000, "a"))
+	k.response(1000)
+	k.send(waitCall(1001, 101))
 	if err := k.errorOfNext(1001); !errors.Is(err, sema.ErrFull) || !strings.Contains(err.Error(), "40 waiting requests") {
 		t.Errorf("one more was told %v", err)
 	}
-	k.ask(cancelCall(0))
-	for id := uint64(2000); len(w.came) == 0; id++ { // a new wait is accepted once the first has ended
-		k.ask(waitCall(id, 102), acquireCall(id+1_000_000, "a"))
+	k.send(cancelCall(0))
+	for id := uint64(2000); len(w.arrived) == 0; id++ { // a new wait is accepted once the first has ended
+		k.send(waitCall(id, 102), acquireCall(id+1_000_000, "a"))
 		for last := uint64(0); last != id+1_000_000; k.got = k.got[1:] {
 			if len(k.got) == 0 {
 				m, err := k.stream.Recv()
@@ -578,12 +578,12 @@ func TestExchangeForwardsStartedCalls(t *testing.T) {
 	leader, s := serve(t, "n1", nil), newStarter()
 	notLeader := &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: leader.addr, GRPCAddr: "clients.of.n1:1"}}
 	s.Intercept(func(context.Context, any, func() error) error { return notLeader })
-	k := openTestExchange(t, within(t, patience), serveBackend(t, "n2", s, passing(t), nil).client)
-	k.ask(acquireCall(1, "a"))
+	k := openTestExchange(t, testContext(t), serveBackend(t, "n2", s, newPeers(t), nil).client)
+	k.send(acquireCall(1, "a"))
 	call := s.next(t)
 	call.Err = notLeader
 	call.By.Answered()
-	a := k.answer(1)
+	a := k.response(1)
 	if a.GetAcquire().GetInfo().GetStatus() != semav1.Status_ACQUIRED || a.GetLeader() != "clients.of.n1:1" {
 		t.Errorf("answered %v", a)
 	}
@@ -591,15 +591,15 @@ func TestExchangeForwardsStartedCalls(t *testing.T) {
 		t.Errorf("the leader was asked %d times", n)
 	}
 
-	k.ask(acquireCall(2, "b")) // a call that may have taken effect is not forwarded
+	k.send(acquireCall(2, "b")) // a call that may have taken effect is not forwarded
 	call = s.next(t)
 	call.Err = &sema.OutcomeUnknownError{Cause: notLeader}
 	call.By.Answered()
 	k.expectError(2, codes.Unknown)
 
-	k.ask(acquireCall(3, "c")) // nor is a canceled call
+	k.send(acquireCall(3, "c")) // nor is a canceled call
 	call = s.next(t)
-	k.ask(cancelCall(3))
+	k.send(cancelCall(3))
 	take(t, s.abandoned, "it was given up")
 	call.Err = notLeader
 	call.By.Answered()
@@ -612,22 +612,22 @@ func TestExchangeForwardsStartedCalls(t *testing.T) {
 	}
 }
 
-func TestExchangeGivesUpWhatIsOpenWhenItsClientIsGone(t *testing.T) {
+func TestExchangeAbandonsCallsOnDisconnect(t *testing.T) {
 	s := newStarter()
 	m := serveBackend(t, "n1", s, nil, nil)
-	ctx, cancel := context.WithCancel(within(t, patience))
+	ctx, cancel := context.WithCancel(testContext(t))
 	k := openTestExchange(t, ctx, m.client)
-	var begun []*transport.Started
+	var started []*transport.Started
 	for id := range uint64(10) {
-		k.ask(acquireCall(id, "a"))
-		begun = append(begun, s.next(t))
+		k.send(acquireCall(id, "a"))
+		started = append(started, s.next(t))
 	}
-	k.ask(waitCall(100, 1))
+	k.send(waitCall(100, 1))
 	cancel()
-	for range begun {
+	for range started {
 		take(t, s.abandoned, "it was given up")
 	}
-	for _, call := range begun {
+	for _, call := range started {
 		call.Err = &sema.NotLeaderError{}
 		call.By.Answered()
 	}
@@ -640,8 +640,8 @@ func TestExchangeGivesUpWhatIsOpenWhenItsClientIsGone(t *testing.T) {
 func TestExchangeDrains(t *testing.T) {
 	s := newStarter()
 	m := serveBackend(t, "n1", s, nil, nil)
-	k := openTestExchange(t, within(t, patience), m.client)
-	k.ask(acquireCall(1, "a"))
+	k := openTestExchange(t, testContext(t), m.client)
+	k.send(acquireCall(1, "a"))
 	first := s.next(t)
 	stopped := make(chan struct{})
 	go func() {
@@ -655,7 +655,7 @@ func TestExchangeDrains(t *testing.T) {
 		}
 		k.drains = resp.GetDraining()
 	}
-	k.ask(acquireCall(2, "b")) // sent before the client noticed the shutdown
+	k.send(acquireCall(2, "b")) // sent before the client noticed the shutdown
 	second := s.next(t)
 	if err := k.stream.CloseSend(); err != nil {
 		t.Fatal(err)
@@ -666,19 +666,19 @@ func TestExchangeDrains(t *testing.T) {
 	default:
 	}
 	grant(second)
-	k.answer(2)
+	k.response(2)
 	grant(first)
-	k.answer(1)
+	k.response(1)
 	k.expectEnd(codes.OK)
 	eventually(t, "it stopped", stopped)
 }
 
-func TestExchangeStopEndsWhatWaitsInLine(t *testing.T) {
+func TestExchangeEndsWaitsOnStop(t *testing.T) {
 	m := serve(t, "n1", nil)
 	holdA(t, m.client)
-	k := openTestExchange(t, within(t, patience), m.client)
-	k.ask(waitCall(1, 1))
-	k.answer(1) // the queue position
+	k := openTestExchange(t, testContext(t), m.client)
+	k.send(waitCall(1, 1))
+	k.response(1) // the queue position
 	var wg sync.WaitGroup
 	wg.Go(func() { m.server.Stop(context.Background()) })
 	k.expectError(1, codes.Unknown)
@@ -690,7 +690,7 @@ func TestExchangeStopEndsWhatWaitsInLine(t *testing.T) {
 }
 
 // dialCurrent returns a connection that dials the current value of addr whenever it connects.
-func dialing(t testing.TB, addr *atomic.Value, opts ...grpc.DialOption) *grpc.ClientConn {
+func dialCurrent(t testing.TB, addr *atomic.Value, opts ...grpc.DialOption) *grpc.ClientConn {
 	t.Helper()
 	conn, err := grpc.NewClient("passthrough:///somewhere", append([]grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithConnectParams(transport.ReconnectParams),

@@ -42,8 +42,8 @@ func (w waitStartingNode) EndWait(s *transport.Started, cause error) {
 func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
 	w, waits := newWaitStarter(), transport.NewWaits("n1", 2*dispatch.StartedBytes)
 	node := serveWith(t, transport.ServerConfig{NodeID: "n1", Backend: w, Waits: waits})
-	k := openTestExchange(t, within(t, patience), node.client)
-	k.ask(waitCall(1, 1), waitCall(2, 2), waitCall(3, 3))
+	k := openTestExchange(t, testContext(t), node.client)
+	k.send(waitCall(1, 1), waitCall(2, 2), waitCall(3, 3))
 	if err := k.errorOfNext(3); !errors.Is(err, sema.ErrFull) {
 		t.Errorf("what does not fit was told %v", err)
 	}
@@ -52,15 +52,15 @@ func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
 		t.Errorf("%d wait, of %d", now, most)
 	}
 	first.By.(transport.PlaceAsker).Placed(sema.Place{Position: 3, Holder: sema.Info{Status: sema.Acquired, Name: "a", Owner: "o", Token: 1}})
-	if a := k.answer(1); a.GetWait().GetPosition() != 3 || a.GetWait().GetHolder().GetOwner() != "o" {
+	if a := k.response(1); a.GetWait().GetPosition() != 3 || a.GetWait().GetHolder().GetOwner() != "o" {
 		t.Errorf("the place was told as %v", a)
 	}
 	grant(first)
-	if a := k.answer(1); a.GetWait().GetInfo().GetToken() != 7 {
+	if a := k.response(1); a.GetWait().GetInfo().GetToken() != 7 {
 		t.Errorf("the grant was told as %v", a)
 	}
 	grant(second)
-	k.answer(2)
+	k.response(2)
 	if now, _ := waits.Read(); now != 0 {
 		t.Errorf("%d wait in the end", now)
 	}
@@ -68,7 +68,7 @@ func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
 
 // The backend receives the reason why a wait ended, which determines whether the waiter keeps its
 // position.
-func TestEndsOfAWaitWithoutAGoroutine(t *testing.T) {
+func TestAsyncWaitEndsWithCause(t *testing.T) {
 	ends := func(t *testing.T, w waitStartingNode, want error) {
 		t.Helper()
 		if err := take(t, w.ended, "the wait is ended"); err != want {
@@ -82,13 +82,13 @@ func TestEndsOfAWaitWithoutAGoroutine(t *testing.T) {
 	}
 	t.Run("its caller, its time and its connection", func(t *testing.T) {
 		w := newWaitStarter()
-		ctx, hangUp := context.WithCancel(within(t, patience))
+		ctx, disconnect := context.WithCancel(testContext(t))
 		k := openTestExchange(t, ctx, serveBackend(t, "n1", w, nil, nil).client)
-		k.ask(waitCall(1, 1), cancelCall(1))
+		k.send(waitCall(1, 1), cancelCall(1))
 		ends(t, w, context.Canceled)
-		k.ask(timed(2, 50*time.Millisecond), cancelCall(2)) // so close to its deadline that it counts as timed out
+		k.send(timed(2, 50*time.Millisecond), cancelCall(2)) // so close to its deadline that it counts as timed out
 		ends(t, w, context.DeadlineExceeded)
-		k.ask(timed(3, time.Millisecond))
+		k.send(timed(3, time.Millisecond))
 		ends(t, w, context.DeadlineExceeded)
 		if err := k.errorOfNext(3); !errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Errorf("answered %v", err)
@@ -96,28 +96,28 @@ func TestEndsOfAWaitWithoutAGoroutine(t *testing.T) {
 		for range 3 {
 			w.next(t)
 		}
-		k.ask(waitCall(4, 4))
+		k.send(waitCall(4, 4))
 		w.next(t)
-		hangUp()
+		disconnect()
 		ends(t, w, context.Canceled)
 	})
 	t.Run("its node", func(t *testing.T) {
 		w := newWaitStarter()
 		node := serveBackend(t, "n1", w, nil, nil)
-		k := openTestExchange(t, within(t, patience), node.client)
-		k.ask(waitCall(1, 1))
+		k := openTestExchange(t, testContext(t), node.client)
+		k.send(waitCall(1, 1))
 		w.next(t)
 		go node.kill()
 		ends(t, w, context.Canceled)
 	})
 	t.Run("its right", func(t *testing.T) {
 		w := newWaitStarter()
-		g := guard(t, true, func(cfg *transport.ServerConfig) { cfg.Backend = w })
-		k := openTestExchange(t, within(t, patience), g.client(shipping))
+		g := serveSecured(t, true, func(cfg *transport.ServerConfig) { cfg.Backend = w })
+		k := openTestExchange(t, testContext(t), g.client(shipping))
 		for id, name := range []string{"shipping/1", "public"} {
 			c := waitCall(uint64(id), byte(id+1))
 			c.GetWait().Name = name
-			k.ask(c)
+			k.send(c)
 			if call := w.next(t); call.Account.Identity != "shipping" {
 				t.Errorf("on the account of %+v", call.Account)
 			}
@@ -133,26 +133,26 @@ func TestEndsOfAWaitWithoutAGoroutine(t *testing.T) {
 
 // A follower forwards all waits on one stream, and one goroutine watches for a new leader on behalf of
 // all of them.
-func TestAFollowerPassesWaitsOnTogether(t *testing.T) {
+func TestFollowerForwardsWaitsOnOneStream(t *testing.T) {
 	const waits = 20
 	e, calls := newFakeLeaders(), transport.NewCalls()
 	leader := serveWith(t, transport.ServerConfig{NodeID: "n1", Calls: calls, FromNodes: true})
-	follower := serveAwaiting(t, "n2", passing(t), e)
+	follower := serveAwaiting(t, "n2", newPeers(t), e)
 	holdA(t, leader.client)
 	follower.follow("n1", leader.addr)
-	ctx := within(t, patience)
+	ctx := testContext(t)
 	k := openTestExchange(t, ctx, follower.client)
 	var ids []uint64
 	for id := range uint64(waits) {
-		k.ask(waitCall(id, byte(id+100)))
+		k.send(waitCall(id, byte(id+100)))
 		ids = append(ids, id)
 	}
-	k.expectPlaces(ids...)
+	k.expectPositions(ids...)
 	if open, exchanges := calls.Open(); open != waits || exchanges != 1 {
 		t.Errorf("%d calls are open at the leader, in %d exchanges", open, exchanges)
 	}
-	<-e.asked
-	if n := len(e.asked); n != 0 {
+	<-e.awaiting
+	if n := len(e.awaiting); n != 0 {
 		t.Errorf("%d more look out for another leader", n)
 	}
 	e.elected <- sema.Leader{ID: "n3", RaftAddr: "127.0.0.1:1"}

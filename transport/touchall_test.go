@@ -29,11 +29,11 @@ func (n *touchNode) TouchAll(context.Context, transport.TouchAllRequest) ([]tran
 	return n.outcomes, nil
 }
 
-func TestTouchAllAnswersForEachInOrder(t *testing.T) {
-	leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
+func TestTouchAllReturnsOutcomesInOrder(t *testing.T) {
+	leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 	follower.follow("n1", leader.addr)
-	ctx := within(t, patience)
-	req := transport.TouchAllRequest{Attempt: sema.Attempt{Client: sema.ClientID(make16(7)), LowestOpen: 3}}
+	ctx := testContext(t)
+	req := transport.TouchAllRequest{Attempt: sema.Attempt{Client: sema.ClientID(id16(7)), LowestOpen: 3}}
 	for i := range 300 {
 		m := acquireA()
 		m.Name, m.Attempt = fmt.Sprint("n", i), nil
@@ -47,32 +47,32 @@ func TestTouchAllAnswersForEachInOrder(t *testing.T) {
 		}
 		req.Holds = append(req.Holds, h)
 	}
-	for _, asked := range []*member{leader, follower} {
-		resp, err := asked.client.TouchAll(ctx, transport.TouchAllToWire(req))
+	for _, target := range []*testNode{leader, follower} {
+		resp, err := target.client.TouchAll(ctx, transport.TouchAllToWire(req))
 		if err != nil {
-			t.Fatalf("through %s: %v", asked.id, err)
+			t.Fatalf("through %s: %v", target.id, err)
 		}
 		outcomes := transport.OutcomesFromWire(resp)
 		if len(outcomes) != len(req.Holds) {
-			t.Fatalf("through %s: %d answers to %d touches", asked.id, len(outcomes), len(req.Holds))
+			t.Fatalf("through %s: %d answers to %d touches", target.id, len(outcomes), len(req.Holds))
 		}
 		for i, o := range outcomes {
 			gone := i%3 == 0
 			touched := leader.Holder(req.Holds[i].Name).ExpiresAt
 			if gone != errors.Is(o.Err, sema.ErrNotHeld) || !gone && (o.Err != nil || !o.ExpiresAt.Equal(touched)) {
-				t.Errorf("through %s: touch %d: %+v, want gone %v, until %v", asked.id, i, o, gone, touched)
+				t.Errorf("through %s: touch %d: %+v, want gone %v, until %v", target.id, i, o, gone, touched)
 			}
 		}
 		requests := leader.Requests()
 		if got := requests[len(requests)-1]; !reflect.DeepEqual(got, req) {
-			t.Errorf("through %s: the leader was asked %+v, want %+v", asked.id, got, req)
+			t.Errorf("through %s: the leader was asked %+v, want %+v", target.id, got, req)
 		}
 	}
 }
 
 // The error of each renewal is sent as a number. Errors of package sema keep their identity. Any other
 // error arrives as an unknown outcome, never as a success or a definite failure.
-func TestErrorsOfSingleTouchesSurviveTheWire(t *testing.T) {
+func TestTouchOutcomeErrorsRoundTrip(t *testing.T) {
 	n := new(touchNode)
 	c := serveBackend(t, "n1", n, nil, nil).client
 	var want []error
@@ -88,7 +88,7 @@ func TestErrorsOfSingleTouchesSurviveTheWire(t *testing.T) {
 	add(&sema.NotLeaderError{Leader: sema.Leader{ID: "n2"}}, sema.ErrNotLeader)
 	add(errors.New("disk on fire"), sema.ErrOutcomeUnknown)
 	add(context.DeadlineExceeded, sema.ErrOutcomeUnknown)
-	resp, err := c.TouchAll(within(t, patience), &semav1.TouchAllRequest{})
+	resp, err := c.TouchAll(testContext(t), &semav1.TouchAllRequest{})
 	if err != nil || len(resp.GetOutcomes()) != len(want) {
 		t.Fatalf("%d answers, %v, want %d", len(resp.GetOutcomes()), err, len(want))
 	}
@@ -109,7 +109,7 @@ func TestErrorsOfSingleTouchesSurviveTheWire(t *testing.T) {
 	}
 }
 
-func TestUnknownTouchCodeIsNoSuccess(t *testing.T) {
+func TestUnknownTouchCodeIsAnError(t *testing.T) {
 	m := &semav1.TouchAllResponse{Outcomes: []*semav1.TouchOutcome{{Error: 99}, {Error: -1}, nil}}
 	got := transport.OutcomesFromWire(m)
 	for i, number := range []string{"99", "-1"} {
@@ -139,9 +139,9 @@ func manyHolds(n, nameBytes int) *semav1.TouchAllRequest {
 	return m
 }
 
-func TestTouchAllHasLimits(t *testing.T) {
+func TestTouchAllRejectsInvalidRequests(t *testing.T) {
 	short := manyHolds(1, 1)
-	short.Attempt = &semav1.Attempt{Client: make16(1)[:15]}
+	short.Attempt = &semav1.Attempt{Client: id16(1)[:15]}
 	none := manyHolds(1, 1)
 	none.Attempt = &semav1.Attempt{LowestOpen: 1}
 	bad := manyHolds(3, 1)
@@ -161,7 +161,7 @@ func TestTouchAllHasLimits(t *testing.T) {
 		{"a client of 15 bytes", short, codes.InvalidArgument, "attempt.client"},
 		{"no client", none, codes.InvalidArgument, "attempt.client"},
 	} {
-		_, err := node.client.TouchAll(within(t, patience), tc.m)
+		_, err := node.client.TouchAll(testContext(t), tc.m)
 		field := ""
 		var invalid *sema.InvalidError
 		if errors.As(transport.ErrorFromStatus(err), &invalid) {
@@ -177,14 +177,14 @@ func TestTouchAllHasLimits(t *testing.T) {
 }
 
 // The largest TouchAll request and its response each fit in one message.
-func TestLargestTouchAll(t *testing.T) {
+func TestLargestTouchAllFitsInMessage(t *testing.T) {
 	n := &touchNode{outcomes: make([]transport.TouchOutcome, transport.MaxTouches)}
 	for i := range n.outcomes {
 		n.outcomes[i].ExpiresAt = cannedTime.Add(time.Duration(i))
 	}
-	leader, follower := serveBackend(t, "n1", n, nil, nil), serve(t, "n2", passing(t))
+	leader, follower := serveBackend(t, "n1", n, nil, nil), serve(t, "n2", newPeers(t))
 	follower.follow("n1", leader.addr)
-	resp, err := follower.client.TouchAll(within(t, patience), manyHolds(transport.MaxTouches, 8))
+	resp, err := follower.client.TouchAll(testContext(t), manyHolds(transport.MaxTouches, 8))
 	if err != nil {
 		t.Fatal(err)
 	}

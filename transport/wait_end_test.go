@@ -19,9 +19,9 @@ import (
 )
 
 // stopInTime stops a node, and fails the test if that takes the whole grace period.
-func stopInTime(t testing.TB, m *member) {
+func stopInTime(t testing.TB, m *testNode) {
 	t.Helper()
-	patience := within(t, patience)
+	patience := testContext(t)
 	m.server.Stop(patience)
 	if patience.Err() != nil {
 		t.Error("Stop was held up")
@@ -31,21 +31,21 @@ func stopInTime(t testing.TB, m *member) {
 func TestStopEndsWaitsAsUnknown(t *testing.T) {
 	for _, tc := range []struct {
 		what string
-		stop func(leader, follower *member) *member
+		stop func(leader, follower *testNode) *testNode
 	}{
-		{"at the node that leads", func(leader, _ *member) *member { return leader }},
-		{"at the node that passed them on", func(_, follower *member) *member { return follower }},
+		{"at the node that leads", func(leader, _ *testNode) *testNode { return leader }},
+		{"at the node that passed them on", func(_, follower *testNode) *testNode { return follower }},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
-			leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", passing(t), newFakeLeaders())
+			leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), newFakeLeaders())
 			follower.follow("n1", leader.addr)
 			holdA(t, leader.client)
 			stopped := tc.stop(leader, follower)
 			waits := make([]waitStream, 10)
 			for i := range waits {
-				asked := []*member{stopped, follower}[i%2] // alternately the stopping node and the follower
-				waits[i] = startWait(t, within(t, patience), asked.client, waitForA(byte(20+i), false))
-				expectPlace(t, waits[i], uint32(i+1), "me")
+				target := []*testNode{stopped, follower}[i%2] // alternately the stopping node and the follower
+				waits[i] = startWait(t, testContext(t), target.client, waitForA(byte(20+i), false))
+				expectPosition(t, waits[i], uint32(i+1), "me")
 			}
 			stopInTime(t, stopped)
 			for _, wait := range waits {
@@ -58,25 +58,25 @@ func TestStopEndsWaitsAsUnknown(t *testing.T) {
 // A call that is still waiting for a leader has had no effect, so it fails with ErrNotLeader.
 func TestStopEndsAWaitWithoutALeader(t *testing.T) {
 	e := newFakeLeaders()
-	m := serveAwaiting(t, "n1", passing(t), e)
-	m.followNobody()
-	stream := startWait(t, within(t, patience), m.client, waitForA(1, false))
-	<-e.asked
+	m := serveAwaiting(t, "n1", newPeers(t), e)
+	m.loseLeader()
+	stream := startWait(t, testContext(t), m.client, waitForA(1, false))
+	<-e.awaiting
 	stopInTime(t, m)
 	expectEnd(t, stream, sema.ErrNotLeader)
 }
 
 // The node stops after it has received a wait, but before the waiter is queued.
-func TestStopDuringTheDecisionOfAWait(t *testing.T) {
+func TestStopEndsWaitBeforeItIsQueued(t *testing.T) {
 	node := serve(t, "n1", nil)
-	asked := make(chan struct{})
+	arrived := make(chan struct{})
 	node.Intercept(func(ctx context.Context, _ any, _ func() error) error {
-		close(asked)
+		close(arrived)
 		<-ctx.Done()
 		return &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
 	})
-	stream := startWait(t, within(t, patience), node.client, waitForA(1, false))
-	eventually(t, "the wait is being decided", asked)
+	stream := startWait(t, testContext(t), node.client, waitForA(1, false))
+	eventually(t, "the wait is being decided", arrived)
 	stopInTime(t, node)
 	expectEnd(t, stream, sema.ErrOutcomeUnknown)
 }
@@ -84,7 +84,7 @@ func TestStopDuringTheDecisionOfAWait(t *testing.T) {
 // Stop also ends the streams that would otherwise last as long as their clients keep them open.
 func TestStopEndsEveryKindOfStream(t *testing.T) {
 	node := serve(t, "n1", nil)
-	ctx := within(t, patience)
+	ctx := testContext(t)
 	health, err := healthv1.NewHealthClient(node.conn).Watch(ctx, &healthv1.HealthCheckRequest{})
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestStopEndsEveryKindOfStream(t *testing.T) {
 	}
 	holdA(t, node.client)
 	wait := startWait(t, ctx, node.client, waitForA(1, false))
-	expectPlace(t, wait, 1, "me")
+	expectPosition(t, wait, 1, "me")
 
 	stopInTime(t, node)
 	for range 2 { // the first response may be the status change that Stop causes
@@ -120,28 +120,28 @@ func TestStopEndsEveryKindOfStream(t *testing.T) {
 	expectEnd(t, wait, sema.ErrOutcomeUnknown)
 }
 
-func TestAClientThatLeavesEndsItsWait(t *testing.T) {
+func TestDisconnectCancelsWait(t *testing.T) {
 	for _, tc := range []struct {
 		what  string
-		leave func(m *member, cancel func())
+		leave func(m *testNode, cancel func())
 	}{
-		{"by cancelling", func(_ *member, cancel func()) { cancel() }},
-		{"by closing its connection", func(m *member, _ func()) { _ = m.conn.Close() }},
+		{"by cancelling", func(_ *testNode, cancel func()) { cancel() }},
+		{"by closing its connection", func(m *testNode, _ func()) { _ = m.conn.Close() }},
 	} {
 		for _, through := range []string{"directly", "through a follower"} {
 			t.Run(tc.what+", "+through, func(t *testing.T) {
-				leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
+				leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 				follower.follow("n1", leader.addr)
 				holdA(t, leader.client)
-				asked := leader
+				target := leader
 				if through != "directly" {
-					asked = follower
+					target = follower
 				}
 				atLeader := waitContexts(&leader.Node)
-				ctx, cancel := context.WithCancel(within(t, patience))
+				ctx, cancel := context.WithCancel(testContext(t))
 				defer cancel()
-				expectPlace(t, startWait(t, ctx, asked.client, waitForA(1, false)), 1, "me")
-				tc.leave(asked, cancel)
+				expectPosition(t, startWait(t, ctx, target.client, waitForA(1, false)), 1, "me")
+				tc.leave(target, cancel)
 				backend := <-atLeader
 				eventually(t, "the backend's context ends", backend.Done())
 				if backend.Err() != context.Canceled {
@@ -154,39 +154,39 @@ func TestAClientThatLeavesEndsItsWait(t *testing.T) {
 
 // A client does not resume a wait after its deadline, so the backend must see a timeout rather than a
 // cancellation.
-func TestWaitEndsForGoodAtItsDeadline(t *testing.T) {
-	leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
+func TestWaitDeadlineReachesBackendAsTimeout(t *testing.T) {
+	leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 	follower.follow("n1", leader.addr)
 	holdA(t, leader.client)
-	for _, asked := range []*member{leader, follower} {
+	for _, target := range []*testNode{leader, follower} {
 		atLeader := waitContexts(&leader.Node)
 		for len(atLeader) == 0 {
-			stream, err := asked.client.Wait(within(t, 100*time.Millisecond), waitForA(1, false))
+			stream, err := target.client.Wait(withTimeout(t, 100*time.Millisecond), waitForA(1, false))
 			for err == nil {
 				_, err = stream.Recv()
 			}
 			if status.Code(err) != codes.DeadlineExceeded && !errors.Is(transport.ErrorFromStatus(err), sema.ErrOutcomeUnknown) {
-				t.Errorf("through %s: the client is told %v", asked.id, err)
+				t.Errorf("through %s: the client is told %v", target.id, err)
 			}
 		}
 		backend := <-atLeader
 		eventually(t, "the backend's context ends", backend.Done())
 		if backend.Err() != context.DeadlineExceeded {
-			t.Errorf("through %s: it ended with %v, want DeadlineExceeded", asked.id, backend.Err())
+			t.Errorf("through %s: it ended with %v, want DeadlineExceeded", target.id, backend.Err())
 		}
 	}
 }
 
 // positionNode is a node whose waits end only with their context. Its report function reports queue
 // positions.
-type placeTeller struct {
+type positionNode struct {
 	fakenode.Node
-	tell func(ctx context.Context, told func(sema.Place))
-	ends chan error // receives the context error of each wait
+	report func(ctx context.Context, onPosition func(sema.Place))
+	ends   chan error // receives the context error of each wait
 }
 
-func (k *placeTeller) Wait(ctx context.Context, _ transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
-	k.tell(ctx, told)
+func (k *positionNode) Wait(ctx context.Context, _ transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+	k.report(ctx, onPosition)
 	<-ctx.Done()
 	k.ends <- ctx.Err()
 	return sema.Info{}, &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
@@ -194,11 +194,11 @@ func (k *placeTeller) Wait(ctx context.Context, _ transport.AcquireRequest, told
 
 // If a queue position cannot be sent, the node treats the client as disconnected.
 func TestUnsendableMessageEndsTheWait(t *testing.T) {
-	k := &placeTeller{ends: make(chan error, 1), tell: func(_ context.Context, told func(sema.Place)) {
-		told(sema.Place{Position: 1, Holder: sema.Info{Owner: "no UTF-8: \xff"}}) // protobuf cannot encode this
+	k := &positionNode{ends: make(chan error, 1), report: func(_ context.Context, onPosition func(sema.Place)) {
+		onPosition(sema.Place{Position: 1, Holder: sema.Info{Owner: "no UTF-8: \xff"}}) // protobuf cannot encode this
 	}}
 	node := serveBackend(t, "n1", k, nil, nil)
-	stream := startWait(t, within(t, patience), node.client, waitForA(1, true))
+	stream := startWait(t, testContext(t), node.client, waitForA(1, true))
 	if m, err := stream.Recv(); err == nil {
 		t.Errorf("received %v", m)
 	}
@@ -218,26 +218,26 @@ func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 		patience time.Duration
 	}{{"a few places", fit, patience}, {"places without end", math.MaxInt, 500 * time.Millisecond}} {
 		t.Run(tc.what, func(t *testing.T) {
-			talked := make(chan struct{})
-			k := &placeTeller{ends: make(chan error, 1), tell: func(ctx context.Context, tell func(sema.Place)) {
+			reported := make(chan struct{})
+			k := &positionNode{ends: make(chan error, 1), report: func(ctx context.Context, report func(sema.Place)) {
 				for i := 0; i < tc.places && ctx.Err() == nil; i++ {
-					tell(sema.Place{Position: 1, Holder: sema.Info{Owner: "the same for all that time"}})
+					report(sema.Place{Position: 1, Holder: sema.Info{Owner: "the same for all that time"}})
 					if i == fit-1 {
-						close(talked)
+						close(reported)
 					}
 				}
 			}}
 			node := serveBackend(t, "n1", k, nil, nil)
-			startWait(t, within(t, patience), node.client, waitForA(1, true)) // the responses are never read
-			eventually(t, "the wait has a lot to read", talked)
+			startWait(t, testContext(t), node.client, waitForA(1, true)) // the responses are never read
+			eventually(t, "the wait has a lot to read", reported)
 			for i := range 200 {
 				m := acquireA()
 				m.Name, m.Attempt = fmt.Sprint("other ", i), nil
-				if _, err := node.client.Acquire(within(t, patience), m); err != nil {
+				if _, err := node.client.Acquire(testContext(t), m); err != nil {
 					t.Fatalf("another call, on the same connection: %v", err)
 				}
 			}
-			patience := within(t, tc.patience)
+			patience := withTimeout(t, tc.patience)
 			node.server.Stop(patience)
 			if tc.places == fit && patience.Err() != nil {
 				t.Error("Stop was held up")
@@ -248,20 +248,20 @@ func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 }
 
 // Many waits share a connection and a queue. They are granted in FIFO order.
-func TestManyWaitsOnOneConnection(t *testing.T) {
+func TestManyWaitsOnOneConnectionAreFIFO(t *testing.T) {
 	const waits, ofOneClient = 500, 300
 	node := serve(t, "n1", nil)
-	ctx := within(t, patience)
+	ctx := testContext(t)
 	release := holdA(t, node.client)
 	streams := make([]waitStream, waits)
 	for i := range streams {
 		m := waitForA(1, false)
 		m.Owner = fmt.Sprint("owner ", i)
 		m.Attempt.Seq, m.Attempt.LowestOpen = uint64(i%ofOneClient+1), 1
-		m.Attempt.Client = make16(byte(i / ofOneClient))
+		m.Attempt.Client = id16(byte(i / ofOneClient))
 		m.Attempt.Client[1] = 1
 		streams[i] = startWait(t, ctx, node.client, m)
-		expectPlace(t, streams[i], uint32(i+1), "me")
+		expectPosition(t, streams[i], uint32(i+1), "me")
 	}
 	release()
 	last := uint64(0)

@@ -23,48 +23,48 @@ func retriedWait(id uint64, client byte) *semav1.Call {
 
 // Every kind of wait reserves memory. If none is left, a wait is rejected without being queued, until
 // another wait ends.
-func TestWaitsWithoutRoomAreRefused(t *testing.T) {
+func TestWaitsAreRejectedAtMemoryLimit(t *testing.T) {
 	waits := transport.NewWaits("n1", 4*dispatch.WaitBytes)
 	node := serveWith(t, transport.ServerConfig{NodeID: "n1", Waits: waits})
-	ctx := within(t, patience)
+	ctx := testContext(t)
 	holdA(t, node.client)
 	k := openTestExchange(t, ctx, node.client)
-	k.ask(waitCall(1, 1), waitCall(2, 2))
-	k.expectPlaces(1, 2)
-	own, hangUp := context.WithCancel(ctx)
-	expectPlace(t, startWait(t, own, node.client, waitForA(3, false)), 3, "me")
-	expectPlace(t, startWait(t, ctx, node.client, waitForA(4, false)), 4, "me")
+	k.send(waitCall(1, 1), waitCall(2, 2))
+	k.expectPositions(1, 2)
+	own, disconnect := context.WithCancel(ctx)
+	expectPosition(t, startWait(t, own, node.client, waitForA(3, false)), 3, "me")
+	expectPosition(t, startWait(t, ctx, node.client, waitForA(4, false)), 4, "me")
 	if now, most := node.server.Waits(); now != 4 || most != 4 {
 		t.Errorf("%d wait, of %d", now, most)
 	}
 
 	var full *sema.FullError
-	k.ask(waitCall(5, 5))
+	k.send(waitCall(5, 5))
 	if err := k.errorOfNext(5); !errors.As(err, &full) || !strings.Contains(full.Of, "node n1") || full.Used != full.Most || full.Most != 4*dispatch.WaitBytes || full.Advice == "" {
 		t.Errorf("the fifth was told %v", err)
 	}
 	expectEnd(t, startWait(t, ctx, node.client, waitForA(6, false)), sema.ErrFull)
-	k.ask(retriedWait(7, 17)) // retries may use a quarter more
-	k.expectPlaces(7)
-	k.ask(retriedWait(8, 8))
+	k.send(retriedWait(7, 17)) // retries may use a quarter more
+	k.expectPositions(7)
+	k.send(retriedWait(8, 8))
 	if err := k.errorOfNext(8); !errors.Is(err, sema.ErrOverloaded) || errors.Is(err, sema.ErrFull) {
 		t.Errorf("one that comes back was told %v, want to try again", err)
 	}
 	for _, req := range node.Requests() {
-		if w, ok := req.(fakenode.Wait); ok && (w.Attempt.Client == sema.ClientID(make16(5)) || w.Attempt.Client == sema.ClientID(make16(6)) || w.Attempt.Client == sema.ClientID(make16(8))) {
+		if w, ok := req.(fakenode.Wait); ok && (w.Attempt.Client == sema.ClientID(id16(5)) || w.Attempt.Client == sema.ClientID(id16(6)) || w.Attempt.Client == sema.ClientID(id16(8))) {
 			t.Errorf("who was refused has asked the backend: %+v", w)
 		}
 	}
 
-	k.ask(cancelCall(1), cancelCall(7))
-	hangUp()
+	k.send(cancelCall(1), cancelCall(7))
+	disconnect()
 	for now, _ := waits.Read(); now > 2; now, _ = waits.Read() {
 		if ctx.Err() != nil {
 			t.Fatalf("%d still wait", now)
 		}
 	}
-	k.ask(waitCall(9, 9))
-	k.expectPlaces(9)
+	k.send(waitCall(9, 9))
+	k.expectPositions(9)
 }
 
 // Forwarding a wait needs additional memory. If none is left, the wait is not forwarded.
@@ -72,37 +72,37 @@ func TestForwardedWaitsTakeMoreMemory(t *testing.T) {
 	leader := serve(t, "n1", nil)
 	holdA(t, leader.client)
 	waits := transport.NewWaits("n2", 2*dispatch.WaitBytes+dispatch.ForwardedBytes)
-	follower := serveWith(t, transport.ServerConfig{NodeID: "n2", Peers: passing(t), Waits: waits})
+	follower := serveWith(t, transport.ServerConfig{NodeID: "n2", Peers: newPeers(t), Waits: waits})
 	follower.follow("n1", leader.addr)
-	k := openTestExchange(t, within(t, patience), follower.client)
-	k.ask(waitCall(1, 1))
-	k.expectPlaces(1)
+	k := openTestExchange(t, testContext(t), follower.client)
+	k.send(waitCall(1, 1))
+	k.expectPositions(1)
 	if now, most := waits.Read(); now != 1 || most != 1 {
 		t.Errorf("%d waits, of %d", now, most)
 	}
-	asked := len(leader.Requests())
-	k.ask(waitCall(2, 2))
+	before := len(leader.Requests())
+	k.send(waitCall(2, 2))
 	if err := k.errorOfNext(2); !errors.Is(err, sema.ErrFull) || !strings.Contains(err.Error(), "node n2") {
 		t.Errorf("the second was told %v", err)
 	}
-	if n := len(leader.Requests()); n != asked {
-		t.Errorf("the leader was asked %d times more", n-asked)
+	if n := len(leader.Requests()); n != before {
+		t.Errorf("the leader was asked %d times more", n-before)
 	}
 }
 
 // expectPositions waits until each of these calls has received a queue position. Any other response
 // fails the test.
-func (k *testExchange) expectPlaces(ids ...uint64) {
+func (k *testExchange) expectPositions(ids ...uint64) {
 	k.t.Helper()
-	for told := map[uint64]bool{}; !containsAll(told, ids); {
+	for queued := map[uint64]bool{}; !containsAll(queued, ids); {
 		a := k.next()
 		if a.GetWait().GetPosition() == 0 {
 			k.t.Fatalf("answered %v, want a place for each of %v", a, ids)
 		}
-		told[a.GetId()] = true
+		queued[a.GetId()] = true
 	}
 }
 
-func containsAll(told map[uint64]bool, ids []uint64) bool {
-	return !slices.ContainsFunc(ids, func(id uint64) bool { return !told[id] })
+func containsAll(queued map[uint64]bool, ids []uint64) bool {
+	return !slices.ContainsFunc(ids, func(id uint64) bool { return !queued[id] })
 }

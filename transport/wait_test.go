@@ -25,13 +25,13 @@ import (
 // change of its queue position.
 func waitForA(client byte, positions bool) *semav1.WaitRequest {
 	return &semav1.WaitRequest{Name: "a", Owner: fmt.Sprint("owner ", client), Timeout: durationpb.New(30 * time.Second),
-		Attempt: &semav1.Attempt{Client: make16(client), Seq: 1, LowestOpen: 1}, Positions: positions}
+		Attempt: &semav1.Attempt{Client: id16(client), Seq: 1, LowestOpen: 1}, Positions: positions}
 }
 
 // holdA acquires the lock "a" and returns a function that releases it.
 func holdA(t testing.TB, c semav1.SemaClient) (release func()) {
 	t.Helper()
-	held, err := c.Acquire(within(t, patience), acquireA())
+	held, err := c.Acquire(testContext(t), acquireA())
 	if err != nil || held.GetInfo().GetStatus() != semav1.Status_ACQUIRED {
 		t.Fatalf("acquire: %v, %v", held, err)
 	}
@@ -40,7 +40,7 @@ func holdA(t testing.TB, c semav1.SemaClient) (release func()) {
 
 func releaseA(t testing.TB, c semav1.SemaClient, hold *semav1.Info) {
 	t.Helper()
-	resp, err := c.Release(within(t, patience), &semav1.ReleaseRequest{Name: "a", Token: hold.GetToken()})
+	resp, err := c.Release(testContext(t), &semav1.ReleaseRequest{Name: "a", Token: hold.GetToken()})
 	if err != nil || !resp.GetReleased() {
 		t.Fatalf("release: %v, %v", resp, err)
 	}
@@ -59,7 +59,7 @@ func startWait(t testing.TB, ctx context.Context, c semav1.SemaClient, m *semav1
 }
 
 // expectPosition expects the next message to report this queue position and holder.
-func expectPlace(t testing.TB, stream waitStream, position uint32, holder string) {
+func expectPosition(t testing.TB, stream waitStream, position uint32, holder string) {
 	t.Helper()
 	m, err := stream.Recv()
 	if err != nil || m.GetInfo() != nil || m.GetPosition() != position || m.GetHolder().GetOwner() != holder {
@@ -111,51 +111,51 @@ func waitContexts(node *fakenode.Node) <-chan context.Context {
 	return seen
 }
 
-func TestAWaitTellsThePlaceAndThenGrants(t *testing.T) {
+func TestWaitReportsPositionThenGrant(t *testing.T) {
 	node := serve(t, "n1", nil)
 	release := holdA(t, node.client)
-	stream := startWait(t, within(t, patience), node.client, waitForA(1, false))
-	expectPlace(t, stream, 1, "me")
+	stream := startWait(t, testContext(t), node.client, waitForA(1, false))
+	expectPosition(t, stream, 1, "me")
 	release()
 	hold := expectGrant(t, stream, "owner 1")
-	if standing := node.Holder("a"); standing.Token != hold.GetToken() || standing.Owner != "owner 1" {
-		t.Errorf("granted %v, and %+v stands", hold, standing)
+	if holder := node.Holder("a"); holder.Token != hold.GetToken() || holder.Owner != "owner 1" {
+		t.Errorf("granted %v, and %+v stands", hold, holder)
 	}
 }
 
-func TestAWaitForWhatIsFreeIsAnAcquire(t *testing.T) {
+func TestWaitForFreeLockIsGranted(t *testing.T) {
 	node := serve(t, "n1", nil)
-	expectGrant(t, startWait(t, within(t, patience), node.client, waitForA(1, true)), "owner 1")
+	expectGrant(t, startWait(t, testContext(t), node.client, waitForA(1, true)), "owner 1")
 }
 
 // The third waiter requests position updates and receives each change. The second does not, and
 // receives only its initial position and the grant.
-func TestPlacesAreSentOnRequest(t *testing.T) {
+func TestPositionUpdatesAreSentOnRequest(t *testing.T) {
 	node := serve(t, "n1", nil)
-	ctx := within(t, patience)
+	ctx := testContext(t)
 	release := holdA(t, node.client)
 	first := startWait(t, ctx, node.client, waitForA(1, false))
-	expectPlace(t, first, 1, "me")
+	expectPosition(t, first, 1, "me")
 	silent := startWait(t, ctx, node.client, waitForA(2, false))
-	expectPlace(t, silent, 2, "me")
+	expectPosition(t, silent, 2, "me")
 	curious := startWait(t, ctx, node.client, waitForA(3, true))
-	expectPlace(t, curious, 3, "me")
+	expectPosition(t, curious, 3, "me")
 
 	release()
-	expectPlace(t, curious, 2, "owner 1")
+	expectPosition(t, curious, 2, "owner 1")
 	releaseA(t, node.client, expectGrant(t, first, "owner 1"))
-	expectPlace(t, curious, 1, "owner 2")
+	expectPosition(t, curious, 1, "owner 2")
 	releaseA(t, node.client, expectGrant(t, silent, "owner 2"))
 	expectGrant(t, curious, "owner 3")
 }
 
-func TestAWaitReachesTheBackendWhole(t *testing.T) {
+func TestWaitReachesBackendUnchanged(t *testing.T) {
 	node := serve(t, "n1", nil)
 	m := waitForA(9, true)
 	m.Attempt.Seq, m.Attempt.LowestOpen, m.Attempt.Retry = 7, 5, true
-	expectGrant(t, startWait(t, within(t, patience), node.client, m), "owner 9")
+	expectGrant(t, startWait(t, testContext(t), node.client, m), "owner 9")
 	want := fakenode.Wait{AcquireRequest: transport.AcquireRequest{Name: "a", Owner: "owner 9", Timeout: 30 * time.Second, Retry: true, Positions: true,
-		Attempt: sema.Attempt{Client: sema.ClientID(make16(9)), Seq: 7, LowestOpen: 5}}}
+		Attempt: sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 7, LowestOpen: 5}}}
 	if got := node.Requests(); len(got) != 1 || got[0] != want {
 		t.Errorf("the backend was asked %+v, want %+v", got, want)
 	}
@@ -164,9 +164,9 @@ func TestAWaitReachesTheBackendWhole(t *testing.T) {
 func TestInvalidWaitsDoNotReachTheBackend(t *testing.T) {
 	node := serve(t, "n1", nil)
 	for _, tc := range []struct {
-		what  string
-		spoil func(m *semav1.WaitRequest)
-		want  []string
+		what    string
+		corrupt func(m *semav1.WaitRequest)
+		want    []string
 	}{
 		{"nothing at all", func(m *semav1.WaitRequest) { proto.Reset(m) }, []string{"name", "owner", "timeout", "attempt"}},
 		{"no attempt", func(m *semav1.WaitRequest) { m.Attempt = nil }, []string{"attempt"}},
@@ -180,8 +180,8 @@ func TestInvalidWaitsDoNotReachTheBackend(t *testing.T) {
 		{"no timeout", func(m *semav1.WaitRequest) { m.Timeout = nil }, []string{"timeout"}},
 	} {
 		m := waitForA(1, false)
-		tc.spoil(m)
-		resp, err := startWait(t, within(t, patience), node.client, m).Recv()
+		tc.corrupt(m)
+		resp, err := startWait(t, testContext(t), node.client, m).Recv()
 		var fields []string
 		for _, detail := range status.Convert(err).Details() {
 			for _, v := range detail.(*semav1.ErrorDetail).GetViolations() {
@@ -197,48 +197,48 @@ func TestInvalidWaitsDoNotReachTheBackend(t *testing.T) {
 	}
 }
 
-func TestAFollowerPassesAWaitOnAndWhatComesOnTheWay(t *testing.T) {
-	leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
+func TestFollowerForwardsWaitAndRelaysPositions(t *testing.T) {
+	leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 	follower.follow("n1", leader.addr)
-	ctx := within(t, patience)
+	ctx := testContext(t)
 	release := holdA(t, follower.client)
 	first := startWait(t, ctx, follower.client, waitForA(1, false))
-	expectPlace(t, first, 1, "me")
+	expectPosition(t, first, 1, "me")
 	second := startWait(t, ctx, follower.client, waitForA(2, true))
-	expectPlace(t, second, 2, "me")
+	expectPosition(t, second, 2, "me")
 	release()
-	expectPlace(t, second, 1, "owner 1")
+	expectPosition(t, second, 1, "owner 1")
 	releaseA(t, follower.client, expectGrant(t, first, "owner 1"))
 	expectGrant(t, second, "owner 2")
-	if asked, passed := fmt.Sprint(follower.Requests()), fmt.Sprint(leader.Requests()); asked != passed {
-		t.Errorf("passed on\n%s\nof\n%s", passed, asked)
+	if received, forwarded := fmt.Sprint(follower.Requests()), fmt.Sprint(leader.Requests()); received != forwarded {
+		t.Errorf("passed on\n%s\nof\n%s", forwarded, received)
 	}
 }
 
-func TestAWaitWaitsForALeaderFirst(t *testing.T) {
+func TestWaitIsForwardedAfterElection(t *testing.T) {
 	e := newFakeLeaders()
-	leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", passing(t), e)
+	leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), e)
 	release := holdA(t, leader.client)
-	follower.followNobody()
-	stream := startWait(t, within(t, patience), follower.client, waitForA(1, false))
-	<-e.asked
+	follower.loseLeader()
+	stream := startWait(t, testContext(t), follower.client, waitForA(1, false))
+	<-e.awaiting
 	e.elected <- sema.Leader{ID: "n1", RaftAddr: leader.addr}
-	expectPlace(t, stream, 1, "me")
+	expectPosition(t, stream, 1, "me")
 	release()
 	expectGrant(t, stream, "owner 1")
 }
 
 // The leader is cut off during a forwarded wait. The follower must end the call when there is a new
 // leader, so that the client can continue there.
-func TestAForwardedWaitEndsWhenThereIsAnotherLeader(t *testing.T) {
+func TestForwardedWaitEndsOnLeaderChange(t *testing.T) {
 	e := newFakeLeaders()
-	leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", passing(t), e)
+	leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), e)
 	holdA(t, leader.client)
 	atLeader := waitContexts(&leader.Node)
 	follower.follow("n1", leader.addr)
-	stream := startWait(t, within(t, patience), follower.client, waitForA(1, false))
-	expectPlace(t, stream, 1, "me")
-	if old := <-e.asked; old.ID != "n1" {
+	stream := startWait(t, testContext(t), follower.client, waitForA(1, false))
+	expectPosition(t, stream, 1, "me")
+	if old := <-e.awaiting; old.ID != "n1" {
 		t.Errorf("it looks out for a successor of %q, want n1", old.ID)
 	}
 	e.elected <- sema.Leader{ID: "n3", RaftAddr: "127.0.0.1:1"}
@@ -246,12 +246,12 @@ func TestAForwardedWaitEndsWhenThereIsAnotherLeader(t *testing.T) {
 	eventually(t, "the call at the old leader ends", (<-atLeader).Done())
 }
 
-func TestAForwardedWaitWhoseLeaderDiesIsUnknown(t *testing.T) {
-	leader, follower := serve(t, "n1", nil), serve(t, "n2", passing(t))
+func TestForwardedWaitIsUnknownIfLeaderDies(t *testing.T) {
+	leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 	holdA(t, leader.client)
 	follower.follow("n1", leader.addr)
-	stream := startWait(t, within(t, patience), follower.client, waitForA(1, false))
-	expectPlace(t, stream, 1, "me")
+	stream := startWait(t, testContext(t), follower.client, waitForA(1, false))
+	expectPosition(t, stream, 1, "me")
 	leader.kill()
 	expectEnd(t, stream, sema.ErrOutcomeUnknown)
 }

@@ -17,9 +17,9 @@ import (
 )
 
 // watchHealth opens a health watch, which stays open until cancel is called.
-func watch(t *testing.T, conn *grpc.ClientConn) (cancel context.CancelFunc, err error) {
+func watchHealth(t *testing.T, conn *grpc.ClientConn) (cancel context.CancelFunc, err error) {
 	t.Helper()
-	ctx, cancel := context.WithCancel(within(t, patience))
+	ctx, cancel := context.WithCancel(testContext(t))
 	stream, err := healthv1.NewHealthClient(conn).Watch(ctx, &healthv1.HealthCheckRequest{})
 	if err != nil {
 		t.Fatal(err)
@@ -30,10 +30,10 @@ func watch(t *testing.T, conn *grpc.ClientConn) (cancel context.CancelFunc, err 
 
 // Health watches are limited per connection and in total. A watch that ends frees its capacity.
 func TestHealthWatchesAreBounded(t *testing.T) {
-	g := guard(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
+	g := serveSecured(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 	full := func(conn *grpc.ClientConn) (n int, cancels []context.CancelFunc) {
 		for {
-			cancel, err := watch(t, conn)
+			cancel, err := watchHealth(t, conn)
 			if status.Code(err) == codes.ResourceExhausted {
 				return n, cancels
 			} else if err != nil {
@@ -48,7 +48,7 @@ func TestHealthWatchesAreBounded(t *testing.T) {
 		t.Errorf("%d watches of a connection, want %d", n, clientport.MaxConnWatches)
 	}
 	cancels[0]()
-	await(t, "one that has ended makes room", func() bool { _, err := watch(t, conn); return err == nil })
+	await(t, "one that has ended makes room", func() bool { _, err := watchHealth(t, conn); return err == nil })
 	for all := n; ; all += n {
 		if n, _ = full(g.connect("", nil)); n < clientport.MaxConnWatches {
 			if all+n != clientport.MaxWatches {
@@ -57,14 +57,14 @@ func TestHealthWatchesAreBounded(t *testing.T) {
 			break
 		}
 	}
-	if _, err := healthv1.NewHealthClient(conn).Check(within(t, patience), &healthv1.HealthCheckRequest{}); err != nil {
+	if _, err := healthv1.NewHealthClient(conn).Check(testContext(t), &healthv1.HealthCheckRequest{}); err != nil {
 		t.Errorf("to ask once: %v", err)
 	}
 }
 
 // Watches of unknown services with long names retain no memory after they end.
-func TestWatchesOfUnknownServicesLeaveNothing(t *testing.T) {
-	g := guard(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
+func TestWatchesOfUnknownServicesDoNotLeak(t *testing.T) {
+	g := serveSecured(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 	client := healthv1.NewHealthClient(g.connect("", nil))
 	heap := func() int64 {
 		runtime.GC()

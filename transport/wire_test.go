@@ -20,7 +20,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-func TestInfoCrossesUnchanged(t *testing.T) {
+func TestInfoRoundTrips(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		moment := func(label string) time.Time {
 			nanos := rapid.Int64Range(0, math.MaxInt64).Draw(t, label)
@@ -69,7 +69,7 @@ func TestMissingFieldsAreZero(t *testing.T) {
 	}
 }
 
-func TestClusterStatusCrossesUnchanged(t *testing.T) {
+func TestClusterStatusRoundTrips(t *testing.T) {
 	st := transport.ClusterStatus{ClusterID: "c", Nodes: []transport.NodeStatus{
 		{ID: "n1", RaftAddr: "a:1", GRPCAddr: "a:2", Leader: true, State: "leader", Term: 7, CommitIndex: 8, AppliedIndex: 9, Access: transport.AccessOpen},
 		{ID: "n2", RaftAddr: "b:1", State: "unreachable", Err: "connection refused"},
@@ -81,35 +81,35 @@ func TestClusterStatusCrossesUnchanged(t *testing.T) {
 }
 
 // rawCodec sends bytes without encoding them.
-type raw struct{}
+type rawCodec struct{}
 
-func (raw) Name() string                  { return "proto" }
-func (raw) Marshal(v any) ([]byte, error) { return *v.(*[]byte), nil }
-func (raw) Unmarshal(data []byte, v any) error {
+func (rawCodec) Name() string                  { return "proto" }
+func (rawCodec) Marshal(v any) ([]byte, error) { return *v.(*[]byte), nil }
+func (rawCodec) Unmarshal(data []byte, v any) error {
 	*v.(*[]byte) = append([]byte(nil), data...)
 	return nil
 }
 
 // fuzzMethods holds a valid request for each fuzzed method.
-var methods = []struct {
+var fuzzMethods = []struct {
 	name    string
 	request proto.Message
 }{
 	{"Acquire", &semav1.AcquireRequest{Name: "a", Owner: "me", Timeout: durationpb.New(time.Second),
-		Attempt: &semav1.Attempt{Client: make16(1), Seq: 1, LowestOpen: 1}}},
-	{"Touch", &semav1.TouchRequest{Name: "a", Token: 1, Attempt: &semav1.Attempt{Client: make16(1), LowestOpen: 1}}},
-	{"Release", &semav1.ReleaseRequest{Name: "a", Attempt: &semav1.Attempt{Client: make16(1), Seq: 1, LowestOpen: 1}}},
+		Attempt: &semav1.Attempt{Client: id16(1), Seq: 1, LowestOpen: 1}}},
+	{"Touch", &semav1.TouchRequest{Name: "a", Token: 1, Attempt: &semav1.Attempt{Client: id16(1), LowestOpen: 1}}},
+	{"Release", &semav1.ReleaseRequest{Name: "a", Attempt: &semav1.Attempt{Client: id16(1), Seq: 1, LowestOpen: 1}}},
 	{"ForceRelease", &semav1.ForceReleaseRequest{Name: "a", Token: 1}},
 	{"Get", &semav1.GetRequest{Name: "a", Stale: true}},
 	{"List", &semav1.ListRequest{Prefix: "a", PageToken: "ab", PageSize: 10}},
 	{"Status", &semav1.StatusRequest{NodeOnly: true}},
-	{"TouchAll", &semav1.TouchAllRequest{Holds: []*semav1.Hold{{Name: "a", Token: 1}, {Name: "b"}}, Attempt: &semav1.Attempt{Client: make16(1), LowestOpen: 1}}},
+	{"TouchAll", &semav1.TouchAllRequest{Holds: []*semav1.Hold{{Name: "a", Token: 1}, {Name: "b"}}, Attempt: &semav1.Attempt{Client: id16(1), LowestOpen: 1}}},
 }
 
 // The server responds to any bytes with a result or an error, and the backend receives only valid
 // requests.
 func FuzzRequests(f *testing.F) {
-	for i, method := range methods {
+	for i, method := range fuzzMethods {
 		encoded, err := proto.Marshal(method.request)
 		if err != nil {
 			f.Fatal(err)
@@ -132,8 +132,8 @@ func FuzzRequests(f *testing.F) {
 	})
 	f.Fuzz(func(t *testing.T, method uint8, request []byte) {
 		var response []byte
-		name := methods[int(method)%len(methods)].name
-		err := node.conn.Invoke(t.Context(), "/sema.v1.Sema/"+name, &request, &response, grpc.ForceCodec(raw{}))
+		name := fuzzMethods[int(method)%len(fuzzMethods)].name
+		err := node.conn.Invoke(t.Context(), "/sema.v1.Sema/"+name, &request, &response, grpc.ForceCodec(rawCodec{}))
 		select {
 		case err := <-invalid:
 			t.Errorf("the backend was asked for something invalid: %v", err)
@@ -142,7 +142,7 @@ func FuzzRequests(f *testing.F) {
 		switch status.Code(err) {
 		case codes.OK:
 		case codes.InvalidArgument, codes.FailedPrecondition, codes.NotFound, codes.Aborted:
-			if !matchesContract(transport.ErrorFromStatus(err)) {
+			if !isSemaError(transport.ErrorFromStatus(err)) {
 				t.Errorf("%s: %v is no error of the contract", name, err)
 			}
 		case codes.Internal, codes.ResourceExhausted: // not a valid message, or too large
@@ -152,7 +152,7 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-func matchesContract(err error) bool {
+func isSemaError(err error) bool {
 	for _, row := range wireErrors {
 		if errors.Is(err, row.sentinel) {
 			return true

@@ -171,8 +171,8 @@ func (e *partlyDenied) Error() string {
 
 func (e *partlyDenied) Unwrap() error { return &e.denied }
 
-// errRightsChanged ends a watch. A new watch reports the state under the new permissions.
-var errRightsChanged = status.Error(codes.Unavailable, "the caller's read permissions changed: restart the watch")
+// errPermissionsChanged ends a watch. A new watch reports the state under the new permissions.
+var errPermissionsChanged = status.Error(codes.Unavailable, "the caller's read permissions changed: restart the watch")
 
 // recheck returns an error if the current rules no longer allow an authorized request as it is.
 func (r *request) recheck(t target) error {
@@ -181,7 +181,7 @@ func (r *request) recheck(t target) error {
 	}
 	within, err := r.command.permits(r.caller.authenticate(), t)
 	if err == nil && !slices.Equal(within, r.within) {
-		return errRightsChanged
+		return errPermissionsChanged
 	}
 	return err
 }

@@ -23,43 +23,43 @@ type leaderWatch struct {
 func (s *leaderWatches) watch(leaders Leaders, leader sema.Leader, cancel func()) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	of := s.all[leader]
-	if of == nil {
+	w := s.all[leader]
+	if w == nil {
 		ctx, end := context.WithCancel(context.Background())
-		of = &leaderWatch{calls: map[*func()]struct{}{}, end: end}
+		w = &leaderWatch{calls: map[*func()]struct{}{}, end: end}
 		if s.all == nil {
 			s.all = map[sema.Leader]*leaderWatch{}
 		}
-		s.all[leader] = of
+		s.all[leader] = w
 		go func() { // exits when the last call stops watching
 			if _, err := leaders.AwaitLeader(ctx, leader); err == nil {
-				s.changed(leader, of)
+				s.changed(leader, w)
 			}
 		}()
 	}
-	of.calls[&cancel] = struct{}{}
+	w.calls[&cancel] = struct{}{}
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if delete(of.calls, &cancel); len(of.calls) == 0 {
-			s.drop(leader, of)
+		if delete(w.calls, &cancel); len(w.calls) == 0 {
+			s.drop(leader, w)
 		}
 	}
 }
 
 // changed cancels the calls that wait at a former leader.
-func (s *leaderWatches) changed(leader sema.Leader, of *leaderWatch) {
+func (s *leaderWatches) changed(leader sema.Leader, w *leaderWatch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for cancel := range of.calls {
+	for cancel := range w.calls {
 		(*cancel)()
 	}
-	s.drop(leader, of)
+	s.drop(leader, w)
 }
 
-func (s *leaderWatches) drop(leader sema.Leader, of *leaderWatch) {
-	of.end()
-	if s.all[leader] == of {
+func (s *leaderWatches) drop(leader sema.Leader, w *leaderWatch) {
+	w.end()
+	if s.all[leader] == w {
 		delete(s.all, leader)
 	}
 }

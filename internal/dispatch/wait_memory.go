@@ -10,8 +10,8 @@ import (
 // Waits limits the memory that waiting calls use on a node. All Servers and Locals of the node
 // share one Waits. A nil Waits has no limit.
 type Waits struct {
-	node string
-	most uint64 // bytes
+	node  string
+	limit uint64 // bytes
 
 	mu    sync.Mutex
 	calls uint64
@@ -30,27 +30,27 @@ const (
 )
 
 // NewWaits returns a Waits for the given node ID, with a limit of most bytes.
-func NewWaits(node string, most uint64) *Waits { return &Waits{node: node, most: most} }
+func NewWaits(node string, limit uint64) *Waits { return &Waits{node: node, limit: limit} }
 
 // Bound changes the limit. Calls that are already waiting are not affected.
-func (w *Waits) Bound(most uint64) {
+func (w *Waits) Bound(limit uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.most = most
+	w.limit = limit
 }
 
 // Read returns the current and the maximum number of waiting calls. It estimates the maximum from
 // the average memory use of the current calls.
-func (w *Waits) Read() (now, most uint64) {
+func (w *Waits) Read() (now, limit uint64) {
 	if w == nil {
 		return 0, 0
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.calls == 0 {
-		return 0, w.most / StartedBytes
+		return 0, w.limit / StartedBytes
 	}
-	return w.calls, w.most / (w.bytes / w.calls)
+	return w.calls, w.limit / (w.bytes / w.calls)
 }
 
 // reserve reserves memory for a call that is about to wait, or returns sema.ErrFull. A retry may
@@ -72,19 +72,19 @@ func (w *Waits) take(calls, bytes uint64, retry bool) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	most := w.most
+	limit := w.limit
 	if retry {
-		most += most / 4
+		limit += limit / 4
 	}
 	switch {
-	case w.bytes+bytes <= most:
+	case w.bytes+bytes <= limit:
 		w.calls += calls
 		w.bytes += bytes
 		return nil
 	case retry:
 		return fmt.Errorf("%w: %d requests are waiting on node %s, which has no memory for more", sema.ErrOverloaded, w.calls, w.node)
 	}
-	return &sema.FullError{Of: "memory for waiters on node " + w.node, Used: w.bytes, Most: w.most,
+	return &sema.FullError{Of: "memory for waiters on node " + w.node, Used: w.bytes, Most: w.limit,
 		Advice: "reduce the number of waiters, give the node more memory or, if it is a follower, use another node"}
 }
 

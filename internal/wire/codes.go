@@ -13,8 +13,8 @@ import (
 // Result codes are numbered so that they can index an array of length CallCodes. Zero is success,
 // Sema's error codes follow, and gRPC's codes start at grpcCodes.
 const (
-	GRPCCodes = 32
-	CallCodes = GRPCCodes + int(codes.Unauthenticated) + 1
+	grpcCodes = 32
+	CallCodes = grpcCodes + int(codes.Unauthenticated) + 1
 )
 
 // CodeNumber returns the number of a call's result code.
@@ -30,14 +30,14 @@ func CodeNumber(err error) int {
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return GRPCCodes + int(codes.DeadlineExceeded)
+		return grpcCodes + int(codes.DeadlineExceeded)
 	case errors.Is(err, context.Canceled):
-		return GRPCCodes + int(codes.Canceled)
+		return grpcCodes + int(codes.Canceled)
 	}
-	if code := status.Code(err); int(code) < CallCodes-GRPCCodes {
-		return GRPCCodes + int(code)
+	if code := status.Code(err); int(code) < CallCodes-grpcCodes {
+		return grpcCodes + int(code)
 	}
-	return GRPCCodes + int(codes.Unknown)
+	return grpcCodes + int(codes.Unknown)
 }
 
 // CodeName returns the name of a result code, in upper case as in the protocol.
@@ -45,14 +45,14 @@ func CodeName(number int) string {
 	switch {
 	case number == 0:
 		return codes.OK.String()
-	case number < GRPCCodes:
+	case number < grpcCodes:
 		return semav1.ErrorCode(number).String()
 	}
-	return capitals(codes.Code(number - GRPCCodes).String())
+	return upperSnakeCase(codes.Code(number - grpcCodes).String())
 }
 
 // upperSnakeCase converts a name such as DeadlineExceeded to DEADLINE_EXCEEDED.
-func capitals(s string) string {
+func upperSnakeCase(s string) string {
 	var b []byte
 	for i := range len(s) {
 		c := s[i]

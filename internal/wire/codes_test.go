@@ -12,7 +12,7 @@ import (
 
 // Every error of package sema has its own name in the metrics, whether it is a Go error or a gRPC
 // status. So does every gRPC code.
-func TestCodes(t *testing.T) {
+func TestEveryErrorHasACodeName(t *testing.T) {
 	t.Parallel()
 	for _, row := range errorTable {
 		want := row.code.String()
@@ -21,8 +21,8 @@ func TestCodes(t *testing.T) {
 				t.Errorf("%v is %s, want %s", err, got, want)
 			}
 		}
-		if int(row.code) >= GRPCCodes {
-			t.Errorf("%v has the number %d: make GRPCCodes larger", row.code, row.code)
+		if int(row.code) >= grpcCodes {
+			t.Errorf("%v has the number %d: make grpcCodes larger", row.code, row.code)
 		}
 	}
 	for want, err := range map[string]error{

@@ -285,12 +285,12 @@ func readTicket(f *fields, t *sema.Ticket) {
 }
 
 func (f *fields) duration() time.Duration {
-	seconds, nanos := f.span()
+	seconds, nanos := f.secondsNanos()
 	d := durationpb.Duration{Seconds: seconds, Nanos: int32(nanos)}
 	return d.AsDuration() // saturates instead of overflowing
 }
 
-func (f *fields) time() time.Time { return time.Unix(f.span()).UTC() }
+func (f *fields) time() time.Time { return time.Unix(f.secondsNanos()).UTC() }
 
 // fields iterates over the fields of a message. As protobuf requires, its users skip unknown fields and
 // let the last of repeated values win.
@@ -387,7 +387,7 @@ func (f *fields) leave(inner *fields) {
 }
 
 // secondsNanos decodes a Duration or a Timestamp.
-func (f *fields) span() (seconds, nanos int64) {
+func (f *fields) secondsNanos() (seconds, nanos int64) {
 	inner := f.embedded()
 	for inner.next() {
 		switch {

@@ -22,7 +22,7 @@ const (
 )
 
 // appendSecondsNanos encodes a Duration or a Timestamp, which have the same fields.
-func appendSpan(b []byte, num protowire.Number, seconds, nanos int64) []byte {
+func appendSecondsNanos(b []byte, num protowire.Number, seconds, nanos int64) []byte {
 	b, at := protoenc.Begin(b, num)
 	b = protoenc.Uint(b, 1, uint64(seconds))
 	b = protoenc.Uint(b, 2, uint64(nanos))
@@ -30,14 +30,14 @@ func appendSpan(b []byte, num protowire.Number, seconds, nanos int64) []byte {
 }
 
 func appendDuration(b []byte, num protowire.Number, d time.Duration) []byte {
-	return appendSpan(b, num, int64(d/time.Second), int64(d%time.Second))
+	return appendSecondsNanos(b, num, int64(d/time.Second), int64(d%time.Second))
 }
 
 func appendTime(b []byte, num protowire.Number, t time.Time) []byte {
 	if t.IsZero() {
 		return b
 	}
-	return appendSpan(b, num, t.Unix(), int64(t.Nanosecond()))
+	return appendSecondsNanos(b, num, t.Unix(), int64(t.Nanosecond()))
 }
 
 func appendAttempt(b []byte, num protowire.Number, a *sema.Attempt, retry bool) []byte {
@@ -53,10 +53,10 @@ func appendAttempt(b []byte, num protowire.Number, a *sema.Attempt, retry bool) 
 }
 
 // appendInfo omits the name if it equals the requested one, which the client already has.
-func appendInfo(b []byte, num protowire.Number, info *sema.Info, asked string) []byte {
+func appendInfo(b []byte, num protowire.Number, info *sema.Info, requested string) []byte {
 	b, at := protoenc.Begin(b, num)
 	b = protoenc.Uint(b, 1, uint64(info.Status))
-	if info.Name != asked {
+	if info.Name != requested {
 		b = protoenc.String(b, 2, info.Name)
 	}
 	b = protoenc.String(b, 3, info.Owner)
@@ -164,12 +164,12 @@ func AppendAnswer(b []byte, id uint64, c *Call) []byte {
 }
 
 // AppendPlace appends the queue position of a Wait to an ExchangeResponse.
-func AppendPlace(b []byte, id uint64, p *sema.Place, asked string) []byte {
+func AppendPlace(b []byte, id uint64, p *sema.Place, requested string) []byte {
 	b, outer := protoenc.Begin(b, 1)
 	b = protoenc.Uint(b, 1, id)
 	b, at := protoenc.Begin(b, methodField+protowire.Number(MethodWait))
 	b = protoenc.Uint(b, 1, uint64(p.Position))
-	b = appendInfo(b, 3, &p.Holder, asked)
+	b = appendInfo(b, 3, &p.Holder, requested)
 	return protoenc.End(protoenc.End(b, at), outer)
 }
 

@@ -71,9 +71,9 @@ func ErrorToStatus(err error) error {
 
 func errorDetail(code semav1.ErrorCode, err error) *semav1.ErrorDetail {
 	detail := &semav1.ErrorDetail{Code: code}
-	for _, fault := range faults(err) {
+	for _, v := range violations(err) {
 		detail.Violations = append(detail.Violations,
-			&semav1.FieldViolation{Field: fitText(fault.Field), Value: fitText(fault.Value), Limit: fitText(fault.Limit)})
+			&semav1.FieldViolation{Field: fitText(v.Field), Value: fitText(v.Value), Limit: fitText(v.Limit)})
 	}
 	var notLeader *sema.NotLeaderError
 	if errors.As(err, &notLeader) && notLeader.Leader.ID != "" {
@@ -116,18 +116,18 @@ func errorOfCode(code semav1.ErrorCode) error {
 }
 
 // violations returns every InvalidError in a tree of wrapped and joined errors.
-func faults(err error) []*sema.InvalidError {
+func violations(err error) []*sema.InvalidError {
 	switch err := err.(type) {
 	case *sema.InvalidError:
 		return []*sema.InvalidError{err}
 	case interface{ Unwrap() []error }:
 		var all []*sema.InvalidError
 		for _, e := range err.Unwrap() {
-			all = append(all, faults(e)...)
+			all = append(all, violations(e)...)
 		}
 		return all
 	case interface{ Unwrap() error }:
-		return faults(err.Unwrap())
+		return violations(err.Unwrap())
 	}
 	return nil
 }

@@ -43,12 +43,12 @@ func termsMessage(t sema.Terms) *semav1.Terms {
 }
 
 func termsFromWire(m *semav1.Terms) sema.Terms {
-	return sema.Terms{Permits: count(uint64(m.GetPermits())), Weight: count(uint64(m.GetWeight())), Shared: m.GetShared(), AtLeast: m.GetAtLeast().AsDuration()}
+	return sema.Terms{Permits: countFromWire(uint64(m.GetPermits())), Weight: countFromWire(uint64(m.GetWeight())), Shared: m.GetShared(), AtLeast: m.GetAtLeast().AsDuration()}
 }
 
 // countFromWire truncates a varint to 32 bits, as protobuf does, and limits it to the range of an int
 // on every platform. A value that is reduced is still too large to be valid.
-func count(bits uint64) int { return int(min(uint64(uint32(bits)), math.MaxInt32)) }
+func countFromWire(bits uint64) int { return int(min(uint64(uint32(bits)), math.MaxInt32)) }
 
 func appendTerms(b []byte, num protowire.Number, t *sema.Terms, timeout time.Duration) []byte {
 	if t == nil {
@@ -73,9 +73,9 @@ func readTerms(f *fields, t *sema.Terms) (timeout time.Duration) {
 		case f.is(1, bytesType):
 			timeout = f.duration()
 		case f.is(2, varintType):
-			t.Permits = count(f.bits)
+			t.Permits = countFromWire(f.bits)
 		case f.is(3, varintType):
-			t.Weight = count(f.bits)
+			t.Weight = countFromWire(f.bits)
 		case f.is(4, varintType):
 			t.Shared = f.bits != 0
 		case f.is(5, bytesType):
@@ -96,8 +96,8 @@ func sharingToWire(info *sema.Info) *semav1.Sharing {
 }
 
 func sharingFromWire(m *semav1.Sharing, info *sema.Info) {
-	info.SetSharing(sema.Sharing{Terms: termsFromWire(m.GetTerms()), Holders: count(uint64(m.GetHolders())), Finished: m.GetFinished(), Slots: m.GetSlots(), Fence: m.GetFence()})
-	info.SetPermitUsage(count(uint64(m.GetPermitsInUse())), count(uint64(m.GetPermitLimit())))
+	info.SetSharing(sema.Sharing{Terms: termsFromWire(m.GetTerms()), Holders: countFromWire(uint64(m.GetHolders())), Finished: m.GetFinished(), Slots: m.GetSlots(), Fence: m.GetFence()})
+	info.SetPermitUsage(countFromWire(uint64(m.GetPermitsInUse())), countFromWire(uint64(m.GetPermitLimit())))
 }
 
 func appendSharing(b []byte, num protowire.Number, info *sema.Info) []byte {
@@ -126,7 +126,7 @@ func readSharing(f *fields, info *sema.Info) {
 			readTerms(&terms, &s.Terms)
 			in.leave(&terms)
 		case in.is(2, varintType):
-			s.Holders = count(in.bits)
+			s.Holders = countFromWire(in.bits)
 		case in.is(3, varintType):
 			s.Finished = in.bits != 0
 		case in.is(4, bytesType):
@@ -134,9 +134,9 @@ func readSharing(f *fields, info *sema.Info) {
 		case in.is(5, bytesType):
 			s.Fence = in.text()
 		case in.is(6, varintType):
-			inUse = count(in.bits)
+			inUse = countFromWire(in.bits)
 		case in.is(7, varintType):
-			limit = count(in.bits)
+			limit = countFromWire(in.bits)
 		}
 	}
 	f.leave(&in)

@@ -82,9 +82,9 @@ func MethodOf(request any) string {
 	if !ok {
 		return "unknown"
 	}
-	about := m.ProtoReflect().Descriptor()
-	method := strings.TrimSuffix(string(about.Name()), "Request")
-	if services := about.ParentFile().Services(); services.Len() > 0 {
+	desc := m.ProtoReflect().Descriptor()
+	method := strings.TrimSuffix(string(desc.Name()), "Request")
+	if services := desc.ParentFile().Services(); services.Len() > 0 {
 		return "/" + string(services.Get(0).FullName()) + "/" + method
 	}
 	return method

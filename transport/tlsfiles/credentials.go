@@ -25,22 +25,22 @@ func (c *fileCredentials) ClientHandshake(ctx context.Context, authority string,
 	if err != nil {
 		return nil, nil, err
 	}
-	return &attentiveConn{conn}, info, nil
+	return &alertConn{conn}, info, nil
 }
 
 // alertConn is a client connection that reports the server's TLS alert when a write fails. In TLS 1.3,
 // the server verifies the client's certificate after the client has completed its handshake, so it may
 // reject the client and close the connection before the first request is written.
-type attentiveConn struct{ net.Conn }
+type alertConn struct{ net.Conn }
 
 // Write implements [net.Conn].
-func (c *attentiveConn) Write(p []byte) (int, error) {
+func (c *alertConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	if errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) {
 		// The connection is closed, so this read does not block. A concurrent reader gets the same
 		// error, because crypto/tls stores it.
-		if _, said := c.Read(make([]byte, 1)); said != nil && !errors.Is(said, io.EOF) {
-			err = said
+		if _, alert := c.Read(make([]byte, 1)); alert != nil && !errors.Is(alert, io.EOF) {
+			err = alert
 		}
 	}
 	return n, err

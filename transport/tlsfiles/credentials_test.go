@@ -15,9 +15,9 @@ import (
 
 // A client whose certificate is rejected receives the reason, even if the server closes the connection
 // before the client's first write.
-func TestRefusalIsReadAfterALateWrite(t *testing.T) {
+func TestWriteReportsRejectedCertificate(t *testing.T) {
 	ca, another := pkitest.New(t), pkitest.New(t)
-	f := newFolder(t)
+	f := newTLSDir(t)
 	f.put(another.Issue(pkitest.AsClient), ca.PEM)
 	cfg := f.config()
 	cfg.Use = tlsfiles.Client
@@ -32,7 +32,7 @@ func TestRefusalIsReadAfterALateWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	hungUp := make(chan error, 1)
+	closed := make(chan error, 1)
 	go func() {
 		raw, err := listener.Accept()
 		if err == nil {
@@ -41,7 +41,7 @@ func TestRefusalIsReadAfterALateWrite(t *testing.T) {
 			err = tls.Server(raw, server).Handshake()
 			raw.Close()
 		}
-		hungUp <- err
+		closed <- err
 	}()
 	raw, err := net.Dial("tcp", listener.Addr().String())
 	if err != nil {
@@ -52,7 +52,7 @@ func TestRefusalIsReadAfterALateWrite(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := <-hungUp; err == nil {
+	if err := <-closed; err == nil {
 		t.Fatal("the server took a certificate of another authority")
 	}
 	if err := conn.SetWriteDeadline(time.Now().Add(30 * time.Second)); err != nil {

@@ -8,56 +8,56 @@ import (
 // When to warn about a certificate's expiry. For a short-lived certificate, urgencyOf reduces the first
 // two to a fraction of its lifetime.
 const (
-	soon     = 30 * 24 * time.Hour
-	verySoon = 7 * 24 * time.Hour
-	again    = 24 * time.Hour
+	warnBefore  = 30 * 24 * time.Hour
+	errorBefore = 7 * 24 * time.Hour
+	repeatEvery = 24 * time.Hour
 )
 
 // urgency classifies how soon a certificate expires.
 type urgency int
 
 const (
-	fine urgency = iota
-	nearing
-	near
-	over
+	notExpiring urgency = iota
+	expiresSoon
+	expiresVerySoon
+	expired
 )
 
 func urgencyOf(c *x509.Certificate, now time.Time) urgency {
 	left, life := c.NotAfter.Sub(now), c.NotAfter.Sub(c.NotBefore)
 	switch {
 	case left < 0:
-		return over
-	case left < min(verySoon, life/10):
-		return near
-	case left < min(soon, life/3):
-		return nearing
+		return expired
+	case left < min(errorBefore, life/10):
+		return expiresVerySoon
+	case left < min(warnBefore, life/3):
+		return expiresSoon
 	}
-	return fine
+	return notExpiring
 }
 
 // warnOfExpiry logs the most urgent expiry among the certificates, once a day and whenever the urgency
 // rises. f.mu must be held, unless f is not shared yet.
-func (f *Files) warn(m *material, now time.Time) {
-	worst, path, first := fine, f.cfg.Cert, m.leaf
+func (f *Files) warnOfExpiry(m *material, now time.Time) {
+	worst, path, first := notExpiring, f.cfg.Cert, m.leaf
 	if first != nil {
 		worst = urgencyOf(first, now)
 	}
 	for _, a := range m.authorities {
-		if g := urgencyOf(a, now); g > worst {
-			worst, path, first = g, f.cfg.CA, a
+		if u := urgencyOf(a, now); u > worst {
+			worst, path, first = u, f.cfg.CA, a
 		}
 	}
-	if worst == fine || worst <= f.warnedOf && now.Sub(f.warned) < again {
+	if worst == notExpiring || worst <= f.warnedUrgency && now.Sub(f.warnedAt) < repeatEvery {
 		return
 	}
-	f.warned, f.warnedOf = now, worst
-	tell, what := f.cfg.Logger.Warn, "certificate expires soon: renew it"
+	f.warnedAt, f.warnedUrgency = now, worst
+	log, message := f.cfg.Logger.Warn, "certificate expires soon: renew it"
 	switch worst {
-	case near:
-		tell = f.cfg.Logger.Error
-	case over:
-		tell, what = f.cfg.Logger.Error, "certificate has expired and new connections will fail: renew it"
+	case expiresVerySoon:
+		log = f.cfg.Logger.Error
+	case expired:
+		log, message = f.cfg.Logger.Error, "certificate has expired and new connections will fail: renew it"
 	}
-	tell(what, "file", path, "subject", first.Subject, "expires", stamp(first.NotAfter))
+	log(message, "file", path, "subject", first.Subject, "expires", formatTime(first.NotAfter))
 }

@@ -69,10 +69,10 @@ type Files struct {
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
-	mu       sync.Mutex // held while the files are read; guards the fields below
-	refused  string     // the last logged error; empty if the files are valid
-	warned   time.Time  // when an expiry was last logged
-	warnedOf urgency    // its urgency
+	mu            sync.Mutex // held while the files are read; guards the fields below
+	lastError     string     // the last logged error; empty if the files are valid
+	warnedAt      time.Time  // when an expiry was last logged
+	warnedUrgency urgency    // its urgency
 }
 
 // Open loads the files and starts watching them. If they are invalid, it returns all errors,
@@ -87,7 +87,7 @@ func Open(cfg Config) (*Files, error) {
 		return nil, err
 	}
 	f.use(m)
-	f.warn(m, time.Now())
+	f.warnOfExpiry(m, time.Now())
 	var ctx context.Context
 	ctx, f.cancel = context.WithCancel(context.Background())
 	f.wg.Go(func() { f.watch(ctx) })
@@ -123,34 +123,34 @@ func (f *Files) Reload() error {
 	now := time.Now()
 	current := f.current.Load()
 	files := read(f.cfg)
-	if f.refused == "" && files.sum == current.sum && files.faults == nil {
-		f.warn(current, now)
+	if f.lastError == "" && files.sum == current.sum && files.errs == nil {
+		f.warnOfExpiry(current, now)
 		return nil
 	}
 	m, err := files.check(f.cfg, now)
 	switch {
 	case err != nil:
-		if text := err.Error(); text != f.refused {
-			f.refused = text
+		if text := err.Error(); text != f.lastError {
+			f.lastError = text
 			f.cfg.Logger.Error("failed to reload TLS files, keeping the previous ones", "error", oneLine(err))
 		}
 	case m.sum != current.sum:
-		f.refused = ""
-		f.warned = time.Time{}
+		f.lastError = ""
+		f.warnedAt = time.Time{}
 		f.use(m)
 		current = m
 	default:
-		f.refused = ""
+		f.lastError = ""
 		f.cfg.Logger.Info("TLS files are valid again and unchanged")
 	}
-	f.warn(current, now)
+	f.warnOfExpiry(current, now)
 	return err
 }
 
 func (f *Files) use(m *material) {
 	f.current.Store(m)
 	if m.leaf != nil {
-		f.cfg.Logger.Info("loaded certificate", "file", f.cfg.Cert, "subject", m.leaf.Subject, "serial", m.leaf.SerialNumber.Text(16), "expires", stamp(m.leaf.NotAfter))
+		f.cfg.Logger.Info("loaded certificate", "file", f.cfg.Cert, "subject", m.leaf.Subject, "serial", m.leaf.SerialNumber.Text(16), "expires", formatTime(m.leaf.NotAfter))
 	} else {
 		f.cfg.Logger.Info("loaded CA certificates", "file", f.cfg.CA, "number", len(m.authorities))
 	}
@@ -158,7 +158,7 @@ func (f *Files) use(m *material) {
 
 // Current returns a configuration with the current certificate and CAs, for both ends of a
 // connection between nodes; see [cluster.Config.PeerTLS]. The caller must not modify it.
-func (f *Files) Current() *tls.Config { return f.current.Load().both }
+func (f *Files) Current() *tls.Config { return f.current.Load().peer }
 
 // Server returns the configuration for a server. Every handshake uses the current files.
 func (f *Files) Server() *tls.Config {

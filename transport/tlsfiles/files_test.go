@@ -25,23 +25,23 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // tlsDir is a directory with the TLS files of a node. It also collects the log.
-type folder struct {
+type tlsDir struct {
 	t   *testing.T
 	dir string
 	log *bytes.Buffer
 	mu  sync.Mutex
 }
 
-func newFolder(t *testing.T) *folder { return &folder{t: t, dir: t.TempDir(), log: &bytes.Buffer{}} }
+func newTLSDir(t *testing.T) *tlsDir { return &tlsDir{t: t, dir: t.TempDir(), log: &bytes.Buffer{}} }
 
-func (f *folder) Write(p []byte) (int, error) {
+func (f *tlsDir) Write(p []byte) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.log.Write(p)
 }
 
 // takeLog returns what was logged since its last call.
-func (f *folder) said() string {
+func (f *tlsDir) takeLog() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	text := f.log.String()
@@ -49,9 +49,9 @@ func (f *folder) said() string {
 	return text
 }
 
-func (f *folder) path(name string) string { return filepath.Join(f.dir, name) }
+func (f *tlsDir) path(name string) string { return filepath.Join(f.dir, name) }
 
-func (f *folder) put(pair pki.Pair, ca []byte) {
+func (f *tlsDir) put(pair pki.Pair, ca []byte) {
 	f.t.Helper()
 	pkitest.Write(f.t, f.path("cert.pem"), pair.Cert)
 	pkitest.Write(f.t, f.path("key.pem"), pair.Key)
@@ -60,12 +60,12 @@ func (f *folder) put(pair pki.Pair, ca []byte) {
 	}
 }
 
-func (f *folder) config() tlsfiles.Config {
+func (f *tlsDir) config() tlsfiles.Config {
 	return tlsfiles.Config{Cert: f.path("cert.pem"), Key: f.path("key.pem"), CA: f.path("ca.pem"), Use: tlsfiles.Node,
 		Logger: hclog.New(&hclog.LoggerOptions{Output: f})}
 }
 
-func (f *folder) open() *tlsfiles.Files {
+func (f *tlsDir) open() *tlsfiles.Files {
 	f.t.Helper()
 	files, err := tlsfiles.Open(f.config())
 	if err != nil {
@@ -79,63 +79,63 @@ func (f *folder) open() *tlsfiles.Files {
 func TestFilesAreWatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := pkitest.New(t)
-		folder := newFolder(t)
-		folder.put(ca.Issue(nil), ca.PEM)
-		files := folder.open()
+		dir := newTLSDir(t)
+		dir.put(ca.Issue(nil), ca.PEM)
+		files := dir.open()
 		defer files.Close()
 		first := files.Leaf().SerialNumber
 		want := func(what, log string, lines int) {
 			t.Helper()
 			time.Sleep(3 * tlsfiles.PollEvery) // several polls, which must log only once
 			synctest.Wait()
-			said := folder.said()
-			if !strings.Contains(said, log) || strings.Count(said, "\n") != lines {
-				t.Errorf("%s: want %d lines with %q, got %q", what, lines, log, said)
+			logged := dir.takeLog()
+			if !strings.Contains(logged, log) || strings.Count(logged, "\n") != lines {
+				t.Errorf("%s: want %d lines with %q, got %q", what, lines, log, logged)
 			}
 		}
 		want("at the start", "serial="+first.Text(16), 1)
 		want("nothing happens", "", 0)
 
 		next := ca.Issue(nil)
-		pkitest.Write(t, folder.path("cert.pem"), next.Cert)
+		pkitest.Write(t, dir.path("cert.pem"), next.Cert)
 		want("a certificate without its key", "private key does not match", 1)
 		if files.Leaf().SerialNumber.Cmp(first) != 0 {
 			t.Error("a certificate is used whose key is not there")
 		}
-		pkitest.Write(t, folder.path("key.pem"), next.Key)
+		pkitest.Write(t, dir.path("key.pem"), next.Key)
 		want("the key, too", "loaded certificate", 1)
 		if files.Leaf().SerialNumber.Cmp(first) == 0 {
 			t.Error("the renewed certificate is not used")
 		}
 
 		for name, bad := range map[string][]byte{"empty": {}, "half": next.Cert[:len(next.Cert)/2], "something else": []byte("hello")} {
-			pkitest.Write(t, folder.path("cert.pem"), bad)
+			pkitest.Write(t, dir.path("cert.pem"), bad)
 			want(name, "failed to reload", 1)
 			if files.Reload() == nil {
 				t.Errorf("%s: Reload does not say so", name)
 			}
-			pkitest.Write(t, folder.path("cert.pem"), next.Cert)
+			pkitest.Write(t, dir.path("cert.pem"), next.Cert)
 			want("mended", "valid again and unchanged", 1)
 		}
-		if err := os.Remove(folder.path("ca.pem")); err != nil {
+		if err := os.Remove(dir.path("ca.pem")); err != nil {
 			t.Fatal(err)
 		}
 		want("a file that is gone", "no such file", 1)
 		other := pkitest.New(t)
-		pkitest.Write(t, folder.path("ca.pem"), append(bytes.Clone(ca.PEM), other.PEM...))
+		pkitest.Write(t, dir.path("ca.pem"), append(bytes.Clone(ca.PEM), other.PEM...))
 		want("two authorities", "loaded certificate", 1)
-		if files.Reload() != nil || len(folder.said()) > 0 {
+		if files.Reload() != nil || len(dir.takeLog()) > 0 {
 			t.Error("nothing has changed")
 		}
 	})
 }
 
 // Kubernetes updates a mounted secret by replacing the symbolic link that leads to its files.
-func TestKubernetes(t *testing.T) {
+func TestReloadFollowsSwappedSymlink(t *testing.T) {
 	ca := pkitest.New(t)
-	folder := newFolder(t)
-	version := func(name string) *folderAt {
-		at := &folderAt{folder.path(name)}
+	dir := newTLSDir(t)
+	version := func(name string) *secretVersion {
+		at := &secretVersion{dir.path(name)}
 		if err := os.Mkdir(at.dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -145,15 +145,15 @@ func TestKubernetes(t *testing.T) {
 		}
 		return at
 	}
-	version("..one").link(t, folder.path("..data"))
+	version("..one").link(t, dir.path("..data"))
 	for _, file := range []string{"cert.pem", "key.pem", "ca.pem"} {
-		if err := os.Symlink(filepath.Join("..data", file), folder.path(file)); err != nil {
+		if err := os.Symlink(filepath.Join("..data", file), dir.path(file)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	files := folder.open()
+	files := dir.open()
 	before := files.Leaf()
-	version("..two").link(t, folder.path("..data"))
+	version("..two").link(t, dir.path("..data"))
 	if err := files.Reload(); err != nil {
 		t.Fatal(err)
 	}
@@ -162,9 +162,9 @@ func TestKubernetes(t *testing.T) {
 	}
 }
 
-type folderAt struct{ dir string }
+type secretVersion struct{ dir string }
 
-func (f *folderAt) link(t *testing.T, at string) {
+func (f *secretVersion) link(t *testing.T, at string) {
 	t.Helper()
 	if err := os.Symlink(filepath.Base(f.dir), at+".tmp"); err != nil {
 		t.Fatal(err)
@@ -175,17 +175,17 @@ func (f *folderAt) link(t *testing.T, at string) {
 }
 
 // The log warns before and after a certificate expires. The test reloads the files once an hour.
-func TestExpiryIsTold(t *testing.T) {
+func TestExpiryIsLogged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ca := pkitest.New(t)
-		folder := newFolder(t)
+		dir := newTLSDir(t)
 		now := time.Now()
-		folder.put(ca.Issue(func(r *pki.Request) { r.From, r.To = now, now.Add(72*time.Hour) }), ca.PEM)
-		files := folder.open()
+		dir.put(ca.Issue(func(r *pki.Request) { r.From, r.To = now, now.Add(72*time.Hour) }), ca.PEM)
+		files := dir.open()
 		files.Close() // stops the polling, so that only the test reloads
-		folder.said()
-		look := func() {
+		dir.takeLog()
+		reload := func() {
 			t.Helper()
 			if err := files.Reload(); err != nil {
 				t.Fatal(err)
@@ -203,23 +203,23 @@ func TestExpiryIsTold(t *testing.T) {
 		} {
 			for range tc.to - tc.from {
 				time.Sleep(time.Hour)
-				look()
+				reload()
 			}
-			said := folder.said()
-			if n := strings.Count(said, "\n"); n != tc.lines || !strings.Contains(said, tc.says) {
-				t.Errorf("from hour %d to %d: want %d lines with %q, got %d: %s", tc.from, tc.to, tc.lines, tc.says, n, said)
+			logged := dir.takeLog()
+			if n := strings.Count(logged, "\n"); n != tc.lines || !strings.Contains(logged, tc.says) {
+				t.Errorf("from hour %d to %d: want %d lines with %q, got %d: %s", tc.from, tc.to, tc.lines, tc.says, n, logged)
 			}
 		}
-		folder.put(ca.Issue(func(r *pki.Request) { r.From, r.To = time.Now(), time.Now().Add(2400*time.Hour) }), nil)
-		look()
-		if said := folder.said(); strings.Contains(said, "expired") || !strings.Contains(said, "loaded certificate") {
-			t.Errorf("renewed, it says %s", said)
+		dir.put(ca.Issue(func(r *pki.Request) { r.From, r.To = time.Now(), time.Now().Add(2400*time.Hour) }), nil)
+		reload()
+		if logged := dir.takeLog(); strings.Contains(logged, "expired") || !strings.Contains(logged, "loaded certificate") {
+			t.Errorf("renewed, it says %s", logged)
 		}
 	})
 }
 
 // Open reports the errors of all files at once.
-func TestEveryFaultAtOnce(t *testing.T) {
+func TestOpenReportsAllErrors(t *testing.T) {
 	ca := pkitest.New(t)
 	good := ca.Issue(nil)
 	late := ca.Issue(func(r *pki.Request) { r.From, r.To = time.Now().Add(-time.Hour), time.Now().Add(-time.Minute) })
@@ -244,13 +244,13 @@ func TestEveryFaultAtOnce(t *testing.T) {
 		{"text", []byte("a"), []byte("b"), []byte("c"), tlsfiles.Node, []string{"cert.pem", "no PEM certificate"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			folder := newFolder(t)
+			dir := newTLSDir(t)
 			for name, data := range map[string][]byte{"cert.pem": tc.cert, "key.pem": tc.key, "ca.pem": tc.ca} {
 				if data != nil {
-					pkitest.Write(t, folder.path(name), data)
+					pkitest.Write(t, dir.path(name), data)
 				}
 			}
-			cfg := folder.config()
+			cfg := dir.config()
 			cfg.Use = tc.use
 			files, err := tlsfiles.Open(cfg)
 			if err == nil {
@@ -269,11 +269,11 @@ func TestEveryFaultAtOnce(t *testing.T) {
 }
 
 // New connections use the renewed certificate and CA.
-func TestServerUsesWhatIsRenewed(t *testing.T) {
+func TestServerUsesReloadedFiles(t *testing.T) {
 	before, after := pkitest.New(t), pkitest.New(t)
-	folder := newFolder(t)
-	folder.put(before.Issue(nil), before.PEM)
-	files := folder.open()
+	dir := newTLSDir(t)
+	dir.put(before.Issue(nil), before.PEM)
+	files := dir.open()
 	lis, err := tls.Listen("tcp", "127.0.0.1:0", files.Server())
 	if err != nil {
 		t.Fatal(err)
@@ -311,7 +311,7 @@ func TestServerUsesWhatIsRenewed(t *testing.T) {
 	if try(before, after) == nil || try(after, before) == nil {
 		t.Fatal("another authority is believed")
 	}
-	folder.put(after.Issue(nil), after.PEM)
+	dir.put(after.Issue(nil), after.PEM)
 	if err := files.Reload(); err != nil {
 		t.Fatal(err)
 	}
@@ -325,8 +325,8 @@ func TestServerUsesWhatIsRenewed(t *testing.T) {
 
 // PEM files may have Windows or Mac line endings and a byte order mark. For a DER file, the error
 // explains how to convert it.
-func TestFilesAsTheyAreSaved(t *testing.T) {
-	f := newFolder(t)
+func TestOpenAcceptsPEMVariants(t *testing.T) {
+	f := newTLSDir(t)
 	ca := pkitest.New(t)
 	pair := ca.Issue(nil)
 	saved := func(data []byte, mark, end string) []byte {

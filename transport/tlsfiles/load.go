@@ -27,14 +27,14 @@ type material struct {
 	sum          [sha256.Size]byte // of all files
 	leaf         *x509.Certificate // nil without Cert
 	authorities  []*x509.Certificate
-	server, both *tls.Config
+	server, peer *tls.Config
 }
 
 // contents holds the raw files, and the errors from reading them.
 type contents struct {
 	cert, key, ca []byte
 	sum           [sha256.Size]byte
-	faults        []error
+	errs          []error
 }
 
 func read(cfg Config) (c contents) {
@@ -44,32 +44,32 @@ func read(cfg Config) (c contents) {
 			err = secret.FileError(err)
 		}
 		if err != nil {
-			c.faults = append(c.faults, fmt.Errorf("%s: %w", what, secret.Error(err)))
+			c.errs = append(c.errs, fmt.Errorf("%s: %w", what, secret.Error(err)))
 		}
 		return data
 	}
 	c.cert, c.key, c.ca = file("certificate", cfg.Cert), file("key", cfg.Key), file("CA certificate", cfg.CA)
-	c.sum = sumOf(c.cert, c.key, c.ca)
+	c.sum = checksum(c.cert, c.key, c.ca)
 	return c
 }
 
 // check parses and validates the files. It returns all errors, joined.
 func (c contents) check(cfg Config, now time.Time) (*material, error) {
-	errs := append(cfg.faults(), c.faults...)
+	errs := append(cfg.validate(), c.errs...)
 	m := &material{sum: c.sum}
-	var shown []tls.Certificate
+	var certs []tls.Certificate
 	if len(c.cert) > 0 && len(c.key) > 0 {
-		pair, err := pairOf(cfg, c.cert, c.key, now)
+		pair, err := parseKeyPair(cfg, c.cert, c.key, now)
 		if err != nil {
 			errs = append(errs, err)
 		} else {
-			m.leaf, shown = pair.Leaf, []tls.Certificate{pair}
+			m.leaf, certs = pair.Leaf, []tls.Certificate{pair}
 		}
 	}
 	var pool *x509.CertPool
 	if len(c.ca) > 0 {
 		var err error
-		if m.authorities, err = authoritiesOf(c.ca, now); err != nil {
+		if m.authorities, err = parseCAs(c.ca, now); err != nil {
 			errs = append(errs, fmt.Errorf("CA certificate: %s: %w", cfg.CA, err))
 		}
 		pool = x509.NewCertPool()
@@ -80,8 +80,8 @@ func (c contents) check(cfg Config, now time.Time) (*material, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	m.both = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: shown, RootCAs: pool}
-	m.server = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: shown, SessionTicketsDisabled: true} // every connection must present its certificate in a full handshake
+	m.peer = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: certs, RootCAs: pool}
+	m.server = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: certs, SessionTicketsDisabled: true} // every connection must present its certificate in a full handshake
 	if pool != nil {
 		m.server.ClientCAs, m.server.ClientAuth = pool, tls.RequireAndVerifyClientCert
 		if cfg.Optional {
@@ -92,7 +92,7 @@ func (c contents) check(cfg Config, now time.Time) (*material, error) {
 }
 
 // validate returns the errors in the configuration itself.
-func (cfg Config) faults() (errs []error) {
+func (cfg Config) validate() (errs []error) {
 	switch {
 	case (cfg.Cert == "") != (cfg.Key == ""):
 		errs = append(errs, errors.New("a certificate and its key must be set together: set both files or neither"))
@@ -129,7 +129,7 @@ func readFile(path string) ([]byte, error) {
 	return textfile.Plain(data), nil
 }
 
-func sumOf(files ...[]byte) [sha256.Size]byte {
+func checksum(files ...[]byte) [sha256.Size]byte {
 	var sums []byte
 	for _, data := range files {
 		sum := sha256.Sum256(data)
@@ -141,7 +141,7 @@ func sumOf(files ...[]byte) [sha256.Size]byte {
 // checkTrailer returns an error if rest, the text after the last complete PEM block, starts another
 // block. The file is then still being written. A file that is truncated between two blocks cannot be
 // detected.
-func ends(rest []byte) error {
+func checkTrailer(rest []byte) error {
 	for line := range bytes.Lines(rest) {
 		if bytes.HasPrefix(line, []byte("-")) {
 			return errors.New("file ends in the middle of a certificate: replace it with an atomic rename, so that it is never read half written")
@@ -151,18 +151,18 @@ func ends(rest []byte) error {
 }
 
 // checkChainComplete returns an error if a certificate chain is truncated.
-func chainEnds(chain []byte) error {
+func checkChainComplete(chain []byte) error {
 	for rest := chain; ; {
 		var block *pem.Block
 		if block, rest = pem.Decode(rest); block == nil {
-			return ends(rest)
+			return checkTrailer(rest)
 		}
 	}
 }
 
 // parseKeyPair parses a certificate and its key, and validates them for cfg.Use.
-func pairOf(cfg Config, cert, key []byte, now time.Time) (tls.Certificate, error) {
-	if err := chainEnds(cert); err != nil {
+func parseKeyPair(cfg Config, cert, key []byte, now time.Time) (tls.Certificate, error) {
+	if err := checkChainComplete(cert); err != nil {
 		return tls.Certificate{}, fmt.Errorf("certificate %s: %w", cfg.Cert, err)
 	}
 	pair, err := tls.X509KeyPair(cert, key)
@@ -170,14 +170,14 @@ func pairOf(cfg Config, cert, key []byte, now time.Time) (tls.Certificate, error
 		return pair, fmt.Errorf("certificate %s with key %s: %w", cfg.Cert, cfg.Key, err)
 	}
 	leaf := pair.Leaf
-	errs := []error{timely(leaf, now)}
+	errs := []error{checkValidity(leaf, now)}
 	switch cfg.Use {
 	case Node:
 		errs = append(errs, transport.CheckNode(leaf))
 	case Server:
-		errs = append(errs, mayBe(leaf, x509.ExtKeyUsageServerAuth, "server"))
+		errs = append(errs, checkUsage(leaf, x509.ExtKeyUsageServerAuth, "server"))
 	case Client:
-		errs = append(errs, mayBe(leaf, x509.ExtKeyUsageClientAuth, "client"))
+		errs = append(errs, checkUsage(leaf, x509.ExtKeyUsageClientAuth, "client"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return pair, fmt.Errorf("certificate: %s: %w", cfg.Cert, err)
@@ -185,7 +185,7 @@ func pairOf(cfg Config, cert, key []byte, now time.Time) (tls.Certificate, error
 	return pair, nil
 }
 
-func mayBe(leaf *x509.Certificate, usage x509.ExtKeyUsage, what string) error {
+func checkUsage(leaf *x509.Certificate, usage x509.ExtKeyUsage, what string) error {
 	if len(leaf.ExtKeyUsage) == 0 && len(leaf.UnknownExtKeyUsage) == 0 ||
 		slices.Contains(leaf.ExtKeyUsage, usage) || slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageAny) {
 		return nil
@@ -194,24 +194,24 @@ func mayBe(leaf *x509.Certificate, usage x509.ExtKeyUsage, what string) error {
 }
 
 // checkValidity returns an error if now is outside the certificate's validity period.
-func timely(c *x509.Certificate, now time.Time) error {
+func checkValidity(c *x509.Certificate, now time.Time) error {
 	switch {
 	case now.Before(c.NotBefore):
-		return fmt.Errorf("the certificate of %q is not valid before %s: check the system clock", c.Subject, stamp(c.NotBefore))
+		return fmt.Errorf("the certificate of %q is not valid before %s: check the system clock", c.Subject, formatTime(c.NotBefore))
 	case now.After(c.NotAfter):
-		return fmt.Errorf("the certificate of %q expired at %s: renew it", c.Subject, stamp(c.NotAfter))
+		return fmt.Errorf("the certificate of %q expired at %s: renew it", c.Subject, formatTime(c.NotAfter))
 	}
 	return nil
 }
 
 // parseCAs parses a bundle of CA certificates. The bundle may contain expired ones, but at least one
 // must be valid now.
-func authoritiesOf(bundle []byte, now time.Time) (all []*x509.Certificate, err error) {
-	var late []error
+func parseCAs(bundle []byte, now time.Time) (all []*x509.Certificate, err error) {
+	var invalid []error
 	for rest := bundle; ; {
 		var block *pem.Block
 		if block, rest = pem.Decode(rest); block == nil {
-			if err := ends(rest); err != nil {
+			if err := checkTrailer(rest); err != nil {
 				return nil, err
 			}
 			break
@@ -226,21 +226,21 @@ func authoritiesOf(bundle []byte, now time.Time) (all []*x509.Certificate, err e
 		if !c.IsCA {
 			return nil, fmt.Errorf("the certificate of %q is not a CA certificate", c.Subject)
 		}
-		if err := timely(c, now); err != nil {
-			late = append(late, err)
+		if err := checkValidity(c, now); err != nil {
+			invalid = append(invalid, err)
 		}
 		all = append(all, c)
 	}
 	switch {
 	case len(all) == 0:
 		return nil, errors.New("file contains no PEM certificate")
-	case len(late) == len(all):
-		return nil, errors.Join(late...)
+	case len(invalid) == len(all):
+		return nil, errors.Join(invalid...)
 	}
 	return all, nil
 }
 
-func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // oneLine returns an error's text on one line, for logs.
 func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }

@@ -10,7 +10,7 @@ import (
 
 // A file that is truncated within a certificate is not used. The test truncates a chain and a
 // bundle at each byte.
-func TestHalfWrittenFiles(t *testing.T) {
+func TestTruncatedFilesAreRejected(t *testing.T) {
 	t.Parallel()
 	ca, other := pkitest.New(t), pkitest.New(t)
 	pair := ca.Issue(nil)

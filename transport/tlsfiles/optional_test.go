@@ -10,12 +10,12 @@ import (
 )
 
 // With Optional, a client needs no certificate, but one from another CA is still rejected.
-func TestOptional(t *testing.T) {
+func TestOptionalClientCertificate(t *testing.T) {
 	ca, other := pkitest.New(t), pkitest.New(t)
-	folder := newFolder(t)
-	folder.put(ca.Issue(nil), ca.PEM)
+	dir := newTLSDir(t)
+	dir.put(ca.Issue(nil), ca.PEM)
 	for _, optional := range []bool{false, true} {
-		cfg := folder.config()
+		cfg := dir.config()
 		cfg.Use, cfg.Optional = tlsfiles.Server, optional
 		files, err := tlsfiles.Open(cfg)
 		if err != nil {
@@ -23,7 +23,7 @@ func TestOptional(t *testing.T) {
 		}
 		defer files.Close()
 		for name, c := range map[string]struct {
-			shown []tls.Certificate
+			certs []tls.Certificate
 			in    bool
 		}{
 			"no certificate": {nil, optional},
@@ -33,21 +33,21 @@ func TestOptional(t *testing.T) {
 			client := ca.Config(nil).Clone()
 			client.ServerName = "node.sema"
 			client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-				if c.shown == nil {
+				if c.certs == nil {
 					return new(tls.Certificate), nil
 				}
-				return &c.shown[0], nil
+				return &c.certs[0], nil
 			}
 			here, there := net.Pipe()
-			shaken := make(chan error, 1)
+			handshake := make(chan error, 1)
 			go func() {
-				shaken <- tls.Server(there, files.Server()).Handshake()
+				handshake <- tls.Server(there, files.Server()).Handshake()
 				there.Close()
 			}()
 			conn := tls.Client(here, client)
 			_ = conn.Handshake() // in TLS 1.3, the server may reject the certificate after the handshake
 			go func() { _, _ = conn.Read(make([]byte, 1)) }()
-			if err := <-shaken; (err == nil) != c.in {
+			if err := <-handshake; (err == nil) != c.in {
 				t.Errorf("optional %v, %s: %v, want in %v", optional, name, err, c.in)
 			}
 			here.Close()
