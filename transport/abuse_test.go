@@ -171,10 +171,10 @@ func TestPortsRejectInvalidHandshakes(t *testing.T) {
 				_ = conn.(*net.TCPConn).CloseWrite()
 				got, err := io.ReadAll(conn)
 				if errors.Is(err, os.ErrDeadlineExceeded) || len(got) > 16 {
-					t.Errorf("it was answered %q, %v", got, err)
+					t.Errorf("got %q, %v; want a closed connection without a response", got, err)
 				}
 				if err := p.use(testContext(t)); err != nil {
-					t.Errorf("whoever comes next: %v", err)
+					t.Errorf("the next client: %v", err)
 				}
 			})
 		}
@@ -204,12 +204,12 @@ func TestSlowLorisIsDisconnected(t *testing.T) {
 				}
 				if i%10 == 0 {
 					if err := p.use(testContext(t)); err != nil {
-						t.Fatalf("%s: another one: %v", p.name, err)
+						t.Fatalf("%s: another client: %v", p.name, err)
 					}
 				}
 			}
 			if took := (<-closed).Sub(start); took > 11*time.Second {
-				t.Errorf("%s: it is listened to for %v", p.name, took)
+				t.Errorf("%s: disconnected after %v, want at most the handshake timeout", p.name, took)
 			}
 			_ = conn.Close()
 		}

@@ -79,23 +79,23 @@ func TestUnauthenticatedCallsAreLimited(t *testing.T) {
 	g := serveSecured(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
 	first := dialRaw(t, g.addr)
 	if err := first.open(clientport.MaxAnonymousCalls, ""); err != nil {
-		t.Fatalf("with as many as there may be: %v", err)
+		t.Fatalf("at the limit: %v", err)
 	}
 	second := dialRaw(t, g.addr)
 	if err := second.open(clientport.FewAnonymousCalls, unknownToken); err != nil {
-		t.Errorf("a few of another one: %v", err)
+		t.Errorf("a few calls on a second connection: %v", err)
 	}
 	if _, err := healthv1.NewHealthClient(g.connect("", nil)).Check(testContext(t), &healthv1.HealthCheckRequest{}); err != nil {
-		t.Errorf("whether the node lives: %v", err)
+		t.Errorf("health check: %v", err)
 	}
 	if err := dialRaw(t, g.addr).open(2*clientport.MaxAnonymousCalls, shipping); err != nil {
-		t.Errorf("who is known: %v", err)
+		t.Errorf("authenticated client: %v", err)
 	}
 	if err := second.open(1, unknownToken); err == nil {
-		t.Error("the other one may open more than a few")
+		t.Error("the second connection stayed open beyond FewAnonymousCalls")
 	}
 	if err := first.open(1, ""); err == nil {
-		t.Error("one more is let in")
+		t.Error("the first connection stayed open beyond MaxAnonymousCalls")
 	}
-	await(t, "the calls of those who have gone are forgotten", func() bool { return dialRaw(t, g.addr).open(2*clientport.FewAnonymousCalls, "") == nil })
+	await(t, "the calls of closed connections no longer count", func() bool { return dialRaw(t, g.addr).open(2*clientport.FewAnonymousCalls, "") == nil })
 }

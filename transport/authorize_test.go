@@ -230,13 +230,13 @@ func TestEveryMethodHasAPermission(t *testing.T) {
 	g := serveSecured(t, false, nil)
 	for _, method := range g.server.Methods() {
 		if !dispatch.Known(method) {
-			t.Errorf("%s has no row in the table of package dispatch: which right does it need?", method)
+			t.Errorf("%s has no row in the table of package dispatch: which permission does it need?", method)
 		}
 	}
 }
 
 // errQueued ends a wait after the node has queued it.
-var errQueued = errors.New("in line")
+var errQueued = errors.New("queued")
 
 // namedCalls makes one call of each method for a name. None of them blocks if the lock is held.
 var namedCalls = map[string]func(ctx context.Context, c semav1.SemaClient, name string) error{
@@ -301,7 +301,7 @@ var namedCalls = map[string]func(ctx context.Context, c semav1.SemaClient, name 
 // The test makes every call over TLS with each kind of valid and invalid credentials.
 func TestPermissionsOfEachCredential(t *testing.T) {
 	g := serveSecured(t, true, nil)
-	billing, other := g.ca.sign("whoever", "billing.example.com"), g.ca.sign("whoever")
+	billing, other := g.ca.sign("client", "billing.example.com"), g.ca.sign("client")
 	callers := map[string]semav1.SemaClient{
 		"billing":                     semav1.NewSemaClient(g.connect("", &billing)),
 		"shipping":                    g.client(shipping),
@@ -309,7 +309,7 @@ func TestPermissionsOfEachCredential(t *testing.T) {
 		"unknown certificate":         semav1.NewSemaClient(g.connect("", &other)),
 		"unknown token":               g.client(unknownToken),
 		"bad token, good certificate": semav1.NewSemaClient(g.connect(unknownToken, &billing)),
-		"nobody":                      g.client(""),
+		"no credentials":              g.client(""),
 	}
 	all := func(who, name string) map[string]codes.Code {
 		want := map[string]codes.Code{}
@@ -351,7 +351,7 @@ func TestPermissionsOfEachCredential(t *testing.T) {
 	}
 	conn := g.connect("", nil)
 	if _, err := healthv1.NewHealthClient(conn).Check(testContext(t), &healthv1.HealthCheckRequest{}); err != nil {
-		t.Errorf("health is for anyone: %v", err)
+		t.Errorf("unauthenticated health check: %v", err)
 	}
 }
 
@@ -371,7 +371,7 @@ func TestDenialRevealsNothing(t *testing.T) {
 			held, free := call(testContext(t), client, "billing/h"), call(testContext(t), client, "billing/f")
 			h, f := status.Convert(held), status.Convert(free)
 			if h.Code() != f.Code() || strings.ReplaceAll(h.Message(), "billing/h", "billing/f") != f.Message() || len(h.Details()) != 1 {
-				t.Errorf("%s of what is held: %v, of what is free: %v", method, held, free)
+				t.Errorf("%s: got %v for a held name and %v for a free one, want the same denial", method, held, free)
 			}
 			var err error = transport.ErrorFromStatus(held)
 			if token == shipping && (!errors.Is(err, sema.ErrDenied) || !strings.Contains(err.Error(), "lacks the right")) ||
@@ -381,7 +381,7 @@ func TestDenialRevealsNothing(t *testing.T) {
 		}
 	}
 	if got := g.Requests()[before:]; len(got) > 0 {
-		t.Errorf("the node was asked: %v", got)
+		t.Errorf("the backend received %v, want nothing", got)
 	}
 }
 
@@ -409,7 +409,7 @@ func TestListIsLimitedToReadablePrefixes(t *testing.T) {
 		case tc.want == "" && status.Code(err) == codes.PermissionDenied && len(got) == 0:
 		case tc.want != "" && err == nil && len(got) == 1 && strings.Join(got[0].(transport.ListRequest).Within, " ") == tc.want:
 		default:
-			t.Errorf("list %q within %q: asked %v, %v; want %q", tc.prefix, tc.within, got, err, tc.want)
+			t.Errorf("list %q within %q: the backend received %v, error %v; want %q", tc.prefix, tc.within, got, err, tc.want)
 		}
 	}
 }
@@ -425,10 +425,10 @@ func TestExchangeAuthorizesEachCall(t *testing.T) {
 	k.expectError(1, codes.PermissionDenied)
 	k.send(get(2, "shipping/1"))
 	if a := k.response(2); a.GetAcquire().GetInfo().GetStatus() != semav1.Status_ACQUIRED {
-		t.Errorf("answered %v", a)
+		t.Errorf("unexpected response %v", a)
 	}
 	if got := g.Requests(); len(got) != 1 || got[0].(transport.AcquireRequest).Account.Identity != "shipping" {
-		t.Errorf("the node was asked %v", got)
+		t.Errorf("the backend received %v", got)
 	}
 	// New rules apply to open streams.
 	g.reload(strings.ReplaceAll(rules, `"shipping/"`, `"billing/"`))
@@ -439,7 +439,7 @@ func TestExchangeAuthorizesEachCall(t *testing.T) {
 	// A stream ends when its identity is removed.
 	g.reload(strings.ReplaceAll(rules, shipping.Hash().String(), unknownToken.Hash().String()))
 	if _, err := k.stream.Recv(); status.Code(err) != codes.Unauthenticated || len(status.Convert(err).Details()) != 0 {
-		t.Errorf("the stream of somebody who is not known: %v, want no detail: calls may be under way", err)
+		t.Errorf("the stream ended with %v, want Unauthenticated without details, because calls may be pending", err)
 	}
 	if _, err := g.client(unknownToken).Status(testContext(t), &semav1.StatusRequest{}); err != nil {
 		t.Errorf("the new token: %v", err)
@@ -466,11 +466,11 @@ func TestWaitEndsWhenPermissionIsRevoked(t *testing.T) {
 		Attempt: &semav1.Attempt{Client: bytes.Repeat([]byte{8}, 16), Seq: 1}}}})
 	k.response(1)
 	g.reload(strings.ReplaceAll(rules, `"shipping/"`, `"else/"`))
-	if err := take(t, ended, "the wait ends"); err == nil {
-		t.Error("granted without the right")
+	if err := take(t, ended, "the wait to end"); err == nil {
+		t.Error("the lock was granted after the permission was revoked")
 	}
 	if a := k.response(1); len(a.GetError()) == 0 {
-		t.Errorf("in the exchange: %v", a)
+		t.Errorf("multiplexed wait: got %v, want an error", a)
 	}
 }
 
@@ -488,7 +488,7 @@ func TestTouchAllAuthorizesEachLock(t *testing.T) {
 	}
 	for i, want := range []semav1.ErrorCode{semav1.ErrorCode_DENIED, 0, semav1.ErrorCode_DENIED, semav1.ErrorCode_NOT_HELD} {
 		if got := resp.GetOutcomes()[i].GetError(); got != want {
-			t.Errorf("hold %d: %v, want %v", i, got, want)
+			t.Errorf("lock %d: got %v, want %v", i, got, want)
 		}
 	}
 }
@@ -514,9 +514,9 @@ func TestTokensNeedTLS(t *testing.T) {
 		elsewhere, insecure bool
 		want                codes.Code
 	}{
-		"loopback":                  {false, false, codes.OK},
-		"from elsewhere":            {true, false, codes.Unauthenticated},
-		"from elsewhere, on demand": {true, true, codes.OK},
+		"loopback":                   {false, false, codes.OK},
+		"remote":                     {true, false, codes.Unauthenticated},
+		"remote with InsecureTokens": {true, true, codes.OK},
 	} {
 		g := serveSecured(t, false, func(c *transport.ServerConfig) { c.InsecureTokens = tc.insecure })
 		if tc.elsewhere {
@@ -564,22 +564,22 @@ func TestAccountIsForwardedButCannotBeClaimed(t *testing.T) {
 	})
 	want := transport.Account{Identity: "shipping", Holds: 7, Tickets: 3, AllHolds: 50}
 	if _, err := g.client(shipping).Acquire(claim, acquire); err != nil || *last(leader) != want {
-		t.Errorf("passed on: %+v, %v, want %+v", last(leader), err, want)
+		t.Errorf("forwarded Acquire: got %+v, %v, want %+v", last(leader), err, want)
 	}
 	for _, method := range []string{"Touch", "TouchAll", "Release"} {
 		_ = namedCalls[method](claim, g.client(shipping), "shipping/"+method) // the result does not matter
 		if a := last(leader); a == nil || *a != want {
-			t.Errorf("passed on in %s: %+v, want %+v", method, a, want)
+			t.Errorf("forwarded %s: got %+v, want %+v", method, a, want)
 		}
 	}
 	k := openTestExchange(t, claim, g.client(shipping))
 	k.send(&semav1.Call{Id: 1, Request: &semav1.Call_Acquire{Acquire: acquire}})
 	if k.response(1); *last(leader) != want {
-		t.Errorf("in an exchange: %+v, want %+v", last(leader), want)
+		t.Errorf("multiplexed Acquire: got %+v, want %+v", last(leader), want)
 	}
 	k.send(&semav1.Call{Id: 2, Request: &semav1.Call_Release{Release: &semav1.ReleaseRequest{Name: "shipping/1", Token: 1}}})
 	if k.response(2); last(leader) == nil || *last(leader) != want {
-		t.Errorf("in an exchange, of a release: %+v, want %+v", last(leader), want)
+		t.Errorf("multiplexed Release: got %+v, want %+v", last(leader), want)
 	}
 }
 
@@ -639,11 +639,11 @@ func TestAuditLogRecordsAdminCallsAndDenials(t *testing.T) {
 		`audit: denied: identity=shipping from=127.0.0.1:`, `method=/sema.v1.Sema/Get`, `billing/1`,
 	} {
 		if !strings.Contains(g.log.String(), want) {
-			t.Errorf("not in the log: %s", want)
+			t.Errorf("the log does not contain %s", want)
 		}
 	}
 	if n := strings.Count(g.log.String(), "audit: denied"); n != 1 {
-		t.Errorf("%d lines for 100 denials", n)
+		t.Errorf("got %d log lines for 100 denials, want 1", n)
 	}
 	for _, token := range []access.Token{shipping, operator} {
 		if strings.Contains(g.log.String(), string(token)) {
@@ -663,7 +663,7 @@ func TestRulesChangeUnderLoad(t *testing.T) {
 		wg.Go(func() {
 			for ctx.Err() == nil {
 				if err := namedCalls["Get"](ctx, client, "public"); status.Code(err) == codes.PermissionDenied || status.Code(err) == codes.Unauthenticated {
-					t.Errorf("both rules allow it: %v", err)
+					t.Errorf("got %v for a call that both versions of the rules allow", err)
 				}
 			}
 		})
@@ -724,20 +724,20 @@ func TestRateLimitAllowsRenewalsAndReleases(t *testing.T) {
 	k := openTestExchange(t, ctx, c)
 	k.send(&semav1.Call{Id: 1, Request: &semav1.Call_Touch{Touch: &semav1.TouchRequest{Name: "x", Token: token}}})
 	if a := k.response(1); a.GetTouch().GetInfo().GetToken() != token {
-		t.Errorf("a touch in an exchange: %v", a)
+		t.Errorf("multiplexed Touch: %v", a)
 	}
 	if _, err := c.Touch(ctx, &semav1.TouchRequest{Name: "x", Token: token}); err != nil {
-		t.Errorf("a touch: %v", err)
+		t.Errorf("Touch: %v", err)
 	}
 	if m, err := c.TouchAll(ctx, &semav1.TouchAllRequest{Holds: []*semav1.Hold{{Name: "x", Token: token}}}); err != nil || m.GetOutcomes()[0].GetError() != 0 {
-		t.Errorf("a touch of many: %v, %v", m, err)
+		t.Errorf("TouchAll: %v, %v", m, err)
 	}
 	if m, err := c.Release(ctx, &semav1.ReleaseRequest{Name: "x", Token: token}); err != nil || !m.GetReleased() {
-		t.Errorf("a release: %v, %v", m, err)
+		t.Errorf("Release: %v, %v", m, err)
 	}
 	var limit *sema.LimitError
 	if err := transport.ErrorFromStatus(namedCalls["Get"](ctx, c, "x")); !errors.As(err, &limit) || limit.RetryAfter < 2*time.Second {
-		t.Errorf("what is read waits until four calls are paid: %v", err)
+		t.Errorf("Get: got %v, want a retry delay that covers the four earlier calls", err)
 	}
 }
 
@@ -754,7 +754,7 @@ func TestOversizedTouchAllIsAuthenticatedFirst(t *testing.T) {
 		}
 	}
 	if all := g.Requests(); len(all) > 0 {
-		t.Errorf("the node was asked %d times", len(all))
+		t.Errorf("the backend received %d requests", len(all))
 	}
 }
 
@@ -773,7 +773,7 @@ func TestAccountIsFixedAtAuthorization(t *testing.T) {
 		before := len(leader.Requests())
 		_ = namedCalls[method](testContext(t), g.client(shipping), "shipping/1")
 		if all := leader.Requests()[before:]; len(all) != 1 || accountOf(all[0]) == nil || accountOf(all[0]).Identity != "shipping" {
-			t.Errorf("%s: the leader was asked %+v", method, all)
+			t.Errorf("%s: the leader received %+v", method, all)
 		}
 	}
 }

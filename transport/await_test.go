@@ -49,7 +49,7 @@ func TestCallWaitsForElection(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(leader.Requests()) != 1 {
-		t.Fatalf("the leader was asked %d times", len(leader.Requests()))
+		t.Fatalf("the leader received %d requests", len(leader.Requests()))
 	}
 }
 
@@ -68,7 +68,7 @@ func TestCallWaitsForSuccessorOfDeadLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	if failed := <-e.awaiting; failed.ID != "n3" {
-		t.Fatalf("it waited for a successor of %q, want n3", failed.ID)
+		t.Fatalf("waited for a successor of %q, want n3", failed.ID)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestCallWithoutALeaderEndsBeforeItsDeadline(t *testing.T) {
 // While the connection to the leader is being established, a call waits for it. If another leader is
 // elected first, the call is forwarded there.
 func TestCallWaitsForConnectionToLeader(t *testing.T) {
-	for what, tc := range map[string]struct{ connects, most time.Duration }{"slow": {time.Second, 1100 * time.Millisecond}, "gone": {time.Hour, 2100 * time.Millisecond}} {
+	for what, tc := range map[string]struct{ connects, most time.Duration }{"slow": {time.Second, 1100 * time.Millisecond}, "unreachable": {time.Hour, 2100 * time.Millisecond}} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				leader, lis := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node)}), bufconn.Listen(1<<16)
@@ -153,7 +153,7 @@ func TestCircularLeaderHintsDoNotLoop(t *testing.T) {
 	two.follow("n1", one.addr)
 	_, err := one.client.Acquire(withTimeout(t, 200*time.Millisecond), acquireA())
 	if err == nil {
-		t.Fatal("nobody leads, and somebody answered")
+		t.Fatal("the call succeeded without a leader")
 	}
 	if n := len(one.Requests()) + len(two.Requests()); n > 2 {
 		t.Fatalf("%d requests for one call", n)

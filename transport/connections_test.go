@@ -44,13 +44,13 @@ func TestConnectionLimitRejectsNewConnections(t *testing.T) {
 	third, client := s.dial(t, ca)
 	defer third.Close()
 	third.Connect()
-	await(t, "the log says that a client was turned away", func() bool { return strings.Contains(s.log.String(), "connection limit reached") })
+	await(t, "the rejection is logged", func() bool { return strings.Contains(s.log.String(), "connection limit reached") })
 	if third.GetState() == connectivity.Ready {
-		t.Error("a third one is served")
+		t.Error("the third connection was accepted")
 	}
 	second.Close()
 	if err := get(client); err != nil {
-		t.Errorf("when there is room again: %v", err)
+		t.Errorf("after a connection was closed: %v", err)
 	}
 }
 
@@ -111,16 +111,16 @@ func TestOneMachineDoesNotTakeAllConnections(t *testing.T) {
 	}
 	other := connect("192.0.2.1")
 	if err := get(other); err != nil {
-		t.Fatalf("somebody else: %v", err)
+		t.Fatalf("another address: %v", err)
 	}
-	await(t, "the newest of many is gone", func() bool { return greedy[3].GetState() != connectivity.Ready })
+	await(t, "the newest connection of the busiest address is closed", func() bool { return greedy[3].GetState() != connectivity.Ready })
 	lis.from.Store(&net.TCPAddr{IP: net.ParseIP("2001:db8::1"), Port: 1})
 	rejections := strings.Count(log.String(), "connection limit reached")
 	greedy[3].Connect()
-	await(t, "it gets no other one", func() bool { return strings.Count(log.String(), "connection limit reached") > rejections })
+	await(t, "its new connection is rejected", func() bool { return strings.Count(log.String(), "connection limit reached") > rejections })
 	for _, conn := range append(greedy[:3], other) {
 		if conn.GetState() != connectivity.Ready {
-			t.Error("another one is gone, too")
+			t.Error("another connection was closed too")
 		}
 	}
 }
@@ -185,8 +185,8 @@ func TestRejectedCertificatesAreLogged(t *testing.T) {
 		config *tls.Config
 		why    string
 	}{
-		"of another authority": {pkitest.New(t).Config(pkitest.AsClient), "unknown authority"},
-		"without certificate":  {&tls.Config{}, "didn't provide a certificate"},
+		"other CA":            {pkitest.New(t).Config(pkitest.AsClient), "unknown authority"},
+		"without certificate": {&tls.Config{}, "didn't provide a certificate"},
 		"expired": {ca.Config(func(r *pki.Request) {
 			pkitest.AsClient(r)
 			r.From, r.To = time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour)
@@ -205,9 +205,9 @@ func TestRejectedCertificatesAreLogged(t *testing.T) {
 				conn.Close()
 			}
 			if err == nil {
-				t.Error("it was let in")
+				t.Error("the connection was accepted")
 			}
-			await(t, "the log says "+s.why, func() bool { return strings.Contains(server.log.String(), s.why) })
+			await(t, "the log contains "+s.why, func() bool { return strings.Contains(server.log.String(), s.why) })
 		})
 	}
 }

@@ -45,11 +45,11 @@ func sendError(t testing.TB, err error) error {
 	t.Helper()
 	st, ok := status.FromError(transport.ErrorToStatus(err))
 	if !ok {
-		t.Fatalf("%v became no status", err)
+		t.Fatalf("%v was not converted to a status", err)
 	}
 	encoded, encodeErr := proto.Marshal(st.Proto())
 	if encodeErr != nil {
-		t.Fatalf("the status of %v cannot travel: %v", err, encodeErr)
+		t.Fatalf("cannot encode the status of %v: %v", err, encodeErr)
 	}
 	var decoded spb.Status
 	if err := proto.Unmarshal(encoded, &decoded); err != nil {
@@ -60,7 +60,7 @@ func sendError(t testing.TB, err error) error {
 
 func TestErrorsRoundTrip(t *testing.T) {
 	if len(wireErrors)+1 != len(semav1.ErrorCode_name) {
-		t.Errorf("%d errors are tried, and the protocol has %d and one for none", len(wireErrors), len(semav1.ErrorCode_name)-1)
+		t.Errorf("the test covers %d error codes, want %d", len(wireErrors), len(semav1.ErrorCode_name)-1)
 	}
 	for _, row := range wireErrors {
 		for _, err := range []error{row.sentinel, fmt.Errorf("release %q: %w", "a", row.sentinel)} {
@@ -83,7 +83,7 @@ func TestErrorsRoundTrip(t *testing.T) {
 		}
 	}
 	if transport.ErrorToStatus(nil) != nil || transport.ErrorFromStatus(nil) != nil {
-		t.Error("no error became one")
+		t.Error("a nil error was converted to a non-nil one")
 	}
 }
 
@@ -94,7 +94,7 @@ func TestJoinedValidationErrorsRoundTrip(t *testing.T) {
 	for _, fault := range got.(interface{ Unwrap() []error }).Unwrap() {
 		var invalid *sema.InvalidError
 		if !errors.As(fault, &invalid) {
-			t.Fatalf("%v is no InvalidError", fault)
+			t.Fatalf("%v is not an InvalidError", fault)
 		}
 		texts = append(texts, fmt.Sprintf("%s=%q", invalid.Field, invalid.Value))
 	}
@@ -103,7 +103,7 @@ func TestJoinedValidationErrorsRoundTrip(t *testing.T) {
 	}
 	var one *sema.InvalidError
 	if !errors.As(sendError(t, sema.ValidateTimeout(0)), &one) || *one != *sema.ValidateTimeout(0).(*sema.InvalidError) {
-		t.Errorf("a single fault came back as %+v", one)
+		t.Errorf("a single error came back as %+v", one)
 	}
 }
 

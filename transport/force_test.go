@@ -69,9 +69,9 @@ func TestBulkReleaseFailsOnOldNodes(t *testing.T) {
 	follows := &forceNode{errs: []error{&sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}, &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}}}
 	newer := serveBackend(t, "n3", follows, newPeers(t), nil)
 	for name, tc := range map[string]struct{ endpoint, message string }{
-		"asked by a client":                  {addr, addr + " runs a version"},
-		"asked by a newer node":              {newer.addr, "node n1 (the leader) runs a version"},
-		"a newer one, with an older backend": {follower.addr, follower.addr + " runs a version"},
+		"called by a client":     {addr, addr + " runs a version"},
+		"called by a newer node": {newer.addr, "node n1 (the leader) runs a version"},
+		"backend without Forcer": {follower.addr, follower.addr + " runs a version"},
 	} {
 		c, err := client.New(client.Config{Endpoints: []string{tc.endpoint}})
 		if err != nil {
@@ -110,7 +110,7 @@ func TestBulkReleaseRequestsEveryPage(t *testing.T) {
 		return true
 	})
 	if err != nil || ended != (client.Ended{Holds: 7, AtLeast: true}) || len(progress) != 2 || progress[0] != (client.Ended{Holds: 5}) {
-		t.Errorf("%+v, %v, on the way %+v", ended, err, progress)
+		t.Errorf("%+v, %v, with progress %+v", ended, err, progress)
 	}
 	if ended, err = c.ForceReleaseAll(testContext(t), holds, func(client.Ended) bool { return false }); err != nil || ended.Holds != 5 || len(f.received) != 7 {
 		t.Errorf("stopped after the first page: %+v, %v, %d calls", ended, err, len(f.received))

@@ -63,12 +63,12 @@ func TestFollowerForwardsEveryMethod(t *testing.T) {
 		}
 	}
 	if received, forwarded := fmt.Sprint(follower.Requests()), fmt.Sprint(leader.Requests()); received != forwarded {
-		t.Errorf("passed on\n%s\nof\n%s", forwarded, received)
+		t.Errorf("the leader received\n%s\nwant\n%s", forwarded, received)
 	}
 	want := transport.AcquireRequest{Name: "a", Owner: "me", Timeout: 30 * time.Second, Retry: true,
 		Attempt: sema.Attempt{Client: sema.ClientID(id16(7)), Seq: 3, LowestOpen: 2}}
 	if got := leader.Requests()[0]; got != want {
-		t.Errorf("the leader was asked %+v, want %+v", got, want)
+		t.Errorf("the leader received %+v, want %+v", got, want)
 	}
 }
 
@@ -84,10 +84,10 @@ func TestResponseHeaderNamesNodeAndLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := header.Get(transport.NodeKey); len(got) != 1 || got[0] != "n1" {
-			t.Errorf("asked %s, answered by %q", tc.target.id, got)
+			t.Errorf("call to %s: node header is %q, want n1", tc.target.id, got)
 		}
 		if got := header.Get(transport.LeaderKey); fmt.Sprint(got) != fmt.Sprint(tc.leader) {
-			t.Errorf("asked %s, told that the leader is at %q, want %q", tc.target.id, got, tc.leader)
+			t.Errorf("call to %s: leader header is %q, want %q", tc.target.id, got, tc.leader)
 		}
 	}
 }
@@ -99,10 +99,10 @@ func TestCallIsForwardedOnlyOnce(t *testing.T) {
 	_, err := one.client.Acquire(testContext(t), acquireA())
 	var notLeader *sema.NotLeaderError
 	if !errors.As(transport.ErrorFromStatus(err), &notLeader) || notLeader.Leader.ID != "n1" {
-		t.Errorf("got %v, want what the second one said", err)
+		t.Errorf("got %v, want the second node's NotLeaderError", err)
 	}
 	if a, b := len(one.Requests()), len(two.Requests()); a != 1 || b != 1 {
-		t.Errorf("asked %d and %d times, want once each", a, b)
+		t.Errorf("the nodes received %d and %d requests, want one each", a, b)
 	}
 }
 
@@ -122,7 +122,7 @@ func TestDeadlineIsForwarded(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d := <-left; d > time.Hour || d < time.Hour-time.Minute {
-		t.Errorf("%v left at the leader, want the hour that the client has", d)
+		t.Errorf("%v left at the leader, want the client's hour", d)
 	}
 
 	leader.Intercept(func(ctx context.Context, _ any, _ func() error) error {
@@ -130,7 +130,7 @@ func TestDeadlineIsForwarded(t *testing.T) {
 		return ctx.Err()
 	})
 	if _, err := follower.client.Acquire(withTimeout(t, 100*time.Millisecond), acquireA()); status.Code(err) != codes.DeadlineExceeded {
-		t.Errorf("got %v, want the end of the deadline", err)
+		t.Errorf("got %v, want DeadlineExceeded", err)
 	}
 }
 
@@ -139,20 +139,20 @@ func TestLeaderErrorsAreRelayedUnchanged(t *testing.T) {
 	follower.follow("n1", leader.addr)
 	for _, row := range wireErrors {
 		leader.Intercept(func(context.Context, any, func() error) error {
-			return fmt.Errorf("as the leader says: %w", row.sentinel)
+			return fmt.Errorf("from the leader: %w", row.sentinel)
 		})
 		_, direct := leader.client.Acquire(testContext(t), acquireA())
 		_, forwarded := follower.client.Acquire(testContext(t), acquireA())
 		sameText := row.sentinel == sema.ErrNotLeader || direct.Error() == forwarded.Error() // each node uses its own text for ErrNotLeader
 		if direct == nil || forwarded == nil || !sameText ||
 			!errors.Is(transport.ErrorFromStatus(forwarded), row.sentinel) {
-			t.Errorf("%v: the leader says %v, passed on it is %v", row.sentinel, direct, forwarded)
+			t.Errorf("%v: got %v directly and %v through the follower", row.sentinel, direct, forwarded)
 		}
 	}
 }
 
 func TestForwardingFailuresReportOutcome(t *testing.T) {
-	t.Run("before anything was sent", func(t *testing.T) {
+	t.Run("leader unreachable", func(t *testing.T) {
 		lis, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
@@ -165,7 +165,7 @@ func TestForwardingFailuresReportOutcome(t *testing.T) {
 			t.Errorf("got %v, want ErrNotLeader", err)
 		}
 	})
-	t.Run("after that", func(t *testing.T) {
+	t.Run("leader dies during the call", func(t *testing.T) {
 		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
 		leader.Intercept(func(ctx context.Context, _ any, _ func() error) error {
@@ -178,16 +178,16 @@ func TestForwardingFailuresReportOutcome(t *testing.T) {
 			t.Errorf("got %v, want ErrOutcomeUnknown", err)
 		}
 	})
-	t.Run("because the leader has no idea", func(t *testing.T) {
+	t.Run("leader returns an internal error", func(t *testing.T) {
 		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
 		follower.follow("n1", leader.addr)
-		leader.Intercept(func(context.Context, any, func() error) error { return errors.New("no idea") })
+		leader.Intercept(func(context.Context, any, func() error) error { return errors.New("internal error") })
 		_, err := follower.client.Acquire(testContext(t), acquireA())
 		if err := transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Errorf("got %v, want ErrOutcomeUnknown", err)
 		}
 	})
-	t.Run("because this node stops", func(t *testing.T) {
+	t.Run("follower stops", func(t *testing.T) {
 		peers := newPeers(t)
 		follower := serve(t, "n2", peers)
 		follower.follow("n1", "127.0.0.1:1")
@@ -208,7 +208,7 @@ func TestUnknownOutcomeIsNotForwarded(t *testing.T) {
 	})
 	_, err := deposed.client.Acquire(testContext(t), acquireA())
 	if !errors.Is(transport.ErrorFromStatus(err), sema.ErrOutcomeUnknown) || len(leader.Requests()) != 0 {
-		t.Errorf("got %v, and the other one was asked %d times", err, len(leader.Requests()))
+		t.Errorf("got %v and %d requests at the new leader, want an unknown outcome and none", err, len(leader.Requests()))
 	}
 }
 
@@ -228,7 +228,7 @@ func TestSentDistinguishesUnsentCalls(t *testing.T) {
 		what  string
 		error error
 		want  bool
-	}{{"answered", nil, true}, {"refused by the node", sema.ErrOverloaded, true}, {"lost", fakenode.ErrLost, true}} {
+	}{{"succeeded", nil, true}, {"rejected by the node", sema.ErrOverloaded, true}, {"lost", fakenode.ErrLost, true}} {
 		node.Intercept(func(context.Context, any, func() error) error { return tc.error })
 		ctx, sent := transport.WatchSent(testContext(t))
 		_, _ = node.client.Release(ctx, &semav1.ReleaseRequest{Name: "a"})
@@ -240,7 +240,7 @@ func TestSentDistinguishesUnsentCalls(t *testing.T) {
 	for range 3 { // the first call may still use the old connection
 		ctx, sent := transport.WatchSent(testContext(t))
 		if _, err := node.client.Release(ctx, &semav1.ReleaseRequest{Name: "a"}); err == nil {
-			t.Fatal("a dead node answered")
+			t.Fatal("a call to a stopped node succeeded")
 		}
 		if !sent.Maybe() {
 			return
@@ -271,6 +271,6 @@ func TestWaitIsForwardedOnlyOnce(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 	if n := len(visited); n != 2 {
-		t.Errorf("%d nodes were asked, want each once", n)
+		t.Errorf("the nodes received %d requests, want one each", n)
 	}
 }

@@ -153,7 +153,7 @@ func TestOnePortServesHTTPAndGRPC(t *testing.T) {
 			t.Errorf("over gRPC: %v, %v", got, err)
 		}
 		if err := web.acquire("billing/a"); status.Code(err) != codes.PermissionDenied {
-			t.Errorf("without the right: %v", err)
+			t.Errorf("without the permission: %v", err)
 		}
 		counted := map[string]uint64{}
 		for _, c := range calls.Read() {
@@ -184,13 +184,13 @@ func TestPermissionsApplyOverHTTP(t *testing.T) {
 		on     string
 		want   codes.Code
 	}{
-		"a token":                  {as(shipping), "shipping/a", codes.OK},
-		"a token without a right":  {as(shipping), "billing/a", codes.PermissionDenied},
-		"a token that nobody has":  {as(unknownToken), "shipping/b", codes.Unauthenticated},
-		"nothing":                  {as(""), "shipping/b", codes.Unauthenticated},
-		"a certificate":            {as("", g.ca.sign("billing", "billing.example.com")), "billing/a", codes.OK},
-		"a certificate of nobody":  {as("", g.ca.sign("nobody")), "billing/b", codes.Unauthenticated},
-		"a certificate, and token": {as(shipping, g.ca.sign("billing", "billing.example.com")), "billing/b", codes.PermissionDenied},
+		"a token":                        {as(shipping), "shipping/a", codes.OK},
+		"a token without the permission": {as(shipping), "billing/a", codes.PermissionDenied},
+		"an unknown token":               {as(unknownToken), "shipping/b", codes.Unauthenticated},
+		"nothing":                        {as(""), "shipping/b", codes.Unauthenticated},
+		"a certificate":                  {as("", g.ca.sign("billing", "billing.example.com")), "billing/a", codes.OK},
+		"an unknown certificate":         {as("", g.ca.sign("nobody")), "billing/b", codes.Unauthenticated},
+		"a certificate and a token":      {as(shipping, g.ca.sign("billing", "billing.example.com")), "billing/b", codes.PermissionDenied},
 	} {
 		if err := tc.client.acquire(tc.on); status.Code(err) != tc.want {
 			t.Errorf("%s on %s: %v, want %v", name, tc.on, err, tc.want)
@@ -210,7 +210,7 @@ func TestPermissionsApplyOverHTTP(t *testing.T) {
 		t.Error(err)
 	}
 	if log := g.log.String(); !strings.Contains(log, "hold ended by force") || !strings.Contains(log, "identity=operator") {
-		t.Errorf("the audit log does not say who ended the hold: %s", log)
+		t.Errorf("the audit log does not name the caller of ForceRelease: %s", log)
 	}
 	busy, rejected := as(limited), false
 	for range 7 { // the burst is five
@@ -218,7 +218,7 @@ func TestPermissionsApplyOverHTTP(t *testing.T) {
 		rejected = rejected || status.Code(err) == codes.ResourceExhausted
 	}
 	if !rejected {
-		t.Error("the rate of an identity does not count")
+		t.Error("no request was rate-limited")
 	}
 }
 
@@ -239,7 +239,7 @@ func TestTokensOverHTTPNeedTLS(t *testing.T) {
 			web := newHTTPClient(t, addr, nil)
 			web.token = shipping
 			if err := web.call(testContext(t), semav1.Sema_Status_FullMethodName, new(semav1.StatusRequest), new(semav1.StatusResponse)); (err == nil) != want {
-				t.Errorf("insecure tokens %v, from elsewhere %v: %v", insecure, addr != g.addr, err)
+				t.Errorf("insecure tokens %v, remote %v: %v", insecure, addr != g.addr, err)
 			}
 		}
 	}
@@ -277,11 +277,11 @@ func TestStalledConnectionsDoNotEvictHTTPWaits(t *testing.T) {
 				_, _ = io.WriteString(dialSilently(t, g.addr), sends) // the server may have closed it already
 			}
 			if err := web.acquire("shipping/b"); err != nil { // uses a new connection, because the first is busy
-				t.Errorf("a new request, with access %v, beside %q: %v", withAccess, sends, err)
+				t.Errorf("new request, access control %v, others sent %q: %v", withAccess, sends, err)
 			}
 			g.End("shipping/a")
 			if err := <-granted; err != nil {
-				t.Errorf("who has waited, with access %v, beside %q: %v", withAccess, sends, err)
+				t.Errorf("waiter, access control %v, others sent %q: %v", withAccess, sends, err)
 			}
 		}
 	}
@@ -302,7 +302,7 @@ func TestWaitsOverHTTPTakeMoreMemory(t *testing.T) {
 	}()
 	<-waits
 	if now, most := node.server.Waits(); now != 1 || most != 3 {
-		t.Errorf("%d wait, of %d", now, most)
+		t.Errorf("got %d waiting calls with a limit of %d", now, most)
 	}
 	node.End("a")
 	if err := <-granted; err != nil {
@@ -323,14 +323,14 @@ func TestConnectionsOfBothProtocolsCountTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := second.acquire("c"); err == nil {
-		t.Error("there is a third connection")
+		t.Error("the third connection was accepted")
 	}
-	await(t, "the log says why", func() bool { return strings.Contains(log.String(), "connection limit reached") })
+	await(t, "the reason is logged", func() bool { return strings.Contains(log.String(), "connection limit reached") })
 	if state := node.conn.GetState(); state != connectivity.Ready {
 		t.Errorf("the first connection is %v", state)
 	}
 	first.http.CloseIdleConnections()
-	await(t, "there is room when one has gone", func() bool { return second.acquire("c") == nil })
+	await(t, "a connection is accepted after another was closed", func() bool { return second.acquire("c") == nil })
 }
 
 // Stop lets a pending request finish and ends a waiting one. Idle and silent connections do not delay
@@ -384,16 +384,16 @@ func TestStopDrainsHTTPRequests(t *testing.T) {
 		server.Stop(ctx)
 	}()
 	if err := <-waited; err == nil {
-		t.Error("a wait has been granted what is held")
+		t.Error("the wait for a held lock succeeded")
 	}
 	close(proceed)
 	if err := <-finished; err != nil {
-		t.Errorf("a request under way: %v", err)
+		t.Errorf("pending request: %v", err)
 	}
 	<-stopped
 	<-done
 	if ctx.Err() != nil {
-		t.Error("stopping took all the time that it was given")
+		t.Error("Stop took its whole grace period")
 	}
 }
 
@@ -457,7 +457,7 @@ func TestHTTPConnectionTimeouts(t *testing.T) {
 		{"silent", "", 0, "", 10 * time.Second},
 		{"slow from the first byte on", request, 4 * time.Second, "", 10 * time.Second},
 		{"slow with the headers", request, time.Second, "HTTP/1.1 400 ", 13 * time.Second}, // the header timeout starts after the three bytes that identify the protocol
-		{"headers without an end", request + "X: " + strings.Repeat("x", 64<<10), 0, "HTTP/1.1 431 ", 500 * time.Millisecond},
+		{"oversized headers", request + "X: " + strings.Repeat("x", 64<<10), 0, "HTTP/1.1 431 ", 500 * time.Millisecond},
 		{"idle", request + "\r\n", 0, "HTTP/1.1 204 ", 2 * time.Minute},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -486,7 +486,7 @@ func TestHTTPConnectionTimeouts(t *testing.T) {
 			_ = client.SetReadDeadline(start.Add(time.Hour))
 			response, _ := io.ReadAll(client) // until the server closes the connection
 			if took := time.Since(start); took != tc.after || !strings.HasPrefix(string(response), tc.response) || tc.response == "" && len(response) > 0 {
-				t.Errorf("%s: it ended after %v, with %q", tc.name, took, response)
+				t.Errorf("%s: closed after %v with response %q", tc.name, took, response)
 			}
 			_ = client.Close()
 			server.Stop(t.Context())
@@ -505,7 +505,7 @@ func TestPanicOverHTTPEndsTheProcess(t *testing.T) {
 		child := exec.CommandContext(testContext(t), os.Args[0], "-test.run=^"+t.Name()+"$")
 		child.Env = append(os.Environ(), panicEnv+"=1")
 		if out, err := child.CombinedOutput(); err == nil || !strings.Contains(string(out), "panic: oh") {
-			t.Errorf("it went on: %v\n%s", err, out)
+			t.Errorf("the process did not crash: %v\n%s", err, out)
 		}
 		return
 	}

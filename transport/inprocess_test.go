@@ -85,7 +85,7 @@ func TestLocalMatchesServer(t *testing.T) {
 	all := methodCalls()
 	// Exchange only carries other calls, and is not supported in process.
 	if want := len(semav1.Sema_ServiceDesc.Methods) + len(semav1.Sema_ServiceDesc.Streams) - 1; len(all) != want {
-		t.Errorf("%d methods are tried, and the service has %d", len(all), want)
+		t.Errorf("the test covers %d methods, want %d", len(all), want)
 	}
 	outcomes := []error{nil, errors.New("disk on fire"), fmt.Errorf("release: %w", errors.Join(sema.ValidateName(""), sema.ValidateTimeout(0)))}
 	for _, row := range wireErrors {
@@ -98,13 +98,13 @@ func TestLocalMatchesServer(t *testing.T) {
 			wireReceived := backend.requests()
 			inProcess, localErr := x.call(ctx, local)
 			if received := backend.requests(); len(received) != 1 || !reflect.DeepEqual(received, wireReceived) {
-				t.Errorf("%s asked for %+v, and over the wire %+v", x.method, received, wireReceived)
+				t.Errorf("%s: the backend received %+v in process and %+v over gRPC", x.method, received, wireReceived)
 			}
 			if outcome == nil && len(inProcess) == 0 || !equalMessages(inProcess, overWire) {
-				t.Errorf("%s (%v) answered %v, and over the wire %v", x.method, outcome, inProcess, overWire)
+				t.Errorf("%s (%v) returned %v in process and %v over gRPC", x.method, outcome, inProcess, overWire)
 			}
 			if !proto.Equal(status.Convert(localErr).Proto(), status.Convert(wireErr).Proto()) || (localErr == nil) != (outcome == nil) {
-				t.Errorf("%s (%v) failed with %v, and over the wire with %v", x.method, outcome, localErr, wireErr)
+				t.Errorf("%s (%v) failed with %v in process and %v over gRPC", x.method, outcome, localErr, wireErr)
 			}
 		}
 	}
@@ -143,7 +143,7 @@ func TestLocalRejectsInvalidRequests(t *testing.T) {
 		}
 	}
 	if received := backend.requests(); len(received) != 0 {
-		t.Errorf("the backend was asked %v", received)
+		t.Errorf("the backend received %v", received)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestLocalForwardsToLeader(t *testing.T) {
 			direct, forwarded = direct[len(direct)-1:], forwarded[max(0, len(forwarded)-1):]
 		}
 		if err != nil || !equalMessages(forwarded, direct) || !reflect.DeepEqual(backend.requests(), received) {
-			t.Errorf("%s: passed on it is %v, %v, want %v", x.method, forwarded, err, direct)
+			t.Errorf("%s: forwarded call returned %v, %v, want %v", x.method, forwarded, err, direct)
 		}
 	}
 }
@@ -200,17 +200,17 @@ func TestLocalIgnoresCallerMetadata(t *testing.T) {
 	callers := new(headerStream)
 	ctx := grpc.NewContextWithServerTransportStream(testContext(t), callers)
 	ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(transport.ForwardedKey, "n9"))
-	ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "for somebody else")
+	ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "for another service")
 	for _, x := range methodCalls() {
 		if _, err := x.call(ctx, local); err != nil {
 			t.Errorf("%s: %v", x.method, err)
 		}
 	}
 	if len(callers.set) != 0 {
-		t.Errorf("it answered its caller's client with %v", callers.set)
+		t.Errorf("Local set the header %v on its caller's stream", callers.set)
 	}
 	if by := atLeader.Get(transport.ForwardedKey); len(by) != len(methodCalls()) || by[0] != "n2" || atLeader.Get("authorization") != nil {
-		t.Errorf("the leader was told %v: %d of %d, %q", atLeader, len(by), len(methodCalls()), by)
+		t.Errorf("the leader received metadata %v: %d of %d calls marked as forwarded by %q", atLeader, len(by), len(methodCalls()), by)
 	}
 }
 
@@ -237,7 +237,7 @@ func TestLocalWaitReportsPositionsThenGrant(t *testing.T) {
 		node.End("a")
 		expectGrant(t, second, "owner 2")
 		if m, err := second.Recv(); err != io.EOF {
-			t.Errorf("after the end came %v, %v", m, err)
+			t.Errorf("got %v, %v after the grant, want EOF", m, err)
 		}
 	})
 }
@@ -248,16 +248,16 @@ var waitStages = []struct {
 	what string
 	take func(t *testing.T, node *fakenode.Node, stream func() waitStream)
 }{
-	{"being decided", func(_ *testing.T, node *fakenode.Node, stream func() waitStream) {
+	{"not yet queued", func(_ *testing.T, node *fakenode.Node, stream func() waitStream) {
 		node.Intercept(func(ctx context.Context, _ any, _ func() error) error {
 			<-ctx.Done()
 			return &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
 		})
 		stream()
 	}},
-	{"in line", func(t *testing.T, _ *fakenode.Node, stream func() waitStream) { expectPosition(t, stream(), 1, "me") }},
-	{"with a place that nobody read", func(_ *testing.T, _ *fakenode.Node, stream func() waitStream) { stream() }},
-	{"with an answer that nobody read", func(t *testing.T, node *fakenode.Node, stream func() waitStream) {
+	{"queued", func(t *testing.T, _ *fakenode.Node, stream func() waitStream) { expectPosition(t, stream(), 1, "me") }},
+	{"with an unread position", func(_ *testing.T, _ *fakenode.Node, stream func() waitStream) { stream() }},
+	{"with an unread grant", func(t *testing.T, node *fakenode.Node, stream func() waitStream) {
 		expectPosition(t, stream(), 1, "me")
 		node.End("a")
 	}},
@@ -280,7 +280,7 @@ func TestLocalWaitEndsWithItsContextAtEveryStage(t *testing.T) {
 				synctest.Wait()
 				for range 2 { // further reads return the same error
 					if m, err := stream.Recv(); err == nil || err == io.EOF {
-						t.Errorf("it ended with %v, %v, want an error", m, err)
+						t.Errorf("got %v, %v, want an error", m, err)
 					}
 				}
 			})
@@ -297,7 +297,7 @@ func TestLocalWaitEndsWithItsDeadline(t *testing.T) {
 		stream := startWait(t, ctx, local, waitForA(1, true))
 		expectPosition(t, stream, 1, "me")
 		if m, err := stream.Recv(); err == nil || err == io.EOF {
-			t.Errorf("it ended with %v, %v, want an error", m, err)
+			t.Errorf("got %v, %v, want an error", m, err)
 		}
 		if backend := <-atNode; backend.Err() != context.DeadlineExceeded {
 			t.Errorf("the backend's context ended with %v", backend.Err())
@@ -313,7 +313,7 @@ func TestLocalWaitFailsWithCanceledContext(t *testing.T) {
 		for {
 			m, err := startWait(t, ctx, local, waitForA(1, true)).Recv()
 			if err == io.EOF || err == nil && m.GetInfo() != nil {
-				t.Fatalf("it ended with %v, %v, want an error", m, err)
+				t.Fatalf("got %v, %v, want an error", m, err)
 			}
 			if err != nil {
 				return // a queue position may come first, if the node has accepted the wait
@@ -352,7 +352,7 @@ func TestLocalStopEndsWaitingCalls(t *testing.T) {
 		}
 		local.Stop() // a second call does nothing
 		if took := time.Since(began); took != 0 {
-			t.Errorf("all that took %v", took)
+			t.Errorf("the calls took %v to end, want 0", took)
 		}
 	})
 }

@@ -64,12 +64,12 @@ func TestUnreadPagesAreLimited(t *testing.T) {
 	call := o.call
 	list := &semav1.ListRequest{Prefix: "shipping/"}
 	call(semav1.Sema_List_FullMethodName, total, list)
-	await(t, "as many pages are made as may be", func() bool { return built() >= most })
+	await(t, "the limit of pages is reached", func() bool { return built() >= most })
 	before := len(g.Requests())
 	call(semav1.Sema_Get_FullMethodName, 100, &semav1.GetRequest{Name: "shipping/1"})
-	await(t, "small answers are made", func() bool { return len(g.Requests()) >= before+100 })
+	await(t, "small requests are served", func() bool { return len(g.Requests()) >= before+100 })
 	if n := built(); n != most {
-		t.Errorf("%d pages are made, want %d", n, most)
+		t.Errorf("%d pages were built, want %d", n, most)
 	}
 	if _, err := g.client(shipping).List(testContext(t), list); err != nil {
 		t.Errorf("another client: %v", err)
@@ -80,7 +80,7 @@ func TestUnreadPagesAreLimited(t *testing.T) {
 	}
 	before = built()
 	call(semav1.Sema_List_FullMethodName, total, list)
-	await(t, "pages are made when others were given up", func() bool { return built() >= before+most })
+	await(t, "pages are built after others were canceled", func() bool { return built() >= before+most })
 
 	_ = o.frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 20})
 	_ = o.frames.WriteWindowUpdate(0, 1<<30)
@@ -88,7 +88,7 @@ func TestUnreadPagesAreLimited(t *testing.T) {
 	for read := 0; read < total; {
 		frame, err := o.frames.ReadFrame()
 		if err != nil {
-			t.Fatalf("after %d answers: %v", read, err)
+			t.Fatalf("after %d responses: %v", read, err)
 		}
 		if headers, ok := frame.(*http2.HeadersFrame); ok && headers.StreamEnded() {
 			read++
@@ -118,7 +118,7 @@ func TestUnreadTouchAllResponsesAreLimited(t *testing.T) {
 			rejected++
 		}
 	}
-	await(t, "the others are carried out", func() bool { return len(g.Requests()) == most })
+	await(t, "the other calls are executed", func() bool { return len(g.Requests()) == most })
 }
 
 // A waiting call keeps its request in memory, including unknown fields, so its size is limited.
@@ -128,6 +128,6 @@ func TestLargeWaitRequestIsRejected(t *testing.T) {
 	m.Timeout.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, 1000, protowire.BytesType), make([]byte, 100<<10)))
 	_, err := transport.ReceiveWait(g.client(shipping), testContext(t), m, func(*semav1.WaitResponse) error { return nil })
 	if !errors.Is(transport.ErrorFromStatus(err), sema.ErrInvalid) {
-		t.Errorf("%v, want that it is too large", err)
+		t.Errorf("got %v, want ErrInvalid", err)
 	}
 }

@@ -90,7 +90,7 @@ func TestQueuesRoundTrip(t *testing.T) {
 		page = roundTrip(t, page)
 		for i := range page.GetLines()[min(1, len(page.GetLines())):] {
 			if before, name := page.GetLines()[i].GetName(), page.GetLines()[i+1].GetName(); before >= name {
-				t.Fatalf("the line of %q comes before that of %q", before, name)
+				t.Fatalf("the queue of %q comes before that of %q", before, name)
 			}
 		}
 		if lines := transport.LinesFromWire(page.GetLines()); !reflect.DeepEqual(lines, b.page.Lines) {
@@ -109,10 +109,10 @@ func TestMissingQueueFieldsAreZero(t *testing.T) {
 		t.Errorf("empty tickets became %+v", got)
 	}
 	if got := transport.LineFromWire(nil); got != nil {
-		t.Errorf("no line became %+v", got)
+		t.Errorf("a nil queue became %+v", got)
 	}
 	if got := transport.LinesFromWire([]*semav1.Line{nil}); len(got) != 1 || got[""] != nil {
-		t.Errorf("an empty line became %+v", got)
+		t.Errorf("an empty queue became %+v", got)
 	}
 }
 
@@ -136,15 +136,15 @@ func TestGetAndListReportWaiters(t *testing.T) {
 			t.Fatal(err)
 		}
 		if a, b := transport.InfoFromWire(got.GetInfo()).Waiting, transport.InfosFromWire(page.GetInfos())[0].Waiting; a != 3 || b != 3 {
-			t.Errorf("get tells of %d who wait, list of %d, want 3", a, b)
+			t.Errorf("Get reports %d waiters and List %d, want 3", a, b)
 		}
 		line := transport.LineFromWire(got.GetLine())
 		if len(line) != tc.want || !reflect.DeepEqual(transport.LinesFromWire(page.GetLines())["a"], line) {
-			t.Fatalf("asked for %d, got %+v, and in the list %v", tc.line, line, page.GetLines())
+			t.Fatalf("requested %d waiters, got %+v from Get and %v from List", tc.line, line, page.GetLines())
 		}
 		for i, ticket := range line {
 			if want := waitForA(byte(i+1), false).GetOwner(); ticket.Position != i+1 || ticket.Owner != want || ticket.Since.Before(began) || ticket.Since.After(time.Now()) {
-				t.Errorf("place %d is %+v, want that of %s", i+1, ticket, want)
+				t.Errorf("waiter %d is %+v, want owner %s", i+1, ticket, want)
 			}
 		}
 	}
@@ -157,7 +157,7 @@ func TestNumberOfListedWaitersIsLimited(t *testing.T) {
 		t.Helper()
 		var invalid *sema.InvalidError
 		if !errors.As(transport.ErrorFromStatus(err), &invalid) || invalid.Field != "line" {
-			t.Errorf("%s: %v, want the field line refused", what, err)
+			t.Errorf("%s: got %v, want an InvalidError for the field line", what, err)
 		}
 	}
 	for _, n := range []uint32{transport.MaxPageSize + 1, 1<<31 - 1, 1 << 31, math.MaxUint32} {
@@ -167,8 +167,8 @@ func TestNumberOfListedWaitersIsLimited(t *testing.T) {
 		expectInvalid("list", err)
 	}
 	for _, n := range []int{-1, math.MinInt, transport.MaxPageSize + 1} {
-		expectInvalid("get in the process", transport.GetRequest{Name: "a", Line: n}.Validate())
-		expectInvalid("list in the process", transport.ListRequest{Line: n}.Validate())
+		expectInvalid("GetRequest.Validate", transport.GetRequest{Name: "a", Line: n}.Validate())
+		expectInvalid("ListRequest.Validate", transport.ListRequest{Line: n}.Validate())
 	}
 	for _, n := range []int{0, 1, transport.MaxPageSize} {
 		if err := errors.Join(transport.GetRequest{Name: "a", Line: n}.Validate(), transport.ListRequest{Line: n}.Validate()); err != nil {
@@ -176,6 +176,6 @@ func TestNumberOfListedWaitersIsLimited(t *testing.T) {
 		}
 	}
 	if n := len(node.Requests()); n != 0 {
-		t.Errorf("the backend was asked %d times", n)
+		t.Errorf("the backend received %d requests", n)
 	}
 }

@@ -83,19 +83,19 @@ func TestIncompleteUnauthenticatedMessagesAreLimited(t *testing.T) {
 	if after := heap(); after > before+32<<20 {
 		t.Errorf("the heap has grown from %d to %d MiB", before>>20, after>>20)
 	}
-	await(t, "the log tells why", func() bool { return strings.Contains(log.String(), "too many incomplete messages") })
+	await(t, "the reason is logged", func() bool { return strings.Contains(log.String(), "too many incomplete messages") })
 }
 
 // Silent and unauthenticated connections do not keep authenticated clients from connecting.
 func TestUnauthenticatedConnectionsDoNotBlockClients(t *testing.T) {
 	for name, connect := range map[string]func(*testing.T, *securedNode){
 		"silent": func(t *testing.T, g *securedNode) { dialSilently(t, g.addr) },
-		"nameless": func(t *testing.T, g *securedNode) {
+		"unauthenticated": func(t *testing.T, g *securedNode) {
 			conn := g.connect("", nil)
 			conn.Connect()
 			for s := conn.GetState(); s != connectivity.Ready; s = conn.GetState() {
 				if !conn.WaitForStateChange(testContext(t), s) {
-					t.Fatal("not let in")
+					t.Fatal("the connection was not accepted")
 				}
 			}
 		},
@@ -117,7 +117,7 @@ func TestUnauthenticatedConnectionsDoNotBlockClients(t *testing.T) {
 				t.Errorf("a new client: %v", err)
 			}
 			if err := get(mine); err != nil {
-				t.Errorf("one that was there: %v", err)
+				t.Errorf("the existing client: %v", err)
 			}
 		})
 	}

@@ -26,8 +26,8 @@ func grpcAdapters(t *testing.T, conn *grpc.ClientConn) map[string]func(*transpor
 	t.Cleanup(s.Close)
 	onPosition := func(sema.Place) {}
 	return map[string]func(*transport.Call){
-		"in an exchange": func(c *transport.Call) { s.Do(testContext(t), c, 0, onPosition) },
-		"of its own": func(c *transport.Call) {
+		"multiplexed": func(c *transport.Call) { s.Do(testContext(t), c, 0, onPosition) },
+		"unary": func(c *transport.Call) {
 			c.Answer = c.Unary(testContext(t), semav1.NewSemaClient(conn), onPosition)
 		},
 	}
@@ -60,7 +60,7 @@ func attemptOf(req any) sema.Attempt {
 func TestClientLimitRejectsOnlyNewAttempts(t *testing.T) {
 	const x, y = "shipping/x", "shipping/y"
 	none, limit := sema.Attempt{}, &sema.LimitError{Of: "clients for identity shipping", Most: 2}
-	for _, adapter := range []string{"in an exchange", "of its own"} {
+	for _, adapter := range []string{"multiplexed", "unary"} {
 		g := serveSecured(t, true, nil)
 		g.reload(twoClients)
 		do := grpcAdapters(t, g.connect(shipping, nil))[adapter]
@@ -78,8 +78,8 @@ func TestClientLimitRejectsOnlyNewAttempts(t *testing.T) {
 			{"a wait by the second", transport.MethodWait, y, attemptBy(2, 1), false, attemptBy(2, 1), nil},
 			{"an acquire by a third", transport.MethodAcquire, x, attemptBy(3, 1), false, none, limit},
 			{"a wait by a third", transport.MethodWait, x, attemptBy(3, 1), false, none, limit},
-			{"an undo by a third", transport.MethodRelease, x, attemptBy(3, 1), true, none, limit},
-			{"an undo by the first", transport.MethodRelease, y, attemptBy(1, 7), true, attemptBy(1, 7), nil},
+			{"a cancellation by a third", transport.MethodRelease, x, attemptBy(3, 1), true, none, limit},
+			{"a cancellation by the first", transport.MethodRelease, y, attemptBy(1, 7), true, attemptBy(1, 7), nil},
 			{"a touch by a third", transport.MethodTouch, x, attemptBy(3, 0), false, none, nil},
 			{"a touch by the second", transport.MethodTouch, x, attemptBy(2, 0), false, attemptBy(2, 0), nil},
 			{"a get", transport.MethodGet, x, attemptBy(3, 1), false, none, nil},
@@ -98,7 +98,7 @@ func TestClientLimitRejectsOnlyNewAttempts(t *testing.T) {
 			}
 			received, err := g.Requests()[before:], transport.ErrorFromStatus(c.Err)
 			if !matchesError(err, step.err) || step.err == nil && (len(received) != 1 || attemptOf(received[0]) != step.received) || step.err != nil && len(received) > 0 {
-				t.Errorf("%s %s: %v, and the node was asked %+v; want %v, or it to be asked as %v", step.what, adapter, err, received, step.err, step.received)
+				t.Errorf("%s %s: %v, and the backend received %+v; want error %v or attempt %v", step.what, adapter, err, received, step.err, step.received)
 			}
 		}
 	}
@@ -138,13 +138,13 @@ func touchAll(t *testing.T, ctx context.Context, g *securedNode, c semav1.SemaCl
 	before := len(g.Requests())
 	_, err := c.TouchAll(ctx, m)
 	if received := g.Requests()[before:]; err != nil || len(received) != 1 || attemptOf(received[0]) != want {
-		t.Errorf("%v by client %d: the node was asked %+v, %v, want it to be as %v", names, client, received, err, want)
+		t.Errorf("%v by client %d: the backend received %+v, error %v; want attempt %v", names, client, received, err, want)
 	}
 }
 
 // A call that the rate limit rejects does not count as a new client.
 func TestClientLimitIgnoresRateLimitedCalls(t *testing.T) {
-	for _, adapter := range []string{"in an exchange", "of its own"} {
+	for _, adapter := range []string{"multiplexed", "unary"} {
 		g := serveSecured(t, true, nil)
 		g.reload(twoClients)
 		do := grpcAdapters(t, g.connect(limited, nil))[adapter]
@@ -159,15 +159,15 @@ func TestClientLimitIgnoresRateLimitedCalls(t *testing.T) {
 		for client := byte(2); client < 4; client++ {
 			var limit *sema.LimitError
 			if err := acquire(client); !errors.As(err, &limit) || !strings.HasPrefix(limit.Of, "requests") {
-				t.Errorf("%s, beyond the rate: %v", adapter, err)
+				t.Errorf("%s, above the rate: %v", adapter, err)
 			}
 		}
 		g.reload(strings.Replace(twoClients, "requests-per-second: 1, burst: 5", "requests-per-second: 1000000", 1))
 		if err := acquire(4); err != nil {
-			t.Errorf("%s, the second that is let in: %v", adapter, err)
+			t.Errorf("%s, second client: %v", adapter, err)
 		}
 		if err := acquire(5); !errors.Is(err, sema.ErrLimit) {
-			t.Errorf("%s, the third: %v", adapter, err)
+			t.Errorf("%s, third client: %v", adapter, err)
 		}
 	}
 }

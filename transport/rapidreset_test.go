@@ -54,13 +54,13 @@ func TestRapidResetLatency(t *testing.T) {
 	p50, p99 := latency(time.Second)
 	end()
 	resets, took := lis.resets(), time.Since(start).Seconds()
-	t.Logf("beside connections with %v resets in %.1f s: p50 %v, p99 %v; without them %v and %v", resets, took, p50, p99, quiet50, quiet99)
+	t.Logf("with %v resets per connection in %.1f s: p50 %v, p99 %v; without them %v and %v", resets, took, p50, p99, quiet50, quiet99)
 	if len(resets) < attackers {
 		t.Errorf("%d connections, want %d", len(resets), attackers)
 	}
 	for _, n := range resets {
 		if most := 600 + 2000*took; n > most { // a reset costs half a credit net; the rest allows for initial credit and buffering
-			t.Errorf("%.0f calls of a connection were opened and reset, want %.0f at the most: a client that only costs is to wait", n, most)
+			t.Errorf("%.0f calls of a connection were opened and reset, want at most %.0f", n, most)
 		}
 	}
 	if p99 > 10*time.Second {
@@ -153,7 +153,7 @@ func attack(t *testing.T, ca *pkitest.CA, addr string) (end func()) {
 	})
 	t.Cleanup(end)
 	if _, err := stdout.Read(make([]byte, 1)); err != nil {
-		t.Fatalf("the attacker has not begun: %v", err)
+		t.Fatalf("the attacker did not start: %v", err)
 	}
 	return end
 }
@@ -197,7 +197,7 @@ func resetAll(dir string, until io.Reader, out io.Writer) error {
 		})
 	}
 	underWay.Wait()
-	_, err = fmt.Fprintln(out, "under way")
+	_, err = fmt.Fprintln(out, "started")
 	all.Wait()
 	return err
 }

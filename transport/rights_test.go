@@ -45,12 +45,12 @@ func TestHolderIsRedactedWithoutReadPermission(t *testing.T) {
 			}
 			return holder
 		},
-		"acquire in an exchange": func(ctx context.Context, c semav1.SemaClient) *semav1.Info {
+		"multiplexed acquire": func(ctx context.Context, c semav1.SemaClient) *semav1.Info {
 			k := openTestExchange(t, ctx, c)
 			k.send(&semav1.Call{Id: 1, Request: &semav1.Call_Acquire{Acquire: &semav1.AcquireRequest{Name: name, Owner: "o", Timeout: minute}}})
 			return k.response(1).GetAcquire().GetInfo()
 		},
-		"wait in an exchange": func(ctx context.Context, c semav1.SemaClient) *semav1.Info {
+		"multiplexed wait": func(ctx context.Context, c semav1.SemaClient) *semav1.Info {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			k := openTestExchange(t, ctx, c)
@@ -82,13 +82,13 @@ func TestHolderIsRedactedWithoutReadPermission(t *testing.T) {
 			for kind, call := range calls {
 				info := call(testContext(t), g.client(shipping))
 				if info.GetOwner() != wantOwner || info.GetToken() != wantToken {
-					t.Errorf("%s, decided by %s, with the right to read %v: held by %q with token %d", kind, servedBy, reads, info.GetOwner(), info.GetToken())
+					t.Errorf("%s, served by %s, read permission %v: held by %q with token %d", kind, servedBy, reads, info.GetOwner(), info.GetToken())
 				}
 				if fence := info.GetSharing().GetFence(); (fence != "") != reads {
-					t.Errorf("%s, decided by %s, with the right to read %v: the fence %q has tokens", kind, servedBy, reads, fence)
+					t.Errorf("%s, served by %s, read permission %v: got fence %q", kind, servedBy, reads, fence)
 				}
 				if info.GetStatus() != semav1.Status_OWNED_BY_SOMEONE_ELSE || info.GetExpiresAt() == nil || info.GetCreatedAt() == nil {
-					t.Errorf("%s, decided by %s: clients need the status and the times of %v", kind, servedBy, info)
+					t.Errorf("%s, served by %s: got %v, want a status and times", kind, servedBy, info)
 				}
 			}
 		}
@@ -129,7 +129,7 @@ func TestForceReleaseRedactsOwnerWithoutReadPermission(t *testing.T) {
 			t.Errorf("with %s: %v, %v; want owner %q", rights, resp, err, want)
 		}
 		if !strings.Contains(g.log.String(), `owner="the holder"`) {
-			t.Errorf("with %s: the audit log does not say whose hold was ended", rights)
+			t.Errorf("with %s: the audit log does not name the owner", rights)
 		}
 	}
 }

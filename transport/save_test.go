@@ -66,7 +66,7 @@ func TestSaveAbortsOnlyForStalledClient(t *testing.T) {
 			t.Errorf("a slow client: %d bytes, %v", file.Len(), err)
 		}
 		if req := b.requests()[0]; req != (transport.SaveRequest{Stale: true}) {
-			t.Errorf("asked was %+v", req)
+			t.Errorf("the backend received %+v", req)
 		}
 		<-b.ended
 
@@ -105,9 +105,9 @@ func TestSaveToleratesSlowBackend(t *testing.T) {
 // Backup errors keep their identity. A backend that does not support backups returns Unimplemented.
 func TestSaveErrorsKeepIdentity(t *testing.T) {
 	t.Parallel()
-	unused := &saveStream{ctx: t.Context(), read: func(*semav1.SaveResponse) error { return errors.New("nothing was to be sent") }}
+	unused := &saveStream{ctx: t.Context(), read: func(*semav1.SaveResponse) error { return errors.New("unexpected send") }}
 	if err := transport.SaveOver(&cannedBackend{}, &semav1.SaveRequest{}, unused); status.Code(err) != codes.Unimplemented {
-		t.Errorf("of a backend without backups: %v", err)
+		t.Errorf("backend without Saver: %v", err)
 	}
 	b := &saver{ended: make(chan error, 1)}
 	for _, want := range []error{sema.ErrOverloaded, sema.ErrNotLeader, sema.ErrClosed} {

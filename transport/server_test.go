@@ -25,11 +25,11 @@ func TestOversizedMessageIsRejected(t *testing.T) {
 		t.Errorf("got %v, want ResourceExhausted", err)
 	}
 	if n := len(node.Requests()); n != 0 {
-		t.Error("the backend was asked")
+		t.Error("the request reached the backend")
 	}
 	_, err = node.client.Get(testContext(t), &semav1.GetRequest{Name: strings.Repeat("x", transport.MaxMessageBytes-100)})
 	if !errors.Is(transport.ErrorFromStatus(err), sema.ErrInvalid) || len(err.Error()) > 1000 {
-		t.Errorf("just below: got %.2000v, want a short ErrInvalid", err)
+		t.Errorf("just below the limit: got %.2000v, want a short ErrInvalid", err)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestInvalidRequestsDoNotReachTheBackend(t *testing.T) {
 		}
 	}
 	if n := len(node.Requests()); n != 0 {
-		t.Errorf("the backend was asked %d times", n)
+		t.Errorf("the backend received %d requests", n)
 	}
 }
 
@@ -145,7 +145,7 @@ func TestReflectionListsServices(t *testing.T) {
 	}
 	for _, want := range []string{"sema.v1.Sema", "grpc.health.v1.Health"} {
 		if !slices.Contains(names, want) {
-			t.Errorf("reflection tells of %q, and not of %s", names, want)
+			t.Errorf("reflection lists %q, want %s among them", names, want)
 		}
 	}
 }
@@ -170,12 +170,12 @@ func TestStopLetsCallsFinish(t *testing.T) {
 	}()
 	close(proceed)
 	if err := <-acquired; err != nil {
-		t.Errorf("a call that was under way: %v", err)
+		t.Errorf("pending call: %v", err)
 	}
 	<-stopped
 	node.server.Stop(t.Context()) // a second call does nothing
 	if _, err := node.client.Acquire(testContext(t), acquireA()); status.Code(err) != codes.Unavailable {
-		t.Errorf("a call after that: %v", err)
+		t.Errorf("call after Stop: %v", err)
 	}
 }
 
@@ -201,6 +201,6 @@ func TestStopEndsCallsThatTakeTooLong(t *testing.T) {
 		t.Error("Stop did not wait for the handler")
 	}
 	if err := <-acquired; err == nil {
-		t.Error("the call has an answer")
+		t.Error("the call succeeded")
 	}
 }

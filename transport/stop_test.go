@@ -33,7 +33,7 @@ func TestStopDoesNotWaitForIdleCalls(t *testing.T) {
 	defer cancel()
 	m.server.Stop(ctx)
 	if ctx.Err() != nil {
-		t.Error("stopping took all the time that it was given")
+		t.Error("Stop took its whole grace period")
 	}
 	if err := transport.ErrorFromStatus(<-call); err == nil {
 		t.Error("a call without a leader succeeded")

@@ -94,7 +94,7 @@ func TestStreamBatchesConcurrentCalls(t *testing.T) {
 			}
 		})
 	}
-	pollUntil(t, "all have called", func() bool { return rpcclient.Inspect(s).Open == callers })
+	pollUntil(t, "all calls are open", func() bool { return rpcclient.Inspect(s).Open == callers })
 	open()
 	wg.Wait()
 	if n := count.sent.Load(); n != 1 {
@@ -117,11 +117,11 @@ func TestStreamSplitsLargeBatches(t *testing.T) {
 			}
 		})
 	}
-	pollUntil(t, "all have called", func() bool { return rpcclient.Inspect(s).Open == 2500 })
+	pollUntil(t, "all calls are open", func() bool { return rpcclient.Inspect(s).Open == 2500 })
 	open()
 	wg.Wait()
 	if n := count.sent.Load(); n < 4 || n > 10 {
-		t.Errorf("they took %d messages", n)
+		t.Errorf("the calls took %d messages, want 4 to 10", n)
 	}
 }
 
@@ -145,11 +145,11 @@ func TestStreamCancelBeforeSendHasNoEffect(t *testing.T) {
 			}
 		})
 	}
-	pollUntil(t, "all have called", func() bool { return rpcclient.Inspect(s).Open == 3000 })
+	pollUntil(t, "all calls are open", func() bool { return rpcclient.Inspect(s).Open == 3000 })
 	cancel()
 	wg.Wait()
 	if n := rpcclient.Inspect(s).Queued; n > 2500 {
-		t.Errorf("%d calls that were given up wait to be sent", n)
+		t.Errorf("%d canceled calls are still queued", n)
 	}
 	c = newAcquire("b")
 	if sent := s.Do(t.Context(), c, time.Millisecond, nil); sent || status.Code(c.Err) != codes.DeadlineExceeded {
@@ -158,10 +158,10 @@ func TestStreamCancelBeforeSendHasNoEffect(t *testing.T) {
 	open()
 	c = newAcquire("c")
 	if sent := s.Do(t.Context(), c, patience, nil); !sent || c.Err != nil {
-		t.Errorf("then: sent %v, %v", sent, c.Err)
+		t.Errorf("after connecting: sent %v, %v", sent, c.Err)
 	}
 	if n := len(node.Requests()); n != 1 {
-		t.Errorf("the node was asked %d times", n)
+		t.Errorf("the backend received %d requests", n)
 	}
 }
 
@@ -173,13 +173,13 @@ func TestStreamCancelAfterSendReachesNode(t *testing.T) {
 	done := make(chan bool, 1)
 	c := newAcquire("slow")
 	go func() { done <- s.Do(ctx, c, time.Hour, nil) }()
-	take(t, arrived, "the node was asked")
+	take(t, arrived, "the call to reach the node")
 	cancel()
-	if sent := take(t, done, "the call ended"); !sent || status.Code(c.Err) != codes.Canceled {
+	if sent := take(t, done, "the call to end"); !sent || status.Code(c.Err) != codes.Canceled {
 		t.Errorf("sent %v, %v", sent, c.Err)
 	}
-	if err := take(t, ended, "the node gave it up"); err != context.Canceled {
-		t.Errorf("at the node it ended with %v", err)
+	if err := take(t, ended, "the node to cancel the call"); err != context.Canceled {
+		t.Errorf("the node's context ended with %v", err)
 	}
 }
 
@@ -198,7 +198,7 @@ func TestStreamTimeoutIsPerCall(t *testing.T) {
 		}
 		c = newAcquire(limit.what)
 		if s.Do(t.Context(), c, patience, nil); c.Err != nil {
-			t.Errorf("%s: the next one: %v", limit.what, c.Err)
+			t.Errorf("%s: next call: %v", limit.what, c.Err)
 		}
 	}
 	var wg sync.WaitGroup
@@ -240,7 +240,7 @@ func TestStreamRejectsUnencodableCalls(t *testing.T) {
 		}
 	}
 	if rpcclient.Inspect(s).Active {
-		t.Error("there is an exchange")
+		t.Error("a stream was opened")
 	}
 	empty := newAcquire("") // can be encoded, but the node rejects it
 	if s.Do(t.Context(), empty, patience, nil); !errors.Is(transport.ErrorFromStatus(empty.Err), sema.ErrInvalid) {
@@ -266,12 +266,12 @@ func TestStreamReconnectsAfterFailure(t *testing.T) {
 		})
 	}
 	for range callers {
-		take(t, arrived, "the node was asked")
+		take(t, arrived, "the call to reach the node")
 	}
 	addr.Store(second.addr)
 	first.kill()
 	wg.Wait()
-	pollUntil(t, "the next node answers", func() bool {
+	pollUntil(t, "the second node responds", func() bool {
 		c := newAcquire("b")
 		sent := s.Do(t.Context(), c, patience, nil)
 		if c.Err != nil && status.Code(c.Err) != codes.Unavailable {
@@ -280,7 +280,7 @@ func TestStreamReconnectsAfterFailure(t *testing.T) {
 		return c.Err == nil
 	})
 	if second.Holder("b").Owner != "me" {
-		t.Error("somebody else answered")
+		t.Error("the call did not reach the second node")
 	}
 }
 
@@ -387,8 +387,8 @@ func TestStreamToleratesInvalidResponses(t *testing.T) {
 		answers []*semav1.Answer
 		want    codes.Code
 	}{
-		{"a place in line", []*semav1.Answer{{Id: 1, Response: place}}, codes.Internal},
-		{"another method's answer", []*semav1.Answer{{Id: 1, Response: &semav1.Answer_Release{}}}, codes.Internal},
+		{"a queue position", []*semav1.Answer{{Id: 1, Response: place}}, codes.Internal},
+		{"another method's response", []*semav1.Answer{{Id: 1, Response: &semav1.Answer_Release{}}}, codes.Internal},
 		{"none", []*semav1.Answer{{Id: 1}}, codes.Internal},
 		{"to another call", []*semav1.Answer{{Id: 2, Response: place}, {Id: 0}, {Id: 1, Response: &semav1.Answer_Acquire{}}}, codes.OK},
 		{"twice", []*semav1.Answer{{Id: 1, Response: &semav1.Answer_Acquire{}}, {Id: 1, Response: &semav1.Answer_Release{}}}, codes.OK},
@@ -424,7 +424,7 @@ func TestStreamCloseCancelsCalls(t *testing.T) {
 		})
 	}
 	for range 10 {
-		take(t, arrived, "the node was asked")
+		take(t, arrived, "the call to reach the node")
 	}
 	s.Close()
 	if rpcclient.Inspect(s).Active {
@@ -434,10 +434,10 @@ func TestStreamCloseCancelsCalls(t *testing.T) {
 	s.Close() // a second call does nothing
 	c := newAcquire("a")
 	if sent := s.Do(t.Context(), c, 0, nil); sent || status.Code(c.Err) != codes.Canceled {
-		t.Errorf("after that: sent %v, %v", sent, c.Err)
+		t.Errorf("after Close: sent %v, %v", sent, c.Err)
 	}
 	for range 10 {
-		take(t, ended, "the node gave it up")
+		take(t, ended, "the node to cancel the call")
 	}
 	transport.NewStream(node.conn).Close() // a Stream that was never used
 }
@@ -464,14 +464,14 @@ func TestStreamReportsPositionsOnCallersGoroutine(t *testing.T) {
 				if _, err := node.client.Release(testContext(t), &semav1.ReleaseRequest{Name: "a", Attempt: waitForA(client+1, false).GetAttempt()}); err != nil {
 					t.Error(err)
 				}
-				pollUntil(t, "the place has come", func() bool { return rpcclient.Inspect(s).Position == 3-int(client) })
+				pollUntil(t, "the position arrives", func() bool { return rpcclient.Inspect(s).Position == 3-int(client) })
 			}
 		case 1:
 			release()
 		}
 	})
 	if !sent || c.Err != nil || c.Info.Status != sema.Acquired || c.Info.Name != "a" || fmt.Sprint(places) != "[4 1]" {
-		t.Errorf("sent %v, %+v, told the places %v, want 4 and then the latest, 1", sent, c.Answer, places)
+		t.Errorf("sent %v, %+v, positions %v; want [4 1]", sent, c.Answer, places)
 	}
 }
 
@@ -485,15 +485,15 @@ func TestStreamWaitWithoutPositionCallback(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan bool, 1)
 	go func() { done <- s.Do(ctx, c, 0, nil) }()
-	atNode := take(t, waits, "it came")
-	pollUntil(t, "it waits", func() bool { return len(node.Line("a")) == 1 })
+	atNode := take(t, waits, "the wait to reach the node")
+	pollUntil(t, "the waiter is queued", func() bool { return len(node.Line("a")) == 1 })
 	cancel()
-	if sent := take(t, done, "the call ended"); !sent || status.Code(c.Err) != codes.Canceled {
+	if sent := take(t, done, "the call to end"); !sent || status.Code(c.Err) != codes.Canceled {
 		t.Errorf("sent %v, %v", sent, c.Err)
 	}
-	eventually(t, "it waits no more", atNode.Done())
+	eventually(t, "the node to cancel the wait", atNode.Done())
 	if line := node.Line("a"); len(line) != 1 { // the waiter keeps its position
-		t.Errorf("in line are %v", line)
+		t.Errorf("got queue %v, want one waiter", line)
 	}
 }
 
@@ -516,12 +516,12 @@ func TestStreamDrains(t *testing.T) {
 		wg.Go(func() {
 			c := newAcquire(fmt.Sprint("early ", i))
 			if s.Do(t.Context(), c, 0, nil); c.Err != nil {
-				t.Errorf("a call that was under way: %v", c.Err)
+				t.Errorf("pending call: %v", c.Err)
 			}
 		})
 	}
 	for range callers {
-		take(t, received, "the node was asked")
+		take(t, received, "the call to reach the node")
 	}
 	addr.Store(second.addr)
 	stopped := make(chan struct{})
@@ -529,18 +529,18 @@ func TestStreamDrains(t *testing.T) {
 		defer close(stopped)
 		first.server.Stop(context.Background())
 	}()
-	pollUntil(t, "the node has said that it stops", func() bool { return !rpcclient.Inspect(s).Active })
-	pollUntil(t, "another node answers", func() bool {
+	pollUntil(t, "the node announces its shutdown", func() bool { return !rpcclient.Inspect(s).Active })
+	pollUntil(t, "the second node responds", func() bool {
 		c := newAcquire("late")
 		s.Do(t.Context(), c, 100*time.Millisecond, nil)
 		return c.Err == nil
 	})
 	if second.Holder("late") == (sema.Info{}) {
-		t.Error("the node that stops has answered")
+		t.Error("the late call did not reach the second node")
 	}
 	close(proceed)
 	wg.Wait()
-	eventually(t, "it stopped", stopped)
+	eventually(t, "Stop to return", stopped)
 }
 
 // During a shutdown, each call succeeds, is not sent, or fails with an unknown outcome. None is lost.
@@ -566,7 +566,7 @@ func TestStreamLosesNoCallWhenANodeStops(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "calls were answered", stopping)
+	eventually(t, "the first calls to complete", stopping)
 	node.server.Stop(testContext(t))
 	wg.Wait()
 }

@@ -203,7 +203,7 @@ func drawInfo(t *rapid.T) sema.Info {
 		ExpiresAt: drawTime(t, "expires"), CreatedAt: drawTime(t, "created"), UpdatedAt: drawTime(t, "updated"),
 		Waiting: int(rapid.Uint32().Draw(t, "waiting")), Expired: rapid.Bool().Draw(t, "expired"),
 	}
-	if rapid.Bool().Draw(t, "on terms") {
+	if rapid.Bool().Draw(t, "has terms") {
 		info.SetPermitUsage(rapid.IntRange(0, math.MaxInt32).Draw(t, "in use"), rapid.IntRange(0, sema.MaxPermits).Draw(t, "limit"))
 		info.SetSharing(sema.Sharing{Terms: drawTerms(t), Holders: rapid.IntRange(0, math.MaxInt32).Draw(t, "holders"), Finished: rapid.Bool().Draw(t, "finished"),
 			Slots: drawText(t, "slots"), Fence: drawText(t, "fence")})
@@ -230,7 +230,7 @@ func drawCall(t *rapid.T) wire.Call {
 	if acquires {
 		c.Owner, c.Timeout = drawText(t, "owner"), time.Duration(rapid.Int64().Draw(t, "timeout"))
 		c.Positions = c.Method == wire.MethodWait && rapid.Bool().Draw(t, "positions")
-		if rapid.Bool().Draw(t, "on terms") {
+		if rapid.Bool().Draw(t, "has terms") {
 			terms := drawTerms(t)
 			c.Terms = &terms
 		}
@@ -255,7 +255,7 @@ func drawAnswer(t *rapid.T, c *wire.Call) {
 	case wire.MethodGet:
 		for range rapid.IntRange(0, 3).Draw(t, "tickets") {
 			c.Tickets = append(c.Tickets, sema.Ticket{Position: int(rapid.Uint32().Draw(t, "position")), Owner: drawText(t, "ticket.owner"), Since: drawTime(t, "since")})
-			if rapid.Bool().Draw(t, "waits on terms") {
+			if rapid.Bool().Draw(t, "waiter has terms") {
 				c.Tickets[len(c.Tickets)-1].Terms = drawTerms(t).Canonical()
 			}
 		}
@@ -312,7 +312,7 @@ func TestResponseEncodingMatchesProtobuf(t *testing.T) {
 		for range rapid.IntRange(0, 4).Draw(rt, "answers") {
 			id, c := rapid.Uint64().Draw(rt, "id"), drawCall(rt)
 			m := new(semav1.Answer)
-			if c.Method == wire.MethodWait && rapid.Bool().Draw(rt, "in line") {
+			if c.Method == wire.MethodWait && rapid.Bool().Draw(rt, "queued") {
 				place := sema.Place{Position: int(rapid.Uint32().Draw(rt, "position")), Holder: drawInfo(rt)}
 				encoded = wire.AppendPlace(encoded, id, &place, c.Name)
 				holder := wire.InfoToWire(place.Holder)
@@ -367,7 +367,7 @@ func TestExchangeReadsAnyValidEncoding(t *testing.T) {
 		{"a method of another type", []byte{0x18, 0x02, 0x08, 0x02}, decodedCall{ID: 2, None: true}},
 		{"two methods", []byte{0x42, 0x00, 0x1a, 0x03, 0x0a, 0x01, 'a', 0x3a, 0x00}, decodedCall{Call: wire.Call{Method: wire.MethodGet}}},
 		{"a call and then a cancel", []byte{0x1a, 0x03, 0x0a, 0x01, 'a', 0x42, 0x00}, decodedCall{Cancel: true}},
-		{"a time limit beyond all", append([]byte{0x10}, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01, 0x42, 0x00),
+		{"the largest time limit", append([]byte{0x10}, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01, 0x42, 0x00),
 			decodedCall{Cancel: true, Timeout: wire.MaxTimeout}},
 	} {
 		got, err := decodeCalls(append([]byte{0x0a, byte(len(tc.call))}, tc.call...))
@@ -398,7 +398,7 @@ func TestExchangeErrorsAreNeverNil(t *testing.T) {
 	odd := &wire.Call{Method: wire.MethodGet}
 	odd.Err = status.Error(codes.Aborted, "\xff")
 	if got, _, err := decodeAnswers(wire.AppendAnswer(nil, 1, odd)); err != nil || len(got) != 1 || got[0].Err == nil {
-		t.Errorf("an error that cannot travel: read %+v, %v", got, err)
+		t.Errorf("unencodable error: read %+v, %v", got, err)
 	}
 }
 

@@ -47,7 +47,7 @@ func (s *startingNode) Abandon(call *transport.Started) { s.abandoned <- call }
 // next returns the next started call.
 func (s *startingNode) next(t testing.TB) *transport.Started {
 	t.Helper()
-	return take(t, s.started, "a call was begun")
+	return take(t, s.started, "a call to start")
 }
 
 func take[T any](t testing.TB, from <-chan T, what string) T {
@@ -96,7 +96,7 @@ func (k *testExchange) response(id uint64) *semav1.Answer {
 	k.t.Helper()
 	a := k.next()
 	if a.GetId() != id {
-		k.t.Fatalf("answered %v, want an answer to %d", a, id)
+		k.t.Fatalf("got %v, want a response to call %d", a, id)
 	}
 	return a
 }
@@ -106,7 +106,7 @@ func (k *testExchange) next() *semav1.Answer {
 	for len(k.got) == 0 {
 		m, err := k.stream.Recv()
 		if err != nil {
-			k.t.Fatalf("waiting for an answer: %v", err)
+			k.t.Fatalf("waiting for a response: %v", err)
 		}
 		k.got, k.drains = m.GetAnswers(), k.drains || m.GetDraining()
 	}
@@ -161,7 +161,7 @@ func (k *testExchange) expectEnd(code codes.Code) {
 		case err == io.EOF && code == codes.OK, err != nil && err != io.EOF && status.Code(err) == code:
 			return
 		default:
-			k.t.Fatalf("%v, %v, %v, want the end with %v", k.got, m, err, code)
+			k.t.Fatalf("got %v, %v, %v; want the stream to end with %v", k.got, m, err, code)
 		}
 	}
 }
@@ -188,7 +188,7 @@ func TestExchangeRespondsOutOfOrder(t *testing.T) {
 		grant(started[i])
 		a := k.response(uint64(i) + 1)
 		if info := a.GetAcquire().GetInfo(); info.GetStatus() != semav1.Status_ACQUIRED || info.GetToken() != 7 || info.GetName() != "" {
-			t.Errorf("answered %v", a)
+			t.Errorf("unexpected response %v", a)
 		}
 	}
 	if err := k.stream.CloseSend(); err != nil {
@@ -224,14 +224,14 @@ func TestExchangeDeadlineIsPerCall(t *testing.T) {
 	k.expectError(1, codes.DeadlineExceeded)
 	k.send(acquireCall(3, "b"))
 	if a := k.response(3); a.GetAcquire() == nil {
-		t.Errorf("answered %v", a)
+		t.Errorf("unexpected response %v", a)
 	}
-	if err := take(t, ended, "the call ended"); err != context.DeadlineExceeded || len(ended) != 0 {
-		t.Errorf("it ended with %v, and %d others did", err, len(ended))
+	if err := take(t, ended, "the call to end"); err != context.DeadlineExceeded || len(ended) != 0 {
+		t.Errorf("got %v and %d other ended calls, want DeadlineExceeded and none", err, len(ended))
 	}
 	k.send(cancelCall(2))
-	if err := take(t, ended, "the call ended"); err != context.Canceled {
-		t.Errorf("the other one ended with %v", err)
+	if err := take(t, ended, "the call to end"); err != context.Canceled {
+		t.Errorf("the canceled call ended with %v", err)
 	}
 }
 
@@ -245,7 +245,7 @@ func TestExchangePassesDeadlineToStarter(t *testing.T) {
 		t.Errorf("%v left, want the hour", left)
 	}
 	if d := s.next(t).Deadline; !d.IsZero() {
-		t.Errorf("a call without a limit has until %v", d)
+		t.Errorf("a call without a time limit has the deadline %v", d)
 	}
 }
 
@@ -269,19 +269,19 @@ func TestExchangeCancelsWait(t *testing.T) {
 		}
 	}
 	if !queued[1] || !queued[2] {
-		t.Fatalf("told %v", queued)
+		t.Fatalf("got positions for %v, want calls 1 and 2", queued)
 	}
-	ctxs := []context.Context{take(t, waits, "a wait came"), take(t, waits, "a wait came")}
+	ctxs := []context.Context{take(t, waits, "a wait to reach the node"), take(t, waits, "a wait to reach the node")}
 	k.send(cancelCall(1), cancelCall(99)) // there is no call 99
 	select {
 	case <-ctxs[0].Done():
 	case <-ctxs[1].Done():
 	case <-time.After(patience):
-		t.Fatal("the wait goes on")
+		t.Fatal("the canceled wait did not end")
 	}
 	k.send(cancelCall(2))
-	eventually(t, "the wait ended", ctxs[0].Done())
-	eventually(t, "the wait ended", ctxs[1].Done())
+	eventually(t, "the wait to end", ctxs[0].Done())
+	eventually(t, "the wait to end", ctxs[1].Done())
 	if err := k.stream.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
@@ -294,8 +294,8 @@ func TestExchangeCancelsStartedCall(t *testing.T) {
 	k.send(acquireCall(1, "a"), acquireCall(2, "b"))
 	first, second := s.next(t), s.next(t)
 	k.send(cancelCall(1), acquireCall(3, "c"))
-	if call := take(t, s.abandoned, "the call was given up"); call != first {
-		t.Fatalf("given up was %q", call.Name)
+	if call := take(t, s.abandoned, "the call to be abandoned"); call != first {
+		t.Fatalf("abandoned %q, want the first call", call.Name)
 	}
 	third := s.next(t)
 	if err := k.stream.CloseSend(); err != nil {
@@ -317,8 +317,8 @@ func TestExchangeRejectsDuplicateCallID(t *testing.T) {
 	first := s.next(t)
 	k.send(acquireCall(1, "b"), acquireCall(2, "c"))
 	k.expectEnd(codes.InvalidArgument)
-	if call := take(t, s.abandoned, "what was open was given up"); call != first || len(s.started) != 0 {
-		t.Errorf("given up was %q, and %d were begun after the fault", call.Name, len(s.started))
+	if call := take(t, s.abandoned, "the open call to be abandoned"); call != first || len(s.started) != 0 {
+		t.Errorf("abandoned %q and started %d calls after the violation", call.Name, len(s.started))
 	}
 	grant(first)                                      // its response is dropped
 	k = openTestExchange(t, testContext(t), m.client) // the connection can still be used
@@ -345,7 +345,7 @@ func TestExchangeStopsAtFirstViolation(t *testing.T) {
 		t.Errorf("ended with %.500v", err)
 	}
 	if n := len(s.started); n != 1 {
-		t.Errorf("%d were begun", n)
+		t.Errorf("started %d calls, want 1", n)
 	}
 }
 
@@ -383,11 +383,11 @@ func TestExchangeRejectsInvalidCallsIndividually(t *testing.T) {
 	k.send(anonymous)
 	k.expectError(5, codes.InvalidArgument)
 	if len(node.Requests()) != 0 {
-		t.Errorf("the backend was asked %v", node.Requests())
+		t.Errorf("the backend received %v", node.Requests())
 	}
 	k.send(acquireCall(4, "a"))
 	if a := k.response(4); a.GetAcquire().GetInfo().GetStatus() != semav1.Status_ACQUIRED {
-		t.Errorf("answered %v", a)
+		t.Errorf("unexpected response %v", a)
 	}
 }
 
@@ -444,7 +444,7 @@ func TestExchangeStopsReadingWhileResponsesAreUnread(t *testing.T) {
 		}
 		sent <- k.stream.CloseSend()
 	}()
-	eventually(t, "as many were begun as may be open", q.full)
+	eventually(t, "the limit of open calls", q.full)
 
 	other := openTestExchange(t, testContext(t), m.client)
 	for id := range uint64(200) {
@@ -454,7 +454,7 @@ func TestExchangeStopsReadingWhileResponsesAreUnread(t *testing.T) {
 	// A call stops counting as open once gRPC has accepted its response. gRPC accepts as many as fit in
 	// its windows, plus one message.
 	if n := q.begun.Load() - 200; n > 6*open {
-		t.Errorf("%d of %d calls were begun, and no answer was read", n, all)
+		t.Errorf("%d of %d calls were started although no response was read", n, all)
 	}
 	read := map[uint64]bool{}
 	for {
@@ -469,7 +469,7 @@ func TestExchangeStopsReadingWhileResponsesAreUnread(t *testing.T) {
 		}
 	}
 	if err := <-sent; err != nil || len(read) != all {
-		t.Errorf("%d answers to %d calls, %v", len(read), all, err)
+		t.Errorf("got %d responses to %d calls, %v", len(read), all, err)
 	}
 }
 
@@ -487,7 +487,7 @@ func TestExchangeLimitsOpenCalls(t *testing.T) {
 	for id := range uint64(3 * open) {
 		call := s.next(t)
 		if n := len(s.started); n > open-1 {
-			t.Fatalf("%d are open", n+1)
+			t.Fatalf("%d calls are open", n+1)
 		}
 		grant(call)
 		k.response(id)
@@ -518,11 +518,11 @@ func TestExchangeLimitsListedWaiters(t *testing.T) {
 		answer <- struct{}{}
 		m, err := k.stream.Recv()
 		if err != nil || len(m.GetAnswers()) != 1 {
-			t.Fatalf("answered %v, %v", m, err)
+			t.Fatalf("got %v, %v; want one response", m, err)
 		}
 	}
 	if n := most.Load(); n > transport.MaxTickets/transport.MaxPageSize {
-		t.Errorf("%d were open at once", n)
+		t.Errorf("%d calls were open at once", n)
 	}
 }
 
@@ -555,7 +555,7 @@ func TestExchangeKeepsReadingAtWaitLimit(t *testing.T) {
 	k.response(1000)
 	k.send(waitCall(1001, 101))
 	if err := k.errorOfNext(1001); !errors.Is(err, sema.ErrFull) || !strings.Contains(err.Error(), "40 waiting requests") {
-		t.Errorf("one more was told %v", err)
+		t.Errorf("wait beyond the limit: got %v, want ErrFull", err)
 	}
 	k.send(cancelCall(0))
 	for id := uint64(2000); len(w.arrived) == 0; id++ { // a new wait is accepted once the first has ended
@@ -585,10 +585,10 @@ func TestExchangeForwardsStartedCalls(t *testing.T) {
 	call.By.Answered()
 	a := k.response(1)
 	if a.GetAcquire().GetInfo().GetStatus() != semav1.Status_ACQUIRED || a.GetLeader() != "clients.of.n1:1" {
-		t.Errorf("answered %v", a)
+		t.Errorf("unexpected response %v", a)
 	}
 	if n := len(leader.Requests()); n != 1 || leader.Holder("a").Owner != "me" {
-		t.Errorf("the leader was asked %d times", n)
+		t.Errorf("the leader received %d requests", n)
 	}
 
 	k.send(acquireCall(2, "b")) // a call that may have taken effect is not forwarded
@@ -600,7 +600,7 @@ func TestExchangeForwardsStartedCalls(t *testing.T) {
 	k.send(acquireCall(3, "c")) // nor is a canceled call
 	call = s.next(t)
 	k.send(cancelCall(3))
-	take(t, s.abandoned, "it was given up")
+	take(t, s.abandoned, "the call to be abandoned")
 	call.Err = notLeader
 	call.By.Answered()
 	if err := k.stream.CloseSend(); err != nil {
@@ -608,7 +608,7 @@ func TestExchangeForwardsStartedCalls(t *testing.T) {
 	}
 	k.expectEnd(codes.OK)
 	if n := len(leader.Requests()); n != 1 {
-		t.Errorf("the leader was asked %d times", n)
+		t.Errorf("the leader received %d requests", n)
 	}
 }
 
@@ -625,14 +625,14 @@ func TestExchangeAbandonsCallsOnDisconnect(t *testing.T) {
 	k.send(waitCall(100, 1))
 	cancel()
 	for range started {
-		take(t, s.abandoned, "it was given up")
+		take(t, s.abandoned, "the call to be abandoned")
 	}
 	for _, call := range started {
 		call.Err = &sema.NotLeaderError{}
 		call.By.Answered()
 	}
 	if n := len(s.Requests()); n > 1 { // only the wait
-		t.Errorf("it asked elsewhere, %d times", n)
+		t.Errorf("the backend received %d requests, want no retries", n)
 	}
 }
 
@@ -662,7 +662,7 @@ func TestExchangeDrains(t *testing.T) {
 	}
 	select {
 	case <-stopped:
-		t.Error("it stopped with calls under way")
+		t.Error("Stop returned while calls were pending")
 	default:
 	}
 	grant(second)
@@ -670,7 +670,7 @@ func TestExchangeDrains(t *testing.T) {
 	grant(first)
 	k.response(1)
 	k.expectEnd(codes.OK)
-	eventually(t, "it stopped", stopped)
+	eventually(t, "Stop to return", stopped)
 }
 
 func TestExchangeEndsWaitsOnStop(t *testing.T) {

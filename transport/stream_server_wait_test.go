@@ -45,24 +45,24 @@ func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
 	k := openTestExchange(t, testContext(t), node.client)
 	k.send(waitCall(1, 1), waitCall(2, 2), waitCall(3, 3))
 	if err := k.errorOfNext(3); !errors.Is(err, sema.ErrFull) {
-		t.Errorf("what does not fit was told %v", err)
+		t.Errorf("wait beyond the limit: got %v, want ErrFull", err)
 	}
 	first, second := w.next(t), w.next(t)
 	if now, most := waits.Read(); now != 2 || most != 2 {
-		t.Errorf("%d wait, of %d", now, most)
+		t.Errorf("got %d waiting calls with a limit of %d", now, most)
 	}
 	first.By.(transport.PlaceAsker).Placed(sema.Place{Position: 3, Holder: sema.Info{Status: sema.Acquired, Name: "a", Owner: "o", Token: 1}})
 	if a := k.response(1); a.GetWait().GetPosition() != 3 || a.GetWait().GetHolder().GetOwner() != "o" {
-		t.Errorf("the place was told as %v", a)
+		t.Errorf("got %v, want position 3", a)
 	}
 	grant(first)
 	if a := k.response(1); a.GetWait().GetInfo().GetToken() != 7 {
-		t.Errorf("the grant was told as %v", a)
+		t.Errorf("got %v, want token 7", a)
 	}
 	grant(second)
 	k.response(2)
 	if now, _ := waits.Read(); now != 0 {
-		t.Errorf("%d wait in the end", now)
+		t.Errorf("got %d waiting calls after the grants, want 0", now)
 	}
 }
 
@@ -71,8 +71,8 @@ func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
 func TestAsyncWaitEndsWithCause(t *testing.T) {
 	ends := func(t *testing.T, w waitStartingNode, want error) {
 		t.Helper()
-		if err := take(t, w.ended, "the wait is ended"); err != want {
-			t.Errorf("it was ended because of %v, want %v", err, want)
+		if err := take(t, w.ended, "EndWait"); err != want {
+			t.Errorf("got cause %v, want %v", err, want)
 		}
 	}
 	timed := func(id uint64, limit time.Duration) *semav1.Call {
@@ -80,7 +80,7 @@ func TestAsyncWaitEndsWithCause(t *testing.T) {
 		c.TimeoutMicros = uint64(limit.Microseconds())
 		return c
 	}
-	t.Run("its caller, its time and its connection", func(t *testing.T) {
+	t.Run("cancel, timeout and disconnect", func(t *testing.T) {
 		w := newWaitStarter()
 		ctx, disconnect := context.WithCancel(testContext(t))
 		k := openTestExchange(t, ctx, serveBackend(t, "n1", w, nil, nil).client)
@@ -91,7 +91,7 @@ func TestAsyncWaitEndsWithCause(t *testing.T) {
 		k.send(timed(3, time.Millisecond))
 		ends(t, w, context.DeadlineExceeded)
 		if err := k.errorOfNext(3); !errors.Is(err, sema.ErrOutcomeUnknown) {
-			t.Errorf("answered %v", err)
+			t.Errorf("unexpected response %v", err)
 		}
 		for range 3 {
 			w.next(t)
@@ -101,7 +101,7 @@ func TestAsyncWaitEndsWithCause(t *testing.T) {
 		disconnect()
 		ends(t, w, context.Canceled)
 	})
-	t.Run("its node", func(t *testing.T) {
+	t.Run("node stops", func(t *testing.T) {
 		w := newWaitStarter()
 		node := serveBackend(t, "n1", w, nil, nil)
 		k := openTestExchange(t, testContext(t), node.client)
@@ -110,7 +110,7 @@ func TestAsyncWaitEndsWithCause(t *testing.T) {
 		go node.kill()
 		ends(t, w, context.Canceled)
 	})
-	t.Run("its right", func(t *testing.T) {
+	t.Run("permission revoked", func(t *testing.T) {
 		w := newWaitStarter()
 		g := serveSecured(t, true, func(cfg *transport.ServerConfig) { cfg.Backend = w })
 		k := openTestExchange(t, testContext(t), g.client(shipping))
@@ -119,14 +119,14 @@ func TestAsyncWaitEndsWithCause(t *testing.T) {
 			c.GetWait().Name = name
 			k.send(c)
 			if call := w.next(t); call.Account.Identity != "shipping" {
-				t.Errorf("on the account of %+v", call.Account)
+				t.Errorf("got account %+v, want shipping", call.Account)
 			}
 		}
 		g.reload(strings.ReplaceAll(rules, `"shipping/"`, `"else/"`))
 		ends(t, w, context.Canceled)
 		k.errorOfNext(0)
 		if n := len(w.ended); n != 0 {
-			t.Errorf("%d more were ended, who have the right", n)
+			t.Errorf("%d permitted waits were also ended", n)
 		}
 	})
 }
@@ -149,16 +149,16 @@ func TestFollowerForwardsWaitsOnOneStream(t *testing.T) {
 	}
 	k.expectPositions(ids...)
 	if open, exchanges := calls.Open(); open != waits || exchanges != 1 {
-		t.Errorf("%d calls are open at the leader, in %d exchanges", open, exchanges)
+		t.Errorf("%d calls are open at the leader, on %d streams", open, exchanges)
 	}
 	<-e.awaiting
 	if n := len(e.awaiting); n != 0 {
-		t.Errorf("%d more look out for another leader", n)
+		t.Errorf("got %d more calls of AwaitLeader, want none", n)
 	}
 	e.elected <- sema.Leader{ID: "n3", RaftAddr: "127.0.0.1:1"}
 	for range waits {
 		if err := k.nextFailure(); !errors.Is(err, sema.ErrOutcomeUnknown) {
-			t.Errorf("with another leader: %v", err)
+			t.Errorf("after the leader change: %v", err)
 		}
 	}
 }

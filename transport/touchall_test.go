@@ -54,18 +54,18 @@ func TestTouchAllReturnsOutcomesInOrder(t *testing.T) {
 		}
 		outcomes := transport.OutcomesFromWire(resp)
 		if len(outcomes) != len(req.Holds) {
-			t.Fatalf("through %s: %d answers to %d touches", target.id, len(outcomes), len(req.Holds))
+			t.Fatalf("through %s: got %d outcomes for %d renewals", target.id, len(outcomes), len(req.Holds))
 		}
 		for i, o := range outcomes {
 			gone := i%3 == 0
 			touched := leader.Holder(req.Holds[i].Name).ExpiresAt
 			if gone != errors.Is(o.Err, sema.ErrNotHeld) || !gone && (o.Err != nil || !o.ExpiresAt.Equal(touched)) {
-				t.Errorf("through %s: touch %d: %+v, want gone %v, until %v", target.id, i, o, gone, touched)
+				t.Errorf("through %s: touch %d: %+v, want ErrNotHeld = %v, expiry %v", target.id, i, o, gone, touched)
 			}
 		}
 		requests := leader.Requests()
 		if got := requests[len(requests)-1]; !reflect.DeepEqual(got, req) {
-			t.Errorf("through %s: the leader was asked %+v, want %+v", target.id, got, req)
+			t.Errorf("through %s: the leader received %+v, want %+v", target.id, got, req)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestTouchOutcomeErrorsRoundTrip(t *testing.T) {
 	add(context.DeadlineExceeded, sema.ErrOutcomeUnknown)
 	resp, err := c.TouchAll(testContext(t), &semav1.TouchAllRequest{})
 	if err != nil || len(resp.GetOutcomes()) != len(want) {
-		t.Fatalf("%d answers, %v, want %d", len(resp.GetOutcomes()), err, len(want))
+		t.Fatalf("got %d outcomes, %v, want %d", len(resp.GetOutcomes()), err, len(want))
 	}
 	for i, got := range transport.OutcomesFromWire(resp) {
 		if !errors.Is(got.Err, want[i]) {
@@ -126,7 +126,7 @@ func TestUnknownTouchCodeIsAnError(t *testing.T) {
 		t.Errorf("an empty outcome became %+v", got[2])
 	}
 	if none := transport.OutcomesFromWire(nil); len(none) != 0 {
-		t.Errorf("no answer became %+v", none)
+		t.Errorf("a nil response became %+v", none)
 	}
 }
 
@@ -153,9 +153,9 @@ func TestTouchAllRejectsInvalidRequests(t *testing.T) {
 		code  codes.Code
 		field string
 	}{
-		{"more than there may be", manyHolds(transport.MaxTouches+1, 1), codes.InvalidArgument, "holds"},
-		{"more than a message holds", manyHolds(transport.MaxTouches, 20), codes.ResourceExhausted, ""},
-		{"a hold without a name", manyHolds(1, 0), codes.InvalidArgument, "name"},
+		{"too many locks", manyHolds(transport.MaxTouches+1, 1), codes.InvalidArgument, "holds"},
+		{"too large a message", manyHolds(transport.MaxTouches, 20), codes.ResourceExhausted, ""},
+		{"a lock without a name", manyHolds(1, 0), codes.InvalidArgument, "name"},
 		{"too long a name", manyHolds(2, sema.MaxNameBytes+1), codes.InvalidArgument, "name"},
 		{"a bad name among others", bad, codes.InvalidArgument, "name"},
 		{"a client of 15 bytes", short, codes.InvalidArgument, "attempt.client"},
@@ -172,7 +172,7 @@ func TestTouchAllRejectsInvalidRequests(t *testing.T) {
 		}
 	}
 	if n := len(node.Requests()); n != 0 {
-		t.Errorf("the backend was asked %d times", n)
+		t.Errorf("the backend received %d requests", n)
 	}
 }
 
@@ -189,6 +189,6 @@ func TestLargestTouchAllFitsInMessage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := transport.OutcomesFromWire(resp); !reflect.DeepEqual(got, n.outcomes) {
-		t.Error("the answers came back changed")
+		t.Error("the outcomes differ from the backend's")
 	}
 }

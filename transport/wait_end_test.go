@@ -24,7 +24,7 @@ func stopInTime(t testing.TB, m *testNode) {
 	patience := testContext(t)
 	m.server.Stop(patience)
 	if patience.Err() != nil {
-		t.Error("Stop was held up")
+		t.Error("Stop took its whole grace period")
 	}
 }
 
@@ -33,8 +33,8 @@ func TestStopEndsWaitsAsUnknown(t *testing.T) {
 		what string
 		stop func(leader, follower *testNode) *testNode
 	}{
-		{"at the node that leads", func(leader, _ *testNode) *testNode { return leader }},
-		{"at the node that passed them on", func(_, follower *testNode) *testNode { return follower }},
+		{"leader", func(leader, _ *testNode) *testNode { return leader }},
+		{"follower", func(_, follower *testNode) *testNode { return follower }},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), newFakeLeaders())
@@ -76,7 +76,7 @@ func TestStopEndsWaitBeforeItIsQueued(t *testing.T) {
 		return &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
 	})
 	stream := startWait(t, testContext(t), node.client, waitForA(1, false))
-	eventually(t, "the wait is being decided", arrived)
+	eventually(t, "the wait to reach the backend", arrived)
 	stopInTime(t, node)
 	expectEnd(t, stream, sema.ErrOutcomeUnknown)
 }
@@ -125,8 +125,8 @@ func TestDisconnectCancelsWait(t *testing.T) {
 		what  string
 		leave func(m *testNode, cancel func())
 	}{
-		{"by cancelling", func(_ *testNode, cancel func()) { cancel() }},
-		{"by closing its connection", func(m *testNode, _ func()) { _ = m.conn.Close() }},
+		{"cancel", func(_ *testNode, cancel func()) { cancel() }},
+		{"close", func(m *testNode, _ func()) { _ = m.conn.Close() }},
 	} {
 		for _, through := range []string{"directly", "through a follower"} {
 			t.Run(tc.what+", "+through, func(t *testing.T) {
@@ -143,9 +143,9 @@ func TestDisconnectCancelsWait(t *testing.T) {
 				expectPosition(t, startWait(t, ctx, target.client, waitForA(1, false)), 1, "me")
 				tc.leave(target, cancel)
 				backend := <-atLeader
-				eventually(t, "the backend's context ends", backend.Done())
+				eventually(t, "the backend's context to end", backend.Done())
 				if backend.Err() != context.Canceled {
-					t.Errorf("it ended with %v, want Canceled: the client may come back", backend.Err())
+					t.Errorf("got %v, want Canceled, because the client may resume", backend.Err())
 				}
 			})
 		}
@@ -166,13 +166,13 @@ func TestWaitDeadlineReachesBackendAsTimeout(t *testing.T) {
 				_, err = stream.Recv()
 			}
 			if status.Code(err) != codes.DeadlineExceeded && !errors.Is(transport.ErrorFromStatus(err), sema.ErrOutcomeUnknown) {
-				t.Errorf("through %s: the client is told %v", target.id, err)
+				t.Errorf("through %s: the client got %v", target.id, err)
 			}
 		}
 		backend := <-atLeader
-		eventually(t, "the backend's context ends", backend.Done())
+		eventually(t, "the backend's context to end", backend.Done())
 		if backend.Err() != context.DeadlineExceeded {
-			t.Errorf("through %s: it ended with %v, want DeadlineExceeded", target.id, backend.Err())
+			t.Errorf("through %s: the backend's context ended with %v, want DeadlineExceeded", target.id, backend.Err())
 		}
 	}
 }
@@ -216,12 +216,12 @@ func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 		what     string
 		places   int
 		patience time.Duration
-	}{{"a few places", fit, patience}, {"places without end", math.MaxInt, 500 * time.Millisecond}} {
+	}{{"a few positions", fit, patience}, {"endless positions", math.MaxInt, 500 * time.Millisecond}} {
 		t.Run(tc.what, func(t *testing.T) {
 			reported := make(chan struct{})
 			k := &positionNode{ends: make(chan error, 1), report: func(ctx context.Context, report func(sema.Place)) {
 				for i := 0; i < tc.places && ctx.Err() == nil; i++ {
-					report(sema.Place{Position: 1, Holder: sema.Info{Owner: "the same for all that time"}})
+					report(sema.Place{Position: 1, Holder: sema.Info{Owner: "the holder of the lock 'a'"}})
 					if i == fit-1 {
 						close(reported)
 					}
@@ -229,7 +229,7 @@ func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 			}}
 			node := serveBackend(t, "n1", k, nil, nil)
 			startWait(t, testContext(t), node.client, waitForA(1, true)) // the responses are never read
-			eventually(t, "the wait has a lot to read", reported)
+			eventually(t, "positions to be sent", reported)
 			for i := range 200 {
 				m := acquireA()
 				m.Name, m.Attempt = fmt.Sprint("other ", i), nil
@@ -240,7 +240,7 @@ func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 			patience := withTimeout(t, tc.patience)
 			node.server.Stop(patience)
 			if tc.places == fit && patience.Err() != nil {
-				t.Error("Stop was held up")
+				t.Error("Stop took its whole grace period")
 			}
 			<-k.ends // Stop has waited for this
 		})
@@ -274,6 +274,6 @@ func TestManyWaitsOnOneConnectionAreFIFO(t *testing.T) {
 		releaseA(t, node.client, hold)
 	}
 	if line := node.Line("a"); len(line) != 0 {
-		t.Errorf("%d are left in line", len(line))
+		t.Errorf("%d waiters are left in the queue", len(line))
 	}
 }

@@ -35,24 +35,24 @@ func TestWaitsAreRejectedAtMemoryLimit(t *testing.T) {
 	expectPosition(t, startWait(t, own, node.client, waitForA(3, false)), 3, "me")
 	expectPosition(t, startWait(t, ctx, node.client, waitForA(4, false)), 4, "me")
 	if now, most := node.server.Waits(); now != 4 || most != 4 {
-		t.Errorf("%d wait, of %d", now, most)
+		t.Errorf("got %d waiting calls with a limit of %d", now, most)
 	}
 
 	var full *sema.FullError
 	k.send(waitCall(5, 5))
 	if err := k.errorOfNext(5); !errors.As(err, &full) || !strings.Contains(full.Of, "node n1") || full.Used != full.Most || full.Most != 4*dispatch.WaitBytes || full.Advice == "" {
-		t.Errorf("the fifth was told %v", err)
+		t.Errorf("fifth wait: got %v, want a FullError", err)
 	}
 	expectEnd(t, startWait(t, ctx, node.client, waitForA(6, false)), sema.ErrFull)
 	k.send(retriedWait(7, 17)) // retries may use a quarter more
 	k.expectPositions(7)
 	k.send(retriedWait(8, 8))
 	if err := k.errorOfNext(8); !errors.Is(err, sema.ErrOverloaded) || errors.Is(err, sema.ErrFull) {
-		t.Errorf("one that comes back was told %v, want to try again", err)
+		t.Errorf("retry beyond the limit: got %v, want ErrOverloaded", err)
 	}
 	for _, req := range node.Requests() {
 		if w, ok := req.(fakenode.Wait); ok && (w.Attempt.Client == sema.ClientID(id16(5)) || w.Attempt.Client == sema.ClientID(id16(6)) || w.Attempt.Client == sema.ClientID(id16(8))) {
-			t.Errorf("who was refused has asked the backend: %+v", w)
+			t.Errorf("a rejected wait reached the backend: %+v", w)
 		}
 	}
 
@@ -78,15 +78,15 @@ func TestForwardedWaitsTakeMoreMemory(t *testing.T) {
 	k.send(waitCall(1, 1))
 	k.expectPositions(1)
 	if now, most := waits.Read(); now != 1 || most != 1 {
-		t.Errorf("%d waits, of %d", now, most)
+		t.Errorf("got %d waiting calls with a limit of %d", now, most)
 	}
 	before := len(leader.Requests())
 	k.send(waitCall(2, 2))
 	if err := k.errorOfNext(2); !errors.Is(err, sema.ErrFull) || !strings.Contains(err.Error(), "node n2") {
-		t.Errorf("the second was told %v", err)
+		t.Errorf("second wait: got %v, want ErrFull from n2", err)
 	}
 	if n := len(leader.Requests()); n != before {
-		t.Errorf("the leader was asked %d times more", n-before)
+		t.Errorf("the leader received %d more requests", n-before)
 	}
 }
 
@@ -97,7 +97,7 @@ func (k *testExchange) expectPositions(ids ...uint64) {
 	for queued := map[uint64]bool{}; !containsAll(queued, ids); {
 		a := k.next()
 		if a.GetWait().GetPosition() == 0 {
-			k.t.Fatalf("answered %v, want a place for each of %v", a, ids)
+			k.t.Fatalf("got %v, want a position for each of %v", a, ids)
 		}
 		queued[a.GetId()] = true
 	}

@@ -63,7 +63,7 @@ func expectPosition(t testing.TB, stream waitStream, position uint32, holder str
 	t.Helper()
 	m, err := stream.Recv()
 	if err != nil || m.GetInfo() != nil || m.GetPosition() != position || m.GetHolder().GetOwner() != holder {
-		t.Fatalf("told %v, %v, want position %d behind %s", m, err, position, holder)
+		t.Fatalf("got %v, %v, want position %d behind %s", m, err, position, holder)
 	}
 }
 
@@ -72,10 +72,10 @@ func expectGrant(t testing.TB, stream waitStream, owner string) *semav1.Info {
 	t.Helper()
 	m, err := stream.Recv()
 	if err != nil || m.GetInfo().GetStatus() != semav1.Status_ACQUIRED || m.GetInfo().GetOwner() != owner || m.GetPosition() != 0 {
-		t.Fatalf("answered %v, %v, want the hold of %s", m, err, owner)
+		t.Fatalf("got %v, %v, want a grant to %s", m, err, owner)
 	}
 	if more, err := stream.Recv(); err != io.EOF {
-		t.Fatalf("after the answer came %v, %v, want the end", more, err)
+		t.Fatalf("got %v, %v after the grant, want EOF", more, err)
 	}
 	return m.GetInfo()
 }
@@ -119,7 +119,7 @@ func TestWaitReportsPositionThenGrant(t *testing.T) {
 	release()
 	hold := expectGrant(t, stream, "owner 1")
 	if holder := node.Holder("a"); holder.Token != hold.GetToken() || holder.Owner != "owner 1" {
-		t.Errorf("granted %v, and %+v stands", hold, holder)
+		t.Errorf("granted %v, but the holder is %+v", hold, holder)
 	}
 }
 
@@ -157,7 +157,7 @@ func TestWaitReachesBackendUnchanged(t *testing.T) {
 	want := fakenode.Wait{AcquireRequest: transport.AcquireRequest{Name: "a", Owner: "owner 9", Timeout: 30 * time.Second, Retry: true, Positions: true,
 		Attempt: sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 7, LowestOpen: 5}}}
 	if got := node.Requests(); len(got) != 1 || got[0] != want {
-		t.Errorf("the backend was asked %+v, want %+v", got, want)
+		t.Errorf("the backend received %+v, want %+v", got, want)
 	}
 }
 
@@ -193,7 +193,7 @@ func TestInvalidWaitsDoNotReachTheBackend(t *testing.T) {
 		}
 	}
 	if n := len(node.Requests()); n != 0 {
-		t.Errorf("the backend was asked %d times", n)
+		t.Errorf("the backend received %d requests", n)
 	}
 }
 
@@ -211,7 +211,7 @@ func TestFollowerForwardsWaitAndRelaysPositions(t *testing.T) {
 	releaseA(t, follower.client, expectGrant(t, first, "owner 1"))
 	expectGrant(t, second, "owner 2")
 	if received, forwarded := fmt.Sprint(follower.Requests()), fmt.Sprint(leader.Requests()); received != forwarded {
-		t.Errorf("passed on\n%s\nof\n%s", forwarded, received)
+		t.Errorf("the leader received\n%s\nwant\n%s", forwarded, received)
 	}
 }
 
@@ -239,11 +239,11 @@ func TestForwardedWaitEndsOnLeaderChange(t *testing.T) {
 	stream := startWait(t, testContext(t), follower.client, waitForA(1, false))
 	expectPosition(t, stream, 1, "me")
 	if old := <-e.awaiting; old.ID != "n1" {
-		t.Errorf("it looks out for a successor of %q, want n1", old.ID)
+		t.Errorf("waited for a successor of %q, want n1", old.ID)
 	}
 	e.elected <- sema.Leader{ID: "n3", RaftAddr: "127.0.0.1:1"}
 	expectEnd(t, stream, sema.ErrOutcomeUnknown)
-	eventually(t, "the call at the old leader ends", (<-atLeader).Done())
+	eventually(t, "the call at the old leader to end", (<-atLeader).Done())
 }
 
 func TestForwardedWaitIsUnknownIfLeaderDies(t *testing.T) {

@@ -45,20 +45,20 @@ func TestHealthWatchesAreBounded(t *testing.T) {
 	conn := g.connect("", nil)
 	n, cancels := full(conn)
 	if n != clientport.MaxConnWatches {
-		t.Errorf("%d watches of a connection, want %d", n, clientport.MaxConnWatches)
+		t.Errorf("got %d watches on one connection, want %d", n, clientport.MaxConnWatches)
 	}
 	cancels[0]()
-	await(t, "one that has ended makes room", func() bool { _, err := watchHealth(t, conn); return err == nil })
+	await(t, "an ended watch frees its capacity", func() bool { _, err := watchHealth(t, conn); return err == nil })
 	for all := n; ; all += n {
 		if n, _ = full(g.connect("", nil)); n < clientport.MaxConnWatches {
 			if all+n != clientport.MaxWatches {
-				t.Errorf("%d watches of all connections, want %d", all+n, clientport.MaxWatches)
+				t.Errorf("got %d watches in total, want %d", all+n, clientport.MaxWatches)
 			}
 			break
 		}
 	}
 	if _, err := healthv1.NewHealthClient(conn).Check(testContext(t), &healthv1.HealthCheckRequest{}); err != nil {
-		t.Errorf("to ask once: %v", err)
+		t.Errorf("health check: %v", err)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestWatchesOfUnknownServicesDoNotLeak(t *testing.T) {
 	name := strings.Repeat("x", 50_000)
 	before := heap()
 	for i := range 400 {
-		await(t, "there is room for a watch", func() bool {
+		await(t, "a watch is accepted", func() bool {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			stream, err := client.Watch(ctx, &healthv1.HealthCheckRequest{Service: fmt.Sprint(i, name)})
@@ -91,6 +91,6 @@ func TestWatchesOfUnknownServicesDoNotLeak(t *testing.T) {
 		})
 	}
 	if kept := heap() - before; kept > 10<<20 {
-		t.Errorf("%d MB are kept", kept>>20)
+		t.Errorf("%d MiB are retained", kept>>20)
 	}
 }

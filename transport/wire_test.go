@@ -60,7 +60,7 @@ func TestMissingFieldsAreZero(t *testing.T) {
 		t.Errorf("no status became %+v", got)
 	}
 	if transport.AttemptToWire(sema.Attempt{}, true) != nil {
-		t.Error("no attempt became one")
+		t.Error("a zero attempt became a message")
 	}
 	for _, number := range []semav1.Status{-1, 256, 260} {
 		if got := transport.InfoFromWire(&semav1.Info{Status: number}).Status; got.Valid() {
@@ -136,14 +136,14 @@ func FuzzRequests(f *testing.F) {
 		err := node.conn.Invoke(t.Context(), "/sema.v1.Sema/"+name, &request, &response, grpc.ForceCodec(rawCodec{}))
 		select {
 		case err := <-invalid:
-			t.Errorf("the backend was asked for something invalid: %v", err)
+			t.Errorf("the backend received an invalid request: %v", err)
 		default:
 		}
 		switch status.Code(err) {
 		case codes.OK:
 		case codes.InvalidArgument, codes.FailedPrecondition, codes.NotFound, codes.Aborted:
 			if !isSemaError(transport.ErrorFromStatus(err)) {
-				t.Errorf("%s: %v is no error of the contract", name, err)
+				t.Errorf("%s: %v does not match an error of package sema", name, err)
 			}
 		case codes.Internal, codes.ResourceExhausted: // not a valid message, or too large
 		default:

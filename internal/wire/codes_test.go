@@ -38,6 +38,6 @@ func TestEveryErrorHasACodeName(t *testing.T) {
 		}
 	}
 	if got := CodeNumber(status.Error(codes.Code(999), "from afar")); got >= CallCodes {
-		t.Errorf("a code that nobody knows has the number %d", got)
+		t.Errorf("an unknown code has the number %d", got)
 	}
 }

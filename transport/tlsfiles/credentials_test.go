@@ -53,7 +53,7 @@ func TestWriteReportsRejectedCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-closed; err == nil {
-		t.Fatal("the server took a certificate of another authority")
+		t.Fatal("the server accepted a certificate from another CA")
 	}
 	if err := conn.SetWriteDeadline(time.Now().Add(30 * time.Second)); err != nil {
 		t.Fatal(err)
@@ -62,6 +62,6 @@ func TestWriteReportsRejectedCertificate(t *testing.T) {
 		_, err = conn.Write([]byte("hello"))
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) || !strings.Contains(err.Error(), "unknown certificate authority") {
-		t.Errorf("the client is told %q", err)
+		t.Errorf("got %q, want the server's alert", err)
 	}
 }

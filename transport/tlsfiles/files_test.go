@@ -100,7 +100,7 @@ func TestFilesAreWatched(t *testing.T) {
 		pkitest.Write(t, dir.path("cert.pem"), next.Cert)
 		want("a certificate without its key", "private key does not match", 1)
 		if files.Leaf().SerialNumber.Cmp(first) != 0 {
-			t.Error("a certificate is used whose key is not there")
+			t.Error("a certificate is in use without its key")
 		}
 		pkitest.Write(t, dir.path("key.pem"), next.Key)
 		want("the key, too", "loaded certificate", 1)
@@ -112,20 +112,20 @@ func TestFilesAreWatched(t *testing.T) {
 			pkitest.Write(t, dir.path("cert.pem"), bad)
 			want(name, "failed to reload", 1)
 			if files.Reload() == nil {
-				t.Errorf("%s: Reload does not say so", name)
+				t.Errorf("%s: Reload returned nil", name)
 			}
 			pkitest.Write(t, dir.path("cert.pem"), next.Cert)
-			want("mended", "valid again and unchanged", 1)
+			want("repaired", "valid again and unchanged", 1)
 		}
 		if err := os.Remove(dir.path("ca.pem")); err != nil {
 			t.Fatal(err)
 		}
-		want("a file that is gone", "no such file", 1)
+		want("a missing file", "no such file", 1)
 		other := pkitest.New(t)
 		pkitest.Write(t, dir.path("ca.pem"), append(bytes.Clone(ca.PEM), other.PEM...))
 		want("two authorities", "loaded certificate", 1)
 		if files.Reload() != nil || len(dir.takeLog()) > 0 {
-			t.Error("nothing has changed")
+			t.Error("reloading unchanged files failed or was logged")
 		}
 	})
 }
@@ -158,7 +158,7 @@ func TestReloadFollowsSwappedSymlink(t *testing.T) {
 		t.Fatal(err)
 	}
 	if files.Leaf().Equal(before) {
-		t.Error("what the link led to before is still used")
+		t.Error("the previous certificate is still in use")
 	}
 }
 
@@ -213,7 +213,7 @@ func TestExpiryIsLogged(t *testing.T) {
 		dir.put(ca.Issue(func(r *pki.Request) { r.From, r.To = time.Now(), time.Now().Add(2400*time.Hour) }), nil)
 		reload()
 		if logged := dir.takeLog(); strings.Contains(logged, "expired") || !strings.Contains(logged, "loaded certificate") {
-			t.Errorf("renewed, it says %s", logged)
+			t.Errorf("after the renewal, got log %q", logged)
 		}
 	})
 }
@@ -236,11 +236,11 @@ func TestOpenReportsAllErrors(t *testing.T) {
 		{"expired and no authority", late.Cert, late.Key, good.Cert, tlsfiles.Node, []string{"cert.pem", "expired at", "ca.pem", "is not a CA certificate"}},
 		{"not yet valid", early.Cert, early.Key, ca.PEM, tlsfiles.Node, []string{"is not valid before", "check the system clock"}},
 		{"another key", good.Cert, late.Key, ca.PEM, tlsfiles.Node, []string{"key.pem", "does not match"}},
-		{"a client's", client.Cert, client.Key, ca.PEM, tlsfiles.Node, []string{"do not include node.sema", "not valid for server authentication"}},
-		{"a client's as a server's", client.Cert, client.Key, ca.PEM, tlsfiles.Server, []string{"not valid for server authentication"}},
-		{"a client's as such", client.Cert, client.Key, ca.PEM, tlsfiles.Client, nil},
+		{"client certificate for a node", client.Cert, client.Key, ca.PEM, tlsfiles.Node, []string{"do not include node.sema", "not valid for server authentication"}},
+		{"client certificate for a server", client.Cert, client.Key, ca.PEM, tlsfiles.Server, []string{"not valid for server authentication"}},
+		{"client certificate for a client", client.Cert, client.Key, ca.PEM, tlsfiles.Client, nil},
 		{"a key among the authorities", good.Cert, good.Key, append(bytes.Clone(ca.PEM), good.Key...), tlsfiles.Node, []string{"private key"}},
-		{"a cut authority", good.Cert, good.Key, append(bytes.Clone(ca.PEM), ca.PEM[:50]...), tlsfiles.Node, []string{"ends in the middle"}},
+		{"truncated CA file", good.Cert, good.Key, append(bytes.Clone(ca.PEM), ca.PEM[:50]...), tlsfiles.Node, []string{"ends in the middle"}},
 		{"text", []byte("a"), []byte("b"), []byte("c"), tlsfiles.Node, []string{"cert.pem", "no PEM certificate"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -309,7 +309,7 @@ func TestServerUsesReloadedFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if try(before, after) == nil || try(after, before) == nil {
-		t.Fatal("another authority is believed")
+		t.Fatal("a certificate from another CA was accepted")
 	}
 	dir.put(after.Issue(nil), after.PEM)
 	if err := files.Reload(); err != nil {
@@ -319,7 +319,7 @@ func TestServerUsesReloadedFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if try(after, before) == nil {
-		t.Fatal("the authority from before is still believed")
+		t.Fatal("the previous CA is still trusted")
 	}
 }
 

@@ -28,7 +28,7 @@ func TestOptionalClientCertificate(t *testing.T) {
 		}{
 			"no certificate": {nil, optional},
 			"a certificate":  {ca.Config(pkitest.AsClient).Certificates, true},
-			"a stranger's":   {other.Config(pkitest.AsClient).Certificates, false},
+			"another CA":     {other.Config(pkitest.AsClient).Certificates, false},
 		} {
 			client := ca.Config(nil).Clone()
 			client.ServerName = "node.sema"
@@ -48,7 +48,7 @@ func TestOptionalClientCertificate(t *testing.T) {
 			_ = conn.Handshake() // in TLS 1.3, the server may reject the certificate after the handshake
 			go func() { _, _ = conn.Read(make([]byte, 1)) }()
 			if err := <-handshake; (err == nil) != c.in {
-				t.Errorf("optional %v, %s: %v, want in %v", optional, name, err, c.in)
+				t.Errorf("optional %v, %s: %v, want accepted = %v", optional, name, err, c.in)
 			}
 			here.Close()
 		}
