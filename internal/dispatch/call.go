@@ -2,11 +2,7 @@ package dispatch
 
 import (
 	"context"
-	"errors"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/wire"
@@ -60,27 +56,6 @@ func (c *Caller) Release(ctx context.Context, req wire.ReleaseRequest) (released
 	return call.Released, call.Err
 }
 
-var errUnknownMethod = status.Error(codes.Unimplemented, "this version does not support the requested method")
-
-// admit authorizes a call and sets its account and forwarder. If it returns false, call.Err is the
-// response.
-func (r *request) admit(call *wire.Call) bool {
-	c := r.caller
-	if c.d.cfg.FromNodes && call.Account != nil {
-		r.account = call.Account
-	}
-	cancelsAttempt := call.Method == wire.MethodRelease && call.Token == 0 && call.Attempt.Seq != 0
-	err := r.authorize(target{name: call.Name, attempt: &call.Attempt, byToken: r.command.essential && !cancelsAttempt})
-	call.Account, call.Forwarder = r.account, c.origin.Forwarder
-	switch {
-	case err != nil:
-		call.Err = err
-	case r.command == cmdExchange:
-		call.Err = errUnknownMethod
-	}
-	return call.Err == nil
-}
-
 // execute runs an admitted call on this node or the leader, and blocks until it has a response.
 func (r *request) execute(ctx context.Context, call *wire.Call, onPosition func(sema.Place)) {
 	var err error
@@ -95,32 +70,4 @@ func (r *request) execute(ctx context.Context, call *wire.Call, onPosition func(
 	case r.leader != nil:
 		call.Leader = r.leader.GRPCAddr
 	}
-}
-
-// finish redacts a call's response, and ends the request with the given result. deadline is the
-// caller's, or zero.
-func (r *request) finish(call *wire.Call, result error, deadline time.Time) {
-	acquires := call.Method == wire.MethodAcquire || call.Method == wire.MethodWait
-	if acquires {
-		r.caller.redact(call.Name, &call.Info)
-	}
-	switch {
-	case acquires && result == nil:
-		r.caller.d.cfg.Calls.countAcquire(call.Info.Status)
-	case call.Method == wire.MethodWait && !deadline.IsZero():
-		result = waitResult(result, time.Until(deadline))
-	}
-	r.end(result)
-}
-
-// waitResult returns the result to record for a wait that failed with the given time left. A wait
-// that times out is no error, but its call can end in several ways: with an unknown outcome, with a
-// disconnect, or because another call has already canceled its attempt.
-func waitResult(err error, left time.Duration) error {
-	interrupted := errors.Is(err, sema.ErrOutcomeUnknown) || errors.Is(err, sema.ErrAttemptFinished) ||
-		errors.Is(err, context.Canceled) || status.Code(err) == codes.Canceled
-	if interrupted && left <= deadlineSlack {
-		return context.DeadlineExceeded
-	}
-	return err
 }

@@ -3,13 +3,13 @@ package dispatch
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/network/clientport"
 	"github.com/semanode/sema/internal/wire"
 )
 
@@ -41,6 +41,55 @@ func (r *request) begin(ctx context.Context, c *Caller, cmd *command, received t
 	return ctx
 }
 
+var errUnknownMethod = status.Error(codes.Unimplemented, "this version does not support the requested method")
+
+// admit authorizes a call and sets its account and forwarder. If it returns false, call.Err is the
+// response.
+func (r *request) admit(call *wire.Call) bool {
+	c := r.caller
+	if c.d.cfg.FromNodes && call.Account != nil {
+		r.account = call.Account
+	}
+	cancelsAttempt := call.Method == wire.MethodRelease && call.Token == 0 && call.Attempt.Seq != 0
+	err := r.authorize(target{name: call.Name, attempt: &call.Attempt, byToken: r.command.essential && !cancelsAttempt})
+	call.Account, call.Forwarder = r.account, c.origin.Forwarder
+	switch {
+	case err != nil:
+		call.Err = err
+	case r.command == cmdExchange:
+		call.Err = errUnknownMethod
+	}
+	return call.Err == nil
+}
+
+// finish redacts a call's response, and ends the request with the given result. deadline is the
+// caller's, or zero.
+func (r *request) finish(call *wire.Call, result error, deadline time.Time) {
+	acquires := call.Method == wire.MethodAcquire || call.Method == wire.MethodWait
+	if acquires {
+		r.caller.redact(call.Name, &call.Info)
+	}
+	switch {
+	case acquires && result == nil:
+		r.caller.d.cfg.Calls.countAcquire(call.Info.Status)
+	case call.Method == wire.MethodWait && !deadline.IsZero():
+		result = waitResult(result, time.Until(deadline))
+	}
+	r.end(result)
+}
+
+// waitResult returns the result to record for a wait that failed with the given time left. A wait
+// that times out is no error, but its call can end in several ways: with an unknown outcome, with a
+// disconnect, or because another call has already canceled its attempt.
+func waitResult(err error, left time.Duration) error {
+	interrupted := errors.Is(err, sema.ErrOutcomeUnknown) || errors.Is(err, sema.ErrAttemptFinished) ||
+		errors.Is(err, context.Canceled) || status.Code(err) == codes.Canceled
+	if interrupted && left <= deadlineSlack {
+		return context.DeadlineExceeded
+	}
+	return err
+}
+
 // end records the request's result in the audit log, the metrics and its span.
 func (r *request) end(err error) {
 	cfg := &r.caller.d.cfg
@@ -59,111 +108,10 @@ func (d *Dispatcher) traces(ctx context.Context) bool {
 	return d.cfg.Tracer != nil && trace.SpanContextFromContext(ctx).IsSampled()
 }
 
-// serve runs a blocking request. It calls execute only if the caller is authorized for the target.
-func serve[Resp any](ctx context.Context, c *Caller, cmd *command, t target,
-	execute func(context.Context, *request) (Resp, error)) (resp Resp, err error) {
-
-	ctx, release := c.bind(ctx)
-	defer release()
-	r := new(request)
-	ctx = r.begin(ctx, c, cmd, time.Now())
-	if err = r.authorize(t); err == nil {
-		resp, err = execute(ctx, r)
-	}
-	r.end(recorded(ctx, err))
-	r.beforeResponse(ctx)
-	return resp, err
-}
-
-// recorded returns the result to record for a blocking request. If the caller canceled it, an unknown
-// outcome is not an error of the node. The text is kept for the audit log.
-func recorded(ctx context.Context, err error) error {
-	if err != nil && ctx.Err() == context.Canceled && errors.Is(err, sema.ErrOutcomeUnknown) {
-		return fmt.Errorf("%w: %v", context.Canceled, err)
-	}
-	return err
-}
-
-// bind returns a context that also ends with the caller's [Origin].Abort.
-func (c *Caller) bind(ctx context.Context) (context.Context, context.CancelFunc) {
-	if c.origin.Abort == nil {
-		return ctx, func() {}
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(c.origin.Abort, cancel)
-	return ctx, func() { stop(); cancel() }
-}
-
-// beforeResponse is the last step of a blocking request.
-func (r *request) beforeResponse(ctx context.Context) {
-	if r.leader != nil {
-		r.caller.forwardedTo.Store(r.leader)
-	}
-	r.caller.delay(ctx, r.penalty)
-}
-
-// delay slows down a caller that exceeded a limit or was denied.
-func (c *Caller) delay(ctx context.Context, penalty time.Duration) {
-	if penalty == 0 || c.origin.Conn == nil {
-		return
-	}
-	ctx, cancel := c.d.untilStopped(ctx)
-	defer cancel()
-	c.origin.Conn.Delay(ctx, min(penalty, clientport.MaxDelay))
-}
-
-// Reject accounts for a request that the adapter cannot dispatch, for example because it is
-// malformed. It returns the error for the caller, which is reason unless the caller is denied or
-// over its rate.
-func (c *Caller) Reject(ctx context.Context, method string, reason error) error {
-	cmd := lookup(method).withoutTarget()
-	_, err := serve(ctx, c, cmd, target{}, func(context.Context, *request) (struct{}, error) { return struct{}{}, reason })
-	return err
-}
-
-// Open authorizes a stream before its first request, or a method that the adapter executes itself. If
-// the caller loses its permission later, the returned context is canceled, with the reason as its
-// cause. Unless Open fails, the adapter must call done when the method has ended.
-func (c *Caller) Open(ctx context.Context, method string) (_ context.Context, done func(), err error) {
-	r := &request{caller: c, command: lookup(method).withoutTarget()}
-	err = r.checkPermission(target{})
-	if r.auth != nil && r.command.external && method != cmdExchange.method { // the others are charged for each request
-		err = r.charge(1)
-	}
-	if err != nil {
-		c.d.cfg.Calls.begin(r.command)
-		c.d.cfg.Calls.end(r.command, err, time.Now())
-		r.beforeResponse(ctx)
-		return nil, nil, err
-	}
-	ctx, stop := r.whileAllowed(ctx, target{})
-	return ctx, func() { _ = stop() }, nil
-}
-
 // withSpan returns ctx with the request's span, if it has one.
 func (r *request) withSpan(ctx context.Context) context.Context {
 	if r.span == nil {
 		return ctx
 	}
 	return trace.ContextWithSpan(ctx, r.span)
-}
-
-// serveStream is like serve for a streaming command. It ends the request when the caller loses its
-// permission or the node stops.
-func (c *Caller) serveStream(ctx context.Context, cmd *command, t target, execute func(context.Context, *request) error) error {
-	_, err := serve(ctx, c, cmd, t, func(ctx context.Context, r *request) (struct{}, error) {
-		ctx, cancel := c.d.untilStopped(ctx)
-		defer cancel()
-		ctx, stop := r.whileAllowed(ctx, t)
-		err := execute(ctx, r)
-		switch revoked := stop(); {
-		case err == nil:
-		case revoked != nil:
-			err = revoked
-		case c.d.stopping.Err() != nil:
-			err = sema.ErrClosed
-		}
-		return struct{}{}, err
-	})
-	return err
 }
