@@ -87,7 +87,7 @@ func (g *Gateway) NewStream(ctx context.Context, _ *grpc.StreamDesc, method stri
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(g.aborted, cancel)
-	s := &gatewayStream{ctx: ctx, request: make(chan proto.Message, 1), responses: make(chan proto.Message), ended: make(chan struct{})}
+	s := &gatewayStream{inProcessStream: newInProcessStream(ctx), request: make(chan proto.Message, 1), responses: make(chan proto.Message)}
 	g.guard.handlers.Go(func() { // exits when ctx is done, at the latest
 		defer cancel()
 		defer stop()
@@ -110,24 +110,10 @@ func share(to, from any) {
 // gatewayStream is the client side of an in-process stream. As with any gRPC stream, the caller must
 // read it to its end or cancel ctx.
 type gatewayStream struct {
-	ctx       context.Context
+	inProcessStream
 	request   chan proto.Message
 	responses chan proto.Message
-	ended     chan struct{} // closed after err is set
-	err       error
 }
-
-// Header implements [grpc.ClientStream].
-func (s *gatewayStream) Header() (metadata.MD, error) { return nil, nil }
-
-// Trailer implements [grpc.ClientStream].
-func (s *gatewayStream) Trailer() metadata.MD { return nil }
-
-// CloseSend implements [grpc.ClientStream].
-func (s *gatewayStream) CloseSend() error { return nil }
-
-// Context implements [grpc.ClientStream].
-func (s *gatewayStream) Context() context.Context { return s.ctx }
 
 // SendMsg implements [grpc.ClientStream]. It must be called only once.
 func (s *gatewayStream) SendMsg(m any) error {

@@ -114,7 +114,7 @@ func (l *Local) EndHolds(ctx context.Context, m *semav1.EndHoldsRequest, _ ...gr
 func (l *Local) Wait(ctx context.Context, m *semav1.WaitRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[semav1.WaitResponse], error) {
 	s := newLocalStream[semav1.WaitResponse](ctx)
 	go func() { // exits when ctx is done, at the latest
-		defer close(s.end)
+		defer close(s.ended)
 		s.err = l.handler.wait(ctx, m, s.send)
 	}()
 	return s, nil
@@ -131,7 +131,7 @@ func (l *Local) Watch(ctx context.Context, m *semav1.WatchRequest, _ ...grpc.Cal
 	stop := context.AfterFunc(stopping, cancel) // also ends a send that the caller does not receive
 	s := newLocalStream[semav1.WatchResponse](ctx)
 	go func() { // exits when ctx is done, at the latest
-		defer close(s.end)
+		defer close(s.ended)
 		defer cancel()
 		defer stop()
 		s.err = l.handler.watch(ctx, m, func(c EncodedChange) error { return s.send(wire.DecodeChange(c)) })
@@ -153,14 +153,12 @@ func (l *Local) Exchange(context.Context, ...grpc.CallOption) (grpc.BidiStreamin
 
 // localStream is an in-process stream of responses.
 type localStream[M any] struct {
-	ctx      context.Context
+	inProcessStream
 	messages chan *M
-	end      chan struct{} // closed after err is set
-	err      error
 }
 
 func newLocalStream[M any](ctx context.Context) *localStream[M] {
-	return &localStream[M]{ctx: ctx, messages: make(chan *M), end: make(chan struct{})}
+	return &localStream[M]{inProcessStream: newInProcessStream(ctx), messages: make(chan *M)}
 }
 
 func (s *localStream[M]) send(m *M) error {
@@ -177,7 +175,7 @@ func (s *localStream[M]) Recv() (*M, error) {
 	select {
 	case m := <-s.messages:
 		return m, nil
-	case <-s.end:
+	case <-s.ended:
 	}
 	if s.err == nil {
 		return nil, io.EOF
@@ -185,20 +183,32 @@ func (s *localStream[M]) Recv() (*M, error) {
 	return nil, s.err
 }
 
-// Header implements grpc.ClientStream.
-func (s *localStream[M]) Header() (metadata.MD, error) { return nil, nil }
-
-// Trailer implements grpc.ClientStream.
-func (s *localStream[M]) Trailer() metadata.MD { return nil }
-
-// CloseSend implements grpc.ClientStream.
-func (s *localStream[M]) CloseSend() error { return nil }
-
-// Context implements grpc.ClientStream.
-func (s *localStream[M]) Context() context.Context { return s.ctx }
-
 // SendMsg implements grpc.ClientStream.
 func (s *localStream[M]) SendMsg(any) error { return errors.ErrUnsupported }
 
 // RecvMsg implements grpc.ClientStream.
 func (s *localStream[M]) RecvMsg(any) error { return errors.ErrUnsupported }
+
+// inProcessStream holds what the streams of a Local and a Gateway have in common. Without a connection,
+// they have no metadata and nothing to close.
+type inProcessStream struct {
+	ctx   context.Context
+	ended chan struct{} // closed after err is set
+	err   error
+}
+
+func newInProcessStream(ctx context.Context) inProcessStream {
+	return inProcessStream{ctx: ctx, ended: make(chan struct{})}
+}
+
+// Header implements [grpc.ClientStream].
+func (s *inProcessStream) Header() (metadata.MD, error) { return nil, nil }
+
+// Trailer implements [grpc.ClientStream].
+func (s *inProcessStream) Trailer() metadata.MD { return nil }
+
+// CloseSend implements [grpc.ClientStream].
+func (s *inProcessStream) CloseSend() error { return nil }
+
+// Context implements [grpc.ClientStream].
+func (s *inProcessStream) Context() context.Context { return s.ctx }

@@ -68,7 +68,7 @@ type HoldID struct {
 // entry of Holds.
 func (r TouchAllRequest) Validate() error {
 	if n := len(r.Holds); n > MaxTouches {
-		return tooManyTouches(n)
+		return invalidInt("holds", n, "at most 50000")
 	}
 	for _, h := range r.Holds {
 		if err := sema.ValidateName(h.Name); err != nil {
@@ -77,8 +77,6 @@ func (r TouchAllRequest) Validate() error {
 	}
 	return ValidateAttempt(r.Attempt)
 }
-
-func tooManyTouches(n int) error { return invalidInt("holds", n, "at most 50000") }
 
 // TouchOutcome is the result of one renewal in a [TouchAllRequest].
 type TouchOutcome struct {
@@ -136,7 +134,7 @@ type GetRequest struct {
 
 // Validate checks the request and returns all errors, joined.
 func (r GetRequest) Validate() error {
-	return errors.Join(sema.ValidateName(r.Name), validateLine(r.Line), validateHolders(r.Holders))
+	return errors.Join(sema.ValidateName(r.Name), validateCount("line", r.Line), validateCount("holders", r.Holders))
 }
 
 // GetResult describes the holders and waiters of a semaphore.
@@ -159,20 +157,6 @@ type GetResult struct {
 // nil.
 func (r GetResult) Reclaimable() bool {
 	return r.ExpiresIn != nil && *r.ExpiresIn <= 0 && r.Info.Waiting == 0
-}
-
-func validateHolders(n int) error {
-	if n < 0 || n > MaxPageSize {
-		return invalidInt("holders", n, "0 to 1000")
-	}
-	return nil
-}
-
-func validateLine(n int) error {
-	if n < 0 || n > MaxPageSize {
-		return invalidInt("line", n, "0 to 1000")
-	}
-	return nil
 }
 
 // Page sizes of [ListRequest].
@@ -202,18 +186,12 @@ const MaxWithin = access.MaxPrefixes
 
 // Validate checks the request and returns all errors, joined.
 func (r ListRequest) Validate() error {
-	var prefix, after error
-	if r.Prefix != "" {
-		prefix = renameField("prefix", sema.ValidateName(r.Prefix))
-	}
-	if r.After != "" {
-		after = renameField("page_token", sema.ValidateName(r.After))
-	}
 	var limit error
 	if r.Limit < 0 || r.Limit > MaxPageSize {
 		limit = invalidInt("page_size", r.Limit, "0 (100) to 1000")
 	}
-	return errors.Join(prefix, after, limit, validateLine(r.Line), validateHolders(r.Holders), ValidateWithin(r.Within))
+	return errors.Join(validatePrefix("prefix", r.Prefix), validatePrefix("page_token", r.After), limit,
+		validateCount("line", r.Line), validateCount("holders", r.Holders), ValidateWithin(r.Within))
 }
 
 // ValidateWithin checks the prefixes of [ListRequest].Within.
@@ -222,10 +200,8 @@ func ValidateWithin(within []string) error {
 		return invalidInt("within", n, "at most 1024")
 	}
 	for i, prefix := range within {
-		if prefix != "" {
-			if err := sema.ValidateName(prefix); err != nil {
-				return renameField("within", err)
-			}
+		if err := validatePrefix("within", prefix); err != nil {
+			return err
 		}
 		if i > 0 && (prefix <= within[i-1] || strings.HasPrefix(prefix, within[i-1])) {
 			return &sema.InvalidError{Field: "within", Value: prefix, Limit: "prefixes in ascending order, none of which starts with another"}

@@ -3,6 +3,7 @@ package wire
 import (
 	"context"
 	"errors"
+	"path"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -145,12 +146,7 @@ func (m Method) FullName() string {
 }
 
 // String returns the method's name, such as "Acquire".
-func (m Method) String() string {
-	if m < MethodAcquire || m > MethodGet {
-		return "unknown"
-	}
-	return fullMethods[m][len("/"+"sema.v1.Sema"+"/"):]
-}
+func (m Method) String() string { return path.Base(m.FullName()) }
 
 // ReceiveWait calls Wait and returns the final response. It passes the queue position updates that
 // precede it to onPosition.

@@ -30,14 +30,7 @@ type HoldsRequest struct {
 
 // Validate checks the request and returns all errors, joined.
 func (r HoldsRequest) Validate() error {
-	var prefix, after error
-	if r.Prefix != "" {
-		prefix = renameField("prefix", sema.ValidateName(r.Prefix))
-	}
-	if r.After != "" {
-		after = renameField("after", sema.ValidateName(r.After))
-	}
-	return errors.Join(prefix, after)
+	return errors.Join(validatePrefix("prefix", r.Prefix), validatePrefix("after", r.After))
 }
 
 // HoldsPage is the result for one page of locks.

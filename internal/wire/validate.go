@@ -15,8 +15,20 @@ func invalidInt(field string, value int, limit string) error {
 	return &sema.InvalidError{Field: field, Value: strconv.Itoa(value), Limit: limit}
 }
 
-// renameField changes the field of an InvalidError, for values that are validated like a name.
-func renameField(field string, err error) error {
+// validateCount checks the number of waiters or holders that a read requests.
+func validateCount(field string, n int) error {
+	if n < 0 || n > MaxPageSize {
+		return invalidInt(field, n, "0 to 1000")
+	}
+	return nil
+}
+
+// validatePrefix checks a field that is either empty or a valid name, such as a prefix or page token.
+func validatePrefix(field, value string) error {
+	if value == "" {
+		return nil
+	}
+	err := sema.ValidateName(value)
 	var invalid *sema.InvalidError
 	if !errors.As(err, &invalid) {
 		return err
