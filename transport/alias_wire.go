@@ -83,7 +83,8 @@ type PlaceAsker = wire.PlaceAsker
 
 // ReceiveWait calls Wait and returns the final response. It passes the queue position updates that
 // precede it to onPosition.
-func ReceiveWait(c semav1.SemaClient, ctx context.Context, m *semav1.WaitRequest, onPosition func(*semav1.WaitResponse) error, opts ...grpc.CallOption) (*semav1.WaitResponse, error) {
+func ReceiveWait(c semav1.SemaClient, ctx context.Context, m *semav1.WaitRequest,
+	onPosition func(*semav1.WaitResponse) error, opts ...grpc.CallOption) (*semav1.WaitResponse, error) {
 	return wire.ReceiveWait(c, ctx, m, onPosition, opts...)
 }
 

@@ -60,7 +60,13 @@ func NewDoorServer(d Door) *DoorServer {
 		grpc.MaxConcurrentStreams(16),
 		grpc.ConnectionTimeout(3*time.Second),
 		grpc.MaxHeaderListSize(4<<10),
-		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: 10 * time.Second, MaxConnectionAge: 10 * time.Second, MaxConnectionAgeGrace: time.Second, Time: 10 * time.Second, Timeout: 5 * time.Second}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{
+			MaxConnectionIdle:     10 * time.Second,
+			MaxConnectionAge:      10 * time.Second,
+			MaxConnectionAgeGrace: time.Second,
+			Time:                  10 * time.Second,
+			Timeout:               5 * time.Second,
+		}),
 	)}
 	semav1.RegisterDoorServer(s.grpc, doorHandler{door: d})
 	return s
@@ -84,8 +90,10 @@ func (h doorHandler) Identify(_ context.Context, m *semav1.IdentifyRequest) (*se
 		return nil, ErrorToStatus(err)
 	}
 	i := h.door.Identify(in)
-	resp := &semav1.IdentifyResponse{Id: i.ID, Incarnation: i.Incarnation[:], ClusterName: i.ClusterName, Founders: i.Founders, Restored: i.Restored, FounderDisks: i.Disks, Member: i.Member, Founded: i.Founded,
-		Known: i.Known[:], MembershipIndex: i.MembershipIndex, IsMember: i.IsMember, LeaderRaftAddr: i.LeaderRaftAddr, Level: uint32(i.Level)}
+	resp := &semav1.IdentifyResponse{Id: i.ID, Incarnation: i.Incarnation[:], ClusterName: i.ClusterName,
+		Founders: i.Founders, Restored: i.Restored, FounderDisks: i.Disks, Member: i.Member, Founded: i.Founded,
+		Known: i.Known[:], MembershipIndex: i.MembershipIndex, IsMember: i.IsMember, LeaderRaftAddr: i.LeaderRaftAddr,
+		Level: uint32(i.Level)}
 	if i.ClusterID != [16]byte{} {
 		resp.ClusterId = i.ClusterID[:]
 	}
@@ -101,7 +109,8 @@ func idFromWire(b []byte) (i [16]byte) {
 }
 
 // AskDoor connects to the node at addr, requests its identity and closes the connection.
-func AskDoor(ctx context.Context, addr string, dial func(ctx context.Context, addr string) (net.Conn, error), in Introduction) (Identity, error) {
+func AskDoor(ctx context.Context, addr string, dial func(ctx context.Context, addr string) (net.Conn, error),
+	in Introduction) (Identity, error) {
 	conn, err := grpc.NewClient("passthrough:///"+addr,
 		grpc.WithContextDialer(dial),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -110,12 +119,14 @@ func AskDoor(ctx context.Context, addr string, dial func(ctx context.Context, ad
 		return Identity{}, err
 	}
 	defer conn.Close()
-	m, err := semav1.NewDoorClient(conn).Identify(ctx, &semav1.IdentifyRequest{Id: in.ID, Incarnation: in.Incarnation[:], Member: in.Member})
+	m, err := semav1.NewDoorClient(conn).Identify(ctx,
+		&semav1.IdentifyRequest{Id: in.ID, Incarnation: in.Incarnation[:], Member: in.Member})
 	if err != nil {
 		return Identity{}, ErrorFromStatus(err)
 	}
-	i := Identity{ID: m.GetId(), Incarnation: idFromWire(m.GetIncarnation()), ClusterID: idFromWire(m.GetClusterId()), ClusterName: m.GetClusterName(),
-		Founders: m.GetFounders(), Restored: m.GetRestored(), Disks: m.GetFounderDisks(), Member: m.GetMember(), Founded: m.GetFounded(), Known: idFromWire(m.GetKnown()), MembershipIndex: m.GetMembershipIndex(),
+	i := Identity{ID: m.GetId(), Incarnation: idFromWire(m.GetIncarnation()), ClusterID: idFromWire(m.GetClusterId()),
+		ClusterName: m.GetClusterName(), Founders: m.GetFounders(), Restored: m.GetRestored(), Disks: m.GetFounderDisks(),
+		Member: m.GetMember(), Founded: m.GetFounded(), Known: idFromWire(m.GetKnown()), MembershipIndex: m.GetMembershipIndex(),
 		IsMember: m.GetIsMember(), LeaderRaftAddr: m.GetLeaderRaftAddr(), Level: max(1, int(m.GetLevel()))}
 	if wire.ValidateNodeID(i.ID) != nil {
 		return i, &sema.InvalidError{Field: "id", Value: i.ID[:min(len(i.ID), 64)], Limit: "a node ID"}

@@ -92,7 +92,8 @@ func (g *Gateway) NewStream(ctx context.Context, _ *grpc.StreamDesc, method stri
 		defer cancel()
 		defer stop()
 		defer close(s.ended)
-		s.err = g.guard.stream(m.service, gatewayServerStream{s}, &grpc.StreamServerInfo{FullMethod: method, IsServerStream: true}, m.stream.Handler)
+		s.err = g.guard.stream(m.service, gatewayServerStream{s},
+			&grpc.StreamServerInfo{FullMethod: method, IsServerStream: true}, m.stream.Handler)
 	})
 	return s, nil
 }

@@ -125,7 +125,8 @@ func (h *handler) CountHolds(ctx context.Context, m *semav1.CountHoldsRequest) (
 func (h *handler) EndHolds(ctx context.Context, m *semav1.EndHoldsRequest) (*semav1.EndHoldsResponse, error) {
 	ctx, c := h.caller(ctx)
 	page, err := c.EndHolds(ctx, HoldsRequest{Prefix: m.GetPrefix(), After: m.GetAfter(), UpTo: m.GetUpTo()})
-	return respond(ctx, h, c, &semav1.EndHoldsResponse{Ended: page.Holds, Next: page.Next, More: page.More, PerhapsMoreEnded: page.Unsure}, err)
+	return respond(ctx, h, c, &semav1.EndHoldsResponse{Ended: page.Holds, Next: page.Next, More: page.More,
+		PerhapsMoreEnded: page.Unsure}, err)
 }
 
 func (h *handler) Get(ctx context.Context, m *semav1.GetRequest) (*semav1.GetResponse, error) {

@@ -61,7 +61,8 @@ func (l *Local) Release(ctx context.Context, m *semav1.ReleaseRequest, _ ...grpc
 }
 
 // ForceRelease implements semav1.SemaClient.
-func (l *Local) ForceRelease(ctx context.Context, m *semav1.ForceReleaseRequest, _ ...grpc.CallOption) (*semav1.ForceReleaseResponse, error) {
+func (l *Local) ForceRelease(ctx context.Context, m *semav1.ForceReleaseRequest,
+	_ ...grpc.CallOption) (*semav1.ForceReleaseResponse, error) {
 	return l.handler.ForceRelease(ctx, m)
 }
 
@@ -96,7 +97,8 @@ func (l *Local) Remove(ctx context.Context, m *semav1.RemoveRequest, _ ...grpc.C
 }
 
 // TransferLeadership implements semav1.SemaClient.
-func (l *Local) TransferLeadership(ctx context.Context, m *semav1.TransferLeadershipRequest, _ ...grpc.CallOption) (*semav1.TransferLeadershipResponse, error) {
+func (l *Local) TransferLeadership(ctx context.Context, m *semav1.TransferLeadershipRequest,
+	_ ...grpc.CallOption) (*semav1.TransferLeadershipResponse, error) {
 	return l.handler.TransferLeadership(ctx, m)
 }
 
@@ -111,7 +113,8 @@ func (l *Local) EndHolds(ctx context.Context, m *semav1.EndHoldsRequest, _ ...gr
 }
 
 // Wait implements semav1.SemaClient. The caller must read the stream to its end or cancel ctx.
-func (l *Local) Wait(ctx context.Context, m *semav1.WaitRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[semav1.WaitResponse], error) {
+func (l *Local) Wait(ctx context.Context, m *semav1.WaitRequest,
+	_ ...grpc.CallOption) (grpc.ServerStreamingClient[semav1.WaitResponse], error) {
 	s := newLocalStream[semav1.WaitResponse](ctx)
 	go func() { // exits when ctx is done, at the latest
 		defer close(s.ended)
@@ -122,7 +125,8 @@ func (l *Local) Wait(ctx context.Context, m *semav1.WaitRequest, _ ...grpc.CallO
 
 // Watch implements semav1.WatcherClient. The stream ends with [sema.ErrClosed] when the node shuts
 // down. The caller must read the stream to its end or cancel ctx.
-func (l *Local) Watch(ctx context.Context, m *semav1.WatchRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[semav1.WatchResponse], error) {
+func (l *Local) Watch(ctx context.Context, m *semav1.WatchRequest,
+	_ ...grpc.CallOption) (grpc.ServerStreamingClient[semav1.WatchResponse], error) {
 	stopping := l.handler.dispatcher.Stopping()
 	if stopping.Err() != nil {
 		return nil, ErrorToStatus(sema.ErrClosed)
@@ -147,7 +151,8 @@ func (l *Local) Save(ctx context.Context, req SaveRequest, to io.Writer) error {
 
 // Exchange implements semav1.SemaClient. It always fails, because multiplexing has no benefit in
 // process.
-func (l *Local) Exchange(context.Context, ...grpc.CallOption) (grpc.BidiStreamingClient[semav1.ExchangeRequest, semav1.ExchangeResponse], error) {
+func (l *Local) Exchange(context.Context,
+	...grpc.CallOption) (grpc.BidiStreamingClient[semav1.ExchangeRequest, semav1.ExchangeResponse], error) {
 	return nil, status.Error(codes.Unimplemented, "Exchange is not supported in process")
 }
 

@@ -109,15 +109,18 @@ func newDispatcher(cfg ServerConfig) *dispatch.Dispatcher {
 
 // NewServer returns a Server that is not serving yet.
 func NewServer(cfg ServerConfig) *Server {
-	port := clientport.New(clientport.Config{MaxConns: cfg.MaxConns, Identities: cfg.Access != nil, HTTP: cfg.HTTP != nil, Logger: cfg.Logger})
+	port := clientport.New(clientport.Config{MaxConns: cfg.MaxConns, Identities: cfg.Access != nil, HTTP: cfg.HTTP != nil,
+		Logger: cfg.Logger})
 	d := newDispatcher(cfg)
-	h := &handler{dispatcher: d, nodeID: cfg.NodeID, fromNodes: cfg.FromNodes, caller: func(ctx context.Context) (context.Context, *dispatch.Caller) {
+	h := &handler{dispatcher: d, nodeID: cfg.NodeID, fromNodes: cfg.FromNodes}
+	h.caller = func(ctx context.Context) (context.Context, *dispatch.Caller) {
 		if cfg.Tracer != nil {
 			ctx = wire.FromTraceparent(ctx)
 		}
 		return ctx, d.Caller(originOf(ctx))
-	}}
-	s := &Server{dispatcher: d, guard: &guard{handler: h, enabled: cfg.Access != nil}, health: health.NewServer(), port: port, waits: cfg.Waits}
+	}
+	s := &Server{dispatcher: d, guard: &guard{handler: h, enabled: cfg.Access != nil}, health: health.NewServer(),
+		port: port, waits: cfg.Waits}
 	s.grpc = grpc.NewServer(s.options(cfg, h)...)
 	semav1.RegisterSemaServer(s.grpc, h)
 	semav1.RegisterBackupServer(s.grpc, h)

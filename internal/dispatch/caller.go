@@ -105,7 +105,8 @@ func (c *Caller) authenticate() *authentication {
 	a := &authentication{policy: policy}
 	if a.id, a.err = c.identify(policy); a.id != nil {
 		own, cluster := a.id.Limits(), a.id.Cluster()
-		a.account = &wire.Account{Identity: a.id.Name(), Holds: own.Holds, Tickets: own.Tickets, AllHolds: cluster.Holds, AllNames: cluster.Names}
+		a.account = &wire.Account{Identity: a.id.Name(), Holds: own.Holds, Tickets: own.Tickets,
+			AllHolds: cluster.Holds, AllNames: cluster.Names}
 		if c.origin.Conn != nil {
 			c.origin.Conn.Identify()
 		}
@@ -126,8 +127,8 @@ func (c *Caller) identify(policy *access.Policy) (*access.Identity, error) {
 	case len(o.Authorization) > 1:
 		return nil, fmt.Errorf("%w: more than one authorization header", sema.ErrUnauthenticated)
 	case o.TLS == nil && !c.d.cfg.InsecureTokens && !isLoopback(o.LocalAddr):
-		return nil, fmt.Errorf("%w: the token was rejected because it was sent without TLS and may have been intercepted: use TLS and a new token",
-			sema.ErrUnauthenticated)
+		return nil, fmt.Errorf("%w: the token was rejected because it was sent without TLS and may have been intercepted: "+
+			"use TLS and a new token", sema.ErrUnauthenticated)
 	}
 	scheme, token, _ := strings.Cut(o.Authorization[0], " ")
 	if !strings.EqualFold(scheme, "Bearer") || token == "" {

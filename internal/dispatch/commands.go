@@ -59,7 +59,8 @@ var (
 
 	cmdForceRelease = add(command{method: semav1.Sema_ForceRelease_FullMethodName, right: access.Force, audit: "hold ended by force"})
 	cmdCountHolds   = add(command{method: semav1.Force_CountHolds_FullMethodName, right: access.Force, scope: onAllUnder})
-	cmdEndHolds     = add(command{method: semav1.Force_EndHolds_FullMethodName, right: access.Force, scope: onAllUnder, audit: "holds ended by force"})
+	cmdEndHolds     = add(command{method: semav1.Force_EndHolds_FullMethodName, right: access.Force, scope: onAllUnder,
+		audit: "holds ended by force"})
 
 	cmdJoin     = add(command{method: semav1.Sema_Join_FullMethodName, right: access.Admin, scope: onCluster, audit: "member joined"})
 	cmdMember   = add(command{method: semav1.Sema_FindMember_FullMethodName, right: access.Admin, scope: onCluster})

@@ -74,7 +74,8 @@ func (c *Caller) EndHolds(ctx context.Context, req wire.HoldsRequest) (wire.Hold
 	return serve(ctx, c, cmdEndHolds, target{name: req.Prefix}, func(ctx context.Context, r *request) (wire.HoldsPage, error) {
 		r.details = []any{"prefix", req.Prefix}
 		if req.UpTo == 0 {
-			return wire.HoldsPage{}, &sema.InvalidError{Field: "up_to", Value: "0", Limit: "the highest token to release, as returned by CountHolds"}
+			return wire.HoldsPage{}, &sema.InvalidError{Field: "up_to", Value: "0",
+				Limit: "the highest token to release, as returned by CountHolds"}
 		}
 		page, err := route(ctx, r, req, node.EndHolds)
 		if err == nil {

@@ -32,9 +32,9 @@ func NewCalls() *Calls {
 	for _, cmd := range commands {
 		if name, ok := strings.CutPrefix(cmd.method, "/"+semav1.Sema_ServiceDesc.ServiceName+"/"); ok && !cmd.external {
 			c.methods[cmd.index] = &methodCalls{name: name, latency: histogram.Durations(
-				250*time.Microsecond, 500*time.Microsecond, time.Millisecond, 2500*time.Microsecond, 5*time.Millisecond, 10*time.Millisecond,
-				25*time.Millisecond, 50*time.Millisecond, 100*time.Millisecond, 250*time.Millisecond, 500*time.Millisecond,
-				time.Second, 2500*time.Millisecond, 5*time.Second, 10*time.Second)}
+				250*time.Microsecond, 500*time.Microsecond, time.Millisecond, 2500*time.Microsecond, 5*time.Millisecond,
+				10*time.Millisecond, 25*time.Millisecond, 50*time.Millisecond, 100*time.Millisecond, 250*time.Millisecond,
+				500*time.Millisecond, time.Second, 2500*time.Millisecond, 5*time.Second, 10*time.Second)}
 		}
 	}
 	return c

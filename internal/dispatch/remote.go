@@ -130,8 +130,8 @@ func (n *remote) Get(ctx context.Context, req wire.GetRequest) (wire.GetResult, 
 }
 
 func (n *remote) List(ctx context.Context, req wire.ListRequest) (wire.ListResult, error) {
-	m, err := n.client().List(ctx, &semav1.ListRequest{Prefix: req.Prefix, PageToken: req.After, PageSize: uint32(req.Limit), Stale: req.Stale,
-		Line: uint32(req.Line), Holders: uint32(req.Holders), Within: req.Within})
+	m, err := n.client().List(ctx, &semav1.ListRequest{Prefix: req.Prefix, PageToken: req.After, PageSize: uint32(req.Limit),
+		Stale: req.Stale, Line: uint32(req.Line), Holders: uint32(req.Holders), Within: req.Within})
 	return wire.ListResult{Infos: wire.InfosFromWire(m.GetInfos()), Next: m.GetNextPageToken(), Lines: wire.LinesFromWire(m.GetLines()),
 		Holders: wire.HoldersFromWire(m.GetHolders())}, err
 }

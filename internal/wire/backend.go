@@ -204,7 +204,8 @@ func ValidateWithin(within []string) error {
 			return err
 		}
 		if i > 0 && (prefix <= within[i-1] || strings.HasPrefix(prefix, within[i-1])) {
-			return &sema.InvalidError{Field: "within", Value: prefix, Limit: "prefixes in ascending order, none of which starts with another"}
+			return &sema.InvalidError{Field: "within", Value: prefix,
+				Limit: "prefixes in ascending order, none of which starts with another"}
 		}
 	}
 	return nil

@@ -135,7 +135,8 @@ type PlaceAsker interface {
 
 // fullMethods holds the full gRPC name of each Method.
 var fullMethods = [MethodGet + 1]string{MethodAcquire: semav1.Sema_Acquire_FullMethodName, MethodWait: semav1.Sema_Wait_FullMethodName,
-	MethodTouch: semav1.Sema_Touch_FullMethodName, MethodRelease: semav1.Sema_Release_FullMethodName, MethodGet: semav1.Sema_Get_FullMethodName}
+	MethodTouch: semav1.Sema_Touch_FullMethodName, MethodRelease: semav1.Sema_Release_FullMethodName,
+	MethodGet: semav1.Sema_Get_FullMethodName}
 
 // FullName returns gRPC's full name of the method, such as "/sema.v1.Sema/Acquire".
 func (m Method) FullName() string {
@@ -150,7 +151,8 @@ func (m Method) String() string { return path.Base(m.FullName()) }
 
 // ReceiveWait calls Wait and returns the final response. It passes the queue position updates that
 // precede it to onPosition.
-func ReceiveWait(c semav1.SemaClient, ctx context.Context, m *semav1.WaitRequest, onPosition func(*semav1.WaitResponse) error, opts ...grpc.CallOption) (*semav1.WaitResponse, error) {
+func ReceiveWait(c semav1.SemaClient, ctx context.Context, m *semav1.WaitRequest,
+	onPosition func(*semav1.WaitResponse) error, opts ...grpc.CallOption) (*semav1.WaitResponse, error) {
 	ctx, cancel := context.WithCancel(ctx) // releases the stream if it is not read to its end
 	defer cancel()
 	stream, err := c.Wait(ctx, m, opts...)

@@ -126,14 +126,16 @@ func lineToWire(line []sema.Ticket) []*semav1.Ticket {
 func LineFromWire(ms []*semav1.Ticket) []sema.Ticket {
 	var out []sema.Ticket
 	for _, m := range ms {
-		out = append(out, sema.Ticket{Position: int(m.GetPosition()), Owner: m.GetOwner(), Since: timeFromWire(m.GetSince()), Terms: termsFromWire(m.GetTerms())})
+		out = append(out, sema.Ticket{Position: int(m.GetPosition()), Owner: m.GetOwner(),
+			Since: timeFromWire(m.GetSince()), Terms: termsFromWire(m.GetTerms())})
 	}
 	return out
 }
 
 // GetResultToWire is the inverse of GetResultFromWire.
 func GetResultToWire(got GetResult) *semav1.GetResponse {
-	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: InfosToWire(got.Holders), Truncated: got.Truncated}
+	m := &semav1.GetResponse{Info: InfoToWire(got.Info), Line: lineToWire(got.Line), Holders: InfosToWire(got.Holders),
+		Truncated: got.Truncated}
 	if got.ExpiresIn != nil {
 		m.ExpiresIn = durationpb.New(*got.ExpiresIn)
 	}
@@ -142,7 +144,8 @@ func GetResultToWire(got GetResult) *semav1.GetResponse {
 
 // GetResultFromWire converts a Get response.
 func GetResultFromWire(m *semav1.GetResponse) GetResult {
-	got := GetResult{Info: InfoFromWire(m.GetInfo()), Line: LineFromWire(m.GetLine()), Holders: InfosFromWire(m.GetHolders()), Truncated: m.GetTruncated()}
+	got := GetResult{Info: InfoFromWire(m.GetInfo()), Line: LineFromWire(m.GetLine()),
+		Holders: InfosFromWire(m.GetHolders()), Truncated: m.GetTruncated()}
 	if m.GetExpiresIn() != nil {
 		expiresIn := m.GetExpiresIn().AsDuration()
 		got.ExpiresIn = &expiresIn
@@ -234,7 +237,8 @@ func StatusToWire(st ClusterStatus) *semav1.StatusResponse {
 	m := &semav1.StatusResponse{ClusterId: st.ClusterID, Access: st.Access}
 	for _, n := range st.Nodes {
 		m.Nodes = append(m.Nodes, &semav1.Node{Id: n.ID, RaftAddr: n.RaftAddr, GrpcAddr: n.GRPCAddr, Leader: n.Leader,
-			State: n.State, Term: n.Term, CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err, Voter: n.Voter, Room: roomToWire(n.Room), Access: n.Access})
+			State: n.State, Term: n.Term, CommitIndex: n.CommitIndex, AppliedIndex: n.AppliedIndex, Error: n.Err,
+			Voter: n.Voter, Room: roomToWire(n.Room), Access: n.Access})
 	}
 	return m
 }
@@ -244,7 +248,8 @@ func StatusFromWire(m *semav1.StatusResponse) ClusterStatus {
 	st := ClusterStatus{ClusterID: m.GetClusterId(), Access: m.GetAccess()}
 	for _, n := range m.GetNodes() {
 		st.Nodes = append(st.Nodes, NodeStatus{ID: n.GetId(), RaftAddr: n.GetRaftAddr(), GRPCAddr: n.GetGrpcAddr(), Leader: n.GetLeader(),
-			State: n.GetState(), Term: n.GetTerm(), CommitIndex: n.GetCommitIndex(), AppliedIndex: n.GetAppliedIndex(), Err: n.GetError(), Voter: n.GetVoter(), Room: roomFromWire(n.GetRoom()), Access: n.GetAccess()})
+			State: n.GetState(), Term: n.GetTerm(), CommitIndex: n.GetCommitIndex(), AppliedIndex: n.GetAppliedIndex(),
+			Err: n.GetError(), Voter: n.GetVoter(), Room: roomFromWire(n.GetRoom()), Access: n.GetAccess()})
 	}
 	return st
 }
@@ -253,10 +258,11 @@ func roomToWire(r Room) *semav1.Room {
 	if r == (Room{}) {
 		return nil
 	}
-	return &semav1.Room{State: r.State, StateMost: r.StateMost, Waits: r.Waits, WaitsMost: r.WaitsMost, DiskFree: r.DiskFree, DiskNeeded: r.DiskNeeded, Least: r.Least, LeastOf: r.LeastOf}
+	return &semav1.Room{State: r.State, StateMost: r.StateMost, Waits: r.Waits, WaitsMost: r.WaitsMost,
+		DiskFree: r.DiskFree, DiskNeeded: r.DiskNeeded, Least: r.Least, LeastOf: r.LeastOf}
 }
 
 func roomFromWire(m *semav1.Room) Room {
-	return Room{State: m.GetState(), StateMost: m.GetStateMost(), Waits: m.GetWaits(), WaitsMost: m.GetWaitsMost(), DiskFree: m.GetDiskFree(), DiskNeeded: m.GetDiskNeeded(),
-		Least: m.GetLeast(), LeastOf: m.GetLeastOf()}
+	return Room{State: m.GetState(), StateMost: m.GetStateMost(), Waits: m.GetWaits(), WaitsMost: m.GetWaitsMost(),
+		DiskFree: m.GetDiskFree(), DiskNeeded: m.GetDiskNeeded(), Least: m.GetLeast(), LeastOf: m.GetLeastOf()}
 }

@@ -152,7 +152,8 @@ func ErrorFromStatus(err error) error {
 			}
 		case semav1.ErrorCode_NOT_LEADER:
 			leader := detail.GetLeader()
-			return &sema.NotLeaderError{Leader: sema.Leader{ID: leader.GetId(), RaftAddr: leader.GetRaftAddr(), GRPCAddr: leader.GetGrpcAddr()}}
+			return &sema.NotLeaderError{Leader: sema.Leader{ID: leader.GetId(), RaftAddr: leader.GetRaftAddr(),
+				GRPCAddr: leader.GetGrpcAddr()}}
 		case semav1.ErrorCode_OUTCOME_UNKNOWN:
 			return &sema.OutcomeUnknownError{Cause: errors.New(st.Message())}
 		}
@@ -228,7 +229,8 @@ func fullToWire(e *sema.FullError) *semav1.Full {
 }
 
 func fullFromWire(m *semav1.Full) *sema.FullError {
-	return &sema.FullError{Of: m.GetOf(), Used: m.GetUsed(), Most: m.GetMost(), By: m.GetBy(), Share: int(m.GetShare()), Advice: m.GetAdvice()}
+	return &sema.FullError{Of: m.GetOf(), Used: m.GetUsed(), Most: m.GetMost(), By: m.GetBy(), Share: int(m.GetShare()),
+		Advice: m.GetAdvice()}
 }
 
 // WithStatus returns an error that wraps err, and that [ErrorToStatus] converts to the given status.

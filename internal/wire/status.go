@@ -48,11 +48,13 @@ func (st ClusterStatus) AccessWarnings() (warnings []string) {
 	}
 	all := AccessControlOf(nodes)
 	if len(all.Less) > 0 {
-		warnings = append(warnings, fmt.Sprintf("access control can be bypassed: clients of %s have full access to the cluster, because %s is set only on %s",
-			strings.Join(all.Less, ", "), all.Lacks, strings.Join(all.More, ", ")))
+		warnings = append(warnings,
+			fmt.Sprintf("access control can be bypassed: clients of %s have full access to the cluster, because %s is set only on %s",
+				strings.Join(all.Less, ", "), all.Lacks, strings.Join(all.More, ", ")))
 	}
 	if all.Files > 1 {
-		warnings = append(warnings, fmt.Sprintf("%s have different access files: use the same file on every node", strings.Join(all.More, ", ")))
+		warnings = append(warnings,
+			fmt.Sprintf("%s have different access files: use the same file on every node", strings.Join(all.More, ", ")))
 	}
 	return warnings
 }

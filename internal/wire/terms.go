@@ -43,7 +43,8 @@ func termsMessage(t sema.Terms) *semav1.Terms {
 }
 
 func termsFromWire(m *semav1.Terms) sema.Terms {
-	return sema.Terms{Permits: countFromWire(uint64(m.GetPermits())), Weight: countFromWire(uint64(m.GetWeight())), Shared: m.GetShared(), AtLeast: m.GetAtLeast().AsDuration()}
+	return sema.Terms{Permits: countFromWire(uint64(m.GetPermits())), Weight: countFromWire(uint64(m.GetWeight())),
+		Shared: m.GetShared(), AtLeast: m.GetAtLeast().AsDuration()}
 }
 
 // countFromWire truncates a varint to 32 bits, as protobuf does, and limits it to the range of an int
@@ -96,7 +97,8 @@ func sharingToWire(info *sema.Info) *semav1.Sharing {
 }
 
 func sharingFromWire(m *semav1.Sharing, info *sema.Info) {
-	info.SetSharing(sema.Sharing{Terms: termsFromWire(m.GetTerms()), Holders: countFromWire(uint64(m.GetHolders())), Finished: m.GetFinished(), Slots: m.GetSlots(), Fence: m.GetFence()})
+	info.SetSharing(sema.Sharing{Terms: termsFromWire(m.GetTerms()), Holders: countFromWire(uint64(m.GetHolders())),
+		Finished: m.GetFinished(), Slots: m.GetSlots(), Fence: m.GetFence()})
 	info.SetPermitUsage(countFromWire(uint64(m.GetPermitsInUse())), countFromWire(uint64(m.GetPermitLimit())))
 }
 

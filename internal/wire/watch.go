@@ -59,8 +59,9 @@ func (r WatchRequest) Validate() error {
 func ChangeFromWire(m *semav1.WatchResponse) sema.Change {
 	c := sema.Change{Restart: m.GetRestart(), Synced: m.GetSynced()}
 	for _, s := range m.GetSemaphores() {
-		c.Semaphores = append(c.Semaphores, sema.Semaphore{Name: s.GetName(), Holders: InfosFromWire(s.GetHolders()), Holding: int(s.GetHolding()),
-			Line: LineFromWire(s.GetLine()), Waiting: int(s.GetWaiting())})
+		c.Semaphores = append(c.Semaphores,
+			sema.Semaphore{Name: s.GetName(), Holders: InfosFromWire(s.GetHolders()), Holding: int(s.GetHolding()),
+				Line: LineFromWire(s.GetLine()), Waiting: int(s.GetWaiting())})
 	}
 	for _, e := range m.GetEnded() {
 		c.Ended = append(c.Ended, sema.EndedHold{Info: InfoFromWire(e.GetHold()), Forced: e.GetForced(), At: e.GetAt().AsTime()})

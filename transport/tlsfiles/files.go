@@ -150,7 +150,8 @@ func (f *Files) Reload() error {
 func (f *Files) use(m *material) {
 	f.current.Store(m)
 	if m.leaf != nil {
-		f.cfg.Logger.Info("loaded certificate", "file", f.cfg.Cert, "subject", m.leaf.Subject, "serial", m.leaf.SerialNumber.Text(16), "expires", formatTime(m.leaf.NotAfter))
+		f.cfg.Logger.Info("loaded certificate", "file", f.cfg.Cert, "subject", m.leaf.Subject,
+			"serial", m.leaf.SerialNumber.Text(16), "expires", formatTime(m.leaf.NotAfter))
 	} else {
 		f.cfg.Logger.Info("loaded CA certificates", "file", f.cfg.CA, "number", len(m.authorities))
 	}

@@ -81,7 +81,8 @@ func (c contents) check(cfg Config, now time.Time) (*material, error) {
 		return nil, err
 	}
 	m.peer = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: certs, RootCAs: pool}
-	m.server = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: certs, SessionTicketsDisabled: true} // every connection must present its certificate in a full handshake
+	// Without session tickets, every connection presents its certificate in a full handshake.
+	m.server = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: certs, SessionTicketsDisabled: true}
 	if pool != nil {
 		m.server.ClientCAs, m.server.ClientAuth = pool, tls.RequireAndVerifyClientCert
 		if cfg.Optional {
@@ -124,7 +125,8 @@ func readFile(path string) ([]byte, error) {
 	case len(data) > maxFileBytes:
 		return nil, fmt.Errorf("%s: file is larger than 1 MiB, too large for a certificate or key", path)
 	case data[0] == 0x30 && !bytes.Contains(data, []byte("-----BEGIN")): // the first byte of a DER file
-		return nil, fmt.Errorf("%s: file is in DER or PKCS #12 format: convert it to PEM with \"openssl x509 -inform der\" or \"openssl pkcs12 -nodes\"", path)
+		return nil, fmt.Errorf("%s: file is in DER or PKCS #12 format: "+
+			"convert it to PEM with \"openssl x509 -inform der\" or \"openssl pkcs12 -nodes\"", path)
 	}
 	return textfile.Plain(data), nil
 }
@@ -144,7 +146,8 @@ func checksum(files ...[]byte) [sha256.Size]byte {
 func checkTrailer(rest []byte) error {
 	for line := range bytes.Lines(rest) {
 		if bytes.HasPrefix(line, []byte("-")) {
-			return errors.New("file ends in the middle of a certificate: replace it with an atomic rename, so that it is never read half written")
+			return errors.New("file ends in the middle of a certificate: " +
+				"replace it with an atomic rename, so that it is never read half written")
 		}
 	}
 	return nil

@@ -126,7 +126,8 @@ func (r response) info() (sema.Info, error) {
 		return holder.info()
 	}
 	timeout, err := time.ParseDuration(cmp.Or(r.Timeout, r.HolderTimeout, "0s"))
-	info := sema.Info{Status: r.Status, Name: r.Name, Owner: cmp.Or(r.Owner, r.Holder), Token: cmp.Or(r.Token, r.HolderToken), Timeout: timeout,
+	info := sema.Info{Status: r.Status, Name: r.Name, Owner: cmp.Or(r.Owner, r.Holder),
+		Token: cmp.Or(r.Token, r.HolderToken), Timeout: timeout,
 		ExpiresAt: cmp.Or(r.ExpiresAt, r.HolderExpiresAt), CreatedAt: cmp.Or(r.CreatedAt, r.HolderCreatedAt),
 		UpdatedAt: cmp.Or(r.UpdatedAt, r.HolderUpdatedAt), Expired: r.Expired, Waiting: r.Waiting}
 	if r.Status == sema.Acquired { // the response for the caller's own lock omits this time
