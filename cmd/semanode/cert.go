@@ -42,7 +42,7 @@ key is enough to add a node to the cluster, so do not store it on the nodes.` + 
 			return usagef("cert requires a subcommand: ca, node, client or show")
 		},
 	}
-	addTo(cmd, "", newCertCACmd(), newCertNodeCmd(), newCertClientCmd(), newCertShowCmd())
+	cmd.AddCommand(newCertCACmd(), newCertNodeCmd(), newCertClientCmd(), newCertShowCmd())
 	return cmd
 }
 

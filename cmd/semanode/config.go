@@ -24,7 +24,7 @@ func newConfigCmd() *cobra.Command {
 			return usagef("config requires a subcommand: check or example")
 		},
 	}
-	addTo(cmd, "", newConfigCheckCmd(), newConfigExampleCmd())
+	cmd.AddCommand(newConfigCheckCmd(), newConfigExampleCmd())
 	return cmd
 }
 

@@ -37,9 +37,9 @@ its permits in SEMA_SLOT and SEMA_SLOTS. A paused holder can still write after
 its TTL, so have your storage check the fencing token SEMA_TOKEN on each write.
 If the lock allows several holders, check SEMA_FENCE instead.
 
-Lock forwards signals to CMD. If it cannot renew the lock, it stops CMD's process
-group with SIGTERM and then SIGKILL before another client can acquire the lock.
-If CMD never starts, the lock is freed at once, even with --at-least.
+Lock forwards signals to CMD. If it cannot renew the lock, it stops CMD's
+process group with SIGTERM and then SIGKILL before another client can acquire
+the lock. If CMD never starts, the lock is freed at once, even with --at-least.
 
 Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
 

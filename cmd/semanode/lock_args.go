@@ -51,7 +51,8 @@ func completeCommandLine(cmd *cobra.Command, args []string, word string) (flags 
 	}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if flag := "--" + f.Name; strings.HasPrefix(flag, word) {
-			flags = append(flags, flag+"\t"+words(f))
+			_, usage := pflag.UnquoteUsage(f)
+			flags = append(flags, flag+"\t"+usage)
 		}
 	})
 	return flags, cobra.ShellCompDirectiveNoFileComp

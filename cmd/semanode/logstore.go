@@ -22,7 +22,7 @@ func newLogStoreCmd() *cobra.Command {
 			return usagef("log-store requires a subcommand: convert")
 		},
 	}
-	addTo(cmd, "", newConvertCmd())
+	cmd.AddCommand(newConvertCmd())
 	return cmd
 }
 

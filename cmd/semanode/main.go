@@ -56,7 +56,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	root := newRootCmd(args[0])
-	fitHelp(root, env)
+	wrapFlagHelp(root, widthOf(stdout, env))
 	root.SetArgs(args[1:])
 	root.SetIn(stdin)
 	root.SetOut(stdout)

@@ -268,3 +268,6 @@ func related(cmd *cobra.Command) []string {
 	}
 	return names
 }
+
+// column matches the first of two columns, with the space behind it.
+var column = regexp.MustCompile(`^ +\S+(?: \S+)* {2,}`)

@@ -141,3 +141,9 @@ func defaultOf(f *pflag.Flag) string {
 func escapeCell(text string) string {
 	return strings.NewReplacer("|", `\|`, "<", "&lt;").Replace(text)
 }
+
+// words returns the description of a flag on one line.
+func words(f *pflag.Flag) string {
+	_, usage := pflag.UnquoteUsage(f)
+	return strings.ReplaceAll(usage, "\n", " ")
+}

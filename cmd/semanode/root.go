@@ -6,12 +6,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-)
-
-// The groups of the help text.
-const (
-	useGroup = "use"
-	runGroup = "run"
+	"github.com/spf13/pflag"
 )
 
 func init() {
@@ -43,15 +38,33 @@ one listed in its help.` + docsLink + "docs/cli.md",
 		DisableSuggestions: true, // see suggestion
 	}
 	root.SetVersionTemplate(versionText())
-	root.AddGroup(
-		&cobra.Group{ID: useGroup, Title: "Use a cluster:"},
-		&cobra.Group{ID: runGroup, Title: "Run a cluster:"},
+	addGroup(root, "Use a cluster",
+		newLockCmd(),
+		newAcquireCmd(),
+		newTouchCmd(),
+		newReleaseCmd(),
+		newGetCmd(),
+		newListCmd(),
+		newWatchCmd(),
+		newStatusCmd(),
+		newUICmd(),
+		newBenchCmd(),
 	)
-	addTo(root, useGroup,
-		newLockCmd(), newAcquireCmd(), newTouchCmd(), newReleaseCmd(), newGetCmd(), newListCmd(), newWatchCmd(), newStatusCmd(), newUICmd(), newBenchCmd())
-	addTo(root, runGroup, newServeCmd(), newSnapshotCmd(), newMembersCmd(), newRemoveCmd(), newTransferLeadershipCmd(), newCertCmd(), newTokenCmd(), newLogStoreCmd(), newDevCmd(name), newDemoCmd())
-	addTo(root, runGroup, newConfigCmd())
-	addTo(root, "", newVersionCmd(), newContainerTopic())
+	addGroup(root, "Run a cluster",
+		newServeCmd(),
+		newSnapshotCmd(),
+		newMembersCmd(),
+		newRemoveCmd(),
+		newTransferLeadershipCmd(),
+		newCertCmd(),
+		newTokenCmd(),
+		newLogStoreCmd(),
+		newDevCmd(name),
+		newDemoCmd(),
+		newConfigCmd(),
+	)
+	root.AddCommand(newVersionCmd(), newContainerTopic())
+	formatHelp(root)
 	refuseUnknownTopics(root)
 	return root
 }
@@ -73,15 +86,6 @@ func refuseUnknownTopics(root *cobra.Command) {
 			}
 			return nil
 		}
-	}
-}
-
-func addTo(root *cobra.Command, group string, cmds ...*cobra.Command) {
-	for _, cmd := range cmds {
-		cmd.GroupID = group
-		cmd.DisableFlagsInUseLine = true
-		cmd.Flags().SortFlags = false
-		root.AddCommand(cmd)
 	}
 }
 
@@ -108,4 +112,24 @@ func addChoice(cmd *cobra.Command, c *choice, name, short, usage string) {
 	cmd.Flags().VarP(c, name, short, usage+": "+strings.Join(c.among, ", "))
 	// Fails only if there is no such flag.
 	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(c.among, cobra.ShellCompDirectiveNoFileComp))
+}
+
+// addGroup adds commands to root, under a heading in the help.
+func addGroup(root *cobra.Command, title string, cmds ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, cmd := range cmds {
+		cmd.GroupID = title
+		root.AddCommand(cmd)
+	}
+}
+
+// formatHelp sets the help options that all commands below parent share.
+func formatHelp(parent *cobra.Command) {
+	for _, cmd := range parent.Commands() {
+		cmd.DisableFlagsInUseLine = true
+		cmd.Flags().SortFlags = false
+		// The line breaks are for the example config file. The help wraps to the terminal.
+		cmd.Flags().VisitAll(func(f *pflag.Flag) { f.Usage = strings.ReplaceAll(f.Usage, "\n", " ") })
+		formatHelp(cmd)
+	}
 }

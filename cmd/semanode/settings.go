@@ -174,9 +174,3 @@ func (s *settings) locate(err error) error {
 func invalid(flag string, value any, limit string, args ...any) error {
 	return &sema.InvalidError{Field: flag, Value: fmt.Sprint(value), Limit: fmt.Sprintf(limit, args...)}
 }
-
-// words returns the usage of a flag on one line, without the quotes around its placeholder.
-func words(f *pflag.Flag) string {
-	_, usage := pflag.UnquoteUsage(f)
-	return strings.ReplaceAll(usage, "\n", " ")
-}

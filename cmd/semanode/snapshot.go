@@ -32,7 +32,7 @@ how to recover from the loss of a quorum.` + docsLink + "docs/backup.md",
 			return usagef("snapshot requires a subcommand: save, inspect or restore")
 		},
 	}
-	addTo(cmd, "", newSnapshotSaveCmd(), newSnapshotInspectCmd(), newSnapshotRestoreCmd())
+	cmd.AddCommand(newSnapshotSaveCmd(), newSnapshotInspectCmd(), newSnapshotRestoreCmd())
 	return cmd
 }
 

@@ -35,8 +35,7 @@ To rotate a token, add the new hash to the access file, switch the client to the
 new token, and then remove the old hash.` + docsLink + "docs/security.md#access-control",
 		Example: `  semanode token new billing --out billing.token
   semanode acquire printer --token-file billing.token`,
-		Args:                  cobra.ExactArgs(1),
-		DisableFlagsInUseLine: true,
+		Args: cobra.ExactArgs(1),
 	}
 	out := cmd.Flags().String("out", "", "write the token to `FILE`, with mode 0600")
 	force := cmd.Flags().Bool("force", false, "overwrite FILE if it exists")
