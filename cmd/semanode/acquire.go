@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,9 +35,10 @@ enclosing "semanode lock", 1 failure, 2 usage error.` + docsLink + "docs/cli.md"
 
 func newAcquireCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "acquire NAME",
-		Short: "Acquire a lock and print its fencing token",
-		Long:  acquireHelp,
+		Use:        "acquire NAME",
+		Short:      "Acquire a lock and print its fencing token",
+		SuggestFor: strings.Fields("take grab obtain claim hold get-lock try-lock trylock put set create wait"),
+		Long:       acquireHelp,
 		Example: `  semanode acquire nightly-report --owner backup@host7 --ttl 1m
   semanode acquire nightly-report --wait 10s
   semanode acquire gpu --permits 4 -o json | jq '.slots[0]'

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -37,9 +38,10 @@ goes to stderr. Ctrl-C prints the result so far and exits with 1.` + docsLink + 
 
 func newBenchCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "bench",
-		Short: "Measure the throughput and latency of a cluster",
-		Long:  benchHelp,
+		Use:        "bench",
+		Short:      "Measure the throughput and latency of a cluster",
+		SuggestFor: strings.Fields("benchmark perf load measure stress"),
+		Long:       benchHelp,
 		Example: `  semanode bench --workers 256 --duration 30s
   semanode bench --mode handoff --workers 64
   semanode bench --mode handoff --workers 64 --permits 8

@@ -25,8 +25,9 @@ const (
 
 func newCertCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "cert",
-		Short: "Create TLS certificates for nodes and clients",
+		Use:        "cert",
+		Short:      "Create TLS certificates for nodes and clients",
+		SuggestFor: strings.Fields("certs certificate certificates tls pki ca"),
 		Long: `Cert creates a certificate authority (CA) for a cluster and issues certificates
 for its nodes and clients. You can use your own CA instead.
 
@@ -80,8 +81,9 @@ func (f *certFlags) validate() error {
 
 func newCertCACmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "ca",
-		Short: "Create a certificate authority (CA)",
+		Use:        "ca",
+		Short:      "Create a certificate authority (CA)",
+		SuggestFor: strings.Fields("authority init root"),
 		Long: `Create a certificate authority: ca.pem, which nodes and clients trust, and its
 signing key, ca-key.pem. Use a separate CA for each cluster.` + docsLink + "docs/security.md#certificates",
 		Example: `  semanode cert ca`,
@@ -110,8 +112,9 @@ signing key, ca-key.pem. Use a separate CA for each cluster.` + docsLink + "docs
 
 func newCertNodeCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "node NAME --host HOST ...",
-		Short: "Create a node certificate",
+		Use:        "node NAME --host HOST ...",
+		Short:      "Create a node certificate",
+		SuggestFor: strings.Fields("server peer host"),
 		Long: `Create a node certificate, NAME.pem, and its key, NAME-key.pem, for the
 --tls-cert and --tls-key flags of "semanode serve".
 
@@ -142,8 +145,9 @@ The certificate always includes localhost and node.sema. The CA is read from
 
 func newCertClientCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "client NAME",
-		Short: "Create a client certificate",
+		Use:        "client NAME",
+		Short:      "Create a client certificate",
+		SuggestFor: strings.Fields("user"),
 		Long: `Create a client certificate, NAME.pem, and its key, NAME-key.pem. NAME becomes
 the common name, which identifies the client in the access file. The CA is read
 from --dir unless you set --ca and --ca-key.` + docsLink + "docs/security.md#certificates",

@@ -19,8 +19,9 @@ import (
 
 func newCertShowCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "show FILE",
-		Short: "Show the details of a certificate",
+		Use:        "show FILE",
+		Short:      "Show the details of a certificate",
+		SuggestFor: strings.Fields("inspect info view print"),
 		Long: `Show prints the subject, names, usage and validity period of each certificate in
 a PEM file, and whether the cluster would accept it as a node certificate.`,
 		Example: `  semanode cert show n1.pem

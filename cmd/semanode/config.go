@@ -17,9 +17,10 @@ import (
 
 func newConfigCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "config",
-		Short: "Check a node's settings, or print an example config file",
-		Args:  cobra.NoArgs,
+		Use:        "config",
+		Short:      "Check a node's settings, or print an example config file",
+		SuggestFor: strings.Fields("settings"),
+		Args:       cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return usagef("config requires a subcommand: check or example")
 		},
@@ -35,8 +36,9 @@ func addConfig(cmd *cobra.Command) {
 
 func newConfigCheckCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "check [FILE]",
-		Short: "Validate the settings that serve would use",
+		Use:        "check [FILE]",
+		Short:      "Validate the settings that serve would use",
+		SuggestFor: strings.Fields("validate verify test lint show view print"),
 		Long: `Check reads settings from the config file, the environment and flags exactly as
 serve does. It opens no ports and does not read the data directory.
 
@@ -133,8 +135,9 @@ func shown(f *pflag.Flag) string {
 
 func newConfigExampleCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:   "example",
-		Short: "Print an example config file",
+		Use:        "example",
+		Short:      "Print an example config file",
+		SuggestFor: strings.Fields("init new sample template default generate"),
 		Long: `Example prints a config file for serve that lists every setting with its
 description and default. All lines are commented out; uncomment the settings
 that you want to change.`,

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,8 +22,9 @@ import (
 func newDemoCmd() *cobra.Command {
 	var d demo
 	cmd := &cobra.Command{
-		Use:   "demo",
-		Short: "Demonstrate a leader failover under load",
+		Use:        "demo",
+		Short:      "Demonstrate a leader failover under load",
+		SuggestFor: strings.Fields("example tour"),
 		Long: `Demo starts a cluster in this process and runs workers that compete for one
 lock. Each worker increments a counter in its critical section, so any overlap
 would lose an update. Halfway through, demo kills the leader.

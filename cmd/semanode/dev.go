@@ -18,8 +18,9 @@ import (
 
 func newDevCmd(name string) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "dev",
-		Short: "Run a local cluster for development",
+		Use:        "dev",
+		Short:      "Run a local cluster for development",
+		SuggestFor: strings.Fields("develop playground sandbox local try"),
 		Long: `Dev runs a complete cluster in one process and prints how to connect to it. Use
 it for development and tests only: the nodes share one process and one disk, so
 the cluster is not fault tolerant.

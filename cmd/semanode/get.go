@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,8 +15,9 @@ import (
 
 func newGetCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "get NAME",
-		Short: "Show a lock's holders and waiters",
+		Use:        "get NAME",
+		Short:      "Show a lock's holders and waiters",
+		SuggestFor: strings.Fields("show who inspect describe read holder owner query"),
 		Long: `Get prints a lock's holder, when it was acquired, when it expires, and the
 waiters in its queue. It exits with 3 if the lock is not held. A lock that has
 expired but was not reclaimed yet is marked as expired, and get exits with 0.

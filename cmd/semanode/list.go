@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,8 +15,9 @@ import (
 
 func newListCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "list [PREFIX]",
-		Short: "List the locks that are held",
+		Use:        "list [PREFIX]",
+		Short:      "List the locks that are held",
+		SuggestFor: strings.Fields("ls ps locks semaphores holds all"),
 		Long: `List prints the locks that are held and their waiters, sorted by name. With
 PREFIX, it prints only the locks whose names start with PREFIX. If a lock has
 several holders, the oldest comes first. The column USED shows the permits in

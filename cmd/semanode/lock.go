@@ -54,9 +54,10 @@ Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
 
 func newLockCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "lock NAME [flags] [--] CMD ARGS...",
-		Short: "Run a command while holding a lock",
-		Long:  lockHelp,
+		Use:        "lock NAME [flags] [--] CMD ARGS...",
+		Short:      "Run a command while holding a lock",
+		SuggestFor: strings.Fields("run exec with flock wrap guard mutex semaphore"),
+		Long:       lockHelp,
 		Example: `  semanode lock nightly-report --ttl 1m -- ./report.sh --full
   semanode lock deploy --wait 0 -- make deploy || echo "not deployed"
   semanode lock export --permits 4 -- sh -c './export.sh --gpu "$SEMA_SLOT"'

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,8 +29,9 @@ func newLogStoreCmd() *cobra.Command {
 
 func newConvertCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "convert --data-dir DIR --to STORE",
-		Short: "Convert a stopped node's log to another store",
+		Use:        "convert --data-dir DIR --to STORE",
+		Short:      "Convert a stopped node's log to another store",
+		SuggestFor: strings.Fields("migrate move change"),
 		Long: `Convert moves the Raft log in a node's data directory to another store. Stop the
 node first. The cluster stays available if the other nodes form a quorum.
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,8 +15,9 @@ import (
 
 func newMembersCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "members",
-		Short: "List the cluster's members",
+		Use:        "members",
+		Short:      "List the cluster's members",
+		SuggestFor: strings.Fields("peers"),
 		Long: `Members prints each member's addresses, whether it is a voter, and whether it is
 reachable. A node that has just joined becomes a voter once it has caught up.` + docsLink + "docs/operations.md",
 		Example: `  semanode members
@@ -37,8 +39,9 @@ reachable. A node that has just joined becomes a voter once it has caught up.` +
 
 func newRemoveCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "remove ID",
-		Short: "Remove a node from the cluster",
+		Use:        "remove ID",
+		Short:      "Remove a node from the cluster",
+		SuggestFor: strings.Fields("rm delete del leave evict kick"),
 		Long: `Remove permanently removes a node from the cluster. If the node is running, it
 exits. If it is the leader, it transfers leadership first. To reuse the machine,
 empty its data directory and start the node with --join.
@@ -64,8 +67,9 @@ a quorum, because it would become unavailable. --force skips this check.` + docs
 
 func newTransferLeadershipCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "transfer-leadership [ID]",
-		Short: "Transfer leadership to another node",
+		Use:        "transfer-leadership [ID]",
+		Short:      "Transfer leadership to another node",
+		SuggestFor: strings.Fields("step-down stepdown failover"),
 		Long: `Transfer leadership to the node with the given ID, and print the new leader.
 Without an ID, the node with the most up-to-date log becomes the leader.
 Requests are delayed by a few milliseconds during the transfer.` + docsLink + "docs/operations.md",

@@ -15,8 +15,9 @@ import (
 
 func newReleaseCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "release {NAME {--token N | --force} | --force --prefix P}",
-		Short: "Release a lock",
+		Use:        "release {NAME {--token N | --force} | --force --prefix P}",
+		Short:      "Release a lock",
+		SuggestFor: strings.Fields("unlock free drop unhold rm del delete kill stop"),
 		Long: `Release releases the lock that you acquired with --token. It succeeds if the
 lock is already free. If another client now holds the lock, it changes nothing
 and exits with 3. A lock acquired with --at-least stays held until its minimum

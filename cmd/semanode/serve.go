@@ -69,11 +69,12 @@ type serveFlags struct {
 
 func newServeCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "serve --id ID --data-dir DIR --raft-addr HOST:PORT --grpc-addr HOST:PORT --peers LIST",
-		Short:   "Run one node of a cluster",
-		Long:    serveHelp,
-		Example: serveExample,
-		Args:    cobra.NoArgs,
+		Use:        "serve --id ID --data-dir DIR --raft-addr HOST:PORT --grpc-addr HOST:PORT --peers LIST",
+		Short:      "Run one node of a cluster",
+		SuggestFor: strings.Fields("join run start server node daemon agent up init bootstrap"),
+		Long:       serveHelp,
+		Example:    serveExample,
+		Args:       cobra.NoArgs,
 	}
 	s := &serveFlags{store: choice{among: logStores}, page: choice{pageLocal, []string{pageLocal, "on", "off"}}}
 	s.add(cmd)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,8 +18,9 @@ import (
 
 func newSnapshotInspectCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "inspect FILE",
-		Short: "Verify a backup and show its contents",
+		Use:        "inspect FILE",
+		Short:      "Verify a backup and show its contents",
+		SuggestFor: strings.Fields("show check verify status info"),
 		Long: `Inspect verifies an entire backup, as a restore does, and prints a summary. It
 needs as much memory as a node that stores the same locks.` + docsLink + "docs/backup.md",
 		Example: `  semanode snapshot inspect sema.backup

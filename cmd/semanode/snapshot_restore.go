@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -29,9 +30,10 @@ every earlier one. Otherwise tokens can repeat.` + docsLink + "docs/backup.md"
 
 func newSnapshotRestoreCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "restore FILE --id ID --data-dir DIR --peers LIST",
-		Short: "Restore a backup to one node of a new cluster",
-		Long:  restoreHelp,
+		Use:        "restore FILE --id ID --data-dir DIR --peers LIST",
+		Short:      "Restore a backup to one node of a new cluster",
+		SuggestFor: strings.Fields("load import apply"),
+		Long:       restoreHelp,
 		Example: `  semanode snapshot restore sema.backup --id n1 --data-dir /var/lib/semanode \
     --peers n1=10.0.0.1:7373,n2=10.0.0.2:7373,n3=10.0.0.3:7373`,
 		Args: cobra.ExactArgs(1),

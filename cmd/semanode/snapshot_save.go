@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,8 +20,9 @@ import (
 
 func newSnapshotSaveCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "save FILE",
-		Short: "Back up a running cluster",
+		Use:        "save FILE",
+		Short:      "Back up a running cluster",
+		SuggestFor: strings.Fields("take create new backup dump export"),
 		Long: `Save writes a backup to FILE, or to stdout if FILE is "-". The backup is a
 consistent snapshot that includes every change acknowledged before it started.
 FILE is readable only by you, and appears only after the backup is complete and

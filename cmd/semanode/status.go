@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,8 +14,9 @@ import (
 
 func newStatusCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "status",
-		Short: "Show the state of each node",
+		Use:        "status",
+		Short:      "Show the state of each node",
+		SuggestFor: strings.Fields("state health leader nodes cluster cluster-health info ping endpoint endpoints top"),
 		Long: `Status prints each node's Raft state and its committed and applied index, as
 seen by the first node that responds. It exits with 1 if there is no leader.
 

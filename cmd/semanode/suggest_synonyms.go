@@ -10,43 +10,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// commandSynonyms has, for each group of commands ("" is the top), what people who come from other
-// programs type instead of a command. A word that stands for two commands suggests both.
-var commandSynonyms = map[string]map[string]string{
-	"": {
-		"lock":                "run exec with flock wrap guard mutex semaphore",
-		"acquire":             "take grab obtain claim hold get-lock try-lock trylock put set create wait",
-		"touch":               "renew refresh extend prolong keepalive keep-alive heartbeat",
-		"release":             "unlock free drop unhold rm del delete kill stop",
-		"get":                 "show who inspect describe read holder owner query",
-		"list":                "ls ps locks semaphores holds all",
-		"watch":               "follow tail stream subscribe observe monitor events changes",
-		"status":              "state health leader nodes cluster cluster-health info ping endpoint endpoints top",
-		"ui":                  "web gui browser page dashboard console open",
-		"bench":               "benchmark perf load measure stress",
-		"serve":               "join run start server node daemon agent up init bootstrap",
-		"snapshot save":       "backup dump export save",
-		"snapshot restore":    "restore import",
-		"members":             "member peers",
-		"remove":              "rm delete del leave evict kick",
-		"transfer-leadership": "transfer step-down stepdown failover",
-		"cert":                "certs certificate certificates tls pki ca",
-		"token new":           "tokens auth login",
-		"dev":                 "develop playground sandbox local try",
-		"demo":                "example tour",
-		"config check":        "check validate lint verify settings",
-		"--help":              "? h man usage",
-		"version":             "v ver",
-	},
-	"snapshot": {"save": "take create new backup dump export", "restore": "load import apply", "inspect": "show check verify status info"},
-	"cert":     {"node": "server peer host", "client": "user", "ca": "authority init root", "show": "inspect info view print"},
-	"token":    {"new": "create add make generate gen issue"},
-	"config":   {"check": "validate verify test lint show view print", "example": "init new sample template default generate"},
-	"log-store": {
-		"convert": "migrate move change",
-	},
-}
-
 // flagSynonyms has the same for flags. Only flags that the command has are suggested, so a word
 // can stand for different flags of different commands.
 var flagSynonyms = map[string]string{
@@ -127,35 +90,22 @@ func dashHint(word string) string {
 	return fmt.Sprintf("%q starts with a typographic dash instead of hyphens: write --%s", clip(word), clip(name))
 }
 
-// similarCommands returns the commands below cmd that were probably meant by a word.
+// similarCommands returns the commands below cmd that word may have meant. It tries prefixes and SuggestFor, then the
+// same one level deeper ("backup" finds "snapshot save"), and last the closest spelling.
 func similarCommands(cmd *cobra.Command, word string) (found []string) {
+	if found = cmd.SuggestionsFor(word); found != nil {
+		return found
+	}
 	var names []string
 	for _, sub := range cmd.Commands() {
 		names = append(names, sub.Name())
-	}
-	group := strings.TrimPrefix(strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()), " ")
-	if found = bySynonym(commandSynonyms[group], word); found != nil {
-		return found
-	}
-	for _, name := range names {
-		if len(word) > 1 && strings.HasPrefix(name, strings.ToLower(word)) {
-			found = append(found, name)
+		for _, name := range sub.SuggestionsFor(word) {
+			found = append(found, sub.Name()+" "+name)
 		}
 	}
 	if near := nearestName(word, names); found == nil && near != "" {
 		found = []string{near}
 	}
-	return found
-}
-
-// bySynonym returns the names that have the word among their synonyms, in order.
-func bySynonym(others map[string]string, word string) (found []string) {
-	for name, words := range others {
-		if slices.Contains(strings.Fields(words), strings.ToLower(word)) {
-			found = append(found, name)
-		}
-	}
-	slices.Sort(found)
 	return found
 }
 
@@ -174,11 +124,13 @@ func flagSuggestion(cmd *cobra.Command, unknown *pflag.NotExistError) string {
 		return fmt.Sprintf("; did you mean --%s?", word)
 	}
 	var found []string
-	for _, flag := range bySynonym(flagSynonyms, strings.ReplaceAll(word, "_", "-")) {
-		if name, _, _ := strings.Cut(flag, " "); slices.Contains(names, name) {
+	for flag, synonyms := range flagSynonyms {
+		name, _, _ := strings.Cut(flag, " ")
+		if slices.Contains(names, name) && slices.Contains(strings.Fields(synonyms), strings.ToLower(strings.ReplaceAll(word, "_", "-"))) {
 			found = append(found, "--"+flag)
 		}
 	}
+	slices.Sort(found)
 	for _, name := range names { // other programs take the beginning of a flag for it
 		if found == nil && len(word) > 2 && strings.HasPrefix(name, word) {
 			found = []string{"--" + name}

@@ -69,7 +69,7 @@ func TestUsualSpellings(t *testing.T) {
 	}
 }
 
-// All suggested commands and flags exist.
+// All suggested flags exist.
 func TestSuggestionsExist(t *testing.T) {
 	t.Parallel()
 	root := newRootCmd("semanode")
@@ -82,17 +82,6 @@ func TestSuggestionsExist(t *testing.T) {
 	for flag := range flagSynonyms {
 		if name, _, _ := strings.Cut(flag, " "); !flags[name] {
 			t.Errorf("no command has --%s", name)
-		}
-	}
-	for group, others := range commandSynonyms {
-		for name := range others {
-			if strings.HasPrefix(name, "--") {
-				continue
-			}
-			path := strings.Fields(group + " " + name)
-			if cmd, rest, err := root.Find(path); err != nil || len(rest) > 0 || cmd == root {
-				t.Errorf("there is no command %v", path)
-			}
 		}
 	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,9 +13,10 @@ import (
 
 func newTokenCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "token",
-		Short: "Create access tokens",
-		Args:  cobra.NoArgs,
+		Use:        "token",
+		Short:      "Create access tokens",
+		SuggestFor: strings.Fields("tokens auth login"),
+		Args:       cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			return usagef("token requires a subcommand: new")
 		},
@@ -25,8 +27,9 @@ func newTokenCmd() *cobra.Command {
 
 func newTokenNewCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "new NAME",
-		Short: "Create an access token for an identity",
+		Use:        "new NAME",
+		Short:      "Create an access token for an identity",
+		SuggestFor: strings.Fields("create add make generate gen issue"),
 		Long: `Generate a random access token and write it to the --out file, which only you
 can read, or to stdout. The token is not stored anywhere else. Its hash is
 printed to stderr; add the hash to the access file.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -11,8 +12,9 @@ import (
 
 func newTouchCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "touch NAME --token N",
-		Short: "Renew a lock for another TTL",
+		Use:        "touch NAME --token N",
+		Short:      "Renew a lock for another TTL",
+		SuggestFor: strings.Fields("renew refresh extend prolong keepalive keep-alive heartbeat"),
 		Long: `Touch renews a lock, so that it expires one full TTL from now. An expired lock
 can still be renewed if no other client has acquired it.
 

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,8 +24,9 @@ import (
 
 func newUICmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "ui",
-		Short: "Open the web UI in a browser",
+		Use:        "ui",
+		Short:      "Open the web UI in a browser",
+		SuggestFor: strings.Fields("web gui browser page dashboard console open"),
 		Long: `Open a web UI that shows nodes, holders and waiters live, and lets you
 force-release a lock. It runs until you press Ctrl-C.
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"syscall"
 	"time"
 
@@ -38,9 +39,10 @@ client may acquire it at any time.` + docsLink + "docs/cli.md"
 
 func newWatchCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "watch [PREFIX]",
-		Short: "Stream changes to locks",
-		Long:  watchHelp,
+		Use:        "watch [PREFIX]",
+		Short:      "Stream changes to locks",
+		SuggestFor: strings.Fields("follow tail stream subscribe observe monitor events changes"),
+		Long:       watchHelp,
 		Example: `  semanode watch
   semanode watch reports/ -o json | jq --unbuffered -r '.ended[]? | .name + " " + .owner'
   semanode watch migration --until-free --wait 10m && start-server`,
