@@ -95,11 +95,11 @@ func (a *acquisition) run(ctx context.Context, cmd *cobra.Command, c *client.Cli
 	if err != nil {
 		return err
 	}
-	if err := a.request.printer(cmd).describe(description{info: info, inFull: a.terms.given()}); err != nil {
+	if err := a.request.printer().describe(description{info: info, inFull: a.terms.given()}); err != nil {
 		return a.takeBack(ctx, service, info, err)
 	}
 	if info.Status != sema.Acquired {
-		return errAnswered
+		return &exitError{code: exitOtherwise}
 	}
 	return nil
 }

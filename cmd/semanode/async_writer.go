@@ -4,47 +4,19 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/semanode/sema/internal/telemetry/asynclog"
 )
 
-const (
-	// maxUnreadLines is how many lines are kept for a reader. More are dropped.
-	maxUnreadLines = 64
-	// lastLinesTimeout is how long close waits for the last lines to be read.
-	lastLinesTimeout = 300 * time.Millisecond
-)
+// A notifier writes progress messages without blocking. A direct write blocks while a pipe is full, or after Ctrl-S in
+// a terminal, and must not delay a process that has to stop a command before its lock expires.
+type notifier struct{ w *asynclog.Writer }
 
-// asyncWriter writes messages for people from a goroutine of its own, because a write blocks
-// as long as nobody reads: when a pipe is full, or after Ctrl-S in a terminal. Whoever has a
-// command to stop before its deadline must not wait for that.
-type asyncWriter struct {
-	lines chan string
-	done  chan struct{} // closed when all is written
-}
+// newNotifier returns a notifier that writes to w.
+func newNotifier(w io.Writer) notifier { return notifier{asynclog.NewWriter(w)} }
 
-func newAsyncWriter(to io.Writer) *asyncWriter {
-	t := &asyncWriter{lines: make(chan string, maxUnreadLines), done: make(chan struct{})}
-	go func() { // if nobody reads, it outlives close and ends with the process
-		defer close(t.done)
-		for line := range t.lines {
-			fmt.Fprintln(to, line)
-		}
-	}()
-	return t
-}
+// say queues a line. It never blocks.
+func (n notifier) say(line string) { fmt.Fprintln(n.w, line) }
 
-// say queues a line and never blocks. It must not be called after close.
-func (t *asyncWriter) say(line string) {
-	select {
-	case t.lines <- line:
-	default:
-	}
-}
-
-// close waits until all lines are written, for [lastLinesTimeout] at most.
-func (t *asyncWriter) close() {
-	close(t.lines)
-	select {
-	case <-t.done:
-	case <-time.After(lastLinesTimeout):
-	}
-}
+// close waits briefly for the queued lines to be written.
+func (n notifier) close() { n.w.Flush(300 * time.Millisecond) }

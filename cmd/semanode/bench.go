@@ -48,7 +48,7 @@ func newBenchCmd() *cobra.Command {
   semanode bench --mode mixed --rate 2000 --workers 256 -o json | jq .p99Ms`,
 		Args: cobra.NoArgs,
 	}
-	b := bench{mode: choice{string(load.Cycle), nil}}
+	b := bench{mode: choice{value: string(load.Cycle)}}
 	for _, mode := range load.Modes() {
 		b.mode.among = append(b.mode.among, string(mode))
 	}
@@ -117,7 +117,7 @@ func (b *bench) run(cmd *cobra.Command) (err error) {
 		return err
 	}
 	if !b.quiet {
-		t := newAsyncWriter(cmd.ErrOrStderr())
+		t := newNotifier(cmd.ErrOrStderr())
 		defer t.close()
 		b.config.Progress = func(p load.Progress) { t.say(b.progressLine(p)) }
 	}
@@ -128,7 +128,7 @@ func (b *bench) run(cmd *cobra.Command) (err error) {
 		return err
 	}
 	terms := b.terms.terms()
-	printed := b.request.printer(cmd).bench(benchJSON{Result: result, Clients: b.clients, Permits: terms.Permits, Shared: terms.Shared})
+	printed := b.request.printer().bench(benchJSON{Result: result, Clients: b.clients, Permits: terms.Permits, Shared: terms.Shared})
 	return errors.Join(err, printed, b.verdict(cmd.Context(), result))
 }
 

@@ -28,14 +28,13 @@ a PEM file, and whether the cluster would accept it as a node certificate.`,
   semanode cert show ca.pem -o json`,
 		Args: cobra.ExactArgs(1),
 	}
-	output := choice{"text", []string{"text", "json"}}
-	addChoice(cmd, &output, "output", "o", "output `FORMAT`")
+	printer := addOutput(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		certs, err := readCertificates(args[0])
 		if err != nil {
 			return err
 		}
-		return printer{w: cmd.OutOrStdout(), json: output.value == "json"}.certificates(certs)
+		return printer().certificates(certs)
 	}
 	return cmd
 }

@@ -40,7 +40,7 @@ func runnerMain(times string) int {
 	hold := newFakeLease(before, left)
 	signals, release := takeSignals(ctx)
 	defer release()
-	people := newAsyncWriter(os.Stderr)
+	people := newNotifier(os.Stderr)
 	defer people.close()
 	path, err := lookUp(os.Args[1])
 	if err == nil {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -29,11 +28,6 @@ func newConfigCmd() *cobra.Command {
 	return cmd
 }
 
-// addConfig adds the flag that names a config file.
-func addConfig(cmd *cobra.Command) {
-	cmd.Flags().String(configFlag, "", "YAML config `FILE`; flags and environment variables override it")
-}
-
 func newConfigCheckCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "check [FILE]",
@@ -50,11 +44,8 @@ variables.` + docsLink + "docs/reference.md",
   semanode config check -o json | jq -r '.settings[] | select(.source != "default").key'`,
 		Args: cobra.MaximumNArgs(1),
 	}
-	output := choice{"text", []string{"text", "json"}}
-	addChoice(cmd, &output, "output", "o", "output `FORMAT`")
-	serve := newServeCmd()
-	serve.Flags().SortFlags = false
-	cmd.Flags().AddFlagSet(serve.Flags()) // the same flags, so that values apply to both
+	printer := addOutput(cmd)
+	s := addServeFlags(cmd)
 	refuse := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if err := refuse(cmd, args); err != nil || len(args) == 0 {
@@ -66,23 +57,21 @@ variables.` + docsLink + "docs/reference.md",
 		return cmd.Flags().Set(configFlag, args[0])
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		cmd.SetContext(context.WithValue(cmd.Context(), checkingKey{}, true))
-		if err := serve.RunE(cmd, nil); err != nil {
+		defer s.secure.close()
+		if err := s.settle(cmd, true); err != nil {
 			return err
 		}
 		for _, warning := range append(settingsOf(cmd).notes, unknownVariables(cmd.Root(), os.Environ())...) {
 			fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+warning)
 		}
-		return printer{cmd.OutOrStdout(), output.value == "json"}.settings(cmd.Flags(), settingsOf(cmd))
+		var insecure []string
+		for _, o := range s.cfg.Openings() {
+			insecure = append(insecure, o.String())
+		}
+		return printer().settings(cmd.Flags(), settingsOf(cmd), insecure)
 	}
 	return cmd
 }
-
-type checkingKey struct{}
-
-// checking reports whether the settings are only to be checked. serve calls it after checking them
-// all, and before it changes anything.
-func checking(cmd *cobra.Command) bool { return cmd.Context().Value(checkingKey{}) != nil }
 
 // settingJSON is a setting as JSON.
 type settingJSON struct {
@@ -92,7 +81,7 @@ type settingJSON struct {
 }
 
 // settings prints the settings with which serve would run.
-func (p printer) settings(flags *pflag.FlagSet, s *settings) error {
+func (p printer) settings(flags *pflag.FlagSet, s *settings, warnings []string) error {
 	var all []settingJSON
 	for _, key := range fileKeys(flags) {
 		all = append(all, settingJSON{key, shown(flags.Lookup(key)), s.place(key)})
@@ -102,7 +91,7 @@ func (p printer) settings(flags *pflag.FlagSet, s *settings) error {
 			OK       bool          `json:"ok"`
 			Settings []settingJSON `json:"settings"`
 			Warnings []string      `json:"warnings,omitempty"` // about insecure settings
-		}{true, all, s.openings})
+		}{true, all, warnings})
 	}
 	t := p.table()
 	t.row("KEY", "VALUE", "SOURCE")
@@ -112,7 +101,7 @@ func (p printer) settings(flags *pflag.FlagSet, s *settings) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	for _, warning := range s.openings {
+	for _, warning := range warnings {
 		if err := p.printf("warning: %s\n", warning); err != nil {
 			return err
 		}

@@ -27,32 +27,15 @@ const (
 	exitSignalled     = 128 // plus the number of the signal
 )
 
-// errAnswered makes the process exit with [exitOtherwise] after the answer was printed.
-var errAnswered = errors.New("lock busy, not held or not found")
-
-// usageError is an error in the command line.
-type usageError struct{ error }
-
-func (e usageError) Unwrap() error { return e.error }
-
-func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+func usagef(format string, args ...any) error { return usage(fmt.Errorf(format, args...)) }
 
 // usage turns an error into a usageError.
 func usage(err error) error {
 	if err == nil {
 		return nil
 	}
-	return usageError{err}
+	return &exitError{code: exitUsage, cause: err}
 }
-
-// refusal is the error for a semaphore that is not held, not under the token of the command, or still held.
-type refusal struct {
-	text  string // for people
-	cause error  // sema.ErrNotHeld, sema.ErrNotFound or sema.ErrHeld
-}
-
-func (e *refusal) Error() string { return e.text }
-func (e *refusal) Unwrap() error { return e.cause }
 
 // exitError is an error with its own exit code. Without a cause, nothing more is printed.
 type exitError struct {
@@ -70,27 +53,24 @@ func (e *exitError) Error() string {
 
 func (e *exitError) Unwrap() error { return e.cause }
 
-// silent reports whether nothing is printed about an error.
+// silent reports whether err ends the process without a message.
 func silent(err error) bool {
-	var exit *exitError
-	return err == nil || errors.Is(err, errAnswered) || errors.As(err, &exit) && exit.cause == nil
+	var e *exitError
+	return err == nil || errors.As(err, &e) && e.cause == nil
 }
 
+// exitCode returns the exit code for err.
 func exitCode(err error) int {
-	var exit *exitError
-	var usage usageError
-	var refused *refusal
+	var e *exitError
 	switch {
 	case err == nil:
 		return exitDone
-	case errors.As(err, &exit):
-		return exit.code
-	case errors.As(err, &usage), errors.Is(err, sema.ErrInvalid):
+	case errors.As(err, &e):
+		return e.code
+	case errors.Is(err, sema.ErrInvalid):
 		return exitUsage
 	case errors.Is(err, cluster.ErrRemoved):
 		return exitRemoved
-	case errors.As(err, &refused), errors.Is(err, errAnswered):
-		return exitOtherwise
 	}
 	return exitFailed
 }

@@ -47,7 +47,7 @@ leader, but the result may be out of date.` + docsLink + "docs/cli.md",
 			}
 			got, err := getHolders(ctx, c.Line, transport.GetRequest{Name: args[0], Stale: *stale, Line: *line, Token: *token, Holders: *holders, HoldersAfter: *after})
 			if err != nil {
-				return r.refused(cmd, args[0], err, fmt.Sprintf("%q is not held", args[0]))
+				return rejectIfNotHeld(r.printer(), args[0], err, fmt.Sprintf("%q is not held", args[0]))
 			}
 			if got.Holders == nil && *holders > 0 && *after == 0 { // the node is of an older version, which knows one holder only
 				got.Holders = []sema.Info{got.Info}
@@ -56,7 +56,7 @@ leader, but the result may be out of date.` + docsLink + "docs/cli.md",
 			if n := len(got.Holders); n > 0 && (n == *holders || got.Truncated) && n < d.holding() {
 				d.goOnAfter = got.Holders[n-1].Token
 			}
-			return r.printer(cmd).describe(d)
+			return r.printer().describe(d)
 		})
 	}
 	return cmd

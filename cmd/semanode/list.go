@@ -43,7 +43,7 @@ released while it runs. --rpc-timeout applies to each page.` + docsLink + "docs/
 		if err != nil {
 			return err
 		}
-		return r.printer(cmd).list(semaphoresOf(all, *holders > 0, cmd.Flags().Changed(holdersFlag)))
+		return r.printer().list(semaphoresOf(all, *holders > 0, cmd.Flags().Changed(holdersFlag)))
 	}
 	return cmd
 }

@@ -102,7 +102,7 @@ type lock struct {
 	quiet    bool
 	args     []string // of the command to run, its name first
 	stderr   io.Writer
-	messages *asyncWriter // written to stderr
+	messages notifier // written to stderr
 }
 
 func (l *lock) validate() error {
@@ -133,7 +133,7 @@ func (l *lock) run(ctx context.Context, r *request) error {
 	defer c.Close()
 	signals, stop := takeSignals(ctx)
 	defer stop() // after the last message: a write to a broken pipe would end the process otherwise
-	l.messages = newAsyncWriter(l.stderr)
+	l.messages = newNotifier(l.stderr)
 	defer l.messages.close()
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx)) // also the hold ends with it
 	defer cancel(nil)

@@ -31,7 +31,7 @@ reachable. A node that has just joined becomes a voter once it has caught up.` +
 			if err != nil {
 				return err
 			}
-			return r.printer(cmd).members(st)
+			return r.printer().members(st)
 		})
 	}
 	return cmd
@@ -59,7 +59,7 @@ a quorum, because it would become unavailable. --force skips this check.` + docs
 			if err := c.RemoveNode(ctx, args[0], *force); err != nil {
 				return noMember(args[0], err)
 			}
-			return r.printer(cmd).removed(args[0])
+			return r.printer().removed(args[0])
 		})
 	}
 	return cmd
@@ -89,7 +89,7 @@ Requests are delayed by a few milliseconds during the transfer.` + docsLink + "d
 			if err != nil {
 				return noMember(id, err)
 			}
-			return r.printer(cmd).leads(leader)
+			return r.printer().leads(leader)
 		})
 	}
 	return cmd

@@ -18,8 +18,9 @@ import (
 // stable: fields may be added, but are never renamed. Anything that includes a name, an owner or
 // other outside text must go through printf, encode or table, which escape it.
 type printer struct {
-	w    io.Writer
-	json bool
+	w     io.Writer
+	json  bool
+	width int // maximum width of tables; 0 means the width of the terminal, or no limit if there is none
 }
 
 // released prints the result of a release.
@@ -36,17 +37,6 @@ func (p printer) released(name string, token uint64, released bool) error {
 		text = "was already free"
 	}
 	return p.printf("%q %s\n", name, text)
-}
-
-// refusal prints the reason of a refusal as JSON. People read it on stderr.
-func (p printer) refusal(name, text string) error {
-	if !p.json {
-		return nil
-	}
-	return p.encode(struct {
-		Name  string `json:"name"`
-		Error string `json:"error"`
-	}{name, text})
 }
 
 // percent returns how much of the limit is used, "" if there is none.

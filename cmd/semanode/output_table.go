@@ -24,19 +24,11 @@ type table struct {
 }
 
 func (p printer) table() *table {
-	t := &table{w: p.w}
-	if s, ok := p.w.(screen); ok {
-		t.width = s.width
-	} else if toTerminal(p.w) {
+	t := &table{w: p.w, width: p.width}
+	if t.width == 0 && toTerminal(p.w) {
 		t.width = widthOf(p.w, os.Getenv)
 	}
 	return t
-}
-
-// screen is a writer that knows the width of its terminal.
-type screen struct {
-	io.Writer
-	width int
 }
 
 // lineBreaks replaces the characters that would break a row, as in the text of an error.

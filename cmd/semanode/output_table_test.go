@@ -31,7 +31,7 @@ func TestTableColumnsStayAligned(t *testing.T) {
 			"list":    func(p printer) error { return p.list(holds) },
 		} {
 			var b strings.Builder
-			must(t, fill(printer{w: screen{&b, width}}))
+			must(t, fill(printer{w: &b, width: width}))
 			if strings.Contains(b.String(), "\t") || name != "list" && !strings.Contains(b.String(), "connection refused\n") {
 				t.Errorf("%s\n%s", name, b.String())
 			}
@@ -74,7 +74,7 @@ func TestALongName(t *testing.T) {
 	holds := []description{{info: sema.Info{Name: strings.Repeat("long/", 50), Owner: "jobs@host:1234", Token: 1, ExpiresAt: at}}, {info: sema.Info{Name: "short", Owner: "jobs@host:1234", Token: 2, ExpiresAt: at}}}
 	for width, parts := range map[int]int{40: 4, 80: 2, 100: 1, 200: 1} {
 		var b strings.Builder
-		must(t, printer{w: screen{&b, width}}.list(holds))
+		must(t, printer{w: &b, width: width}.list(holds))
 		if got := strings.Count(b.String(), "short"); got != parts || !strings.Contains(b.String(), "2026-01-02T03:04:05Z") {
 			t.Errorf("with %d columns there are %d tables, want %d:\n%s", width, got, parts, b.String())
 		}

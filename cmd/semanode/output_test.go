@@ -163,7 +163,7 @@ func TestOutput(t *testing.T) {
 				want string
 			}{{false, tc.text}, {true, tc.json}} {
 				var out strings.Builder
-				must(t, tc.print(printer{&out, format.json}))
+				must(t, tc.print(printer{w: &out, json: format.json}))
 				if out.String() != format.want {
 					t.Errorf("printed\n%s, want\n%s", out.String(), format.want)
 				}
@@ -177,7 +177,7 @@ func TestOutputThatFails(t *testing.T) {
 	t.Parallel()
 	info := sema.Info{Status: sema.Acquired, Name: "a", Token: 1}
 	for _, json := range []bool{false, true} {
-		p := printer{broken{}, json}
+		p := printer{w: broken{}, json: json}
 		for name, print := range map[string]func() error{
 			"info":     func() error { return p.info(info) },
 			"list":     func() error { return p.list([]description{{info: info}}) },

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -77,9 +76,9 @@ func (r *request) release(cmd *cobra.Command, name string, token uint64) error {
 	return r.ask(cmd, func(ctx context.Context, c *client.Client) error {
 		released, err := c.ReleaseToken(ctx, name, token)
 		if err != nil {
-			return r.refused(cmd, name, err, fmt.Sprintf("token %d no longer holds %q: another client holds it", token, name))
+			return rejectIfNotHeld(r.printer(), name, err, fmt.Sprintf("token %d no longer holds %q: another client holds it", token, name))
 		}
-		return r.printer(cmd).released(name, token, released)
+		return r.printer().released(name, token, released)
 	})
 }
 
@@ -107,19 +106,18 @@ func (r *request) forceRelease(cmd *cobra.Command, name string, token uint64) er
 		if token == 0 {
 			got, err := c.Line(ctx, transport.GetRequest{Name: name, Holders: toldHolders})
 			if err != nil {
-				return r.refused(cmd, name, err, fmt.Sprintf("%q is not held", name))
+				return rejectIfNotHeld(r.printer(), name, err, fmt.Sprintf("%q is not held", name))
 			}
 			if got.Info.Sharing().Holders > 1 {
-				text := whichHold(got)
-				return errors.Join(r.printer(cmd).refusal(name, text), &refusal{text: text})
+				return reject(r.printer(), name, whichHold(got))
 			}
 			token = got.Info.Token
 		}
 		ended, err := c.ForceRelease(ctx, name, token)
 		if err != nil {
-			return r.refused(cmd, name, err, fmt.Sprintf("token %d no longer holds %q: nothing was changed", token, name))
+			return rejectIfNotHeld(r.printer(), name, err, fmt.Sprintf("token %d no longer holds %q: nothing was changed", token, name))
 		}
 		ended.Status = sema.ForcedReleased
-		return r.printer(cmd).info(ended)
+		return r.printer().info(ended)
 	})
 }

@@ -51,7 +51,7 @@ func (m *prefixRelease) run(cmd *cobra.Command, force bool) error {
 	if err = told(err); err != nil {
 		return err
 	}
-	printer := m.request.printer(cmd)
+	printer := m.request.printer()
 	if m.dryRun || holds.Count == 0 {
 		return printer.releasedMany(holds, client.Ended{}, !m.dryRun)
 	}
@@ -122,7 +122,7 @@ func (m *prefixRelease) release(cmd *cobra.Command, c *client.Client, p *stallLi
 		return !stopped
 	})
 	if err == nil && !stopped {
-		return m.request.printer(cmd).releasedMany(holds, ended, true)
+		return m.request.printer().releasedMany(holds, ended, true)
 	}
 	why := err
 	if cmd.Context().Err() != nil {
@@ -132,7 +132,7 @@ func (m *prefixRelease) release(cmd *cobra.Command, c *client.Client, p *stallLi
 }
 
 func (m *prefixRelease) incomplete(cmd *cobra.Command, holds client.Holds, ended client.Ended) error {
-	if p := m.request.printer(cmd); p.json {
+	if p := m.request.printer(); p.json {
 		return p.releasedMany(holds, ended, false)
 	}
 	return nil

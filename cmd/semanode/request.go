@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 )
 
@@ -29,15 +28,15 @@ type request struct {
 	tokenFile string
 	proxy     bool
 	timeout   time.Duration
-	output    choice
+	printer   func() printer // nil unless the command has --output
 }
 
 // addRequest adds the flags of a request to a command.
 func addRequest(cmd *cobra.Command) *request {
-	r := &request{output: choice{"text", []string{"text", "json"}}}
+	r := &request{}
 	r.addEndpoints(cmd)
 	cmd.Flags().DurationVar(&r.timeout, "rpc-timeout", 10*time.Second, "how long to retry a request")
-	addChoice(cmd, &r.output, "output", "o", "output `FORMAT`")
+	r.printer = addOutput(cmd)
 	return r
 }
 
@@ -96,20 +95,6 @@ func (r *request) ask(cmd *cobra.Command, ask func(ctx context.Context, c *clien
 	defer cancel()
 	ctx, told := r.watchListeners(ctx, cmd)
 	return told(ask(ctx, c.Client))
-}
-
-// printer returns the printer for the command's answer.
-func (r *request) printer(cmd *cobra.Command) printer {
-	return printer{w: cmd.OutOrStdout(), json: r.output.value == "json"}
-}
-
-// refused turns the errors "not held" and "not found" into a [refusal] with an explanation, which it also prints if
-// the output is JSON. It returns other errors unchanged.
-func (r *request) refused(cmd *cobra.Command, name string, err error, text string) error {
-	if !errors.Is(err, sema.ErrNotHeld) && !errors.Is(err, sema.ErrNotFound) {
-		return err
-	}
-	return errors.Join(r.printer(cmd).refusal(name, text), &refusal{text: text, cause: err})
 }
 
 // defaultOwner returns a description of this process for people who look at the hold.

@@ -133,3 +133,10 @@ func formatHelp(parent *cobra.Command) {
 		formatHelp(cmd)
 	}
 }
+
+// addOutput adds --output to cmd. Once the flags are parsed, the returned function returns a printer for that format.
+func addOutput(cmd *cobra.Command) func() printer {
+	format := choice{value: "text", among: []string{"text", "json"}}
+	addChoice(cmd, &format, "output", "o", "output `FORMAT`")
+	return func() printer { return printer{w: cmd.OutOrStdout(), json: format.value == "json"} }
+}

@@ -76,13 +76,13 @@ func newServeCmd() *cobra.Command {
 		Example:    serveExample,
 		Args:       cobra.NoArgs,
 	}
-	s := &serveFlags{store: choice{among: logStores}, page: choice{pageLocal, []string{pageLocal, "on", "off"}}}
-	s.add(cmd)
+	s := addServeFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return s.run(cmd) }
 	return cmd
 }
 
-func (s *serveFlags) add(cmd *cobra.Command) {
+func addServeFlags(cmd *cobra.Command) *serveFlags {
+	s := &serveFlags{store: choice{among: []string{string(cluster.WAL), string(cluster.BoltDB)}}, page: choice{value: pageLocal, among: []string{pageLocal, "on", "off"}}}
 	cfg, flags := &s.cfg, cmd.Flags()
 	flags.StringVar(&cfg.ID, "id", "", "permanent node `ID`: 1 to 64 of a-z A-Z 0-9 . _ -")
 	flags.StringVar(&cfg.DataDir, "data-dir", "", "`DIR` for the node's log, votes and snapshots")
@@ -104,12 +104,13 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	flags.Var((*size)(&cfg.MaxMemory), "max-memory", "memory limit `SIZE`, such as 400MB or 2GiB (default the smallest of\n$GOMEMLIMIT, the cgroup limit and the machine's memory)")
 	s.debug = addDebugFlags(cmd)
 	s.log = addLogging(cmd, "info")
-	addConfig(cmd)
+	flags.String(configFlag, "", "YAML config `FILE`; flags and environment variables override it")
+	return s
 }
 
 // settle turns the flags into a configuration, and returns all faults. It opens the TLS files,
 // which have to be closed even after an error.
-func (s *serveFlags) settle(cmd *cobra.Command) (err error) {
+func (s *serveFlags) settle(cmd *cobra.Command, checkOnly bool) (err error) {
 	cfg := &s.cfg
 	var unreachable error
 	if cfg.GRPCAddr == "" { // only optional for embedded nodes
@@ -126,23 +127,18 @@ func (s *serveFlags) settle(cmd *cobra.Command) (err error) {
 	if s.secure.clients != nil {
 		settingsOf(cmd).note(advertise(cmd.Context(), cfg, s.secure.clients.Leaf(), net.DefaultResolver.LookupHost))
 	}
-	for _, o := range cfg.Openings() {
-		settingsOf(cmd).openings = append(settingsOf(cmd).openings, o.String())
-	}
 	checked := *cfg
 	checked.Insecure = cfg.Insecure || files != nil // TLS is wanted, even if its files have faults
 	access := checkAccess(cfg.AccessFile)
-	if checking(cmd) { // a missing file may exist when serve runs
+	if checkOnly { // a missing file may exist when serve runs
 		files, access = usage(files), usage(access)
 	}
 	return errors.Join(err, unreachable, validateProcessors(s.processors), files, s.debug.validate(), access, checked.Validate())
 }
 
 func (s *serveFlags) run(cmd *cobra.Command) error {
-	if !checking(cmd) {
-		outlivePipes() // never undone, as the reason for the end is written last
-		writeAsync(cmd)
-	}
+	outlivePipes() // never undone, as the reason for the end is written last
+	writeAsync(cmd)
 	var leave *time.Timer // set when the node has ended
 	defer func() {
 		if leave != nil {
@@ -152,7 +148,7 @@ func (s *serveFlags) run(cmd *cobra.Command) error {
 	hangups := catchHangups()
 	defer hangups.stop()
 	defer s.secure.close()
-	if err := s.settle(cmd); err != nil || checking(cmd) {
+	if err := s.settle(cmd, false); err != nil {
 		return err
 	}
 	redirectLogs(cmd.ErrOrStderr())
@@ -272,8 +268,8 @@ type logging struct{ level, format choice }
 
 func addLogging(cmd *cobra.Command, level string) *logging {
 	l := &logging{
-		level:  choice{level, []string{"trace", "debug", "info", "warn", "error", "off"}},
-		format: choice{"text", []string{"text", "json"}},
+		level:  choice{value: level, among: []string{"trace", "debug", "info", "warn", "error", "off"}},
+		format: choice{value: "text", among: []string{"text", "json"}},
 	}
 	addChoice(cmd, &l.level, "log-level", "", "minimum log `LEVEL`")
 	addChoice(cmd, &l.format, "log-format", "", "log `FORMAT`")

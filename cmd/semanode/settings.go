@@ -28,7 +28,6 @@ type settings struct {
 	addressFaults map[string]error  // by flag: what is wrong with an address
 	secure        string            // an address with a scheme that means TLS, such as https
 	notes         []string          // warnings
-	openings      []string          // which ports and rights a node leaves open to everybody
 	env           func(string) string
 	base          string // the directory of the config file, while its paths are read
 }
@@ -72,10 +71,7 @@ func settle(cmd *cobra.Command, env func(string) string) error {
 		faults = append(faults, s.load(flags, config.Value.String()))
 	}
 	faults = append(faults, s.checkSecure(flags), mergeTTL(flags))
-	if err := errors.Join(faults...); err != nil {
-		return usageError{err}
-	}
-	return nil
+	return usage(errors.Join(faults...))
 }
 
 // load sets the flags that have no value yet from a config file.

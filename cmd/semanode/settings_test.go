@@ -191,7 +191,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 	must(t, flags.Set("tls-key", "/etc/key.pem"))
 	for _, json := range []bool{false, true} {
 		var out bytes.Buffer
-		must(t, printer{&out, json}.settings(flags, &settings{}))
+		must(t, printer{w: &out, json: json}.settings(flags, &settings{}, nil))
 		expectContains(t, out.String(), "(secret)", "/etc/key.pem")
 		if strings.Contains(out.String(), "hunter2") {
 			t.Errorf("shows %s", out.String())

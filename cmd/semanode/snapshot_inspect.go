@@ -28,8 +28,7 @@ needs as much memory as a node that stores the same locks.` + docsLink + "docs/b
 		Args: cobra.ExactArgs(1),
 	}
 	holds := cmd.Flags().Bool("holds", false, "also list the locks in the backup")
-	output := choice{"text", []string{"text", "json"}}
-	addChoice(cmd, &output, "output", "o", "output `FORMAT`")
+	printer := addOutput(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		machine := fsm.New()
 		summary, err := readBackup(args[0], machine)
@@ -41,7 +40,7 @@ needs as much memory as a node that stores the same locks.` + docsLink + "docs/b
 			all := savedHolds(machine)
 			b.Semaphores = &all
 		}
-		return printer{w: cmd.OutOrStdout(), json: output.value == "json"}.backup(b)
+		return printer().backup(b)
 	}
 	return cmd
 }

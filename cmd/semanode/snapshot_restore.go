@@ -49,8 +49,7 @@ func newSnapshotRestoreCmd() *cobra.Command {
 	flags.Uint64Var(&cfg.Generation, "generation", 0, "`NUMBER` higher than that of every earlier restore; 0 derives it from the backup")
 	flags.BoolVar(&cfg.DropHolds, "drop-holds", false, "omit all locks and waiters")
 	flags.StringArrayVar(&cfg.DropPrefixes, "drop-prefix", nil, "omit the locks and waiters whose names start with `P`; repeatable")
-	output := choice{"text", []string{"text", "json"}}
-	addChoice(cmd, &output, "output", "o", "output `FORMAT`")
+	printer := addOutput(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if cfg.Peers, err = cluster.ParsePeers(*peers); err != nil {
 			return err
@@ -71,7 +70,7 @@ func newSnapshotRestoreCmd() *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("cannot restore %s: %w", args[0], err)
 		}
-		return printer{w: cmd.OutOrStdout(), json: output.value == "json"}.restored(cfg, restored)
+		return printer().restored(cfg, restored)
 	}
 	return cmd
 }

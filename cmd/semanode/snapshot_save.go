@@ -70,7 +70,7 @@ func (s *saving) save(cmd *cobra.Command, path string) error {
 		}
 		return verified(to, func(to io.Writer) error { return from(cmd, to) })
 	}
-	printer := s.request.printer(cmd)
+	printer := s.request.printer()
 	var summary backup.Summary
 	var err error
 	if path == "-" {

@@ -101,7 +101,7 @@ func (s *statusCmd) askOwn(cmd *cobra.Command) error {
 
 // show prints a status that somebody has told.
 func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, asked string) error {
-	p := s.printer(cmd)
+	p := s.printer()
 	if err := p.status(st); err != nil {
 		return err
 	}

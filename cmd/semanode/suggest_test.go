@@ -89,7 +89,7 @@ func TestSuggestionsExist(t *testing.T) {
 // The words that a flag accepts may be written in any case.
 func TestChoice(t *testing.T) {
 	t.Parallel()
-	c := choice{"text", []string{"text", "json"}}
+	c := choice{value: "text", among: []string{"text", "json"}}
 	if err := c.Set("JSON"); err != nil || c.value != "json" {
 		t.Errorf("%q, %v", c.value, err)
 	}

@@ -33,9 +33,9 @@ that the lock protects.` + docsLink + "docs/cli.md",
 		return r.ask(cmd, func(ctx context.Context, c *client.Client) error {
 			info, err := c.TouchToken(ctx, args[0], *token)
 			if err != nil {
-				return r.refused(cmd, args[0], err, fmt.Sprintf("token %d no longer holds %q: stop the work that the lock protects", *token, args[0]))
+				return rejectIfNotHeld(r.printer(), args[0], err, fmt.Sprintf("token %d no longer holds %q: stop the work that the lock protects", *token, args[0]))
 			}
-			return r.printer(cmd).info(info)
+			return r.printer().info(info)
 		})
 	}
 	return cmd

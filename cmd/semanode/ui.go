@@ -84,7 +84,7 @@ type ui struct {
 
 // run serves the page until ctx ends.
 func (u *ui) run(ctx context.Context, c *client.Client) error {
-	lis, err := net.Listen("tcp", net.JoinHostPort(localHost, strconv.Itoa(u.port)))
+	lis, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(u.port)))
 	if err != nil {
 		return err
 	}

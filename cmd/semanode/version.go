@@ -69,10 +69,9 @@ it was built from. The date is the commit date, unless the build overrode it.`,
   semanode version -o json | jq -r .commit`,
 		Args: cobra.NoArgs,
 	}
-	output := choice{"text", []string{"text", "json"}}
-	addChoice(cmd, &output, "output", "o", "output `FORMAT`")
+	printer := addOutput(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return printer{cmd.OutOrStdout(), output.value == "json"}.build(thisBuild())
+		return printer().build(thisBuild())
 	}
 	return cmd
 }

@@ -87,7 +87,7 @@ func (r *request) watch(cmd *cobra.Command, prefix string) error {
 	defer silence.Stop()
 	ctx, stop := whileRead(cmd.Context(), cmd.OutOrStdout())
 	defer stop()
-	print := r.printer(cmd).changes()
+	print := r.printer().changes()
 	for change, err := range c.Watch(ctx, prefix) {
 		switch {
 		case ctx.Err() != nil:
@@ -124,10 +124,9 @@ func (r *request) awaitFree(cmd *cobra.Command, name string, wait time.Duration)
 	case err != nil:
 		return err
 	case free:
-		return r.printer(cmd).free(name)
+		return r.printer().free(name)
 	}
-	text := fmt.Sprintf("%q is still held after %v", name, wait)
-	return errors.Join(r.printer(cmd).refusal(name, text), &refusal{text: text, cause: sema.ErrHeld})
+	return reject(r.printer(), name, fmt.Sprintf("%q is still held after %v", name, wait))
 }
 
 // checkFree reports whether an exclusive acquire would succeed now, and otherwise returns a holder.

@@ -1,0 +1,28 @@
+package main
+
+import (
+	"errors"
+
+	"github.com/semanode/sema"
+)
+
+// reject returns an error with the given text and the exit code for a lock that is busy, not held or not found. With
+// JSON output it also prints the text, so that stdout has a result.
+func reject(p printer, name, text string) error {
+	rejected := &exitError{code: exitOtherwise, cause: errors.New(text)}
+	if !p.json {
+		return rejected
+	}
+	return errors.Join(p.encode(struct {
+		Name  string `json:"name"`
+		Error string `json:"error"`
+	}{name, text}), rejected)
+}
+
+// rejectIfNotHeld calls reject if err is [sema.ErrNotHeld] or [sema.ErrNotFound], and otherwise returns err.
+func rejectIfNotHeld(p printer, name string, err error, text string) error {
+	if errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrNotFound) {
+		return reject(p, name, text)
+	}
+	return err
+}
