@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/cmd/semanode/internal/child"
 )
 
 // tree returns a script that starts a child and a grandchild. All three set these traps, print
@@ -67,14 +69,14 @@ func TestStopKillsLongBeforeTheDeadline(t *testing.T) {
 
 func TestKillAt(t *testing.T) {
 	t.Parallel()
-	c, began := command{windDown: 12 * time.Second}, time.Now()
+	c, began := child.Command{WindDown: 12 * time.Second}, time.Now()
 	for left, want := range map[time.Duration]time.Duration{
 		time.Hour:        9 * time.Second,
 		12 * time.Second: 9 * time.Second,
 		6 * time.Second:  3 * time.Second,
 		2 * time.Second:  -time.Second, // at once
 	} {
-		if got := c.killAt(began, began.Add(left)).Sub(began); got != want {
+		if got := c.KillAt(began, began.Add(left)).Sub(began); got != want {
 			t.Errorf("with %v to the deadline it is killed after %v, want %v", left, got, want)
 		}
 	}

@@ -19,6 +19,9 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/child"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	cliout "github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
 // asRunner is a variable that makes the test binary run its arguments as semanode lock runs a
@@ -32,33 +35,39 @@ func init() {
 	}
 }
 
+// outcome is a [child.Outcome] in the form that the runner prints.
+type outcome struct {
+	code       int
+	lost, left bool
+}
+
 func runnerMain(times string) int {
-	ctx, stop := interruptible(context.Background())
+	ctx, stop := exit.WithInterrupt(context.Background())
 	defer stop()
 	all := strings.Split(times+",1h", ",")
 	windDown, left, before := mustParse(all[0]), mustParse(all[1]), mustParse(all[2])
 	hold := newFakeLease(before, left)
-	signals, release := takeSignals(ctx)
+	signals, release := child.TakeSignals(ctx)
 	defer release()
-	people := newNotifier(os.Stderr)
-	defer people.close()
-	path, err := lookUp(os.Args[1])
+	people := cliout.NewNotifier(os.Stderr)
+	defer people.Flush()
+	path, err := child.LookPath(os.Args[1])
 	if err == nil {
-		c := command{path: path, args: os.Args[1:], env: os.Environ(), files: []uintptr{0, 1, 2}, windDown: windDown,
-			say: func(line string) { people.say("say: " + line) }}
-		c.env = slices.DeleteFunc(c.env, func(entry string) bool { return strings.HasPrefix(entry, asRunner) })
-		var end outcome
-		if end, err = c.run(hold, signals); err == nil {
-			people.say(fmt.Sprintf("ended: %+v", end))
-			if c.ctrlC {
-				people.close()
-				endLike(&exitError{like: syscall.SIGINT})
+		c := child.Command{Path: path, Args: os.Args[1:], Env: os.Environ(), Files: []uintptr{0, 1, 2}, WindDown: windDown,
+			Report: func(line string) { people.Println("say: " + line) }}
+		c.Env = slices.DeleteFunc(c.Env, func(entry string) bool { return strings.HasPrefix(entry, asRunner) })
+		var end child.Outcome
+		if end, err = c.Run(hold, signals); err == nil {
+			people.Println(fmt.Sprintf("ended: %+v", outcome{end.Code, end.Lost, end.Survivors}))
+			if c.CtrlC {
+				people.Flush()
+				child.Reraise(&exit.Error{Signal: syscall.SIGINT})
 			}
-			return end.code
+			return end.Code
 		}
 	}
-	people.say(fmt.Sprint("error: ", err))
-	return exitCode(err)
+	people.Println(fmt.Sprint("error: ", err))
+	return exit.Code(err)
 }
 
 func mustParse(text string) time.Duration {

@@ -13,6 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
 // Everything that scripts could rely on at commit 787eaa9 still works: every command, flag,
@@ -44,13 +47,13 @@ var otherDefaults = []struct{ flag, then, now string }{
 // Every flag still has the same type, default, short form, variable and key.
 func TestRecordedFlags(t *testing.T) {
 	t.Parallel()
-	root := newRootCmd("semanode")
+	root := cli.NewRoot("semanode")
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	var lines []string
 	flags := map[string]*pflag.Flag{} // flags by their description
 	of := map[string]*cobra.Command{}
-	for cmd := range commands(root) {
+	for cmd := range settings.Commands(root) {
 		cmd.InitDefaultHelpFlag()
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			line := flagLine(cmd, f)
@@ -66,7 +69,7 @@ func TestRecordedFlags(t *testing.T) {
 		}
 		variable := ""
 		if strings.Contains(line, " $") {
-			variable = envName(f.Name)
+			variable = settings.EnvName(f.Name)
 		}
 		checkFlagIsAccepted(t, of[line], f, variable)
 	}
@@ -77,7 +80,7 @@ func checkFlagIsAccepted(t *testing.T, cmd *cobra.Command, f *pflag.Flag, variab
 	t.Helper()
 	value := sampleValue(f)
 	cmd.SetContext(t.Context())
-	err := settle(cmd, func(name string) string {
+	err := settings.Load(cmd, func(name string) string {
 		if name == variable {
 			return value
 		}
@@ -104,10 +107,10 @@ func flagLine(cmd *cobra.Command, f *pflag.Flag) string {
 		}
 	}
 	line += fmt.Sprintf(" %s=%q", f.Value.Type(), value)
-	if flagOnly(cmd, f.Name) == "" {
-		line += " $" + envName(f.Name)
+	if settings.FlagOnly(cmd, f.Name) == "" {
+		line += " $" + settings.EnvName(f.Name)
 	}
-	if cmd.Name() == "serve" && slices.Contains(fileKeys(cmd.Flags()), f.Name) {
+	if cmd.Name() == "serve" && slices.Contains(settings.FileKeys(cmd.Flags()), f.Name) {
 		line += " " + f.Name + ":"
 	}
 	return line
@@ -118,7 +121,7 @@ func sampleValue(f *pflag.Flag) string {
 	switch {
 	case f.Name == "log-store" || f.Name == "to":
 		return "wal"
-	case f.Name == configFlag:
+	case f.Name == settings.ConfigFlag:
 		return os.DevNull
 	case f.DefValue == "" || f.DefValue == "[]":
 		return "a"

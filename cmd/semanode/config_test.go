@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -9,6 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	"go.yaml.in/yaml/v3"
+
+	"github.com/semanode/sema/cmd/semanode/internal/servecmd"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
@@ -84,20 +89,20 @@ func TestServeFromFile(t *testing.T) {
 // valid.
 func TestConfigExample(t *testing.T) {
 	example := runInProcess(t, nil, "config", "example").mustSucceed(t)
-	flags := newServeCmd().Flags()
-	if entries, err := parseConfig("f", []byte(example), flags); err != nil || len(entries) != 0 {
-		t.Errorf("as it is: %v, %v", entries, err)
+	flags := servecmd.NewServe().Flags()
+	var values map[string]any
+	if err := yaml.Unmarshal([]byte(example), &values); err != nil || len(values) != 0 {
+		t.Errorf("unchanged example: got %v, %v, want no settings", values, err)
 	}
-	whole := regexp.MustCompile(`(?m)^#([^ #]| {4})`).ReplaceAll([]byte(example), []byte("$1"))
-	entries, err := parseConfig("f", whole, flags)
-	must(t, err)
-	keys := fileKeys(flags)
-	if len(entries) != len(keys) {
-		t.Errorf("%d of %d keys in\n%s", len(entries), len(keys), whole)
+	whole := regexp.MustCompile(`(?m)^#([^ #]|    )`).ReplaceAll([]byte(example), []byte("$1"))
+	must(t, yaml.Unmarshal(whole, &values))
+	keys := settings.FileKeys(flags)
+	if len(values) != len(keys) {
+		t.Errorf("got %d keys, want %d:\n%s", len(values), len(keys), whole)
 	}
-	for _, e := range entries { // the example shows the default, if there is one
-		if f := flags.Lookup(e.key); f.DefValue != "" && e.value != f.DefValue {
-			t.Errorf("%s: %q, the default is %q", e.key, e.value, f.DefValue)
+	for _, key := range keys {
+		if want := flags.Lookup(key).DefValue; values[key] == nil || want != "" && fmt.Sprint(values[key]) != want {
+			t.Errorf("%s: got %v, want the default %q or a placeholder", key, values[key], want)
 		}
 	}
 	if bytes.Contains(whole, []byte("\t")) {

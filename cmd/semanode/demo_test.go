@@ -1,12 +1,10 @@
 package main
 
 import (
-	"errors"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 )
 
 func TestDemo(t *testing.T) {
@@ -36,84 +34,4 @@ func TestDemoInterrupted(t *testing.T) {
 		t.Errorf("it says %q", line)
 	}
 	expectContains(t, r.stdout, "the demo stopped before the leader was killed", "at most 3 concurrent holders")
-}
-
-// The check finds the faults that semaphores prevent. A real cluster never causes them, so this
-// test does.
-func TestDemoCheck(t *testing.T) {
-	t.Parallel()
-	section := func(l *demoCheck, token uint64) {
-		l.enter(0, token).Add(1)
-		l.leave(0, true)
-	}
-	for _, tc := range []struct {
-		name string
-		do   func(l *demoCheck)
-		want string // expected line about the fault
-	}{
-		{"nothing wrong", func(*demoCheck) {}, ""},
-		{"two at once", func(l *demoCheck) {
-			counter := l.enter(0, 7)
-			section(l, 8)
-			counter.Add(1)
-			l.leave(0, true)
-		}, "FAIL  mutual exclusion: 1 critical sections overlapped"},
-		{"an update lost", func(l *demoCheck) {
-			section(l, 7)
-			l.slots[0].counter.Add(-1)
-		}, "FAIL  no lost updates: 3 increments, counter at 2"},
-		{"a token falls", func(l *demoCheck) { section(l, 1) }, "FAIL  fencing tokens increased from 5 to 1: 1 out of order"},
-		{"a token repeats", func(l *demoCheck) { section(l, 6) }, "FAIL  fencing tokens increased from 5 to 6: 1 out of order"},
-		{"nothing ran after the death of the leader", func(l *demoCheck) { l.leaderDied() }, "FAIL  2 critical sections ran, 0 of them after the leader was killed"},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			l := newDemoCheck(1)
-			section(l, 5)
-			section(l, 6)
-			tc.do(l)
-			var out output
-			err := l.summary(&out)
-			if failed := tc.want != ""; errors.Is(err, errDemo) != failed {
-				t.Errorf("summary returns %v", err)
-			}
-			expectContains(t, out.String(), tc.want)
-			if strings.Count(out.String(), "FAIL") > 1 {
-				t.Errorf("it finds more than one fault:\n%s", out.String())
-			}
-		})
-	}
-}
-
-func TestDemoCheckPause(t *testing.T) {
-	t.Parallel()
-	start := time.Now()
-	l := &demoCheck{began: start, lastEnd: start.Add(3 * time.Second)}
-	l.notePause(start.Add(5 * time.Second)) // a pause from 3 to 5 s
-	l.lastEnd = start.Add(6 * time.Second)
-	l.notePause(start.Add(7 * time.Second)) // a shorter pause
-	if l.pause != 2*time.Second || !l.pauseBegan.Equal(start.Add(3*time.Second)) {
-		t.Errorf("the longest pause is %v from %v", l.pause, l.pauseBegan.Sub(start))
-	}
-}
-
-// With several permits, sections may run side by side, each in a slot of its own.
-func TestDemoCheckSlots(t *testing.T) {
-	t.Parallel()
-	l := newDemoCheck(2)
-	for slot, token := range []uint64{8, 7} { // they need not begin in the order of their tokens
-		l.enter(slot, token).Add(1)
-	}
-	for slot := range l.slots {
-		l.leave(slot, true)
-	}
-	var out output
-	if err := l.summary(&out); err != nil {
-		t.Errorf("%v:\n%s", err, out.String())
-	}
-	l.enter(1, 9)
-	l.enter(1, 10)
-	if err := l.summary(&out); !errors.Is(err, errDemo) {
-		t.Errorf("two in a slot: %v", err)
-	}
-	expectContains(t, out.String(), "FAIL  at most 2 concurrent holders: 1 critical sections overlapped in a slot")
 }

@@ -9,12 +9,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
 )
 
 // The commands that semanode dev suggests work as they are printed, and nothing is left behind.
 func TestDev(t *testing.T) {
 	t.Parallel()
-	if lis, err := net.Listen("tcp", defaultEndpoint); err == nil {
+	if lis, err := net.Listen("tcp", connect.DefaultEndpoint); err == nil {
 		defer lis.Close() // the default port is taken, here or by somebody else
 	}
 	temp := t.TempDir()
@@ -25,13 +27,13 @@ func TestDev(t *testing.T) {
 		t.Error("its state is somewhere else")
 	}
 	expectContains(t, text, "\n  unset SEMANODE_TLS_CA\n")
-	if !strings.Contains(text, "  "+defaultEndpoint+"\n") {
-		expectContains(t, text, "The default endpoint "+defaultEndpoint, "\n  export SEMANODE_ENDPOINTS=127.0.0.1:")
+	if !strings.Contains(text, "  "+connect.DefaultEndpoint+"\n") {
+		expectContains(t, text, "The default endpoint "+connect.DefaultEndpoint, "\n  export SEMANODE_ENDPOINTS=127.0.0.1:")
 	}
 	tries := regexp.MustCompile(`(?m)^  semanode (.+)$`).FindAllStringSubmatch(text, -1)
 	codes := map[string]int{"acquire printer --owner bob": exitOtherwise}
 	for _, try := range tries {
-		if strings.Contains(text, "  "+defaultEndpoint+"\n") == strings.Contains(try[1], "--endpoints") {
+		if strings.Contains(text, "  "+connect.DefaultEndpoint+"\n") == strings.Contains(try[1], "--endpoints") {
 			t.Errorf("the wrong endpoints in %s", try[0])
 		}
 		args := strings.Fields(try[1])

@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
 )
 
 // Commands warn of exposed files only if somebody is at the terminal. Otherwise cron jobs that have
@@ -23,7 +25,7 @@ func TestExposedFilesAreReportedToClients(t *testing.T) {
 		if tc.terminal {
 			read, stderr = openTerminalPair(t)
 		}
-		code := run(t.Context(), append([]string{"semanode"}, tc.args...), strings.NewReader(""), new(strings.Builder), stderr,
+		code := cli.Run(t.Context(), append([]string{"semanode"}, tc.args...), strings.NewReader(""), new(strings.Builder), stderr,
 			func(name string) string { return map[string]string{"SEMANODE_TOKEN_FILE": file}[name] })
 		text := make([]byte, 4096)
 		var got string

@@ -8,6 +8,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
 // The descriptions of flags are wrapped to the width of the terminal, without losing text.
@@ -17,8 +20,8 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 		args := append(strings.Fields(cmd.CommandPath())[1:], "--help")
 		return runInProcess(t, map[string]string{"COLUMNS": strconv.Itoa(width)}, args...).mustSucceed(t)
 	}
-	root := newRootCmd("semanode")
-	for cmd := range commands(root) {
+	root := cli.NewRoot("semanode")
+	for cmd := range settings.Commands(root) {
 		widest := help(cmd, 1000)
 		for _, width := range []int{60, 80, 132} {
 			text := help(cmd, width)
@@ -50,7 +53,7 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 func TestHelpIsShort(t *testing.T) {
 	t.Parallel()
 	const maxLines = 28
-	for cmd := range commands(newRootCmd("semanode")) {
+	for cmd := range settings.Commands(cli.NewRoot("semanode")) {
 		if n := strings.Count(cmd.Long, "\n") + 1; n > maxLines {
 			t.Errorf("the description of %q has %d lines, want at most %d", cmd.CommandPath(), n, maxLines)
 		}

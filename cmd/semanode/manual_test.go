@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
@@ -59,7 +61,7 @@ func TestDocumentedCommandLines(t *testing.T) {
 			if len(args) == 0 || args[0] == "COMMAND" {
 				continue
 			}
-			cmd, rest, err := newRootCmd("semanode").Find(args)
+			cmd, rest, err := cli.NewRoot("semanode").Find(args)
 			if err == nil {
 				err = cmd.ParseFlags(rest)
 			}
@@ -84,10 +86,10 @@ var (
 // Flags, variables, make targets and tests that the documentation mentions exist.
 func TestDocumentedNames(t *testing.T) {
 	t.Parallel()
-	root := newRootCmd("semanode")
-	known := append(variables(root), authTokenEnv, "SEMANODE_PORT") // set by Kubernetes
+	root := cli.NewRoot("semanode")
+	known := append(settings.Variables(root), settings.AuthTokenEnv, "SEMANODE_PORT") // set by Kubernetes
 	flags := []string{"no-descriptions"}
-	for cmd := range commands(root) {
+	for cmd := range settings.Commands(root) {
 		cmd.InitDefaultHelpFlag()
 		flags = append(flags, flagNames(cmd)...)
 	}

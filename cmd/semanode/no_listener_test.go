@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
@@ -46,10 +48,10 @@ func TestFailsFast(t *testing.T) {
 		"touch a --token 1":      false,
 		"release a --token 1":    false,
 	} {
-		cmd, rest, err := newRootCmd("semanode").Find(strings.Fields(line))
+		cmd, rest, err := cli.NewRoot("semanode").Find(strings.Fields(line))
 		must(t, err)
 		must(t, cmd.ParseFlags(rest))
-		if failsFast(cmd) != want {
+		if connect.FailsFast(cmd) != want {
 			t.Errorf("%s: %v", line, !want)
 		}
 	}

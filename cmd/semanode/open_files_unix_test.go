@@ -5,6 +5,7 @@ package main
 import (
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/semanode/sema/internal/network/loopback"
@@ -13,8 +14,9 @@ import (
 // A node warns at its start if it may open fewer files than it may have connections. A low soft
 // limit does not matter, since Go raises it.
 func TestFewFilesAreWarnedOf(t *testing.T) {
-	if most, known := openFileLimit(); !known || most < 12_000 {
-		t.Skipf("this process may itself open %d files only", most)
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Cur < 12_000 {
+		t.Skipf("this process may itself open %d files only", limit.Cur)
 	}
 	const warning = "open file limit is low"
 	for limit, warned := range map[string]bool{"ulimit -n 500": true, "ulimit -S -n 500": false} {

@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
 )
 
 // asSemanode is a variable that makes the test binary run as semanode. So the tests start real
@@ -36,8 +38,8 @@ func TestMain(m *testing.M) {
 			os.Exit(holder())
 		}
 		args := append([]string{"semanode"}, os.Args[1:]...)
-		tune(args)
-		os.Exit(run(context.Background(), args, strings.NewReader(""), os.Stdout, os.Stderr, os.Getenv))
+		cli.Tune(args)
+		os.Exit(cli.Run(context.Background(), args, strings.NewReader(""), os.Stdout, os.Stderr, os.Getenv))
 	}
 	unignoreSignals()
 	setParallelism()

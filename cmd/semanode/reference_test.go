@@ -10,6 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
+	"github.com/semanode/sema/cmd/semanode/internal/servecmd"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
 var update = flag.Bool("update", false, "write the tables of the documentation anew")
@@ -18,7 +22,7 @@ const referenceFile = "../../docs/reference.md"
 
 // The documentation's tables of all settings match the flags.
 func TestConfigurationReference(t *testing.T) {
-	root := newRootCmd("semanode")
+	root := cli.NewRoot("semanode")
 	data, err := os.ReadFile(referenceFile)
 	must(t, err)
 	text := string(data)
@@ -44,7 +48,7 @@ func TestConfigurationReference(t *testing.T) {
 var connectionFlags = []string{"endpoints", "tls-ca", "tls-cert", "tls-key", "tls-server-name", "token-file", "use-proxy"}
 
 func serveTable() string {
-	flags := newServeCmd().Flags()
+	flags := servecmd.NewServe().Flags()
 	flags.SortFlags = false // in the order of the help
 	var all []*pflag.Flag
 	flags.VisitAll(func(f *pflag.Flag) { all = append(all, f) })
@@ -56,14 +60,14 @@ func serveTable() string {
 func connectionTable(t *testing.T, root *cobra.Command) string {
 	t.Helper()
 	var table string
-	for cmd := range commands(root) {
+	for cmd := range settings.Commands(root) {
 		if !callsCluster(cmd) {
 			continue
 		}
 		var flags []*pflag.Flag
 		for _, name := range connectionFlags {
 			f := cmd.Flags().Lookup(name)
-			if f == nil || flagOnly(cmd, name) != "" {
+			if f == nil || settings.FlagOnly(cmd, name) != "" {
 				t.Fatalf("%s lacks --%s or its variable", cmd.CommandPath(), name)
 			}
 			flags = append(flags, f)
@@ -92,7 +96,7 @@ func flagTable(flags []*pflag.Flag) string {
 func commandTable(root *cobra.Command) string {
 	var b strings.Builder
 	b.WriteString("| Command | Description | Flags |\n| --- | --- | --- |")
-	for cmd := range commands(root) {
+	for cmd := range settings.Commands(root) {
 		if cmd.HasSubCommands() || cmd.Hidden { // a parent command only shows its help
 			continue
 		}
@@ -111,7 +115,7 @@ func commandTable(root *cobra.Command) string {
 				return
 			}
 			text := "`--" + f.Name + "`"
-			if flagOnly(cmd, f.Name) != "" {
+			if settings.FlagOnly(cmd, f.Name) != "" {
 				text += "†"
 			}
 			if value := defaultOf(f); value != "" {

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/transport"
 )
@@ -54,7 +56,7 @@ func serveMany(t *testing.T) (n *manyHolds, endpoint string) {
 // settings.
 func runHere(ctx context.Context, stdin io.Reader, stderr io.Writer, args ...string) (r result) {
 	var stdout output
-	r.code = run(ctx, append([]string{"semanode"}, args...), stdin, &stdout, stderr, func(string) string { return "" })
+	r.code = cli.Run(ctx, append([]string{"semanode"}, args...), stdin, &stdout, stderr, func(string) string { return "" })
 	r.stdout = stdout.String()
 	if text, ok := stderr.(*output); ok {
 		r.stderr = text.String()
@@ -101,7 +103,7 @@ func TestReleasePrefixIsInterrupted(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		n.onEnd = func(left uint64) {
 			if left == 70 {
-				cancel(errInterrupted)
+				cancel(exit.ErrInterrupted)
 				time.Sleep(50 * time.Millisecond) // time for a client that would give up at once
 			}
 		}

@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/pflag"
 
+	"github.com/semanode/sema/cmd/semanode/internal/servecmd"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/text/secret"
 )
@@ -17,7 +20,7 @@ import (
 func secretsOf(t testing.TB) map[string]string {
 	t.Helper()
 	token := secret.NewToken(sha256.Sum256([]byte("the same in each run"))) // a random token might contain a word
-	from, to := pki.Valid(oneYear)
+	from, to := pki.Valid(time.Hour)
 	_, pair, err := pki.NewAuthority("test", from, to)
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +61,7 @@ func mustHide(t testing.TB, where, secret, text string) {
 func TestMisplacedSecretsOfNodes(t *testing.T) {
 	base := []string{"config", "check", "--id", "n1", "--data-dir", "d", "--raft-addr", "127.0.0.1:1", "--grpc-addr", "127.0.0.1:2", "--peers", "n1=127.0.0.1:1"}
 	for what, secret := range secretsOf(t) {
-		newServeCmd().Flags().VisitAll(func(f *pflag.Flag) {
+		servecmd.NewServe().Flags().VisitAll(func(f *pflag.Flag) {
 			if f.Value.Type() == "bool" && what != "token" {
 				return
 			}
@@ -78,9 +81,9 @@ func TestMisplacedSecretsOfNodes(t *testing.T) {
 			}
 			for way, got := range map[string]result{
 				"flag":     runInProcess(t, nil, append(args, "--"+f.Name+"="+secret)...),
-				"variable": runInProcess(t, map[string]string{envName(f.Name): secret}, args...),
+				"variable": runInProcess(t, map[string]string{settings.EnvName(f.Name): secret}, args...),
 				"file":     runInProcess(t, nil, append(args, "--config", file)...),
-				"json":     runInProcess(t, map[string]string{envName(f.Name): secret}, append(args, "-o", "json")...),
+				"json":     runInProcess(t, map[string]string{settings.EnvName(f.Name): secret}, append(args, "-o", "json")...),
 			} {
 				mustHide(t, where+", "+way, secret, got.stdout+got.stderr)
 			}

@@ -43,37 +43,3 @@ func TestLockWithinItself(t *testing.T) {
 		})
 	}
 }
-
-func TestHoldsAround(t *testing.T) {
-	t.Parallel()
-	env := map[string]string{}
-	first, second := enclosingHold{"a b/ä", 3, "me@host:1"}, enclosingHold{"%2F", 4, ""}
-	for _, mine := range []enclosingHold{first, second} {
-		for _, entry := range enclosingHolds(func(key string) string { return env[key] }).variables(mine) {
-			key, value, _ := strings.Cut(entry, "=")
-			env[key] = value
-		}
-	}
-	for _, tc := range []struct {
-		name string
-		env  map[string]string
-		want holds
-	}{
-		{"none", nil, nil},
-		{"two", env, holds{first, second}},
-		{"by somebody who tells one", map[string]string{"SEMA_NAME": "a", "SEMA_TOKEN": "7", "SEMA_OWNER": "me"}, holds{{"a", 7, "me"}}},
-		{"something else", map[string]string{holdsEnv: "a a/b/c a/1/%zz a/1", "SEMA_TOKEN": "mine"}, nil},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			got := enclosingHolds(func(key string) string { return tc.env[key] })
-			if len(got) != len(tc.want) {
-				t.Fatalf("got %v, want %v", got, tc.want)
-			}
-			for i := range got {
-				if got[i] != tc.want[i] {
-					t.Errorf("got %v, want %v", got, tc.want)
-				}
-			}
-		})
-	}
-}

@@ -3,24 +3,22 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
 // runInProcess runs the program in this process, in an environment of its own.
 func runInProcess(t testing.TB, env map[string]string, args ...string) result {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	code := run(t.Context(), append([]string{"semanode"}, args...), strings.NewReader(""), &stdout, &stderr, func(name string) string { return env[name] })
+	code := cli.Run(t.Context(), append([]string{"semanode"}, args...), strings.NewReader(""), &stdout, &stderr, func(name string) string { return env[name] })
 	return result{code, stdout.String(), stderr.String()}
 }
 
@@ -89,20 +87,20 @@ func TestPrecedence(t *testing.T) {
 // yet too, unless the table says why not.
 func TestEveryFlagHasAVariable(t *testing.T) {
 	seen := 0
-	for cmd := range commands(newRootCmd("semanode")) {
+	for cmd := range settings.Commands(cli.NewRoot("semanode")) {
 		cmd.SetContext(t.Context())
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			if f.Name == configFlag {
+			if f.Name == settings.ConfigFlag {
 				return // is read, see TestPrecedence
 			}
 			seen++
 			value := other(t, f)
-			env := func(name string) string { return map[string]string{envName(f.Name): value}[name] }
+			env := func(name string) string { return map[string]string{settings.EnvName(f.Name): value}[name] }
 			before := f.Value.String()
-			must(t, settle(cmd, env))
+			must(t, settings.Load(cmd, env))
 			switch set := f.Changed && strings.Trim(f.Value.String(), "[]") == value; { // lists have brackets
-			case set != (flagOnly(cmd, f.Name) == ""):
-				t.Errorf("%s --%s: set by $%s to %q: %v, but flagOnly says %q", cmd.CommandPath(), f.Name, envName(f.Name), f.Value, set, flagOnly(cmd, f.Name))
+			case set != (settings.FlagOnly(cmd, f.Name) == ""):
+				t.Errorf("%s --%s: set by $%s to %q: %v, but flagOnly says %q", cmd.CommandPath(), f.Name, settings.EnvName(f.Name), f.Value, set, settings.FlagOnly(cmd, f.Name))
 			case !set && f.Value.String() != before:
 				t.Errorf("%s --%s went from %q to %q", cmd.CommandPath(), f.Name, before, f.Value)
 			}
@@ -112,18 +110,13 @@ func TestEveryFlagHasAVariable(t *testing.T) {
 	if seen < 50 {
 		t.Errorf("saw only %d flags", seen)
 	}
-	for _, only := range flagsOnly {
-		if only.why == "" {
-			t.Errorf("no reason for --%s", only.flag)
-		}
-	}
 }
 
 // other is a value that a flag does not have.
 func other(t *testing.T, f *pflag.Flag) string {
-	if c, ok := f.Value.(*choice); ok {
-		for _, word := range c.among {
-			if word != c.value {
+	if c, ok := f.Value.(*settings.Choice); ok {
+		for _, word := range c.Words {
+			if word != c.Value {
 				return word
 			}
 		}
@@ -157,54 +150,4 @@ func TestBadVariables(t *testing.T) {
 	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_ENDPOINTS": "nowhere"}, "get", "a").mustFail(t, exitUsage), `$SEMANODE_ENDPOINTS: invalid Endpoints[0] "nowhere"`)
 	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_NODES": "0"}, "dev").mustFail(t, exitUsage), `$SEMANODE_NODES: invalid nodes "0"`)
 	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_FORCE": "true"}, "release", "a").mustFail(t, exitUsage), "--token") // force is not taken from there
-}
-
-// A fault of a setting says where the setting is, also among others, and nothing else
-// about an error changes.
-func TestLocate(t *testing.T) {
-	s := &settings{places: map[string]string{"id": "f.yaml:1", "peers": "$SEMANODE_PEERS", "raft-addr": fromFlag}}
-	invalid := func(field string) error { return &sema.InvalidError{Field: field, Value: "v", Limit: "l"} }
-	joined := errors.Join(invalid("id"), nil, errors.Join(invalid("peers"), invalid("raft-addr")), io.EOF)
-	got := s.locate(joined)
-	want := `f.yaml:1: invalid id "v": want l` + "\n" + `$SEMANODE_PEERS: invalid peers "v": want l` + "\n" + `invalid raft-addr "v": want l` + "\nEOF"
-	if got.Error() != want || !errors.Is(got, sema.ErrInvalid) || !errors.Is(got, io.EOF) {
-		t.Errorf("got %q", got)
-	}
-	if err := usagef("%w; %w", invalid("id"), io.EOF); s.locate(err).Error() != "f.yaml:1: "+err.Error() && s.locate(err) != err {
-		t.Errorf("got %q", s.locate(err))
-	}
-}
-
-// Values that are secret by their names are shown nowhere.
-func TestSecretsAreNotShown(t *testing.T) {
-	cmd := &cobra.Command{Use: "x", Run: func(*cobra.Command, []string) {}}
-	flags := cmd.Flags()
-	flags.String("api-token", "", "a `TOKEN`")
-	flags.String("tls-key", "", "a `FILE`")
-	flags.Int("key-size", 0, "")
-	for name, want := range map[string]bool{"api-token": true, "tls-key": false, "key-size": false} {
-		if got := hasSecret(flags.Lookup(name)); got != want {
-			t.Errorf("%s is secret: %v", name, got)
-		}
-	}
-	must(t, flags.Set("api-token", "hunter2"))
-	must(t, flags.Set("tls-key", "/etc/key.pem"))
-	for _, json := range []bool{false, true} {
-		var out bytes.Buffer
-		must(t, printer{w: &out, json: json}.settings(flags, &settings{}, nil))
-		expectContains(t, out.String(), "(secret)", "/etc/key.pem")
-		if strings.Contains(out.String(), "hunter2") {
-			t.Errorf("shows %s", out.String())
-		}
-	}
-	picky := &choice{among: []string{"a"}}
-	flags.Var(picky, "admin-token", "a `TOKEN`")
-	err := (&settings{places: map[string]string{}}).set(flags, flags.Lookup("admin-token"), "hunter2", "$X")
-	if err == nil || strings.Contains(err.Error(), "hunter2") {
-		t.Errorf("got %v", err)
-	}
-	// The library's own words about what it takes for an alias.
-	if _, err := parseConfig("f", []byte("api-token: *hunter2\n"), flags); err == nil || strings.Contains(err.Error(), "hunter2") {
-		t.Errorf("got %v", err)
-	}
 }

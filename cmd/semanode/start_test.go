@@ -1,15 +1,13 @@
 package main
 
 import (
-	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
-	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
@@ -27,22 +25,10 @@ func TestServeAfterItsLogReaderHasGone(t *testing.T) {
 	}
 }
 
-// SIGHUP does not end a node that is still starting.
-func TestHangupWhileStarting(t *testing.T) {
-	h := catchHangups() // not parallel: the whole process gets the signal
-	defer h.stop()
-	self, err := os.FindProcess(os.Getpid())
-	must(t, err)
-	must(t, self.Signal(syscall.SIGHUP))
-	h.came <- <-h.came // the signal is kept until the files are open
-	h.reload(&serveTLS{})
-	eventually(t, "it is acted on", func() bool { return len(h.came) == 0 })
-}
-
 // A group of commands without a command is wrong usage, and not a request for help.
 func TestGroupsNeedACommand(t *testing.T) {
 	t.Parallel()
-	for _, cmd := range newRootCmd("semanode").Commands() {
+	for _, cmd := range cli.NewRoot("semanode").Commands() {
 		if cmd.HasSubCommands() {
 			for _, args := range [][]string{{cmd.Name()}, {cmd.Name(), "nonesuch", "x"}} {
 				runInProcess(t, nil, args...).mustFail(t, exitUsage)
@@ -81,13 +67,6 @@ func TestVariablesLeaveBackupsAlone(t *testing.T) {
 		t.Error(text)
 	}
 	expectContains(t, runInProcess(t, nil, "snapshot", "save", file, "--data-dir", dir, "--endpoints", "a:1").mustFail(t, exitUsage), "--data-dir cannot be combined")
-}
-
-func TestARemovedNodeHasAnExitCode(t *testing.T) {
-	t.Parallel()
-	if code := exitCode(fmt.Errorf("node n1 ended: %w", cluster.ErrRemoved)); code != exitRemoved {
-		t.Errorf("it exits with %d", code)
-	}
 }
 
 // Until the others run, the first node of three says what it waits for, and little else.

@@ -3,6 +3,9 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
 // Words that other programs use lead to suggestions of this one's.
@@ -72,28 +75,16 @@ func TestUsualSpellings(t *testing.T) {
 // All suggested flags exist.
 func TestSuggestionsExist(t *testing.T) {
 	t.Parallel()
-	root := newRootCmd("semanode")
+	root := cli.NewRoot("semanode")
 	flags := map[string]bool{}
-	for cmd := range commands(root) {
+	for cmd := range settings.Commands(root) {
 		for _, key := range flagNames(cmd) {
 			flags[key] = true
 		}
 	}
-	for flag := range flagSynonyms {
+	for flag := range cli.FlagSynonyms {
 		if name, _, _ := strings.Cut(flag, " "); !flags[name] {
 			t.Errorf("no command has --%s", name)
 		}
-	}
-}
-
-// The words that a flag accepts may be written in any case.
-func TestChoice(t *testing.T) {
-	t.Parallel()
-	c := choice{value: "text", among: []string{"text", "json"}}
-	if err := c.Set("JSON"); err != nil || c.value != "json" {
-		t.Errorf("%q, %v", c.value, err)
-	}
-	if err := c.Set("yaml"); err == nil || c.value != "json" {
-		t.Errorf("%q, %v", c.value, err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/child"
 )
 
 // Several may hold one semaphore, each on terms of its own. All commands show them.
@@ -184,10 +184,10 @@ func TestCommandDoesNotStartAfterInterrupt(t *testing.T) {
 	signals := make(chan os.Signal, 2)
 	signals <- syscall.SIGWINCH
 	signals <- syscall.SIGTERM
-	c := command{path: "/no/such/program", args: []string{"program"}}
-	_, err := c.run(&fakeLease{ctx: t.Context()}, signals)
-	if want := (interruption{syscall.SIGTERM}); !errors.Is(err, want) || c.started {
-		t.Errorf("got %v, started: %v; want %v", err, c.started, want)
+	c := child.Command{Path: "/no/such/program", Args: []string{"program"}}
+	_, err := c.Run(&fakeLease{ctx: t.Context()}, signals)
+	if want := (child.Interruption{Signal: syscall.SIGTERM}); !errors.Is(err, want) || c.Started {
+		t.Errorf("got %v, started: %v; want %v", err, c.Started, want)
 	}
 }
 
@@ -205,29 +205,4 @@ func testSharedWithinItself(t *testing.T, l *locks, _ shell) {
 	reader.createFile()
 	reader.want(exitSelfDeadlock, "ready\n", `"nested" is held by reader in an enclosing "semanode lock", and writer is queued for its release: waiting would deadlock`)
 	writer.want(exitDone, "")
-}
-
-// Only what cannot hold beside a hold has to wait for it.
-func TestFitsBeside(t *testing.T) {
-	t.Parallel()
-	four, reader := sema.Terms{Permits: 4}, sema.Terms{Shared: true}
-	for _, tc := range []struct {
-		name  string
-		holds []sema.Terms
-		other sema.Terms
-		want  bool
-	}{
-		{"two exclusive locks", []sema.Terms{{}}, sema.Terms{}, false},
-		{"two of four", []sema.Terms{four}, four, true},
-		{"the last of four", []sema.Terms{four, four, four}, four, true},
-		{"the fifth of four", []sema.Terms{four, four, four, four}, four, false},
-		{"the strictest counts", []sema.Terms{four, four}, sema.Terms{Permits: 2}, false},
-		{"readers", []sema.Terms{reader, reader}, reader, true},
-		{"a writer", []sema.Terms{reader}, sema.Terms{}, false},
-		{"heavy readers", []sema.Terms{{Shared: true, Weight: sema.MaxPermits}}, sema.Terms{Shared: true, Weight: sema.MaxPermits}, true},
-	} {
-		if got := fitsBeside(tc.holds, tc.other); got != tc.want {
-			t.Errorf("%s: %v", tc.name, got)
-		}
-	}
 }

@@ -93,25 +93,6 @@ func TestUI(t *testing.T) {
 	expectContains(t, start(t, "ui", "--no-browser", "--endpoints", free).result().mustFail(t, exitFailed), "no node is listening at "+free)
 }
 
-// Nothing is opened where nobody would see it.
-func TestBrowserOpener(t *testing.T) {
-	for _, tc := range []struct{ system, variable, want string }{
-		{"linux", "", ""},
-		{"linux", "SSH_CONNECTION", ""},
-		{"linux", "DISPLAY", "xdg-open"},
-		{"linux", "WAYLAND_DISPLAY", "xdg-open"},
-		{"linux", "BROWSER", "xdg-open"},
-		{"darwin", "", "open"},
-		{"darwin", "SSH_CONNECTION", ""},
-		{"windows", "", "rundll32 url.dll,FileProtocolHandler"},
-	} {
-		got := browserOpener(tc.system, func(name string) string { return map[string]string{tc.variable: "x"}[name] })
-		if strings.Join(got, " ") != tc.want {
-			t.Errorf("on %s with $%s: %q, want %q", tc.system, tc.variable, got, tc.want)
-		}
-	}
-}
-
 // A node that only this machine can reach has the page, unless told otherwise.
 func TestPageOfANode(t *testing.T) {
 	t.Parallel()

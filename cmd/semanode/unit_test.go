@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
@@ -36,7 +37,7 @@ func unit(t *testing.T) map[string]string {
 func TestUnitMatchesTheProgram(t *testing.T) {
 	u := unit(t)
 	line := strings.Fields(u["ExecStart"])
-	cmd, rest, err := newRootCmd("semanode").Find(line[1:])
+	cmd, rest, err := cli.NewRoot("semanode").Find(line[1:])
 	must(t, err)
 	if cmd.Name() != "serve" || !filepath.IsAbs(line[0]) {
 		t.Errorf("ExecStart=%s", u["ExecStart"])

@@ -1,0 +1,73 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/transport"
+)
+
+// The lockers keep the contract of package load, also after a hold was lost.
+func TestBenchLocker(t *testing.T) {
+	t.Parallel()
+	local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: new(fakenode.Node)})
+	defer local.Stop()
+	c := client.NewLocal(local, nil)
+	defer c.Close()
+	ctx := t.Context()
+	one, two := newBenchLocker(c, "one", sema.DefaultTimeout, sema.Terms{}), newBenchLocker(c, "two", sema.DefaultTimeout, sema.Terms{})
+	try := func(l *benchLocker, want bool) {
+		t.Helper()
+		if ok, err := l.TryAcquire(ctx, "a"); err != nil || ok != want {
+			t.Errorf("%s acquires: %v, %v", l.owner, ok, err)
+		}
+	}
+	must := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Error(err)
+		}
+	}
+	try(one, true)
+	try(two, false)
+	must(one.Touch(ctx, "a"), one.Get(ctx, "a"), one.Get(ctx, "free"))
+	must(two.Release(ctx, "a")) // holds nothing, and must not end the other's hold
+	try(two, false)
+	must(one.Release(ctx, "a"), one.Release(ctx, "a"))
+
+	must(two.Lock(ctx, "a"))
+	waiting, give := context.WithCancelCause(ctx)
+	gone := errors.New("gone")
+	give(gone)
+	if err := one.Lock(waiting, "a"); !errors.Is(err, gone) {
+		t.Errorf("a wait that was given up: %v", err)
+	}
+	must(one.Release(ctx, "a"), one.Close())
+	if err := two.Close(); err == nil {
+		t.Error("closed with a lock")
+	}
+	must(two.Release(ctx, "a"), two.Release(ctx, "a"))
+
+	for _, acquire := range []func() error{
+		func() error { _, err := one.TryAcquire(ctx, "a"); return err },
+		func() error { return one.Lock(ctx, "a") },
+	} {
+		must(acquire())
+		info, err := c.Get(ctx, "a")
+		must(err)
+		_, err = c.ForceRelease(ctx, "a", info.Token)
+		must(err)
+		try(two, true)
+		if err := one.Release(ctx, "a"); err == nil {
+			t.Error("released what was lost")
+		}
+		must(one.Release(ctx, "a")) // the loss is known by now
+		try(one, false)
+		must(two.Release(ctx, "a"))
+	}
+	must(one.Close(), two.Close())
+}

@@ -1,0 +1,160 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/transport"
+)
+
+func NewMembers() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "members",
+		Short:      "List the cluster's members",
+		SuggestFor: strings.Fields("peers"),
+		Long: `Members prints each member's addresses, whether it is a voter, and whether it is
+reachable. A node that has just joined becomes a voter once it has caught up.` + output.DocsLink + "docs/operations.md",
+		Example: `  semanode members
+  semanode members -o json | jq -r '.members[] | select(.voter | not).id'`,
+		Args: cobra.NoArgs,
+	}
+	r := connect.AddFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
+			st, err := c.Status(ctx)
+			if err != nil {
+				return err
+			}
+			return printMembers(r.Printer(), st)
+		})
+	}
+	return cmd
+}
+
+func NewRemove() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "remove ID",
+		Short:      "Remove a node from the cluster",
+		SuggestFor: strings.Fields("rm delete del leave evict kick"),
+		Long: `Remove permanently removes a node from the cluster. If the node is running, it
+exits. If it is the leader, it transfers leadership first. To reuse the machine,
+empty its data directory and start the node with --join.
+
+The cluster rejects the removal if the remaining reachable nodes would not form
+a quorum, because it would become unavailable. --force skips this check.` + output.DocsLink + "docs/operations.md",
+		Example:           `  semanode remove n3`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	force := cmd.Flags().Bool("force", false, "remove the node even if the cluster loses its quorum")
+	r := connect.AddFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
+			if err := c.RemoveNode(ctx, args[0], *force); err != nil {
+				return noMember(args[0], err)
+			}
+			return printRemoved(r.Printer(), args[0])
+		})
+	}
+	return cmd
+}
+
+func NewTransferLeadership() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "transfer-leadership [ID]",
+		Short:      "Transfer leadership to another node",
+		SuggestFor: strings.Fields("step-down stepdown failover"),
+		Long: `Transfer leadership to the node with the given ID, and print the new leader.
+Without an ID, the node with the most up-to-date log becomes the leader.
+Requests are delayed by a few milliseconds during the transfer.` + output.DocsLink + "docs/operations.md",
+		Example: `  semanode transfer-leadership n2
+  semanode transfer-leadership`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	r := connect.AddFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		id := ""
+		if len(args) > 0 {
+			id = args[0]
+		}
+		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
+			leader, err := c.TransferLeadership(ctx, id)
+			if err != nil {
+				return noMember(id, err)
+			}
+			return printLeader(r.Printer(), leader)
+		})
+	}
+	return cmd
+}
+
+// noMember returns an error that says that the node is no member, if err means that, and otherwise
+// err.
+func noMember(id string, err error) error {
+	if errors.Is(err, sema.ErrNotFound) {
+		return fmt.Errorf("%q is not a member of the cluster: run \"semanode members\" to list the members", id)
+	}
+	return err
+}
+
+type memberJSON struct {
+	ID       string `json:"id"`
+	RaftAddr string `json:"raftAddr"`
+	GRPCAddr string `json:"grpcAddr"`
+	Voter    bool   `json:"voter"`
+	Leader   bool   `json:"leader"`
+	State    string `json:"state"`
+	Error    string `json:"error,omitempty"`
+}
+
+type membersJSON struct {
+	ClusterID string       `json:"clusterId"`
+	Members   []memberJSON `json:"members"`
+}
+
+func printMembers(p output.Printer, st transport.ClusterStatus) error {
+	out := membersJSON{ClusterID: st.ClusterID}
+	for _, n := range st.Nodes {
+		out.Members = append(out.Members, memberJSON{n.ID, n.RaftAddr, n.GRPCAddr, n.Voter, n.Leader, n.State, n.Err})
+	}
+	if p.JSON {
+		return p.Encode(out)
+	}
+	t := p.Table()
+	t.Row("ID", "RAFT", "GRPC", "VOTE", "STATE", "ERROR")
+	for _, m := range out.Members {
+		vote := "no"
+		if m.Voter {
+			vote = "yes"
+		}
+		t.Row(m.ID, m.RaftAddr, m.GRPCAddr, vote, m.State, reason(m.Error))
+	}
+	return t.Flush()
+}
+
+func printRemoved(p output.Printer, id string) error {
+	if p.JSON {
+		return p.Encode(struct {
+			Removed string `json:"removed"`
+		}{id})
+	}
+	return p.Printf("node %s was removed\n", id)
+}
+
+func printLeader(p output.Printer, id string) error {
+	if p.JSON {
+		return p.Encode(struct {
+			Leader string `json:"leader"`
+		}{id})
+	}
+	return p.Printf("node %s is the leader\n", id)
+}

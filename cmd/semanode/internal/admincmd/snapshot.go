@@ -1,0 +1,174 @@
+package admincmd
+
+import (
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/backup"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/fsm"
+)
+
+func NewSnapshot() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "snapshot",
+		Short: "Back up and restore a cluster",
+		Long: `Snapshot backs up a running cluster, verifies backups, and restores a backup to
+a new cluster. The documentation explains how a restore affects lock holders and
+how to recover from the loss of a quorum.` + output.DocsLink + "docs/backup.md",
+		Example: `  semanode snapshot save sema.backup
+  semanode snapshot inspect sema.backup --holds`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return exit.Usagef("snapshot requires a subcommand: save, inspect or restore")
+		},
+	}
+	cmd.AddCommand(newSnapshotSaveCmd(), newSnapshotInspectCmd(), newSnapshotRestoreCmd())
+	return cmd
+}
+
+// backupJSON is a backup as JSON.
+type backupJSON struct {
+	File        string             `json:"file"`
+	Bytes       int64              `json:"bytes"`
+	SHA256      string             `json:"sha256"`
+	ClusterID   string             `json:"clusterId"`
+	ClusterName string             `json:"clusterName"`
+	NodeID      string             `json:"nodeId"`
+	Source      string             `json:"source"` // leader, stale or directory
+	Taken       time.Time          `json:"taken"`
+	Index       uint64             `json:"index"`
+	Term        uint64             `json:"term"`
+	ClusterTime string             `json:"clusterTime"`
+	LastToken   string             `json:"lastToken"` // a string, as in infoJSON
+	Holds       int                `json:"holds"`
+	Waiting     int                `json:"waiting"`
+	Clients     int                `json:"clients"`
+	Members     []backupMemberJSON `json:"members"`
+	// The values with which a restored cluster would begin.
+	Generation uint64 `json:"nextGeneration"`
+	FirstToken string `json:"nextToken"`
+
+	Semaphores *[]savedHold `json:"semaphores,omitempty"` // with --holds
+}
+
+type backupMemberJSON struct {
+	ID       string `json:"id"`
+	RaftAddr string `json:"raftAddr"`
+	Voter    bool   `json:"voter"`
+}
+
+// savedHold is a hold in a backup.
+type savedHold struct {
+	Name    string `json:"name"`
+	Owner   string `json:"owner"`
+	Token   string `json:"token"`
+	Timeout string `json:"timeout"`
+	Left    string `json:"left"` // time from the backup until the hold is overdue; negative if it was overdue
+	Waiting int    `json:"waiting"`
+
+	Holders []savedHolder `json:"holders,omitempty"` // all who hold, unless it is an exclusive lock
+}
+
+// savedHolder is one of those who hold a semaphore in a backup.
+type savedHolder struct {
+	Owner   string `json:"owner"`
+	Token   string `json:"token"`
+	Timeout string `json:"timeout"`
+	output.TermsJSON
+	Slots    []int  `json:"slots,omitempty"`
+	Finished bool   `json:"finished,omitempty"`
+	Left     string `json:"left"`
+
+	info sema.Info
+}
+
+func backupToJSON(file string, s backup.Summary) backupJSON {
+	facts := s.Header.Facts
+	generation := fsm.NextGeneration(facts.LastToken)
+	out := backupJSON{
+		File:        file,
+		Bytes:       s.Size,
+		SHA256:      hex.EncodeToString(s.SHA256[:]),
+		ClusterID:   hex.EncodeToString(s.Header.ClusterID[:]),
+		ClusterName: s.Header.ClusterName,
+		NodeID:      s.Header.NodeID,
+		Source:      s.Header.Source.String(),
+		Taken:       s.Header.Taken,
+		Index:       facts.Index,
+		Term:        facts.Term,
+		ClusterTime: time.Duration(facts.Clock).String(),
+		LastToken:   strconv.FormatUint(facts.LastToken, 10),
+		Holds:       facts.Holds,
+		Waiting:     facts.Waiting,
+		Clients:     facts.Clients,
+		Members:     []backupMemberJSON{},
+		Generation:  generation,
+		FirstToken:  strconv.FormatUint(generation<<fsm.TokenShift+1, 10),
+	}
+	for _, m := range s.Header.Members {
+		out.Members = append(out.Members, backupMemberJSON{m.ID, m.RaftAddr, m.Voter})
+	}
+	return out
+}
+
+// backup prints the description of a backup.
+func printBackup(p output.Printer, b backupJSON) error {
+	if p.JSON {
+		return p.Encode(b)
+	}
+	t := p.Table()
+	t.Row("file:", fmt.Sprintf("%s, %d bytes", output.Quote(b.File), b.Bytes))
+	t.Row("sha256:", b.SHA256)
+	t.Row("cluster:", strings.TrimSpace(b.ClusterID+" "+output.Quote(b.ClusterName)))
+	t.Row("taken:", output.Time(b.Taken)+", from "+output.Quote(b.NodeID)+" ("+b.Source+")")
+	t.Row("index:", fmt.Sprintf("%d, term %d", b.Index, b.Term))
+	t.Row("cluster time:", b.ClusterTime)
+	t.Row("holds:", strconv.Itoa(b.Holds))
+	t.Row("waiting:", strconv.Itoa(b.Waiting))
+	t.Row("clients:", strconv.Itoa(b.Clients))
+	t.Row("last token:", b.LastToken)
+	for _, m := range b.Members {
+		role := ""
+		if !m.Voter {
+			role = " (non-voter)"
+		}
+		t.Row("member:", output.Quote(m.ID)+"="+output.Quote(m.RaftAddr)+role)
+	}
+	t.Row("a restore:", fmt.Sprintf("generation %d, tokens from %s", b.Generation, b.FirstToken))
+	if err := t.Flush(); err != nil || b.Semaphores == nil {
+		return err
+	}
+	fmt.Fprintln(p.W) // Flush returns any error
+	t = p.Table()
+	full := slices.ContainsFunc(*b.Semaphores, func(h savedHold) bool { return h.Holders != nil }) // as in a list of a cluster
+	row := func(terms, slots string, cells ...string) {
+		if full {
+			cells = append(cells, terms, slots)
+		}
+		t.Row(cells...)
+	}
+	row("TERMS", "SLOTS", "NAME", "OWNER", "TOKEN", "TIMEOUT", "LEFT", "WAITING")
+	for _, s := range *b.Semaphores {
+		if s.Holders == nil {
+			row(output.Terms(sema.Terms{}), "0", output.Quote(s.Name), output.Quote(s.Owner), s.Token, s.Timeout, s.Left, strconv.Itoa(s.Waiting))
+		}
+		first, waiting := output.Quote(s.Name), strconv.Itoa(s.Waiting)
+		for _, h := range s.Holders {
+			if h.Finished {
+				h.Left = "finished, kept for " + h.Left
+			}
+			row(output.Terms(h.info.Sharing().Terms), output.Slots(h.info), first, output.Quote(h.Owner), h.Token, h.Timeout, h.Left, waiting)
+			first, waiting = "  and", ""
+		}
+	}
+	return t.Flush()
+}

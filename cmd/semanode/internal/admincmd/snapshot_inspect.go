@@ -1,0 +1,106 @@
+package admincmd
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/backup"
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/transport"
+)
+
+func newSnapshotInspectCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "inspect FILE",
+		Short:      "Verify a backup and show its contents",
+		SuggestFor: strings.Fields("show check verify status info"),
+		Long: `Inspect verifies an entire backup, as a restore does, and prints a summary. It
+needs as much memory as a node that stores the same locks.` + output.DocsLink + "docs/backup.md",
+		Example: `  semanode snapshot inspect sema.backup
+  semanode snapshot inspect sema.backup --holds -o json | jq '.semaphores[].name'`,
+		Args: cobra.ExactArgs(1),
+	}
+	holds := cmd.Flags().Bool("holds", false, "also list the locks in the backup")
+	printer := settings.AddOutput(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		machine := fsm.New()
+		summary, err := readBackup(args[0], machine)
+		if err != nil {
+			return err
+		}
+		b := backupToJSON(args[0], summary)
+		if *holds {
+			all := savedHolds(machine)
+			b.Semaphores = &all
+		}
+		return printBackup(printer(), b)
+	}
+	return cmd
+}
+
+// readBackup reads a whole file into a machine.
+func readBackup(path string, machine *fsm.Machine) (summary backup.Summary, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return summary, err
+	}
+	defer f.Close() // cannot lose data: the file was only read
+	if summary, err = cluster.ReadBackup(f, machine); err != nil {
+		return summary, fmt.Errorf("%s: %w", path, err)
+	}
+	return summary, nil
+}
+
+// savedHolds returns all holds in a machine that was restored from a backup.
+func savedHolds(machine *fsm.Machine) []savedHold {
+	all, after := []savedHold{}, ""
+	left := func(info sema.Info) string {
+		deadline, _ := machine.DeadlineOf(info.Name, info.Token) // found, since nothing changes the machine
+		return time.Duration(deadline.At - machine.Clock()).Round(time.Millisecond).String()
+	}
+	for {
+		page := machine.List("", after, transport.MaxPageSize, 0)
+		for _, info := range page.Infos {
+			after = info.Name
+			all = append(all, savedHold{
+				Name:    info.Name,
+				Owner:   info.Owner,
+				Token:   strconv.FormatUint(info.Token, 10),
+				Timeout: info.Timeout.String(),
+				Left:    left(info),
+				Waiting: info.Waiting,
+				Holders: savedHolders(machine, info, left),
+			})
+		}
+		if !page.More {
+			return all
+		}
+	}
+}
+
+// savedHolders returns all who hold a semaphore, or none if it is an exclusive lock.
+func savedHolders(machine *fsm.Machine, of sema.Info, left func(sema.Info) string) (all []savedHolder) {
+	if of.Sharing() == (sema.Sharing{}) {
+		return nil
+	}
+	for want := (fsm.Wanted{Holders: transport.MaxPageSize}); ; {
+		page, _ := machine.Describe(of.Name, want)
+		for _, h := range page.Holders {
+			want.HoldersAfter = h.Token
+			all = append(all, savedHolder{Owner: h.Owner, Token: strconv.FormatUint(h.Token, 10), Timeout: h.Timeout.String(),
+				TermsJSON: output.TermsToJSON(h.Sharing().Terms), Slots: h.Slots(), Finished: h.Sharing().Finished, Left: left(h), info: h})
+		}
+		if len(page.Holders) == 0 {
+			return all
+		}
+	}
+}

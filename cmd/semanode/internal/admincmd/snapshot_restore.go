@@ -1,0 +1,119 @@
+package admincmd
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+)
+
+const restoreHelp = `Restore initializes the empty data directory of one node of a new cluster from a
+backup. Run it for each node with the same FILE and flags, changing only --id
+and --data-dir, and then start the nodes with serve. Run it as the user that
+runs serve, because only the owner can read the files.
+
+Stop the old cluster first. Then wait for the longest TTL in use, unless every
+write is checked against its fencing token: the new cluster has no record of
+locks that were acquired after the backup.
+
+The new cluster has a new ID, so old nodes cannot communicate with it, even at
+the same addresses. Restored locks keep their remaining TTL. New tokens are far
+higher than all old ones.
+
+Each restore prints its generation. If you have restored before and this backup
+is not from the most recently restored cluster, pass a --generation higher than
+every earlier one. Otherwise tokens can repeat.` + output.DocsLink + "docs/backup.md"
+
+func newSnapshotRestoreCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "restore FILE --id ID --data-dir DIR --peers LIST",
+		Short:      "Restore a backup to one node of a new cluster",
+		SuggestFor: strings.Fields("load import apply"),
+		Long:       restoreHelp,
+		Example: `  semanode snapshot restore sema.backup --id n1 --data-dir /var/lib/semanode \
+    --peers n1=10.0.0.1:7373,n2=10.0.0.2:7373,n3=10.0.0.3:7373`,
+		Args: cobra.ExactArgs(1),
+	}
+	var cfg cluster.RestoreConfig
+	flags := cmd.Flags()
+	flags.StringVar(&cfg.ID, "id", "", "node `ID`, one of --peers")
+	flags.StringVar(&cfg.DataDir, "data-dir", "", "data `DIR` of the node, empty or missing")
+	peers := flags.String("peers", "", "members of the new cluster and their Raft addresses, `ID=HOST:PORT,...`")
+	name := flags.String("cluster-name", "", "`NAME` of the new cluster, as given to serve (default the old name)")
+	store := settings.Choice{Words: logStores}
+	settings.AddChoice(cmd, &store, "log-store", "", "log `STORE` (default "+string(cluster.DefaultLogStore)+")")
+	flags.Uint64Var(&cfg.Generation, "generation", 0, "`NUMBER` higher than that of every earlier restore; 0 derives it from the backup")
+	flags.BoolVar(&cfg.DropHolds, "drop-holds", false, "omit all locks and waiters")
+	flags.StringArrayVar(&cfg.DropPrefixes, "drop-prefix", nil, "omit the locks and waiters whose names start with `P`; repeatable")
+	printer := settings.AddOutput(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if cfg.Peers, err = cluster.ParsePeers(*peers); err != nil {
+			return err
+		}
+		if flags.Changed("cluster-name") {
+			cfg.ClusterName = name
+		}
+		cfg.LogStore = cluster.LogStore(store.Value)
+		if err := cfg.Validate(); err != nil {
+			return err
+		}
+		f, err := os.Open(args[0])
+		if err != nil {
+			return err
+		}
+		defer f.Close() // cannot lose data: the file was only read
+		restored, err := cluster.Restore(cmd.Context(), cfg, f)
+		if err != nil {
+			return fmt.Errorf("cannot restore %s: %w", args[0], err)
+		}
+		return printRestored(printer(), cfg, restored)
+	}
+	return cmd
+}
+
+// askGeneration is a question that only the operator can answer.
+const askGeneration = `
+If you have restored before, this generation is safe only if the backup is from
+the most recently restored cluster. Otherwise tokens will repeat: do not start
+this node, and restore again with a --generation higher than every earlier one.
+`
+
+// restored prints the result of a restore.
+func printRestored(p output.Printer, cfg cluster.RestoreConfig, r cluster.Restored) error {
+	first := strconv.FormatUint(r.LastToken+1, 10)
+	if p.JSON {
+		return p.Encode(struct {
+			NodeID      string `json:"nodeId"`
+			DataDir     string `json:"dataDir"`
+			ClusterID   string `json:"clusterId"`
+			ClusterName string `json:"clusterName"`
+			Holds       int    `json:"holds"`
+			Dropped     int    `json:"dropped"`
+			Generation  uint64 `json:"generation"`
+			FirstToken  string `json:"firstToken"`
+		}{r.Founding.NodeID, cfg.DataDir, r.Founding.ClusterID, r.Founding.ClusterName, r.Holds, r.Dropped, r.Generation, first})
+	}
+	t := p.Table()
+	t.Row("node:", r.Founding.NodeID+" in "+cfg.DataDir)
+	t.Row("cluster:", r.Founding.ClusterID+", the same on every node until the nodes first connect")
+	if r.Founding.ClusterName != "" {
+		t.Row("name:", output.Quote(r.Founding.ClusterName)+"; pass it to serve as --cluster-name")
+	}
+	holds := strconv.Itoa(r.Holds)
+	if cfg.DropHolds || len(cfg.DropPrefixes) > 0 {
+		holds += fmt.Sprintf(", %d dropped", r.Dropped)
+	}
+	t.Row("holds:", holds)
+	t.Row("generation:", fmt.Sprintf("%d, tokens from %s; record it for future restores", r.Generation, first))
+	if err := t.Flush(); err != nil || cfg.Generation != 0 {
+		return err
+	}
+	_, err := fmt.Fprint(p.W, askGeneration)
+	return err
+}

@@ -1,0 +1,209 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema/backup"
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/transport"
+)
+
+func newSnapshotSaveCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "save FILE",
+		Short:      "Back up a running cluster",
+		SuggestFor: strings.Fields("take create new backup dump export"),
+		Long: `Save writes a backup to FILE, or to stdout if FILE is "-". The backup is a
+consistent snapshot that includes every change acknowledged before it started.
+FILE is readable only by you, and appears only after the backup is complete and
+its checksum is verified.
+
+If the cluster has lost its quorum, use --data-dir to back up a stopped node. If
+several nodes remain, back up each one. Restore the backup with the highest term
+or, if the terms are equal, the highest index. "semanode snapshot inspect" shows
+both.` + output.DocsLink + "docs/backup.md",
+		Example: `  semanode snapshot save sema.backup
+  semanode snapshot save - | gpg -e -r ops > sema.backup.gpg
+  semanode snapshot save sema.backup --data-dir /var/lib/semanode`,
+		Args: cobra.ExactArgs(1),
+	}
+	var s saving
+	cmd.Flags().BoolVar(&s.force, "force", false, "overwrite FILE if it exists")
+	cmd.Flags().BoolVar(&s.stale, "stale", false, "back up one node's local state, which needs no leader but may be out of date")
+	cmd.Flags().StringVar(&s.dir, "data-dir", "", "back up the data `DIR` of a stopped node")
+	s.request = connect.AddFlags(cmd)
+	cmd.Flags().Lookup("rpc-timeout").Usage = "how long to wait for the backup to start"
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if s.dir != "" && (s.stale || settings.Of(cmd).Source("endpoints") == settings.FromFlag) {
+			return exit.Usagef("--data-dir cannot be combined with --stale or --endpoints")
+		}
+		return s.save(cmd, args[0])
+	}
+	return cmd
+}
+
+// saving is one run of the command.
+type saving struct {
+	request      *connect.Flags
+	force, stale bool
+	dir          string
+}
+
+func (s *saving) save(cmd *cobra.Command, path string) error {
+	from := s.fromCluster
+	if s.dir != "" {
+		from = s.fromDirectory
+	}
+	take := func(to io.Writer) (backup.Summary, error) {
+		if output.IsTerminal(cmd.ErrOrStderr()) {
+			to = &tellingWriter{to: to, tell: cmd.ErrOrStderr(), told: time.Now()}
+		}
+		return verified(to, func(to io.Writer) error { return from(cmd, to) })
+	}
+	printer := s.request.Printer()
+	var summary backup.Summary
+	var err error
+	if path == "-" {
+		printer.W = cmd.ErrOrStderr() // the backup goes to stdout
+		summary, err = take(cmd.OutOrStdout())
+	} else {
+		summary, err = intoFile(path, s.force, take)
+	}
+	if err != nil {
+		return err
+	}
+	return printBackup(printer, backupToJSON(path, summary))
+}
+
+// fromCluster takes the backup from the cluster. The time limit only applies until it begins.
+func (s *saving) fromCluster(cmd *cobra.Command, to io.Writer) error {
+	c, err := s.request.Open()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithCancelCause(cmd.Context())
+	defer cancel(nil)
+	limit := time.AfterFunc(s.request.Timeout, func() { cancel(context.DeadlineExceeded) })
+	defer limit.Stop()
+	asking, told := s.request.WatchListeners(ctx, cmd)
+	return told(c.Save(asking, transport.SaveRequest{Stale: s.stale}, writerFunc(func(p []byte) (int, error) {
+		limit.Stop()
+		return to.Write(p)
+	})))
+}
+
+func (s *saving) fromDirectory(cmd *cobra.Command, to io.Writer) error {
+	var tell func(done, all uint64)
+	if output.IsTerminal(cmd.ErrOrStderr()) {
+		tell = output.NewProgress(cmd.ErrOrStderr())
+	}
+	return cluster.SaveDirectory(cmd.Context(), s.dir, to, tell)
+}
+
+type writerFunc func([]byte) (int, error)
+
+// Write implements [io.Writer].
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// verified reads a backup while it is being written, and checks it.
+func verified(to io.Writer, write func(io.Writer) error) (backup.Summary, error) {
+	read, written := io.Pipe()
+	var summary backup.Summary
+	var bad error
+	done := make(chan struct{})
+	go func() { // ends when written is closed
+		defer close(done)
+		summary, bad = backup.Read(read, nil)
+		read.CloseWithError(bad)
+	}()
+	err := write(io.MultiWriter(to, written))
+	written.CloseWithError(err)
+	<-done
+	if err != nil {
+		return summary, err
+	}
+	return summary, bad
+}
+
+// intoFile writes to a temporary file, which gets its name when it is complete and synced. After an error or a signal
+// no file is left behind.
+func intoFile(path string, force bool, write func(io.Writer) (backup.Summary, error)) (summary backup.Summary, err error) {
+	if _, err := os.Lstat(path); err == nil && !force {
+		return summary, exit.Usagef("%s already exists: choose another name, or use --force to overwrite it", path)
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return summary, err
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".tmp-*") // readable by its owner only
+	if err != nil {
+		return summary, err
+	}
+	defer func() {
+		if rest := os.Remove(f.Name()); !errors.Is(rest, fs.ErrNotExist) {
+			err = errors.Join(err, rest)
+		}
+	}()
+	summary, err = write(f)
+	if err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return summary, err
+	}
+	return summary, publish(f.Name(), path, force)
+}
+
+// publish gives the file its name. It replaces an existing file only with --force.
+func publish(temporary, path string, force bool) error {
+	linked := false
+	if !force {
+		err := os.Link(temporary, path)
+		if errors.Is(err, fs.ErrExist) {
+			return exit.Usagef("%s already exists (created during the backup): choose another name, or use --force to overwrite it", path)
+		}
+		linked = err == nil // not every file system has links
+	}
+	if !linked {
+		if err := os.Rename(temporary, path); err != nil {
+			return err
+		}
+	}
+	d, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}
+
+// tellingWriter reports once a second how much was written.
+type tellingWriter struct {
+	to    io.Writer
+	tell  io.Writer
+	told  time.Time
+	bytes int64
+}
+
+// Write implements [io.Writer].
+func (w *tellingWriter) Write(p []byte) (int, error) {
+	n, err := w.to.Write(p)
+	w.bytes += int64(n)
+	if time.Since(w.told) >= time.Second {
+		w.told = time.Now()
+		fmt.Fprintf(w.tell, "%.1f MiB saved\n", float64(w.bytes)/(1<<20)) // errors do not matter here
+	}
+	return n, err
+}

@@ -1,0 +1,144 @@
+// Package admincmd implements the commands that inspect and maintain a cluster: status, members, remove,
+// transfer-leadership, snapshot, log-store, ui and bench.
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/transport"
+)
+
+func NewStatus() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "status",
+		Short:      "Show the state of each node",
+		SuggestFor: strings.Fields("state health leader nodes cluster cluster-health info ping endpoint endpoints top"),
+		Long: `Status prints each node's Raft state and its committed and applied index, as
+seen by the first node that responds. It exits with 1 if there is no leader.
+
+  MEMORY   share of the node's memory for locks that is in use; the node with
+           the least memory limits the whole cluster
+  WAITING  share of the node's capacity for waiting requests that is in use
+  DISK     free disk space, or "full"
+  ERROR    why the node is unreachable; --output json has the full error
+  ACCESS   shown with a warning if access control differs between nodes: the
+           start of the access file's SHA-256, "certificate" (any client
+           certificate has full access), "open" or "none" (serves no clients)
+
+--data-dir queries the local node through its data directory. It requires write
+access to the directory, but no address or credentials. --endpoints and
+$SEMANODE_ENDPOINTS override $SEMANODE_DATA_DIR. If only that variable is set
+and no node is running there, status uses the default endpoint.
+
+For health checks, add --ready: status then also exits with 1, and prints the
+reason last, if the local node is not ready. --ready ignores
+$SEMANODE_ENDPOINTS, so that no other node can respond instead.` + output.DocsLink + "docs/operations.md",
+		Example: `  semanode status
+  semanode status --data-dir /var/lib/semanode --ready
+  semanode status -o json | jq -r '.nodes[] | select(.leader).id'`,
+		Args: cobra.NoArgs,
+	}
+	s := &statusCmd{Flags: connect.AddFlags(cmd)}
+	cmd.Flags().StringVar(&s.dataDir, "data-dir", "", "query the local node that uses this data `DIR`")
+	cmd.Flags().BoolVar(&s.ready, "ready", false, "exit with 1 unless that node is ready for requests")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return s.run(cmd) }
+	return cmd
+}
+
+// statusCmd has the flags of status.
+type statusCmd struct {
+	*connect.Flags
+	dataDir string
+	ready   bool
+}
+
+func (s *statusCmd) run(cmd *cobra.Command) error {
+	own, endpoints := settings.Of(cmd).Source("data-dir"), settings.Of(cmd).Source("endpoints")
+	switch {
+	case own == settings.FromFlag && endpoints == settings.FromFlag:
+		return exit.Usagef("--data-dir and --endpoints cannot be combined")
+	case s.ready && (endpoints == settings.FromFlag || s.dataDir == ""):
+		return exit.Usagef("--ready checks the local node: it requires --data-dir and cannot be combined with --endpoints")
+	case s.dataDir != "" && (own == settings.FromFlag || endpoints == settings.FromDefault || s.ready):
+		err := s.askOwn(cmd)
+		// The variable may be meant for a node that does not run now, as in a container with "semanode dev".
+		// Then the default endpoint is asked, which is on this machine.
+		if none := (*ownNodeError)(nil); own == settings.FromFlag || endpoints != settings.FromDefault || !errors.As(err, &none) {
+			return err
+		}
+	}
+	return s.Do(cmd, func(ctx context.Context, c *client.Client) error {
+		st, err := c.Status(ctx)
+		if err != nil {
+			return err
+		}
+		return s.show(cmd, st, s.Endpoints)
+	})
+}
+
+// askOwn asks the node that runs in --data-dir.
+func (s *statusCmd) askOwn(cmd *cobra.Command) error {
+	if s.Timeout <= 0 {
+		return settings.Invalid("rpc-timeout", s.Timeout, "more than 0")
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), s.Timeout)
+	defer cancel()
+	st, err := ownNodeStatus(ctx, s.dataDir)
+	if err != nil {
+		return err
+	}
+	if err := s.show(cmd, st, "the node in "+s.dataDir); err != nil || !s.ready {
+		return err
+	}
+	_, err = askOwnNode(ctx, s.dataDir, "/readyz")
+	return err
+}
+
+// show prints a status that somebody has told.
+func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, asked string) error {
+	p := s.Printer()
+	if err := printStatus(p, st); err != nil {
+		return err
+	}
+	if !p.JSON {
+		for _, warning := range st.AccessWarnings() {
+			fmt.Fprintln(cmd.ErrOrStderr(), "semanode: warning: "+warning)
+		}
+	}
+	if leaderOf(st) == nil {
+		return fmt.Errorf("no leader: %d of %d nodes are reachable; queried %s", reachable(st), len(st.Nodes), asked)
+	}
+	return nil
+}
+
+// leaderOf returns the leader's status, nil if there is none. If a deposed node still believes that
+// it leads, its term is lower.
+func leaderOf(st transport.ClusterStatus) *transport.NodeStatus {
+	var leader *transport.NodeStatus
+	for i, n := range st.Nodes {
+		if n.Leader && (leader == nil || n.Term > leader.Term) {
+			leader = &st.Nodes[i]
+		}
+	}
+	return leader
+}
+
+// reachable returns how many nodes have answered the one that was asked.
+func reachable(st transport.ClusterStatus) (n int) {
+	for _, node := range st.Nodes {
+		if node.Err == "" {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,72 @@
+package admincmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/httpapi"
+	"github.com/semanode/sema/transport"
+)
+
+// status prints the status of the cluster, one node per line.
+func printStatus(p output.Printer, st transport.ClusterStatus) error {
+	differ := len(st.AccessWarnings()) > 0 // access control is shown only if it differs between nodes
+	if p.JSON {
+		if !differ {
+			st.Nodes = slices.Clone(st.Nodes)
+			for i := range st.Nodes {
+				st.Nodes[i].Access = ""
+			}
+		}
+		return p.Encode(httpapi.StatusToJSON(st))
+	}
+	if err := p.Printf("cluster %s\n\n", cmp.Or(st.ClusterID, "-")); err != nil {
+		return err
+	}
+	t := p.Table()
+	row := func(access, why string, cells ...string) {
+		if differ {
+			cells = append(cells, access)
+		}
+		t.Row(append(cells, why)...)
+	}
+	row("ACCESS", "ERROR", "ID", "STATE", "TERM", "COMMITTED", "APPLIED", "GRPC", "RAFT", "MEMORY", "WAITING", "DISK")
+	for _, n := range st.Nodes {
+		row(n.Access, reason(n.Err), n.ID, n.State, strconv.FormatUint(n.Term, 10), strconv.FormatUint(n.CommitIndex, 10),
+			strconv.FormatUint(n.AppliedIndex, 10), n.GRPCAddr, n.RaftAddr,
+			percent(n.Room.State, n.Room.StateMost), percent(n.Room.Waits, n.Room.WaitsMost), disk(n.Room))
+	}
+	return t.Flush()
+}
+
+// percent returns how much of the limit is used, "" if there is none.
+func percent(used, most uint64) string {
+	if most == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%.0f%%", 100*float64(used)/float64(most))
+}
+
+// disk returns how much of a node's disk is free.
+func disk(r transport.Room) string {
+	switch {
+	case r.DiskNeeded == 0:
+		return ""
+	case r.DiskFree < r.DiskNeeded:
+		return "full"
+	}
+	return fmt.Sprintf("%.1fGB", float64(r.DiskFree)/1e9)
+}
+
+// reason returns the last part of the text of an error, which is its cause. A table has no room for all of it.
+func reason(text string) string {
+	text = strings.TrimRight(strings.TrimSpace(text), `"`)
+	if i := strings.LastIndex(text, ": "); i >= 0 {
+		text = text[i+2:]
+	}
+	return output.Clip(text)
+}

@@ -1,0 +1,82 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"strings"
+	"syscall"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/semanode/sema/internal/network/nodesocket"
+	"github.com/semanode/sema/transport"
+	"github.com/semanode/sema/transport/semav1"
+)
+
+// maxOwnAnswer limits the size of a response on the status socket.
+const maxOwnAnswer = 16 << 20
+
+// ownNodeError says why nobody was asked.
+type ownNodeError struct {
+	dir   string
+	cause error
+}
+
+func (e *ownNodeError) Error() string {
+	switch {
+	case errors.Is(e.cause, fs.ErrNotExist), errors.Is(e.cause, syscall.ECONNREFUSED):
+		return "no node is running in " + e.dir
+	case errors.Is(e.cause, fs.ErrPermission):
+		return fmt.Sprintf("querying the node requires write access to %s: %v", e.dir, e.cause)
+	}
+	return fmt.Sprintf("cannot query the node in %s: %v", e.dir, e.cause)
+}
+
+func (e *ownNodeError) Unwrap() error { return e.cause }
+
+// askOwnNode sends a request to the node that runs in a directory. If there is none, the error is an
+// [ownNodeError]. An answer other than 200 is an error with its text.
+func askOwnNode(ctx context.Context, dir, path string) ([]byte, error) {
+	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		conn, err := nodesocket.Dial(ctx, dir)
+		if err != nil {
+			err = &ownNodeError{dir, err}
+		}
+		return conn, err
+	}}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := transport.RoundTrip(req)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, fmt.Errorf("the node in %s is not responding: %w", dir, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxOwnAnswer))
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("the node in %s is not ready: %s", dir, strings.TrimSpace(string(text)))
+	}
+	return text, err
+}
+
+// ownNodeStatus returns the status of the cluster as the node in a directory sees it.
+func ownNodeStatus(ctx context.Context, dir string) (transport.ClusterStatus, error) {
+	text, err := askOwnNode(ctx, dir, "/status")
+	if err != nil {
+		return transport.ClusterStatus{}, err
+	}
+	var m semav1.StatusResponse
+	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(text, &m); err != nil {
+		return transport.ClusterStatus{}, err
+	}
+	return transport.StatusFromWire(&m), nil
+}

@@ -1,0 +1,147 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/httpapi"
+	"github.com/semanode/sema/internal/webui"
+)
+
+func NewUI() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "ui",
+		Short:      "Open the web UI in a browser",
+		SuggestFor: strings.Fields("web gui browser page dashboard console open"),
+		Long: `Open a web UI that shows nodes, holders and waiters live, and lets you
+force-release a lock. It runs until you press Ctrl-C.
+
+The web UI has your permissions: this process sends its requests to the cluster
+with your certificate or access token, which the browser never receives. The UI
+is reachable only from this machine, and only with the full URL that is printed.
+
+To use it from another machine, choose a port and forward it with ssh:
+
+  ssh -L 7380:127.0.0.1:7380 HOST semanode ui --port 7380`,
+		Example: `  semanode ui
+  semanode ui --endpoints 10.0.0.1:7362 --tls-ca ca.pem --tls-cert me.pem --tls-key me-key.pem`,
+		Args: cobra.NoArgs,
+	}
+	u := ui{}
+	cmd.Flags().IntVar(&u.port, "port", 0, "listen on port `N` of 127.0.0.1; 0 picks a free port")
+	noBrowser := cmd.Flags().Bool("no-browser", false, "print the URL without opening a browser")
+	r := &connect.Flags{Timeout: 10 * time.Second}
+	r.AddEndpoints(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if u.port < 0 || u.port > 65535 {
+			return settings.Invalid("port", u.port, "0 to 65535")
+		}
+		if err := r.Do(cmd, canAnswer); err != nil {
+			return exit.UnlessInterrupted(cmd.Context(), err)
+		}
+		c, err := r.Open()
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		if !*noBrowser {
+			u.opener = browserOpener(runtime.GOOS, os.Getenv)
+		}
+		u.out = cmd.OutOrStdout()
+		return u.run(cmd.Context(), c.Client)
+	}
+	return cmd
+}
+
+// canAnswer returns an error if no node can be asked. Whoever may not see the nodes may still see what is held.
+func canAnswer(ctx context.Context, c *client.Client) error {
+	if _, err := c.Status(ctx); !errors.Is(err, sema.ErrDenied) {
+		return err
+	}
+	return nil
+}
+
+// ui is one run of the command.
+type ui struct {
+	port   int
+	opener []string // the command that opens an address, without it; nil: none
+	out    io.Writer
+}
+
+// run serves the page until ctx ends.
+func (u *ui) run(ctx context.Context, c *client.Client) error {
+	lis, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(u.port)))
+	if err != nil {
+		return err
+	}
+	stopping, stop := context.WithCancel(context.Background())
+	defer stop()
+	backend := func(*http.Request) httpapi.Backend { return newUIBackend(c) }
+	door := newUIDoor(httpapi.New(httpapi.Config{Backend: backend, Stopping: stopping, Page: webui.Handler()}))
+	server := http.Server{Handler: door, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10}
+	at := "http://" + lis.Addr().String() + "/#"
+	printed, opened := at+door.secret, at+door.code
+	served := make(chan error, 1)
+	go func() { served <- server.Serve(lis) }()
+
+	_, err = fmt.Fprintf(u.out, "Serving the web UI. Press Ctrl-C to stop.\n\n  %s\n\n", printed)
+	if err == nil {
+		u.open(opened)
+		select {
+		case <-ctx.Done():
+		case err = <-served:
+			return err
+		}
+	}
+	stop() // ends the streams of changes
+	within, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	if server.Shutdown(within) != nil { // a browser keeps connections that it has not used yet
+		_ = server.Close() // the connections are closed even if this returns an error
+	}
+	<-served
+	return err
+}
+
+// open opens an address in the browser. If that fails, people have the printed one.
+func (u *ui) open(address string) {
+	if u.opener == nil {
+		return
+	}
+	cmd := exec.Command(u.opener[0], append(u.opener[1:], address)...)
+	ownGroup(cmd) // Ctrl-C in this terminal must not end a browser that was started here
+	if cmd.Start() == nil {
+		_ = cmd.Process.Release() // it may be the browser itself, which goes on
+	}
+}
+
+// browserOpener returns the command that opens an address in the browser of whoever sits here, or nil if there is no
+// desktop.
+func browserOpener(system string, env func(string) string) []string {
+	switch {
+	case system == "windows":
+		return []string{"rundll32", "url.dll,FileProtocolHandler"}
+	case system == "darwin" && env("SSH_CONNECTION") == "":
+		return []string{"open"}
+	case system != "darwin" && env("DISPLAY")+env("WAYLAND_DISPLAY")+env("BROWSER") != "": // editors set the last one for terminals on other machines
+		return []string{"xdg-open"}
+	}
+	return nil
+}

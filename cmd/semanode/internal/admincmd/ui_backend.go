@@ -1,0 +1,54 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/transport"
+)
+
+// uiBackend adapts a client to [httpapi.Backend].
+//
+// If the client retries a release and finds the lock gone, it assumes that its first try released it. The HTTP API
+// must not guess, so uiBackend reports an unknown outcome instead.
+type uiBackend struct {
+	clientBackend
+	client *client.Client
+}
+
+// clientBackend is what [client.Client.Backend] returns.
+type clientBackend interface {
+	transport.Backend
+	ReleaseStrict(ctx context.Context, req transport.ReleaseRequest) (released bool, err error)
+}
+
+func newUIBackend(c *client.Client) uiBackend { return uiBackend{c.Backend().(clientBackend), c} }
+
+// Identity returns "", because all requests are sent with the credentials of this process.
+func (uiBackend) Identity() string { return "" }
+
+func (b uiBackend) Release(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
+	return b.ReleaseStrict(ctx, req)
+}
+
+func (b uiBackend) ForceRelease(ctx context.Context, req transport.ForceReleaseRequest) (sema.Info, error) {
+	info, err := b.clientBackend.ForceRelease(ctx, req)
+	if err == nil && info.Timeout == 0 { // a response from a node always has the TTL
+		return sema.Info{}, &sema.OutcomeUnknownError{Cause: errors.New("the response was lost")}
+	}
+	return info, err
+}
+
+func (b uiBackend) Watch(ctx context.Context, req transport.WatchRequest, send func(transport.EncodedChange) error) error {
+	for change, err := range b.client.Watch(ctx, req.Prefix) {
+		if err == nil {
+			err = send(transport.AppendChange(nil, change))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,239 @@
+// Package certcmd implements the commands that create credentials: cert and token.
+package certcmd
+
+import (
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/transport"
+)
+
+const (
+	caName  = "ca"
+	caYears = 10 * 365 * 24 * time.Hour
+	oneYear = 365 * 24 * time.Hour
+)
+
+func NewCert() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "cert",
+		Short:      "Create TLS certificates for nodes and clients",
+		SuggestFor: strings.Fields("certs certificate certificates tls pki ca"),
+		Long: `Cert creates a certificate authority (CA) for a cluster and issues certificates
+for its nodes and clients. You can use your own CA instead.
+
+Nodes authenticate each other by the DNS name node.sema, in a certificate that
+is valid for both server and client use. Issue that name to nodes only. The CA
+key is enough to add a node to the cluster, so do not store it on the nodes.` + output.DocsLink + "docs/security.md#certificates",
+		Example: `  semanode cert ca
+  semanode cert node n1 --host 10.0.0.1 --host n1.example.com
+  semanode cert client nightly-jobs
+  semanode cert show n1.pem`,
+		Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			return exit.Usagef("cert requires a subcommand: ca, node, client or show")
+		},
+	}
+	cmd.AddCommand(newCertCACmd(), newCertNodeCmd(), newCertClientCmd(), newCertShowCmd())
+	return cmd
+}
+
+// certFlags are the flags that all commands for creating certificates have.
+type certFlags struct {
+	dir       string
+	ca, caKey string
+	validity  time.Duration
+	withCA    bool
+	force     bool
+	keep      bool
+}
+
+func addCertFlags(cmd *cobra.Command, validity time.Duration) *certFlags {
+	f := &certFlags{}
+	cmd.Flags().StringVar(&f.dir, "dir", ".", "output `DIR`, created if missing")
+	cmd.Flags().DurationVar(&f.validity, "validity", validity, "certificate lifetime, 1m or more")
+	cmd.Flags().BoolVar(&f.force, "force", false, "overwrite existing files")
+	cmd.Flags().BoolVar(&f.keep, "keep", false, "keep existing files, but renew a certificate that lacks a --host or is in the last third of its lifetime")
+	return f
+}
+
+func (f *certFlags) addAuthority(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.ca, "ca", "", "CA certificate `FILE` (default DIR/ca.pem)")
+	cmd.Flags().StringVar(&f.caKey, "ca-key", "", "CA key `FILE` (default DIR/ca-key.pem)")
+	cmd.Flags().BoolVar(&f.withCA, "with-ca", false, "also copy the CA certificate into DIR")
+}
+
+func (f *certFlags) validate() error {
+	if f.validity < time.Minute {
+		return &sema.InvalidError{Field: "validity", Value: f.validity.String(), Limit: "1m or more"}
+	}
+	return nil
+}
+
+func newCertCACmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "ca",
+		Short:      "Create a certificate authority (CA)",
+		SuggestFor: strings.Fields("authority init root"),
+		Long: `Create a certificate authority: ca.pem, which nodes and clients trust, and its
+signing key, ca-key.pem. Use a separate CA for each cluster.` + output.DocsLink + "docs/security.md#certificates",
+		Example: `  semanode cert ca`,
+		Args:    cobra.NoArgs,
+	}
+	name := cmd.Flags().String("name", "sema", "display `NAME` of the CA")
+	f := addCertFlags(cmd, caYears)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := f.validate(); err != nil {
+			return err
+		}
+		if kept, err := f.keeps(caName); err != nil {
+			return err
+		} else if kept {
+			return f.print(cmd, caName)
+		}
+		from, to := pki.Valid(f.validity)
+		_, pair, err := pki.NewAuthority(*name, from, to)
+		if err != nil {
+			return err
+		}
+		return f.write(cmd, caName, pair)
+	}
+	return cmd
+}
+
+func newCertNodeCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "node NAME --host HOST ...",
+		Short:      "Create a node certificate",
+		SuggestFor: strings.Fields("server peer host"),
+		Long: `Create a node certificate, NAME.pem, and its key, NAME-key.pem, for the
+--tls-cert and --tls-key flags of "semanode serve".
+
+Pass --host for each IP address or DNS name that clients use to reach the node.
+The certificate always includes localhost and node.sema. The CA is read from
+--dir unless you set --ca and --ca-key. To renew a certificate, add --force.` + output.DocsLink + "docs/security.md#certificates",
+		Example: `  semanode cert node n1 --host 10.0.0.1 --host n1.example.com`,
+		Args:    cobra.ExactArgs(1),
+	}
+	hosts := cmd.Flags().StringSlice("host", nil, "`HOST` that clients use to reach the node; repeatable")
+	f := addCertFlags(cmd, oneYear)
+	f.addAuthority(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		names := []string{transport.NodeName}
+		for _, text := range append(*hosts, "localhost", "127.0.0.1", "::1") {
+			host := hostport.Host(settings.Unquote(text)) // certificates have hosts without ports
+			if net.ParseIP(host) == nil && !dnsName(host) {
+				return &sema.InvalidError{Field: "host", Value: text, Limit: "an IP address or a DNS name"}
+			}
+			if !slices.Contains(names, host) {
+				names = append(names, host)
+			}
+		}
+		return f.issue(cmd, pki.Request{Name: args[0], Hosts: names, Server: true, Client: true})
+	}
+	return cmd
+}
+
+func newCertClientCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "client NAME",
+		Short:      "Create a client certificate",
+		SuggestFor: strings.Fields("user"),
+		Long: `Create a client certificate, NAME.pem, and its key, NAME-key.pem. NAME becomes
+the common name, which identifies the client in the access file. The CA is read
+from --dir unless you set --ca and --ca-key.` + output.DocsLink + "docs/security.md#certificates",
+		Example: `  semanode cert client nightly-jobs`,
+		Args:    cobra.ExactArgs(1),
+	}
+	f := addCertFlags(cmd, oneYear)
+	f.addAuthority(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return f.issue(cmd, pki.Request{Name: args[0], Client: true})
+	}
+	return cmd
+}
+
+// issue creates a certificate. Its name is also that of the files.
+func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
+	if err := f.validate(); err != nil {
+		return err
+	}
+	if !fileName(r.Name) || r.Name == caName || strings.HasSuffix(r.Name, "-key") {
+		return &sema.InvalidError{Field: "name", Value: r.Name, Limit: "1 to 64 of a-z A-Z 0-9 . _ - @, not " + strconv.Quote(caName) + ", and not ending in -key, which is reserved for key files"}
+	}
+	if f.ca == "" {
+		f.ca = filepath.Join(f.dir, caName+".pem")
+	}
+	if f.caKey == "" {
+		f.caKey = filepath.Join(f.dir, caName+"-key.pem")
+	}
+	if f.withCA {
+		if err := f.copyCA(cmd); err != nil {
+			return err
+		}
+	}
+	kept, err := f.keeps(r.Name)
+	if err == nil && kept {
+		kept, err = f.isGood(cmd, r)
+	}
+	if err != nil {
+		return err
+	}
+	if kept {
+		return f.print(cmd, r.Name)
+	}
+	authority, err := readAuthority(f.ca, f.caKey)
+	if err != nil {
+		return fmt.Errorf("cannot load the CA (create one with \"semanode cert ca\"): %w", err)
+	}
+	r.From, r.To = pki.Valid(f.validity)
+	pair, err := authority.Issue(r)
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.ca, err)
+	}
+	if err := f.write(cmd, r.Name, pair); err != nil {
+		return err
+	}
+	if end := authority.Cert.NotAfter; r.To.After(end) {
+		cmd.PrintErrf("semanode: the certificate is valid only until %s, when its CA expires\n", end.UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+// dnsName reports whether a name is valid in a certificate: labels of letters, digits, - and _. The
+// first label may be a *.
+func dnsName(name string) bool {
+	ok := len(name) <= 253
+	for i, label := range strings.Split(name, ".") {
+		if i == 0 && label == "*" {
+			continue
+		}
+		ok = ok && len(label) >= 1 && len(label) <= 63 && label[0] != '-' && label[len(label)-1] != '-'
+		for _, r := range label {
+			ok = ok && (r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_')
+		}
+	}
+	return ok
+}
+
+// fileName reports whether a name is valid both for a file and as the subject of a certificate.
+func fileName(name string) bool {
+	ok := len(name) >= 1 && len(name) <= 64 && name[0] != '.' && name[0] != '-'
+	for _, r := range name {
+		ok = ok && (r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-' || r == '@')
+	}
+	return ok
+}

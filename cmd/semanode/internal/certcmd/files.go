@@ -1,0 +1,187 @@
+package certcmd
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/text/textfile"
+)
+
+func readAuthority(cert, key string) (*pki.Authority, error) {
+	certPEM, certErr := os.ReadFile(cert)
+	keyPEM, keyErr := os.ReadFile(key)
+	if err := errors.Join(certErr, keyErr); err != nil {
+		return nil, err
+	}
+	authority, err := pki.LoadAuthority(pki.Pair{Cert: textfile.Plain(certPEM), Key: textfile.Plain(keyPEM)})
+	if err != nil {
+		return nil, fmt.Errorf("%s with %s: %w", cert, key, err)
+	}
+	return authority, nil
+}
+
+// keeps reports whether a certificate and its key are there already and stay as they are. It returns
+// an error if they are in the way.
+func (f *certFlags) keeps(name string) (bool, error) {
+	cert, key := f.paths(name)
+	if f.force {
+		return false, nil
+	}
+	var there []string
+	for _, path := range []string{cert, key} {
+		if _, err := os.Lstat(path); err == nil {
+			there = append(there, path)
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return false, err
+		}
+	}
+	switch {
+	case len(there) == 0:
+		return false, nil
+	case len(there) == 2 && f.keep:
+		return true, nil
+	}
+	return false, exit.Usagef("%s already exists: use --force to overwrite it", there[0])
+}
+
+// isGood reports whether a certificate can be kept, or is to be renewed because it lacks a host, or the last
+// third of its life has begun. One of another authority is an error. If the authority is kept elsewhere,
+// nothing can be renewed here, and a certificate is good until its end.
+func (f *certFlags) isGood(cmd *cobra.Command, r pki.Request) (bool, error) {
+	path, key := f.paths(r.Name)
+	pair, err := tls.LoadX509KeyPair(path, key)
+	if err != nil {
+		return false, exit.Usagef("cannot load %s with key %s: %w; use --force to overwrite them", path, key, err)
+	}
+	cert := pair.Leaf
+	ca, err := os.ReadFile(f.ca)
+	if err == nil {
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM(textfile.Plain(ca))
+		_, err = cert.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: cert.NotAfter, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+		if err != nil {
+			return false, exit.Usagef("%s was not issued by the CA in %s: use --force to overwrite it", path, f.ca)
+		}
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	lacks := slices.ContainsFunc(r.Hosts, func(host string) bool {
+		ip := net.ParseIP(host)
+		return !slices.Contains(cert.DNSNames, host) && !slices.ContainsFunc(cert.IPAddresses, ip.Equal)
+	})
+	left, life := time.Until(cert.NotAfter), cert.NotAfter.Sub(cert.NotBefore)
+	if left > life/3 && !lacks {
+		return true, nil
+	}
+	if _, err := readAuthority(f.ca, f.caKey); err != nil && left > 0 && !lacks {
+		cmd.PrintErrf("semanode: %s expires at %s and cannot be renewed without the CA: %v\n", path, cert.NotAfter.UTC().Format(time.RFC3339), err)
+		return true, nil
+	}
+	return false, nil
+}
+
+// print prints the paths of a certificate and its key.
+func (f *certFlags) print(cmd *cobra.Command, name string) error {
+	cert, key := f.paths(name)
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s\n%s\n", cert, key)
+	return err
+}
+
+func (f *certFlags) paths(name string) (cert, key string) {
+	return filepath.Join(f.dir, name+".pem"), filepath.Join(f.dir, name+"-key.pem")
+}
+
+// copyCA puts the certificate of the authority beside those that it signs. Without --force it does not
+// replace another one, such as a bundle of two authorities.
+func (f *certFlags) copyCA(cmd *cobra.Command) error {
+	path, _ := f.paths(caName)
+	old, err := os.ReadFile(path)
+	switch {
+	case err == nil && f.keep && !f.force:
+		return printPath(cmd, path)
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	ca, readErr := os.ReadFile(f.ca)
+	switch {
+	case readErr != nil:
+		return fmt.Errorf("cannot load the CA (create one with \"semanode cert ca\"): %w", readErr)
+	case err == nil && bytes.Equal(old, ca): // also if it is the same file
+		return printPath(cmd, path)
+	case err == nil && !f.force:
+		return exit.Usagef("%s already exists and differs from the CA in %s: use --force to overwrite it", path, f.ca)
+	}
+	if err := os.MkdirAll(f.dir, 0o755); err != nil {
+		return err
+	}
+	if err := writeWhole(path, ca, 0o644); err != nil {
+		return err
+	}
+	return printPath(cmd, path)
+}
+
+func printPath(cmd *cobra.Command, path string) error {
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), path)
+	return err
+}
+
+// write writes a certificate and its key, creates the directory if necessary, and prints the paths.
+func (f *certFlags) write(cmd *cobra.Command, name string, pair pki.Pair) error {
+	cert, key := f.paths(name)
+	if err := os.MkdirAll(f.dir, 0o755); err != nil {
+		return err
+	}
+	if err := writeWhole(key, pair.Key, 0o600); err != nil { // first, as the certificate is useless without it
+		return err
+	}
+	if err := writeWhole(cert, pair.Cert, 0o644); err != nil {
+		return fmt.Errorf("%w; the new key %s has no matching certificate: run the command again with --force", err, key)
+	}
+	return f.print(cmd, name)
+}
+
+// writeWhole replaces a file atomically.
+func writeWhole(path string, data []byte, mode fs.FileMode) (err error) {
+	if to, err := filepath.EvalSymlinks(path); err == nil {
+		path = to // replace the file, not the link to it
+	}
+	file, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*") // with mode 0600
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, os.Remove(file.Name()))
+		}
+	}()
+	_, writeErr := file.Write(data)
+	if err := errors.Join(writeErr, file.Chmod(mode), file.Sync(), file.Close()); err != nil {
+		return err
+	}
+	return os.Rename(file.Name(), path)
+}
+
+// writeNew writes a file that only its owner can read, and replaces one only if that was asked for.
+func writeNew(path string, data []byte, replace bool) error {
+	if !replace {
+		if _, err := os.Lstat(path); err == nil {
+			return exit.Usagef("%s already exists: use --force to overwrite it", path)
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return writeWhole(path, data, 0o600)
+}

@@ -1,0 +1,53 @@
+package child
+
+import (
+	"runtime"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// forkExited makes a child that exits at once. Until it is reaped it keeps its pid, and the group that it
+// is in.
+func forkExited() (int, error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	all, was := ^uint64(0), uint64(0) // the child could not handle a signal
+	mask := func(set, old *uint64) {
+		_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(set)), uintptr(unsafe.Pointer(old)), 8, 0, 0)
+	}
+	mask(&all, &was)
+	pid, errno := cloneExited()
+	mask(&was, nil)
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(pid), nil
+}
+
+// cloneExited runs in both processes. The child has a single thread, so nothing here may need Go's
+// runtime.
+//
+//go:noinline
+//go:norace
+//go:nosplit
+func cloneExited() (pid uintptr, errno syscall.Errno) {
+	if runtime.GOARCH == "s390x" {
+		pid, _, errno = syscall.RawSyscall6(unix.SYS_CLONE, 0, uintptr(unix.SIGCHLD), 0, 0, 0, 0)
+	} else {
+		pid, _, errno = syscall.RawSyscall6(unix.SYS_CLONE, uintptr(unix.SIGCHLD), 0, 0, 0, 0, 0)
+	}
+	for errno == 0 && pid == 0 {
+		syscall.RawSyscall(unix.SYS_EXIT_GROUP, 0, 0, 0)
+	}
+	return pid, errno
+}
+
+func reapOne(pid int) {
+	for {
+		if _, err := syscall.Wait4(pid, nil, 0, nil); err != syscall.EINTR {
+			return
+		}
+	}
+}

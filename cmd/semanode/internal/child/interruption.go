@@ -1,0 +1,30 @@
+package child
+
+import (
+	"os"
+	"syscall"
+
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+)
+
+// interruption is the cause with which a signal cancels the wait.
+type Interruption struct{ syscall.Signal }
+
+func (i Interruption) Error() string { return exit.ErrInterrupted.Error() }
+
+// interrupts reports whether a signal ends the wait. SIGWINCH, SIGUSR1 and the like are meant for the command,
+// and are dropped until it runs.
+func Interrupts(sig os.Signal) bool {
+	return sig == syscall.SIGINT || sig == syscall.SIGTERM || sig == syscall.SIGHUP || sig == syscall.SIGQUIT
+}
+
+// pendingInterruption consumes the signals that have already arrived, and returns an [interruption] if one of
+// them interrupts.
+func pendingInterruption(signals <-chan os.Signal) error {
+	for range len(signals) {
+		if sig := <-signals; Interrupts(sig) {
+			return Interruption{sig.(syscall.Signal)}
+		}
+	}
+	return nil
+}

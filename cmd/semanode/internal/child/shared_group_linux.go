@@ -1,0 +1,177 @@
+package child
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// A script or a pipeline on a terminal is one process group. Its processes share the terminal and get
+// the signals of Ctrl-C and Ctrl-Z together. A command under lock has to stay in that group to be
+// treated like the others. So it takes the place of this process there, which moves to a group of its
+// own. To stop the command, this process then cannot signal the whole group: it looks for the
+// command's descendants in it.
+//
+// A command that is alone in the foreground gets a group of its own, as a shell would give it. Some
+// programs, such as timeout, behave differently otherwise.
+
+// sharedGroup returns the group in which a command has to stay, 0 if it gets its own.
+func sharedGroup(alone bool) int {
+	pid, group := os.Getpid(), unix.Getpgrp()
+	if session, err := unix.Getsid(0); err != nil || session == pid || group == pid && alone {
+		return 0 // there is no shell above it, or no other process beside it
+	}
+	return group
+}
+
+// leaveGroup moves this process to another group, so that Ctrl-C reaches the command and not this
+// process. The old group exists until settled is called, even if it is empty, so that the command can
+// be started in it.
+func leaveGroup() (settled func(), err error) {
+	keeper, err := forkExited()
+	if err != nil {
+		return nil, err
+	}
+	settled = func() { reapOne(keeper) }
+	if pid := os.Getpid(); unix.Getpgrp() != pid {
+		err = unix.Setpgid(0, 0)
+	} else { // this process cannot leave the group that has its own number by founding one: a child founds another
+		var other int
+		if other, err = forkExited(); err == nil {
+			err = errors.Join(unix.Setpgid(other, other), unix.Setpgid(0, other))
+			reapOne(other)
+		}
+	}
+	if err != nil {
+		settled()
+		return nil, err
+	}
+	return settled, nil
+}
+
+// member is a process, as /proc describes it.
+type member struct {
+	pid, parent, group int
+	ended              bool
+	began              uint64 // start time: with the pid, it identifies a process for good
+}
+
+func readMember(pid int) (r member, ok bool) {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return r, false
+	}
+	text := string(stat) // PID (NAME) STATE PARENT GROUP …, and the name may have anything in it
+	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
+	if len(fields) < 20 {
+		return r, false
+	}
+	r = member{pid: pid, ended: strings.Contains("ZXx", fields[0])}
+	_, err = fmt.Sscan(fields[1]+" "+fields[2]+" "+fields[19], &r.parent, &r.group, &r.began)
+	return r, err == nil
+}
+
+// groupMembers returns the descendants of this process that are in one of the groups. It leaves out those
+// that have ended and that another process has to reap. A process that loses its parent becomes a child
+// of this one, see [adoptOrphans], so it stays a descendant.
+func groupMembers(groups ...int) (all []member) {
+	proc, err := os.Open("/proc")
+	if err != nil {
+		return nil
+	}
+	defer proc.Close()
+	names, _ := proc.Readdirnames(-1)
+	children := map[int][]member{}
+	for _, name := range names {
+		pid := 0
+		for _, digit := range []byte(name) {
+			if digit < '0' || digit > '9' {
+				pid = 0
+				break
+			}
+			pid = pid*10 + int(digit-'0')
+		}
+		if pid == 0 {
+			continue
+		}
+		if r, ok := readMember(pid); ok {
+			children[r.parent] = append(children[r.parent], r)
+		}
+	}
+	next := children[os.Getpid()]
+	for len(next) > 0 {
+		r := next[0]
+		next = append(next[1:], children[r.pid]...)
+		for _, group := range groups {
+			if r.group == group && (!r.ended || r.parent == os.Getpid()) { // this process reaps it
+				all = append(all, r)
+				break
+			}
+		}
+	}
+	return all
+}
+
+// send signals this very process, and not another one that has got its pid since.
+func (r member) send(sig syscall.Signal) {
+	fd, err := unix.PidfdOpen(r.pid, 0)
+	if err != nil { // it is gone, or the kernel is older than 5.3
+		if err == unix.ENOSYS {
+			_ = unix.Kill(r.pid, sig)
+		}
+		return
+	}
+	defer unix.Close(fd)
+	if now, ok := readMember(r.pid); ok && now.began == r.began {
+		_ = unix.PidfdSendSignal(fd, sig, nil, 0)
+	}
+}
+
+// wakeAfter resumes this process, should it be suspended, after d and then every second, until undone.
+func wakeAfter(d time.Duration) (undo func(), err error) {
+	event := struct { // struct sigevent
+		value          uintptr
+		signal, notify int32
+		_              [56]byte // more than any processor's form has
+	}{signal: int32(unix.SIGCONT)} // SIGEV_SIGNAL is 0
+	var timer int32
+	if _, _, errno := syscall.RawSyscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&timer))); errno != 0 {
+		return nil, errno
+	}
+	undo = func() { _, _, _ = syscall.RawSyscall(unix.SYS_TIMER_DELETE, uintptr(timer), 0, 0) }
+	when := [2]unix.Timespec{unix.NsecToTimespec(int64(time.Second)), unix.NsecToTimespec(int64(max(d, time.Millisecond)))}
+	if _, _, errno := syscall.RawSyscall6(unix.SYS_TIMER_SETTIME, uintptr(timer), 0, uintptr(unsafe.Pointer(&when)), 0, 0, 0); errno != 0 {
+		undo()
+		return nil, errno
+	}
+	return undo, nil
+}
+
+// stopLike suspends this process (whom is its pid) or its group (0) by a signal that it handles otherwise.
+// It returns when the process is resumed. It reports false if the process was not suspended: the kernel
+// does not do that if there is no shell to resume it.
+func stopLike(whom int, sig syscall.Signal) bool {
+	resumed := make(chan os.Signal, 1)
+	signal.Notify(resumed, syscall.SIGCONT)
+	defer signal.Stop(resumed)
+	var byDefault, was action
+	sigaction(sig, &byDefault, &was)
+	_ = unix.Kill(whom, sig)
+	for range 2 { // the timer went on during the suspension, and may be seen before the signal
+		select {
+		case <-resumed:
+			sigaction(sig, &was, nil)
+			return true
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+	sigaction(sig, &was, nil)
+	return false
+}

@@ -1,0 +1,23 @@
+//go:build !unix
+
+package child
+
+import (
+	"context"
+	"errors"
+	"os"
+)
+
+var errUnsupported = errors.New("lock is not supported on this operating system: it requires process groups")
+
+// supported returns an error: this system cannot run commands under a hold.
+func Supported() error { return errUnsupported }
+
+func (c *Command) Run(Lease, <-chan os.Signal) (Outcome, error) { return Outcome{}, errUnsupported }
+
+func TakeSignals(context.Context) (_ <-chan os.Signal, stop func()) { return nil, func() {} }
+
+func Reraise(error) {}
+
+// inForeground returns false: here, terminals do not belong to process groups.
+func InForeground() bool { return false }

@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema/cmd/semanode/internal/child"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/host/tuning"
+	"github.com/semanode/sema/internal/text/escape"
+	"github.com/semanode/sema/internal/text/secret"
+)
+
+// run is the program. From the process around it, it only uses arguments and signals; lock also
+// passes on its files and environment to the command, and serve reads the names of all variables
+// and the service manager's socket. args[0] is the name of the program. It returns the exit code.
+func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, env func(string) string) int {
+	var err error
+	defer func() { child.Reraise(err) }()
+	ctx, stop := exit.WithInterrupt(ctx)
+	defer stop()
+	root := NewRoot(args[0])
+	wrapFlagHelp(root, output.TerminalWidth(stdout, env))
+	root.SetArgs(args[1:])
+	root.SetIn(stdin)
+	root.SetOut(stdout)
+	root.SetErr(secret.Writer(escape.Writer(stderr))) // includes the log of a node, and errors about arguments
+	began := false
+	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
+		began = true
+		err := errors.Join(settings.Load(cmd, env), settings.Of(cmd).NormalizeArgs(cmd, args))
+		if err == nil {
+			settings.WarnOfPermissions(cmd)
+		}
+		return err
+	}
+	var cmd *cobra.Command
+	cmd, err = root.ExecuteContextC(ctx)
+	defer output.Flush(cmd)
+	if err != nil && !began { // an error in flags or arguments
+		err = exit.Usagef("%w%s\nsee %s --help", secret.SuspectError(err), suggestion(cmd, err), cmd.CommandPath())
+	}
+	if exit.IsSilent(err) {
+		return exit.Code(err)
+	}
+	if exit.Code(err) == exit.Usage && began {
+		err = settings.Of(cmd).Locate(err)
+	}
+	if began {
+		err = nameVariables(cmd, err)
+	}
+	if exit.Code(err) == exit.Failure && ctx.Err() != nil && !errors.Is(err, exit.ErrInterrupted) {
+		err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+output.OneLine(err))
+	return exit.Code(err)
+}
+
+// tune sets up a process that will run a node or a benchmark. It must be called first, as it may execute the program
+// again.
+func Tune(args []string) {
+	cmd, _, err := NewRoot(args[0]).Find(args[1:])
+	if err == nil && (cmd.Name() == "serve" || cmd.Name() == "bench") {
+		tuning.TimerSlack()
+	}
+}

@@ -1,0 +1,56 @@
+package connect
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/transport/tlsfiles"
+)
+
+// requestTLS has the TLS files with which a command identifies itself and verifies the nodes.
+type requestTLS struct{ ca, cert, key, serverName string }
+
+// add adds the flags.
+func (t *requestTLS) add(cmd *cobra.Command) {
+	for _, f := range []struct {
+		to          *string
+		name, usage string
+	}{
+		{&t.ca, "tls-ca", "enable TLS and verify the nodes against this CA `FILE`"},
+		{&t.cert, "tls-cert", "client certificate `FILE`, if the nodes require one"},
+		{&t.key, "tls-key", "client key `FILE`"},
+		{&t.serverName, "tls-server-name", "`NAME` to verify instead of the host; every node certificate includes node.sema"},
+	} {
+		cmd.Flags().StringVar(f.to, f.name, "", f.usage)
+	}
+}
+
+// apply adds the files to the configuration of a client. They are watched until close is called,
+// because a command may run for days.
+func (t *requestTLS) apply(cfg *client.Config) (close func() error, err error) {
+	if t.ca == "" {
+		if t.cert != "" || t.key != "" || t.serverName != "" {
+			return nil, exit.Usagef("--tls-cert, --tls-key and --tls-server-name require --tls-ca, which enables TLS")
+		}
+		return func() error { return nil }, nil
+	}
+	files, err := tlsfiles.Open(tlsfiles.Config{Cert: t.cert, Key: t.key, CA: t.ca, Use: tlsfiles.Client})
+	if err != nil {
+		return nil, fmt.Errorf("TLS (--tls-ca, --tls-cert, --tls-key): %w", err)
+	}
+	cfg.Credentials = files.Credentials(t.serverName)
+	return files.Close, nil
+}
+
+// connection is a client that closes the files of its credentials, too.
+type Conn struct {
+	*client.Client
+	files func() error
+}
+
+// Close implements [io.Closer].
+func (c *Conn) Close() error { return errors.Join(c.Client.Close(), c.files()) }

@@ -1,0 +1,178 @@
+package lockcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+)
+
+const acquireHelp = `Acquire tries once to acquire a lock, or waits in the queue with --wait. The
+lock stays held until you release it or its TTL expires. Renew it with "semanode
+touch", not with a second acquire, or use "semanode lock", which renews it for
+you. Acquire prints one of four statuses:
+
+  ACQUIRED                   You hold the lock. Keep the token.
+  OWNED_BY_SOMEONE_ELSE      Another client holds it, or --wait ran out.
+  FORCED_RELEASED            An expired holder was removed. Try again.
+  RELEASED_IN_THE_MEAN_TIME  An expired holder just released it. Try again.
+
+With --permits, --weight, --shared or --at-least, the output includes your slots
+and the fence value to send with each write. In JSON, "token" is present only if
+you hold the lock; another holder's token is "holderToken". Check the exit code
+before you use the output. If the output cannot be written, acquire frees the
+lock at once, even with --at-least.
+
+Exit codes: 0 ACQUIRED, 3 any other status, 77 the wait would deadlock with an
+enclosing "semanode lock", 1 failure, 2 usage error.` + output.DocsLink + "docs/cli.md"
+
+func NewAcquire() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "acquire NAME",
+		Short:      "Acquire a lock and print its fencing token",
+		SuggestFor: strings.Fields("take grab obtain claim hold get-lock try-lock trylock put set create wait"),
+		Long:       acquireHelp,
+		Example: `  semanode acquire nightly-report --owner backup@host7 --ttl 1m
+  semanode acquire nightly-report --wait 10s
+  semanode acquire gpu --permits 4 -o json | jq '.slots[0]'
+  result=$(semanode acquire nightly-report -o json) || exit
+  token=$(jq -r .token <<<"$result")`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	a := acquisition{}
+	cmd.Flags().StringVar(&a.owner, "owner", "", "label that identifies the holder (default USER@HOST:PID)")
+	settings.AddTTL(cmd, &a.timeout)
+	cmd.Flags().DurationVar(&a.wait, "wait", 0, "how long to wait in the queue; 0 tries once")
+	a.terms = settings.AddTerms(cmd)
+	a.request = connect.AddFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		defer exit.IgnoreBrokenPipe()()
+		if !cmd.Flags().Changed("owner") {
+			a.owner = defaultOwner()
+		}
+		if a.wait < 0 {
+			return settings.Invalid("wait", a.wait, "0 (do not wait) or more")
+		}
+		if err := errors.Join(sema.Validate(args[0], a.owner, a.timeout), a.terms.Validate()); err != nil {
+			return err
+		}
+		if a.wait > 0 {
+			a.request.Timeout = max(a.request.Timeout, a.wait+time.Second)
+		}
+		return a.request.Do(cmd, func(ctx context.Context, c *client.Client) error { return a.run(ctx, cmd, c, args[0]) })
+	}
+	return cmd
+}
+
+// acquisition is one run of the command.
+type acquisition struct {
+	request       *connect.Flags
+	owner         string
+	timeout, wait time.Duration
+	terms         *settings.TermsFlags
+}
+
+func (a *acquisition) run(ctx context.Context, cmd *cobra.Command, c *client.Client, name string) error {
+	service := c.WithTerms(a.terms.Terms())
+	var info sema.Info
+	var err error
+	if a.wait > 0 {
+		info, err = a.waitInLine(ctx, cmd, c, service.(sema.Waiter), name)
+	} else {
+		info, err = a.tryOnce(ctx, service, name)
+	}
+	if errors.Is(err, sema.ErrOutcomeUnknown) {
+		return fmt.Errorf("%w\nrun \"semanode get\" to check whether %q is held; unless renewed, it expires %v after it was acquired", err, name, max(a.timeout, a.terms.AtLeast))
+	}
+	if err != nil {
+		return err
+	}
+	if err := printDescription(a.request.Printer(), description{info: info, inFull: a.terms.Given()}); err != nil {
+		return a.takeBack(ctx, service, info, err)
+	}
+	if info.Status != sema.Acquired {
+		return &exit.Error{Code: exit.Rejected}
+	}
+	return nil
+}
+
+// tryOnce acquires without waiting. If the response does not arrive, it undoes the acquire, because the caller
+// could not use a lock without its token.
+func (a *acquisition) tryOnce(ctx context.Context, service sema.Service, name string) (sema.Info, error) {
+	info, err := service.Acquire(ctx, name, a.owner, a.timeout)
+	if !errors.Is(err, sema.ErrOutcomeUnknown) || a.undo(ctx, service, name) != nil {
+		return info, err
+	}
+	cause := sema.ErrNoLeader
+	if unknown := (*sema.OutcomeUnknownError)(nil); errors.As(err, &unknown) && unknown.Cause != nil {
+		cause = unknown.Cause
+	}
+	return sema.Info{}, fmt.Errorf("no response to the acquire of %q, so it has been undone: %w", name, cause)
+}
+
+// takeBack undoes an acquire whose token could not be printed.
+func (a *acquisition) takeBack(ctx context.Context, service sema.Service, info sema.Info, unprinted error) error {
+	unprinted = fmt.Errorf("cannot print the result: %w", unprinted)
+	if info.Status != sema.Acquired {
+		return unprinted
+	}
+	if err := a.undo(ctx, service, info.Name); err != nil {
+		return fmt.Errorf("%w\n%q was acquired and could not be released: %w", unprinted, info.Name, err)
+	}
+	return fmt.Errorf("%w\n%q was acquired and has been released again", unprinted, info.Name)
+}
+
+// undoer is implemented by the services that a client returns.
+type undoer interface {
+	Undo(ctx context.Context, name string) error
+}
+
+// undo frees whatever the service was granted, regardless of the minimum hold time and even if ctx is done.
+func (a *acquisition) undo(ctx context.Context, service sema.Service, name string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(a.request.Timeout, undoTimeout))
+	defer cancel()
+	return service.(undoer).Undo(ctx, name)
+}
+
+// waitInLine acquires, and waits for that as long as --wait says. It says once what it waits for.
+func (a *acquisition) waitInLine(ctx context.Context, cmd *cobra.Command, c *client.Client, service sema.Waiter, name string) (sema.Info, error) {
+	ctx, cancel := context.WithTimeout(ctx, a.wait)
+	defer cancel()
+	if err := enclosingHolds(os.Getenv).check(ctx, c, name, a.terms.Terms(), true); err != nil {
+		return sema.Info{}, &exit.Error{Code: exit.SelfDeadlock, Err: err}
+	}
+	var last sema.Place
+	info, err := service.AcquireWait(ctx, name, a.owner, a.timeout, func(p sema.Place) {
+		if last.Position == 0 {
+			fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+inLine(p))
+		}
+		last = p
+	})
+	if err != nil && last.Position != 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) &&
+		!errors.Is(err, sema.ErrNoLeader) && !errors.Is(err, sema.ErrOutcomeUnknown) {
+		held := last.Holder // it waited in vain
+		held.Waiting--      // and does no more
+		return held, nil
+	}
+	if held := (*sema.HeldError)(nil); errors.As(err, &held) { // there was no time to tell it a place
+		return held.Info, nil
+	}
+	return info, err
+}
+
+// inLine tells people what they wait for.
+func inLine(p sema.Place) string {
+	return fmt.Sprintf("%s; waiting in the queue at position %d", heldBy(p.Holder), p.Position)
+}

@@ -1,0 +1,91 @@
+package lockcmd
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/transport"
+)
+
+func NewGet() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "get NAME",
+		Short:      "Show a lock's holders and waiters",
+		SuggestFor: strings.Fields("show who inspect describe read holder owner query"),
+		Long: `Get prints a lock's holder, when it was acquired, when it expires, and the
+waiters in its queue. It exits with 3 if the lock is not held. A lock that has
+expired but was not reclaimed yet is marked as expired, and get exits with 0.
+
+If the lock has several holders, get first describes one of them: the holder
+given by --token, the enclosing "semanode lock", or else the oldest. It then
+lists the holders with their tokens. To see the next page, pass the last token
+to --holders-after.
+
+With --stale, one node responds from its local state. This works without a
+leader, but the result may be out of date.` + output.DocsLink + "docs/cli.md",
+		Example: `  semanode get nightly-report
+  semanode get nightly-report --stale -o json
+  semanode get catalog --holders 1000 -o json | jq -r '.holders[].owner'`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	stale := cmd.Flags().Bool("stale", false, "read one node's local state, which may be out of date")
+	token := addToken(cmd, "show the holder with this token `number`")
+	line, holders := addLine(cmd), addHolders(cmd)
+	after := cmd.Flags().Uint64("holders-after", 0, "list the holders after this `token`")
+	r := connect.AddFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
+			if *token == 0 {
+				*token = enclosingHolds(os.Getenv).tokenOf(args[0])
+			}
+			got, err := getHolders(ctx, c.Line, transport.GetRequest{Name: args[0], Stale: *stale, Line: *line, Token: *token, Holders: *holders, HoldersAfter: *after})
+			if err != nil {
+				return rejectIfNotHeld(r.Printer(), args[0], err, fmt.Sprintf("%q is not held", args[0]))
+			}
+			if got.Holders == nil && *holders > 0 && *after == 0 { // the node is of an older version, which knows one holder only
+				got.Holders = []sema.Info{got.Info}
+			}
+			d := description{info: got.Info, holders: got.Holders, line: got.Line, inFull: cmd.Flags().Changed(holdersFlag)}
+			if n := len(got.Holders); n > 0 && (n == *holders || got.Truncated) && n < d.holding() {
+				d.goOnAfter = got.Holders[n-1].Token
+			}
+			return printDescription(r.Printer(), d)
+		})
+	}
+	return cmd
+}
+
+// getHolders calls get until it has req.Holders holders or there are no more. A node may return fewer holders
+// than requested, to limit the size of its response.
+func getHolders(ctx context.Context, get func(context.Context, transport.GetRequest) (transport.GetResult, error),
+	req transport.GetRequest) (transport.GetResult, error) {
+
+	all, err := get(ctx, req)
+	want := min(req.Holders, all.Info.Sharing().Holders)
+	for page := all; err == nil && len(page.Holders) > 0 && len(all.Holders) < want; {
+		req.Line, req.Holders, req.HoldersAfter = 0, want-len(all.Holders), page.Holders[len(page.Holders)-1].Token
+		page, err = get(ctx, req)
+		all.Holders = append(all.Holders, page.Holders...)
+	}
+	return all, err
+}
+
+const holdersFlag = "holders"
+
+// addHolders adds a flag. If it is given, exclusive locks are described in the same way as others.
+func addHolders(cmd *cobra.Command) *int {
+	return cmd.Flags().Int(holdersFlag, 10, "number of holders to show, at most 1000")
+}
+
+func addLine(cmd *cobra.Command) *int {
+	return cmd.Flags().Int("line", 10, "number of waiters to show, at most 1000")
+}

@@ -1,0 +1,99 @@
+package lockcmd
+
+import (
+	"context"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/transport"
+)
+
+func NewList() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "list [PREFIX]",
+		Short:      "List the locks that are held",
+		SuggestFor: strings.Fields("ls ps locks semaphores holds all"),
+		Long: `List prints the locks that are held and their waiters, sorted by name. With
+PREFIX, it prints only the locks whose names start with PREFIX. If a lock has
+several holders, the oldest comes first. The column USED shows the permits in
+use, and STATE marks locks that have expired but were not reclaimed yet.
+
+List reads one page at a time, so it may miss a lock that is acquired or
+released while it runs. --rpc-timeout applies to each page.` + output.DocsLink + "docs/cli.md",
+		Example: `  semanode list
+  semanode list reports/ -o json | jq -r '.semaphores[].name'`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	var req transport.ListRequest
+	cmd.Flags().BoolVar(&req.Stale, "stale", false, "read one node's local state, which may be out of date")
+	line, holders := addLine(cmd), addHolders(cmd)
+	r := connect.AddFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 1 {
+			req.Prefix = args[0]
+		}
+		req.Line, req.Holders = *line, *holders
+		all, err := listAll(r, cmd, req)
+		if err != nil {
+			return err
+		}
+		return printList(r.Printer(), semaphoresOf(all, *holders > 0, cmd.Flags().Changed(holdersFlag)))
+	}
+	return cmd
+}
+
+// semaphoresOf returns what there is to print of a list.
+func semaphoresOf(list transport.ListResult, holders, inFull bool) []description {
+	all, around := make([]description, len(list.Infos)), enclosingHolds(os.Getenv)
+	for i, info := range list.Infos {
+		s := description{info: info, holders: list.Holders[info.Name], line: list.Lines[info.Name], inFull: inFull}
+		if s.holders == nil && holders { // it is the only one
+			s.holders = []sema.Info{info}
+		}
+		own := around.tokenOf(info.Name)
+		if at := slices.IndexFunc(s.holders, func(h sema.Info) bool { return h.Token == own }); at >= 0 {
+			s.info = s.holders[at]
+		}
+		all[i] = s
+	}
+	return all
+}
+
+// list walks all pages.
+func listAll(r *connect.Flags, cmd *cobra.Command, req transport.ListRequest) (transport.ListResult, error) {
+	all := transport.ListResult{Lines: map[string][]sema.Ticket{}, Holders: map[string][]sema.Info{}}
+	c, err := r.Open()
+	if err != nil {
+		return all, err
+	}
+	defer c.Close()
+	page := func() (transport.ListResult, error) {
+		ctx, cancel := context.WithTimeout(cmd.Context(), r.Timeout)
+		defer cancel()
+		ctx, told := r.WatchListeners(ctx, cmd)
+		page, err := c.List(ctx, req)
+		return page, told(err)
+	}
+	req.Limit = transport.MaxPageSize
+	for {
+		next, err := page()
+		if err != nil {
+			return all, err
+		}
+		all.Infos = append(all.Infos, next.Infos...)
+		maps.Copy(all.Lines, next.Lines)
+		maps.Copy(all.Holders, next.Holders)
+		if next.Next == "" {
+			return all, nil
+		}
+		req.After = next.Next
+	}
+}

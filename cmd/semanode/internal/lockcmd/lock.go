@@ -1,0 +1,337 @@
+// Package lockcmd implements the commands that use locks: lock, acquire, touch, release, get, list and watch.
+package lockcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/child"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+)
+
+const (
+	// singleTryTimeout is how long the cluster may take to answer with --wait 0.
+	singleTryTimeout = 10 * time.Second
+	// releaseTimeout is how long to try to release. After that the hold ends by its own timeout.
+	releaseTimeout = 10 * time.Second
+	// undoTimeout is how long to try to undo an acquire whose lock was never used.
+	undoTimeout = 5 * time.Second
+	// minWindDown is the shortest time in which a group of processes can be stopped.
+	minWindDown = 10 * time.Millisecond
+)
+
+const lockHelp = `Lock waits in a FIFO queue for the lock NAME, runs CMD, renews the lock while
+CMD runs, and then releases it. --wait limits the wait. --ttl sets how long the
+lock stays held if this process dies.
+
+CMD receives SEMA_NAME, SEMA_OWNER, SEMA_TOKEN, SEMA_FENCE, and the numbers of
+its permits in SEMA_SLOT and SEMA_SLOTS. A paused holder can still write after
+its TTL, so have your storage check the fencing token SEMA_TOKEN on each write.
+If the lock allows several holders, check SEMA_FENCE instead.
+
+Lock forwards signals to CMD. If it cannot renew the lock, it stops CMD's
+process group with SIGTERM and then SIGKILL before another client can acquire
+the lock. If CMD never starts, the lock is freed at once, even with --at-least.
+
+Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
+
+  75     not acquired within --wait: the lock is busy, or there is no leader
+  76     the lock was lost while CMD ran, regardless of CMD's exit code
+  77     deadlock: an enclosing "semanode lock" holds the same lock
+  126    CMD cannot be executed
+  127    CMD was not found
+  128+n  interrupted by signal n while waiting; the queue position is given up
+  2      usage error
+  1      any other failure` + output.DocsLink + "docs/cli.md"
+
+func NewLock() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "lock NAME [flags] [--] CMD ARGS...",
+		Short:      "Run a command while holding a lock",
+		SuggestFor: strings.Fields("run exec with flock wrap guard mutex semaphore"),
+		Long:       lockHelp,
+		Example: `  semanode lock nightly-report --ttl 1m -- ./report.sh --full
+  semanode lock deploy --wait 0 -- make deploy || echo "not deployed"
+  semanode lock export --permits 4 -- sh -c './export.sh --gpu "$SEMA_SLOT"'
+  semanode lock catalog --shared -- ./read.sh
+  # a cron job on one of many hosts
+  semanode lock report --wait 0 --at-least 30s -- ./report.sh`,
+	}
+	l := lock{}
+	settings.AddTTL(cmd, &l.timeout)
+	cmd.Flags().DurationVar(&l.wait, "wait", 0, "how long to wait in the queue; 0 tries once (default no limit)")
+	cmd.Flags().DurationVar(&l.windDown, "wind-down", 0, "time reserved for stopping the command before the lock expires, 10ms to half the TTL (default a third of the TTL)")
+	cmd.Flags().StringVar(&l.owner, "owner", "", "label that identifies the holder (default USER@HOST:PID)")
+	cmd.Flags().BoolVarP(&l.quiet, "quiet", "q", false, "do not report waiting or a busy lock")
+	l.terms = settings.AddTerms(cmd)
+	r := connect.Flags{Timeout: singleTryTimeout}
+	r.AddEndpoints(cmd)
+	line := commandLine{}
+	line.of(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		l.name, l.args, l.stderr = line.name, line.command, cmd.ErrOrStderr()
+		if !cmd.Flags().Changed("owner") {
+			l.owner = defaultOwner()
+		}
+		l.forever = !cmd.Flags().Changed("wait")
+		if !cmd.Flags().Changed("wind-down") {
+			l.windDown = l.timeout / 3
+		}
+		return l.run(cmd.Context(), &r)
+	}
+	return cmd
+}
+
+// lock is one run of the command.
+type lock struct {
+	name     string
+	owner    string
+	timeout  time.Duration
+	wait     time.Duration
+	forever  bool // there is no limit to the wait, and wait means nothing
+	windDown time.Duration
+	terms    *settings.TermsFlags
+	quiet    bool
+	args     []string // of the command to run, its name first
+	stderr   io.Writer
+	messages output.Notifier // written to stderr
+}
+
+func (l *lock) validate() error {
+	err := sema.Validate(l.name, l.owner, l.timeout)
+	if l.wait < 0 {
+		err = errors.Join(err, settings.Invalid("wait", l.wait, "0 or more"))
+	}
+	if l.windDown < minWindDown || l.windDown > l.timeout/2 {
+		err = errors.Join(err, settings.Invalid("wind-down", l.windDown, "%v to half the TTL of %v", minWindDown, l.timeout))
+	}
+	return errors.Join(err, l.terms.Validate())
+}
+
+// run looks up the command before it acquires the lock, so that a misspelled name fails at once and not after
+// hours in the queue.
+func (l *lock) run(ctx context.Context, r *connect.Flags) error {
+	if err := errors.Join(l.validate(), child.Supported()); err != nil {
+		return err
+	}
+	path, err := child.LookPath(l.args[0])
+	if err != nil {
+		return err
+	}
+	c, err := r.Open()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	signals, stop := child.TakeSignals(ctx)
+	defer stop() // after the last message: a write to a broken pipe would end the process otherwise
+	l.messages = output.NewNotifier(l.stderr)
+	defer l.messages.Flush()
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx)) // also the hold ends with it
+	defer cancel(nil)
+	heard := l.watchListeners(ctx, r)
+	hold, err := l.inLine(ctx, cancel, c.Client, signals)
+	heard()
+	if err != nil {
+		return err
+	}
+	cmd := child.Command{
+		Path: path, Args: l.args, WindDown: l.windDown,
+		Report: func(line string) { l.say(fmt.Sprintf("%q: %s", l.name, line)) },
+		Env:    l.environment(hold.Info()),
+		Files:  []uintptr{0, 1, 2}, // os.Stdin.Fd would set the file to blocking mode, for every process that shares it
+	}
+	end, err := cmd.Run(hold, signals)
+	if cmd.Started {
+		end.Lost = l.release(ctx, hold, end)
+	} else {
+		l.undo(ctx, hold)
+	}
+	var by child.Interruption
+	switch {
+	case errors.As(err, &by):
+		return l.interrupted(by)
+	case err != nil:
+		return err
+	case end.Lost:
+		return &exit.Error{Code: exit.Lost}
+	case cmd.CtrlC:
+		return &exit.Error{Code: end.Code, Signal: syscall.SIGINT}
+	case end.Code != exit.Success:
+		return &exit.Error{Code: end.Code}
+	}
+	return nil
+}
+
+// environment returns the variables of the command.
+func (l *lock) environment(hold sema.Info) []string {
+	inherited := slices.DeleteFunc(os.Environ(), func(entry string) bool { // a reader has no slots, though a lock around it may
+		return strings.HasPrefix(entry, "SEMA_SLOT=") || strings.HasPrefix(entry, "SEMA_SLOTS=")
+	})
+	own := append(enclosingHolds(os.Getenv).variables(enclosingHold{l.name, hold.Token, l.owner}), "SEMA_FENCE="+hold.Fence())
+	if slots := output.Slots(hold); slots != "" {
+		first, _, _ := strings.Cut(slots, ",")
+		own = append(own, "SEMA_SLOT="+first, "SEMA_SLOTS="+slots)
+	}
+	return child.SetEnv(inherited, own...)
+}
+
+// release ends the hold and reports whether it was lost before the command ended. Signals do not
+// interrupt it, as it does not take long.
+func (l *lock) release(ctx context.Context, hold *client.Lock, end child.Outcome) (lost bool) {
+	if end.Survivors {
+		l.say(fmt.Sprintf("the command left processes that survived SIGKILL: not releasing %q, which expires within %v", l.name, l.longest()))
+		return end.Lost
+	}
+	within := min(l.timeout, releaseTimeout)
+	if end.Lost { // the hold has ended, or will soon
+		within = min(within, time.Until(hold.Deadline()))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), within)
+	defer cancel()
+	err := hold.Unlock(ctx)
+	switch {
+	case end.Lost:
+	case errors.Is(err, sema.ErrLost):
+		end.Lost = true
+		l.say(fmt.Sprintf("%q: lock lost while the command ran; the loss was detected at release", l.name))
+	case err != nil:
+		l.say(fmt.Sprintf("cannot release %q, which expires within %v: %v", l.name, l.longest(), err))
+	}
+	return end.Lost
+}
+
+// undo frees a lock whose command never started. A release would keep it for the minimum hold time, and the
+// other hosts would skip work that was not done.
+func (l *lock) undo(ctx context.Context, hold *client.Lock) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	if err := hold.Undo(ctx); err != nil {
+		l.say(fmt.Sprintf("cannot release %q, which expires within %v: %v", l.name, l.longest(), err))
+	}
+}
+
+// longest is how long the hold can last if nobody touches or releases it.
+func (l *lock) longest() time.Duration { return max(l.timeout, l.terms.AtLeast) }
+
+// say writes a message without waiting for a reader.
+func (l *lock) say(line string) { l.messages.Println("semanode: " + output.OneLine(errors.New(line))) }
+
+// inLine acquires the lock. The first interrupt gives up the queue position, and the second terminates the
+// process at once. cancel cancels ctx.
+func (l *lock) inLine(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client, signals <-chan os.Signal) (*client.Lock, error) {
+	answered, ended := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(ended)
+		cancelAtSignal(signals, answered, cancel)
+	}()
+	hold, err := l.acquire(ctx, cancel, c)
+	close(answered)
+	<-ended
+	if cause := context.Cause(ctx); cause != nil && err == nil { // the signal arrived together with the grant
+		l.undo(ctx, hold)
+		err = cause
+	}
+	var by child.Interruption
+	switch {
+	case err == nil:
+		return hold, nil
+	case errors.As(context.Cause(ctx), &by):
+		return nil, l.interrupted(by)
+	case errors.Is(err, errSelfDeadlock):
+		return nil, &exit.Error{Code: exit.SelfDeadlock, Err: err}
+	case errors.Is(err, sema.ErrHeld) && !errors.Is(err, sema.ErrNoLeader) && l.quiet:
+		return nil, &exit.Error{Code: exit.NotAcquired} // with --quiet this is an expected result, and no error
+	case errors.Is(err, sema.ErrHeld), errors.Is(err, sema.ErrNoLeader), errors.Is(err, context.DeadlineExceeded):
+		return nil, &exit.Error{Code: exit.NotAcquired, Err: l.notAcquired(err)}
+	}
+	return nil, err
+}
+
+// interrupted returns the error for a signal that arrived before the command started.
+func (l *lock) interrupted(by child.Interruption) error {
+	end := &exit.Error{Code: exit.Signaled + int(by.Signal), Err: fmt.Errorf("%w while waiting for %q (signal %d, %v)", by, l.name, by.Signal, by.Signal)}
+	if by.Signal == syscall.SIGINT && child.InForeground() {
+		end.Signal = by.Signal
+	}
+	return end
+}
+
+// notAcquired says who has the semaphore or, if that is unknown, why.
+func (l *lock) notAcquired(err error) error {
+	if held := (*sema.HeldError)(nil); errors.As(err, &held) {
+		err = &sema.HeldError{Info: held.Info} // without its text about the deadline: the error below says that
+	}
+	if l.wait == 0 {
+		return fmt.Errorf("not acquired: %w", err)
+	}
+	return fmt.Errorf("not acquired within %v: %w", l.wait, err)
+}
+
+// acquire waits in line, or tries once. The hold ends with ctx.
+func (l *lock) acquire(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client) (*client.Lock, error) {
+	terms, once := l.terms.Terms(), l.wait == 0 && !l.forever
+	opts := client.LockOptions{Owner: l.owner, Timeout: l.timeout, WindDown: l.windDown,
+		Permits: terms.Permits, Weight: terms.Weight, Shared: terms.Shared, AtLeast: terms.AtLeast}
+	if err := l.checkSelfDeadlock(ctx, c, terms, !once); err != nil {
+		return nil, err
+	}
+	if once {
+		late := time.AfterFunc(singleTryTimeout, func() { cancel(fmt.Errorf("no response within %v: %w", singleTryTimeout, context.DeadlineExceeded)) })
+		defer late.Stop()
+		return c.TryLock(ctx, l.name, opts)
+	}
+	opts.Wait = l.wait
+	if !l.quiet {
+		p := l.reportProgress()
+		defer p.end()
+		opts.Notify = p.moved
+	}
+	return c.Lock(ctx, l.name, opts)
+}
+
+// checkSelfDeadlock returns an error if this process runs under a hold on the same semaphore.
+func (l *lock) checkSelfDeadlock(ctx context.Context, c *client.Client, terms sema.Terms, waits bool) error {
+	limit := singleTryTimeout
+	if l.wait > 0 {
+		limit = min(limit, l.wait)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return enclosingHolds(os.Getenv).check(ctx, c, l.name, terms, waits)
+}
+
+// cancelAtSignal cancels the wait at the first interrupt, and terminates the process at the second. It returns
+// when answered is closed.
+func cancelAtSignal(signals <-chan os.Signal, answered <-chan struct{}, cancel context.CancelCauseFunc) {
+	canceled := false
+	for {
+		select {
+		case <-answered:
+			return
+		case sig := <-signals:
+			if !child.Interrupts(sig) {
+				continue
+			}
+			if canceled {
+				os.Exit(exit.Signaled + int(sig.(syscall.Signal)))
+			}
+			canceled = true
+			cancel(child.Interruption{Signal: sig.(syscall.Signal)})
+		}
+	}
+}

@@ -1,0 +1,59 @@
+package lockcmd
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// commandLine is the command line of lock: NAME [flags] [--] CMD ARGS. After the name, the first word
+// that is no flag begins the command, and everything from there on belongs to it: in "lock a df -h" the
+// -h is df's.
+type commandLine struct {
+	name    string
+	command []string
+}
+
+// of makes cmd take such a command line. It parses the flags behind the name itself.
+func (l *commandLine) of(cmd *cobra.Command) {
+	cmd.Flags().SetInterspersed(false)
+	cmd.ValidArgsFunction = completeCommandLine
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case cmd.ArgsLenAtDash() == 0:
+			return errors.New("missing lock name before --: want NAME -- CMD ARGS")
+		case len(args) == 0:
+			return errors.New("missing lock name and command: want NAME -- CMD ARGS")
+		}
+		l.name = args[0]
+		if err := cmd.ParseFlags(args[1:]); err != nil {
+			return err
+		}
+		if help, _ := cmd.Flags().GetBool("help"); help {
+			return pflag.ErrHelp // cobra shows it
+		}
+		if l.command = cmd.Flags().Args(); len(l.command) == 0 {
+			return errors.New("missing command after the lock name: want NAME -- CMD ARGS")
+		}
+		return nil
+	}
+}
+
+// completeCommandLine is for shell completion: of flags behind the name, and of files in the command.
+func completeCommandLine(cmd *cobra.Command, args []string, word string) (flags []string, _ cobra.ShellCompDirective) {
+	if len(args) == 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	if err := cmd.ParseFlags(args[1:]); err != nil || cmd.Flags().NArg() > 0 || !strings.HasPrefix(word, "-") {
+		return nil, cobra.ShellCompDirectiveDefault
+	}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if flag := "--" + f.Name; strings.HasPrefix(flag, word) {
+			_, usage := pflag.UnquoteUsage(f)
+			flags = append(flags, flag+"\t"+usage)
+		}
+	})
+	return flags, cobra.ShellCompDirectiveNoFileComp
+}

@@ -1,0 +1,20 @@
+package lockcmd
+
+import (
+	"fmt"
+	"os"
+	"os/user"
+)
+
+// defaultOwner returns a description of this process for people who look at the hold.
+func defaultOwner() string {
+	who := "unknown"
+	if u, err := user.Current(); err == nil {
+		who = u.Username
+	}
+	host, err := os.Hostname()
+	if err != nil {
+		host = "unknown"
+	}
+	return fmt.Sprintf("%s@%s:%d", who, host, os.Getpid())
+}

@@ -1,0 +1,16 @@
+//go:build unix
+
+package lockcmd
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// unread reports whether file is a pipe whose reader has gone.
+func unread(file *os.File) bool {
+	state := []unix.PollFd{{Fd: int32(file.Fd())}}
+	n, err := unix.Poll(state, 0)
+	return err == nil && n > 0 && state[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
+}

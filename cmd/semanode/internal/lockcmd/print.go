@@ -1,0 +1,315 @@
+package lockcmd
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/text/escape"
+)
+
+// infoJSON is a hold as JSON. Unknown times are left out. The name of the field says whose token it
+// has, so that a script that looks for its own never takes somebody else's.
+type infoJSON struct {
+	Status      string       `json:"status"`
+	Name        string       `json:"name"`
+	Owner       string       `json:"owner"`
+	Timeout     string       `json:"timeout"`
+	Token       string       `json:"token,omitempty"`       // the caller's; as a string, since a uint64 does not fit into a JavaScript number
+	HolderToken string       `json:"holderToken,omitempty"` // somebody else's, or that of a hold that has ended
+	Slots       []int        `json:"slots,omitempty"`       // the caller's
+	Fence       string       `json:"fence,omitempty"`       // the caller's
+	Finished    bool         `json:"finished,omitempty"`    // released, and kept until expiresAt
+	Expired     bool         `json:"expired,omitempty"`     // past its deadline, but not reclaimed yet
+	ExpiresAt   time.Time    `json:"expiresAt,omitzero"`
+	CreatedAt   time.Time    `json:"createdAt,omitzero"`
+	UpdatedAt   time.Time    `json:"updatedAt,omitzero"`
+	Holding     int          `json:"holding,omitempty"` // how many hold
+	Holders     []holderJSON `json:"holders,omitempty"` // some of them
+	Waiting     int          `json:"waiting"`
+	Line        []waiter     `json:"line,omitempty"` // the first of them
+
+	// See [sema.Info.PermitUsage].
+	PermitsInUse int `json:"permitsInUse,omitempty"`
+	PermitLimit  int `json:"permitLimit,omitempty"`
+}
+
+// holderJSON is one of those who hold.
+type holderJSON struct {
+	Owner   string `json:"owner"`
+	Token   string `json:"token"`
+	Timeout string `json:"timeout"`
+	output.TermsJSON
+	Slots     []int     `json:"slots,omitempty"`
+	Finished  bool      `json:"finished,omitempty"`
+	Expired   bool      `json:"expired,omitempty"`
+	ExpiresAt time.Time `json:"expiresAt"`
+	CreatedAt time.Time `json:"createdAt"`
+	UpdatedAt time.Time `json:"updatedAt"`
+}
+
+// waiter is a place in line as JSON.
+type waiter struct {
+	Position int       `json:"position"`
+	Owner    string    `json:"owner"`
+	Since    time.Time `json:"since"`
+	output.TermsJSON
+}
+
+// description is what there is to print of a semaphore.
+type description struct {
+	info    sema.Info
+	holders []sema.Info // some of those who hold
+	line    []sema.Ticket
+	// goOnAfter, unless 0, is the last token of a page of holders that others may follow.
+	goOnAfter uint64
+	// inFull is true if an exclusive lock is described like any other hold. Without it, programs see what they saw
+	// when there was nothing else.
+	inFull bool
+}
+
+func (s description) full() bool {
+	return s.inFull || s.info.Sharing() != (sema.Sharing{}) ||
+		slices.ContainsFunc(s.line, func(t sema.Ticket) bool { return t.Terms != (sema.Terms{}) })
+}
+
+// holding returns how many hold, 0 if the hold has ended.
+func (s description) holding() int {
+	if s.info.Token == 0 || s.info.Status == sema.ForcedReleased {
+		return 0
+	}
+	return max(1, s.info.Sharing().Holders)
+}
+
+// permitUsage returns how many permits are in use, such as "3 of 4". It returns "" for a lock without several
+// permits, and if the node does not report the usage.
+func (s description) permitUsage() string {
+	inUse, limit := s.info.PermitUsage()
+	if limit <= 1 || s.holding() == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d", inUse, limit)
+}
+
+// anyExpired reports whether one of the described holders has expired.
+func (s description) anyExpired() bool {
+	return s.info.Expired || slices.ContainsFunc(s.holders, func(h sema.Info) bool { return h.Expired })
+}
+
+func (s description) toJSON() infoJSON {
+	info, full := s.info, s.full()
+	out := infoJSON{
+		Status:    info.Status.String(),
+		Name:      info.Name,
+		Owner:     info.Owner,
+		Timeout:   info.Timeout.String(),
+		Finished:  info.Sharing().Finished,
+		Expired:   s.holding() > 0 && info.Expired,
+		ExpiresAt: info.ExpiresAt.UTC(),
+		CreatedAt: info.CreatedAt.UTC(),
+		UpdatedAt: info.UpdatedAt.UTC(),
+		Waiting:   info.Waiting,
+	}
+	switch token := strconv.FormatUint(info.Token, 10); {
+	case info.Status == sema.Acquired:
+		if out.Token = token; full {
+			out.Slots, out.Fence = info.Slots(), info.Fence()
+		}
+	case info.Token != 0:
+		out.HolderToken = token
+	}
+	if full {
+		if out.Holding = s.holding(); out.Holding > 0 {
+			out.PermitsInUse, out.PermitLimit = info.PermitUsage()
+		}
+		for _, h := range s.holders {
+			out.Holders = append(out.Holders, holderJSON{h.Owner, strconv.FormatUint(h.Token, 10), h.Timeout.String(), output.TermsToJSON(h.Sharing().Terms),
+				h.Slots(), h.Sharing().Finished, h.Expired, h.ExpiresAt.UTC(), h.CreatedAt.UTC(), h.UpdatedAt.UTC()})
+		}
+	}
+	for _, t := range s.line {
+		place := waiter{Position: t.Position, Owner: t.Owner, Since: t.Since.UTC()}
+		if full {
+			place.TermsJSON = output.TermsToJSON(t.Terms)
+		}
+		out.Line = append(out.Line, place)
+	}
+	return out
+}
+
+// info prints one hold, or that there is none.
+func printInfo(p output.Printer, info sema.Info) error {
+	return printDescription(p, description{info: info})
+}
+
+// describe prints who holds a semaphore, and who waits for it.
+func printDescription(p output.Printer, s description) error {
+	if p.JSON {
+		return p.Encode(s.toJSON())
+	}
+	info, full := s.info, s.full() && s.info.Token != 0
+	t := p.Table()
+	t.Row("status:", info.Status.String())
+	t.Row("name:", info.Name)
+	if info.Owner != "" || info.Token != 0 {
+		t.Row("owner:", info.Owner)
+		t.Row("timeout:", info.Timeout.String())
+	}
+	if info.Token != 0 {
+		label := "holder's token:" // not the caller's, as in infoJSON
+		if info.Status == sema.Acquired {
+			label = "token:"
+		}
+		t.Row(label, strconv.FormatUint(info.Token, 10))
+	}
+	if full {
+		t.Row("terms:", output.Terms(info.Sharing().Terms))
+		if slots := output.Slots(info); slots != "" {
+			t.Row("slots:", slots)
+		}
+		if info.Status == sema.Acquired {
+			t.Row("fence:", info.Fence())
+		}
+	}
+	for _, at := range []struct {
+		label string
+		time  time.Time
+		text  string
+	}{{"expires:", info.ExpiresAt, until(info)}, {"created:", info.CreatedAt, output.Time(info.CreatedAt)}, {"updated:", info.UpdatedAt, output.Time(info.UpdatedAt)}} {
+		if !at.time.IsZero() {
+			t.Row(at.label, at.text)
+		}
+	}
+	if info.Expired && s.holding() > 0 {
+		t.Row("state:", "expired, not yet reclaimed")
+	}
+	if usage := s.permitUsage(); usage != "" {
+		t.Row("in use:", usage+" permits")
+	}
+	if full && (s.inFull || s.holding() > 1) {
+		t.Row("holding:", strconv.Itoa(s.holding()))
+		for _, h := range s.holders {
+			t.Row("  "+strconv.FormatUint(h.Token, 10), describeHolder(h))
+		}
+		if s.goOnAfter != 0 {
+			t.Row("  more:", fmt.Sprintf("--holders-after %d", s.goOnAfter))
+		}
+	}
+	if info.Waiting > 0 {
+		t.Row("waiting:", strconv.Itoa(info.Waiting))
+	}
+	for _, ticket := range s.line {
+		text := escape.Field(ticket.Owner) + ", since " + output.Time(ticket.Since)
+		if s.full() {
+			text += ", " + output.Terms(ticket.Terms)
+		}
+		t.Row(fmt.Sprintf("  %d.", ticket.Position), text)
+	}
+	return t.Flush()
+}
+
+// describeHolder returns a holder's owner, permits and deadline.
+func describeHolder(h sema.Info) string {
+	text := escape.Field(h.Owner) + ", " + output.Terms(h.Sharing().Terms)
+	switch slots := h.Slots(); len(slots) {
+	case 0:
+	case 1:
+		text += ", slot " + output.Slots(h)
+	default:
+		text += ", slots " + output.Slots(h)
+	}
+	switch {
+	case h.Expired:
+		return text + ", expired at " + output.Time(h.ExpiresAt)
+	case h.Sharing().Finished:
+		return text + ", " + until(h)
+	}
+	return text + ", until " + until(h)
+}
+
+// list prints one row for each semaphore, followed by rows for its other holders and its waiters.
+func printList(p output.Printer, semaphores []description) error {
+	if p.JSON {
+		all := make([]infoJSON, len(semaphores)) // [] if there are none, not null
+		for i, s := range semaphores {
+			all[i] = s.toJSON()
+		}
+		return p.Encode(struct {
+			Semaphores []infoJSON `json:"semaphores"`
+		}{all})
+	}
+	// The optional columns come last, and only if some row needs them, so that the others keep their positions.
+	full := slices.ContainsFunc(semaphores, description.full)
+	permits := slices.ContainsFunc(semaphores, func(s description) bool { return s.permitUsage() != "" })
+	expired := slices.ContainsFunc(semaphores, description.anyExpired)
+	t := p.Table()
+	add := func(r listRow) {
+		cells := []string{r.name, r.owner, r.token, r.timeout, r.expires, r.waiting}
+		if full {
+			cells = append(cells, r.terms, r.slots)
+		}
+		if permits {
+			cells = append(cells, r.used)
+		}
+		if expired {
+			cells = append(cells, r.state)
+		}
+		t.Row(cells...)
+	}
+	add(listRow{"NAME", "OWNER", "TOKEN", "TIMEOUT", "EXPIRES", "WAITING", "TERMS", "SLOTS", "USED", "STATE"})
+	for _, s := range semaphores {
+		first := holderRow(s.info.Name, s.info)
+		first.waiting, first.used = strconv.Itoa(s.info.Waiting), s.permitUsage()
+		add(first)
+		shown := 1
+		for _, h := range s.holders {
+			if h.Token != s.info.Token {
+				add(holderRow("  and", h))
+				shown++
+			}
+		}
+		if more := s.holding() - shown; more > 0 {
+			add(listRow{name: "  and", owner: output.Count(more, "other")})
+		}
+		for _, ticket := range s.line {
+			add(listRow{name: fmt.Sprintf("  %d.", ticket.Position), owner: ticket.Owner,
+				waiting: "since " + output.Time(ticket.Since), terms: output.Terms(ticket.Terms)})
+		}
+	}
+	return t.Flush()
+}
+
+// listRow is one row of the table that list prints.
+type listRow struct{ name, owner, token, timeout, expires, waiting, terms, slots, used, state string }
+
+func holderRow(name string, h sema.Info) listRow {
+	r := listRow{name: name, owner: h.Owner, token: strconv.FormatUint(h.Token, 10), timeout: h.Timeout.String(),
+		expires: until(h), terms: output.Terms(h.Sharing().Terms), slots: output.Slots(h)}
+	if h.Expired {
+		r.state = "expired"
+	}
+	return r
+}
+
+// until says when a hold ends, unless it is touched.
+func until(info sema.Info) string {
+	if info.Sharing().Finished {
+		return "finished, kept until " + output.Time(info.ExpiresAt)
+	}
+	return output.Time(info.ExpiresAt)
+}
+
+// heldBy says who holds, and how many others.
+func heldBy(info sema.Info) string {
+	s := info.Sharing()
+	switch {
+	case s.Finished:
+		return fmt.Sprintf("%q was released by %s, but its minimum hold time lasts until %s", info.Name, escape.Field(info.Owner), output.Time(info.ExpiresAt))
+	case s.Holders > 1:
+		return fmt.Sprintf("%q is held by %s since %s, and by %d more", info.Name, escape.Field(info.Owner), output.Time(info.CreatedAt), s.Holders-1)
+	}
+	return fmt.Sprintf("%q is held by %s since %s", info.Name, escape.Field(info.Owner), output.Time(info.CreatedAt))
+}

@@ -1,0 +1,143 @@
+package lockcmd
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/transport"
+)
+
+func NewRelease() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "release {NAME {--token N | --force} | --force --prefix P}",
+		Short:      "Release a lock",
+		SuggestFor: strings.Fields("unlock free drop unhold rm del delete kill stop"),
+		Long: `Release releases the lock that you acquired with --token. It succeeds if the
+lock is already free. If another client now holds the lock, it changes nothing
+and exits with 3. A lock acquired with --at-least stays held until its minimum
+hold time has passed.
+
+--force is for administrators. It releases the lock immediately, regardless of
+its holder or minimum hold time, even if the holder is still working. Add
+--token to release only that holder. A forced release exits with 3 if the lock
+is free, or if it has several holders and --token is missing; the error then
+lists their tokens.
+
+--force --prefix P releases all locks whose names start with P, on the order of
+10,000 per second. Use it to recover a cluster that is full. It prints the
+count, in which each holder counts as one lock, and prompts for confirmation.
+Locks acquired after the count are not affected. If you interrupt the command,
+run it again to release the rest.` + output.DocsLink + "docs/cli.md",
+		Example: `  semanode release nightly-report --token 42
+  semanode release nightly-report --force
+  semanode release --force --prefix jobs/2024-`,
+		Args:              releaseArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	token := addToken(cmd, "token `number` that acquire printed")
+	force := cmd.Flags().Bool("force", false, "release the lock regardless of its holder")
+	var many prefixRelease
+	many.addFlags(cmd)
+	r := connect.AddFlags(cmd)
+	many.request = r
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(args) == 0:
+			return many.run(cmd, *force)
+		case many.yes || many.dryRun:
+			return exit.Usagef("--yes and --dry-run require --prefix")
+		case *token == 0 && (!*force || cmd.Flags().Changed("token")):
+			return errNoToken
+		case *force:
+			return forceRelease(r, cmd, args[0], *token)
+		}
+		return release(r, cmd, args[0], *token)
+	}
+	return cmd
+}
+
+// releaseArgs accepts one name or, with --prefix, none.
+func releaseArgs(cmd *cobra.Command, args []string) error {
+	if !cmd.Flags().Changed("prefix") {
+		return cobra.ExactArgs(1)(cmd, args)
+	}
+	if len(args) > 0 {
+		return fmt.Errorf("--prefix cannot be combined with a lock name: remove %q", args[0])
+	}
+	return nil
+}
+
+func release(r *connect.Flags, cmd *cobra.Command, name string, token uint64) error {
+	return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
+		released, err := c.ReleaseToken(ctx, name, token)
+		if err != nil {
+			return rejectIfNotHeld(r.Printer(), name, err, fmt.Sprintf("token %d no longer holds %q: another client holds it", token, name))
+		}
+		return printReleased(r.Printer(), name, token, released)
+	})
+}
+
+// toldHolders is how many holds an error lists.
+const toldHolders = 10
+
+// whichHold asks for the token of one of several holds, and says which there are.
+func whichHold(got transport.GetResult) string {
+	all := got.Info.Sharing().Holders
+	var text strings.Builder
+	fmt.Fprintf(&text, "%d clients hold %q: use --token to choose which one to release", all, got.Info.Name)
+	for _, h := range got.Holders {
+		fmt.Fprintf(&text, "\n%d (%s)", h.Token, describeHolder(h))
+	}
+	if more := all - len(got.Holders); more > 0 {
+		fmt.Fprintf(&text, "\nand %s; list them with \"semanode get --holders N\"", output.Count(more, "other"))
+	}
+	return text.String()
+}
+
+// forceRelease ends one hold, the only one if token is 0. It never ends a later one, which
+// somebody may have acquired on purpose.
+func forceRelease(r *connect.Flags, cmd *cobra.Command, name string, token uint64) error {
+	return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
+		if token == 0 {
+			got, err := c.Line(ctx, transport.GetRequest{Name: name, Holders: toldHolders})
+			if err != nil {
+				return rejectIfNotHeld(r.Printer(), name, err, fmt.Sprintf("%q is not held", name))
+			}
+			if got.Info.Sharing().Holders > 1 {
+				return reject(r.Printer(), name, whichHold(got))
+			}
+			token = got.Info.Token
+		}
+		ended, err := c.ForceRelease(ctx, name, token)
+		if err != nil {
+			return rejectIfNotHeld(r.Printer(), name, err, fmt.Sprintf("token %d no longer holds %q: nothing was changed", token, name))
+		}
+		ended.Status = sema.ForcedReleased
+		return printInfo(r.Printer(), ended)
+	})
+}
+
+// released prints the result of a release.
+func printReleased(p output.Printer, name string, token uint64, released bool) error {
+	if p.JSON {
+		return p.Encode(struct {
+			Name     string `json:"name"`
+			Token    string `json:"token"`
+			Released bool   `json:"released"`
+		}{name, strconv.FormatUint(token, 10), released})
+	}
+	text := "released"
+	if !released {
+		text = "was already free"
+	}
+	return p.Printf("%q %s\n", name, text)
+}

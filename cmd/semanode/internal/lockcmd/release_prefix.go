@@ -1,0 +1,213 @@
+package lockcmd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+)
+
+// lastPageTimeout is how long to wait, after Ctrl-C, for the answer to the current page: it says how many holds were
+// ended.
+const lastPageTimeout = 5 * time.Second
+
+// prefixRelease ends the holds on all names that start with a prefix.
+type prefixRelease struct {
+	request     *connect.Flags
+	prefix      string
+	yes, dryRun bool
+}
+
+func (m *prefixRelease) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&m.prefix, "prefix", "", "with --force, release all locks whose names start with `P`; '' matches all")
+	cmd.Flags().BoolVar(&m.yes, "yes", false, "with --prefix, skip the confirmation")
+	cmd.Flags().BoolVar(&m.dryRun, "dry-run", false, "with --prefix, only count the matching locks")
+}
+
+func (m *prefixRelease) run(cmd *cobra.Command, force bool) error {
+	switch {
+	case cmd.Flags().Changed("token"):
+		return exit.Usagef("--token and --prefix cannot be combined")
+	case !force && !m.dryRun:
+		return exit.Usagef("--prefix releases locks regardless of their holders: add --force to release them, or --dry-run to count them")
+	}
+	c, err := m.request.Open()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	p := m.stallLimit(cmd.Context())
+	defer p.end()
+	ctx, told := m.request.WatchListeners(p.ctx, cmd)
+	holds, err := c.CountHolds(ctx, m.prefix)
+	if err = told(err); err != nil {
+		return err
+	}
+	printer := m.request.Printer()
+	if m.dryRun || holds.Count == 0 {
+		return printPrefixRelease(printer, holds, client.Ended{}, !m.dryRun)
+	}
+	if m.yes && m.prefix == "" {
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s: releasing them\n", describeHolds(holds))
+	}
+	if !m.yes {
+		p.pause()
+		if err := m.ask(cmd, holds); err != nil {
+			return errors.Join(m.printNothingEnded(printer, holds), err)
+		}
+		p.goOn()
+	}
+	return m.release(cmd, c.Client, p, holds)
+}
+
+// printNothingEnded prints that nothing was ended, if the output is JSON.
+func (m *prefixRelease) printNothingEnded(p output.Printer, holds client.Holds) error {
+	if !p.JSON {
+		return nil
+	}
+	return printPrefixRelease(p, holds, client.Ended{}, false)
+}
+
+// ask asks for confirmation on a terminal. Without one it is an error.
+func (m *prefixRelease) ask(cmd *cobra.Command, holds client.Holds) error {
+	refused := exit.Usagef("%s: add --yes to release without confirmation", describeHolds(holds))
+	if !output.IsTerminal(cmd.InOrStdin()) || !output.IsTerminal(cmd.ErrOrStderr()) {
+		return refused
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s. Force-release them? [y/N] ", describeHolds(holds))
+	type line struct {
+		text string
+		err  error
+	}
+	answer := make(chan line, 1)
+	go func() { // ends with the process, if nobody answers
+		text, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
+		answer <- line{text, err}
+	}()
+	select {
+	case <-cmd.Context().Done():
+		fmt.Fprintln(cmd.ErrOrStderr())
+		return fmt.Errorf("%w: nothing was released", context.Cause(cmd.Context()))
+	case said := <-answer:
+		if errors.Is(said.err, io.EOF) && said.text == "" { // the input has ended without an answer
+			fmt.Fprintln(cmd.ErrOrStderr())
+			return refused
+		}
+		if text := strings.ToLower(strings.TrimSpace(said.text)); text != "y" && text != "yes" {
+			return errors.New("nothing was released")
+		}
+		return said.err
+	}
+}
+
+// release ends the holds. Even if it fails or is interrupted, it says how many it has ended.
+func (m *prefixRelease) release(cmd *cobra.Command, c *client.Client, p *stallLimit, holds client.Holds) error {
+	tell := func(done, all uint64) {}
+	if output.IsTerminal(cmd.ErrOrStderr()) {
+		tell = output.NewProgress(cmd.ErrOrStderr())
+	}
+	stopped := false
+	ended, err := c.ForceReleaseAll(p.ctx, holds, func(e client.Ended) bool {
+		p.goOn()
+		tell(min(e.Holds, holds.Count), holds.Count)
+		stopped = cmd.Context().Err() != nil
+		return !stopped
+	})
+	if err == nil && !stopped {
+		return printPrefixRelease(m.request.Printer(), holds, ended, true)
+	}
+	why := err
+	if cmd.Context().Err() != nil {
+		why = context.Cause(cmd.Context())
+	}
+	return errors.Join(m.incomplete(cmd, holds, ended), fmt.Errorf("released %s of %d locks; run the command again to release the rest: %w", countEnded(ended), holds.Count, why))
+}
+
+func (m *prefixRelease) incomplete(cmd *cobra.Command, holds client.Holds, ended client.Ended) error {
+	if p := m.request.Printer(); p.JSON {
+		return printPrefixRelease(p, holds, ended, false)
+	}
+	return nil
+}
+
+// stallLimit cancels its context when the cluster has made no progress for some time. After Ctrl-C it leaves the
+// current page [lastPageTimeout].
+type stallLimit struct {
+	ctx    context.Context
+	limit  *time.Timer
+	within time.Duration
+	end    func()
+}
+
+func (m *prefixRelease) stallLimit(outer context.Context) *stallLimit {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(outer))
+	p := &stallLimit{ctx: ctx, within: m.request.Timeout}
+	p.limit = time.AfterFunc(p.within, func() { cancel(context.DeadlineExceeded) })
+	var last *time.Timer
+	interrupted := make(chan struct{})
+	forget := context.AfterFunc(outer, func() {
+		defer close(interrupted)
+		last = time.AfterFunc(lastPageTimeout, func() { cancel(context.Cause(outer)) })
+	})
+	p.end = func() {
+		if !forget() {
+			<-interrupted
+			last.Stop()
+		}
+		p.limit.Stop()
+		cancel(nil)
+	}
+	return p
+}
+
+func (p *stallLimit) goOn()  { p.limit.Reset(p.within) }
+func (p *stallLimit) pause() { p.limit.Stop() }
+
+// describeHolds says how many holds there are, and of what.
+func describeHolds(h client.Holds) string {
+	verb, noun := "are", "locks"
+	if h.Count == 1 {
+		verb, noun = "is", "lock"
+	}
+	if h.Prefix == "" {
+		return fmt.Sprintf("there %s %d %s in the cluster, and an empty prefix matches every name", verb, h.Count, noun)
+	}
+	return fmt.Sprintf("there %s %d %s with prefix %q", verb, h.Count, noun, h.Prefix)
+}
+
+func countEnded(e client.Ended) string {
+	text := strconv.FormatUint(e.Holds, 10)
+	if e.AtLeast {
+		return "at least " + text
+	}
+	return text
+}
+
+// releasedMany prints what became of many holds.
+func printPrefixRelease(p output.Printer, holds client.Holds, ended client.Ended, done bool) error {
+	if p.JSON {
+		return p.Encode(struct {
+			Prefix  string `json:"prefix"`
+			Holds   uint64 `json:"holds"`   // that there were
+			Ended   uint64 `json:"ended"`   // that are known to have been ended
+			AtLeast bool   `json:"atLeast"` // perhaps more were
+			Done    bool   `json:"done"`    // none of them is left
+		}{holds.Prefix, holds.Count, ended.Holds, ended.AtLeast, done})
+	}
+	text := describeHolds(holds)
+	if done {
+		text = fmt.Sprintf("released %s of %d locks", countEnded(ended), holds.Count)
+	}
+	return p.Printf("%s\n", text)
+}

@@ -1,0 +1,174 @@
+package lockcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/httpapi"
+	"github.com/semanode/sema/transport"
+)
+
+const watchHelp = `Watch prints the current holders and waiters of all locks, or of the locks whose
+names start with PREFIX, and then one line per change until you stop it. If its
+node fails, watch reconnects to another one.
+
+Watch may merge changes that happen in quick succession. After a reconnect, or
+if the output is not read for a long time, it prints only the net difference.
+
+With -o json, each line is an object with these fields:
+
+  semaphores  the full state of each changed lock; no holders means it is free
+  ended       holders that expired or were force-released
+  synced      true once the initial state is complete
+  restart     the full state follows again; a lock that it omits is free
+
+With --until-free, the argument is the full name of one lock. Watch exits with 0
+when an exclusive acquire would succeed: no client waits, any minimum hold time
+is over, and every holder has released the lock or expired. It exits with 3 if
+the lock is still held after --wait. It does not acquire the lock, so another
+client may acquire it at any time.` + output.DocsLink + "docs/cli.md"
+
+func NewWatch() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "watch [PREFIX]",
+		Short:      "Stream changes to locks",
+		SuggestFor: strings.Fields("follow tail stream subscribe observe monitor events changes"),
+		Long:       watchHelp,
+		Example: `  semanode watch
+  semanode watch reports/ -o json | jq --unbuffered -r '.ended[]? | .name + " " + .owner'
+  semanode watch migration --until-free --wait 10m && start-server`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	untilFree := cmd.Flags().Bool("until-free", false, "exit when the named lock is free")
+	wait := cmd.Flags().Duration("wait", 0, "with --until-free, how long to wait (default no limit)")
+	r := connect.AddFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		name := append(args, "")[0]
+		switch {
+		case !*untilFree:
+			return watch(r, cmd, name)
+		case !cmd.Flags().Changed("wait"):
+			*wait = math.MaxInt64
+		case *wait < 0:
+			return settings.Invalid("wait", *wait, "0 or more")
+		}
+		return awaitFree(r, cmd, name, *wait)
+	}
+	return cmd
+}
+
+// watch prints changes until the user stops it, or whatever reads them.
+func watch(r *connect.Flags, cmd *cobra.Command, prefix string) error {
+	err := r.Do(cmd, func(ctx context.Context, c *client.Client) error { // so that it ends soon if nobody answers
+		_, err := c.List(ctx, transport.ListRequest{Prefix: prefix, Limit: 1, Stale: true})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	c, err := r.Open()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	say := func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+text) }
+	silent := true // since a moment ago no node answers
+	silence := time.AfterFunc(connect.NoListenerAfter, func() { say("no node is responding; still trying") })
+	defer silence.Stop()
+	ctx, stop := whileRead(cmd.Context(), cmd.OutOrStdout())
+	defer stop()
+	print := changePrinter(r.Printer())
+	for change, err := range c.Watch(ctx, prefix) {
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil:
+			return err
+		case silent && !silence.Stop():
+			say("reconnected")
+		}
+		if silent = change.Restart && !change.Synced && len(change.Semaphores) == 0; silent {
+			silence.Reset(connect.NoListenerAfter)
+		}
+		if err := print(change); errors.Is(err, syscall.EPIPE) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil // not reached: a watch ends with an error
+}
+
+// awaitFree waits until an exclusive acquire of the lock would succeed. It checks the lock before and after the
+// wait with a time limit of --rpc-timeout, so that an unreachable cluster is not reported as a held lock.
+func awaitFree(r *connect.Flags, cmd *cobra.Command, name string, wait time.Duration) error {
+	holder, free, err := checkFree(r, cmd, name)
+	if err == nil && !free {
+		fmt.Fprintf(cmd.ErrOrStderr(), "semanode: %s; waiting until it is free\n", heldBy(holder))
+		err = waitFree(r, cmd, name, wait)
+		if free = err == nil; errors.Is(err, context.DeadlineExceeded) {
+			_, free, err = checkFree(r, cmd, name)
+		}
+	}
+	switch {
+	case err != nil:
+		return err
+	case free:
+		return printFree(r.Printer(), name)
+	}
+	return reject(r.Printer(), name, fmt.Sprintf("%q is still held after %v", name, wait))
+}
+
+// checkFree reports whether an exclusive acquire would succeed now, and otherwise returns a holder.
+func checkFree(r *connect.Flags, cmd *cobra.Command, name string) (holder sema.Info, free bool, err error) {
+	err = r.Do(cmd, func(ctx context.Context, c *client.Client) error {
+		got, err := c.Line(ctx, transport.GetRequest{Name: name, Holders: 1}) // Reclaimable requires Holders > 0
+		holder, free = got.Info, got.Reclaimable()
+		return err
+	})
+	if errors.Is(err, sema.ErrNotFound) {
+		return holder, true, nil
+	}
+	return holder, free, err
+}
+
+// waitFree calls [client.Client.AwaitFree] with a time limit.
+func waitFree(r *connect.Flags, cmd *cobra.Command, name string, limit time.Duration) error {
+	c, err := r.Open()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(cmd.Context(), limit)
+	defer cancel()
+	return c.AwaitFree(ctx, name)
+}
+
+// changes returns a function that prints changes.
+func changePrinter(p output.Printer) func(sema.Change) error {
+	if p.JSON {
+		return func(c sema.Change) error { return p.Encode(httpapi.ChangeToJSON(c)) }
+	}
+	return (&changeText{Printer: p, ended: map[string][]sema.EndedHold{}}).print
+}
+
+// free prints that nobody holds a semaphore.
+func printFree(p output.Printer, name string) error {
+	if p.JSON {
+		return p.Encode(httpapi.SemaphoreToJSON(sema.Semaphore{Name: name}))
+	}
+	return p.Printf("%q is free\n", name)
+}

@@ -1,0 +1,144 @@
+package lockcmd
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+)
+
+// changeText prints what has changed, a line for each thing that has happened.
+type changeText struct {
+	output.Printer
+	view  client.View
+	begun bool                        // what there was at first is printed
+	ended map[string][]sema.EndedHold // by name, until the state after it is told
+}
+
+func (t *changeText) print(change sema.Change) error {
+	before := map[string]sema.Semaphore{} // whatever may have changed
+	for _, e := range change.Ended {
+		t.ended[e.Name] = append(t.ended[e.Name], e)
+		if now := t.view.Get(e.Name); !hasToken(now.Holders, e.Token) { // it was short, and no new state need follow
+			before[e.Name] = now
+		}
+	}
+	for _, s := range change.Semaphores {
+		before[s.Name] = t.view.Get(s.Name)
+	}
+	if change.Synced { // what is not told is free
+		for s := range t.view.All() {
+			before[s.Name] = s
+		}
+		for name := range t.ended {
+			before[name] = t.view.Get(name)
+		}
+	}
+	if !t.view.Apply(change) {
+		return nil
+	}
+	if change.Synced {
+		for s := range t.view.All() {
+			if _, known := before[s.Name]; !known {
+				before[s.Name] = sema.Semaphore{}
+			}
+		}
+	}
+	var b strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		for _, event := range eventsOf(before[name], t.view.Get(name), t.ended[name], t.begun) {
+			fmt.Fprintf(&b, "%s  %q %s\n", output.Time(time.Now()), name, event)
+		}
+		delete(t.ended, name)
+	}
+	if !t.begun && b.Len() == 0 {
+		fmt.Fprintf(&b, "%s  no locks are held\n", output.Time(time.Now()))
+	}
+	t.begun = true
+	return t.Printf("%s", b.String())
+}
+
+func hasToken(holders []sema.Info, token uint64) bool {
+	return slices.ContainsFunc(holders, func(h sema.Info) bool { return h.Token == token })
+}
+
+// eventsOf says what must have happened to a semaphore between two moments. ended are its holds that ended otherwise than
+// by their holders' wish. At the beginning there is no news, and it says what there is.
+func eventsOf(before, after sema.Semaphore, ended []sema.EndedHold, news bool) (events []string) {
+	for _, e := range ended {
+		if e.Forced {
+			events = append(events, "force-released: was held by "+output.Quote(e.Owner))
+		} else {
+			events = append(events, "expired: was held by "+output.Quote(e.Owner))
+		}
+	}
+	if before.Holding > len(before.Holders) || after.Holding > len(after.Holders) { // only the first are told
+		if before.Holding != after.Holding {
+			events = append(events, fmt.Sprintf("held by %d clients", after.Holding))
+		}
+	} else {
+		events = append(events, holderEvents(before.Holders, after.Holders, ended, news)...)
+	}
+	if before.Waiting > len(before.Line) || after.Waiting > len(after.Line) {
+		if before.Waiting != after.Waiting {
+			events = append(events, fmt.Sprintf("%d waiting", after.Waiting))
+		}
+		return events
+	}
+	return append(events, lineEvents(before, after)...)
+}
+
+// holderEvents says who has released and who has acquired.
+func holderEvents(before, after []sema.Info, ended []sema.EndedHold, news bool) (events []string) {
+	for _, h := range before {
+		now := slices.IndexFunc(after, func(a sema.Info) bool { return a.Token == h.Token })
+		switch {
+		case h.Sharing().Finished: // it was released before
+		case now >= 0 && after[now].Sharing().Finished:
+			events = append(events, "released by "+output.Quote(h.Owner)+", minimum hold time until "+output.Time(h.ExpiresAt))
+		case now < 0 && !slices.ContainsFunc(ended, func(e sema.EndedHold) bool { return e.Token == h.Token }):
+			events = append(events, "released by "+output.Quote(h.Owner))
+		}
+	}
+	for _, h := range after {
+		if hasToken(before, h.Token) {
+			continue
+		}
+		event := "acquired by " + output.Quote(h.Owner)
+		if !news {
+			event = "held by " + output.Quote(h.Owner) + " since " + output.Time(h.CreatedAt)
+		}
+		if terms := h.Sharing().Terms; terms != (sema.Terms{}) {
+			event += ", " + output.Terms(terms)
+		}
+		if h.Expired {
+			event += ", expired"
+		}
+		events = append(events, event)
+	}
+	return events
+}
+
+// lineEvents says who waits, and who has given up.
+func lineEvents(before, after sema.Semaphore) (events []string) {
+	contains := func(line []sema.Ticket, t sema.Ticket) bool {
+		return slices.ContainsFunc(line, func(o sema.Ticket) bool { return o.Owner == t.Owner && o.Since.Equal(t.Since) })
+	}
+	for _, t := range before.Line {
+		holds := slices.ContainsFunc(after.Holders, func(h sema.Info) bool { return h.Owner == t.Owner })
+		if !contains(after.Line, t) && !holds {
+			events = append(events, output.Quote(t.Owner)+" left the queue")
+		}
+	}
+	for _, t := range after.Line {
+		if !contains(before.Line, t) {
+			events = append(events, fmt.Sprintf("%s is waiting at position %d", output.Quote(t.Owner), t.Position))
+		}
+	}
+	return events
+}

@@ -1,0 +1,70 @@
+package lockcmd
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+)
+
+// The state after the end of a hold may come with the next change, or never if the hold was short.
+func TestWatchTellsOnceWhyAHoldEnded(t *testing.T) {
+	hold := sema.Info{Name: "a", Token: 1, Owner: "alice"}
+	held := sema.Semaphore{Name: "a", Holders: []sema.Info{hold}, Holding: 1}
+	short := sema.EndedHold{Info: sema.Info{Name: "b", Token: 2, Owner: "bob"}, Forced: true}
+	var out strings.Builder
+	print := changePrinter(output.Printer{W: &out})
+	for _, change := range []sema.Change{
+		{Semaphores: []sema.Semaphore{held}, Synced: true},
+		{Ended: []sema.EndedHold{{Info: hold}, short}},
+		{Semaphores: []sema.Semaphore{{Name: "a"}}},
+	} {
+		must(t, print(change))
+	}
+	got := regexp.MustCompile(`(?m)^\S+  | since .*`).ReplaceAllString(out.String(), "")
+	if want := "\"a\" held by alice\n\"b\" force-released: was held by bob\n\"a\" expired: was held by alice\n"; got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+// What happened is concluded from what there was and what there is.
+func TestEventsOfAWatch(t *testing.T) {
+	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	hold := func(token uint64, owner string) sema.Info {
+		return sema.Info{Token: token, Owner: owner, CreatedAt: at}
+	}
+	ticket := func(place int, owner string) sema.Ticket {
+		return sema.Ticket{Position: place, Owner: owner, Since: at.Add(time.Duration(place) * time.Second)}
+	}
+	held := func(line []sema.Ticket, holders ...sema.Info) sema.Semaphore {
+		return sema.Semaphore{Holders: holders, Holding: len(holders), Line: line, Waiting: len(line)}
+	}
+	a, b, free := hold(1, "a"), hold(2, "b"), sema.Semaphore{}
+	for _, tc := range []struct {
+		before, after sema.Semaphore
+		ended         []sema.EndedHold
+		want          string
+	}{
+		{free, held(nil, a), nil, "acquired by a"},
+		{held(nil, a), free, nil, "released by a"},
+		{held(nil, a), held(nil, b), nil, "released by a; acquired by b"},
+		{held(nil, a), held(nil, b), []sema.EndedHold{{Info: a}}, "expired: was held by a; acquired by b"},
+		{held(nil, a), free, []sema.EndedHold{{Info: a, Forced: true}}, "force-released: was held by a"},
+		{held(nil, a), held([]sema.Ticket{ticket(1, "b")}, a), nil, "b is waiting at position 1"},
+		{held([]sema.Ticket{ticket(1, "b")}, a), held(nil, b), nil, "released by a; acquired by b"},
+		{held([]sema.Ticket{ticket(1, "b")}, a), held(nil, a), nil, "b left the queue"},
+		{free, held(nil, hold(3, "\x1b[2J")), nil, `acquired by "\x1b[2J"`},
+		{free, sema.Semaphore{Holders: []sema.Info{a}, Holding: 200, Line: []sema.Ticket{ticket(1, "b")}, Waiting: 300}, nil, "held by 200 clients; 300 waiting"},
+		{held(nil, a), held(nil, a), nil, ""},
+	} {
+		if got := strings.Join(eventsOf(tc.before, tc.after, tc.ended, true), "; "); got != tc.want {
+			t.Errorf("from %+v to %+v: got %q, want %q", tc.before, tc.after, got, tc.want)
+		}
+	}
+	if got := eventsOf(free, held(nil, a), nil, false); !regexp.MustCompile("^held by a since 2026-").MatchString(got[0]) {
+		t.Errorf("at the beginning: %q", got)
+	}
+}

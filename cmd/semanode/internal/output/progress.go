@@ -1,0 +1,34 @@
+package output
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/semanode/sema/internal/telemetry/asynclog"
+)
+
+// A notifier writes progress messages without blocking. A direct write blocks while a pipe is full, or after Ctrl-S in
+// a terminal, and must not delay a process that has to stop a command before its lock expires.
+type Notifier struct{ w *asynclog.Writer }
+
+// newNotifier returns a notifier that writes to w.
+func NewNotifier(w io.Writer) Notifier { return Notifier{asynclog.NewWriter(w)} }
+
+// say queues a line. It never blocks.
+func (n Notifier) Println(line string) { fmt.Fprintln(n.w, line) }
+
+// close waits briefly for the queued lines to be written.
+func (n Notifier) Flush() { n.w.Flush(300 * time.Millisecond) }
+
+// newProgress returns a function that prints the progress once a second.
+func NewProgress(w io.Writer) func(done, all uint64) {
+	told := time.Now()
+	return func(done, all uint64) {
+		if time.Since(told) < time.Second {
+			return
+		}
+		told = time.Now()
+		fmt.Fprintf(w, "%d%% done\n", done*100/all) // errors do not matter here
+	}
+}

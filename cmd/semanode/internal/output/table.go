@@ -1,0 +1,152 @@
+package output
+
+import (
+	"cmp"
+	"io"
+	"os"
+	"strings"
+	"unicode"
+
+	"golang.org/x/text/width"
+
+	"github.com/semanode/sema/internal/text/escape"
+)
+
+// gap separates two columns.
+const gap = "  "
+
+// table aligns columns. On a terminal it keeps to the width: columns that do not fit follow below, with the first
+// column repeated, and cells that are too long are cut. Elsewhere each row is one complete line.
+type Table struct {
+	w     io.Writer
+	width int // 0: no limit
+	rows  [][]string
+}
+
+func (p Printer) Table() *Table {
+	t := &Table{w: p.W, width: p.Width}
+	if t.width == 0 && IsTerminal(p.W) {
+		t.width = TerminalWidth(p.W, os.Getenv)
+	}
+	return t
+}
+
+// lineBreaks replaces the characters that would break a row, as in the text of an error.
+var lineBreaks = strings.NewReplacer("\n", " ", "\r", " ", "\t", " ")
+
+// row adds a row. Cells with invisible characters are quoted and escaped.
+func (t *Table) Row(cells ...string) {
+	row := make([]string, len(cells))
+	for i, cell := range cells {
+		row[i] = cmp.Or(escape.Field(lineBreaks.Replace(cell)), "-")
+	}
+	t.rows = append(t.rows, row)
+}
+
+// Flush writes the table.
+func (t *Table) Flush() error {
+	widths := t.widths()
+	var b strings.Builder
+	for first := 1; ; {
+		end, used := first, 0
+		if len(widths) > 0 {
+			used = widths[0]
+		}
+		for end < len(widths) && (end == first || t.width == 0 || len(widths) == 2 || used+len(gap)+widths[end] <= t.width) {
+			used += len(gap) + widths[end]
+			end++
+		}
+		t.part(&b, widths, first, end)
+		if first = end; first >= len(widths) {
+			break
+		}
+		b.WriteString("\n")
+	}
+	_, err := io.WriteString(t.w, b.String())
+	return err
+}
+
+// widths returns the widths of the columns, after cutting cells that are too long for the terminal.
+func (t *Table) widths() (widths []int) {
+	most := t.firstCell()
+	for i, more := 0, true; more; i++ {
+		more = false
+		for _, row := range t.rows {
+			if i >= len(row) {
+				continue
+			}
+			if t.width > 0 && len(row) > 2 {
+				row[i] = cut(row[i], most)
+			}
+			if !more {
+				widths, more = append(widths, 0), true
+			}
+			widths[i] = max(widths[i], columnsOf(row[i]))
+		}
+		if i == 0 && more {
+			most = t.width - len(gap) - widths[0]
+		}
+	}
+	return widths
+}
+
+// leastCell is the width of a time, the least that other columns need beside the first.
+const leastCell = len("2026-01-02T03:04:05Z")
+
+// firstCell returns the maximum width of the first column on a terminal, so that one long name does not leave the
+// other columns without room. It is what the others leave, if that is at least a third of the width, and half of the
+// width otherwise.
+func (t *Table) firstCell() int {
+	others := map[int]int{}
+	for _, row := range t.rows {
+		for i, cell := range row[1:] {
+			others[i] = max(others[i], len(gap)+columnsOf(cell))
+		}
+	}
+	room := t.width
+	for _, width := range others {
+		room -= width
+	}
+	if room < t.width/3 {
+		room = min(t.width/2, t.width-len(gap)-leastCell)
+	}
+	return room
+}
+
+// part writes the first column and the columns from first up to end.
+func (t *Table) part(b *strings.Builder, widths []int, first, end int) {
+	for _, row := range t.rows {
+		line, pad := row[0], widths[0]-columnsOf(row[0])
+		for i := first; i < min(end, len(row)); i++ {
+			line += strings.Repeat(" ", pad) + gap + row[i]
+			pad = widths[i] - columnsOf(row[i])
+		}
+		b.WriteString(line + "\n")
+	}
+}
+
+// cut shortens a text to at most so many columns, and marks that.
+func cut(text string, most int) string {
+	if columnsOf(text) <= most {
+		return text
+	}
+	runes := []rune(text)
+	for columnsOf(string(runes)) >= most {
+		runes = runes[:len(runes)-1]
+	}
+	return string(runes) + "…"
+}
+
+// columnsOf returns how many columns of a terminal a text takes. Some characters take two, and some none.
+func columnsOf(text string) (n int) {
+	for _, r := range text {
+		switch kind := width.LookupRune(r).Kind(); {
+		case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):
+		case kind == width.EastAsianWide || kind == width.EastAsianFullwidth:
+			n += 2
+		default:
+			n++
+		}
+	}
+	return n
+}

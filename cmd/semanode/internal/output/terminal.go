@@ -1,0 +1,39 @@
+package output
+
+import (
+	"io"
+	"os"
+	"strconv"
+
+	"golang.org/x/term"
+)
+
+// toTerminal reports whether w is a terminal, or a writer that wraps one.
+func IsTerminal(w any) bool {
+	if wrapper, ok := w.(interface{ Unwrap() io.Writer }); ok {
+		return IsTerminal(wrapper.Unwrap())
+	}
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
+}
+
+const (
+	defaultWidth = 80
+	leastWidth   = 40 // on narrower terminals, the terminal itself breaks the lines
+)
+
+// widthOf returns the width for output: that of $COLUMNS or of the terminal.
+func TerminalWidth(out io.Writer, env func(string) string) int {
+	width, err := strconv.Atoi(env("COLUMNS"))
+	if file, ok := out.(*os.File); err != nil && ok {
+		width, _, err = term.GetSize(int(file.Fd()))
+	}
+	if err != nil || width <= 0 {
+		return defaultWidth
+	}
+	return max(width, leastWidth)
+}

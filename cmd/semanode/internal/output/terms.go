@@ -1,0 +1,50 @@
+package output
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/semanode/sema"
+)
+
+// describeTerms says what a hold takes and tolerates: "exclusive", "3 of 8 permits" or "shared".
+func Terms(t sema.Terms) string {
+	switch {
+	case t.Shared && t.Weight > 1:
+		return fmt.Sprintf("shared, weighs %d", t.Weight)
+	case t.Shared:
+		return "shared"
+	case t.Exclusive():
+		return "exclusive"
+	}
+	return fmt.Sprintf("%d of %d permits", max(1, t.Weight), t.Permits)
+}
+
+// slotsText returns the numbers of a hold, such as "0,3", or "" if it has none.
+func Slots(info sema.Info) string {
+	slots := info.Slots()
+	texts := make([]string, len(slots))
+	for i, slot := range slots {
+		texts[i] = fmt.Sprint(slot)
+	}
+	return strings.Join(texts, ",")
+}
+
+// termsJSON says how many permits somebody takes, and how many in all they tolerate.
+type TermsJSON struct {
+	Weight  int    `json:"weight,omitempty"`
+	Permits int    `json:"permits,omitempty"` // none if shared
+	Shared  bool   `json:"shared,omitempty"`
+	AtLeast string `json:"atLeast,omitempty"`
+}
+
+func TermsToJSON(t sema.Terms) TermsJSON {
+	out := TermsJSON{Weight: max(1, t.Weight), Shared: t.Shared}
+	if !t.Shared {
+		out.Permits = max(1, t.Permits)
+	}
+	if t.AtLeast != 0 {
+		out.AtLeast = t.AtLeast.String()
+	}
+	return out
+}

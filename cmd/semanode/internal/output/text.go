@@ -1,0 +1,53 @@
+package output
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema/internal/text/escape"
+)
+
+// oneLine returns the text of an error on one line, also if it joins several.
+func OneLine(err error) string {
+	var line strings.Builder
+	for part := range strings.FieldsFuncSeq(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }) {
+		part = strings.TrimSpace(part)
+		if so := line.String(); strings.HasSuffix(so, "?") || strings.HasSuffix(so, ":") {
+			line.WriteString(" ")
+		} else if so != "" && part != "" {
+			line.WriteString("; ")
+		}
+		line.WriteString(part)
+	}
+	return line.String()
+}
+
+func Count(n int, what string) string {
+	if n == 1 {
+		return "1 " + what
+	}
+	return fmt.Sprintf("%d %ss", n, what)
+}
+
+// printable is like [escape.Field], but also quotes text that contains quotes or backslashes.
+func Quote(s string) string {
+	if quoted := escape.Quote(s); quoted != `"`+s+`"` {
+		return quoted
+	}
+	return s
+}
+
+// clip shortens text from elsewhere, so that an error with it fits on a line.
+func Clip(text string) string {
+	const most = 64
+	if len(text) > most {
+		text = fmt.Sprintf("%s… (%d bytes)", text[:most], len(text))
+	}
+	return strings.ToValidUTF8(text, "\uFFFD")
+}
+
+func Time(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// docsLink starts the last paragraph of a help text. The path of a page in the repository follows it.
+const DocsLink = "\n\nDocumentation:\nhttps://github.com/semanode/sema/blob/main/"

@@ -1,0 +1,79 @@
+package servecmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/transport"
+)
+
+// advertise makes the node tell clients an address that its certificate is valid for: the host name in --grpc-addr, or
+// else the IP address behind it. If neither fits, it returns a warning that says what to do. lookup resolves a host name.
+func advertise(ctx context.Context, cfg *cluster.Config, leaf *x509.Certificate, lookup func(context.Context, string) ([]string, error)) string {
+	told := cmp.Or(cfg.GRPCAdvertise, cfg.GRPCAddr)
+	host, port, err := net.SplitHostPort(told)
+	if err != nil || leaf == nil {
+		return ""
+	}
+	ip, notIP := netip.ParseAddr(host)
+	if host == "" || notIP == nil && ip.IsUnspecified() { // the node tells clients no address
+		return ""
+	}
+	if covers(leaf, host) {
+		if notIP != nil && port != "0" { // the name, as the IP address behind it may be another one after the next start
+			cfg.GRPCAdvertise = told
+		}
+		return ""
+	}
+	if notIP != nil && cfg.GRPCAdvertise == "" { // the node tells clients the IP address
+		behind, err := lookup(ctx, host)
+		if err == nil && !slices.ContainsFunc(behind, func(ip string) bool { return !covers(leaf, ip) }) {
+			return ""
+		}
+	}
+	names, flags := hostsOf(leaf), " --host "+hostport.Host(host)
+	for _, name := range names {
+		flags += " --host " + quoteStar(name)
+	}
+	mend := fmt.Sprintf("reissue it with \"semanode cert node %s%s --force\"", cfg.ID, flags)
+	if at := slices.IndexFunc(names, func(name string) bool { return !strings.HasPrefix(name, "*") }); at >= 0 {
+		mend = fmt.Sprintf("set --grpc-advertise %s, or %s", net.JoinHostPort(names[at], port), mend)
+	}
+	return fmt.Sprintf("the certificate (--tls-cert) is not valid for the advertised address %s: %s", told, mend)
+}
+
+// covers reports whether a certificate is valid for a host.
+func covers(leaf *x509.Certificate, host string) bool {
+	return leaf.VerifyHostname(hostport.Host(host)) == nil
+}
+
+// hostsOf returns the hosts of a certificate, without those that are in every node's.
+func hostsOf(leaf *x509.Certificate) (hosts []string) {
+	for _, name := range leaf.DNSNames {
+		if name != transport.NodeName && !hostport.Loopback(name) {
+			hosts = append(hosts, name)
+		}
+	}
+	for _, ip := range leaf.IPAddresses {
+		if !ip.IsLoopback() {
+			hosts = append(hosts, ip.String())
+		}
+	}
+	return hosts
+}
+
+// quoteStar keeps a shell from replacing a wildcard.
+func quoteStar(name string) string {
+	if strings.Contains(name, "*") {
+		return "'" + name + "'"
+	}
+	return name
+}

@@ -1,0 +1,148 @@
+package servecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/pprof"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+)
+
+const (
+	// maxDebugConns bounds the connections to each debug port. One more closes the one that has
+	// been in the same state for the longest time.
+	maxDebugConns = 64
+	// profileTimeout is how long a profile may take.
+	profileTimeout = 5 * time.Minute
+)
+
+// debugAddrs are the addresses of the two HTTP ports through which a node can be observed: one
+// for metrics and health, one for profiles. Without an address a port is off.
+type debugAddrs struct {
+	metricsAddr string
+	pprofAddr   string
+}
+
+func addDebugFlags(cmd *cobra.Command) *debugAddrs {
+	var o debugAddrs
+	cmd.Flags().StringVar(&o.metricsAddr, "metrics-addr", "", "`HOST:PORT` for /metrics, /livez and /readyz, such as\n127.0.0.1:7390 (default off)")
+	cmd.Flags().StringVar(&o.pprofAddr, "pprof-addr", "", "loopback `HOST:PORT` for /debug/pprof/, such as 127.0.0.1:7391\n(default off)")
+	return &o
+}
+
+// validate reports every fault.
+func (o *debugAddrs) validate() error {
+	var errs []error
+	if o.metricsAddr != "" {
+		if !settings.HasPort(o.metricsAddr) {
+			errs = append(errs, &sema.InvalidError{Field: "metrics-addr", Value: o.metricsAddr, Limit: "HOST:PORT"})
+		}
+	}
+	if o.pprofAddr != "" && (!settings.HasPort(o.pprofAddr) || !onLoopback(o.pprofAddr)) {
+		errs = append(errs, &sema.InvalidError{Field: "pprof-addr", Value: o.pprofAddr,
+			Limit: "a loopback HOST:PORT, such as 127.0.0.1:7391, because profiles expose memory contents; use port forwarding for remote access"})
+	}
+	return errors.Join(errs...)
+}
+
+// onLoopback reports whether only this machine reaches an address.
+func onLoopback(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	return err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback())
+}
+
+// debugServers serve metrics, health and profiles over HTTP.
+type debugServers struct {
+	registry *prometheus.Registry // nil: nobody asks for metrics
+	node     atomic.Pointer[cluster.Node]
+	servers  []*http.Server
+	wg       sync.WaitGroup
+	failed   chan error // has room for all of them
+}
+
+// open starts the servers, which Close ends. They run before there is a node, and say then that
+// it is starting. On an error nothing is left behind.
+func (o *debugAddrs) open(ctx context.Context, logger hclog.Logger) (_ *debugServers, err error) {
+	s := &debugServers{failed: make(chan error, 2)}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, s.Close())
+		}
+	}()
+	if o.metricsAddr != "" {
+		s.registry = prometheus.NewRegistry()
+		s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+		if err := s.serve(ctx, "metrics", o.metricsAddr, cluster.NewHTTPHandler(s.node.Load, s.registry), 30*time.Second, logger); err != nil {
+			return nil, err
+		}
+	}
+	if o.pprofAddr != "" {
+		if err := s.serve(ctx, "pprof", o.pprofAddr, pprofHandler(), profileTimeout, logger); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// serve listens, and serves from a goroutine of its own.
+func (s *debugServers) serve(ctx context.Context, what, addr string, h http.Handler, longest time.Duration, logger hclog.Logger) error {
+	var lc net.ListenConfig
+	lis, err := lc.Listen(ctx, "tcp", addr)
+	if err != nil {
+		return fmt.Errorf("%s address: %w", what, err)
+	}
+	server := &http.Server{
+		Handler:           h,
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       10 * time.Second,
+		WriteTimeout:      longest,
+		IdleTimeout:       time.Minute,
+		MaxHeaderBytes:    8 << 10,
+		ErrorLog:          log.New(io.Discard, "", 0), // malformed requests are not worth a line of the log
+		ConnState:         newConnLimit(maxDebugConns).connState,
+	}
+	s.servers = append(s.servers, server)
+	s.wg.Go(func() {
+		if err := server.Serve(lis); !errors.Is(err, http.ErrServerClosed) {
+			s.failed <- fmt.Errorf("serving %s on %s: %w", what, lis.Addr(), err)
+		}
+	})
+	logger.Info("serving "+what, "addr", lis.Addr().String())
+	return nil
+}
+
+// pprofHandler serves /debug/pprof/. The package net/http/pprof puts it on the default mux only.
+func pprofHandler() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/debug/pprof/", pprof.Index)
+	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
+	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
+	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	return mux
+}
+
+// Close ends the servers and waits for them. It is idempotent.
+func (s *debugServers) Close() error {
+	var errs []error
+	for _, server := range s.servers {
+		errs = append(errs, server.Close())
+	}
+	s.wg.Wait()
+	return errors.Join(errs...)
+}

@@ -1,0 +1,208 @@
+package servecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema/cmd/semanode/internal/connect"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/network/loopback"
+)
+
+func NewDev(name string) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "dev",
+		Short:      "Run a local cluster for development",
+		SuggestFor: strings.Fields("develop playground sandbox local try"),
+		Long: `Dev runs a complete cluster in one process and prints how to connect to it. Use
+it for development and tests only: the nodes share one process and one disk, so
+the cluster is not fault tolerant.
+
+The first node listens on 127.0.0.1:7362, the default endpoint of every command.
+If that port is in use, dev picks another one and prints it.
+
+--listen 0.0.0.0 gives other machines full access, without TLS. The container
+image sets this option, so publish its port 7362 on 127.0.0.1 only.
+
+Dev deletes the cluster's state on exit. With --data-dir, it keeps the state and
+resumes from it at the next start.` + output.DocsLink + "docs/getting-started.md",
+		Example: `  semanode dev
+  semanode dev --nodes 5 --data-dir ./sema-dev
+  docker run --rm -p 127.0.0.1:7362:7362 semanode dev`,
+		Args: cobra.NoArgs,
+	}
+	nodes := cmd.Flags().Int("nodes", 3, "number of nodes, 1 to 9")
+	dataDir := cmd.Flags().String("data-dir", "", "keep the state in `DIR`")
+	listen := cmd.Flags().String("listen", localHost, "`IP` address to listen on for clients; 0.0.0.0 for all")
+	log := addLogging(cmd, "off")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		d := dev{nodes: *nodes, dataDir: *dataDir, listen: *listen, container: containerName(), logger: log.logger(cmd.ErrOrStderr()), out: cmd.OutOrStdout(), name: calledAs(name), env: os.Getenv}
+		if *nodes < 1 || *nodes > maxLocalNodes {
+			return settings.Invalid("nodes", *nodes, "1 to %d", maxLocalNodes)
+		}
+		if net.ParseIP(*listen) == nil {
+			return settings.Invalid("listen", *listen, "an IP address, such as 0.0.0.0 for all interfaces")
+		}
+		if !cmd.Flags().Changed("nodes") {
+			d.nodes = 0 // as many as the directory has
+		}
+		return d.run(cmd.Context())
+	}
+	return cmd
+}
+
+// dev is one run of the command.
+type dev struct {
+	nodes   int    // 0: as many as dataDir has, or the default
+	dataDir string // empty: a temporary one
+	listen  string // an IP address
+	logger  hclog.Logger
+	out     io.Writer
+	name    string // of the program, for commands to copy
+	env     func(string) string
+
+	container string // by which Docker knows the container that this runs in; empty: in none
+}
+
+// containerName returns the name by which Docker knows the container of this process, unless
+// somebody gave it another host name, and "" outside of Docker.
+func containerName() string {
+	if _, err := os.Stat("/.dockerenv"); err != nil {
+		return ""
+	}
+	name, _ := os.Hostname() // without one, the text for other machines is shown
+	return name
+}
+
+// run runs the cluster until ctx ends or one of its nodes does.
+func (d dev) run(ctx context.Context) (err error) {
+	dir, newAddr := d.dataDir, loopback.KeptAddr
+	if dir == "" {
+		newAddr = loopback.FreeAddr
+		if dir, err = os.MkdirTemp("", "semanode-dev-"); err != nil {
+			return fmt.Errorf("cannot create a temporary directory (choose a directory with --data-dir): %w", err)
+		}
+		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	}
+	peers, err := localPeers(dir, d.nodes, newAddr)
+	if err != nil {
+		return err
+	}
+	local, err := openLocal(ctx, dir, d.listen, peers, d.logger)
+	if err != nil {
+		return exit.UnlessInterrupted(ctx, err)
+	}
+	defer func() { err = errors.Join(err, local.Close()) }()
+	if _, err := io.WriteString(d.out, d.welcome(dir, local)); err != nil {
+		return err
+	}
+	select {
+	case <-ctx.Done():
+		return nil
+	case err := <-local.ended:
+		return fmt.Errorf("a node stopped: %w", err)
+	}
+}
+
+// welcome returns a text with the addresses and with commands to try.
+func (d dev) welcome(dir string, local *localCluster) string {
+	open := !net.ParseIP(d.listen).IsLoopback()
+	if open && d.container != "" {
+		return d.welcomeToContainer(dir)
+	}
+	var b strings.Builder
+	b.WriteString("A cluster is running in this process. Press Ctrl-C to stop it. Nodes:\n\n")
+	for i, node := range local.nodes {
+		fmt.Fprintf(&b, "  %s  %s\n", node.ID(), local.addrs[i])
+	}
+	if open {
+		fmt.Fprintf(&b, "\nThe nodes listen on %s without TLS: any client that can reach them has full access.\n", d.listen)
+	}
+	if d.dataDir == "" {
+		fmt.Fprintf(&b, "\nState is stored in %s and deleted on exit.\n", dir)
+	} else {
+		fmt.Fprintf(&b, "\nState is kept in %s.\n", dir)
+	}
+	if elsewhere := d.leadElsewhere(); len(elsewhere) > 0 {
+		fmt.Fprintf(&b, "\nYour environment has settings for another cluster. To use this one, first run:\n\n  unset %s\n", strings.Join(elsewhere, " "))
+	}
+	endpoints := ""
+	if all := strings.Join(local.Endpoints(), ","); !slices.Contains(local.Endpoints(), connect.DefaultEndpoint) {
+		endpoints = " --endpoints " + all
+		fmt.Fprintf(&b, "\nThe default endpoint %s is in use, possibly by another cluster.\nTo reach this cluster, pass --endpoints as shown below, or run:\n\n  export %s=%s\n",
+			connect.DefaultEndpoint, settings.EnvName("endpoints"), all)
+	}
+	fmt.Fprintf(&b, "\nWeb UI:\n\n  http://%s/\n", local.addrs[0])
+	b.WriteString("\nTry in another terminal:\n\n")
+	for _, try := range devTries {
+		fmt.Fprintf(&b, "  %s %s%s\n", d.name, try, endpoints)
+	}
+	return b.String()
+}
+
+// devTries are commands to try.
+var devTries = []string{
+	"status",
+	"acquire printer --owner alice --ttl 5m",
+	"acquire printer --owner bob",
+	"get printer",
+	"release printer --force",
+	"list",
+}
+
+// welcomeToContainer returns the text for a container, whose ports are seen from outside only if
+// they were published. One is enough: its node passes calls on to the leader.
+func (d dev) welcomeToContainer(dir string) string {
+	var b strings.Builder
+	b.WriteString("A cluster is running in this container. Stop it with Ctrl-C or docker stop.\n")
+	if d.dataDir == "" {
+		fmt.Fprintf(&b, "\nState is deleted on exit. To keep it in a volume:\n\n  docker run --rm -p %s:%d -v sema-dev:/data semanode dev --data-dir /data\n", connect.DefaultEndpoint, firstGRPCPort)
+	} else {
+		fmt.Fprintf(&b, "\nState is kept in %s.\n", dir)
+	}
+	fmt.Fprintf(&b, `
+Programs on your machine can connect to %[1]s if the container was
+started with -p %[1]s:%[2]d. Keep the IP address in that option: there is
+no TLS, and any client that can reach the port has full access. Web UI:
+
+  http://%[1]s/
+
+Try in another terminal:
+
+  curl -d '{"name": "nightly", "timeout": "1m"}' %[1]s/v1/acquire
+`, connect.DefaultEndpoint, firstGRPCPort)
+	for _, try := range devTries {
+		fmt.Fprintf(&b, "  docker exec %s semanode %s\n", d.container, try)
+	}
+	return b.String()
+}
+
+// leadElsewhere returns the variables that are set and would make commands use another cluster.
+func (d dev) leadElsewhere() (names []string) {
+	for _, flag := range []string{"endpoints", "tls-ca", "tls-cert", "tls-key", "tls-server-name", "token-file"} {
+		if name := settings.EnvName(flag); d.env(name) != "" && d.env(name) != connect.DefaultEndpoint {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// calledAs returns how to call the program again: by the same name, unless the Go tool has built it
+// in a temporary directory.
+func calledAs(name string) string {
+	if strings.Contains(name, "go-build") {
+		return "go run ./cmd/semanode"
+	}
+	return name
+}

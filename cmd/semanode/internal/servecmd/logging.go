@@ -1,0 +1,79 @@
+package servecmd
+
+import (
+	"io"
+	"log"
+	"os"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/grpclog"
+
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/cmd/semanode/internal/version"
+	"github.com/semanode/sema/internal/telemetry/asynclog"
+)
+
+// redirectLogs sends what the packages log and grpclog write there, too. It is for the whole process.
+func redirectLogs(stderr io.Writer) {
+	log.SetOutput(stderr)
+	info, warning, fault := io.Discard, io.Discard, io.Discard
+	switch os.Getenv("GRPC_GO_LOG_SEVERITY_LEVEL") { // the variables and levels of gRPC's own logger
+	case "INFO", "info":
+		info = stderr
+	case "WARNING", "warning":
+		warning = stderr
+	case "ERROR", "error", "":
+		fault = stderr
+	}
+	verbosity, _ := strconv.Atoi(os.Getenv("GRPC_GO_LOG_VERBOSITY_LEVEL")) // 0 if it is none
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2WithVerbosity(info, warning, fault, verbosity))
+}
+
+// logging has the log flags of the commands that run nodes.
+type logging struct{ level, format settings.Choice }
+
+func addLogging(cmd *cobra.Command, level string) *logging {
+	l := &logging{
+		level:  settings.Choice{Value: level, Words: []string{"trace", "debug", "info", "warn", "error", "off"}},
+		format: settings.Choice{Value: "text", Words: []string{"text", "json"}},
+	}
+	settings.AddChoice(cmd, &l.level, "log-level", "", "minimum log `LEVEL`")
+	settings.AddChoice(cmd, &l.format, "log-format", "", "log `FORMAT`")
+	return l
+}
+
+func (l *logging) logger(w io.Writer) hclog.Logger {
+	log, _ := l.loggers(w)
+	return log
+}
+
+// loggers returns the log and the audit log. The log level does not apply to the audit log, which
+// is off only if logging is off altogether.
+func (l *logging) loggers(w io.Writer) (log, audit hclog.Logger) {
+	options := hclog.LoggerOptions{
+		Name:       "semanode",
+		Level:      hclog.LevelFromString(l.level.Value),
+		JSONFormat: l.format.Value == "json",
+		Output:     w,
+		Mutex:      new(sync.Mutex),
+		TimeFn:     func() time.Time { return time.Now().UTC() },
+	}
+	log = asynclog.New(options)
+	if options.Level != hclog.Off {
+		options.Level = min(options.Level, hclog.Info)
+	}
+	return log, asynclog.New(options).Named("audit")
+}
+
+// greet logs the version of a starting node, and variables that are not used by any command.
+func greet(cmd *cobra.Command, log hclog.Logger) {
+	b := version.Current()
+	log.Info("starting", "version", b.Version, "commit", b.Source(), "date", b.Date, "go", b.Go, "platform", b.Platform)
+	for _, warning := range settings.UnknownVariables(cmd.Root(), os.Environ()) {
+		log.Warn(warning)
+	}
+}

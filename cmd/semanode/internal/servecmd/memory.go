@@ -1,0 +1,77 @@
+package servecmd
+
+import (
+	"context"
+	"errors"
+	"math/bits"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+
+	"github.com/semanode/sema/internal/host"
+)
+
+// size is a flag that takes a number of bytes, such as 400MB or 2GiB.
+type size uint64
+
+var sizeUnits = []struct {
+	name  string
+	bytes uint64
+}{
+	{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"TiB", 1 << 40},
+	{"kB", 1e3}, {"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12}, {"B", 1}, {"", 1},
+}
+
+var errSize = errors.New("want a size, such as 400MB or 2GiB")
+
+// Set implements [pflag.Value].
+func (s *size) Set(value string) error {
+	for _, unit := range sizeUnits {
+		number, ok := strings.CutSuffix(value, unit.name)
+		if !ok {
+			continue
+		}
+		n, err := strconv.ParseUint(strings.TrimSpace(number), 10, 64)
+		high, bytes := bits.Mul64(n, unit.bytes)
+		if err != nil || high != 0 {
+			return errSize
+		}
+		*s = size(bytes)
+		return nil
+	}
+	return errSize
+}
+
+// String implements [pflag.Value]. It uses the largest unit that makes a whole number.
+func (s *size) String() string {
+	if *s == 0 {
+		return ""
+	}
+	best, unit := uint64(*s), "B"
+	for _, u := range sizeUnits {
+		if n := uint64(*s) / u.bytes; uint64(*s)%u.bytes == 0 && n < best {
+			best, unit = n, u.name
+		}
+	}
+	return strconv.FormatUint(best, 10) + unit
+}
+
+// Type implements [pflag.Value].
+func (*size) Type() string { return "size" }
+
+// memoryPeriod is how often the limit of the control group is read.
+const memoryPeriod = 10 * time.Second
+
+// limitHeap makes Go's collector keep the process within most bytes or, if that is zero, within the
+// limit of the control group, until ctx ends. It changes nothing if there is no limit, or if
+// $GOMEMLIMIT is set.
+func limitHeap(ctx context.Context, most uint64) {
+	allowed := memlimit.FromCgroup
+	if most != 0 {
+		allowed = memlimit.Limit(most)
+	}
+	// An error means that there are no control groups here, or none that can be read.
+	_, _ = memlimit.Set(memlimit.WithRatio(host.GoShare), memlimit.WithProvider(allowed), memlimit.WithRefreshInterval(ctx, memoryPeriod))
+}

@@ -1,0 +1,21 @@
+package servecmd
+
+import "testing"
+
+func TestSizes(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		text  string
+		bytes uint64 // 0 if the value is refused
+		shown string
+	}{
+		{"400MB", 400e6, "400MB"}, {"2GiB", 2 << 30, "2GiB"}, {"2 GB", 2e9, "2GB"}, {"1000", 1000, "1kB"}, {"1048577", 1048577, "1048577B"},
+		{"400M", 0, ""}, {"-1", 0, ""}, {"", 0, ""}, {"1.5GB", 0, ""}, {"99999999999TB", 0, ""},
+	} {
+		var s size
+		err := s.Set(c.text)
+		if (err == nil) != (c.bytes > 0) || uint64(s) != c.bytes || err == nil && s.String() != c.shown {
+			t.Errorf("%q: %d, %q, %v", c.text, s, s.String(), err)
+		}
+	}
+}

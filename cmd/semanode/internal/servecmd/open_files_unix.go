@@ -1,0 +1,13 @@
+//go:build unix
+
+package servecmd
+
+import "syscall"
+
+// openFileLimit returns how many files and connections the process may have open. Go has raised the soft
+// limit to the hard one at the start.
+func openFileLimit() (most uint64, known bool) {
+	var l syscall.Rlimit
+	err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l)
+	return uint64(l.Cur), err == nil // signed on some systems
+}

@@ -1,0 +1,253 @@
+// Package servecmd implements the commands that run nodes (serve, dev and demo), and config, which checks their
+// settings.
+package servecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/cmd/semanode/internal/version"
+	"github.com/semanode/sema/internal/host/tuning"
+)
+
+const serveHelp = `Serve runs one node of a cluster. When the node is ready, serve prints one line
+to stdout and notifies systemd (Type=notify). Logs go to stderr.
+
+To bootstrap a cluster, start every initial member with the same --peers, in any
+order. The cluster forms once all of them are running. Later starts may omit
+--peers. To add a node, start it with --join. With both flags, a node joins if
+it is not in --peers, or if its disk is empty and the cluster already exists.
+Before you replace a node that lost its disk, run "semanode remove".
+
+Ports that other machines can reach require TLS: --tls-cert and --tls-key for
+clients, and --peer-tls-ca between nodes. To authenticate clients, also set
+--tls-client-ca or --access-file. "semanode cert" creates certificates. The node
+reloads them when they change and on SIGHUP.
+
+Flags override environment variables, which override the --config file.
+"semanode config check" shows the source of each value, and "semanode config
+example" prints a template. Set $OTEL_EXPORTER_OTLP_ENDPOINT to export traces.
+
+On SIGTERM or SIGINT, the node transfers leadership and exits. A second signal
+stops it immediately, which may cause an election but loses no data. The exit
+code is 1 if the disk fails or stalls (restart the node or replace the disk),
+and 4 if the node was removed from the cluster (do not restart it).` + output.DocsLink + "docs/operations.md"
+
+const serveExample = `  semanode serve --id n1 --data-dir /var/lib/semanode \
+    --tls-cert n1.pem --tls-key n1-key.pem --tls-client-ca ca.pem \
+    --peer-tls-ca ca.pem --raft-addr 10.0.0.1:7373 \
+    --grpc-addr 10.0.0.1:7362 \
+    --peers n1=10.0.0.1:7373,n2=10.0.0.2:7373,n3=10.0.0.3:7373`
+
+const pageLocal = "local"
+
+// leaveTimeout is after how long the process exits, whatever still runs, once its node has ended.
+const leaveTimeout = 10 * time.Second
+
+// serveFlags are the flags of serve.
+type serveFlags struct {
+	cfg         cluster.Config
+	peers, join string
+	hosts       string
+	secure      *serveTLS
+	store       settings.Choice
+	page        settings.Choice
+	processors  int
+	debug       *debugAddrs
+	log         *logging
+}
+
+func NewServe() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "serve --id ID --data-dir DIR --raft-addr HOST:PORT --grpc-addr HOST:PORT --peers LIST",
+		Short:      "Run one node of a cluster",
+		SuggestFor: strings.Fields("join run start server node daemon agent up init bootstrap"),
+		Long:       serveHelp,
+		Example:    serveExample,
+		Args:       cobra.NoArgs,
+	}
+	s := addServeFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return s.run(cmd) }
+	return cmd
+}
+
+func addServeFlags(cmd *cobra.Command) *serveFlags {
+	s := &serveFlags{store: settings.Choice{Words: []string{string(cluster.WAL), string(cluster.BoltDB)}}, page: settings.Choice{Value: pageLocal, Words: []string{pageLocal, "on", "off"}}}
+	cfg, flags := &s.cfg, cmd.Flags()
+	flags.StringVar(&cfg.ID, "id", "", "permanent node `ID`: 1 to 64 of a-z A-Z 0-9 . _ -")
+	flags.StringVar(&cfg.DataDir, "data-dir", "", "`DIR` for the node's log, votes and snapshots")
+	flags.StringVar(&cfg.RaftAddr, "raft-addr", "", "`HOST:PORT` to listen on for other nodes")
+	flags.StringVar(&cfg.GRPCAddr, "grpc-addr", "", "`HOST:PORT` to listen on for clients")
+	flags.StringVar(&cfg.GRPCAdvertise, "grpc-advertise", "", "`HOST:PORT` that clients connect to, if it differs from --grpc-addr")
+	flags.StringVar(&s.hosts, "allowed-hosts", "", "extra host names for HTTP without TLS, `NAME,...`; *.DOMAIN matches\nsubdomains")
+	settings.AddChoice(cmd, &s.page, "page", "", "`WHEN` to serve the web UI at --grpc-addr;\n"+pageLocal+" means only on a loopback address")
+	flags.StringVar(&s.peers, "peers", "", "initial members and their Raft addresses, `ID=HOST:PORT,...`")
+	flags.StringVar(&s.join, "join", "", "Raft addresses of a cluster to join, `HOST:PORT,...`; one reachable\nnode is enough")
+	flags.StringVar(&cfg.RaftAdvertise, "raft-advertise", "", "`HOST:PORT` that other nodes connect to, if it differs from the\naddress in --peers")
+	flags.StringVar(&cfg.ClusterName, "cluster-name", "", "`NAME` that distinguishes clusters with the same peers")
+	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", cluster.ElectionTimeout,
+		"how long the leader may be silent before an election starts")
+	s.secure = addServeTLS(cmd, cfg)
+	flags.StringVar(&cfg.AccessFile, "access-file", "", "access control `FILE`, reloaded on change; without it, every client\nhas all permissions")
+	settings.AddChoice(cmd, &s.store, "log-store", "", "log `STORE` for a new --data-dir (default "+string(cluster.DefaultLogStore)+";\nan existing directory keeps its store)")
+	flags.IntVar(&s.processors, "processors", 0, "use `N` CPUs; 0 means $GOMAXPROCS if set, otherwise half of them,\nor all when the heap is large")
+	flags.Var((*size)(&cfg.MaxMemory), "max-memory", "memory limit `SIZE`, such as 400MB or 2GiB (default the smallest of\n$GOMEMLIMIT, the cgroup limit and the machine's memory)")
+	s.debug = addDebugFlags(cmd)
+	s.log = addLogging(cmd, "info")
+	flags.String(settings.ConfigFlag, "", "YAML config `FILE`; flags and environment variables override it")
+	return s
+}
+
+// settle turns the flags into a configuration, and returns all faults. It opens the TLS files,
+// which have to be closed even after an error.
+func (s *serveFlags) settle(cmd *cobra.Command, checkOnly bool) (err error) {
+	cfg := &s.cfg
+	var unreachable error
+	if cfg.GRPCAddr == "" { // only optional for embedded nodes
+		unreachable = &sema.InvalidError{Field: "grpc-addr", Limit: "HOST:PORT"}
+	}
+	cfg.Version = version.Current().Version
+	cfg.LogStore = cluster.LogStore(s.store.Value)
+	cfg.Page = s.page.Value == "on" || s.page.Value == pageLocal && onLoopback(cfg.GRPCAddr)
+	cfg.Peers, err = cluster.ParsePeers(s.peers)
+	cfg.Join = addresses(s.join)
+	cfg.AllowedHosts = addresses(s.hosts)
+	cfg.Logger, cfg.AuditLogger = s.log.loggers(cmd.ErrOrStderr())
+	files := s.secure.apply(cfg, cfg.Logger)
+	if s.secure.clients != nil {
+		settings.Of(cmd).Warn(advertise(cmd.Context(), cfg, s.secure.clients.Leaf(), net.DefaultResolver.LookupHost))
+	}
+	checked := *cfg
+	checked.Insecure = cfg.Insecure || files != nil // TLS is wanted, even if its files have faults
+	access := checkAccess(cfg.AccessFile)
+	if checkOnly { // a missing file may exist when serve runs
+		files, access = exit.AsUsage(files), exit.AsUsage(access)
+	}
+	return errors.Join(err, unreachable, settings.ValidateProcessors(s.processors), files, s.debug.validate(), access, checked.Validate())
+}
+
+func (s *serveFlags) run(cmd *cobra.Command) error {
+	exit.IgnoreBrokenPipe() // never undone, as the reason for the end is written last
+	output.MakeAsync(cmd)
+	var leave *time.Timer // set when the node has ended
+	defer func() {
+		if leave != nil {
+			leave.Stop()
+		}
+	}()
+	hangups := catchHangups()
+	defer hangups.stop()
+	defer s.secure.close()
+	if err := s.settle(cmd, false); err != nil {
+		return err
+	}
+	redirectLogs(cmd.ErrOrStderr())
+	greet(cmd, s.cfg.Logger)
+	for _, note := range settings.Of(cmd).Warnings {
+		s.cfg.Logger.Warn(note)
+	}
+	checkFiles(s.cfg)
+	hangups.reload(s.secure)
+	tuning.ProcessorsByHeap(cmd.Context(), s.processors, func(n int) {
+		s.cfg.Logger.Info("adjusted GOMAXPROCS for heap size", "processors", n)
+	})
+	tuning.HeapFloor()
+	limitHeap(cmd.Context(), s.cfg.MaxMemory)
+	provider, end, err := openTracing(cmd.Context(), os.Getenv, s.cfg.ID, s.cfg.Logger)
+	if err != nil {
+		return fmt.Errorf("tracing: %w", err)
+	}
+	defer end()
+	s.cfg.TracerProvider = provider
+	err = serve(cmd.Context(), s.cfg, s.debug, cmd.OutOrStdout())
+	code := exit.Code(err)
+	leave = time.AfterFunc(leaveTimeout, func() { os.Exit(code) }) // closing the TLS files may hang with their disk
+	return err
+}
+
+// ownFiles is how many files a node may need besides the connections of clients: for its log and
+// snapshots, and for connections of other nodes, of debug ports and of unauthenticated clients.
+const ownFiles = 3000
+
+// checkFiles warns if the process may open fewer files than it may have connections. It would then
+// refuse clients too early, and in the worst case could not open its own files.
+func checkFiles(cfg cluster.Config) {
+	want := uint64(cmp.Or(cfg.MaxConns, cluster.DefaultMaxConns)) + ownFiles
+	if most, known := openFileLimit(); known && most < want {
+		cfg.Logger.Warn("open file limit is low; raise it with LimitNOFILE= under systemd or ulimit -Hn in a shell",
+			"limit", most, "recommended", want)
+	}
+}
+
+// addresses splits a list of HOST:PORT,...
+func addresses(list string) (addrs []string) {
+	if list == "" {
+		return nil
+	}
+	for item := range strings.SplitSeq(list, ",") {
+		addrs = append(addrs, strings.TrimSpace(item))
+	}
+	return addrs
+}
+
+// checkAccess reads the access file, so that its faults are reported together with all others.
+func checkAccess(file string) error {
+	if file == "" {
+		return nil
+	}
+	control, err := access.Open(access.Config{File: file})
+	if err == nil {
+		control.Close()
+	}
+	return err
+}
+
+// serve runs a node until ctx ends. It returns an error if the node ends by itself.
+func serve(ctx context.Context, cfg cluster.Config, addrs *debugAddrs, out io.Writer) (err error) {
+	servers, err := addrs.open(ctx, cfg.Logger)
+	if err != nil {
+		return exit.UnlessInterrupted(ctx, err)
+	}
+	defer func() { err = errors.Join(err, servers.Close()) }() // last, so that they can report that the node is stopping
+	own := openOwnSocket(cfg.DataDir, servers.node.Load, cfg.Logger)
+	defer own.close()
+	if servers.registry != nil {
+		cfg.Metrics = servers.registry
+	}
+	node, err := cluster.Open(ctx, cfg)
+	if err != nil {
+		return exit.UnlessInterrupted(ctx, err)
+	}
+	defer node.Close() // idempotent
+	servers.node.Store(node)
+	own.opened()
+	if err := node.WaitReady(ctx); err == nil {
+		fmt.Fprintf(out, "node %s is ready: clients at %s, nodes at %s\n", node.ID(), cmp.Or(node.GRPCAddr(), cfg.GRPCAddr), node.RaftAdvertise())
+		notifySystemd(cfg.Logger, systemdReady)
+	}
+	select {
+	case <-ctx.Done():
+		cfg.Logger.Info("stopping", "cause", context.Cause(ctx))
+		notifySystemd(cfg.Logger, systemdStopping)
+		return node.Close()
+	case err := <-servers.failed:
+		return errors.Join(err, node.Close())
+	case <-node.Done():
+		return errors.Join(fmt.Errorf("node %s stopped: %w", node.ID(), node.Err()), node.Close())
+	}
+}

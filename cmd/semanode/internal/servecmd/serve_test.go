@@ -1,0 +1,48 @@
+package servecmd
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/internal/testutil"
+)
+
+// SIGHUP does not end a node that is still starting.
+func TestHangupWhileStarting(t *testing.T) {
+	h := catchHangups() // not parallel: the whole process gets the signal
+	defer h.stop()
+	self, err := os.FindProcess(os.Getpid())
+	must(t, err)
+	must(t, self.Signal(syscall.SIGHUP))
+	h.came <- <-h.came // the signal is kept until the files are open
+	h.reload(&serveTLS{})
+	testutil.Until(t, "the reload", func() bool { return len(h.came) == 0 })
+}
+
+func TestARemovedNodeHasAnExitCode(t *testing.T) {
+	t.Parallel()
+	if code := exit.Code(fmt.Errorf("node n1 ended: %w", cluster.ErrRemoved)); code != exit.Removed {
+		t.Errorf("it exits with %d", code)
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func expectContains(t testing.TB, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Errorf("got %q, want it to contain %q", text, part)
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package servecmd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/network/nodesocket"
+	"github.com/semanode/sema/transport"
+)
+
+// A node answers whoever may use its data directory, through a socket there: with its status, and
+// whether it lives and is ready. So "semanode status" finds the node that runs beside it, as in a
+// container, without its address, its certificates or a right to do anything.
+
+const (
+	maxOwnConns      = 16
+	ownStatusTimeout = 5 * time.Second
+	// ownSocketPeriod is how often a node tries to get its socket while another process, which may
+	// just be ending, has it, or the directory does not exist yet.
+	ownSocketPeriod = 100 * time.Millisecond
+)
+
+// ownSocket serves the socket in a node's data directory.
+type ownSocket struct {
+	dir    string
+	log    hclog.Logger
+	server *http.Server
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	mu   sync.Mutex
+	done bool // it is served, or cannot be
+}
+
+// openOwnSocket serves the socket from before the node is open, so that it can say that the node
+// is starting. node returns nil until then.
+func openOwnSocket(dir string, node func() *cluster.Node, logger hclog.Logger) *ownSocket {
+	health := cluster.NewHTTPHandler(node, prometheus.NewRegistry())
+	mux := http.NewServeMux()
+	mux.Handle("GET /livez", health)
+	mux.Handle("GET /readyz", health)
+	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) {
+		text, err := ownStatus(r.Context(), node())
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(text) // an error means that the client is gone
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	s := &ownSocket{dir: dir, log: logger, cancel: cancel, server: &http.Server{
+		Handler:           mux,
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       10 * time.Second,
+		WriteTimeout:      2 * ownStatusTimeout,
+		IdleTimeout:       time.Minute,
+		MaxHeaderBytes:    8 << 10,
+		ErrorLog:          log.New(io.Discard, "", 0),
+		ConnState:         newConnLimit(maxOwnConns).connState,
+	}}
+	_ = s.listen() // opened reports it
+	s.wg.Go(func() {
+		again := time.NewTicker(ownSocketPeriod)
+		defer again.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-again.C:
+			}
+			if s.listen() == nil {
+				return
+			}
+		}
+	})
+	return s
+}
+
+// ownStatus asks a node for the status of its cluster.
+func ownStatus(ctx context.Context, node *cluster.Node) ([]byte, error) {
+	if node == nil {
+		return nil, errors.New("the node is starting")
+	}
+	ctx, cancel := context.WithTimeout(ctx, ownStatusTimeout)
+	defer cancel()
+	c := node.Client()
+	defer c.Close()
+	st, err := c.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return protojson.Marshal(transport.StatusToWire(st))
+}
+
+// listen makes the socket and serves it, unless that is done.
+func (s *ownSocket) listen() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.done {
+		return nil
+	}
+	lis, err := nodesocket.Listen(s.dir)
+	if err != nil {
+		return err
+	}
+	s.done = true
+	s.wg.Go(func() {
+		if err := s.server.Serve(lis); !errors.Is(err, http.ErrServerClosed) {
+			s.log.Warn("status socket failed; semanode status --data-dir cannot reach this node", "error", err)
+		}
+	})
+	return nil
+}
+
+// opened is called when the node is open, and has the directory. If there can be no socket, such as
+// on some network disks, it says so, once: the node does not need it.
+func (s *ownSocket) opened() {
+	err := s.listen()
+	if err == nil || errors.Is(err, nodesocket.ErrBusy) { // whoever had the directory is about to end
+		return
+	}
+	s.mu.Lock()
+	s.done = true
+	s.mu.Unlock()
+	s.log.Warn("cannot create the status socket; semanode status --data-dir cannot reach this node", "error", err)
+}
+
+// close ends the server and removes the socket. A socket that stays does no harm, so it does not count
+// for how the node has ended.
+func (s *ownSocket) close() {
+	s.cancel()
+	s.mu.Lock()
+	s.done = true
+	s.mu.Unlock()
+	if err := s.server.Close(); err != nil {
+		s.log.Warn("cannot remove the status socket", "error", err)
+	}
+	s.wg.Wait()
+}

@@ -1,0 +1,115 @@
+package servecmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/cobra"
+
+	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/transport/tlsfiles"
+)
+
+// serveTLS has the TLS flags of serve, and the files that are watched because of them.
+type serveTLS struct {
+	cert, key, clientCA       string
+	peerCert, peerKey, peerCA string
+
+	open    []*tlsfiles.Files
+	clients *tlsfiles.Files // those of open that clients are shown; nil: none
+}
+
+func addServeTLS(cmd *cobra.Command, cfg *cluster.Config) *serveTLS {
+	flags := cmd.Flags()
+	t := &serveTLS{}
+	flags.StringVar(&t.cert, "tls-cert", "", "enable TLS for clients with this certificate `FILE`")
+	flags.StringVar(&t.key, "tls-key", "", "key `FILE` for --tls-cert")
+	flags.StringVar(&t.clientCA, "tls-client-ca", "", "require client certificates signed by this CA `FILE`; with\n--access-file, a client may present an access token instead")
+	flags.StringVar(&t.peerCA, "peer-tls-ca", "", "enable mutual TLS between nodes and verify them against this CA `FILE`")
+	flags.StringVar(&t.peerCert, "peer-tls-cert", "", "certificate `FILE` presented to other nodes; must include the name\nnode.sema (default --tls-cert)")
+	flags.StringVar(&t.peerKey, "peer-tls-key", "", "key `FILE` for --peer-tls-cert (default --tls-key)")
+	flags.BoolVar(&cfg.Insecure, "insecure", false, "allow remote connections without TLS; anyone who can reach the ports\nhas full access")
+	flags.BoolVar(&cfg.InsecureTokens, "insecure-tokens", false, "accept access tokens from remote clients without TLS, which exposes\nthem to eavesdropping; not implied by --insecure")
+	return t
+}
+
+// apply opens the files in the flags and puts them into the configuration. Call close also after an error.
+func (t *serveTLS) apply(cfg *cluster.Config, logger hclog.Logger) error {
+	var errs []error
+	open := func(what string, c tlsfiles.Config) *tlsfiles.Files {
+		c.Logger = logger.Named("tls")
+		files, err := tlsfiles.Open(c)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", what, err))
+			return nil
+		}
+		t.open = append(t.open, files)
+		return files
+	}
+	switch {
+	case t.cert != "" || t.key != "":
+		if files := open("TLS for clients (--tls-cert, --tls-key, --tls-client-ca)", tlsfiles.Config{Cert: t.cert, Key: t.key, CA: t.clientCA, Use: tlsfiles.Server,
+			Optional: cfg.AccessFile != ""}); files != nil {
+			cfg.TLS, t.clients = files.Server(), files
+		}
+	case t.clientCA != "":
+		errs = append(errs, exit.Usagef("--tls-client-ca requires --tls-cert and --tls-key"))
+	}
+	peer := tlsfiles.Config{Cert: t.peerCert, Key: t.peerKey, CA: t.peerCA, Use: tlsfiles.Node}
+	if peer.Cert == "" && peer.Key == "" {
+		peer.Cert, peer.Key = t.cert, t.key
+	}
+	switch {
+	case t.peerCA != "":
+		if files := open("TLS between nodes (--peer-tls-cert, --peer-tls-key, --peer-tls-ca)", peer); files != nil {
+			cfg.PeerTLS = files.Current
+		}
+	case t.peerCert != "" || t.peerKey != "":
+		errs = append(errs, exit.Usagef("--peer-tls-cert and --peer-tls-key require --peer-tls-ca"))
+	}
+	return errors.Join(errs...)
+}
+
+// close stops watching the files.
+func (t *serveTLS) close() {
+	for _, files := range t.open {
+		_ = files.Close() // never fails
+	}
+}
+
+// hangups catches SIGHUP, which makes a node read its TLS files again. It does so from the start of the process, as the
+// signal would end it otherwise.
+type hangups struct {
+	came    chan os.Signal
+	reloads sync.WaitGroup
+}
+
+func catchHangups() *hangups {
+	h := &hangups{came: make(chan os.Signal, 1)}
+	signal.Notify(h.came, syscall.SIGHUP)
+	return h
+}
+
+// reload reads the files again for each signal, including one that came before.
+func (h *hangups) reload(t *serveTLS) {
+	h.reloads.Go(func() {
+		for range h.came {
+			for _, files := range t.open {
+				_ = files.Reload() // it was logged
+			}
+		}
+	})
+}
+
+// stop stops that, and waits for the goroutine.
+func (h *hangups) stop() {
+	signal.Stop(h.came) // nothing is sent from here on
+	close(h.came)
+	h.reloads.Wait()
+}

@@ -1,0 +1,204 @@
+package settings
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/text/secret"
+	"github.com/semanode/sema/internal/text/textfile"
+)
+
+// configFlag names the config file, for the commands that read one.
+const ConfigFlag = "config"
+
+// maxConfigBytes is the largest size of a config file. Long ones have some kilobytes.
+const maxConfigBytes = 1 << 20
+
+// entry is a setting in a config file.
+type entry struct {
+	key, value string
+	line       int
+}
+
+// notInFile are flags that are no settings of a node, and so cannot be keys.
+var notInFile = []string{ConfigFlag, "help", "output"}
+
+// fileKeys returns the keys that a config file may have: the names of the flags.
+func FileKeys(flags *pflag.FlagSet) (keys []string) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		if !slices.Contains(notInFile, f.Name) {
+			keys = append(keys, f.Name)
+		}
+	})
+	return keys
+}
+
+// readConfig returns the content of a config file, or an error if it is too large.
+func readConfig(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the config file: %w", err)
+	}
+	defer file.Close()
+	data, err := io.ReadAll(io.LimitReader(file, maxConfigBytes+1))
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the config file: %w", err)
+	}
+	if len(data) > maxConfigBytes {
+		return nil, fmt.Errorf("%s is too large for a config file: the limit is %d bytes", path, maxConfigBytes)
+	}
+	return data, nil
+}
+
+// parseConfig parses a config file: YAML with one mapping. Its keys are names of flags, and its
+// values are what the flags accept. A flag for a list also accepts a sequence, and one for pairs a
+// mapping. Anchors, tags and further documents are refused, as nobody needs them here. It returns
+// the valid entries and all faults, joined, each with path and line.
+func parseConfig(path string, data []byte, flags *pflag.FlagSet) ([]entry, error) {
+	root, err := parseYAML(path, data)
+	if root == nil {
+		return nil, err
+	}
+	keys, seen := FileKeys(flags), map[string]int{}
+	var entries []entry
+	var faults []error
+	fault := func(line int, format string, args ...any) {
+		faults = append(faults, fmt.Errorf("%s:%d: %w", path, line, fmt.Errorf(format, args...)))
+	}
+	for i := 0; i+1 < len(root.Content); i += 2 {
+		key, value := root.Content[i], root.Content[i+1]
+		name := key.Value
+		switch {
+		case key.Kind != yaml.ScalarNode:
+			fault(key.Line, "invalid key: want the name of a setting")
+		case !slices.Contains(keys, name):
+			fault(key.Line, "unknown key %q%s", secret.Suspect(output.Clip(name)), didYouMean(name, keys))
+		case seen[name] != 0:
+			fault(key.Line, "duplicate key %q, first set on line %d", name, seen[name])
+		default:
+			seen[name] = key.Line
+			text, err := textOf(value, flags.Lookup(name))
+			if err != nil {
+				fault(value.Line, "invalid %s: %w", name, err)
+				continue
+			}
+			entries = append(entries, entry{name, text, key.Line})
+		}
+	}
+	return entries, errors.Join(faults...)
+}
+
+// parseYAML returns the mapping in a file, nil if the file is empty.
+func parseYAML(path string, data []byte) (*yaml.Node, error) {
+	data = textfile.Plain(data)
+	if fault := (*textfile.Fault)(nil); errors.As(textfile.Check(data), &fault) {
+		return nil, fmt.Errorf("%s:%d: %s", path, fault.Line, fault.Why)
+	}
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	var doc, more yaml.Node
+	if err := decoder.Decode(&doc); err == io.EOF {
+		return nil, nil
+	} else if err != nil {
+		return nil, syntaxFault(path, data, err)
+	}
+	if err := decoder.Decode(&more); err == nil {
+		return nil, fmt.Errorf("%s:%d: unexpected second YAML document: remove it", path, more.Line)
+	} else if err != io.EOF {
+		return nil, syntaxFault(path, data, err)
+	}
+	root := doc.Content[0]
+	if root.Kind == yaml.ScalarNode && root.ShortTag() == "!!null" {
+		return nil, nil
+	}
+	if root.Kind != yaml.MappingNode {
+		return nil, fmt.Errorf("%s:%d: want one setting per line, such as \"id: n1\"", path, root.Line)
+	}
+	return root, nil
+}
+
+// syntaxFault returns an error of the YAML library with path and line.
+func syntaxFault(path string, data []byte, err error) error {
+	fault := textfile.Explain(data, err)
+	return fmt.Errorf("%s:%d: %s", path, fault.Line, fault.Why)
+}
+
+// textOf returns a value in the form that its flag accepts.
+func textOf(value *yaml.Node, f *pflag.Flag) (string, error) {
+	list, pairs := shape(f)
+	switch {
+	case value.Kind == yaml.SequenceNode && list:
+		return joinItems(value.Content, func(items []*yaml.Node) (string, error) { return plainText(items[0]) }, 1)
+	case value.Kind == yaml.MappingNode && pairs:
+		return joinItems(value.Content, pairText, 2)
+	}
+	return plainText(value)
+}
+
+// shape reports whether a flag accepts a list, and whether that consists of pairs. It goes by the
+// placeholder in the usage: "HOST:PORT,..." and "ID=HOST:PORT,...".
+func shape(f *pflag.Flag) (list, pairs bool) {
+	placeholder, _ := pflag.UnquoteUsage(f)
+	list = strings.HasSuffix(placeholder, ",...") || f.Value.Type() == "stringSlice"
+	return list, list && strings.Contains(placeholder, "=")
+}
+
+// joinItems joins the items of a list into one text. Each item consists of a number of nodes.
+func joinItems(nodes []*yaml.Node, text func([]*yaml.Node) (string, error), each int) (string, error) {
+	var items []string
+	for item := range slices.Chunk(nodes, each) {
+		text, err := text(item)
+		if err == nil && strings.Contains(text, ",") {
+			err = errors.New("a list item must not contain a comma")
+		}
+		if err != nil {
+			return "", fmt.Errorf("line %d: %w", item[0].Line, err)
+		}
+		items = append(items, text)
+	}
+	return strings.Join(items, ","), nil
+}
+
+// pairText returns a key and its value in the form of flags: KEY=VALUE.
+func pairText(pair []*yaml.Node) (string, error) {
+	key, keyErr := plainText(pair[0])
+	value, err := plainText(pair[1])
+	if err := errors.Join(keyErr, err); err != nil {
+		return "", err
+	}
+	if strings.Contains(key, "=") {
+		return "", errors.New("a key must not contain =")
+	}
+	return key + "=" + value, nil
+}
+
+// plainText returns a value that is a single word or line.
+func plainText(value *yaml.Node) (string, error) {
+	switch {
+	case value.Kind == yaml.AliasNode:
+		return "", errors.New("YAML aliases are not supported: write the value, and quote it if it starts with *")
+	case value.Kind != yaml.ScalarNode:
+		return "", errors.New("want a single value")
+	case value.Style&yaml.TaggedStyle != 0:
+		return "", errors.New("YAML tags are not supported: remove the tag, or quote the value")
+	case value.ShortTag() == "!!null":
+		return "", errors.New("missing value: omit the key to use the default")
+	}
+	return value.Value, nil
+}
+
+// didYouMean returns a suggestion to append to a message about an unknown word, or "".
+func didYouMean(word string, names []string) string {
+	if near := output.NearestName(word, names); near != "" {
+		return fmt.Sprintf(": did you mean %q?", near)
+	}
+	return ""
+}

@@ -1,0 +1,127 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/internal/text/secret"
+)
+
+// freeText are the flags that take any text. It is not corrected.
+var freeText = []string{"owner", "cluster-name", "name", "prefix", "drop-prefix"}
+
+// read corrects the value of a flag. People write values as for a shell, also where no shell reads them: for "docker
+// run --env-file", in unit files, and in lists of arguments in YAML. So this removes quotes and spaces around a value
+// (around a path, quotes are refused), expands ~, and takes the usual ways to write an address.
+func (s *Sources) read(f *pflag.Flag, value string) (string, error) {
+	if err := refuseSecret(f, value); err != nil {
+		return "", err
+	}
+	if slices.Contains(freeText, f.Name) {
+		return value, nil
+	}
+	switch placeholder, _ := pflag.UnquoteUsage(f); placeholder {
+	case "FILE", "DIR":
+		path, err := s.readPath(value)
+		if err == nil && placeholder == "DIR" {
+			err = checkLink(path)
+			s.Warn(madeHere(path))
+		}
+		if err != nil {
+			path = ""
+			err = fmt.Errorf("invalid %s %q: %w", f.Name, secret.Suspect(output.Clip(value)), err)
+		}
+		return path, err
+	case "HOST:PORT", "HOST:PORT,...", "ID=HOST:PORT,...":
+		return s.readAddresses(f, Unquote(value), strings.Contains(placeholder, "="))
+	}
+	return Unquote(value), nil
+}
+
+// unquoted returns a value without spaces and quotes around it.
+func Unquote(value string) string {
+	value = strings.TrimSpace(value)
+	for _, quotes := range []string{`""`, "''", "“”", "‘’"} {
+		pair := []rune(quotes)
+		inner, first := strings.CutPrefix(value, string(pair[0]))
+		inner, last := strings.CutSuffix(inner, string(pair[1]))
+		if first && last && !strings.ContainsAny(inner, quotes) {
+			return strings.TrimSpace(inner)
+		}
+	}
+	return value
+}
+
+// readAddresses corrects an address, or a list of them. It leaves an invalid one as it is, because the components that
+// use the addresses check them and report all faults together. It keeps the reason for [settings.locate].
+func (s *Sources) readAddresses(f *pflag.Flag, value string, ids bool) (string, error) {
+	if value == "" {
+		return "", nil
+	}
+	as := hostport.Remote
+	switch f.Name {
+	case "raft-addr", "grpc-addr", "metrics-addr", "pprof-addr":
+		as = hostport.Listen
+	case "endpoints":
+		as = hostport.Dial
+	}
+	var items []string
+	for item := range strings.SplitSeq(value, ",") {
+		words := strings.Fields(item) // some people separate them by spaces
+		if len(words) == 0 {
+			words = []string{""}
+		}
+		items = append(items, words...)
+	}
+	for i, item := range items {
+		item = Unquote(item)
+		id, text, found := strings.Cut(item, "=")
+		if !ids {
+			id, text, found = "", item, true
+		}
+		if items[i] = item; item == "" || !found {
+			continue
+		}
+		if strings.Contains(text, "@") {
+			return "", fmt.Errorf("invalid %s %q: want an address without a user name or password", f.Name, secret.Hidden+text[strings.LastIndex(text, "@"):])
+		}
+		addr, err := as(text)
+		switch {
+		case err == nil && ids:
+			items[i] = id + "=" + addr
+		case err == nil:
+			items[i] = addr
+		case HasPort(text): // the components would accept it
+			return "", fmt.Errorf("invalid %s %q: %w", f.Name, secret.Suspect(output.Clip(text)), err)
+		case s.addressFaults[f.Name] == nil:
+			s.addressFaults[f.Name] = err
+		}
+		if hostport.Secure(text) && s.secure == "" {
+			s.secure = text
+		}
+	}
+	return strings.Join(items, ","), nil
+}
+
+// checkSecure refuses an address with a scheme that means TLS if no flag turns TLS on.
+func (s *Sources) checkSecure(flags *pflag.FlagSet) error {
+	if ca := flags.Lookup("tls-ca"); s.secure == "" || ca == nil || ca.Value.String() != "" {
+		return nil
+	}
+	return fmt.Errorf("invalid endpoints %q: this scheme requires TLS: set --tls-ca", output.Clip(s.secure))
+}
+
+// explain adds the reason to a fault of an address.
+func (s *Sources) explain(err error, field string) error {
+	if why := s.addressFaults[field]; why != nil && errors.Is(err, sema.ErrInvalid) {
+		return fmt.Errorf("%w (%w)", err, why)
+	}
+	return err
+}

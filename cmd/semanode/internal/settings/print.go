@@ -1,0 +1,59 @@
+package settings
+
+import (
+	"fmt"
+
+	"github.com/spf13/pflag"
+
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/text/secret"
+)
+
+// settingJSON is a setting as JSON.
+type settingJSON struct {
+	Key    string `json:"key"`
+	Value  string `json:"value"`
+	Source string `json:"source"` // "flag", "$VARIABLE", "FILE:LINE" or "default"
+}
+
+// settings prints the settings with which serve would run.
+func Print(p output.Printer, flags *pflag.FlagSet, s *Sources, warnings []string) error {
+	var all []settingJSON
+	for _, key := range FileKeys(flags) {
+		all = append(all, settingJSON{key, shown(flags.Lookup(key)), s.Source(key)})
+	}
+	if p.JSON {
+		return p.Encode(struct {
+			OK       bool          `json:"ok"`
+			Settings []settingJSON `json:"settings"`
+			Warnings []string      `json:"warnings,omitempty"` // about insecure settings
+		}{true, all, warnings})
+	}
+	t := p.Table()
+	t.Row("KEY", "VALUE", "SOURCE")
+	for _, setting := range all {
+		t.Row(setting.Key, setting.Value, setting.Source)
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	for _, warning := range warnings {
+		if err := p.Printf("warning: %s\n", warning); err != nil {
+			return err
+		}
+	}
+	_, err := fmt.Fprintln(p.W, "ok") // the last line, which scripts read
+	return err
+}
+
+// shown returns a flag's value for display.
+func shown(f *pflag.Flag) string {
+	value := f.Value.String()
+	switch placeholder, _ := pflag.UnquoteUsage(f); {
+	case value != "" && hasSecret(f):
+		return "(secret)"
+	case placeholder == "FILE" || placeholder == "DIR":
+		return secret.Hide(value)
+	}
+	return secret.Suspect(value)
+}

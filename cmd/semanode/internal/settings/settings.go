@@ -1,0 +1,173 @@
+// Package settings fills in the flags of a command from environment variables and the config file, normalizes their
+// values, and records the source of each for error messages. It also defines flags that several commands share.
+//
+// Every flag gets a variable unless it is listed in flagsOnly. The placeholder in a flag's usage (`FILE`, `DIR`,
+// `HOST:PORT`) selects how its value is normalized.
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
+	"github.com/semanode/sema/internal/text/secret"
+)
+
+// The places that a setting comes from, besides variables and files.
+const (
+	FromFlag    = "flag"
+	FromDefault = "default"
+)
+
+// settings records where the value of each flag of a command comes from. The first of these that has a value
+// counts: the flag on the command line, its environment variable, the config file if the command has one, and
+// the default.
+type Sources struct {
+	places        map[string]string // by flag, such as "$SEMANODE_ID" or "semanode.yaml:3"; none: the default
+	addressFaults map[string]error  // by flag: what is wrong with an address
+	secure        string            // an address with a scheme that means TLS, such as https
+	Warnings      []string          // warnings
+	env           func(string) string
+	base          string // the directory of the config file, while its paths are read
+}
+
+// note adds a warning, unless it is empty.
+func (s *Sources) Warn(text string) {
+	if text != "" {
+		s.Warnings = append(s.Warnings, text)
+	}
+}
+
+type settingsKey struct{}
+
+// settingsOf returns the settings of a command. They are empty before settle.
+func Of(cmd *cobra.Command) *Sources {
+	if s, ok := cmd.Context().Value(settingsKey{}).(*Sources); ok {
+		return s
+	}
+	return &Sources{}
+}
+
+// settle sets every flag that is not on the command line from its variable, or else from the config file. The
+// flag then counts as given (pflag's Changed). An empty variable counts as unset, so that an inherited one can be
+// overridden. The error is one of usage, and joins all faults.
+func Load(cmd *cobra.Command, env func(string) string) error {
+	s := &Sources{places: map[string]string{}, addressFaults: map[string]error{}, env: env}
+	cmd.SetContext(context.WithValue(cmd.Context(), settingsKey{}, s))
+	flags := cmd.Flags()
+	var faults []error
+	hasTTL := ttlGiven(flags)
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Changed {
+			faults = append(faults, s.reread(f))
+		} else if hasTTL && (f.Name == ttlFlag || f.Name == timeoutFlag) {
+			return // the other name is on the command line, which overrides this one's variable too
+		} else if name := EnvName(f.Name); FlagOnly(cmd, f.Name) == "" && env(name) != "" {
+			faults = append(faults, s.set(flags, f, env(name), "$"+name))
+		}
+	})
+	if config := flags.Lookup(ConfigFlag); config != nil && config.Value.String() != "" {
+		faults = append(faults, s.load(flags, config.Value.String()))
+	}
+	faults = append(faults, s.checkSecure(flags), mergeTTL(flags))
+	return exit.AsUsage(errors.Join(faults...))
+}
+
+// load sets the flags that have no value yet from a config file.
+func (s *Sources) load(flags *pflag.FlagSet, path string) error {
+	data, err := readConfig(path)
+	if err != nil {
+		return err
+	}
+	entries, err := parseConfig(path, data, flags)
+	faults := []error{err}
+	s.base = filepath.Dir(path)
+	for _, e := range entries {
+		if s.places[e.key] == "" {
+			faults = append(faults, s.set(flags, flags.Lookup(e.key), e.value, fmt.Sprintf("%s:%d", path, e.line)))
+		}
+	}
+	return errors.Join(faults...)
+}
+
+// reread corrects a value on the command line as [settings.read] does.
+func (s *Sources) reread(f *pflag.Flag) error {
+	s.places[f.Name] = FromFlag
+	if f.Value.Type() != "string" {
+		return nil
+	}
+	value, err := s.read(f, f.Value.String())
+	if value == f.Value.String() {
+		return err
+	}
+	return errors.Join(err, f.Value.Set(value)) // after an error the value is empty, so that no wrong file is read
+}
+
+// set sets one flag to the text that was found in a place.
+func (s *Sources) set(flags *pflag.FlagSet, f *pflag.Flag, text, place string) error {
+	value, err := s.read(f, text)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s: %w", place, err)
+	case value == "" && text != "": // the text was a pair of quotes
+		return nil
+	}
+	s.places[f.Name] = place
+	if err = flags.Set(f.Name, value); err == nil {
+		return nil
+	}
+	if hasSecret(f) { // the error contains the value
+		return fmt.Errorf("%s: invalid %s (value hidden)", place, f.Name)
+	}
+	if invalid := (*pflag.InvalidValueError)(nil); errors.As(err, &invalid) {
+		err = invalid.Unwrap()
+	}
+	return fmt.Errorf("%s: invalid %s %q: %w", place, f.Name, secret.Suspect(output.Clip(value)), secret.SuspectError(err))
+}
+
+// place returns where the value of a flag comes from.
+func (s *Sources) Source(flag string) string {
+	if place := s.places[flag]; place != "" {
+		return place
+	}
+	return FromDefault
+}
+
+// locate adds to each fault of a setting where its value comes from, unless it is on the command line, where
+// people see it.
+func (s *Sources) Locate(err error) error {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		parts := joined.Unwrap()
+		if again := errors.Join(parts...); again == nil || again.Error() != err.Error() {
+			return err // it is no plain join: its own text must not be lost
+		}
+		located := make([]error, len(parts))
+		for i, part := range parts {
+			located[i] = s.Locate(part)
+		}
+		return errors.Join(located...)
+	}
+	var invalid *sema.InvalidError
+	if !errors.As(err, &invalid) {
+		return err
+	}
+	if invalid.Field == timeoutFlag && s.places[ttlFlag] != "" {
+		invalid.Field = ttlFlag // report the name that the user wrote
+	}
+	field, _, _ := strings.Cut(strings.ToLower(invalid.Field), "[") // such as Endpoints[0] of the client's configuration, which is from --endpoints
+	err = s.explain(err, field)
+	switch place := s.Source(field); place {
+	case FromFlag, FromDefault:
+		return err
+	default:
+		return fmt.Errorf("%s: %w", place, err)
+	}
+}

@@ -1,6 +1,0 @@
-//go:build !unix
-
-package main
-
-// openFileLimit returns false: the limit is not known on this system.
-func openFileLimit() (most uint64, known bool) { return 0, false }

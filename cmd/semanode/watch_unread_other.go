@@ -1,8 +1,0 @@
-//go:build !unix
-
-package main
-
-import "os"
-
-// unread returns false: this system tells with the next write.
-func unread(*os.File) bool { return false }
