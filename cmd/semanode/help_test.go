@@ -29,6 +29,7 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 				t.Errorf("with %d columns the help of %q has other words:\n%s", width, cmd.CommandPath(), text)
 			}
 			_, flags, _ := strings.Cut(text, "\nFlags:\n")
+			flags, _, _ = strings.Cut(flags, "\n\n")
 			for line := range strings.Lines(flags) {
 				line = strings.TrimSuffix(line, "\n")
 				if utf8.RuneCountInString(line) > width {

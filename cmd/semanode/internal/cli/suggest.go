@@ -85,8 +85,8 @@ func suggestion(cmd *cobra.Command, err error) string {
 // similarCommands returns the commands below cmd that word may have meant. It tries prefixes and SuggestFor, then the
 // same one level deeper ("backup" finds "snapshot save"), and last the closest spelling.
 func similarCommands(cmd *cobra.Command, word string) (found []string) {
-	if found = cmd.SuggestionsFor(word); found != nil {
-		return found
+	if similar := cmd.SuggestionsFor(word); len(similar) > 0 {
+		return similar
 	}
 	var names []string
 	for _, sub := range cmd.Commands() {
