@@ -19,16 +19,17 @@ func DriftMargin(timeout time.Duration) time.Duration {
 	return timeout/100 + 10*time.Millisecond
 }
 
-// holdGuard renews one hold. Its lease ends with cause ErrLost when the hold is lost, or at the
-// local deadline: the time just before the last successful request was sent, plus the timeout, less
-// the margin. The cluster counts from a later time, so nobody else can hold before that.
+// holdGuard renews one hold. Its lease is canceled with cause ErrLost when the hold is lost or the
+// local deadline passes. That deadline is the time just before the last successful request was sent,
+// plus the TTL, minus [DriftMargin]. The cluster counts the TTL from a later time, so no other client
+// can acquire the lock before then.
 type holdGuard struct {
 	*lease.Lease
-	stop context.CancelFunc // stops the touches
-	done chan struct{}      // closed when the goroutine has ended
+	stop context.CancelFunc // stops the renewals
+	done chan struct{}      // closed when the renewal goroutine exits
 }
 
-// guard starts a holdGuard, with one goroutine. The caller has to call end.
+// guard starts renewing a hold in a new goroutine. The caller must call end.
 func guard(ctx context.Context, svc Service, hold Info, sent boottime.Time) *holdGuard {
 	g := &holdGuard{
 		Lease: lease.New(ctx, sent, hold.Timeout-DriftMargin(hold.Timeout), ErrLost),
@@ -40,7 +41,7 @@ func guard(ctx context.Context, svc Service, hold Info, sent boottime.Time) *hol
 	return g
 }
 
-// end stops the guard and reports whether the hold was lost before.
+// end stops the renewals and reports whether the hold had been lost.
 func (g *holdGuard) end() (lost bool) {
 	g.stop()
 	<-g.done
@@ -61,22 +62,22 @@ func (g *holdGuard) run(ctx context.Context, svc Service, hold Info) {
 		switch err := touch(ctx, svc, hold, g.Sent().Until(hold.Timeout-DriftMargin(hold.Timeout))); {
 		case err == nil:
 			if !g.Extend(sent) {
-				return // a late answer does not revive a lost hold
+				return // a late response does not revive a lost hold
 			}
-			next.Reset(sent.Until(hold.Timeout / 3)) // a slow answer has used up some of it
+			next.Reset(sent.Until(hold.Timeout / 3)) // the interval counts from the request, not the response
 		case errors.Is(err, ErrNotHeld):
 			g.Lose()
 			return
 		case g.Lost():
 			return
-		default: // no answer; the lease limits how long to retry
+		default: // transient failure; retry until the lease expires
 			next.Reset(hold.Timeout / 20)
 		}
 	}
 }
 
-// touch sends one touch, with a time limit. If svc has acquired the name again, it touches the new
-// hold; then the given one has ended.
+// touch renews the hold once, within a time limit. If svc has acquired the name again, the renewal
+// applies to the new hold, so touch returns ErrNotHeld.
 func touch(ctx context.Context, svc Service, hold Info, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

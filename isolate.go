@@ -116,7 +116,7 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 	}
 	guarded := guard(ctx, svc, hold, sent)
 	mark.OnLost(guarded.Lose)
-	if guarded.Context().Err() != nil { // work would have to stop at once, and still keep the minimum hold time
+	if guarded.Context().Err() != nil { // the work would stop at once, but a release would enforce the minimum hold time
 		mark.Stop()
 		why := ErrLost
 		if lost := guarded.end(); !lost {
@@ -130,7 +130,7 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 		switch stood, released := end(ctx, svc, name, opts.Timeout); {
 		case released == nil && stood:
 		case released == nil, errors.Is(released, ErrNotHeld):
-			lost = true // somebody else has ended it, which was not noticed until now
+			lost = true // the lock had already expired or been revoked
 		default:
 			opts.Notify(fmt.Sprintf("failed to release %q, which will expire within %v: %s", name, max(opts.Timeout, opts.AtLeast), strings.ReplaceAll(released.Error(), "\n", "; ")))
 		}
@@ -141,8 +141,8 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 	return work(guarded.Context(), hold)
 }
 
-// waitForWork acquires the semaphore. It returns the time from which the hold's timeout counts.
-// Notify is called by the calling goroutine.
+// acquireQueued acquires the semaphore by waiting in its queue. It also returns the time from which the
+// hold's local deadline counts. It calls Notify on the calling goroutine.
 func waitForWork(ctx context.Context, svc Service, name, owner string, opts IsolateOptions) (Info, boottime.Time, error) {
 	for {
 		sent := boottime.Now()
@@ -158,7 +158,7 @@ func waitForWork(ctx context.Context, svc Service, name, owner string, opts Isol
 	}
 }
 
-// waitInLine waits in line once, and reports the progress.
+// waitInQueue makes one AcquireWait call and reports its progress to Notify.
 func waitInLine(ctx context.Context, w Waiter, name, owner string, opts IsolateOptions) (Info, error) {
 	type answer struct {
 		info Info
@@ -173,14 +173,14 @@ func waitInLine(ctx context.Context, w Waiter, name, owner string, opts IsolateO
 		if answered {
 			return
 		}
-		if a := <-answers; a.err == nil { // Notify has panicked, so the work will not run
+		if a := <-answers; a.err == nil { // Notify panicked, so the work will not run
 			_ = giveBack(ctx, w, name, opts.Timeout)
 		}
 	}()
-	go func() { // ends with the wait, which ends with ctx
+	go func() { // exits when the wait returns, at the latest when ctx is canceled
 		info, err := w.AcquireWait(ctx, name, owner, opts.Timeout, func(p Place) {
 			select {
-			case <-places: // only the latest counts
+			case <-places: // drop the outdated position
 			default:
 			}
 			places <- p
@@ -214,10 +214,10 @@ func waitInLine(ctx context.Context, w Waiter, name, owner string, opts IsolateO
 	}
 }
 
-// acquireForWork tries until it has acquired the semaphore or ctx ends. It returns the time just
-// before the successful request was sent, from which the hold's local deadline counts.
+// acquirePolling retries Acquire until it succeeds or ctx is done. It also returns the time just before
+// the successful request was sent, from which the hold's local deadline counts.
 func acquireForWork(ctx context.Context, svc Service, name, owner string, opts IsolateOptions) (Info, boottime.Time, error) {
-	var holder Info // holder at the last try; zero if there was none
+	var holder Info // the result of the previous try, if any
 	for {
 		sent := boottime.Now()
 		info, err := svc.Acquire(ctx, name, owner, opts.Timeout)
@@ -260,8 +260,8 @@ func acquireForWork(ctx context.Context, svc Service, name, owner string, opts I
 	}
 }
 
-// leftBecause returns err or, if the wait ended with ctx, an error that names the holder: a
-// [HeldError] if the deadline of ctx has passed.
+// withHolder returns an error that names the holder if the wait ended because ctx is done, and err
+// otherwise. The error is a [HeldError] if the deadline of ctx has passed.
 func leftBecause(ctx context.Context, name string, holder Info, err error) error {
 	if err == nil || ctx.Err() == nil || errors.Is(err, ErrHeld) || errors.Is(err, ErrOutcomeUnknown) {
 		return err
@@ -273,10 +273,10 @@ func leftBecause(ctx context.Context, name string, holder Info, err error) error
 	return apierror.WithKind(ErrNoLeader, fmt.Errorf("%v: %w", &HeldError{Info: holder}, apierror.FromContext(ctx)))
 }
 
-// refresh touches a hold if acquiring it took long, for example because of a wait for a leader or
-// in line. It may have been granted at any time since the request was sent, and work should start
-// with most of its timeout left. If the touch fails, the hold is used as it is, or released if no
-// time is left.
+// refresh renews a hold whose acquire was slow, for example because it waited for a leader or in the
+// queue. The grant may have happened at any time since the request was sent, and the work should start
+// with most of the TTL left. If the renewal fails, the hold keeps its old deadline, or is undone if
+// that has passed.
 func refresh(ctx context.Context, svc Service, hold Info, sent boottime.Time) (boottime.Time, error) {
 	if sent.Elapsed() < hold.Timeout/3 {
 		return sent, nil
@@ -295,8 +295,8 @@ func refresh(ctx context.Context, svc Service, hold Info, sent boottime.Time) (b
 	return sent, fmt.Errorf("%q was acquired at an unknown time and could not be renewed: %w", hold.Name, err)
 }
 
-// undo releases what may have been granted, and returns the error with which Isolate ends. After
-// the release, the outcome is no longer unknown.
+// undo releases whatever may have been granted and returns the error for Isolate to return. If the
+// release succeeds, that error no longer matches ErrOutcomeUnknown.
 func undo(ctx context.Context, svc Service, name string, timeout time.Duration, why error) error {
 	if err := giveBack(ctx, svc, name, timeout); err != nil && !errors.Is(err, ErrNotHeld) {
 		return fmt.Errorf("%w (releasing it also failed: %w)", why, err)
@@ -313,19 +313,19 @@ func undo(ctx context.Context, svc Service, name string, timeout time.Duration, 
 	return apierror.WithKind(ErrNoLeader, unknown.Cause)
 }
 
-// ender is a [Service] that can report whether the hold stood until its release, as those of this
-// module do. Release cannot, since it returns no error if the semaphore is free already.
+// ender is a [Service] that can report whether the lock was still held when it was released. Release
+// cannot, because it returns nil for a free semaphore. All Services in this module implement ender.
 type ender interface {
 	End(ctx context.Context, name string) (stood bool, err error)
 }
 
-// undoer is a [Service] that can end a hold as if it had never been acquired, as those of this module
-// do. Release would leave one with a least duration standing until that is over.
+// undoer is a [Service] that can remove a hold as if it had never been acquired. Release would keep the
+// hold until its minimum hold time ends. All Services in this module implement undoer.
 type undoer interface {
 	Undo(ctx context.Context, name string) error
 }
 
-// giveBack ends whatever svc has, or may have, under the name, when the work will not run.
+// releaseUnused removes any hold that svc has or may have on name, when the work is not going to run.
 func giveBack(ctx context.Context, svc Service, name string, timeout time.Duration) error {
 	u, ok := svc.(undoer)
 	if !ok {
@@ -337,11 +337,11 @@ func giveBack(ctx context.Context, svc Service, name string, timeout time.Durati
 	return u.Undo(ctx, name)
 }
 
-// releaseWithin limits how long Isolate tries to release a hold.
+// releaseTimeout limits how long Isolate tries to release a hold.
 const releaseWithin = 10 * time.Second
 
-// end releases the semaphore, even if ctx has ended. It takes no longer than the hold's timeout, as
-// the hold has ended by itself then. stood is false if the hold is known to have ended before.
+// end releases the semaphore, even if ctx is done. It gives up after the TTL at the latest, because the
+// hold has expired by then. wasHeld is false if the hold is known to have ended earlier.
 func end(ctx context.Context, svc Service, name string, timeout time.Duration) (stood bool, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(timeout, releaseWithin))
 	defer cancel()
@@ -351,7 +351,7 @@ func end(ctx context.Context, svc Service, name string, timeout time.Duration) (
 	return true, svc.Release(ctx, name)
 }
 
-// sleep waits for d or until ctx ends.
+// sleep waits for d or until ctx is done.
 func sleep(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -114,8 +114,8 @@ type Info struct {
 	ExpiresAt, CreatedAt, UpdatedAt time.Time
 	// Waiting is the number of waiters in the queue.
 	Waiting int
-	// sharing is the zero handle for an exclusive lock. Equal values have equal handles, so
-	// programs can go on comparing Infos.
+	// sharing is the zero handle for an exclusive lock. Equal values have equal handles, which keeps
+	// Info comparable with ==.
 	sharing unique.Handle[internedSharing]
 }
 

@@ -45,8 +45,8 @@ func validateText(field, text string, max int) error {
 		Limit: fmt.Sprintf("1 to %d bytes of UTF-8 without control characters", max)}
 }
 
-// plain reports whether text is printable ASCII, as most names are. It is fast, which matters
-// because every node checks each name of each command.
+// printableASCII reports whether text is printable ASCII, as most names are. This fast path matters
+// because every node validates the name of every command.
 func plain(text string) bool {
 	for i := range len(text) {
 		if c := text[i]; c < ' ' || c > '~' {
@@ -56,8 +56,8 @@ func plain(text string) bool {
 	return true
 }
 
-// clip shortens a refused value for the error text, and makes it valid UTF-8, so that it can be
-// sent.
+// clip shortens a rejected value for an error message, and makes it valid UTF-8 so that protobuf can
+// encode it.
 func clip(text string) string {
 	const most = 64
 	if len(text) > most {

@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// apply carries out one command at the clock as it stands.
+// apply executes one command at the current cluster time.
 func (st *state) apply(c *Command) (r Result) {
 	if st.finished > 0 {
 		st.sweep(c.Name)
@@ -37,7 +37,8 @@ func (st *state) apply(c *Command) (r Result) {
 	return r
 }
 
-// acquire decides an attempt, once.
+// acquire executes an Acquire. Each attempt is decided only once, and duplicates get the recorded
+// outcome.
 func (st *state) acquire(c *Command) Result {
 	if err := sema.Validate(c.Name, c.Owner, c.Timeout); err != nil {
 		return Result{Err: err}
@@ -57,13 +58,13 @@ func (st *state) acquire(c *Command) Result {
 		return st.ticketResult(c, t)
 	}
 	r, ended := st.decide(c)
-	if r.Err == nil && r.Ticket == 0 { // it is decided
+	if r.Err == nil && r.Ticket == 0 { // an error or a ticket is not a final outcome
 		st.clients.record(client, outcome{seq: c.Attempt.Seq, status: r.Info.Status, token: r.granted(), ended: ended})
 	}
 	return r
 }
 
-// retryIsNew is true only in tests that break the promise to decide an attempt once.
+// retryIsNew reports whether to treat a retry as a new request. Only a failpoint enables this bug.
 func retryIsNew(c *Command) bool { return failpoint.On(failpoint.RetryAcquires) && !c.Wait }
 
 // granted returns the token that this result grants, or zero.
@@ -74,8 +75,8 @@ func (r Result) granted() uint64 {
 	return r.Info.Token
 }
 
-// admit refuses duplicates of finished attempts, and attempts that are too far above the lowest open one: the
-// client's record is bounded.
+// checkAttempt rejects duplicates of finished attempts. It also rejects attempts too far above the
+// lowest open one, which bounds the size of the client's record.
 func admit(c *client, a sema.Attempt) error {
 	switch {
 	case a.Seq == 0:
@@ -89,7 +90,8 @@ func admit(c *client, a sema.Attempt) error {
 	return nil
 }
 
-// decide decides an acquire. If that ends an overdue hold, it returns the hold too.
+// decide computes the result of an acquire that has no recorded outcome. If the acquire reclaims an
+// expired hold, decide also returns that hold.
 func (st *state) decide(c *Command) (Result, *hold) {
 	s, held := st.semaphores.get(c.Name)
 	if held && s.group != nil {
@@ -104,7 +106,7 @@ func (st *state) decide(c *Command) (Result, *hold) {
 		}
 		return st.grantTo(c, st.semaphores.getOrCreate(c.Name, &st.cow)), nil
 	}
-	if h := st.findAttempt(s, c.Attempt); h != nil && !retryIsNew(c) { // the client was forgotten, and its hold was not
+	if h := st.findAttempt(s, c.Attempt); h != nil && !retryIsNew(c) { // the hold outlived its client's record
 		return st.claimAgain(s, h), nil
 	}
 	if c.Wait {
@@ -113,7 +115,7 @@ func (st *state) decide(c *Command) (Result, *hold) {
 	return Result{Info: st.info(sema.OwnedBySomeoneElse, s, &s.alone)}, nil
 }
 
-// wait gives an acquire a ticket at the end of the line.
+// wait appends a ticket for the acquire to the semaphore's queue.
 func (st *state) wait(s *semaphore, c *Command) Result {
 	switch {
 	case c.Attempt.Client.IsZero(): // a retry could not find its ticket
@@ -131,7 +133,7 @@ func (st *state) wait(s *semaphore, c *Command) Result {
 	return st.ticketResult(c, t)
 }
 
-// ticketResult is the result of an acquire that has a ticket.
+// ticketResult returns the result of an acquire that is waiting with ticket t.
 func (st *state) ticketResult(c *Command, t *ticket) Result {
 	s, err := st.lineOf(c, t)
 	if err != nil {
@@ -141,7 +143,7 @@ func (st *state) ticketResult(c *Command, t *ticket) Result {
 	return Result{Info: st.info(sema.OwnedBySomeoneElse, s, h), Deadline: h.deadline, Ticket: t.number}
 }
 
-// lineOf returns the semaphore that a ticket waits for. The command must name it.
+// semaphoreOf returns the semaphore that t waits for, or an error if the command names a different one.
 func (st *state) lineOf(c *Command, t *ticket) (*semaphore, error) {
 	if t.name != c.Name {
 		return nil, &sema.InvalidError{Field: "name", Value: c.Name, Limit: "the name that this attempt is waiting for"}
@@ -150,7 +152,7 @@ func (st *state) lineOf(c *Command, t *ticket) (*semaphore, error) {
 	return s, nil
 }
 
-// holdResult is the result for the holder of a hold.
+// holdResult returns the result that the holder of h receives.
 func (st *state) holdResult(s *semaphore, h *hold) Result {
 	return Result{Info: st.info(sema.Acquired, s, h), Deadline: h.deadline}
 }
@@ -161,7 +163,8 @@ func (st *state) grantTo(c *Command, s *semaphore) Result {
 	return Result{Info: st.memberInfo(sema.Acquired, s, h, m), Deadline: h.deadline, New: true}
 }
 
-// claimAgain answers a retry whose attempt has a hold.
+// claimOnRetry returns the result of a retry whose attempt already has the hold h, and marks h as
+// claimed.
 func (st *state) claimAgain(s *semaphore, h *hold) Result {
 	if !h.claimed {
 		h = st.change(s, h, func(h *hold) { h.claimed = true })
@@ -169,7 +172,7 @@ func (st *state) claimAgain(s *semaphore, h *hold) Result {
 	return st.holdResult(s, h)
 }
 
-// change changes a hold, and returns it as it is then.
+// change applies a modification to h and returns the updated hold, which may be a copy.
 func (st *state) change(s *semaphore, h *hold, change func(*hold)) *hold {
 	st.cow.saveSemaphore(s)
 	if s.group != nil {
@@ -179,13 +182,14 @@ func (st *state) change(s *semaphore, h *hold, change func(*hold)) *hold {
 	return h
 }
 
-// decideOverdue decides an acquire whose leader saw an overdue hold. It grants nothing. Each of its three
-// answers says what became of that hold. s is nil if nobody holds the semaphore.
+// decideExpired decides an acquire for which the leader saw an expired hold. It never grants the lock.
+// The status reports whether the hold was already gone, is valid or replaced, or was reclaimed now. s
+// is nil if the semaphore is free.
 func (st *state) decideOverdue(c *Command, s *semaphore) (Result, *hold) {
 	if s == nil {
 		return Result{Info: sema.Info{Status: sema.ReleasedInTheMeanTime, Name: c.Name}}, nil
 	}
-	if h := &s.alone; h.token != c.Token || h.deadline != c.Deadline || !h.overdue(st.clock) { // another's, or touched
+	if h := &s.alone; h.token != c.Token || h.deadline != c.Deadline || !h.overdue(st.clock) { // replaced or renewed since
 		return Result{Info: st.info(sema.OwnedBySomeoneElse, s, h)}, nil
 	}
 	st.noteEnd(s, c.Token, false)
@@ -193,8 +197,8 @@ func (st *state) decideOverdue(c *Command, s *semaphore) (Result, *hold) {
 	return r, &ended
 }
 
-// repeatOutcome answers a duplicate of an attempt that was decided. It changes nothing, and gives the same
-// answer as before if that is still true.
+// replayOutcome returns the result for a duplicate of a decided attempt. It grants nothing, and repeats
+// the original result if that is still true.
 func (st *state) repeatOutcome(c *Command, o outcome) Result {
 	s, held := st.semaphores.get(c.Name)
 	switch {
@@ -204,7 +208,7 @@ func (st *state) repeatOutcome(c *Command, o outcome) Result {
 				return st.claimAgain(s, h)
 			}
 		}
-		return Result{Err: sema.ErrAttemptFinished} // granted, and ended since
+		return Result{Err: sema.ErrAttemptFinished} // the hold was granted and has ended since
 	case o.status == sema.ForcedReleased:
 		return Result{Info: st.describe(sema.ForcedReleased, c.Name, o.ended)}
 	case o.status == sema.OwnedBySomeoneElse && held && (s.line.len() > 0 || !s.fits(c.Terms)):
@@ -259,9 +263,9 @@ func (st *state) release(c *Command) Result {
 	return r
 }
 
-// releaseAttempt undoes an attempt whose client gives up, because the answer was lost or took too long. It
-// removes the attempt's ticket, or ends its hold. If the acquire arrives only later, it will be granted
-// nothing.
+// releaseAttempt undoes an attempt that its client abandoned because the response was lost or took too
+// long. It removes the attempt's ticket or ends its hold. If the acquire arrives later, it is not
+// granted.
 func (st *state) releaseAttempt(c *Command) Result {
 	if c.Attempt.Client.IsZero() {
 		return Result{Err: &sema.InvalidError{Field: "attempt.client", Value: "", Limit: "16 bytes, not all zero"}}
@@ -272,7 +276,7 @@ func (st *state) releaseAttempt(c *Command) Result {
 		if _, err := st.lineOf(c, t); err != nil {
 			return Result{Err: err}
 		}
-		by.LowestOpen = max(by.LowestOpen, t.attempt.lowestOpen()) // a leader that cancels it does not know that
+		by.LowestOpen = max(by.LowestOpen, t.attempt.lowestOpen()) // unset if the leader sent the release
 	}
 	client := st.clients.update(by, &st.cow)
 	if !client.finished(c.Attempt.Seq) {
@@ -296,7 +300,7 @@ func (st *state) releaseAttempt(c *Command) Result {
 	return Result{}
 }
 
-// leave takes a ticket out of its line. If it was the first, those behind it may fit.
+// removeWaiter removes a ticket from its queue, and grants to any waiters that it was blocking.
 func (st *state) leave(s *semaphore, t *ticket) (r Result) {
 	st.dequeue(s, t)
 	if s.group != nil {
@@ -306,9 +310,10 @@ func (st *state) leave(s *semaphore, t *ticket) (r Result) {
 	return r
 }
 
-// cancel takes back the ticket or the hold of an attempt whose client seems to be gone. The attempt is not
-// decided by that, so if the client comes back it waits again. The leader names the token of a hold only if it
-// has told nobody of it. The hold stands if its owner has learned of it in another way.
+// cancel removes the ticket or the hold of an attempt whose client appears to be gone. It records no
+// outcome, so a client that comes back can wait again. The leader sets the token only if it has not
+// reported the grant. The hold is kept if it is claimed, because its holder then learned of it in
+// another way.
 func (st *state) cancel(c *Command) Result {
 	s, held := st.semaphores.get(c.Name)
 	if !held {
@@ -330,7 +335,8 @@ func (st *state) cancel(c *Command) Result {
 	return r
 }
 
-// expire ends an overdue hold. If it was touched or released since the leader saw it, nothing happens.
+// expire reclaims an expired hold. It does nothing if the hold was renewed or released after the leader
+// saw it.
 func (st *state) expire(c *Command) Result {
 	s, held := st.semaphores.get(c.Name)
 	if !held {
@@ -348,8 +354,8 @@ func (st *state) expire(c *Command) Result {
 	return r
 }
 
-// expireForLine ends the overdue holds that keep out the head of the line. What that takes may have changed since the
-// leader looked, so it is decided here.
+// expireForQueue reclaims the expired holds that block the first waiter. It selects them itself,
+// because the state may have changed since the leader proposed the command.
 func (st *state) expireForLine(s *semaphore) Result {
 	if s.line.len() == 0 || st.budget == 0 {
 		return Result{}
@@ -358,7 +364,8 @@ func (st *state) expireForLine(s *semaphore) Result {
 	return r
 }
 
-// forceRelease ends the hold with this token, so that a duplicate of the command cannot end a later hold.
+// forceRelease ends the hold with the command's token. The token keeps a duplicate of the command from
+// ending a later hold.
 func (st *state) forceRelease(c *Command) Result {
 	s, held := st.semaphores.get(c.Name)
 	if !held {
@@ -372,7 +379,7 @@ func (st *state) forceRelease(c *Command) Result {
 	return r
 }
 
-// forceEnd ends a hold and describes it.
+// forceEnd ends a hold that its holder has not released. The result describes the ended hold.
 func (st *state) forceEnd(s *semaphore, token uint64) (hold, Result) {
 	h, r := st.end(s, token)
 	r.Info = st.describe(sema.ForcedReleased, s.name, &h)
@@ -380,7 +387,7 @@ func (st *state) forceEnd(s *semaphore, token uint64) (hold, Result) {
 	return h, r
 }
 
-// query returns the hold with this token or, if there is none, the oldest.
+// query returns the hold with the command's token or, if there is no such hold, the oldest one.
 func (st *state) query(c *Command) Result {
 	s, held := st.semaphores.get(c.Name)
 	if !held {
@@ -393,7 +400,7 @@ func (st *state) query(c *Command) Result {
 	return Result{Info: st.info(sema.OwnedBySomeoneElse, s, h), Deadline: h.deadline}
 }
 
-// updateClient notes that the client of a command is alive, and which answers it has.
+// updateClient marks the command's client as active and discards the outcomes that it has acknowledged.
 func (st *state) updateClient(c *Command) {
 	if !c.Attempt.Client.IsZero() {
 		st.clients.update(c.Attempt, &st.cow)

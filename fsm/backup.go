@@ -45,7 +45,7 @@ func (m *Machine) Facts() Facts {
 	return m.facts()
 }
 
-// facts is Facts for those who have the lock.
+// facts implements Facts. The caller must hold m.mu.
 func (m *Machine) facts() Facts {
 	st := m.state
 	return Facts{
@@ -103,7 +103,7 @@ type Succession struct {
 func (m *Machine) Succeed(s Succession) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.state.lastToken > math.MaxInt64 { // where the lowest would run over
+	if m.state.lastToken > math.MaxInt64 { // NextGeneration could overflow
 		return malformed("last token %d exceeds the maximum of %d", m.state.lastToken, uint64(math.MaxInt64))
 	}
 	if lowest := NextGeneration(m.state.lastToken); s.Generation < lowest || s.Generation > MaxGeneration {
@@ -134,7 +134,7 @@ func (m *Machine) Drop(prefixes ...string) {
 	m.bytes.Store(m.state.bytes())
 }
 
-// dropUnder ends the holds on names that start with prefix, and leaves nobody in line for them.
+// dropPrefix removes the holds and queues of all names that start with prefix.
 func (st *state) dropUnder(prefix string) {
 	var drop []*semaphore
 	st.semaphores.ascend(prefix, func(name string, s *semaphore) bool {

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// What commands do to those who hold on terms, see [group].
+// This file implements commands on semaphores whose holders have lock options. See [group].
 
 // MaxEffects is the maximum number of holds that one entry ends or grants, beyond one of each per
 // command. Processing that many takes about a millisecond. The rest is deferred to the next entry,
@@ -21,13 +21,14 @@ const MaxEffects = 256
 // granted.
 const NoHold = math.MaxUint64
 
-// memberAttempt is the key by which the hold of an attempt is found in a group.
+// memberAttempt is the key under which [state] indexes the members of groups by attempt.
 type memberAttempt struct {
 	in *semaphore
 	attemptID
 }
 
-// findAttempt returns the hold that this attempt was granted, or nil. The zero value of a client is nobody's.
+// findAttempt returns the hold that was granted to an attempt, or nil. An attempt without a client ID
+// matches no hold.
 func (st *state) findAttempt(s *semaphore, a sema.Attempt) *hold {
 	switch {
 	case a.Client.IsZero():
@@ -44,13 +45,14 @@ func (st *state) findAttempt(s *semaphore, a sema.Attempt) *hold {
 	return nil
 }
 
-// isFinished reports whether a hold was released, and lasts until its deadline.
+// isFinished reports whether h was released but is kept until its minimum hold time ends.
 func (s *semaphore) isFinished(h *hold) bool {
 	m := s.member(h.token)
 	return m != nil && m.finished
 }
 
-// decideBeside decides an acquire where others hold on terms. If that ends overdue holds, it returns the first.
+// decideGroup is decide for a semaphore that is held by a group. If it reclaims expired holds, it
+// returns the first one.
 func (st *state) decideBeside(c *Command, s *semaphore) (Result, *hold) {
 	if h := st.findAttempt(s, c.Attempt); h != nil && !retryIsNew(c) {
 		if s.isFinished(h) {
@@ -59,7 +61,7 @@ func (st *state) decideBeside(c *Command, s *semaphore) (Result, *hold) {
 		return st.claimAgain(s, h), nil
 	}
 	named := c.Token != 0 && !c.Wait
-	over := s.group.over(st.clock) != nil // there were too many to end them all in this entry
+	over := s.group.over(st.clock) != nil // this entry had no budget left to remove them all
 	switch {
 	case (s.line.len() == 0 || failpoint.On(failpoint.Overtaking)) && s.fits(c.Terms):
 		if c.Token == NoHold {
@@ -91,8 +93,8 @@ func (st *state) decideBeside(c *Command, s *semaphore) (Result, *hold) {
 	return Result{Info: st.info(sema.OwnedBySomeoneElse, s, s.first())}, nil
 }
 
-// endInTheWay ends the overdue holds that keep somebody out who wants in on these terms. It returns the first of them, if
-// there are any.
+// evictBlockers reclaims the expired holds that block a request with the given lock options. It returns
+// the first hold that it ended, if any.
 func (st *state) endInTheWay(s *semaphore, wants sema.Terms) (first hold, r Result, ended bool) {
 	out := s.group.inTheWay(wants, st.clock, st.budget)
 	if len(out) == 0 {
@@ -109,7 +111,8 @@ func (st *state) endInTheWay(s *semaphore, wants sema.Terms) (first hold, r Resu
 	return first, r, true
 }
 
-// alsoEnd ends a hold besides what the command is about.
+// endExtra ends a hold in addition to the command's own effect. It charges the entry's budget and
+// reports the hold in [Result.More].
 func (st *state) alsoEnd(s *semaphore, m *member) {
 	st.budget--
 	before := len(st.more)
@@ -136,7 +139,8 @@ func (st *state) finish(s *semaphore, m *member) Result {
 	return Result{Finished: true, Deadline: m.deadline}
 }
 
-// sweep ends the finished holds of a semaphore whose time is over.
+// removeElapsed removes a semaphore's finished holds whose minimum hold time has elapsed, as far as the
+// entry's budget allows.
 func (st *state) sweep(name string) {
 	s, held := st.semaphores.get(name)
 	for held && s.group != nil && st.budget > 0 {
@@ -148,8 +152,9 @@ func (st *state) sweep(name string) {
 	}
 }
 
-// goOn begins an entry that may end or grant so many holds besides one for each command. It serves the lines that the
-// entry before has left. The one with the oldest ticket comes first, so that this depends on nothing but the state.
+// beginEntry sets the entry's budget (see [MaxEffects]) and continues the grants that earlier entries
+// deferred. It serves the queue with the oldest ticket first, so that the order depends only on the
+// replicated state.
 func (st *state) goOn(budget int) {
 	st.budget = budget
 	if len(st.unserved) == 0 {
@@ -172,9 +177,9 @@ func (st *state) goOn(budget int) {
 	}
 }
 
-// endEntry reports whether the entry leaves somebody in line who could be granted a hold at once.
+// endEntry reports whether any grant was deferred to the next entry.
 func (st *state) endEntry() (unserved bool) {
-	if len(st.unserved) > 0 { // those who were in line may have gone since
+	if len(st.unserved) > 0 { // the waiters may have left or become blocked since
 		st.unserved = slices.DeleteFunc(st.unserved, func(s *semaphore) bool { return s.line.len() == 0 || !s.fits(s.line.first.terms) })
 	}
 	return len(st.unserved) > 0
@@ -235,7 +240,8 @@ func (st *state) removeMember(s *semaphore, token uint64) (_ hold, finished bool
 	return m.hold, m.finished
 }
 
-// change replaces a member by a copy with other times, or one that is finished.
+// change replaces a member with a modified copy. The function may change only its times and its claimed
+// and finished flags.
 func (g *group) change(token uint64, change func(*member)) *member {
 	old := g.find(token)
 	m := *old
@@ -249,6 +255,6 @@ func (g *group) change(token uint64, change func(*member)) *member {
 		g.byEnd.Delete(old)
 	}
 	g.byEnd.Set(&m)
-	g.working.Set(entry[uint64, *member]{token, &m}) // a finished one never changes again
+	g.working.Set(entry[uint64, *member]{token, &m}) // finished members never change
 	return &m
 }

@@ -8,30 +8,29 @@ import (
 	"github.com/semanode/sema"
 )
 
-// client is what the machine remembers of one client: how those attempts were decided whose answers it
-// may still be waiting for.
+// client is the record of one client. It holds the outcomes that the client has not acknowledged yet.
 type client struct {
 	lowestOpen uint64
-	// outcomes of the attempts from lowestOpen on, in ascending order of seq. A snapshot may share the
-	// slice, so its elements never change: they are cut off at the front, added at the end or, when they
-	// come out of order, copied into a new slice.
+	// outcomes holds the decided attempts from lowestOpen on, in ascending order of seq. A snapshot may
+	// share the slice, so elements are never modified: they are dropped from the front or appended, and
+	// an insertion in the middle copies the slice.
 	outcomes   []outcome
-	changed    lastChange // belongs to copyOnWrite
-	endedBytes uint32     // memory of the holds in outcomes
+	changed    lastChange // maintained by copyOnWrite
+	endedBytes uint32     // memory used by the ended holds in outcomes
 }
 
-// outcome is how an attempt was decided.
+// outcome is the recorded result of an attempt.
 type outcome struct {
 	seq    uint64
 	status sema.Status
-	token  uint64 // granted, if status is Acquired
-	ended  *hold  // the hold that was ended, if status is ForcedReleased
+	token  uint64 // the granted token, if status is Acquired
+	ended  *hold  // the reclaimed hold, if status is ForcedReleased
 }
 
-// finished reports whether the client has said that it has this answer.
+// finished reports whether the client has acknowledged the attempt's outcome.
 func (c *client) finished(seq uint64) bool { return seq < c.lowestOpen }
 
-// outcome returns how the attempt was decided, if it was.
+// outcome returns the attempt's outcome, if one is recorded.
 func (c *client) outcome(seq uint64) (outcome, bool) {
 	i, decided := c.find(seq)
 	if !decided {
@@ -40,12 +39,12 @@ func (c *client) outcome(seq uint64) (outcome, bool) {
 	return c.outcomes[i], true
 }
 
-// find returns where the attempt's outcome is or belongs.
+// find returns the index of the attempt's outcome, or the index at which to insert it.
 func (c *client) find(seq uint64) (i int, decided bool) {
 	return slices.BinarySearchFunc(c.outcomes, seq, func(o outcome, seq uint64) int { return cmp.Compare(o.seq, seq) })
 }
 
-// forgetBelow forgets the outcomes that the client says it has.
+// forgetBelow discards the outcomes of attempts below lowestOpen.
 func (c *client) forgetBelow(lowestOpen uint64) {
 	if lowestOpen <= c.lowestOpen {
 		return
@@ -61,9 +60,10 @@ func (c *client) forgetBelow(lowestOpen uint64) {
 	}
 }
 
-// record remembers the outcome of an attempt that has none yet. If the attempt is finished by now, it does
-// nothing: an acquire that ends an overdue hold grants it to the head of the line first, and if that is
-// another attempt of the same client, recordGrant may have moved lowestOpen beyond this one.
+// record stores the outcome of an attempt that has none yet. It does nothing if the attempt has become
+// finished during its own command. That happens when an acquire reclaims an expired hold and the lock
+// goes to a waiter of the same client, because recordGrant can then advance lowestOpen past this
+// attempt.
 func (c *client) record(o outcome) {
 	if c.finished(o.seq) {
 		return
@@ -77,8 +77,8 @@ func (c *client) record(o outcome) {
 	c.outcomes = slices.Concat(c.outcomes[:i], []outcome{o}, c.outcomes[i:])
 }
 
-// recordGrant remembers that a ticket was granted. A client that was forgotten while it waited is created
-// again.
+// recordGrant stores the outcome of a granted ticket. It recreates the client's record if that was
+// discarded during the wait.
 func (cs *clients) recordGrant(a attemptID, token uint64, cow *copyOnWrite) {
 	c := cs.update(sema.Attempt{Client: a.client, LowestOpen: a.lowestOpen()}, cow)
 	if _, decided := c.outcome(a.seq); decided {
@@ -87,13 +87,13 @@ func (cs *clients) recordGrant(a attemptID, token uint64, cow *copyOnWrite) {
 	cs.record(c, outcome{seq: a.seq, status: sema.Acquired, token: token})
 }
 
-// clients are kept in two generations. A client that sends a command is moved to the young one. Each time
-// the clock reaches rotateAt, the old generation is forgotten and the young one becomes the old one. So
-// silent clients are forgotten without a list in the order of their last commands.
+// clients holds the client records in two generations. Any command moves its client to the young
+// generation. When the clock reaches rotateAt, the old generation is discarded and the young one
+// becomes old. This expires inactive clients without maintaining an LRU list.
 type clients struct {
 	young, old generation
-	rotateAt   Time // nextRotation of the clock
-	// youngSize and oldSize are those of all clients of a generation.
+	rotateAt   Time // equals nextRotation(clock)
+	// youngSize and oldSize are the memory used by each generation.
 	youngSize, oldSize uint64
 }
 
@@ -107,25 +107,25 @@ func newGeneration() generation {
 	return newOrderedMap(func(a, b entry[sema.ClientID, *client]) bool { return bytes.Compare(a.key[:], b.key[:]) < 0 })
 }
 
-// rotate forgets clients that have been silent for too long.
+// rotate discards the clients that have been inactive for too long.
 func (cs *clients) rotate(now Time) {
 	if now < cs.rotateAt {
 		return
 	}
 	cs.old, cs.young = cs.young, newGeneration()
 	cs.oldSize, cs.youngSize = cs.youngSize, 0
-	if now >= cs.rotateAt.Add(ClientRetention) { // two rotations at once
+	if now >= cs.rotateAt.Add(ClientRetention) { // two or more rotations are due
 		cs.old, cs.oldSize = newGeneration(), 0
 	}
 	cs.rotateAt = nextRotation(now)
 }
 
-// nextRotation is the first multiple of ClientRetention after now. If it were counted from the entry that
-// causes the rotation, a client could be remembered for longer than two periods.
+// nextRotation returns the first multiple of ClientRetention after now. Counting from the entry that
+// triggers a rotation instead could keep a client for more than two periods.
 func nextRotation(now Time) Time { return (now - now%Time(ClientRetention)).Add(ClientRetention) }
 
-// update notes that a client has sent a command. It forgets the outcomes that the client has, and returns its
-// record for changes, which it creates if there is none. The attempt must have a client.
+// update marks a client as active, discards the outcomes that it has acknowledged, and returns its
+// record, which the caller may modify. It creates the record if necessary. a.Client must not be zero.
 func (cs *clients) update(a sema.Attempt, cow *copyOnWrite) *client {
 	c, young := cs.young.get(a.Client)
 	if !young {
@@ -148,14 +148,14 @@ func (cs *clients) update(a sema.Attempt, cow *copyOnWrite) *client {
 	return c
 }
 
-// record remembers how an attempt was decided. The command must have called update before.
+// record stores an attempt's outcome. c must have been returned by update during the same command.
 func (cs *clients) record(c *client, o outcome) {
 	cs.youngSize -= c.size()
 	c.record(o)
 	cs.youngSize += c.size()
 }
 
-// get returns what is remembered of a client, or nil.
+// get returns a client's record, or nil.
 func (cs *clients) get(id sema.ClientID) *client {
 	if c, young := cs.young.get(id); young {
 		return c

@@ -9,11 +9,10 @@ import (
 	"github.com/semanode/sema/internal/protoenc"
 )
 
-// The layout of a log entry: one byte format version, four bytes CRC-32C of the
-// body (little endian), body: a sema.log.v1.Batch, see proto/sema/log/v1/log.proto.
-// It is decoded by hand because the generated decoder skips what it does not
-// know and allocates before it has looked; TestCodecMatchesSchema holds the two
-// against each other.
+// A log entry consists of a one-byte format version, the CRC-32C of the body (four bytes,
+// little-endian) and the body, which is a sema.log.v1.Batch (see proto/sema/log/v1/log.proto). The
+// codec is written by hand because the generated decoder skips unknown fields and allocates before it
+// validates. TestCodecMatchesSchema checks that the two agree.
 const (
 	batchVersion    = 1
 	batchHeaderSize = 5
@@ -40,7 +39,7 @@ func tooNewf(format string, args ...any) error { return tooNew{fmt.Sprintf(forma
 
 func (e tooNew) Error() string { return fmt.Sprintf("%v: %s", ErrTooNew, e.what) }
 
-// Is implements what [errors.Is] asks for.
+// Is reports whether target is [ErrTooNew] or [ErrMalformed].
 func (e tooNew) Is(target error) bool { return target == ErrTooNew || target == ErrMalformed }
 
 // AppendBatch appends the encoded batch to dst. It rejects any batch that [DecodeBatch] would
@@ -78,7 +77,7 @@ func AppendBatch(dst []byte, b Batch) ([]byte, error) {
 // fields or kinds, values over the limits, or a non-canonical encoding.
 func DecodeBatch(entry []byte) (Batch, error) { return decodeBatch(entry, nil) }
 
-// decodeBatch appends the commands to buf, which the caller may use again.
+// decodeBatch is like DecodeBatch but reuses buf for the commands.
 func decodeBatch(entry []byte, buf []Command) (Batch, error) {
 	b := Batch{Commands: buf[:0]}
 	if len(entry) < batchHeaderSize || len(entry) > MaxBatchBytes {

@@ -69,8 +69,8 @@ func (k Kind) known() bool { return k >= Acquire && k <= Cancel }
 type Command struct {
 	Kind    Kind
 	Name    string
-	Owner   string        // Acquire: the TTL
-	Timeout time.Duration // Acquire
+	Owner   string        // Acquire
+	Timeout time.Duration // Acquire: the TTL
 	// Token identifies a hold. In an Acquire, Token and Deadline identify the expired hold that the
 	// leader saw, and are zero if there is none.
 	Token    uint64
@@ -90,8 +90,8 @@ type Command struct {
 	Terms *sema.Terms
 }
 
-// check holds a command to what the format can carry, which is less than a
-// valid command: what the commands of a batch ask for is for Apply to judge.
+// check returns an error if the log format cannot represent c. It does not validate the request itself;
+// Apply does that.
 func (c *Command) check() error {
 	switch {
 	case !c.Kind.known():

@@ -1,22 +1,22 @@
 package fsm
 
-// copyOnWrite keeps old values for the snapshots that are being written.
+// copyOnWrite preserves old values for the snapshots that are being written.
 //
-// A snapshot is written beside later entries, and shares the semaphores and the clients with the
-// state, which changes them in place. So before the first change of each since the latest capture, the
-// state saves a copy of the old value with that capture. That costs a command a copy of one value,
-// however many there are.
+// A snapshot is written while later entries are applied, and it shares semaphores and clients with the
+// state, which modifies them in place. Before the first modification of a value since the latest
+// capture, the state therefore saves a copy of it in that capture. A command pays only for copying the
+// values that it modifies, regardless of the size of the state.
 type copyOnWrite struct {
 	epoch  uint32   // number of the latest capture
-	newest *capture // nil if none is open
-	open   int      // how many captures are not released
+	newest *capture // nil if no capture is open
+	open   int      // number of captures that have not been released
 }
 
-// lastChange says during which epoch a semaphore or a client was changed last and, if a capture was
-// open then, in which slot of that capture its old value is.
+// lastChange holds the epoch in which a semaphore or client was last modified. If a capture was open at
+// the time, slot is the index of the previous value in that capture.
 type lastChange struct{ epoch, slot uint32 }
 
-// newChange returns the lastChange of something that is created now, which has no old value.
+// newChange returns the lastChange for a newly created value.
 func (cow *copyOnWrite) newChange() lastChange { return lastChange{epoch: cow.epoch} }
 
 // saveSemaphore must be called before a semaphore is changed.
@@ -43,7 +43,7 @@ func (cow *copyOnWrite) saveClient(c *client) {
 	}
 }
 
-// addCapture begins a new epoch: from now on old values are saved with this capture.
+// addCapture starts a new epoch. From now on, old values are saved in c.
 func (cow *copyOnWrite) addCapture(c *capture) {
 	if cow.newest != nil {
 		cow.newest.next = c
@@ -54,32 +54,32 @@ func (cow *copyOnWrite) addCapture(c *capture) {
 	cow.open++
 }
 
-// releaseCapture forgets the saved values once no capture is open any more. Until then all are kept,
-// because an older capture also reads those that were saved with later ones.
+// releaseCapture drops the saved values when the last open capture is released. All are kept until
+// then, because an older capture also reads values that were saved in later ones.
 func (cow *copyOnWrite) releaseCapture() {
 	if cow.open--; cow.open == 0 {
 		cow.newest = nil
 	}
 }
 
-// savedValues are the old values of semaphores, or of clients, by slot. They are kept in pieces of fixed
-// length that never move. A map or a single slice would copy everything whenever it is full, while all
-// commands wait.
+// savedValues stores the old values of semaphores or clients by slot, in fixed-size chunks that never
+// move. A map or a single slice would copy everything as it grows, and block all commands meanwhile.
 type savedValues[T any] struct{ pieces [][]T }
 
-// savedHolders are the old holders of a semaphore, and its lastChange at that time.
+// savedHolders holds a semaphore's previous holders and its lastChange at that time.
 type savedHolders struct {
 	holders
 	changed lastChange
 }
 
-// holders are those of a semaphore at one moment. Nobody changes them any more.
+// holders is an immutable copy of a semaphore's holders.
 type holders struct {
 	alone             hold
 	working, finished tree[uint64, *member] // nil if there is no group
 }
 
-// holders returns the present ones. With a group it writes to that, as a copy of a tree does.
+// holders returns a copy of the current holders. Copying a group's trees writes to them, so the caller
+// must hold the write lock.
 func (s *semaphore) holders() holders {
 	if s.group == nil {
 		return holders{alone: s.alone}
@@ -87,7 +87,7 @@ func (s *semaphore) holders() holders {
 	return holders{working: s.group.working.Copy(), finished: s.group.finished.Copy()}
 }
 
-// savedPiece is the length of a piece.
+// chunkSize is the number of values in a chunk of [savedValues].
 const savedPiece = 128
 
 func (l *savedValues[T]) save(value T) (slot uint32) {
@@ -102,9 +102,9 @@ func (l *savedValues[T]) save(value T) (slot uint32) {
 
 func (l *savedValues[T]) at(slot uint32) *T { return &l.pieces[slot/savedPiece][slot%savedPiece] }
 
-// holdersOf returns the holders of a semaphore as they were at the capture: those that were saved at the
-// first change since, or the present ones if there was no change. Then, if they are a group, they have to be
-// saved first, and ok is false.
+// holdersOf returns the holders that s had at the time of the capture. They are the ones saved by the
+// first modification since then, or the current ones if s is unchanged. For an unchanged group, ok is
+// false and the caller must save the group first.
 func (c *capture) holdersOf(s *semaphore) (h *holders, ok bool) {
 	if s.changed.epoch < c.epoch {
 		return &holders{alone: s.alone}, s.group == nil
@@ -116,7 +116,7 @@ func (c *capture) holdersOf(s *semaphore) (h *holders, ok bool) {
 	return &was.holders, true
 }
 
-// clientOf returns a client as it was at the capture.
+// clientOf returns a client's record as it was at the time of the capture.
 func (c *capture) clientOf(now *client) client {
 	record := *now
 	for record.changed.epoch >= c.epoch {
@@ -125,7 +125,7 @@ func (c *capture) clientOf(now *client) client {
 	return record
 }
 
-// at returns the capture with which an epoch began: this one or a later one.
+// at returns the capture that started the given epoch, which is c or a later one.
 func (c *capture) at(epoch uint32) *capture {
 	for c.epoch != epoch {
 		c = c.next

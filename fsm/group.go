@@ -12,24 +12,26 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// group are the holders of a semaphore that hold on terms: beside each other, or for a least time. It is never
-// empty. Every operation costs O(log n) with n holders, unless it says more.
+// A group holds the holders of a semaphore that were granted with lock options: concurrent holders, or
+// holders with a minimum hold time. It is never empty. With n holders, operations take O(log n) unless
+// documented otherwise.
 type group struct {
 	load
-	working  tree[uint64, *member]  // by token, which is the order of their grants
-	finished tree[uint64, *member]  // likewise: released, and kept until their deadline
-	byEnd    *btree.BTreeG[*member] // all: the finished ones first, each in the order of their deadlines
+	working  tree[uint64, *member]  // unreleased members by token, which is grant order
+	finished tree[uint64, *member]  // released members by token, kept until their deadline
+	byEnd    *btree.BTreeG[*member] // all members by deadline, finished ones first
 	slots    slotSet
 	fences   fences
 }
 
-// member is a hold on terms. It is never changed, but replaced by a changed copy: snapshots share it.
+// A member is a hold with lock options. Snapshots share members, so a member is replaced rather than
+// modified.
 type member struct {
-	hold                // its deadline is the end of its least duration once it is finished
+	hold                // once the member is finished, its deadline equals until
 	terms    sema.Terms // canonical
-	until    Time       // the end of its least duration
-	finished bool       // it was released before that
-	slots    []uint16   // ascending, as many as it weighs; none if it is shared
+	until    Time       // the end of the minimum hold time
+	finished bool       // released before the minimum hold time ended
+	slots    []uint16   // ascending; one per permit taken, and none for a shared lock
 	fenceID  uint64     // the first number of fence
 	fence    string     // see [fences.next]
 }
@@ -57,7 +59,7 @@ func (g *group) find(token uint64) *member {
 	return e.value
 }
 
-// oldest returns the first working member, or the first finished one if nobody works.
+// oldest returns the oldest active member or, if there is none, the oldest finished one.
 func (g *group) oldest() *member {
 	if e, ok := g.working.Min(); ok {
 		return e.value
@@ -66,7 +68,7 @@ func (g *group) oldest() *member {
 	return e.value
 }
 
-// ascend visits the members from behind a token on, in the order of their grants, until visit returns false.
+// ascend visits the members with tokens above after, in grant order, until visit returns false.
 func (g *group) ascend(after uint64, visit func(*member) bool) {
 	if after == math.MaxUint64 {
 		return
@@ -113,7 +115,7 @@ func (g *group) remove(token uint64) *member {
 	return m
 }
 
-// over returns a finished member whose time is over, or nil.
+// firstElapsed returns a finished member whose minimum hold time has elapsed, or nil.
 func (g *group) over(now Time) *member {
 	if m, ok := g.byEnd.Min(); ok && m.finished && m.overdue(now) {
 		return m
@@ -121,8 +123,9 @@ func (g *group) over(now Time) *member {
 	return nil
 }
 
-// at returns the load without the finished members whose time is over. known is false if there are more of them than an
-// entry ends. Then it is not worth looking at them all: the log has to decide, and ends some of them first.
+// loadAt returns the load without the finished members whose minimum hold time has elapsed by now. If
+// there are more of those than one entry can remove, it stops early and known is false. The request
+// must then go through the log, which removes some of them first.
 func (g *group) at(now Time) (rest load, known bool) {
 	if g.over(now) == nil {
 		return g.load, true
@@ -138,9 +141,10 @@ func (g *group) at(now Time) (rest load, known bool) {
 	return rest, true
 }
 
-// inTheWay returns the overdue holds that have to end so that somebody on these terms gets in: no more than it takes,
-// those that are overdue for the longest first, and none if that is not enough, or if none has to end. There are limit
-// at most, and then it takes more. Finished members whose time is over do not count.
+// blockers returns the expired holds to reclaim so that a request with options t can be granted. It
+// selects them in order of deadline and stops as soon as the request fits, or at limit, in which case
+// more may be needed. It returns nil if the request already fits, or would not fit even without all
+// expired holds. Finished members whose minimum hold time has elapsed are treated as gone.
 func (g *group) inTheWay(t sema.Terms, now Time, limit int) (out []*member) {
 	rest, known := g.at(now)
 	if !known || rest.fits(t) || !g.enough(t, now) {
@@ -156,7 +160,8 @@ func (g *group) inTheWay(t sema.Terms, now Time, limit int) (out []*member) {
 	return out
 }
 
-// ending ranges over the finished members, or the others, whose deadline has passed, in the order of deadlines.
+// expiredMembers iterates over the finished or the active members whose deadline has passed, in order
+// of deadline.
 func (g *group) ending(finished bool, now Time) func(func(*member) bool) {
 	return func(yield func(*member) bool) {
 		g.byEnd.Ascend(&member{finished: finished}, func(m *member) bool {
@@ -165,8 +170,9 @@ func (g *group) ending(finished bool, now Time) func(func(*member) bool) {
 	}
 }
 
-// enough reports whether somebody on these terms would get in if all ended whose deadline has passed. It looks at those
-// who stay, until they take more than there is. If anybody tolerates a certain number, there are no more than that.
+// fitsWithoutExpired reports whether a request with options t would fit if all expired members were
+// removed. It adds up the unexpired members until they exceed the permit limit, so any such limit also
+// bounds the work.
 func (g *group) enough(t sema.Terms, now Time) bool {
 	weight, permits := int64(weightOf(t)), permitsOf(t)
 	for _, finished := range []bool{false, true} {
@@ -182,10 +188,10 @@ func (g *group) enough(t sema.Terms, now Time) bool {
 	return weight <= permits
 }
 
-// load is how much is taken, and how much is tolerated by those who take it.
+// load tracks the permits that a group's members take and the permit limits that they impose.
 type load struct {
-	weight  int64       // also on machines where an int has 32 bits: all replicas decide alike
-	permits []tolerance // ascending, of those who do not tolerate any number
+	weight  int64       // not an int, so that 32-bit replicas reach the same results
+	permits []tolerance // ascending; shared holders have no limit and are omitted
 }
 
 type tolerance struct {
@@ -193,7 +199,7 @@ type tolerance struct {
 	holders int
 }
 
-// anyNumber is more than all weights together can be.
+// noLimit is the permit limit of a shared lock. No sum of weights reaches it.
 const anyNumber = math.MaxInt64
 
 func permitsOf(t sema.Terms) int64 {
@@ -245,10 +251,10 @@ func (l *load) remove(t sema.Terms) {
 	}
 }
 
-// slotSet has a bit for each number that a member has.
+// slotSet is a bitmap of the slot numbers in use.
 type slotSet []uint64
 
-// lowest returns the lowest n numbers that nobody has.
+// lowest returns the n lowest free slot numbers.
 func (s slotSet) lowest(n int) []uint16 {
 	slots := make([]uint16, 0, n)
 	for word := 0; len(slots) < n; word++ {

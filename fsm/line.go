@@ -6,19 +6,19 @@ import (
 	"github.com/semanode/sema"
 )
 
-// ticket is a place in a semaphore's line: an acquire that waits. Snapshots share tickets with the state.
-// Nothing in a ticket ever changes except the links, which snapshots do not read.
+// A ticket is an acquire that waits in a semaphore's queue. Snapshots share tickets with the state.
+// Only the links ever change, and snapshots do not read them.
 type ticket struct {
-	number  uint64 // ascending over the whole cluster, so it orders every line
+	number  uint64 // increases across the whole cluster, so it orders every queue
 	name    string
 	owner   string
 	timeout time.Duration
-	since   int64 // wall clock
+	since   int64 // wall-clock time
 	attempt attemptID
-	account *account    // nil: none
-	terms   *sema.Terms // nil: an exclusive lock
+	account *account    // may be nil
+	terms   *sema.Terms // nil for a plain exclusive lock
 
-	prev, next *ticket // neighbours in the line
+	prev, next *ticket // links in the queue
 }
 
 // attemptID identifies an attempt: a sema.Attempt without LowestOpen.
@@ -29,18 +29,18 @@ type attemptID struct {
 
 func idOf(a sema.Attempt) attemptID { return attemptID{a.Client, a.Seq} }
 
-// lowestOpen returns the lowest attempt that its client can still have open beside this one. A client that
-// was forgotten while it waited in line is created again with it.
+// lowestOpen returns the lowest sequence number that the client can have open at the same time as a. It
+// is used to recreate the record of a client that was discarded during a wait.
 func (a attemptID) lowestOpen() uint64 { return a.seq - min(a.seq, sema.MaxOpenAttempts-1) }
 
-// line has the tickets of those who wait for a semaphore, first come, first served. It is a linked list, so
-// that a ticket is added, removed from any place and served in O(1).
+// queue is a semaphore's FIFO queue of tickets. It is a doubly linked list, so appending a ticket and
+// removing one from any position take O(1).
 type line struct {
 	first, last *ticket
 	length      int
 }
 
-// len returns how many wait.
+// len returns the number of waiters. l may be nil.
 func (l *line) len() int {
 	if l == nil {
 		return 0
@@ -48,7 +48,7 @@ func (l *line) len() int {
 	return l.length
 }
 
-// head returns the first ticket, nil if nobody waits.
+// head returns the first ticket, or nil if l is nil or empty.
 func (l *line) head() *ticket {
 	if l == nil {
 		return nil
@@ -82,12 +82,12 @@ func (l *line) remove(t *ticket) {
 	l.length--
 }
 
-// tickets has those of all lines: by number for snapshots, by attempt for retries.
+// tickets indexes the tickets of all queues: by number for snapshots, and by attempt for retries.
 type tickets struct {
-	last      uint64 // the highest number so far
+	last      uint64 // the highest number assigned so far
 	byNumber  tree[uint64, *ticket]
 	byAttempt map[attemptID]*ticket
-	beside    int // how many tolerate others beside them, so that a grant need not follow the end of a hold
+	beside    int // number of non-exclusive tickets, which can be granted without a hold ending
 }
 
 func newTickets() tickets {
@@ -97,7 +97,7 @@ func newTickets() tickets {
 	}
 }
 
-// enqueue puts a ticket at the end of the semaphore's line.
+// enqueue appends a ticket to the semaphore's queue.
 func (st *state) enqueue(s *semaphore, t *ticket) {
 	st.noteChange(s)
 	st.tickets.byNumber.Set(entry[uint64, *ticket]{t.number, t})
@@ -113,7 +113,7 @@ func (st *state) enqueue(s *semaphore, t *ticket) {
 	}
 }
 
-// dequeue removes a ticket from any place in the line.
+// dequeue removes a ticket from any position in the semaphore's queue.
 func (st *state) dequeue(s *semaphore, t *ticket) {
 	st.noteChange(s)
 	st.tickets.byNumber.Delete(entry[uint64, *ticket]{key: t.number})

@@ -12,18 +12,18 @@ import (
 
 // Machine is the state machine of one node. It implements [raft.FSM].
 type Machine struct {
-	mu          sync.RWMutex // guards state and applied: written by raft's one goroutine, read by any
+	mu          sync.RWMutex // guards state and applied; only Raft's goroutine applies entries
 	state       *state
-	applied     struct{ index, term uint64 } // of the last entry, since the machine was made or restored
-	bytes       atomic.Uint64                // memory of the state after that entry, for readers without the lock
+	applied     struct{ index, term uint64 } // the last entry applied since New or Restore
+	bytes       atomic.Uint64                // the state's memory after that entry, readable without mu
 	unserved    atomic.Bool                  // see [Machine.Unserved]
 	memoryLimit atomic.Uint64                // see [Machine.SetMemoryLimit]
-	watchRounds uint32                       // how many lists of changed names were begun, see [Watch]; guarded by mu
+	watchRounds uint32                       // the last round number given to a [Watch]; guarded by mu
 
-	maxLevel  int       // that this machine knows, see [Level]
-	effects   int       // MaxEffects except in tests
-	scratch   []Command // memory that each Apply uses again
-	discarded []Result  // likewise for the results of Follow
+	maxLevel  int       // the highest supported feature level; see [Level]
+	effects   int       // MaxEffects, except in tests
+	scratch   []Command // decoding buffer, reused for every entry
+	discarded []Result  // result buffer of Follow
 
 	failOnce sync.Once
 	failed   chan struct{}
@@ -75,7 +75,7 @@ func (m *Machine) ApplyOwn(entry *raft.Log, batch Batch, results []Result) any {
 	return results
 }
 
-// decode decodes an entry. Its commands are good until the next call.
+// decode decodes and checks an entry. The commands are valid until the next call.
 func (m *Machine) decode(entry *raft.Log) (Batch, error) {
 	if err := m.Err(); err != nil {
 		return Batch{}, err
@@ -101,7 +101,7 @@ func (m *Machine) check(entry *raft.Log, batch Batch, err error) error {
 	return m.fail(fmt.Errorf("cannot apply log entry %d (term %d): %w; upgrade this node to the version that the other nodes run", entry.Index, entry.Term, err))
 }
 
-// applyBatch carries out a batch. It fails the machine if the state takes too much memory then.
+// applyBatch executes a batch. It fails the machine if the state then exceeds the memory limit.
 func (m *Machine) applyBatch(entry *raft.Log, batch Batch, results []Result) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

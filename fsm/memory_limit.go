@@ -19,7 +19,7 @@ func (e *MemoryLimitError) Error() string {
 	return fmt.Sprintf("the state uses %.1f MB of memory (limit %.1f MB)", float64(e.Needed)/1e6, float64(e.Allowed)/1e6)
 }
 
-// checkMemory returns an error if a state of this size takes more than the limit.
+// checkMemory returns an error if size exceeds the machine's memory limit.
 func (m *Machine) checkMemory(size uint64) error { return checkMemory(size, m.memoryLimit.Load()) }
 
 func checkMemory(size, allowed uint64) error {
@@ -29,11 +29,11 @@ func checkMemory(size, allowed uint64) error {
 	return &MemoryLimitError{Needed: size, Allowed: allowed}
 }
 
-// checkMemory returns an error if the part of the state that was read takes more than the limit.
+// checkMemory returns an error if the state read so far exceeds the memory limit.
 func (d *snapshotDecoder) checkMemory() error { return checkMemory(d.state.bytes(), d.memoryLimit) }
 
-// switchToCounting frees what was read. The records that follow are only counted, and no longer compared with
-// earlier ones.
+// switchToCounting frees the state read so far. Later records only add to the size, and are not checked
+// against earlier ones.
 func (d *snapshotDecoder) switchToCounting() {
 	d.countOnly = true
 	st, fresh := d.state, newState()

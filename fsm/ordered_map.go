@@ -2,15 +2,15 @@ package fsm
 
 import "github.com/tidwall/btree"
 
-// orderedMap holds each value twice: in a map for the commands, and in a B-tree in order of key for
-// snapshots and lists. The tree can be captured in O(1), as it copies on write. A command that looks up a
-// value, or changes it in place, pays for the map alone.
+// orderedMap stores each value twice: in a map for commands, and in a B-tree ordered by key for
+// snapshots and lists. The tree is copy-on-write, so it can be captured in O(1). A command that looks
+// up a value or modifies it in place uses only the map.
 type orderedMap[K comparable, V any] struct {
 	byKey map[K]V
 	tree  tree[K, V]
 }
 
-// tree has entries in ascending order of key.
+// tree is a B-tree of entries in ascending order of key.
 type tree[K comparable, V any] = *btree.BTreeG[entry[K, V]]
 
 type entry[K comparable, V any] struct {
@@ -38,10 +38,12 @@ func (t orderedMap[K, V]) set(key K, value V) {
 	t.tree.Set(entry[K, V]{key, value})
 }
 
-// append adds a key above all others. Until buildIndex is called, get and len do not know it.
+// append adds a key that is greater than all others. It is invisible to get and len until buildIndex is
+// called.
 func (t orderedMap[K, V]) append(key K, value V) { t.tree.Load(entry[K, V]{key, value}) }
 
-// buildIndex is called once, after the last append: a map that is made with its final size need not grow.
+// buildIndex builds the map at its final size, which avoids growing it. Call it once, after the last
+// append.
 func (t *orderedMap[K, V]) buildIndex() {
 	t.byKey = make(map[K]V, t.tree.Len())
 	t.tree.Scan(func(r entry[K, V]) bool {
@@ -55,10 +57,10 @@ func (t orderedMap[K, V]) delete(key K) {
 	t.tree.Delete(entry[K, V]{key: key})
 }
 
-// capture returns the entries as they are now, in a tree that later changes do not touch.
+// capture returns a copy of the tree that later insertions and deletions do not affect.
 func (t orderedMap[K, V]) capture() tree[K, V] { return t.tree.Copy() }
 
-// ascend visits the entries from a key on, in order, until visit returns false.
+// ascend visits the entries with keys of at least from, in order, until visit returns false.
 func (t orderedMap[K, V]) ascend(from K, visit func(K, V) bool) {
 	t.tree.Ascend(entry[K, V]{key: from}, func(r entry[K, V]) bool { return visit(r.key, r.value) })
 }

@@ -33,5 +33,5 @@ func (m *Machine) Owned(c *Command, identity string) bool {
 	return h != nil && h.account.belongsTo(identity)
 }
 
-// belongsTo reports whether an account is that of an identity. What counts on no account belongs to everybody.
+// belongsTo reports whether a is the identity's account. A nil account belongs to every identity.
 func (a *account) belongsTo(identity string) bool { return a == nil || a.identity == identity }

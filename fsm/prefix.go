@@ -53,15 +53,15 @@ func (m *Machine) CountWithPrefix(ctx context.Context, prefix, after string, upT
 	return n, to.name, more, err
 }
 
-// position is how far a reader has come through all holds. They are in ascending order of name, and of token where many
-// hold the same.
+// position is a cursor over all holds, which are ordered by name and then by token.
 type position struct {
 	name  string
-	token uint64 // of the last hold that was visited; 0: this name is done
+	token uint64 // the last visited hold, or 0 if all holds of name were visited
 }
 
-// visit visits up to limit holds on names that start with prefix, from behind a position on, until visit returns false.
-// It returns how far it has come, and whether there is more. The caller has the lock.
+// visit calls visit for up to limit holds after from on names that start with prefix, until visit
+// returns false. It returns the new position and whether more holds follow. The caller must hold the
+// machine's lock.
 func (st *state) visit(prefix string, from position, limit int, visit func(*semaphore, *hold, *member) bool) (to position, more bool) {
 	to = from
 	st.semaphores.ascend(max(prefix, from.name), func(name string, s *semaphore) bool {
@@ -93,9 +93,9 @@ func (st *state) visit(prefix string, from position, limit int, visit func(*sema
 	return to, more
 }
 
-// scan visits holds as state.visit does, but some at a time. Entries are applied in between, so this is no consistent
-// view, but a hold that stands all the time is visited exactly once. visit runs under the machine's lock: it must neither
-// call the machine nor keep the semaphore.
+// scan is like state.visit but releases the machine's lock after each page. Entries are applied in
+// between, so the view is not consistent, but a hold that exists throughout is visited exactly once.
+// visit runs under the lock. It must not call the machine or retain the semaphore.
 func (m *Machine) scan(ctx context.Context, prefix string, from position, visit func(*semaphore, *hold, *member) bool) (to position, more bool, err error) {
 	to, more = from, true
 	err = inBatches(ctx, func() bool {
@@ -111,10 +111,11 @@ func (m *Machine) scan(ctx context.Context, prefix string, from position, visit 
 	return to, more, err
 }
 
-// restBatches is after how many batches a reader sleeps, for the reason given at [restPages].
+// batchesPerPause is the number of batches after which a reader sleeps. See [pagesPerPause] for the
+// reason.
 const restBatches = 8
 
-// inBatches calls batch until it returns false, and sleeps now and then.
+// inBatches calls batch until it returns false or ctx is done, and pauses periodically.
 func inBatches(ctx context.Context, batch func() (more bool)) error {
 	for n := 1; ctx.Err() == nil; n++ {
 		if !batch() {

@@ -8,8 +8,8 @@ import (
 	"github.com/semanode/sema/internal/protoenc"
 )
 
-// maxIdentityBytes bounds the name of an identity, so that [MaxCommands] of the largest commands fit into a
-// batch.
+// maxIdentityBytes limits the length of an identity, so that [MaxCommands] of the largest commands fit
+// in a batch.
 const maxIdentityBytes = 64
 
 // Account identifies whose quotas an acquire is charged to, and carries those quotas. They come
@@ -24,7 +24,7 @@ type Account struct {
 	AllNames uint32 // held names in the whole cluster
 }
 
-// check returns an error if the format of log entries cannot hold the account.
+// check returns an error if the log format cannot represent a.
 func (a *Account) check() error {
 	if n := len(a.Identity); n == 0 || n > maxIdentityBytes || !utf8.ValidString(a.Identity) {
 		return fmt.Errorf("account identity has %d bytes, want 1 to %d bytes of UTF-8", n, maxIdentityBytes)
@@ -64,8 +64,8 @@ func (a *Account) decode(body []byte) error {
 	return f.err
 }
 
-// accounts have the usage of each identity that holds or waits for something. Holds and tickets point to
-// theirs.
+// accounts holds the usage of each identity that has holds or tickets. Each hold and ticket points to
+// its account.
 type accounts map[string]*account
 
 type account struct {
@@ -73,7 +73,7 @@ type account struct {
 	holds, tickets int
 }
 
-// name returns the identity, "" for no account.
+// name returns the identity, or "" if a is nil.
 func (a *account) name() string {
 	if a == nil {
 		return ""
@@ -81,7 +81,8 @@ func (a *account) name() string {
 	return a.identity
 }
 
-// account returns the account of an identity, nil for "". A new one is stored by the first call of add.
+// account returns an identity's account, or nil for "". A new account is not stored until it is passed
+// to add.
 func (as accounts) account(identity string) *account {
 	if identity == "" {
 		return nil
@@ -92,7 +93,7 @@ func (as accounts) account(identity string) *account {
 	return &account{identity: identity}
 }
 
-// add changes the usage of an account, which may be nil.
+// add adjusts the usage of a, which may be nil. It removes an account that is no longer used.
 func (as accounts) add(a *account, holds, tickets int) {
 	if a == nil {
 		return
@@ -106,7 +107,7 @@ func (as accounts) add(a *account, holds, tickets int) {
 	}
 }
 
-// accountOf returns the account of a command, nil for none.
+// accountOf returns the account that a command is charged to, or nil.
 func (st *state) accountOf(c *Command) *account {
 	if c.Account == nil {
 		return nil
@@ -132,17 +133,18 @@ func (st *state) checkHoldQuota(c *Command, newName bool) error {
 	return nil
 }
 
-// fullOfHolds reports whether there are as many holds in the cluster as there may be.
+// atHoldLimit reports whether the cluster-wide quota of holds is reached.
 func (st *state) fullOfHolds(a *Account) bool {
 	return a.AllHolds != 0 && uint64(st.allHolds()) >= uint64(a.AllHolds)
 }
 
-// allHolds counts all holds, and those in line that may be granted while nobody ends a hold: ten thousand readers, for
-// example, who wait for one writer.
+// allHolds returns the number of holds plus the waiters that can be granted without a hold ending for
+// each. For example, one writer's release can admit ten thousand readers.
 func (st *state) allHolds() int { return st.held + st.tickets.beside }
 
-// checkTicketQuota returns an error if another ticket would. The ticket of an exclusive lock does not count towards the
-// quotas of the whole cluster: when it is granted, another hold has just ended.
+// checkTicketQuota returns an error if another ticket would exceed a quota of the command. A ticket for
+// an exclusive lock does not count toward the cluster-wide quotas, because it is granted only when
+// another hold ends.
 func (st *state) checkTicketQuota(c *Command) error {
 	a := c.Account
 	if a == nil {

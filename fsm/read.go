@@ -111,7 +111,7 @@ func (s *semaphore) lastDeadline() (last Time) {
 	if s.group == nil {
 		return s.alone.deadline
 	}
-	for _, finished := range []bool{false, true} { // byEnd sorts the two kinds separately
+	for _, finished := range []bool{false, true} { // byDeadline sorts the two kinds separately
 		end := &member{hold: hold{deadline: math.MaxInt64, token: math.MaxUint64}, finished: finished}
 		s.group.byEnd.Descend(end, func(m *member) bool {
 			last = max(last, m.deadline)
@@ -188,7 +188,7 @@ func (m *Machine) Show(name string, limit int) (info sema.Info, line []sema.Tick
 	return m.state.info(sema.OwnedBySomeoneElse, s, s.first()), s.line.show(limit), true
 }
 
-// show returns the first in the line, at most limit.
+// show describes the first limit waiters.
 func (l *line) show(limit int) []sema.Ticket {
 	var shown []sema.Ticket
 	for t := l.head(); t != nil && len(shown) < limit; t = t.next {
@@ -239,8 +239,8 @@ type Page struct {
 // memory that a page takes.
 const MaxPageSlots = 100_000
 
-// List returns the semaphores whose names start with prefix and sort after after, in ascending
-// order. Each comes with its oldest hold and up to line waiters. Semaphores and waiters together
+// List returns the semaphores whose names start with prefix and sort after after, in ascending order.
+// Each comes with its oldest hold and up to waiters of its waiters. Semaphores and waiters together
 // number at most limit. See also [MaxPageSlots].
 func (m *Machine) List(prefix, after string, limit, line int) Page {
 	return m.ListHolders(prefix, after, limit, line, 0)
@@ -327,14 +327,14 @@ func (m *Machine) Deadlines(after string, limit int, visit func(Deadline)) (next
 	return to.name
 }
 
-// deadlines is one page of Deadlines.
+// deadlines visits one page of holds for Deadlines.
 func (m *Machine) deadlines(from position, limit int, visit func(Deadline)) (position, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.state.visit("", from, limit, func(s *semaphore, h *hold, m *member) bool { visit(s.deadline(h, m)); return true })
 }
 
-// deadline returns that of a hold. m is its member, if it is held on terms.
+// deadline describes the deadline of h. m is the hold's member, or nil if it has no lock options.
 func (s *semaphore) deadline(h *hold, m *member) Deadline {
 	return Deadline{Name: s.name, Token: h.token, At: h.deadline, Waiting: s.line.len() > 0, Beside: m != nil, Finished: m != nil && m.finished}
 }

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// recordReader reads the records of a snapshot, and counts and checksums the bytes.
+// recordReader reads the records of a snapshot, and tracks the length and checksum of the bytes read.
 type recordReader struct {
 	from   *bufio.Reader
 	buf    bytes.Buffer
@@ -37,7 +37,7 @@ func (r *recordReader) header() error {
 	return nil
 }
 
-// record returns the next record. body is good until the next call.
+// record returns the next record. body is valid until the next call.
 func (r *recordReader) record() (num protowire.Number, body []byte, err error) {
 	tag, err := r.varint()
 	if err != nil {
@@ -88,7 +88,8 @@ func (r *recordReader) count(b []byte) {
 	r.sum = crc32.Update(r.sum, castagnoli, b)
 }
 
-// truncated returns an [ErrMalformed] if the snapshot ends too early, and other errors of reading as they are.
+// truncated converts an unexpected end of the snapshot to [ErrMalformed]. It returns other read errors
+// unchanged.
 func truncated(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return malformed("unexpected end of data")

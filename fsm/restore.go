@@ -24,10 +24,12 @@ func CheckSnapshotWithin(r io.Reader, level int, allowed uint64) error {
 	return err
 }
 
-// readSnapshot decodes a snapshot into a new state. It allocates in proportion to what it has read, and not
-// to what a length claims, and checks what is true of every state that this package has written: order,
-// tokens, permits and counts. Once the state takes more memory than memoryLimit, the rest is only counted,
-// and the error is a [MemoryLimitError] with the whole size. A limit of 0 is none.
+// readSnapshot decodes a snapshot into a new state. It allocates in proportion to the bytes actually
+// read, not to the lengths that they declare. It also checks the invariants of every state that this
+// package writes: order, tokens, permits and counts.
+//
+// Once the state exceeds allowed bytes, the remaining records are only counted, and the error is a
+// [MemoryLimitError] with the total size. Zero means no limit.
 func readSnapshot(from io.Reader, maxLevel int, allowed uint64) (*state, error) {
 	r := &recordReader{from: bufio.NewReaderSize(from, bufferBytes)}
 	if err := r.header(); err != nil {
@@ -57,14 +59,14 @@ func readSnapshot(from io.Reader, maxLevel int, allowed uint64) (*state, error) 
 	}
 }
 
-// snapshotDecoder builds a state from records in their order.
+// snapshotDecoder builds a state from a sequence of records.
 type snapshotDecoder struct {
 	state          *state
-	maxLevel       int              // the highest level
-	memoryLimit    uint64           // bytes; 0 is none
-	countOnly      bool             // the state takes more: nothing is kept any more
-	lastRecord     protowire.Number // number of the previous record
-	wantSemaphores uint64           // how many there are, by the state record
+	maxLevel       int              // the highest supported feature level
+	memoryLimit    uint64           // in bytes; 0 means no limit
+	countOnly      bool             // the limit was exceeded, so records are counted and discarded
+	lastRecord     protowire.Number // field number of the previous record
+	wantSemaphores uint64           // the counts that the state record declares
 	wantClients    uint64
 	wantTickets    uint64
 	lastName       string     // name of the previous semaphore
@@ -73,7 +75,7 @@ type snapshotDecoder struct {
 	groups         []*semaphore
 	lastTicket     uint64    // number of the previous ticket
 	lastClient     clientRow // the previous client
-	youngIndexed   bool      // all young clients were read
+	youngIndexed   bool      // the index of the young generation has been built
 	done           bool
 }
 
@@ -106,7 +108,7 @@ func (d *snapshotDecoder) record(num protowire.Number, body []byte, length uint6
 
 func (d *snapshotDecoder) stateRecord(body []byte) error {
 	st := d.state
-	st.clients.rotateAt = 0 // absent for a new state
+	st.clients.rotateAt = 0 // newState sets it, but the record must supply it
 	f := fields{rest: body}
 	for f.next() {
 		switch f.num {

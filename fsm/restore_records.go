@@ -8,8 +8,6 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// The records of a snapshot, each held to the order in which they stand and to what the state record says.
-
 func (d *snapshotDecoder) semaphore(body []byte) error {
 	s := &semaphore{changed: d.state.cow.newChange()}
 	var permits uint64
@@ -82,7 +80,7 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 		}
 	}
 	for _, m := range read {
-		m.account = st.accounts.account(m.account.name()) // which another holder of this record may have begun
+		m.account = st.accounts.account(m.account.name()) // an earlier holder in this record may have created it
 		last := d.lastMember
 		d.lastMember = m
 		switch {
@@ -114,8 +112,8 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 	return nil
 }
 
-// decode reads a hold. With nil accounts it is one that has ended, which counts on no account. What it has besides, if
-// it is on terms, goes to m.
+// decode reads a hold. as is nil for an ended hold, which has no account. The fields of a hold with
+// lock options are stored in m.
 func (h *hold) decode(body []byte, as accounts, m *member) error {
 	var identity string
 	f := fields{rest: body}
@@ -157,7 +155,7 @@ func (h *hold) decode(body []byte, as accounts, m *member) error {
 	return f.err
 }
 
-// clientRow is the record of a client.
+// clientRow is a client's record in a snapshot.
 type clientRow struct {
 	id         sema.ClientID
 	generation uint64 // 0 young, 1 old
@@ -215,7 +213,7 @@ func (d *snapshotDecoder) client(body []byte) error {
 	return nil
 }
 
-// indexYoung is called after the last young client.
+// indexYoung builds the index of the young generation, once. Call it after the last young client.
 func (d *snapshotDecoder) indexYoung() {
 	if !d.youngIndexed {
 		d.state.clients.young.buildIndex()
@@ -223,7 +221,8 @@ func (d *snapshotDecoder) indexYoung() {
 	}
 }
 
-// check checks that a client comes after the previous one, and that its outcomes are in order and complete.
+// check verifies that r sorts after the previous client, and that its outcomes are ordered and
+// complete.
 func (r *clientRow) check(before clientRow) error {
 	ordered := before.generation < r.generation ||
 		before.generation == r.generation && bytes.Compare(before.id[:], r.id[:]) < 0
@@ -265,7 +264,7 @@ func (o *outcome) decode(body []byte) error {
 	return f.err
 }
 
-// ticket adds a ticket to the end of its line. Tickets stand in the order of their numbers.
+// ticket appends a ticket to its queue. Tickets are stored in order of number.
 func (d *snapshotDecoder) ticket(body []byte) error {
 	t := new(ticket)
 	var identity string
@@ -318,7 +317,7 @@ func (d *snapshotDecoder) ticket(body []byte) error {
 		return malformed("ticket %d waits for %q, which is free or has a full queue", t.number, t.name)
 	}
 	t.account = st.accounts.account(identity)
-	t.name = s.name // one string for a whole line
+	t.name = s.name // share one string among all tickets of the queue
 	st.enqueue(s, t)
 	return nil
 }

@@ -6,34 +6,34 @@ import (
 	"github.com/semanode/sema"
 )
 
-// semaphore is a name that somebody holds, or has held, see [semaphores].
+// semaphore is the state of a name that is held, or was held recently (see [semaphores]).
 type semaphore struct {
 	name string
-	// alone is the hold of an acquire without terms, beside which nobody else holds. Its token is 0 if there is
-	// none. It is part of the semaphore because most are locks, and one allocation is enough for them.
+	// exclusive is the hold of an acquire without lock options. Its token is 0 if there is none. Most
+	// semaphores are plain locks, and embedding the hold lets them use a single allocation.
 	alone hold
-	group *group // who holds on terms; nil if nobody does
-	line  *line  // of those who wait; nil if nobody ever did
-	// changed belongs to [copyOnWrite], whose saveSemaphore is called before any change.
+	group *group // the holders with lock options; nil if there are none
+	line  *line  // nil until the first waiter arrives
+	// changed is maintained by [copyOnWrite]. Call saveSemaphore before changing the holders.
 	changed lastChange
-	idle    bool   // it is in the ring of [semaphores]
-	noted   uint32 // the last round of a [Watch] that has it among its names
+	idle    bool   // listed in the idle ring of [semaphores]
+	noted   uint32 // the last round in which a [Watch] recorded this name
 }
 
-// hold is one owner's, under one token.
+// A hold is one grant of a semaphore, identified by its token.
 type hold struct {
 	token    uint64
 	owner    string
 	timeout  time.Duration
 	deadline Time
-	created  int64 // wall clock
-	updated  int64 // wall clock
+	created  int64 // wall-clock time
+	updated  int64 // wall-clock time
 	client   sema.ClientID
 	seq      uint64
-	// claimed is set once the hold was touched or its attempt was repeated: its owner knows of it, or may
-	// know. A Cancel does not end it then.
+	// claimed is set once the hold is renewed or its attempt is retried. The holder may then know of
+	// the grant, so a Cancel no longer revokes it.
 	claimed bool
-	account *account // nil: nobody's; a capture reads its name only, which never changes
+	account *account // may be nil; a capture reads only its identity, which never changes
 }
 
 func (h *hold) overdue(now Time) bool { return h.deadline <= now }
@@ -42,7 +42,8 @@ func (h *hold) attempt() attemptID { return attemptID{h.client, h.seq} }
 
 func (s *semaphore) held() bool { return s.alone.token != 0 || s.group != nil }
 
-// fits reports whether an acquire on these terms may hold beside all who hold now.
+// fits reports whether an acquire with options t can hold the semaphore together with all current
+// holders.
 func (s *semaphore) fits(t *sema.Terms) bool {
 	return s.alone.token == 0 && (s.group == nil || s.group.fits(termsOf(t)))
 }
@@ -75,7 +76,8 @@ func (s *semaphore) member(token uint64) *member {
 	return s.group.find(token)
 }
 
-// first returns the oldest hold, but a finished one only if all are. The semaphore must be held.
+// first returns the oldest active hold or, if all are finished, the oldest finished one. s must be
+// held.
 func (s *semaphore) first() *hold {
 	if s.group != nil {
 		return &s.group.oldest().hold
@@ -83,7 +85,7 @@ func (s *semaphore) first() *hold {
 	return &s.alone
 }
 
-// each visits the holds from behind a token on, in the order of their grants, until visit returns false.
+// each visits the holds with tokens above after, in grant order, until visit returns false.
 func (s *semaphore) each(after uint64, visit func(*hold, *member) bool) {
 	switch {
 	case s.group != nil:

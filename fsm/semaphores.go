@@ -1,19 +1,19 @@
 package fsm
 
-// maxIdle is how many semaphores are kept in memory that nobody holds any more.
+// maxIdle is the number of free semaphores that are kept in memory.
 const maxIdle = 1024
 
-// semaphores are those that somebody holds.
+// semaphores indexes the held semaphores by name.
 //
-// Most names that are released are soon acquired again, and adding a semaphore to the map and deleting
-// it costs more than everything else that the two commands do. So the last maxIdle that were released
-// stay in the map without holders. They are no part of the state: readers and snapshots leave them out.
+// Most released names are soon acquired again, and inserting and deleting a semaphore costs more than
+// the rest of the two commands. The last maxIdle released semaphores therefore stay in the map without
+// holders. They are not part of the replicated state, and readers and snapshots skip them.
 type semaphores struct {
 	all        orderedMap[string, *semaphore]
-	held       int          // how many have holders
-	maxIdle    int          // how many are kept without holders
-	idle       []*semaphore // a ring of those whose idle is set; some of them are held again by now
-	oldestIdle int          // index of the one that has been in the ring for the longest
+	held       int          // number of semaphores with holders
+	maxIdle    int          // capacity of idle
+	idle       []*semaphore // ring of the semaphores whose idle flag is set; some may be held again
+	oldestIdle int          // index of the oldest element of idle
 }
 
 func newSemaphores() semaphores {
@@ -29,7 +29,7 @@ func (ss *semaphores) get(name string) (*semaphore, bool) {
 
 func (ss *semaphores) len() int { return ss.held }
 
-// getOrCreate returns the semaphore of a name that nobody holds. The caller adds a holder at once.
+// getOrCreate returns the semaphore for a free name. The caller must add a holder immediately.
 func (ss *semaphores) getOrCreate(name string, cow *copyOnWrite) *semaphore {
 	ss.held++
 	s, kept := ss.all.get(name)
@@ -42,7 +42,8 @@ func (ss *semaphores) getOrCreate(name string, cow *copyOnWrite) *semaphore {
 	return s
 }
 
-// free notes that nobody holds a semaphore any more, nor waits for it. The caller has removed the last holder.
+// free marks s as idle, and evicts the oldest idle semaphore if the ring is full. s must have no
+// holders or waiters.
 func (ss *semaphores) free(s *semaphore) {
 	ss.held--
 	if s.idle {
@@ -61,17 +62,17 @@ func (ss *semaphores) free(s *semaphore) {
 	}
 }
 
-// append adds a semaphore whose name is above all others. Until buildIndex is called, get and len do not
-// know it.
+// append adds a semaphore whose name sorts after all others. It is invisible to get and len until
+// buildIndex is called.
 func (ss *semaphores) append(s *semaphore) { ss.all.append(s.name, s) }
 
-// buildIndex is called once, after the last append.
+// buildIndex must be called once, after the last append.
 func (ss *semaphores) buildIndex() {
 	ss.all.buildIndex()
 	ss.held = ss.all.len()
 }
 
-// ascend visits the semaphores from a name on, in order, until visit returns false.
+// ascend visits the held semaphores with names of at least from, in order, until visit returns false.
 func (ss *semaphores) ascend(from string, visit func(string, *semaphore) bool) {
 	ss.all.ascend(from, func(name string, s *semaphore) bool { return !s.held() || visit(name, s) })
 }

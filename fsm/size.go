@@ -6,28 +6,29 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Memory of each thing on a 64-bit machine, without its strings and with its share of the maps and trees that
-// it is in. Those are between half full and full, so this is the average.
+// The memory of each object on a 64-bit machine, excluding its strings and including its share of the
+// maps and trees that index it. Those are between half full and full, so these figures are averages.
 const (
 	holdBytes    = 234 // a semaphore with one hold
 	ticketBytes  = 208
 	clientBytes  = 132
 	accountBytes = 160
 	outcomeBytes = 36
-	endedBytes   = 96 // a hold that has ended, in an outcome
+	endedBytes   = 96 // an ended hold in an outcome
 )
 
-// bytes returns the memory that the state takes. It depends on the state alone, so that it is the same on every
-// replica.
+// bytes returns the memory used by the state. It depends only on the replicated state, so it is the
+// same on every replica.
 func (st *state) bytes() uint64 {
 	return st.size + st.clients.youngSize + st.clients.oldSize + uint64(len(st.accounts))*accountBytes
 }
 
-// sizeOf returns the memory of a hold, with the name of its semaphore.
+// sizeOf returns the memory of an exclusive hold, including the semaphore's name.
 func (s *semaphore) sizeOf(h *hold) uint64 { return holdBytes + textBytes(s.name) + textBytes(h.owner) }
 
-// size returns the memory of a ticket, which shares the name of its semaphore. One with terms counts as much as its hold
-// may: many are granted at once, and by then it is too late to refuse them.
+// size returns the memory of a ticket, which shares its semaphore's name. A ticket with lock options
+// reserves the memory of its future hold, because many can be granted at once and it is too late to
+// reject them then.
 func (t *ticket) size() uint64 { return ticketBytes + textBytes(t.owner) + TermsBytes(t.terms) }
 
 // termsBytes is the memory to reserve for a hold with lock options, beyond that of an exclusive lock and without its

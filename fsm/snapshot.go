@@ -16,43 +16,43 @@ import (
 	"github.com/semanode/sema/internal/protoenc"
 )
 
-// The layout of a snapshot: eight bytes magic, four bytes format version (big
-// endian), then a sema.log.v1.Snapshot, see proto/sema/log/v1/log.proto, whose
-// records are written and read one at a time. The last record is the trailer
-// with the length and the CRC-32C of everything before it.
+// A snapshot consists of an eight-byte magic, the format version (four bytes, big-endian) and a
+// sema.log.v1.Snapshot (see proto/sema/log/v1/log.proto). The fields of that message are called
+// records, and are written and read one at a time. The last record is a trailer with the length and
+// CRC-32C of everything before it.
 const (
 	snapshotMagic   = "SEMASNAP"
 	snapshotVersion = 1
-	// maxRecordBytes bounds one record. The largest is a client with
-	// sema.MaxOpenAttempts outcomes that each ended a hold of the longest owner.
+	// maxRecordBytes limits the size of a record. The largest is a client with sema.MaxOpenAttempts
+	// outcomes, each of which reclaimed a hold with an owner of maximum length.
 	maxRecordBytes = 1 << 20
-	// bufferBytes is how much is read from or written to a disk at a time.
+	// bufferBytes is the size of reads from and writes to the disk.
 	bufferBytes = 64 << 10
 
 	stateRecord, semaphoreRecord, clientRecord, ticketRecord, trailerRecord = 1, 2, 3, 4, 15
 )
 
-// capture is the state as it was after one entry, to be written while later entries are applied. It shares
-// semaphores and clients with the state. Those that have changed since are read from the old values that
-// [copyOnWrite] has saved. Tickets never change.
+// A capture is the state as of one entry, which can be written while later entries are applied. It
+// shares semaphores and clients with the live state, and reads the ones modified since from the copies
+// that [copyOnWrite] saved. Tickets are immutable.
 type capture struct {
 	clock      Time
 	wallOffset int64
 	lastToken  uint64
 	level      uint64
 	rotateAt   Time
-	semaphores tree[string, *semaphore]        // idle ones too
-	held       int                             // how many of them were held
+	semaphores tree[string, *semaphore]        // includes idle semaphores
+	held       int                             // number of semaphores that had holders
 	clients    [2]tree[sema.ClientID, *client] // young, old
 	lastTicket uint64
 	tickets    tree[uint64, *ticket]
 
-	mu           *sync.RWMutex // the machine's; guards what follows, and everything that is shared with the state
+	mu           *sync.RWMutex // the machine's lock; guards the fields below and all shared values
 	state        *state        // nil once released
-	epoch        uint32        // that began with this capture
+	epoch        uint32        // the epoch that this capture started
 	savedHolders savedValues[savedHolders]
 	savedClients savedValues[client]
-	next         *capture // the next capture, if it began while this one was open
+	next         *capture // the next capture, if it was taken while this one was open
 }
 
 var _ raft.FSMSnapshot = (*capture)(nil)
@@ -81,13 +81,13 @@ func (c *capture) Persist(sink raft.SnapshotSink) error {
 	err := c.write(sink)
 	c.Release()
 	if err != nil {
-		_ = sink.Cancel() // the first error says why
+		_ = sink.Cancel() // the write error is the one to report
 		return fmt.Errorf("write snapshot: %w", err)
 	}
 	return sink.Close()
 }
 
-// Release lets the state forget the values that were saved for this snapshot. It is idempotent.
+// Release frees the values that were saved for this snapshot. It is idempotent.
 func (c *capture) Release() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -115,14 +115,14 @@ func (c *capture) write(to io.Writer) error {
 		}
 		return b
 	})
-	var then []holders // of the whole page
+	var then []holders // the holders of each semaphore in the page
 	writeTree(w, c.semaphores, func(page []entry[string, *semaphore]) []entry[string, *semaphore] {
 		held, groups := page[:0], false
 		if then, groups = c.holdersOfAll(page, then[:0]); groups {
 			c.saveGroups(page)
 			then, _ = c.holdersOfAll(page, then[:0])
 		}
-		for i := range page { // idle ones are left out
+		for i := range page { // skip idle semaphores
 			if h := then[i]; h.alone.token != 0 || h.working != nil {
 				then[len(held)] = h
 				held = append(held, page[i])
@@ -154,8 +154,9 @@ func (c *capture) write(to io.Writer) error {
 	return w.to.Flush()
 }
 
-// holdersOfAll appends the holders of all semaphores of a page as they were at the capture. groups is true if some
-// are not known, because they are groups that have not changed since.
+// holdersOfAll appends the holders that each semaphore in the page had at the time of the capture.
+// groups is true if the result is incomplete because some are unchanged groups, which must be saved
+// first.
 func (c *capture) holdersOfAll(page []entry[string, *semaphore], all []holders) (_ []holders, groups bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -167,8 +168,8 @@ func (c *capture) holdersOfAll(page []entry[string, *semaphore], all []holders) 
 	return all, groups
 }
 
-// saveGroups saves the groups of a page as if they were about to change. So their members can be read without the
-// lock, however many they are.
+// saveGroups saves the groups in a page as if they were about to be modified. Their members, of which
+// there can be any number, can then be read without the lock.
 func (c *capture) saveGroups(page []entry[string, *semaphore]) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -179,8 +180,8 @@ func (c *capture) saveGroups(page []entry[string, *semaphore]) {
 	}
 }
 
-// write writes a semaphore. A lock is one record. A group takes as many as it needs, all with its name and without
-// permits.
+// write writes a semaphore's records. An exclusive lock takes one. A group takes as many as it needs,
+// each with the name and without the permits field.
 func (h *holders) write(w *recordWriter, name string) {
 	if h.working == nil {
 		w.add(semaphoreRecord, func(b []byte) []byte {
@@ -272,7 +273,8 @@ func appendTrailer(b []byte, length uint64, sum uint32) []byte {
 	return protowire.AppendFixed32(protowire.AppendTag(b, 2, protowire.Fixed32Type), sum)
 }
 
-// recordWriter writes records, and counts and checksums the bytes. After an error it writes nothing more.
+// recordWriter writes records, and tracks the length and checksum of the bytes written. It stops
+// writing at the first error.
 type recordWriter struct {
 	to     *bufio.Writer
 	buf    []byte
@@ -286,7 +288,7 @@ func (w *recordWriter) record(num protowire.Number, body func([]byte) []byte) {
 	w.flush()
 }
 
-// add is record for many of them: it writes when there are enough bytes, and so does flush.
+// add is like record but buffers the output until it reaches bufferBytes or flush is called.
 func (w *recordWriter) add(num protowire.Number, body func([]byte) []byte) {
 	if w.buf = appendMessage(w.buf, num, body); len(w.buf) >= bufferBytes {
 		w.flush()
@@ -307,22 +309,22 @@ func (w *recordWriter) raw(b []byte) {
 	w.sum = crc32.Update(w.sum, castagnoli, b)
 }
 
-// pageSize is how many values are read under the machine's lock at a time, which takes some ten
-// microseconds. No entry is applied meanwhile. It is small because the operating system may stop the
-// reader while it has the lock.
+// pageSize is the number of values that a reader handles per acquisition of the machine's lock. That
+// blocks Apply for tens of microseconds. It is small because the operating system may preempt the
+// reader while it holds the lock.
 const pageSize = 128
 
-// After restPages pages, which is some tenth of a millisecond, the writer sleeps. With a single processor Go
-// polls the network only every 10 ms as long as any goroutine can run, and runtime.Gosched does not change
-// that.
+// The snapshot writer sleeps after every pagesPerPause pages, which take a few tenths of a millisecond.
+// On a single CPU, Go polls the network only every 10 ms while any goroutine is runnable, and
+// runtime.Gosched does not change that.
 const (
 	restPages = 2
 	rest      = 50 * time.Microsecond
 )
 
-// writeTree writes the entries of a tree, a page at a time. take reads, under the machine's lock, those parts of a
-// page's entries that may change, and returns the entries that are to be written. write adds the records of the i-th
-// of them.
+// writeTree writes the entries of a tree one page at a time. take copies the mutable parts of a page
+// under the machine's lock and returns the entries to write. write adds the records for the i-th of
+// those entries.
 func writeTree[K comparable, V any](w *recordWriter, all tree[K, V], take func([]entry[K, V]) []entry[K, V], write func(i int, r entry[K, V])) {
 	page, pages := make([]entry[K, V], 0, pageSize), 0
 	writePage := func() bool {

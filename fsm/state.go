@@ -7,34 +7,34 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// state is everything that log entries have an effect on. A snapshot contains all of it, and commands are
-// decided by nothing else.
+// state is the replicated state. Log entries affect nothing else, commands depend on nothing else, and
+// a snapshot is enough to rebuild it.
 type state struct {
 	clock      Time
-	wallOffset int64 // wall clock minus clock, see followWall
+	wallOffset int64 // wall-clock time minus clock; see trackWallClock
 	lastToken  uint64
-	level      uint64 // the highest level of any command so far; 0 is 1
+	level      uint64 // the highest feature level of any applied command; 0 means 1
 	semaphores semaphores
 	clients    clients
 	tickets    tickets
 	cow        copyOnWrite
 	accounts   accounts
-	attempts   map[memberAttempt]uint64 // the tokens of those members of groups that have an attempt
+	attempts   map[memberAttempt]uint64 // token by attempt, for the members of groups
 	held       int                      // number of holds
-	finished   int                      // how many of them were released, and last until their deadline
-	unserved   []*semaphore             // whose lines go on with the next entry, see [state.goOn]
-	budget     int                      // how many holds this entry may still end or grant beyond one for each command
-	more       []Effect                 // of the command that is being carried out, see [Result.More]
-	size       uint64                   // memory of all holds and tickets, see [state.bytes]
-	watch      *Watch                   // nil: nobody wants to know what changes
-	termParity failpoint.TermParity     // empty except in builds with the tag failpoint
+	finished   int                      // number of released holds that are kept until their deadline
+	unserved   []*semaphore             // semaphores with grants deferred to the next entry; see [state.beginEntry]
+	budget     int                      // remaining extra grants and removals for this entry; see [MaxEffects]
+	more       []Effect                 // extra effects of the current command; see [Result.More]
+	size       uint64                   // memory of all holds and tickets; see [state.bytes]
+	watch      *Watch                   // nil if there is no watcher
+	termParity failpoint.TermParity     // empty unless built with the failpoint tag
 }
 
 func newState() *state {
 	return &state{semaphores: newSemaphores(), clients: newClients(), tickets: newTickets(), accounts: accounts{}, attempts: map[memberAttempt]uint64{}}
 }
 
-// advance moves the clock to that of the stamp, and never back.
+// advance moves the clock forward to the stamp. The clock never goes back.
 func (st *state) advance(s Stamp) {
 	st.clock = max(st.clock, s.Clock)
 	st.termParity.Note(s.Term)
@@ -42,8 +42,8 @@ func (st *state) advance(s Stamp) {
 	st.clients.rotate(st.clock)
 }
 
-// wallSlack is how far wall clock and cluster time may drift apart before wallOffset is adjusted. Without it
-// the times that people see of an untouched hold would change with every entry.
+// maxWallDrift is how far the wall clock may drift from cluster time before wallOffset is adjusted.
+// Without this tolerance, the displayed times of an unchanged hold would vary with every entry.
 const wallSlack = 100 * time.Millisecond
 
 func (st *state) followWall(s Stamp) {
@@ -85,7 +85,7 @@ func (st *state) grant(s *semaphore, owner string, timeout time.Duration, to att
 	return &s.alone, nil
 }
 
-// deadline returns the deadline of a hold that is granted or touched now.
+// deadline returns the deadline of a hold that is granted or renewed now.
 func (st *state) deadline(timeout time.Duration) Time {
 	if failpoint.On(failpoint.EarlyExpiry) {
 		timeout -= time.Second
@@ -96,8 +96,8 @@ func (st *state) deadline(timeout time.Duration) Time {
 	return st.clock.Add(timeout)
 }
 
-// end ends the hold with this token, which stands. Whoever is next in line and fits is granted theirs by the same
-// command. It returns the hold, and a Result that says what happened.
+// end removes the hold with this token, which must exist, and grants to the waiters that then fit. It
+// returns the removed hold and a Result that reports the removal and the first grant.
 func (st *state) end(s *semaphore, token uint64) (ended hold, r Result) {
 	st.noteChange(s)
 	st.cow.saveSemaphore(s)
@@ -109,7 +109,7 @@ func (st *state) end(s *semaphore, token uint64) (ended hold, r Result) {
 	}
 	st.held--
 	st.accounts.add(ended.account, -1, 0)
-	ended.account = nil // a hold in an outcome counts on no account
+	ended.account = nil // a hold in an outcome is not charged to an account
 	r.Ended, r.Held = ended.token, st.since(ended.created)
 	if s.line.len() == 0 {
 		if !s.held() {
@@ -124,8 +124,9 @@ func (st *state) end(s *semaphore, token uint64) (ended hold, r Result) {
 	return ended, r
 }
 
-// serve grants to the head of the line and to those behind it, as far as they fit. The first grant goes into the result.
-// The caller has saved the semaphore for copyOnWrite.
+// grantWaiters grants to waiters in FIFO order for as long as they fit. The first grant is reported in
+// r. Further grants use the entry's budget, and are deferred when it runs out. The caller must have
+// saved the semaphore for copyOnWrite.
 func (st *state) serve(s *semaphore, r *Result) {
 	for t := st.head(s); t != nil && s.fits(t.terms); t = st.head(s) {
 		switch {
@@ -141,7 +142,7 @@ func (st *state) serve(s *semaphore, r *Result) {
 	}
 }
 
-// head returns the ticket that is served next, nil if nobody waits.
+// head returns the next ticket to grant, or nil if the queue is empty.
 func (st *state) head(s *semaphore) *ticket {
 	if failpoint.On(failpoint.LineForgotten) && st.termParity.Odd() && s.line != nil {
 		return s.line.last
@@ -149,7 +150,7 @@ func (st *state) head(s *semaphore) *ticket {
 	return s.line.head()
 }
 
-// serveTicket grants to a ticket, and records the outcome of its attempt.
+// grantTicket turns a ticket into a hold and records the outcome of its attempt.
 func (st *state) serveTicket(s *semaphore, t *ticket) *Grant {
 	st.dequeue(s, t)
 	h, m := st.grant(s, t.owner, t.timeout, t.attempt, t.account, t.terms)
@@ -158,7 +159,7 @@ func (st *state) serveTicket(s *semaphore, t *ticket) *Grant {
 		Info: st.memberInfo(sema.Acquired, s, h, m), Deadline: h.deadline, Waited: st.since(t.since)}
 }
 
-// since returns how long ago something was by the wall clock, and 0 if that clock was set back.
+// since returns the time elapsed since a wall-clock time, or 0 if the wall clock was set back.
 func (st *state) since(wall int64) time.Duration {
 	return max(0, time.Duration(st.wall(st.clock)-wall))
 }
@@ -187,7 +188,7 @@ func (st *state) describe(status sema.Status, name string, h *hold) sema.Info {
 	return describe(status, name, h, st.wallOffset)
 }
 
-// describe describes a hold. wallOffset is that of the state.
+// describe describes a hold, given the state's wallOffset.
 func describe(status sema.Status, name string, h *hold, wallOffset int64) sema.Info {
 	return sema.Info{
 		Status:    status,
@@ -201,5 +202,5 @@ func describe(status sema.Status, name string, h *hold, wallOffset int64) sema.I
 	}
 }
 
-// timeOf converts Unix nanoseconds.
+// timeOf converts Unix nanoseconds to a time in UTC.
 func timeOf(wall int64) time.Time { return time.Unix(0, wall).UTC() }

@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/internal/protoenc"
 )
 
-// termsOf returns canonical terms, also for nil.
+// termsOf returns the canonical form of t, which may be nil.
 func termsOf(t *sema.Terms) sema.Terms {
 	if t == nil {
 		return sema.Terms{}
@@ -19,7 +19,7 @@ func termsOf(t *sema.Terms) sema.Terms {
 	return t.Canonical()
 }
 
-// canonicalTerms returns nil for those of an exclusive lock.
+// canonicalTerms returns a canonical copy of t, or nil for a plain exclusive lock.
 func canonicalTerms(t *sema.Terms) *sema.Terms {
 	if t == nil {
 		return nil
@@ -39,7 +39,7 @@ func appendTerms(b []byte, t *sema.Terms) []byte {
 	return protoenc.Uint(b, 4, uint64(c.AtLeast))
 }
 
-// terms reads a message with terms, which must be canonical.
+// terms reads a Terms message, which must be canonical.
 func (f *fields) terms(p **sema.Terms) {
 	if f.again {
 		f.fail("duplicate field %d", f.num)
@@ -80,12 +80,12 @@ func decodeTerms(body []byte, t *sema.Terms) error {
 	return nil
 }
 
-// sharing describes one of so many members of a group.
+// sharing describes m as one of the given number of holders.
 func (m *member) sharing(holders int) sema.Sharing {
 	return sema.Sharing{Terms: m.terms, Holders: holders, Finished: m.finished, Slots: joinNumbers(m.slots), Fence: m.fence}
 }
 
-// joinNumbers returns text such as "3,1".
+// joinNumbers formats numbers as a comma-separated list, such as "3,1".
 func joinNumbers[T uint16 | uint64](numbers []T) string {
 	if len(numbers) == 1 {
 		return strconv.FormatUint(uint64(numbers[0]), 10)
@@ -100,7 +100,7 @@ func joinNumbers[T uint16 | uint64](numbers []T) string {
 	return b.String()
 }
 
-// appendNumbers writes a packed list.
+// appendNumbers appends a packed repeated field.
 func appendNumbers[T uint16 | uint64](b []byte, num protowire.Number, numbers []T) []byte {
 	if len(numbers) == 0 {
 		return b
@@ -113,7 +113,8 @@ func appendNumbers[T uint16 | uint64](b []byte, num protowire.Number, numbers []
 	})
 }
 
-// readNumbers reads a packed list of which each next number is above the last, or below it.
+// readNumbers reads a packed repeated field of at most limit numbers in strictly ascending or
+// descending order.
 func readNumbers[T uint16 | uint64](f *fields, most int, ascending bool) (numbers []T) {
 	f.once(protowire.BytesType)
 	in := fields{rest: f.data, num: f.num}
@@ -131,7 +132,8 @@ func readNumbers[T uint16 | uint64](f *fields, most int, ascending bool) (number
 	return numbers
 }
 
-// membersPerRecord is how many holders of a group stand in one record of a snapshot. The largest takes 20 kB.
+// membersPerRecord is the maximum number of a group's members in one snapshot record. A member takes up
+// to 20 kB.
 const membersPerRecord = 32
 
 // append encodes m. A member that shares its fence omits it if prev, the preceding member of the
@@ -214,7 +216,7 @@ func (m *member) check(g *group) error {
 	return malformed("the hold with token %d %s", m.token, fault)
 }
 
-// any reports whether any of these numbers is taken, or too high.
+// any reports whether any of the slots is in use or out of range.
 func (s slotSet) any(slots []uint16) bool {
 	for _, slot := range slots {
 		if slot >= sema.MaxPermits || int(slot)/64 < len(s) && s[slot/64]&(1<<(slot%64)) != 0 {
@@ -224,8 +226,8 @@ func (s slotSet) any(slots []uint16) bool {
 	return false
 }
 
-// memberBytes is the memory of a member, without its owner, slots and fence, and groupBytes that of a group. They
-// depend on the state alone, see [state.bytes].
+// The memory of a group, of a member without its owner, slots and fence, and of a slot. These are
+// constants so that all replicas agree; see [state.bytes].
 const (
 	groupBytes  = 640
 	memberBytes = 400

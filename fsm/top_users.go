@@ -51,13 +51,13 @@ func (m *Machine) countBytes(ctx context.Context, w *heavyHitters) error {
 }
 
 func (m *Machine) countHolds(ctx context.Context, w *heavyHitters) error {
-	group := "" // the last name that is held on terms
+	group := "" // the name of the last group visited
 	_, _, err := m.scan(ctx, "", position{}, func(s *semaphore, h *hold, m *member) bool {
 		size := s.sizeOf(h)
 		if m != nil {
 			size = m.size()
 		}
-		if m != nil && s.name != group { // what the group itself takes counts for its first holder
+		if m != nil && s.name != group { // charge the group's overhead to its first holder
 			group = s.name
 			size += groupBytes + textBytes(s.name)
 		}
@@ -84,13 +84,14 @@ func (m *Machine) countTickets(ctx context.Context, w *heavyHitters) error {
 	})
 }
 
-// countClients may count a client twice, or not at all, if it moves to the other generation meanwhile.
+// countClients counts the client records. A client that changes generation during the scan may be
+// counted twice or missed.
 func (m *Machine) countClients(ctx context.Context, w *heavyHitters) error {
 	for _, generation := range []func() generation{
 		func() generation { return m.state.clients.young },
 		func() generation { return m.state.clients.old },
 	} {
-		var after sema.ClientID // the zero id is no client's
+		var after sema.ClientID // no client has the zero ID
 		err := inBatches(ctx, func() bool {
 			m.mu.RLock()
 			defer m.mu.RUnlock()
@@ -112,7 +113,8 @@ func (m *Machine) countClients(ctx context.Context, w *heavyHitters) error {
 	return nil
 }
 
-// user is the key for counting: an identity, a client, or a group of clients whose names begin with a prefix.
+// user is the key of a counter: an identity, a client, or a group of clients whose semaphore names
+// share a prefix.
 type user struct {
 	identity string
 	client   sema.ClientID
@@ -127,22 +129,22 @@ func userOf(a *account, id sema.ClientID) user {
 	return user{client: id}
 }
 
-// heavyHitters finds the biggest of any number of users in bounded memory, with the algorithm of Misra and
-// Gries (Finding repeated elements, 1982). Whenever there are too many counters, the median is subtracted from
-// all, and those that reach zero are dropped. Each time at least halfSize users lose that much, so no counter
-// loses more than the total divided by halfSize.
+// heavyHitters finds the largest of any number of users in bounded memory, using the algorithm of Misra
+// and Gries ("Finding repeated elements", 1982). When there are too many counters, it subtracts the
+// median from all of them and drops those that reach zero. Each round subtracts that amount from at
+// least halfSize users, so no counter loses more than the total divided by halfSize.
 type heavyHitters struct {
-	halfSize int // half of the number of counters
+	halfSize int // half the maximum number of counters
 	counters map[user]*counter
-	spare    []*counter    // dropped counters, to be used again
-	groups   *heavyHitters // of dropped clients, by the first word of their names; its own groups is nil
+	spare    []*counter    // dropped counters, for reuse
+	groups   *heavyHitters // counts dropped clients by the first word of their names; nil in groups itself
 	total    uint64
-	lost     uint64 // subtracted so far from a counter that was there from the beginning
+	lost     uint64 // the sum of all medians subtracted so far
 }
 
 type counter struct {
 	bytes         uint64 // counted since the counter was added
-	credit        uint64 // lost at that time, which does not count against this one
+	credit        uint64 // the value of lost when the counter was added
 	owner, prefix string
 	named         bool // prefix is set
 }
@@ -151,7 +153,8 @@ func newHeavyHitters(apart int) *heavyHitters {
 	return &heavyHitters{halfSize: apart, counters: map[user]*counter{}, groups: &heavyHitters{halfSize: apart, counters: map[user]*counter{}}}
 }
 
-// count orders the counters: lost is subtracted from all alike, so it need not be.
+// count returns the counter's remaining value plus lost. All counters have the same offset, so shrink
+// never has to update them.
 func (c *counter) count() uint64 { return c.bytes + c.credit }
 
 func (h *heavyHitters) add(u user, bytes uint64, owner, name string) {
@@ -194,7 +197,7 @@ func (h *heavyHitters) shrink() {
 	}
 }
 
-// drop removes a counter. A client without an account is counted in its group from then on.
+// drop removes a counter. The bytes of a client without an account move to its group.
 func (h *heavyHitters) drop(u user, w *counter) {
 	delete(h.counters, u)
 	if h.groups != nil && u.identity == "" {
@@ -220,7 +223,7 @@ func (h *heavyHitters) top(limit int) []User {
 	return users[:min(limit, len(users))]
 }
 
-// commonPrefix returns the whole words with which two names begin.
+// commonPrefix returns the longest common prefix of two names that consists of whole words.
 func commonPrefix(a, b string) string {
 	n := 0
 	for n < len(a) && n < len(b) && a[n] == b[n] {
@@ -237,7 +240,8 @@ func wordEnds(s string, n int) bool {
 	return n == len(s) || !isLetter(s[n-1]) && !isDigit(s[n-1]) || isLetter(s[n-1]) && isDigit(s[n])
 }
 
-// firstWord returns the beginning of a name, up to the first separator or number.
+// firstWord returns the start of a name, up to and including the first separator, or up to the first
+// digit.
 func firstWord(s string) string {
 	for i := range len(s) {
 		switch {
@@ -252,5 +256,5 @@ func firstWord(s string) string {
 
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
-// isLetter counts every byte beyond ASCII as a letter, so that no character is cut in two.
+// isLetter treats every non-ASCII byte as a letter, so that no UTF-8 sequence is split.
 func isLetter(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' || c >= 0x80 }

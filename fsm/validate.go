@@ -7,7 +7,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// maxCounter is more than cluster time or the number of a ticket reaches within a century.
+// maxCounter is a value that neither cluster time nor a ticket number reaches within a century.
 const maxCounter = 1 << 62
 
 // Examine validates a state from outside the cluster, such as a backup. It checks invariants that
@@ -48,7 +48,7 @@ func (st *state) validateHolds() (err error) {
 	return nil
 }
 
-// validateTimes looks at the times of those who hold and of those who wait.
+// validateTimes checks the TTLs and deadlines of a semaphore's holders and waiters.
 func (st *state) validateTimes(s *semaphore) (err error) {
 	s.each(0, func(h *hold, m *member) bool {
 		switch latest := st.clock.Add(sema.MaxTimeout); {

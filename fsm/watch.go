@@ -10,10 +10,12 @@ const (
 	// MaxShown is the maximum number of holders, and of waiters, that a watcher receives per
 	// semaphore.
 	MaxShown = 100
-	// A Watch remembers changes of so many bytes until they are taken. Each counts as this many and its text.
+	// A Watch buffers up to maxChangedBytes of changes. Each change counts as changeBytes plus the
+	// length of its strings.
 	maxChangedBytes = 8 << 20
 	changeBytes     = 128
-	// maxLooked bounds how many holders and places in line are read under one lock of the machine.
+	// maxReadCost limits the number of holders and waiters that are read per acquisition of the
+	// machine's lock.
 	maxLooked = 1024
 )
 
@@ -22,12 +24,12 @@ const (
 // after it takes the names. Renewals and commands that change nothing are not recorded.
 type Watch struct {
 	m       *Machine
-	changed chan struct{} // holds a token when there is something to take
+	changed chan struct{} // has a value when there are changes to take
 
-	// The machine's lock guards the rest.
-	round   uint32 // a semaphore whose noted is the same is among the changes already
+	// The machine's lock guards the fields below.
+	round   uint32 // a semaphore with this watchRound is already in changes
 	changes Changes
-	bytes   int // of all changes
+	bytes   int // size of changes
 }
 
 // Changes lists what has changed since the last [Watch.Take].
@@ -58,9 +60,9 @@ func (m *Machine) Watch() *Watch {
 	return w
 }
 
-// nextWatchRound returns a number that no semaphore has noted.
+// nextWatchRound returns a round number that no semaphore has yet.
 func (m *Machine) nextWatchRound() uint32 {
-	m.watchRounds = max(1, m.watchRounds+1) // a new semaphore has 0
+	m.watchRounds = max(1, m.watchRounds+1) // 0 is reserved for new semaphores
 	return m.watchRounds
 }
 
@@ -100,13 +102,13 @@ func (w *Watch) signal() {
 	}
 }
 
-// lose notes that anything may have changed.
+// markLost discards the buffered changes and signals that anything may have changed.
 func (w *Watch) lose() {
 	w.changes = Changes{Lost: true}
 	w.signal()
 }
 
-// add counts a change, and reports whether there is room to remember it.
+// add accounts for a change of the given size, and reports whether it fits in the buffer.
 func (w *Watch) add(bytes int) bool {
 	if w.bytes += changeBytes + bytes; w.bytes > maxChangedBytes && !w.changes.Lost {
 		w.lose()
@@ -114,7 +116,7 @@ func (w *Watch) add(bytes int) bool {
 	return !w.changes.Lost
 }
 
-// noteChange is called before somebody holds a semaphore or waits for it who did not, or the other way round.
+// recordChange must be called before a holder or waiter is added to or removed from s.
 func (st *state) noteChange(s *semaphore) {
 	if w := st.watch; w != nil && s.noted != w.round {
 		w.note(s)
@@ -154,7 +156,7 @@ func (st *state) noteEnd(s *semaphore, token uint64, forced bool) {
 	}
 }
 
-// look is the part of a semaphore's state that must be read under the machine's lock.
+// semaphoreView is the part of a semaphore's state that must be read under the machine's lock.
 type look struct {
 	sema.Semaphore
 	holders selection
@@ -168,7 +170,8 @@ func (st *state) look(s *semaphore) look {
 	return l
 }
 
-// cost returns the size of l in the units of maxLooked. 32 slots take about as many bytes as a holder.
+// cost returns the size of l in the units of maxReadCost. 32 slots take about as many bytes as a
+// holder.
 func (l *look) cost() int { return 1 + min(l.Holding, MaxShown) + len(l.Line) + l.holders.slots/32 }
 
 func tell(looks []look) []sema.Semaphore {

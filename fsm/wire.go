@@ -11,34 +11,33 @@ import (
 
 // fields reads a message field by field, without allocating:
 //
-//	f := fields{rest: body}
+//	f := fieldReader{rest: body}
 //	for f.next() {
 //		switch f.num { ... }
 //	}
 //	return f.err
 //
-// Every message has one encoding only, the one that the append functions make:
-// fields in ascending order, no zero values, varints of the least length. So
-// whatever is accepted encodes to the same bytes again, and a few bytes cannot
-// claim the memory of many. The first error ends the loop.
+// It accepts only the canonical encoding that this package writes: fields in ascending order, no
+// zero values, and varints of minimum length. Any accepted input therefore encodes back to the same
+// bytes, and a small input cannot cause a large allocation. The first error ends the loop.
 type fields struct {
 	rest []byte
 	err  error
 
 	num   protowire.Number
 	typ   protowire.Type
-	again bool   // the field before had the same number
-	bits  uint64 // of a varint
-	data  []byte // of a length-delimited field; shares memory with the input
+	again bool   // the previous field had the same number
+	bits  uint64 // the value of a varint field, or the length of data
+	data  []byte // the value of a length-delimited field; aliases the input
 }
 
-// next goes on to the next field, if there is one and no error.
+// next advances to the next field. It returns false at the end of the message or after an error.
 func (f *fields) next() bool {
 	if f.err != nil || len(f.rest) == 0 {
 		return false
 	}
 	tag := f.rest[0]
-	if tag >= 0x80 { // no message has a field above 15, whose tag takes two bytes
+	if tag >= 0x80 { // a two-byte tag, but no message has a field above 15
 		f.failNew("unknown field tag %#x", tag)
 		return false
 	}
@@ -80,14 +79,14 @@ func (f *fields) varint() uint64 {
 	return v
 }
 
-// fail notes the first error.
+// fail records an error, unless there already is one.
 func (f *fields) fail(format string, args ...any) {
 	if f.err == nil {
 		f.err = malformed(format, args...)
 	}
 }
 
-// failNew is fail of what a newer build may have written.
+// failTooNew is like fail for data that a newer version may have written.
 func (f *fields) failNew(format string, args ...any) {
 	if f.err == nil {
 		f.err = tooNewf(format, args...)
@@ -98,8 +97,8 @@ func (f *fields) unknown(where string) {
 	f.failNew("unknown field %d in %s", f.num, where)
 }
 
-// once checks a field that stands in a message at most once, and not at all if
-// it is zero or empty.
+// once checks that a singular field has the expected wire type, is not repeated, and is not zero or
+// empty.
 func (f *fields) once(typ protowire.Type) {
 	switch {
 	case f.typ != typ:
@@ -172,8 +171,8 @@ func (f *fields) client(p *sema.ClientID) {
 	}
 }
 
-// message decodes a message, which may be empty: the caller bounds how many of
-// them there are.
+// message decodes an embedded message. The message may be empty, so the caller must limit how many it
+// accepts.
 func (f *fields) message(decode func([]byte) error) {
 	if f.typ != protowire.BytesType {
 		f.fail("field %d has wire type %d, want %d", f.num, f.typ, protowire.BytesType)
