@@ -90,11 +90,12 @@ type HeldError struct {
 func (e *HeldError) Error() string {
 	text := fmt.Sprintf("%q is held by %s", e.Info.Name, orUnknown(e.Info.Owner))
 	if !e.Info.CreatedAt.IsZero() {
-		text += " since " + clock(e.Info.CreatedAt)
+		text += " since " + formatTime(e.Info.CreatedAt)
 	}
 	switch s := e.Info.Sharing(); {
 	case s.Finished:
-		text = fmt.Sprintf("%q was released by %s but stays locked until %s (minimum hold time)", e.Info.Name, orUnknown(e.Info.Owner), clock(e.Info.ExpiresAt))
+		text = fmt.Sprintf("%q was released by %s but stays locked until %s (minimum hold time)",
+			e.Info.Name, orUnknown(e.Info.Owner), formatTime(e.Info.ExpiresAt))
 	case s.Holders > 1:
 		text += fmt.Sprintf(" (and %d more)", s.Holders-1)
 	}

@@ -35,9 +35,9 @@ func guard(ctx context.Context, svc Service, hold Info, sent boottime.Time) *hol
 		Lease: lease.New(ctx, sent, hold.Timeout-DriftMargin(hold.Timeout), ErrLost),
 		done:  make(chan struct{}),
 	}
-	touching, stop := context.WithCancel(context.WithoutCancel(ctx))
+	renewCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	g.stop = stop
-	go g.run(touching, svc, hold)
+	go g.run(renewCtx, svc, hold)
 	return g
 }
 

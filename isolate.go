@@ -105,9 +105,9 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 		}
 		svc = s.WithTerms(*terms)
 	}
-	acquire := acquireForWork
+	acquire := acquirePolling
 	if _, ok := svc.(Waiter); ok {
-		acquire = waitForWork
+		acquire = acquireQueued
 	}
 	marked, mark := autorenew.WithMark(ctx)
 	hold, sent, err := acquire(marked, svc, name, owner, opts)
@@ -118,21 +118,22 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 	mark.OnLost(guarded.Lose)
 	if guarded.Context().Err() != nil { // the work would stop at once, but a release would enforce the minimum hold time
 		mark.Stop()
-		why := ErrLost
+		cause := ErrLost
 		if lost := guarded.end(); !lost {
-			why = apierror.WithKind(ErrNoLeader, apierror.FromContext(ctx))
+			cause = apierror.WithKind(ErrNoLeader, apierror.FromContext(ctx))
 		}
-		return result, fmt.Errorf("%q was acquired but the work did not start: %w", name, undo(ctx, svc, name, opts.Timeout, why))
+		return result, fmt.Errorf("%q was acquired but the work did not start: %w", name, undo(ctx, svc, name, opts.Timeout, cause))
 	}
 	defer func() { // also runs if work panics
 		mark.Stop()
 		lost := guarded.end()
-		switch stood, released := end(ctx, svc, name, opts.Timeout); {
-		case released == nil && stood:
-		case released == nil, errors.Is(released, ErrNotHeld):
+		switch wasHeld, releaseErr := end(ctx, svc, name, opts.Timeout); {
+		case releaseErr == nil && wasHeld:
+		case releaseErr == nil, errors.Is(releaseErr, ErrNotHeld):
 			lost = true // the lock had already expired or been revoked
 		default:
-			opts.Notify(fmt.Sprintf("failed to release %q, which will expire within %v: %s", name, max(opts.Timeout, opts.AtLeast), strings.ReplaceAll(released.Error(), "\n", "; ")))
+			opts.Notify(fmt.Sprintf("failed to release %q, which will expire within %v: %s",
+				name, max(opts.Timeout, opts.AtLeast), strings.ReplaceAll(releaseErr.Error(), "\n", "; ")))
 		}
 		if lost && !errors.Is(err, ErrLost) {
 			err = errors.Join(err, ErrLost)
@@ -143,10 +144,10 @@ func Isolate[T any](ctx context.Context, svc Service, name, owner string,
 
 // acquireQueued acquires the semaphore by waiting in its queue. It also returns the time from which the
 // hold's local deadline counts. It calls Notify on the calling goroutine.
-func waitForWork(ctx context.Context, svc Service, name, owner string, opts IsolateOptions) (Info, boottime.Time, error) {
+func acquireQueued(ctx context.Context, svc Service, name, owner string, opts IsolateOptions) (Info, boottime.Time, error) {
 	for {
 		sent := boottime.Now()
-		info, err := waitInLine(ctx, svc.(Waiter), name, owner, opts)
+		info, err := waitInQueue(ctx, svc.(Waiter), name, owner, opts)
 		if err != nil {
 			return Info{}, sent, fmt.Errorf("waiting for %q: %w", name, err)
 		}
@@ -159,22 +160,22 @@ func waitForWork(ctx context.Context, svc Service, name, owner string, opts Isol
 }
 
 // waitInQueue makes one AcquireWait call and reports its progress to Notify.
-func waitInLine(ctx context.Context, w Waiter, name, owner string, opts IsolateOptions) (Info, error) {
-	type answer struct {
+func waitInQueue(ctx context.Context, w Waiter, name, owner string, opts IsolateOptions) (Info, error) {
+	type response struct {
 		info Info
 		err  error
 	}
-	answers, places := make(chan answer, 1), make(chan Place, 1)
+	responses, places := make(chan response, 1), make(chan Place, 1)
 	outer := ctx
 	ctx, cancel := context.WithCancel(ctx)
-	answered := false
+	responded := false
 	defer func() {
 		cancel()
-		if answered {
+		if responded {
 			return
 		}
-		if a := <-answers; a.err == nil { // Notify panicked, so the work will not run
-			_ = giveBack(ctx, w, name, opts.Timeout)
+		if a := <-responses; a.err == nil { // Notify panicked, so the work will not run
+			_ = releaseUnused(ctx, w, name, opts.Timeout)
 		}
 	}()
 	go func() { // exits when the wait returns, at the latest when ctx is canceled
@@ -185,17 +186,17 @@ func waitInLine(ctx context.Context, w Waiter, name, owner string, opts IsolateO
 			}
 			places <- p
 		})
-		answers <- answer{info, err}
+		responses <- response{info, err}
 	}()
-	tell := time.NewTicker(opts.SleepBetweenAttempts)
-	defer tell.Stop()
+	ticker := time.NewTicker(opts.SleepBetweenAttempts)
+	defer ticker.Stop()
 	var last Place
 	for {
 		select {
-		case a := <-answers:
-			answered = true
+		case a := <-responses:
+			responded = true
 			if last.Position != 0 {
-				a.err = leftBecause(outer, name, last.Holder, a.err)
+				a.err = withHolder(outer, name, last.Holder, a.err)
 			}
 			return a.info, a.err
 		case p := <-places:
@@ -203,11 +204,11 @@ func waitInLine(ctx context.Context, w Waiter, name, owner string, opts IsolateO
 			if last = p; !first {
 				continue
 			}
-		case <-tell.C:
+		case <-ticker.C:
 		}
 		if last.Position != 0 {
 			opts.Notify(fmt.Sprintf("%q is held by %s since %s; waiting at queue position %d",
-				name, last.Holder.Owner, clock(last.Holder.CreatedAt), last.Position))
+				name, last.Holder.Owner, formatTime(last.Holder.CreatedAt), last.Position))
 		} else {
 			opts.Notify(fmt.Sprintf("still waiting for %q", name))
 		}
@@ -216,7 +217,7 @@ func waitInLine(ctx context.Context, w Waiter, name, owner string, opts IsolateO
 
 // acquirePolling retries Acquire until it succeeds or ctx is done. It also returns the time just before
 // the successful request was sent, from which the hold's local deadline counts.
-func acquireForWork(ctx context.Context, svc Service, name, owner string, opts IsolateOptions) (Info, boottime.Time, error) {
+func acquirePolling(ctx context.Context, svc Service, name, owner string, opts IsolateOptions) (Info, boottime.Time, error) {
 	var holder Info // the result of the previous try, if any
 	for {
 		sent := boottime.Now()
@@ -226,7 +227,7 @@ func acquireForWork(ctx context.Context, svc Service, name, owner string, opts I
 				err = undo(ctx, svc, name, opts.Timeout, err)
 			}
 			if holder.Status == OwnedBySomeoneElse {
-				err = leftBecause(ctx, name, holder, err)
+				err = withHolder(ctx, name, holder, err)
 			}
 			return Info{}, sent, fmt.Errorf("acquire %q: %w", name, err)
 		}
@@ -240,12 +241,12 @@ func acquireForWork(ctx context.Context, svc Service, name, owner string, opts I
 			opts.Notify(fmt.Sprintf("%q was acquired but lost before the response arrived; retrying now", name))
 		case ForcedReleased:
 			opts.Notify(fmt.Sprintf("reclaimed %q from %s, which last renewed it at %s; retrying now",
-				name, info.Owner, clock(info.UpdatedAt)))
+				name, info.Owner, formatTime(info.UpdatedAt)))
 		case ReleasedInTheMeanTime:
 			opts.Notify(fmt.Sprintf("%q was released during the request; retrying now", name))
 		case OwnedBySomeoneElse:
 			opts.Notify(fmt.Sprintf("%q is held by %s since %s until at least %s; retrying in %v",
-				name, info.Owner, clock(info.CreatedAt), clock(info.ExpiresAt), opts.SleepBetweenAttempts))
+				name, info.Owner, formatTime(info.CreatedAt), formatTime(info.ExpiresAt), opts.SleepBetweenAttempts))
 			sleep(ctx, opts.SleepBetweenAttempts)
 		default:
 			return Info{}, sent, fmt.Errorf("acquire %q: the service returned unknown status %v", name, info.Status)
@@ -253,7 +254,7 @@ func acquireForWork(ctx context.Context, svc Service, name, owner string, opts I
 		if ctx.Err() != nil {
 			err := apierror.WithKind(ErrNoLeader, apierror.FromContext(ctx))
 			if info.Status == OwnedBySomeoneElse {
-				err = leftBecause(ctx, name, info, err)
+				err = withHolder(ctx, name, info, err)
 			}
 			return Info{}, sent, fmt.Errorf("waiting for %q: %w", name, err)
 		}
@@ -262,7 +263,7 @@ func acquireForWork(ctx context.Context, svc Service, name, owner string, opts I
 
 // withHolder returns an error that names the holder if the wait ended because ctx is done, and err
 // otherwise. The error is a [HeldError] if the deadline of ctx has passed.
-func leftBecause(ctx context.Context, name string, holder Info, err error) error {
+func withHolder(ctx context.Context, name string, holder Info, err error) error {
 	if err == nil || ctx.Err() == nil || errors.Is(err, ErrHeld) || errors.Is(err, ErrOutcomeUnknown) {
 		return err
 	}
@@ -281,11 +282,11 @@ func refresh(ctx context.Context, svc Service, hold Info, sent boottime.Time) (b
 	if sent.Elapsed() < hold.Timeout/3 {
 		return sent, nil
 	}
-	again := boottime.Now()
+	renewed := boottime.Now()
 	err := touch(ctx, svc, hold, hold.Timeout)
 	switch {
 	case err == nil:
-		return again, nil
+		return renewed, nil
 	case errors.Is(err, ErrNotHeld):
 		return sent, err
 	case sent.Until(hold.Timeout-DriftMargin(hold.Timeout)) > 0:
@@ -297,15 +298,15 @@ func refresh(ctx context.Context, svc Service, hold Info, sent boottime.Time) (b
 
 // undo releases whatever may have been granted and returns the error for Isolate to return. If the
 // release succeeds, that error no longer matches ErrOutcomeUnknown.
-func undo(ctx context.Context, svc Service, name string, timeout time.Duration, why error) error {
-	if err := giveBack(ctx, svc, name, timeout); err != nil && !errors.Is(err, ErrNotHeld) {
-		return fmt.Errorf("%w (releasing it also failed: %w)", why, err)
+func undo(ctx context.Context, svc Service, name string, timeout time.Duration, cause error) error {
+	if err := releaseUnused(ctx, svc, name, timeout); err != nil && !errors.Is(err, ErrNotHeld) {
+		return fmt.Errorf("%w (releasing it also failed: %w)", cause, err)
 	}
 	var unknown *OutcomeUnknownError
 	switch {
-	case !errors.Is(why, ErrOutcomeUnknown):
-		return why
-	case !errors.As(why, &unknown) || unknown.Cause == nil || errors.Is(unknown.Cause, ErrOutcomeUnknown):
+	case !errors.Is(cause, ErrOutcomeUnknown):
+		return cause
+	case !errors.As(cause, &unknown) || unknown.Cause == nil || errors.Is(unknown.Cause, ErrOutcomeUnknown):
 		return apierror.WithKind(ErrNoLeader, errors.New("the response was lost, so any lock that was granted has been released"))
 	case apierror.Documented(unknown.Cause):
 		return unknown.Cause
@@ -316,7 +317,7 @@ func undo(ctx context.Context, svc Service, name string, timeout time.Duration, 
 // ender is a [Service] that can report whether the lock was still held when it was released. Release
 // cannot, because it returns nil for a free semaphore. All Services in this module implement ender.
 type ender interface {
-	End(ctx context.Context, name string) (stood bool, err error)
+	End(ctx context.Context, name string) (wasHeld bool, err error)
 }
 
 // undoer is a [Service] that can remove a hold as if it had never been acquired. Release would keep the
@@ -326,24 +327,24 @@ type undoer interface {
 }
 
 // releaseUnused removes any hold that svc has or may have on name, when the work is not going to run.
-func giveBack(ctx context.Context, svc Service, name string, timeout time.Duration) error {
+func releaseUnused(ctx context.Context, svc Service, name string, timeout time.Duration) error {
 	u, ok := svc.(undoer)
 	if !ok {
 		_, err := end(ctx, svc, name, timeout)
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(timeout, releaseWithin))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(timeout, releaseTimeout))
 	defer cancel()
 	return u.Undo(ctx, name)
 }
 
 // releaseTimeout limits how long Isolate tries to release a hold.
-const releaseWithin = 10 * time.Second
+const releaseTimeout = 10 * time.Second
 
 // end releases the semaphore, even if ctx is done. It gives up after the TTL at the latest, because the
 // hold has expired by then. wasHeld is false if the hold is known to have ended earlier.
-func end(ctx context.Context, svc Service, name string, timeout time.Duration) (stood bool, err error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(timeout, releaseWithin))
+func end(ctx context.Context, svc Service, name string, timeout time.Duration) (wasHeld bool, err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(timeout, releaseTimeout))
 	defer cancel()
 	if e, ok := svc.(ender); ok {
 		return e.End(ctx, name)
@@ -361,4 +362,4 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-func clock(t time.Time) string { return t.UTC().Format("15:04:05Z") }
+func formatTime(t time.Time) string { return t.UTC().Format("15:04:05Z") }

@@ -35,26 +35,26 @@ type Terms struct {
 
 // Validate checks the terms and returns all errors, joined.
 func (t Terms) Validate() error {
-	var faults []error
-	fault := func(field, value, limit string) {
-		faults = append(faults, &InvalidError{Field: field, Value: value, Limit: limit})
+	var errs []error
+	reject := func(field, value, limit string) {
+		errs = append(errs, &InvalidError{Field: field, Value: value, Limit: limit})
 	}
 	if t.Permits < 0 || t.Permits > MaxPermits {
-		fault("permits", strconv.Itoa(t.Permits), permitsLimit)
+		reject("permits", strconv.Itoa(t.Permits), permitsLimit)
 	}
 	if t.Shared && t.Permits != 0 {
-		fault("permits", strconv.Itoa(t.Permits), "no permit limit on a shared lock")
+		reject("permits", strconv.Itoa(t.Permits), "no permit limit on a shared lock")
 	}
 	switch weight := max(1, t.Weight); {
 	case t.Weight < 0 || weight > MaxPermits:
-		fault("weight", strconv.Itoa(t.Weight), permitsLimit)
+		reject("weight", strconv.Itoa(t.Weight), permitsLimit)
 	case !t.Shared && weight > max(1, t.Permits):
-		fault("weight", strconv.Itoa(t.Weight), fmt.Sprintf("at most the permit limit of %d", max(1, t.Permits)))
+		reject("weight", strconv.Itoa(t.Weight), fmt.Sprintf("at most the permit limit of %d", max(1, t.Permits)))
 	}
 	if t.AtLeast < 0 || t.AtLeast > MaxTimeout {
-		fault("at least", t.AtLeast.String(), "0s to 168h (7 days)")
+		reject("at least", t.AtLeast.String(), "0s to 168h (7 days)")
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // Canonical returns t with a Permits or Weight of 1 replaced by the equivalent 0.

@@ -38,7 +38,7 @@ func ValidateTimeout(timeout time.Duration) error {
 }
 
 func validateText(field, text string, max int) error {
-	if len(text) >= 1 && len(text) <= max && (plain(text) || utf8.ValidString(text) && strings.IndexFunc(text, unicode.IsControl) < 0) {
+	if len(text) >= 1 && len(text) <= max && (printableASCII(text) || utf8.ValidString(text) && strings.IndexFunc(text, unicode.IsControl) < 0) {
 		return nil
 	}
 	return &InvalidError{Field: field, Value: clip(text),
@@ -47,7 +47,7 @@ func validateText(field, text string, max int) error {
 
 // printableASCII reports whether text is printable ASCII, as most names are. This fast path matters
 // because every node validates the name of every command.
-func plain(text string) bool {
+func printableASCII(text string) bool {
 	for i := range len(text) {
 		if c := text[i]; c < ' ' || c > '~' {
 			return false
@@ -59,9 +59,9 @@ func plain(text string) bool {
 // clip shortens a rejected value for an error message, and makes it valid UTF-8 so that protobuf can
 // encode it.
 func clip(text string) string {
-	const most = 64
-	if len(text) > most {
-		text = fmt.Sprintf("%s… (%d bytes)", text[:most], len(text))
+	const limit = 64
+	if len(text) > limit {
+		text = fmt.Sprintf("%s… (%d bytes)", text[:limit], len(text))
 	}
 	return strings.ToValidUTF8(text, "\uFFFD")
 }

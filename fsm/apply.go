@@ -11,7 +11,7 @@ import (
 // apply executes one command at the current cluster time.
 func (st *state) apply(c *Command) (r Result) {
 	if st.finished > 0 {
-		st.sweep(c.Name)
+		st.removeElapsed(c.Name)
 	}
 	switch c.Kind {
 	case Acquire:
@@ -31,8 +31,8 @@ func (st *state) apply(c *Command) (r Result) {
 	default:
 		panic("fsm: command of kind " + strconv.Itoa(int(c.Kind)) + " got past the decoder")
 	}
-	if st.more != nil {
-		r.More, st.more = NewEffects(st.more...), nil
+	if st.extra != nil {
+		r.More, st.extra = NewEffects(st.extra...), nil
 	}
 	return r
 }
@@ -48,11 +48,11 @@ func (st *state) acquire(c *Command) Result {
 		return r
 	}
 	client := st.clients.update(c.Attempt, &st.cow)
-	if err := admit(client, c.Attempt); err != nil {
+	if err := checkAttempt(client, c.Attempt); err != nil {
 		return Result{Err: err}
 	}
 	if o, ok := client.outcome(c.Attempt.Seq); ok {
-		return st.repeatOutcome(c, o)
+		return st.replayOutcome(c, o)
 	}
 	if t := st.tickets.byAttempt[idOf(c.Attempt)]; t != nil {
 		return st.ticketResult(c, t)
@@ -77,7 +77,7 @@ func (r Result) granted() uint64 {
 
 // checkAttempt rejects duplicates of finished attempts. It also rejects attempts too far above the
 // lowest open one, which bounds the size of the client's record.
-func admit(c *client, a sema.Attempt) error {
+func checkAttempt(c *client, a sema.Attempt) error {
 	switch {
 	case a.Seq == 0:
 		return &sema.InvalidError{Field: "attempt.seq", Value: "0", Limit: "1 or more"}
@@ -95,10 +95,10 @@ func admit(c *client, a sema.Attempt) error {
 func (st *state) decide(c *Command) (Result, *hold) {
 	s, held := st.semaphores.get(c.Name)
 	if held && s.group != nil {
-		return st.decideBeside(c, s)
+		return st.decideGroup(c, s)
 	}
 	if c.Token != 0 && !c.Wait {
-		return st.decideOverdue(c, s)
+		return st.decideExpired(c, s)
 	}
 	if !held {
 		if err := st.checkHoldQuota(c, true); err != nil {
@@ -107,12 +107,12 @@ func (st *state) decide(c *Command) (Result, *hold) {
 		return st.grantTo(c, st.semaphores.getOrCreate(c.Name, &st.cow)), nil
 	}
 	if h := st.findAttempt(s, c.Attempt); h != nil && !retryIsNew(c) { // the hold outlived its client's record
-		return st.claimAgain(s, h), nil
+		return st.claimOnRetry(s, h), nil
 	}
 	if c.Wait {
 		return st.wait(s, c), nil
 	}
-	return Result{Info: st.info(sema.OwnedBySomeoneElse, s, &s.alone)}, nil
+	return Result{Info: st.info(sema.OwnedBySomeoneElse, s, &s.exclusive)}, nil
 }
 
 // wait appends a ticket for the acquire to the semaphore's queue.
@@ -120,7 +120,7 @@ func (st *state) wait(s *semaphore, c *Command) Result {
 	switch {
 	case c.Attempt.Client.IsZero(): // a retry could not find its ticket
 		return Result{Err: &sema.InvalidError{Field: "attempt.client", Value: "", Limit: "16 bytes, not all zero, to wait in a queue"}}
-	case s.line.len() >= MaxWaiting:
+	case s.queue.len() >= MaxWaiting:
 		return Result{Err: sema.ErrOverloaded}
 	}
 	if err := st.checkTicketQuota(c); err != nil {
@@ -135,7 +135,7 @@ func (st *state) wait(s *semaphore, c *Command) Result {
 
 // ticketResult returns the result of an acquire that is waiting with ticket t.
 func (st *state) ticketResult(c *Command, t *ticket) Result {
-	s, err := st.lineOf(c, t)
+	s, err := st.semaphoreOf(c, t)
 	if err != nil {
 		return Result{Err: err}
 	}
@@ -144,7 +144,7 @@ func (st *state) ticketResult(c *Command, t *ticket) Result {
 }
 
 // semaphoreOf returns the semaphore that t waits for, or an error if the command names a different one.
-func (st *state) lineOf(c *Command, t *ticket) (*semaphore, error) {
+func (st *state) semaphoreOf(c *Command, t *ticket) (*semaphore, error) {
 	if t.name != c.Name {
 		return nil, &sema.InvalidError{Field: "name", Value: c.Name, Limit: "the name that this attempt is waiting for"}
 	}
@@ -165,7 +165,7 @@ func (st *state) grantTo(c *Command, s *semaphore) Result {
 
 // claimOnRetry returns the result of a retry whose attempt already has the hold h, and marks h as
 // claimed.
-func (st *state) claimAgain(s *semaphore, h *hold) Result {
+func (st *state) claimOnRetry(s *semaphore, h *hold) Result {
 	if !h.claimed {
 		h = st.change(s, h, func(h *hold) { h.claimed = true })
 	}
@@ -185,33 +185,33 @@ func (st *state) change(s *semaphore, h *hold, change func(*hold)) *hold {
 // decideExpired decides an acquire for which the leader saw an expired hold. It never grants the lock.
 // The status reports whether the hold was already gone, is valid or replaced, or was reclaimed now. s
 // is nil if the semaphore is free.
-func (st *state) decideOverdue(c *Command, s *semaphore) (Result, *hold) {
+func (st *state) decideExpired(c *Command, s *semaphore) (Result, *hold) {
 	if s == nil {
 		return Result{Info: sema.Info{Status: sema.ReleasedInTheMeanTime, Name: c.Name}}, nil
 	}
-	if h := &s.alone; h.token != c.Token || h.deadline != c.Deadline || !h.overdue(st.clock) { // replaced or renewed since
+	if h := &s.exclusive; h.token != c.Token || h.deadline != c.Deadline || !h.expired(st.clock) { // replaced or renewed since
 		return Result{Info: st.info(sema.OwnedBySomeoneElse, s, h)}, nil
 	}
-	st.noteEnd(s, c.Token, false)
+	st.recordEnd(s, c.Token, false)
 	ended, r := st.forceEnd(s, c.Token)
 	return r, &ended
 }
 
 // replayOutcome returns the result for a duplicate of a decided attempt. It grants nothing, and repeats
 // the original result if that is still true.
-func (st *state) repeatOutcome(c *Command, o outcome) Result {
+func (st *state) replayOutcome(c *Command, o outcome) Result {
 	s, held := st.semaphores.get(c.Name)
 	switch {
 	case o.status == sema.Acquired:
 		if held {
 			if h := s.find(o.token); h != nil && !s.isFinished(h) {
-				return st.claimAgain(s, h)
+				return st.claimOnRetry(s, h)
 			}
 		}
 		return Result{Err: sema.ErrAttemptFinished} // the hold was granted and has ended since
 	case o.status == sema.ForcedReleased:
 		return Result{Info: st.describe(sema.ForcedReleased, c.Name, o.ended)}
-	case o.status == sema.OwnedBySomeoneElse && held && (s.line.len() > 0 || !s.fits(c.Terms)):
+	case o.status == sema.OwnedBySomeoneElse && held && (s.queue.len() > 0 || !s.fits(c.Terms)):
 		return Result{Info: st.info(sema.OwnedBySomeoneElse, s, s.first())}
 	}
 	return Result{Info: sema.Info{Status: sema.ReleasedInTheMeanTime, Name: c.Name}}
@@ -273,14 +273,14 @@ func (st *state) releaseAttempt(c *Command) Result {
 	by := c.Attempt
 	t := st.tickets.byAttempt[idOf(by)]
 	if t != nil {
-		if _, err := st.lineOf(c, t); err != nil {
+		if _, err := st.semaphoreOf(c, t); err != nil {
 			return Result{Err: err}
 		}
 		by.LowestOpen = max(by.LowestOpen, t.attempt.lowestOpen()) // unset if the leader sent the release
 	}
 	client := st.clients.update(by, &st.cow)
 	if !client.finished(c.Attempt.Seq) {
-		if err := admit(client, c.Attempt); err != nil {
+		if err := checkAttempt(client, c.Attempt); err != nil {
 			return Result{Err: err}
 		}
 		if _, decided := client.outcome(c.Attempt.Seq); !decided {
@@ -290,7 +290,7 @@ func (st *state) releaseAttempt(c *Command) Result {
 	s, held := st.semaphores.get(c.Name)
 	switch {
 	case t != nil:
-		return st.leave(s, t)
+		return st.removeWaiter(s, t)
 	case held:
 		if h := st.findAttempt(s, c.Attempt); h != nil && !s.isFinished(h) {
 			_, r := st.end(s, h.token)
@@ -301,11 +301,11 @@ func (st *state) releaseAttempt(c *Command) Result {
 }
 
 // removeWaiter removes a ticket from its queue, and grants to any waiters that it was blocking.
-func (st *state) leave(s *semaphore, t *ticket) (r Result) {
+func (st *state) removeWaiter(s *semaphore, t *ticket) (r Result) {
 	st.dequeue(s, t)
 	if s.group != nil {
 		st.cow.saveSemaphore(s)
-		st.serve(s, &r)
+		st.grantWaiters(s, &r)
 	}
 	return r
 }
@@ -323,7 +323,7 @@ func (st *state) cancel(c *Command) Result {
 		if t.name != c.Name {
 			return Result{}
 		}
-		r := st.leave(s, t)
+		r := st.removeWaiter(s, t)
 		r.Ticket = t.number
 		return r
 	}
@@ -343,24 +343,24 @@ func (st *state) expire(c *Command) Result {
 		return Result{}
 	}
 	h := s.find(c.Token)
-	if h == nil || h.deadline != c.Deadline || !h.overdue(st.clock) {
+	if h == nil || h.deadline != c.Deadline || !h.expired(st.clock) {
 		return Result{}
 	}
 	if c.Wait && s.group != nil {
-		return st.expireForLine(s)
+		return st.expireForQueue(s)
 	}
-	st.noteEnd(s, h.token, false)
+	st.recordEnd(s, h.token, false)
 	_, r := st.forceEnd(s, h.token)
 	return r
 }
 
 // expireForQueue reclaims the expired holds that block the first waiter. It selects them itself,
 // because the state may have changed since the leader proposed the command.
-func (st *state) expireForLine(s *semaphore) Result {
-	if s.line.len() == 0 || st.budget == 0 {
+func (st *state) expireForQueue(s *semaphore) Result {
+	if s.queue.len() == 0 || st.budget == 0 {
 		return Result{}
 	}
-	_, r, _ := st.endInTheWay(s, termsOf(s.line.first.terms))
+	_, r, _ := st.evictBlockers(s, termsOf(s.queue.first.terms))
 	return r
 }
 
@@ -374,7 +374,7 @@ func (st *state) forceRelease(c *Command) Result {
 	if s.find(c.Token) == nil {
 		return Result{Err: sema.ErrNotHeld}
 	}
-	st.noteEnd(s, c.Token, true)
+	st.recordEnd(s, c.Token, true)
 	_, r := st.forceEnd(s, c.Token)
 	return r
 }
@@ -383,7 +383,7 @@ func (st *state) forceRelease(c *Command) Result {
 func (st *state) forceEnd(s *semaphore, token uint64) (hold, Result) {
 	h, r := st.end(s, token)
 	r.Info = st.describe(sema.ForcedReleased, s.name, &h)
-	r.Info.Waiting = s.line.len()
+	r.Info.Waiting = s.queue.len()
 	return h, r
 }
 

@@ -128,25 +128,25 @@ func (m *Machine) Drop(prefixes ...string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, prefix := range prefixes {
-		m.state.dropUnder(prefix)
+		m.state.dropPrefix(prefix)
 	}
 	m.unserved.Store(m.state.endEntry())
 	m.bytes.Store(m.state.bytes())
 }
 
 // dropPrefix removes the holds and queues of all names that start with prefix.
-func (st *state) dropUnder(prefix string) {
+func (st *state) dropPrefix(prefix string) {
 	var drop []*semaphore
 	st.semaphores.ascend(prefix, func(name string, s *semaphore) bool {
-		under := strings.HasPrefix(name, prefix)
-		if under {
+		matches := strings.HasPrefix(name, prefix)
+		if matches {
 			drop = append(drop, s)
 		}
-		return under
+		return matches
 	})
 	for _, s := range drop {
-		for s.line.len() > 0 {
-			st.dequeue(s, s.line.first)
+		for s.queue.len() > 0 {
+			st.dequeue(s, s.queue.first)
 		}
 		for s.held() {
 			st.end(s, s.first().token)

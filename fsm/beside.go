@@ -34,8 +34,8 @@ func (st *state) findAttempt(s *semaphore, a sema.Attempt) *hold {
 	case a.Client.IsZero():
 		return nil
 	case s.group == nil:
-		if s.alone.client == a.Client && s.alone.seq == a.Seq {
-			return &s.alone
+		if s.exclusive.client == a.Client && s.exclusive.seq == a.Seq {
+			return &s.exclusive
 		}
 		return nil
 	}
@@ -53,17 +53,17 @@ func (s *semaphore) isFinished(h *hold) bool {
 
 // decideGroup is decide for a semaphore that is held by a group. If it reclaims expired holds, it
 // returns the first one.
-func (st *state) decideBeside(c *Command, s *semaphore) (Result, *hold) {
+func (st *state) decideGroup(c *Command, s *semaphore) (Result, *hold) {
 	if h := st.findAttempt(s, c.Attempt); h != nil && !retryIsNew(c) {
 		if s.isFinished(h) {
 			return Result{Err: sema.ErrAttemptFinished}, nil
 		}
-		return st.claimAgain(s, h), nil
+		return st.claimOnRetry(s, h), nil
 	}
-	named := c.Token != 0 && !c.Wait
-	over := s.group.over(st.clock) != nil // this entry had no budget left to remove them all
+	sawExpired := c.Token != 0 && !c.Wait
+	mustRetry := s.group.firstElapsed(st.clock) != nil // this entry had no budget left to remove them all
 	switch {
-	case (s.line.len() == 0 || failpoint.On(failpoint.Overtaking)) && s.fits(c.Terms):
+	case (s.queue.len() == 0 || failpoint.On(failpoint.Overtaking)) && s.fits(c.Terms):
 		if c.Token == NoHold {
 			break
 		}
@@ -74,20 +74,20 @@ func (st *state) decideBeside(c *Command, s *semaphore) (Result, *hold) {
 		return st.grantTo(c, s), nil
 	case c.Wait:
 		return st.wait(s, c), nil
-	case named && st.budget > 0:
-		if h := s.find(c.Token); h != nil && h.deadline == c.Deadline && h.overdue(st.clock) {
-			wants := termsOf(c.Terms)
-			if t := s.line.head(); t != nil {
-				wants = termsOf(t.terms)
+	case sawExpired && st.budget > 0:
+		if h := s.find(c.Token); h != nil && h.deadline == c.Deadline && h.expired(st.clock) {
+			terms := termsOf(c.Terms)
+			if t := s.queue.head(); t != nil {
+				terms = termsOf(t.terms)
 			}
-			if first, r, ended := st.endInTheWay(s, wants); ended {
+			if first, r, ended := st.evictBlockers(s, terms); ended {
 				return r, &first
 			}
 		}
-	case named:
-		over = true
+	case sawExpired:
+		mustRetry = true
 	}
-	if over || c.Token == NoHold && s.line.len() == 0 && s.fits(c.Terms) {
+	if mustRetry || c.Token == NoHold && s.queue.len() == 0 && s.fits(c.Terms) {
 		return Result{Info: sema.Info{Status: sema.ReleasedInTheMeanTime, Name: c.Name}}, nil
 	}
 	return Result{Info: st.info(sema.OwnedBySomeoneElse, s, s.first())}, nil
@@ -95,36 +95,36 @@ func (st *state) decideBeside(c *Command, s *semaphore) (Result, *hold) {
 
 // evictBlockers reclaims the expired holds that block a request with the given lock options. It returns
 // the first hold that it ended, if any.
-func (st *state) endInTheWay(s *semaphore, wants sema.Terms) (first hold, r Result, ended bool) {
-	out := s.group.inTheWay(wants, st.clock, st.budget)
-	if len(out) == 0 {
+func (st *state) evictBlockers(s *semaphore, terms sema.Terms) (first hold, r Result, ended bool) {
+	blockers := s.group.blockers(terms, st.clock, st.budget)
+	if len(blockers) == 0 {
 		return hold{}, Result{}, false
 	}
-	for _, m := range out {
-		st.noteEnd(s, m.token, false)
+	for _, m := range blockers {
+		st.recordEnd(s, m.token, false)
 	}
-	first, r = st.forceEnd(s, out[0].token)
-	for _, m := range out[1:] {
-		st.alsoEnd(s, m)
+	first, r = st.forceEnd(s, blockers[0].token)
+	for _, m := range blockers[1:] {
+		st.endExtra(s, m)
 	}
-	r.Info.Waiting = s.line.len()
+	r.Info.Waiting = s.queue.len()
 	return first, r, true
 }
 
 // endExtra ends a hold in addition to the command's own effect. It charges the entry's budget and
 // reports the hold in [Result.More].
-func (st *state) alsoEnd(s *semaphore, m *member) {
+func (st *state) endExtra(s *semaphore, m *member) {
 	st.budget--
-	before := len(st.more)
+	before := len(st.extra)
 	_, r := st.end(s, m.token)
-	st.more = slices.Insert(st.more, before, Effect{Ended: r.Ended, Held: r.Held, Finished: r.Finished, Granted: r.Granted})
+	st.extra = slices.Insert(st.extra, before, Effect{Ended: r.Ended, Held: r.Held, Finished: r.Finished, Granted: r.Granted})
 }
 
 // finish releases a hold before the end of its minimum hold time. The hold keeps its permits until
 // then, and cannot be renewed.
 func (st *state) finish(s *semaphore, m *member) Result {
 	if !m.finished {
-		st.noteChange(s)
+		st.recordChange(s)
 		st.cow.saveSemaphore(s)
 		st.size -= s.group.fences.sharedBytes
 		m = s.group.change(m.token, func(m *member) {
@@ -141,29 +141,29 @@ func (st *state) finish(s *semaphore, m *member) Result {
 
 // removeElapsed removes a semaphore's finished holds whose minimum hold time has elapsed, as far as the
 // entry's budget allows.
-func (st *state) sweep(name string) {
+func (st *state) removeElapsed(name string) {
 	s, held := st.semaphores.get(name)
 	for held && s.group != nil && st.budget > 0 {
-		m := s.group.over(st.clock)
+		m := s.group.firstElapsed(st.clock)
 		if m == nil {
 			return
 		}
-		st.alsoEnd(s, m)
+		st.endExtra(s, m)
 	}
 }
 
 // beginEntry sets the entry's budget (see [MaxEffects]) and continues the grants that earlier entries
 // deferred. It serves the queue with the oldest ticket first, so that the order depends only on the
 // replicated state.
-func (st *state) goOn(budget int) {
+func (st *state) beginEntry(budget int) {
 	st.budget = budget
 	if len(st.unserved) == 0 {
 		return
 	}
-	lines := st.unserved
+	queues := st.unserved
 	st.unserved = nil
-	slices.SortFunc(lines, func(a, b *semaphore) int { return cmp.Compare(a.line.first.number, b.line.first.number) })
-	for _, s := range slices.Compact(lines) {
+	slices.SortFunc(queues, func(a, b *semaphore) int { return cmp.Compare(a.queue.first.number, b.queue.first.number) })
+	for _, s := range slices.Compact(queues) {
 		if st.budget == 0 {
 			st.unserved = append(st.unserved, s)
 			continue
@@ -171,16 +171,16 @@ func (st *state) goOn(budget int) {
 		st.budget--
 		st.cow.saveSemaphore(s)
 		var r Result
-		before := len(st.more)
-		st.serve(s, &r)
-		st.more = slices.Insert(st.more, before, Effect{Granted: r.Granted})
+		before := len(st.extra)
+		st.grantWaiters(s, &r)
+		st.extra = slices.Insert(st.extra, before, Effect{Granted: r.Granted})
 	}
 }
 
 // endEntry reports whether any grant was deferred to the next entry.
 func (st *state) endEntry() (unserved bool) {
 	if len(st.unserved) > 0 { // the waiters may have left or become blocked since
-		st.unserved = slices.DeleteFunc(st.unserved, func(s *semaphore) bool { return s.line.len() == 0 || !s.fits(s.line.first.terms) })
+		st.unserved = slices.DeleteFunc(st.unserved, func(s *semaphore) bool { return s.queue.len() == 0 || !s.fits(s.queue.first.terms) })
 	}
 	return len(st.unserved) > 0
 }
@@ -197,7 +197,7 @@ func (st *state) grantMember(s *semaphore, h hold, terms sema.Terms) *member {
 		st.size += groupBytes + textBytes(s.name)
 	}
 	m := &member{hold: h, terms: terms}
-	m.fenceID, m.fence = s.group.fences.next(st.level, h.token, s.group.working.Len())
+	m.fenceID, m.fence = s.group.fences.next(st.level, h.token, s.group.active.Len())
 	if terms.AtLeast > 0 {
 		m.until = st.clock.Add(terms.AtLeast)
 		m.deadline = max(m.deadline, m.until)
@@ -252,9 +252,9 @@ func (g *group) change(token uint64, change func(*member)) *member {
 		return &m
 	}
 	if m.deadline != old.deadline {
-		g.byEnd.Delete(old)
+		g.byDeadline.Delete(old)
 	}
-	g.byEnd.Set(&m)
-	g.working.Set(entry[uint64, *member]{token, &m}) // finished members never change
+	g.byDeadline.Set(&m)
+	g.active.Set(entry[uint64, *member]{token, &m}) // finished members never change
 	return &m
 }

@@ -93,7 +93,7 @@ func decodeBatch(entry []byte, buf []Command) (Batch, error) {
 	if want, got := binary.LittleEndian.Uint32(entry[1:]), crc32.Checksum(body, castagnoli); want != got {
 		return b, malformed("log entry checksum mismatch: stored %08x, computed %08x", want, got)
 	}
-	f := fields{rest: body}
+	f := fieldReader{rest: body}
 	for f.next() {
 		switch f.num {
 		case 1:

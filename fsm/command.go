@@ -137,7 +137,7 @@ func appendCommand(dst []byte, c *Command) []byte {
 }
 
 func (c *Command) decode(body []byte) error {
-	f := fields{rest: body}
+	f := fieldReader{rest: body}
 	for f.next() {
 		switch f.num {
 		case 1:
@@ -161,7 +161,7 @@ func (c *Command) decode(body []byte) error {
 		case 10:
 			f.bool(&c.Wait)
 		case 11:
-			if f.again {
+			if f.repeated {
 				f.fail("duplicate field 11")
 				break
 			}
@@ -182,7 +182,7 @@ func (c *Command) decode(body []byte) error {
 	case c.Kind == 0:
 		f.fail("command has no kind")
 	default:
-		f.failNew("unknown command kind %d", c.Kind)
+		f.failTooNew("unknown command kind %d", c.Kind)
 	}
 	return f.err
 }

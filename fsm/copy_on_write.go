@@ -64,7 +64,7 @@ func (cow *copyOnWrite) releaseCapture() {
 
 // savedValues stores the old values of semaphores or clients by slot, in fixed-size chunks that never
 // move. A map or a single slice would copy everything as it grows, and block all commands meanwhile.
-type savedValues[T any] struct{ pieces [][]T }
+type savedValues[T any] struct{ chunks [][]T }
 
 // savedHolders holds a semaphore's previous holders and its lastChange at that time.
 type savedHolders struct {
@@ -74,40 +74,40 @@ type savedHolders struct {
 
 // holders is an immutable copy of a semaphore's holders.
 type holders struct {
-	alone             hold
-	working, finished tree[uint64, *member] // nil if there is no group
+	exclusive        hold
+	active, finished tree[uint64, *member] // nil if there is no group
 }
 
 // holders returns a copy of the current holders. Copying a group's trees writes to them, so the caller
 // must hold the write lock.
 func (s *semaphore) holders() holders {
 	if s.group == nil {
-		return holders{alone: s.alone}
+		return holders{exclusive: s.exclusive}
 	}
-	return holders{working: s.group.working.Copy(), finished: s.group.finished.Copy()}
+	return holders{active: s.group.active.Copy(), finished: s.group.finished.Copy()}
 }
 
 // chunkSize is the number of values in a chunk of [savedValues].
-const savedPiece = 128
+const chunkSize = 128
 
 func (l *savedValues[T]) save(value T) (slot uint32) {
-	last := len(l.pieces) - 1
-	if last < 0 || len(l.pieces[last]) == savedPiece {
-		l.pieces = append(l.pieces, make([]T, 0, savedPiece))
+	last := len(l.chunks) - 1
+	if last < 0 || len(l.chunks[last]) == chunkSize {
+		l.chunks = append(l.chunks, make([]T, 0, chunkSize))
 		last++
 	}
-	l.pieces[last] = append(l.pieces[last], value)
-	return uint32(last*savedPiece + len(l.pieces[last]) - 1)
+	l.chunks[last] = append(l.chunks[last], value)
+	return uint32(last*chunkSize + len(l.chunks[last]) - 1)
 }
 
-func (l *savedValues[T]) at(slot uint32) *T { return &l.pieces[slot/savedPiece][slot%savedPiece] }
+func (l *savedValues[T]) at(slot uint32) *T { return &l.chunks[slot/chunkSize][slot%chunkSize] }
 
 // holdersOf returns the holders that s had at the time of the capture. They are the ones saved by the
 // first modification since then, or the current ones if s is unchanged. For an unchanged group, ok is
 // false and the caller must save the group first.
 func (c *capture) holdersOf(s *semaphore) (h *holders, ok bool) {
 	if s.changed.epoch < c.epoch {
-		return &holders{alone: s.alone}, s.group == nil
+		return &holders{exclusive: s.exclusive}, s.group == nil
 	}
 	was := c.at(s.changed.epoch).savedHolders.at(s.changed.slot)
 	for was.changed.epoch >= c.epoch {

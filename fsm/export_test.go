@@ -16,7 +16,7 @@ func NewWithIdle(n int) *Machine {
 // NewWithEffects is New of a machine whose entries end or grant only so many holds beyond one for each command.
 func NewWithEffects(n int) *Machine {
 	m := New()
-	m.effects = n
+	m.maxEffects = n
 	return m
 }
 
@@ -55,7 +55,7 @@ func (m *Machine) Recount() uint64 {
 			on(h.account)
 			return true
 		})
-		for t := s.line.head(); t != nil; t = t.next {
+		for t := s.queue.head(); t != nil; t = t.next {
 			n += ticketBytes + textBytes(t.owner)
 			if t.terms != nil {
 				n += termsBytes

@@ -17,11 +17,11 @@ import (
 // documented otherwise.
 type group struct {
 	load
-	working  tree[uint64, *member]  // unreleased members by token, which is grant order
-	finished tree[uint64, *member]  // released members by token, kept until their deadline
-	byEnd    *btree.BTreeG[*member] // all members by deadline, finished ones first
-	slots    slotSet
-	fences   fences
+	active     tree[uint64, *member]  // unreleased members by token, which is grant order
+	finished   tree[uint64, *member]  // released members by token, kept until their deadline
+	byDeadline *btree.BTreeG[*member] // all members by deadline, finished ones first
+	slots      slotSet
+	fences     fences
 }
 
 // A member is a hold with lock options. Snapshots share members, so a member is replaced rather than
@@ -38,21 +38,21 @@ type member struct {
 
 func newGroup() *group {
 	byToken := func(a, b entry[uint64, *member]) bool { return a.key < b.key }
-	return &group{working: newTree(byToken), finished: newTree(byToken), byEnd: btree.NewBTreeGOptions(endsBefore, btree.Options{NoLocks: true})}
+	return &group{active: newTree(byToken), finished: newTree(byToken), byDeadline: btree.NewBTreeGOptions(deadlineLess, btree.Options{NoLocks: true})}
 }
 
-func endsBefore(a, b *member) bool {
+func deadlineLess(a, b *member) bool {
 	if a.finished != b.finished {
 		return a.finished
 	}
 	return cmp.Or(cmp.Compare(a.deadline, b.deadline), cmp.Compare(a.token, b.token)) < 0
 }
 
-func (g *group) len() int { return g.byEnd.Len() }
+func (g *group) len() int { return g.byDeadline.Len() }
 
 func (g *group) find(token uint64) *member {
 	key := entry[uint64, *member]{key: token}
-	if e, ok := g.working.Get(key); ok {
+	if e, ok := g.active.Get(key); ok {
 		return e.value
 	}
 	e, _ := g.finished.Get(key)
@@ -61,7 +61,7 @@ func (g *group) find(token uint64) *member {
 
 // oldest returns the oldest active member or, if there is none, the oldest finished one.
 func (g *group) oldest() *member {
-	if e, ok := g.working.Min(); ok {
+	if e, ok := g.active.Min(); ok {
 		return e.value
 	}
 	e, _ := g.finished.Min()
@@ -74,12 +74,12 @@ func (g *group) ascend(after uint64, visit func(*member) bool) {
 		return
 	}
 	from := entry[uint64, *member]{key: after + 1}
-	working, finished := g.working.Iter(), g.finished.Iter()
-	inWorking, inFinished := working.Seek(from), finished.Seek(from)
-	for more := true; more && (inWorking || inFinished); {
-		if !inFinished || inWorking && working.Item().key < finished.Item().key {
-			more = visit(working.Item().value)
-			inWorking = working.Next()
+	active, finished := g.active.Iter(), g.finished.Iter()
+	inActive, inFinished := active.Seek(from), finished.Seek(from)
+	for more := true; more && (inActive || inFinished); {
+		if !inFinished || inActive && active.Item().key < finished.Item().key {
+			more = visit(active.Item().value)
+			inActive = active.Next()
 		} else {
 			more = visit(finished.Item().value)
 			inFinished = finished.Next()
@@ -92,32 +92,32 @@ func (g *group) add(m *member) {
 	g.load.add(m.terms)
 	g.slots.set(m.slots)
 	g.fences.add(m)
-	g.byEnd.Set(m)
+	g.byDeadline.Set(m)
 	if m.finished {
 		g.finished.Set(entry[uint64, *member]{m.token, m})
 		return
 	}
-	g.working.Set(entry[uint64, *member]{m.token, m})
+	g.active.Set(entry[uint64, *member]{m.token, m})
 }
 
 // remove removes and returns the member with this token, which must exist.
 func (g *group) remove(token uint64) *member {
 	key := entry[uint64, *member]{key: token}
-	e, working := g.working.Delete(key)
-	if !working {
+	e, active := g.active.Delete(key)
+	if !active {
 		e, _ = g.finished.Delete(key)
 	}
 	m := e.value
 	g.load.remove(m.terms)
 	g.slots.clear(m.slots)
 	g.fences.remove(m)
-	g.byEnd.Delete(m)
+	g.byDeadline.Delete(m)
 	return m
 }
 
 // firstElapsed returns a finished member whose minimum hold time has elapsed, or nil.
-func (g *group) over(now Time) *member {
-	if m, ok := g.byEnd.Min(); ok && m.finished && m.overdue(now) {
+func (g *group) firstElapsed(now Time) *member {
+	if m, ok := g.byDeadline.Min(); ok && m.finished && m.expired(now) {
 		return m
 	}
 	return nil
@@ -126,13 +126,13 @@ func (g *group) over(now Time) *member {
 // loadAt returns the load without the finished members whose minimum hold time has elapsed by now. If
 // there are more of those than one entry can remove, it stops early and known is false. The request
 // must then go through the log, which removes some of them first.
-func (g *group) at(now Time) (rest load, known bool) {
-	if g.over(now) == nil {
+func (g *group) loadAt(now Time) (rest load, known bool) {
+	if g.firstElapsed(now) == nil {
 		return g.load, true
 	}
 	rest = g.load.clone()
 	n := 0
-	for m := range g.ending(true, now) {
+	for m := range g.expiredMembers(true, now) {
 		if n++; n > MaxEffects {
 			return load{}, false
 		}
@@ -145,13 +145,13 @@ func (g *group) at(now Time) (rest load, known bool) {
 // selects them in order of deadline and stops as soon as the request fits, or at limit, in which case
 // more may be needed. It returns nil if the request already fits, or would not fit even without all
 // expired holds. Finished members whose minimum hold time has elapsed are treated as gone.
-func (g *group) inTheWay(t sema.Terms, now Time, limit int) (out []*member) {
-	rest, known := g.at(now)
-	if !known || rest.fits(t) || !g.enough(t, now) {
+func (g *group) blockers(t sema.Terms, now Time, limit int) (out []*member) {
+	rest, known := g.loadAt(now)
+	if !known || rest.fits(t) || !g.fitsWithoutExpired(t, now) {
 		return nil
 	}
 	rest = rest.clone()
-	for m := range g.ending(false, now) {
+	for m := range g.expiredMembers(false, now) {
 		rest.remove(m.terms)
 		if out = append(out, m); len(out) == limit || rest.fits(t) {
 			break
@@ -162,10 +162,10 @@ func (g *group) inTheWay(t sema.Terms, now Time, limit int) (out []*member) {
 
 // expiredMembers iterates over the finished or the active members whose deadline has passed, in order
 // of deadline.
-func (g *group) ending(finished bool, now Time) func(func(*member) bool) {
+func (g *group) expiredMembers(finished bool, now Time) func(func(*member) bool) {
 	return func(yield func(*member) bool) {
-		g.byEnd.Ascend(&member{finished: finished}, func(m *member) bool {
-			return m.finished == finished && m.overdue(now) && yield(m)
+		g.byDeadline.Ascend(&member{finished: finished}, func(m *member) bool {
+			return m.finished == finished && m.expired(now) && yield(m)
 		})
 	}
 }
@@ -173,12 +173,12 @@ func (g *group) ending(finished bool, now Time) func(func(*member) bool) {
 // fitsWithoutExpired reports whether a request with options t would fit if all expired members were
 // removed. It adds up the unexpired members until they exceed the permit limit, so any such limit also
 // bounds the work.
-func (g *group) enough(t sema.Terms, now Time) bool {
+func (g *group) fitsWithoutExpired(t sema.Terms, now Time) bool {
 	weight, permits := int64(weightOf(t)), permitsOf(t)
 	for _, finished := range []bool{false, true} {
 		last := &member{hold: hold{deadline: math.MaxInt64, token: math.MaxUint64}, finished: finished}
-		g.byEnd.Descend(last, func(m *member) bool {
-			if m.finished != finished || m.overdue(now) {
+		g.byDeadline.Descend(last, func(m *member) bool {
+			if m.finished != finished || m.expired(now) {
 				return false
 			}
 			weight, permits = weight+int64(weightOf(m.terms)), min(permits, permitsOf(m.terms))
@@ -190,21 +190,21 @@ func (g *group) enough(t sema.Terms, now Time) bool {
 
 // load tracks the permits that a group's members take and the permit limits that they impose.
 type load struct {
-	weight  int64       // not an int, so that 32-bit replicas reach the same results
-	permits []tolerance // ascending; shared holders have no limit and are omitted
+	weight  int64        // not an int, so that 32-bit replicas reach the same results
+	permits []limitCount // ascending; shared holders have no limit and are omitted
 }
 
-type tolerance struct {
+type limitCount struct {
 	permits int64
 	holders int
 }
 
 // noLimit is the permit limit of a shared lock. No sum of weights reaches it.
-const anyNumber = math.MaxInt64
+const noLimit = math.MaxInt64
 
 func permitsOf(t sema.Terms) int64 {
 	if t.Shared {
-		return anyNumber
+		return noLimit
 	}
 	return int64(max(1, t.Permits))
 }
@@ -214,18 +214,18 @@ func weightOf(t sema.Terms) int { return max(1, t.Weight) }
 func (l *load) clone() load { return load{l.weight, slices.Clone(l.permits)} }
 
 func (l *load) fits(t sema.Terms) bool {
-	most := permitsOf(t)
+	limit := permitsOf(t)
 	if len(l.permits) > 0 {
-		most = min(most, l.permits[0].permits)
+		limit = min(limit, l.permits[0].permits)
 	}
-	if failpoint.On(failpoint.ExtraPermit) && most != anyNumber {
-		most++
+	if failpoint.On(failpoint.ExtraPermit) && limit != noLimit {
+		limit++
 	}
-	return l.weight+int64(weightOf(t)) <= most
+	return l.weight+int64(weightOf(t)) <= limit
 }
 
 func (l *load) find(t sema.Terms) (i int, found bool) {
-	return slices.BinarySearchFunc(l.permits, permitsOf(t), func(a tolerance, permits int64) int { return cmp.Compare(a.permits, permits) })
+	return slices.BinarySearchFunc(l.permits, permitsOf(t), func(a limitCount, permits int64) int { return cmp.Compare(a.permits, permits) })
 }
 
 func (l *load) add(t sema.Terms) {
@@ -235,7 +235,7 @@ func (l *load) add(t sema.Terms) {
 	}
 	i, found := l.find(t)
 	if !found {
-		l.permits = slices.Insert(l.permits, i, tolerance{permits: permitsOf(t)})
+		l.permits = slices.Insert(l.permits, i, limitCount{permits: permitsOf(t)})
 	}
 	l.permits[i].holders++
 }

@@ -35,13 +35,13 @@ func (a attemptID) lowestOpen() uint64 { return a.seq - min(a.seq, sema.MaxOpenA
 
 // queue is a semaphore's FIFO queue of tickets. It is a doubly linked list, so appending a ticket and
 // removing one from any position take O(1).
-type line struct {
+type queue struct {
 	first, last *ticket
 	length      int
 }
 
 // len returns the number of waiters. l may be nil.
-func (l *line) len() int {
+func (l *queue) len() int {
 	if l == nil {
 		return 0
 	}
@@ -49,14 +49,14 @@ func (l *line) len() int {
 }
 
 // head returns the first ticket, or nil if l is nil or empty.
-func (l *line) head() *ticket {
+func (l *queue) head() *ticket {
 	if l == nil {
 		return nil
 	}
 	return l.first
 }
 
-func (l *line) pushBack(t *ticket) {
+func (l *queue) pushBack(t *ticket) {
 	t.prev = l.last
 	if l.last == nil {
 		l.first = t
@@ -67,7 +67,7 @@ func (l *line) pushBack(t *ticket) {
 	l.length++
 }
 
-func (l *line) remove(t *ticket) {
+func (l *queue) remove(t *ticket) {
 	if t.prev == nil {
 		l.first = t.next
 	} else {
@@ -84,10 +84,10 @@ func (l *line) remove(t *ticket) {
 
 // tickets indexes the tickets of all queues: by number for snapshots, and by attempt for retries.
 type tickets struct {
-	last      uint64 // the highest number assigned so far
-	byNumber  tree[uint64, *ticket]
-	byAttempt map[attemptID]*ticket
-	beside    int // number of non-exclusive tickets, which can be granted without a hold ending
+	last         uint64 // the highest number assigned so far
+	byNumber     tree[uint64, *ticket]
+	byAttempt    map[attemptID]*ticket
+	nonExclusive int // number of non-exclusive tickets, which can be granted without a hold ending
 }
 
 func newTickets() tickets {
@@ -99,29 +99,29 @@ func newTickets() tickets {
 
 // enqueue appends a ticket to the semaphore's queue.
 func (st *state) enqueue(s *semaphore, t *ticket) {
-	st.noteChange(s)
+	st.recordChange(s)
 	st.tickets.byNumber.Set(entry[uint64, *ticket]{t.number, t})
 	st.tickets.byAttempt[t.attempt] = t
-	if s.line == nil {
-		s.line = new(line)
+	if s.queue == nil {
+		s.queue = new(queue)
 	}
-	s.line.pushBack(t)
+	s.queue.pushBack(t)
 	st.size += t.size()
 	st.accounts.add(t.account, 0, 1)
 	if t.terms != nil && !t.terms.Exclusive() {
-		st.tickets.beside++
+		st.tickets.nonExclusive++
 	}
 }
 
 // dequeue removes a ticket from any position in the semaphore's queue.
 func (st *state) dequeue(s *semaphore, t *ticket) {
-	st.noteChange(s)
+	st.recordChange(s)
 	st.tickets.byNumber.Delete(entry[uint64, *ticket]{key: t.number})
 	delete(st.tickets.byAttempt, t.attempt)
-	s.line.remove(t)
+	s.queue.remove(t)
 	st.size -= t.size()
 	st.accounts.add(t.account, 0, -1)
 	if t.terms != nil && !t.terms.Exclusive() {
-		st.tickets.beside--
+		st.tickets.nonExclusive--
 	}
 }

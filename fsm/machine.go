@@ -20,10 +20,10 @@ type Machine struct {
 	memoryLimit atomic.Uint64                // see [Machine.SetMemoryLimit]
 	watchRounds uint32                       // the last round number given to a [Watch]; guarded by mu
 
-	maxLevel  int       // the highest supported feature level; see [Level]
-	effects   int       // MaxEffects, except in tests
-	scratch   []Command // decoding buffer, reused for every entry
-	discarded []Result  // result buffer of Follow
+	maxLevel   int       // the highest supported feature level; see [Level]
+	maxEffects int       // MaxEffects, except in tests
+	scratch    []Command // decoding buffer, reused for every entry
+	discarded  []Result  // result buffer of Follow
 
 	failOnce sync.Once
 	failed   chan struct{}
@@ -34,7 +34,7 @@ var _ raft.FSM = (*Machine)(nil)
 
 // New returns an empty machine.
 func New() *Machine {
-	return &Machine{state: newState(), maxLevel: Level, effects: MaxEffects, failed: make(chan struct{})}
+	return &Machine{state: newState(), maxLevel: Level, maxEffects: MaxEffects, failed: make(chan struct{})}
 }
 
 // Apply applies one log entry and returns a []Result with one element per command, in order. If the
@@ -110,7 +110,7 @@ func (m *Machine) applyBatch(entry *raft.Log, batch Batch, results []Result) err
 		m.state.advance(batch.Stamp)
 	}
 	if len(batch.Commands) > 0 {
-		m.state.goOn(m.effects)
+		m.state.beginEntry(m.maxEffects)
 	}
 	for i := range batch.Commands {
 		m.state.level = max(m.state.level, uint64(batch.Commands[i].Level()))
@@ -151,7 +151,7 @@ func (m *Machine) Restore(snapshot io.ReadCloser) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if restored.watch = m.state.watch; restored.watch != nil {
-		restored.watch.lose()
+		restored.watch.markLost()
 	}
 	m.state = restored
 	m.applied.index, m.applied.term = 0, 0

@@ -67,9 +67,9 @@ func (m *model) byDeadline(name string) []*modelHold {
 	return slices.SortedStableFunc(slices.Values(m.holds[name]), func(a, b *modelHold) int { return cmp.Compare(a.deadline, b.deadline) })
 }
 
-// inTheWay are the overdue holds that have to end for the head of the line or, if there is none, for this acquire: the
+// blockers are the overdue holds that have to end for the head of the line or, if there is none, for this acquire: the
 // fewest, from the one that is overdue for the longest on; none if that is not enough.
-func (m *model) inTheWay(c fsm.Command) (out []*modelHold) {
+func (m *model) blockers(c fsm.Command) (out []*modelHold) {
 	if line := m.lines[c.Name]; len(line) > 0 {
 		c = line[0].Command
 	}

@@ -87,8 +87,8 @@ func (m *model) served(grants []*fsm.Grant) (r fsm.Result) {
 	return r
 }
 
-// alsoEnd ends a hold that the command is not about, or not about alone.
-func (m *model) alsoEnd(name string, h *modelHold) {
+// endExtra ends a hold that the command is not about, or not about alone.
+func (m *model) endExtra(name string, h *modelHold) {
 	before := len(m.more)
 	r := m.end(name, h)
 	m.more = slices.Insert(m.more, before, fsm.Effect{Ended: r.Ended, Held: r.Held, Finished: r.Finished, Granted: r.Granted})

@@ -145,7 +145,7 @@ func (c *modelClient) refuses(seq uint64) error {
 func (m *model) command(c fsm.Command) fsm.Result {
 	for _, h := range m.byDeadline(c.Name) {
 		if h.finished && h.deadline <= m.clock {
-			m.alsoEnd(c.Name, h)
+			m.endExtra(c.Name, h)
 		}
 	}
 	r := m.carryOut(c)
@@ -253,11 +253,11 @@ func (m *model) decide(c fsm.Command) (fsm.Result, modelAnswer) {
 	case c.Wait:
 		return m.wait(c), modelAnswer{}
 	case named && seen != nil && seen.deadline == time.Duration(c.Deadline) && seen.deadline <= m.clock:
-		if out := m.inTheWay(c); len(out) > 0 {
+		if out := m.blockers(c); len(out) > 0 {
 			first := *out[0]
 			r := m.forced(c.Name, out[0])
 			for _, h := range out[1:] {
-				m.alsoEnd(c.Name, h)
+				m.endExtra(c.Name, h)
 			}
 			r.Info.Waiting = len(m.lines[c.Name])
 			return r, modelAnswer{status: sema.ForcedReleased, ended: first}

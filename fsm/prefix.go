@@ -20,10 +20,10 @@ type Hold struct {
 // reached in the middle of a semaphore's holders, next is the preceding name, and the next call
 // returns those holds again unless they have ended.
 func (m *Machine) HoldsWithPrefix(ctx context.Context, prefix, after string, upTo uint64, limit int) (holds []Hold, next string, more bool, err error) {
-	present := after
+	current := after
 	to, more, err := m.scan(ctx, prefix, position{name: after}, func(s *semaphore, h *hold, _ *member) bool {
-		if s.name != present {
-			next, present = present, s.name
+		if s.name != current {
+			next, current = current, s.name
 		}
 		if h.token <= upTo {
 			holds = append(holds, Hold{s.name, h.token})
@@ -41,13 +41,13 @@ func (m *Machine) HoldsWithPrefix(ctx context.Context, prefix, after string, upT
 func (m *Machine) CountWithPrefix(ctx context.Context, prefix, after string, upTo uint64, limit int) (n int, next string, more bool, err error) {
 	to, more := position{name: after}, true
 	for more && err == nil && (n < limit || to.token != 0) {
-		looked := 0
+		visited := 0
 		to, more, err = m.scan(ctx, prefix, to, func(_ *semaphore, h *hold, _ *member) bool {
 			if h.token <= upTo {
 				n++
 			}
-			looked++
-			return looked < limit
+			visited++
+			return visited < limit
 		})
 	}
 	return n, to.name, more, err
@@ -65,16 +65,16 @@ type position struct {
 func (st *state) visit(prefix string, from position, limit int, visit func(*semaphore, *hold, *member) bool) (to position, more bool) {
 	to = from
 	st.semaphores.ascend(max(prefix, from.name), func(name string, s *semaphore) bool {
-		behind := position{name: name}
+		start := position{name: name}
 		switch {
 		case !strings.HasPrefix(name, prefix):
 			return false
 		case name == from.name && from.token == 0:
 			return true
 		case name == from.name:
-			behind = from
+			start = from
 		}
-		s.each(behind.token, func(h *hold, m *member) bool {
+		s.each(start.token, func(h *hold, m *member) bool {
 			if more = limit <= 0; more {
 				return false
 			}
@@ -101,19 +101,19 @@ func (m *Machine) scan(ctx context.Context, prefix string, from position, visit 
 	err = inBatches(ctx, func() bool {
 		m.mu.RLock()
 		defer m.mu.RUnlock()
-		enough := false
+		stopped := false
 		to, more = m.state.visit(prefix, to, pageSize, func(s *semaphore, h *hold, m *member) bool {
-			enough = !visit(s, h, m)
-			return !enough
+			stopped = !visit(s, h, m)
+			return !stopped
 		})
-		return more && !enough
+		return more && !stopped
 	})
 	return to, more, err
 }
 
 // batchesPerPause is the number of batches after which a reader sleeps. See [pagesPerPause] for the
 // reason.
-const restBatches = 8
+const batchesPerPause = 8
 
 // inBatches calls batch until it returns false or ctx is done, and pauses periodically.
 func inBatches(ctx context.Context, batch func() (more bool)) error {
@@ -121,8 +121,8 @@ func inBatches(ctx context.Context, batch func() (more bool)) error {
 		if !batch() {
 			return nil
 		}
-		if n%restBatches == 0 {
-			time.Sleep(rest)
+		if n%batchesPerPause == 0 {
+			time.Sleep(pause)
 		}
 	}
 	return ctx.Err()

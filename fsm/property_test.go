@@ -340,7 +340,7 @@ func (r *replicas) checkLook(t *rapid.T, m *fsm.Machine, name string) {
 		if free || len(standing) < len(r.model.holds[name]) {
 			continue
 		}
-		if out := r.model.inTheWay(c); len(out) > 0 != (time.Duration(view.Deadline) <= now) || len(out) > 0 && view.Token != out[0].token {
+		if out := r.model.blockers(c); len(out) > 0 != (time.Duration(view.Deadline) <= now) || len(out) > 0 && view.Token != out[0].token {
 			t.Fatalf("%q as %+v sees it: %+v; in the way are %+v", name, terms, view, out)
 		}
 	}

@@ -41,7 +41,7 @@ func (a *Account) append(b []byte) []byte {
 }
 
 func (a *Account) decode(body []byte) error {
-	f := fields{rest: body}
+	f := fieldReader{rest: body}
 	for f.next() {
 		switch f.num {
 		case 1:
@@ -125,7 +125,7 @@ func (st *state) checkHoldQuota(c *Command, newName bool) error {
 		return err
 	}
 	switch {
-	case st.fullOfHolds(a):
+	case st.atHoldLimit(a):
 		return &sema.LimitError{Of: "locks in the cluster", Most: uint64(a.AllHolds)}
 	case newName && a.AllNames != 0 && st.semaphores.len() >= int(a.AllNames):
 		return &sema.LimitError{Of: "locked names in the cluster", Most: uint64(a.AllNames)}
@@ -134,13 +134,13 @@ func (st *state) checkHoldQuota(c *Command, newName bool) error {
 }
 
 // atHoldLimit reports whether the cluster-wide quota of holds is reached.
-func (st *state) fullOfHolds(a *Account) bool {
+func (st *state) atHoldLimit(a *Account) bool {
 	return a.AllHolds != 0 && uint64(st.allHolds()) >= uint64(a.AllHolds)
 }
 
 // allHolds returns the number of holds plus the waiters that can be granted without a hold ending for
 // each. For example, one writer's release can admit ten thousand readers.
-func (st *state) allHolds() int { return st.held + st.tickets.beside }
+func (st *state) allHolds() int { return st.held + st.tickets.nonExclusive }
 
 // checkTicketQuota returns an error if another ticket would exceed a quota of the command. A ticket for
 // an exclusive lock does not count toward the cluster-wide quotas, because it is granted only when
@@ -153,7 +153,7 @@ func (st *state) checkTicketQuota(c *Command) error {
 	if own := st.accounts[a.Identity]; own != nil && a.Tickets != 0 && own.tickets >= int(a.Tickets) {
 		return &sema.LimitError{Of: "waiters for identity " + a.Identity, Most: uint64(a.Tickets)}
 	}
-	if c.Terms != nil && !c.Terms.Exclusive() && st.fullOfHolds(a) {
+	if c.Terms != nil && !c.Terms.Exclusive() && st.atHoldLimit(a) {
 		return &sema.LimitError{Of: "locks in the cluster", Most: uint64(a.AllHolds)}
 	}
 	return st.checkIdentityQuota(a)

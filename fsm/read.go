@@ -41,21 +41,21 @@ func (m *Machine) LookAsNow(name string, terms *sema.Terms, now func() Time) Vie
 		return View{}
 	}
 	if s.group != nil {
-		return m.state.lookBeside(s, terms, now())
+		return m.state.lookGroup(s, terms, now())
 	}
-	h := &s.alone
+	h := &s.exclusive
 	return View{Held: true, Token: h.token, Deadline: h.deadline, Info: m.state.info(sema.OwnedBySomeoneElse, s, h)}
 }
 
-func (st *state) lookBeside(s *semaphore, terms *sema.Terms, now Time) View {
+func (st *state) lookGroup(s *semaphore, terms *sema.Terms, now Time) View {
 	want := termsOf(terms)
-	if t := s.line.head(); t != nil {
+	if t := s.queue.head(); t != nil {
 		want = termsOf(t.terms)
-	} else if rest, known := s.group.at(now); !known || rest.fits(want) {
+	} else if rest, known := s.group.loadAt(now); !known || rest.fits(want) {
 		return View{}
 	}
 	v := View{Held: true, Deadline: math.MaxInt64, Info: st.info(sema.OwnedBySomeoneElse, s, s.first())}
-	if out := s.group.inTheWay(want, now, 1); len(out) > 0 {
+	if out := s.group.blockers(want, now, 1); len(out) > 0 {
 		v.Token, v.Deadline = out[0].token, out[0].deadline
 	}
 	return v
@@ -100,7 +100,7 @@ func (m *Machine) describe(name string, w Wanted) (d Description, holders select
 	}
 	d = Description{
 		Info:      m.state.info(sema.OwnedBySomeoneElse, s, h),
-		Line:      s.line.show(w.Line),
+		Line:      s.queue.show(w.Line),
 		ExpiresIn: time.Duration(max(0, s.lastDeadline()-m.state.clock)),
 	}
 	return d, m.state.holders(s, w.HoldersAfter, w.Holders), true
@@ -109,11 +109,11 @@ func (m *Machine) describe(name string, w Wanted) (d Description, holders select
 // lastDeadline returns the latest deadline of any holder in O(log n).
 func (s *semaphore) lastDeadline() (last Time) {
 	if s.group == nil {
-		return s.alone.deadline
+		return s.exclusive.deadline
 	}
 	for _, finished := range []bool{false, true} { // byDeadline sorts the two kinds separately
 		end := &member{hold: hold{deadline: math.MaxInt64, token: math.MaxUint64}, finished: finished}
-		s.group.byEnd.Descend(end, func(m *member) bool {
+		s.group.byDeadline.Descend(end, func(m *member) bool {
 			last = max(last, m.deadline)
 			return false
 		})
@@ -150,12 +150,12 @@ func (st *state) holders(s *semaphore, after uint64, limit int) (sel selection) 
 		return sel
 	}
 	if s.group == nil {
-		if s.alone.token > after {
-			sel.exclusive = []sema.Info{st.info(sema.OwnedBySomeoneElse, s, &s.alone)}
+		if s.exclusive.token > after {
+			sel.exclusive = []sema.Info{st.info(sema.OwnedBySomeoneElse, s, &s.exclusive)}
 		}
 		return sel
 	}
-	sel = selection{name: s.name, waiting: s.line.len(), holding: s.group.len(), clock: st.clock, wallOffset: st.wallOffset}
+	sel = selection{name: s.name, waiting: s.queue.len(), holding: s.group.len(), clock: st.clock, wallOffset: st.wallOffset}
 	sel.inUse, sel.permitLimit = s.group.usage()
 	s.group.ascend(after, func(m *member) bool {
 		sel.members, sel.slots = append(sel.members, m), sel.slots+len(m.slots)
@@ -169,7 +169,7 @@ func (sel *selection) infos() []sema.Info {
 	infos := sel.exclusive
 	for _, m := range sel.members {
 		info := describe(sema.OwnedBySomeoneElse, sel.name, &m.hold, sel.wallOffset)
-		info.Waiting, info.Expired = sel.waiting, m.overdue(sel.clock)
+		info.Waiting, info.Expired = sel.waiting, m.expired(sel.clock)
 		info.SetSharing(m.sharing(sel.holding))
 		info.SetPermitUsage(sel.inUse, sel.permitLimit)
 		infos = append(infos, info)
@@ -178,18 +178,18 @@ func (sel *selection) infos() []sema.Info {
 }
 
 // Show returns a consistent view of a semaphore's holder and its first limit waiters.
-func (m *Machine) Show(name string, limit int) (info sema.Info, line []sema.Ticket, held bool) {
+func (m *Machine) Show(name string, limit int) (info sema.Info, waiters []sema.Ticket, held bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	s, ok := m.state.semaphores.get(name)
 	if !ok {
 		return sema.Info{}, nil, false
 	}
-	return m.state.info(sema.OwnedBySomeoneElse, s, s.first()), s.line.show(limit), true
+	return m.state.info(sema.OwnedBySomeoneElse, s, s.first()), s.queue.show(limit), true
 }
 
 // show describes the first limit waiters.
-func (l *line) show(limit int) []sema.Ticket {
+func (l *queue) show(limit int) []sema.Ticket {
 	var shown []sema.Ticket
 	for t := l.head(); t != nil && len(shown) < limit; t = t.next {
 		shown = append(shown, sema.Ticket{Position: len(shown) + 1, Owner: t.owner, Since: timeOf(t.since), Terms: termsOf(t.terms)})
@@ -242,14 +242,14 @@ const MaxPageSlots = 100_000
 // List returns the semaphores whose names start with prefix and sort after after, in ascending order.
 // Each comes with its oldest hold and up to waiters of its waiters. Semaphores and waiters together
 // number at most limit. See also [MaxPageSlots].
-func (m *Machine) List(prefix, after string, limit, line int) Page {
-	return m.ListHolders(prefix, after, limit, line, 0)
+func (m *Machine) List(prefix, after string, limit, waiters int) Page {
+	return m.ListHolders(prefix, after, limit, waiters, 0)
 }
 
 // ListHolders is like List but also returns up to holders holders of each semaphore that has more
 // than one. They also count toward limit.
-func (m *Machine) ListHolders(prefix, after string, limit, line, holders int) Page {
-	page, selected := m.list(prefix, after, limit, line, holders)
+func (m *Machine) ListHolders(prefix, after string, limit, waiters, holders int) Page {
+	page, selected := m.list(prefix, after, limit, waiters, holders)
 	for name, sel := range selected {
 		if page.Holders == nil {
 			page.Holders = map[string][]sema.Info{}
@@ -260,7 +260,7 @@ func (m *Machine) ListHolders(prefix, after string, limit, line, holders int) Pa
 }
 
 // list is the part of ListHolders that needs the machine's lock.
-func (m *Machine) list(prefix, after string, limit, line, holders int) (page Page, selected map[string]selection) {
+func (m *Machine) list(prefix, after string, limit, waiters, holders int) (page Page, selected map[string]selection) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	left := limit
@@ -287,7 +287,7 @@ func (m *Machine) list(prefix, after string, limit, line, holders int) (page Pag
 				left -= shown
 			}
 		}
-		if shown := s.line.show(min(line, left)); len(shown) > 0 {
+		if shown := s.queue.show(min(waiters, left)); len(shown) > 0 {
 			if page.Lines == nil {
 				page.Lines = map[string][]sema.Ticket{}
 			}
@@ -336,7 +336,7 @@ func (m *Machine) deadlines(from position, limit int, visit func(Deadline)) (pos
 
 // deadline describes the deadline of h. m is the hold's member, or nil if it has no lock options.
 func (s *semaphore) deadline(h *hold, m *member) Deadline {
-	return Deadline{Name: s.name, Token: h.token, At: h.deadline, Waiting: s.line.len() > 0, Beside: m != nil, Finished: m != nil && m.finished}
+	return Deadline{Name: s.name, Token: h.token, At: h.deadline, Waiting: s.queue.len() > 0, Beside: m != nil, Finished: m != nil && m.finished}
 }
 
 // Overdue returns up to limit holds that have expired at the given time and whose identity
@@ -345,7 +345,7 @@ func (s *semaphore) deadline(h *hold, m *member) Deadline {
 func (m *Machine) Overdue(ctx context.Context, at Time, limit int, wanted func(identity string) bool) ([]Deadline, error) {
 	var found []Deadline
 	_, _, err := m.scan(ctx, "", position{}, func(s *semaphore, h *hold, m *member) bool {
-		if h.overdue(at) && wanted(h.account.name()) {
+		if h.expired(at) && wanted(h.account.name()) {
 			found = append(found, s.deadline(h, m))
 		}
 		return len(found) < limit
@@ -375,10 +375,10 @@ func (m *Machine) InTheWay(name string, now Time) (first Deadline, waits bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	s, ok := m.state.semaphores.get(name)
-	if !ok || s.group == nil || s.line.len() == 0 {
+	if !ok || s.group == nil || s.queue.len() == 0 {
 		return Deadline{}, false
 	}
-	if out := s.group.inTheWay(termsOf(s.line.first.terms), now, 1); len(out) > 0 {
+	if out := s.group.blockers(termsOf(s.queue.first.terms), now, 1); len(out) > 0 {
 		first = s.deadline(&out[0].hold, out[0])
 	}
 	return first, true
@@ -426,7 +426,7 @@ func (m *Machine) Line(name string, after Place, limit int, visit func(Place)) (
 	if !ok {
 		return sema.Info{}, Place{}, false
 	}
-	t := s.line.head()
+	t := s.queue.head()
 	if after.Number != 0 {
 		before := m.state.tickets.byAttempt[idOf(after.Attempt)]
 		if before == nil || before.number != after.Number {

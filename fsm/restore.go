@@ -109,7 +109,7 @@ func (d *snapshotDecoder) record(num protowire.Number, body []byte, length uint6
 func (d *snapshotDecoder) stateRecord(body []byte) error {
 	st := d.state
 	st.clients.rotateAt = 0 // newState sets it, but the record must supply it
-	f := fields{rest: body}
+	f := fieldReader{rest: body}
 	for f.next() {
 		switch f.num {
 		case 1:
@@ -134,7 +134,7 @@ func (d *snapshotDecoder) stateRecord(body []byte) error {
 			case st.level <= LevelBase:
 				f.fail("invalid feature level %d", st.level)
 			case st.level > uint64(d.maxLevel):
-				f.failNew("state has feature level %d (this build supports %d)", st.level, d.maxLevel)
+				f.failTooNew("state has feature level %d (this build supports %d)", st.level, d.maxLevel)
 			}
 		default:
 			f.unknown("state")
@@ -163,7 +163,7 @@ func (d *snapshotDecoder) trailer(body []byte, length uint64, sum uint32) error 
 			semaphores, clients, tickets, d.wantSemaphores, d.wantClients, d.wantTickets)
 	}
 	for _, s := range d.groups {
-		if t := s.line.head(); t != nil && s.fits(t.terms) {
+		if t := s.queue.head(); t != nil && s.fits(t.terms) {
 			d.state.unserved = append(d.state.unserved, s)
 		}
 	}

@@ -12,7 +12,7 @@ func (d *snapshotDecoder) semaphore(body []byte) error {
 	s := &semaphore{changed: d.state.cow.newChange()}
 	var permits uint64
 	var read []*member
-	f := fields{rest: body}
+	f := fieldReader{rest: body}
 	for f.next() {
 		switch f.num {
 		case 1:
@@ -49,12 +49,12 @@ func (d *snapshotDecoder) semaphore(body []byte) error {
 		return malformed("semaphore %q is out of order after %q", s.name, d.lastName)
 	}
 	d.lastName, d.lastGroup = s.name, nil
-	if s.alone = read[0].hold; read[0].terms != (sema.Terms{}) {
+	if s.exclusive = read[0].hold; read[0].terms != (sema.Terms{}) {
 		return malformed("exclusive lock %q has lock options", s.name)
 	}
 	d.state.held++
-	d.state.size += s.sizeOf(&s.alone)
-	d.state.accounts.add(s.alone.account, 1, 0)
+	d.state.size += s.sizeOf(&s.exclusive)
+	d.state.accounts.add(s.exclusive.account, 1, 0)
 	if !d.countOnly {
 		d.state.semaphores.append(s)
 	}
@@ -116,7 +116,7 @@ func (d *snapshotDecoder) members(s *semaphore, read []*member) error {
 // lock options are stored in m.
 func (h *hold) decode(body []byte, as accounts, m *member) error {
 	var identity string
-	f := fields{rest: body}
+	f := fieldReader{rest: body}
 	for f.next() {
 		switch f.num {
 		case 1:
@@ -142,7 +142,7 @@ func (h *hold) decode(body []byte, as accounts, m *member) error {
 				f.fail("ended hold has account %q", identity)
 			}
 		case 11:
-			if f.again || m == nil {
+			if f.repeated || m == nil {
 				f.fail("field 11 is duplicated or set on an ended hold")
 				break
 			}
@@ -164,7 +164,7 @@ type clientRow struct {
 
 func (d *snapshotDecoder) client(body []byte) error {
 	row := clientRow{client: &client{changed: d.state.cow.newChange()}}
-	f := fields{rest: body}
+	f := fieldReader{rest: body}
 	for f.next() {
 		switch f.num {
 		case 1:
@@ -241,7 +241,7 @@ func (r *clientRow) check(before clientRow) error {
 }
 
 func (o *outcome) decode(body []byte) error {
-	f := fields{rest: body}
+	f := fieldReader{rest: body}
 	for f.next() {
 		switch f.num {
 		case 1:
@@ -251,7 +251,7 @@ func (o *outcome) decode(body []byte) error {
 		case 3:
 			f.uint(&o.token)
 		case 4:
-			if f.again {
+			if f.repeated {
 				f.fail("duplicate field 4")
 				break
 			}
@@ -268,7 +268,7 @@ func (o *outcome) decode(body []byte) error {
 func (d *snapshotDecoder) ticket(body []byte) error {
 	t := new(ticket)
 	var identity string
-	f := fields{rest: body}
+	f := fieldReader{rest: body}
 	for f.next() {
 		switch f.num {
 		case 1:
@@ -313,7 +313,7 @@ func (d *snapshotDecoder) ticket(body []byte) error {
 		return malformed("ticket %d has invalid timeout %v", t.number, t.timeout)
 	}
 	s, held := st.semaphores.get(t.name)
-	if !held || s.line.len() >= MaxWaiting {
+	if !held || s.queue.len() >= MaxWaiting {
 		return malformed("ticket %d waits for %q, which is free or has a full queue", t.number, t.name)
 	}
 	t.account = st.accounts.account(identity)

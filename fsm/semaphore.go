@@ -11,13 +11,13 @@ type semaphore struct {
 	name string
 	// exclusive is the hold of an acquire without lock options. Its token is 0 if there is none. Most
 	// semaphores are plain locks, and embedding the hold lets them use a single allocation.
-	alone hold
-	group *group // the holders with lock options; nil if there are none
-	line  *line  // nil until the first waiter arrives
+	exclusive hold
+	group     *group // the holders with lock options; nil if there are none
+	queue     *queue // nil until the first waiter arrives
 	// changed is maintained by [copyOnWrite]. Call saveSemaphore before changing the holders.
-	changed lastChange
-	idle    bool   // listed in the idle ring of [semaphores]
-	noted   uint32 // the last round in which a [Watch] recorded this name
+	changed    lastChange
+	idle       bool   // listed in the idle ring of [semaphores]
+	watchRound uint32 // the last round in which a [Watch] recorded this name
 }
 
 // A hold is one grant of a semaphore, identified by its token.
@@ -36,16 +36,16 @@ type hold struct {
 	account *account // may be nil; a capture reads only its identity, which never changes
 }
 
-func (h *hold) overdue(now Time) bool { return h.deadline <= now }
+func (h *hold) expired(now Time) bool { return h.deadline <= now }
 
 func (h *hold) attempt() attemptID { return attemptID{h.client, h.seq} }
 
-func (s *semaphore) held() bool { return s.alone.token != 0 || s.group != nil }
+func (s *semaphore) held() bool { return s.exclusive.token != 0 || s.group != nil }
 
 // fits reports whether an acquire with options t can hold the semaphore together with all current
 // holders.
 func (s *semaphore) fits(t *sema.Terms) bool {
-	return s.alone.token == 0 && (s.group == nil || s.group.fits(termsOf(t)))
+	return s.exclusive.token == 0 && (s.group == nil || s.group.fits(termsOf(t)))
 }
 
 // find returns the hold with this token, or nil. The hold of a [member] must not be modified.
@@ -62,8 +62,8 @@ func (s *semaphore) lookup(token uint64) (*hold, *member) {
 		}
 		return nil, nil
 	}
-	if token != 0 && s.alone.token == token {
-		return &s.alone, nil
+	if token != 0 && s.exclusive.token == token {
+		return &s.exclusive, nil
 	}
 	return nil, nil
 }
@@ -82,7 +82,7 @@ func (s *semaphore) first() *hold {
 	if s.group != nil {
 		return &s.group.oldest().hold
 	}
-	return &s.alone
+	return &s.exclusive
 }
 
 // each visits the holds with tokens above after, in grant order, until visit returns false.
@@ -90,7 +90,7 @@ func (s *semaphore) each(after uint64, visit func(*hold, *member) bool) {
 	switch {
 	case s.group != nil:
 		s.group.ascend(after, func(m *member) bool { return visit(&m.hold, m) })
-	case s.alone.token > after:
-		visit(&s.alone, nil)
+	case s.exclusive.token > after:
+		visit(&s.exclusive, nil)
 	}
 }

@@ -115,21 +115,21 @@ func (c *capture) write(to io.Writer) error {
 		}
 		return b
 	})
-	var then []holders // the holders of each semaphore in the page
+	var captured []holders // the holders of each semaphore in the page
 	writeTree(w, c.semaphores, func(page []entry[string, *semaphore]) []entry[string, *semaphore] {
 		held, groups := page[:0], false
-		if then, groups = c.holdersOfAll(page, then[:0]); groups {
+		if captured, groups = c.holdersOfAll(page, captured[:0]); groups {
 			c.saveGroups(page)
-			then, _ = c.holdersOfAll(page, then[:0])
+			captured, _ = c.holdersOfAll(page, captured[:0])
 		}
 		for i := range page { // skip idle semaphores
-			if h := then[i]; h.alone.token != 0 || h.working != nil {
-				then[len(held)] = h
+			if h := captured[i]; h.exclusive.token != 0 || h.active != nil {
+				captured[len(held)] = h
 				held = append(held, page[i])
 			}
 		}
 		return held
-	}, func(i int, r entry[string, *semaphore]) { then[i].write(w, r.key) })
+	}, func(i int, r entry[string, *semaphore]) { captured[i].write(w, r.key) })
 	var records []client
 	for number, generation := range c.clients {
 		writeTree(w, generation, func(page []entry[sema.ClientID, *client]) []entry[sema.ClientID, *client] {
@@ -183,19 +183,19 @@ func (c *capture) saveGroups(page []entry[string, *semaphore]) {
 // write writes a semaphore's records. An exclusive lock takes one. A group takes as many as it needs,
 // each with the name and without the permits field.
 func (h *holders) write(w *recordWriter, name string) {
-	if h.working == nil {
+	if h.active == nil {
 		w.add(semaphoreRecord, func(b []byte) []byte {
 			b = protoenc.String(b, 1, name)
 			b = protoenc.Uint(b, 2, 1)
-			return appendMessage(b, 3, h.alone.append)
+			return appendMessage(b, 3, h.exclusive.append)
 		})
 		return
 	}
 	page, records := make([]*member, 0, membersPerRecord), 0
 	var prev *member
 	write := func() {
-		if records++; records%(restPages*pageSize/membersPerRecord) == 0 {
-			time.Sleep(rest)
+		if records++; records%(pagesPerPause*pageSize/membersPerRecord) == 0 {
+			time.Sleep(pause)
 		}
 		if len(page) > 0 {
 			w.add(semaphoreRecord, func(b []byte) []byte {
@@ -209,7 +209,7 @@ func (h *holders) write(w *recordWriter, name string) {
 			page = page[:0]
 		}
 	}
-	for _, all := range []tree[uint64, *member]{h.working, h.finished} {
+	for _, all := range []tree[uint64, *member]{h.active, h.finished} {
 		all.Scan(func(e entry[uint64, *member]) bool {
 			if page = append(page, e.value); len(page) == membersPerRecord {
 				write()
@@ -318,8 +318,8 @@ const pageSize = 128
 // On a single CPU, Go polls the network only every 10 ms while any goroutine is runnable, and
 // runtime.Gosched does not change that.
 const (
-	restPages = 2
-	rest      = 50 * time.Microsecond
+	pagesPerPause = 2
+	pause         = 50 * time.Microsecond
 )
 
 // writeTree writes the entries of a tree one page at a time. take copies the mutable parts of a page
@@ -333,8 +333,8 @@ func writeTree[K comparable, V any](w *recordWriter, all tree[K, V], take func([
 		}
 		w.flush()
 		page = page[:0]
-		if pages++; pages%restPages == 0 {
-			time.Sleep(rest)
+		if pages++; pages%pagesPerPause == 0 {
+			time.Sleep(pause)
 		}
 		return w.err == nil
 	}

@@ -24,7 +24,7 @@ type state struct {
 	finished   int                      // number of released holds that are kept until their deadline
 	unserved   []*semaphore             // semaphores with grants deferred to the next entry; see [state.beginEntry]
 	budget     int                      // remaining extra grants and removals for this entry; see [MaxEffects]
-	more       []Effect                 // extra effects of the current command; see [Result.More]
+	extra      []Effect                 // extra effects of the current command; see [Result.More]
 	size       uint64                   // memory of all holds and tickets; see [state.bytes]
 	watch      *Watch                   // nil if there is no watcher
 	termParity failpoint.TermParity     // empty unless built with the failpoint tag
@@ -38,17 +38,17 @@ func newState() *state {
 func (st *state) advance(s Stamp) {
 	st.clock = max(st.clock, s.Clock)
 	st.termParity.Note(s.Term)
-	st.followWall(s)
+	st.trackWallClock(s)
 	st.clients.rotate(st.clock)
 }
 
 // maxWallDrift is how far the wall clock may drift from cluster time before wallOffset is adjusted.
 // Without this tolerance, the displayed times of an unchanged hold would vary with every entry.
-const wallSlack = 100 * time.Millisecond
+const maxWallDrift = 100 * time.Millisecond
 
-func (st *state) followWall(s Stamp) {
+func (st *state) trackWallClock(s Stamp) {
 	offset := s.Wall - int64(s.Clock)
-	if d := offset - st.wallOffset; d > int64(wallSlack) || d < -int64(wallSlack) {
+	if d := offset - st.wallOffset; d > int64(maxWallDrift) || d < -int64(maxWallDrift) {
 		st.wallOffset = offset
 	}
 }
@@ -59,11 +59,11 @@ func (st *state) wall(t Time) int64 { return int64(t) + st.wallOffset }
 // grant creates a hold with the next token and charges it to the account on, which may be nil. It returns the hold and,
 // if terms is not nil, its member. The caller must have saved the semaphore for copyOnWrite, and checked that enough
 // permits are free and that no waiter comes first.
-func (st *state) grant(s *semaphore, owner string, timeout time.Duration, to attemptID, on *account, terms *sema.Terms) (*hold, *member) {
-	st.noteChange(s)
+func (st *state) grant(s *semaphore, owner string, timeout time.Duration, to attemptID, chargeTo *account, terms *sema.Terms) (*hold, *member) {
+	st.recordChange(s)
 	st.lastToken++
 	st.held++
-	st.accounts.add(on, 1, 0)
+	st.accounts.add(chargeTo, 1, 0)
 	now := st.wall(st.clock)
 	h := hold{
 		token:    st.lastToken,
@@ -74,15 +74,15 @@ func (st *state) grant(s *semaphore, owner string, timeout time.Duration, to att
 		updated:  now,
 		client:   to.client,
 		seq:      to.seq,
-		account:  on,
+		account:  chargeTo,
 	}
 	if terms != nil {
 		m := st.grantMember(s, h, *terms)
 		return &m.hold, m
 	}
-	s.alone = h
+	s.exclusive = h
 	st.size += s.sizeOf(&h)
-	return &s.alone, nil
+	return &s.exclusive, nil
 }
 
 // deadline returns the deadline of a hold that is granted or renewed now.
@@ -99,59 +99,59 @@ func (st *state) deadline(timeout time.Duration) Time {
 // end removes the hold with this token, which must exist, and grants to the waiters that then fit. It
 // returns the removed hold and a Result that reports the removal and the first grant.
 func (st *state) end(s *semaphore, token uint64) (ended hold, r Result) {
-	st.noteChange(s)
+	st.recordChange(s)
 	st.cow.saveSemaphore(s)
 	if s.group != nil {
 		ended, r.Finished = st.removeMember(s, token)
 	} else {
-		ended, s.alone = s.alone, hold{}
+		ended, s.exclusive = s.exclusive, hold{}
 		st.size -= s.sizeOf(&ended)
 	}
 	st.held--
 	st.accounts.add(ended.account, -1, 0)
 	ended.account = nil // a hold in an outcome is not charged to an account
 	r.Ended, r.Held = ended.token, st.since(ended.created)
-	if s.line.len() == 0 {
+	if s.queue.len() == 0 {
 		if !s.held() {
 			st.semaphores.free(s)
 		}
 		return ended, r
 	}
-	if failpoint.On(failpoint.LostTicket) && ended.token%5 == 0 && s.line.len() > 1 {
-		st.dequeue(s, s.line.first)
+	if failpoint.On(failpoint.LostTicket) && ended.token%5 == 0 && s.queue.len() > 1 {
+		st.dequeue(s, s.queue.first)
 	}
-	st.serve(s, &r)
+	st.grantWaiters(s, &r)
 	return ended, r
 }
 
 // grantWaiters grants to waiters in FIFO order for as long as they fit. The first grant is reported in
 // r. Further grants use the entry's budget, and are deferred when it runs out. The caller must have
 // saved the semaphore for copyOnWrite.
-func (st *state) serve(s *semaphore, r *Result) {
+func (st *state) grantWaiters(s *semaphore, r *Result) {
 	for t := st.head(s); t != nil && s.fits(t.terms); t = st.head(s) {
 		switch {
 		case r.Granted == nil:
-			r.Granted = st.serveTicket(s, t)
+			r.Granted = st.grantTicket(s, t)
 		case st.budget == 0:
 			st.unserved = append(st.unserved, s)
 			return
 		default:
 			st.budget--
-			st.more = append(st.more, Effect{Granted: st.serveTicket(s, t)})
+			st.extra = append(st.extra, Effect{Granted: st.grantTicket(s, t)})
 		}
 	}
 }
 
 // head returns the next ticket to grant, or nil if the queue is empty.
 func (st *state) head(s *semaphore) *ticket {
-	if failpoint.On(failpoint.LineForgotten) && st.termParity.Odd() && s.line != nil {
-		return s.line.last
+	if failpoint.On(failpoint.LineForgotten) && st.termParity.Odd() && s.queue != nil {
+		return s.queue.last
 	}
-	return s.line.head()
+	return s.queue.head()
 }
 
 // grantTicket turns a ticket into a hold and records the outcome of its attempt.
-func (st *state) serveTicket(s *semaphore, t *ticket) *Grant {
+func (st *state) grantTicket(s *semaphore, t *ticket) *Grant {
 	st.dequeue(s, t)
 	h, m := st.grant(s, t.owner, t.timeout, t.attempt, t.account, t.terms)
 	st.clients.recordGrant(t.attempt, h.token, &st.cow)
@@ -172,7 +172,7 @@ func (st *state) info(status sema.Status, s *semaphore, h *hold) sema.Info {
 // memberInfo is like info. If m, the hold's member, is not nil, it saves a lookup.
 func (st *state) memberInfo(status sema.Status, s *semaphore, h *hold, m *member) (info sema.Info) {
 	info = st.describe(status, s.name, h)
-	info.Waiting, info.Expired = s.line.len(), h.overdue(st.clock)
+	info.Waiting, info.Expired = s.queue.len(), h.expired(st.clock)
 	if m == nil {
 		m = s.member(h.token)
 	}

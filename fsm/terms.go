@@ -40,8 +40,8 @@ func appendTerms(b []byte, t *sema.Terms) []byte {
 }
 
 // terms reads a Terms message, which must be canonical.
-func (f *fields) terms(p **sema.Terms) {
-	if f.again {
+func (f *fieldReader) terms(p **sema.Terms) {
+	if f.repeated {
 		f.fail("duplicate field %d", f.num)
 		return
 	}
@@ -50,7 +50,7 @@ func (f *fields) terms(p **sema.Terms) {
 }
 
 func decodeTerms(body []byte, t *sema.Terms) error {
-	f := fields{rest: body}
+	f := fieldReader{rest: body}
 	for f.next() {
 		var n uint32
 		switch f.num {
@@ -115,16 +115,16 @@ func appendNumbers[T uint16 | uint64](b []byte, num protowire.Number, numbers []
 
 // readNumbers reads a packed repeated field of at most limit numbers in strictly ascending or
 // descending order.
-func readNumbers[T uint16 | uint64](f *fields, most int, ascending bool) (numbers []T) {
+func readNumbers[T uint16 | uint64](f *fieldReader, limit int, ascending bool) (numbers []T) {
 	f.once(protowire.BytesType)
-	in := fields{rest: f.data, num: f.num}
+	in := fieldReader{rest: f.data, num: f.num}
 	for f.err == nil && len(in.rest) > 0 {
 		v := in.varint()
 		n := T(v)
 		switch last := len(numbers) - 1; {
 		case in.err != nil:
 			f.err = in.err
-		case uint64(n) != v, len(numbers) == most, last >= 0 && (n == numbers[last] || n > numbers[last] != ascending):
+		case uint64(n) != v, len(numbers) == limit, last >= 0 && (n == numbers[last] || n > numbers[last] != ascending):
 			f.fail("field %d has invalid value %d after %d values", f.num, v, len(numbers))
 		}
 		numbers = append(numbers, n)
@@ -160,7 +160,7 @@ func (m *member) repeatsFence(prev *member) bool {
 
 // decode reads the fields that only a hold with lock options has. It leaves an omitted fence empty.
 func (m *member) decode(body []byte) error {
-	f := fields{rest: body}
+	f := fieldReader{rest: body}
 	var terms *sema.Terms
 	for f.next() {
 		switch f.num {
@@ -196,24 +196,24 @@ func (m *member) check(g *group) error {
 	if m.terms.Shared {
 		slots = 0
 	}
-	var fault string
+	var problem string
 	switch {
 	case m.terms == (sema.Terms{}):
-		fault = "has no lock options"
+		problem = "has no lock options"
 	case !g.fits(m.terms):
-		fault = "conflicts with the other holders"
+		problem = "conflicts with the other holders"
 	case len(m.slots) != slots || g.slots.any(m.slots):
-		fault = fmt.Sprintf("has weight %d but slots %v", weightOf(m.terms), m.slots)
+		problem = fmt.Sprintf("has weight %d but slots %v", weightOf(m.terms), m.slots)
 	case m.fence == "" || m.fenceID > m.token:
-		fault = fmt.Sprintf("has invalid fence %q", m.fence)
+		problem = fmt.Sprintf("has invalid fence %q", m.fence)
 	case !g.fences.fits(m):
-		fault = fmt.Sprintf("exceeds the limit of %d fence IDs", maxFenceIDs)
+		problem = fmt.Sprintf("exceeds the limit of %d fence IDs", maxFenceIDs)
 	case m.finished && m.until != m.deadline:
-		fault = "is released, but its deadline differs from the end of its minimum hold time"
+		problem = "is released, but its deadline differs from the end of its minimum hold time"
 	default:
 		return nil
 	}
-	return malformed("the hold with token %d %s", m.token, fault)
+	return malformed("the hold with token %d %s", m.token, problem)
 }
 
 // any reports whether any of the slots is in use or out of range.

@@ -149,8 +149,8 @@ type counter struct {
 	named         bool // prefix is set
 }
 
-func newHeavyHitters(apart int) *heavyHitters {
-	return &heavyHitters{halfSize: apart, counters: map[user]*counter{}, groups: &heavyHitters{halfSize: apart, counters: map[user]*counter{}}}
+func newHeavyHitters(halfSize int) *heavyHitters {
+	return &heavyHitters{halfSize: halfSize, counters: map[user]*counter{}, groups: &heavyHitters{halfSize: halfSize, counters: map[user]*counter{}}}
 }
 
 // count returns the counter's remaining value plus lost. All counters have the same offset, so shrink

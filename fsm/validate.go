@@ -62,7 +62,7 @@ func (st *state) validateTimes(s *semaphore) (err error) {
 	if err != nil {
 		return err
 	}
-	for t := s.line.head(); t != nil; t = t.next {
+	for t := s.queue.head(); t != nil; t = t.next {
 		if err := sema.ValidateTimeout(t.timeout); err != nil {
 			return malformed("ticket %d: %w", t.number, err)
 		}

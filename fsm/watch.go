@@ -16,7 +16,7 @@ const (
 	changeBytes     = 128
 	// maxReadCost limits the number of holders and waiters that are read per acquisition of the
 	// machine's lock.
-	maxLooked = 1024
+	maxReadCost = 1024
 )
 
 // Watch collects the names of the semaphores that change in a machine. It records names rather than
@@ -103,7 +103,7 @@ func (w *Watch) signal() {
 }
 
 // markLost discards the buffered changes and signals that anything may have changed.
-func (w *Watch) lose() {
+func (w *Watch) markLost() {
 	w.changes = Changes{Lost: true}
 	w.signal()
 }
@@ -111,20 +111,20 @@ func (w *Watch) lose() {
 // add accounts for a change of the given size, and reports whether it fits in the buffer.
 func (w *Watch) add(bytes int) bool {
 	if w.bytes += changeBytes + bytes; w.bytes > maxChangedBytes && !w.changes.Lost {
-		w.lose()
+		w.markLost()
 	}
 	return !w.changes.Lost
 }
 
 // recordChange must be called before a holder or waiter is added to or removed from s.
-func (st *state) noteChange(s *semaphore) {
-	if w := st.watch; w != nil && s.noted != w.round {
-		w.note(s)
+func (st *state) recordChange(s *semaphore) {
+	if w := st.watch; w != nil && s.watchRound != w.round {
+		w.record(s)
 	}
 }
 
-func (w *Watch) note(s *semaphore) {
-	s.noted = w.round
+func (w *Watch) record(s *semaphore) {
+	s.watchRound = w.round
 	if !w.add(len(s.name)) {
 		return
 	}
@@ -136,9 +136,9 @@ func (w *Watch) note(s *semaphore) {
 	w.signal()
 }
 
-// noteEnd records a hold that is about to be reclaimed or force-released. A finished hold that
+// recordEnd records a hold that is about to be reclaimed or force-released. A finished hold that
 // reaches the end of its minimum hold time does not count as expired.
-func (st *state) noteEnd(s *semaphore, token uint64, forced bool) {
+func (st *state) recordEnd(s *semaphore, token uint64, forced bool) {
 	w := st.watch
 	if w == nil {
 		return
@@ -157,13 +157,13 @@ func (st *state) noteEnd(s *semaphore, token uint64, forced bool) {
 }
 
 // semaphoreView is the part of a semaphore's state that must be read under the machine's lock.
-type look struct {
+type semaphoreView struct {
 	sema.Semaphore
 	holders selection
 }
 
-func (st *state) look(s *semaphore) look {
-	l := look{sema.Semaphore{Name: s.name, Line: s.line.show(MaxShown), Waiting: s.line.len(), Holding: 1}, st.holders(s, 0, MaxShown)}
+func (st *state) view(s *semaphore) semaphoreView {
+	l := semaphoreView{sema.Semaphore{Name: s.name, Line: s.queue.show(MaxShown), Waiting: s.queue.len(), Holding: 1}, st.holders(s, 0, MaxShown)}
 	if s.group != nil {
 		l.Holding = s.group.len()
 	}
@@ -172,47 +172,49 @@ func (st *state) look(s *semaphore) look {
 
 // cost returns the size of l in the units of maxReadCost. 32 slots take about as many bytes as a
 // holder.
-func (l *look) cost() int { return 1 + min(l.Holding, MaxShown) + len(l.Line) + l.holders.slots/32 }
+func (l *semaphoreView) cost() int {
+	return 1 + min(l.Holding, MaxShown) + len(l.Line) + l.holders.slots/32
+}
 
-func tell(looks []look) []sema.Semaphore {
-	told := make([]sema.Semaphore, len(looks))
-	for i, l := range looks {
-		told[i] = l.Semaphore
-		told[i].Holders = l.holders.infos()
+func describeViews(views []semaphoreView) []sema.Semaphore {
+	semaphores := make([]sema.Semaphore, len(views))
+	for i, l := range views {
+		semaphores[i] = l.Semaphore
+		semaphores[i].Holders = l.holders.infos()
 	}
-	return told
+	return semaphores
 }
 
 // Semaphores returns the state of the named semaphores in the given order, including free ones.
 // Entries may be applied during the call, so each result reflects some moment within it. To bound
 // the time for which it locks the machine, Semaphores may return results for only the first names.
 func (m *Machine) Semaphores(names []string) []sema.Semaphore {
-	return tell(m.lookAtAll(names))
+	return describeViews(m.viewNames(names))
 }
 
-func (m *Machine) lookAtAll(names []string) (looks []look) {
-	looks = make([]look, 0, min(len(names), pageSize))
+func (m *Machine) viewNames(names []string) (views []semaphoreView) {
+	views = make([]semaphoreView, 0, min(len(names), pageSize))
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for cost := 0; len(looks) < cap(looks) && cost < maxLooked; {
-		l := look{Semaphore: sema.Semaphore{Name: names[len(looks)]}}
+	for cost := 0; len(views) < cap(views) && cost < maxReadCost; {
+		l := semaphoreView{Semaphore: sema.Semaphore{Name: names[len(views)]}}
 		if s, held := m.state.semaphores.get(l.Name); held {
-			l = m.state.look(s)
+			l = m.state.view(s)
 			cost += l.cost()
 		}
-		looks = append(looks, l)
+		views = append(views, l)
 	}
-	return looks
+	return views
 }
 
 // SemaphoresWithPrefix returns the next page of held semaphores whose names start with prefix and
 // sort after after, in ascending order. more is true if others may follow.
 func (m *Machine) SemaphoresWithPrefix(prefix, after string) (page []sema.Semaphore, more bool) {
-	looks, more := m.lookAtPage(prefix, after)
-	return tell(looks), more
+	views, more := m.viewPage(prefix, after)
+	return describeViews(views), more
 }
 
-func (m *Machine) lookAtPage(prefix, after string) (looks []look, more bool) {
+func (m *Machine) viewPage(prefix, after string) (views []semaphoreView, more bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	cost := 0
@@ -222,13 +224,13 @@ func (m *Machine) lookAtPage(prefix, after string) (looks []look, more bool) {
 			return false
 		case name == after:
 			return true
-		case len(looks) == pageSize || cost >= maxLooked:
+		case len(views) == pageSize || cost >= maxReadCost:
 			more = true
 			return false
 		}
-		looks = append(looks, m.state.look(s))
-		cost += looks[len(looks)-1].cost()
+		views = append(views, m.state.view(s))
+		cost += views[len(views)-1].cost()
 		return true
 	})
-	return looks, more
+	return views, more
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema/internal/protoenc"
 )
 
-// fields reads a message field by field, without allocating:
+// fieldReader reads a message field by field, without allocating:
 //
 //	f := fieldReader{rest: body}
 //	for f.next() {
@@ -20,25 +20,25 @@ import (
 // It accepts only the canonical encoding that this package writes: fields in ascending order, no
 // zero values, and varints of minimum length. Any accepted input therefore encodes back to the same
 // bytes, and a small input cannot cause a large allocation. The first error ends the loop.
-type fields struct {
+type fieldReader struct {
 	rest []byte
 	err  error
 
-	num   protowire.Number
-	typ   protowire.Type
-	again bool   // the previous field had the same number
-	bits  uint64 // the value of a varint field, or the length of data
-	data  []byte // the value of a length-delimited field; aliases the input
+	num      protowire.Number
+	typ      protowire.Type
+	repeated bool   // the previous field had the same number
+	bits     uint64 // the value of a varint field, or the length of data
+	data     []byte // the value of a length-delimited field; aliases the input
 }
 
 // next advances to the next field. It returns false at the end of the message or after an error.
-func (f *fields) next() bool {
+func (f *fieldReader) next() bool {
 	if f.err != nil || len(f.rest) == 0 {
 		return false
 	}
 	tag := f.rest[0]
 	if tag >= 0x80 { // a two-byte tag, but no message has a field above 15
-		f.failNew("unknown field tag %#x", tag)
+		f.failTooNew("unknown field tag %#x", tag)
 		return false
 	}
 	f.rest = f.rest[1:]
@@ -47,7 +47,7 @@ func (f *fields) next() bool {
 		f.fail("field %d is out of order after field %d", num, f.num)
 		return false
 	}
-	f.again = num == f.num
+	f.repeated = num == f.num
 	f.num, f.typ = num, protowire.Type(tag&7)
 	f.bits, f.data = f.varint(), nil
 	switch f.typ {
@@ -64,7 +64,7 @@ func (f *fields) next() bool {
 	return f.err == nil
 }
 
-func (f *fields) varint() uint64 {
+func (f *fieldReader) varint() uint64 {
 	if len(f.rest) > 0 && f.rest[0] < 0x80 {
 		v := f.rest[0]
 		f.rest = f.rest[1:]
@@ -80,42 +80,42 @@ func (f *fields) varint() uint64 {
 }
 
 // fail records an error, unless there already is one.
-func (f *fields) fail(format string, args ...any) {
+func (f *fieldReader) fail(format string, args ...any) {
 	if f.err == nil {
 		f.err = malformed(format, args...)
 	}
 }
 
 // failTooNew is like fail for data that a newer version may have written.
-func (f *fields) failNew(format string, args ...any) {
+func (f *fieldReader) failTooNew(format string, args ...any) {
 	if f.err == nil {
 		f.err = tooNewf(format, args...)
 	}
 }
 
-func (f *fields) unknown(where string) {
-	f.failNew("unknown field %d in %s", f.num, where)
+func (f *fieldReader) unknown(where string) {
+	f.failTooNew("unknown field %d in %s", f.num, where)
 }
 
 // once checks that a singular field has the expected wire type, is not repeated, and is not zero or
 // empty.
-func (f *fields) once(typ protowire.Type) {
+func (f *fieldReader) once(typ protowire.Type) {
 	switch {
 	case f.typ != typ:
 		f.fail("field %d has wire type %d, want %d", f.num, f.typ, typ)
-	case f.again:
+	case f.repeated:
 		f.fail("duplicate field %d", f.num)
 	case f.bits == 0:
 		f.fail("field %d is present but empty", f.num)
 	}
 }
 
-func (f *fields) uint(p *uint64) {
+func (f *fieldReader) uint(p *uint64) {
 	f.once(protowire.VarintType)
 	*p = f.bits
 }
 
-func (f *fields) uint8(p *uint8) {
+func (f *fieldReader) uint8(p *uint8) {
 	f.once(protowire.VarintType)
 	if f.bits > 255 {
 		f.fail("field %d is out of range: %d", f.num, f.bits)
@@ -123,7 +123,7 @@ func (f *fields) uint8(p *uint8) {
 	*p = uint8(f.bits)
 }
 
-func (f *fields) uint32(p *uint32) {
+func (f *fieldReader) uint32(p *uint32) {
 	f.once(protowire.VarintType)
 	if f.bits > 1<<32-1 {
 		f.fail("field %d is out of range: %d", f.num, f.bits)
@@ -131,12 +131,12 @@ func (f *fields) uint32(p *uint32) {
 	*p = uint32(f.bits)
 }
 
-func (f *fields) int(p *int64) {
+func (f *fieldReader) int(p *int64) {
 	f.once(protowire.VarintType)
 	*p = int64(f.bits)
 }
 
-func (f *fields) bool(p *bool) {
+func (f *fieldReader) bool(p *bool) {
 	f.once(protowire.VarintType)
 	if f.bits > 1 {
 		f.fail("field %d is not a boolean: %d", f.num, f.bits)
@@ -144,19 +144,19 @@ func (f *fields) bool(p *bool) {
 	*p = f.bits == 1
 }
 
-func (f *fields) time(p *Time) {
+func (f *fieldReader) time(p *Time) {
 	f.once(protowire.VarintType)
 	if *p = Time(f.bits); *p < 0 {
 		f.fail("field %d is a negative time", f.num)
 	}
 }
 
-func (f *fields) text(p *string, most int) {
+func (f *fieldReader) text(p *string, limit int) {
 	f.once(protowire.BytesType)
 	switch {
 	case f.err != nil:
-	case len(f.data) > most:
-		f.fail("field %d is too long: %d bytes (limit %d)", f.num, len(f.data), most)
+	case len(f.data) > limit:
+		f.fail("field %d is too long: %d bytes (limit %d)", f.num, len(f.data), limit)
 	case !utf8.Valid(f.data):
 		f.fail("field %d is not UTF-8", f.num)
 	default:
@@ -164,7 +164,7 @@ func (f *fields) text(p *string, most int) {
 	}
 }
 
-func (f *fields) client(p *sema.ClientID) {
+func (f *fieldReader) client(p *sema.ClientID) {
 	f.once(protowire.BytesType)
 	if copy(p[:], f.data); len(f.data) != len(p) || p.IsZero() {
 		f.fail("field %d is not a client ID: %d bytes, want %d that are not all zero", f.num, len(f.data), len(p))
@@ -173,7 +173,7 @@ func (f *fields) client(p *sema.ClientID) {
 
 // message decodes an embedded message. The message may be empty, so the caller must limit how many it
 // accepts.
-func (f *fields) message(decode func([]byte) error) {
+func (f *fieldReader) message(decode func([]byte) error) {
 	if f.typ != protowire.BytesType {
 		f.fail("field %d has wire type %d, want %d", f.num, f.typ, protowire.BytesType)
 		return
