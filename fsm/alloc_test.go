@@ -1,6 +1,11 @@
 package fsm_test
 
-import "testing"
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/semanode/sema/fsm"
+)
 
 // TestApplyAllocates limits the allocations of Apply, which do not depend on the machine: for a
 // command, they are what it stores and its answer, however many holds stand.
@@ -18,6 +23,32 @@ func TestApplyAllocates(t *testing.T) {
 			t.Errorf("%d holds: %.2f allocations a command, want at most %d", standing, per, most)
 		} else {
 			t.Logf("%d holds: %.2f allocations a command", standing, per)
+		}
+	}
+}
+
+// A command that changes a line allocates its text and its answer, and nothing for the other
+// waiters.
+func TestLineAllocates(t *testing.T) {
+	const runs, most = 200, 4 * benchBatch
+	dice := rand.New(rand.NewPCG(1, 2))
+	for what, pair := range map[string]func(*benchLine) []fsm.Command{
+		"hand-overs":    (*benchLine).handOver,
+		"cancellations": func(l *benchLine) []fsm.Command { return l.rejoin(1 + dice.IntN(len(l.attempt)-1)) },
+	} {
+		for _, waiting := range benchLines {
+			l := withLine(t, waiting)
+			entries, i := pairs(t, runs+1, func() []fsm.Command { return pair(l) }), 0
+			got := testing.AllocsPerRun(runs, func() {
+				apply(t, l.m, entries[i])
+				i++
+			})
+			if got > most {
+				t.Errorf("%d waiting, an entry of %d %s: %v allocations, want at most %d", waiting, benchBatch, what, got, most)
+			}
+			if got := l.m.Look(l.name).Info.Waiting; got != waiting {
+				t.Errorf("%d in line, before %d: the test shows nothing", got, waiting)
+			}
 		}
 	}
 }

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"unicode/utf8"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/protoenc"
 )
 
@@ -114,4 +116,190 @@ func decodeBatch(entry []byte, buf []Command) (Batch, error) {
 		}
 	}
 	return b, f.err
+}
+
+// check returns an error if the log format cannot represent c. It does not validate the request itself;
+// Apply does that.
+func (c *Command) check() error {
+	switch {
+	case !c.Kind.known():
+		return fmt.Errorf("unknown kind %d", c.Kind)
+	case len(c.Name) > sema.MaxNameBytes || !utf8.ValidString(c.Name):
+		return sema.ValidateName(c.Name)
+	case len(c.Owner) > sema.MaxOwnerBytes || !utf8.ValidString(c.Owner):
+		return sema.ValidateOwner(c.Owner)
+	case c.Deadline < 0:
+		return fmt.Errorf("negative deadline %d", c.Deadline)
+	case c.MinLevel != 0 && c.MinLevel < LevelFences:
+		return fmt.Errorf("invalid minimum feature level %d", c.MinLevel)
+	}
+	if c.Terms != nil {
+		if err := c.Terms.Validate(); err != nil {
+			return err
+		}
+	}
+	if c.Account != nil {
+		return c.Account.check()
+	}
+	return nil
+}
+
+func appendCommand(dst []byte, c *Command) []byte {
+	dst = protoenc.Uint(dst, 1, uint64(c.Kind))
+	dst = protoenc.String(dst, 2, c.Name)
+	dst = protoenc.String(dst, 3, c.Owner)
+	dst = protoenc.Uint(dst, 4, uint64(c.Timeout))
+	dst = protoenc.Uint(dst, 5, c.Token)
+	dst = protoenc.Uint(dst, 6, uint64(c.Deadline))
+	dst = appendClient(dst, 7, c.Attempt.Client)
+	dst = protoenc.Uint(dst, 8, c.Attempt.Seq)
+	dst = protoenc.Uint(dst, 9, c.Attempt.LowestOpen)
+	dst = protoenc.Bool(dst, 10, c.Wait)
+	if c.Account != nil {
+		dst = appendMessage(dst, 11, c.Account.append)
+	}
+	if c.Terms != nil {
+		dst = appendMessage(dst, 12, func(dst []byte) []byte { return appendTerms(dst, c.Terms) })
+	}
+	return protoenc.Uint(dst, 13, uint64(c.MinLevel))
+}
+
+func (c *Command) decode(body []byte) error {
+	f := fieldReader{rest: body}
+	for f.next() {
+		switch f.num {
+		case 1:
+			f.uint8((*uint8)(&c.Kind))
+		case 2:
+			f.text(&c.Name, sema.MaxNameBytes)
+		case 3:
+			f.text(&c.Owner, sema.MaxOwnerBytes)
+		case 4:
+			f.int((*int64)(&c.Timeout))
+		case 5:
+			f.uint(&c.Token)
+		case 6:
+			f.time(&c.Deadline)
+		case 7:
+			f.client(&c.Attempt.Client)
+		case 8:
+			f.uint(&c.Attempt.Seq)
+		case 9:
+			f.uint(&c.Attempt.LowestOpen)
+		case 10:
+			f.bool(&c.Wait)
+		case 11:
+			if f.repeated {
+				f.fail("duplicate field 11")
+				break
+			}
+			c.Account = new(Account)
+			f.message(c.Account.decode)
+		case 12:
+			f.terms(&c.Terms)
+		case 13:
+			if f.uint8(&c.MinLevel); c.MinLevel < LevelFences {
+				f.fail("invalid minimum feature level %d", c.MinLevel)
+			}
+		default:
+			f.unknown("command")
+		}
+	}
+	switch {
+	case f.err != nil || c.Kind.known():
+	case c.Kind == 0:
+		f.fail("command has no kind")
+	default:
+		f.failTooNew("unknown command kind %d", c.Kind)
+	}
+	return f.err
+}
+
+// check returns an error if the log format cannot represent a.
+func (a *Account) check() error {
+	if n := len(a.Identity); n == 0 || n > maxIdentityBytes || !utf8.ValidString(a.Identity) {
+		return fmt.Errorf("account identity has %d bytes, want 1 to %d bytes of UTF-8", n, maxIdentityBytes)
+	}
+	return nil
+}
+
+func (a *Account) append(b []byte) []byte {
+	b = protoenc.String(b, 1, a.Identity)
+	b = protoenc.Uint(b, 2, uint64(a.Holds))
+	b = protoenc.Uint(b, 3, uint64(a.Tickets))
+	b = protoenc.Uint(b, 4, uint64(a.AllHolds))
+	return protoenc.Uint(b, 5, uint64(a.AllNames))
+}
+
+func (a *Account) decode(body []byte) error {
+	f := fieldReader{rest: body}
+	for f.next() {
+		switch f.num {
+		case 1:
+			f.text(&a.Identity, maxIdentityBytes)
+		case 2:
+			f.uint32(&a.Holds)
+		case 3:
+			f.uint32(&a.Tickets)
+		case 4:
+			f.uint32(&a.AllHolds)
+		case 5:
+			f.uint32(&a.AllNames)
+		default:
+			f.unknown("account")
+		}
+	}
+	if f.err == nil && a.Identity == "" {
+		f.fail("account has no identity")
+	}
+	return f.err
+}
+
+func appendTerms(b []byte, t *sema.Terms) []byte {
+	c := t.Canonical()
+	b = protoenc.Uint(b, 1, uint64(c.Permits))
+	b = protoenc.Uint(b, 2, uint64(c.Weight))
+	b = protoenc.Bool(b, 3, c.Shared)
+	return protoenc.Uint(b, 4, uint64(c.AtLeast))
+}
+
+// terms reads a Terms message, which must be canonical.
+func (f *fieldReader) terms(p **sema.Terms) {
+	if f.repeated {
+		f.fail("duplicate field %d", f.num)
+		return
+	}
+	*p = new(sema.Terms)
+	f.message(func(body []byte) error { return decodeTerms(body, *p) })
+}
+
+func decodeTerms(body []byte, t *sema.Terms) error {
+	f := fieldReader{rest: body}
+	for f.next() {
+		var n uint32
+		switch f.num {
+		case 1:
+			f.uint32(&n)
+			t.Permits = int(n)
+		case 2:
+			f.uint32(&n)
+			t.Weight = int(n)
+		case 3:
+			f.bool(&t.Shared)
+		case 4:
+			f.int((*int64)(&t.AtLeast))
+		default:
+			f.unknown("terms")
+		}
+	}
+	if f.err != nil {
+		return f.err
+	}
+	if err := t.Validate(); err != nil {
+		return malformed("terms: %w", err)
+	}
+	if *t != t.Canonical() {
+		return malformed("terms %+v are not canonical: a value of 1 must be omitted", *t)
+	}
+	return nil
 }

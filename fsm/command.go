@@ -1,12 +1,9 @@
 package fsm
 
 import (
-	"fmt"
 	"time"
-	"unicode/utf8"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/protoenc"
 )
 
 // Limits of a log entry.
@@ -88,103 +85,6 @@ type Command struct {
 	Account *Account
 	// Terms holds the lock options of an Acquire. It is nil for a plain exclusive lock.
 	Terms *sema.Terms
-}
-
-// check returns an error if the log format cannot represent c. It does not validate the request itself;
-// Apply does that.
-func (c *Command) check() error {
-	switch {
-	case !c.Kind.known():
-		return fmt.Errorf("unknown kind %d", c.Kind)
-	case len(c.Name) > sema.MaxNameBytes || !utf8.ValidString(c.Name):
-		return sema.ValidateName(c.Name)
-	case len(c.Owner) > sema.MaxOwnerBytes || !utf8.ValidString(c.Owner):
-		return sema.ValidateOwner(c.Owner)
-	case c.Deadline < 0:
-		return fmt.Errorf("negative deadline %d", c.Deadline)
-	case c.MinLevel != 0 && c.MinLevel < LevelFences:
-		return fmt.Errorf("invalid minimum feature level %d", c.MinLevel)
-	}
-	if c.Terms != nil {
-		if err := c.Terms.Validate(); err != nil {
-			return err
-		}
-	}
-	if c.Account != nil {
-		return c.Account.check()
-	}
-	return nil
-}
-
-func appendCommand(dst []byte, c *Command) []byte {
-	dst = protoenc.Uint(dst, 1, uint64(c.Kind))
-	dst = protoenc.String(dst, 2, c.Name)
-	dst = protoenc.String(dst, 3, c.Owner)
-	dst = protoenc.Uint(dst, 4, uint64(c.Timeout))
-	dst = protoenc.Uint(dst, 5, c.Token)
-	dst = protoenc.Uint(dst, 6, uint64(c.Deadline))
-	dst = appendClient(dst, 7, c.Attempt.Client)
-	dst = protoenc.Uint(dst, 8, c.Attempt.Seq)
-	dst = protoenc.Uint(dst, 9, c.Attempt.LowestOpen)
-	dst = protoenc.Bool(dst, 10, c.Wait)
-	if c.Account != nil {
-		dst = appendMessage(dst, 11, c.Account.append)
-	}
-	if c.Terms != nil {
-		dst = appendMessage(dst, 12, func(dst []byte) []byte { return appendTerms(dst, c.Terms) })
-	}
-	return protoenc.Uint(dst, 13, uint64(c.MinLevel))
-}
-
-func (c *Command) decode(body []byte) error {
-	f := fieldReader{rest: body}
-	for f.next() {
-		switch f.num {
-		case 1:
-			f.uint8((*uint8)(&c.Kind))
-		case 2:
-			f.text(&c.Name, sema.MaxNameBytes)
-		case 3:
-			f.text(&c.Owner, sema.MaxOwnerBytes)
-		case 4:
-			f.int((*int64)(&c.Timeout))
-		case 5:
-			f.uint(&c.Token)
-		case 6:
-			f.time(&c.Deadline)
-		case 7:
-			f.client(&c.Attempt.Client)
-		case 8:
-			f.uint(&c.Attempt.Seq)
-		case 9:
-			f.uint(&c.Attempt.LowestOpen)
-		case 10:
-			f.bool(&c.Wait)
-		case 11:
-			if f.repeated {
-				f.fail("duplicate field 11")
-				break
-			}
-			c.Account = new(Account)
-			f.message(c.Account.decode)
-		case 12:
-			f.terms(&c.Terms)
-		case 13:
-			if f.uint8(&c.MinLevel); c.MinLevel < LevelFences {
-				f.fail("invalid minimum feature level %d", c.MinLevel)
-			}
-		default:
-			f.unknown("command")
-		}
-	}
-	switch {
-	case f.err != nil || c.Kind.known():
-	case c.Kind == 0:
-		f.fail("command has no kind")
-	default:
-		f.failTooNew("unknown command kind %d", c.Kind)
-	}
-	return f.err
 }
 
 // Result is the result of one command.

@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -294,4 +296,16 @@ func TestRestoreRejectsInvalidFences(t *testing.T) {
 			t.Errorf("%s: got %v, want ErrMalformed", name, err)
 		}
 	}
+}
+
+func numbers(t *testing.T, fence string) (all []uint64) {
+	t.Helper()
+	for text := range strings.SplitSeq(fence, ",") {
+		n, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, n)
+	}
+	return all
 }

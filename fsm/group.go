@@ -5,6 +5,8 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/tidwall/btree"
 
@@ -34,6 +36,26 @@ type member struct {
 	slots    []uint16   // ascending; one per permit taken, and none for a shared lock
 	fenceID  uint64     // the first number of fence
 	fence    string     // see [fences.next]
+}
+
+// sharing describes m as one of the given number of holders.
+func (m *member) sharing(holders int) sema.Sharing {
+	return sema.Sharing{Terms: m.terms, Holders: holders, Finished: m.finished, Slots: joinNumbers(m.slots), Fence: m.fence}
+}
+
+// joinNumbers formats numbers as a comma-separated list, such as "3,1".
+func joinNumbers[T uint16 | uint64](numbers []T) string {
+	if len(numbers) == 1 {
+		return strconv.FormatUint(uint64(numbers[0]), 10)
+	}
+	var b strings.Builder
+	for i, n := range numbers {
+		if i > 0 {
+			b.WriteByte(',')
+		}
+		b.WriteString(strconv.FormatUint(uint64(n), 10))
+	}
+	return b.String()
 }
 
 func newGroup() *group {
@@ -113,6 +135,25 @@ func (g *group) remove(token uint64) *member {
 	g.fences.remove(m)
 	g.byDeadline.Delete(m)
 	return m
+}
+
+// change replaces a member with a modified copy. The function may change only its times and its claimed
+// and finished flags.
+func (g *group) change(token uint64, change func(*member)) *member {
+	old := g.find(token)
+	m := *old
+	change(&m)
+	if m.finished != old.finished {
+		g.remove(token)
+		g.add(&m)
+		return &m
+	}
+	if m.deadline != old.deadline {
+		g.byDeadline.Delete(old)
+	}
+	g.byDeadline.Set(&m)
+	g.active.Set(entry[uint64, *member]{token, &m}) // finished members never change
+	return &m
 }
 
 // firstElapsed returns a finished member whose minimum hold time has elapsed, or nil.
@@ -202,6 +243,26 @@ type limitCount struct {
 // noLimit is the permit limit of a shared lock. No sum of weights reaches it.
 const noLimit = math.MaxInt64
 
+// termsOf returns the canonical form of t, which may be nil.
+func termsOf(t *sema.Terms) sema.Terms {
+	if t == nil {
+		return sema.Terms{}
+	}
+	return t.Canonical()
+}
+
+// canonicalTerms returns a canonical copy of t, or nil for a plain exclusive lock.
+func canonicalTerms(t *sema.Terms) *sema.Terms {
+	if t == nil {
+		return nil
+	}
+	c := t.Canonical()
+	if c == (sema.Terms{}) {
+		return nil
+	}
+	return &c
+}
+
 func permitsOf(t sema.Terms) int64 {
 	if t.Shared {
 		return noLimit
@@ -222,6 +283,14 @@ func (l *load) fits(t sema.Terms) bool {
 		limit++
 	}
 	return l.weight+int64(weightOf(t)) <= limit
+}
+
+// usage returns the arguments for [sema.Info.SetPermitUsage].
+func (l *load) usage() (inUse, limit int) {
+	if len(l.permits) > 0 {
+		limit = int(l.permits[0].permits)
+	}
+	return int(min(l.weight, math.MaxInt32)), limit
 }
 
 func (l *load) find(t sema.Terms) (i int, found bool) {
@@ -282,4 +351,14 @@ func (s slotSet) clear(slots []uint16) {
 	for _, slot := range slots {
 		s[slot/64] &^= 1 << (slot % 64)
 	}
+}
+
+// any reports whether any of the slots is in use or out of range.
+func (s slotSet) any(slots []uint16) bool {
+	for _, slot := range slots {
+		if slot >= sema.MaxPermits || int(slot)/64 < len(s) && s[slot/64]&(1<<(slot%64)) != 0 {
+			return true
+		}
+	}
+	return false
 }

@@ -55,6 +55,12 @@ func waiting(name string, client byte, seq uint64) fsm.Command {
 	return c
 }
 
+// on is an acquire on terms, by a client of its own.
+func on(terms sema.Terms, name string, client int, wait bool) fsm.Command {
+	return fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "owner", Timeout: time.Minute, Wait: wait, Terms: &terms,
+		Attempt: sema.Attempt{Client: benchClient(client), Seq: 1, LowestOpen: 1}}
+}
+
 // cancel returns the command that removes an attempt from the line. A leader uses it when the
 // client has gone.
 func cancel(name string, client byte, seq uint64) fsm.Command {
@@ -133,3 +139,17 @@ func decodeSnapshot(tb testing.TB, snapshot []byte) *logv1.Snapshot {
 	}
 	return &s
 }
+
+// fill applies n commands, with many in each entry.
+func fill(tb testing.TB, m *fsm.Machine, n int, command func(i int) fsm.Command) {
+	tb.Helper()
+	var commands []fsm.Command
+	for i := range n {
+		if commands = append(commands, command(i)); len(commands) == fsm.MaxCommands/2 || i == n-1 {
+			apply(tb, m, entryOf(tb, at(0), commands...))
+			commands = commands[:0]
+		}
+	}
+}
+
+func closing(data []byte) io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }

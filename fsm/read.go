@@ -121,14 +121,6 @@ func (s *semaphore) lastDeadline() (last Time) {
 	return last
 }
 
-// usage returns the arguments for [sema.Info.SetPermitUsage].
-func (l *load) usage() (inUse, limit int) {
-	if len(l.permits) > 0 {
-		limit = int(l.permits[0].permits)
-	}
-	return int(min(l.weight, math.MaxInt32)), limit
-}
-
 // selection refers to some holders of one semaphore. Members are immutable, so it stays valid after
 // the machine is unlocked. This keeps the formatting of their slots, which can take milliseconds,
 // from delaying log entries.
@@ -441,4 +433,32 @@ func (m *Machine) Line(name string, after Place, limit int, visit func(Place)) (
 		visit(last)
 	}
 	return m.state.info(sema.OwnedBySomeoneElse, s, s.first()), last, t != nil
+}
+
+// KnowsAttempt reports whether an attempt has a hold, a ticket or a recorded outcome, in which case
+// retrying it needs no more memory.
+func (m *Machine) KnowsAttempt(name string, a sema.Attempt) bool {
+	if a.Client.IsZero() {
+		return false
+	}
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if c := m.state.clients.get(a.Client); c != nil {
+		if _, decided := c.find(a.Seq); decided || c.finished(a.Seq) {
+			return true
+		}
+	}
+	if m.state.tickets.byAttempt[idOf(a)] != nil {
+		return true
+	}
+	s, held := m.state.semaphores.get(name)
+	return held && m.state.findAttempt(s, a) != nil
+}
+
+// KnowsClient reports whether a client has a record, in which case its next command does not
+// allocate one.
+func (m *Machine) KnowsClient(id sema.ClientID) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.clients.get(id) != nil
 }

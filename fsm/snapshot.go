@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"sync"
 	"time"
@@ -233,6 +232,32 @@ func (h *hold) append(b []byte) []byte {
 	return protoenc.String(b, 10, h.account.name())
 }
 
+// membersPerRecord is the maximum number of a group's members in one snapshot record. A member takes up
+// to 20 kB.
+const membersPerRecord = 32
+
+// append encodes m. A member that shares its fence omits it if prev, the preceding member of the
+// group or nil, shares the same one.
+func (m *member) append(b []byte, prev *member) []byte {
+	b = m.hold.append(b)
+	return appendMessage(b, 11, func(b []byte) []byte {
+		b = appendMessage(b, 1, func(b []byte) []byte { return appendTerms(b, &m.terms) })
+		b = protoenc.Uint(b, 2, uint64(m.until))
+		b = protoenc.Bool(b, 3, m.finished)
+		b = appendNumbers(b, 4, m.slots)
+		if m.repeatsFence(prev) {
+			return b
+		}
+		var numbers [maxFenceIDs]uint64
+		return appendNumbers(b, 5, fenceNumbers(numbers[:0], m.fence))
+	})
+}
+
+// repeatsFence reports whether m shares one copy of its fence with prev, which may be nil.
+func (m *member) repeatsFence(prev *member) bool {
+	return prev != nil && prev.fenceID == m.fenceID && prev.finished == m.finished && prev.sharesFence() && m.sharesFence()
+}
+
 func (c *client) append(b []byte, id sema.ClientID, generation uint64) []byte {
 	b = appendClient(b, 1, id)
 	b = protoenc.Uint(b, 2, generation)
@@ -271,42 +296,6 @@ func (t *ticket) append(b []byte) []byte {
 func appendTrailer(b []byte, length uint64, sum uint32) []byte {
 	b = protowire.AppendFixed64(protowire.AppendTag(b, 1, protowire.Fixed64Type), length)
 	return protowire.AppendFixed32(protowire.AppendTag(b, 2, protowire.Fixed32Type), sum)
-}
-
-// recordWriter writes records, and tracks the length and checksum of the bytes written. It stops
-// writing at the first error.
-type recordWriter struct {
-	to     *bufio.Writer
-	buf    []byte
-	length uint64
-	sum    uint32
-	err    error
-}
-
-func (w *recordWriter) record(num protowire.Number, body func([]byte) []byte) {
-	w.buf = appendMessage(w.buf, num, body)
-	w.flush()
-}
-
-// add is like record but buffers the output until it reaches bufferBytes or flush is called.
-func (w *recordWriter) add(num protowire.Number, body func([]byte) []byte) {
-	if w.buf = appendMessage(w.buf, num, body); len(w.buf) >= bufferBytes {
-		w.flush()
-	}
-}
-
-func (w *recordWriter) flush() {
-	w.raw(w.buf)
-	w.buf = w.buf[:0]
-}
-
-func (w *recordWriter) raw(b []byte) {
-	if w.err != nil {
-		return
-	}
-	_, w.err = w.to.Write(b)
-	w.length += uint64(len(b))
-	w.sum = crc32.Update(w.sum, castagnoli, b)
 }
 
 // pageSize is the number of values that a reader handles per acquisition of the machine's lock. That

@@ -1,11 +1,7 @@
 package fsm
 
 import (
-	"fmt"
-	"unicode/utf8"
-
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/protoenc"
 )
 
 // maxIdentityBytes limits the length of an identity, so that [MaxCommands] of the largest commands fit
@@ -22,46 +18,6 @@ type Account struct {
 	Tickets  uint32 // the identity's tickets
 	AllHolds uint32 // holds in the whole cluster
 	AllNames uint32 // held names in the whole cluster
-}
-
-// check returns an error if the log format cannot represent a.
-func (a *Account) check() error {
-	if n := len(a.Identity); n == 0 || n > maxIdentityBytes || !utf8.ValidString(a.Identity) {
-		return fmt.Errorf("account identity has %d bytes, want 1 to %d bytes of UTF-8", n, maxIdentityBytes)
-	}
-	return nil
-}
-
-func (a *Account) append(b []byte) []byte {
-	b = protoenc.String(b, 1, a.Identity)
-	b = protoenc.Uint(b, 2, uint64(a.Holds))
-	b = protoenc.Uint(b, 3, uint64(a.Tickets))
-	b = protoenc.Uint(b, 4, uint64(a.AllHolds))
-	return protoenc.Uint(b, 5, uint64(a.AllNames))
-}
-
-func (a *Account) decode(body []byte) error {
-	f := fieldReader{rest: body}
-	for f.next() {
-		switch f.num {
-		case 1:
-			f.text(&a.Identity, maxIdentityBytes)
-		case 2:
-			f.uint32(&a.Holds)
-		case 3:
-			f.uint32(&a.Tickets)
-		case 4:
-			f.uint32(&a.AllHolds)
-		case 5:
-			f.uint32(&a.AllNames)
-		default:
-			f.unknown("account")
-		}
-	}
-	if f.err == nil && a.Identity == "" {
-		f.fail("account has no identity")
-	}
-	return f.err
 }
 
 // accounts holds the usage of each identity that has holds or tickets. Each hold and ticket points to
@@ -193,3 +149,39 @@ func (m *Machine) Total() Usage {
 	defer m.mu.RUnlock()
 	return Usage{m.state.held, m.state.tickets.byNumber.Len()}
 }
+
+// Owned reports whether an identity may renew or release the target of a [Touch] or [Release]: the
+// hold or ticket must exist and be charged to that identity or to no account.
+//
+// Owned also returns true for an unknown attempt, whose acquire may still be in flight. This is
+// safe because only the client knows its own ID. Tokens, however, are not secret: any client that
+// finds the semaphore held receives the token and can guess the next one. Owned therefore returns
+// false for an unknown token.
+//
+// A hold's account never changes, so the result remains valid provided that the leader's state
+// includes everything that has been reported to clients. Owned takes O(log n) and does not
+// allocate.
+func (m *Machine) Owned(c *Command, identity string) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	s, held := m.state.semaphores.get(c.Name)
+	if c.Token == 0 && c.Attempt.Seq != 0 {
+		if t := m.state.tickets.byAttempt[idOf(c.Attempt)]; t != nil {
+			return t.account.belongsTo(identity)
+		}
+		if held {
+			if h := m.state.findAttempt(s, c.Attempt); h != nil {
+				return h.account.belongsTo(identity)
+			}
+		}
+		return true
+	}
+	if !held {
+		return false
+	}
+	h := s.find(c.Token)
+	return h != nil && h.account.belongsTo(identity)
+}
+
+// belongsTo reports whether a is the identity's account. A nil account belongs to every identity.
+func (a *account) belongsTo(identity string) bool { return a == nil || a.identity == identity }

@@ -7,22 +7,13 @@ import (
 	"io"
 	"math/rand/v2"
 	"reflect"
-	"runtime"
 	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 )
-
-// on is an acquire on terms, by a client of its own.
-func on(terms sema.Terms, name string, client int, wait bool) fsm.Command {
-	return fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "owner", Timeout: time.Minute, Wait: wait, Terms: &terms,
-		Attempt: sema.Attempt{Client: benchClient(client), Seq: 1, LowestOpen: 1}}
-}
 
 // TestManyWaitForAWriter: an entry lets in a bounded number, and the next ones go on, also after a
 // restart. Nobody else gets in before them.
@@ -67,18 +58,6 @@ func TestManyWaitForAWriter(t *testing.T) {
 	}
 }
 
-func numbers(t *testing.T, fence string) (all []uint64) {
-	t.Helper()
-	for text := range strings.SplitSeq(fence, ",") {
-		n, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		all = append(all, n)
-	}
-	return all
-}
-
 // TestInvalidTerms: what could never be granted is refused, and the log cannot carry it.
 func TestInvalidTerms(t *testing.T) {
 	for _, terms := range []sema.Terms{{Permits: -1}, {Permits: sema.MaxPermits + 1}, {Weight: 2}, {Permits: 3, Weight: 4}, {Shared: true, Permits: 2},
@@ -115,35 +94,6 @@ func TestQuotaOfTheCluster(t *testing.T) {
 	apply(t, m, entryOf(t, at(0), fsm.Command{Kind: fsm.ForceRelease, Name: "a", Token: 1}))
 	if total := m.Total(); total.Holds != 4 {
 		t.Errorf("%+v", total)
-	}
-}
-
-// TestBytesOfGroups holds what the state says that groups take against what Go says.
-func TestBytesOfGroups(t *testing.T) {
-	const many, most = 20_000, 25 // percent
-	for name, command := range map[string]func(i int) fsm.Command{
-		"readers of one name": func(i int) fsm.Command { return on(sema.Terms{Shared: true}, "a", i, false) },
-		"one of four each":    func(i int) fsm.Command { return on(sema.Terms{Permits: 4}, typicalName(i), i, false) },
-		"four of four":        func(i int) fsm.Command { return on(sema.Terms{Permits: 4}, typicalName(i/4), i, false) },
-		"readers behind a lock": func(i int) fsm.Command {
-			if i == 0 {
-				return on(sema.Terms{}, "a", i, false)
-			}
-			return on(sema.Terms{Shared: true}, "a", i, true)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			heap()
-			before := heap()
-			m := fsm.New()
-			fill(t, m, many, command)
-			took, says := float64(heap()-before), float64(m.Bytes())
-			t.Logf("takes %.0f bytes for each, and says %.0f", took/many, says/many)
-			if d := 100 * (says/took - 1); (d > most || d < -most) && name != "readers behind a lock" {
-				t.Errorf("says %.0f %% more than it takes", d)
-			}
-			runtime.KeepAlive(m)
-		})
 	}
 }
 

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"math/bits"
 
 	"github.com/semanode/sema"
@@ -25,6 +26,23 @@ func (st *state) bytes() uint64 {
 
 // sizeOf returns the memory of an exclusive hold, including the semaphore's name.
 func (s *semaphore) sizeOf(h *hold) uint64 { return holdBytes + textBytes(s.name) + textBytes(h.owner) }
+
+// The memory of a group, of a member without its owner, slots and fence, and of a slot. These are
+// constants so that all replicas agree; see [state.bytes].
+const (
+	groupBytes  = 640
+	memberBytes = 400
+	slotBytes   = 2
+)
+
+// size returns the memory of a member. A shared fence is counted in [fences.sharedBytes] instead.
+func (m *member) size() uint64 {
+	n := memberBytes + textBytes(m.owner) + uint64(slotBytes*len(m.slots))
+	if !m.sharesFence() {
+		n += textBytes(m.fence)
+	}
+	return n
+}
 
 // size returns the memory of a ticket, which shares its semaphore's name. A ticket with lock options
 // reserves the memory of its future hold, because many can be granted at once and it is too late to
@@ -79,30 +97,29 @@ func (o *outcome) endedSize() uint32 {
 // takes no lock and may be called at any time.
 func (m *Machine) Bytes() uint64 { return m.bytes.Load() }
 
-// KnowsAttempt reports whether an attempt has a hold, a ticket or a recorded outcome, in which case
-// retrying it needs no more memory.
-func (m *Machine) KnowsAttempt(name string, a sema.Attempt) bool {
-	if a.Client.IsZero() {
-		return false
-	}
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if c := m.state.clients.get(a.Client); c != nil {
-		if _, decided := c.find(a.Seq); decided || c.finished(a.Seq) {
-			return true
-		}
-	}
-	if m.state.tickets.byAttempt[idOf(a)] != nil {
-		return true
-	}
-	s, held := m.state.semaphores.get(name)
-	return held && m.state.findAttempt(s, a) != nil
+// SetMemoryLimit limits the state's memory, as measured by [Machine.Bytes]. Zero means no limit. A
+// snapshot that exceeds the limit is not restored, and a log entry that exceeds it fails the
+// machine, both with a [MemoryLimitError]. A starting node uses the limit to report that its state
+// does not fit, instead of being killed by the operating system on every start. SetMemoryLimit may
+// be called at any time.
+func (m *Machine) SetMemoryLimit(bytes uint64) { m.memoryLimit.Store(bytes) }
+
+// MemoryLimitError reports that the state exceeds the limit set with [Machine.SetMemoryLimit].
+type MemoryLimitError struct {
+	Needed  uint64 // bytes needed by the whole snapshot or, for a log entry, by the state so far
+	Allowed uint64
 }
 
-// KnowsClient reports whether a client has a record, in which case its next command does not
-// allocate one.
-func (m *Machine) KnowsClient(id sema.ClientID) bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	return m.state.clients.get(id) != nil
+func (e *MemoryLimitError) Error() string {
+	return fmt.Sprintf("the state uses %.1f MB of memory (limit %.1f MB)", float64(e.Needed)/1e6, float64(e.Allowed)/1e6)
+}
+
+// checkMemory returns an error if size exceeds the machine's memory limit.
+func (m *Machine) checkMemory(size uint64) error { return checkMemory(size, m.memoryLimit.Load()) }
+
+func checkMemory(size, allowed uint64) error {
+	if allowed == 0 || size <= allowed {
+		return nil
+	}
+	return &MemoryLimitError{Needed: size, Allowed: allowed}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"testing"
 	"time"
 
@@ -239,8 +238,6 @@ func TestEndedHoldHasNoAccount(t *testing.T) {
 }
 
 func logOf(data []byte) *raft.Log { return &raft.Log{Term: 1, Data: data} }
-
-func closing(data []byte) io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }
 
 // plainSnapshot is snapshotOf for property tests.
 func plainSnapshot(t *rapid.T, m *fsm.Machine) []byte {

@@ -194,3 +194,35 @@ func appendMessage(dst []byte, num protowire.Number, body func([]byte) []byte) [
 	dst, start := protoenc.Begin(dst, num)
 	return protoenc.End(body(dst), start)
 }
+
+// appendNumbers appends a packed repeated field.
+func appendNumbers[T uint16 | uint64](b []byte, num protowire.Number, numbers []T) []byte {
+	if len(numbers) == 0 {
+		return b
+	}
+	return appendMessage(b, num, func(b []byte) []byte {
+		for _, n := range numbers {
+			b = protowire.AppendVarint(b, uint64(n))
+		}
+		return b
+	})
+}
+
+// readNumbers reads a packed repeated field of at most limit numbers in strictly ascending or
+// descending order.
+func readNumbers[T uint16 | uint64](f *fieldReader, limit int, ascending bool) (numbers []T) {
+	f.once(protowire.BytesType)
+	in := fieldReader{rest: f.data, num: f.num}
+	for f.err == nil && len(in.rest) > 0 {
+		v := in.varint()
+		n := T(v)
+		switch last := len(numbers) - 1; {
+		case in.err != nil:
+			f.err = in.err
+		case uint64(n) != v, len(numbers) == limit, last >= 0 && (n == numbers[last] || n > numbers[last] != ascending):
+			f.fail("field %d has invalid value %d after %d values", f.num, v, len(numbers))
+		}
+		numbers = append(numbers, n)
+	}
+	return numbers
+}

@@ -112,32 +112,6 @@ func pairs(tb testing.TB, n int, pair func() []fsm.Command) []*raft.Log {
 	return entries
 }
 
-// A command that changes a line allocates its text and its answer, and nothing for the other
-// waiters.
-func TestLineAllocates(t *testing.T) {
-	const runs, most = 200, 4 * benchBatch
-	dice := rand.New(rand.NewPCG(1, 2))
-	for what, pair := range map[string]func(*benchLine) []fsm.Command{
-		"hand-overs":    (*benchLine).handOver,
-		"cancellations": func(l *benchLine) []fsm.Command { return l.rejoin(1 + dice.IntN(len(l.attempt)-1)) },
-	} {
-		for _, waiting := range benchLines {
-			l := withLine(t, waiting)
-			entries, i := pairs(t, runs+1, func() []fsm.Command { return pair(l) }), 0
-			got := testing.AllocsPerRun(runs, func() {
-				apply(t, l.m, entries[i])
-				i++
-			})
-			if got > most {
-				t.Errorf("%d waiting, an entry of %d %s: %v allocations, want at most %d", waiting, benchBatch, what, got, most)
-			}
-			if got := l.m.Look(l.name).Info.Waiting; got != waiting {
-				t.Errorf("%d in line, before %d: the test shows nothing", got, waiting)
-			}
-		}
-	}
-}
-
 // BenchmarkLineMemory measures the memory of a ticket in the machine and in a snapshot, and that of
 // its client.
 func BenchmarkLineMemory(b *testing.B) {

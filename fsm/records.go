@@ -96,3 +96,39 @@ func truncated(err error) error {
 	}
 	return err
 }
+
+// recordWriter writes records, and tracks the length and checksum of the bytes written. It stops
+// writing at the first error.
+type recordWriter struct {
+	to     *bufio.Writer
+	buf    []byte
+	length uint64
+	sum    uint32
+	err    error
+}
+
+func (w *recordWriter) record(num protowire.Number, body func([]byte) []byte) {
+	w.buf = appendMessage(w.buf, num, body)
+	w.flush()
+}
+
+// add is like record but buffers the output until it reaches bufferBytes or flush is called.
+func (w *recordWriter) add(num protowire.Number, body func([]byte) []byte) {
+	if w.buf = appendMessage(w.buf, num, body); len(w.buf) >= bufferBytes {
+		w.flush()
+	}
+}
+
+func (w *recordWriter) flush() {
+	w.raw(w.buf)
+	w.buf = w.buf[:0]
+}
+
+func (w *recordWriter) raw(b []byte) {
+	if w.err != nil {
+		return
+	}
+	_, w.err = w.to.Write(b)
+	w.length += uint64(len(b))
+	w.sum = crc32.Update(w.sum, castagnoli, b)
+}

@@ -239,22 +239,3 @@ func (st *state) removeMember(s *semaphore, token uint64) (_ hold, finished bool
 	}
 	return m.hold, m.finished
 }
-
-// change replaces a member with a modified copy. The function may change only its times and its claimed
-// and finished flags.
-func (g *group) change(token uint64, change func(*member)) *member {
-	old := g.find(token)
-	m := *old
-	change(&m)
-	if m.finished != old.finished {
-		g.remove(token)
-		g.add(&m)
-		return &m
-	}
-	if m.deadline != old.deadline {
-		g.byDeadline.Delete(old)
-	}
-	g.byDeadline.Set(&m)
-	g.active.Set(entry[uint64, *member]{token, &m}) // finished members never change
-	return &m
-}

@@ -1,7 +1,10 @@
 package fsm_test
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"runtime"
 	"strings"
 	"testing"
@@ -10,18 +13,6 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 )
-
-// fill applies n commands, with many in each entry.
-func fill(tb testing.TB, m *fsm.Machine, n int, command func(i int) fsm.Command) {
-	tb.Helper()
-	var commands []fsm.Command
-	for i := range n {
-		if commands = append(commands, command(i)); len(commands) == fsm.MaxCommands/2 || i == n-1 {
-			apply(tb, m, entryOf(tb, at(0), commands...))
-			commands = commands[:0]
-		}
-	}
-}
 
 // typicalName returns a name of typical length, 24 bytes. The names are scattered.
 func typicalName(i int) string {
@@ -64,6 +55,35 @@ func TestBytes(t *testing.T) {
 			says := float64(m.Bytes())
 			t.Logf("takes %.0f bytes for each, and says %.0f", took/many, says/many)
 			if d := 100 * (says/took - 1); d > most || d < -most {
+				t.Errorf("says %.0f %% more than it takes", d)
+			}
+			runtime.KeepAlive(m)
+		})
+	}
+}
+
+// TestBytesOfGroups holds what the state says that groups take against what Go says.
+func TestBytesOfGroups(t *testing.T) {
+	const many, most = 20_000, 25 // percent
+	for name, command := range map[string]func(i int) fsm.Command{
+		"readers of one name": func(i int) fsm.Command { return on(sema.Terms{Shared: true}, "a", i, false) },
+		"one of four each":    func(i int) fsm.Command { return on(sema.Terms{Permits: 4}, typicalName(i), i, false) },
+		"four of four":        func(i int) fsm.Command { return on(sema.Terms{Permits: 4}, typicalName(i/4), i, false) },
+		"readers behind a lock": func(i int) fsm.Command {
+			if i == 0 {
+				return on(sema.Terms{}, "a", i, false)
+			}
+			return on(sema.Terms{Shared: true}, "a", i, true)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			heap()
+			before := heap()
+			m := fsm.New()
+			fill(t, m, many, command)
+			took, says := float64(heap()-before), float64(m.Bytes())
+			t.Logf("takes %.0f bytes for each, and says %.0f", took/many, says/many)
+			if d := 100 * (says/took - 1); (d > most || d < -most) && name != "readers behind a lock" {
 				t.Errorf("says %.0f %% more than it takes", d)
 			}
 			runtime.KeepAlive(m)
@@ -135,5 +155,96 @@ func TestKnows(t *testing.T) {
 	}
 	if n := testing.AllocsPerRun(100, func() { m.KnowsAttempt("a", second.Attempt); m.KnowsClient(second.Attempt.Client) }); n > 0 {
 		t.Errorf("%v allocations", n)
+	}
+}
+
+// A snapshot whose state needs more memory than allowed is not restored, wherever in the file the
+// limit is passed. The error has the size of the whole state.
+func TestAllowedSnapshot(t *testing.T) {
+	full := withAccounts(t)
+	snapshot, needed := snapshotOf(t, full), full.Bytes()
+	m := held(t, "a")
+	before := snapshotOf(t, m)
+	for allowed := uint64(1); allowed < needed; allowed += 7 {
+		m.SetMemoryLimit(allowed)
+		var room *fsm.MemoryLimitError
+		if err := m.Restore(closing(snapshot)); !errors.As(err, &room) || *room != (fsm.MemoryLimitError{Needed: needed, Allowed: allowed}) {
+			t.Fatalf("allowed %d of %d bytes: %v", allowed, needed, err)
+		}
+	}
+	if string(snapshotOf(t, m)) != string(before) || m.Err() != nil {
+		t.Errorf("what was not restored changed the machine, or ended it: %v", m.Err())
+	}
+	damaged := append([]byte(nil), snapshot...)
+	damaged[len(damaged)-1] ^= 1
+	if err := m.Restore(closing(damaged)); !errors.Is(err, fsm.ErrMalformed) {
+		t.Errorf("a damaged snapshot that takes too much: %v", err)
+	}
+	for _, allowed := range []uint64{needed, 0} {
+		m.SetMemoryLimit(allowed)
+		if err := m.Restore(closing(snapshot)); err != nil || m.Bytes() != needed {
+			t.Errorf("allowed %d: %v, %d bytes of %d", allowed, err, m.Bytes(), needed)
+		}
+	}
+}
+
+// A snapshot that is refused is not built in memory either.
+func TestAllowedMemory(t *testing.T) {
+	full, _ := withHolds(t, 20_000)
+	snapshot := snapshotOf(t, full)
+	inUse := func(allowed uint64) uint64 {
+		before := heap()
+		m, end := fsm.New(), &atEnd{Reader: bytes.NewReader(snapshot)}
+		m.SetMemoryLimit(allowed)
+		if err := m.Restore(io.NopCloser(end)); (err == nil) != (allowed == 0) {
+			t.Errorf("allowed %d: %v", allowed, err)
+		}
+		return end.heap - min(before, end.heap)
+	}
+	little, all := inUse(full.Bytes()/10), inUse(0)
+	if little > all/4 {
+		t.Errorf("%d bytes in use while a tenth is allowed, and %d for all", little, all)
+	}
+	runtime.KeepAlive(full)
+}
+
+// atEnd is a reader that records the memory in use when all was read.
+type atEnd struct {
+	*bytes.Reader
+	heap uint64
+}
+
+func (r *atEnd) Read(p []byte) (int, error) {
+	if r.Len() == 0 {
+		r.heap = heap()
+	}
+	return r.Reader.Read(p)
+}
+
+// An entry that makes the state larger than allowed stops the machine.
+func TestAllowedEntries(t *testing.T) {
+	for name, apply := range map[string]func(*fsm.Machine, fsm.Batch) error{
+		"Apply": func(m *fsm.Machine, b fsm.Batch) error {
+			err, _ := m.Apply(entryOf(t, b.Stamp, b.Commands...)).(error)
+			return err
+		},
+		"ApplyOwn": func(m *fsm.Machine, b fsm.Batch) error {
+			err, _ := m.ApplyOwn(entryOf(t, b.Stamp, b.Commands...), b, nil).(error)
+			return err
+		},
+		"Follow": func(m *fsm.Machine, b fsm.Batch) error { return m.Follow(entryOf(t, b.Stamp, b.Commands...)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := held(t, "a", "b")
+			m.SetMemoryLimit(m.Bytes())
+			if err := apply(m, fsm.Batch{Stamp: at(time.Second), Commands: []fsm.Command{{Kind: fsm.Query, Name: "a"}}}); err != nil {
+				t.Fatalf("an entry that takes nothing: %v", err)
+			}
+			var room *fsm.MemoryLimitError
+			err := apply(m, fsm.Batch{Stamp: at(time.Second), Commands: []fsm.Command{acquire("c", 0, 0)}})
+			if !errors.As(err, &room) || room.Needed != m.Bytes() || !errors.Is(m.Err(), room) {
+				t.Errorf("answered %v, and the machine ended with %v", err, m.Err())
+			}
+		})
 	}
 }
