@@ -38,7 +38,8 @@ func ValidateTimeout(timeout time.Duration) error {
 }
 
 func validateText(field, text string, max int) error {
-	if len(text) >= 1 && len(text) <= max && (printableASCII(text) || utf8.ValidString(text) && strings.IndexFunc(text, unicode.IsControl) < 0) {
+	if len(text) >= 1 && len(text) <= max &&
+		(printableASCII(text) || utf8.ValidString(text) && strings.IndexFunc(text, unicode.IsControl) < 0) {
 		return nil
 	}
 	return &InvalidError{Field: field, Value: clip(text),

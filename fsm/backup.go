@@ -110,7 +110,8 @@ func (m *Machine) Succeed(s Succession) error {
 		return malformed("last token %d exceeds the maximum of %d", m.state.lastToken, uint64(math.MaxInt64))
 	}
 	if lowest := NextGeneration(m.state.lastToken); s.Generation < lowest || s.Generation > MaxGeneration {
-		return fmt.Errorf("invalid generation %d: want %d to %d, because the last token is %d", s.Generation, lowest, uint64(MaxGeneration), m.state.lastToken)
+		return fmt.Errorf("invalid generation %d: want %d to %d, because the last token is %d",
+			s.Generation, lowest, uint64(MaxGeneration), m.state.lastToken)
 	}
 	m.state.lastToken = s.Generation << TokenShift
 	if s.DropHolds {

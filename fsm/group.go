@@ -60,7 +60,11 @@ func joinNumbers[T uint16 | uint64](numbers []T) string {
 
 func newGroup() *group {
 	byToken := func(a, b entry[uint64, *member]) bool { return a.key < b.key }
-	return &group{active: newTree(byToken), finished: newTree(byToken), byDeadline: btree.NewBTreeGOptions(deadlineLess, btree.Options{NoLocks: true})}
+	return &group{
+		active:     newTree(byToken),
+		finished:   newTree(byToken),
+		byDeadline: btree.NewBTreeGOptions(deadlineLess, btree.Options{NoLocks: true}),
+	}
 }
 
 func deadlineLess(a, b *member) bool {
@@ -294,7 +298,9 @@ func (l *load) usage() (inUse, limit int) {
 }
 
 func (l *load) find(t sema.Terms) (i int, found bool) {
-	return slices.BinarySearchFunc(l.permits, permitsOf(t), func(a limitCount, permits int64) int { return cmp.Compare(a.permits, permits) })
+	return slices.BinarySearchFunc(l.permits, permitsOf(t), func(a limitCount, permits int64) int {
+		return cmp.Compare(a.permits, permits)
+	})
 }
 
 func (l *load) add(t sema.Terms) {

@@ -98,7 +98,8 @@ func (m *Machine) check(entry *raft.Log, batch Batch, err error) error {
 	if err == nil {
 		return nil
 	}
-	return m.fail(fmt.Errorf("cannot apply log entry %d (term %d): %w; upgrade this node to the version that the other nodes run", entry.Index, entry.Term, err))
+	return m.fail(fmt.Errorf("cannot apply log entry %d (term %d): %w; upgrade this node to the version that the other nodes run",
+		entry.Index, entry.Term, err))
 }
 
 // applyBatch executes a batch. It fails the machine if the state then exceeds the memory limit.

@@ -328,7 +328,8 @@ func (m *Machine) deadlines(from position, limit int, visit func(Deadline)) (pos
 
 // deadline describes the deadline of h. m is the hold's member, or nil if it has no lock options.
 func (s *semaphore) deadline(h *hold, m *member) Deadline {
-	return Deadline{Name: s.name, Token: h.token, At: h.deadline, Waiting: s.queue.len() > 0, Beside: m != nil, Finished: m != nil && m.finished}
+	return Deadline{Name: s.name, Token: h.token, At: h.deadline, Waiting: s.queue.len() > 0,
+		Beside: m != nil, Finished: m != nil && m.finished}
 }
 
 // Overdue returns up to limit holds that have expired at the given time and whose identity

@@ -444,7 +444,8 @@ func (r *clientRow) check(before clientRow) error {
 		return malformed("client %x of generation %d is invalid or out of order after %x", r.id, r.generation, before.id)
 	}
 	for i, o := range r.outcomes {
-		if !o.status.Valid() || o.seq < r.lowestOpen || o.seq-r.lowestOpen >= sema.MaxOpenAttempts || i > 0 && o.seq <= r.outcomes[i-1].seq {
+		if !o.status.Valid() || o.seq < r.lowestOpen || o.seq-r.lowestOpen >= sema.MaxOpenAttempts ||
+			i > 0 && o.seq <= r.outcomes[i-1].seq {
 			return malformed("client %x has invalid outcome %v for attempt %d (lowest open %d)", r.id, o.status, o.seq, r.lowestOpen)
 		}
 		if (o.status == sema.ForcedReleased) != (o.ended != nil) {

@@ -19,7 +19,9 @@ type Hold struct {
 // next is the last name whose holds were all returned; pass it as after to continue. If limit is
 // reached in the middle of a semaphore's holders, next is the preceding name, and the next call
 // returns those holds again unless they have ended.
-func (m *Machine) HoldsWithPrefix(ctx context.Context, prefix, after string, upTo uint64, limit int) (holds []Hold, next string, more bool, err error) {
+func (m *Machine) HoldsWithPrefix(
+	ctx context.Context, prefix, after string, upTo uint64, limit int,
+) (holds []Hold, next string, more bool, err error) {
 	current := after
 	to, more, err := m.scan(ctx, prefix, position{name: after}, func(s *semaphore, h *hold, _ *member) bool {
 		if s.name != current {
@@ -38,7 +40,9 @@ func (m *Machine) HoldsWithPrefix(ctx context.Context, prefix, after string, upT
 
 // CountWithPrefix is like HoldsWithPrefix but only counts the holds. It always counts all holds of
 // a name, so n may exceed limit.
-func (m *Machine) CountWithPrefix(ctx context.Context, prefix, after string, upTo uint64, limit int) (n int, next string, more bool, err error) {
+func (m *Machine) CountWithPrefix(
+	ctx context.Context, prefix, after string, upTo uint64, limit int,
+) (n int, next string, more bool, err error) {
 	to, more := position{name: after}, true
 	for more && err == nil && (n < limit || to.token != 0) {
 		visited := 0
@@ -96,7 +100,9 @@ func (st *state) visit(prefix string, from position, limit int, visit func(*sema
 // scan is like state.visit but releases the machine's lock after each page. Entries are applied in
 // between, so the view is not consistent, but a hold that exists throughout is visited exactly once.
 // visit runs under the lock. It must not call the machine or retain the semaphore.
-func (m *Machine) scan(ctx context.Context, prefix string, from position, visit func(*semaphore, *hold, *member) bool) (to position, more bool, err error) {
+func (m *Machine) scan(
+	ctx context.Context, prefix string, from position, visit func(*semaphore, *hold, *member) bool,
+) (to position, more bool, err error) {
 	to, more = from, true
 	err = inBatches(ctx, func() bool {
 		m.mu.RLock()

@@ -314,7 +314,9 @@ const (
 // writeTree writes the entries of a tree one page at a time. take copies the mutable parts of a page
 // under the machine's lock and returns the entries to write. write adds the records for the i-th of
 // those entries.
-func writeTree[K comparable, V any](w *recordWriter, all tree[K, V], take func([]entry[K, V]) []entry[K, V], write func(i int, r entry[K, V])) {
+func writeTree[K comparable, V any](
+	w *recordWriter, all tree[K, V], take func([]entry[K, V]) []entry[K, V], write func(i int, r entry[K, V]),
+) {
 	page, pages := make([]entry[K, V], 0, pageSize), 0
 	writePage := func() bool {
 		for i, r := range take(page) {

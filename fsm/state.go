@@ -31,7 +31,13 @@ type state struct {
 }
 
 func newState() *state {
-	return &state{semaphores: newSemaphores(), clients: newClients(), tickets: newTickets(), accounts: accounts{}, attempts: map[memberAttempt]uint64{}}
+	return &state{
+		semaphores: newSemaphores(),
+		clients:    newClients(),
+		tickets:    newTickets(),
+		accounts:   accounts{},
+		attempts:   map[memberAttempt]uint64{},
+	}
 }
 
 // advance moves the clock forward to the stamp. The clock never goes back.
@@ -59,7 +65,9 @@ func (st *state) wall(t Time) int64 { return int64(t) + st.wallOffset }
 // grant creates a hold with the next token and charges it to the account on, which may be nil. It returns the hold and,
 // if terms is not nil, its member. The caller must have saved the semaphore for copyOnWrite, and checked that enough
 // permits are free and that no waiter comes first.
-func (st *state) grant(s *semaphore, owner string, timeout time.Duration, to attemptID, chargeTo *account, terms *sema.Terms) (*hold, *member) {
+func (st *state) grant(
+	s *semaphore, owner string, timeout time.Duration, to attemptID, chargeTo *account, terms *sema.Terms,
+) (*hold, *member) {
 	st.recordChange(s)
 	st.lastToken++
 	st.held++

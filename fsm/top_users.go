@@ -150,7 +150,8 @@ type counter struct {
 }
 
 func newHeavyHitters(halfSize int) *heavyHitters {
-	return &heavyHitters{halfSize: halfSize, counters: map[user]*counter{}, groups: &heavyHitters{halfSize: halfSize, counters: map[user]*counter{}}}
+	groups := &heavyHitters{halfSize: halfSize, counters: map[user]*counter{}}
+	return &heavyHitters{halfSize: halfSize, counters: map[user]*counter{}, groups: groups}
 }
 
 // count returns the counter's remaining value plus lost. All counters have the same offset, so shrink
@@ -214,11 +215,13 @@ func (h *heavyHitters) top(limit int) []User {
 	users := make([]User, 0, len(h.counters)+len(h.groups.counters))
 	for _, of := range []map[user]*counter{h.counters, h.groups.counters} {
 		for u, w := range of {
-			users = append(users, User{Identity: u.identity, Client: u.client, Many: u.many, Bytes: w.bytes, Owner: w.owner, Prefix: w.prefix})
+			users = append(users, User{Identity: u.identity, Client: u.client, Many: u.many,
+				Bytes: w.bytes, Owner: w.owner, Prefix: w.prefix})
 		}
 	}
 	slices.SortFunc(users, func(a, b User) int {
-		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Identity, b.Identity), bytes.Compare(a.Client[:], b.Client[:]), cmp.Compare(a.Prefix, b.Prefix))
+		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Identity, b.Identity),
+			bytes.Compare(a.Client[:], b.Client[:]), cmp.Compare(a.Prefix, b.Prefix))
 	})
 	return users[:min(limit, len(users))]
 }

@@ -152,7 +152,8 @@ func (st *state) recordEnd(s *semaphore, token uint64, forced bool) {
 		bytes += termsBytes + len("9999,")*len(m.slots)
 	}
 	if w.add(bytes) {
-		w.changes.Ended = append(w.changes.Ended, sema.EndedHold{Info: st.info(sema.ForcedReleased, s, h), Forced: forced, At: timeOf(st.wall(st.clock))})
+		ended := sema.EndedHold{Info: st.info(sema.ForcedReleased, s, h), Forced: forced, At: timeOf(st.wall(st.clock))}
+		w.changes.Ended = append(w.changes.Ended, ended)
 	}
 }
 
@@ -163,7 +164,10 @@ type semaphoreView struct {
 }
 
 func (st *state) view(s *semaphore) semaphoreView {
-	l := semaphoreView{sema.Semaphore{Name: s.name, Line: s.queue.show(MaxShown), Waiting: s.queue.len(), Holding: 1}, st.holders(s, 0, MaxShown)}
+	l := semaphoreView{
+		Semaphore: sema.Semaphore{Name: s.name, Line: s.queue.show(MaxShown), Waiting: s.queue.len(), Holding: 1},
+		holders:   st.holders(s, 0, MaxShown),
+	}
 	if s.group != nil {
 		l.Holding = s.group.len()
 	}
