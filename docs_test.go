@@ -20,10 +20,10 @@ var (
 	pageInText = regexp.MustCompile(`docs/([\w-]+\.md)(?:#([\w-]+))?`)
 )
 
-// Every file, package and exported name that the documentation mentions exists. A test of
-// cmd/semanode checks commands, flags and variables.
+// Every file, package and exported name that the documentation mentions exists. A test in cmd/semanode
+// checks commands, flags and variables.
 func TestDocumentedFilesAndNames(t *testing.T) {
-	sources := make(map[string]bool) // by name
+	sources := make(map[string]bool) // by base name
 	exported := make(map[string]map[string]bool)
 	walk(t, func(path string) {
 		sources[filepath.Base(path)] = true
@@ -38,7 +38,7 @@ func TestDocumentedFilesAndNames(t *testing.T) {
 				path = strings.TrimSuffix(path, "/...")
 				first, _, nested := strings.Cut(path, "/")
 				if _, err := os.Stat(first); nested && err != nil {
-					continue // in the directory of a node, or in another project
+					continue // a path in a data directory or in another project
 				}
 				n++
 				if _, err := os.Stat(path); !sources[path] && err != nil {
@@ -48,7 +48,7 @@ func TestDocumentedFilesAndNames(t *testing.T) {
 			for _, name := range nameInText.FindAllStringSubmatch(code, -1) {
 				names := exported[name[1]]
 				if names == nil {
-					continue // another module's
+					continue // a package of another module
 				}
 				n++
 				if !names[name[2]] || name[3] != "" && !names[name[3]] {
@@ -101,12 +101,13 @@ func TestGoGuideExcerpts(t *testing.T) {
 
 var packageRow = regexp.MustCompile("(?m)^\\| ((?:`[a-z/]+`(?:, | ))+)(?:\\(root\\) )?\\| ")
 
-// In the list of packages in docs/architecture.md, each package stands above those that it imports.
+// In the package table of docs/architecture.md, each package is listed above the packages that it
+// imports.
 func TestImportsPointDown(t *testing.T) {
 	_, list, _ := strings.Cut(read(t, "docs/architecture.md"), "\n## Packages\n")
 	list, _, _ = strings.Cut(list, "\n## ")
 	const module = "github.com/semanode/sema"
-	row := make(map[string]int) // of an import path
+	row := make(map[string]int) // by import path
 	for i, cells := range packageRow.FindAllStringSubmatch(list, -1) {
 		for _, name := range inlineCode.FindAllString(cells[1], -1) {
 			row[strings.TrimSuffix(module+"/"+strings.Trim(name, "`"), "/sema")] = i
@@ -148,7 +149,7 @@ func walk(t *testing.T, visit func(path string)) {
 	}
 }
 
-// addExported adds what a file exports to the names of its package, with fields and methods.
+// addExported adds a file's declared names, including fields and methods, to those of its package.
 func addExported(t *testing.T, path string, exported map[string]map[string]bool) {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)

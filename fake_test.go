@@ -11,8 +11,8 @@ import (
 	"github.com/semanode/sema"
 )
 
-// script is a Service whose answers a test chooses. It records each call with the time since the
-// start: "10s touch". Calls for which a test gives no function succeed.
+// script is a fake Service whose responses a test chooses. It records each call with the time since the
+// start, such as "10s touch". Calls for which the test sets no function succeed.
 type script struct {
 	acquire func(nth int) (sema.Info, error)         // Acquired if nil
 	touch   func(ctx context.Context, nth int) error // nth counts from 1
@@ -27,8 +27,7 @@ type script struct {
 
 func newScript() *script { return &script{start: time.Now(), count: map[string]int{}} }
 
-// note records an event with the time since the start, and returns how often that event has
-// happened.
+// record logs an event with the time since the start, and returns how often that event has happened.
 func (s *script) note(what string) (nth int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// state returns what the methods of ctx say at this moment. It does not wait for its end.
+// state returns the current state of ctx without blocking.
 func state(ctx context.Context) (err, cause error, done bool) {
 	select {
 	case <-ctx.Done():
@@ -20,8 +20,8 @@ func state(ctx context.Context) (err, cause error, done bool) {
 	return ctx.Err(), context.Cause(ctx), done
 }
 
-// The answer to a touch reports success, but it arrives after the local deadline of the hold. The
-// work was told that its hold is lost, and the late answer must not change that.
+// A renewal succeeds, but its response arrives after the local deadline. The work's context is already
+// canceled and must stay canceled.
 func TestLateTouchDoesNotReviveAHold(t *testing.T) {
 	for _, late := range []time.Duration{0, time.Nanosecond, time.Millisecond, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
@@ -36,7 +36,7 @@ func TestLateTouchDoesNotReviveAHold(t *testing.T) {
 					t.Errorf("late by %v: told after %v, want %v", late, lost, goodFor)
 				}
 				for range 3 {
-					time.Sleep(late) // virtual: the answer arrives and is processed
+					time.Sleep(late) // virtual: lets the response arrive
 					synctest.Wait()
 					if err, cause, done := state(ctx); err == nil || cause != sema.ErrLost || !done {
 						t.Errorf("late by %v: the context came back: %v, %v, done %v", late, err, cause, done)
@@ -54,9 +54,9 @@ func TestLateTouchDoesNotReviveAHold(t *testing.T) {
 	}
 }
 
-// The work wakes up at the very moment at which its hold is lost, as can happen after the process
-// was suspended. Whether the work or a timer of Isolate runs first is chance, hence the many runs.
-// In each, the context must say that the hold is lost.
+// The work wakes up at the instant at which its lock is lost, as can happen after the process was
+// suspended. The work and Isolate's timers then run in random order, so the test is repeated. The
+// context must report the loss every time.
 func TestContextReportsTheLossBeforeAnyTimerRan(t *testing.T) {
 	for _, ask := range []struct {
 		what string
@@ -79,7 +79,7 @@ func TestContextReportsTheLossBeforeAnyTimerRan(t *testing.T) {
 					svc.touch = func(ctx context.Context, _ int) error { return unanswered(ctx) }
 					var wake *time.Timer
 					svc.acquire = func(int) (sema.Info, error) {
-						wake = time.NewTimer(goodFor) // before the hold has any timer
+						wake = time.NewTimer(goodFor) // created before Isolate's timers
 						return sema.Info{Status: sema.Acquired}, nil
 					}
 					_, err := sema.Isolate(t.Context(), svc, "job", "me", func(ctx context.Context, _ sema.Info) (int, error) {

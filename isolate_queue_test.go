@@ -12,8 +12,8 @@ import (
 	"github.com/semanode/sema"
 )
 
-// lineScript is a script that is a [sema.Waiter], too. Its function wait decides how long an
-// acquire waits in line and what it is told meanwhile.
+// queueScript is a script that also implements [sema.Waiter]. Its wait function determines how long an
+// acquire waits and which queue positions it reports.
 type lineScript struct {
 	*script
 	wait func(ctx context.Context, nth int, told func(sema.Place)) error
@@ -34,12 +34,12 @@ func (s lineScript) AcquireWait(ctx context.Context, name, owner string, timeout
 	return sema.Info{Status: sema.Acquired, Name: name, Owner: owner, Timeout: timeout, Token: s.token}, nil
 }
 
-// grantAfter returns a wait that ends with the hold after d, and never reports a place in line.
+// grantAfter returns a wait that is granted after d and never reports a queue position.
 func grantAfter(d time.Duration) func(context.Context, int, func(sema.Place)) error {
 	return func(ctx context.Context, _ int, _ func(sema.Place)) error { return sleep(ctx, d) }
 }
 
-// sleep waits for d of virtual time, or until ctx ends.
+// sleep waits for d of virtual time, or until ctx is done.
 func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
@@ -49,7 +49,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// place returns the nth place in the line for a hold of worker-7.
+// place returns the nth queue position behind a lock that worker-7 holds.
 func place(nth int) sema.Place {
 	return sema.Place{Position: nth, Holder: sema.Info{Owner: "worker-7", CreatedAt: time.Date(2000, 1, 1, 12, 34, 56, 0, time.UTC)}}
 }
@@ -59,7 +59,7 @@ func notifying(s *script) sema.IsolateOptions {
 	return sema.IsolateOptions{Notify: func(line string) { s.note("told: " + line) }}
 }
 
-// These tests run in synctest bubbles, which fail if a goroutine is left over.
+// These tests run in synctest bubbles, which fail if a goroutine leaks.
 
 func TestIsolateWaitsInLineAndTellsHowItGoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -84,7 +84,7 @@ func TestIsolateWaitsInLineAndTellsHowItGoes(t *testing.T) {
 
 func TestIsolateTellsAsOftenAsItIsAskedTo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		svc := newLineScript(grantAfter(3500 * time.Millisecond)) // which never reports a place
+		svc := newLineScript(grantAfter(3500 * time.Millisecond)) // reports no queue position
 		opts := notifying(svc.script)
 		opts.SleepBetweenAttempts = time.Second
 		if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), opts); err != nil {
@@ -124,8 +124,8 @@ func TestIsolateWaitsWithItsOwnFork(t *testing.T) {
 	})
 }
 
-// A wait does not tell when the hold was granted. It may have been at the start, so the local
-// deadline counts from there.
+// A wait does not report when the lock was granted. The grant may have happened immediately, so the
+// local deadline counts from the start of the wait.
 func TestIsolateCountsFromBeforeTheWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newLineScript(grantAfter(4 * time.Second))
@@ -138,8 +138,8 @@ func TestIsolateCountsFromBeforeTheWait(t *testing.T) {
 	})
 }
 
-// After a long wait, the local deadline would therefore be near or past. Isolate touches the hold
-// before the work begins, and counts from that touch.
+// After a long wait, the local deadline is near or past. Isolate therefore renews the lock before the
+// work starts, and counts from that renewal.
 func TestIsolateTouchesAHoldThatWasWaitedForLong(t *testing.T) {
 	for _, tc := range []struct {
 		what  string
@@ -172,7 +172,7 @@ func TestIsolateTouchesAHoldThatWasWaitedForLong(t *testing.T) {
 				svc := newLineScript(grantAfter(tc.waits))
 				svc.touch = tc.touch
 				opts := notifying(svc.script)
-				opts.SleepBetweenAttempts = 24 * time.Hour // not of interest here
+				opts.SleepBetweenAttempts = 24 * time.Hour // no progress messages
 				_, _ = sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 25*time.Second), opts)
 				svc.expect(t, tc.want...)
 			})
@@ -180,8 +180,8 @@ func TestIsolateTouchesAHoldThatWasWaitedForLong(t *testing.T) {
 	}
 }
 
-// If that touch fails and the local deadline has passed, nobody knows whether the hold still
-// exists. The work does not begin, and the hold is released.
+// If the renewal after a slow acquire fails and the local deadline has passed, the lock may already be
+// lost. Isolate releases it and does not start the work.
 func TestIsolateDoesNotWorkUnderAHoldOfUnknownAge(t *testing.T) {
 	for _, tc := range []struct {
 		what    string
@@ -235,7 +235,7 @@ func TestIsolateLeavesTheLineWithItsContext(t *testing.T) {
 		if took := time.Since(svc.start); took != 20*time.Second {
 			t.Errorf("it took %v", took)
 		}
-		svc.expect(t, "0s wait") // which gives up its place in line when its context ends
+		svc.expect(t, "0s wait") // the wait leaves the queue itself when its context is canceled
 	})
 }
 
@@ -267,8 +267,8 @@ func TestIsolateReleasesAfterAPanicUnderAHoldThatWasWaitedFor(t *testing.T) {
 	})
 }
 
-// Notify runs on the goroutine that called Isolate, so a panic in it reaches that caller. Isolate
-// must still give up its place in line, or its hold.
+// Notify runs on the goroutine that called Isolate, so its panic reaches that caller. Isolate must
+// still leave the queue or release the lock.
 func TestIsolateLeavesTheLineIfNotifyPanics(t *testing.T) {
 	for _, tc := range []struct {
 		what string
@@ -298,7 +298,7 @@ func TestIsolateLeavesTheLineIfNotifyPanics(t *testing.T) {
 	}
 }
 
-// Isolate must not block a Waiter that reports places faster than Notify takes them.
+// Isolate must not block a Waiter that reports positions faster than Notify handles them.
 func TestIsolateDoesNotBlockTheWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		told := []string{}

@@ -46,7 +46,7 @@ func TestIsolateNeedsASharerForTerms(t *testing.T) {
 	svc.expect(t)
 }
 
-// Released, the hold would keep others out for its least duration, though no work was done.
+// A release would block other clients for the minimum hold time, although no work was done.
 func TestIsolateUndoesAHoldWithoutWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := sharer{newLineScript(grantAfter(time.Hour))}

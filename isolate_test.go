@@ -13,8 +13,8 @@ import (
 	"github.com/semanode/sema"
 )
 
-// goodFor is how long a client relies on a hold with the default timeout: 30 s less the margin for
-// clocks that drift, which is a hundredth and 10 ms.
+// validFor is how long a client relies on a lock with the default TTL: 30 s minus the drift margin of
+// 1% and 10 ms.
 const goodFor = 30*time.Second - 310*time.Millisecond
 
 func answers(statuses ...sema.Status) func(int) (sema.Info, error) {
@@ -51,8 +51,8 @@ func TestIsolateTriesUntilItIsAcquired(t *testing.T) {
 			t.Errorf("got %q, %v", result, err)
 		}
 		svc.expect(t,
-			"0s acquire", "0s acquire", "0s acquire", // at once after 4 and 2
-			"15s acquire",                               // and 15 s after 3
+			"0s acquire", "0s acquire", "0s acquire", // immediately after ForcedReleased and ReleasedInTheMeanTime
+			"15s acquire",                               // 15 s after OwnedBySomeoneElse
 			"30s acquire", "30s acquire", "30s acquire", //
 			"30s work", "31s release")
 		if len(told) != 6 {
@@ -88,8 +88,8 @@ func TestIsolateTouchesThreeTimesPerTimeout(t *testing.T) {
 	})
 }
 
-// The answer to an acquire may take long, as during an election. The timeout of the hold has been
-// running meanwhile, so the first touch comes early.
+// The response to a renewal can be slow, for example during an election. The TTL keeps running
+// meanwhile, so the next renewal is sent early.
 func TestIsolateTouchesSoonAfterASlowAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
@@ -123,7 +123,7 @@ func TestIsolateTellsWorkThatTheHoldIsGone(t *testing.T) {
 	})
 }
 
-// unanswered is a call that gets no answer until its context ends.
+// unanswered simulates a call that gets no response. It returns when ctx is done.
 func unanswered(ctx context.Context) error {
 	<-ctx.Done()
 	return ctx.Err()
@@ -132,7 +132,7 @@ func unanswered(ctx context.Context) error {
 func TestIsolateGivesUpASilentServiceInTime(t *testing.T) {
 	for _, tc := range []struct {
 		what     string
-		answered int // touches that are answered; the later ones are not
+		answered int // number of renewals that get a response
 		lost     time.Duration
 	}{
 		{"never touched", 0, goodFor},
@@ -168,7 +168,7 @@ func TestIsolateCountsFromBeforeTheAcquireWasSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
 		svc.acquire = func(int) (sema.Info, error) {
-			time.Sleep(4 * time.Second) // virtual: the answer takes its time
+			time.Sleep(4 * time.Second) // virtual: a slow response
 			return sema.Info{Status: sema.Acquired}, nil
 		}
 		svc.touch = func(ctx context.Context, _ int) error { return unanswered(ctx) }
@@ -220,14 +220,14 @@ func TestIsolateLateAnswerNeverRevivesALostHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
 		svc.touch = func(context.Context, int) error {
-			time.Sleep(25 * time.Second) // virtual; answers at 35 s and ignores its context
+			time.Sleep(25 * time.Second) // virtual: ignores its context and responds at 35 s
 			svc.note("answer")
 			return nil
 		}
 		_, err := sema.Isolate(t.Context(), svc, "job", "me", func(ctx context.Context, _ sema.Info) (int, error) {
 			<-ctx.Done()
 			svc.note("stop: " + context.Cause(ctx).Error())
-			time.Sleep(time.Minute) // virtual: goes on although it was told to stop
+			time.Sleep(time.Minute) // virtual: keeps running after the cancellation
 			return 0, nil
 		}, sema.IsolateOptions{})
 		if !errors.Is(err, sema.ErrLost) {
@@ -250,13 +250,13 @@ func TestIsolateTriesToTouchUntilTheLastMoment(t *testing.T) {
 			t.Error(err)
 		}
 		svc.expect(t, "0s acquire", "0s work", "10s touch",
-			"20s touch", "21.5s touch", "23s touch", "24.5s touch", "26s touch", "27.5s touch", // five are refused, the sixth succeeds
+			"20s touch", "21.5s touch", "23s touch", "24.5s touch", "26s touch", "27.5s touch", // five fail, and the sixth succeeds
 			"30s release")
 	})
 }
 
-// Whatever touches return, and however long they take, the context of the work ends exactly at the
-// local deadline.
+// The work's context is canceled exactly at the local deadline, whatever the renewals return and
+// however long they take.
 func TestIsolateEndsTheContextAtTheDeadline(t *testing.T) {
 	for seed := range uint64(300) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -265,7 +265,7 @@ func TestIsolateEndsTheContextAtTheDeadline(t *testing.T) {
 				timeout := sema.MinTimeout + time.Duration(random.Int64N(int64(time.Minute)))
 				good := timeout - sema.DriftMargin(timeout)
 				svc := newScript()
-				deadline := svc.start.Add(good) // according to the last answer
+				deadline := svc.start.Add(good) // as of the last successful renewal
 				svc.touch = func(ctx context.Context, _ int) error {
 					sent := time.Now()
 					time.Sleep(time.Duration(random.Int64N(int64(timeout / 2)))) // virtual; may overrun ctx
@@ -322,7 +322,7 @@ func TestIsolateReleasesAfterItsContextEnded(t *testing.T) {
 		_, err := sema.Isolate(ctx, svc, "job", "me", func(ctx context.Context, _ sema.Info) (int, error) {
 			<-ctx.Done()
 			svc.note("stop: " + context.Cause(ctx).Error())
-			time.Sleep(8 * time.Second) // virtual: takes long to stop; its hold is touched until then
+			time.Sleep(8 * time.Second) // virtual: slow to stop, and the lock is renewed until then
 			return 0, ctx.Err()
 		}, sema.IsolateOptions{})
 		if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, sema.ErrLost) {
@@ -358,8 +358,8 @@ func TestIsolateStopsWaitingWithItsContext(t *testing.T) {
 	}
 }
 
-// If the deadline of the caller passes while somebody else has the hold, the error names that
-// holder, whatever Isolate was doing at that moment.
+// If the caller's deadline passes while another client holds the lock, the error names that holder,
+// whatever Isolate was doing at the time.
 func TestIsolateNamesWhoHeldUntilTheDeadline(t *testing.T) {
 	held := func(int) (sema.Info, error) {
 		return sema.Info{Status: sema.OwnedBySomeoneElse, Owner: "worker-7"}, nil
@@ -488,7 +488,7 @@ func TestIsolateErrors(t *testing.T) {
 	}
 }
 
-// The error of a release may have several lines, but Notify is called with one.
+// A release error may have several lines, but Notify receives a single line.
 func TestIsolateTellsOneLineOfAnErrorThatHasMore(t *testing.T) {
 	svc := newScript()
 	svc.release = func(context.Context, int) error { return errors.Join(sema.ErrNoLeader, sema.ErrOverloaded) }
@@ -510,7 +510,8 @@ func TestIsolateChecksBeforeItSends(t *testing.T) {
 	svc.expect(t)
 }
 
-// forker returns a fork. Isolate must use only that: calls to the forker itself panic.
+// forker is a Service whose Fork returns fork. Isolate must use only the fork. If the embedded Service
+// is nil, any other call panics.
 type forker struct {
 	sema.Service
 	fork sema.Service
@@ -528,9 +529,8 @@ func TestIsolateKeepsItsHoldToItself(t *testing.T) {
 	}
 }
 
-// A Service keeps at most one hold for each name. If somebody acquires the name again through the
-// same Service, a touch keeps that new hold alive and not the one of the work. Isolate has to
-// notice it by the token.
+// A Service keeps at most one hold per name. If the name is acquired again through the same Service,
+// Touch renews the new hold instead of the work's. Isolate must detect that from the token.
 func TestIsolateNoticesThatItsHoldWasReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()

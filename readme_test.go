@@ -37,7 +37,7 @@ var (
 	notInID   = regexp.MustCompile(`[^\pL\pN_ -]`)
 )
 
-// Every link between files of the repository leads to a file, and to a heading in it.
+// Every relative link points to an existing file and heading.
 func TestLinks(t *testing.T) {
 	for _, page := range documentation(t) {
 		for _, l := range link.FindAllStringSubmatch(codeBlock.ReplaceAllString(read(t, page), ""), -1) {
@@ -57,7 +57,7 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// documentation returns the paths of all its pages.
+// documentation returns the paths of all documentation pages.
 func documentation(t *testing.T) []string {
 	pages, err := filepath.Glob("docs/*.md")
 	if err != nil || len(pages) == 0 {
@@ -66,7 +66,7 @@ func documentation(t *testing.T) []string {
 	return append(pages, "README.md", "CHANGELOG.md", "CONTRIBUTING.md")
 }
 
-// headings returns the ids that GitHub gives to the headings of a page.
+// headings returns the anchors that GitHub generates for the headings of a page.
 func headings(t *testing.T, path string) map[string]bool {
 	ids := make(map[string]bool)
 	for _, h := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(read(t, path), ""), -1) {

@@ -24,7 +24,7 @@ func TestTermsAreChecked(t *testing.T) {
 		{sema.Terms{Permits: sema.MaxPermits + 1}, []string{"permits"}},
 		{sema.Terms{Permits: 1, Shared: true}, []string{"permits"}},
 		{sema.Terms{Permits: 3, Weight: 4}, []string{"weight"}},
-		{sema.Terms{Weight: 2}, []string{"weight"}}, // of an exclusive lock
+		{sema.Terms{Weight: 2}, []string{"weight"}}, // an exclusive lock has only one permit
 		{sema.Terms{Shared: true, Weight: sema.MaxPermits + 1}, []string{"weight"}},
 		{sema.Terms{Permits: -1, Weight: -1, AtLeast: -1}, []string{"permits", "weight", "at least"}},
 		{sema.Terms{AtLeast: sema.MaxTimeout + 1}, []string{"at least"}},
@@ -41,7 +41,7 @@ func TestTermsAreChecked(t *testing.T) {
 	}
 }
 
-// Programs compare Infos with ==, so what an Info says of those beside it must not get in the way.
+// Programs compare Infos with ==, so equal Sharing values must compare equal.
 func TestInfosThatSayTheSameAreEqual(t *testing.T) {
 	info := func(fence string) sema.Info {
 		i := sema.Info{Name: "exports", Token: 42}

@@ -16,13 +16,13 @@ import (
 	"github.com/semanode/sema/fsm/internal/logv1"
 )
 
-// onAccount makes a command count for an identity with this limit of holds.
+// onAccount charges a command to an identity with the given quota of holds.
 func onAccount(c fsm.Command, identity string, holds uint32) fsm.Command {
 	c.Account = &fsm.Account{Identity: identity, Holds: holds}
 	return c
 }
 
-// withAccounts returns fullMachine with additional holds and tickets that count on accounts.
+// withAccounts returns fullMachine with additional holds and tickets that are charged to accounts.
 func withAccounts(tb testing.TB) *fsm.Machine {
 	m := fullMachine(tb)
 	apply(tb, m, entryOf(tb, at(fsm.ClientRetention), onAccount(acquire("x", 5, 1), "billing", 0), onAccount(waiting("x", 5, 2), "billing", 0),
@@ -47,7 +47,6 @@ func invalidAccounts(with func(fields ...byte) []byte) map[string][]byte {
 	}
 }
 
-// TestAccountLimits tests the limits with two identities, step by step.
 func TestAccountLimits(t *testing.T) {
 	m := fsm.New()
 	var seq uint64
@@ -87,7 +86,7 @@ func TestAccountLimits(t *testing.T) {
 	_, r = try("a", "2", true)
 	refused(r, 1) // tickets
 	third, r := try("a", "3", false)
-	refused(r, 3) // a ticket becomes a hold by itself, so it counts
+	refused(r, 3) // a ticket becomes a hold without another request, so it counts
 	has("refused", "a", 2, 1)
 	if r := do(first); r.Info.Token != a1.Info.Token { // a retry does not count again
 		t.Errorf("the retry of what stands: %+v, %v", r.Info, r.Err)
@@ -104,7 +103,7 @@ func TestAccountLimits(t *testing.T) {
 	has("handed over", "a", 2, 0)
 	do(fsm.Command{Kind: fsm.Release, Name: "2", Token: a1.Info.Token + 1})
 	has("released", "a", 1, 0)
-	if r := do(third); r.Info.Status != sema.Acquired { // the refused attempt was not decided, so it can succeed now
+	if r := do(third); r.Info.Status != sema.Acquired { // the rejection recorded no outcome, so the attempt can succeed now
 		t.Errorf("the refused attempt once more: %+v, %v", r.Info, r.Err)
 	}
 	limits.AllNames = 0
@@ -124,8 +123,8 @@ func TestAccountLimits(t *testing.T) {
 	}
 }
 
-// The counts of an account always match its holds and tickets, on the machine that applied all
-// entries and on one that was restored meanwhile. No limit is ever passed.
+// An account's usage always matches its holds and tickets, also after a restore, and never exceeds a
+// quota.
 func TestAccountsAreCounted(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m, mostHolds, mostTickets := fsm.New(), uint32(4), uint32(2)
@@ -212,8 +211,8 @@ func checkCounts(t *rapid.T, m *fsm.Machine, mostHolds, mostTickets uint32) {
 	}
 }
 
-// TestAccountFormat fails if the format of accounts changes. Without accounts the bytes are those
-// of TestSnapshotFormat and TestEntryFormat.
+// The format of accounts must not change. TestSnapshotFormat and TestEntryFormat cover data without
+// accounts.
 func TestAccountFormat(t *testing.T) {
 	golden(t, "testdata/snapshot-v1-accounts.golden", snapshotOf(t, withAccounts(t)))
 	c := onAccount(waiting("a", 1, 1), "billing", 300)
@@ -221,7 +220,8 @@ func TestAccountFormat(t *testing.T) {
 	golden(t, "testdata/entry-v1-account.golden", entryOf(t, at(time.Hour), c).Data)
 }
 
-// A remembered hold that has ended counts on no account. A snapshot that says otherwise is refused.
+// An ended hold in an outcome is not charged to an account, so a snapshot in which it has one is
+// invalid.
 func TestEndedHoldHasNoAccount(t *testing.T) {
 	message := decodeSnapshot(t, snapshotOf(t, fullMachine(t)))
 	changed := false
@@ -259,8 +259,8 @@ func unmarshal(t *rapid.T, data []byte, to proto.Message) {
 	}
 }
 
-// An identity may touch and release what counts on its own account or on none. The check allocates
-// nothing.
+// An identity may renew and release what is charged to its own account or to none. The check does not
+// allocate.
 func TestOwned(t *testing.T) {
 	m := fsm.New()
 	held := apply(t, m, entryOf(t, at(time.Second), onAccount(acquire("x", 1, 1), "billing", 0)))[0].Info.Token

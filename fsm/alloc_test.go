@@ -7,8 +7,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// TestApplyAllocates limits the allocations of Apply, which do not depend on the machine: for a
-// command, they are what it stores and its answer, however many holds stand.
+// A command allocates only what it stores and its result, regardless of the number of holds.
 func TestApplyAllocates(t *testing.T) {
 	const most = 3
 	for _, standing := range []int{0, 10_000} {
@@ -27,7 +26,7 @@ func TestApplyAllocates(t *testing.T) {
 	}
 }
 
-// A command that changes a line allocates its text and its answer, and nothing for the other
+// A command that changes a queue allocates its strings and its result, and nothing for the other
 // waiters.
 func TestLineAllocates(t *testing.T) {
 	const runs, most = 200, 4 * benchBatch

@@ -17,8 +17,8 @@ import (
 	"github.com/semanode/sema/fsm/internal/logv1"
 )
 
-// A generation leaves room for all tokens that a cluster may have granted after the last known one.
-// The very last token fits into a signed number.
+// A new generation starts above any token that the cluster may have granted since the last known one,
+// and the highest possible token fits in an int64.
 func TestGenerations(t *testing.T) {
 	t.Parallel()
 	const room, whole = uint64(1) << (fsm.TokenShift - 1), uint64(1) << fsm.TokenShift
@@ -35,8 +35,8 @@ func TestGenerations(t *testing.T) {
 	}
 }
 
-// A backup has the state of its beginning, whatever is applied before it is written, and knows its
-// own content.
+// A backup contains the state at the time it was taken, even if entries are applied before it is
+// written. Its Facts match that state.
 func TestBackupIsOfOneMoment(t *testing.T) {
 	t.Parallel()
 	m := fullMachine(t)
@@ -65,8 +65,8 @@ func TestBackupIsOfOneMoment(t *testing.T) {
 	}
 }
 
-// In the new cluster of a backup, holds stand with the time that they had left, retries find what
-// they were granted, and tokens continue far above the old ones.
+// In a restored cluster, holds keep their remaining TTL, retries return their grants, and tokens
+// continue far above the old ones.
 func TestSucceed(t *testing.T) {
 	t.Parallel()
 	m := fullMachine(t)
@@ -95,7 +95,7 @@ func TestSucceed(t *testing.T) {
 	}
 }
 
-// Without the holds there are no lines either. Decided attempts stay decided.
+// Dropping the holds also drops the queues, but keeps the outcomes of attempts.
 func TestSucceedWithoutHolds(t *testing.T) {
 	t.Parallel()
 	m := fullMachine(t)
@@ -119,8 +119,8 @@ func TestSucceedWithoutHolds(t *testing.T) {
 	}
 }
 
-// Dropping the holds under a prefix has the same result as if they had been ended and nobody waited
-// for them. The rest is unchanged, and all counts are right.
+// Drop removes the holds and queues under a prefix, leaves the rest unchanged, and keeps all counts
+// correct.
 func TestDrop(t *testing.T) {
 	t.Parallel()
 	m := fullMachine(t)
@@ -141,8 +141,7 @@ func TestDrop(t *testing.T) {
 	}
 }
 
-// contradictorySnapshots can be restored, but their content contradicts itself. Each has the
-// expected error.
+// contradictorySnapshots can be restored but violate an invariant. want is part of the expected error.
 var contradictorySnapshots = map[string]struct {
 	change func(*logv1.Snapshot)
 	want   string
@@ -162,7 +161,7 @@ var contradictorySnapshots = map[string]struct {
 	"a ticket for too long": {func(s *logv1.Snapshot) { s.Tickets[0].Timeout = int64(8 * 24 * time.Hour) }, "ticket"},
 }
 
-// nextExpiryAfter returns the time after clock at which the clients' records are next checked for expiry.
+// nextRotationAfter returns the first rotation of client generations after clock.
 func nextExpiryAfter(clock int64) int64 {
 	const retention = int64(fsm.ClientRetention)
 	if next := clock - clock%retention + retention; next > clock {
@@ -171,8 +170,7 @@ func nextExpiryAfter(clock int64) int64 {
 	return math.MaxInt64
 }
 
-// A state that comes from another cluster is checked for contradictions, which no checksum reveals.
-// A genuine one is accepted.
+// Examine finds violated invariants, which a checksum cannot reveal, and accepts a genuine state.
 func TestExamine(t *testing.T) {
 	t.Parallel()
 	whole := decodeSnapshot(t, snapshotOf(t, fullMachine(t)))
@@ -193,7 +191,6 @@ func TestExamine(t *testing.T) {
 	}
 }
 
-// Tokens never overflow, whatever the last one is.
 func TestSucceedDoesNotOverflow(t *testing.T) {
 	t.Parallel()
 	for _, last := range []uint64{math.MaxInt64 + 1, math.MaxUint64 - 5, math.MaxUint64} {

@@ -15,16 +15,16 @@ import (
 
 var benchLines = []int{10, 1_000, 10_000}
 
-// benchLine is a semaphore with a line, and what its clients know.
+// benchQueue is a semaphore with a queue, and the state of its clients.
 type benchLine struct {
 	m       *fsm.Machine
 	name    string
 	token   uint64   // token of the hold
-	turn    int      // the holder
+	turn    int      // the client that holds the lock
 	attempt []uint64 // last attempt of each client
 }
 
-// withLine returns a semaphore that is held and has n waiters.
+// withQueue returns a semaphore that is held and has n waiters.
 func withLine(tb testing.TB, n int) *benchLine {
 	tb.Helper()
 	m := fsm.New()
@@ -42,14 +42,14 @@ func withLine(tb testing.TB, n int) *benchLine {
 	return l
 }
 
-// join returns client i's next acquire, which says that all earlier ones were answered.
+// join returns client i's next acquire, which acknowledges all of its earlier attempts.
 func (l *benchLine) join(i int) fsm.Command {
 	l.attempt[i]++
 	return fsm.Command{Kind: fsm.Acquire, Name: l.name, Owner: "bench@host:1", Timeout: 30 * time.Second, Wait: true,
 		Attempt: sema.Attempt{Client: benchClient(i), Seq: l.attempt[i], LowestOpen: l.attempt[i]}}
 }
 
-// handOver returns the holder's release, which grants to the head of the line, and its next
+// handoff returns the holder's release, which grants to the first waiter, and the holder's next
 // acquire.
 func (l *benchLine) handOver() []fsm.Command {
 	holder := l.turn
@@ -59,17 +59,17 @@ func (l *benchLine) handOver() []fsm.Command {
 	return []fsm.Command{release, l.join(holder)}
 }
 
-// rejoin returns a cancellation of client i, who waits, and its next acquire.
+// rejoin returns commands with which the waiting client i leaves the queue and joins it again.
 func (l *benchLine) rejoin(i int) []fsm.Command {
 	attempt := sema.Attempt{Client: benchClient(i), Seq: l.attempt[i], LowestOpen: l.attempt[i]}
 	return []fsm.Command{{Kind: fsm.Release, Name: l.name, Attempt: attempt}, l.join(i)}
 }
 
-// BenchmarkLineHandOver measures a semaphore that many clients use in turn: the holder releases,
-// which grants to the head of the line, and joins its end. A longer line costs no more than the
-// same number of clients and tickets in other lines.
+// BenchmarkQueueHandoff measures a semaphore that many clients use in turn: each holder releases the
+// lock and rejoins the queue. One long queue costs no more than the same number of tickets spread over
+// many queues.
 //
-//	go test -run '^$' -bench Line -benchmem ./fsm
+//	go test -run '^$' -bench Queue -benchmem ./fsm
 func BenchmarkLineHandOver(b *testing.B) {
 	for _, waiting := range benchLines {
 		b.Run(fmt.Sprintf("waiting=%d", waiting), func(b *testing.B) {
@@ -79,17 +79,17 @@ func BenchmarkLineHandOver(b *testing.B) {
 	}
 }
 
-// BenchmarkLineCancel measures clients that leave the line from anywhere in it and join it again.
+// BenchmarkQueueCancel measures clients that leave the queue from a random position and join it again.
 func BenchmarkLineCancel(b *testing.B) {
 	for _, waiting := range benchLines {
 		b.Run(fmt.Sprintf("waiting=%d", waiting), func(b *testing.B) {
 			l, dice := withLine(b, waiting), rand.New(rand.NewPCG(1, 2))
-			benchmarkLine(b, l, func() []fsm.Command { return l.rejoin(1 + dice.IntN(waiting)) }) // client 0 holds
+			benchmarkLine(b, l, func() []fsm.Command { return l.rejoin(1 + dice.IntN(waiting)) }) // client 0 is the holder
 		})
 	}
 }
 
-// benchmarkLine applies pairs of commands that leave the line as long as it was.
+// benchmarkQueue applies pairs of commands that do not change the length of the queue.
 func benchmarkLine(b *testing.B, l *benchLine, pair func() []fsm.Command) {
 	waiting := l.m.Look(l.name).Info.Waiting
 	benchmarkEntries(b, l.m, func() []*raft.Log { return pairs(b, benchRound, pair) })
@@ -112,8 +112,8 @@ func pairs(tb testing.TB, n int, pair func() []fsm.Command) []*raft.Log {
 	return entries
 }
 
-// BenchmarkLineMemory measures the memory of a ticket in the machine and in a snapshot, and that of
-// its client.
+// BenchmarkQueueMemory measures the size of a ticket in memory and in a snapshot, and the memory of its
+// client's record.
 func BenchmarkLineMemory(b *testing.B) {
 	for _, waiting := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprintf("waiting=%d", waiting), func(b *testing.B) {
@@ -138,7 +138,7 @@ func BenchmarkLineMemory(b *testing.B) {
 	}
 }
 
-// addClients makes n clients known to a machine.
+// addClients creates records for n clients.
 func addClients(tb testing.TB, m *fsm.Machine, n int) {
 	for from := 0; from < n; from += benchBatch {
 		var touches []fsm.Command

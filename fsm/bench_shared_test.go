@@ -12,7 +12,8 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// BenchmarkReaders measures an acquire and a release, each in an entry of its own, beside other readers of the same name.
+// BenchmarkReaders measures an acquire and a release, each in its own entry, while other readers hold
+// the same name.
 //
 //	go test -run xxx -bench Readers ./fsm
 func BenchmarkReaders(b *testing.B) {
@@ -32,7 +33,8 @@ func BenchmarkReaders(b *testing.B) {
 	}
 }
 
-// BenchmarkWriterMakesWay measures the entries that let in ten thousand readers who wait for a writer.
+// BenchmarkAdmitReaders measures the entries that grant to ten thousand readers after a writer releases
+// the lock.
 func BenchmarkWriterMakesWay(b *testing.B) {
 	var entries timings
 	for b.Loop() {
@@ -51,11 +53,11 @@ func BenchmarkWriterMakesWay(b *testing.B) {
 	entries.report(b, "entry")
 }
 
-// benchGroup is how many hold one semaphore in benchmarks.
+// benchGroup is the number of concurrent holders of one semaphore in benchmarks.
 const benchGroup = 100_000
 
-// BenchmarkBesideReaders measures entries while somebody reads a state in which many hold one semaphore: how long they wait
-// for the machine's lock.
+// BenchmarkApplyDuringReads measures how long entries wait for the machine's lock while another
+// goroutine reads a semaphore with many holders.
 func BenchmarkBesideReaders(b *testing.B) {
 	m := withReaders(b, benchGroup)
 	for name, read := range map[string]func(){
@@ -104,14 +106,14 @@ func BenchmarkBesideReaders(b *testing.B) {
 	}
 }
 
-// withReaders returns a machine on which n hold "a" beside each other.
+// withReaders returns a machine on which n readers hold "a".
 func withReaders(tb testing.TB, n int) *fsm.Machine {
 	m := machineAt(tb, fsm.Level)
 	fill(tb, m, n, func(i int) fsm.Command { return on(sema.Terms{Shared: true}, "a", i, false) })
 	return m
 }
 
-// applyOwn applies an entry as the node does that has made it.
+// applyOwn applies commands as the leader that proposed them does.
 func applyOwn(tb testing.TB, m *fsm.Machine, results []fsm.Result, commands ...fsm.Command) []fsm.Result {
 	results, ok := m.ApplyOwn(&raft.Log{Term: 1}, fsm.Batch{Stamp: at(0), Commands: commands}, results).([]fsm.Result)
 	if !ok {

@@ -15,10 +15,9 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// BenchmarkStall measures the longest Apply, with and without a snapshot of a million holds that is
-// taken and written to disk meanwhile. Entries have 512 commands, the most that a leader proposes,
-// and come often enough to touch all holds every 30 s. The time of Snapshot itself and the work of
-// the garbage collector are included.
+// BenchmarkStall measures the longest Apply, with and without a concurrent snapshot of a million holds
+// being written to disk. Entries have 512 commands, the most that a leader proposes, and arrive often
+// enough to renew all holds every 30 s. The times include Snapshot itself and the garbage collector.
 //
 //	go test -run xxx -bench Stall -benchtime 3x ./fsm
 func BenchmarkStall(b *testing.B) {
@@ -102,7 +101,7 @@ func (s *stallBench) quiet(into *timings, d time.Duration) {
 	}
 }
 
-// beside applies entries while a snapshot is taken and written to disk.
+// duringSnapshot applies entries while a snapshot is taken and written to disk.
 func (s *stallBench) beside(into *timings) (took time.Duration, size int64) {
 	store := snapshotStore(s.tb)
 	first := s.entry()
@@ -135,8 +134,8 @@ func (s *stallBench) step(into *timings) {
 	into.time(func() { s.apply(entry) })
 }
 
-// timings are the durations of entries, by the wall clock and in processor time of the thread that
-// applied them. Other load of the machine does not affect the latter.
+// timings holds the durations of entries, in wall-clock time and in CPU time of the applying thread.
+// Other load on the machine does not affect the latter.
 type timings struct{ wall, thread []time.Duration }
 
 func (t *timings) time(do func()) {
@@ -172,8 +171,8 @@ func (s *stallBench) apply(commands []fsm.Command) {
 	s.results = results
 }
 
-// entry returns touches of holds in random order or, with cycles, ends some and acquires them
-// again.
+// entry returns renewals of holds in random order or, with cycles, commands that release holds and
+// acquire them again.
 func (s *stallBench) entry() []fsm.Command {
 	var commands []fsm.Command
 	for len(commands) < stallBatch {

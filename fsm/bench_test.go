@@ -15,15 +15,15 @@ import (
 
 const (
 	benchBatch = 64   // commands in an entry
-	benchRound = 2000 // entries that are made at a time
-	// benchStep and benchPrime scatter names over the standing holds.
+	benchRound = 2000 // entries that are built at a time
+	// benchStep and benchPrime spread names evenly over the existing holds.
 	benchStep, benchPrime = 7919, 1_000_003
 )
 
 var benchSizes = []int{0, 10_000, 1_000_000}
 
-// BenchmarkApply measures Apply per command, decoding included: acquires and releases in batches of
-// 64, while other holds stand.
+// BenchmarkApply measures Apply per command, including decoding. It applies acquires and releases in
+// batches of 64, with different numbers of other holds.
 //
 //	go test -bench . -benchmem ./fsm
 func BenchmarkApply(b *testing.B) {
@@ -42,7 +42,7 @@ func BenchmarkApply(b *testing.B) {
 	}
 }
 
-// BenchmarkTouch measures touches of holds in random order, each by its own client.
+// BenchmarkTouch measures renewals of holds in random order, each by its own client.
 func BenchmarkTouch(b *testing.B) {
 	benchmarkStanding(b, func(i int) fsm.Command {
 		return fsm.Command{Kind: fsm.Touch, Name: benchName(i), Token: uint64(i + 1), Attempt: sema.Attempt{Client: benchClient(i), LowestOpen: 2}}
@@ -75,7 +75,7 @@ func benchmarkStanding(b *testing.B, command func(i int) fsm.Command) {
 	}
 }
 
-// benchmarkEntries applies entries. more returns those of the next round.
+// benchmarkEntries applies b.N entries. It calls more for each round of benchRound entries.
 func benchmarkEntries(b *testing.B, m *fsm.Machine, more func() []*raft.Log) {
 	var entries []*raft.Log
 	b.ReportAllocs()
@@ -95,9 +95,9 @@ func benchmarkEntries(b *testing.B, m *fsm.Machine, more func() []*raft.Log) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*benchBatch), "ns/command")
 }
 
-// BenchmarkSnapshot measures a snapshot of a million holds of as many clients: how long Snapshot
-// blocks Apply, how long the first batch afterwards takes, which copies what it shares with the
-// snapshot, writing, reading, and the memory of a hold with its client.
+// BenchmarkSnapshot measures a snapshot of a million holds, each with its own client. It reports how
+// long Snapshot blocks Apply, the time of the next batch (which copies the values that it shares with
+// the snapshot), the write and read speeds, and the memory of a hold with its client.
 func BenchmarkSnapshot(b *testing.B) {
 	const standing = 1_000_000
 	before := heap()
@@ -141,8 +141,8 @@ func heap() uint64 {
 	return stats.HeapAlloc
 }
 
-// cycles returns, in turn, entries of benchBatch acquires and entries that release them, by
-// benchBatch clients and for so many names. It also returns the last token that they grant.
+// cycles returns n entries that alternate between benchBatch acquires and the matching releases. They
+// use benchBatch clients and the given number of names. It also returns the last token that they grant.
 func cycles(b testing.TB, names int, round, token uint64) ([]*raft.Log, uint64) {
 	entries := make([]*raft.Log, benchRound)
 	for e := 0; e < len(entries); e += 2 {
@@ -164,11 +164,11 @@ func cycles(b testing.TB, names int, round, token uint64) ([]*raft.Log, uint64) 
 func benchName(i int) string { return fmt.Sprintf("standing/%09d", i*benchStep%benchPrime) }
 
 func benchClient(i int) (id sema.ClientID) {
-	binary.BigEndian.PutUint64(id[:], uint64(i+1)*0x9E3779B97F4A7C15) // scattered, as random ones are
+	binary.BigEndian.PutUint64(id[:], uint64(i+1)*0x9E3779B97F4A7C15) // spread out like random IDs
 	return id
 }
 
-// withHolds returns a machine with n holds, each of another client, and the last token.
+// withHolds returns a machine with n holds, each of a different client, and the last token.
 func withHolds(tb testing.TB, n int) (*fsm.Machine, uint64) {
 	tb.Helper()
 	m := fsm.New()

@@ -27,8 +27,7 @@ func withEntryHeader(body []byte) []byte {
 	return append(entry, body...)
 }
 
-// TestCodecMatchesSchema compares the hand-written codec with the one that is generated from the
-// schema, in both directions: they have the same values and the same bytes.
+// The hand-written codec and the generated one produce the same bytes and decode the same values.
 func TestCodecMatchesSchema(t *testing.T) {
 	t.Run("batch", rapid.MakeCheck(func(t *rapid.T) {
 		batch := drawBatch(t)
@@ -104,7 +103,7 @@ func drawAccount(t *rapid.T) *fsm.Account {
 		AllHolds: limit.Draw(t, "all holds"), AllNames: limit.Draw(t, "all names")}
 }
 
-// fataler is what *testing.T and *rapid.T have in common here.
+// fataler is the part of *testing.T and *rapid.T that the helpers need.
 type fataler interface{ Fatal(...any) }
 
 func marshal(t fataler, message proto.Message) []byte {
@@ -174,7 +173,7 @@ func checkUnknownFields(message protoreflect.Message) (err error) {
 	return err
 }
 
-// An entry that cannot be decoded would stop every node, so encoding one fails.
+// An undecodable entry would stop every node, so AppendBatch must not produce one.
 func TestAppendBatchRefusesWhatCannotBeDecoded(t *testing.T) {
 	valid := acquire("a", 1, 1)
 	command := func(change func(*fsm.Command)) fsm.Batch {

@@ -15,15 +15,15 @@ import (
 // manyHolds is enough for a snapshot to be written in several parts.
 const manyHolds = 8_000
 
-// TestSnapshotHasTheStateOfItsCapture writes two snapshots that were captured at different times,
-// while everything that they share is touched, released, acquired and decided again.
+// Two snapshots, captured at different times, are written while the holds, queues and clients that they
+// share with the state are modified.
 func TestSnapshotHasTheStateOfItsCapture(t *testing.T) {
 	m, _ := withHolds(t, manyHolds)
 	withLines(t, m)
 	changes := &changes{tb: t, m: m}
 	var wants [][]byte
 	var writing sync.WaitGroup
-	applied := make(chan struct{}) // gets a value for each part that may be written
+	applied := make(chan struct{}) // each value allows one write to a sink
 	sinks := [2]*steppedSink{{applied: applied}, {applied: applied}}
 	for _, s := range sinks {
 		for range 5 {
@@ -61,7 +61,7 @@ func TestSnapshotHasTheStateOfItsCapture(t *testing.T) {
 	}
 }
 
-// steppedSink lets an entry be applied before each part that is written.
+// steppedSink blocks each write until another entry has been applied.
 type steppedSink struct {
 	sink
 	applied chan struct{}
@@ -74,8 +74,8 @@ func (s *steppedSink) Write(p []byte) (int, error) {
 	return s.sink.Write(p)
 }
 
-// changes applies entries that change semaphores and clients in every possible way: in place, by a
-// copy, by a new one and by removal. They also change lines at both ends and in the middle.
+// changes applies entries that modify semaphores and clients in every possible way: in place, by
+// copying, by insertion and by removal. The entries also modify queues at both ends and in the middle.
 type changes struct {
 	tb    testing.TB
 	m     *fsm.Machine
@@ -90,20 +90,20 @@ func (c *changes) apply() {
 		as := sema.Attempt{Client: benchClient(i)}
 		name, owned := benchName(i), uint64(i+1)
 		switch i % 5 {
-		case 0: // touched
+		case 0: // renew
 			commands = append(commands, fsm.Command{Kind: fsm.Touch, Name: name, Token: owned, Attempt: as})
-		case 1: // released; the client has received its answer
+		case 1: // release, and acknowledge the acquire
 			as.LowestOpen = 2
 			commands = append(commands, fsm.Command{Kind: fsm.Release, Name: name, Token: owned, Attempt: as})
-		case 2: // another outcome after those that are shared
+		case 2: // append an outcome to a shared slice
 			as.Seq, as.LowestOpen = uint64(c.round+2), 1
 			commands = append(commands, fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "again", Timeout: time.Hour, Attempt: as})
-		case 3: // another outcome of one of ten clients, between those that are shared
+		case 3: // insert an outcome into the shared slice of one of ten clients
 			as.Client = benchClient(i % 10)
 			for _, seq := range []uint64{900, 500 - uint64(c.round%400)} {
 				commands = append(commands, fsm.Command{Kind: fsm.Release, Name: name, Attempt: sema.Attempt{Client: as.Client, Seq: seq, LowestOpen: 1}})
 			}
-		case 4: // ended, and acquired by a new client
+		case 4: // revoke, and acquire as a new client
 			commands = append(commands, fsm.Command{Kind: fsm.ForceRelease, Name: name, Token: owned},
 				fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "next", Timeout: time.Hour,
 					Attempt: sema.Attempt{Client: benchClient(manyHolds + c.round), Seq: uint64(i + 1), LowestOpen: uint64(i + 1)}})
@@ -114,8 +114,8 @@ func (c *changes) apply() {
 	apply(c.tb, c.m, entryOf(c.tb, stamp, commands...))
 }
 
-// lines passes some semaphores to the heads of their lines. Some clients leave from the middle of a
-// line, and others join.
+// queueCommands hands some semaphores to their first waiters, removes some waiters from the middle of
+// their queues, and adds others.
 func (c *changes) lines() (commands []fsm.Command) {
 	for i := range 5 {
 		name := lineName(c.round + i)
@@ -130,18 +130,18 @@ func (c *changes) lines() (commands []fsm.Command) {
 	return commands
 }
 
-// manyTickets are spread over lineNames lines.
+// manyTickets are spread over queueNames queues.
 const manyTickets, lineNames = 4_000, 20
 
 func lineName(i int) string { return fmt.Sprintf("line/%02d", i%lineNames) }
 
-// wait returns the acquire of the i-th client that waits.
+// wait returns the acquire of the i-th waiting client.
 func wait(name string, i int) fsm.Command {
 	return fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "waiter@host:1", Timeout: time.Hour, Wait: true,
 		Attempt: sema.Attempt{Client: benchClient(manyHolds*10 + i), Seq: 1, LowestOpen: 1}}
 }
 
-// withLines adds semaphores that are held and have waiters.
+// withQueues adds semaphores that are held and have waiters.
 func withLines(tb testing.TB, m *fsm.Machine) {
 	for from := 0; from < manyTickets; from += 1000 {
 		var commands []fsm.Command
@@ -152,8 +152,8 @@ func withLines(tb testing.TB, m *fsm.Machine) {
 	}
 }
 
-// TestReadersBesideApply uses all kinds of reads while entries are applied and snapshots are
-// captured. Each read sees the state of one moment, and never an earlier one than the read before.
+// All kinds of reads run while entries are applied and snapshots are captured. Each read must see a
+// consistent state, and never an older one than the previous read.
 func TestReadersBesideApply(t *testing.T) {
 	m, _ := withHolds(t, manyHolds)
 	withLines(t, m)
@@ -185,7 +185,7 @@ func TestReadersBesideApply(t *testing.T) {
 	readers.Wait()
 }
 
-// reading is what a reader has seen so far.
+// reading is the state of one reader between reads.
 type reading struct {
 	times int
 	clock fsm.Time
@@ -241,8 +241,7 @@ func readDeadlines(m *fsm.Machine, before *reading) error {
 	return nil
 }
 
-// readLines checks that a line is in the order of its tickets, and that all its places are of the
-// same moment.
+// readQueues checks that a queue is in ticket order and that each view of it is consistent.
 func readLines(m *fsm.Machine, before *reading) error {
 	name := lineName(before.times)
 	var last fsm.Place

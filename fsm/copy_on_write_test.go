@@ -12,8 +12,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// TestCapturesOverlap makes several captures, and writes, releases and drops them in another order.
-// Each has the state of its own moment.
+// Overlapping captures each keep their own state, even if they are written and released out of order.
 func TestCapturesOverlap(t *testing.T) {
 	m, _ := withHolds(t, 1000)
 	changes := &changes{tb: t, m: m}
@@ -58,8 +57,7 @@ func TestCaptureOutlivesARestore(t *testing.T) {
 	}
 }
 
-// When a snapshot is written, the copies that were made for it are freed, and touching a hold
-// allocates no more than before it.
+// Releasing a snapshot frees the copies that were made for it, and later renewals make no more copies.
 func TestSnapshotReleasesItsCopies(t *testing.T) {
 	const holds = 10_000
 	m, _ := withHolds(t, holds)
@@ -90,8 +88,8 @@ func TestSnapshotReleasesItsCopies(t *testing.T) {
 	runtime.KeepAlive(m)
 }
 
-// The first touch of a hold after a capture copies that hold and its client, but no part of the
-// trees that they are in. Allocations do not depend on the machine.
+// The first renewal of a hold after a capture copies the hold and its client, but no part of the trees
+// that index them.
 func TestTouchBesideASnapshotAllocates(t *testing.T) {
 	const holds, mostBytes = 100_000, 1000
 	m, _ := withHolds(t, holds)

@@ -6,21 +6,21 @@ import (
 	"math"
 )
 
-// NewWithIdle is New of a machine that keeps n semaphores which nobody holds any more.
+// NewWithIdle returns a machine that keeps n free semaphores in memory.
 func NewWithIdle(n int) *Machine {
 	m := New()
 	m.state.semaphores.maxIdle = n
 	return m
 }
 
-// NewWithEffects is New of a machine whose entries end or grant only so many holds beyond one for each command.
+// NewWithEffects returns a machine that uses n instead of MaxEffects.
 func NewWithEffects(n int) *Machine {
 	m := New()
 	m.maxEffects = n
 	return m
 }
 
-// Recount is Bytes, counted anew from all that the state has.
+// Recount computes Bytes from scratch by scanning the whole state.
 func (m *Machine) Recount() uint64 {
 	st := m.state
 	var n uint64
@@ -84,7 +84,7 @@ func (m *Machine) Recount() uint64 {
 	return n
 }
 
-// AllUsers is Users of everybody, each counted to the last byte.
+// AllUsers is like Users but returns every user with an exact count.
 func (m *Machine) AllUsers(ctx context.Context) ([]User, error) {
 	w := newHeavyHitters(math.MaxInt / 2)
 	err := m.countBytes(ctx, w)

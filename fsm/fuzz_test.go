@@ -14,12 +14,12 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// The input of these targets is a body. The target adds the header with its checksum, which random
-// data would never have. Each target has a twin that takes the bytes as they are. The seeds here
-// reach most of the code; inputs that the fuzzer found are in testdata/fuzz.
+// FuzzDecodeBatch, FuzzRestore and FuzzApply take a body and add the header and checksum, which random
+// data would never match. Each has a twin that takes the raw bytes. The seeds here reach most of the
+// code, and testdata/fuzz has inputs that the fuzzer found.
 
-// Every body is either refused with ErrMalformed, or is the only encoding of its values, and the
-// generated decoder returns the same values.
+// A body is either rejected with ErrMalformed, or is the only encoding of its values and decodes to the
+// same values in the generated decoder.
 func FuzzDecodeBatch(f *testing.F) {
 	for _, entry := range seedEntries(f) {
 		f.Add(entry[5:])
@@ -57,8 +57,8 @@ func decodes(t *testing.T, entry []byte) (fsm.Batch, bool) {
 	return batch, true
 }
 
-// Every snapshot is either refused with ErrMalformed and changes nothing, or is exactly what a
-// machine with its state would write.
+// A snapshot is either rejected with ErrMalformed and changes nothing, or is exactly what a machine
+// with its state would write.
 func FuzzRestore(f *testing.F) {
 	for _, snapshot := range seedSnapshots(f) {
 		f.Add(snapshot[12 : len(snapshot)-trailerSize])
@@ -145,7 +145,7 @@ func applies(t *testing.T, before, data []byte, term uint64) {
 	}
 }
 
-// seedEntries returns entries with every kind of command, with lines, and with errors.
+// seedEntries returns entries with every kind of command, with queue operations, and with errors.
 func seedEntries(f *testing.F) (entries [][]byte) {
 	named := fsm.Command{Name: "ä/1", Owner: "x", Timeout: 1e9, Token: 2, Deadline: 70e9, Attempt: acquire("", 2, 4).Attempt}
 	var all []fsm.Command
@@ -155,8 +155,8 @@ func seedEntries(f *testing.F) (entries [][]byte) {
 	}
 	entries = append(entries, entryOf(f, at(0)).Data, entryOf(f, at(2*fsm.ClientRetention), all...).Data,
 		entryOf(f, at(1), acquire("new", 0, 0), acquire("new", 4, 9)).Data,
-		// Applied to the lines of fullMachine: a new place, a retry, a refusal and a cancellation;
-		// and commands that serve waiters.
+		// For the queues of fullMachine: a new waiter, a retry, a rejection and a cancellation, then
+		// commands that grant to waiters.
 		entryOf(f, at(1), waiting("b", 5, 1), waiting("ä/1", 2, 4), waiting("b", 0, 0), cancel("ä/1", 4, 8)).Data,
 		entryOf(f, at(1), fsm.Command{Kind: fsm.Release, Name: "ä/1", Token: 2}, fsm.Command{Kind: fsm.ForceRelease, Name: "b", Token: 3},
 			fsm.Command{Kind: fsm.Expire, Name: "c", Token: 4}).Data,

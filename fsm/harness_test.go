@@ -15,10 +15,10 @@ import (
 	"github.com/semanode/sema/fsm/internal/logv1"
 )
 
-// foundingTime is the wall-clock time at cluster time 0 in these tests.
+// startTime is the wall-clock time at cluster time 0 in these tests.
 var foundingTime = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
-// at returns the stamp of term 1 for a cluster time, with the wall clock in step.
+// at returns a stamp of term 1 with the given cluster time and the matching wall-clock time.
 func at(clock time.Duration) fsm.Stamp {
 	return fsm.Stamp{Term: 1, Clock: fsm.Time(clock), Wall: foundingTime.Add(clock).UnixNano()}
 }
@@ -48,26 +48,26 @@ func acquire(name string, client byte, seq uint64) fsm.Command {
 		Attempt: sema.Attempt{Client: clientID(client), Seq: seq, LowestOpen: 1}}
 }
 
-// waiting returns an acquire that waits in line.
+// waiting returns an acquire that waits in the queue.
 func waiting(name string, client byte, seq uint64) fsm.Command {
 	c := acquire(name, client, seq)
 	c.Wait = true
 	return c
 }
 
-// on is an acquire on terms, by a client of its own.
+// withTerms returns the first acquire of the given client, with lock options.
 func on(terms sema.Terms, name string, client int, wait bool) fsm.Command {
 	return fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "owner", Timeout: time.Minute, Wait: wait, Terms: &terms,
 		Attempt: sema.Attempt{Client: benchClient(client), Seq: 1, LowestOpen: 1}}
 }
 
-// cancel returns the command that removes an attempt from the line. A leader uses it when the
-// client has gone.
+// cancel returns the release that removes an attempt from its queue, as a leader sends it for a
+// canceled call.
 func cancel(name string, client byte, seq uint64) fsm.Command {
 	return fsm.Command{Kind: fsm.Release, Name: name, Attempt: sema.Attempt{Client: clientID(client), Seq: seq}}
 }
 
-// clientID returns the identity of client n, or none for zero.
+// clientID returns the ID of client n, or the zero ID if n is 0.
 func clientID(n byte) (id sema.ClientID) {
 	if n != 0 {
 		id = sema.ClientID(bytes.Repeat([]byte{n}, len(id)))
@@ -75,7 +75,7 @@ func clientID(n byte) (id sema.ClientID) {
 	return id
 }
 
-// sink writes a snapshot to memory. If room is not zero, it fails after so many bytes.
+// sink writes a snapshot to memory. If capacity is not zero, writes beyond it fail.
 type sink struct {
 	bytes.Buffer
 	room              int
@@ -140,7 +140,7 @@ func decodeSnapshot(tb testing.TB, snapshot []byte) *logv1.Snapshot {
 	return &s
 }
 
-// fill applies n commands, with many in each entry.
+// fill applies n commands in large batches.
 func fill(tb testing.TB, m *fsm.Machine, n int, command func(i int) fsm.Command) {
 	tb.Helper()
 	var commands []fsm.Command

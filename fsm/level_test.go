@@ -12,8 +12,8 @@ import (
 	"github.com/semanode/sema/fsm/internal/logv1"
 )
 
-// A mark raises the state to its level and changes nothing else. A build that does not know the
-// level stops at the mark, and refuses snapshots with it.
+// A mark raises the state's feature level and changes nothing else. A build that does not support the
+// level stops at the mark and rejects snapshots that have it.
 func TestMark(t *testing.T) {
 	t.Parallel()
 	for level := fsm.LevelBase + 1; level <= fsm.Level; level++ {
@@ -56,7 +56,7 @@ func TestMark(t *testing.T) {
 	}
 }
 
-// Data that a newer build may have written is told from damaged data.
+// Data that a newer build may have written is distinguished from corrupt data.
 func TestTooNewIsNotDamaged(t *testing.T) {
 	t.Parallel()
 	too := map[string]bool{"version 2": true, "a kind of the future": true, "a mark of the future": true, "a field of the future": true, "a field far in the future": true}

@@ -85,7 +85,7 @@ func invalidEntries(t testing.TB) map[string][]byte {
 	return faults
 }
 
-// invalidWaits returns those that are about waiting in line.
+// invalidWaits returns entries with an invalid encoding of Command.Wait.
 func invalidWaits(with func(fields ...byte) []byte) map[string][]byte {
 	return map[string][]byte{
 		"a wait that is 2":       with(0x22, 4, 0x08, 1, 10<<3, 2),
@@ -97,7 +97,7 @@ func invalidWaits(with func(fields ...byte) []byte) map[string][]byte {
 	}
 }
 
-// An entry that cannot be applied stops the machine for good, with the same error on every node. No
+// An entry that cannot be applied stops the machine permanently, with the same error on every node. No
 // part of the entry is applied.
 func TestEntryThatCannotBeApplied(t *testing.T) {
 	good := entryOf(t, at(time.Hour), acquire("later", 7, 2))
@@ -127,7 +127,7 @@ func TestEntryThatCannotBeApplied(t *testing.T) {
 	}
 }
 
-// expectStopped checks that a machine refuses everything that would change its state or copy it.
+// expectStopped checks that a machine rejects entries, snapshots and restores.
 func expectStopped(t testing.TB, m *fsm.Machine, good *raft.Log) {
 	t.Helper()
 	select {
@@ -148,7 +148,6 @@ func expectStopped(t testing.TB, m *fsm.Machine, good *raft.Log) {
 	}
 }
 
-// A working machine reports no error, also after it has refused a snapshot.
 func TestMachineThatWorks(t *testing.T) {
 	m := fsm.New()
 	apply(t, m, entryOf(t, at(0)))
@@ -166,7 +165,7 @@ func TestMachineThatWorks(t *testing.T) {
 	}
 }
 
-// The machine keeps no reference to the entry's bytes, which raft may reuse.
+// Raft may reuse an entry's bytes, so the machine must not keep a reference to them.
 func TestApplyKeepsNothingOfTheEntry(t *testing.T) {
 	m := fsm.New()
 	entry := entryOf(t, at(0), acquire("name", 1, 1))
@@ -182,7 +181,6 @@ func TestApplyKeepsNothingOfTheEntry(t *testing.T) {
 	}
 }
 
-// The largest possible clock does not overflow anything.
 func TestEndOfTime(t *testing.T) {
 	m := fsm.New()
 	end := fsm.Time(1<<63 - 1)

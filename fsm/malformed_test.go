@@ -16,11 +16,11 @@ import (
 	"github.com/semanode/sema/fsm/internal/logv1"
 )
 
-// readBuffer is what reading any snapshot allocates at least.
+// readBuffer is an upper bound on the fixed allocations for reading a snapshot.
 const readBuffer = 128 << 10
 
-// A few bytes that announce a lot of data cost little memory, and a mebibyte of empty data costs
-// little more than its size.
+// A few bytes that declare a large length allocate little memory, and a mebibyte of empty messages
+// allocates in proportion to its size.
 func TestDecodersAllocateInProportion(t *testing.T) {
 	const mebi = 1<<20 - 64
 	fill := func(pattern ...byte) []byte { return bytes.Repeat(pattern, mebi/len(pattern)) }
@@ -80,7 +80,7 @@ func TestDecodersAllocateInProportion(t *testing.T) {
 	}
 }
 
-// The smallest valid messages need most memory for their size. Nothing that comes from a network or
+// The smallest valid messages need the most memory relative to their size. No input from the network or
 // a disk may need a large multiple of its size.
 func TestAcceptedInputAllocatesInProportion(t *testing.T) {
 	const most = 64 // bytes allocated per byte of input
@@ -124,8 +124,8 @@ func TestAcceptedInputAllocatesInProportion(t *testing.T) {
 	t.Logf("entry: %.1f bytes allocated for a byte read", float64(got)/float64(len(entry)))
 }
 
-// allocatedBytes returns how many bytes a call allocates. It takes the least of three measurements, as
-// other goroutines allocate, too.
+// allocatedBytes returns how many bytes a call allocates. It takes the minimum of three runs, because
+// other goroutines also allocate.
 func allocatedBytes(call func()) uint64 {
 	least := uint64(math.MaxUint64)
 	for range 3 {
@@ -143,7 +143,7 @@ func record(num protowire.Number, body []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(nil, num, protowire.BytesType), body)
 }
 
-// nested returns messages nested in each other, of size bytes altogether.
+// nested returns about size bytes of messages nested in each other.
 func nested(num protowire.Number, size int) (body []byte) {
 	reversed := make([]byte, 0, size)
 	for len(reversed) < size-8 {

@@ -14,12 +14,12 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// typicalName returns a name of typical length, 24 bytes. The names are scattered.
+// typicalName returns a name of a typical length, 24 bytes, in pseudorandom order.
 func typicalName(i int) string {
 	return fmt.Sprintf("jobs/%019d", uint64(i+1)*0x9E3779B97F4A7C15>>1)
 }
 
-// TestBytes compares the size that the state reports with the memory that Go uses.
+// The size that the state reports is close to the heap memory that it uses.
 func TestBytes(t *testing.T) {
 	const many, most = 20_000, 15 // percent
 	command := func(name, owner string, client int, seq uint64) fsm.Command {
@@ -62,7 +62,7 @@ func TestBytes(t *testing.T) {
 	}
 }
 
-// TestBytesOfGroups holds what the state says that groups take against what Go says.
+// The size that the state reports for groups is close to the heap memory that they use.
 func TestBytesOfGroups(t *testing.T) {
 	const many, most = 20_000, 25 // percent
 	for name, command := range map[string]func(i int) fsm.Command{
@@ -91,7 +91,7 @@ func TestBytesOfGroups(t *testing.T) {
 	}
 }
 
-// A remembered outcome counts until the client has received it.
+// A recorded outcome uses memory until the client acknowledges it.
 func TestBytesOfEndedHolds(t *testing.T) {
 	m := fsm.New()
 	step := func(what string, clock time.Duration, c fsm.Command) uint64 {
@@ -119,7 +119,7 @@ func TestBytesOfEndedHolds(t *testing.T) {
 	}
 }
 
-// TestKnows follows an attempt that needs no more memory, as it is known already.
+// KnowsAttempt and KnowsClient are checked at each stage of two attempts.
 func TestKnows(t *testing.T) {
 	m := fsm.New()
 	first, second := acquire("a", 1, 1), waiting("a", 2, 1)
@@ -158,8 +158,8 @@ func TestKnows(t *testing.T) {
 	}
 }
 
-// A snapshot whose state needs more memory than allowed is not restored, wherever in the file the
-// limit is passed. The error has the size of the whole state.
+// A snapshot that exceeds the memory limit is not restored, wherever in the file it reaches the limit.
+// The error reports the size of the whole state.
 func TestAllowedSnapshot(t *testing.T) {
 	full := withAccounts(t)
 	snapshot, needed := snapshotOf(t, full), full.Bytes()
@@ -188,7 +188,7 @@ func TestAllowedSnapshot(t *testing.T) {
 	}
 }
 
-// A snapshot that is refused is not built in memory either.
+// A snapshot that exceeds the memory limit is not built in memory either.
 func TestAllowedMemory(t *testing.T) {
 	full, _ := withHolds(t, 20_000)
 	snapshot := snapshotOf(t, full)
@@ -208,7 +208,7 @@ func TestAllowedMemory(t *testing.T) {
 	runtime.KeepAlive(full)
 }
 
-// atEnd is a reader that records the memory in use when all was read.
+// atEnd is a reader that measures the heap when it reaches the end of its data.
 type atEnd struct {
 	*bytes.Reader
 	heap uint64
@@ -221,7 +221,6 @@ func (r *atEnd) Read(p []byte) (int, error) {
 	return r.Reader.Read(p)
 }
 
-// An entry that makes the state larger than allowed stops the machine.
 func TestAllowedEntries(t *testing.T) {
 	for name, apply := range map[string]func(*fsm.Machine, fsm.Batch) error{
 		"Apply": func(m *fsm.Machine, b fsm.Batch) error {

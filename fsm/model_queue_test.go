@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// The model keeps lines as slices, and searches them from the front.
+// The model keeps queues as slices and searches them linearly.
 
 // place finds the ticket of an attempt.
 func (m *model) place(a sema.Attempt) (name string, i int) {
@@ -24,7 +24,7 @@ func (m *model) place(a sema.Attempt) (name string, i int) {
 	return "", -1
 }
 
-// waiting answers an acquire whose attempt already has a ticket.
+// waiting returns the result of an acquire whose attempt already has a ticket.
 func (m *model) waiting(c fsm.Command) (r fsm.Result, waits bool) {
 	name, i := m.place(c.Attempt)
 	switch {
@@ -38,7 +38,7 @@ func (m *model) waiting(c fsm.Command) (r fsm.Result, waits bool) {
 	return r, true
 }
 
-// wait adds an acquire to the end of the line.
+// wait appends an acquire to the queue.
 func (m *model) wait(c fsm.Command) fsm.Result {
 	if c.Attempt.Client.IsZero() {
 		return fsm.Result{Err: sema.ErrInvalid}
@@ -49,14 +49,14 @@ func (m *model) wait(c fsm.Command) fsm.Result {
 	return r
 }
 
-// leave takes a ticket out of a line, and grants to those who fit then.
+// leave removes a ticket from a queue and grants to the waiters that then fit.
 func (m *model) leave(name string, i int) []*fsm.Grant {
 	m.lines[name] = slices.Delete(m.lines[name], i, i+1)
 	return m.serve(name)
 }
 
-// withLowestOpen replaces the lowest open attempt, for a client that may have been forgotten while it
-// waited: the lowest one that can be open beside it is then as good as what the client said.
+// withLowestOpen raises a.LowestOpen to the lowest attempt that can be open together with a. It is for
+// a client whose record may have been discarded during the wait.
 func withLowestOpen(a sema.Attempt) sema.Attempt {
 	if a.Seq >= sema.MaxOpenAttempts {
 		a.LowestOpen = max(a.LowestOpen, a.Seq-(sema.MaxOpenAttempts-1))
@@ -64,7 +64,7 @@ func withLowestOpen(a sema.Attempt) sema.Attempt {
 	return a
 }
 
-// end takes a hold away.
+// end removes a hold and grants to the waiters that then fit.
 func (m *model) end(name string, h *modelHold) fsm.Result {
 	m.holds[name] = slices.DeleteFunc(m.holds[name], func(other *modelHold) bool { return other == h })
 	if len(m.holds[name]) == 0 {
@@ -75,7 +75,7 @@ func (m *model) end(name string, h *modelHold) fsm.Result {
 	return r
 }
 
-// served is a result with these grants.
+// served returns a result that reports these grants.
 func (m *model) served(grants []*fsm.Grant) (r fsm.Result) {
 	for i, g := range grants {
 		if i == 0 {
@@ -94,7 +94,7 @@ func (m *model) endExtra(name string, h *modelHold) {
 	m.more = slices.Insert(m.more, before, fsm.Effect{Ended: r.Ended, Held: r.Held, Finished: r.Finished, Granted: r.Granted})
 }
 
-// serve grants to the head of the line, and to those behind it as far as they fit.
+// serve grants to waiters in FIFO order for as long as they fit.
 func (m *model) serve(name string) (grants []*fsm.Grant) {
 	for len(m.lines[name]) > 0 && m.fits(terms(m.lines[name][0].Command), m.holds[name]) {
 		head := m.lines[name][0]
@@ -113,7 +113,7 @@ func (m *model) serve(name string) (grants []*fsm.Grant) {
 	return grants
 }
 
-// ago is how long ago something was, unless the wall clock was set back.
+// ago returns the time elapsed since then, or 0 if the wall clock was set back.
 func (m *model) ago(then time.Time) time.Duration { return max(0, m.wall(m.clock).Sub(then)) }
 
 // forced ends the hold and describes it.
@@ -135,7 +135,7 @@ func (m *model) list(prefix, after string) (infos []sema.Info) {
 	return infos
 }
 
-// shown returns the line as clients see it.
+// shown returns the queue as clients see it.
 func (m *model) shown(name string) (line []sema.Ticket) {
 	for i, t := range m.lines[name] {
 		line = append(line, sema.Ticket{Position: i + 1, Owner: t.Owner, Since: t.since, Terms: termsOf(t.Terms)})

@@ -14,9 +14,9 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// The rules of the model for those who hold beside each other.
+// This file has the model's rules for concurrent holders.
 
-// terms are those of an acquire, with 0 for 1.
+// terms returns the canonical lock options of an acquire.
 func terms(c fsm.Command) sema.Terms { return termsOf(c.Terms) }
 
 func termsOf(t *sema.Terms) sema.Terms {
@@ -26,7 +26,7 @@ func termsOf(t *sema.Terms) sema.Terms {
 	return t.Canonical()
 }
 
-// fits is the rule: the weights of all are at most the lowest number that any of them tolerates.
+// fits reports whether the sum of all weights is within the smallest permit limit.
 func (m *model) fits(t sema.Terms, holders []*modelHold) bool {
 	weights, most := 0, math.MaxInt
 	for _, t := range append([]sema.Terms{t}, termsOfAll(holders)...) {
@@ -52,7 +52,7 @@ func (m *model) find(name string, is func(*modelHold) bool) *modelHold {
 	return nil
 }
 
-// oldest is the oldest hold of a semaphore, but a finished one only if all are.
+// oldest returns the oldest active hold or, if all are finished, the oldest finished one.
 func (m *model) oldest(name string) *modelHold {
 	if h := m.find(name, func(h *modelHold) bool { return !h.finished }); h != nil {
 		return h
@@ -83,7 +83,7 @@ func (m *model) blockers(c fsm.Command) (out []*modelHold) {
 	return out
 }
 
-// slotsFor are the lowest numbers that nobody has.
+// slotsFor returns the lowest free slot numbers.
 func (m *model) slotsFor(name string, t sema.Terms) (slots []uint64) {
 	for n := uint64(0); !t.Shared && len(slots) < max(1, t.Weight); n++ {
 		if m.find(name, func(h *modelHold) bool { return slices.Contains(h.slots, n) }) == nil {
@@ -93,7 +93,8 @@ func (m *model) slotsFor(name string, t sema.Terms) (slots []uint64) {
 	return slots
 }
 
-// fenceFor has the next token, and the tokens of those who work. A few holders never have too many of them.
+// fenceFor returns the new token followed by the tokens of the active holders. The model never has
+// enough holders to reach the maximum length of a fence.
 func (m *model) fenceFor(name string, token uint64) []uint64 {
 	fence := []uint64{token}
 	for _, h := range slices.Backward(m.holds[name]) {
@@ -119,7 +120,7 @@ func text(numbers []uint64) string {
 	return strings.Join(texts, ",")
 }
 
-// someTerms are drawn for three of four acquires.
+// someTerms are the lock options of three in four random acquires.
 var someTerms = []*sema.Terms{
 	{Shared: true}, {Shared: true}, {Permits: 2}, {Permits: 3}, {Permits: 4, Weight: 2}, {Permits: 8, Weight: 3}, {Permits: 1, Weight: 1}, {Shared: true, Weight: 5},
 	{AtLeast: 12 * time.Second}, {Shared: true, AtLeast: 5 * time.Second}, {Permits: 3, AtLeast: time.Hour},

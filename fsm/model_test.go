@@ -8,17 +8,17 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// model implements the contract again, as simply as possible: with maps and loops, without sharing
-// and encoding. A machine must answer as the model does.
+// model is a second implementation of the state machine. It is as simple as possible: maps and loops,
+// without sharing or encoding. A machine must return the same results as the model.
 type model struct {
 	clock   time.Duration
-	offset  time.Duration // wall clock minus clock, since the epoch
+	offset  time.Duration // Unix wall-clock time minus clock
 	token   uint64
 	ticket  uint64
-	holds   map[string][]*modelHold // in the order of their grants
+	holds   map[string][]*modelHold // in grant order
 	lines   map[string][]modelTicket
 	clients map[sema.ClientID]*modelClient
-	more    []fsm.Effect // of the command that is being carried out
+	more    []fsm.Effect // extra effects of the current command
 }
 
 // modelTicket is a waiting acquire.
@@ -31,8 +31,8 @@ type modelTicket struct {
 type modelHold struct {
 	token             uint64
 	terms             sema.Terms
-	until             time.Duration // the end of its least duration
-	finished          bool          // it was released before that
+	until             time.Duration // the end of the minimum hold time
+	finished          bool          // released before the minimum hold time ended
 	slots, fence      []uint64
 	owner             string
 	timeout, deadline time.Duration
@@ -47,7 +47,7 @@ type modelClient struct {
 	answers map[uint64]modelAnswer
 }
 
-// modelAnswer is the decision on an attempt.
+// modelOutcome is the recorded result of an attempt.
 type modelAnswer struct {
 	status sema.Status
 	token  uint64
@@ -88,7 +88,7 @@ func (m *model) info(status sema.Status, name string, h modelHold) sema.Info {
 		ExpiresAt: m.wall(h.deadline), CreatedAt: h.created, UpdatedAt: h.updated}
 }
 
-// held is info of a hold that stands.
+// held describes a current hold.
 func (m *model) held(status sema.Status, name string, h *modelHold) sema.Info {
 	info := m.info(status, name, *h)
 	info.Waiting, info.Expired = len(m.lines[name]), h.deadline <= m.clock
@@ -106,18 +106,18 @@ func (m *model) held(status sema.Status, name string, h *modelHold) sema.Info {
 	return info
 }
 
-// currentHold tells a holder of its own hold.
+// currentHold returns the result that the holder of h receives.
 func (m *model) currentHold(name string, h *modelHold) fsm.Result {
 	return fsm.Result{Info: m.held(sema.Acquired, name, h), Deadline: fsm.Time(h.deadline)}
 }
 
-// taken tells others of the oldest hold that is not finished.
+// taken returns the result that other clients receive, which describes the oldest hold.
 func (m *model) taken(name string) fsm.Result {
 	h := m.oldest(name)
 	return fsm.Result{Info: m.held(sema.OwnedBySomeoneElse, name, h), Deadline: fsm.Time(h.deadline)}
 }
 
-// updateClient returns the client's record, without the attempts that the client says are finished.
+// updateClient returns the client's record, after discarding the outcomes that a acknowledges.
 func (m *model) updateClient(a sema.Attempt) *modelClient {
 	c := m.clients[a.Client]
 	if c == nil {
@@ -230,17 +230,17 @@ func (m *model) acquire(c fsm.Command) fsm.Result {
 	return r
 }
 
-// decide answers an acquire, and returns what to remember of the decision.
+// decide returns the result of an acquire and the outcome to record.
 func (m *model) decide(c fsm.Command) (fsm.Result, modelAnswer) {
 	free := len(m.lines[c.Name]) == 0 && m.fits(terms(c), m.holds[c.Name])
-	named := c.Token != 0 && !c.Wait // the leader saw an overdue hold
+	named := c.Token != 0 && !c.Wait // the leader saw an expired hold
 	own := m.find(c.Name, func(h *modelHold) bool { return h.ownedBy(c.Attempt) })
 	seen := m.find(c.Name, func(h *modelHold) bool { return h.token == c.Token })
 	alone := len(m.holds[c.Name]) == 1 && m.holds[c.Name][0].terms == (sema.Terms{})
 	switch {
 	case own != nil && own.finished:
 		return fsm.Result{Err: sema.ErrAttemptFinished}, modelAnswer{}
-	case own != nil && !(named && alone): // by a client that was forgotten
+	case own != nil && !(named && alone): // the hold outlived its client's record
 		own.claimed = true
 		return m.currentHold(c.Name, own), modelAnswer{status: sema.Acquired, token: own.token}
 	case free && named && (len(m.holds[c.Name]) == 0 || c.Token == fsm.NoHold):
@@ -285,7 +285,7 @@ func (h *modelHold) ownedBy(a sema.Attempt) bool {
 	return !a.Client.IsZero() && h.attempt.Client == a.Client && h.attempt.Seq == a.Seq
 }
 
-// again answers an attempt that was decided before.
+// replay returns the result for an attempt that already has an outcome.
 func (m *model) again(c fsm.Command, before modelAnswer) fsm.Result {
 	switch before.status {
 	case sema.Acquired:

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// growLine adds many acquires for the same name.
+// growQueue adds several waiters for the same name.
 func (r *replicas) growLine(t *rapid.T) {
 	batch := fsm.Batch{Stamp: r.stamp(t)}
 	name := r.name(t)
@@ -28,7 +28,7 @@ func (r *replicas) growLine(t *rapid.T) {
 	r.apply(t, batch)
 }
 
-// shrinkLine ends one hold of a name after the other, in different ways.
+// shrinkQueue ends successive holds of one name in different ways.
 func (r *replicas) shrinkLine(t *rapid.T) {
 	batch := fsm.Batch{Stamp: r.stamp(t)}
 	name := r.name(t)
@@ -40,7 +40,7 @@ func (r *replicas) shrinkLine(t *rapid.T) {
 	for i := range rapid.Uint64Range(1, 3).Draw(t, "end") {
 		c := fsm.Command{Kind: kinds.Draw(t, "kind"), Name: name, Token: h.token, Deadline: fsm.Time(h.deadline), Owner: "y", Timeout: time.Minute}
 		if i > 0 {
-			c.Token = r.model.token + i // the next hold's token, if each command before has ended one
+			c.Token = r.model.token + i // the next hold's token, if each earlier command ended a hold
 			c.Deadline = batch.Clock.Add(10 * time.Second)
 		}
 		batch.Commands = append(batch.Commands, c)
@@ -48,8 +48,8 @@ func (r *replicas) shrinkLine(t *rapid.T) {
 	r.apply(t, batch)
 }
 
-// drawTicketCommand sometimes changes a command into one about an existing ticket: a retry or a
-// cancellation, by its client or by a leader that knows only the attempt.
+// drawTicketCommand sometimes turns c into a retry or cancellation of an existing ticket, sent by its
+// client or by a leader that has only the attempt.
 func (r *replicas) drawTicketCommand(t *rapid.T, c *fsm.Command) bool {
 	if c.Kind != fsm.Acquire && c.Kind != fsm.Release && c.Kind != fsm.Cancel || len(r.model.lines) == 0 || rapid.IntRange(0, 2).Draw(t, "of a ticket") > 0 {
 		return false
@@ -72,7 +72,7 @@ func (r *replicas) drawTicketCommand(t *rapid.T, c *fsm.Command) bool {
 	return true
 }
 
-// queues are the lines as they can be deduced from the answers alone.
+// queues reconstructs the queues from the results of commands alone.
 type queues map[string][]place
 
 type place struct {
@@ -84,15 +84,15 @@ func (q queues) find(name string, a sema.Attempt) int {
 	return slices.IndexFunc(q[name], func(p place) bool { return p.attempt.Client == a.Client && p.attempt.Seq == a.Seq })
 }
 
-// notOvertaken checks that an acquire is granted at once only if nobody waits.
+// notOvertaken checks that an acquire is granted immediately only if the queue is empty.
 func (q queues) notOvertaken(t *rapid.T, c fsm.Command) {
 	if len(q[c.Name]) > 0 {
 		t.Fatalf("%+v overtook %+v", c, q[c.Name])
 	}
 }
 
-// follow checks that a semaphore with a line is granted to its head, that a waiter always gets the
-// same ticket, and that whatever ends a hold serves the line.
+// follow updates the queues with a result. It checks that ticket numbers increase, that a retry keeps
+// its ticket, and that grants go to the first waiter.
 func (q queues) follow(t *rapid.T, c fsm.Command, r fsm.Result) {
 	i := q.find(c.Name, c.Attempt)
 	if c.Kind == fsm.Cancel && (r.Ticket != 0) != (i >= 0) {
@@ -114,7 +114,7 @@ func (q queues) follow(t *rapid.T, c fsm.Command, r fsm.Result) {
 	q.granted(t, c, r.Granted)
 }
 
-// granted checks that a grant goes to the head of the line.
+// granted checks that a grant goes to the first waiter.
 func (q queues) granted(t *rapid.T, c fsm.Command, g *fsm.Grant) {
 	if g == nil {
 		return
@@ -125,8 +125,8 @@ func (q queues) granted(t *rapid.T, c fsm.Command, g *fsm.Grant) {
 	q[c.Name] = q[c.Name][1:]
 }
 
-// checkLines compares the lines with those of the model, and checks that nobody waits for a free
-// semaphore.
+// checkQueues compares the queues with those of the model, and checks that no free semaphore has
+// waiters.
 func (r *replicas) checkLines(t *rapid.T, m *fsm.Machine) {
 	listed := m.List("", "", 1000, 1000).Lines
 	var tickets []fsm.Place

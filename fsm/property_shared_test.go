@@ -9,9 +9,9 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// share applies what people do with one semaphore that several may hold: they come on different terms, wait or not,
-// release early or too late, and give up. Commands that are drawn from everything that is possible seldom make a
-// crowd, and then seldom end it.
+// share applies a typical workload for a semaphore with several holders: clients request different
+// options, wait or not, release early or too late, and give up. Uniformly random commands rarely create
+// many holders, and then rarely remove them.
 func (r *replicas) share(t *rapid.T) {
 	name := r.name(t)
 	batch := fsm.Batch{Stamp: fsm.Stamp{Term: r.term, Clock: fsm.Time(r.model.clock), Wall: r.wall.UnixNano()}}

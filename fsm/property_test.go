@@ -16,11 +16,10 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// TestReplicas applies random entries to three machines and to the model of the contract. All
-// answers and all snapshots must be the same, although the machines differ: the first keeps fewer
-// unused semaphores, the second applies entries that it has made itself, and the third returns no
-// answers and is sometimes restored from a snapshot of the first. A failure prints how to repeat
-// it.
+// Random entries are applied to three machines and to the model. All results and snapshots must be
+// equal, although the machines differ: the first keeps fewer idle semaphores, the second uses ApplyOwn,
+// and the third uses Follow and is sometimes restored from a snapshot of the first. A failure prints
+// how to reproduce it.
 func TestReplicas(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := &replicas{
@@ -50,12 +49,11 @@ type replicas struct {
 	wall     time.Time
 	granted  map[uint64]bool
 	queues   queues
-	attempts uint64 // of [replicas.share]
-	// captured is a capture of the first machine that was not written yet, and want its expected
-	// bytes.
+	attempts uint64 // the last sequence number used by [replicas.share]
+	// captured is an unwritten capture of the first machine, and want is its expected content.
 	captured raft.FSMSnapshot
 	want     []byte
-	answers  []fsm.Result // of the second machine, which reuses this memory
+	answers  []fsm.Result // the second machine's reused result buffer
 }
 
 func (r *replicas) entry(t *rapid.T) {
@@ -66,7 +64,7 @@ func (r *replicas) entry(t *rapid.T) {
 	r.apply(t, batch)
 }
 
-// apply applies an entry to all machines, and compares their answers.
+// apply applies an entry to all machines and compares their results.
 func (r *replicas) apply(t *rapid.T, batch fsm.Batch) {
 	entryTerm := batch.Term
 	if rapid.IntRange(0, 9).Draw(t, "deposed") == 0 {
@@ -108,7 +106,7 @@ func (r *replicas) apply(t *rapid.T, batch fsm.Batch) {
 	}
 }
 
-// follow checks all grants in line that came with a command, and the command itself.
+// follow checks a command's result and all grants that came with it.
 func (r *replicas) follow(t *rapid.T, c fsm.Command, result fsm.Result) {
 	var grants []*fsm.Grant
 	for _, e := range append(slices.Clone(result.More.All()), fsm.Effect{Granted: result.Granted}) {
@@ -117,7 +115,8 @@ func (r *replicas) follow(t *rapid.T, c fsm.Command, result fsm.Result) {
 		}
 	}
 	slices.SortFunc(grants, func(a, b *fsm.Grant) int { return int(a.Info.Token) - int(b.Info.Token) })
-	// What ends by itself is noticed before the command, so it may have been about a ticket that was granted then.
+	// Elapsed holds are removed before the command runs, so the command's own ticket may have been
+	// granted first.
 	mine := slices.ContainsFunc(grants, func(g *fsm.Grant) bool {
 		return g.Attempt.Client == c.Attempt.Client && g.Attempt.Seq == c.Attempt.Seq
 	})
@@ -148,8 +147,8 @@ func (r *replicas) checkTokenRises(t *rapid.T, token uint64) {
 	r.granted[token] = true
 }
 
-// stamp draws the next stamp: the clock stays, moves to a deadline or next to it, or by hours, or
-// back; the wall clock roughly follows it.
+// stamp draws the next stamp. The clock stays, advances to or just before a deadline, jumps by hours,
+// or goes back. The wall clock roughly follows it.
 func (r *replicas) stamp(t *rapid.T) fsm.Stamp {
 	step := rapid.SampledFrom([]time.Duration{0, 0, 1, 300 * time.Millisecond, 5 * time.Second, 10 * time.Second,
 		25 * time.Minute, fsm.ClientRetention, 3 * fsm.ClientRetention, -1, -time.Hour}).Draw(t, "step")
@@ -166,7 +165,7 @@ func (r *replicas) name(t *rapid.T) string {
 	return rapid.SampledFrom([]string{"a", "b", "ba"}).Draw(t, "name")
 }
 
-// command draws a command. In most cases it is about an existing hold.
+// command draws a command, usually for an existing hold.
 func (r *replicas) command(t *rapid.T) fsm.Command {
 	c := fsm.Command{
 		Kind:    rapid.SampledFrom([]fsm.Kind{fsm.Acquire, fsm.Acquire, fsm.Acquire, fsm.Touch, fsm.Release, fsm.Expire, fsm.ForceRelease, fsm.Query, fsm.Cancel}).Draw(t, "kind"),
@@ -232,7 +231,7 @@ func (r *replicas) capture(t *rapid.T) {
 	}
 }
 
-// written writes the captured snapshot, after later entries were applied.
+// written writes the pending capture and checks that later entries did not change it.
 func (r *replicas) written(t *rapid.T) {
 	if r.captured == nil {
 		return
@@ -259,8 +258,8 @@ func (r *replicas) snapshot(t *rapid.T, i int) []byte {
 	return s.Bytes()
 }
 
-// restore compares the snapshots of all machines, and replaces the third machine by one that is
-// restored from the first one's.
+// restore compares the snapshots of all machines, and restores the third machine from the snapshot of
+// the first.
 func (r *replicas) restore(t *rapid.T) {
 	r.written(t)
 	want := r.snapshot(t, 0)
@@ -278,7 +277,7 @@ func (r *replicas) restore(t *rapid.T) {
 	same(2)
 }
 
-// damage tries to restore a damaged snapshot, which must change nothing.
+// damage tries to restore a corrupt snapshot, which must change nothing.
 func (r *replicas) damage(t *rapid.T) {
 	snapshot := r.snapshot(t, 0)
 	damaged := bytes.Clone(snapshot)
@@ -291,8 +290,8 @@ func (r *replicas) damage(t *rapid.T) {
 	}
 }
 
-// check compares all reads with the model. Among other things that shows that a semaphore never has
-// two holders.
+// check compares all reads with the model. Among other things, this shows that a semaphore never has
+// conflicting holders.
 func (r *replicas) check(t *rapid.T) {
 	for i, m := range r.machines {
 		if m.Clock() != fsm.Time(r.model.clock) {
@@ -326,7 +325,7 @@ func (r *replicas) check(t *rapid.T) {
 	}
 }
 
-// checkLook holds what a leader sees before it proposes an acquire against what the log would decide.
+// checkLook compares what a leader sees before it proposes an acquire with what the log would decide.
 func (r *replicas) checkLook(t *rapid.T, m *fsm.Machine, name string) {
 	for _, terms := range append([]*sema.Terms{nil}, someTerms...) {
 		c := fsm.Command{Name: name, Terms: terms}

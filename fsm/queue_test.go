@@ -14,8 +14,8 @@ import (
 	"github.com/semanode/sema/fsm/internal/logv1"
 )
 
-// If a line is full, an acquire is refused but not decided, so its retry gets a place once there is
-// one. A full line can be restored; one with more than the maximum is an invalid snapshot.
+// A full queue rejects an acquire without recording an outcome, so a retry joins the queue once there
+// is space. A snapshot with a full queue is valid, and one with a longer queue is not.
 func TestFullLine(t *testing.T) {
 	m, _ := withHolds(t, 1)
 	name := benchName(0)
@@ -52,8 +52,7 @@ func TestFullLine(t *testing.T) {
 	}
 }
 
-// Whoever leaves the line, the others keep their order. After the last one has left, there is no
-// line.
+// The remaining waiters keep their order, whichever waiters leave and in whichever order.
 func TestLeaveLineInEveryOrder(t *testing.T) {
 	clients := []byte{11, 12, 13, 14}
 	var leave func(gone []byte)
@@ -86,7 +85,7 @@ func TestLeaveLineInEveryOrder(t *testing.T) {
 	leave(nil)
 }
 
-// Snapshots with a valid checksum but impossible tickets are refused.
+// Snapshots with a valid checksum but impossible tickets are rejected.
 func TestInvalidLinesInASnapshot(t *testing.T) {
 	for name, change := range map[string]func(*logv1.Snapshot){
 		"numbers out of order":    func(s *logv1.Snapshot) { s.Tickets[0], s.Tickets[1] = s.Tickets[1], s.Tickets[0] },
@@ -130,7 +129,7 @@ func TestInvalidLinesInASnapshot(t *testing.T) {
 	}
 }
 
-// A ticket has only one valid encoding and one valid place in the file.
+// A ticket has only one valid encoding and one valid position in the file.
 func TestTicketsHaveOneEncoding(t *testing.T) {
 	message := decodeSnapshot(t, snapshotOf(t, fullMachine(t)))
 	ticket := marshal(t, message.Tickets[0])

@@ -27,7 +27,7 @@ func withWaiters(t *testing.T) *fsm.Machine {
 	return m
 }
 
-// lineText returns a line in short form: position, owner, and the second in which it joined.
+// queueText formats each waiter as its position, its owner and the time at which it joined.
 func lineText(line []sema.Ticket) (told []string) {
 	for _, ticket := range line {
 		told = append(told, fmt.Sprintf("%d:%s@%v", ticket.Position, ticket.Owner, ticket.Since.Sub(foundingTime)))
@@ -95,7 +95,7 @@ func TestListWithLines(t *testing.T) {
 	}
 }
 
-// TestTickets reads all tickets by number, in pages, while lines change in between.
+// Tickets returns all tickets by number, in pages, even if queues change between pages.
 func TestTickets(t *testing.T) {
 	want := []string{"1 a 11/1", "2 c 15/1", "3 a 12/1", "4 a 13/1", "5 a 14/1"}
 	m := withWaiters(t)
@@ -125,7 +125,6 @@ func TestTickets(t *testing.T) {
 	}
 }
 
-// TestLine reads the places of one line in pages.
 func TestLine(t *testing.T) {
 	for limit := 1; limit <= 5; limit++ {
 		m := withWaiters(t)
@@ -146,7 +145,7 @@ func TestLine(t *testing.T) {
 	}
 }
 
-// A page cannot continue after a ticket that has left the line.
+// A page cannot continue after a ticket that has left the queue.
 func TestLineThatMoves(t *testing.T) {
 	m := withWaiters(t)
 	_, first, more := m.Line("a", fsm.Place{}, 1, func(fsm.Place) {})
@@ -163,7 +162,7 @@ func TestLineThatMoves(t *testing.T) {
 	if _, last, more := m.Line("a", first, 9, visit); more || last != (fsm.Place{}) {
 		t.Errorf("behind a ticket that was served: %+v, more %v", last, more)
 	}
-	// The same attempt waits again with another ticket, which is no place to continue from.
+	// The same attempt waits again, but its new ticket does not match the cursor.
 	apply(t, m, entryOf(t, at(6*fsm.ClientRetention), fsm.Command{Kind: fsm.Release, Name: "a", Token: 4}, waiting("a", 11, 1)))
 	if _, last, more := m.Line("a", first, 9, visit); more || last != (fsm.Place{}) {
 		t.Errorf("behind the former ticket of an attempt that has another: %+v, more %v", last, more)
@@ -175,7 +174,8 @@ func TestLineThatMoves(t *testing.T) {
 	}
 }
 
-// Deadlines tells whether a hold has waiters: only then does the leader end it at its deadline.
+// Deadlines reports whether a hold has waiters, because only then does the leader reclaim it at its
+// deadline.
 func TestDeadlinesOfSemaphoresWithALine(t *testing.T) {
 	m := withWaiters(t)
 	apply(t, m, entryOf(t, at(0), cancel("c", 15, 1)))

@@ -13,8 +13,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// TestUnder reads the holds under a prefix in pages of every size. It finds all of them, and none
-// that is newer than the given token.
+// Pages of any size return all holds under a prefix, and none that is newer than the given token.
 func TestUnder(t *testing.T) {
 	const many, newer = 1000, 700
 	m := fsm.New()
@@ -56,8 +55,8 @@ func TestUnder(t *testing.T) {
 	}
 }
 
-// TestPrefixWithAGroup: many holders of one name are read some at a time. Whoever ends them as they come begins with the
-// name anew until none is left, and whoever counts them counts each once.
+// The holders of one name can span several pages. A caller that ends each page's holds starts at that
+// name again until none is left, and a caller that counts them counts each once.
 func TestPrefixWithAGroup(t *testing.T) {
 	const readers, limit = 1000, 128
 	m := held(t, "a", "c")

@@ -18,10 +18,9 @@ import (
 
 var update = flag.Bool("update", false, "write what the tests got into testdata as what they want")
 
-// TestScripts runs the scripts testdata/*.txt. A script is a series of steps,
-// parted by empty lines:
+// TestScripts runs the scripts testdata/*.txt. A script is a series of steps, separated by empty lines:
 //
-//	# What happens, for the reader.
+//	# A comment.
 //	batch term=1 clock=5s
 //	acquire a owner=x timeout=10s as=c1/1
 //	touch a token=1
@@ -29,22 +28,22 @@ var update = flag.Bool("update", false, "write what the tests got into testdata 
 //	acquire a: ACQUIRED 1 ...
 //	touch a: ...
 //
-// Above the dashes stands what is done, below them what came of it; go test
-// -update writes the latter. The steps are:
+// The input is above the dashes and the expected output is below them. "go test -update" rewrites the
+// output. The steps are:
 //
-//   - batch [term=N] [entry=N] [clock=D] [wall=T]: apply an entry with the
-//     commands on the lines below. term and clock are those of the batch before
-//     unless said otherwise, entry is the term in which raft appended it (the
-//     stamp's term), wall the wall clock (12:00:00 at clock 0).
-//   - restore: go on with another machine that was restored from a snapshot.
-//   - state: tell clock, last token, holds, lines and clients.
+//   - batch [term=N] [entry=N] [clock=D] [wall=T]: apply an entry with the commands on the following
+//     lines. term and clock default to those of the previous batch. entry is the term in which Raft
+//     appended the entry, by default the stamp's term. wall is the wall-clock time, by default 12:00:00
+//     plus clock.
+//   - restore: continue with a new machine that is restored from a snapshot.
+//   - state: print the clock, the last token, the holds, the queues and the clients.
 //
-// A command is a kind, a name, and name=value for the rest: owner, timeout, token, deadline, and
-// as=client/seq or as=client/seq/lowest-open. The word wait marks an acquire that waits in line.
-// What a command grants to the head of a line follows its own answer in brackets.
+// A command consists of a kind, a name and key=value arguments: owner, timeout, token, deadline, and
+// as=client/seq or as=client/seq/lowest-open. The word wait marks an acquire that joins the queue. A
+// grant to the first waiter follows the command's own result in brackets.
 //
-// Each script runs twice, the second time with a restore before every step, which must change
-// nothing.
+// Each script runs twice. The second run restores the machine before every step, which must not change
+// the output.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -83,7 +82,7 @@ func wantLines(t *testing.T, what, want, got string) {
 	}
 }
 
-// runScript runs a script and returns it with the actual answers.
+// runScript runs a script and returns it with the actual output.
 func runScript(t *testing.T, script string, restoring bool) string {
 	s := &scriptRun{t: t, machine: fsm.New(), term: 1}
 	var steps []string
@@ -106,7 +105,7 @@ func runScript(t *testing.T, script string, restoring bool) string {
 	return strings.Join(steps, "\n\n") + "\n"
 }
 
-// scriptRun is a script that is being run.
+// scriptRun is the state of a running script.
 type scriptRun struct {
 	t       *testing.T
 	machine *fsm.Machine
@@ -178,8 +177,7 @@ func (s *scriptRun) command(line string) fsm.Command {
 	return c
 }
 
-// attempt parses client/seq or client/seq/lowest-open. By default, lowest open is seq, and 0 for a
-// touch or release of a client that does not number it.
+// attempt parses client/seq or client/seq/lowest-open. lowest-open defaults to seq.
 func (s *scriptRun) attempt(as []string) sema.Attempt {
 	args := map[string]string{"seq": as[1], "lowest-open": as[len(as)-1], "client": strings.TrimPrefix(as[0], "c")}
 	return sema.Attempt{
@@ -219,7 +217,7 @@ func parse[T any](s *scriptRun, args map[string]string, name string, otherwise T
 
 func parseUint(text string) (uint64, error) { return strconv.ParseUint(text, 10, 64) }
 
-// resultText returns an answer as one line.
+// resultText formats a result as one line.
 func resultText(r fsm.Result) string {
 	var told []string
 	say := func(format string, args ...any) { told = append(told, fmt.Sprintf(format, args...)) }

@@ -15,8 +15,8 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// TestManyWaitForAWriter: an entry lets in a bounded number, and the next ones go on, also after a
-// restart. Nobody else gets in before them.
+// One entry grants to a bounded number of readers, and later entries continue, even after a restore. No
+// new request overtakes the deferred readers.
 func TestManyWaitForAWriter(t *testing.T) {
 	const readers = 2*fsm.MaxEffects + 100
 	m := fsm.New()
@@ -58,7 +58,7 @@ func TestManyWaitForAWriter(t *testing.T) {
 	}
 }
 
-// TestInvalidTerms: what could never be granted is refused, and the log cannot carry it.
+// Lock options that could never be granted cannot be written to the log.
 func TestInvalidTerms(t *testing.T) {
 	for _, terms := range []sema.Terms{{Permits: -1}, {Permits: sema.MaxPermits + 1}, {Weight: 2}, {Permits: 3, Weight: 4}, {Shared: true, Permits: 2},
 		{Shared: true, Weight: sema.MaxPermits + 1}, {AtLeast: -1}, {AtLeast: sema.MaxTimeout + 1}} {
@@ -69,7 +69,8 @@ func TestInvalidTerms(t *testing.T) {
 	}
 }
 
-// TestQuotaOfTheCluster: readers in line count as holds, because one writer makes way for all of them.
+// Queued readers count toward the cluster's quota of holds, because one writer's release admits them
+// all.
 func TestQuotaOfTheCluster(t *testing.T) {
 	m := fsm.New()
 	limited := func(terms *sema.Terms, name string, client int) fsm.Result {
@@ -97,7 +98,7 @@ func TestQuotaOfTheCluster(t *testing.T) {
 	}
 }
 
-// TestAccountsOfRestoredGroups: several holders of one identity stand in one record of a snapshot, and each counts.
+// One snapshot record can contain several holders of the same identity, and each must count.
 func TestAccountsOfRestoredGroups(t *testing.T) {
 	m := fsm.New()
 	fill(t, m, 100, func(i int) fsm.Command {
@@ -113,8 +114,8 @@ func TestAccountsOfRestoredGroups(t *testing.T) {
 	}
 }
 
-// TestEndedForTheLine: what the leader saw in the way of the head of a line may have changed. Then the state machine ends
-// none, or fewer.
+// The holds that block the first waiter can change after the leader proposes their expiry. The state
+// machine then reclaims fewer of them, or none.
 func TestEndedForTheLine(t *testing.T) {
 	type step struct {
 		at      time.Duration
@@ -123,7 +124,7 @@ func TestEndedForTheLine(t *testing.T) {
 	expire := fsm.Command{Kind: fsm.Expire, Name: "a", Token: 1, Deadline: fsm.Time(time.Minute), Wait: true}
 	for name, test := range map[string]struct {
 		steps []step
-		want  int // holds that are left
+		want  int // remaining holds
 	}{
 		"both are in the way":          {nil, 1},
 		"the other one was touched":    {[]step{{time.Second, fsm.Command{Kind: fsm.Touch, Name: "a", Token: 2}}}, 2},
@@ -146,8 +147,8 @@ func TestEndedForTheLine(t *testing.T) {
 	}
 }
 
-// TestRestoredMachinesGoOnAlike: entries that do only a part of what there is to do leave the rest to the next ones. A
-// machine that is restored in between does the same as one that went on.
+// An entry can defer work to later entries. A machine that is restored in between must continue exactly
+// like one that was not.
 func TestRestoredMachinesGoOnAlike(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	dice := rand.New(rand.NewPCG(seed, 0))
@@ -195,8 +196,8 @@ func TestRestoredMachinesGoOnAlike(t *testing.T) {
 	t.Logf("%d entries left somebody in line", unserved)
 }
 
-// TestTicketsCountAsTheirHolds: when those who wait are let in, it is too late to refuse them. So that takes no more memory
-// than they had in line.
+// It is too late to reject waiters when they are granted, so their holds must not use more memory than
+// their tickets reserved.
 func TestTicketsCountAsTheirHolds(t *testing.T) {
 	for name, terms := range map[string]sema.Terms{
 		"readers": {Shared: true}, "four at a time": {Permits: 4}, "heavy ones": {Permits: sema.MaxPermits, Weight: sema.MaxPermits}, "for a least duration": {AtLeast: time.Hour},
@@ -218,7 +219,7 @@ func TestTicketsCountAsTheirHolds(t *testing.T) {
 	}
 }
 
-// TestBackupsWithGroups: a new cluster can begin with those who hold on terms, without some of them, or without all.
+// A restored cluster can keep all holds with lock options, some of them, or none.
 func TestBackupsWithGroups(t *testing.T) {
 	full := func() *fsm.Machine {
 		m := fsm.New()

@@ -19,8 +19,8 @@ import (
 	"github.com/semanode/sema/fsm/internal/logv1"
 )
 
-// fullMachine returns a machine with something in every field of a snapshot. Three of its five
-// tickets still stand: two in one line and one in another.
+// fullMachine returns a machine that sets every field of a snapshot without accounts or lock options.
+// Three of its five tickets remain: two in one queue and one in another.
 func fullMachine(tb testing.TB) *fsm.Machine {
 	m := withoutLines(tb)
 	var commands []fsm.Command
@@ -37,8 +37,8 @@ func fullMachine(tb testing.TB) *fsm.Machine {
 	return m
 }
 
-// withoutLines returns a machine with something in every field of a snapshot that is about holds
-// and clients.
+// withoutQueues returns a machine that sets the snapshot fields for holds and clients, but has no
+// tickets.
 func withoutLines(tb testing.TB) *fsm.Machine {
 	m := fsm.New()
 	expired := fsm.Command{Kind: fsm.Acquire, Name: "a", Owner: "y", Timeout: time.Second, Token: 1, Deadline: fsm.Time(10 * time.Second),
@@ -57,8 +57,7 @@ func withoutLines(tb testing.TB) *fsm.Machine {
 	return m
 }
 
-// snapshotFile returns a snapshot of the message, with the generated encoder and with a matching
-// header and trailer.
+// snapshotFile encodes the message with the generated encoder, and adds a matching header and trailer.
 func snapshotFile(t fataler, message *logv1.Snapshot) []byte {
 	return sealedSnapshot(marshal(t, &logv1.Snapshot{State: message.State, Semaphores: message.Semaphores, Clients: message.Clients, Tickets: message.Tickets}))
 }
@@ -75,15 +74,15 @@ func sealedBehind(header string, records []byte) []byte {
 	return append(file, trailer...)
 }
 
-// TestSnapshotFormat fails if the format changes: snapshots on disk must be readable as long as
-// their version is supported. Without lines, the bytes are those of versions that had no lines yet.
+// The snapshot format must not change, because snapshots on disk must stay readable as long as their
+// version is supported. Without queues, the bytes are those of the versions that predate queues.
 func TestSnapshotFormat(t *testing.T) {
 	golden(t, "testdata/snapshot-v1.golden", snapshotOf(t, withoutLines(t)))
 	golden(t, "testdata/snapshot-v1-lines.golden", snapshotOf(t, fullMachine(t)))
 }
 
-// TestEntryFormat does the same for log entries. Without waits, the bytes are those of versions
-// that had no waits yet.
+// The entry format must not change either. Without waits, the bytes are those of the versions that
+// predate waits.
 func TestEntryFormat(t *testing.T) {
 	second := acquire("ä/1", 2, 1000)
 	second.Token, second.Deadline = 300, 1<<40
@@ -107,7 +106,7 @@ func golden(t *testing.T, file string, got []byte) {
 	}
 }
 
-// Every flipped bit and every truncation is noticed, and changes nothing.
+// Every flipped bit and every truncation is detected, and leaves the machine unchanged.
 func TestDamagedSnapshot(t *testing.T) {
 	snapshot := snapshotOf(t, fullMachine(t))
 	m, _ := withHolds(t, 3)
@@ -144,7 +143,7 @@ func TestDamagedSnapshot(t *testing.T) {
 	}
 }
 
-// Snapshots with a valid checksum but an impossible content are refused.
+// Snapshots with a valid checksum but impossible content are rejected.
 func TestInvalidSnapshot(t *testing.T) {
 	for name, change := range map[string]func(*logv1.Snapshot){
 		"no state":               func(s *logv1.Snapshot) { s.State = nil },
@@ -192,7 +191,7 @@ func TestInvalidSnapshot(t *testing.T) {
 	}
 }
 
-// A snapshot of another version is refused because of its version, and not as damaged.
+// The error for a snapshot of another format version names that version.
 func TestSnapshotOfAnotherVersion(t *testing.T) {
 	valid := snapshotOf(t, fsm.New())
 	records := valid[12 : len(valid)-trailerSize]

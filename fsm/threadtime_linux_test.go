@@ -6,8 +6,7 @@ import (
 	"unsafe"
 )
 
-// threadTime returns the processor time of this thread. Other load of the machine does not affect
-// it.
+// threadTime returns the CPU time of this thread, which other load on the machine does not affect.
 func threadTime() time.Duration {
 	const threadClock = 3 // CLOCK_THREAD_CPUTIME_ID of clock_gettime(2)
 	var ts syscall.Timespec

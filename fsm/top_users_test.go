@@ -23,7 +23,7 @@ func TestUsers(t *testing.T) {
 	}
 	fill(t, m, 600, func(i int) fsm.Command {
 		switch i % 6 {
-		case 0, 1, 2: // each of another client
+		case 0, 1, 2: // requests without a client ID
 			return onAccount(by(acquire(fmt.Sprintf("bill/%d/%d", i%2, i), 0, 0), "biller"), "billing", 0)
 		case 3, 4:
 			return by(acquire(fmt.Sprintf("jöb-%d", i), 7, uint64(i+1)), "worker")
@@ -63,8 +63,8 @@ func TestUsers(t *testing.T) {
 	}
 }
 
-// TestUsersAmongMany finds everybody who uses a hundredth of the state among thousands of small
-// users, in any order, and reports their share to within half a percent of the whole.
+// Among thousands of small users, in any order, Users finds every user with 1% of the state and reports
+// its size to within 0.5% of the total.
 func TestUsersAmongMany(t *testing.T) {
 	const holds = 30_000
 	seed := time.Now().UnixNano()
@@ -111,7 +111,7 @@ func TestUsersAmongMany(t *testing.T) {
 	}
 }
 
-// A program that uses a new client id for each hold is found by the names of its holds.
+// A program that uses a new client ID for each hold is identified by the names of its holds.
 func TestUsersWithANewIdentityPerHold(t *testing.T) {
 	m := fsm.New()
 	fill(t, m, 6000, func(i int) fsm.Command {

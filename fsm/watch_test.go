@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// watcher knows what a machine holds from its changes alone.
+// watcher tracks a machine's state using only the changes that a Watch reports.
 type watcher struct {
 	m    *fsm.Machine
 	w    *fsm.Watch
@@ -27,10 +27,10 @@ func watch(m *fsm.Machine) *watcher {
 	return w
 }
 
-// readAll reads everything anew.
+// readAll replaces the tracked state with a full read.
 func (w *watcher) readAll() { w.told = everything(w.m) }
 
-// everything returns what is held and who waits, without what touches change.
+// everything returns all holders and waiters, without the fields that renewals change.
 func everything(m *fsm.Machine) map[string]sema.Semaphore {
 	all := map[string]sema.Semaphore{}
 	for last, more := "", true; more; {
@@ -50,7 +50,7 @@ func untouched(s sema.Semaphore) sema.Semaphore {
 	return s
 }
 
-// read reads what has changed, and returns the holds that ended.
+// read applies the pending changes and returns the holds that ended.
 func (w *watcher) read() []sema.EndedHold {
 	changes := w.w.Take()
 	if changes.Lost {
@@ -62,7 +62,7 @@ func (w *watcher) read() []sema.EndedHold {
 	return changes.Ended
 }
 
-// readNames reads names that were held before, or were not.
+// readNames updates the tracked state of names. wereHeld is true if they were held before the change.
 func (w *watcher) readNames(names []string, wereHeld bool) {
 	for len(names) > 0 {
 		read := w.m.Semaphores(names)
@@ -77,7 +77,7 @@ func (w *watcher) readNames(names []string, wereHeld bool) {
 	}
 }
 
-// differs returns how what the watcher knows differs from what the machine has, or "".
+// differs describes how the tracked state differs from the machine's, or returns "".
 func (w *watcher) differs() string {
 	if has := everything(w.m); !reflect.DeepEqual(w.told, has) {
 		return fmt.Sprintf("\ntold %+v\nhas  %+v", w.told, has)
@@ -85,8 +85,8 @@ func (w *watcher) differs() string {
 	return ""
 }
 
-// Whatever entries do, whoever reads the names that have changed knows the whole state, also after a snapshot was
-// restored.
+// A watcher that rereads the changed names has the complete state after any entries, and also after a
+// restore.
 func TestWatchMissesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := &replicas{
@@ -99,7 +99,7 @@ func TestWatchMissesNothing(t *testing.T) {
 			"rush":  r.growLine,
 			"serve": r.shrinkLine,
 			"share": r.share,
-			"restore": func(t *rapid.T) { // the state of the other one, which is the same
+			"restore": func(t *rapid.T) { // from the other machine, which has the same state
 				if err := r.machines[1].Restore(io.NopCloser(bytes.NewReader(r.snapshot(t, 0)))); err != nil {
 					t.Fatal(err)
 				}
@@ -118,7 +118,7 @@ func TestWatchMissesNothing(t *testing.T) {
 	})
 }
 
-// Touches, reads and refused polls are no changes.
+// Renewals, reads and rejected acquires are not changes.
 func TestWatchLeavesOutWhatChangesNothing(t *testing.T) {
 	m := fsm.New()
 	token := apply(t, m, entryOf(t, at(0), acquire("a", 1, 1)))[0].Info.Token
@@ -145,7 +145,8 @@ func TestWatchLeavesOutWhatChangesNothing(t *testing.T) {
 	}
 }
 
-// Holds that ran out or were ended by force are told as they were. Those that their holders gave back are not.
+// A watch reports expired and force-released holds with their last state. It does not report holds that
+// their holders released.
 func TestWatchTellsOfHoldsThatEnded(t *testing.T) {
 	m := fsm.New()
 	shared := &sema.Terms{Shared: true}
@@ -182,7 +183,7 @@ func TestWatchTellsOfHoldsThatEnded(t *testing.T) {
 	}
 }
 
-// Those in line whom only a later entry grants a hold are told of, too.
+// A watch also reports grants that were deferred to a later entry.
 func TestWatchWhenALineGoesOn(t *testing.T) {
 	m := fsm.NewWithEffects(1)
 	token := apply(t, m, entryOf(t, at(0), acquire("a", 1, 1)))[0].Info.Token
@@ -204,7 +205,7 @@ func TestWatchWhenALineGoesOn(t *testing.T) {
 	}
 }
 
-// A watch that nobody reads remembers no more than its bounds.
+// A watch that is not read stops buffering changes at its limit.
 func TestWatchIsBounded(t *testing.T) {
 	m := fsm.New()
 	w := m.Watch()
