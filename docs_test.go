@@ -103,7 +103,7 @@ var packageRow = regexp.MustCompile("(?m)^\\| ((?:`[a-z/]+`(?:, | ))+)(?:\\(root
 
 // In the package table of docs/architecture.md, each package is listed above the packages that it
 // imports.
-func TestImportsPointDown(t *testing.T) {
+func TestImportsFollowPackageOrder(t *testing.T) {
 	_, list, _ := strings.Cut(read(t, "docs/architecture.md"), "\n## Packages\n")
 	list, _, _ = strings.Cut(list, "\n## ")
 	const module = "github.com/semanode/sema"

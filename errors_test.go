@@ -40,7 +40,7 @@ func TestErrorsMatch(t *testing.T) {
 	}
 }
 
-func TestNotLeaderErrorSaysWhomToAsk(t *testing.T) {
+func TestNotLeaderErrorNamesLeader(t *testing.T) {
 	for want, leader := range map[string]sema.Leader{
 		"no leader is known": {},
 		"send the request to node n2 (grpc 10.0.0.2:7400)":     {ID: "n2", GRPCAddr: "10.0.0.2:7400"},

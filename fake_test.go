@@ -19,19 +19,19 @@ type script struct {
 	release func(ctx context.Context, nth int) error //
 	start   time.Time
 
-	mu    sync.Mutex
-	token uint64 // of the last acquire; tests may overwrite it
-	count map[string]int
-	lines []string
+	mu     sync.Mutex
+	token  uint64 // of the last acquire; tests may overwrite it
+	count  map[string]int
+	events []string
 }
 
 func newScript() *script { return &script{start: time.Now(), count: map[string]int{}} }
 
 // record logs an event with the time since the start, and returns how often that event has happened.
-func (s *script) note(what string) (nth int) {
+func (s *script) record(what string) (nth int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lines = append(s.lines, fmt.Sprintf("%v %s", time.Since(s.start), what))
+	s.events = append(s.events, fmt.Sprintf("%v %s", time.Since(s.start), what))
 	s.count[what]++
 	return s.count[what]
 }
@@ -41,13 +41,13 @@ func (s *script) expect(t *testing.T, want ...string) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if got := strings.Join(s.lines, "\n"); got != strings.Join(want, "\n") {
+	if got := strings.Join(s.events, "\n"); got != strings.Join(want, "\n") {
 		t.Errorf("it went\n\n%s\n\nand should have gone\n\n%s\n", got, strings.Join(want, "\n"))
 	}
 }
 
 func (s *script) Acquire(_ context.Context, name, owner string, timeout time.Duration) (sema.Info, error) {
-	nth := s.note("acquire")
+	nth := s.record("acquire")
 	info := sema.Info{Status: sema.Acquired}
 	var err error
 	if s.acquire != nil {
@@ -64,7 +64,7 @@ func (s *script) Acquire(_ context.Context, name, owner string, timeout time.Dur
 }
 
 func (s *script) Touch(ctx context.Context, name string) (sema.Info, error) {
-	nth := s.note("touch")
+	nth := s.record("touch")
 	s.mu.Lock()
 	info := sema.Info{Status: sema.Acquired, Name: name, Token: s.token}
 	s.mu.Unlock()
@@ -75,7 +75,7 @@ func (s *script) Touch(ctx context.Context, name string) (sema.Info, error) {
 }
 
 func (s *script) Release(ctx context.Context, name string) error {
-	nth := s.note("release")
+	nth := s.record("release")
 	if s.release == nil {
 		return nil
 	}

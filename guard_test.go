@@ -22,18 +22,18 @@ func state(ctx context.Context) (err, cause error, done bool) {
 
 // A renewal succeeds, but its response arrives after the local deadline. The work's context is already
 // canceled and must stay canceled.
-func TestLateTouchDoesNotReviveAHold(t *testing.T) {
+func TestLateRenewalDoesNotReviveLock(t *testing.T) {
 	for _, late := range []time.Duration{0, time.Nanosecond, time.Millisecond, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			svc := newScript()
 			svc.touch = func(context.Context, int) error { // ignores its context
-				time.Sleep(time.Until(svc.start.Add(goodFor + late))) // virtual
+				time.Sleep(time.Until(svc.start.Add(validFor + late))) // virtual
 				return nil
 			}
 			_, err := sema.Isolate(t.Context(), svc, "job", "me", func(ctx context.Context, _ sema.Info) (int, error) {
 				<-ctx.Done()
-				if lost := time.Since(svc.start); lost != goodFor {
-					t.Errorf("late by %v: told after %v, want %v", late, lost, goodFor)
+				if lost := time.Since(svc.start); lost != validFor {
+					t.Errorf("late by %v: told after %v, want %v", late, lost, validFor)
 				}
 				for range 3 {
 					time.Sleep(late) // virtual: lets the response arrive
@@ -57,8 +57,8 @@ func TestLateTouchDoesNotReviveAHold(t *testing.T) {
 // The work wakes up at the instant at which its lock is lost, as can happen after the process was
 // suspended. The work and Isolate's timers then run in random order, so the test is repeated. The
 // context must report the loss every time.
-func TestContextReportsTheLossBeforeAnyTimerRan(t *testing.T) {
-	for _, ask := range []struct {
+func TestContextReportsLossBeforeTimersFire(t *testing.T) {
+	for _, tc := range []struct {
 		what string
 		lost func(ctx context.Context) bool
 	}{
@@ -72,19 +72,19 @@ func TestContextReportsTheLossBeforeAnyTimerRan(t *testing.T) {
 			}
 		}},
 	} {
-		t.Run(ask.what, func(t *testing.T) {
+		t.Run(tc.what, func(t *testing.T) {
 			for range 500 {
 				synctest.Test(t, func(t *testing.T) {
 					svc := newScript()
 					svc.touch = func(ctx context.Context, _ int) error { return unanswered(ctx) }
 					var wake *time.Timer
 					svc.acquire = func(int) (sema.Info, error) {
-						wake = time.NewTimer(goodFor) // created before Isolate's timers
+						wake = time.NewTimer(validFor) // created before Isolate's timers
 						return sema.Info{Status: sema.Acquired}, nil
 					}
 					_, err := sema.Isolate(t.Context(), svc, "job", "me", func(ctx context.Context, _ sema.Info) (int, error) {
 						<-wake.C
-						if !ask.lost(ctx) {
+						if !tc.lost(ctx) {
 							t.Error("it was told that the hold stands")
 						}
 						return 0, nil

@@ -14,18 +14,18 @@ import (
 
 // queueScript is a script that also implements [sema.Waiter]. Its wait function determines how long an
 // acquire waits and which queue positions it reports.
-type lineScript struct {
+type queueScript struct {
 	*script
-	wait func(ctx context.Context, nth int, told func(sema.Place)) error
+	wait func(ctx context.Context, nth int, notify func(sema.Place)) error
 }
 
-func newLineScript(wait func(ctx context.Context, nth int, told func(sema.Place)) error) lineScript {
-	return lineScript{newScript(), wait}
+func newQueueScript(wait func(ctx context.Context, nth int, notify func(sema.Place)) error) queueScript {
+	return queueScript{newScript(), wait}
 }
 
-func (s lineScript) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, told func(sema.Place)) (sema.Info, error) {
-	nth := s.note("wait")
-	if err := s.wait(ctx, nth, told); err != nil {
+func (s queueScript) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, notify func(sema.Place)) (sema.Info, error) {
+	nth := s.record("wait")
+	if err := s.wait(ctx, nth, notify); err != nil {
 		return sema.Info{}, err
 	}
 	s.mu.Lock()
@@ -56,20 +56,20 @@ func place(nth int) sema.Place {
 
 // notifying returns options whose Notify records each line as an event.
 func notifying(s *script) sema.IsolateOptions {
-	return sema.IsolateOptions{Notify: func(line string) { s.note("told: " + line) }}
+	return sema.IsolateOptions{Notify: func(line string) { s.record("told: " + line) }}
 }
 
 // These tests run in synctest bubbles, which fail if a goroutine leaks.
 
-func TestIsolateWaitsInLineAndTellsHowItGoes(t *testing.T) {
+func TestIsolateReportsQueuePosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		svc := newLineScript(func(ctx context.Context, _ int, told func(sema.Place)) error {
+		svc := newQueueScript(func(ctx context.Context, _ int, notify func(sema.Place)) error {
 			_ = sleep(ctx, time.Second)
-			told(place(3))
+			notify(place(3))
 			_ = sleep(ctx, time.Second)
-			told(place(2)) // reported at the next interval
+			notify(place(2)) // reported at the next interval
 			_ = sleep(ctx, 30*time.Second)
-			told(place(1))
+			notify(place(1))
 			return sleep(ctx, 18*time.Second)
 		})
 		result, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, time.Second), notifying(svc.script))
@@ -82,9 +82,9 @@ func TestIsolateWaitsInLineAndTellsHowItGoes(t *testing.T) {
 	})
 }
 
-func TestIsolateTellsAsOftenAsItIsAskedTo(t *testing.T) {
+func TestIsolateNotifiesAtConfiguredInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		svc := newLineScript(grantAfter(3500 * time.Millisecond)) // reports no queue position
+		svc := newQueueScript(grantAfter(3500 * time.Millisecond)) // reports no queue position
 		opts := notifying(svc.script)
 		opts.SleepBetweenAttempts = time.Second
 		if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), opts); err != nil {
@@ -95,16 +95,16 @@ func TestIsolateTellsAsOftenAsItIsAskedTo(t *testing.T) {
 	})
 }
 
-func TestIsolateWithoutALineToWaitInPolls(t *testing.T) {
-	for what, hide := range map[string]func(lineScript) sema.Service{
-		"a plain service":                func(s lineScript) sema.Service { return struct{ sema.Service }{s} },
-		"one whose fork cannot wait":     func(s lineScript) sema.Service { return forker{s, s.script} },
-		"one whose fork is plain itself": func(s lineScript) sema.Service { return forker{nil, s.script} },
+func TestIsolatePollsIfServiceCannotWait(t *testing.T) {
+	for what, hide := range map[string]func(queueScript) sema.Service{
+		"a plain service":                func(s queueScript) sema.Service { return struct{ sema.Service }{s} },
+		"one whose fork cannot wait":     func(s queueScript) sema.Service { return forker{s, s.script} },
+		"one whose fork is plain itself": func(s queueScript) sema.Service { return forker{nil, s.script} },
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				svc := newLineScript(nil)
-				svc.acquire = answers(sema.OwnedBySomeoneElse, sema.OwnedBySomeoneElse, sema.Acquired)
+				svc := newQueueScript(nil)
+				svc.acquire = responses(sema.OwnedBySomeoneElse, sema.OwnedBySomeoneElse, sema.Acquired)
 				if _, err := sema.Isolate(t.Context(), hide(svc), "job", "me", workFor(svc.script, 0), sema.IsolateOptions{}); err != nil {
 					t.Error(err)
 				}
@@ -116,7 +116,7 @@ func TestIsolateWithoutALineToWaitInPolls(t *testing.T) {
 
 func TestIsolateWaitsWithItsOwnFork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fork := newLineScript(grantAfter(0))
+		fork := newQueueScript(grantAfter(0))
 		if _, err := sema.Isolate(t.Context(), forker{fork: fork}, "job", "me", workFor(fork.script, 0), sema.IsolateOptions{}); err != nil {
 			t.Error(err)
 		}
@@ -126,9 +126,9 @@ func TestIsolateWaitsWithItsOwnFork(t *testing.T) {
 
 // A wait does not report when the lock was granted. The grant may have happened immediately, so the
 // local deadline counts from the start of the wait.
-func TestIsolateCountsFromBeforeTheWait(t *testing.T) {
+func TestIsolateDeadlineCountsFromStartOfWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		svc := newLineScript(grantAfter(4 * time.Second))
+		svc := newQueueScript(grantAfter(4 * time.Second))
 		svc.touch = func(ctx context.Context, _ int) error { return unanswered(ctx) }
 		_, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, time.Hour), sema.IsolateOptions{})
 		if !errors.Is(err, sema.ErrLost) {
@@ -140,7 +140,7 @@ func TestIsolateCountsFromBeforeTheWait(t *testing.T) {
 
 // After a long wait, the local deadline is near or past. Isolate therefore renews the lock before the
 // work starts, and counts from that renewal.
-func TestIsolateTouchesAHoldThatWasWaitedForLong(t *testing.T) {
+func TestIsolateRenewsAfterLongWait(t *testing.T) {
 	for _, tc := range []struct {
 		what  string
 		waits time.Duration
@@ -169,7 +169,7 @@ func TestIsolateTouchesAHoldThatWasWaitedForLong(t *testing.T) {
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				svc := newLineScript(grantAfter(tc.waits))
+				svc := newQueueScript(grantAfter(tc.waits))
 				svc.touch = tc.touch
 				opts := notifying(svc.script)
 				opts.SleepBetweenAttempts = 24 * time.Hour // no progress messages
@@ -182,7 +182,7 @@ func TestIsolateTouchesAHoldThatWasWaitedForLong(t *testing.T) {
 
 // If the renewal after a slow acquire fails and the local deadline has passed, the lock may already be
 // lost. Isolate releases it and does not start the work.
-func TestIsolateDoesNotWorkUnderAHoldOfUnknownAge(t *testing.T) {
+func TestIsolateSkipsWorkIfLockMayHaveExpired(t *testing.T) {
 	for _, tc := range []struct {
 		what    string
 		release error
@@ -195,7 +195,7 @@ func TestIsolateDoesNotWorkUnderAHoldOfUnknownAge(t *testing.T) {
 		for _, how := range []string{"wait", "acquire"} {
 			t.Run(how+" "+tc.what, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					svc := newLineScript(grantAfter(time.Hour))
+					svc := newQueueScript(grantAfter(time.Hour))
 					svc.acquire = func(int) (sema.Info, error) {
 						time.Sleep(time.Hour) // virtual: there is no leader for an hour
 						return sema.Info{Status: sema.Acquired}, nil
@@ -222,9 +222,9 @@ func TestIsolateDoesNotWorkUnderAHoldOfUnknownAge(t *testing.T) {
 	}
 }
 
-func TestIsolateLeavesTheLineWithItsContext(t *testing.T) {
+func TestIsolateLeavesQueueOnCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		svc := newLineScript(grantAfter(time.Hour))
+		svc := newQueueScript(grantAfter(time.Hour))
 		why := errors.New("no longer wanted")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		time.AfterFunc(20*time.Second, func() { cancel(why) })
@@ -239,10 +239,10 @@ func TestIsolateLeavesTheLineWithItsContext(t *testing.T) {
 	})
 }
 
-func TestIsolatePassesOnWhyAWaitFailed(t *testing.T) {
+func TestIsolateReturnsWaitError(t *testing.T) {
 	for _, failure := range []error{errors.New("disk on fire"), sema.ErrNoLeader, &sema.OutcomeUnknownError{Cause: context.DeadlineExceeded}} {
 		synctest.Test(t, func(t *testing.T) {
-			svc := newLineScript(func(context.Context, int, func(sema.Place)) error { return failure })
+			svc := newQueueScript(func(context.Context, int, func(sema.Place)) error { return failure })
 			_, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), sema.IsolateOptions{})
 			if !errors.Is(err, failure) || !strings.Contains(err.Error(), `waiting for "job"`) {
 				t.Errorf("got %v, want %v and what it kept waiting", err, failure)
@@ -252,9 +252,9 @@ func TestIsolatePassesOnWhyAWaitFailed(t *testing.T) {
 	}
 }
 
-func TestIsolateReleasesAfterAPanicUnderAHoldThatWasWaitedFor(t *testing.T) {
+func TestIsolateReleasesQueuedGrantAfterPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		svc := newLineScript(grantAfter(time.Second))
+		svc := newQueueScript(grantAfter(time.Second))
 		func() {
 			defer func() {
 				if r := recover(); r != "as it happens" {
@@ -269,10 +269,10 @@ func TestIsolateReleasesAfterAPanicUnderAHoldThatWasWaitedFor(t *testing.T) {
 
 // Notify runs on the goroutine that called Isolate, so its panic reaches that caller. Isolate must
 // still leave the queue or release the lock.
-func TestIsolateLeavesTheLineIfNotifyPanics(t *testing.T) {
+func TestIsolateLeavesQueueIfNotifyPanics(t *testing.T) {
 	for _, tc := range []struct {
 		what string
-		wait func(ctx context.Context, nth int, told func(sema.Place)) error
+		wait func(ctx context.Context, nth int, notify func(sema.Place)) error
 		want []string
 	}{
 		{"while it waits", grantAfter(time.Hour), []string{"0s wait"}},
@@ -283,7 +283,7 @@ func TestIsolateLeavesTheLineIfNotifyPanics(t *testing.T) {
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				svc := newLineScript(tc.wait)
+				svc := newQueueScript(tc.wait)
 				func() {
 					defer func() {
 						if r := recover(); r != "enough" {
@@ -301,23 +301,23 @@ func TestIsolateLeavesTheLineIfNotifyPanics(t *testing.T) {
 // Isolate must not block a Waiter that reports positions faster than Notify handles them.
 func TestIsolateDoesNotBlockTheWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		told := []string{}
-		svc := newLineScript(func(_ context.Context, _ int, tell func(sema.Place)) error {
+		positions := []string{}
+		svc := newQueueScript(func(_ context.Context, _ int, notify func(sema.Place)) error {
 			for nth := 1000; nth > 0; nth-- {
-				tell(place(nth))
+				notify(place(nth))
 			}
 			time.Sleep(16 * time.Second) // virtual
 			return nil
 		})
 		busy := func(line string) {
-			told = append(told, line[strings.LastIndex(line, " ")+1:])
+			positions = append(positions, line[strings.LastIndex(line, " ")+1:])
 			time.Sleep(5 * time.Second) // virtual: Notify is slow
 		}
 		if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), sema.IsolateOptions{Notify: busy}); err != nil {
 			t.Error(err)
 		}
-		if len(told) != 2 || told[1] != "1" {
-			t.Errorf("told of places %q, want one at once and the latest after 15s", told)
+		if len(positions) != 2 || positions[1] != "1" {
+			t.Errorf("told of places %q, want one at once and the latest after 15s", positions)
 		}
 		svc.expect(t, "0s wait", "20s touch", "20s work", "20s release")
 	})

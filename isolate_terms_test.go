@@ -12,21 +12,21 @@ import (
 )
 
 // sharer is a [sema.Sharer] that can undo an acquire, as the Services of this module can.
-type sharer struct{ lineScript }
+type sharer struct{ queueScript }
 
 func (s sharer) WithTerms(terms sema.Terms) sema.Service {
-	s.note(fmt.Sprintf("with %+v", terms))
+	s.record(fmt.Sprintf("with %+v", terms))
 	return s
 }
 
 func (s sharer) Undo(context.Context, string) error {
-	s.note("undo")
+	s.record("undo")
 	return nil
 }
 
-func TestIsolateOnTerms(t *testing.T) {
+func TestIsolatePassesLockOptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		svc := sharer{newLineScript(grantAfter(0))}
+		svc := sharer{newQueueScript(grantAfter(0))}
 		opts := sema.IsolateOptions{Permits: 8, Weight: 3, AtLeast: time.Minute}
 		if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), opts); err != nil {
 			t.Error(err)
@@ -47,9 +47,9 @@ func TestIsolateNeedsASharerForTerms(t *testing.T) {
 }
 
 // A release would block other clients for the minimum hold time, although no work was done.
-func TestIsolateUndoesAHoldWithoutWork(t *testing.T) {
+func TestIsolateUndoesLockIfWorkNeverRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		svc := sharer{newLineScript(grantAfter(time.Hour))}
+		svc := sharer{newQueueScript(grantAfter(time.Hour))}
 		svc.touch = func(context.Context, int) error { return sema.ErrNoLeader }
 		if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), sema.IsolateOptions{AtLeast: time.Minute, SleepBetweenAttempts: 2 * time.Hour}); !errors.Is(err, sema.ErrNoLeader) {
 			t.Errorf("got %v", err)
@@ -57,7 +57,7 @@ func TestIsolateUndoesAHoldWithoutWork(t *testing.T) {
 		svc.mu.Lock()
 		defer svc.mu.Unlock()
 		if svc.count["undo"] != 1 || svc.count["release"] != 0 || svc.count["work"] != 0 {
-			t.Errorf("it went %q", svc.lines)
+			t.Errorf("it went %q", svc.events)
 		}
 	})
 }
@@ -68,7 +68,7 @@ func TestIsolateUndoesGrantThatCannotBeUsed(t *testing.T) {
 	t.Run("canceled with the grant", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
-			svc := sharer{newLineScript(func(context.Context, int, func(sema.Place)) error { cancel(); return nil })}
+			svc := sharer{newQueueScript(func(context.Context, int, func(sema.Place)) error { cancel(); return nil })}
 			if _, err := sema.Isolate(ctx, svc, "job", "me", workFor(svc.script, 0), opts); !errors.Is(err, context.Canceled) {
 				t.Errorf("got %v, want context.Canceled", err)
 			}
@@ -77,7 +77,7 @@ func TestIsolateUndoesGrantThatCannotBeUsed(t *testing.T) {
 	})
 	t.Run("first renewal confirmed too late", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			svc := sharer{newLineScript(grantAfter(time.Minute))}
+			svc := sharer{newQueueScript(grantAfter(time.Minute))}
 			svc.touch = func(context.Context, int) error { time.Sleep(sema.DefaultTimeout); return nil }
 			if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), opts); !errors.Is(err, sema.ErrLost) {
 				t.Errorf("got %v, want ErrLost", err)
@@ -88,7 +88,7 @@ func TestIsolateUndoesGrantThatCannotBeUsed(t *testing.T) {
 	t.Run("canceled during the work", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
-			svc := sharer{newLineScript(grantAfter(0))}
+			svc := sharer{newQueueScript(grantAfter(0))}
 			_, _ = sema.Isolate(ctx, svc, "job", "me", func(context.Context, sema.Info) (int, error) { cancel(); return 0, ctx.Err() }, opts)
 			svc.expect(t, terms, "0s wait", "0s release")
 		})

@@ -15,9 +15,9 @@ import (
 
 // validFor is how long a client relies on a lock with the default TTL: 30 s minus the drift margin of
 // 1% and 10 ms.
-const goodFor = 30*time.Second - 310*time.Millisecond
+const validFor = 30*time.Second - 310*time.Millisecond
 
-func answers(statuses ...sema.Status) func(int) (sema.Info, error) {
+func responses(statuses ...sema.Status) func(int) (sema.Info, error) {
 	return func(nth int) (sema.Info, error) {
 		return sema.Info{Status: statuses[nth-1], Owner: "worker-7", UpdatedAt: time.Now(), CreatedAt: time.Now(), ExpiresAt: time.Now()}, nil
 	}
@@ -27,26 +27,26 @@ func answers(statuses ...sema.Status) func(int) (sema.Info, error) {
 // first.
 func workFor(s *script, d time.Duration) func(context.Context, sema.Info) (string, error) {
 	return func(ctx context.Context, hold sema.Info) (string, error) {
-		s.note("work")
+		s.record("work")
 		end := time.NewTimer(d)
 		defer end.Stop()
 		select {
 		case <-end.C:
 		case <-ctx.Done():
-			s.note("stop: " + context.Cause(ctx).Error())
+			s.record("stop: " + context.Cause(ctx).Error())
 		}
 		return fmt.Sprint("done under token ", hold.Token), nil
 	}
 }
 
-func TestIsolateTriesUntilItIsAcquired(t *testing.T) {
+func TestIsolateRetriesUntilAcquired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
-		svc.acquire = answers(sema.ForcedReleased, sema.ReleasedInTheMeanTime, sema.OwnedBySomeoneElse, sema.OwnedBySomeoneElse,
+		svc.acquire = responses(sema.ForcedReleased, sema.ReleasedInTheMeanTime, sema.OwnedBySomeoneElse, sema.OwnedBySomeoneElse,
 			sema.ReleasedInTheMeanTime, sema.ForcedReleased, sema.Acquired)
-		var told []string
+		var notified []string
 		result, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc, time.Second),
-			sema.IsolateOptions{Notify: func(line string) { told = append(told, line) }})
+			sema.IsolateOptions{Notify: func(line string) { notified = append(notified, line) }})
 		if err != nil || result != "done under token 7" {
 			t.Errorf("got %q, %v", result, err)
 		}
@@ -55,21 +55,21 @@ func TestIsolateTriesUntilItIsAcquired(t *testing.T) {
 			"15s acquire",                               // 15 s after OwnedBySomeoneElse
 			"30s acquire", "30s acquire", "30s acquire", //
 			"30s work", "31s release")
-		if len(told) != 6 {
-			t.Fatalf("told %d times, want once for each that was not acquired: %q", len(told), told)
+		if len(notified) != 6 {
+			t.Fatalf("told %d times, want once for each that was not acquired: %q", len(notified), notified)
 		}
 		for i, want := range []string{"from worker-7, which last renewed", "released during the request", "held by worker-7", "retrying in 15s"} {
-			if line := told[min(i, 3)]; !strings.Contains(line, want) || !strings.Contains(line, `"job"`) || strings.Contains(line, "\n") {
+			if line := notified[min(i, 3)]; !strings.Contains(line, want) || !strings.Contains(line, `"job"`) || strings.Contains(line, "\n") {
 				t.Errorf("told %q, want one line with the name and %q", line, want)
 			}
 		}
 	})
 }
 
-func TestIsolateSleepsAsLongAsItIsToldTo(t *testing.T) {
+func TestIsolateRetriesAtConfiguredInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
-		svc.acquire = answers(sema.OwnedBySomeoneElse, sema.OwnedBySomeoneElse, sema.Acquired)
+		svc.acquire = responses(sema.OwnedBySomeoneElse, sema.OwnedBySomeoneElse, sema.Acquired)
 		_, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc, 0), sema.IsolateOptions{SleepBetweenAttempts: 40 * time.Millisecond})
 		if err != nil {
 			t.Error(err)
@@ -78,7 +78,7 @@ func TestIsolateSleepsAsLongAsItIsToldTo(t *testing.T) {
 	})
 }
 
-func TestIsolateTouchesThreeTimesPerTimeout(t *testing.T) {
+func TestIsolateRenewsThreeTimesPerTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
 		if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc, 65*time.Second), sema.IsolateOptions{}); err != nil {
@@ -90,7 +90,7 @@ func TestIsolateTouchesThreeTimesPerTimeout(t *testing.T) {
 
 // The response to a renewal can be slow, for example during an election. The TTL keeps running
 // meanwhile, so the next renewal is sent early.
-func TestIsolateTouchesSoonAfterASlowAnswer(t *testing.T) {
+func TestIsolateRenewsEarlyAfterSlowResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
 		svc.touch = func(_ context.Context, nth int) error {
@@ -106,7 +106,7 @@ func TestIsolateTouchesSoonAfterASlowAnswer(t *testing.T) {
 	})
 }
 
-func TestIsolateTellsWorkThatTheHoldIsGone(t *testing.T) {
+func TestIsolateCancelsWorkWhenLockIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
 		svc.touch = func(_ context.Context, nth int) error {
@@ -129,14 +129,14 @@ func unanswered(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func TestIsolateGivesUpASilentServiceInTime(t *testing.T) {
+func TestIsolateCancelsWorkIfServiceIsUnresponsive(t *testing.T) {
 	for _, tc := range []struct {
 		what     string
 		answered int // number of renewals that get a response
 		lost     time.Duration
 	}{
-		{"never touched", 0, goodFor},
-		{"touched twice", 2, 20*time.Second + goodFor},
+		{"never touched", 0, validFor},
+		{"touched twice", 2, 20*time.Second + validFor},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -164,7 +164,7 @@ func TestIsolateGivesUpASilentServiceInTime(t *testing.T) {
 	}
 }
 
-func TestIsolateCountsFromBeforeTheAcquireWasSent(t *testing.T) {
+func TestIsolateDeadlineCountsFromRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
 		svc.acquire = func(int) (sema.Info, error) {
@@ -180,7 +180,7 @@ func TestIsolateCountsFromBeforeTheAcquireWasSent(t *testing.T) {
 	})
 }
 
-func TestIsolateRefreshesAHoldThatTookLong(t *testing.T) {
+func TestIsolateRenewsAfterSlowAcquire(t *testing.T) {
 	slow := func(int) (sema.Info, error) {
 		time.Sleep(25 * time.Second) // virtual: waiting for a leader
 		return sema.Info{Status: sema.Acquired}, nil
@@ -216,17 +216,17 @@ func TestIsolateRefreshesAHoldThatTookLong(t *testing.T) {
 	}
 }
 
-func TestIsolateLateAnswerNeverRevivesALostHold(t *testing.T) {
+func TestIsolateStopsRenewingAfterLateResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
 		svc.touch = func(context.Context, int) error {
 			time.Sleep(25 * time.Second) // virtual: ignores its context and responds at 35 s
-			svc.note("answer")
+			svc.record("answer")
 			return nil
 		}
 		_, err := sema.Isolate(t.Context(), svc, "job", "me", func(ctx context.Context, _ sema.Info) (int, error) {
 			<-ctx.Done()
-			svc.note("stop: " + context.Cause(ctx).Error())
+			svc.record("stop: " + context.Cause(ctx).Error())
 			time.Sleep(time.Minute) // virtual: keeps running after the cancellation
 			return 0, nil
 		}, sema.IsolateOptions{})
@@ -237,7 +237,7 @@ func TestIsolateLateAnswerNeverRevivesALostHold(t *testing.T) {
 	})
 }
 
-func TestIsolateTriesToTouchUntilTheLastMoment(t *testing.T) {
+func TestIsolateRetriesRenewalUntilDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
 		svc.touch = func(_ context.Context, nth int) error {
@@ -257,15 +257,15 @@ func TestIsolateTriesToTouchUntilTheLastMoment(t *testing.T) {
 
 // The work's context is canceled exactly at the local deadline, whatever the renewals return and
 // however long they take.
-func TestIsolateEndsTheContextAtTheDeadline(t *testing.T) {
+func TestIsolateCancelsWorkExactlyAtDeadline(t *testing.T) {
 	for seed := range uint64(300) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				random := rand.New(rand.NewPCG(seed, 0))
 				timeout := sema.MinTimeout + time.Duration(random.Int64N(int64(time.Minute)))
-				good := timeout - sema.DriftMargin(timeout)
+				valid := timeout - sema.DriftMargin(timeout)
 				svc := newScript()
-				deadline := svc.start.Add(good) // as of the last successful renewal
+				deadline := svc.start.Add(valid) // as of the last successful renewal
 				svc.touch = func(ctx context.Context, _ int) error {
 					sent := time.Now()
 					time.Sleep(time.Duration(random.Int64N(int64(timeout / 2)))) // virtual; may overrun ctx
@@ -273,7 +273,7 @@ func TestIsolateEndsTheContextAtTheDeadline(t *testing.T) {
 					case random.IntN(3) == 0:
 						return sema.ErrOverloaded
 					case time.Now().Before(deadline):
-						deadline = sent.Add(good)
+						deadline = sent.Add(valid)
 					}
 					return nil
 				}
@@ -307,7 +307,7 @@ func TestIsolateReleasesAfterAPanic(t *testing.T) {
 	})
 }
 
-func TestIsolateReleasesAfterItsContextEnded(t *testing.T) {
+func TestIsolateReleasesAfterContextIsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
 		svc.release = func(ctx context.Context, _ int) error {
@@ -321,7 +321,7 @@ func TestIsolateReleasesAfterItsContextEnded(t *testing.T) {
 		defer cancel()
 		_, err := sema.Isolate(ctx, svc, "job", "me", func(ctx context.Context, _ sema.Info) (int, error) {
 			<-ctx.Done()
-			svc.note("stop: " + context.Cause(ctx).Error())
+			svc.record("stop: " + context.Cause(ctx).Error())
 			time.Sleep(8 * time.Second) // virtual: slow to stop, and the lock is renewed until then
 			return 0, ctx.Err()
 		}, sema.IsolateOptions{})
@@ -332,7 +332,7 @@ func TestIsolateReleasesAfterItsContextEnded(t *testing.T) {
 	})
 }
 
-func TestIsolateStopsWaitingWithItsContext(t *testing.T) {
+func TestIsolateStopsRetryingOnCancel(t *testing.T) {
 	for _, status := range []sema.Status{sema.OwnedBySomeoneElse, sema.ForcedReleased, sema.ReleasedInTheMeanTime} {
 		t.Run(status.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -360,7 +360,7 @@ func TestIsolateStopsWaitingWithItsContext(t *testing.T) {
 
 // If the caller's deadline passes while another client holds the lock, the error names that holder,
 // whatever Isolate was doing at the time.
-func TestIsolateNamesWhoHeldUntilTheDeadline(t *testing.T) {
+func TestIsolateDeadlineErrorNamesHolder(t *testing.T) {
 	held := func(int) (sema.Info, error) {
 		return sema.Info{Status: sema.OwnedBySomeoneElse, Owner: "worker-7"}, nil
 	}
@@ -392,8 +392,8 @@ func TestIsolateNamesWhoHeldUntilTheDeadline(t *testing.T) {
 			return s
 		}, 15 * time.Second},
 		{"in line", func(_ context.Context, s *script) sema.Service {
-			return lineScript{s, func(ctx context.Context, _ int, told func(sema.Place)) error {
-				told(sema.Place{Position: 3, Holder: sema.Info{Owner: "worker-7"}})
+			return queueScript{s, func(ctx context.Context, _ int, notify func(sema.Place)) error {
+				notify(sema.Place{Position: 3, Holder: sema.Info{Owner: "worker-7"}})
 				<-ctx.Done()
 				return ctx.Err()
 			}}
@@ -405,8 +405,8 @@ func TestIsolateNamesWhoHeldUntilTheDeadline(t *testing.T) {
 				defer cancel()
 				svc := tc.svc(ctx, newScript())
 				_, err := sema.Isolate(ctx, svc, "job", "me", workFor(newScript(), 0), sema.IsolateOptions{SleepBetweenAttempts: tc.sleep})
-				var who *sema.HeldError
-				if !errors.As(err, &who) || who.Info.Owner != "worker-7" || who.Info.Name != "job" || !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, sema.ErrOutcomeUnknown) {
+				var heldErr *sema.HeldError
+				if !errors.As(err, &heldErr) || heldErr.Info.Owner != "worker-7" || heldErr.Info.Name != "job" || !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, sema.ErrOutcomeUnknown) {
 					t.Errorf("got %v, want it held by worker-7 until the deadline", err)
 				}
 			})
@@ -447,7 +447,7 @@ func TestIsolateErrors(t *testing.T) {
 		prepare  func(*script)
 		want     []error
 		wantNot  []error
-		told     string
+		notified string
 		released int
 	}{
 		{"work's own error", func(*script) {}, []error{own}, []error{sema.ErrLost}, "", 1},
@@ -460,14 +460,14 @@ func TestIsolateErrors(t *testing.T) {
 		{"acquire failed", func(s *script) {
 			s.acquire = func(int) (sema.Info, error) { return sema.Info{}, sema.ErrNoLeader }
 		}, []error{sema.ErrNoLeader}, []error{own}, "", 0},
-		{"a status from the future", func(s *script) { s.acquire = answers(sema.Status(9)) }, nil, []error{own}, "", 0},
+		{"a status from the future", func(s *script) { s.acquire = responses(sema.Status(9)) }, nil, []error{own}, "", 0},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			svc := newScript()
 			tc.prepare(svc)
-			told := ""
+			notified := ""
 			_, err := sema.Isolate(t.Context(), svc, "job", "me", func(context.Context, sema.Info) (int, error) { return 0, own },
-				sema.IsolateOptions{Notify: func(line string) { told += line }})
+				sema.IsolateOptions{Notify: func(line string) { notified += line }})
 			if err == nil {
 				t.Fatal("no error")
 			}
@@ -481,30 +481,30 @@ func TestIsolateErrors(t *testing.T) {
 					t.Errorf("%v matches %v", err, not)
 				}
 			}
-			if !strings.Contains(told, tc.told) || svc.count["release"] != tc.released {
-				t.Errorf("told %q, released %d times", told, svc.count["release"])
+			if !strings.Contains(notified, tc.notified) || svc.count["release"] != tc.released {
+				t.Errorf("told %q, released %d times", notified, svc.count["release"])
 			}
 		})
 	}
 }
 
 // A release error may have several lines, but Notify receives a single line.
-func TestIsolateTellsOneLineOfAnErrorThatHasMore(t *testing.T) {
+func TestIsolateFlattensMultilineReleaseError(t *testing.T) {
 	svc := newScript()
 	svc.release = func(context.Context, int) error { return errors.Join(sema.ErrNoLeader, sema.ErrOverloaded) }
-	told := ""
-	if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc, 0), sema.IsolateOptions{Notify: func(line string) { told += line }}); err != nil {
+	notified := ""
+	if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc, 0), sema.IsolateOptions{Notify: func(line string) { notified += line }}); err != nil {
 		t.Error(err)
 	}
-	if strings.Contains(told, "\n") || !strings.Contains(told, sema.ErrNoLeader.Error()) || !strings.Contains(told, sema.ErrOverloaded.Error()) {
-		t.Errorf("told %q", told)
+	if strings.Contains(notified, "\n") || !strings.Contains(notified, sema.ErrNoLeader.Error()) || !strings.Contains(notified, sema.ErrOverloaded.Error()) {
+		t.Errorf("told %q", notified)
 	}
 }
 
-func TestIsolateChecksBeforeItSends(t *testing.T) {
+func TestIsolateValidatesBeforeSending(t *testing.T) {
 	svc := newScript()
 	_, err := sema.Isolate(t.Context(), svc, "", "\n", workFor(svc, 0), sema.IsolateOptions{Timeout: time.Millisecond, SleepBetweenAttempts: -1})
-	if faults := invalid(err); len(faults) != 4 {
+	if errs := invalid(err); len(errs) != 4 {
 		t.Errorf("got %v, want four faults", err)
 	}
 	svc.expect(t)
@@ -519,7 +519,7 @@ type forker struct {
 
 func (f forker) Fork() sema.Service { return f.fork }
 
-func TestIsolateKeepsItsHoldToItself(t *testing.T) {
+func TestIsolateUsesFork(t *testing.T) {
 	fork := newScript()
 	if _, err := sema.Isolate(t.Context(), forker{fork: fork}, "job", "me", workFor(fork, 0), sema.IsolateOptions{}); err != nil {
 		t.Error(err)
@@ -531,7 +531,7 @@ func TestIsolateKeepsItsHoldToItself(t *testing.T) {
 
 // A Service keeps at most one hold per name. If the name is acquired again through the same Service,
 // Touch renews the new hold instead of the work's. Isolate must detect that from the token.
-func TestIsolateNoticesThatItsHoldWasReplaced(t *testing.T) {
+func TestIsolateDetectsReplacedHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newScript()
 		work := func(ctx context.Context, hold sema.Info) (int, error) {

@@ -11,10 +11,10 @@ import (
 	"github.com/semanode/sema"
 )
 
-func TestTermsAreChecked(t *testing.T) {
+func TestTermsValidate(t *testing.T) {
 	for _, tc := range []struct {
-		terms  sema.Terms
-		faults []string // fields
+		terms sema.Terms
+		errs  []string // fields
 	}{
 		{sema.Terms{}, nil},
 		{sema.Terms{Permits: 1, Weight: 1}, nil},
@@ -30,10 +30,10 @@ func TestTermsAreChecked(t *testing.T) {
 		{sema.Terms{AtLeast: sema.MaxTimeout + 1}, []string{"at least"}},
 	} {
 		err := tc.terms.Validate()
-		if errors.Is(err, sema.ErrInvalid) != (len(tc.faults) > 0) || err != nil && strings.Count(err.Error(), "\n")+1 != len(tc.faults) {
-			t.Errorf("%+v: %v, want the faults %q", tc.terms, err, tc.faults)
+		if errors.Is(err, sema.ErrInvalid) != (len(tc.errs) > 0) || err != nil && strings.Count(err.Error(), "\n")+1 != len(tc.errs) {
+			t.Errorf("%+v: %v, want the faults %q", tc.terms, err, tc.errs)
 		}
-		for _, field := range tc.faults {
+		for _, field := range tc.errs {
 			if !strings.Contains(err.Error(), "invalid "+field) {
 				t.Errorf("%+v: no fault of %s in %v", tc.terms, field, err)
 			}
@@ -42,7 +42,7 @@ func TestTermsAreChecked(t *testing.T) {
 }
 
 // Programs compare Infos with ==, so equal Sharing values must compare equal.
-func TestInfosThatSayTheSameAreEqual(t *testing.T) {
+func TestInfosWithEqualSharingAreEqual(t *testing.T) {
 	info := func(fence string) sema.Info {
 		i := sema.Info{Name: "exports", Token: 42}
 		i.SetSharing(sema.Sharing{Terms: sema.Terms{Permits: 4}, Holders: 3, Slots: "2", Fence: strings.Clone(fence)})

@@ -18,7 +18,7 @@ func TestValidate(t *testing.T) {
 		what        string
 		name, owner string
 		timeout     time.Duration
-		refused     []string // fields
+		rejected    []string // fields
 	}{
 		{"the least", "n", "o", 100 * time.Millisecond, nil},
 		{"the most", long(512), long(256), 7 * 24 * time.Hour, nil},
@@ -37,14 +37,14 @@ func TestValidate(t *testing.T) {
 	} {
 		err := sema.Validate(tc.name, tc.owner, tc.timeout)
 		var got []string
-		for _, fault := range invalid(err) {
-			got = append(got, fault.Field)
-			if fault.Limit == "" || len(fault.Value) > 100 || !utf8.ValidString(fault.Value) {
-				t.Errorf("%s: fault %+v", tc.what, fault)
+		for _, e := range invalid(err) {
+			got = append(got, e.Field)
+			if e.Limit == "" || len(e.Value) > 100 || !utf8.ValidString(e.Value) {
+				t.Errorf("%s: fault %+v", tc.what, e)
 			}
 		}
-		if strings.Join(got, " ") != strings.Join(tc.refused, " ") {
-			t.Errorf("%s: refused %q, want %q", tc.what, got, tc.refused)
+		if strings.Join(got, " ") != strings.Join(tc.rejected, " ") {
+			t.Errorf("%s: refused %q, want %q", tc.what, got, tc.rejected)
 		}
 		if (err != nil) != errors.Is(err, sema.ErrInvalid) {
 			t.Errorf("%s: %v is not ErrInvalid", tc.what, err)
@@ -52,7 +52,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-func TestInvalidErrorTellsFieldValueAndLimit(t *testing.T) {
+func TestInvalidErrorNamesFieldValueAndLimit(t *testing.T) {
 	err := sema.ValidateTimeout(time.Millisecond)
 	if want := `invalid timeout "1ms": want 100ms to 168h (7 days)`; err.Error() != want {
 		t.Errorf("got %q, want %q", err, want)

@@ -47,7 +47,7 @@ func invalidAccounts(with func(fields ...byte) []byte) map[string][]byte {
 	}
 }
 
-func TestAccountLimits(t *testing.T) {
+func TestAccountQuotasAreEnforced(t *testing.T) {
 	m := fsm.New()
 	var seq uint64
 	do := func(c fsm.Command) fsm.Result {
@@ -70,11 +70,11 @@ func TestAccountLimits(t *testing.T) {
 			t.Errorf("%s: %s has %+v, want %d holds and %d tickets", step, identity, got, holds, tickets)
 		}
 	}
-	refused := func(r fsm.Result, most uint64) {
+	rejected := func(r fsm.Result, want uint64) {
 		t.Helper()
 		var limit *sema.LimitError
-		if !errors.As(r.Err, &limit) || limit.Most != most || !errors.Is(r.Err, sema.ErrLimit) {
-			t.Errorf("answered %+v, %v, want the limit %d", r.Info, r.Err, most)
+		if !errors.As(r.Err, &limit) || limit.Most != want || !errors.Is(r.Err, sema.ErrLimit) {
+			t.Errorf("answered %+v, %v, want the limit %d", r.Info, r.Err, want)
 		}
 	}
 	first, a1 := try("a", "1", false)
@@ -84,9 +84,9 @@ func TestAccountLimits(t *testing.T) {
 		t.Errorf("no ticket: %+v", r)
 	}
 	_, r = try("a", "2", true)
-	refused(r, 1) // tickets
+	rejected(r, 1) // tickets
 	third, r := try("a", "3", false)
-	refused(r, 3) // a ticket becomes a hold without another request, so it counts
+	rejected(r, 3) // a ticket becomes a hold without another request, so it counts
 	has("refused", "a", 2, 1)
 	if r := do(first); r.Info.Token != a1.Info.Token { // a retry does not count again
 		t.Errorf("the retry of what stands: %+v, %v", r.Info, r.Err)
@@ -98,7 +98,7 @@ func TestAccountLimits(t *testing.T) {
 		t.Errorf("another identity: %v", r.Err)
 	}
 	_, r = try("b", "6", false)
-	refused(r, 4) // names
+	rejected(r, 4) // names
 	do(fsm.Command{Kind: fsm.Release, Name: "1", Token: a1.Info.Token})
 	has("handed over", "a", 2, 0)
 	do(fsm.Command{Kind: fsm.Release, Name: "2", Token: a1.Info.Token + 1})
@@ -112,7 +112,7 @@ func TestAccountLimits(t *testing.T) {
 		t.Error(r.Err)
 	}
 	_, r = try("c", "7", false)
-	refused(r, 5) // all holds
+	rejected(r, 5) // all holds
 	apply(t, m, entryOf(t, at(time.Hour), fsm.Command{Kind: fsm.Expire, Name: "4", Token: 3, Deadline: fsm.Time(11 * time.Second)}))
 	has("expired", "b", 2, 0)
 	if got := m.Total(); got != (fsm.Usage{Holds: 4}) {
@@ -125,9 +125,9 @@ func TestAccountLimits(t *testing.T) {
 
 // An account's usage always matches its holds and tickets, also after a restore, and never exceeds a
 // quota.
-func TestAccountsAreCounted(t *testing.T) {
+func TestAccountUsageMatchesState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m, mostHolds, mostTickets := fsm.New(), uint32(4), uint32(2)
+		m, maxHolds, maxTickets := fsm.New(), uint32(4), uint32(2)
 		var tokens uint64
 		clock := time.Second
 		for step := range rapid.IntRange(1, 60).Draw(t, "steps") {
@@ -139,7 +139,7 @@ func TestAccountsAreCounted(t *testing.T) {
 			case 0, 1, 2:
 				c.Wait = rapid.Bool().Draw(t, "wait")
 				if rapid.IntRange(0, 4).Draw(t, "whose") > 0 {
-					c.Account = &fsm.Account{Identity: fmt.Sprint("i", client%2), Holds: mostHolds, Tickets: mostTickets, AllHolds: 5, AllNames: 5}
+					c.Account = &fsm.Account{Identity: fmt.Sprint("i", client%2), Holds: maxHolds, Tickets: maxTickets, AllHolds: 5, AllNames: 5}
 				}
 			case 3:
 				c = cancel(name, client, seq)
@@ -159,24 +159,24 @@ func TestAccountsAreCounted(t *testing.T) {
 			}
 			results := m.Apply(logOf(data)).([]fsm.Result)
 			tokens = max(tokens, results[0].Info.Token)
-			checkCounts(t, m, mostHolds, mostTickets)
+			checkCounts(t, m, maxHolds, maxTickets)
 			if step%7 == 0 {
 				before := plainSnapshot(t, m)
 				m = fsm.New()
-				if err := m.Restore(closing(before)); err != nil {
+				if err := m.Restore(readCloser(before)); err != nil {
 					t.Fatal(err)
 				}
 				if !bytes.Equal(plainSnapshot(t, m), before) {
 					t.Fatal("restored, the machine writes another snapshot")
 				}
-				checkCounts(t, m, mostHolds, mostTickets)
+				checkCounts(t, m, maxHolds, maxTickets)
 			}
 		}
 	})
 }
 
 // checkCounts compares the counts with the holds and tickets of the snapshot.
-func checkCounts(t *rapid.T, m *fsm.Machine, mostHolds, mostTickets uint32) {
+func checkCounts(t *rapid.T, m *fsm.Machine, maxHolds, maxTickets uint32) {
 	want := map[string]fsm.Usage{"i0": {}, "i1": {}}
 	message := new(logv1.Snapshot)
 	unmarshal(t, plainSnapshot(t, m)[12:], message)
@@ -199,7 +199,7 @@ func checkCounts(t *rapid.T, m *fsm.Machine, mostHolds, mostTickets uint32) {
 		if got := m.Usage(identity); got != u {
 			t.Fatalf("%s has %+v by the counts, and %+v by the records", identity, got, u)
 		}
-		if u.Holds+u.Tickets > int(mostHolds) || u.Tickets > int(mostTickets) {
+		if u.Holds+u.Tickets > int(maxHolds) || u.Tickets > int(maxTickets) {
 			t.Fatalf("%s has %+v, more than it may", identity, u)
 		}
 	}

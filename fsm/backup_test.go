@@ -19,7 +19,7 @@ import (
 
 // A new generation starts above any token that the cluster may have granted since the last known one,
 // and the highest possible token fits in an int64.
-func TestGenerations(t *testing.T) {
+func TestNextGenerationLeavesGap(t *testing.T) {
 	t.Parallel()
 	const room, whole = uint64(1) << (fsm.TokenShift - 1), uint64(1) << fsm.TokenShift
 	for _, tc := range []struct{ last, want uint64 }{
@@ -37,7 +37,7 @@ func TestGenerations(t *testing.T) {
 
 // A backup contains the state at the time it was taken, even if entries are applied before it is
 // written. Its Facts match that state.
-func TestBackupIsOfOneMoment(t *testing.T) {
+func TestBackupIsPointInTime(t *testing.T) {
 	t.Parallel()
 	m := fullMachine(t)
 	entry := entryOf(t, at(fsm.ClientRetention), acquire("one more", 9, 1))
@@ -67,7 +67,7 @@ func TestBackupIsOfOneMoment(t *testing.T) {
 
 // In a restored cluster, holds keep their remaining TTL, retries return their grants, and tokens
 // continue far above the old ones.
-func TestSucceed(t *testing.T) {
+func TestSucceedKeepsHoldsAndRaisesTokens(t *testing.T) {
 	t.Parallel()
 	m := fullMachine(t)
 	before, clock := m.Look("ä/1"), m.Clock()
@@ -96,7 +96,7 @@ func TestSucceed(t *testing.T) {
 }
 
 // Dropping the holds also drops the queues, but keeps the outcomes of attempts.
-func TestSucceedWithoutHolds(t *testing.T) {
+func TestSucceedDropsHoldsAndQueues(t *testing.T) {
 	t.Parallel()
 	m := fullMachine(t)
 	clients := m.Facts().Clients
@@ -121,7 +121,7 @@ func TestSucceedWithoutHolds(t *testing.T) {
 
 // Drop removes the holds and queues under a prefix, leaves the rest unchanged, and keeps all counts
 // correct.
-func TestDrop(t *testing.T) {
+func TestDropRemovesPrefix(t *testing.T) {
 	t.Parallel()
 	m := fullMachine(t)
 	before, other := m.Facts(), m.Look("b")
@@ -150,7 +150,7 @@ var contradictorySnapshots = map[string]struct {
 	"a last token without a sign": {func(s *logv1.Snapshot) { s.State.LastToken = math.MaxInt64 + 1 }, "last token 9223372036854775808 exceeds"},
 	"a clock near the end": {func(s *logv1.Snapshot) {
 		s.State.Clock = math.MaxInt64 - 1
-		s.State.TurnAt = nextExpiryAfter(s.State.Clock)
+		s.State.TurnAt = nextRotationAfter(s.State.Clock)
 	}, "cluster time is"},
 	"tickets near the end":   {func(s *logv1.Snapshot) { s.State.LastTicket = math.MaxUint64 }, "last ticket is"},
 	"two holds of one token": {func(s *logv1.Snapshot) { s.Semaphores[1].Holders[0].Token = s.Semaphores[0].Holders[0].Token }, "duplicate token"},
@@ -162,7 +162,7 @@ var contradictorySnapshots = map[string]struct {
 }
 
 // nextRotationAfter returns the first rotation of client generations after clock.
-func nextExpiryAfter(clock int64) int64 {
+func nextRotationAfter(clock int64) int64 {
 	const retention = int64(fsm.ClientRetention)
 	if next := clock - clock%retention + retention; next > clock {
 		return next
@@ -171,22 +171,22 @@ func nextExpiryAfter(clock int64) int64 {
 }
 
 // Examine finds violated invariants, which a checksum cannot reveal, and accepts a genuine state.
-func TestExamine(t *testing.T) {
+func TestExamineRejectsViolatedInvariants(t *testing.T) {
 	t.Parallel()
 	whole := decodeSnapshot(t, snapshotOf(t, fullMachine(t)))
 	if err := fullMachine(t).Examine(); err != nil {
 		t.Errorf("what entries have made: %v", err)
 	}
-	for name, lie := range contradictorySnapshots {
+	for name, tc := range contradictorySnapshots {
 		s := proto.Clone(whole).(*logv1.Snapshot)
-		lie.change(s)
+		tc.change(s)
 		m := fsm.New()
 		if err := m.Restore(io.NopCloser(bytes.NewReader(snapshotFile(t, s)))); err != nil {
 			t.Errorf("%s: it does not restore: %v", name, err)
 			continue
 		}
-		if err := m.Examine(); !errors.Is(err, fsm.ErrMalformed) || !strings.Contains(err.Error(), lie.want) {
-			t.Errorf("%s: %v, want %q", name, err, lie.want)
+		if err := m.Examine(); !errors.Is(err, fsm.ErrMalformed) || !strings.Contains(err.Error(), tc.want) {
+			t.Errorf("%s: %v, want %q", name, err, tc.want)
 		}
 	}
 }

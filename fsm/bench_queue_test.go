@@ -13,10 +13,10 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-var benchLines = []int{10, 1_000, 10_000}
+var benchQueueLengths = []int{10, 1_000, 10_000}
 
 // benchQueue is a semaphore with a queue, and the state of its clients.
-type benchLine struct {
+type benchQueue struct {
 	m       *fsm.Machine
 	name    string
 	token   uint64   // token of the hold
@@ -25,10 +25,10 @@ type benchLine struct {
 }
 
 // withQueue returns a semaphore that is held and has n waiters.
-func withLine(tb testing.TB, n int) *benchLine {
+func withQueue(tb testing.TB, n int) *benchQueue {
 	tb.Helper()
 	m := fsm.New()
-	l := &benchLine{m: m, name: "line", token: 1, attempt: make([]uint64, n+1)}
+	l := &benchQueue{m: m, name: "line", token: 1, attempt: make([]uint64, n+1)}
 	for from := 0; from <= n; from += benchBatch {
 		var commands []fsm.Command
 		for i := from; i <= min(n, from+benchBatch-1); i++ {
@@ -43,7 +43,7 @@ func withLine(tb testing.TB, n int) *benchLine {
 }
 
 // join returns client i's next acquire, which acknowledges all of its earlier attempts.
-func (l *benchLine) join(i int) fsm.Command {
+func (l *benchQueue) join(i int) fsm.Command {
 	l.attempt[i]++
 	return fsm.Command{Kind: fsm.Acquire, Name: l.name, Owner: "bench@host:1", Timeout: 30 * time.Second, Wait: true,
 		Attempt: sema.Attempt{Client: benchClient(i), Seq: l.attempt[i], LowestOpen: l.attempt[i]}}
@@ -51,7 +51,7 @@ func (l *benchLine) join(i int) fsm.Command {
 
 // handoff returns the holder's release, which grants to the first waiter, and the holder's next
 // acquire.
-func (l *benchLine) handOver() []fsm.Command {
+func (l *benchQueue) handoff() []fsm.Command {
 	holder := l.turn
 	release := fsm.Command{Kind: fsm.Release, Name: l.name, Token: l.token, Attempt: sema.Attempt{Client: benchClient(holder), LowestOpen: l.attempt[holder] + 1}}
 	l.token++
@@ -60,7 +60,7 @@ func (l *benchLine) handOver() []fsm.Command {
 }
 
 // rejoin returns commands with which the waiting client i leaves the queue and joins it again.
-func (l *benchLine) rejoin(i int) []fsm.Command {
+func (l *benchQueue) rejoin(i int) []fsm.Command {
 	attempt := sema.Attempt{Client: benchClient(i), Seq: l.attempt[i], LowestOpen: l.attempt[i]}
 	return []fsm.Command{{Kind: fsm.Release, Name: l.name, Attempt: attempt}, l.join(i)}
 }
@@ -70,27 +70,27 @@ func (l *benchLine) rejoin(i int) []fsm.Command {
 // many queues.
 //
 //	go test -run '^$' -bench Queue -benchmem ./fsm
-func BenchmarkLineHandOver(b *testing.B) {
-	for _, waiting := range benchLines {
+func BenchmarkQueueHandoff(b *testing.B) {
+	for _, waiting := range benchQueueLengths {
 		b.Run(fmt.Sprintf("waiting=%d", waiting), func(b *testing.B) {
-			l := withLine(b, waiting)
-			benchmarkLine(b, l, l.handOver)
+			l := withQueue(b, waiting)
+			benchmarkQueue(b, l, l.handoff)
 		})
 	}
 }
 
 // BenchmarkQueueCancel measures clients that leave the queue from a random position and join it again.
-func BenchmarkLineCancel(b *testing.B) {
-	for _, waiting := range benchLines {
+func BenchmarkQueueCancel(b *testing.B) {
+	for _, waiting := range benchQueueLengths {
 		b.Run(fmt.Sprintf("waiting=%d", waiting), func(b *testing.B) {
-			l, dice := withLine(b, waiting), rand.New(rand.NewPCG(1, 2))
-			benchmarkLine(b, l, func() []fsm.Command { return l.rejoin(1 + dice.IntN(waiting)) }) // client 0 is the holder
+			l, random := withQueue(b, waiting), rand.New(rand.NewPCG(1, 2))
+			benchmarkQueue(b, l, func() []fsm.Command { return l.rejoin(1 + random.IntN(waiting)) }) // client 0 is the holder
 		})
 	}
 }
 
 // benchmarkQueue applies pairs of commands that do not change the length of the queue.
-func benchmarkLine(b *testing.B, l *benchLine, pair func() []fsm.Command) {
+func benchmarkQueue(b *testing.B, l *benchQueue, pair func() []fsm.Command) {
 	waiting := l.m.Look(l.name).Info.Waiting
 	benchmarkEntries(b, l.m, func() []*raft.Log { return pairs(b, benchRound, pair) })
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*benchBatch/2), "ns/pair")
@@ -114,22 +114,22 @@ func pairs(tb testing.TB, n int, pair func() []fsm.Command) []*raft.Log {
 
 // BenchmarkQueueMemory measures the size of a ticket in memory and in a snapshot, and the memory of its
 // client's record.
-func BenchmarkLineMemory(b *testing.B) {
+func BenchmarkQueueMemory(b *testing.B) {
 	for _, waiting := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprintf("waiting=%d", waiting), func(b *testing.B) {
 			per := func(more, less uint64) float64 { return (float64(more) - float64(less)) / float64(waiting) }
 			var ticket, client, stored float64
 			for range b.N {
 				empty := heap()
-				known := withLine(b, 0)
+				known := withQueue(b, 0)
 				addClients(b, known.m, waiting)
 				clients := heap()
-				lined := withLine(b, waiting)
+				queued := withQueue(b, waiting)
 				client = per(clients, empty)
 				ticket = per(heap(), clients) - client
-				stored = per(uint64(len(snapshotOf(b, lined.m))), uint64(len(snapshotOf(b, known.m))))
+				stored = per(uint64(len(snapshotOf(b, queued.m))), uint64(len(snapshotOf(b, known.m))))
 				runtime.KeepAlive(known)
-				runtime.KeepAlive(lined)
+				runtime.KeepAlive(queued)
 			}
 			b.ReportMetric(ticket, "bytes/ticket")
 			b.ReportMetric(client, "bytes/client")

@@ -17,14 +17,14 @@ import (
 //
 //	go test -run xxx -bench Readers ./fsm
 func BenchmarkReaders(b *testing.B) {
-	for _, standing := range []int{10, 1000, benchGroup} {
-		b.Run(fmt.Sprintf("beside=%d", standing), func(b *testing.B) {
-			m := withReaders(b, standing)
+	for _, existing := range []int{10, 1000, benchGroup} {
+		b.Run(fmt.Sprintf("beside=%d", existing), func(b *testing.B) {
+			m := withReaders(b, existing)
 			results := make([]fsm.Result, 1)
 			seq := uint64(1)
 			for b.Loop() {
 				seq++
-				acquire := on(sema.Terms{Shared: true}, "a", standing, false)
+				acquire := withTerms(sema.Terms{Shared: true}, "a", existing, false)
 				acquire.Attempt.Seq, acquire.Attempt.LowestOpen = seq, seq
 				results = applyOwn(b, m, results, acquire)
 				results = applyOwn(b, m, results, fsm.Command{Kind: fsm.Release, Name: "a", Token: results[0].Info.Token})
@@ -35,13 +35,13 @@ func BenchmarkReaders(b *testing.B) {
 
 // BenchmarkAdmitReaders measures the entries that grant to ten thousand readers after a writer releases
 // the lock.
-func BenchmarkWriterMakesWay(b *testing.B) {
+func BenchmarkAdmitReaders(b *testing.B) {
 	var entries timings
 	for b.Loop() {
 		b.StopTimer()
 		m := machineAt(b, fsm.Level)
 		token := apply(b, m, entryOf(b, at(0), acquire("a", 1, 1)))[0].Info.Token
-		fill(b, m, 10_000, func(i int) fsm.Command { return on(sema.Terms{Shared: true}, "a", i, true) })
+		fill(b, m, 10_000, func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "a", i, true) })
 		b.StartTimer()
 		results := make([]fsm.Result, 1)
 		next := fsm.Command{Kind: fsm.Release, Name: "a", Token: token}
@@ -58,7 +58,7 @@ const benchGroup = 100_000
 
 // BenchmarkApplyDuringReads measures how long entries wait for the machine's lock while another
 // goroutine reads a semaphore with many holders.
-func BenchmarkBesideReaders(b *testing.B) {
+func BenchmarkApplyDuringReads(b *testing.B) {
 	m := withReaders(b, benchGroup)
 	for name, read := range map[string]func(){
 		"nobody":    func() { time.Sleep(time.Millisecond) },
@@ -109,7 +109,7 @@ func BenchmarkBesideReaders(b *testing.B) {
 // withReaders returns a machine on which n readers hold "a".
 func withReaders(tb testing.TB, n int) *fsm.Machine {
 	m := machineAt(tb, fsm.Level)
-	fill(tb, m, n, func(i int) fsm.Command { return on(sema.Terms{Shared: true}, "a", i, false) })
+	fill(tb, m, n, func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "a", i, false) })
 	return m
 }
 

@@ -38,7 +38,7 @@ func BenchmarkStall(b *testing.B) {
 					var quiet, busy timings
 					for b.Loop() {
 						s.quiet(&quiet, 5*time.Second)
-						took, bytes := s.beside(&busy)
+						took, bytes := s.duringSnapshot(&busy)
 						snapshot, size = snapshot+took, bytes
 					}
 					quiet.report(b, "quiet")
@@ -102,7 +102,7 @@ func (s *stallBench) quiet(into *timings, d time.Duration) {
 }
 
 // duringSnapshot applies entries while a snapshot is taken and written to disk.
-func (s *stallBench) beside(into *timings) (took time.Duration, size int64) {
+func (s *stallBench) duringSnapshot(into *timings) (took time.Duration, size int64) {
 	store := snapshotStore(s.tb)
 	first := s.entry()
 	began := time.Now()

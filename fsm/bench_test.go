@@ -27,10 +27,10 @@ var benchSizes = []int{0, 10_000, 1_000_000}
 //
 //	go test -bench . -benchmem ./fsm
 func BenchmarkApply(b *testing.B) {
-	for _, standing := range benchSizes {
+	for _, existing := range benchSizes {
 		for _, names := range []int{benchBatch, benchBatch * benchRound} {
-			b.Run(fmt.Sprintf("holds=%d/names=%d", standing, names), func(b *testing.B) {
-				m, token := withHolds(b, standing)
+			b.Run(fmt.Sprintf("holds=%d/names=%d", existing, names), func(b *testing.B) {
+				m, token := withHolds(b, existing)
 				round := uint64(0)
 				benchmarkEntries(b, m, func() (entries []*raft.Log) {
 					round++
@@ -44,27 +44,27 @@ func BenchmarkApply(b *testing.B) {
 
 // BenchmarkTouch measures renewals of holds in random order, each by its own client.
 func BenchmarkTouch(b *testing.B) {
-	benchmarkStanding(b, func(i int) fsm.Command {
+	benchmarkExisting(b, func(i int) fsm.Command {
 		return fsm.Command{Kind: fsm.Touch, Name: benchName(i), Token: uint64(i + 1), Attempt: sema.Attempt{Client: benchClient(i), LowestOpen: 2}}
 	})
 }
 
 // BenchmarkQuery measures queries of holds in random order.
 func BenchmarkQuery(b *testing.B) {
-	benchmarkStanding(b, func(i int) fsm.Command { return fsm.Command{Kind: fsm.Query, Name: benchName(i)} })
+	benchmarkExisting(b, func(i int) fsm.Command { return fsm.Command{Kind: fsm.Query, Name: benchName(i)} })
 }
 
-func benchmarkStanding(b *testing.B, command func(i int) fsm.Command) {
-	for _, standing := range benchSizes[1:] {
-		b.Run(fmt.Sprintf("holds=%d", standing), func(b *testing.B) {
-			m, _ := withHolds(b, standing)
+func benchmarkExisting(b *testing.B, command func(i int) fsm.Command) {
+	for _, existing := range benchSizes[1:] {
+		b.Run(fmt.Sprintf("holds=%d", existing), func(b *testing.B) {
+			m, _ := withHolds(b, existing)
 			next := 0
 			benchmarkEntries(b, m, func() []*raft.Log {
 				entries := make([]*raft.Log, benchRound)
 				for e := range entries {
 					commands := make([]fsm.Command, benchBatch)
 					for i := range commands {
-						next = (next + benchStep) % standing
+						next = (next + benchStep) % existing
 						commands[i] = command(next)
 					}
 					entries[e] = entryOf(b, fsm.Stamp{Term: 1}, commands...)
@@ -99,17 +99,17 @@ func benchmarkEntries(b *testing.B, m *fsm.Machine, more func() []*raft.Log) {
 // long Snapshot blocks Apply, the time of the next batch (which copies the values that it shares with
 // the snapshot), the write and read speeds, and the memory of a hold with its client.
 func BenchmarkSnapshot(b *testing.B) {
-	const standing = 1_000_000
+	const existing = 1_000_000
 	before := heap()
-	m, _ := withHolds(b, standing)
-	perHold := float64(heap()-before) / standing
+	m, _ := withHolds(b, existing)
+	perHold := float64(heap()-before) / existing
 	var stall, batch, write, read time.Duration
 	var file []byte
 	b.ResetTimer()
 	for n := range b.N {
 		var touches []fsm.Command
 		for i := range fsm.MaxCommands {
-			i = (n + i*benchStep) % standing
+			i = (n + i*benchStep) % existing
 			touches = append(touches, fsm.Command{Kind: fsm.Touch, Name: benchName(i), Token: uint64(i + 1), Attempt: sema.Attempt{Client: benchClient(i), LowestOpen: 2}})
 		}
 		entry := entryOf(b, fsm.Stamp{Term: 1}, touches...)

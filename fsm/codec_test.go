@@ -68,7 +68,7 @@ func sameBatch(a, b fsm.Batch) bool {
 
 // drawBatch draws a batch with any values that the format allows.
 func drawBatch(t *rapid.T) fsm.Batch {
-	text := func(most int) *rapid.Generator[string] { return rapid.StringN(0, -1, most) }
+	text := func(maxAllowed int) *rapid.Generator[string] { return rapid.StringN(0, -1, maxAllowed) }
 	moment := rapid.Map(rapid.Int64Range(0, math.MaxInt64), func(n int64) fsm.Time { return fsm.Time(n) })
 	commands := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) fsm.Command {
 		return fsm.Command{
@@ -174,7 +174,7 @@ func checkUnknownFields(message protoreflect.Message) (err error) {
 }
 
 // An undecodable entry would stop every node, so AppendBatch must not produce one.
-func TestAppendBatchRefusesWhatCannotBeDecoded(t *testing.T) {
+func TestAppendBatchRejectsUndecodableBatch(t *testing.T) {
 	valid := acquire("a", 1, 1)
 	command := func(change func(*fsm.Command)) fsm.Batch {
 		c := valid
@@ -203,7 +203,7 @@ func TestAppendBatchRefusesWhatCannotBeDecoded(t *testing.T) {
 }
 
 // MaxCommands commands of the largest size fit into an entry.
-func TestLargestBatch(t *testing.T) {
+func TestLargestBatchFitsInEntry(t *testing.T) {
 	largest := fsm.Command{
 		Kind:     fsm.Acquire,
 		Name:     strings.Repeat("n", sema.MaxNameBytes),

@@ -17,9 +17,9 @@ const manyHolds = 8_000
 
 // Two snapshots, captured at different times, are written while the holds, queues and clients that they
 // share with the state are modified.
-func TestSnapshotHasTheStateOfItsCapture(t *testing.T) {
+func TestSnapshotIgnoresConcurrentEntries(t *testing.T) {
 	m, _ := withHolds(t, manyHolds)
-	withLines(t, m)
+	withQueues(t, m)
 	changes := &changes{tb: t, m: m}
 	var wants [][]byte
 	var writing sync.WaitGroup
@@ -109,20 +109,20 @@ func (c *changes) apply() {
 					Attempt: sema.Attempt{Client: benchClient(manyHolds + c.round), Seq: uint64(i + 1), LowestOpen: uint64(i + 1)}})
 		}
 	}
-	commands = append(commands, c.lines()...)
+	commands = append(commands, c.queueCommands()...)
 	stamp := at(time.Duration(c.round) * time.Second)
 	apply(c.tb, c.m, entryOf(c.tb, stamp, commands...))
 }
 
 // queueCommands hands some semaphores to their first waiters, removes some waiters from the middle of
 // their queues, and adds others.
-func (c *changes) lines() (commands []fsm.Command) {
+func (c *changes) queueCommands() (commands []fsm.Command) {
 	for i := range 5 {
-		name := lineName(c.round + i)
+		name := queueName(c.round + i)
 		commands = append(commands, fsm.Command{Kind: fsm.Release, Name: name, Token: c.m.Look(name).Token})
 		for j := range 3 {
-			middle := manyTickets/lineNames/2 + (c.round*3+j)%100
-			leave := wait(name, middle*lineNames+(c.round+i)%lineNames)
+			middle := manyTickets/queueNames/2 + (c.round*3+j)%100
+			leave := wait(name, middle*queueNames+(c.round+i)%queueNames)
 			leave.Kind = fsm.Release
 			commands = append(commands, leave, wait(name, manyTickets+(c.round*5+i)*3+j))
 		}
@@ -131,9 +131,9 @@ func (c *changes) lines() (commands []fsm.Command) {
 }
 
 // manyTickets are spread over queueNames queues.
-const manyTickets, lineNames = 4_000, 20
+const manyTickets, queueNames = 4_000, 20
 
-func lineName(i int) string { return fmt.Sprintf("line/%02d", i%lineNames) }
+func queueName(i int) string { return fmt.Sprintf("line/%02d", i%queueNames) }
 
 // wait returns the acquire of the i-th waiting client.
 func wait(name string, i int) fsm.Command {
@@ -142,11 +142,11 @@ func wait(name string, i int) fsm.Command {
 }
 
 // withQueues adds semaphores that are held and have waiters.
-func withLines(tb testing.TB, m *fsm.Machine) {
+func withQueues(tb testing.TB, m *fsm.Machine) {
 	for from := 0; from < manyTickets; from += 1000 {
 		var commands []fsm.Command
 		for i := range 1000 {
-			commands = append(commands, wait(lineName(i), from+i))
+			commands = append(commands, wait(queueName(i), from+i))
 		}
 		apply(tb, m, entryOf(tb, fsm.Stamp{Term: 1}, commands...))
 	}
@@ -154,13 +154,13 @@ func withLines(tb testing.TB, m *fsm.Machine) {
 
 // All kinds of reads run while entries are applied and snapshots are captured. Each read must see a
 // consistent state, and never an older one than the previous read.
-func TestReadersBesideApply(t *testing.T) {
+func TestConcurrentReadsAreConsistent(t *testing.T) {
 	m, _ := withHolds(t, manyHolds)
-	withLines(t, m)
+	withQueues(t, m)
 	changes := &changes{tb: t, m: m}
 	done := make(chan struct{})
 	var readers sync.WaitGroup
-	for _, read := range []func(*fsm.Machine, *reading) error{readClock, readLook, readList, readDeadlines, readLines, readTickets} {
+	for _, read := range []func(*fsm.Machine, *reading) error{readClock, readLook, readList, readDeadlines, readQueues, readTickets} {
 		readers.Go(func() {
 			for seen := (&reading{}); ; seen.times++ {
 				if err := read(m, seen); err != nil {
@@ -206,7 +206,7 @@ func readLook(m *fsm.Machine, before *reading) error {
 	if view.Held && (view.Info.Token != view.Token || view.Info.Name != benchName(i) || view.Token < uint64(i+1)) {
 		return fmt.Errorf("look at hold %d: %+v", i, view)
 	}
-	if d, stands := m.DeadlineOf(benchName(i), view.Token); stands && d.At < view.Deadline {
+	if d, exists := m.DeadlineOf(benchName(i), view.Token); exists && d.At < view.Deadline {
 		return fmt.Errorf("the deadline of hold %d went from %v to %v", i, view.Deadline, d.At)
 	}
 	return nil
@@ -242,8 +242,8 @@ func readDeadlines(m *fsm.Machine, before *reading) error {
 }
 
 // readQueues checks that a queue is in ticket order and that each view of it is consistent.
-func readLines(m *fsm.Machine, before *reading) error {
-	name := lineName(before.times)
+func readQueues(m *fsm.Machine, before *reading) error {
+	name := queueName(before.times)
 	var last fsm.Place
 	var disorder error
 	m.Line(name, fsm.Place{}, 1000, func(p fsm.Place) {
@@ -252,9 +252,9 @@ func readLines(m *fsm.Machine, before *reading) error {
 		}
 		last = p
 	})
-	info, line, held := m.Show(name, 1000)
-	if held && (info.Waiting != len(line) || info.Token == 0 || len(line) > 0 && line[0].Position != 1) {
-		disorder = fmt.Errorf("%+v with %d in line", info, len(line))
+	info, queue, held := m.Show(name, 1000)
+	if held && (info.Waiting != len(queue) || info.Token == 0 || len(queue) > 0 && queue[0].Position != 1) {
+		disorder = fmt.Errorf("%+v with %d in line", info, len(queue))
 	}
 	page := m.List("line/", "", 4*manyTickets, manyTickets)
 	for _, info := range page.Infos {

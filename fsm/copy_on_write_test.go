@@ -13,7 +13,7 @@ import (
 )
 
 // Overlapping captures each keep their own state, even if they are written and released out of order.
-func TestCapturesOverlap(t *testing.T) {
+func TestOverlappingCapturesAreIndependent(t *testing.T) {
 	m, _ := withHolds(t, 1000)
 	changes := &changes{tb: t, m: m}
 	var open []raft.FSMSnapshot
@@ -90,8 +90,8 @@ func TestSnapshotReleasesItsCopies(t *testing.T) {
 
 // The first renewal of a hold after a capture copies the hold and its client, but no part of the trees
 // that index them.
-func TestTouchBesideASnapshotAllocates(t *testing.T) {
-	const holds, mostBytes = 100_000, 1000
+func TestRenewDuringSnapshotDoesNotCopyTrees(t *testing.T) {
+	const holds, maxBytes = 100_000, 1000
 	m, _ := withHolds(t, holds)
 	var before, after runtime.MemStats
 	bytes, n := uint64(0), uint64(0)
@@ -109,8 +109,8 @@ func TestTouchBesideASnapshotAllocates(t *testing.T) {
 		captured.Release()
 		bytes, n = bytes+after.TotalAlloc-before.TotalAlloc, n+fsm.MaxCommands
 	}
-	if bytes /= n; bytes > mostBytes {
-		t.Errorf("%d bytes a touch, want at most %d", bytes, mostBytes)
+	if bytes /= n; bytes > maxBytes {
+		t.Errorf("%d bytes a touch, want at most %d", bytes, maxBytes)
 	}
 	t.Logf("%d bytes a touch", bytes)
 }

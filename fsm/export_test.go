@@ -69,16 +69,16 @@ func (m *Machine) Recount() uint64 {
 	for _, generation := range []generation{st.clients.young, st.clients.old} {
 		for _, c := range generation.byKey {
 			n += clientBytes
-			room := 0
+			capacity := 0
 			for i := range c.outcomes {
-				if i+1 > room {
-					room = max(1, 2*room)
+				if i+1 > capacity {
+					capacity = max(1, 2*capacity)
 				}
 				if ended := c.outcomes[i].ended; ended != nil {
 					n += endedBytes + textBytes(ended.owner)
 				}
 			}
-			n += uint64(room) * outcomeBytes
+			n += uint64(capacity) * outcomeBytes
 		}
 	}
 	return n

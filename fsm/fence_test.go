@@ -91,7 +91,7 @@ func (p *pool) wantFence(token uint64) []uint64 {
 func (p *pool) grant(terms sema.Terms) *poolHolder {
 	p.t.Helper()
 	p.clients++
-	info := p.apply(on(terms, "pool", p.clients, false)).Info
+	info := p.apply(withTerms(terms, "pool", p.clients, false)).Info
 	want := p.wantFence(info.Token)
 	if info.Status != sema.Acquired || info.Fence() != text(want) {
 		p.t.Fatalf("got %v with fence %s, want fence %s", info.Status, info.Fence(), text(want))
@@ -230,7 +230,7 @@ func TestFencesAtLevel3MatchRelease(t *testing.T) {
 	for step := range 3000 {
 		if size := []int{150, 90, 103}[step/500%3]; len(tokens) < size {
 			terms := sema.Terms{Shared: true, AtLeast: time.Duration(step%3) * time.Second}
-			info := apply(t, m, entryOf(t, at(0), on(terms, "pool", step, false)))[0].Info
+			info := apply(t, m, entryOf(t, at(0), withTerms(terms, "pool", step, false)))[0].Info
 			tokens = append(tokens, info.Token)
 			fmt.Fprintln(digest, info.Fence())
 			continue
@@ -252,7 +252,7 @@ func TestSharedFenceIsStoredOnce(t *testing.T) {
 		heap() // pools are freed by the second collection
 		before := heap()
 		m := machineAt(t, level)
-		fill(t, m, readers, func(i int) fsm.Command { return on(sema.Terms{Shared: true}, "a", i, false) })
+		fill(t, m, readers, func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "a", i, false) })
 		heap()
 		sizes[0], sizes[1] = float64(heap()-before), float64(m.Bytes())
 		snapshot := snapshotOf(t, m)

@@ -161,9 +161,9 @@ func seedEntries(f *testing.F) (entries [][]byte) {
 		entryOf(f, at(1), fsm.Command{Kind: fsm.Release, Name: "ä/1", Token: 2}, fsm.Command{Kind: fsm.ForceRelease, Name: "b", Token: 3},
 			fsm.Command{Kind: fsm.Expire, Name: "c", Token: 4}).Data,
 		entryOf(f, at(1), onAccount(acquire("new", 5, 1), "a", 2), onAccount(waiting("b", 5, 2), "a", 2), onAccount(waiting("b", 5, 3), "a", 2)).Data)
-	faults := invalidEntries(f)
-	for _, name := range slices.Sorted(maps.Keys(faults)) {
-		if data := faults[name]; len(data) > 5 && len(data) < 1<<12 {
+	invalid := invalidEntries(f)
+	for _, name := range slices.Sorted(maps.Keys(invalid)) {
+		if data := invalid[name]; len(data) > 5 && len(data) < 1<<12 {
 			entries = append(entries, data)
 		}
 	}
@@ -172,7 +172,7 @@ func seedEntries(f *testing.F) (entries [][]byte) {
 
 func seedSnapshots(f *testing.F) [][]byte {
 	few, _ := withHolds(f, 3)
-	seeds := [][]byte{snapshotOf(f, fsm.New()), snapshotOf(f, fullMachine(f)), snapshotOf(f, withoutLines(f)), snapshotOf(f, few), snapshotOf(f, withAccounts(f))}
+	seeds := [][]byte{snapshotOf(f, fsm.New()), snapshotOf(f, fullMachine(f)), snapshotOf(f, withoutQueues(f)), snapshotOf(f, few), snapshotOf(f, withAccounts(f))}
 	for _, name := range slices.Sorted(maps.Keys(contradictorySnapshots)) {
 		s := decodeSnapshot(f, seeds[1])
 		contradictorySnapshots[name].change(s)

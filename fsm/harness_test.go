@@ -16,11 +16,11 @@ import (
 )
 
 // startTime is the wall-clock time at cluster time 0 in these tests.
-var foundingTime = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+var startTime = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
 // at returns a stamp of term 1 with the given cluster time and the matching wall-clock time.
 func at(clock time.Duration) fsm.Stamp {
-	return fsm.Stamp{Term: 1, Clock: fsm.Time(clock), Wall: foundingTime.Add(clock).UnixNano()}
+	return fsm.Stamp{Term: 1, Clock: fsm.Time(clock), Wall: startTime.Add(clock).UnixNano()}
 }
 
 // entryOf returns a log entry of the stamp's term with these commands.
@@ -56,7 +56,7 @@ func waiting(name string, client byte, seq uint64) fsm.Command {
 }
 
 // withTerms returns the first acquire of the given client, with lock options.
-func on(terms sema.Terms, name string, client int, wait bool) fsm.Command {
+func withTerms(terms sema.Terms, name string, client int, wait bool) fsm.Command {
 	return fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "owner", Timeout: time.Minute, Wait: wait, Terms: &terms,
 		Attempt: sema.Attempt{Client: benchClient(client), Seq: 1, LowestOpen: 1}}
 }
@@ -78,14 +78,14 @@ func clientID(n byte) (id sema.ClientID) {
 // sink writes a snapshot to memory. If capacity is not zero, writes beyond it fail.
 type sink struct {
 	bytes.Buffer
-	room              int
+	capacity          int
 	closed, cancelled bool
 }
 
 var errFull = errors.New("no space left on device")
 
 func (s *sink) Write(p []byte) (int, error) {
-	if s.room != 0 && s.Len()+len(p) > s.room {
+	if s.capacity != 0 && s.Len()+len(p) > s.capacity {
 		return 0, errFull
 	}
 	return s.Buffer.Write(p)
@@ -152,4 +152,4 @@ func fill(tb testing.TB, m *fsm.Machine, n int, command func(i int) fsm.Command)
 	}
 }
 
-func closing(data []byte) io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }
+func readCloser(data []byte) io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }

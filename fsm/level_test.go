@@ -14,7 +14,7 @@ import (
 
 // A mark raises the state's feature level and changes nothing else. A build that does not support the
 // level stops at the mark and rejects snapshots that have it.
-func TestMark(t *testing.T) {
+func TestMarkRaisesFeatureLevel(t *testing.T) {
 	t.Parallel()
 	for level := fsm.LevelBase + 1; level <= fsm.Level; level++ {
 		mark := fsm.Mark(level)
@@ -57,12 +57,12 @@ func TestMark(t *testing.T) {
 }
 
 // Data that a newer build may have written is distinguished from corrupt data.
-func TestTooNewIsNotDamaged(t *testing.T) {
+func TestTooNewIsDistinctFromCorrupt(t *testing.T) {
 	t.Parallel()
-	too := map[string]bool{"version 2": true, "a kind of the future": true, "a mark of the future": true, "a field of the future": true, "a field far in the future": true}
+	tooNew := map[string]bool{"version 2": true, "a kind of the future": true, "a mark of the future": true, "a field of the future": true, "a field far in the future": true}
 	for name, data := range invalidEntries(t) {
 		err, _ := fsm.New().Apply(&raft.Log{Term: 1, Data: data}).(error)
-		if too[name] && !errors.Is(err, fsm.ErrTooNew) {
+		if tooNew[name] && !errors.Is(err, fsm.ErrTooNew) {
 			t.Errorf("%s: %v, want it told as too new", name, err)
 		}
 		if name == "another byte" || name == "another checksum" || name == "version 0" || name == "no kind" {
@@ -70,14 +70,14 @@ func TestTooNewIsNotDamaged(t *testing.T) {
 				t.Errorf("%s is damage: %v", name, err)
 			}
 		}
-		delete(too, name)
+		delete(tooNew, name)
 	}
-	if len(too) > 0 {
-		t.Errorf("not tried: %v", too)
+	if len(tooNew) > 0 {
+		t.Errorf("not tried: %v", tooNew)
 	}
 	records := marshal(t, &logv1.Snapshot{State: decodeSnapshot(t, snapshotOf(t, fullMachine(t))).State})
 	for name, file := range map[string][]byte{
-		"version 2":              sealedBehind("SEMASNAP\x00\x00\x00\x02", records),
+		"version 2":              sealedWithHeader("SEMASNAP\x00\x00\x00\x02", records),
 		"a record of the future": sealedSnapshot(append(bytes.Clone(records), 5<<3|2, 0)),
 		"a level of the future":  snapshotFile(t, &logv1.Snapshot{State: &logv1.State{Level: fsm.Level + 1}}),
 	} {
@@ -85,7 +85,7 @@ func TestTooNewIsNotDamaged(t *testing.T) {
 			t.Errorf("a snapshot with %s: %v", name, err)
 		}
 	}
-	if err := fsm.CheckSnapshot(bytes.NewReader(sealedBehind("SEMASNAP\x00\x00\x00\x00", records))); !errors.Is(err, fsm.ErrMalformed) || errors.Is(err, fsm.ErrTooNew) {
+	if err := fsm.CheckSnapshot(bytes.NewReader(sealedWithHeader("SEMASNAP\x00\x00\x00\x00", records))); !errors.Is(err, fsm.ErrMalformed) || errors.Is(err, fsm.ErrTooNew) {
 		t.Errorf("version 0: %v", err)
 	}
 }

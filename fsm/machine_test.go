@@ -34,7 +34,7 @@ func invalidEntries(t testing.TB) map[string][]byte {
 	}
 	with := func(fields ...byte) []byte { return withEntryHeader(append(body(func(*logv1.Batch) {}), fields...)) }
 	first := body(func(b *logv1.Batch) { b.Commands = b.Commands[:1] })
-	faults := map[string][]byte{
+	entries := map[string][]byte{
 		"nothing at all":              {},
 		"half a header":               entry[:4],
 		"version 0":                   changed(0, 0),
@@ -80,9 +80,9 @@ func invalidEntries(t testing.TB) map[string][]byte {
 		"another message altogether":  snapshotOf(t, fullMachine(t)),
 		"the generated empty command": withEntryHeader(body(func(b *logv1.Batch) { b.Commands = append(b.Commands, &logv1.Command{}) })),
 	}
-	maps.Copy(faults, invalidWaits(with))
-	maps.Copy(faults, invalidAccounts(with))
-	return faults
+	maps.Copy(entries, invalidWaits(with))
+	maps.Copy(entries, invalidAccounts(with))
+	return entries
 }
 
 // invalidWaits returns entries with an invalid encoding of Command.Wait.
@@ -99,7 +99,7 @@ func invalidWaits(with func(fields ...byte) []byte) map[string][]byte {
 
 // An entry that cannot be applied stops the machine permanently, with the same error on every node. No
 // part of the entry is applied.
-func TestEntryThatCannotBeApplied(t *testing.T) {
+func TestInvalidEntryStopsMachine(t *testing.T) {
 	good := entryOf(t, at(time.Hour), acquire("later", 7, 2))
 	for name, data := range invalidEntries(t) {
 		t.Run(name, func(t *testing.T) {
@@ -148,7 +148,7 @@ func expectStopped(t testing.TB, m *fsm.Machine, good *raft.Log) {
 	}
 }
 
-func TestMachineThatWorks(t *testing.T) {
+func TestInvalidSnapshotDoesNotStopMachine(t *testing.T) {
 	m := fsm.New()
 	apply(t, m, entryOf(t, at(0)))
 	if err := m.Restore(io.NopCloser(strings.NewReader("SEMASNAP"))); !errors.Is(err, fsm.ErrMalformed) {
@@ -166,7 +166,7 @@ func TestMachineThatWorks(t *testing.T) {
 }
 
 // Raft may reuse an entry's bytes, so the machine must not keep a reference to them.
-func TestApplyKeepsNothingOfTheEntry(t *testing.T) {
+func TestApplyDoesNotRetainEntry(t *testing.T) {
 	m := fsm.New()
 	entry := entryOf(t, at(0), acquire("name", 1, 1))
 	results := apply(t, m, entry)
@@ -181,7 +181,7 @@ func TestApplyKeepsNothingOfTheEntry(t *testing.T) {
 	}
 }
 
-func TestEndOfTime(t *testing.T) {
+func TestMaximumClockDoesNotOverflow(t *testing.T) {
 	m := fsm.New()
 	end := fsm.Time(1<<63 - 1)
 	stamp := fsm.Stamp{Term: 1, Clock: end}

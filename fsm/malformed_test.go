@@ -41,8 +41,8 @@ func TestDecodersAllocateInProportion(t *testing.T) {
 		if !errors.Is(err, fsm.ErrMalformed) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if most := uint64(512<<10 + len(entry)/2); got > most {
-			t.Errorf("entry with %s: %d bytes allocated for %d, want at most %d", name, got, len(entry), most)
+		if limit := uint64(512<<10 + len(entry)/2); got > limit {
+			t.Errorf("entry with %s: %d bytes allocated for %d, want at most %d", name, got, len(entry), limit)
 		}
 	}
 	state := record(1, marshal(t, &logv1.State{LastToken: 9, TurnAt: int64(fsm.ClientRetention), SemaphoreCount: 1 << 60, ClientCount: 1 << 60,
@@ -74,8 +74,8 @@ func TestDecodersAllocateInProportion(t *testing.T) {
 		if !errors.Is(err, fsm.ErrMalformed) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if most := uint64(readBuffer + 10*min(len(file), 1<<20)); got > most {
-			t.Errorf("snapshot with %s: %d bytes allocated for %d, want at most %d", name, got, len(file), most)
+		if limit := uint64(readBuffer + 10*min(len(file), 1<<20)); got > limit {
+			t.Errorf("snapshot with %s: %d bytes allocated for %d, want at most %d", name, got, len(file), limit)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestDecodersAllocateInProportion(t *testing.T) {
 // The smallest valid messages need the most memory relative to their size. No input from the network or
 // a disk may need a large multiple of its size.
 func TestAcceptedInputAllocatesInProportion(t *testing.T) {
-	const most = 64 // bytes allocated per byte of input
+	const limit = 64 // bytes allocated per byte of input
 	message := &logv1.Snapshot{State: &logv1.State{LastToken: 1 << 20, TurnAt: int64(fsm.ClientRetention)}}
 	for i := range 20_000 {
 		name := fmt.Sprintf("%04x", i) // short and sorted
@@ -108,7 +108,7 @@ func TestAcceptedInputAllocatesInProportion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got > uint64(readBuffer+most*len(file)) {
+	if got > uint64(readBuffer+limit*len(file)) {
 		t.Errorf("%d bytes allocated for a snapshot of %d", got, len(file))
 	}
 	t.Logf("snapshot: %.1f bytes allocated for a byte read", float64(got)/float64(len(file)))
@@ -118,7 +118,7 @@ func TestAcceptedInputAllocatesInProportion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got > uint64(2*most*len(entry)) {
+	if got > uint64(2*limit*len(entry)) {
 		t.Errorf("%d bytes allocated for an entry of %d", got, len(entry))
 	}
 	t.Logf("entry: %.1f bytes allocated for a byte read", float64(got)/float64(len(entry)))

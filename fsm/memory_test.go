@@ -20,8 +20,8 @@ func typicalName(i int) string {
 }
 
 // The size that the state reports is close to the heap memory that it uses.
-func TestBytes(t *testing.T) {
-	const many, most = 20_000, 15 // percent
+func TestBytesMatchesHeap(t *testing.T) {
+	const many, limit = 20_000, 15 // percent
 	command := func(name, owner string, client int, seq uint64) fsm.Command {
 		return fsm.Command{Kind: fsm.Acquire, Name: name, Owner: owner, Timeout: time.Hour,
 			Attempt: sema.Attempt{Client: benchClient(client), Seq: seq, LowestOpen: seq}}
@@ -51,10 +51,10 @@ func TestBytes(t *testing.T) {
 			before := heap()
 			m := fsm.New()
 			fill(t, m, many, command)
-			took := float64(heap() - before)
-			says := float64(m.Bytes())
-			t.Logf("takes %.0f bytes for each, and says %.0f", took/many, says/many)
-			if d := 100 * (says/took - 1); d > most || d < -most {
+			used := float64(heap() - before)
+			reported := float64(m.Bytes())
+			t.Logf("takes %.0f bytes for each, and says %.0f", used/many, reported/many)
+			if d := 100 * (reported/used - 1); d > limit || d < -limit {
 				t.Errorf("says %.0f %% more than it takes", d)
 			}
 			runtime.KeepAlive(m)
@@ -63,17 +63,17 @@ func TestBytes(t *testing.T) {
 }
 
 // The size that the state reports for groups is close to the heap memory that they use.
-func TestBytesOfGroups(t *testing.T) {
-	const many, most = 20_000, 25 // percent
+func TestBytesMatchesHeapForGroups(t *testing.T) {
+	const many, limit = 20_000, 25 // percent
 	for name, command := range map[string]func(i int) fsm.Command{
-		"readers of one name": func(i int) fsm.Command { return on(sema.Terms{Shared: true}, "a", i, false) },
-		"one of four each":    func(i int) fsm.Command { return on(sema.Terms{Permits: 4}, typicalName(i), i, false) },
-		"four of four":        func(i int) fsm.Command { return on(sema.Terms{Permits: 4}, typicalName(i/4), i, false) },
+		"readers of one name": func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "a", i, false) },
+		"one of four each":    func(i int) fsm.Command { return withTerms(sema.Terms{Permits: 4}, typicalName(i), i, false) },
+		"four of four":        func(i int) fsm.Command { return withTerms(sema.Terms{Permits: 4}, typicalName(i/4), i, false) },
 		"readers behind a lock": func(i int) fsm.Command {
 			if i == 0 {
-				return on(sema.Terms{}, "a", i, false)
+				return withTerms(sema.Terms{}, "a", i, false)
 			}
-			return on(sema.Terms{Shared: true}, "a", i, true)
+			return withTerms(sema.Terms{Shared: true}, "a", i, true)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -81,9 +81,9 @@ func TestBytesOfGroups(t *testing.T) {
 			before := heap()
 			m := fsm.New()
 			fill(t, m, many, command)
-			took, says := float64(heap()-before), float64(m.Bytes())
-			t.Logf("takes %.0f bytes for each, and says %.0f", took/many, says/many)
-			if d := 100 * (says/took - 1); (d > most || d < -most) && name != "readers behind a lock" {
+			used, reported := float64(heap()-before), float64(m.Bytes())
+			t.Logf("takes %.0f bytes for each, and says %.0f", used/many, reported/many)
+			if d := 100 * (reported/used - 1); (d > limit || d < -limit) && name != "readers behind a lock" {
 				t.Errorf("says %.0f %% more than it takes", d)
 			}
 			runtime.KeepAlive(m)
@@ -102,16 +102,16 @@ func TestBytesOfEndedHolds(t *testing.T) {
 		}
 		return m.Bytes()
 	}
-	heard := fsm.Command{Kind: fsm.Touch, Name: "none", Token: 1, Attempt: sema.Attempt{Client: clientID(2), LowestOpen: 1}}
-	known := step("a client", 0, heard)
+	renewal := fsm.Command{Kind: fsm.Touch, Name: "none", Token: 1, Attempt: sema.Attempt{Client: clientID(2), LowestOpen: 1}}
+	known := step("a client", 0, renewal)
 	step("a hold", 0, acquire("a", 0, 0))
 	end := acquire("a", 2, 1)
 	end.Token, end.Deadline = 1, fsm.Time(10*time.Second)
 	if got := step("that is ended", 10*time.Second, end); got <= known+100 {
 		t.Errorf("%d bytes with the hold that an outcome remembers, and %d before", got, known)
 	}
-	heard.Attempt.LowestOpen = 2
-	if got := step("and its client has the answer", 10*time.Second, heard); got != known {
+	renewal.Attempt.LowestOpen = 2
+	if got := step("and its client has the answer", 10*time.Second, renewal); got != known {
 		t.Errorf("%d bytes, want %d as before", got, known)
 	}
 	if got := step("and is forgotten", 3*fsm.ClientRetention, fsm.Command{Kind: fsm.Query, Name: "a"}); got != 0 {
@@ -120,7 +120,7 @@ func TestBytesOfEndedHolds(t *testing.T) {
 }
 
 // KnowsAttempt and KnowsClient are checked at each stage of two attempts.
-func TestKnows(t *testing.T) {
+func TestKnowsAttemptAndClient(t *testing.T) {
 	m := fsm.New()
 	first, second := acquire("a", 1, 1), waiting("a", 2, 1)
 	knows := func(when string, first1, second1, client2 bool) {
@@ -160,15 +160,15 @@ func TestKnows(t *testing.T) {
 
 // A snapshot that exceeds the memory limit is not restored, wherever in the file it reaches the limit.
 // The error reports the size of the whole state.
-func TestAllowedSnapshot(t *testing.T) {
+func TestMemoryLimitRejectsSnapshot(t *testing.T) {
 	full := withAccounts(t)
 	snapshot, needed := snapshotOf(t, full), full.Bytes()
 	m := held(t, "a")
 	before := snapshotOf(t, m)
 	for allowed := uint64(1); allowed < needed; allowed += 7 {
 		m.SetMemoryLimit(allowed)
-		var room *fsm.MemoryLimitError
-		if err := m.Restore(closing(snapshot)); !errors.As(err, &room) || *room != (fsm.MemoryLimitError{Needed: needed, Allowed: allowed}) {
+		var limitErr *fsm.MemoryLimitError
+		if err := m.Restore(readCloser(snapshot)); !errors.As(err, &limitErr) || *limitErr != (fsm.MemoryLimitError{Needed: needed, Allowed: allowed}) {
 			t.Fatalf("allowed %d of %d bytes: %v", allowed, needed, err)
 		}
 	}
@@ -177,19 +177,19 @@ func TestAllowedSnapshot(t *testing.T) {
 	}
 	damaged := append([]byte(nil), snapshot...)
 	damaged[len(damaged)-1] ^= 1
-	if err := m.Restore(closing(damaged)); !errors.Is(err, fsm.ErrMalformed) {
+	if err := m.Restore(readCloser(damaged)); !errors.Is(err, fsm.ErrMalformed) {
 		t.Errorf("a damaged snapshot that takes too much: %v", err)
 	}
 	for _, allowed := range []uint64{needed, 0} {
 		m.SetMemoryLimit(allowed)
-		if err := m.Restore(closing(snapshot)); err != nil || m.Bytes() != needed {
+		if err := m.Restore(readCloser(snapshot)); err != nil || m.Bytes() != needed {
 			t.Errorf("allowed %d: %v, %d bytes of %d", allowed, err, m.Bytes(), needed)
 		}
 	}
 }
 
 // A snapshot that exceeds the memory limit is not built in memory either.
-func TestAllowedMemory(t *testing.T) {
+func TestMemoryLimitBoundsHeapDuringRestore(t *testing.T) {
 	full, _ := withHolds(t, 20_000)
 	snapshot := snapshotOf(t, full)
 	inUse := func(allowed uint64) uint64 {
@@ -221,7 +221,7 @@ func (r *atEnd) Read(p []byte) (int, error) {
 	return r.Reader.Read(p)
 }
 
-func TestAllowedEntries(t *testing.T) {
+func TestEntryOverMemoryLimitStopsMachine(t *testing.T) {
 	for name, apply := range map[string]func(*fsm.Machine, fsm.Batch) error{
 		"Apply": func(m *fsm.Machine, b fsm.Batch) error {
 			err, _ := m.Apply(entryOf(t, b.Stamp, b.Commands...)).(error)
@@ -239,9 +239,9 @@ func TestAllowedEntries(t *testing.T) {
 			if err := apply(m, fsm.Batch{Stamp: at(time.Second), Commands: []fsm.Command{{Kind: fsm.Query, Name: "a"}}}); err != nil {
 				t.Fatalf("an entry that takes nothing: %v", err)
 			}
-			var room *fsm.MemoryLimitError
+			var limitErr *fsm.MemoryLimitError
 			err := apply(m, fsm.Batch{Stamp: at(time.Second), Commands: []fsm.Command{acquire("c", 0, 0)}})
-			if !errors.As(err, &room) || room.Needed != m.Bytes() || !errors.Is(m.Err(), room) {
+			if !errors.As(err, &limitErr) || limitErr.Needed != m.Bytes() || !errors.Is(m.Err(), limitErr) {
 				t.Errorf("answered %v, and the machine ended with %v", err, m.Err())
 			}
 		})

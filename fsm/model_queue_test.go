@@ -14,8 +14,8 @@ import (
 
 // place finds the ticket of an attempt.
 func (m *model) place(a sema.Attempt) (name string, i int) {
-	for name, line := range m.lines {
-		for i, t := range line {
+	for name, queue := range m.queues {
+		for i, t := range queue {
 			if t.Attempt.Client == a.Client && t.Attempt.Seq == a.Seq {
 				return name, i
 			}
@@ -34,7 +34,7 @@ func (m *model) waiting(c fsm.Command) (r fsm.Result, waits bool) {
 		return fsm.Result{Err: sema.ErrInvalid}, true
 	}
 	r = m.taken(name)
-	r.Ticket = m.lines[name][i].number
+	r.Ticket = m.queues[name][i].number
 	return r, true
 }
 
@@ -44,14 +44,14 @@ func (m *model) wait(c fsm.Command) fsm.Result {
 		return fsm.Result{Err: sema.ErrInvalid}
 	}
 	m.ticket++
-	m.lines[c.Name] = append(m.lines[c.Name], modelTicket{Command: c, number: m.ticket, since: m.wall(m.clock)})
+	m.queues[c.Name] = append(m.queues[c.Name], modelTicket{Command: c, number: m.ticket, since: m.wall(m.clock)})
 	r, _ := m.waiting(c)
 	return r
 }
 
 // leave removes a ticket from a queue and grants to the waiters that then fit.
 func (m *model) leave(name string, i int) []*fsm.Grant {
-	m.lines[name] = slices.Delete(m.lines[name], i, i+1)
+	m.queues[name] = slices.Delete(m.queues[name], i, i+1)
 	return m.serve(name)
 }
 
@@ -96,19 +96,19 @@ func (m *model) endExtra(name string, h *modelHold) {
 
 // serve grants to waiters in FIFO order for as long as they fit.
 func (m *model) serve(name string) (grants []*fsm.Grant) {
-	for len(m.lines[name]) > 0 && m.fits(terms(m.lines[name][0].Command), m.holds[name]) {
-		head := m.lines[name][0]
-		m.lines[name] = m.lines[name][1:]
+	for len(m.queues[name]) > 0 && m.fits(terms(m.queues[name][0].Command), m.holds[name]) {
+		head := m.queues[name][0]
+		m.queues[name] = m.queues[name][1:]
 		h := m.grant(head.Command)
 		as := sema.Attempt{Client: head.Attempt.Client, Seq: head.Attempt.Seq}
 		client := m.updateClient(withLowestOpen(as))
-		if _, decided := client.answers[as.Seq]; !decided && as.Seq >= client.lowest {
-			client.answers[as.Seq] = modelAnswer{status: sema.Acquired, token: h.token}
+		if _, decided := client.outcomes[as.Seq]; !decided && as.Seq >= client.lowest {
+			client.outcomes[as.Seq] = modelOutcome{status: sema.Acquired, token: h.token}
 		}
 		grants = append(grants, &fsm.Grant{Attempt: as, Info: m.held(sema.Acquired, name, h), Deadline: fsm.Time(h.deadline), Waited: m.ago(head.since)})
 	}
-	if len(m.lines[name]) == 0 {
-		delete(m.lines, name)
+	if len(m.queues[name]) == 0 {
+		delete(m.queues, name)
 	}
 	return grants
 }
@@ -121,7 +121,7 @@ func (m *model) forced(name string, h *modelHold) fsm.Result {
 	ended := *h
 	r := m.end(name, h)
 	r.Info = m.info(sema.ForcedReleased, name, ended)
-	r.Info.Waiting = len(m.lines[name])
+	r.Info.Waiting = len(m.queues[name])
 	return r
 }
 
@@ -136,18 +136,18 @@ func (m *model) list(prefix, after string) (infos []sema.Info) {
 }
 
 // shown returns the queue as clients see it.
-func (m *model) shown(name string) (line []sema.Ticket) {
-	for i, t := range m.lines[name] {
-		line = append(line, sema.Ticket{Position: i + 1, Owner: t.Owner, Since: t.since, Terms: termsOf(t.Terms)})
+func (m *model) shown(name string) (queue []sema.Ticket) {
+	for i, t := range m.queues[name] {
+		queue = append(queue, sema.Ticket{Position: i + 1, Owner: t.Owner, Since: t.since, Terms: termsOf(t.Terms)})
 	}
-	return line
+	return queue
 }
 
 // places returns the tickets as a leader sees them.
-func (m *model) places(name string) (line []fsm.Place) {
-	for i, t := range m.lines[name] {
-		line = append(line, fsm.Place{Number: t.number, Name: name, Position: i + 1,
+func (m *model) places(name string) (queue []fsm.Place) {
+	for i, t := range m.queues[name] {
+		queue = append(queue, fsm.Place{Number: t.number, Name: name, Position: i + 1,
 			Attempt: sema.Attempt{Client: t.Attempt.Client, Seq: t.Attempt.Seq}})
 	}
-	return line
+	return queue
 }

@@ -28,14 +28,14 @@ func termsOf(t *sema.Terms) sema.Terms {
 
 // fits reports whether the sum of all weights is within the smallest permit limit.
 func (m *model) fits(t sema.Terms, holders []*modelHold) bool {
-	weights, most := 0, math.MaxInt
+	weights, limit := 0, math.MaxInt
 	for _, t := range append([]sema.Terms{t}, termsOfAll(holders)...) {
 		weights += max(1, t.Weight)
 		if !t.Shared {
-			most = min(most, max(1, t.Permits))
+			limit = min(limit, max(1, t.Permits))
 		}
 	}
-	return weights <= most
+	return weights <= limit
 }
 
 func termsOfAll(holders []*modelHold) (all []sema.Terms) {
@@ -70,8 +70,8 @@ func (m *model) byDeadline(name string) []*modelHold {
 // blockers are the overdue holds that have to end for the head of the line or, if there is none, for this acquire: the
 // fewest, from the one that is overdue for the longest on; none if that is not enough.
 func (m *model) blockers(c fsm.Command) (out []*modelHold) {
-	if line := m.lines[c.Name]; len(line) > 0 {
-		c = line[0].Command
+	if queue := m.queues[c.Name]; len(queue) > 0 {
+		c = queue[0].Command
 	}
 	left := m.byDeadline(c.Name)
 	for !m.fits(terms(c), left) {

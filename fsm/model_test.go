@@ -16,7 +16,7 @@ type model struct {
 	token   uint64
 	ticket  uint64
 	holds   map[string][]*modelHold // in grant order
-	lines   map[string][]modelTicket
+	queues  map[string][]modelTicket
 	clients map[sema.ClientID]*modelClient
 	more    []fsm.Effect // extra effects of the current command
 }
@@ -42,20 +42,20 @@ type modelHold struct {
 }
 
 type modelClient struct {
-	hour    time.Duration // hour of cluster time in which the client was last active
-	lowest  uint64
-	answers map[uint64]modelAnswer
+	hour     time.Duration // hour of cluster time in which the client was last active
+	lowest   uint64
+	outcomes map[uint64]modelOutcome
 }
 
 // modelOutcome is the recorded result of an attempt.
-type modelAnswer struct {
+type modelOutcome struct {
 	status sema.Status
 	token  uint64
 	ended  modelHold
 }
 
 func newModel() *model {
-	return &model{holds: map[string][]*modelHold{}, lines: map[string][]modelTicket{}, clients: map[sema.ClientID]*modelClient{}}
+	return &model{holds: map[string][]*modelHold{}, queues: map[string][]modelTicket{}, clients: map[sema.ClientID]*modelClient{}}
 }
 
 func (m *model) apply(entryTerm uint64, b fsm.Batch) []fsm.Result {
@@ -91,7 +91,7 @@ func (m *model) info(status sema.Status, name string, h modelHold) sema.Info {
 // held describes a current hold.
 func (m *model) held(status sema.Status, name string, h *modelHold) sema.Info {
 	info := m.info(status, name, *h)
-	info.Waiting, info.Expired = len(m.lines[name]), h.deadline <= m.clock
+	info.Waiting, info.Expired = len(m.queues[name]), h.deadline <= m.clock
 	if h.terms != (sema.Terms{}) {
 		inUse, limit := 0, 0
 		for _, other := range m.holds[name] {
@@ -121,16 +121,16 @@ func (m *model) taken(name string) fsm.Result {
 func (m *model) updateClient(a sema.Attempt) *modelClient {
 	c := m.clients[a.Client]
 	if c == nil {
-		c = &modelClient{answers: map[uint64]modelAnswer{}}
+		c = &modelClient{outcomes: map[uint64]modelOutcome{}}
 		m.clients[a.Client] = c
 	}
 	c.hour = m.clock.Truncate(fsm.ClientRetention)
 	c.lowest = max(c.lowest, a.LowestOpen)
-	maps.DeleteFunc(c.answers, func(seq uint64, _ modelAnswer) bool { return seq < c.lowest })
+	maps.DeleteFunc(c.outcomes, func(seq uint64, _ modelOutcome) bool { return seq < c.lowest })
 	return c
 }
 
-func (c *modelClient) refuses(seq uint64) error {
+func (c *modelClient) checkAttempt(seq uint64) error {
 	switch {
 	case seq == 0:
 		return sema.ErrInvalid
@@ -148,12 +148,12 @@ func (m *model) command(c fsm.Command) fsm.Result {
 			m.endExtra(c.Name, h)
 		}
 	}
-	r := m.carryOut(c)
+	r := m.execute(c)
 	r.More, m.more = fsm.NewEffects(m.more...), nil
 	return r
 }
 
-func (m *model) carryOut(c fsm.Command) fsm.Result {
+func (m *model) execute(c fsm.Command) fsm.Result {
 	h := m.find(c.Name, func(h *modelHold) bool { return h.token == c.Token })
 	switch c.Kind {
 	case fsm.Acquire:
@@ -186,7 +186,7 @@ func (m *model) carryOut(c fsm.Command) fsm.Result {
 		return m.forced(c.Name, h)
 	case fsm.Cancel:
 		if name, i := m.place(c.Attempt); i >= 0 && name == c.Name {
-			number := m.lines[name][i].number
+			number := m.queues[name][i].number
 			r := m.served(m.leave(name, i))
 			r.Ticket = number
 			return r
@@ -214,58 +214,58 @@ func (m *model) acquire(c fsm.Command) fsm.Result {
 		return r
 	}
 	client := m.updateClient(c.Attempt)
-	if err := client.refuses(c.Attempt.Seq); err != nil {
+	if err := client.checkAttempt(c.Attempt.Seq); err != nil {
 		return fsm.Result{Err: err}
 	}
-	if before, decided := client.answers[c.Attempt.Seq]; decided {
-		return m.again(c, before)
+	if before, decided := client.outcomes[c.Attempt.Seq]; decided {
+		return m.replay(c, before)
 	}
 	if r, waits := m.waiting(c); waits {
 		return r
 	}
-	r, answer := m.decide(c)
-	if answer.status != 0 && c.Attempt.Seq >= client.lowest {
-		client.answers[c.Attempt.Seq] = answer
+	r, outcome := m.decide(c)
+	if outcome.status != 0 && c.Attempt.Seq >= client.lowest {
+		client.outcomes[c.Attempt.Seq] = outcome
 	}
 	return r
 }
 
 // decide returns the result of an acquire and the outcome to record.
-func (m *model) decide(c fsm.Command) (fsm.Result, modelAnswer) {
-	free := len(m.lines[c.Name]) == 0 && m.fits(terms(c), m.holds[c.Name])
-	named := c.Token != 0 && !c.Wait // the leader saw an expired hold
+func (m *model) decide(c fsm.Command) (fsm.Result, modelOutcome) {
+	free := len(m.queues[c.Name]) == 0 && m.fits(terms(c), m.holds[c.Name])
+	sawExpired := c.Token != 0 && !c.Wait // the leader saw an expired hold
 	own := m.find(c.Name, func(h *modelHold) bool { return h.ownedBy(c.Attempt) })
 	seen := m.find(c.Name, func(h *modelHold) bool { return h.token == c.Token })
-	alone := len(m.holds[c.Name]) == 1 && m.holds[c.Name][0].terms == (sema.Terms{})
+	exclusive := len(m.holds[c.Name]) == 1 && m.holds[c.Name][0].terms == (sema.Terms{})
 	switch {
 	case own != nil && own.finished:
-		return fsm.Result{Err: sema.ErrAttemptFinished}, modelAnswer{}
-	case own != nil && !(named && alone): // the hold outlived its client's record
+		return fsm.Result{Err: sema.ErrAttemptFinished}, modelOutcome{}
+	case own != nil && !(sawExpired && exclusive): // the hold outlived its client's record
 		own.claimed = true
-		return m.currentHold(c.Name, own), modelAnswer{status: sema.Acquired, token: own.token}
-	case free && named && (len(m.holds[c.Name]) == 0 || c.Token == fsm.NoHold):
-		return fsm.Result{Info: sema.Info{Status: sema.ReleasedInTheMeanTime, Name: c.Name}}, modelAnswer{status: sema.ReleasedInTheMeanTime}
+		return m.currentHold(c.Name, own), modelOutcome{status: sema.Acquired, token: own.token}
+	case free && sawExpired && (len(m.holds[c.Name]) == 0 || c.Token == fsm.NoHold):
+		return fsm.Result{Info: sema.Info{Status: sema.ReleasedInTheMeanTime, Name: c.Name}}, modelOutcome{status: sema.ReleasedInTheMeanTime}
 	case free:
 		h := m.grant(c)
 		r := m.currentHold(c.Name, h)
 		r.New = true
-		return r, modelAnswer{status: sema.Acquired, token: h.token}
+		return r, modelOutcome{status: sema.Acquired, token: h.token}
 	case c.Wait:
-		return m.wait(c), modelAnswer{}
-	case named && seen != nil && seen.deadline == time.Duration(c.Deadline) && seen.deadline <= m.clock:
+		return m.wait(c), modelOutcome{}
+	case sawExpired && seen != nil && seen.deadline == time.Duration(c.Deadline) && seen.deadline <= m.clock:
 		if out := m.blockers(c); len(out) > 0 {
 			first := *out[0]
 			r := m.forced(c.Name, out[0])
 			for _, h := range out[1:] {
 				m.endExtra(c.Name, h)
 			}
-			r.Info.Waiting = len(m.lines[c.Name])
-			return r, modelAnswer{status: sema.ForcedReleased, ended: first}
+			r.Info.Waiting = len(m.queues[c.Name])
+			return r, modelOutcome{status: sema.ForcedReleased, ended: first}
 		}
 	}
 	r := m.taken(c.Name)
 	r.Deadline = 0
-	return r, modelAnswer{status: sema.OwnedBySomeoneElse}
+	return r, modelOutcome{status: sema.OwnedBySomeoneElse}
 }
 
 func (m *model) grant(c fsm.Command) *modelHold {
@@ -286,7 +286,7 @@ func (h *modelHold) ownedBy(a sema.Attempt) bool {
 }
 
 // replay returns the result for an attempt that already has an outcome.
-func (m *model) again(c fsm.Command, before modelAnswer) fsm.Result {
+func (m *model) replay(c fsm.Command, before modelOutcome) fsm.Result {
 	switch before.status {
 	case sema.Acquired:
 		h := m.find(c.Name, func(h *modelHold) bool { return h.token == before.token })
@@ -298,7 +298,7 @@ func (m *model) again(c fsm.Command, before modelAnswer) fsm.Result {
 	case sema.ForcedReleased:
 		return fsm.Result{Info: m.info(sema.ForcedReleased, c.Name, before.ended)}
 	case sema.OwnedBySomeoneElse:
-		if len(m.lines[c.Name]) > 0 || !m.fits(terms(c), m.holds[c.Name]) {
+		if len(m.queues[c.Name]) > 0 || !m.fits(terms(c), m.holds[c.Name]) {
 			r := m.taken(c.Name)
 			r.Deadline = 0
 			return r
@@ -339,12 +339,12 @@ func (m *model) releaseAttempt(c fsm.Command) fsm.Result {
 		as = withLowestOpen(c.Attempt)
 	}
 	client := m.updateClient(as)
-	err := client.refuses(c.Attempt.Seq)
+	err := client.checkAttempt(c.Attempt.Seq)
 	if err == sema.ErrInvalid {
 		return fsm.Result{Err: err}
 	}
-	if _, decided := client.answers[c.Attempt.Seq]; !decided && err == nil {
-		client.answers[c.Attempt.Seq] = modelAnswer{status: sema.ReleasedInTheMeanTime}
+	if _, decided := client.outcomes[c.Attempt.Seq]; !decided && err == nil {
+		client.outcomes[c.Attempt.Seq] = modelOutcome{status: sema.ReleasedInTheMeanTime}
 	}
 	if i >= 0 {
 		return m.served(m.leave(c.Name, i))

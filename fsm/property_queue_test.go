@@ -13,7 +13,7 @@ import (
 )
 
 // growQueue adds several waiters for the same name.
-func (r *replicas) growLine(t *rapid.T) {
+func (r *replicas) growQueue(t *rapid.T) {
 	batch := fsm.Batch{Stamp: r.stamp(t)}
 	name := r.name(t)
 	above := rapid.OneOf(rapid.Uint64Range(1, 100), rapid.Uint64Range(sema.MaxOpenAttempts-5, sema.MaxOpenAttempts-1))
@@ -29,7 +29,7 @@ func (r *replicas) growLine(t *rapid.T) {
 }
 
 // shrinkQueue ends successive holds of one name in different ways.
-func (r *replicas) shrinkLine(t *rapid.T) {
+func (r *replicas) shrinkQueue(t *rapid.T) {
 	batch := fsm.Batch{Stamp: r.stamp(t)}
 	name := r.name(t)
 	h := r.model.oldest(name)
@@ -51,11 +51,11 @@ func (r *replicas) shrinkLine(t *rapid.T) {
 // drawTicketCommand sometimes turns c into a retry or cancellation of an existing ticket, sent by its
 // client or by a leader that has only the attempt.
 func (r *replicas) drawTicketCommand(t *rapid.T, c *fsm.Command) bool {
-	if c.Kind != fsm.Acquire && c.Kind != fsm.Release && c.Kind != fsm.Cancel || len(r.model.lines) == 0 || rapid.IntRange(0, 2).Draw(t, "of a ticket") > 0 {
+	if c.Kind != fsm.Acquire && c.Kind != fsm.Release && c.Kind != fsm.Cancel || len(r.model.queues) == 0 || rapid.IntRange(0, 2).Draw(t, "of a ticket") > 0 {
 		return false
 	}
-	name := rapid.SampledFrom(slices.Sorted(maps.Keys(r.model.lines))).Draw(t, "line")
-	ticket := rapid.SampledFrom(r.model.lines[name]).Draw(t, "ticket")
+	name := rapid.SampledFrom(slices.Sorted(maps.Keys(r.model.queues))).Draw(t, "line")
+	ticket := rapid.SampledFrom(r.model.queues[name]).Draw(t, "ticket")
 	if rapid.IntRange(0, 9).Draw(t, "by its name") > 0 {
 		c.Name = name
 	}
@@ -100,9 +100,9 @@ func (q queues) follow(t *rapid.T, c fsm.Command, r fsm.Result) {
 	}
 	switch {
 	case r.Ticket != 0 && i < 0:
-		for name, line := range q {
-			if len(line) > 0 && line[len(line)-1].ticket >= r.Ticket {
-				t.Fatalf("ticket %d of %q after %+v of %q", r.Ticket, c.Name, line, name)
+		for name, queue := range q {
+			if len(queue) > 0 && queue[len(queue)-1].ticket >= r.Ticket {
+				t.Fatalf("ticket %d of %q after %+v of %q", r.Ticket, c.Name, queue, name)
 			}
 		}
 		q[c.Name] = append(q[c.Name], place{r.Ticket, c.Attempt})
@@ -127,14 +127,14 @@ func (q queues) granted(t *rapid.T, c fsm.Command, g *fsm.Grant) {
 
 // checkQueues compares the queues with those of the model, and checks that no free semaphore has
 // waiters.
-func (r *replicas) checkLines(t *rapid.T, m *fsm.Machine) {
+func (r *replicas) checkQueues(t *rapid.T, m *fsm.Machine) {
 	listed := m.List("", "", 1000, 1000).Lines
 	var tickets []fsm.Place
 	m.Tickets(0, 1000, func(p fsm.Place) { tickets = append(tickets, p) })
 	var all []fsm.Place
-	for name, line := range r.model.lines {
+	for name, queue := range r.model.queues {
 		if !m.Look(name).Held {
-			t.Fatalf("%q is free and has the line %+v", name, line)
+			t.Fatalf("%q is free and has the line %+v", name, queue)
 		}
 		if got := listed[name]; !reflect.DeepEqual(got, r.model.shown(name)) {
 			t.Fatalf("line of %q\ngot  %+v\nwant %+v", name, got, r.model.shown(name))
@@ -150,7 +150,7 @@ func (r *replicas) checkLines(t *rapid.T, m *fsm.Machine) {
 	for i := range all {
 		all[i].Position = 0
 	}
-	if len(listed) != len(r.model.lines) || !slices.Equal(tickets, all) {
-		t.Fatalf("%d lines, want %d; tickets\ngot  %+v\nwant %+v", len(listed), len(r.model.lines), tickets, all)
+	if len(listed) != len(r.model.queues) || !slices.Equal(tickets, all) {
+		t.Fatalf("%d lines, want %d; tickets\ngot  %+v\nwant %+v", len(listed), len(r.model.queues), tickets, all)
 	}
 }

@@ -29,13 +29,13 @@ func (r *replicas) shareCommand(t *rapid.T, name string, now time.Duration) fsm.
 	r.attempts++
 	c := fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "x", Timeout: 10 * time.Second,
 		Attempt: sema.Attempt{Client: clientID(4), Seq: r.attempts, LowestOpen: max(1, r.attempts-min(r.attempts, 20))}}
-	h, line := r.model.someHold(t, name), r.model.lines[name]
+	h, queue := r.model.someHold(t, name), r.model.queues[name]
 	switch what := rapid.SampledFrom([]string{"wait", "wait", "try", "release", "release", "give up", "end overdue"}).Draw(t, "what"); {
 	case what == "release" && h != nil:
 		c.Kind, c.Token = fsm.Release, h.token
-	case what == "give up" && len(line) > 0:
+	case what == "give up" && len(queue) > 0:
 		c.Kind = rapid.SampledFrom([]fsm.Kind{fsm.Release, fsm.Cancel}).Draw(t, "by")
-		c.Attempt = line[0].Attempt
+		c.Attempt = queue[0].Attempt
 	default:
 		c.Terms = r.terms(t)
 		c.Wait = what == "wait"

@@ -20,16 +20,16 @@ import (
 // equal, although the machines differ: the first keeps fewer idle semaphores, the second uses ApplyOwn,
 // and the third uses Follow and is sometimes restored from a snapshot of the first. A failure prints
 // how to reproduce it.
-func TestReplicas(t *testing.T) {
+func TestReplicasMatchModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := &replicas{
 			machines: [3]*fsm.Machine{fsm.NewWithIdle(2), fsm.New(), fsm.New()},
-			model:    newModel(), term: 1, wall: foundingTime, granted: map[uint64]bool{}, queues: queues{},
+			model:    newModel(), term: 1, wall: startTime, granted: map[uint64]bool{}, queues: queues{},
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"entry":   r.entry,
-			"rush":    r.growLine,
-			"serve":   r.shrinkLine,
+			"rush":    r.growQueue,
+			"serve":   r.shrinkQueue,
 			"share":   r.share,
 			"crowd":   r.share, // twice as often
 			"capture": r.capture,
@@ -53,7 +53,7 @@ type replicas struct {
 	// captured is an unwritten capture of the first machine, and want is its expected content.
 	captured raft.FSMSnapshot
 	want     []byte
-	answers  []fsm.Result // the second machine's reused result buffer
+	results  []fsm.Result // the second machine's reused result buffer
 }
 
 func (r *replicas) entry(t *rapid.T) {
@@ -81,13 +81,13 @@ func (r *replicas) apply(t *rapid.T, batch fsm.Batch) {
 		t.Fatal(err)
 	}
 	for i, m := range r.machines[:2] {
-		answer := m.Apply
+		applyEntry := m.Apply
 		if i == 1 {
-			answer = func(entry *raft.Log) any { return m.ApplyOwn(entry, batch, r.answers) }
+			applyEntry = func(entry *raft.Log) any { return m.ApplyOwn(entry, batch, r.results) }
 		}
-		got, ok := answer(entry).([]fsm.Result)
+		got, ok := applyEntry(entry).([]fsm.Result)
 		if i == 1 {
-			r.answers = got
+			r.results = got
 		}
 		if !ok || len(got) != len(want) {
 			t.Fatalf("machine %d: %d answers, want %d; %v", i, len(got), len(want), m.Err())
@@ -311,8 +311,8 @@ func (r *replicas) check(t *rapid.T) {
 		m.Deadlines("", 1000, func(d fsm.Deadline) {
 			deadlines++
 			h := r.model.find(d.Name, func(h *modelHold) bool { return h.token == d.Token })
-			if h == nil || time.Duration(d.At) != h.deadline || d.Finished != h.finished || d.Waiting != (len(r.model.lines[d.Name]) > 0) {
-				t.Fatalf("machine %d: %+v stands, want %+v, and the line is %+v", i, d, h, r.model.lines[d.Name])
+			if h == nil || time.Duration(d.At) != h.deadline || d.Finished != h.finished || d.Waiting != (len(r.model.queues[d.Name]) > 0) {
+				t.Fatalf("machine %d: %+v stands, want %+v, and the line is %+v", i, d, h, r.model.queues[d.Name])
 			}
 		})
 		if deadlines != holds {
@@ -321,7 +321,7 @@ func (r *replicas) check(t *rapid.T) {
 		for name := range r.model.holds {
 			r.checkLook(t, m, name)
 		}
-		r.checkLines(t, m)
+		r.checkQueues(t, m)
 	}
 }
 
@@ -331,12 +331,12 @@ func (r *replicas) checkLook(t *rapid.T, m *fsm.Machine, name string) {
 		c := fsm.Command{Name: name, Terms: terms}
 		now := r.model.clock
 		view := m.LookAs(name, terms, fsm.Time(now))
-		standing := slices.DeleteFunc(slices.Clone(r.model.holds[name]), func(h *modelHold) bool { return h.finished && h.deadline <= now })
-		free := len(r.model.lines[name]) == 0 && r.model.fits(termsOf(terms), standing)
+		existing := slices.DeleteFunc(slices.Clone(r.model.holds[name]), func(h *modelHold) bool { return h.finished && h.deadline <= now })
+		free := len(r.model.queues[name]) == 0 && r.model.fits(termsOf(terms), existing)
 		if view.Held == free {
 			t.Fatalf("%q as %+v sees it: %+v; free: %v", name, terms, view, free)
 		}
-		if free || len(standing) < len(r.model.holds[name]) {
+		if free || len(existing) < len(r.model.holds[name]) {
 			continue
 		}
 		if out := r.model.blockers(c); len(out) > 0 != (time.Duration(view.Deadline) <= now) || len(out) > 0 && view.Token != out[0].token {

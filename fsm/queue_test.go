@@ -16,7 +16,7 @@ import (
 
 // A full queue rejects an acquire without recording an outcome, so a retry joins the queue once there
 // is space. A snapshot with a full queue is valid, and one with a longer queue is not.
-func TestFullLine(t *testing.T) {
+func TestFullQueueRejectsWaiter(t *testing.T) {
 	m, _ := withHolds(t, 1)
 	name := benchName(0)
 	for from := 0; from < fsm.MaxWaiting; from += 1000 {
@@ -28,17 +28,17 @@ func TestFullLine(t *testing.T) {
 	}
 	full := snapshotOf(t, m)
 	for _, m := range []*fsm.Machine{m, restore(t, full)} {
-		answer := func(c fsm.Command) fsm.Result { return apply(t, m, entryOf(t, at(0), c))[0] }
-		if r := answer(wait(name, fsm.MaxWaiting)); !errors.Is(r.Err, sema.ErrOverloaded) || r.Ticket != 0 || m.Look(name).Info.Waiting != fsm.MaxWaiting {
+		run := func(c fsm.Command) fsm.Result { return apply(t, m, entryOf(t, at(0), c))[0] }
+		if r := run(wait(name, fsm.MaxWaiting)); !errors.Is(r.Err, sema.ErrOverloaded) || r.Ticket != 0 || m.Look(name).Info.Waiting != fsm.MaxWaiting {
 			t.Fatalf("%d wait, and one more is answered %+v", m.Look(name).Info.Waiting, r)
 		}
-		if r := answer(wait(name, 5)); r.Ticket != 6 {
+		if r := run(wait(name, 5)); r.Ticket != 6 {
 			t.Fatalf("a retry in a full line is answered %+v", r)
 		}
-		if r := answer(fsm.Command{Kind: fsm.Release, Name: name, Token: 1}); r.Granted == nil {
+		if r := run(fsm.Command{Kind: fsm.Release, Name: name, Token: 1}); r.Granted == nil {
 			t.Fatalf("the release is answered %+v", r)
 		}
-		if r := answer(wait(name, fsm.MaxWaiting)); r.Ticket != fsm.MaxWaiting+1 || r.Info.Waiting != fsm.MaxWaiting {
+		if r := run(wait(name, fsm.MaxWaiting)); r.Ticket != fsm.MaxWaiting+1 || r.Info.Waiting != fsm.MaxWaiting {
 			t.Fatalf("with room for one more, it is answered %+v", r)
 		}
 	}
@@ -53,7 +53,7 @@ func TestFullLine(t *testing.T) {
 }
 
 // The remaining waiters keep their order, whichever waiters leave and in whichever order.
-func TestLeaveLineInEveryOrder(t *testing.T) {
+func TestQueueKeepsOrderWhenWaitersLeave(t *testing.T) {
 	clients := []byte{11, 12, 13, 14}
 	var leave func(gone []byte)
 	leave = func(gone []byte) {
@@ -86,7 +86,7 @@ func TestLeaveLineInEveryOrder(t *testing.T) {
 }
 
 // Snapshots with a valid checksum but impossible tickets are rejected.
-func TestInvalidLinesInASnapshot(t *testing.T) {
+func TestRestoreRejectsInvalidTickets(t *testing.T) {
 	for name, change := range map[string]func(*logv1.Snapshot){
 		"numbers out of order":    func(s *logv1.Snapshot) { s.Tickets[0], s.Tickets[1] = s.Tickets[1], s.Tickets[0] },
 		"a number twice":          func(s *logv1.Snapshot) { s.Tickets[1].Number = s.Tickets[0].Number },

@@ -28,11 +28,11 @@ func withWaiters(t *testing.T) *fsm.Machine {
 }
 
 // queueText formats each waiter as its position, its owner and the time at which it joined.
-func lineText(line []sema.Ticket) (told []string) {
-	for _, ticket := range line {
-		told = append(told, fmt.Sprintf("%d:%s@%v", ticket.Position, ticket.Owner, ticket.Since.Sub(foundingTime)))
+func queueText(queue []sema.Ticket) (texts []string) {
+	for _, ticket := range queue {
+		texts = append(texts, fmt.Sprintf("%d:%s@%v", ticket.Position, ticket.Owner, ticket.Since.Sub(startTime)))
 	}
-	return told
+	return texts
 }
 
 func TestShow(t *testing.T) {
@@ -42,7 +42,7 @@ func TestShow(t *testing.T) {
 		limit int
 		token uint64
 		count int
-		line  []string
+		queue []string
 	}{
 		{"a", 100, 1, 4, []string{"1:11@0s", "2:12@2s", "3:13@3s", "4:14@4s"}},
 		{"a", 4, 1, 4, []string{"1:11@0s", "2:12@2s", "3:13@3s", "4:14@4s"}},
@@ -52,9 +52,9 @@ func TestShow(t *testing.T) {
 		{"c", 9, 3, 1, []string{"1:15@1s"}},
 		{"d", 9, 0, 0, nil},
 	} {
-		info, line, held := m.Show(test.name, test.limit)
-		if held != (test.token != 0) || info.Token != test.token || info.Waiting != test.count || !slices.Equal(lineText(line), test.line) {
-			t.Errorf("%s up to %d: got %+v, line %v, held %v", test.name, test.limit, info, lineText(line), held)
+		info, queue, held := m.Show(test.name, test.limit)
+		if held != (test.token != 0) || info.Token != test.token || info.Waiting != test.count || !slices.Equal(queueText(queue), test.queue) {
+			t.Errorf("%s up to %d: got %+v, line %v, held %v", test.name, test.limit, info, queueText(queue), held)
 		}
 		if view := m.Look(test.name); view.Info != info {
 			t.Errorf("%s is shown as %+v and seen as %+v", test.name, info, view.Info)
@@ -63,13 +63,13 @@ func TestShow(t *testing.T) {
 }
 
 // Holds and tickets share the limit of a list.
-func TestListWithLines(t *testing.T) {
+func TestListWithQueues(t *testing.T) {
 	m := withWaiters(t)
 	for _, test := range []struct {
-		after       string
-		limit, line int
-		want        []string
-		more        bool
+		after        string
+		limit, queue int
+		want         []string
+		more         bool
 	}{
 		{"", 100, 100, []string{"a", "1:11@0s", "2:12@2s", "3:13@3s", "4:14@4s", "b", "c", "1:15@1s"}, false},
 		{"", 8, 100, []string{"a", "1:11@0s", "2:12@2s", "3:13@3s", "4:14@4s", "b", "c", "1:15@1s"}, false},
@@ -83,14 +83,14 @@ func TestListWithLines(t *testing.T) {
 		{"", 3, 0, []string{"a", "b", "c"}, false},
 		{"a", 3, 9, []string{"b", "c", "1:15@1s"}, false},
 	} {
-		page := m.List("", test.after, test.limit, test.line)
+		page := m.List("", test.after, test.limit, test.queue)
 		var got []string
 		for _, info := range page.Infos {
-			got = append(append(got, info.Name), lineText(page.Lines[info.Name])...)
+			got = append(append(got, info.Name), queueText(page.Lines[info.Name])...)
 		}
 		if !slices.Equal(got, test.want) || page.More != test.more {
 			t.Errorf("after %q up to %d, lines up to %d: got %v, more %v; want %v, more %v",
-				test.after, test.limit, test.line, got, page.More, test.want, test.more)
+				test.after, test.limit, test.queue, got, page.More, test.want, test.more)
 		}
 	}
 }
@@ -125,7 +125,7 @@ func TestTickets(t *testing.T) {
 	}
 }
 
-func TestLine(t *testing.T) {
+func TestLinePagesThroughQueue(t *testing.T) {
 	for limit := 1; limit <= 5; limit++ {
 		m := withWaiters(t)
 		var got []string
@@ -146,7 +146,7 @@ func TestLine(t *testing.T) {
 }
 
 // A page cannot continue after a ticket that has left the queue.
-func TestLineThatMoves(t *testing.T) {
+func TestLineStopsAtRemovedTicket(t *testing.T) {
 	m := withWaiters(t)
 	_, first, more := m.Line("a", fsm.Place{}, 1, func(fsm.Place) {})
 	if first.Number != 1 || !more {
@@ -176,13 +176,13 @@ func TestLineThatMoves(t *testing.T) {
 
 // Deadlines reports whether a hold has waiters, because only then does the leader reclaim it at its
 // deadline.
-func TestDeadlinesOfSemaphoresWithALine(t *testing.T) {
+func TestDeadlinesReportWaiters(t *testing.T) {
 	m := withWaiters(t)
 	apply(t, m, entryOf(t, at(0), cancel("c", 15, 1)))
 	want := map[string]bool{"a": true, "b": false, "c": false}
 	m.Deadlines("", 9, func(d fsm.Deadline) {
-		of, stands := m.DeadlineOf(d.Name, d.Token)
-		if d.Waiting != want[d.Name] || of != d || !stands {
+		of, exists := m.DeadlineOf(d.Name, d.Token)
+		if d.Waiting != want[d.Name] || of != d || !exists {
 			t.Errorf("%+v, and by itself %+v", d, of)
 		}
 		delete(want, d.Name)

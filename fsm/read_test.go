@@ -69,13 +69,13 @@ func TestDeadlines(t *testing.T) {
 
 func TestDeadlineOf(t *testing.T) {
 	m := held(t, "a")
-	if d, stands := m.DeadlineOf("a", 1); !stands || d != (fsm.Deadline{Name: "a", Token: 1, At: 10e9}) {
-		t.Errorf("got %+v %v, want 10s", d, stands)
+	if d, exists := m.DeadlineOf("a", 1); !exists || d != (fsm.Deadline{Name: "a", Token: 1, At: 10e9}) {
+		t.Errorf("got %+v %v, want 10s", d, exists)
 	}
-	if _, stands := m.DeadlineOf("a", 2); stands {
+	if _, exists := m.DeadlineOf("a", 2); exists {
 		t.Error("a hold with another token stands")
 	}
-	if _, stands := m.DeadlineOf("b", 1); stands {
+	if _, exists := m.DeadlineOf("b", 1); exists {
 		t.Error("a hold of a free semaphore stands")
 	}
 	if view := m.Look("b"); view != (fsm.View{}) {
@@ -86,7 +86,7 @@ func TestDeadlineOf(t *testing.T) {
 // heavyLocks returns the commands that acquire n locks with all slots each.
 func heavyLocks(n int) (commands []fsm.Command) {
 	for i := range n {
-		commands = append(commands, on(sema.Terms{Permits: sema.MaxPermits, Weight: sema.MaxPermits}, fmt.Sprint("heavy/", i), i, false))
+		commands = append(commands, withTerms(sema.Terms{Permits: sema.MaxPermits, Weight: sema.MaxPermits}, fmt.Sprint("heavy/", i), i, false))
 	}
 	return commands
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // Pages of any size return all holds under a prefix, and none that is newer than the given token.
-func TestUnder(t *testing.T) {
+func TestHoldsWithPrefix(t *testing.T) {
 	const many, newer = 1000, 700
 	m := fsm.New()
 	names := make([]string, many)
@@ -57,12 +57,12 @@ func TestUnder(t *testing.T) {
 
 // The holders of one name can span several pages. A caller that ends each page's holds starts at that
 // name again until none is left, and a caller that counts them counts each once.
-func TestPrefixWithAGroup(t *testing.T) {
+func TestPrefixScanPagesThroughGroup(t *testing.T) {
 	const readers, limit = 1000, 128
 	m := held(t, "a", "c")
-	fill(t, m, readers, func(i int) fsm.Command { return on(sema.Terms{Shared: true}, "b", i, false) })
+	fill(t, m, readers, func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "b", i, false) })
 	upTo := m.Facts().LastToken
-	apply(t, m, entryOf(t, at(0), on(sema.Terms{Shared: true}, "b", readers, false)))
+	apply(t, m, entryOf(t, at(0), withTerms(sema.Terms{Shared: true}, "b", readers, false)))
 	for after, counted, more := "", 0, true; more; {
 		var n int
 		var err error

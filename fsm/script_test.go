@@ -131,9 +131,9 @@ func (s *scriptRun) step(line string, commands []string) string {
 func (s *scriptRun) batch(args map[string]string, lines []string) string {
 	s.term = parse(s, args, "term", s.term, parseUint)
 	s.clock = parse(s, args, "clock", s.clock, time.ParseDuration)
-	wall := parse(s, args, "wall", foundingTime.Add(s.clock), func(text string) (time.Time, error) {
+	wall := parse(s, args, "wall", startTime.Add(s.clock), func(text string) (time.Time, error) {
 		clock, err := time.Parse(time.TimeOnly, text)
-		return foundingTime.Truncate(24 * time.Hour).Add(clock.Sub(clock.Truncate(24 * time.Hour))), err
+		return startTime.Truncate(24 * time.Hour).Add(clock.Sub(clock.Truncate(24 * time.Hour))), err
 	})
 	batch := fsm.Batch{Stamp: fsm.Stamp{Term: s.term, Clock: fsm.Time(s.clock), Wall: wall.UnixNano()}}
 	for _, line := range lines {
@@ -144,12 +144,12 @@ func (s *scriptRun) batch(args map[string]string, lines []string) string {
 		s.t.Fatal(err)
 	}
 	results := apply(s.t, s.machine, &raft.Log{Term: parse(s, args, "entry", s.term, parseUint), Data: data})
-	var told strings.Builder
+	var out strings.Builder
 	for i, r := range results {
 		words := strings.Fields(lines[i])
-		fmt.Fprintf(&told, "%s %s: %s\n", words[0], words[1], resultText(r))
+		fmt.Fprintf(&out, "%s %s: %s\n", words[0], words[1], resultText(r))
 	}
-	return told.String()
+	return out.String()
 }
 
 var kinds = map[string]fsm.Kind{"acquire": fsm.Acquire, "touch": fsm.Touch, "release": fsm.Release,
@@ -219,44 +219,44 @@ func parseUint(text string) (uint64, error) { return strconv.ParseUint(text, 10,
 
 // resultText formats a result as one line.
 func resultText(r fsm.Result) string {
-	var told []string
-	say := func(format string, args ...any) { told = append(told, fmt.Sprintf(format, args...)) }
+	var out []string
+	add := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	if r.Err != nil {
-		say("%v", r.Err)
+		add("%v", r.Err)
 	}
 	if r.Info.Status != 0 {
-		say("%v", r.Info.Status)
+		add("%v", r.Info.Status)
 	}
 	if r.Info.Token != 0 {
-		say("%s", tellHold(r.Info))
+		add("%s", holdText(r.Info))
 	}
 	if r.Info.Waiting != 0 {
-		say("waiting=%d", r.Info.Waiting)
+		add("waiting=%d", r.Info.Waiting)
 	}
 	if r.Deadline != 0 {
-		say("deadline=%v", time.Duration(r.Deadline))
+		add("deadline=%v", time.Duration(r.Deadline))
 	}
 	if r.Ticket != 0 {
-		say("ticket=%d", r.Ticket)
+		add("ticket=%d", r.Ticket)
 	}
 	if r.Ended != 0 {
-		say("ended=%d", r.Ended)
+		add("ended=%d", r.Ended)
 	}
 	if g := r.Granted; g != nil {
-		say("granted=[%s: %s]", tellAttempt(g.Attempt), resultText(fsm.Result{Info: g.Info, Deadline: g.Deadline}))
+		add("granted=[%s: %s]", attemptText(g.Attempt), resultText(fsm.Result{Info: g.Info, Deadline: g.Deadline}))
 	}
-	if len(told) == 0 {
+	if len(out) == 0 {
 		return "nothing to do"
 	}
-	return strings.Join(told, " ")
+	return strings.Join(out, " ")
 }
 
-func tellHold(i sema.Info) string {
+func holdText(i sema.Info) string {
 	return fmt.Sprintf("token=%d owner=%s timeout=%v since=%s updated=%s expires=%s",
 		i.Token, i.Owner, i.Timeout, shortTime(i.CreatedAt), shortTime(i.UpdatedAt), shortTime(i.ExpiresAt))
 }
 
-func tellAttempt(a sema.Attempt) string { return fmt.Sprintf("c%d/%d", a.Client[0], a.Seq) }
+func attemptText(a sema.Attempt) string { return fmt.Sprintf("c%d/%d", a.Client[0], a.Seq) }
 
 func shortTime(t time.Time) string { return t.Format("15:04:05.999") }
 

@@ -17,28 +17,28 @@ import (
 
 // One entry grants to a bounded number of readers, and later entries continue, even after a restore. No
 // new request overtakes the deferred readers.
-func TestManyWaitForAWriter(t *testing.T) {
+func TestReadersAreGrantedOverSeveralEntries(t *testing.T) {
 	const readers = 2*fsm.MaxEffects + 100
 	m := fsm.New()
 	writer := apply(t, m, entryOf(t, at(0), acquire("a", 1, 1)))[0].Info
-	fill(t, m, readers, func(i int) fsm.Command { return on(sema.Terms{Shared: true}, "a", i, true) })
+	fill(t, m, readers, func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "a", i, true) })
 	next := entryOf(t, at(time.Second), fsm.Command{Kind: fsm.Release, Name: "a", Token: writer.Token})
 	granted := 0
 	for entries := 1; ; entries++ {
 		r := apply(t, m, next)[0]
-		let := 0
+		admitted := 0
 		for _, e := range append(slices.Clone(r.More.All()), fsm.Effect{Granted: r.Granted}) {
 			if e.Granted != nil {
-				let++
+				admitted++
 			}
 		}
-		if let > fsm.MaxEffects+1 {
-			t.Fatalf("entry %d let in %d", entries, let)
+		if admitted > fsm.MaxEffects+1 {
+			t.Fatalf("entry %d let in %d", entries, admitted)
 		}
-		if granted += let; !m.Unserved() {
+		if granted += admitted; !m.Unserved() {
 			break
 		}
-		if late := apply(t, m, entryOf(t, at(time.Second), on(sema.Terms{Shared: true}, "a", readers+entries, false))); late[0].Info.Status != sema.OwnedBySomeoneElse {
+		if late := apply(t, m, entryOf(t, at(time.Second), withTerms(sema.Terms{Shared: true}, "a", readers+entries, false))); late[0].Info.Status != sema.OwnedBySomeoneElse {
 			t.Fatalf("somebody overtook the line: %+v", late[0])
 		} else {
 			for _, e := range late[0].More.All() {
@@ -59,10 +59,10 @@ func TestManyWaitForAWriter(t *testing.T) {
 }
 
 // Lock options that could never be granted cannot be written to the log.
-func TestInvalidTerms(t *testing.T) {
+func TestAppendBatchRejectsInvalidTerms(t *testing.T) {
 	for _, terms := range []sema.Terms{{Permits: -1}, {Permits: sema.MaxPermits + 1}, {Weight: 2}, {Permits: 3, Weight: 4}, {Shared: true, Permits: 2},
 		{Shared: true, Weight: sema.MaxPermits + 1}, {AtLeast: -1}, {AtLeast: sema.MaxTimeout + 1}} {
-		_, err := fsm.AppendBatch(nil, fsm.Batch{Commands: []fsm.Command{on(terms, "a", 1, false)}})
+		_, err := fsm.AppendBatch(nil, fsm.Batch{Commands: []fsm.Command{withTerms(terms, "a", 1, false)}})
 		if !errors.Is(err, sema.ErrInvalid) {
 			t.Errorf("%+v: %v", terms, err)
 		}
@@ -71,10 +71,10 @@ func TestInvalidTerms(t *testing.T) {
 
 // Queued readers count toward the cluster's quota of holds, because one writer's release admits them
 // all.
-func TestQuotaOfTheCluster(t *testing.T) {
+func TestQueuedReadersCountTowardClusterQuota(t *testing.T) {
 	m := fsm.New()
 	limited := func(terms *sema.Terms, name string, client int) fsm.Result {
-		c := on(sema.Terms{}, name, client, true)
+		c := withTerms(sema.Terms{}, name, client, true)
 		c.Terms, c.Account = terms, &fsm.Account{Identity: "x", AllHolds: 5}
 		return apply(t, m, entryOf(t, at(0), c))[0]
 	}
@@ -99,10 +99,10 @@ func TestQuotaOfTheCluster(t *testing.T) {
 }
 
 // One snapshot record can contain several holders of the same identity, and each must count.
-func TestAccountsOfRestoredGroups(t *testing.T) {
+func TestRestoreCountsAccountsOfGroups(t *testing.T) {
 	m := fsm.New()
 	fill(t, m, 100, func(i int) fsm.Command {
-		c := on(sema.Terms{Shared: true}, "a", i, false)
+		c := withTerms(sema.Terms{Shared: true}, "a", i, false)
 		c.Account = &fsm.Account{Identity: fmt.Sprint(i % 3)}
 		return c
 	})
@@ -116,7 +116,7 @@ func TestAccountsOfRestoredGroups(t *testing.T) {
 
 // The holds that block the first waiter can change after the leader proposes their expiry. The state
 // machine then reclaims fewer of them, or none.
-func TestEndedForTheLine(t *testing.T) {
+func TestExpireForQueueRechecksBlockers(t *testing.T) {
 	type step struct {
 		at      time.Duration
 		command fsm.Command
@@ -131,11 +131,11 @@ func TestEndedForTheLine(t *testing.T) {
 		"the named one was touched":    {[]step{{time.Second, fsm.Command{Kind: fsm.Touch, Name: "a", Token: 1}}}, 2},
 		"the named one was released":   {[]step{{time.Second, fsm.Command{Kind: fsm.Release, Name: "a", Token: 1}}}, 1},
 		"who waited has gone":          {[]step{{time.Second, fsm.Command{Kind: fsm.Release, Name: "a", Attempt: sema.Attempt{Client: benchClient(3), Seq: 1}}}}, 2},
-		"somebody else needs only one": {[]step{{time.Second, on(sema.Terms{Permits: 2}, "a", 4, true)}, {time.Second, fsm.Command{Kind: fsm.Release, Name: "a", Attempt: sema.Attempt{Client: benchClient(3), Seq: 1}}}}, 2},
+		"somebody else needs only one": {[]step{{time.Second, withTerms(sema.Terms{Permits: 2}, "a", 4, true)}, {time.Second, fsm.Command{Kind: fsm.Release, Name: "a", Attempt: sema.Attempt{Client: benchClient(3), Seq: 1}}}}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := fsm.New()
-			apply(t, m, entryOf(t, at(0), on(sema.Terms{Shared: true}, "a", 1, false), on(sema.Terms{Shared: true}, "a", 2, false), on(sema.Terms{}, "a", 3, true)))
+			apply(t, m, entryOf(t, at(0), withTerms(sema.Terms{Shared: true}, "a", 1, false), withTerms(sema.Terms{Shared: true}, "a", 2, false), withTerms(sema.Terms{}, "a", 3, true)))
 			for _, s := range test.steps {
 				apply(t, m, entryOf(t, at(s.at), s.command))
 			}
@@ -149,25 +149,25 @@ func TestEndedForTheLine(t *testing.T) {
 
 // An entry can defer work to later entries. A machine that is restored in between must continue exactly
 // like one that was not.
-func TestRestoredMachinesGoOnAlike(t *testing.T) {
+func TestDeferredGrantsSurviveRestore(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
-	dice := rand.New(rand.NewPCG(seed, 0))
+	random := rand.New(rand.NewPCG(seed, 0))
 	unserved := 0
 	for effects := range 5 {
 		m, clock, tokens := fsm.NewWithEffects(effects), time.Duration(0), uint64(1)
 		for client := range 100 {
-			clock += time.Duration(dice.IntN(4)) * 7 * time.Second
+			clock += time.Duration(random.IntN(4)) * 7 * time.Second
 			var commands []fsm.Command
-			for range 1 + dice.IntN(3) {
-				name := string(rune('a' + dice.IntN(2)))
-				c := on(*someTerms[dice.IntN(len(someTerms))], name, client*3+len(commands), dice.IntN(4) > 0)
-				switch dice.IntN(6) {
+			for range 1 + random.IntN(3) {
+				name := string(rune('a' + random.IntN(2)))
+				c := withTerms(*someTerms[random.IntN(len(someTerms))], name, client*3+len(commands), random.IntN(4) > 0)
+				switch random.IntN(6) {
 				case 0:
-					c = fsm.Command{Kind: fsm.Release, Name: name, Token: 1 + dice.Uint64N(tokens)}
+					c = fsm.Command{Kind: fsm.Release, Name: name, Token: 1 + random.Uint64N(tokens)}
 				case 1:
-					c = fsm.Command{Kind: fsm.ForceRelease, Name: name, Token: 1 + dice.Uint64N(tokens)}
+					c = fsm.Command{Kind: fsm.ForceRelease, Name: name, Token: 1 + random.Uint64N(tokens)}
 				case 2:
-					c = fsm.Command{Kind: fsm.Release, Name: name, Attempt: sema.Attempt{Client: benchClient(dice.IntN(client*3 + 1)), Seq: 1}}
+					c = fsm.Command{Kind: fsm.Release, Name: name, Attempt: sema.Attempt{Client: benchClient(random.IntN(client*3 + 1)), Seq: 1}}
 				case 3:
 					if first, _ := m.InTheWay(name, fsm.Time(clock)); first.Token != 0 {
 						c = fsm.Command{Kind: fsm.Expire, Name: name, Token: first.Token, Deadline: first.At, Wait: true}
@@ -198,7 +198,7 @@ func TestRestoredMachinesGoOnAlike(t *testing.T) {
 
 // It is too late to reject waiters when they are granted, so their holds must not use more memory than
 // their tickets reserved.
-func TestTicketsCountAsTheirHolds(t *testing.T) {
+func TestTicketsReserveMemoryForHolds(t *testing.T) {
 	for name, terms := range map[string]sema.Terms{
 		"readers": {Shared: true}, "four at a time": {Permits: 4}, "heavy ones": {Permits: sema.MaxPermits, Weight: sema.MaxPermits}, "for a least duration": {AtLeast: time.Hour},
 	} {
@@ -206,7 +206,7 @@ func TestTicketsCountAsTheirHolds(t *testing.T) {
 			m := fsm.New()
 			locked := acquire("a", 0, 0)
 			apply(t, m, entryOf(t, at(0), locked))
-			fill(t, m, each, func(i int) fsm.Command { return on(terms, "a", i, true) })
+			fill(t, m, each, func(i int) fsm.Command { return withTerms(terms, "a", i, true) })
 			before := m.Bytes()
 			apply(t, m, entryOf(t, at(0), fsm.Command{Kind: fsm.ForceRelease, Name: "a", Token: 1}))
 			for m.Unserved() {
@@ -220,12 +220,12 @@ func TestTicketsCountAsTheirHolds(t *testing.T) {
 }
 
 // A restored cluster can keep all holds with lock options, some of them, or none.
-func TestBackupsWithGroups(t *testing.T) {
+func TestSucceedAndDropWithGroups(t *testing.T) {
 	full := func() *fsm.Machine {
 		m := fsm.New()
 		apply(t, m, entryOf(t, at(0), acquire("lock", 1, 1)))
-		fill(t, m, 300, func(i int) fsm.Command { return on(sema.Terms{Shared: true}, "jobs/readers", i, i > 200) })
-		apply(t, m, entryOf(t, at(0), on(sema.Terms{AtLeast: time.Hour}, "jobs/report", 1000, false), on(sema.Terms{}, "jobs/readers", 1001, true)))
+		fill(t, m, 300, func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "jobs/readers", i, i > 200) })
+		apply(t, m, entryOf(t, at(0), withTerms(sema.Terms{AtLeast: time.Hour}, "jobs/report", 1000, false), withTerms(sema.Terms{}, "jobs/readers", 1001, true)))
 		apply(t, m, entryOf(t, at(0), fsm.Command{Kind: fsm.Release, Name: "jobs/report", Token: m.Look("jobs/report").Info.Token}))
 		return m
 	}

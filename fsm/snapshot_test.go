@@ -22,7 +22,7 @@ import (
 // fullMachine returns a machine that sets every field of a snapshot without accounts or lock options.
 // Three of its five tickets remain: two in one queue and one in another.
 func fullMachine(tb testing.TB) *fsm.Machine {
-	m := withoutLines(tb)
+	m := withoutQueues(tb)
 	var commands []fsm.Command
 	for _, w := range []struct {
 		name   string
@@ -39,7 +39,7 @@ func fullMachine(tb testing.TB) *fsm.Machine {
 
 // withoutQueues returns a machine that sets the snapshot fields for holds and clients, but has no
 // tickets.
-func withoutLines(tb testing.TB) *fsm.Machine {
+func withoutQueues(tb testing.TB) *fsm.Machine {
 	m := fsm.New()
 	expired := fsm.Command{Kind: fsm.Acquire, Name: "a", Owner: "y", Timeout: time.Second, Token: 1, Deadline: fsm.Time(10 * time.Second),
 		Attempt: sema.Attempt{Client: clientID(2), Seq: 1}}
@@ -47,10 +47,10 @@ func withoutLines(tb testing.TB) *fsm.Machine {
 	gone.Attempt.Seq = 3
 	held := acquire("ä/1", 2, 2)
 	held.Attempt.LowestOpen = 0
-	refused := acquire("ä/1", 3, 1)
-	overdue := acquire("b", 3, 2)
+	rejected := acquire("ä/1", 3, 1)
+	other := acquire("b", 3, 2)
 	apply(tb, m, entryOf(tb, at(0), acquire("a", 1, 1)))
-	apply(tb, m, entryOf(tb, at(time.Minute), expired, gone, held, refused, overdue, acquire("c", 0, 0)))
+	apply(tb, m, entryOf(tb, at(time.Minute), expired, gone, held, rejected, other, acquire("c", 0, 0)))
 	apply(tb, m, entryOf(tb, at(fsm.ClientRetention),
 		fsm.Command{Kind: fsm.Touch, Name: "ä/1", Token: 2, Attempt: sema.Attempt{Client: clientID(2)}},
 		fsm.Command{Kind: fsm.Touch, Name: "x", Token: 9, Attempt: sema.Attempt{Client: clientID(4), LowestOpen: 7}}))
@@ -64,10 +64,10 @@ func snapshotFile(t fataler, message *logv1.Snapshot) []byte {
 
 // sealedSnapshot returns a snapshot of these records with a matching header and trailer.
 func sealedSnapshot(records []byte) []byte {
-	return sealedBehind("SEMASNAP\x00\x00\x00\x01", records)
+	return sealedWithHeader("SEMASNAP\x00\x00\x00\x01", records)
 }
 
-func sealedBehind(header string, records []byte) []byte {
+func sealedWithHeader(header string, records []byte) []byte {
 	file := append([]byte(header), records...)
 	trailer := binary.LittleEndian.AppendUint64([]byte{0x7a, 14, 0x09}, uint64(len(file)))
 	trailer = binary.LittleEndian.AppendUint32(append(trailer, 0x15), crc32.Checksum(file, castagnoli))
@@ -77,7 +77,7 @@ func sealedBehind(header string, records []byte) []byte {
 // The snapshot format must not change, because snapshots on disk must stay readable as long as their
 // version is supported. Without queues, the bytes are those of the versions that predate queues.
 func TestSnapshotFormat(t *testing.T) {
-	golden(t, "testdata/snapshot-v1.golden", snapshotOf(t, withoutLines(t)))
+	golden(t, "testdata/snapshot-v1.golden", snapshotOf(t, withoutQueues(t)))
 	golden(t, "testdata/snapshot-v1-lines.golden", snapshotOf(t, fullMachine(t)))
 }
 
@@ -107,11 +107,11 @@ func golden(t *testing.T, file string, got []byte) {
 }
 
 // Every flipped bit and every truncation is detected, and leaves the machine unchanged.
-func TestDamagedSnapshot(t *testing.T) {
+func TestRestoreRejectsCorruptSnapshot(t *testing.T) {
 	snapshot := snapshotOf(t, fullMachine(t))
 	m, _ := withHolds(t, 3)
 	before := snapshotOf(t, m)
-	refused := func(what string, i int, damaged []byte) {
+	rejected := func(what string, i int, damaged []byte) {
 		t.Helper()
 		restoring := m.Restore(io.NopCloser(bytes.NewReader(damaged)))
 		checking := fsm.CheckSnapshot(bytes.NewReader(damaged))
@@ -120,21 +120,21 @@ func TestDamagedSnapshot(t *testing.T) {
 		}
 	}
 	for i := range snapshot {
-		refused("cut off at", i, snapshot[:i])
+		rejected("cut off at", i, snapshot[:i])
 		for bit := range 8 {
 			damaged := bytes.Clone(snapshot)
 			damaged[i] ^= 1 << bit
-			refused("flipped a bit of", i, damaged)
+			rejected("flipped a bit of", i, damaged)
 		}
 		for _, b := range []byte{0, 255} {
 			if damaged := bytes.Clone(snapshot); damaged[i] != b {
 				damaged[i] = b
-				refused("overwrote", i, damaged)
+				rejected("overwrote", i, damaged)
 			}
 		}
 	}
-	refused("a byte behind", 1, append(bytes.Clone(snapshot), 0))
-	refused("twice", 1, append(bytes.Clone(snapshot), snapshot...))
+	rejected("a byte behind", 1, append(bytes.Clone(snapshot), 0))
+	rejected("twice", 1, append(bytes.Clone(snapshot), snapshot...))
 	if !bytes.Equal(snapshotOf(t, m), before) {
 		t.Error("a damaged snapshot changed the machine")
 	}
@@ -144,7 +144,7 @@ func TestDamagedSnapshot(t *testing.T) {
 }
 
 // Snapshots with a valid checksum but impossible content are rejected.
-func TestInvalidSnapshot(t *testing.T) {
+func TestRestoreRejectsInvalidSnapshot(t *testing.T) {
 	for name, change := range map[string]func(*logv1.Snapshot){
 		"no state":               func(s *logv1.Snapshot) { s.State = nil },
 		"a clock before 0":       func(s *logv1.Snapshot) { s.State.Clock = -1 },
@@ -192,7 +192,7 @@ func TestInvalidSnapshot(t *testing.T) {
 }
 
 // The error for a snapshot of another format version names that version.
-func TestSnapshotOfAnotherVersion(t *testing.T) {
+func TestRestoreRejectsOtherFormatVersion(t *testing.T) {
 	valid := snapshotOf(t, fsm.New())
 	records := valid[12 : len(valid)-trailerSize]
 	for header, want := range map[string]string{
@@ -201,7 +201,7 @@ func TestSnapshotOfAnotherVersion(t *testing.T) {
 		"SEMASNAP\x01\x00\x00\x00": "version 16777216",
 		"SEMASNAQ\x00\x00\x00\x01": `missing "SEMASNAP" header`,
 	} {
-		err := fsm.CheckSnapshot(bytes.NewReader(sealedBehind(header, records)))
+		err := fsm.CheckSnapshot(bytes.NewReader(sealedWithHeader(header, records)))
 		if !errors.Is(err, fsm.ErrMalformed) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", header, err)
 		}
@@ -212,16 +212,16 @@ func TestSnapshotOfAnotherVersion(t *testing.T) {
 func TestPersistOnFullDisk(t *testing.T) {
 	m := fullMachine(t)
 	size := len(snapshotOf(t, m))
-	for _, room := range []int{1, size - 1} {
-		s := &sink{room: room}
+	for _, capacity := range []int{1, size - 1} {
+		s := &sink{capacity: capacity}
 		if err := capture(t, m).Persist(s); !errors.Is(err, errFull) || !s.cancelled || s.closed {
-			t.Errorf("room for %d bytes: %v, cancelled %v, closed %v", room, err, s.cancelled, s.closed)
+			t.Errorf("room for %d bytes: %v, cancelled %v, closed %v", capacity, err, s.cancelled, s.closed)
 		}
 	}
 }
 
 // A read error is not reported as a malformed snapshot, wherever it happens, and changes nothing.
-func TestRestoreFromBrokenDisk(t *testing.T) {
+func TestRestoreReturnsReadError(t *testing.T) {
 	snapshot := snapshotOf(t, fullMachine(t))
 	m := fsm.New()
 	before := snapshotOf(t, m)

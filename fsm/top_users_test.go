@@ -65,15 +65,15 @@ func TestUsers(t *testing.T) {
 
 // Among thousands of small users, in any order, Users finds every user with 1% of the state and reports
 // its size to within 0.5% of the total.
-func TestUsersAmongMany(t *testing.T) {
+func TestUsersFindsLargeAmongManySmall(t *testing.T) {
 	const holds = 30_000
 	seed := time.Now().UnixNano()
-	dice := rand.New(rand.NewPCG(uint64(seed), 0))
+	random := rand.New(rand.NewPCG(uint64(seed), 0))
 	m := fsm.New()
 	fill(t, m, holds, func(i int) fsm.Command {
-		client := 1000 + dice.IntN(holds) // one of many small clients
+		client := 1000 + random.IntN(holds) // one of many small clients
 		if i%2 == 0 {
-			client = min(dice.IntN(50), dice.IntN(50)) // client 0 has 2 % of all holds, client 49 nearly none
+			client = min(random.IntN(50), random.IntN(50)) // client 0 has 2 % of all holds, client 49 nearly none
 		}
 		if i > holds-holds/50 {
 			client = 100 // the last ones by name
@@ -112,7 +112,7 @@ func TestUsersAmongMany(t *testing.T) {
 }
 
 // A program that uses a new client ID for each hold is identified by the names of its holds.
-func TestUsersWithANewIdentityPerHold(t *testing.T) {
+func TestUsersGroupsShortLivedClients(t *testing.T) {
 	m := fsm.New()
 	fill(t, m, 6000, func(i int) fsm.Command {
 		name := fmt.Sprintf("nightly/report-%d", i)

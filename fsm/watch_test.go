@@ -16,9 +16,9 @@ import (
 
 // watcher tracks a machine's state using only the changes that a Watch reports.
 type watcher struct {
-	m    *fsm.Machine
-	w    *fsm.Watch
-	told map[string]sema.Semaphore
+	m       *fsm.Machine
+	w       *fsm.Watch
+	tracked map[string]sema.Semaphore
 }
 
 func watch(m *fsm.Machine) *watcher {
@@ -28,7 +28,7 @@ func watch(m *fsm.Machine) *watcher {
 }
 
 // readAll replaces the tracked state with a full read.
-func (w *watcher) readAll() { w.told = everything(w.m) }
+func (w *watcher) readAll() { w.tracked = everything(w.m) }
 
 // everything returns all holders and waiters, without the fields that renewals change.
 func everything(m *fsm.Machine) map[string]sema.Semaphore {
@@ -68,9 +68,9 @@ func (w *watcher) readNames(names []string, wereHeld bool) {
 		read := w.m.Semaphores(names)
 		for _, s := range read {
 			if s.Holding > 0 {
-				w.told[s.Name] = untouched(s)
+				w.tracked[s.Name] = untouched(s)
 			} else if wereHeld {
-				delete(w.told, s.Name)
+				delete(w.tracked, s.Name)
 			}
 		}
 		names = names[len(read):]
@@ -79,8 +79,8 @@ func (w *watcher) readNames(names []string, wereHeld bool) {
 
 // differs describes how the tracked state differs from the machine's, or returns "".
 func (w *watcher) differs() string {
-	if has := everything(w.m); !reflect.DeepEqual(w.told, has) {
-		return fmt.Sprintf("\ntold %+v\nhas  %+v", w.told, has)
+	if has := everything(w.m); !reflect.DeepEqual(w.tracked, has) {
+		return fmt.Sprintf("\ntold %+v\nhas  %+v", w.tracked, has)
 	}
 	return ""
 }
@@ -91,13 +91,13 @@ func TestWatchMissesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := &replicas{
 			machines: [3]*fsm.Machine{fsm.NewWithIdle(2), fsm.New(), fsm.New()},
-			model:    newModel(), term: 1, wall: foundingTime, granted: map[uint64]bool{}, queues: queues{},
+			model:    newModel(), term: 1, wall: startTime, granted: map[uint64]bool{}, queues: queues{},
 		}
 		watchers := []*watcher{watch(r.machines[0]), watch(r.machines[1])}
 		t.Repeat(map[string]func(*rapid.T){
 			"entry": r.entry,
-			"rush":  r.growLine,
-			"serve": r.shrinkLine,
+			"rush":  r.growQueue,
+			"serve": r.shrinkQueue,
 			"share": r.share,
 			"restore": func(t *rapid.T) { // from the other machine, which has the same state
 				if err := r.machines[1].Restore(io.NopCloser(bytes.NewReader(r.snapshot(t, 0)))); err != nil {
@@ -119,7 +119,7 @@ func TestWatchMissesNothing(t *testing.T) {
 }
 
 // Renewals, reads and rejected acquires are not changes.
-func TestWatchLeavesOutWhatChangesNothing(t *testing.T) {
+func TestWatchIgnoresRenewalsAndReads(t *testing.T) {
 	m := fsm.New()
 	token := apply(t, m, entryOf(t, at(0), acquire("a", 1, 1)))[0].Info.Token
 	w := m.Watch()
@@ -147,7 +147,7 @@ func TestWatchLeavesOutWhatChangesNothing(t *testing.T) {
 
 // A watch reports expired and force-released holds with their last state. It does not report holds that
 // their holders released.
-func TestWatchTellsOfHoldsThatEnded(t *testing.T) {
+func TestWatchReportsEndedHolds(t *testing.T) {
 	m := fsm.New()
 	shared := &sema.Terms{Shared: true}
 	reader := func(name string, seq uint64) fsm.Command {
@@ -155,10 +155,10 @@ func TestWatchTellsOfHoldsThatEnded(t *testing.T) {
 		c.Terms = shared
 		return c
 	}
-	cooling := acquire("cooling", 1, 7)
-	cooling.Terms = &sema.Terms{AtLeast: 5 * time.Second}
+	minHold := acquire("cooling", 1, 7)
+	minHold.Terms = &sema.Terms{AtLeast: 5 * time.Second}
 	held := apply(t, m, entryOf(t, at(0), acquire("released", 1, 1), acquire("forced", 1, 2), acquire("expired", 1, 3), acquire("taken", 1, 4),
-		reader("shared", 5), reader("shared", 6), cooling))
+		reader("shared", 5), reader("shared", 6), minHold))
 	over := fsm.Time(10 * time.Second)
 	w := m.Watch()
 	apply(t, m, entryOf(t, at(time.Second), fsm.Command{Kind: fsm.Release, Name: "released", Token: held[0].Info.Token},
@@ -171,8 +171,8 @@ func TestWatchTellsOfHoldsThatEnded(t *testing.T) {
 		fsm.Command{Kind: fsm.Expire, Name: "shared", Token: held[4].Info.Token, Deadline: over, Wait: true}))
 	var got []string
 	for _, e := range w.Take().Ended {
-		got = append(got, fmt.Sprintf("%s %d %v at %v, of %d", e.Name, e.Token, e.Forced, e.At.Sub(foundingTime), e.Sharing().Holders))
-		if e.Owner != "owner" || e.Timeout != 10*time.Second || !e.CreatedAt.Equal(foundingTime) {
+		got = append(got, fmt.Sprintf("%s %d %v at %v, of %d", e.Name, e.Token, e.Forced, e.At.Sub(startTime), e.Sharing().Holders))
+		if e.Owner != "owner" || e.Timeout != 10*time.Second || !e.CreatedAt.Equal(startTime) {
 			t.Errorf("%+v", e)
 		}
 	}
@@ -184,15 +184,15 @@ func TestWatchTellsOfHoldsThatEnded(t *testing.T) {
 }
 
 // A watch also reports grants that were deferred to a later entry.
-func TestWatchWhenALineGoesOn(t *testing.T) {
+func TestWatchReportsDeferredGrants(t *testing.T) {
 	m := fsm.NewWithEffects(1)
 	token := apply(t, m, entryOf(t, at(0), acquire("a", 1, 1)))[0].Info.Token
-	line := make([]fsm.Command, 9)
-	for i := range line {
-		line[i] = waiting("a", 2, uint64(i+1))
-		line[i].Terms = &sema.Terms{Shared: true}
+	queue := make([]fsm.Command, 9)
+	for i := range queue {
+		queue[i] = waiting("a", 2, uint64(i+1))
+		queue[i].Terms = &sema.Terms{Shared: true}
 	}
-	apply(t, m, entryOf(t, at(0), line...))
+	apply(t, m, entryOf(t, at(0), queue...))
 	w := watch(m)
 	apply(t, m, entryOf(t, at(0), fsm.Command{Kind: fsm.Release, Name: "a", Token: token}))
 	for m.Unserved() {
@@ -200,8 +200,8 @@ func TestWatchWhenALineGoesOn(t *testing.T) {
 		apply(t, m, entryOf(t, at(0), fsm.Command{Kind: fsm.Query, Name: "other"}))
 	}
 	w.read()
-	if differs := w.differs(); differs != "" || w.told["a"].Holding != len(line) {
-		t.Errorf("%d hold, want %d; %s", w.told["a"].Holding, len(line), differs)
+	if differs := w.differs(); differs != "" || w.tracked["a"].Holding != len(queue) {
+		t.Errorf("%d hold, want %d; %s", w.tracked["a"].Holding, len(queue), differs)
 	}
 }
 
