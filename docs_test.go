@@ -124,7 +124,7 @@ func TestImportsFollowPackageOrder(t *testing.T) {
 		}
 		for _, imported := range pkg.Imports {
 			if to, listed := row[imported]; listed && to < from {
-				t.Errorf("%s imports %s, which stands above it", path, imported)
+				t.Errorf("%s imports %s, which is listed above it", path, imported)
 			}
 		}
 	}

@@ -47,7 +47,7 @@ func TestNotLeaderErrorNamesLeader(t *testing.T) {
 		"not the leader: send the request to node n3 (grpc un": {ID: "n3"},
 	} {
 		if text := (&sema.NotLeaderError{Leader: leader}).Error(); !strings.Contains(text, want) {
-			t.Errorf("%+v: %q does not say %q", leader, text, want)
+			t.Errorf("%+v: %q does not contain %q", leader, text, want)
 		}
 	}
 }

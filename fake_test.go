@@ -42,7 +42,7 @@ func (s *script) expect(t *testing.T, want ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if got := strings.Join(s.events, "\n"); got != strings.Join(want, "\n") {
-		t.Errorf("it went\n\n%s\n\nand should have gone\n\n%s\n", got, strings.Join(want, "\n"))
+		t.Errorf("got events\n\n%s\n\nwant\n\n%s\n", got, strings.Join(want, "\n"))
 	}
 }
 

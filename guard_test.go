@@ -33,13 +33,13 @@ func TestLateRenewalDoesNotReviveLock(t *testing.T) {
 			_, err := sema.Isolate(t.Context(), svc, "job", "me", func(ctx context.Context, _ sema.Info) (int, error) {
 				<-ctx.Done()
 				if lost := time.Since(svc.start); lost != validFor {
-					t.Errorf("late by %v: told after %v, want %v", late, lost, validFor)
+					t.Errorf("late by %v: canceled after %v, want %v", late, lost, validFor)
 				}
 				for range 3 {
 					time.Sleep(late) // virtual: lets the response arrive
 					synctest.Wait()
 					if err, cause, done := state(ctx); err == nil || cause != sema.ErrLost || !done {
-						t.Errorf("late by %v: the context came back: %v, %v, done %v", late, err, cause, done)
+						t.Errorf("late by %v: the context is no longer canceled with ErrLost: %v, %v, done %v", late, err, cause, done)
 					}
 				}
 				return 0, nil
@@ -48,7 +48,7 @@ func TestLateRenewalDoesNotReviveLock(t *testing.T) {
 				t.Errorf("late by %v: got %v, want ErrLost", late, err)
 			}
 			if svc.count["touch"] != 1 {
-				t.Errorf("late by %v: touched %d times", late, svc.count["touch"])
+				t.Errorf("late by %v: renewed %d times, want 1", late, svc.count["touch"])
 			}
 		})
 	}
@@ -85,7 +85,7 @@ func TestContextReportsLossBeforeTimersFire(t *testing.T) {
 					_, err := sema.Isolate(t.Context(), svc, "job", "me", func(ctx context.Context, _ sema.Info) (int, error) {
 						<-wake.C
 						if !tc.lost(ctx) {
-							t.Error("it was told that the hold stands")
+							t.Error("the context does not report the loss")
 						}
 						return 0, nil
 					}, sema.IsolateOptions{})

@@ -56,7 +56,7 @@ func place(nth int) sema.Place {
 
 // notifying returns options whose Notify records each line as an event.
 func notifying(s *script) sema.IsolateOptions {
-	return sema.IsolateOptions{Notify: func(line string) { s.record("told: " + line) }}
+	return sema.IsolateOptions{Notify: func(line string) { s.record("notify: " + line) }}
 }
 
 // These tests run in synctest bubbles, which fail if a goroutine leaks.
@@ -76,7 +76,7 @@ func TestIsolateReportsQueuePosition(t *testing.T) {
 		if err != nil || result != "done under token 1" {
 			t.Errorf("got %q, %v", result, err)
 		}
-		line := `told: "job" is held by worker-7 since 12:34:56Z; waiting at queue position `
+		line := `notify: "job" is held by worker-7 since 12:34:56Z; waiting at queue position `
 		svc.expect(t, "0s wait", "1s "+line+"3", "15s "+line+"2", "30s "+line+"2", "45s "+line+"1",
 			"50s touch", "50s work", "51s release")
 	})
@@ -90,16 +90,16 @@ func TestIsolateNotifiesAtConfiguredInterval(t *testing.T) {
 		if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), opts); err != nil {
 			t.Error(err)
 		}
-		still := `told: still waiting for "job"`
+		still := `notify: still waiting for "job"`
 		svc.expect(t, "0s wait", "1s "+still, "2s "+still, "3s "+still, "3.5s work", "3.5s release")
 	})
 }
 
 func TestIsolatePollsIfServiceCannotWait(t *testing.T) {
 	for what, hide := range map[string]func(queueScript) sema.Service{
-		"a plain service":                func(s queueScript) sema.Service { return struct{ sema.Service }{s} },
-		"one whose fork cannot wait":     func(s queueScript) sema.Service { return forker{s, s.script} },
-		"one whose fork is plain itself": func(s queueScript) sema.Service { return forker{nil, s.script} },
+		"a plain service":                        func(s queueScript) sema.Service { return struct{ sema.Service }{s} },
+		"a Waiter whose fork is not one":         func(s queueScript) sema.Service { return forker{s, s.script} },
+		"a Forker whose fork is a plain service": func(s queueScript) sema.Service { return forker{nil, s.script} },
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -147,20 +147,20 @@ func TestIsolateRenewsAfterLongWait(t *testing.T) {
 		touch func(ctx context.Context, nth int) error
 		want  []string
 	}{
-		{"and counts from there", time.Hour, func(ctx context.Context, nth int) error {
+		{"deadline counts from the renewal", time.Hour, func(ctx context.Context, nth int) error {
 			if nth > 1 {
 				return unanswered(ctx)
 			}
 			return sleep(ctx, 5*time.Second)
 		}, []string{"0s wait", "1h0m0s touch", "1h0m5s work", "1h0m15s touch", "1h0m29.69s stop: sema: hold lost", "1h0m29.69s release"}},
-		{"and waits again if it is gone", time.Hour, func(_ context.Context, nth int) error {
+		{"waits again if the lock is lost", time.Hour, func(_ context.Context, nth int) error {
 			if nth == 1 {
 				return fmt.Errorf("touch: %w", sema.ErrNotHeld)
 			}
 			return nil
-		}, []string{"0s wait", "1h0m0s touch", `1h0m0s told: "job" was acquired but lost before the response arrived; waiting again`,
+		}, []string{"0s wait", "1h0m0s touch", `1h0m0s notify: "job" was acquired but lost before the response arrived; waiting again`,
 			"1h0m0s wait", "2h0m0s touch", "2h0m0s work", "2h0m10s touch", "2h0m20s touch", "2h0m25s release"}},
-		{"and keeps what is left of its time if nobody answers", 20 * time.Second, func(ctx context.Context, nth int) error {
+		{"keeps the old deadline if the renewal fails", 20 * time.Second, func(ctx context.Context, nth int) error {
 			if nth == 1 {
 				return sema.ErrOverloaded
 			}
@@ -188,9 +188,9 @@ func TestIsolateSkipsWorkIfLockMayHaveExpired(t *testing.T) {
 		release error
 		want    []error
 	}{
-		{"and gives it back", nil, []error{sema.ErrOverloaded}},
-		{"which was gone", sema.ErrNotHeld, []error{sema.ErrOverloaded}},
-		{"or says that it could not", sema.ErrNoLeader, []error{sema.ErrOverloaded, sema.ErrNoLeader}},
+		{"release succeeds", nil, []error{sema.ErrOverloaded}},
+		{"lock already lost", sema.ErrNotHeld, []error{sema.ErrOverloaded}},
+		{"release fails", sema.ErrNoLeader, []error{sema.ErrOverloaded, sema.ErrNoLeader}},
 	} {
 		for _, how := range []string{"wait", "acquire"} {
 			t.Run(how+" "+tc.what, func(t *testing.T) {
@@ -233,7 +233,7 @@ func TestIsolateLeavesQueueOnCancel(t *testing.T) {
 			t.Errorf("got %v, want the cause and the name", err)
 		}
 		if took := time.Since(svc.start); took != 20*time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("returned after %v, want 20s", took)
 		}
 		svc.expect(t, "0s wait") // the wait leaves the queue itself when its context is canceled
 	})
@@ -245,7 +245,7 @@ func TestIsolateReturnsWaitError(t *testing.T) {
 			svc := newQueueScript(func(context.Context, int, func(sema.Place)) error { return failure })
 			_, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc.script, 0), sema.IsolateOptions{})
 			if !errors.Is(err, failure) || !strings.Contains(err.Error(), `waiting for "job"`) {
-				t.Errorf("got %v, want %v and what it kept waiting", err, failure)
+				t.Errorf("got %v, want %v and the name of the lock", err, failure)
 			}
 			svc.expect(t, "0s wait")
 		})
@@ -257,11 +257,11 @@ func TestIsolateReleasesQueuedGrantAfterPanic(t *testing.T) {
 		svc := newQueueScript(grantAfter(time.Second))
 		func() {
 			defer func() {
-				if r := recover(); r != "as it happens" {
+				if r := recover(); r != "test panic" {
 					t.Errorf("recovered %v", r)
 				}
 			}()
-			_, _ = sema.Isolate(t.Context(), svc, "job", "me", func(context.Context, sema.Info) (int, error) { panic("as it happens") }, sema.IsolateOptions{})
+			_, _ = sema.Isolate(t.Context(), svc, "job", "me", func(context.Context, sema.Info) (int, error) { panic("test panic") }, sema.IsolateOptions{})
 		}()
 		svc.expect(t, "0s wait", "1s release")
 	})
@@ -275,8 +275,8 @@ func TestIsolateLeavesQueueIfNotifyPanics(t *testing.T) {
 		wait func(ctx context.Context, nth int, notify func(sema.Place)) error
 		want []string
 	}{
-		{"while it waits", grantAfter(time.Hour), []string{"0s wait"}},
-		{"while it is granted", func(ctx context.Context, _ int, _ func(sema.Place)) error {
+		{"while waiting", grantAfter(time.Hour), []string{"0s wait"}},
+		{"concurrently with the grant", func(ctx context.Context, _ int, _ func(sema.Place)) error {
 			<-ctx.Done()
 			return nil
 		}, []string{"0s wait", "15s release"}},
@@ -317,7 +317,7 @@ func TestIsolateDoesNotBlockTheWaiter(t *testing.T) {
 			t.Error(err)
 		}
 		if len(positions) != 2 || positions[1] != "1" {
-			t.Errorf("told of places %q, want one at once and the latest after 15s", positions)
+			t.Errorf("notified of positions %q, want one immediately and the latest after 15s", positions)
 		}
 		svc.expect(t, "0s wait", "20s touch", "20s work", "20s release")
 	})

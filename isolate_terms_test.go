@@ -41,7 +41,7 @@ func TestIsolateNeedsASharerForTerms(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if _, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc, 0), sema.IsolateOptions{Weight: 2}); !errors.Is(err, sema.ErrInvalid) {
-		t.Errorf("a lock that weighs 2: %v", err)
+		t.Errorf("exclusive lock with weight 2: got %v, want ErrInvalid", err)
 	}
 	svc.expect(t)
 }
@@ -57,7 +57,7 @@ func TestIsolateUndoesLockIfWorkNeverRuns(t *testing.T) {
 		svc.mu.Lock()
 		defer svc.mu.Unlock()
 		if svc.count["undo"] != 1 || svc.count["release"] != 0 || svc.count["work"] != 0 {
-			t.Errorf("it went %q", svc.events)
+			t.Errorf("got events %q, want one undo and no release or work", svc.events)
 		}
 	})
 }

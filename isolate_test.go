@@ -56,11 +56,11 @@ func TestIsolateRetriesUntilAcquired(t *testing.T) {
 			"30s acquire", "30s acquire", "30s acquire", //
 			"30s work", "31s release")
 		if len(notified) != 6 {
-			t.Fatalf("told %d times, want once for each that was not acquired: %q", len(notified), notified)
+			t.Fatalf("notified %d times, want once per failed try: %q", len(notified), notified)
 		}
 		for i, want := range []string{"from worker-7, which last renewed", "released during the request", "held by worker-7", "retrying in 15s"} {
 			if line := notified[min(i, 3)]; !strings.Contains(line, want) || !strings.Contains(line, `"job"`) || strings.Contains(line, "\n") {
-				t.Errorf("told %q, want one line with the name and %q", line, want)
+				t.Errorf("notified %q, want one line with the name and %q", line, want)
 			}
 		}
 	})
@@ -135,8 +135,8 @@ func TestIsolateCancelsWorkIfServiceIsUnresponsive(t *testing.T) {
 		answered int // number of renewals that get a response
 		lost     time.Duration
 	}{
-		{"never touched", 0, validFor},
-		{"touched twice", 2, 20*time.Second + validFor},
+		{"never renewed", 0, validFor},
+		{"renewed twice", 2, 20*time.Second + validFor},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -157,7 +157,7 @@ func TestIsolateCancelsWorkIfServiceIsUnresponsive(t *testing.T) {
 					t.Errorf("got %v, want ErrLost", err)
 				}
 				if lost != tc.lost {
-					t.Errorf("told after %v, want %v", lost, tc.lost)
+					t.Errorf("canceled after %v, want %v", lost, tc.lost)
 				}
 			})
 		})
@@ -190,15 +190,15 @@ func TestIsolateRenewsAfterSlowAcquire(t *testing.T) {
 		touch func(ctx context.Context, nth int) error
 		want  []string
 	}{
-		{"and works its full time", nil,
+		{"work gets a full TTL", nil,
 			[]string{"0s acquire", "25s touch", "25s work", "35s touch", "45s touch", "50s release"}},
-		{"and begins again if it is gone", func(_ context.Context, nth int) error {
+		{"acquires again if the lock is lost", func(_ context.Context, nth int) error {
 			if nth == 1 {
 				return sema.ErrNotHeld
 			}
 			return nil
 		}, []string{"0s acquire", "25s touch", "25s acquire", "50s touch", "50s work", "1m0s touch", "1m10s touch", "1m15s release"}},
-		{"and keeps its old deadline if nobody answers", func(ctx context.Context, nth int) error {
+		{"keeps the old deadline if the renewal fails", func(ctx context.Context, nth int) error {
 			if nth == 1 {
 				return sema.ErrOverloaded
 			}
@@ -221,7 +221,7 @@ func TestIsolateStopsRenewingAfterLateResponse(t *testing.T) {
 		svc := newScript()
 		svc.touch = func(context.Context, int) error {
 			time.Sleep(25 * time.Second) // virtual: ignores its context and responds at 35 s
-			svc.record("answer")
+			svc.record("response")
 			return nil
 		}
 		_, err := sema.Isolate(t.Context(), svc, "job", "me", func(ctx context.Context, _ sema.Info) (int, error) {
@@ -233,7 +233,7 @@ func TestIsolateStopsRenewingAfterLateResponse(t *testing.T) {
 		if !errors.Is(err, sema.ErrLost) {
 			t.Errorf("got %v, want ErrLost", err)
 		}
-		svc.expect(t, "0s acquire", "10s touch", "29.69s stop: sema: hold lost", "35s answer", "1m29.69s release")
+		svc.expect(t, "0s acquire", "10s touch", "29.69s stop: sema: hold lost", "35s response", "1m29.69s release")
 	})
 }
 
@@ -280,7 +280,7 @@ func TestIsolateCancelsWorkExactlyAtDeadline(t *testing.T) {
 				_, err := sema.Isolate(t.Context(), svc, "job", "me", func(ctx context.Context, _ sema.Info) (int, error) {
 					<-ctx.Done()
 					if late := time.Since(deadline); late != 0 {
-						t.Errorf("told %v after the deadline", late)
+						t.Errorf("canceled %v after the deadline", late)
 					}
 					return 0, nil
 				}, sema.IsolateOptions{Timeout: timeout})
@@ -297,11 +297,11 @@ func TestIsolateReleasesAfterAPanic(t *testing.T) {
 		svc := newScript()
 		func() {
 			defer func() {
-				if r := recover(); r != "as it happens" {
+				if r := recover(); r != "test panic" {
 					t.Errorf("recovered %v", r)
 				}
 			}()
-			_, _ = sema.Isolate(t.Context(), svc, "job", "me", func(context.Context, sema.Info) (int, error) { panic("as it happens") }, sema.IsolateOptions{})
+			_, _ = sema.Isolate(t.Context(), svc, "job", "me", func(context.Context, sema.Info) (int, error) { panic("test panic") }, sema.IsolateOptions{})
 		}()
 		svc.expect(t, "0s acquire", "0s release")
 	})
@@ -377,7 +377,7 @@ func TestIsolateDeadlineErrorNamesHolder(t *testing.T) {
 					return held(nth)
 				}
 				<-ctx.Done()
-				return sema.Info{}, fmt.Errorf("no answer: %w", ctx.Err())
+				return sema.Info{}, fmt.Errorf("no response: %w", ctx.Err())
 			}
 			return s
 		}, 15 * time.Second},
@@ -391,7 +391,7 @@ func TestIsolateDeadlineErrorNamesHolder(t *testing.T) {
 			}
 			return s
 		}, 15 * time.Second},
-		{"in line", func(_ context.Context, s *script) sema.Service {
+		{"in the queue", func(_ context.Context, s *script) sema.Service {
 			return queueScript{s, func(ctx context.Context, _ int, notify func(sema.Place)) error {
 				notify(sema.Place{Position: 3, Holder: sema.Info{Owner: "worker-7"}})
 				<-ctx.Done()
@@ -418,7 +418,7 @@ func TestIsolateUndoesAnAcquireOfUnknownOutcome(t *testing.T) {
 	unknown := func(int) (sema.Info, error) {
 		return sema.Info{}, &sema.OutcomeUnknownError{Cause: context.DeadlineExceeded}
 	}
-	t.Run("and knows then that nothing is left", func(t *testing.T) {
+	t.Run("release succeeds", func(t *testing.T) {
 		svc := newScript()
 		svc.acquire = unknown
 		_, err := sema.Isolate(t.Context(), svc, "job", "me", workFor(svc, 0), sema.IsolateOptions{})
@@ -429,7 +429,7 @@ func TestIsolateUndoesAnAcquireOfUnknownOutcome(t *testing.T) {
 			t.Errorf("calls: %v", svc.count)
 		}
 	})
-	t.Run("or says that it could not", func(t *testing.T) {
+	t.Run("release fails", func(t *testing.T) {
 		svc := newScript()
 		svc.acquire = unknown
 		svc.release = func(context.Context, int) error { return sema.ErrNoLeader }
@@ -460,7 +460,7 @@ func TestIsolateErrors(t *testing.T) {
 		{"acquire failed", func(s *script) {
 			s.acquire = func(int) (sema.Info, error) { return sema.Info{}, sema.ErrNoLeader }
 		}, []error{sema.ErrNoLeader}, []error{own}, "", 0},
-		{"a status from the future", func(s *script) { s.acquire = responses(sema.Status(9)) }, nil, []error{own}, "", 0},
+		{"unknown status", func(s *script) { s.acquire = responses(sema.Status(9)) }, nil, []error{own}, "", 0},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			svc := newScript()
@@ -482,7 +482,7 @@ func TestIsolateErrors(t *testing.T) {
 				}
 			}
 			if !strings.Contains(notified, tc.notified) || svc.count["release"] != tc.released {
-				t.Errorf("told %q, released %d times", notified, svc.count["release"])
+				t.Errorf("notified %q, released %d times", notified, svc.count["release"])
 			}
 		})
 	}
@@ -497,7 +497,7 @@ func TestIsolateFlattensMultilineReleaseError(t *testing.T) {
 		t.Error(err)
 	}
 	if strings.Contains(notified, "\n") || !strings.Contains(notified, sema.ErrNoLeader.Error()) || !strings.Contains(notified, sema.ErrOverloaded.Error()) {
-		t.Errorf("told %q", notified)
+		t.Errorf("notified %q", notified)
 	}
 }
 
@@ -505,7 +505,7 @@ func TestIsolateValidatesBeforeSending(t *testing.T) {
 	svc := newScript()
 	_, err := sema.Isolate(t.Context(), svc, "", "\n", workFor(svc, 0), sema.IsolateOptions{Timeout: time.Millisecond, SleepBetweenAttempts: -1})
 	if errs := invalid(err); len(errs) != 4 {
-		t.Errorf("got %v, want four faults", err)
+		t.Errorf("got %v, want four errors", err)
 	}
 	svc.expect(t)
 }
@@ -543,10 +543,10 @@ func TestIsolateDetectsReplacedHold(t *testing.T) {
 		}
 		_, err := sema.Isolate(t.Context(), svc, "job", "me", work, sema.IsolateOptions{Timeout: 3 * time.Second})
 		if !errors.Is(err, sema.ErrLost) {
-			t.Fatalf("it lived on another hold: %v", err)
+			t.Fatalf("got %v, want ErrLost", err)
 		}
 		if took := time.Since(svc.start); took != time.Second {
-			t.Fatalf("it learned of it after %v", took)
+			t.Fatalf("the loss was detected after %v, want 1s", took)
 		}
 	})
 }

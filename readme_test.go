@@ -25,7 +25,7 @@ func TestReadmePrograms(t *testing.T) {
 			program += "\n}\n"
 		}
 		if !found || !strings.Contains(read(t, p.page), "```go\n"+p.begin+program+"```\n") {
-			t.Errorf("%s does not have what is in %s from %q on", p.page, p.path, p.begin)
+			t.Errorf("%s does not contain the code of %s that starts at %q", p.page, p.path, p.begin)
 		}
 	}
 }

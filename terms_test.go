@@ -31,11 +31,11 @@ func TestTermsValidate(t *testing.T) {
 	} {
 		err := tc.terms.Validate()
 		if errors.Is(err, sema.ErrInvalid) != (len(tc.errs) > 0) || err != nil && strings.Count(err.Error(), "\n")+1 != len(tc.errs) {
-			t.Errorf("%+v: %v, want the faults %q", tc.terms, err, tc.errs)
+			t.Errorf("%+v: %v, want errors for %q", tc.terms, err, tc.errs)
 		}
 		for _, field := range tc.errs {
 			if !strings.Contains(err.Error(), "invalid "+field) {
-				t.Errorf("%+v: no fault of %s in %v", tc.terms, field, err)
+				t.Errorf("%+v: no error for %s in %v", tc.terms, field, err)
 			}
 		}
 	}
@@ -49,15 +49,15 @@ func TestInfosWithEqualSharingAreEqual(t *testing.T) {
 		return i
 	}
 	if one, other := info("42,31,17"), info("42,31,17"); one != other {
-		t.Error("two Infos differ that say the same")
+		t.Error("Infos with equal contents differ")
 	}
 	if info("42,31,17") == info("42,31") {
-		t.Error("two Infos are equal whose fences differ")
+		t.Error("Infos with different fences are equal")
 	}
 	lock := info("42")
 	lock.SetSharing(sema.Sharing{})
 	if lock != (sema.Info{Name: "exports", Token: 42}) || lock.HasTerms() || lock.Sharing() != (sema.Sharing{}) {
-		t.Errorf("%+v is no exclusive lock", lock)
+		t.Errorf("%+v is not an exclusive lock", lock)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestFenceAndSlots(t *testing.T) {
 		fence   string
 		slots   []int
 	}{
-		{"nobody", 0, sema.Sharing{}, "", nil},
+		{"no holder", 0, sema.Sharing{}, "", nil},
 		{"an exclusive lock", 42, sema.Sharing{}, "42", []int{0}},
 		{"two of four", 42, sema.Sharing{Terms: sema.Terms{Permits: 4, Weight: 2}, Holders: 2, Slots: "0,3", Fence: "42,31"}, "42,31", []int{0, 3}},
 		{"a reader", 42, sema.Sharing{Terms: sema.Terms{Shared: true}, Holders: 200, Fence: "17"}, "17", nil},

@@ -20,8 +20,8 @@ func TestValidate(t *testing.T) {
 		timeout     time.Duration
 		rejected    []string // fields
 	}{
-		{"the least", "n", "o", 100 * time.Millisecond, nil},
-		{"the most", long(512), long(256), 7 * 24 * time.Hour, nil},
+		{"minimum values", "n", "o", 100 * time.Millisecond, nil},
+		{"maximum values", long(512), long(256), 7 * 24 * time.Hour, nil},
 		{"spaces and letters of any script", " a b/Ω·日本 ", "née@host:1", ok, nil},
 		{"empty texts", "", "", ok, []string{"name", "owner"}},
 		{"too long", long(513), long(257), ok, []string{"name", "owner"}},
@@ -40,11 +40,11 @@ func TestValidate(t *testing.T) {
 		for _, e := range invalid(err) {
 			got = append(got, e.Field)
 			if e.Limit == "" || len(e.Value) > 100 || !utf8.ValidString(e.Value) {
-				t.Errorf("%s: fault %+v", tc.what, e)
+				t.Errorf("%s: malformed error %+v", tc.what, e)
 			}
 		}
 		if strings.Join(got, " ") != strings.Join(tc.rejected, " ") {
-			t.Errorf("%s: refused %q, want %q", tc.what, got, tc.rejected)
+			t.Errorf("%s: rejected %q, want %q", tc.what, got, tc.rejected)
 		}
 		if (err != nil) != errors.Is(err, sema.ErrInvalid) {
 			t.Errorf("%s: %v is not ErrInvalid", tc.what, err)
@@ -59,7 +59,7 @@ func TestInvalidErrorNamesFieldValueAndLimit(t *testing.T) {
 	}
 	err = sema.ValidateName(strings.Repeat("Ω", 1<<20))
 	if text := err.Error(); len(text) > 300 || !strings.Contains(text, "2097152 bytes") {
-		t.Errorf("a megabyte refused: %.400q", text)
+		t.Errorf("got %.400q, want a short message with the length", text)
 	}
 }
 
@@ -77,7 +77,7 @@ func FuzzValidateName(f *testing.F) {
 			t.Fatalf("ValidateName(%q) = %v", name, err)
 		}
 		if err != nil && !utf8.ValidString(err.Error()) {
-			t.Fatalf("the error for %q cannot travel: %q", name, err)
+			t.Fatalf("the error for %q is not valid UTF-8: %q", name, err)
 		}
 	})
 }

@@ -37,7 +37,7 @@ func invalidAccounts(with func(fields ...byte) []byte) map[string][]byte {
 		return with(append([]byte{0x22, byte(len(body))}, body...)...)
 	}
 	return map[string][]byte{
-		"an account of nobody":        account(),
+		"an empty account":            account(),
 		"an account without identity": account(2<<3, 1),
 		"an account with limit 0":     account(1<<3|2, 1, 'a', 2<<3, 0),
 		"an account beyond 32 bits":   account(1<<3|2, 1, 'a', 2<<3, 0x80, 0x80, 0x80, 0x80, 0x10),
@@ -74,13 +74,13 @@ func TestAccountQuotasAreEnforced(t *testing.T) {
 		t.Helper()
 		var limit *sema.LimitError
 		if !errors.As(r.Err, &limit) || limit.Most != want || !errors.Is(r.Err, sema.ErrLimit) {
-			t.Errorf("answered %+v, %v, want the limit %d", r.Info, r.Err, want)
+			t.Errorf("got %+v, %v, want the limit %d", r.Info, r.Err, want)
 		}
 	}
 	first, a1 := try("a", "1", false)
 	try("a", "2", false)
 	_, r := try("a", "1", true)
-	if has("two and one who waits", "a", 2, 1); r.Ticket == 0 {
+	if has("two holds and a waiter", "a", 2, 1); r.Ticket == 0 {
 		t.Errorf("no ticket: %+v", r)
 	}
 	_, r = try("a", "2", true)
@@ -89,12 +89,12 @@ func TestAccountQuotasAreEnforced(t *testing.T) {
 	rejected(r, 3) // a ticket becomes a hold without another request, so it counts
 	has("refused", "a", 2, 1)
 	if r := do(first); r.Info.Token != a1.Info.Token { // a retry does not count again
-		t.Errorf("the retry of what stands: %+v, %v", r.Info, r.Err)
+		t.Errorf("retry of a granted attempt: %+v, %v", r.Info, r.Err)
 	}
 	has("retried", "a", 2, 1)
 	try("b", "4", false)
 	_, r = try("b", "5", false)
-	if has("b goes on", "b", 2, 0); r.Err != nil {
+	if has("second identity", "b", 2, 0); r.Err != nil {
 		t.Errorf("another identity: %v", r.Err)
 	}
 	_, r = try("b", "6", false)
@@ -104,11 +104,11 @@ func TestAccountQuotasAreEnforced(t *testing.T) {
 	do(fsm.Command{Kind: fsm.Release, Name: "2", Token: a1.Info.Token + 1})
 	has("released", "a", 1, 0)
 	if r := do(third); r.Info.Status != sema.Acquired { // the rejection recorded no outcome, so the attempt can succeed now
-		t.Errorf("the refused attempt once more: %+v, %v", r.Info, r.Err)
+		t.Errorf("retry of the rejected attempt: %+v, %v", r.Info, r.Err)
 	}
 	limits.AllNames = 0
 	_, r = try("b", "6", false)
-	if has("5 in all", "b", 3, 0); r.Err != nil {
+	if has("five holds in total", "b", 3, 0); r.Err != nil {
 		t.Error(r.Err)
 	}
 	_, r = try("c", "7", false)
@@ -116,10 +116,10 @@ func TestAccountQuotasAreEnforced(t *testing.T) {
 	apply(t, m, entryOf(t, at(time.Hour), fsm.Command{Kind: fsm.Expire, Name: "4", Token: 3, Deadline: fsm.Time(11 * time.Second)}))
 	has("expired", "b", 2, 0)
 	if got := m.Total(); got != (fsm.Usage{Holds: 4}) {
-		t.Errorf("in all %+v", got)
+		t.Errorf("Total = %+v, want 4 holds", got)
 	}
-	if r := do(acquire("nobody's", 9, 1)); r.Err != nil {
-		t.Errorf("without an account there is no limit: %v", r.Err)
+	if r := do(acquire("no account", 9, 1)); r.Err != nil {
+		t.Errorf("acquire without an account: got %v, want no quota", r.Err)
 	}
 }
 
@@ -138,7 +138,7 @@ func TestAccountUsageMatchesState(t *testing.T) {
 			switch rapid.IntRange(0, 6).Draw(t, "kind") {
 			case 0, 1, 2:
 				c.Wait = rapid.Bool().Draw(t, "wait")
-				if rapid.IntRange(0, 4).Draw(t, "whose") > 0 {
+				if rapid.IntRange(0, 4).Draw(t, "has account") > 0 {
 					c.Account = &fsm.Account{Identity: fmt.Sprint("i", client%2), Holds: maxHolds, Tickets: maxTickets, AllHolds: 5, AllNames: 5}
 				}
 			case 3:
@@ -167,7 +167,7 @@ func TestAccountUsageMatchesState(t *testing.T) {
 					t.Fatal(err)
 				}
 				if !bytes.Equal(plainSnapshot(t, m), before) {
-					t.Fatal("restored, the machine writes another snapshot")
+					t.Fatal("the snapshot differs after a restore")
 				}
 				checkCounts(t, m, maxHolds, maxTickets)
 			}
@@ -197,17 +197,17 @@ func checkCounts(t *rapid.T, m *fsm.Machine, maxHolds, maxTickets uint32) {
 			continue
 		}
 		if got := m.Usage(identity); got != u {
-			t.Fatalf("%s has %+v by the counts, and %+v by the records", identity, got, u)
+			t.Fatalf("Usage(%s) = %+v, but the snapshot has %+v", identity, got, u)
 		}
 		if u.Holds+u.Tickets > int(maxHolds) || u.Tickets > int(maxTickets) {
-			t.Fatalf("%s has %+v, more than it may", identity, u)
+			t.Fatalf("%s has %+v, which exceeds its quota", identity, u)
 		}
 	}
 	if got, want := m.Bytes(), m.Recount(); got != want {
-		t.Fatalf("%d bytes, counted anew %d", got, want)
+		t.Fatalf("%d bytes, want %d from a recount", got, want)
 	}
 	if got, n := m.Total(), len(message.Semaphores); got.Holds != n || got.Tickets != len(message.Tickets) {
-		t.Fatalf("in all %+v, want %d holds and %d tickets", got, n, len(message.Tickets))
+		t.Fatalf("Total = %+v, want %d holds and %d tickets", got, n, len(message.Tickets))
 	}
 }
 
@@ -272,17 +272,17 @@ func TestOwned(t *testing.T) {
 		c                 fsm.Command
 		billing, shipping bool
 	}{
-		"a hold":                  {byToken("x", held), true, false},
-		"nobody's hold":           {byToken("y", held+1), true, true},
-		"a hold of another name":  {byToken("y", held), false, false},
-		"a hold that is to come":  {byToken("x", held+2), false, false},
-		"a hold of a free name":   {byToken("z", held), false, false},
-		"nothing":                 {fsm.Command{Kind: fsm.Release, Name: "x"}, false, false},
-		"an attempt that holds":   {cancel("x", 1, 1), true, false},
-		"an attempt that waits":   {cancel("x", 2, 1), false, true},
-		"the same by other names": {cancel("z", 2, 1), false, true},
-		"an attempt to come":      {cancel("x", 4, 1), true, true},
-		"one of a free name":      {cancel("z", 4, 1), true, true},
+		"a hold":                               {byToken("x", held), true, false},
+		"a hold without an account":            {byToken("y", held+1), true, true},
+		"a hold of another name":               {byToken("y", held), false, false},
+		"a future token":                       {byToken("x", held+2), false, false},
+		"a hold of a free name":                {byToken("z", held), false, false},
+		"nothing":                              {fsm.Command{Kind: fsm.Release, Name: "x"}, false, false},
+		"a granted attempt":                    {cancel("x", 1, 1), true, false},
+		"a waiting attempt":                    {cancel("x", 2, 1), false, true},
+		"a waiting attempt under another name": {cancel("z", 2, 1), false, true},
+		"an unknown attempt":                   {cancel("x", 4, 1), true, true},
+		"an unknown attempt on a free name":    {cancel("z", 4, 1), true, true},
 	} {
 		var billing, shipping bool
 		allocated := testing.AllocsPerRun(10, func() { billing, shipping = m.Owned(&tc.c, "billing"), m.Owned(&tc.c, "shipping") })

@@ -19,9 +19,9 @@ func TestApplyAllocations(t *testing.T) {
 			i++
 		})
 		if per := got / benchBatch; per > limit {
-			t.Errorf("%d holds: %.2f allocations a command, want at most %d", existing, per, limit)
+			t.Errorf("%d holds: %.2f allocations per command, want at most %d", existing, per, limit)
 		} else {
-			t.Logf("%d holds: %.2f allocations a command", existing, per)
+			t.Logf("%d holds: %.2f allocations per command", existing, per)
 		}
 	}
 }
@@ -32,7 +32,7 @@ func TestQueueAllocations(t *testing.T) {
 	const runs, limit = 200, 4 * benchBatch
 	random := rand.New(rand.NewPCG(1, 2))
 	for what, pair := range map[string]func(*benchQueue) []fsm.Command{
-		"hand-overs":    (*benchQueue).handoff,
+		"handoffs":      (*benchQueue).handoff,
 		"cancellations": func(l *benchQueue) []fsm.Command { return l.rejoin(1 + random.IntN(len(l.attempt)-1)) },
 	} {
 		for _, waiting := range benchQueueLengths {
@@ -46,7 +46,7 @@ func TestQueueAllocations(t *testing.T) {
 				t.Errorf("%d waiting, an entry of %d %s: %v allocations, want at most %d", waiting, benchBatch, what, got, limit)
 			}
 			if got := l.m.Look(l.name).Info.Waiting; got != waiting {
-				t.Errorf("%d in line, before %d: the test shows nothing", got, waiting)
+				t.Errorf("the queue length changed to %d from %d, which invalidates the test", got, waiting)
 			}
 		}
 	}

@@ -31,7 +31,7 @@ func TestNextGenerationLeavesGap(t *testing.T) {
 		}
 	}
 	if last := uint64(fsm.MaxGeneration)<<fsm.TokenShift + whole - 1; last != math.MaxInt64 {
-		t.Errorf("the last token of all is %d", last)
+		t.Errorf("the highest token is %d, want math.MaxInt64", last)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestBackupIsPointInTime(t *testing.T) {
 	is := restore(t, got.Bytes()).Facts()
 	is.Index, is.Term = 77, 1
 	if facts != is || facts.Holds != 4 || facts.Waiting != 3 {
-		t.Errorf("it says that it has %+v, and has %+v", facts, is)
+		t.Errorf("Facts = %+v, want %+v", facts, is)
 	}
 }
 
@@ -72,10 +72,10 @@ func TestSucceedKeepsHoldsAndRaisesTokens(t *testing.T) {
 	m := fullMachine(t)
 	before, clock := m.Look("ä/1"), m.Clock()
 	if err := m.Succeed(fsm.Succession{Generation: 0}); err == nil {
-		t.Fatal("the generation of the old cluster was accepted")
+		t.Fatal("Succeed accepted the old cluster's generation")
 	}
 	if err := m.Succeed(fsm.Succession{Generation: fsm.MaxGeneration + 1}); err == nil {
-		t.Fatal("a generation was accepted whose tokens fit no signed number")
+		t.Fatal("Succeed accepted a generation whose tokens overflow an int64")
 	}
 	if err := m.Succeed(fsm.Succession{Generation: 3}); err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestSucceedDropsHoldsAndQueues(t *testing.T) {
 	}
 	m = restore(t, snapshotOf(t, m))
 	if f := m.Facts(); f.Holds != 0 || f.Waiting != 0 || f.Clients != clients || clients == 0 {
-		t.Errorf("left are %+v, of %d clients", f, clients)
+		t.Errorf("got %+v, want no holds or waiters and %d clients", f, clients)
 	}
 	again := acquire("ä/1", 2, 2)
 	again.Attempt.LowestOpen = 0
@@ -115,7 +115,7 @@ func TestSucceedDropsHoldsAndQueues(t *testing.T) {
 		t.Errorf("an attempt whose hold was dropped was granted again: %+v", r)
 	}
 	if r := results[1]; r.Info.Status != sema.Acquired {
-		t.Errorf("the next one: %+v", r)
+		t.Errorf("new acquire: got %+v, want Acquired", r)
 	}
 }
 
@@ -131,13 +131,13 @@ func TestDropRemovesPrefix(t *testing.T) {
 	m.Drop("ä", "nothing", "ä/1")
 	m = restore(t, snapshotOf(t, m)) // restoring checks the counts against the content
 	if m.Look("ä/1").Held || !reflect.DeepEqual(m.Look("b"), other) {
-		t.Errorf("held are %+v and %+v", m.Look("ä/1"), m.Look("b"))
+		t.Errorf("got %+v and %+v, want the first dropped and the second unchanged", m.Look("ä/1"), m.Look("b"))
 	}
 	if f := m.Facts(); f.Holds != before.Holds-1 || f.Waiting != before.Waiting-2 || f.Clients != before.Clients || f.LastToken != 1<<fsm.TokenShift {
-		t.Errorf("left are %+v of %+v", f, before)
+		t.Errorf("got %+v after Drop, and %+v before", f, before)
 	}
 	if r := apply(t, m, entryOf(t, at(fsm.ClientRetention), acquire("ä/1", 8, 1)))[0]; r.Info.Status != sema.Acquired {
-		t.Errorf("the next one: %+v", r)
+		t.Errorf("new acquire: got %+v, want Acquired", r)
 	}
 }
 
@@ -146,8 +146,8 @@ var contradictorySnapshots = map[string]struct {
 	change func(*logv1.Snapshot)
 	want   string
 }{
-	"a last token near the end":   {func(s *logv1.Snapshot) { s.State.LastToken = math.MaxUint64 - 5 }, "last token 18446744073709551610"},
-	"a last token without a sign": {func(s *logv1.Snapshot) { s.State.LastToken = math.MaxInt64 + 1 }, "last token 9223372036854775808 exceeds"},
+	"a last token near the end": {func(s *logv1.Snapshot) { s.State.LastToken = math.MaxUint64 - 5 }, "last token 18446744073709551610"},
+	"last token above int64":    {func(s *logv1.Snapshot) { s.State.LastToken = math.MaxInt64 + 1 }, "last token 9223372036854775808 exceeds"},
 	"a clock near the end": {func(s *logv1.Snapshot) {
 		s.State.Clock = math.MaxInt64 - 1
 		s.State.TurnAt = nextRotationAfter(s.State.Clock)
@@ -155,10 +155,10 @@ var contradictorySnapshots = map[string]struct {
 	"tickets near the end":   {func(s *logv1.Snapshot) { s.State.LastTicket = math.MaxUint64 }, "last ticket is"},
 	"two holds of one token": {func(s *logv1.Snapshot) { s.Semaphores[1].Holders[0].Token = s.Semaphores[0].Holders[0].Token }, "duplicate token"},
 	"a hold without timeout": {func(s *logv1.Snapshot) { s.Semaphores[0].Holders[0].Timeout = 0 }, "timeout"},
-	"a hold for ever": {func(s *logv1.Snapshot) {
+	"deadline too far ahead": {func(s *logv1.Snapshot) {
 		s.Semaphores[0].Holders[0].Deadline = s.State.Clock + int64(sema.MaxTimeout) + 1
 	}, "too far after cluster time"},
-	"a ticket for too long": {func(s *logv1.Snapshot) { s.Tickets[0].Timeout = int64(8 * 24 * time.Hour) }, "ticket"},
+	"ticket with too long a TTL": {func(s *logv1.Snapshot) { s.Tickets[0].Timeout = int64(8 * 24 * time.Hour) }, "ticket"},
 }
 
 // nextRotationAfter returns the first rotation of client generations after clock.
@@ -175,14 +175,14 @@ func TestExamineRejectsViolatedInvariants(t *testing.T) {
 	t.Parallel()
 	whole := decodeSnapshot(t, snapshotOf(t, fullMachine(t)))
 	if err := fullMachine(t).Examine(); err != nil {
-		t.Errorf("what entries have made: %v", err)
+		t.Errorf("valid state: %v", err)
 	}
 	for name, tc := range contradictorySnapshots {
 		s := proto.Clone(whole).(*logv1.Snapshot)
 		tc.change(s)
 		m := fsm.New()
 		if err := m.Restore(io.NopCloser(bytes.NewReader(snapshotFile(t, s)))); err != nil {
-			t.Errorf("%s: it does not restore: %v", name, err)
+			t.Errorf("%s: Restore failed: %v", name, err)
 			continue
 		}
 		if err := m.Examine(); !errors.Is(err, fsm.ErrMalformed) || !strings.Contains(err.Error(), tc.want) {

@@ -37,7 +37,7 @@ func withQueue(tb testing.TB, n int) *benchQueue {
 		apply(tb, m, entryOf(tb, fsm.Stamp{Term: 1}, commands...))
 	}
 	if got := m.Look(l.name); got.Token != l.token || got.Info.Waiting != n {
-		tb.Fatalf("%d in line behind token %d, want %d behind %d", got.Info.Waiting, got.Token, n, l.token)
+		tb.Fatalf("%d waiters behind token %d, want %d behind %d", got.Info.Waiting, got.Token, n, l.token)
 	}
 	return l
 }
@@ -95,7 +95,7 @@ func benchmarkQueue(b *testing.B, l *benchQueue, pair func() []fsm.Command) {
 	benchmarkEntries(b, l.m, func() []*raft.Log { return pairs(b, benchRound, pair) })
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*benchBatch/2), "ns/pair")
 	if got := l.m.Look(l.name).Info.Waiting; got != waiting {
-		b.Fatalf("%d in line, before %d: the benchmark shows nothing", got, waiting)
+		b.Fatalf("the queue length changed to %d from %d, which invalidates the benchmark", got, waiting)
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 //	go test -run xxx -bench Readers ./fsm
 func BenchmarkReaders(b *testing.B) {
 	for _, existing := range []int{10, 1000, benchGroup} {
-		b.Run(fmt.Sprintf("beside=%d", existing), func(b *testing.B) {
+		b.Run(fmt.Sprintf("readers=%d", existing), func(b *testing.B) {
 			m := withReaders(b, existing)
 			results := make([]fsm.Result, 1)
 			seq := uint64(1)
@@ -61,7 +61,7 @@ const benchGroup = 100_000
 func BenchmarkApplyDuringReads(b *testing.B) {
 	m := withReaders(b, benchGroup)
 	for name, read := range map[string]func(){
-		"nobody":    func() { time.Sleep(time.Millisecond) },
+		"none":      func() { time.Sleep(time.Millisecond) },
 		"list":      func() { m.ListHolders("", "", 1000, 1000, 1000) },
 		"deadlines": func() { m.Deadlines("", 1024, func(fsm.Deadline) {}) },
 		"prefix":    func() { _, _, _, _ = m.CountWithPrefix(b.Context(), "", "", 1<<62, 4096) },

@@ -40,7 +40,7 @@ func TestCodecMatchesSchema(t *testing.T) {
 		}
 		got, err := fsm.DecodeBatch(withEntryHeader(marshal(t, batchMessage(batch))))
 		if err != nil || !sameBatch(got, batch) {
-			t.Fatalf("of the generated encoder's bytes is read\n%+v, %v, want\n%+v", got, err, batch)
+			t.Fatalf("the generated encoder's bytes decode to\n%+v, %v, want\n%+v", got, err, batch)
 		}
 	}))
 	t.Run("snapshot", func(t *testing.T) {
@@ -53,7 +53,7 @@ func TestCodecMatchesSchema(t *testing.T) {
 			t.Fatalf("the generated encoder writes\n%x, want\n%x", got, snapshot)
 		}
 		if got := snapshotOf(t, restore(t, snapshotFile(t, message))); string(got) != string(snapshot) {
-			t.Fatalf("of the generated encoder's bytes becomes\n%x, want\n%x", got, snapshot)
+			t.Fatalf("the generated encoder's bytes restore to\n%x, want\n%x", got, snapshot)
 		}
 	})
 }
@@ -156,7 +156,7 @@ func generatedBatch(t fataler, body []byte) fsm.Batch {
 // checkUnknownFields returns an error if the message has fields that are not in the schema.
 func checkUnknownFields(message protoreflect.Message) (err error) {
 	if len(message.GetUnknown()) > 0 {
-		return errors.New(string(message.Descriptor().Name()) + " with a field that the schema does not have")
+		return errors.New(string(message.Descriptor().Name()) + " has a field that is not in the schema")
 	}
 	message.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
 		switch {
@@ -190,14 +190,14 @@ func TestAppendBatchRejectsUndecodableBatch(t *testing.T) {
 		"name not UTF-8":    command(func(c *fsm.Command) { c.Name = "\xff" }),
 		"long owner":        command(func(c *fsm.Command) { c.Owner = strings.Repeat("o", sema.MaxOwnerBytes+1) }),
 		"owner not UTF-8":   command(func(c *fsm.Command) { c.Owner = "a\xc3" }),
-		"account of nobody": command(func(c *fsm.Command) { c.Account = new(fsm.Account) }),
+		"empty account":     command(func(c *fsm.Command) { c.Account = new(fsm.Account) }),
 		"long account":      command(func(c *fsm.Command) { c.Account = &fsm.Account{Identity: strings.Repeat("i", 65)} }),
 		"account not UTF-8": command(func(c *fsm.Command) { c.Account = &fsm.Account{Identity: "\xff"} }),
 		"negative deadline": command(func(c *fsm.Command) { c.Deadline = -1 }),
 	} {
 		if entry, err := fsm.AppendBatch(nil, batch); err == nil {
 			_, decoding := fsm.DecodeBatch(entry)
-			t.Errorf("%s: encoded, and to decode it says %v", name, decoding)
+			t.Errorf("%s: AppendBatch succeeded, and DecodeBatch returns %v", name, decoding)
 		}
 	}
 }

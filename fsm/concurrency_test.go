@@ -53,11 +53,11 @@ func TestSnapshotIgnoresConcurrentEntries(t *testing.T) {
 			t.Errorf("snapshot %d is not the state at its capture", i)
 		}
 		if s.parts < 3 {
-			t.Errorf("snapshot %d was written in %d parts, want some: the test shows nothing", i, s.parts)
+			t.Errorf("snapshot %d was written in %d parts, want at least 3 for a meaningful test", i, s.parts)
 		}
 	}
 	if bytes.Equal(wants[0], wants[1]) || bytes.Equal(wants[1], snapshotOf(t, m)) {
-		t.Error("nothing changed: the test shows nothing")
+		t.Error("the entries changed nothing, which invalidates the test")
 	}
 }
 
@@ -254,12 +254,12 @@ func readQueues(m *fsm.Machine, before *reading) error {
 	})
 	info, queue, held := m.Show(name, 1000)
 	if held && (info.Waiting != len(queue) || info.Token == 0 || len(queue) > 0 && queue[0].Position != 1) {
-		disorder = fmt.Errorf("%+v with %d in line", info, len(queue))
+		disorder = fmt.Errorf("%+v with %d waiters", info, len(queue))
 	}
 	page := m.List("line/", "", 4*manyTickets, manyTickets)
 	for _, info := range page.Infos {
 		if info.Waiting != len(page.Lines[info.Name]) {
-			disorder = fmt.Errorf("%+v listed with %d in line", info, len(page.Lines[info.Name]))
+			disorder = fmt.Errorf("%+v listed with %d waiters", info, len(page.Lines[info.Name]))
 		}
 	}
 	return disorder

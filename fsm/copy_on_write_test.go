@@ -37,7 +37,7 @@ func TestOverlappingCapturesAreIndependent(t *testing.T) {
 	last := capture(t, m)
 	changes.apply()
 	if !bytes.Equal(persist(t, last), want) {
-		t.Error("a snapshot after all others is not the state at its capture")
+		t.Error("a snapshot taken after all others were released is not the state at its capture")
 	}
 }
 
@@ -53,7 +53,7 @@ func TestCaptureOutlivesARestore(t *testing.T) {
 	}
 	changes.apply()
 	if !bytes.Equal(persist(t, captured), want) {
-		t.Error("it is not the state at its capture")
+		t.Error("the snapshot is not the state at its capture")
 	}
 }
 
@@ -77,13 +77,13 @@ func TestSnapshotReleasesItsCopies(t *testing.T) {
 		touchAll()
 		kept := heap()
 		if kept < before+holds*100 {
-			t.Errorf("%d bytes are kept for a snapshot in which %d holds were: the test shows nothing", kept-before, holds)
+			t.Errorf("only %d bytes were saved for %d renewed holds, which invalidates the test", kept-before, holds)
 		}
 		captured.Release()
 		touchAll()
 	}
 	if after := heap(); after > before+holds*10 {
-		t.Errorf("%d bytes are left of snapshots that are released", after-before)
+		t.Errorf("%d bytes are still in use after the snapshots were released", after-before)
 	}
 	runtime.KeepAlive(m)
 }
@@ -110,7 +110,7 @@ func TestRenewDuringSnapshotDoesNotCopyTrees(t *testing.T) {
 		bytes, n = bytes+after.TotalAlloc-before.TotalAlloc, n+fsm.MaxCommands
 	}
 	if bytes /= n; bytes > maxBytes {
-		t.Errorf("%d bytes a touch, want at most %d", bytes, maxBytes)
+		t.Errorf("%d bytes per renewal, want at most %d", bytes, maxBytes)
 	}
-	t.Logf("%d bytes a touch", bytes)
+	t.Logf("%d bytes per renewal", bytes)
 }

@@ -47,7 +47,7 @@ func decodes(t *testing.T, entry []byte) (fsm.Batch, bool) {
 	batch, err := fsm.DecodeBatch(entry)
 	if err != nil {
 		if !errors.Is(err, fsm.ErrMalformed) {
-			t.Fatalf("refused with %v", err)
+			t.Fatalf("got %v, want ErrMalformed", err)
 		}
 		return batch, false
 	}
@@ -83,13 +83,13 @@ func restores(t *testing.T, file []byte) {
 	before := snapshotOf(t, m)
 	err := m.Restore(io.NopCloser(bytes.NewReader(file)))
 	if (err == nil) != (fsm.CheckSnapshot(bytes.NewReader(file)) == nil) {
-		t.Fatalf("restored with %v, but checked otherwise", err)
+		t.Fatalf("Restore returns %v, but CheckSnapshot disagrees", err)
 	}
 	want := file
 	if err != nil {
 		want = before
 		if !errors.Is(err, fsm.ErrMalformed) {
-			t.Fatalf("refused with %v", err)
+			t.Fatalf("got %v, want ErrMalformed", err)
 		}
 	}
 	if got := snapshotOf(t, m); !bytes.Equal(got, want) {
@@ -99,7 +99,7 @@ func restores(t *testing.T, file []byte) {
 		t.Fatal(err)
 	}
 	if last := m.Facts().LastToken; m.Succeed(fsm.Succession{Generation: fsm.NextGeneration(last)}) == nil && m.Facts().LastToken <= last {
-		t.Fatalf("of a new cluster the last token is %d, after %d", m.Facts().LastToken, last)
+		t.Fatalf("the last token is %d after Succeed, want more than %d", m.Facts().LastToken, last)
 	}
 }
 
@@ -129,7 +129,7 @@ func applies(t *testing.T, before, data []byte, term uint64) {
 	if !applied {
 		stopped, ok := a.(error)
 		if !ok || !errors.Is(stopped, fsm.ErrMalformed) || b.(error).Error() != stopped.Error() {
-			t.Fatalf("one answers %v, the other %v", a, b)
+			t.Fatalf("the machines return %v and %v, want the same ErrMalformed", a, b)
 		}
 		expectStopped(t, first, entryOf(t, at(0)))
 		expectStopped(t, second, entryOf(t, at(0)))
@@ -137,7 +137,7 @@ func applies(t *testing.T, before, data []byte, term uint64) {
 	}
 	batch, err := fsm.DecodeBatch(data)
 	if err != nil || len(results) != len(batch.Commands) || !reflect.DeepEqual(a, b) {
-		t.Fatalf("%d commands (%v) are answered with\n%+v and\n%+v", len(batch.Commands), err, a, b)
+		t.Fatalf("%d commands (%v) return\n%+v and\n%+v", len(batch.Commands), err, a, b)
 	}
 	snapshot := snapshotOf(t, first)
 	if !bytes.Equal(snapshotOf(t, second), snapshot) || !bytes.Equal(snapshotOf(t, restore(t, snapshot)), snapshot) {

@@ -37,7 +37,7 @@ func TestMarkRaisesFeatureLevel(t *testing.T) {
 		older := fsm.New()
 		older.Know(level - 1)
 		if err, _ := older.Apply(entry).(error); !errors.Is(err, fsm.ErrTooNew) {
-			t.Errorf("one that knows less applied it: %v", err)
+			t.Errorf("Apply on an older build: got %v, want ErrTooNew", err)
 		}
 		older = fsm.New()
 		older.Know(level - 1)
@@ -47,11 +47,11 @@ func TestMarkRaisesFeatureLevel(t *testing.T) {
 			"the snapshot, to restore": older.Restore(io.NopCloser(bytes.NewReader(marked))),
 		} {
 			if !errors.Is(err, fsm.ErrTooNew) || !errors.Is(err, fsm.ErrMalformed) {
-				t.Errorf("%s was not refused as too new: %v", what, err)
+				t.Errorf("%s on an older build: got %v, want ErrTooNew", what, err)
 			}
 		}
 		if err := errors.Join(fsm.CheckEntry(entry.Data, level), fsm.CheckSnapshotAt(bytes.NewReader(marked), level)); err != nil {
-			t.Errorf("one that knows level %d: %v", level, err)
+			t.Errorf("build that supports level %d: %v", level, err)
 		}
 	}
 }
@@ -59,15 +59,15 @@ func TestMarkRaisesFeatureLevel(t *testing.T) {
 // Data that a newer build may have written is distinguished from corrupt data.
 func TestTooNewIsDistinctFromCorrupt(t *testing.T) {
 	t.Parallel()
-	tooNew := map[string]bool{"version 2": true, "a kind of the future": true, "a mark of the future": true, "a field of the future": true, "a field far in the future": true}
+	tooNew := map[string]bool{"version 2": true, "unknown kind": true, "unknown feature level": true, "unknown field": true, "unknown two-byte tag": true}
 	for name, data := range invalidEntries(t) {
 		err, _ := fsm.New().Apply(&raft.Log{Term: 1, Data: data}).(error)
 		if tooNew[name] && !errors.Is(err, fsm.ErrTooNew) {
-			t.Errorf("%s: %v, want it told as too new", name, err)
+			t.Errorf("%s: %v, want ErrTooNew", name, err)
 		}
-		if name == "another byte" || name == "another checksum" || name == "version 0" || name == "no kind" {
+		if name == "corrupt body" || name == "wrong checksum" || name == "version 0" || name == "no kind" {
 			if errors.Is(err, fsm.ErrTooNew) {
-				t.Errorf("%s is damage: %v", name, err)
+				t.Errorf("%s: got %v, want corruption rather than ErrTooNew", name, err)
 			}
 		}
 		delete(tooNew, name)
@@ -77,9 +77,9 @@ func TestTooNewIsDistinctFromCorrupt(t *testing.T) {
 	}
 	records := marshal(t, &logv1.Snapshot{State: decodeSnapshot(t, snapshotOf(t, fullMachine(t))).State})
 	for name, file := range map[string][]byte{
-		"version 2":              sealedWithHeader("SEMASNAP\x00\x00\x00\x02", records),
-		"a record of the future": sealedSnapshot(append(bytes.Clone(records), 5<<3|2, 0)),
-		"a level of the future":  snapshotFile(t, &logv1.Snapshot{State: &logv1.State{Level: fsm.Level + 1}}),
+		"version 2":             sealedWithHeader("SEMASNAP\x00\x00\x00\x02", records),
+		"unknown record":        sealedSnapshot(append(bytes.Clone(records), 5<<3|2, 0)),
+		"unknown feature level": snapshotFile(t, &logv1.Snapshot{State: &logv1.State{Level: fsm.Level + 1}}),
 	} {
 		if err := fsm.CheckSnapshot(bytes.NewReader(file)); !errors.Is(err, fsm.ErrTooNew) {
 			t.Errorf("a snapshot with %s: %v", name, err)

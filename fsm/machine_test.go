@@ -35,50 +35,50 @@ func invalidEntries(t testing.TB) map[string][]byte {
 	with := func(fields ...byte) []byte { return withEntryHeader(append(body(func(*logv1.Batch) {}), fields...)) }
 	first := body(func(b *logv1.Batch) { b.Commands = b.Commands[:1] })
 	entries := map[string][]byte{
-		"nothing at all":              {},
-		"half a header":               entry[:4],
-		"version 0":                   changed(0, 0),
-		"version 2":                   changed(0, 2),
-		"another checksum":            changed(1, entry[1]+1),
-		"another byte":                changed(len(entry)-1, entry[len(entry)-1]+1),
-		"a byte too few":              entry[:len(entry)-1],
-		"a byte too many":             append(bytes.Clone(entry), 0),
-		"a kind of the future":        withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Kind = 8 })),
-		"kind 257":                    withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Kind = 257 })),
-		"a negative kind":             withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Kind = -1 })),
-		"no kind":                     withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Kind = 0 })),
-		"an empty command":            with(0x22, 0),
-		"a mark of the future":        withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].MinLevel = fsm.Level + 1 })),
-		"a mark below level 4":        withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].MinLevel = fsm.LevelTerms })),
-		"a field of the future":       with(5<<3, 1),
-		"a field far in the future":   with(0x80, 0x01, 1),
-		"field 0":                     with(0, 1),
-		"a command with a new field":  with(0x22, 4, 0x08, 1, 11<<3, 1),
-		"a command in a field 4 int":  with(4<<3, 1),
-		"a clock before 0":            withEntryHeader(body(func(b *logv1.Batch) { b.Clock = -1 })),
-		"a deadline before 0":         withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Deadline = -1 })),
-		"a name too long":             withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Name = strings.Repeat("n", sema.MaxNameBytes+1) })),
-		"an owner too long":           withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Owner = strings.Repeat("o", sema.MaxOwnerBytes+1) })),
-		"a name that is not UTF-8":    with(0x22, 5, 0x08, 1, 0x12, 1, 0xff),
-		"half a client":               withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Client = make([]byte, 8) })),
-		"a client of zeros":           withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Client = make([]byte, 16) })),
-		"a field twice":               with(0x22, 6, 0x08, 1, 0x28, 1, 0x28, 2),
-		"fields out of order":         with(0x08, 1),
-		"a zero that need not be":     with(0x22, 4, 0x08, 1, 0x28, 0),
-		"an empty name":               with(0x22, 4, 0x08, 1, 0x12, 0),
-		"a padded number":             with(0x22, 5, 0x08, 1, 0x28, 0x81, 0),
-		"a padded length":             with(0x22, 0x82, 0, 0x08, 1),
-		"a number of eleven bytes":    with(append([]byte{0x22, 13, 0x08}, append(bytes.Repeat([]byte{0xff}, 11), 1)...)...),
-		"a number above 64 bits":      with(append([]byte{0x22, 13, 0x08, 1, 0x28}, append(bytes.Repeat([]byte{0xff}, 9), 2)...)...),
-		"a number that is cut off":    with(0x22, 3, 0x08, 1, 0x28),
-		"a length beyond the end":     with(0x22, 3, 0x08, 1),
-		"a length of 2^63":            with(append([]byte{0x22}, append(bytes.Repeat([]byte{0x80}, 9), 1)...)...),
-		"a group":                     with(0x22, 4, 0x08, 1, 0x2b, 0x2c),
-		"a fixed number":              with(append([]byte{0x22, 11, 0x08, 1, 0x29}, make([]byte, 8)...)...),
-		"1025 commands":               withEntryHeader(append(first, bytes.Repeat([]byte{0x22, 2, 0x08, 6}, fsm.MaxCommands)...)),
-		"more than MaxBatchBytes":     withEntryHeader(bytes.Repeat([]byte{0x22, 2, 0x08, 6}, fsm.MaxBatchBytes/4)),
-		"another message altogether":  snapshotOf(t, fullMachine(t)),
-		"the generated empty command": withEntryHeader(body(func(b *logv1.Batch) { b.Commands = append(b.Commands, &logv1.Command{}) })),
+		"empty entry":                   {},
+		"half a header":                 entry[:4],
+		"version 0":                     changed(0, 0),
+		"version 2":                     changed(0, 2),
+		"wrong checksum":                changed(1, entry[1]+1),
+		"corrupt body":                  changed(len(entry)-1, entry[len(entry)-1]+1),
+		"a byte too few":                entry[:len(entry)-1],
+		"a byte too many":               append(bytes.Clone(entry), 0),
+		"unknown kind":                  withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Kind = 8 })),
+		"kind 257":                      withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Kind = 257 })),
+		"a negative kind":               withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Kind = -1 })),
+		"no kind":                       withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Kind = 0 })),
+		"an empty command":              with(0x22, 0),
+		"unknown feature level":         withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].MinLevel = fsm.Level + 1 })),
+		"a mark below level 4":          withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].MinLevel = fsm.LevelTerms })),
+		"unknown field":                 with(5<<3, 1),
+		"unknown two-byte tag":          with(0x80, 0x01, 1),
+		"field 0":                       with(0, 1),
+		"a command with a new field":    with(0x22, 4, 0x08, 1, 11<<3, 1),
+		"command with varint wire type": with(4<<3, 1),
+		"negative clock":                withEntryHeader(body(func(b *logv1.Batch) { b.Clock = -1 })),
+		"negative deadline":             withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Deadline = -1 })),
+		"a name too long":               withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Name = strings.Repeat("n", sema.MaxNameBytes+1) })),
+		"an owner too long":             withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Owner = strings.Repeat("o", sema.MaxOwnerBytes+1) })),
+		"a name that is not UTF-8":      with(0x22, 5, 0x08, 1, 0x12, 1, 0xff),
+		"half a client":                 withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Client = make([]byte, 8) })),
+		"a client of zeros":             withEntryHeader(body(func(b *logv1.Batch) { b.Commands[1].Client = make([]byte, 16) })),
+		"a field twice":                 with(0x22, 6, 0x08, 1, 0x28, 1, 0x28, 2),
+		"fields out of order":           with(0x08, 1),
+		"explicit zero":                 with(0x22, 4, 0x08, 1, 0x28, 0),
+		"an empty name":                 with(0x22, 4, 0x08, 1, 0x12, 0),
+		"a padded number":               with(0x22, 5, 0x08, 1, 0x28, 0x81, 0),
+		"a padded length":               with(0x22, 0x82, 0, 0x08, 1),
+		"a number of eleven bytes":      with(append([]byte{0x22, 13, 0x08}, append(bytes.Repeat([]byte{0xff}, 11), 1)...)...),
+		"a number above 64 bits":        with(append([]byte{0x22, 13, 0x08, 1, 0x28}, append(bytes.Repeat([]byte{0xff}, 9), 2)...)...),
+		"a number that is cut off":      with(0x22, 3, 0x08, 1, 0x28),
+		"a length beyond the end":       with(0x22, 3, 0x08, 1),
+		"a length of 2^63":              with(append([]byte{0x22}, append(bytes.Repeat([]byte{0x80}, 9), 1)...)...),
+		"a group":                       with(0x22, 4, 0x08, 1, 0x2b, 0x2c),
+		"a fixed number":                with(append([]byte{0x22, 11, 0x08, 1, 0x29}, make([]byte, 8)...)...),
+		"1025 commands":                 withEntryHeader(append(first, bytes.Repeat([]byte{0x22, 2, 0x08, 6}, fsm.MaxCommands)...)),
+		"more than MaxBatchBytes":       withEntryHeader(bytes.Repeat([]byte{0x22, 2, 0x08, 6}, fsm.MaxBatchBytes/4)),
+		"a snapshot":                    snapshotOf(t, fullMachine(t)),
+		"the generated empty command":   withEntryHeader(body(func(b *logv1.Batch) { b.Commands = append(b.Commands, &logv1.Command{}) })),
 	}
 	maps.Copy(entries, invalidWaits(with))
 	maps.Copy(entries, invalidAccounts(with))
@@ -110,7 +110,7 @@ func TestInvalidEntryStopsMachine(t *testing.T) {
 			for _, m := range machines {
 				stopped, ok := m.Apply(entry).(error)
 				if !ok || !errors.Is(stopped, fsm.ErrMalformed) || m.Err() != stopped {
-					t.Fatalf("answered %v, and Err is %v", stopped, m.Err())
+					t.Fatalf("Apply returns %v and Err returns %v, want the same ErrMalformed", stopped, m.Err())
 				}
 				if !strings.Contains(stopped.Error(), "entry 17 (term 1)") {
 					t.Errorf("%q does not name the entry", stopped)
@@ -121,7 +121,7 @@ func TestInvalidEntryStopsMachine(t *testing.T) {
 				}
 			}
 			if a, b := machines[0].Err().Error(), machines[1].Err().Error(); a != b {
-				t.Errorf("one says %q, the other %q", a, b)
+				t.Errorf("the machines fail with different errors: %q and %q", a, b)
 			}
 		})
 	}
@@ -133,18 +133,18 @@ func expectStopped(t testing.TB, m *fsm.Machine, good *raft.Log) {
 	select {
 	case <-m.Failed():
 	default:
-		t.Error("Failed is open")
+		t.Error("the Failed channel is not closed")
 	}
 	stopped := m.Err()
 	if again, ok := m.Apply(good).(error); !ok || again != stopped {
-		t.Errorf("the next entry is answered with %v", again)
+		t.Errorf("the next Apply returns %v, want the machine's error", again)
 	}
 	if _, err := m.Snapshot(); err != stopped {
-		t.Errorf("Snapshot says %v", err)
+		t.Errorf("Snapshot returns %v, want the machine's error", err)
 	}
 	file := &closer{Reader: bytes.NewReader(snapshotOf(t, fsm.New()))}
 	if err := m.Restore(file); err != stopped || !file.closed {
-		t.Errorf("Restore says %v, closed %v", err, file.closed)
+		t.Errorf("Restore returns %v, closed %v", err, file.closed)
 	}
 }
 
@@ -174,7 +174,7 @@ func TestApplyDoesNotRetainEntry(t *testing.T) {
 	clear(entry.Data)
 	apply(t, m, entryOf(t, at(0), fsm.Command{Kind: fsm.Query, Name: "other"}))
 	if got := results[0].Info.Name + results[0].Info.Owner; got != "nameowner" {
-		t.Errorf("the answer has become %q", got)
+		t.Errorf("the result changed with the entry's bytes: %q", got)
 	}
 	if !bytes.Equal(snapshotOf(t, m), before) {
 		t.Error("the state has changed with the entry")
@@ -192,7 +192,7 @@ func TestMaximumClockDoesNotOverflow(t *testing.T) {
 		}
 	}
 	if got := snapshotOf(t, restore(t, snapshotOf(t, m))); !bytes.Equal(got, snapshotOf(t, m)) {
-		t.Error("it does not survive a restore")
+		t.Error("the snapshot differs after a restore")
 	}
 	if fsm.Time(5).Add(-time.Nanosecond) != 4 {
 		t.Error("5 - 1 is not 4")

@@ -25,15 +25,15 @@ func TestDecodersAllocateInProportion(t *testing.T) {
 	const mebi = 1<<20 - 64
 	fill := func(pattern ...byte) []byte { return bytes.Repeat(pattern, mebi/len(pattern)) }
 	for name, body := range map[string][]byte{
-		"a claimed length":            append([]byte{0x22}, binary.AppendUvarint(nil, math.MaxInt64)...),
-		"a claimed length of a name":  {0x22, 8, 0x08, 1, 0x12, 0xff, 0xff, 0xff, 0x7f, 0},
-		"a mebibyte of empty ones":    fill(0x22, 0),
-		"a mebibyte of small ones":    fill(0x22, 2, 0x08, 6),
-		"a mebibyte of a name":        record(4, append([]byte{0x08, 1}, record(2, fill('n'))...)),
-		"a mebibyte of names":         record(4, append([]byte{0x08, 1}, fill(0x12, 1, 'n')...)),
-		"a mebibyte of an identity":   record(4, append([]byte{0x08, 1}, record(7, fill(1))...)),
-		"a mebibyte of groups":        fill(0x23),
-		"a mebibyte of commands deep": nested(4, mebi),
+		"a claimed length":              append([]byte{0x22}, binary.AppendUvarint(nil, math.MaxInt64)...),
+		"a claimed length of a name":    {0x22, 8, 0x08, 1, 0x12, 0xff, 0xff, 0xff, 0x7f, 0},
+		"a mebibyte of empty commands":  fill(0x22, 0),
+		"a mebibyte of small commands":  fill(0x22, 2, 0x08, 6),
+		"a mebibyte of a name":          record(4, append([]byte{0x08, 1}, record(2, fill('n'))...)),
+		"a mebibyte of names":           record(4, append([]byte{0x08, 1}, fill(0x12, 1, 'n')...)),
+		"a mebibyte of an identity":     record(4, append([]byte{0x08, 1}, record(7, fill(1))...)),
+		"a mebibyte of groups":          fill(0x23),
+		"a mebibyte of nested commands": nested(4, mebi),
 	} {
 		entry := withEntryHeader(body)
 		var err error
@@ -59,13 +59,13 @@ func TestDecodersAllocateInProportion(t *testing.T) {
 		"a mebibyte of empty outcomes":       record(3, append(id, fill(0x22, 0)...)),
 		"a mebibyte of small outcomes":       record(3, append(id, fill(small(&logv1.Outcome{Seq: 1, Status: 1})...)...)),
 		"a mebibyte of ended holds":          record(3, append(id, record(4, fill(0x22, 0))...)),
-		"a mebibyte of clients deep":         nested(3, mebi),
+		"a mebibyte of nested clients":       nested(3, mebi),
 		"a mebibyte of empty tickets":        fill(0x22, 0),
 		"a mebibyte of a ticket's name":      record(4, record(2, fill('n'))),
 		"a mebibyte of a ticket's owner":     record(4, record(3, fill('o'))),
-		"a mebibyte of tickets deep":         nested(4, mebi),
+		"a mebibyte of nested tickets":       nested(4, mebi),
 		"a ticket's claimed length":          binary.AppendUvarint([]byte{0x22}, 1<<20),
-		"a mebibyte of holds deep":           record(3, append(id, nested(4, mebi)...)),
+		"a mebibyte of nested holds":         record(3, append(id, nested(4, mebi)...)),
 		"many mebibytes of a record":         record(3, append(id, record(1, make([]byte, 16<<20))...)),
 	} {
 		file := sealedSnapshot(append(bytes.Clone(state), records...))
@@ -111,7 +111,7 @@ func TestAcceptedInputAllocatesInProportion(t *testing.T) {
 	if got > uint64(readBuffer+limit*len(file)) {
 		t.Errorf("%d bytes allocated for a snapshot of %d", got, len(file))
 	}
-	t.Logf("snapshot: %.1f bytes allocated for a byte read", float64(got)/float64(len(file)))
+	t.Logf("snapshot: %.1f bytes allocated per byte of input", float64(got)/float64(len(file)))
 
 	entry := withEntryHeader(bytes.Repeat([]byte{0x22, 2, 0x08, 6}, fsm.MaxCommands))
 	got = allocatedBytes(func() { _, err = fsm.DecodeBatch(entry) })
@@ -121,7 +121,7 @@ func TestAcceptedInputAllocatesInProportion(t *testing.T) {
 	if got > uint64(2*limit*len(entry)) {
 		t.Errorf("%d bytes allocated for an entry of %d", got, len(entry))
 	}
-	t.Logf("entry: %.1f bytes allocated for a byte read", float64(got)/float64(len(entry)))
+	t.Logf("entry: %.1f bytes allocated per byte of input", float64(got)/float64(len(entry)))
 }
 
 // allocatedBytes returns how many bytes a call allocates. It takes the minimum of three runs, because

@@ -53,9 +53,9 @@ func TestBytesMatchesHeap(t *testing.T) {
 			fill(t, m, many, command)
 			used := float64(heap() - before)
 			reported := float64(m.Bytes())
-			t.Logf("takes %.0f bytes for each, and says %.0f", used/many, reported/many)
+			t.Logf("%.0f bytes each on the heap, %.0f reported", used/many, reported/many)
 			if d := 100 * (reported/used - 1); d > limit || d < -limit {
-				t.Errorf("says %.0f %% more than it takes", d)
+				t.Errorf("the reported size differs from the heap by %+.0f%%", d)
 			}
 			runtime.KeepAlive(m)
 		})
@@ -66,9 +66,9 @@ func TestBytesMatchesHeap(t *testing.T) {
 func TestBytesMatchesHeapForGroups(t *testing.T) {
 	const many, limit = 20_000, 25 // percent
 	for name, command := range map[string]func(i int) fsm.Command{
-		"readers of one name": func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "a", i, false) },
-		"one of four each":    func(i int) fsm.Command { return withTerms(sema.Terms{Permits: 4}, typicalName(i), i, false) },
-		"four of four":        func(i int) fsm.Command { return withTerms(sema.Terms{Permits: 4}, typicalName(i/4), i, false) },
+		"readers of one name":   func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "a", i, false) },
+		"one holder per name":   func(i int) fsm.Command { return withTerms(sema.Terms{Permits: 4}, typicalName(i), i, false) },
+		"four holders per name": func(i int) fsm.Command { return withTerms(sema.Terms{Permits: 4}, typicalName(i/4), i, false) },
 		"readers behind a lock": func(i int) fsm.Command {
 			if i == 0 {
 				return withTerms(sema.Terms{}, "a", i, false)
@@ -82,9 +82,9 @@ func TestBytesMatchesHeapForGroups(t *testing.T) {
 			m := fsm.New()
 			fill(t, m, many, command)
 			used, reported := float64(heap()-before), float64(m.Bytes())
-			t.Logf("takes %.0f bytes for each, and says %.0f", used/many, reported/many)
+			t.Logf("%.0f bytes each on the heap, %.0f reported", used/many, reported/many)
 			if d := 100 * (reported/used - 1); (d > limit || d < -limit) && name != "readers behind a lock" {
-				t.Errorf("says %.0f %% more than it takes", d)
+				t.Errorf("the reported size differs from the heap by %+.0f%%", d)
 			}
 			runtime.KeepAlive(m)
 		})
@@ -98,7 +98,7 @@ func TestBytesOfEndedHolds(t *testing.T) {
 		t.Helper()
 		apply(t, m, entryOf(t, at(clock), c))
 		if got, want := m.Bytes(), m.Recount(); got != want {
-			t.Errorf("%s: %d bytes, counted anew %d", what, got, want)
+			t.Errorf("%s: %d bytes, want %d from a recount", what, got, want)
 		}
 		return m.Bytes()
 	}
@@ -107,15 +107,15 @@ func TestBytesOfEndedHolds(t *testing.T) {
 	step("a hold", 0, acquire("a", 0, 0))
 	end := acquire("a", 2, 1)
 	end.Token, end.Deadline = 1, fsm.Time(10*time.Second)
-	if got := step("that is ended", 10*time.Second, end); got <= known+100 {
-		t.Errorf("%d bytes with the hold that an outcome remembers, and %d before", got, known)
+	if got := step("reclaimed", 10*time.Second, end); got <= known+100 {
+		t.Errorf("%d bytes with an ended hold in an outcome, want well above %d", got, known)
 	}
 	renewal.Attempt.LowestOpen = 2
-	if got := step("and its client has the answer", 10*time.Second, renewal); got != known {
+	if got := step("acknowledged", 10*time.Second, renewal); got != known {
 		t.Errorf("%d bytes, want %d as before", got, known)
 	}
-	if got := step("and is forgotten", 3*fsm.ClientRetention, fsm.Command{Kind: fsm.Query, Name: "a"}); got != 0 {
-		t.Errorf("%d bytes of nothing", got)
+	if got := step("client discarded", 3*fsm.ClientRetention, fsm.Command{Kind: fsm.Query, Name: "a"}); got != 0 {
+		t.Errorf("an empty state uses %d bytes, want 0", got)
 	}
 }
 
@@ -126,32 +126,32 @@ func TestKnowsAttemptAndClient(t *testing.T) {
 	knows := func(when string, first1, second1, client2 bool) {
 		t.Helper()
 		if got := m.KnowsAttempt("a", first.Attempt); got != first1 {
-			t.Errorf("%s: knows the first attempt: %v", when, got)
+			t.Errorf("%s: KnowsAttempt(first) = %v", when, got)
 		}
 		if got := m.KnowsAttempt("a", second.Attempt); got != second1 {
-			t.Errorf("%s: knows the second attempt: %v", when, got)
+			t.Errorf("%s: KnowsAttempt(second) = %v", when, got)
 		}
 		if got := m.KnowsClient(second.Attempt.Client); got != client2 {
-			t.Errorf("%s: knows the second client: %v", when, got)
+			t.Errorf("%s: KnowsClient(second) = %v", when, got)
 		}
 	}
 	knows("before", false, false, false)
 	apply(t, m, entryOf(t, at(0), first))
-	knows("one holds", true, false, false)
+	knows("first granted", true, false, false)
 	apply(t, m, entryOf(t, at(0), second))
-	knows("one waits", true, true, true)
+	knows("second queued", true, true, true)
 	apply(t, m, entryOf(t, at(3*fsm.ClientRetention)))
-	knows("both are forgotten", true, true, false)
+	knows("clients discarded", true, true, false)
 	apply(t, m, entryOf(t, at(3*fsm.ClientRetention), fsm.Command{Kind: fsm.ForceRelease, Name: "a", Token: 1}))
-	knows("the second was served", false, true, true)
+	knows("second granted", false, true, true)
 	apply(t, m, entryOf(t, at(3*fsm.ClientRetention), fsm.Command{Kind: fsm.ForceRelease, Name: "a", Token: 2}))
-	knows("the second is over, and decided", false, true, true)
+	knows("second ended", false, true, true)
 	gone := second.Attempt
 	gone.LowestOpen = 2
 	apply(t, m, entryOf(t, at(3*fsm.ClientRetention), fsm.Command{Kind: fsm.Touch, Name: "a", Token: 2, Attempt: gone}))
-	knows("its client has the answer", false, true, true)
+	knows("second acknowledged", false, true, true)
 	if m.KnowsAttempt("a", sema.Attempt{}) || m.KnowsClient(sema.ClientID{}) {
-		t.Error("knows an attempt of nobody")
+		t.Error("the zero attempt or client is reported as known")
 	}
 	if n := testing.AllocsPerRun(100, func() { m.KnowsAttempt("a", second.Attempt); m.KnowsClient(second.Attempt.Client) }); n > 0 {
 		t.Errorf("%v allocations", n)
@@ -173,12 +173,12 @@ func TestMemoryLimitRejectsSnapshot(t *testing.T) {
 		}
 	}
 	if string(snapshotOf(t, m)) != string(before) || m.Err() != nil {
-		t.Errorf("what was not restored changed the machine, or ended it: %v", m.Err())
+		t.Errorf("a rejected snapshot changed or stopped the machine: %v", m.Err())
 	}
 	damaged := append([]byte(nil), snapshot...)
 	damaged[len(damaged)-1] ^= 1
 	if err := m.Restore(readCloser(damaged)); !errors.Is(err, fsm.ErrMalformed) {
-		t.Errorf("a damaged snapshot that takes too much: %v", err)
+		t.Errorf("corrupt snapshot over the limit: got %v, want ErrMalformed", err)
 	}
 	for _, allowed := range []uint64{needed, 0} {
 		m.SetMemoryLimit(allowed)
@@ -203,7 +203,7 @@ func TestMemoryLimitBoundsHeapDuringRestore(t *testing.T) {
 	}
 	little, all := inUse(full.Bytes()/10), inUse(0)
 	if little > all/4 {
-		t.Errorf("%d bytes in use while a tenth is allowed, and %d for all", little, all)
+		t.Errorf("%d bytes in use with a limit of a tenth of the state, and %d without a limit", little, all)
 	}
 	runtime.KeepAlive(full)
 }
@@ -237,12 +237,12 @@ func TestEntryOverMemoryLimitStopsMachine(t *testing.T) {
 			m := held(t, "a", "b")
 			m.SetMemoryLimit(m.Bytes())
 			if err := apply(m, fsm.Batch{Stamp: at(time.Second), Commands: []fsm.Command{{Kind: fsm.Query, Name: "a"}}}); err != nil {
-				t.Fatalf("an entry that takes nothing: %v", err)
+				t.Fatalf("entry that uses no memory: %v", err)
 			}
 			var limitErr *fsm.MemoryLimitError
 			err := apply(m, fsm.Batch{Stamp: at(time.Second), Commands: []fsm.Command{acquire("c", 0, 0)}})
 			if !errors.As(err, &limitErr) || limitErr.Needed != m.Bytes() || !errors.Is(m.Err(), limitErr) {
-				t.Errorf("answered %v, and the machine ended with %v", err, m.Err())
+				t.Errorf("got %v and Err %v, want a MemoryLimitError from both", err, m.Err())
 			}
 		})
 	}

@@ -87,7 +87,7 @@ func (m *model) served(grants []*fsm.Grant) (r fsm.Result) {
 	return r
 }
 
-// endExtra ends a hold that the command is not about, or not about alone.
+// endExtra ends a hold in addition to the command's own effect.
 func (m *model) endExtra(name string, h *modelHold) {
 	before := len(m.more)
 	r := m.end(name, h)

@@ -67,8 +67,8 @@ func (m *model) byDeadline(name string) []*modelHold {
 	return slices.SortedStableFunc(slices.Values(m.holds[name]), func(a, b *modelHold) int { return cmp.Compare(a.deadline, b.deadline) })
 }
 
-// blockers are the overdue holds that have to end for the head of the line or, if there is none, for this acquire: the
-// fewest, from the one that is overdue for the longest on; none if that is not enough.
+// blockers returns the expired holds to reclaim for the first waiter or, if there is none, for c.
+// It takes as few as possible in order of deadline, and none if the request would still not fit.
 func (m *model) blockers(c fsm.Command) (out []*modelHold) {
 	if queue := m.queues[c.Name]; len(queue) > 0 {
 		c = queue[0].Command

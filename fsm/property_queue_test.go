@@ -17,7 +17,7 @@ func (r *replicas) growQueue(t *rapid.T) {
 	batch := fsm.Batch{Stamp: r.stamp(t)}
 	name := r.name(t)
 	above := rapid.OneOf(rapid.Uint64Range(1, 100), rapid.Uint64Range(sema.MaxOpenAttempts-5, sema.MaxOpenAttempts-1))
-	for range rapid.IntRange(2, 6).Draw(t, "come") {
+	for range rapid.IntRange(2, 6).Draw(t, "waiters") {
 		a := sema.Attempt{Client: clientID(rapid.SampledFrom([]byte{1, 2, 3}).Draw(t, "client"))}
 		if c := r.model.clients[a.Client]; c != nil {
 			a.LowestOpen = c.lowest
@@ -96,7 +96,7 @@ func (q queues) notOvertaken(t *rapid.T, c fsm.Command) {
 func (q queues) follow(t *rapid.T, c fsm.Command, r fsm.Result) {
 	i := q.find(c.Name, c.Attempt)
 	if c.Kind == fsm.Cancel && (r.Ticket != 0) != (i >= 0) {
-		t.Fatalf("%+v took away ticket %d, where %+v wait", c, r.Ticket, q[c.Name])
+		t.Fatalf("%+v removed ticket %d, but the queue is %+v", c, r.Ticket, q[c.Name])
 	}
 	switch {
 	case r.Ticket != 0 && i < 0:
@@ -120,7 +120,7 @@ func (q queues) granted(t *rapid.T, c fsm.Command, g *fsm.Grant) {
 		return
 	}
 	if i := q.find(c.Name, g.Attempt); i != 0 || g.Info.Name != c.Name {
-		t.Fatalf("%+v was granted to place %d of %+v", g, i, q[c.Name])
+		t.Fatalf("%+v was granted to index %d of %+v", g, i, q[c.Name])
 	}
 	q[c.Name] = q[c.Name][1:]
 }
@@ -134,10 +134,10 @@ func (r *replicas) checkQueues(t *rapid.T, m *fsm.Machine) {
 	var all []fsm.Place
 	for name, queue := range r.model.queues {
 		if !m.Look(name).Held {
-			t.Fatalf("%q is free and has the line %+v", name, queue)
+			t.Fatalf("%q is free but has the queue %+v", name, queue)
 		}
 		if got := listed[name]; !reflect.DeepEqual(got, r.model.shown(name)) {
-			t.Fatalf("line of %q\ngot  %+v\nwant %+v", name, got, r.model.shown(name))
+			t.Fatalf("queue of %q\ngot  %+v\nwant %+v", name, got, r.model.shown(name))
 		}
 		var places []fsm.Place
 		m.Line(name, fsm.Place{}, 1000, func(p fsm.Place) { places = append(places, p) })
@@ -151,6 +151,6 @@ func (r *replicas) checkQueues(t *rapid.T, m *fsm.Machine) {
 		all[i].Position = 0
 	}
 	if len(listed) != len(r.model.queues) || !slices.Equal(tickets, all) {
-		t.Fatalf("%d lines, want %d; tickets\ngot  %+v\nwant %+v", len(listed), len(r.model.queues), tickets, all)
+		t.Fatalf("%d queues, want %d; tickets\ngot  %+v\nwant %+v", len(listed), len(r.model.queues), tickets, all)
 	}
 }

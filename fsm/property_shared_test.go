@@ -15,7 +15,7 @@ import (
 func (r *replicas) share(t *rapid.T) {
 	name := r.name(t)
 	batch := fsm.Batch{Stamp: fsm.Stamp{Term: r.term, Clock: fsm.Time(r.model.clock), Wall: r.wall.UnixNano()}}
-	if h := r.model.someHold(t, name); h != nil && h.deadline > r.model.clock && rapid.IntRange(0, 3).Draw(t, "until it is over") == 0 {
+	if h := r.model.someHold(t, name); h != nil && h.deadline > r.model.clock && rapid.IntRange(0, 3).Draw(t, "advance to deadline") == 0 {
 		r.wall = r.wall.Add(h.deadline - r.model.clock)
 		batch.Clock, batch.Wall = fsm.Time(h.deadline), r.wall.UnixNano()
 	}
@@ -30,7 +30,7 @@ func (r *replicas) shareCommand(t *rapid.T, name string, now time.Duration) fsm.
 	c := fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "x", Timeout: 10 * time.Second,
 		Attempt: sema.Attempt{Client: clientID(4), Seq: r.attempts, LowestOpen: max(1, r.attempts-min(r.attempts, 20))}}
 	h, queue := r.model.someHold(t, name), r.model.queues[name]
-	switch what := rapid.SampledFrom([]string{"wait", "wait", "try", "release", "release", "give up", "end overdue"}).Draw(t, "what"); {
+	switch what := rapid.SampledFrom([]string{"wait", "wait", "try", "release", "release", "give up", "reclaim"}).Draw(t, "what"); {
 	case what == "release" && h != nil:
 		c.Kind, c.Token = fsm.Release, h.token
 	case what == "give up" && len(queue) > 0:
@@ -39,7 +39,7 @@ func (r *replicas) shareCommand(t *rapid.T, name string, now time.Duration) fsm.
 	default:
 		c.Terms = r.terms(t)
 		c.Wait = what == "wait"
-		if late := r.model.byDeadline(name); what == "end overdue" && len(late) > 0 && late[0].deadline <= now {
+		if late := r.model.byDeadline(name); what == "reclaim" && len(late) > 0 && late[0].deadline <= now {
 			c.Token, c.Deadline = late[0].token, fsm.Time(late[0].deadline)
 		}
 	}

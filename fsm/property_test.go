@@ -27,15 +27,15 @@ func TestReplicasMatchModel(t *testing.T) {
 			model:    newModel(), term: 1, wall: startTime, granted: map[uint64]bool{}, queues: queues{},
 		}
 		t.Repeat(map[string]func(*rapid.T){
-			"entry":   r.entry,
-			"rush":    r.growQueue,
-			"serve":   r.shrinkQueue,
-			"share":   r.share,
-			"crowd":   r.share, // twice as often
-			"capture": r.capture,
-			"restore": r.restore,
-			"damage":  r.damage,
-			"":        r.check,
+			"entry":        r.entry,
+			"grow queue":   r.growQueue,
+			"shrink queue": r.shrinkQueue,
+			"share":        r.share,
+			"share again":  r.share, // twice as often
+			"capture":      r.capture,
+			"restore":      r.restore,
+			"damage":       r.damage,
+			"":             r.check,
 		})
 		r.restore(t)
 	})
@@ -90,7 +90,7 @@ func (r *replicas) apply(t *rapid.T, batch fsm.Batch) {
 			r.results = got
 		}
 		if !ok || len(got) != len(want) {
-			t.Fatalf("machine %d: %d answers, want %d; %v", i, len(got), len(want), m.Err())
+			t.Fatalf("machine %d: %d results, want %d; %v", i, len(got), len(want), m.Err())
 		}
 		for j := range got {
 			if errors.Is(got[j].Err, sema.ErrInvalid) {
@@ -189,7 +189,7 @@ func (r *replicas) command(t *rapid.T) fsm.Command {
 	}
 	c.Token = rapid.Uint64Range(0, r.model.token+1).Draw(t, "token")
 	c.Deadline = fsm.Time(r.model.clock)
-	if h := r.model.someHold(t, c.Name); h != nil && rapid.IntRange(0, 3).Draw(t, "as it stands") > 0 {
+	if h := r.model.someHold(t, c.Name); h != nil && rapid.IntRange(0, 3).Draw(t, "exact hold") > 0 {
 		c.Token = h.token
 		c.Deadline = fsm.Time(h.deadline) + rapid.SampledFrom([]fsm.Time{0, 0, 0, 1}).Draw(t, "off by")
 		return c
@@ -298,7 +298,7 @@ func (r *replicas) check(t *rapid.T) {
 			t.Fatalf("machine %d: clock %v, want %v", i, m.Clock(), r.model.clock)
 		}
 		if got, want := m.Bytes(), m.Recount(); got != want || got != r.machines[0].Bytes() {
-			t.Fatalf("machine %d: %d bytes, counted anew %d; the first has %d", i, got, want, r.machines[0].Bytes())
+			t.Fatalf("machine %d: %d bytes, want %d from a recount; the first has %d", i, got, want, r.machines[0].Bytes())
 		}
 		want := r.model.list("b", "")
 		if got := m.List("b", "", 1000, 1000); got.More || !reflect.DeepEqual(got.Infos, want) {
@@ -312,7 +312,7 @@ func (r *replicas) check(t *rapid.T) {
 			deadlines++
 			h := r.model.find(d.Name, func(h *modelHold) bool { return h.token == d.Token })
 			if h == nil || time.Duration(d.At) != h.deadline || d.Finished != h.finished || d.Waiting != (len(r.model.queues[d.Name]) > 0) {
-				t.Fatalf("machine %d: %+v stands, want %+v, and the line is %+v", i, d, h, r.model.queues[d.Name])
+				t.Fatalf("machine %d: got %+v, want %+v with the queue %+v", i, d, h, r.model.queues[d.Name])
 			}
 		})
 		if deadlines != holds {
@@ -334,13 +334,13 @@ func (r *replicas) checkLook(t *rapid.T, m *fsm.Machine, name string) {
 		existing := slices.DeleteFunc(slices.Clone(r.model.holds[name]), func(h *modelHold) bool { return h.finished && h.deadline <= now })
 		free := len(r.model.queues[name]) == 0 && r.model.fits(termsOf(terms), existing)
 		if view.Held == free {
-			t.Fatalf("%q as %+v sees it: %+v; free: %v", name, terms, view, free)
+			t.Fatalf("LookAs(%q, %+v) = %+v; free: %v", name, terms, view, free)
 		}
 		if free || len(existing) < len(r.model.holds[name]) {
 			continue
 		}
 		if out := r.model.blockers(c); len(out) > 0 != (time.Duration(view.Deadline) <= now) || len(out) > 0 && view.Token != out[0].token {
-			t.Fatalf("%q as %+v sees it: %+v; in the way are %+v", name, terms, view, out)
+			t.Fatalf("LookAs(%q, %+v) = %+v; want blockers %+v", name, terms, view, out)
 		}
 	}
 }

@@ -30,16 +30,16 @@ func TestFullQueueRejectsWaiter(t *testing.T) {
 	for _, m := range []*fsm.Machine{m, restore(t, full)} {
 		run := func(c fsm.Command) fsm.Result { return apply(t, m, entryOf(t, at(0), c))[0] }
 		if r := run(wait(name, fsm.MaxWaiting)); !errors.Is(r.Err, sema.ErrOverloaded) || r.Ticket != 0 || m.Look(name).Info.Waiting != fsm.MaxWaiting {
-			t.Fatalf("%d wait, and one more is answered %+v", m.Look(name).Info.Waiting, r)
+			t.Fatalf("with %d waiters, another gets %+v, want ErrOverloaded", m.Look(name).Info.Waiting, r)
 		}
 		if r := run(wait(name, 5)); r.Ticket != 6 {
-			t.Fatalf("a retry in a full line is answered %+v", r)
+			t.Fatalf("retry in a full queue: got %+v, want ticket 6", r)
 		}
 		if r := run(fsm.Command{Kind: fsm.Release, Name: name, Token: 1}); r.Granted == nil {
-			t.Fatalf("the release is answered %+v", r)
+			t.Fatalf("release: got %+v, want a grant", r)
 		}
 		if r := run(wait(name, fsm.MaxWaiting)); r.Ticket != fsm.MaxWaiting+1 || r.Info.Waiting != fsm.MaxWaiting {
-			t.Fatalf("with room for one more, it is answered %+v", r)
+			t.Fatalf("acquire after the release: got %+v, want a ticket", r)
 		}
 	}
 	overfull := decodeSnapshot(t, full)
@@ -48,7 +48,7 @@ func TestFullQueueRejectsWaiter(t *testing.T) {
 	overfull.State.LastTicket++
 	overfull.State.TicketCount++
 	if err := fsm.CheckSnapshot(bytes.NewReader(snapshotFile(t, overfull))); !errors.Is(err, fsm.ErrMalformed) || !strings.Contains(err.Error(), "full queue") {
-		t.Errorf("more than full: %v", err)
+		t.Errorf("snapshot with an overfull queue: got %v, want ErrMalformed", err)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestQueueKeepsOrderWhenWaitersLeave(t *testing.T) {
 			var got []byte
 			m.Line("a", fsm.Place{}, 9, func(p fsm.Place) { got = append(got, p.Attempt.Client[0]) })
 			if !slices.Equal(got, want) {
-				t.Fatalf("%v left, and %v wait, want %v", gone, got, want)
+				t.Fatalf("after %v left, the queue is %v, want %v", gone, got, want)
 			}
 		}
 		var served []byte
@@ -76,7 +76,7 @@ func TestQueueKeepsOrderWhenWaitersLeave(t *testing.T) {
 			}
 		}
 		if !slices.Equal(served, want) {
-			t.Fatalf("%v left, and %v were served, want %v", gone, served, want)
+			t.Fatalf("after %v left, the grants went to %v, want %v", gone, served, want)
 		}
 		for _, client := range want {
 			leave(append(slices.Clone(gone), client))
@@ -98,7 +98,7 @@ func TestRestoreRejectsInvalidTickets(t *testing.T) {
 		"tickets not counted":     func(s *logv1.Snapshot) { s.State.TicketCount = 0 },
 		"the last ticket is lost": func(s *logv1.Snapshot) { s.Tickets = s.Tickets[:2] },
 		"no tickets at all":       func(s *logv1.Snapshot) { s.Tickets = nil },
-		"a ticket for what is free": func(s *logv1.Snapshot) {
+		"ticket for a free name": func(s *logv1.Snapshot) {
 			s.Tickets[1].Name = "free"
 		},
 		"a ticket for no name":     func(s *logv1.Snapshot) { s.Tickets[1].Name = "" },
@@ -107,13 +107,13 @@ func TestRestoreRejectsInvalidTickets(t *testing.T) {
 			s.Semaphores = s.Semaphores[1:]
 			s.State.SemaphoreCount--
 		},
-		"a long owner":         func(s *logv1.Snapshot) { s.Tickets[2].Owner = strings.Repeat("x", sema.MaxOwnerBytes+1) },
-		"no timeout":           func(s *logv1.Snapshot) { s.Tickets[0].Timeout = 0 },
-		"a timeout before now": func(s *logv1.Snapshot) { s.Tickets[0].Timeout = -1 },
-		"no client":            func(s *logv1.Snapshot) { s.Tickets[0].Client = nil },
-		"a client of zeros":    func(s *logv1.Snapshot) { s.Tickets[0].Client = make([]byte, 16) },
-		"half a client":        func(s *logv1.Snapshot) { s.Tickets[0].Client = s.Tickets[0].Client[:8] },
-		"attempt 0":            func(s *logv1.Snapshot) { s.Tickets[0].Seq = 0 },
+		"a long owner":      func(s *logv1.Snapshot) { s.Tickets[2].Owner = strings.Repeat("x", sema.MaxOwnerBytes+1) },
+		"no timeout":        func(s *logv1.Snapshot) { s.Tickets[0].Timeout = 0 },
+		"negative timeout":  func(s *logv1.Snapshot) { s.Tickets[0].Timeout = -1 },
+		"no client":         func(s *logv1.Snapshot) { s.Tickets[0].Client = nil },
+		"a client of zeros": func(s *logv1.Snapshot) { s.Tickets[0].Client = make([]byte, 16) },
+		"half a client":     func(s *logv1.Snapshot) { s.Tickets[0].Client = s.Tickets[0].Client[:8] },
+		"attempt 0":         func(s *logv1.Snapshot) { s.Tickets[0].Seq = 0 },
 		"an attempt twice": func(s *logv1.Snapshot) {
 			s.Tickets[2].Client, s.Tickets[2].Seq = s.Tickets[0].Client, s.Tickets[0].Seq
 		},
@@ -144,18 +144,18 @@ func TestTicketsHaveOneEncoding(t *testing.T) {
 		records []byte
 		good    bool
 	}{
-		"as it is":              {append(bytes.Clone(before), whole...), true},
-		"a field of the future": {append(bytes.Clone(before), record(4, append(bytes.Clone(ticket), field(8, 1)...))...), false},
-		"a field twice":         {append(bytes.Clone(before), record(4, append(bytes.Clone(ticket), field(7, 4)...))...), false},
-		"fields out of order":   {append(bytes.Clone(before), record(4, append(bytes.Clone(ticket), field(1, 1)...))...), false},
-		"a zero":                {append(bytes.Clone(before), record(4, append(field(1, 0), ticket...))...), false},
+		"valid":               {append(bytes.Clone(before), whole...), true},
+		"unknown field":       {append(bytes.Clone(before), record(4, append(bytes.Clone(ticket), field(8, 1)...))...), false},
+		"a field twice":       {append(bytes.Clone(before), record(4, append(bytes.Clone(ticket), field(7, 4)...))...), false},
+		"fields out of order": {append(bytes.Clone(before), record(4, append(bytes.Clone(ticket), field(1, 1)...))...), false},
+		"a zero":              {append(bytes.Clone(before), record(4, append(field(1, 0), ticket...))...), false},
 		"a name that is a number": {append(bytes.Clone(before), record(4, append(field(1, 1), append(field(2, 1),
 			ticket[2:]...)...))...), false},
-		"nothing":             {append(bytes.Clone(before), record(4, nil)...), false},
-		"before its holder":   {append(bytes.Clone(whole), before...), false},
-		"another record next": {append(append(bytes.Clone(before), whole...), record(5, nil)...), false},
-		"a client behind":     {append(append(bytes.Clone(before), whole...), record(3, bytes.Repeat([]byte{9}, 16))...), false},
-		"twice":               {append(append(bytes.Clone(before), whole...), whole...), false},
+		"nothing":                 {append(bytes.Clone(before), record(4, nil)...), false},
+		"before its holder":       {append(bytes.Clone(whole), before...), false},
+		"another record next":     {append(append(bytes.Clone(before), whole...), record(5, nil)...), false},
+		"client after the ticket": {append(append(bytes.Clone(before), whole...), record(3, bytes.Repeat([]byte{9}, 16))...), false},
+		"twice":                   {append(append(bytes.Clone(before), whole...), whole...), false},
 	} {
 		err := fsm.CheckSnapshot(bytes.NewReader(sealedSnapshot(c.records)))
 		if c.good && err != nil || !c.good && !errors.Is(err, fsm.ErrMalformed) {
@@ -165,7 +165,7 @@ func TestTicketsHaveOneEncoding(t *testing.T) {
 	for i := range ticket {
 		cut := append(bytes.Clone(before), record(4, ticket[:i])...)
 		if err := fsm.CheckSnapshot(bytes.NewReader(sealedSnapshot(cut))); !errors.Is(err, fsm.ErrMalformed) {
-			t.Errorf("%d of %d bytes of it: %v", i, len(ticket), err)
+			t.Errorf("ticket truncated to %d of %d bytes: got %v, want ErrMalformed", i, len(ticket), err)
 		}
 	}
 }

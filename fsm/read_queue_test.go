@@ -54,10 +54,10 @@ func TestShow(t *testing.T) {
 	} {
 		info, queue, held := m.Show(test.name, test.limit)
 		if held != (test.token != 0) || info.Token != test.token || info.Waiting != test.count || !slices.Equal(queueText(queue), test.queue) {
-			t.Errorf("%s up to %d: got %+v, line %v, held %v", test.name, test.limit, info, queueText(queue), held)
+			t.Errorf("%s up to %d: got %+v, queue %v, held %v", test.name, test.limit, info, queueText(queue), held)
 		}
 		if view := m.Look(test.name); view.Info != info {
-			t.Errorf("%s is shown as %+v and seen as %+v", test.name, info, view.Info)
+			t.Errorf("%s: Show returns %+v, but Look returns %+v", test.name, info, view.Info)
 		}
 	}
 }
@@ -89,7 +89,7 @@ func TestListWithQueues(t *testing.T) {
 			got = append(append(got, info.Name), queueText(page.Lines[info.Name])...)
 		}
 		if !slices.Equal(got, test.want) || page.More != test.more {
-			t.Errorf("after %q up to %d, lines up to %d: got %v, more %v; want %v, more %v",
+			t.Errorf("after %q up to %d, waiters up to %d: got %v, more %v; want %v, more %v",
 				test.after, test.limit, test.queue, got, page.More, test.want, test.more)
 		}
 	}
@@ -104,7 +104,7 @@ func TestTickets(t *testing.T) {
 			next = m.Tickets(next, limit, func(p fsm.Place) {
 				got = append(got, fmt.Sprintf("%d %s %d/%d", p.Number, p.Name, p.Attempt.Client[0], p.Attempt.Seq))
 				if p.Position != 0 || p.Attempt.LowestOpen != 0 {
-					t.Errorf("it tells too much: %+v", p)
+					t.Errorf("got %+v, want Position and LowestOpen unset", p)
 				}
 			})
 			between()
@@ -120,8 +120,8 @@ func TestTickets(t *testing.T) {
 	if want := append(want[:2:2], want[3:]...); !slices.Equal(served, want) {
 		t.Errorf("with tickets 2 and 3 cancelled after the first page: got %v", served)
 	}
-	if next := held(t, "a").Tickets(0, 5, func(p fsm.Place) { t.Errorf("%+v, where nobody waits", p) }); next != 0 {
-		t.Errorf("where nobody waits it goes on after %d", next)
+	if next := held(t, "a").Tickets(0, 5, func(p fsm.Place) { t.Errorf("visited %+v, but there are no waiters", p) }); next != 0 {
+		t.Errorf("without waiters, next = %d, want 0", next)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestLinePagesThroughQueue(t *testing.T) {
 				got = append(got, fmt.Sprintf("%d: %d %s %d", p.Position, p.Number, p.Name, p.Attempt.Client[0]))
 			})
 			if holder != m.Look("a").Info {
-				t.Errorf("before the line stands %+v", holder)
+				t.Errorf("got holder %+v, want the one that Look returns", holder)
 			}
 		}
 		if !slices.Equal(got, []string{"1: 1 a 11", "2: 3 a 12", "3: 4 a 13", "4: 5 a 14"}) {
@@ -155,21 +155,21 @@ func TestLineStopsAtRemovedTicket(t *testing.T) {
 	apply(t, m, entryOf(t, at(0), cancel("a", 12, 1)))
 	var got []uint64
 	if _, _, more := m.Line("a", first, 9, func(p fsm.Place) { got = append(got, p.Number) }); more || !slices.Equal(got, []uint64{4, 5}) {
-		t.Errorf("behind the head, without its neighbour: %v, more %v", got, more)
+		t.Errorf("after the first waiter, with the second removed: %v, more %v", got, more)
 	}
 	apply(t, m, entryOf(t, at(0), fsm.Command{Kind: fsm.Release, Name: "a", Token: 1}))
 	visit := func(p fsm.Place) { t.Errorf("%+v was visited", p) }
 	if _, last, more := m.Line("a", first, 9, visit); more || last != (fsm.Place{}) {
-		t.Errorf("behind a ticket that was served: %+v, more %v", last, more)
+		t.Errorf("after a granted ticket: %+v, more %v", last, more)
 	}
 	// The same attempt waits again, but its new ticket does not match the cursor.
 	apply(t, m, entryOf(t, at(6*fsm.ClientRetention), fsm.Command{Kind: fsm.Release, Name: "a", Token: 4}, waiting("a", 11, 1)))
 	if _, last, more := m.Line("a", first, 9, visit); more || last != (fsm.Place{}) {
-		t.Errorf("behind the former ticket of an attempt that has another: %+v, more %v", last, more)
+		t.Errorf("after an attempt's previous ticket: %+v, more %v", last, more)
 	}
 	for _, name := range []string{"b", "d"} {
 		if _, last, more := m.Line(name, fsm.Place{}, 9, visit); more || last != (fsm.Place{}) {
-			t.Errorf("the line of %q: %+v, more %v", name, last, more)
+			t.Errorf("the queue of %q: %+v, more %v", name, last, more)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func TestDeadlinesReportWaiters(t *testing.T) {
 	m.Deadlines("", 9, func(d fsm.Deadline) {
 		of, exists := m.DeadlineOf(d.Name, d.Token)
 		if d.Waiting != want[d.Name] || of != d || !exists {
-			t.Errorf("%+v, and by itself %+v", d, of)
+			t.Errorf("Deadlines returns %+v, and DeadlineOf returns %+v", d, of)
 		}
 		delete(want, d.Name)
 	})

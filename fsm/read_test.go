@@ -48,7 +48,7 @@ func TestList(t *testing.T) {
 				got = append(got, info.Name)
 			}
 			if !slices.Equal(got, test.want) || page.More != test.more || page.Lines != nil {
-				t.Errorf("got %q and lines %v, more %v; want %q, more %v", got, page.Lines, page.More, test.want, test.more)
+				t.Errorf("got %q and queues %v, more %v; want %q, more %v", got, page.Lines, page.More, test.want, test.more)
 			}
 		})
 	}
@@ -73,13 +73,13 @@ func TestDeadlineOf(t *testing.T) {
 		t.Errorf("got %+v %v, want 10s", d, exists)
 	}
 	if _, exists := m.DeadlineOf("a", 2); exists {
-		t.Error("a hold with another token stands")
+		t.Error("DeadlineOf found a hold with the wrong token")
 	}
 	if _, exists := m.DeadlineOf("b", 1); exists {
-		t.Error("a hold of a free semaphore stands")
+		t.Error("DeadlineOf found a hold of a free semaphore")
 	}
 	if view := m.Look("b"); view != (fsm.View{}) {
-		t.Errorf("a free semaphore is seen as %+v", view)
+		t.Errorf("Look of a free semaphore = %+v, want the zero View", view)
 	}
 }
 

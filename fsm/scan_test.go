@@ -51,7 +51,7 @@ func TestHoldsWithPrefix(t *testing.T) {
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, _, _, err := m.HoldsWithPrefix(gone, "", "", math.MaxUint64, 1); !errors.Is(err, context.Canceled) {
-		t.Errorf("looked for nobody: %v", err)
+		t.Errorf("with a canceled context: got %v, want context.Canceled", err)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-var update = flag.Bool("update", false, "write what the tests got into testdata as what they want")
+var update = flag.Bool("update", false, "update the expected output in testdata")
 
 // TestScripts runs the scripts testdata/*.txt. A script is a series of steps, separated by empty lines:
 //
@@ -47,7 +47,7 @@ var update = flag.Bool("update", false, "write what the tests got into testdata 
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("no stories: %v", err)
+		t.Fatalf("no scripts found: %v", err)
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {

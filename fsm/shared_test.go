@@ -33,13 +33,13 @@ func TestReadersAreGrantedOverSeveralEntries(t *testing.T) {
 			}
 		}
 		if admitted > fsm.MaxEffects+1 {
-			t.Fatalf("entry %d let in %d", entries, admitted)
+			t.Fatalf("entry %d granted %d holds, want at most MaxEffects+1", entries, admitted)
 		}
 		if granted += admitted; !m.Unserved() {
 			break
 		}
 		if late := apply(t, m, entryOf(t, at(time.Second), withTerms(sema.Terms{Shared: true}, "a", readers+entries, false))); late[0].Info.Status != sema.OwnedBySomeoneElse {
-			t.Fatalf("somebody overtook the line: %+v", late[0])
+			t.Fatalf("a new request overtook the queue: %+v", late[0])
 		} else {
 			for _, e := range late[0].More.All() {
 				if e.Granted != nil {
@@ -51,10 +51,10 @@ func TestReadersAreGrantedOverSeveralEntries(t *testing.T) {
 		next = entryOf(t, at(time.Second), fsm.Command{Kind: fsm.Query, Name: "b"})
 	}
 	if granted != readers {
-		t.Errorf("%d of %d readers were let in", granted, readers)
+		t.Errorf("%d readers were granted, want %d", granted, readers)
 	}
 	if info := m.Counts(); info.Tickets != 0 {
-		t.Errorf("%+v are left", info)
+		t.Errorf("got %+v, want no tickets", info)
 	}
 }
 
@@ -86,11 +86,11 @@ func TestQueuedReadersCountTowardClusterQuota(t *testing.T) {
 	}
 	for name, terms := range map[string]*sema.Terms{"a": {Shared: true}, "b": nil} {
 		if r := limited(terms, name, 10); !errors.Is(r.Err, sema.ErrLimit) {
-			t.Errorf("another on %s: %+v", name, r)
+			t.Errorf("acquire of %s over the quota: got %+v, want ErrLimit", name, r)
 		}
 	}
 	if r := limited(nil, "a", 11); r.Ticket == 0 {
-		t.Errorf("a writer in line is no further hold: %+v", r)
+		t.Errorf("a queued writer must not count as a hold: got %+v, want a ticket", r)
 	}
 	apply(t, m, entryOf(t, at(0), fsm.Command{Kind: fsm.ForceRelease, Name: "a", Token: 1}))
 	if total := m.Total(); total.Holds != 4 {
@@ -126,12 +126,12 @@ func TestExpireForQueueRechecksBlockers(t *testing.T) {
 		steps []step
 		want  int // remaining holds
 	}{
-		"both are in the way":          {nil, 1},
-		"the other one was touched":    {[]step{{time.Second, fsm.Command{Kind: fsm.Touch, Name: "a", Token: 2}}}, 2},
-		"the named one was touched":    {[]step{{time.Second, fsm.Command{Kind: fsm.Touch, Name: "a", Token: 1}}}, 2},
-		"the named one was released":   {[]step{{time.Second, fsm.Command{Kind: fsm.Release, Name: "a", Token: 1}}}, 1},
-		"who waited has gone":          {[]step{{time.Second, fsm.Command{Kind: fsm.Release, Name: "a", Attempt: sema.Attempt{Client: benchClient(3), Seq: 1}}}}, 2},
-		"somebody else needs only one": {[]step{{time.Second, withTerms(sema.Terms{Permits: 2}, "a", 4, true)}, {time.Second, fsm.Command{Kind: fsm.Release, Name: "a", Attempt: sema.Attempt{Client: benchClient(3), Seq: 1}}}}, 2},
+		"both holds block the waiter":           {nil, 1},
+		"the other hold was renewed":            {[]step{{time.Second, fsm.Command{Kind: fsm.Touch, Name: "a", Token: 2}}}, 2},
+		"the named hold was renewed":            {[]step{{time.Second, fsm.Command{Kind: fsm.Touch, Name: "a", Token: 1}}}, 2},
+		"the named hold was released":           {[]step{{time.Second, fsm.Command{Kind: fsm.Release, Name: "a", Token: 1}}}, 1},
+		"the waiter left":                       {[]step{{time.Second, fsm.Command{Kind: fsm.Release, Name: "a", Attempt: sema.Attempt{Client: benchClient(3), Seq: 1}}}}, 2},
+		"the new first waiter needs one permit": {[]step{{time.Second, withTerms(sema.Terms{Permits: 2}, "a", 4, true)}, {time.Second, fsm.Command{Kind: fsm.Release, Name: "a", Attempt: sema.Attempt{Client: benchClient(3), Seq: 1}}}}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := fsm.New()
@@ -141,7 +141,7 @@ func TestExpireForQueueRechecksBlockers(t *testing.T) {
 			}
 			apply(t, m, entryOf(t, at(time.Minute), expire))
 			if got := m.Counts().Holds; got != test.want {
-				t.Errorf("%d hold, want %d", got, test.want)
+				t.Errorf("got %d holds, want %d", got, test.want)
 			}
 		})
 	}
@@ -180,7 +180,7 @@ func TestDeferredGrantsSurviveRestore(t *testing.T) {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 			if m.Unserved() != restored.Unserved() {
-				t.Fatalf("seed %d: somebody waits who could hold: %v, and %v once it is restored", seed, m.Unserved(), restored.Unserved())
+				t.Fatalf("seed %d: Unserved = %v, but %v after a restore", seed, m.Unserved(), restored.Unserved())
 			}
 			if m.Unserved() {
 				unserved++
@@ -188,19 +188,19 @@ func TestDeferredGrantsSurviveRestore(t *testing.T) {
 			entry := entryOf(t, at(clock), commands...)
 			want, got := apply(t, m, entry), apply(t, restored, entry)
 			if !reflect.DeepEqual(got, want) || !bytes.Equal(snapshotOf(t, m), snapshotOf(t, restored)) || m.Bytes() != restored.Bytes() || m.Bytes() != m.Recount() {
-				t.Fatalf("seed %d: after %+v\na restored machine answers %+v\nwant %+v", seed, commands, got, want)
+				t.Fatalf("seed %d: after %+v\nthe restored machine returns %+v\nwant %+v", seed, commands, got, want)
 			}
 			tokens = m.Facts().LastToken + 1
 		}
 	}
-	t.Logf("%d entries left somebody in line", unserved)
+	t.Logf("%d entries deferred grants", unserved)
 }
 
 // It is too late to reject waiters when they are granted, so their holds must not use more memory than
 // their tickets reserved.
 func TestTicketsReserveMemoryForHolds(t *testing.T) {
 	for name, terms := range map[string]sema.Terms{
-		"readers": {Shared: true}, "four at a time": {Permits: 4}, "heavy ones": {Permits: sema.MaxPermits, Weight: sema.MaxPermits}, "for a least duration": {AtLeast: time.Hour},
+		"readers": {Shared: true}, "four at a time": {Permits: 4}, "maximum weight": {Permits: sema.MaxPermits, Weight: sema.MaxPermits}, "minimum hold time": {AtLeast: time.Hour},
 	} {
 		for _, each := range []int{1, 4, 101, 300} {
 			m := fsm.New()
@@ -213,7 +213,7 @@ func TestTicketsReserveMemoryForHolds(t *testing.T) {
 				apply(t, m, entryOf(t, at(0), fsm.Command{Kind: fsm.Query}))
 			}
 			if after := m.Bytes(); after > before {
-				t.Errorf("%d %s take %d bytes in line, and then %d", each, name, before, after)
+				t.Errorf("%d waiters (%s) use %d bytes in the queue, but %d after the grant", each, name, before, after)
 			}
 		}
 	}
@@ -247,7 +247,7 @@ func TestSucceedAndDropWithGroups(t *testing.T) {
 				t.Error(err)
 			}
 			if got := m.Counts(); got != test.want || m.Bytes() != m.Recount() || m.Facts().Holds != test.want.Holds {
-				t.Errorf("%s: %+v, want %+v; %d bytes, counted anew %d", name, got, test.want, m.Bytes(), m.Recount())
+				t.Errorf("%s: %+v, want %+v; %d bytes, want %d from a recount", name, got, test.want, m.Bytes(), m.Recount())
 			}
 		}
 	}

@@ -102,7 +102,7 @@ func golden(t *testing.T, file string, got []byte) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want) {
-		t.Errorf("%s: the format has changed: a new version is due\ngot  %x\nwant %x", file, got, want)
+		t.Errorf("%s: the format has changed: it needs a new version\ngot  %x\nwant %x", file, got, want)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestRestoreRejectsCorruptSnapshot(t *testing.T) {
 		}
 	}
 	for i := range snapshot {
-		rejected("cut off at", i, snapshot[:i])
+		rejected("truncated at", i, snapshot[:i])
 		for bit := range 8 {
 			damaged := bytes.Clone(snapshot)
 			damaged[i] ^= 1 << bit
@@ -133,7 +133,7 @@ func TestRestoreRejectsCorruptSnapshot(t *testing.T) {
 			}
 		}
 	}
-	rejected("a byte behind", 1, append(bytes.Clone(snapshot), 0))
+	rejected("trailing byte", 1, append(bytes.Clone(snapshot), 0))
 	rejected("twice", 1, append(bytes.Clone(snapshot), snapshot...))
 	if !bytes.Equal(snapshotOf(t, m), before) {
 		t.Error("a damaged snapshot changed the machine")
@@ -146,42 +146,42 @@ func TestRestoreRejectsCorruptSnapshot(t *testing.T) {
 // Snapshots with a valid checksum but impossible content are rejected.
 func TestRestoreRejectsInvalidSnapshot(t *testing.T) {
 	for name, change := range map[string]func(*logv1.Snapshot){
-		"no state":               func(s *logv1.Snapshot) { s.State = nil },
-		"a clock before 0":       func(s *logv1.Snapshot) { s.State.Clock = -1 },
-		"no turn of clients":     func(s *logv1.Snapshot) { s.State.TurnAt = 0 },
-		"a turn that is overdue": func(s *logv1.Snapshot) { s.State.TurnAt -= int64(fsm.ClientRetention) },
-		"a token above the last": func(s *logv1.Snapshot) { s.State.LastToken = 1 },
-		"fewer semaphores":       func(s *logv1.Snapshot) { s.State.SemaphoreCount-- },
-		"more semaphores":        func(s *logv1.Snapshot) { s.State.SemaphoreCount++ },
-		"more clients":           func(s *logv1.Snapshot) { s.State.ClientCount++ },
-		"names out of order":     func(s *logv1.Snapshot) { s.Semaphores[0], s.Semaphores[1] = s.Semaphores[1], s.Semaphores[0] },
-		"a name twice":           func(s *logv1.Snapshot) { s.Semaphores[1].Name = s.Semaphores[0].Name },
-		"no name":                func(s *logv1.Snapshot) { s.Semaphores[0].Name = "" },
-		"a long name":            func(s *logv1.Snapshot) { s.Semaphores[2].Name = strings.Repeat("x", sema.MaxNameBytes+1) },
-		"no permits":             func(s *logv1.Snapshot) { s.Semaphores[0].Permits = 0 },
-		"two permits":            func(s *logv1.Snapshot) { s.Semaphores[0].Permits = 2 },
-		"nobody holds":           func(s *logv1.Snapshot) { s.Semaphores[0].Holders = nil },
-		"two hold": func(s *logv1.Snapshot) {
+		"no state":                  func(s *logv1.Snapshot) { s.State = nil },
+		"negative clock":            func(s *logv1.Snapshot) { s.State.Clock = -1 },
+		"no rotation time":          func(s *logv1.Snapshot) { s.State.TurnAt = 0 },
+		"rotation time in the past": func(s *logv1.Snapshot) { s.State.TurnAt -= int64(fsm.ClientRetention) },
+		"a token above the last":    func(s *logv1.Snapshot) { s.State.LastToken = 1 },
+		"fewer semaphores":          func(s *logv1.Snapshot) { s.State.SemaphoreCount-- },
+		"more semaphores":           func(s *logv1.Snapshot) { s.State.SemaphoreCount++ },
+		"more clients":              func(s *logv1.Snapshot) { s.State.ClientCount++ },
+		"names out of order":        func(s *logv1.Snapshot) { s.Semaphores[0], s.Semaphores[1] = s.Semaphores[1], s.Semaphores[0] },
+		"a name twice":              func(s *logv1.Snapshot) { s.Semaphores[1].Name = s.Semaphores[0].Name },
+		"no name":                   func(s *logv1.Snapshot) { s.Semaphores[0].Name = "" },
+		"a long name":               func(s *logv1.Snapshot) { s.Semaphores[2].Name = strings.Repeat("x", sema.MaxNameBytes+1) },
+		"no permits":                func(s *logv1.Snapshot) { s.Semaphores[0].Permits = 0 },
+		"two permits":               func(s *logv1.Snapshot) { s.Semaphores[0].Permits = 2 },
+		"no holders":                func(s *logv1.Snapshot) { s.Semaphores[0].Holders = nil },
+		"two exclusive holders": func(s *logv1.Snapshot) {
 			s.Semaphores[0].Holders = append(s.Semaphores[0].Holders, s.Semaphores[1].Holders...)
 		},
-		"no token":                func(s *logv1.Snapshot) { s.Semaphores[0].Holders[0].Token = 0 },
-		"a deadline before 0":     func(s *logv1.Snapshot) { s.Semaphores[0].Holders[0].Deadline = -1 },
-		"half an identity":        func(s *logv1.Snapshot) { s.Semaphores[0].Holders[0].Client = make([]byte, 8) },
-		"clients out of order":    func(s *logv1.Snapshot) { s.Clients[0], s.Clients[1] = s.Clients[1], s.Clients[0] },
-		"a client twice":          func(s *logv1.Snapshot) { s.Clients[1].Id = s.Clients[0].Id },
-		"in both generations":     func(s *logv1.Snapshot) { s.Clients[2].Id = s.Clients[0].Id },
-		"a client without id":     func(s *logv1.Snapshot) { s.Clients[0].Id = nil },
-		"a client of id zero":     func(s *logv1.Snapshot) { s.Clients[0].Id = make([]byte, 16) },
-		"generation 2":            func(s *logv1.Snapshot) { s.Clients[3].Generation = 2 },
-		"outcomes out of order":   func(s *logv1.Snapshot) { o := s.Clients[0].Outcomes; o[0], o[1] = o[1], o[0] },
-		"an outcome twice":        func(s *logv1.Snapshot) { o := s.Clients[0].Outcomes; o[1].Seq = o[0].Seq },
-		"a finished outcome":      func(s *logv1.Snapshot) { s.Clients[0].LowestOpen = 2 },
-		"an outcome far ahead":    func(s *logv1.Snapshot) { s.Clients[0].Outcomes[2].Seq = sema.MaxOpenAttempts },
-		"status 0":                func(s *logv1.Snapshot) { s.Clients[0].Outcomes[0].Status = 0 },
-		"status 5":                func(s *logv1.Snapshot) { s.Clients[0].Outcomes[0].Status = 5 },
-		"status 257":              func(s *logv1.Snapshot) { s.Clients[0].Outcomes[1].Status = 257 },
-		"forced, but which hold":  func(s *logv1.Snapshot) { s.Clients[0].Outcomes[0].Ended = nil },
-		"acquired, but ended one": func(s *logv1.Snapshot) { s.Clients[0].Outcomes[1].Ended = &logv1.Hold{Token: 1} },
+		"no token":                      func(s *logv1.Snapshot) { s.Semaphores[0].Holders[0].Token = 0 },
+		"negative deadline":             func(s *logv1.Snapshot) { s.Semaphores[0].Holders[0].Deadline = -1 },
+		"short client ID":               func(s *logv1.Snapshot) { s.Semaphores[0].Holders[0].Client = make([]byte, 8) },
+		"clients out of order":          func(s *logv1.Snapshot) { s.Clients[0], s.Clients[1] = s.Clients[1], s.Clients[0] },
+		"a client twice":                func(s *logv1.Snapshot) { s.Clients[1].Id = s.Clients[0].Id },
+		"in both generations":           func(s *logv1.Snapshot) { s.Clients[2].Id = s.Clients[0].Id },
+		"a client without id":           func(s *logv1.Snapshot) { s.Clients[0].Id = nil },
+		"a client of id zero":           func(s *logv1.Snapshot) { s.Clients[0].Id = make([]byte, 16) },
+		"generation 2":                  func(s *logv1.Snapshot) { s.Clients[3].Generation = 2 },
+		"outcomes out of order":         func(s *logv1.Snapshot) { o := s.Clients[0].Outcomes; o[0], o[1] = o[1], o[0] },
+		"an outcome twice":              func(s *logv1.Snapshot) { o := s.Clients[0].Outcomes; o[1].Seq = o[0].Seq },
+		"a finished outcome":            func(s *logv1.Snapshot) { s.Clients[0].LowestOpen = 2 },
+		"an outcome far ahead":          func(s *logv1.Snapshot) { s.Clients[0].Outcomes[2].Seq = sema.MaxOpenAttempts },
+		"status 0":                      func(s *logv1.Snapshot) { s.Clients[0].Outcomes[0].Status = 0 },
+		"status 5":                      func(s *logv1.Snapshot) { s.Clients[0].Outcomes[0].Status = 5 },
+		"status 257":                    func(s *logv1.Snapshot) { s.Clients[0].Outcomes[1].Status = 257 },
+		"ForcedReleased without a hold": func(s *logv1.Snapshot) { s.Clients[0].Outcomes[0].Ended = nil },
+		"Acquired with an ended hold":   func(s *logv1.Snapshot) { s.Clients[0].Outcomes[1].Ended = &logv1.Hold{Token: 1} },
 	} {
 		message := decodeSnapshot(t, snapshotOf(t, fullMachine(t)))
 		change(message)
@@ -215,7 +215,7 @@ func TestPersistOnFullDisk(t *testing.T) {
 	for _, capacity := range []int{1, size - 1} {
 		s := &sink{capacity: capacity}
 		if err := capture(t, m).Persist(s); !errors.Is(err, errFull) || !s.cancelled || s.closed {
-			t.Errorf("room for %d bytes: %v, cancelled %v, closed %v", capacity, err, s.cancelled, s.closed)
+			t.Errorf("capacity of %d bytes: %v, cancelled %v, closed %v", capacity, err, s.cancelled, s.closed)
 		}
 	}
 }
@@ -262,6 +262,6 @@ func TestRestoreReplacesTheState(t *testing.T) {
 	}
 	m.Apply(&raft.Log{Term: 1, Data: entryOf(t, at(2*fsm.ClientRetention), acquire("d", 5, 1)).Data})
 	if got := persist(t, captured); !bytes.Equal(got, before) {
-		t.Error("what was captured before has changed")
+		t.Error("the restore changed an earlier capture")
 	}
 }

@@ -51,7 +51,7 @@ func TestUsers(t *testing.T) {
 		t.Errorf("got  %+v\nwant %+v", users, want)
 	}
 	if total := m.Bytes(); sum > total || total-sum > 200 { // except the size of the account itself
-		t.Errorf("users take %d bytes, and all %d", sum, total)
+		t.Errorf("users sum to %d bytes, want about %d", sum, total)
 	}
 	if two, err := m.Users(t.Context(), 2); err != nil || len(two) != 2 || two[0].Identity != "billing" {
 		t.Errorf("the biggest two are %+v, %v", two, err)
@@ -59,7 +59,7 @@ func TestUsers(t *testing.T) {
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := m.Users(gone, 1); !errors.Is(err, context.Canceled) {
-		t.Errorf("told nobody: %v", err)
+		t.Errorf("with a canceled context: got %v, want context.Canceled", err)
 	}
 }
 
@@ -103,11 +103,11 @@ func TestUsersFindsLargeAmongManySmall(t *testing.T) {
 		}
 		big++
 		if got := found[u.Client]; got > u.Bytes || got+total/200 < u.Bytes {
-			t.Errorf("seed %d: client %x takes %d of %d bytes, and %d were found", seed, u.Client[:4], u.Bytes, total, got)
+			t.Errorf("seed %d: client %x uses %d of %d bytes, but Users reports %d", seed, u.Client[:4], u.Bytes, total, got)
 		}
 	}
 	if big < 5 || m.Facts().Clients < 10_000 {
-		t.Errorf("%d big users of %d: that shows nothing", big, m.Facts().Clients)
+		t.Errorf("only %d large users among %d clients, which invalidates the test", big, m.Facts().Clients)
 	}
 }
 

@@ -80,7 +80,7 @@ func (w *watcher) readNames(names []string, wereHeld bool) {
 // differs describes how the tracked state differs from the machine's, or returns "".
 func (w *watcher) differs() string {
 	if has := everything(w.m); !reflect.DeepEqual(w.tracked, has) {
-		return fmt.Sprintf("\ntold %+v\nhas  %+v", w.tracked, has)
+		return fmt.Sprintf("\ngot %+v\nwant  %+v", w.tracked, has)
 	}
 	return ""
 }
@@ -95,10 +95,10 @@ func TestWatchMissesNothing(t *testing.T) {
 		}
 		watchers := []*watcher{watch(r.machines[0]), watch(r.machines[1])}
 		t.Repeat(map[string]func(*rapid.T){
-			"entry": r.entry,
-			"rush":  r.growQueue,
-			"serve": r.shrinkQueue,
-			"share": r.share,
+			"entry":        r.entry,
+			"grow queue":   r.growQueue,
+			"shrink queue": r.shrinkQueue,
+			"share":        r.share,
 			"restore": func(t *rapid.T) { // from the other machine, which has the same state
 				if err := r.machines[1].Restore(io.NopCloser(bytes.NewReader(r.snapshot(t, 0)))); err != nil {
 					t.Fatal(err)
@@ -155,18 +155,18 @@ func TestWatchReportsEndedHolds(t *testing.T) {
 		c.Terms = shared
 		return c
 	}
-	minHold := acquire("cooling", 1, 7)
+	minHold := acquire("min-hold", 1, 7)
 	minHold.Terms = &sema.Terms{AtLeast: 5 * time.Second}
 	held := apply(t, m, entryOf(t, at(0), acquire("released", 1, 1), acquire("forced", 1, 2), acquire("expired", 1, 3), acquire("taken", 1, 4),
 		reader("shared", 5), reader("shared", 6), minHold))
 	over := fsm.Time(10 * time.Second)
 	w := m.Watch()
 	apply(t, m, entryOf(t, at(time.Second), fsm.Command{Kind: fsm.Release, Name: "released", Token: held[0].Info.Token},
-		fsm.Command{Kind: fsm.Release, Name: "cooling", Token: held[6].Info.Token},
+		fsm.Command{Kind: fsm.Release, Name: "min-hold", Token: held[6].Info.Token},
 		fsm.Command{Kind: fsm.ForceRelease, Name: "forced", Token: held[1].Info.Token}, waiting("shared", 2, 1)))
 	taking := acquire("taken", 2, 2)
 	taking.Token, taking.Deadline = held[3].Info.Token, over
-	apply(t, m, entryOf(t, at(10*time.Second), fsm.Command{Kind: fsm.Query, Name: "cooling"},
+	apply(t, m, entryOf(t, at(10*time.Second), fsm.Command{Kind: fsm.Query, Name: "min-hold"},
 		fsm.Command{Kind: fsm.Expire, Name: "expired", Token: held[2].Info.Token, Deadline: over}, taking,
 		fsm.Command{Kind: fsm.Expire, Name: "shared", Token: held[4].Info.Token, Deadline: over, Wait: true}))
 	var got []string
@@ -201,7 +201,7 @@ func TestWatchReportsDeferredGrants(t *testing.T) {
 	}
 	w.read()
 	if differs := w.differs(); differs != "" || w.tracked["a"].Holding != len(queue) {
-		t.Errorf("%d hold, want %d; %s", w.tracked["a"].Holding, len(queue), differs)
+		t.Errorf("got %d holds, want %d; %s", w.tracked["a"].Holding, len(queue), differs)
 	}
 }
 
@@ -222,6 +222,6 @@ func TestWatchIsBounded(t *testing.T) {
 	}
 	apply(t, m, entryOf(t, at(0), acquire("a", 0, 0)))
 	if got := w.Take(); got.Lost || len(got.Free) != 1 {
-		t.Errorf("then %+v", got)
+		t.Errorf("after the overflow: got %+v, want one free name", got)
 	}
 }
