@@ -3,7 +3,6 @@ package transport_test
 import (
 	"context"
 	"errors"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/httpapi"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/adaptertest"
 	"github.com/semanode/sema/internal/wire"
 	"github.com/semanode/sema/transport"
@@ -37,11 +37,9 @@ type adapter struct {
 
 // forEveryAdapter runs a test over each protocol, against a leader and against a follower.
 func forEveryAdapter(t *testing.T, test func(*testing.T, adapter)) {
-	t.Parallel()
 	for name, connect := range adaptertest.Adapters {
 		for _, role := range []string{"leader", "follower"} {
-			t.Run(name+"/"+role, func(t *testing.T) {
-				t.Parallel()
+			runVirtual(t, name+"/"+role, func(t *testing.T) {
 				a := adapter{calls: transport.NewCalls()}
 				a.securedNode = serveSecured(t, false, func(cfg *transport.ServerConfig) {
 					cfg.MaxConns, cfg.Calls, cfg.Peers = 100, a.calls, newPeers(t)
@@ -56,16 +54,12 @@ func forEveryAdapter(t *testing.T, test func(*testing.T, adapter)) {
 					a.follow(leader.addr)
 				}
 				a.as = func(token access.Token) adaptertest.Client {
-					return connect(t, adaptertest.Target{Addr: a.addr, Token: string(token), Dial: dialTCP})
+					return connect(t, adaptertest.Target{Addr: a.addr, Token: string(token), Dial: dialer(t)})
 				}
 				test(t, a)
 			})
 		}
 	}
-}
-
-func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }
 
 // follow makes the node a follower of the leader at the given address.
@@ -98,6 +92,7 @@ func (a adapter) occupy(t *testing.T, name string) sema.Info {
 }
 
 func TestAdaptersCheckPermissions(t *testing.T) {
+	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		for _, tc := range []struct {
 			token       access.Token
@@ -128,6 +123,7 @@ func TestAdaptersCheckPermissions(t *testing.T) {
 }
 
 func TestAdaptersChargeTheCallersAccount(t *testing.T) {
+	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		send := a.as(shipping)
 		for _, m := range allMethods {
@@ -167,6 +163,7 @@ func accountsOf(node *fakenode.Node) (accounts []transport.Account) {
 }
 
 func TestAdaptersRedactTheHolder(t *testing.T) {
+	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		a.reload(strings.Replace(rules, "rules:\n", "rules:\n  - {who: [shipping], names: [\"hidden/\"], rights: [acquire]}\n", 1))
 		for prefix, want := range map[string]string{"shipping/": "other", "hidden/": transport.SomebodyElse} {
@@ -181,6 +178,7 @@ func TestAdaptersRedactTheHolder(t *testing.T) {
 }
 
 func TestAdaptersLimitClients(t *testing.T) {
+	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		a.reload(twoClients)
 		send := a.as(shipping)
@@ -194,10 +192,11 @@ func TestAdaptersLimitClients(t *testing.T) {
 }
 
 func TestAdaptersLimitTheRateButRenew(t *testing.T) {
+	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		a.reload(twoClients) // lets "limited" acquire
 		send, held := a.as(limited), a.occupy(t, "held")
-		await(t, "a request exceeds the rate", func() bool {
+		testutil.Until(t, "a request exceeds the rate", func() bool {
 			_, err := send.Get(testContext(t), transport.GetRequest{Name: held.Name})
 			return errors.Is(err, sema.ErrLimit)
 		})
@@ -208,6 +207,7 @@ func TestAdaptersLimitTheRateButRenew(t *testing.T) {
 }
 
 func TestAdaptersEndWaitsWhenPermissionIsRevoked(t *testing.T) {
+	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		call := validCall(transport.MethodWait, "shipping/", 1)
 		a.occupy(t, call.Name)
@@ -216,9 +216,9 @@ func TestAdaptersEndWaitsWhenPermissionIsRevoked(t *testing.T) {
 			_, err := send.Wait(t.Context(), call.AcquireRequest(), nil)
 			ended <- err
 		}()
-		await(t, "the waiter is queued", func() bool { return len(a.leader.Line(call.Name)) == 1 })
+		testutil.Until(t, "the waiter is queued", func() bool { return len(a.leader.Line(call.Name)) == 1 })
 		a.reload(strings.Replace(rules, `["shipping/", "public"]`, `["public"]`, 1))
-		await(t, "the wait ends", func() bool { return len(ended) == 1 })
+		testutil.Until(t, "the wait ends", func() bool { return len(ended) == 1 })
 		if err := <-ended; !errors.Is(err, sema.ErrOutcomeUnknown) && !errors.Is(err, sema.ErrDenied) {
 			t.Errorf("got %v, want an unknown outcome or a denial", err)
 		}
@@ -226,6 +226,7 @@ func TestAdaptersEndWaitsWhenPermissionIsRevoked(t *testing.T) {
 }
 
 func TestAdaptersCountAndAuditCalls(t *testing.T) {
+	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		send := a.as(shipping)
 		send(testContext(t), validCall(transport.MethodAcquire, "shipping/", 1))
@@ -238,7 +239,7 @@ func TestAdaptersCountAndAuditCalls(t *testing.T) {
 		if open, _ := a.calls.Open(); open != 0 || a.calls.Acquires(sema.Acquired) != 1 {
 			t.Errorf("%d open calls and %d grants, want 0 and 1", open, a.calls.Acquires(sema.Acquired))
 		}
-		await(t, "the denial is audited", func() bool { return strings.Contains(a.log.String(), semav1.Sema_Acquire_FullMethodName) })
+		testutil.Until(t, "the denial is audited", func() bool { return strings.Contains(a.log.String(), semav1.Sema_Acquire_FullMethodName) })
 	})
 }
 
@@ -273,59 +274,62 @@ func (l *olderLeader) Release(ctx context.Context, _ *semav1.ReleaseRequest) (*s
 }
 
 func TestAccountReachesAnOlderLeader(t *testing.T) {
-	t.Parallel()
-	leader, lis, server := new(olderLeader), listen(t), grpc.NewServer()
-	semav1.RegisterSemaServer(server, leader)
-	go server.Serve(lis)
-	t.Cleanup(server.Stop)
-	g := serveSecured(t, false, func(cfg *transport.ServerConfig) { cfg.Peers = newPeers(t) })
-	g.follow(lis.Addr().String())
-	resp, err := g.client(shipping).Release(testContext(t), &semav1.ReleaseRequest{Name: "shipping/1", Token: 1})
-	if got := leader.account.Load(); !resp.GetReleased() || got == nil || got.Identity != "shipping" {
-		t.Errorf("got %v, %v with account %+v; want a release by shipping", resp, err, got)
-	}
+	virtual(t, func(t *testing.T) {
+		leader, server := new(olderLeader), grpc.NewServer()
+		semav1.RegisterSemaServer(server, leader)
+		addr := runGRPC(t, server)
+		g := serveSecured(t, false, func(cfg *transport.ServerConfig) { cfg.Peers = newPeers(t) })
+		g.follow(addr)
+		resp, err := g.client(shipping).Release(testContext(t), &semav1.ReleaseRequest{Name: "shipping/1", Token: 1})
+		if got := leader.account.Load(); !resp.GetReleased() || got == nil || got.Identity != "shipping" {
+			t.Errorf("got %v, %v with account %+v; want a release by shipping", resp, err, got)
+		}
+	})
 }
 
 func TestAdaptersCountADisconnectAsCanceled(t *testing.T) {
+	testutil.Slow(t)
 	forEveryAdapter(t, func(t *testing.T, a adapter) {
 		call := validCall(transport.MethodWait, "shipping/", 1)
 		a.occupy(t, call.Name)
 		ctx, disconnect := context.WithCancel(t.Context())
 		defer disconnect()
 		go a.as(shipping)(ctx, call)
-		await(t, "the waiter is queued", func() bool { return len(a.leader.Line("shipping/Wait")) == 1 })
+		testutil.Until(t, "the waiter is queued", func() bool { return len(a.leader.Line("shipping/Wait")) == 1 })
 		disconnect()
-		await(t, "the wait is counted as canceled", func() bool {
+		testutil.Until(t, "the wait is counted as canceled", func() bool {
 			return slices.ContainsFunc(a.calls.Read(), func(of transport.CallsOf) bool { return of.Method == "Wait" && of.Codes["CANCELED"] == 1 })
 		})
 	})
 }
 
 func TestStreamsAreAuthenticatedBeforeTheirRequest(t *testing.T) {
-	t.Parallel()
-	conn := serveSecured(t, false, nil).connect(unknownToken, nil)
-	for _, method := range []string{semav1.Sema_Wait_FullMethodName, semav1.Watcher_Watch_FullMethodName, semav1.Backup_Save_FullMethodName} {
-		stream, err := conn.NewStream(testContext(t), &grpc.StreamDesc{ServerStreams: true}, method)
-		if err == nil {
-			err = stream.RecvMsg(new(semav1.WaitResponse))
+	virtual(t, func(t *testing.T) {
+		conn := serveSecured(t, false, nil).connect(unknownToken, nil)
+		for _, method := range []string{semav1.Sema_Wait_FullMethodName, semav1.Watcher_Watch_FullMethodName, semav1.Backup_Save_FullMethodName} {
+			stream, err := conn.NewStream(testContext(t), &grpc.StreamDesc{ServerStreams: true}, method)
+			if err == nil {
+				err = stream.RecvMsg(new(semav1.WaitResponse))
+			}
+			if status.Code(err) != codes.Unauthenticated {
+				t.Errorf("%s: got %v, want Unauthenticated", method, err)
+			}
 		}
-		if status.Code(err) != codes.Unauthenticated {
-			t.Errorf("%s: got %v, want Unauthenticated", method, err)
-		}
-	}
+	})
 }
 
 func TestLargeReadsDoNotUseTheSharedStream(t *testing.T) {
-	t.Parallel()
-	calls := transport.NewCalls()
-	leader, follower := serveWith(t, transport.ServerConfig{NodeID: "n2", Calls: calls}), serve(t, "n1", newPeers(t))
-	follower.follow("n2", leader.addr)
-	stream := newStream(t, follower.conn)
-	for _, tc := range []struct{ line, streams int }{{10, 0}, {0, 1}} {
-		call := &transport.Call{Method: transport.MethodGet, Name: "free", Line: tc.line}
-		stream.Do(testContext(t), call, 0, nil)
-		if _, streams := calls.Open(); status.Code(call.Err) != codes.NotFound || streams != tc.streams {
-			t.Errorf("line %d: got %v with %d streams at the leader, want NotFound with %d", tc.line, call.Err, streams, tc.streams)
+	virtual(t, func(t *testing.T) {
+		calls := transport.NewCalls()
+		leader, follower := serveWith(t, transport.ServerConfig{NodeID: "n2", Calls: calls}), serve(t, "n1", newPeers(t))
+		follower.follow("n2", leader.addr)
+		stream := newStream(t, follower.conn)
+		for _, tc := range []struct{ line, streams int }{{10, 0}, {0, 1}} {
+			call := &transport.Call{Method: transport.MethodGet, Name: "free", Line: tc.line}
+			stream.Do(testContext(t), call, 0, nil)
+			if _, streams := calls.Open(); status.Code(call.Err) != codes.NotFound || streams != tc.streams {
+				t.Errorf("line %d: got %v with %d streams at the leader, want NotFound with %d", tc.line, call.Err, streams, tc.streams)
+			}
 		}
-	}
+	})
 }

@@ -10,11 +10,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // TestAliasDocsNameAllMembers checks the comments of types that are aliases for internal types. For an alias, go doc
 // shows neither fields nor methods, so the comment is their only public documentation.
 func TestAliasDocsNameAllMembers(t *testing.T) {
+	testutil.Slow(t)
 	internal := map[string]map[string]*doc.Type{}
 	for name, alias := range documentedTypes(t, ".") {
 		spec := alias.Decl.Specs[0].(*ast.TypeSpec)

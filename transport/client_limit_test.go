@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -58,50 +59,53 @@ func attemptOf(req any) sema.Attempt {
 // A client beyond its identity's limit can neither acquire a lock nor cancel an attempt. It can still
 // renew and release by token, which needs no attempt.
 func TestClientLimitRejectsOnlyNewAttempts(t *testing.T) {
-	const x, y = "shipping/x", "shipping/y"
-	none, limit := sema.Attempt{}, &sema.LimitError{Of: "clients for identity shipping", Most: 2}
-	for _, adapter := range []string{"multiplexed", "unary"} {
-		g := serveSecured(t, true, nil)
-		g.reload(twoClients)
-		do := grpcAdapters(t, g.connect(shipping, nil))[adapter]
-		var token uint64
-		for _, step := range []struct {
-			what     string
-			method   transport.Method
-			name     string
-			by       sema.Attempt
-			undo     bool
-			received sema.Attempt // the attempt that reaches the backend, if err is nil
-			err      error
-		}{
-			{"an acquire by the first", transport.MethodAcquire, x, attemptBy(1, 1), false, attemptBy(1, 1), nil},
-			{"a wait by the second", transport.MethodWait, y, attemptBy(2, 1), false, attemptBy(2, 1), nil},
-			{"an acquire by a third", transport.MethodAcquire, x, attemptBy(3, 1), false, none, limit},
-			{"a wait by a third", transport.MethodWait, x, attemptBy(3, 1), false, none, limit},
-			{"a cancellation by a third", transport.MethodRelease, x, attemptBy(3, 1), true, none, limit},
-			{"a cancellation by the first", transport.MethodRelease, y, attemptBy(1, 7), true, attemptBy(1, 7), nil},
-			{"a touch by a third", transport.MethodTouch, x, attemptBy(3, 0), false, none, nil},
-			{"a touch by the second", transport.MethodTouch, x, attemptBy(2, 0), false, attemptBy(2, 0), nil},
-			{"a get", transport.MethodGet, x, attemptBy(3, 1), false, none, nil},
-			{"a denial, which comes first", transport.MethodAcquire, "billing/1", attemptBy(3, 1), false, none, sema.ErrDenied},
-			{"a release by a third", transport.MethodRelease, x, attemptBy(3, 1), false, none, nil},
-			{"an acquire by no client", transport.MethodAcquire, x, none, false, none, nil},
-		} {
-			before := len(g.Requests())
-			c := &transport.Call{Method: step.method, Name: step.name, Owner: "o", Timeout: time.Minute, Token: token, Attempt: step.by}
-			if step.undo {
-				c.Token = 0
-			}
-			do(c)
-			if step.method == transport.MethodAcquire && c.Err == nil {
-				token = c.Info.Token
-			}
-			received, err := g.Requests()[before:], transport.ErrorFromStatus(c.Err)
-			if !matchesError(err, step.err) || step.err == nil && (len(received) != 1 || attemptOf(received[0]) != step.received) || step.err != nil && len(received) > 0 {
-				t.Errorf("%s %s: %v, and the backend received %+v; want error %v or attempt %v", step.what, adapter, err, received, step.err, step.received)
+	testutil.Slow(t)
+	virtual(t, func(t *testing.T) {
+		const x, y = "shipping/x", "shipping/y"
+		none, limit := sema.Attempt{}, &sema.LimitError{Of: "clients for identity shipping", Most: 2}
+		for _, adapter := range []string{"multiplexed", "unary"} {
+			g := serveSecured(t, true, nil)
+			g.reload(twoClients)
+			do := grpcAdapters(t, g.connect(shipping, nil))[adapter]
+			var token uint64
+			for _, step := range []struct {
+				what     string
+				method   transport.Method
+				name     string
+				by       sema.Attempt
+				undo     bool
+				received sema.Attempt // the attempt that reaches the backend, if err is nil
+				err      error
+			}{
+				{"an acquire by the first", transport.MethodAcquire, x, attemptBy(1, 1), false, attemptBy(1, 1), nil},
+				{"a wait by the second", transport.MethodWait, y, attemptBy(2, 1), false, attemptBy(2, 1), nil},
+				{"an acquire by a third", transport.MethodAcquire, x, attemptBy(3, 1), false, none, limit},
+				{"a wait by a third", transport.MethodWait, x, attemptBy(3, 1), false, none, limit},
+				{"a cancellation by a third", transport.MethodRelease, x, attemptBy(3, 1), true, none, limit},
+				{"a cancellation by the first", transport.MethodRelease, y, attemptBy(1, 7), true, attemptBy(1, 7), nil},
+				{"a touch by a third", transport.MethodTouch, x, attemptBy(3, 0), false, none, nil},
+				{"a touch by the second", transport.MethodTouch, x, attemptBy(2, 0), false, attemptBy(2, 0), nil},
+				{"a get", transport.MethodGet, x, attemptBy(3, 1), false, none, nil},
+				{"a denial, which comes first", transport.MethodAcquire, "billing/1", attemptBy(3, 1), false, none, sema.ErrDenied},
+				{"a release by a third", transport.MethodRelease, x, attemptBy(3, 1), false, none, nil},
+				{"an acquire by no client", transport.MethodAcquire, x, none, false, none, nil},
+			} {
+				before := len(g.Requests())
+				c := &transport.Call{Method: step.method, Name: step.name, Owner: "o", Timeout: time.Minute, Token: token, Attempt: step.by}
+				if step.undo {
+					c.Token = 0
+				}
+				do(c)
+				if step.method == transport.MethodAcquire && c.Err == nil {
+					token = c.Info.Token
+				}
+				received, err := g.Requests()[before:], transport.ErrorFromStatus(c.Err)
+				if !matchesError(err, step.err) || step.err == nil && (len(received) != 1 || attemptOf(received[0]) != step.received) || step.err != nil && len(received) > 0 {
+					t.Errorf("%s %s: %v, and the backend received %+v; want error %v or attempt %v", step.what, adapter, err, received, step.err, step.received)
+				}
 			}
 		}
-	}
+	})
 }
 
 // matchesError reports whether err matches want. For a LimitError, RetryAfter must be long but need not
@@ -117,16 +121,18 @@ func matchesError(err, want error) bool {
 // A TouchAll from a client beyond the limit is executed without its client ID, even if part of it is
 // denied.
 func TestClientLimitAllowsTouchAll(t *testing.T) {
-	g := serveSecured(t, true, nil)
-	g.reload(twoClients)
-	c := g.client(shipping)
-	ctx := testContext(t)
-	for client, want := range map[byte]sema.Attempt{1: attemptBy(1, 0), 2: attemptBy(2, 0)} {
-		touchAll(t, ctx, g, c, client, want, "shipping/1")
-	}
-	touchAll(t, ctx, g, c, 3, sema.Attempt{}, "shipping/1")
-	touchAll(t, ctx, g, c, 3, sema.Attempt{}, "shipping/1", "billing/1")
-	touchAll(t, ctx, g, c, 1, attemptBy(1, 0), "shipping/1", "billing/1")
+	virtual(t, func(t *testing.T) {
+		g := serveSecured(t, true, nil)
+		g.reload(twoClients)
+		c := g.client(shipping)
+		ctx := testContext(t)
+		for client, want := range map[byte]sema.Attempt{1: attemptBy(1, 0), 2: attemptBy(2, 0)} {
+			touchAll(t, ctx, g, c, client, want, "shipping/1")
+		}
+		touchAll(t, ctx, g, c, 3, sema.Attempt{}, "shipping/1")
+		touchAll(t, ctx, g, c, 3, sema.Attempt{}, "shipping/1", "billing/1")
+		touchAll(t, ctx, g, c, 1, attemptBy(1, 0), "shipping/1", "billing/1")
+	})
 }
 
 func touchAll(t *testing.T, ctx context.Context, g *securedNode, c semav1.SemaClient, client byte, want sema.Attempt, names ...string) {
@@ -144,30 +150,33 @@ func touchAll(t *testing.T, ctx context.Context, g *securedNode, c semav1.SemaCl
 
 // A call that the rate limit rejects does not count as a new client.
 func TestClientLimitIgnoresRateLimitedCalls(t *testing.T) {
-	for _, adapter := range []string{"multiplexed", "unary"} {
-		g := serveSecured(t, true, nil)
-		g.reload(twoClients)
-		do := grpcAdapters(t, g.connect(limited, nil))[adapter]
-		for range 15 { // far beyond the rate of one per second
-			do(&transport.Call{Method: transport.MethodTouch, Name: "x", Token: 1, Attempt: attemptBy(1, 0)})
-		}
-		acquire := func(client byte) error {
-			c := &transport.Call{Method: transport.MethodAcquire, Name: "x", Owner: "o", Timeout: time.Minute, Attempt: attemptBy(client, 1)}
-			do(c)
-			return transport.ErrorFromStatus(c.Err)
-		}
-		for client := byte(2); client < 4; client++ {
-			var limit *sema.LimitError
-			if err := acquire(client); !errors.As(err, &limit) || !strings.HasPrefix(limit.Of, "requests") {
-				t.Errorf("%s, above the rate: %v", adapter, err)
+	testutil.Slow(t)
+	virtual(t, func(t *testing.T) {
+		for _, adapter := range []string{"multiplexed", "unary"} {
+			g := serveSecured(t, true, nil)
+			g.reload(twoClients)
+			do := grpcAdapters(t, g.connect(limited, nil))[adapter]
+			for range 15 { // far beyond the rate of one per second
+				do(&transport.Call{Method: transport.MethodTouch, Name: "x", Token: 1, Attempt: attemptBy(1, 0)})
+			}
+			acquire := func(client byte) error {
+				c := &transport.Call{Method: transport.MethodAcquire, Name: "x", Owner: "o", Timeout: time.Minute, Attempt: attemptBy(client, 1)}
+				do(c)
+				return transport.ErrorFromStatus(c.Err)
+			}
+			for client := byte(2); client < 4; client++ {
+				var limit *sema.LimitError
+				if err := acquire(client); !errors.As(err, &limit) || !strings.HasPrefix(limit.Of, "requests") {
+					t.Errorf("%s, above the rate: %v", adapter, err)
+				}
+			}
+			g.reload(strings.Replace(twoClients, "requests-per-second: 1, burst: 5", "requests-per-second: 1000000", 1))
+			if err := acquire(4); err != nil {
+				t.Errorf("%s, second client: %v", adapter, err)
+			}
+			if err := acquire(5); !errors.Is(err, sema.ErrLimit) {
+				t.Errorf("%s, third client: %v", adapter, err)
 			}
 		}
-		g.reload(strings.Replace(twoClients, "requests-per-second: 1, burst: 5", "requests-per-second: 1000000", 1))
-		if err := acquire(4); err != nil {
-			t.Errorf("%s, second client: %v", adapter, err)
-		}
-		if err := acquire(5); !errors.Is(err, sema.ErrLimit) {
-			t.Errorf("%s, third client: %v", adapter, err)
-		}
-	}
+	})
 }

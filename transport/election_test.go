@@ -8,8 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc/test/bufconn"
-
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/transport"
@@ -41,52 +39,53 @@ func (m *testNode) loseLeader() {
 }
 
 func TestCallWaitsForElection(t *testing.T) {
-	e := newFakeLeaders()
-	leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), e)
-	follower.loseLeader()
-	e.elected <- sema.Leader{ID: "n1", RaftAddr: leader.addr}
-	if _, err := follower.client.Acquire(testContext(t), acquireA()); err != nil {
-		t.Fatal(err)
-	}
-	if len(leader.Requests()) != 1 {
-		t.Fatalf("the leader received %d requests", len(leader.Requests()))
-	}
+	virtual(t, func(t *testing.T) {
+		e := newFakeLeaders()
+		leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), e)
+		follower.loseLeader()
+		e.elected <- sema.Leader{ID: "n1", RaftAddr: leader.addr}
+		if _, err := follower.client.Acquire(testContext(t), acquireA()); err != nil {
+			t.Fatal(err)
+		}
+		if len(leader.Requests()) != 1 {
+			t.Fatalf("the leader received %d requests", len(leader.Requests()))
+		}
+	})
 }
 
 func TestCallWaitsForSuccessorOfDeadLeader(t *testing.T) {
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dead := lis.Addr().String()
-	lis.Close()
-	e := newFakeLeaders()
-	leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), e)
-	follower.follow("n3", dead)
-	e.elected <- sema.Leader{ID: "n1", RaftAddr: leader.addr}
-	if _, err := follower.client.Acquire(testContext(t), acquireA()); err != nil {
-		t.Fatal(err)
-	}
-	if failed := <-e.awaiting; failed.ID != "n3" {
-		t.Fatalf("waited for a successor of %q, want n3", failed.ID)
-	}
+	virtual(t, func(t *testing.T) {
+		dead := closedAddr(t)
+		e := newFakeLeaders()
+		leader, follower := serve(t, "n1", nil), serveAwaiting(t, "n2", newPeers(t), e)
+		follower.follow("n3", dead)
+		e.elected <- sema.Leader{ID: "n1", RaftAddr: leader.addr}
+		if _, err := follower.client.Acquire(testContext(t), acquireA()); err != nil {
+			t.Fatal(err)
+		}
+		if failed := <-e.awaiting; failed.ID != "n3" {
+			t.Fatalf("waited for a successor of %q, want n3", failed.ID)
+		}
+	})
 }
 
 func TestCallRunsLocallyWhenNodeIsElected(t *testing.T) {
-	e := newFakeLeaders()
-	m := serveAwaiting(t, "n1", nil, e)
-	m.loseLeader()
-	done := make(chan error)
-	go func() {
-		_, err := m.client.Acquire(testContext(t), acquireA())
-		done <- err
-	}()
-	<-e.awaiting
-	m.Intercept(nil)
-	e.elected <- sema.Leader{ID: "n1", RaftAddr: m.addr}
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
+	virtual(t, func(t *testing.T) {
+		e := newFakeLeaders()
+		m := serveAwaiting(t, "n1", nil, e)
+		m.loseLeader()
+		done := make(chan error)
+		go func() {
+			_, err := m.client.Acquire(testContext(t), acquireA())
+			done <- err
+		}()
+		<-e.awaiting
+		m.Intercept(nil)
+		e.elected <- sema.Leader{ID: "n1", RaftAddr: m.addr}
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // Without a leader, a call fails shortly before its deadline. If the deadline passed first, the caller
@@ -108,54 +107,50 @@ func TestCallWithoutALeaderEndsBeforeItsDeadline(t *testing.T) {
 // elected first, the call is forwarded there.
 func TestCallWaitsForConnectionToLeader(t *testing.T) {
 	for what, tc := range map[string]struct{ connects, most time.Duration }{"slow": {time.Second, 1100 * time.Millisecond}, "unreachable": {time.Hour, 2100 * time.Millisecond}} {
-		t.Run(what, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				leader, lis := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node)}), bufconn.Listen(1<<16)
-				served := make(chan error, 1)
-				go func() { served <- leader.Serve(lis) }()
-				peers := transport.NewPeers(func(ctx context.Context, addr string) (net.Conn, error) {
-					if addr == "first" {
-						select {
-						case <-time.After(tc.connects):
-						case <-ctx.Done():
-							return nil, ctx.Err()
-						}
+		runVirtual(t, what, func(t *testing.T) {
+			leader := serve(t, "n1", nil)
+			peers := transport.NewPeers(func(ctx context.Context, addr string) (net.Conn, error) {
+				if addr == "first" {
+					select {
+					case <-time.After(tc.connects):
+					case <-ctx.Done():
+						return nil, ctx.Err()
 					}
-					return lis.DialContext(ctx)
-				})
-				e, node := newFakeLeaders(), new(fakenode.Node)
-				node.Intercept(func(context.Context, any, func() error) error {
-					return &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: "first"}}
-				})
-				local := transport.NewLocal(transport.ServerConfig{NodeID: "n2", Backend: node, Leaders: e, Peers: peers})
-				began := time.Now()
-				time.AfterFunc(2*time.Second, func() {
-					peers.Doubt("first")
-					e.elected <- sema.Leader{ID: "n3", RaftAddr: "second"}
-				})
-				if _, err := local.Acquire(testContext(t), acquireA()); err != nil || time.Since(began) > tc.most {
-					t.Errorf("after %v: %v", time.Since(began), err)
 				}
-				local.Stop()
-				_ = peers.Close()
-				leader.Stop(t.Context())
-				<-served
+				return dialer(t)(ctx, leader.addr)
 			})
+			e, node := newFakeLeaders(), new(fakenode.Node)
+			node.Intercept(func(context.Context, any, func() error) error {
+				return &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: "first"}}
+			})
+			local := transport.NewLocal(transport.ServerConfig{NodeID: "n2", Backend: node, Leaders: e, Peers: peers})
+			began := time.Now()
+			time.AfterFunc(2*time.Second, func() {
+				peers.Doubt("first")
+				e.elected <- sema.Leader{ID: "n3", RaftAddr: "second"}
+			})
+			if _, err := local.Acquire(testContext(t), acquireA()); err != nil || time.Since(began) > tc.most {
+				t.Errorf("after %v: %v", time.Since(began), err)
+			}
+			local.Stop()
+			_ = peers.Close()
 		})
 	}
 }
 
 func TestCircularLeaderHintsDoNotLoop(t *testing.T) {
-	a, b := newFakeLeaders(), newFakeLeaders()
-	peers := newPeers(t)
-	one, two := serveAwaiting(t, "n1", peers, a), serveAwaiting(t, "n2", peers, b)
-	one.follow("n2", two.addr)
-	two.follow("n1", one.addr)
-	_, err := one.client.Acquire(withTimeout(t, 200*time.Millisecond), acquireA())
-	if err == nil {
-		t.Fatal("the call succeeded without a leader")
-	}
-	if n := len(one.Requests()) + len(two.Requests()); n > 2 {
-		t.Fatalf("%d requests for one call", n)
-	}
+	virtual(t, func(t *testing.T) {
+		a, b := newFakeLeaders(), newFakeLeaders()
+		peers := newPeers(t)
+		one, two := serveAwaiting(t, "n1", peers, a), serveAwaiting(t, "n2", peers, b)
+		one.follow("n2", two.addr)
+		two.follow("n1", one.addr)
+		_, err := one.client.Acquire(withTimeout(t, 200*time.Millisecond), acquireA())
+		if err == nil {
+			t.Fatal("the call succeeded without a leader")
+		}
+		if n := len(one.Requests()) + len(two.Requests()); n > 2 {
+			t.Fatalf("%d requests for one call", n)
+		}
+	})
 }

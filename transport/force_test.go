@@ -3,7 +3,6 @@ package transport_test
 import (
 	"context"
 	"errors"
-	"net"
 	"strings"
 	"testing"
 
@@ -39,98 +38,81 @@ func (f *forceNode) EndHolds(ctx context.Context, req transport.HoldsRequest) (t
 	return f.CountHolds(ctx, req)
 }
 
-// serveOldNode starts a server without the Force service, like an earlier version.
-func serveOldNode(t *testing.T) (addr string) {
-	t.Helper()
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := grpc.NewServer()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = server.Serve(lis)
-	}()
-	t.Cleanup(func() {
-		server.Stop()
-		<-done
-	})
-	return lis.Addr().String()
-}
-
 // An older node cannot release locks in bulk. The error names that node, whether a client or a newer
 // node calls it.
 func TestBulkReleaseFailsOnOldNodes(t *testing.T) {
-	t.Parallel()
-	addr := serveOldNode(t)
-	follower := serve(t, "n2", newPeers(t))
-	follower.follow("n1", addr)
-	follows := &forceNode{errs: []error{&sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}, &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}}}
-	newer := serveBackend(t, "n3", follows, newPeers(t), nil)
-	for name, tc := range map[string]struct{ endpoint, message string }{
-		"called by a client":     {addr, addr + " runs a version"},
-		"called by a newer node": {newer.addr, "node n1 (the leader) runs a version"},
-		"backend without Forcer": {follower.addr, follower.addr + " runs a version"},
-	} {
-		c, err := client.New(client.Config{Endpoints: []string{tc.endpoint}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-		_, countErr := c.CountHolds(testContext(t), "jobs/")
-		_, endErr := c.ForceReleaseAll(testContext(t), client.Holds{Prefix: "jobs/", LastToken: 7}, nil)
-		for _, err := range []error{countErr, endErr} {
-			if !errors.Is(err, sema.ErrUpgrading) || !strings.Contains(err.Error(), tc.message) {
-				t.Errorf("%s: %v", name, err)
+	virtual(t, func(t *testing.T) {
+		addr := runGRPC(t, grpc.NewServer()) // has no Force service, like an earlier version
+		follower := serve(t, "n2", newPeers(t))
+		follower.follow("n1", addr)
+		follows := &forceNode{errs: []error{&sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}, &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: addr}}}}
+		newer := serveBackend(t, "n3", follows, newPeers(t), nil)
+		for name, tc := range map[string]struct{ endpoint, message string }{
+			"called by a client":     {addr, addr + " runs a version"},
+			"called by a newer node": {newer.addr, "node n1 (the leader) runs a version"},
+			"backend without Forcer": {follower.addr, follower.addr + " runs a version"},
+		} {
+			c, err := client.New(client.Config{Endpoints: []string{tc.endpoint}, DialOptions: []grpc.DialOption{grpc.WithContextDialer(dialer(t))}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			_, countErr := c.CountHolds(testContext(t), "jobs/")
+			_, endErr := c.ForceReleaseAll(testContext(t), client.Holds{Prefix: "jobs/", LastToken: 7}, nil)
+			for _, err := range []error{countErr, endErr} {
+				if !errors.Is(err, sema.ErrUpgrading) || !strings.Contains(err.Error(), tc.message) {
+					t.Errorf("%s: %v", name, err)
+				}
 			}
 		}
-	}
+	})
 }
 
 // The client requests each page with the same token limit, sums the results, and stops if the callback
 // returns false.
 func TestBulkReleaseRequestsEveryPage(t *testing.T) {
-	t.Parallel()
-	pages := []transport.HoldsPage{{Holds: 5, Next: "jobs/5", More: true, UpTo: 9}, {Holds: 0, Next: "jobs/7", More: true, UpTo: 9, Unsure: true}, {Holds: 2, Next: "jobs/9", UpTo: 9}}
-	f := &forceNode{pages: append(pages, append(pages, pages...)...)}
-	m := serveBackend(t, "n1", f, nil, nil)
-	c, err := client.New(client.Config{Endpoints: []string{m.addr}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	holds, err := c.CountHolds(testContext(t), "jobs/")
-	if err != nil || holds != (client.Holds{Prefix: "jobs/", Count: 7, LastToken: 9}) {
-		t.Fatalf("%+v, %v", holds, err)
-	}
-	var progress []client.Ended
-	ended, err := c.ForceReleaseAll(testContext(t), holds, func(e client.Ended) bool {
-		progress = append(progress, e)
-		return true
-	})
-	if err != nil || ended != (client.Ended{Holds: 7, AtLeast: true}) || len(progress) != 2 || progress[0] != (client.Ended{Holds: 5}) {
-		t.Errorf("%+v, %v, with progress %+v", ended, err, progress)
-	}
-	if ended, err = c.ForceReleaseAll(testContext(t), holds, func(client.Ended) bool { return false }); err != nil || ended.Holds != 5 || len(f.received) != 7 {
-		t.Errorf("stopped after the first page: %+v, %v, %d calls", ended, err, len(f.received))
-	}
-	for i, want := range []transport.HoldsRequest{{}, {After: "jobs/5", UpTo: 9}, {After: "jobs/7", UpTo: 9}, {UpTo: 9}, {After: "jobs/5", UpTo: 9}, {After: "jobs/7", UpTo: 9}, {UpTo: 9}} {
-		if want.Prefix = "jobs/"; f.received[i] != want {
-			t.Errorf("call %d was %+v, want %+v", i, f.received[i], want)
+	virtual(t, func(t *testing.T) {
+		pages := []transport.HoldsPage{{Holds: 5, Next: "jobs/5", More: true, UpTo: 9}, {Holds: 0, Next: "jobs/7", More: true, UpTo: 9, Unsure: true}, {Holds: 2, Next: "jobs/9", UpTo: 9}}
+		f := &forceNode{pages: append(pages, append(pages, pages...)...)}
+		m := serveBackend(t, "n1", f, nil, nil)
+		c, err := client.New(client.Config{Endpoints: []string{m.addr}, DialOptions: []grpc.DialOption{grpc.WithContextDialer(dialer(t))}})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		defer c.Close()
+		holds, err := c.CountHolds(testContext(t), "jobs/")
+		if err != nil || holds != (client.Holds{Prefix: "jobs/", Count: 7, LastToken: 9}) {
+			t.Fatalf("%+v, %v", holds, err)
+		}
+		var progress []client.Ended
+		ended, err := c.ForceReleaseAll(testContext(t), holds, func(e client.Ended) bool {
+			progress = append(progress, e)
+			return true
+		})
+		if err != nil || ended != (client.Ended{Holds: 7, AtLeast: true}) || len(progress) != 2 || progress[0] != (client.Ended{Holds: 5}) {
+			t.Errorf("%+v, %v, with progress %+v", ended, err, progress)
+		}
+		if ended, err = c.ForceReleaseAll(testContext(t), holds, func(client.Ended) bool { return false }); err != nil || ended.Holds != 5 || len(f.received) != 7 {
+			t.Errorf("stopped after the first page: %+v, %v, %d calls", ended, err, len(f.received))
+		}
+		for i, want := range []transport.HoldsRequest{{}, {After: "jobs/5", UpTo: 9}, {After: "jobs/7", UpTo: 9}, {UpTo: 9}, {After: "jobs/5", UpTo: 9}, {After: "jobs/7", UpTo: 9}, {UpTo: 9}} {
+			if want.Prefix = "jobs/"; f.received[i] != want {
+				t.Errorf("call %d was %+v, want %+v", i, f.received[i], want)
+			}
+		}
+	})
 }
 
 // Invalid requests do not reach the backend.
 func TestBulkReleaseRejectsInvalidRequests(t *testing.T) {
-	t.Parallel()
-	f := new(forceNode)
-	m := serveBackend(t, "n1", f, nil, nil)
-	c := semav1.NewForceClient(m.conn)
-	for _, req := range []*semav1.EndHoldsRequest{{Prefix: "jobs/"}, {Prefix: "a\nb", UpTo: 1}, {After: strings.Repeat("x", sema.MaxNameBytes+1), UpTo: 1}} {
-		if _, err := c.EndHolds(testContext(t), req); status.Code(err) != codes.InvalidArgument || len(f.received) > 0 {
-			t.Errorf("%v: %v", req, err)
+	virtual(t, func(t *testing.T) {
+		f := new(forceNode)
+		m := serveBackend(t, "n1", f, nil, nil)
+		c := semav1.NewForceClient(m.conn)
+		for _, req := range []*semav1.EndHoldsRequest{{Prefix: "jobs/"}, {Prefix: "a\nb", UpTo: 1}, {After: strings.Repeat("x", sema.MaxNameBytes+1), UpTo: 1}} {
+			if _, err := c.EndHolds(testContext(t), req); status.Code(err) != codes.InvalidArgument || len(f.received) > 0 {
+				t.Errorf("%v: %v", req, err)
+			}
 		}
-	}
+	})
 }

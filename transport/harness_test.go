@@ -1,7 +1,6 @@
 package transport_test
 
 import (
-	"bytes"
 	"context"
 	"net"
 	"os"
@@ -11,10 +10,10 @@ import (
 
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -59,43 +58,44 @@ func serveBackend(t testing.TB, id string, backend transport.Backend, peers *tra
 // serveWith starts a node. If cfg has no backend, it uses the embedded fake.
 func serveWith(t testing.TB, cfg transport.ServerConfig) *testNode {
 	t.Helper()
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	lis := listen(t)
 	m := &testNode{id: cfg.NodeID, addr: lis.Addr().String()}
 	if cfg.Backend == nil {
 		cfg.Backend = &m.Node
 	}
 	m.server = transport.NewServer(cfg)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = m.server.Serve(lis)
-	}()
-	m.conn, err = grpc.NewClient("passthrough:///"+m.addr, grpc.WithTransportCredentials(insecure.NewCredentials()), transport.SentOption())
-	if err != nil {
-		t.Fatal(err)
-	}
+	m.kill = runServer(t, m.server, lis)
+	m.conn = dialGRPC(t, m.addr, transport.SentOption())
 	m.client = semav1.NewSemaClient(m.conn)
-	m.kill = sync.OnceFunc(func() {
-		now, cancel := context.WithCancel(context.Background())
-		cancel()
-		m.server.Stop(now)
-		<-done
-	})
-	t.Cleanup(func() {
-		_ = m.conn.Close()
-		m.kill()
-	})
 	return m
+}
+
+// runServer serves lis until the test ends or kill is called, which stops the server immediately.
+func runServer(t testing.TB, server *transport.Server, lis net.Listener) (kill func()) {
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = server.Serve(lis) })
+	kill = func() {
+		expired, cancel := context.WithCancel(context.Background())
+		cancel()
+		server.Stop(expired)
+		wg.Wait()
+	}
+	t.Cleanup(kill)
+	return kill
+}
+
+// runGRPC serves a plain gRPC server until the test ends, and returns its address.
+func runGRPC(t testing.TB, server *grpc.Server) (addr string) {
+	lis := listen(t)
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = server.Serve(lis) })
+	t.Cleanup(func() { server.Stop(); wg.Wait() })
+	return lis.Addr().String()
 }
 
 // newPeers returns Peers that connect to the test's nodes.
 func newPeers(t testing.TB) *transport.Peers {
-	peers := transport.NewPeers(func(ctx context.Context, addr string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", addr)
-	})
+	peers := transport.NewPeers(dialer(t))
 	t.Cleanup(func() { _ = peers.Close() })
 	return peers
 }
@@ -107,10 +107,6 @@ func (m *testNode) follow(id, raftAddr string) {
 	})
 }
 
-// patience is how long to wait before a test fails: far longer than anything takes, even with the
-// race detector on a busy machine.
-const patience = 2 * time.Minute
-
 // withTimeout returns a context that ends after d, or with the test.
 func withTimeout(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
@@ -118,48 +114,5 @@ func withTimeout(t testing.TB, d time.Duration) context.Context {
 	return ctx
 }
 
-// await waits until a condition holds, and fails the test with its name if it does not.
-func await(t testing.TB, condition string, holds func() bool) {
-	t.Helper()
-	late := time.NewTimer(patience)
-	defer late.Stop()
-	again := time.NewTicker(5 * time.Millisecond)
-	defer again.Stop()
-	for !holds() {
-		select {
-		case <-late.C:
-			t.Fatalf("not within %v: %s", patience, condition)
-		case <-again.C:
-		}
-	}
-}
-
-func listen(t testing.TB) net.Listener {
-	t.Helper()
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return lis
-}
-
-// logged is a log that tests can read.
-type logged struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *logged) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(p)
-}
-
-func (l *logged) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.String()
-}
-
 // testContext returns a context whose timeout only ends a test that hangs.
-func testContext(t testing.TB) context.Context { return withTimeout(t, patience) }
+func testContext(t testing.TB) context.Context { return withTimeout(t, testutil.Timeout) }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -32,6 +31,8 @@ import (
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/internal/dispatch"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -86,7 +87,9 @@ type httpClient struct {
 
 // newHTTPClient returns a client that reuses its connections. If config is nil, it does not use TLS.
 func newHTTPClient(t testing.TB, addr string, config *tls.Config) *httpClient {
-	c := &httpClient{t: t, base: "http://" + addr, http: &http.Client{Transport: &http.Transport{TLSClientConfig: config}}}
+	dial := dialer(t)
+	c := &httpClient{t: t, base: "http://" + addr, http: &http.Client{Transport: &http.Transport{TLSClientConfig: config,
+		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) }}}}
 	if config != nil {
 		c.base = "https://" + addr
 	}
@@ -142,7 +145,7 @@ func TestOnePortServesHTTPAndGRPC(t *testing.T) {
 		})
 		var config *tls.Config
 		if withTLS {
-			config = &tls.Config{RootCAs: g.ca.pool()}
+			config = &tls.Config{RootCAs: g.ca.Pool()}
 		}
 		web := newHTTPClient(t, g.addr, config)
 		web.token, web.traceparent = shipping, "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
@@ -172,263 +175,263 @@ func TestOnePortServesHTTPAndGRPC(t *testing.T) {
 
 // Callers have the same identities and permissions over HTTP as over gRPC.
 func TestPermissionsApplyOverHTTP(t *testing.T) {
-	t.Parallel()
-	g := serveSecured(t, true, func(c *transport.ServerConfig) { c.MaxConns, c.HTTP = 100, gatewayService })
-	as := func(token access.Token, certs ...tls.Certificate) *httpClient {
-		c := newHTTPClient(t, g.addr, &tls.Config{RootCAs: g.ca.pool(), Certificates: certs})
-		c.token = token
-		return c
-	}
-	for name, tc := range map[string]struct {
-		client *httpClient
-		on     string
-		want   codes.Code
-	}{
-		"a token":                        {as(shipping), "shipping/a", codes.OK},
-		"a token without the permission": {as(shipping), "billing/a", codes.PermissionDenied},
-		"an unknown token":               {as(unknownToken), "shipping/b", codes.Unauthenticated},
-		"nothing":                        {as(""), "shipping/b", codes.Unauthenticated},
-		"a certificate":                  {as("", g.ca.sign("billing", "billing.example.com")), "billing/a", codes.OK},
-		"an unknown certificate":         {as("", g.ca.sign("nobody")), "billing/b", codes.Unauthenticated},
-		"a certificate and a token":      {as(shipping, g.ca.sign("billing", "billing.example.com")), "billing/b", codes.PermissionDenied},
-	} {
-		if err := tc.client.acquire(tc.on); status.Code(err) != tc.want {
-			t.Errorf("%s on %s: %v, want %v", name, tc.on, err, tc.want)
+	testutil.Slow(t)
+	virtual(t, func(t *testing.T) {
+		g := serveSecured(t, true, func(c *transport.ServerConfig) { c.MaxConns, c.HTTP = 100, gatewayService })
+		as := func(token access.Token, certs ...tls.Certificate) *httpClient {
+			c := newHTTPClient(t, g.addr, &tls.Config{RootCAs: g.ca.Pool(), Certificates: certs})
+			c.token = token
+			return c
 		}
-	}
+		for name, tc := range map[string]struct {
+			client *httpClient
+			on     string
+			want   codes.Code
+		}{
+			"a token":                        {as(shipping), "shipping/a", codes.OK},
+			"a token without the permission": {as(shipping), "billing/a", codes.PermissionDenied},
+			"an unknown token":               {as(unknownToken), "shipping/b", codes.Unauthenticated},
+			"nothing":                        {as(""), "shipping/b", codes.Unauthenticated},
+			"a certificate":                  {as("", g.certificate("billing", "billing.example.com")), "billing/a", codes.OK},
+			"an unknown certificate":         {as("", g.certificate("nobody")), "billing/b", codes.Unauthenticated},
+			"a certificate and a token":      {as(shipping, g.certificate("billing", "billing.example.com")), "billing/b", codes.PermissionDenied},
+		} {
+			if err := tc.client.acquire(tc.on); status.Code(err) != tc.want {
+				t.Errorf("%s on %s: %v, want %v", name, tc.on, err, tc.want)
+			}
+		}
 
-	hold, list := g.Holder("shipping/a"), new(semav1.ListResponse)
-	if err := as(shipping).call(testContext(t), semav1.Sema_List_FullMethodName, new(semav1.ListRequest), list); err != nil {
-		t.Error(err)
-	}
-	all := g.Requests()
-	if got, ok := all[len(all)-1].(transport.ListRequest); !ok || !slices.Equal(got.Within, []string{"public", "shipping/"}) {
-		t.Errorf("the list is not limited to what the caller may read: %+v", all[len(all)-1])
-	}
-	force := &semav1.ForceReleaseRequest{Name: hold.Name, Token: hold.Token}
-	if err := as(operator).call(testContext(t), semav1.Sema_ForceRelease_FullMethodName, force, new(semav1.ForceReleaseResponse)); err != nil {
-		t.Error(err)
-	}
-	if log := g.log.String(); !strings.Contains(log, "hold ended by force") || !strings.Contains(log, "identity=operator") {
-		t.Errorf("the audit log does not name the caller of ForceRelease: %s", log)
-	}
-	busy, rejected := as(limited), false
-	for range 7 { // the burst is five
-		err := busy.call(testContext(t), semav1.Sema_List_FullMethodName, new(semav1.ListRequest), list)
-		rejected = rejected || status.Code(err) == codes.ResourceExhausted
-	}
-	if !rejected {
-		t.Error("no request was rate-limited")
-	}
+		hold, list := g.Holder("shipping/a"), new(semav1.ListResponse)
+		if err := as(shipping).call(testContext(t), semav1.Sema_List_FullMethodName, new(semav1.ListRequest), list); err != nil {
+			t.Error(err)
+		}
+		all := g.Requests()
+		if got, ok := all[len(all)-1].(transport.ListRequest); !ok || !slices.Equal(got.Within, []string{"public", "shipping/"}) {
+			t.Errorf("the list is not limited to what the caller may read: %+v", all[len(all)-1])
+		}
+		force := &semav1.ForceReleaseRequest{Name: hold.Name, Token: hold.Token}
+		if err := as(operator).call(testContext(t), semav1.Sema_ForceRelease_FullMethodName, force, new(semav1.ForceReleaseResponse)); err != nil {
+			t.Error(err)
+		}
+		if log := g.log.String(); !strings.Contains(log, "hold ended by force") || !strings.Contains(log, "identity=operator") {
+			t.Errorf("the audit log does not name the caller of ForceRelease: %s", log)
+		}
+		busy, rejected := as(limited), false
+		for range 7 { // the burst is five
+			err := busy.call(testContext(t), semav1.Sema_List_FullMethodName, new(semav1.ListRequest), list)
+			rejected = rejected || status.Code(err) == codes.ResourceExhausted
+		}
+		if !rejected {
+			t.Error("no request was rate-limited")
+		}
+	})
 }
 
 // Without TLS, HTTP accepts tokens in the same cases as gRPC.
 func TestTokensOverHTTPNeedTLS(t *testing.T) {
-	t.Parallel()
-	for _, insecure := range []bool{false, true} {
-		g := serveSecured(t, false, func(c *transport.ServerConfig) {
-			c.MaxConns, c.HTTP, c.InsecureTokens = 10, gatewayService, insecure
-		})
-		lis, done := listen(t), make(chan struct{})
-		go func() {
-			defer close(done)
-			_ = g.server.Serve(remoteListener{lis})
-		}()
-		t.Cleanup(func() { _ = lis.Close(); <-done })
-		for addr, want := range map[string]bool{g.addr: true, lis.Addr().String(): insecure} {
-			web := newHTTPClient(t, addr, nil)
-			web.token = shipping
-			if err := web.call(testContext(t), semav1.Sema_Status_FullMethodName, new(semav1.StatusRequest), new(semav1.StatusResponse)); (err == nil) != want {
-				t.Errorf("insecure tokens %v, remote %v: %v", insecure, addr != g.addr, err)
+	virtual(t, func(t *testing.T) {
+		for _, insecure := range []bool{false, true} {
+			g := serveSecured(t, false, func(c *transport.ServerConfig) {
+				c.MaxConns, c.HTTP, c.InsecureTokens = 10, gatewayService, insecure
+			})
+			lis := listenRemotely(t)
+			runServer(t, g.server, lis)
+			for addr, want := range map[string]bool{g.addr: true, lis.Addr().String(): insecure} {
+				web := newHTTPClient(t, addr, nil)
+				web.token = shipping
+				if err := web.call(testContext(t), semav1.Sema_Status_FullMethodName, new(semav1.StatusRequest), new(semav1.StatusResponse)); (err == nil) != want {
+					t.Errorf("insecure tokens %v, remote %v: %v", insecure, addr != g.addr, err)
+				}
 			}
 		}
-	}
+	})
 }
 
 // Connections that are silent, or stall in their headers or body, do not evict a waiting request, with
 // or without access control.
 func TestStalledConnectionsDoNotEvictHTTPWaits(t *testing.T) {
-	t.Parallel()
-	for _, withAccess := range []bool{true, false} {
-		for _, sends := range []string{"", "GET / HTTP/1.1\r\nHost: 127", "POST /sema.v1.Sema/Wait HTTP/1.1\r\nHost: a\r\nContent-Length: 1000\r\n\r\n{"} {
-			if !withAccess && strings.Contains(sends, "\r\n\r\n") {
-				continue // indistinguishable from a legitimate client
-			}
-			g := serveSecured(t, false, func(c *transport.ServerConfig) {
-				c.MaxConns, c.HTTP = 10, gatewayService
-				if !withAccess {
-					c.Access = nil
+	testutil.Slow(t)
+	virtual(t, func(t *testing.T) {
+		for _, withAccess := range []bool{true, false} {
+			for _, sends := range []string{"", "GET / HTTP/1.1\r\nHost: 127", "POST /sema.v1.Sema/Wait HTTP/1.1\r\nHost: a\r\nContent-Length: 1000\r\n\r\n{"} {
+				if !withAccess && strings.Contains(sends, "\r\n\r\n") {
+					continue // indistinguishable from a legitimate client
 				}
-			})
-			waits := waitContexts(&g.Node)
-			web := newHTTPClient(t, g.addr, nil)
-			web.token = shipping
-			if err := web.acquire("shipping/a"); err != nil {
-				t.Fatal(err)
-			}
-			granted := make(chan error, 1)
-			go func() {
-				m := waitForA(1, false)
-				m.Name = "shipping/a"
-				granted <- web.call(testContext(t), semav1.Sema_Wait_FullMethodName, m, new(semav1.WaitResponse))
-			}()
-			<-waits
-			for range 30 {
-				_, _ = io.WriteString(dialSilently(t, g.addr), sends) // the server may have closed it already
-			}
-			if err := web.acquire("shipping/b"); err != nil { // uses a new connection, because the first is busy
-				t.Errorf("new request, access control %v, others sent %q: %v", withAccess, sends, err)
-			}
-			g.End("shipping/a")
-			if err := <-granted; err != nil {
-				t.Errorf("waiter, access control %v, others sent %q: %v", withAccess, sends, err)
+				g := serveSecured(t, false, func(c *transport.ServerConfig) {
+					c.MaxConns, c.HTTP = 10, gatewayService
+					if !withAccess {
+						c.Access = nil
+					}
+				})
+				waits := waitContexts(&g.Node)
+				web := newHTTPClient(t, g.addr, nil)
+				web.token = shipping
+				if err := web.acquire("shipping/a"); err != nil {
+					t.Fatal(err)
+				}
+				granted := make(chan error, 1)
+				go func() {
+					m := waitForA(1, false)
+					m.Name = "shipping/a"
+					granted <- web.call(testContext(t), semav1.Sema_Wait_FullMethodName, m, new(semav1.WaitResponse))
+				}()
+				<-waits
+				for range 30 {
+					_, _ = io.WriteString(dialSilently(t, g.addr), sends) // the server may have closed it already
+				}
+				if err := web.acquire("shipping/b"); err != nil { // uses a new connection, because the first is busy
+					t.Errorf("new request, access control %v, others sent %q: %v", withAccess, sends, err)
+				}
+				g.End("shipping/a")
+				if err := <-granted; err != nil {
+					t.Errorf("waiter, access control %v, others sent %q: %v", withAccess, sends, err)
+				}
 			}
 		}
-	}
+	})
 }
 
 // A wait over HTTP also reserves the memory of its connection.
 func TestWaitsOverHTTPTakeMoreMemory(t *testing.T) {
-	t.Parallel()
-	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: gatewayService, Waits: transport.NewWaits("n1", 3*dispatch.ExclusiveWaitBytes)})
-	waits := waitContexts(&node.Node)
-	web := newHTTPClient(t, node.addr, nil)
-	if err := web.acquire("a"); err != nil {
-		t.Fatal(err)
-	}
-	granted := make(chan error, 1)
-	go func() {
-		granted <- web.call(testContext(t), semav1.Sema_Wait_FullMethodName, waitForA(1, false), new(semav1.WaitResponse))
-	}()
-	<-waits
-	if now, most := node.server.Waits(); now != 1 || most != 3 {
-		t.Errorf("got %d waiting calls with a limit of %d", now, most)
-	}
-	node.End("a")
-	if err := <-granted; err != nil {
-		t.Error(err)
-	}
+	virtual(t, func(t *testing.T) {
+		node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: gatewayService, Waits: transport.NewWaits("n1", 3*dispatch.ExclusiveWaitBytes)})
+		waits := waitContexts(&node.Node)
+		web := newHTTPClient(t, node.addr, nil)
+		if err := web.acquire("a"); err != nil {
+			t.Fatal(err)
+		}
+		granted := make(chan error, 1)
+		go func() {
+			granted <- web.call(testContext(t), semav1.Sema_Wait_FullMethodName, waitForA(1, false), new(semav1.WaitResponse))
+		}()
+		<-waits
+		if now, most := node.server.Waits(); now != 1 || most != 3 {
+			t.Errorf("got %d waiting calls with a limit of %d", now, most)
+		}
+		node.End("a")
+		if err := <-granted; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // gRPC and HTTP connections count toward the same limit.
 func TestConnectionsOfBothProtocolsCountTogether(t *testing.T) {
-	t.Parallel()
-	log := new(logged)
-	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 2, HTTP: gatewayService, Logger: hclog.New(&hclog.LoggerOptions{Output: log})})
-	if _, err := node.client.Acquire(testContext(t), acquireA()); err != nil {
-		t.Fatal(err)
-	}
-	first, second := newHTTPClient(t, node.addr, nil), newHTTPClient(t, node.addr, nil)
-	if err := first.acquire("b"); err != nil {
-		t.Fatal(err)
-	}
-	if err := second.acquire("c"); err == nil {
-		t.Error("the third connection was accepted")
-	}
-	await(t, "the reason is logged", func() bool { return strings.Contains(log.String(), "connection limit reached") })
-	if state := node.conn.GetState(); state != connectivity.Ready {
-		t.Errorf("the first connection is %v", state)
-	}
-	first.http.CloseIdleConnections()
-	await(t, "a connection is accepted after another was closed", func() bool { return second.acquire("c") == nil })
+	virtual(t, func(t *testing.T) {
+		log := new(testutil.Buffer)
+		node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 2, HTTP: gatewayService, Logger: hclog.New(&hclog.LoggerOptions{Output: log})})
+		if _, err := node.client.Acquire(testContext(t), acquireA()); err != nil {
+			t.Fatal(err)
+		}
+		first, second := newHTTPClient(t, node.addr, nil), newHTTPClient(t, node.addr, nil)
+		if err := first.acquire("b"); err != nil {
+			t.Fatal(err)
+		}
+		if err := second.acquire("c"); err == nil {
+			t.Error("the third connection was accepted")
+		}
+		testutil.Until(t, "the reason is logged", func() bool { return strings.Contains(log.String(), "connection limit reached") })
+		if state := node.conn.GetState(); state != connectivity.Ready {
+			t.Errorf("the first connection is %v", state)
+		}
+		first.http.CloseIdleConnections()
+		testutil.Until(t, "a connection is accepted after another was closed", func() bool { return second.acquire("c") == nil })
+	})
 }
 
 // Stop lets a pending request finish and ends a waiting one. Idle and silent connections do not delay
 // it.
 func TestStopDrainsHTTPRequests(t *testing.T) {
-	t.Parallel()
-	ca := newAuthority(t)
-	config := &tls.Config{Certificates: []tls.Certificate{ca.sign("node")}}
-	slow, proceed := make(chan struct{}), make(chan struct{})
-	backend := new(fakenode.Node)
-	waits := make(chan struct{}, 1)
-	backend.Intercept(func(_ context.Context, req any, apply func() error) error {
-		switch req := req.(type) {
-		case fakenode.Wait:
-			waits <- struct{}{}
-		case transport.AcquireRequest:
-			if req.Name == "slow" {
-				close(slow)
-				<-proceed
+	virtual(t, func(t *testing.T) {
+		ca := pkitest.New(t)
+		config := &tls.Config{Certificates: []tls.Certificate{ca.Cert(nil)}}
+		slow, proceed := make(chan struct{}), make(chan struct{})
+		backend := new(fakenode.Node)
+		waits := make(chan struct{}, 1)
+		backend.Intercept(func(_ context.Context, req any, apply func() error) error {
+			switch req := req.(type) {
+			case fakenode.Wait:
+				waits <- struct{}{}
+			case transport.AcquireRequest:
+				if req.Name == "slow" {
+					close(slow)
+					<-proceed
+				}
 			}
+			return apply()
+		})
+		server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: backend, TLS: config, MaxConns: 10, HTTP: gatewayService})
+		lis := listen(t)
+		runServer(t, server, lis)
+		web := newHTTPClient(t, lis.Addr().String(), &tls.Config{RootCAs: ca.Pool()})
+		if err := web.acquire("a"); err != nil {
+			t.Fatal(err)
 		}
-		return apply()
+		silent, err := dialTLS(t, lis.Addr().String(), &tls.Config{RootCAs: ca.Pool()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer silent.Close()
+		waited, finished := make(chan error, 1), make(chan error, 1)
+		go func() {
+			waited <- web.call(testContext(t), semav1.Sema_Wait_FullMethodName, waitForA(1, false), new(semav1.WaitResponse))
+		}()
+		<-waits
+		go func() { finished <- web.acquire("slow") }()
+		<-slow
+		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
+		defer cancel()
+		stopped := make(chan struct{})
+		go func() {
+			defer close(stopped)
+			server.Stop(ctx)
+		}()
+		if err := <-waited; err == nil {
+			t.Error("the wait for a held lock succeeded")
+		}
+		close(proceed)
+		if err := <-finished; err != nil {
+			t.Errorf("pending request: %v", err)
+		}
+		<-stopped
+		if ctx.Err() != nil {
+			t.Error("Stop took its whole grace period")
+		}
 	})
-	server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: backend, TLS: config, MaxConns: 10, HTTP: gatewayService})
-	lis, done := listen(t), make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = server.Serve(lis)
-	}()
-	web := newHTTPClient(t, lis.Addr().String(), &tls.Config{RootCAs: ca.pool()})
-	if err := web.acquire("a"); err != nil {
-		t.Fatal(err)
-	}
-	silent, err := tls.Dial("tcp", lis.Addr().String(), &tls.Config{RootCAs: ca.pool()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	waited, finished := make(chan error, 1), make(chan error, 1)
-	go func() {
-		waited <- web.call(testContext(t), semav1.Sema_Wait_FullMethodName, waitForA(1, false), new(semav1.WaitResponse))
-	}()
-	<-waits
-	go func() { finished <- web.acquire("slow") }()
-	<-slow
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	stopped := make(chan struct{})
-	go func() {
-		defer close(stopped)
-		server.Stop(ctx)
-	}()
-	if err := <-waited; err == nil {
-		t.Error("the wait for a held lock succeeded")
-	}
-	close(proceed)
-	if err := <-finished; err != nil {
-		t.Errorf("pending request: %v", err)
-	}
-	<-stopped
-	<-done
-	if ctx.Err() != nil {
-		t.Error("Stop took its whole grace period")
-	}
 }
 
 // A gRPC client that uses HTTP/1.1 receives an explanation.
 func TestGRPCOverHTTP1IsExplained(t *testing.T) {
-	t.Parallel()
-	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: gatewayService})
-	client := newHTTPClient(t, node.addr, nil).http
-	resp, err := client.Post("http://"+node.addr+semav1.Sema_Get_FullMethodName, "application/grpc+proto", new(bytes.Buffer))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = resp.Body.Close()
-	if resp.Header.Get("Grpc-Status") != strconv.Itoa(int(codes.Unimplemented)) || !strings.Contains(resp.Header.Get("Grpc-Message"), "ALPN") {
-		t.Errorf("%v", resp.Header)
-	}
+	virtual(t, func(t *testing.T) {
+		node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: gatewayService})
+		client := newHTTPClient(t, node.addr, nil).http
+		resp, err := client.Post("http://"+node.addr+semav1.Sema_Get_FullMethodName, "application/grpc+proto", new(bytes.Buffer))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = resp.Body.Close()
+		if resp.Header.Get("Grpc-Status") != strconv.Itoa(int(codes.Unimplemented)) || !strings.Contains(resp.Header.Get("Grpc-Message"), "ALPN") {
+			t.Errorf("%v", resp.Header)
+		}
+	})
 }
 
 // A connection that is closed without sending anything, such as a TCP health probe, is not logged.
 func TestProbesAreNotLogged(t *testing.T) {
-	t.Parallel()
-	log := new(logged)
-	node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: gatewayService, Logger: hclog.New(&hclog.LoggerOptions{Output: log})})
-	for range 3 {
-		conn, err := net.Dial("tcp", node.addr)
-		if err = errors.Join(err, conn.Close()); err != nil {
+	virtual(t, func(t *testing.T) {
+		log := new(testutil.Buffer)
+		node := serveWith(t, transport.ServerConfig{NodeID: "n1", MaxConns: 10, HTTP: gatewayService, Logger: hclog.New(&hclog.LoggerOptions{Output: log})})
+		for range 3 {
+			_ = dialSilently(t, node.addr).Close()
+		}
+		if err := newHTTPClient(t, node.addr, nil).acquire("a"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := newHTTPClient(t, node.addr, nil).acquire("a"); err != nil {
-		t.Fatal(err)
-	}
-	if log.String() != "" {
-		t.Error(log.String())
-	}
+		synctest.Wait()
+		if log.String() != "" {
+			t.Error(log.String())
+		}
+	})
 }
 
 // pipeListener accepts the connections that the test sends to it.
@@ -500,6 +503,7 @@ const panicEnv = "SEMA_TEST_PANIC"
 
 // A handler that panics may still hold a mutex, so the process exits, as it does with gRPC.
 func TestPanicOverHTTPEndsTheProcess(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	if os.Getenv(panicEnv) == "" {
 		child := exec.CommandContext(testContext(t), os.Args[0], "-test.run=^"+t.Name()+"$")

@@ -18,6 +18,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -77,37 +78,40 @@ func methodCalls() []methodCall {
 }
 
 func TestLocalMatchesServer(t *testing.T) {
-	backend := new(cannedBackend)
-	wire := serveBackend(t, "n1", backend, nil, nil).client
-	local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: backend})
-	defer local.Stop()
-	ctx := testContext(t)
-	all := methodCalls()
-	// Exchange only carries other calls, and is not supported in process.
-	if want := len(semav1.Sema_ServiceDesc.Methods) + len(semav1.Sema_ServiceDesc.Streams) - 1; len(all) != want {
-		t.Errorf("the test covers %d methods, want %d", len(all), want)
-	}
-	outcomes := []error{nil, errors.New("disk on fire"), fmt.Errorf("release: %w", errors.Join(sema.ValidateName(""), sema.ValidateTimeout(0)))}
-	for _, row := range wireErrors {
-		outcomes = append(outcomes, row.sentinel)
-	}
-	for _, outcome := range outcomes {
-		backend.fail(outcome)
-		for _, x := range all {
-			overWire, wireErr := x.call(ctx, wire)
-			wireReceived := backend.requests()
-			inProcess, localErr := x.call(ctx, local)
-			if received := backend.requests(); len(received) != 1 || !reflect.DeepEqual(received, wireReceived) {
-				t.Errorf("%s: the backend received %+v in process and %+v over gRPC", x.method, received, wireReceived)
-			}
-			if outcome == nil && len(inProcess) == 0 || !equalMessages(inProcess, overWire) {
-				t.Errorf("%s (%v) returned %v in process and %v over gRPC", x.method, outcome, inProcess, overWire)
-			}
-			if !proto.Equal(status.Convert(localErr).Proto(), status.Convert(wireErr).Proto()) || (localErr == nil) != (outcome == nil) {
-				t.Errorf("%s (%v) failed with %v in process and %v over gRPC", x.method, outcome, localErr, wireErr)
+	testutil.Slow(t)
+	virtual(t, func(t *testing.T) {
+		backend := new(cannedBackend)
+		wire := serveBackend(t, "n1", backend, nil, nil).client
+		local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: backend})
+		defer local.Stop()
+		ctx := testContext(t)
+		all := methodCalls()
+		// Exchange only carries other calls, and is not supported in process.
+		if want := len(semav1.Sema_ServiceDesc.Methods) + len(semav1.Sema_ServiceDesc.Streams) - 1; len(all) != want {
+			t.Errorf("the test covers %d methods, want %d", len(all), want)
+		}
+		outcomes := []error{nil, errors.New("disk on fire"), fmt.Errorf("release: %w", errors.Join(sema.ValidateName(""), sema.ValidateTimeout(0)))}
+		for _, row := range wireErrors {
+			outcomes = append(outcomes, row.sentinel)
+		}
+		for _, outcome := range outcomes {
+			backend.fail(outcome)
+			for _, x := range all {
+				overWire, wireErr := x.call(ctx, wire)
+				wireReceived := backend.requests()
+				inProcess, localErr := x.call(ctx, local)
+				if received := backend.requests(); len(received) != 1 || !reflect.DeepEqual(received, wireReceived) {
+					t.Errorf("%s: the backend received %+v in process and %+v over gRPC", x.method, received, wireReceived)
+				}
+				if outcome == nil && len(inProcess) == 0 || !equalMessages(inProcess, overWire) {
+					t.Errorf("%s (%v) returned %v in process and %v over gRPC", x.method, outcome, inProcess, overWire)
+				}
+				if !proto.Equal(status.Convert(localErr).Proto(), status.Convert(wireErr).Proto()) || (localErr == nil) != (outcome == nil) {
+					t.Errorf("%s (%v) failed with %v in process and %v over gRPC", x.method, outcome, localErr, wireErr)
+				}
 			}
 		}
-	}
+	})
 }
 
 func equalMessages(a, b []proto.Message) bool {
@@ -148,26 +152,28 @@ func TestLocalRejectsInvalidRequests(t *testing.T) {
 }
 
 func TestLocalForwardsToLeader(t *testing.T) {
-	backend := new(cannedBackend)
-	leader := serveBackend(t, "n1", backend, nil, nil)
-	follower := new(fakenode.Node)
-	follower.Intercept(func(context.Context, any, func() error) error {
-		return &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: leader.addr}}
+	virtual(t, func(t *testing.T) {
+		backend := new(cannedBackend)
+		leader := serveBackend(t, "n1", backend, nil, nil)
+		follower := new(fakenode.Node)
+		follower.Intercept(func(context.Context, any, func() error) error {
+			return &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: leader.addr}}
+		})
+		local := transport.NewLocal(transport.ServerConfig{NodeID: "n2", Backend: follower, Peers: newPeers(t)})
+		defer local.Stop()
+		ctx := testContext(t)
+		for _, x := range methodCalls() {
+			direct, _ := x.call(ctx, leader.client)
+			received := backend.requests()
+			forwarded, err := x.call(ctx, local)
+			if x.method == "Wait" { // a follower relays only the latest queue position, and none after the grant
+				direct, forwarded = direct[len(direct)-1:], forwarded[max(0, len(forwarded)-1):]
+			}
+			if err != nil || !equalMessages(forwarded, direct) || !reflect.DeepEqual(backend.requests(), received) {
+				t.Errorf("%s: forwarded call returned %v, %v, want %v", x.method, forwarded, err, direct)
+			}
+		}
 	})
-	local := transport.NewLocal(transport.ServerConfig{NodeID: "n2", Backend: follower, Peers: newPeers(t)})
-	defer local.Stop()
-	ctx := testContext(t)
-	for _, x := range methodCalls() {
-		direct, _ := x.call(ctx, leader.client)
-		received := backend.requests()
-		forwarded, err := x.call(ctx, local)
-		if x.method == "Wait" { // a follower relays only the latest queue position, and none after the grant
-			direct, forwarded = direct[len(direct)-1:], forwarded[max(0, len(forwarded)-1):]
-		}
-		if err != nil || !equalMessages(forwarded, direct) || !reflect.DeepEqual(backend.requests(), received) {
-			t.Errorf("%s: forwarded call returned %v, %v, want %v", x.method, forwarded, err, direct)
-		}
-	}
 }
 
 // headerStream is the stream of a gRPC call that the embedding program is serving. It records the
@@ -185,33 +191,35 @@ func (h *headerStream) SetHeader(md metadata.MD) error {
 // A program that embeds a node may serve gRPC itself, and call the node with the context of such a
 // call. The metadata of the two calls must not mix.
 func TestLocalIgnoresCallerMetadata(t *testing.T) {
-	leader, follower := serve(t, "n1", nil), new(fakenode.Node)
-	atLeader := metadata.MD{}
-	leader.Intercept(func(ctx context.Context, _ any, _ func() error) error {
-		md, _ := metadata.FromIncomingContext(ctx)
-		atLeader = metadata.Join(atLeader, md)
-		return nil
-	})
-	follower.Intercept(func(context.Context, any, func() error) error {
-		return &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: leader.addr, GRPCAddr: leader.addr}}
-	})
-	local := transport.NewLocal(transport.ServerConfig{NodeID: "n2", Backend: follower, Peers: newPeers(t)})
-	defer local.Stop()
-	callers := new(headerStream)
-	ctx := grpc.NewContextWithServerTransportStream(testContext(t), callers)
-	ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(transport.ForwardedKey, "n9"))
-	ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "for another service")
-	for _, x := range methodCalls() {
-		if _, err := x.call(ctx, local); err != nil {
-			t.Errorf("%s: %v", x.method, err)
+	virtual(t, func(t *testing.T) {
+		leader, follower := serve(t, "n1", nil), new(fakenode.Node)
+		atLeader := metadata.MD{}
+		leader.Intercept(func(ctx context.Context, _ any, _ func() error) error {
+			md, _ := metadata.FromIncomingContext(ctx)
+			atLeader = metadata.Join(atLeader, md)
+			return nil
+		})
+		follower.Intercept(func(context.Context, any, func() error) error {
+			return &sema.NotLeaderError{Leader: sema.Leader{ID: "n1", RaftAddr: leader.addr, GRPCAddr: leader.addr}}
+		})
+		local := transport.NewLocal(transport.ServerConfig{NodeID: "n2", Backend: follower, Peers: newPeers(t)})
+		defer local.Stop()
+		callers := new(headerStream)
+		ctx := grpc.NewContextWithServerTransportStream(testContext(t), callers)
+		ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(transport.ForwardedKey, "n9"))
+		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "for another service")
+		for _, x := range methodCalls() {
+			if _, err := x.call(ctx, local); err != nil {
+				t.Errorf("%s: %v", x.method, err)
+			}
 		}
-	}
-	if len(callers.set) != 0 {
-		t.Errorf("Local set the header %v on its caller's stream", callers.set)
-	}
-	if by := atLeader.Get(transport.ForwardedKey); len(by) != len(methodCalls()) || by[0] != "n2" || atLeader.Get("authorization") != nil {
-		t.Errorf("the leader received metadata %v: %d of %d calls marked as forwarded by %q", atLeader, len(by), len(methodCalls()), by)
-	}
+		if len(callers.set) != 0 {
+			t.Errorf("Local set the header %v on its caller's stream", callers.set)
+		}
+		if by := atLeader.Get(transport.ForwardedKey); len(by) != len(methodCalls()) || by[0] != "n2" || atLeader.Get("authorization") != nil {
+			t.Errorf("the leader received metadata %v: %d of %d calls marked as forwarded by %q", atLeader, len(by), len(methodCalls()), by)
+		}
+	})
 }
 
 // localWithHeldLock returns a Local on which another client holds the lock "a".

@@ -17,6 +17,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -103,91 +104,106 @@ func (*largestBackend) ForceRelease(_ context.Context, req transport.ForceReleas
 }
 
 func TestLargestGetFitsInMessage(t *testing.T) {
-	node := serveBackend(t, "n1", new(largestBackend), nil, nil)
-	for _, line := range []uint32{0, transport.MaxPageSize} {
-		m, err := node.client.Get(t.Context(), &semav1.GetRequest{Name: longestName(0), Line: line, Holders: transport.MaxPageSize, HoldersAfter: 1 << 63}, clientLimit)
-		if err != nil {
-			t.Fatal(err)
+	testutil.Slow(t)
+	testutil.SkipRace(t)
+	virtual(t, func(t *testing.T) {
+		node := serveBackend(t, "n1", new(largestBackend), nil, nil)
+		for _, line := range []uint32{0, transport.MaxPageSize} {
+			m, err := node.client.Get(t.Context(), &semav1.GetRequest{Name: longestName(0), Line: line, Holders: transport.MaxPageSize, HoldersAfter: 1 << 63}, clientLimit)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := transport.GetResultFromWire(m)
+			if !got.Truncated || len(got.Line) != int(line) || !slices.Equal(got.Holders, largestHolders(longestName(0), 1<<63, len(got.Holders))) {
+				t.Errorf("got %d of %d waiters and %d holders, truncated: %v", len(got.Line), line, len(got.Holders), got.Truncated)
+			}
+			if size := proto.Size(m); size < transport.MaxMessageBytes*99/100 {
+				t.Errorf("truncated to %d bytes, although more holders fit", size)
+			}
 		}
-		got := transport.GetResultFromWire(m)
-		if !got.Truncated || len(got.Line) != int(line) || !slices.Equal(got.Holders, largestHolders(longestName(0), 1<<63, len(got.Holders))) {
-			t.Errorf("got %d of %d waiters and %d holders, truncated: %v", len(got.Line), line, len(got.Holders), got.Truncated)
+		if m, err := node.client.Get(t.Context(), &semav1.GetRequest{Name: "a", Holders: 100}, clientLimit); err != nil || m.GetTruncated() || len(m.GetHolders()) != 100 {
+			t.Errorf("a page that fits has %d of 100 holders, truncated: %v, error: %v", len(m.GetHolders()), m.GetTruncated(), err)
 		}
-		if size := proto.Size(m); size < transport.MaxMessageBytes*99/100 {
-			t.Errorf("truncated to %d bytes, although more holders fit", size)
-		}
-	}
-	if m, err := node.client.Get(t.Context(), &semav1.GetRequest{Name: "a", Holders: 100}, clientLimit); err != nil || m.GetTruncated() || len(m.GetHolders()) != 100 {
-		t.Errorf("a page that fits has %d of 100 holders, truncated: %v, error: %v", len(m.GetHolders()), m.GetTruncated(), err)
-	}
+	})
 }
 
 func TestLargestListIsComplete(t *testing.T) {
-	node := serveBackend(t, "n1", new(largestBackend), nil, nil)
-	for _, items := range []uint32{0, 100, transport.MaxPageSize} {
-		req := &semav1.ListRequest{Line: items, Holders: items}
-		next := 0
-		for more := true; more; more = req.GetPageToken() != "" {
-			m, err := node.client.List(t.Context(), req, clientLimit)
-			if err != nil || len(m.GetInfos()) == 0 {
-				t.Fatalf("%d items per name: got %d names: %v", items, len(m.GetInfos()), err)
-			}
-			lines, holders := transport.LinesFromWire(m.GetLines()), transport.HoldersFromWire(m.GetHolders())
-			for _, info := range m.GetInfos() {
-				name := info.GetName()
-				if name != longestName(next) {
-					t.Fatalf("%d items per name: name %d is missing", items, next)
+	testutil.Slow(t)
+	testutil.SkipRace(t)
+	virtual(t, func(t *testing.T) {
+		node := serveBackend(t, "n1", new(largestBackend), nil, nil)
+		for _, items := range []uint32{0, 100, transport.MaxPageSize} {
+			req := &semav1.ListRequest{Line: items, Holders: items}
+			next := 0
+			for more := true; more; more = req.GetPageToken() != "" {
+				m, err := node.client.List(t.Context(), req, clientLimit)
+				if err != nil || len(m.GetInfos()) == 0 {
+					t.Fatalf("%d items per name: got %d names: %v", items, len(m.GetInfos()), err)
 				}
-				if next%8 == 0 && len(lines[name]) != int(items) || next%12 == 0 && len(holders[name]) < int(min(items, 100)) {
-					t.Errorf("%d items per name: name %d has %d waiters and %d holders", items, next, len(lines[name]), len(holders[name]))
+				lines, holders := transport.LinesFromWire(m.GetLines()), transport.HoldersFromWire(m.GetHolders())
+				for _, info := range m.GetInfos() {
+					name := info.GetName()
+					if name != longestName(next) {
+						t.Fatalf("%d items per name: name %d is missing", items, next)
+					}
+					if next%8 == 0 && len(lines[name]) != int(items) || next%12 == 0 && len(holders[name]) < int(min(items, 100)) {
+						t.Errorf("%d items per name: name %d has %d waiters and %d holders", items, next, len(lines[name]), len(holders[name]))
+					}
+					delete(lines, name)
+					delete(holders, name)
+					next++
 				}
-				delete(lines, name)
-				delete(holders, name)
-				next++
+				if len(lines)+len(holders) > 0 {
+					t.Errorf("%d items per name: a page has waiters or holders of names that it does not list", items)
+				}
+				req.PageToken = m.GetNextPageToken()
 			}
-			if len(lines)+len(holders) > 0 {
-				t.Errorf("%d items per name: a page has waiters or holders of names that it does not list", items)
+			if next != largestBackendNames {
+				t.Errorf("%d items per name: listed %d of %d names", items, next, largestBackendNames)
 			}
-			req.PageToken = m.GetNextPageToken()
 		}
-		if next != largestBackendNames {
-			t.Errorf("%d items per name: listed %d of %d names", items, next, largestBackendNames)
-		}
-	}
+	})
 }
 
 func TestLargestUnpagedResponsesFitInMessage(t *testing.T) {
-	node := serveBackend(t, "n1", new(largestBackend), nil, nil)
-	holds := slices.Repeat([]*semav1.Hold{{Name: "a", Token: 1}}, transport.MaxTouches)
-	if _, err := node.client.TouchAll(t.Context(), &semav1.TouchAllRequest{Holds: holds}, clientLimit); err != nil {
-		t.Errorf("TouchAll: %v", err)
-	}
-	if _, err := node.client.ForceRelease(t.Context(), &semav1.ForceReleaseRequest{Name: longestName(0), Token: math.MaxUint64}, clientLimit); err != nil {
-		t.Errorf("ForceRelease: %v", err)
-	}
+	testutil.Slow(t)
+	testutil.SkipRace(t)
+	virtual(t, func(t *testing.T) {
+		node := serveBackend(t, "n1", new(largestBackend), nil, nil)
+		holds := slices.Repeat([]*semav1.Hold{{Name: "a", Token: 1}}, transport.MaxTouches)
+		if _, err := node.client.TouchAll(t.Context(), &semav1.TouchAllRequest{Holds: holds}, clientLimit); err != nil {
+			t.Errorf("TouchAll: %v", err)
+		}
+		if _, err := node.client.ForceRelease(t.Context(), &semav1.ForceReleaseRequest{Name: longestName(0), Token: math.MaxUint64}, clientLimit); err != nil {
+			t.Errorf("ForceRelease: %v", err)
+		}
+	})
 }
 
 func TestExchangeSplitsLargestResponses(t *testing.T) {
-	node := serveBackend(t, "n1", new(largestBackend), nil, nil)
-	stream, err := node.client.Exchange(t.Context(), clientLimit)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var req semav1.ExchangeRequest
-	for id := range uint64(60) {
-		get := &semav1.GetRequest{Name: longestName(0), Line: uint32(id%3) * transport.MaxPageSize / 2}
-		req.Calls = append(req.Calls, &semav1.Call{Id: id + 1, Request: &semav1.Call_Get{Get: get}})
-	}
-	if err := stream.Send(&req); err != nil {
-		t.Fatal(err)
-	}
-	for left := len(req.GetCalls()); left > 0; {
-		m, err := stream.Recv()
+	testutil.Slow(t)
+	virtual(t, func(t *testing.T) {
+		node := serveBackend(t, "n1", new(largestBackend), nil, nil)
+		stream, err := node.client.Exchange(t.Context(), clientLimit)
 		if err != nil {
 			t.Fatal(err)
 		}
-		left -= len(m.GetAnswers())
-	}
+		var req semav1.ExchangeRequest
+		for id := range testutil.Scale[uint64](15, 60) {
+			get := &semav1.GetRequest{Name: longestName(0), Line: uint32(id%3) * transport.MaxPageSize / 2}
+			req.Calls = append(req.Calls, &semav1.Call{Id: id + 1, Request: &semav1.Call_Get{Get: get}})
+		}
+		if err := stream.Send(&req); err != nil {
+			t.Fatal(err)
+		}
+		for left := len(req.GetCalls()); left > 0; {
+			m, err := stream.Recv()
+			if err != nil {
+				t.Fatal(err)
+			}
+			left -= len(m.GetAnswers())
+		}
+	})
 }
 
 // A watch splits its messages only between semaphores, and relies on this bound.
@@ -200,6 +216,7 @@ func TestLargestWatchedSemaphoreFitsInHalfAMessage(t *testing.T) {
 }
 
 func TestErrorThatQuotesLargeInputIsShortened(t *testing.T) {
+	testutil.Slow(t)
 	input := "a" + strings.Repeat("é", transport.MaxMessageBytes/2)
 	for sentinel, err := range map[error]error{
 		sema.ErrInvalid: &sema.InvalidError{Field: "id", Value: input, Limit: "a node ID"},

@@ -118,64 +118,68 @@ func TestMissingQueueFieldsAreZero(t *testing.T) {
 
 // Get and List report the waiters, also through a follower.
 func TestGetAndListReportWaiters(t *testing.T) {
-	leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
-	ctx := testContext(t)
-	holdA(t, leader.client)
-	began := time.Now()
-	for client := range byte(3) {
-		expectPosition(t, startWait(t, ctx, leader.client, waitForA(client+1, false)), uint32(client)+1, "me")
-	}
-	follower.follow("n1", leader.addr)
-	for _, tc := range []struct{ line, want int }{{0, 0}, {2, 2}, {transport.MaxPageSize, 3}} {
-		got, err := follower.client.Get(ctx, &semav1.GetRequest{Name: "a", Line: uint32(tc.line)})
-		if err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		ctx := testContext(t)
+		holdA(t, leader.client)
+		began := time.Now()
+		for client := range byte(3) {
+			expectPosition(t, startWait(t, ctx, leader.client, waitForA(client+1, false)), uint32(client)+1, "me")
 		}
-		page, err := follower.client.List(ctx, &semav1.ListRequest{Line: uint32(tc.line)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if a, b := transport.InfoFromWire(got.GetInfo()).Waiting, transport.InfosFromWire(page.GetInfos())[0].Waiting; a != 3 || b != 3 {
-			t.Errorf("Get reports %d waiters and List %d, want 3", a, b)
-		}
-		line := transport.LineFromWire(got.GetLine())
-		if len(line) != tc.want || !reflect.DeepEqual(transport.LinesFromWire(page.GetLines())["a"], line) {
-			t.Fatalf("requested %d waiters, got %+v from Get and %v from List", tc.line, line, page.GetLines())
-		}
-		for i, ticket := range line {
-			if want := waitForA(byte(i+1), false).GetOwner(); ticket.Position != i+1 || ticket.Owner != want || ticket.Since.Before(began) || ticket.Since.After(time.Now()) {
-				t.Errorf("waiter %d is %+v, want owner %s", i+1, ticket, want)
+		follower.follow("n1", leader.addr)
+		for _, tc := range []struct{ line, want int }{{0, 0}, {2, 2}, {transport.MaxPageSize, 3}} {
+			got, err := follower.client.Get(ctx, &semav1.GetRequest{Name: "a", Line: uint32(tc.line)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			page, err := follower.client.List(ctx, &semav1.ListRequest{Line: uint32(tc.line)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if a, b := transport.InfoFromWire(got.GetInfo()).Waiting, transport.InfosFromWire(page.GetInfos())[0].Waiting; a != 3 || b != 3 {
+				t.Errorf("Get reports %d waiters and List %d, want 3", a, b)
+			}
+			line := transport.LineFromWire(got.GetLine())
+			if len(line) != tc.want || !reflect.DeepEqual(transport.LinesFromWire(page.GetLines())["a"], line) {
+				t.Fatalf("requested %d waiters, got %+v from Get and %v from List", tc.line, line, page.GetLines())
+			}
+			for i, ticket := range line {
+				if want := waitForA(byte(i+1), false).GetOwner(); ticket.Position != i+1 || ticket.Owner != want || ticket.Since.Before(began) || ticket.Since.After(time.Now()) {
+					t.Errorf("waiter %d is %+v, want owner %s", i+1, ticket, want)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestNumberOfListedWaitersIsLimited(t *testing.T) {
-	node := serve(t, "n1", nil)
-	ctx := testContext(t)
-	expectInvalid := func(what string, err error) {
-		t.Helper()
-		var invalid *sema.InvalidError
-		if !errors.As(transport.ErrorFromStatus(err), &invalid) || invalid.Field != "line" {
-			t.Errorf("%s: got %v, want an InvalidError for the field line", what, err)
+	virtual(t, func(t *testing.T) {
+		node := serve(t, "n1", nil)
+		ctx := testContext(t)
+		expectInvalid := func(what string, err error) {
+			t.Helper()
+			var invalid *sema.InvalidError
+			if !errors.As(transport.ErrorFromStatus(err), &invalid) || invalid.Field != "line" {
+				t.Errorf("%s: got %v, want an InvalidError for the field line", what, err)
+			}
 		}
-	}
-	for _, n := range []uint32{transport.MaxPageSize + 1, 1<<31 - 1, 1 << 31, math.MaxUint32} {
-		_, err := node.client.Get(ctx, &semav1.GetRequest{Name: "a", Line: n})
-		expectInvalid("get", err)
-		_, err = node.client.List(ctx, &semav1.ListRequest{Line: n})
-		expectInvalid("list", err)
-	}
-	for _, n := range []int{-1, math.MinInt, transport.MaxPageSize + 1} {
-		expectInvalid("GetRequest.Validate", transport.GetRequest{Name: "a", Line: n}.Validate())
-		expectInvalid("ListRequest.Validate", transport.ListRequest{Line: n}.Validate())
-	}
-	for _, n := range []int{0, 1, transport.MaxPageSize} {
-		if err := errors.Join(transport.GetRequest{Name: "a", Line: n}.Validate(), transport.ListRequest{Line: n}.Validate()); err != nil {
-			t.Errorf("%d: %v", n, err)
+		for _, n := range []uint32{transport.MaxPageSize + 1, 1<<31 - 1, 1 << 31, math.MaxUint32} {
+			_, err := node.client.Get(ctx, &semav1.GetRequest{Name: "a", Line: n})
+			expectInvalid("get", err)
+			_, err = node.client.List(ctx, &semav1.ListRequest{Line: n})
+			expectInvalid("list", err)
 		}
-	}
-	if n := len(node.Requests()); n != 0 {
-		t.Errorf("the backend received %d requests", n)
-	}
+		for _, n := range []int{-1, math.MinInt, transport.MaxPageSize + 1} {
+			expectInvalid("GetRequest.Validate", transport.GetRequest{Name: "a", Line: n}.Validate())
+			expectInvalid("ListRequest.Validate", transport.ListRequest{Line: n}.Validate())
+		}
+		for _, n := range []int{0, 1, transport.MaxPageSize} {
+			if err := errors.Join(transport.GetRequest{Name: "a", Line: n}.Validate(), transport.ListRequest{Line: n}.Validate()); err != nil {
+				t.Errorf("%d: %v", n, err)
+			}
+		}
+		if n := len(node.Requests()); n != 0 {
+			t.Errorf("the backend received %d requests", n)
+		}
+	})
 }

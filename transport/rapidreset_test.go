@@ -22,14 +22,55 @@ import (
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/transport/semav1"
 )
+
+// A connection that opens and resets calls as fast as it can (CVE-2023-44487) is throttled, and other
+// clients are not delayed.
+func TestRapidResetIsThrottled(t *testing.T) {
+	testutil.Slow(t)
+	virtual(t, func(t *testing.T) {
+		ca, lis := pkitest.New(t), &countingListener{Listener: listen(t)}
+		s := serveTLSAt(t, lis, ca, 10_000)
+		_, client := s.dial(t, ca)
+		get := func() {
+			t.Helper()
+			start := time.Now()
+			_, err := client.Get(testContext(t), &semav1.GetRequest{Name: "a"})
+			if err := expectNotFound(err); err != nil || time.Since(start) != 0 {
+				t.Errorf("another client's call took %v: %v", time.Since(start), err)
+			}
+		}
+		get()
+		config := ca.Config(pkitest.AsClient)
+		config.NextProtos = []string{"h2"}
+		conn, err := dialTLS(t, s.addr, config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() { _, _ = io.Copy(io.Discard, conn) }()
+		go resetOn(conn, 20_000, func() {})
+		for range 10 {
+			time.Sleep(100 * time.Millisecond)
+			get()
+		}
+		if n := lis.resets()[0]; n < 1000 || n > maxResets(1) {
+			t.Errorf("the server read %.0f resets in one second, want 1000 to %.0f", n, maxResets(1))
+		}
+	})
+}
+
+// maxResets returns how many calls a connection may open and reset in the given time. It earns 1,000 credits
+// per second, and each such call costs half a credit. The rest allows for the initial credit and buffering.
+func maxResets(seconds float64) float64 { return 600 + 2000*seconds }
 
 // TestRapidResetLatency measures a client's latency while other connections open and reset calls as
 // fast as they can. docs/security.md quotes its output. The resets come from a child process, so that
 // their goroutines do not compete with the measured ones.
 func TestRapidResetLatency(t *testing.T) {
+	testutil.Long(t)
 	ca := pkitest.New(t)
 	lis := &countingListener{Listener: listen(t)}
 	s := serveTLSAt(t, lis, ca, 10_000)
@@ -59,12 +100,9 @@ func TestRapidResetLatency(t *testing.T) {
 		t.Errorf("%d connections, want %d", len(resets), attackers)
 	}
 	for _, n := range resets {
-		if most := 600 + 2000*took; n > most { // a reset costs half a credit net; the rest allows for initial credit and buffering
+		if most := maxResets(took); n > most {
 			t.Errorf("%.0f calls of a connection were opened and reset, want at most %.0f", n, most)
 		}
-	}
-	if p99 > 10*time.Second {
-		t.Errorf("another client's p99 is %v: it was %v", p99, quiet99)
 	}
 }
 
@@ -216,16 +254,16 @@ func resetRapidly(ctx context.Context, addr string, config *tls.Config, begun fu
 			defer close(done)
 			_, _ = io.Copy(io.Discard, conn)
 		}()
-		resetOn(conn, begun)
+		resetOn(conn, 1<<30, begun)
 		stop()
 		conn.Close()
 		<-done
 	}
 }
 
-// resetOn opens and resets calls until the connection is closed. To be as fast as possible, it encodes
+// resetOn opens and resets calls, until the limit or an error. To be as fast as possible, it encodes
 // the frames once and then changes only the stream ID.
-func resetOn(conn net.Conn, begun func()) {
+func resetOn(conn net.Conn, calls uint32, begun func()) {
 	var headers, call bytes.Buffer
 	encode, framer := hpack.NewEncoder(&headers), http2.NewFramer(&call, nil)
 	write := func() {
@@ -248,7 +286,7 @@ func resetOn(conn net.Conn, begun func()) {
 	const frameHeader, idAt, rst = 9, 5, 4 // the size of a frame header, the offset of its stream ID, and the size of an RST_STREAM payload
 	const atOnce = 100                     // calls per write
 	frames := bytes.Repeat(call.Bytes(), atOnce)
-	for id := uint32(3); id < 1<<31; {
+	for id := uint32(3); id/2 < calls; {
 		for call := range slices.Chunk(frames, call.Len()) {
 			binary.BigEndian.PutUint32(call[idAt:], id)
 			binary.BigEndian.PutUint32(call[len(call)-frameHeader-rst+idAt:], id)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/dispatch"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -40,30 +41,32 @@ func (w waitStartingNode) EndWait(s *transport.Started, cause error) {
 // An asynchronous wait reports its queue position and its grant, and reserves memory until it
 // completes.
 func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
-	w, waits := newWaitStarter(), transport.NewWaits("n1", 2*dispatch.StartedBytes)
-	node := serveWith(t, transport.ServerConfig{NodeID: "n1", Backend: w, Waits: waits})
-	k := openTestExchange(t, testContext(t), node.client)
-	k.send(waitCall(1, 1), waitCall(2, 2), waitCall(3, 3))
-	if err := k.errorOfNext(3); !errors.Is(err, sema.ErrFull) {
-		t.Errorf("wait beyond the limit: got %v, want ErrFull", err)
-	}
-	first, second := w.next(t), w.next(t)
-	if now, most := waits.Read(); now != 2 || most != 2 {
-		t.Errorf("got %d waiting calls with a limit of %d", now, most)
-	}
-	first.By.(transport.PlaceAsker).Placed(sema.Place{Position: 3, Holder: sema.Info{Status: sema.Acquired, Name: "a", Owner: "o", Token: 1}})
-	if a := k.response(1); a.GetWait().GetPosition() != 3 || a.GetWait().GetHolder().GetOwner() != "o" {
-		t.Errorf("got %v, want position 3", a)
-	}
-	grant(first)
-	if a := k.response(1); a.GetWait().GetInfo().GetToken() != 7 {
-		t.Errorf("got %v, want token 7", a)
-	}
-	grant(second)
-	k.response(2)
-	if now, _ := waits.Read(); now != 0 {
-		t.Errorf("got %d waiting calls after the grants, want 0", now)
-	}
+	virtual(t, func(t *testing.T) {
+		w, waits := newWaitStarter(), transport.NewWaits("n1", 2*dispatch.StartedBytes)
+		node := serveWith(t, transport.ServerConfig{NodeID: "n1", Backend: w, Waits: waits})
+		k := openTestExchange(t, testContext(t), node.client)
+		k.send(waitCall(1, 1), waitCall(2, 2), waitCall(3, 3))
+		if err := k.errorOfNext(3); !errors.Is(err, sema.ErrFull) {
+			t.Errorf("wait beyond the limit: got %v, want ErrFull", err)
+		}
+		first, second := w.next(t), w.next(t)
+		if now, most := waits.Read(); now != 2 || most != 2 {
+			t.Errorf("got %d waiting calls with a limit of %d", now, most)
+		}
+		first.By.(transport.PlaceAsker).Placed(sema.Place{Position: 3, Holder: sema.Info{Status: sema.Acquired, Name: "a", Owner: "o", Token: 1}})
+		if a := k.response(1); a.GetWait().GetPosition() != 3 || a.GetWait().GetHolder().GetOwner() != "o" {
+			t.Errorf("got %v, want position 3", a)
+		}
+		grant(first)
+		if a := k.response(1); a.GetWait().GetInfo().GetToken() != 7 {
+			t.Errorf("got %v, want token 7", a)
+		}
+		grant(second)
+		k.response(2)
+		if now, _ := waits.Read(); now != 0 {
+			t.Errorf("got %d waiting calls after the grants, want 0", now)
+		}
+	})
 }
 
 // The backend receives the reason why a wait ended, which determines whether the waiter keeps its
@@ -71,7 +74,7 @@ func TestExchangeWaitsWithoutAGoroutine(t *testing.T) {
 func TestAsyncWaitEndsWithCause(t *testing.T) {
 	ends := func(t *testing.T, w waitStartingNode, want error) {
 		t.Helper()
-		if err := take(t, w.ended, "EndWait"); err != want {
+		if err := testutil.Receive(t, "EndWait", w.ended); err != want {
 			t.Errorf("got cause %v, want %v", err, want)
 		}
 	}
@@ -80,7 +83,7 @@ func TestAsyncWaitEndsWithCause(t *testing.T) {
 		c.TimeoutMicros = uint64(limit.Microseconds())
 		return c
 	}
-	t.Run("cancel, timeout and disconnect", func(t *testing.T) {
+	runVirtual(t, "cancel, timeout and disconnect", func(t *testing.T) {
 		w := newWaitStarter()
 		ctx, disconnect := context.WithCancel(testContext(t))
 		k := openTestExchange(t, ctx, serveBackend(t, "n1", w, nil, nil).client)
@@ -101,7 +104,7 @@ func TestAsyncWaitEndsWithCause(t *testing.T) {
 		disconnect()
 		ends(t, w, context.Canceled)
 	})
-	t.Run("node stops", func(t *testing.T) {
+	runVirtual(t, "node stops", func(t *testing.T) {
 		w := newWaitStarter()
 		node := serveBackend(t, "n1", w, nil, nil)
 		k := openTestExchange(t, testContext(t), node.client)
@@ -110,7 +113,7 @@ func TestAsyncWaitEndsWithCause(t *testing.T) {
 		go node.kill()
 		ends(t, w, context.Canceled)
 	})
-	t.Run("permission revoked", func(t *testing.T) {
+	runVirtual(t, "permission revoked", func(t *testing.T) {
 		w := newWaitStarter()
 		g := serveSecured(t, true, func(cfg *transport.ServerConfig) { cfg.Backend = w })
 		k := openTestExchange(t, testContext(t), g.client(shipping))
@@ -134,31 +137,34 @@ func TestAsyncWaitEndsWithCause(t *testing.T) {
 // A follower forwards all waits on one stream, and one goroutine watches for a new leader on behalf of
 // all of them.
 func TestFollowerForwardsWaitsOnOneStream(t *testing.T) {
-	const waits = 20
-	e, calls := newFakeLeaders(), transport.NewCalls()
-	leader := serveWith(t, transport.ServerConfig{NodeID: "n1", Calls: calls, FromNodes: true})
-	follower := serveAwaiting(t, "n2", newPeers(t), e)
-	holdA(t, leader.client)
-	follower.follow("n1", leader.addr)
-	ctx := testContext(t)
-	k := openTestExchange(t, ctx, follower.client)
-	var ids []uint64
-	for id := range uint64(waits) {
-		k.send(waitCall(id, byte(id+100)))
-		ids = append(ids, id)
-	}
-	k.expectPositions(ids...)
-	if open, exchanges := calls.Open(); open != waits || exchanges != 1 {
-		t.Errorf("%d calls are open at the leader, on %d streams", open, exchanges)
-	}
-	<-e.awaiting
-	if n := len(e.awaiting); n != 0 {
-		t.Errorf("got %d more calls of AwaitLeader, want none", n)
-	}
-	e.elected <- sema.Leader{ID: "n3", RaftAddr: "127.0.0.1:1"}
-	for range waits {
-		if err := k.nextFailure(); !errors.Is(err, sema.ErrOutcomeUnknown) {
-			t.Errorf("after the leader change: %v", err)
+	testutil.Slow(t)
+	virtual(t, func(t *testing.T) {
+		const waits = 20
+		e, calls := newFakeLeaders(), transport.NewCalls()
+		leader := serveWith(t, transport.ServerConfig{NodeID: "n1", Calls: calls, FromNodes: true})
+		follower := serveAwaiting(t, "n2", newPeers(t), e)
+		holdA(t, leader.client)
+		follower.follow("n1", leader.addr)
+		ctx := testContext(t)
+		k := openTestExchange(t, ctx, follower.client)
+		var ids []uint64
+		for id := range uint64(waits) {
+			k.send(waitCall(id, byte(id+100)))
+			ids = append(ids, id)
 		}
-	}
+		k.expectPositions(ids...)
+		if open, exchanges := calls.Open(); open != waits || exchanges != 1 {
+			t.Errorf("%d calls are open at the leader, on %d streams", open, exchanges)
+		}
+		<-e.awaiting
+		if n := len(e.awaiting); n != 0 {
+			t.Errorf("got %d more calls of AwaitLeader, want none", n)
+		}
+		e.elected <- sema.Leader{ID: "n3", RaftAddr: "127.0.0.1:1"}
+		for range waits {
+			if err := k.nextFailure(); !errors.Is(err, sema.ErrOutcomeUnknown) {
+				t.Errorf("after the leader change: %v", err)
+			}
+		}
+	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -30,83 +31,88 @@ func (n *touchNode) TouchAll(context.Context, transport.TouchAllRequest) ([]tran
 }
 
 func TestTouchAllReturnsOutcomesInOrder(t *testing.T) {
-	leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
-	follower.follow("n1", leader.addr)
-	ctx := testContext(t)
-	req := transport.TouchAllRequest{Attempt: sema.Attempt{Client: sema.ClientID(id16(7)), LowestOpen: 3}}
-	for i := range 300 {
-		m := acquireA()
-		m.Name, m.Attempt = fmt.Sprint("n", i), nil
-		held, err := leader.client.Acquire(ctx, m)
-		if err != nil {
-			t.Fatal(err)
+	testutil.Slow(t)
+	virtual(t, func(t *testing.T) {
+		leader, follower := serve(t, "n1", nil), serve(t, "n2", newPeers(t))
+		follower.follow("n1", leader.addr)
+		ctx := testContext(t)
+		req := transport.TouchAllRequest{Attempt: sema.Attempt{Client: sema.ClientID(id16(7)), LowestOpen: 3}}
+		for i := range 300 {
+			m := acquireA()
+			m.Name, m.Attempt = fmt.Sprint("n", i), nil
+			held, err := leader.client.Acquire(ctx, m)
+			if err != nil {
+				t.Fatal(err)
+			}
+			h := transport.HoldID{Name: m.Name, Token: held.GetInfo().GetToken()}
+			if i%3 == 0 {
+				h.Token += 1000 // not the holder's token
+			}
+			req.Holds = append(req.Holds, h)
 		}
-		h := transport.HoldID{Name: m.Name, Token: held.GetInfo().GetToken()}
-		if i%3 == 0 {
-			h.Token += 1000 // not the holder's token
-		}
-		req.Holds = append(req.Holds, h)
-	}
-	for _, target := range []*testNode{leader, follower} {
-		resp, err := target.client.TouchAll(ctx, transport.TouchAllToWire(req))
-		if err != nil {
-			t.Fatalf("through %s: %v", target.id, err)
-		}
-		outcomes := transport.OutcomesFromWire(resp)
-		if len(outcomes) != len(req.Holds) {
-			t.Fatalf("through %s: got %d outcomes for %d renewals", target.id, len(outcomes), len(req.Holds))
-		}
-		for i, o := range outcomes {
-			gone := i%3 == 0
-			touched := leader.Holder(req.Holds[i].Name).ExpiresAt
-			if gone != errors.Is(o.Err, sema.ErrNotHeld) || !gone && (o.Err != nil || !o.ExpiresAt.Equal(touched)) {
-				t.Errorf("through %s: touch %d: %+v, want ErrNotHeld = %v, expiry %v", target.id, i, o, gone, touched)
+		for _, target := range []*testNode{leader, follower} {
+			resp, err := target.client.TouchAll(ctx, transport.TouchAllToWire(req))
+			if err != nil {
+				t.Fatalf("through %s: %v", target.id, err)
+			}
+			outcomes := transport.OutcomesFromWire(resp)
+			if len(outcomes) != len(req.Holds) {
+				t.Fatalf("through %s: got %d outcomes for %d renewals", target.id, len(outcomes), len(req.Holds))
+			}
+			for i, o := range outcomes {
+				gone := i%3 == 0
+				touched := leader.Holder(req.Holds[i].Name).ExpiresAt
+				if gone != errors.Is(o.Err, sema.ErrNotHeld) || !gone && (o.Err != nil || !o.ExpiresAt.Equal(touched)) {
+					t.Errorf("through %s: touch %d: %+v, want ErrNotHeld = %v, expiry %v", target.id, i, o, gone, touched)
+				}
+			}
+			requests := leader.Requests()
+			if got := requests[len(requests)-1]; !reflect.DeepEqual(got, req) {
+				t.Errorf("through %s: the leader received %+v, want %+v", target.id, got, req)
 			}
 		}
-		requests := leader.Requests()
-		if got := requests[len(requests)-1]; !reflect.DeepEqual(got, req) {
-			t.Errorf("through %s: the leader received %+v, want %+v", target.id, got, req)
-		}
-	}
+	})
 }
 
 // The error of each renewal is sent as a number. Errors of package sema keep their identity. Any other
 // error arrives as an unknown outcome, never as a success or a definite failure.
 func TestTouchOutcomeErrorsRoundTrip(t *testing.T) {
-	n := new(touchNode)
-	c := serveBackend(t, "n1", n, nil, nil).client
-	var want []error
-	add := func(err, comesBackAs error) {
-		n.outcomes, want = append(n.outcomes, transport.TouchOutcome{Err: err}), append(want, comesBackAs)
-	}
-	add(nil, nil)
-	for _, row := range wireErrors {
-		add(row.sentinel, row.sentinel)
-		add(fmt.Errorf("touch %q: %w", "a", row.sentinel), row.sentinel)
-	}
-	add(&sema.OutcomeUnknownError{Cause: sema.ErrNotHeld}, sema.ErrOutcomeUnknown)
-	add(&sema.NotLeaderError{Leader: sema.Leader{ID: "n2"}}, sema.ErrNotLeader)
-	add(errors.New("disk on fire"), sema.ErrOutcomeUnknown)
-	add(context.DeadlineExceeded, sema.ErrOutcomeUnknown)
-	resp, err := c.TouchAll(testContext(t), &semav1.TouchAllRequest{})
-	if err != nil || len(resp.GetOutcomes()) != len(want) {
-		t.Fatalf("got %d outcomes, %v, want %d", len(resp.GetOutcomes()), err, len(want))
-	}
-	for i, got := range transport.OutcomesFromWire(resp) {
-		if !errors.Is(got.Err, want[i]) {
-			t.Errorf("%v came back as %v, want %v", n.outcomes[i].Err, got.Err, want[i])
+	virtual(t, func(t *testing.T) {
+		n := new(touchNode)
+		c := serveBackend(t, "n1", n, nil, nil).client
+		var want []error
+		add := func(err, comesBackAs error) {
+			n.outcomes, want = append(n.outcomes, transport.TouchOutcome{Err: err}), append(want, comesBackAs)
 		}
+		add(nil, nil)
 		for _, row := range wireErrors {
-			if errors.Is(got.Err, row.sentinel) && row.sentinel != want[i] {
-				t.Errorf("%v came back as %v, which matches %v", n.outcomes[i].Err, got.Err, row.sentinel)
+			add(row.sentinel, row.sentinel)
+			add(fmt.Errorf("touch %q: %w", "a", row.sentinel), row.sentinel)
+		}
+		add(&sema.OutcomeUnknownError{Cause: sema.ErrNotHeld}, sema.ErrOutcomeUnknown)
+		add(&sema.NotLeaderError{Leader: sema.Leader{ID: "n2"}}, sema.ErrNotLeader)
+		add(errors.New("disk on fire"), sema.ErrOutcomeUnknown)
+		add(context.DeadlineExceeded, sema.ErrOutcomeUnknown)
+		resp, err := c.TouchAll(testContext(t), &semav1.TouchAllRequest{})
+		if err != nil || len(resp.GetOutcomes()) != len(want) {
+			t.Fatalf("got %d outcomes, %v, want %d", len(resp.GetOutcomes()), err, len(want))
+		}
+		for i, got := range transport.OutcomesFromWire(resp) {
+			if !errors.Is(got.Err, want[i]) {
+				t.Errorf("%v came back as %v, want %v", n.outcomes[i].Err, got.Err, want[i])
+			}
+			for _, row := range wireErrors {
+				if errors.Is(got.Err, row.sentinel) && row.sentinel != want[i] {
+					t.Errorf("%v came back as %v, which matches %v", n.outcomes[i].Err, got.Err, row.sentinel)
+				}
 			}
 		}
-	}
-	for i, row := range wireErrors {
-		if code := resp.GetOutcomes()[1+2*i].GetError(); code != row.code {
-			t.Errorf("%v has code %d, want %d", row.sentinel, code, row.code)
+		for i, row := range wireErrors {
+			if code := resp.GetOutcomes()[1+2*i].GetError(); code != row.code {
+				t.Errorf("%v has code %d, want %d", row.sentinel, code, row.code)
+			}
 		}
-	}
+	})
 }
 
 func TestUnknownTouchCodeIsAnError(t *testing.T) {
@@ -140,55 +146,63 @@ func manyHolds(n, nameBytes int) *semav1.TouchAllRequest {
 }
 
 func TestTouchAllRejectsInvalidRequests(t *testing.T) {
-	short := manyHolds(1, 1)
-	short.Attempt = &semav1.Attempt{Client: id16(1)[:15]}
-	none := manyHolds(1, 1)
-	none.Attempt = &semav1.Attempt{LowestOpen: 1}
-	bad := manyHolds(3, 1)
-	bad.Holds[1].Name = "a\nb"
-	node := serve(t, "n1", nil)
-	for _, tc := range []struct {
-		what  string
-		m     *semav1.TouchAllRequest
-		code  codes.Code
-		field string
-	}{
-		{"too many locks", manyHolds(transport.MaxTouches+1, 1), codes.InvalidArgument, "holds"},
-		{"too large a message", manyHolds(transport.MaxTouches, 20), codes.ResourceExhausted, ""},
-		{"a lock without a name", manyHolds(1, 0), codes.InvalidArgument, "name"},
-		{"too long a name", manyHolds(2, sema.MaxNameBytes+1), codes.InvalidArgument, "name"},
-		{"a bad name among others", bad, codes.InvalidArgument, "name"},
-		{"a client of 15 bytes", short, codes.InvalidArgument, "attempt.client"},
-		{"no client", none, codes.InvalidArgument, "attempt.client"},
-	} {
-		_, err := node.client.TouchAll(testContext(t), tc.m)
-		field := ""
-		var invalid *sema.InvalidError
-		if errors.As(transport.ErrorFromStatus(err), &invalid) {
-			field = invalid.Field
+	testutil.Slow(t)
+	testutil.SkipRace(t)
+	virtual(t, func(t *testing.T) {
+		short := manyHolds(1, 1)
+		short.Attempt = &semav1.Attempt{Client: id16(1)[:15]}
+		none := manyHolds(1, 1)
+		none.Attempt = &semav1.Attempt{LowestOpen: 1}
+		bad := manyHolds(3, 1)
+		bad.Holds[1].Name = "a\nb"
+		node := serve(t, "n1", nil)
+		for _, tc := range []struct {
+			what  string
+			m     *semav1.TouchAllRequest
+			code  codes.Code
+			field string
+		}{
+			{"too many locks", manyHolds(transport.MaxTouches+1, 1), codes.InvalidArgument, "holds"},
+			{"too large a message", manyHolds(transport.MaxTouches, 20), codes.ResourceExhausted, ""},
+			{"a lock without a name", manyHolds(1, 0), codes.InvalidArgument, "name"},
+			{"too long a name", manyHolds(2, sema.MaxNameBytes+1), codes.InvalidArgument, "name"},
+			{"a bad name among others", bad, codes.InvalidArgument, "name"},
+			{"a client of 15 bytes", short, codes.InvalidArgument, "attempt.client"},
+			{"no client", none, codes.InvalidArgument, "attempt.client"},
+		} {
+			_, err := node.client.TouchAll(testContext(t), tc.m)
+			field := ""
+			var invalid *sema.InvalidError
+			if errors.As(transport.ErrorFromStatus(err), &invalid) {
+				field = invalid.Field
+			}
+			if status.Code(err) != tc.code || field != tc.field {
+				t.Errorf("%s (%d bytes): %v with field %q, want %v and %q", tc.what, proto.Size(tc.m), err, field, tc.code, tc.field)
+			}
 		}
-		if status.Code(err) != tc.code || field != tc.field {
-			t.Errorf("%s (%d bytes): %v with field %q, want %v and %q", tc.what, proto.Size(tc.m), err, field, tc.code, tc.field)
+		if n := len(node.Requests()); n != 0 {
+			t.Errorf("the backend received %d requests", n)
 		}
-	}
-	if n := len(node.Requests()); n != 0 {
-		t.Errorf("the backend received %d requests", n)
-	}
+	})
 }
 
 // The largest TouchAll request and its response each fit in one message.
 func TestLargestTouchAllFitsInMessage(t *testing.T) {
-	n := &touchNode{outcomes: make([]transport.TouchOutcome, transport.MaxTouches)}
-	for i := range n.outcomes {
-		n.outcomes[i].ExpiresAt = cannedTime.Add(time.Duration(i))
-	}
-	leader, follower := serveBackend(t, "n1", n, nil, nil), serve(t, "n2", newPeers(t))
-	follower.follow("n1", leader.addr)
-	resp, err := follower.client.TouchAll(testContext(t), manyHolds(transport.MaxTouches, 8))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := transport.OutcomesFromWire(resp); !reflect.DeepEqual(got, n.outcomes) {
-		t.Error("the outcomes differ from the backend's")
-	}
+	testutil.Slow(t)
+	testutil.SkipRace(t)
+	virtual(t, func(t *testing.T) {
+		n := &touchNode{outcomes: make([]transport.TouchOutcome, transport.MaxTouches)}
+		for i := range n.outcomes {
+			n.outcomes[i].ExpiresAt = cannedTime.Add(time.Duration(i))
+		}
+		leader, follower := serveBackend(t, "n1", n, nil, nil), serve(t, "n2", newPeers(t))
+		follower.follow("n1", leader.addr)
+		resp, err := follower.client.TouchAll(testContext(t), manyHolds(transport.MaxTouches, 8))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := transport.OutcomesFromWire(resp); !reflect.DeepEqual(got, n.outcomes) {
+			t.Error("the outcomes differ from the backend's")
+		}
+	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/internal/network/clientport"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -30,11 +31,7 @@ type rawClient struct {
 
 func dialRaw(t *testing.T, addr string) *rawClient {
 	t.Helper()
-	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
+	conn := dial(t, addr)
 	o := &rawClient{t: t, method: semav1.Sema_Get_FullMethodName, conn: conn, frames: http2.NewFramer(conn, conn)}
 	o.encode = hpack.NewEncoder(&o.headers)
 	_, _ = conn.Write([]byte(http2.ClientPreface))
@@ -60,7 +57,7 @@ func (o *rawClient) open(n int, token access.Token) error {
 		_ = o.frames.WriteHeaders(http2.HeadersFrameParam{StreamID: o.last - 1, BlockFragment: o.headers.Bytes(), EndHeaders: true})
 	}
 	_ = o.frames.WritePing(false, [8]byte{1})
-	_ = o.conn.SetReadDeadline(time.Now().Add(patience))
+	_ = o.conn.SetReadDeadline(time.Now().Add(testutil.Timeout))
 	for {
 		frame, err := o.frames.ReadFrame()
 		if err != nil {
@@ -76,26 +73,29 @@ func (o *rawClient) open(n int, token access.Token) error {
 // unauthenticated connections that have many calls. Health checks and authenticated clients are not
 // affected.
 func TestUnauthenticatedCallsAreLimited(t *testing.T) {
-	g := serveSecured(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
-	first := dialRaw(t, g.addr)
-	if err := first.open(clientport.MaxAnonymousCalls, ""); err != nil {
-		t.Fatalf("at the limit: %v", err)
-	}
-	second := dialRaw(t, g.addr)
-	if err := second.open(clientport.FewAnonymousCalls, unknownToken); err != nil {
-		t.Errorf("a few calls on a second connection: %v", err)
-	}
-	if _, err := healthv1.NewHealthClient(g.connect("", nil)).Check(testContext(t), &healthv1.HealthCheckRequest{}); err != nil {
-		t.Errorf("health check: %v", err)
-	}
-	if err := dialRaw(t, g.addr).open(2*clientport.MaxAnonymousCalls, shipping); err != nil {
-		t.Errorf("authenticated client: %v", err)
-	}
-	if err := second.open(1, unknownToken); err == nil {
-		t.Error("the second connection stayed open beyond FewAnonymousCalls")
-	}
-	if err := first.open(1, ""); err == nil {
-		t.Error("the first connection stayed open beyond MaxAnonymousCalls")
-	}
-	await(t, "the calls of closed connections no longer count", func() bool { return dialRaw(t, g.addr).open(2*clientport.FewAnonymousCalls, "") == nil })
+	testutil.Slow(t)
+	virtual(t, func(t *testing.T) {
+		g := serveSecured(t, false, func(c *transport.ServerConfig) { c.MaxConns = 1000 })
+		first := dialRaw(t, g.addr)
+		if err := first.open(clientport.MaxAnonymousCalls, ""); err != nil {
+			t.Fatalf("at the limit: %v", err)
+		}
+		second := dialRaw(t, g.addr)
+		if err := second.open(clientport.FewAnonymousCalls, unknownToken); err != nil {
+			t.Errorf("a few calls on a second connection: %v", err)
+		}
+		if _, err := healthv1.NewHealthClient(g.connect("", nil)).Check(testContext(t), &healthv1.HealthCheckRequest{}); err != nil {
+			t.Errorf("health check: %v", err)
+		}
+		if err := dialRaw(t, g.addr).open(2*testutil.Scale(clientport.FewAnonymousCalls, clientport.MaxAnonymousCalls), shipping); err != nil {
+			t.Errorf("authenticated client: %v", err)
+		}
+		if err := second.open(1, unknownToken); err == nil {
+			t.Error("the second connection stayed open beyond FewAnonymousCalls")
+		}
+		if err := first.open(1, ""); err == nil {
+			t.Error("the first connection stayed open beyond MaxAnonymousCalls")
+		}
+		testutil.Until(t, "the calls of closed connections no longer count", func() bool { return dialRaw(t, g.addr).open(2*clientport.FewAnonymousCalls, "") == nil })
+	})
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -25,11 +26,10 @@ import (
 // dialUnauthenticated opens an HTTP/2 connection to the client port, without a certificate or token.
 func dialUnauthenticated(t *testing.T, g *securedNode) (net.Conn, *http2.Framer) {
 	t.Helper()
-	conn, err := tls.Dial("tcp", g.addr, &tls.Config{RootCAs: g.ca.pool(), NextProtos: []string{"h2"}, ServerName: "127.0.0.1"})
+	conn, err := dialTLS(t, g.addr, &tls.Config{RootCAs: g.ca.Pool(), NextProtos: []string{"h2"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { conn.Close() })
 	f := http2.NewFramer(conn, conn)
 	if _, err := io.WriteString(conn, http2.ClientPreface); err != nil {
 		t.Fatal(err)
@@ -43,51 +43,55 @@ func dialUnauthenticated(t *testing.T, g *securedNode) (net.Conn, *http2.Framer)
 // An unauthenticated client starts hundreds of 1 MiB messages and completes none. gRPC alone would
 // buffer them all before the client is authenticated.
 func TestIncompleteUnauthenticatedMessagesAreLimited(t *testing.T) {
-	log := new(logged)
-	g := serveSecured(t, true, func(c *transport.ServerConfig) {
-		c.MaxConns, c.Logger = 100, hclog.New(&hclog.LoggerOptions{Output: log})
+	testutil.Slow(t)
+	virtual(t, func(t *testing.T) {
+		log := new(testutil.Buffer)
+		g := serveSecured(t, true, func(c *transport.ServerConfig) {
+			c.MaxConns, c.Logger = 100, hclog.New(&hclog.LoggerOptions{Output: log})
+		})
+		conn, f := dialUnauthenticated(t, g)
+		gone := make(chan struct{})
+		go func() {
+			defer close(gone)
+			_, _ = io.Copy(io.Discard, conn)
+		}()
+		heap := func() uint64 {
+			var m runtime.MemStats
+			runtime.GC()
+			runtime.ReadMemStats(&m)
+			return m.HeapInuse
+		}
+		before := heap()
+		var headers bytes.Buffer
+		encode := hpack.NewEncoder(&headers)
+		for id := uint32(1); id < 1024; id += 2 {
+			headers.Reset()
+			for _, h := range [][2]string{{":method", "POST"}, {":scheme", "https"}, {":path", semav1.Sema_Get_FullMethodName}, {":authority", "node"},
+				{"content-type", "application/grpc"}, {"te", "trailers"}} {
+				_ = encode.WriteField(hpack.HeaderField{Name: h[0], Value: h[1]}) // writes to memory
+			}
+			err := f.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: headers.Bytes(), EndHeaders: true})
+			data := make([]byte, 16<<10)
+			binary.BigEndian.PutUint32(data[1:], 1<<20)
+			for n := 0; n < 64 && err == nil; n++ {
+				err = f.WriteData(id, false, data)
+				data = make([]byte, 16<<10)
+			}
+			if err != nil {
+				break // the server closed the connection
+			}
+		}
+		<-gone
+		if after := heap(); after > before+32<<20 {
+			t.Errorf("the heap has grown from %d to %d MiB", before>>20, after>>20)
+		}
+		testutil.Until(t, "the reason is logged", func() bool { return strings.Contains(log.String(), "too many incomplete messages") })
 	})
-	conn, f := dialUnauthenticated(t, g)
-	gone := make(chan struct{})
-	go func() {
-		defer close(gone)
-		_, _ = io.Copy(io.Discard, conn)
-	}()
-	heap := func() uint64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return m.HeapInuse
-	}
-	before := heap()
-	var headers bytes.Buffer
-	encode := hpack.NewEncoder(&headers)
-	for id := uint32(1); id < 1024; id += 2 {
-		headers.Reset()
-		for _, h := range [][2]string{{":method", "POST"}, {":scheme", "https"}, {":path", semav1.Sema_Get_FullMethodName}, {":authority", "node"},
-			{"content-type", "application/grpc"}, {"te", "trailers"}} {
-			_ = encode.WriteField(hpack.HeaderField{Name: h[0], Value: h[1]}) // writes to memory
-		}
-		err := f.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: headers.Bytes(), EndHeaders: true})
-		data := make([]byte, 16<<10)
-		binary.BigEndian.PutUint32(data[1:], 1<<20)
-		for n := 0; n < 64 && err == nil; n++ {
-			err = f.WriteData(id, false, data)
-			data = make([]byte, 16<<10)
-		}
-		if err != nil {
-			break // the server closed the connection
-		}
-	}
-	<-gone
-	if after := heap(); after > before+32<<20 {
-		t.Errorf("the heap has grown from %d to %d MiB", before>>20, after>>20)
-	}
-	await(t, "the reason is logged", func() bool { return strings.Contains(log.String(), "too many incomplete messages") })
 }
 
 // Silent and unauthenticated connections do not keep authenticated clients from connecting.
 func TestUnauthenticatedConnectionsDoNotBlockClients(t *testing.T) {
+	testutil.Slow(t)
 	for name, connect := range map[string]func(*testing.T, *securedNode){
 		"silent": func(t *testing.T, g *securedNode) { dialSilently(t, g.addr) },
 		"unauthenticated": func(t *testing.T, g *securedNode) {
@@ -100,7 +104,7 @@ func TestUnauthenticatedConnectionsDoNotBlockClients(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
 			g := serveSecured(t, true, func(c *transport.ServerConfig) { c.MaxConns = 10 })
 			mine := g.client(shipping)
 			get := func(c semav1.SemaClient) error {
@@ -125,19 +129,15 @@ func TestUnauthenticatedConnectionsDoNotBlockClients(t *testing.T) {
 
 // A connection that has not completed its handshake does not delay Stop beyond its context.
 func TestStopDoesNotWaitForHandshakes(t *testing.T) {
-	g := serveSecured(t, true, func(c *transport.ServerConfig) { c.MaxConns = 10 })
-	dialSilently(t, g.addr)
-	if err := expectNotFound(func() error {
-		_, err := g.client(shipping).Get(testContext(t), &semav1.GetRequest{Name: "shipping/a"})
-		return err
-	}()); err != nil { // the silent connection has now been accepted too
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	start := time.Now()
-	g.server.Stop(ctx)
-	if took := time.Since(start); took > 9*time.Second {
-		t.Errorf("it took %v", took)
-	}
+	virtual(t, func(t *testing.T) {
+		g := serveSecured(t, true, func(c *transport.ServerConfig) { c.MaxConns = 10 })
+		dialSilently(t, g.addr)
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		start := time.Now()
+		g.server.Stop(ctx)
+		if took := time.Since(start); took > time.Second {
+			t.Errorf("Stop took %v, want at most 1s", took)
+		}
+	})
 }

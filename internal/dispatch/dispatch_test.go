@@ -40,11 +40,12 @@ func (discard) Completed()        {}
 func authenticated(tb testing.TB) *Caller {
 	token, file := access.NewToken(), filepath.Join(tb.TempDir(), "access.yaml")
 	rules := `{identities: [{name: jobs, tokens: ["` + token.Hash().String() + `"], limits: {clients: 2}}],
-		rules: [{who: [jobs], names: [""], rights: [acquire]}]}`
+		rules: [{who: [jobs], names: [""], rights: [acquire]}]}
+`
 	if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
 		tb.Fatal(err)
 	}
-	control, err := access.Open(access.Config{File: file, Every: time.Hour})
+	control, err := access.Open(access.Config{File: file, Every: time.Hour, Settle: time.Millisecond})
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 	"github.com/semanode/sema/transport/tlsfiles"
 )
@@ -176,6 +177,7 @@ func (f *secretVersion) link(t *testing.T, at string) {
 
 // The log warns before and after a certificate expires. The test reloads the files once an hour.
 func TestExpiryIsLogged(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ca := pkitest.New(t)

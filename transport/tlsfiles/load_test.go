@@ -5,12 +5,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
 // A file that is truncated within a certificate is not used. The test truncates a chain and a
-// bundle at each byte.
+// bundle at many
+// lengths.
 func TestTruncatedFilesAreRejected(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	ca, other := pkitest.New(t), pkitest.New(t)
 	pair := ca.Issue(nil)
@@ -21,6 +25,9 @@ func TestTruncatedFilesAreRejected(t *testing.T) {
 		for n := 1; n <= len(whole); n++ {
 			if n >= end-1 && n <= end {
 				continue // truncation between two certificates cannot be detected
+			}
+			if nearBoundary := n < 40 || max(n-end, end-n) < 40 || n > len(whole)-40; !nearBoundary && n%testutil.Scale(16, 1) != 0 {
+				continue
 			}
 			c := contents{cert: chain, key: pair.Key, ca: bundle}
 			if name == cfg.Cert {
