@@ -386,13 +386,13 @@ func TestWaitEndsWhenPermissionIsRevoked(t *testing.T) {
 		}
 		c := g.client(shipping)
 		m := &semav1.WaitRequest{Name: "shipping/1", Owner: "o", Timeout: durationpb.New(time.Minute), Attempt: &semav1.Attempt{Client: bytes.Repeat([]byte{7}, 16), Seq: 1}}
-		placed := make(chan struct{}, 2)
+		queued := make(chan struct{}, 2)
 		ended := make(chan error, 1)
 		go func() {
-			_, err := transport.ReceiveWait(c, testContext(t), m, func(*semav1.WaitResponse) error { placed <- struct{}{}; return nil })
+			_, err := transport.ReceiveWait(c, testContext(t), m, func(*semav1.WaitResponse) error { queued <- struct{}{}; return nil })
 			ended <- err
 		}()
-		testutil.Receive(t, "a place in line", placed)
+		testutil.Receive(t, "a queue position", queued)
 		k := openTestExchange(t, testContext(t), c)
 		k.send(&semav1.Call{Id: 1, Request: &semav1.Call_Wait{Wait: &semav1.WaitRequest{Name: "shipping/1", Owner: "o", Timeout: m.Timeout,
 			Attempt: &semav1.Attempt{Client: bytes.Repeat([]byte{8}, 16), Seq: 1}}}})

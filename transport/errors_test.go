@@ -91,10 +91,10 @@ func TestJoinedValidationErrorsRoundTrip(t *testing.T) {
 	err := errors.Join(sema.Validate("a\nb", "", 0), fmt.Errorf("and: %w", sema.ValidateName("")))
 	got := sendError(t, err)
 	var texts []string
-	for _, fault := range got.(interface{ Unwrap() []error }).Unwrap() {
+	for _, violation := range got.(interface{ Unwrap() []error }).Unwrap() {
 		var invalid *sema.InvalidError
-		if !errors.As(fault, &invalid) {
-			t.Fatalf("%v is not an InvalidError", fault)
+		if !errors.As(violation, &invalid) {
+			t.Fatalf("%v is not an InvalidError", violation)
 		}
 		texts = append(texts, fmt.Sprintf("%s=%q", invalid.Field, invalid.Value))
 	}

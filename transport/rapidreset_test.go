@@ -225,24 +225,24 @@ func resetAll(dir string, until io.Reader, out io.Writer) error {
 		_, _ = io.Copy(io.Discard, until)
 		stop()
 	}()
-	var all, underWay sync.WaitGroup
-	underWay.Add(attackers)
+	var all, running sync.WaitGroup
+	running.Add(attackers)
 	for range attackers {
-		begun := sync.OnceFunc(underWay.Done)
+		started := sync.OnceFunc(running.Done)
 		all.Go(func() {
-			defer begun() // ctx may end before the first resets
-			resetRapidly(ctx, string(texts[1]), config, begun)
+			defer started() // ctx may end before the first resets
+			resetRapidly(ctx, string(texts[1]), config, started)
 		})
 	}
-	underWay.Wait()
+	running.Wait()
 	_, err = fmt.Fprintln(out, "started")
 	all.Wait()
 	return err
 }
 
 // resetRapidly resets calls until ctx is done, and reconnects whenever it is disconnected. It calls
-// begun after it has reset many calls on one connection.
-func resetRapidly(ctx context.Context, addr string, config *tls.Config, begun func()) {
+// started after it has reset many calls on one connection.
+func resetRapidly(ctx context.Context, addr string, config *tls.Config, started func()) {
 	for ctx.Err() == nil {
 		conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", addr)
 		if err != nil {
@@ -254,7 +254,7 @@ func resetRapidly(ctx context.Context, addr string, config *tls.Config, begun fu
 			defer close(done)
 			_, _ = io.Copy(io.Discard, conn)
 		}()
-		resetOn(conn, 1<<30, begun)
+		resetOn(conn, 1<<30, started)
 		stop()
 		conn.Close()
 		<-done
@@ -263,7 +263,7 @@ func resetRapidly(ctx context.Context, addr string, config *tls.Config, begun fu
 
 // resetOn opens and resets calls, until the limit or an error. To be as fast as possible, it encodes
 // the frames once and then changes only the stream ID.
-func resetOn(conn net.Conn, calls uint32, begun func()) {
+func resetOn(conn net.Conn, calls uint32, started func()) {
 	var headers, call bytes.Buffer
 	encode, framer := hpack.NewEncoder(&headers), http2.NewFramer(&call, nil)
 	write := func() {
@@ -296,7 +296,7 @@ func resetOn(conn net.Conn, calls uint32, begun func()) {
 			return
 		}
 		if id > 2000 {
-			begun()
+			started()
 		}
 	}
 }

@@ -75,10 +75,10 @@ func TestSaveAbortsOnlyForStalledClient(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		}}
-		begun := time.Now()
+		started := time.Now()
 		err := transport.SaveOver(b, &semav1.SaveRequest{}, stalled)
-		if status.Code(err) != codes.DeadlineExceeded || !strings.Contains(err.Error(), "backup aborted") || time.Since(begun) != transport.SaveStallTimeout {
-			t.Errorf("a client that does not read, after %v: %v", time.Since(begun), err)
+		if status.Code(err) != codes.DeadlineExceeded || !strings.Contains(err.Error(), "backup aborted") || time.Since(started) != transport.SaveStallTimeout {
+			t.Errorf("a client that does not read, after %v: %v", time.Since(started), err)
 		}
 		gone() // gRPC cancels the context when the handler has returned
 		if err := <-b.ended; !errors.Is(err, context.Canceled) {

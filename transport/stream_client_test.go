@@ -445,9 +445,9 @@ func TestStreamReportsPositionsOnCallersGoroutine(t *testing.T) {
 		s := newStream(t, node.conn)
 		c := newAcquire("a")
 		c.Method, c.Positions, c.Attempt = transport.MethodWait, true, sema.Attempt{Client: sema.ClientID(id16(9)), Seq: 1, LowestOpen: 1}
-		var places []int
+		var positions []int
 		sent := s.Do(testContext(t), c, 0, func(p sema.Place) {
-			places = append(places, p.Position)
+			positions = append(positions, p.Position)
 			if p.Holder.Name != "a" {
 				t.Errorf("the holder is %+v", p.Holder)
 			}
@@ -463,8 +463,8 @@ func TestStreamReportsPositionsOnCallersGoroutine(t *testing.T) {
 				release()
 			}
 		})
-		if !sent || c.Err != nil || c.Info.Status != sema.Acquired || c.Info.Name != "a" || fmt.Sprint(places) != "[4 1]" {
-			t.Errorf("sent %v, %+v, positions %v; want [4 1]", sent, c.Answer, places)
+		if !sent || c.Err != nil || c.Info.Status != sema.Acquired || c.Info.Name != "a" || fmt.Sprint(positions) != "[4 1]" {
+			t.Errorf("sent %v, %+v, positions %v; want [4 1]", sent, c.Answer, positions)
 		}
 	})
 }
@@ -546,7 +546,7 @@ func TestStreamLosesNoCallWhenANodeStops(t *testing.T) {
 	testutil.Slow(t)
 	node := serve(t, "n1", nil)
 	s := newStream(t, node.conn)
-	answered, stopping := new(atomic.Int64), make(chan struct{})
+	completed, stopping := new(atomic.Int64), make(chan struct{})
 	var wg sync.WaitGroup
 	for i := range 20 {
 		wg.Go(func() {
@@ -559,7 +559,7 @@ func TestStreamLosesNoCallWhenANodeStops(t *testing.T) {
 				if c.Err != nil {
 					return
 				}
-				if answered.Add(1) == 500 {
+				if completed.Add(1) == 500 {
 					close(stopping)
 				}
 			}

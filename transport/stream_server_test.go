@@ -403,13 +403,13 @@ func TestExchangeRejectsInvalidCallsIndividually(t *testing.T) {
 // quickNode grants calls immediately and counts them.
 type quickNode struct {
 	fakenode.Node
-	begun atomic.Int64
-	full  chan struct{} // closed when limit calls have started
-	limit int64
+	started atomic.Int64
+	full    chan struct{} // closed when limit calls have started
+	limit   int64
 }
 
 func (q *quickNode) Start(call *transport.Started) bool {
-	if q.begun.Add(1) == q.limit {
+	if q.started.Add(1) == q.limit {
 		close(q.full)
 	}
 	grant(call)
@@ -459,7 +459,7 @@ func TestExchangeStopsReadingWhileResponsesAreUnread(t *testing.T) {
 		synctest.Wait()
 		// A call stops counting as open once gRPC has accepted its response. gRPC accepts as many as fit in
 		// its windows, plus one message.
-		if n := q.begun.Load() - 200; n > 6*open {
+		if n := q.started.Load() - 200; n > 6*open {
 			t.Errorf("%d of %d calls were started although no response was read", n, all)
 		}
 		read := map[uint64]bool{}
@@ -511,13 +511,13 @@ func TestExchangeLimitsListedWaiters(t *testing.T) {
 		const all = 4 * transport.MaxTickets / transport.MaxPageSize
 		m := serve(t, "n1", nil)
 		var open, most atomic.Int64
-		answer := make(chan struct{})
+		respond := make(chan struct{})
 		m.Intercept(func(context.Context, any, func() error) error {
 			n := open.Add(1)
 			defer open.Add(-1)
 			for before := most.Load(); n > before && !most.CompareAndSwap(before, n); before = most.Load() {
 			}
-			<-answer
+			<-respond
 			return sema.ErrNotFound
 		})
 		k := openTestExchange(t, testContext(t), m.client)
@@ -528,7 +528,7 @@ func TestExchangeLimitsListedWaiters(t *testing.T) {
 		k.send(req.GetCalls()...)
 		for range all {
 			synctest.Wait()
-			answer <- struct{}{}
+			respond <- struct{}{}
 			m, err := k.stream.Recv()
 			if err != nil || len(m.GetAnswers()) != 1 {
 				t.Fatalf("got %v, %v; want one response", m, err)

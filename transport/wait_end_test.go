@@ -224,14 +224,14 @@ func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 	testutil.Slow(t)
 	const fit = 100
 	for _, tc := range []struct {
-		what   string
-		places int
-		grace  time.Duration
+		what      string
+		positions int
+		grace     time.Duration
 	}{{"a few positions", fit, testutil.Timeout}, {"endless positions", math.MaxInt, 500 * time.Millisecond}} {
 		runVirtual(t, tc.what, func(t *testing.T) {
 			reported := make(chan struct{})
 			k := &positionNode{ends: make(chan error, 1), report: func(ctx context.Context, report func(sema.Place)) {
-				for i := 0; i < tc.places && ctx.Err() == nil; i++ {
+				for i := 0; i < tc.positions && ctx.Err() == nil; i++ {
 					report(sema.Place{Position: 1, Holder: sema.Info{Owner: "the holder of the lock 'a'"}})
 					if i == fit-1 {
 						close(reported)
@@ -250,7 +250,7 @@ func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 			}
 			grace := withTimeout(t, tc.grace)
 			node.server.Stop(grace)
-			if tc.places == fit && grace.Err() != nil {
+			if tc.positions == fit && grace.Err() != nil {
 				t.Error("Stop took its whole grace period")
 			}
 			<-k.ends // Stop has waited for this

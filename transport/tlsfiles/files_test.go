@@ -196,7 +196,7 @@ func TestExpiryIsLogged(t *testing.T) {
 		for _, tc := range []struct {
 			from, to int // hours after the start
 			lines    int
-			says     string
+			want     string
 		}{
 			{0, 47, 0, ""},
 			{47, 64, 1, "[WARN]"}, // the last third of its validity
@@ -208,8 +208,8 @@ func TestExpiryIsLogged(t *testing.T) {
 				reload()
 			}
 			logged := dir.takeLog()
-			if n := strings.Count(logged, "\n"); n != tc.lines || !strings.Contains(logged, tc.says) {
-				t.Errorf("from hour %d to %d: want %d lines with %q, got %d: %s", tc.from, tc.to, tc.lines, tc.says, n, logged)
+			if n := strings.Count(logged, "\n"); n != tc.lines || !strings.Contains(logged, tc.want) {
+				t.Errorf("from hour %d to %d: want %d lines with %q, got %d: %s", tc.from, tc.to, tc.lines, tc.want, n, logged)
 			}
 		}
 		dir.put(ca.Issue(func(r *pki.Request) { r.From, r.To = time.Now(), time.Now().Add(2400*time.Hour) }), nil)
