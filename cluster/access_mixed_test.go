@@ -3,133 +3,103 @@ package cluster_test
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
 // accessFile writes an access file in which one identity, called name, may read everything. It returns the path.
 func accessFile(t *testing.T, name string) string {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "access.yaml")
-	text := "identities:\n  - {name: " + name + ", certificate: {cn: [" + name + "]}}\nrules:\n  - {who: [" + name + "], names: [\"\"], rights: [read]}\n"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return file
-}
-
-// restartWith stops a node and starts it with other settings.
-func (h *harness) restartWith(id string, change func(*cluster.Config)) {
-	h.t.Helper()
-	cfg := h.cfgs[id]
-	change(&cfg)
-	h.cfgs[id] = cfg
-	h.close(id)
-	h.start(id)
+	return writeAccessFile(t, "identities:\n  - {name: "+name+", certificate: {cn: ["+name+"]}}\n"+
+		"rules:\n  - {who: ["+name+"], names: [\"\"], rights: [read]}\n")
 }
 
 // Access control can be introduced one node after the other, without a pause. As long as some nodes lack it, every
 // node says so in its log, its metrics and its status.
 func TestAccessControlIsIntroducedNodeByNode(t *testing.T) {
-	t.Parallel()
-	s := startWithMetrics(t, 3, nil)
-	h, file := s.harness, accessFile(t, "a")
-	unchecked := func(want float64) {
-		t.Helper()
-		for id := range h.nodes {
-			eventually(t, fmt.Sprintf("%s counts %v nodes without access control", id, want), func() error {
-				if got := s.families(id)["sema_access_unchecked_nodes"].GetMetric()[0].GetGauge().GetValue(); got != want {
-					return fmt.Errorf("it counts %v", got)
-				}
-				return nil
-			})
-		}
-	}
-	unchecked(0)
-	if strings.Contains(h.logs.String(), "access control can be bypassed") {
-		t.Error("where no node checks who calls, that is said to be wrong")
-	}
-	for i, id := range []string{"n1", "n2", "n3"} {
-		h.restartWith(id, func(c *cluster.Config) { c.AccessFile = file })
-		unchecked(float64(2 - i))
-		acquire(t, h.leader(), id, "me", time.Hour)
-		if i == 0 {
+	simulate(t, func(t *testing.T) {
+		s := startWithMetrics(t, 3, nil)
+		h, file := s.harness, accessFile(t, "a")
+		unchecked := func(want float64) {
+			t.Helper()
 			for id := range h.nodes {
-				awaitLog(t, h, id+`: access control can be bypassed: a node lacks a setting that others have, so its clients have full access: node="n2, n3" lacks=--access-file others=n1`)
+				testutil.Eventually(t, fmt.Sprintf("%s counts %v nodes without access control", id, want), func() error {
+					if got := s.families(id)["sema_access_unchecked_nodes"].GetMetric()[0].GetGauge().GetValue(); got != want {
+						return fmt.Errorf("it counts %v", got)
+					}
+					return nil
+				})
 			}
-			st, err := h.leader().Backend().Status(soon(t), transport.StatusRequest{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, n := range st.Nodes {
-				if open := n.Access == transport.AccessOpen; open != (n.ID != "n1") || n.Access == "" {
-					t.Errorf("%s has the access %q", n.ID, n.Access)
+		}
+		unchecked(0)
+		if strings.Contains(h.logs.String(), "access control can be bypassed") {
+			t.Error("where no node checks who calls, that is said to be wrong")
+		}
+		for i, id := range []string{"n1", "n2", "n3"} {
+			h.restartWith(id, func(c *cluster.Config) { c.AccessFile = file })
+			unchecked(float64(2 - i))
+			acquire(t, h.leader(), id, "me", time.Hour)
+			if i == 0 {
+				for id := range h.nodes {
+					h.awaitLog(id + `: access control can be bypassed: a node lacks a setting that others have, so its clients have full access: node="n2, n3" lacks=--access-file others=n1`)
+				}
+				st, err := h.leader().Backend().Status(testContext(t), transport.StatusRequest{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, n := range st.Nodes {
+					if open := n.Access == transport.AccessOpen; open != (n.ID != "n1") || n.Access == "" {
+						t.Errorf("%s has the access %q", n.ID, n.Access)
+					}
 				}
 			}
 		}
-	}
-	awaitLog(t, h, "access control is no longer bypassed")
+		h.awaitLog("access control is no longer bypassed")
+	})
 }
 
 // If the access file says that access control is required, a new node without it is turned away, and told what to do.
 // All others may join: a node without a port for clients, one that is a member already, and any node if the file does
 // not require it.
 func TestANewNodeDoesNotBypassAccessControl(t *testing.T) {
-	t.Parallel()
-	file := accessFile(t, "a")
-	h := startHarness(t, 1, func(c *cluster.Config) { c.AccessFile = file })
-	join := func(id string, change func(*cluster.Config)) {
-		t.Helper()
-		h.prepareJoin(id)
-		cfg := h.cfgs[id]
-		change(&cfg)
-		h.cfgs[id] = cfg
-		h.start(id)
-	}
-	join("n2", func(*cluster.Config) {})
-	h.awaitVoters("n1", "n2")
-	awaitLog(t, h, `node=n2 lacks=--access-file others=n1`)
-	for _, id := range []string{"n1", "n2"} {
-		h.restartWith(id, func(c *cluster.Config) { c.AccessFile = requiredFile(t, file) })
-	}
-	h.leader()
-	join("n3", func(*cluster.Config) {})
-	eventually(t, "the new node ends", func() error {
-		select {
-		case <-h.nodes["n3"].Done():
-			return nil
-		default:
-			return errors.New("it runs")
+	simulate(t, func(t *testing.T) {
+		file := accessFile(t, "a")
+		h := startHarness(t, 1, func(c *cluster.Config) { c.AccessFile = file })
+		join := func(id string, change func(*cluster.Config)) {
+			t.Helper()
+			h.prepareJoin(id)
+			h.configure(id, change)
+			h.start(id)
 		}
+		join("n2", func(*cluster.Config) {})
+		h.awaitVoters("n1", "n2")
+		h.awaitLog(`node=n2 lacks=--access-file others=n1`)
+		for _, id := range []string{"n1", "n2"} {
+			h.restartWith(id, func(c *cluster.Config) { c.AccessFile = requiredFile(t, file) })
+		}
+		h.leader()
+		join("n3", func(*cluster.Config) {})
+		testutil.Receive(t, "n3 to shut down", h.nodes["n3"].Done())
+		if err := h.nodes["n3"].Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "--access-file") {
+			t.Errorf("it ended with %v", err)
+		}
+		h.awaitLog("rejected a new node without --access-file")
+		h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = file }) // with the directory from the first attempt
+		h.awaitVoters("n1", "n2", "n3")
+		h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = "" }) // it is a member by now, so it may
+		join("n4", func(c *cluster.Config) { c.GRPCAddr = "" })
+		h.awaitVoters("n1", "n2", "n3", "n4")
 	})
-	if err := h.nodes["n3"].Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "--access-file") {
-		t.Errorf("it ended with %v", err)
-	}
-	awaitLog(t, h, "rejected a new node without --access-file")
-	h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = file }) // with the directory from the first attempt
-	h.awaitVoters("n1", "n2", "n3")
-	h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = "" }) // it is a member by now, so it may
-	join("n4", func(c *cluster.Config) { c.GRPCAddr = "" })
-	h.awaitVoters("n1", "n2", "n3", "n4")
 }
 
 // requiredFile returns a copy of an access file that also says that access control is required.
 func requiredFile(t *testing.T, file string) string {
 	t.Helper()
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	required := filepath.Join(t.TempDir(), "access.yaml")
-	if err := os.WriteFile(required, append(text, "required: true\n"...), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return required
+	return writeAccessFile(t, string(read(t, file))+"required: true\n")
 }

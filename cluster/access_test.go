@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +14,7 @@ import (
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -25,8 +24,7 @@ var worker, reader, flooder = access.NewToken(), access.NewToken(), access.NewTo
 // startGuarded starts n nodes with an access file that has three identities with limits.
 func startGuarded(t testing.TB, n int, tune func(*cluster.Config)) *harness {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "access.yaml")
-	if err := os.WriteFile(file, []byte(`
+	file := writeAccessFile(t, `
 identities:
   - {name: worker, tokens: ["`+worker.Hash().String()+`"], limits: {holds: 5}}
   - {name: reader, tokens: ["`+reader.Hash().String()+`"]}
@@ -34,231 +32,197 @@ identities:
 rules:
   - {who: [worker, reader, flooder], names: ["a/", "c/"], rights: [read, acquire]}
   - {who: [worker], names: [""], rights: [acquire]}
-`), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	h := startHarness(t, n, func(c *cluster.Config) {
+`)
+	return startHarness(t, n, func(c *cluster.Config) {
 		c.AccessFile = file
 		if tune != nil {
 			tune(c)
 		}
 	})
-	eventually(t, "limits count, as all members know them", func() error {
-		if !strings.Contains(h.logs.String(), "feature level raised") {
-			return errors.New("they do not")
-		}
-		return nil
-	})
-	return h
-}
-
-// clientAs returns a client of all nodes that uses this token. "" stands for no token.
-func (h *harness) clientAs(token access.Token) *client.Client {
-	h.t.Helper()
-	var endpoints []string
-	for _, n := range h.nodes {
-		endpoints = append(endpoints, n.GRPCAddr())
-	}
-	c, err := client.New(client.Config{Endpoints: endpoints, Token: string(token)})
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	h.t.Cleanup(func() { _ = c.Close() })
-	return c
-}
-
-func soon(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	t.Cleanup(cancel)
-	return ctx
 }
 
 // TestLimitsOutliveLeadersAndSnapshots: how much an identity holds is part of the replicated state. So another leader
 // knows it, and so does a cluster that was stopped and started.
 func TestLimitsOutliveLeadersAndSnapshots(t *testing.T) {
-	t.Parallel()
-	h := startGuarded(t, 3, func(c *cluster.Config) { c.SnapshotThreshold, c.SnapshotInterval = 8, 50*time.Millisecond })
-	c := h.clientAs(worker)
-	for i := range 5 {
-		acquire(t, c, fmt.Sprint("a/", i), "me", 10*time.Minute)
-	}
-	full := func(step string, c *client.Client) {
-		t.Helper()
-		var limit *sema.LimitError
-		if _, err := c.Acquire(soon(t), "a/more", "me", time.Minute); !errors.As(err, &limit) || limit.Most != 5 {
-			t.Fatalf("%s: %v, want the limit of 5", step, err)
+	simulate(t, func(t *testing.T) {
+		h := startGuarded(t, 3, func(c *cluster.Config) { c.SnapshotThreshold, c.SnapshotInterval = 8, 50*time.Millisecond })
+		c := h.clientAs(worker)
+		for i := range 5 {
+			acquire(t, c, fmt.Sprint("a/", i), "me", 10*time.Minute)
 		}
-		if _, err := c.AcquireWait(soon(t), "a/0", "me", time.Minute, nil); !errors.Is(err, sema.ErrLimit) {
-			t.Fatalf("%s, to wait: %v", step, err)
-		}
-	}
-	full("at first", c)
-	h.kill(h.leader().ID())
-	h.leader()
-	full("with another leader", c)
-	if err := c.Release(soon(t), "a/0"); err != nil {
-		t.Fatal(err)
-	}
-	acquire(t, c, "a/0", "me", 10*time.Minute)
-	full("one released and one acquired", c)
-	acquire(t, h.clientAs(reader), "a/other", "somebody", time.Minute) // the limit is that of one identity only
-
-	embedded := h.leader().Client() // unlike the node itself, it retries if a slow disk causes an election
-	defer embedded.Close()
-	for i := range 20 { // enough for a snapshot
-		acquire(t, embedded, fmt.Sprint("embedded/", i), "no account", time.Minute)
-	}
-	var ids []string
-	for id, n := range h.nodes {
-		eventually(t, id+" has a snapshot", func() error {
-			if n.LastSnapshot() == "" || n.LastSnapshot() == "0" {
-				return errors.New("none")
+		full := func(step string, c *client.Client) {
+			t.Helper()
+			var limit *sema.LimitError
+			if _, err := c.Acquire(testContext(t), "a/more", "me", time.Minute); !errors.As(err, &limit) || limit.Most != 5 {
+				t.Fatalf("%s: %v, want the limit of 5", step, err)
 			}
-			return nil
-		})
-		ids = append(ids, id)
-	}
-	for _, id := range ids {
-		h.kill(id)
-	}
-	for _, id := range ids {
-		h.start(id)
-	}
-	h.leader()
-	full("after a restart of all", h.clientAs(worker))
+			if _, err := c.AcquireWait(testContext(t), "a/0", "me", time.Minute, nil); !errors.Is(err, sema.ErrLimit) {
+				t.Fatalf("%s, to wait: %v", step, err)
+			}
+		}
+		full("at first", c)
+		h.kill(h.leader().ID())
+		h.leader()
+		full("with another leader", c)
+		if err := c.Release(testContext(t), "a/0"); err != nil {
+			t.Fatal(err)
+		}
+		acquire(t, c, "a/0", "me", 10*time.Minute)
+		full("one released and one acquired", c)
+		acquire(t, h.clientAs(reader), "a/other", "somebody", time.Minute) // the limit is that of one identity only
+
+		for i := range 20 { // enough for a snapshot
+			acquire(t, h.leader(), fmt.Sprint("embedded/", i), "no account", time.Minute)
+		}
+		var ids []string
+		for id, n := range h.nodes {
+			testutil.Until(t, id+" has a snapshot", func() bool { return n.LastSnapshot() != "0" })
+			ids = append(ids, id)
+		}
+		for _, id := range ids {
+			h.kill(id)
+		}
+		for _, id := range ids {
+			h.start(id)
+		}
+		h.leader()
+		full("after a restart of all", h.clientAs(worker))
+	})
 }
 
 // TestListShowsWhatMayBeRead lists names page by page. Names that the client may not read do not make a page shorter,
 // so they cannot be noticed.
 func TestListShowsWhatMayBeRead(t *testing.T) {
-	t.Parallel()
-	h := startGuarded(t, 1, nil)
-	var want []string
-	for i := range 30 {
-		for _, prefix := range []string{"a/", "b/", "c/", "d"} {
-			name := fmt.Sprintf("%s%02d", prefix, i)
-			acquire(t, h.leader(), name, "o", time.Minute)
-			if prefix == "a/" || prefix == "c/" {
-				want = append(want, name)
+	simulate(t, func(t *testing.T) {
+		h := startGuarded(t, 1, nil)
+		var want []string
+		for i := range 30 {
+			for _, prefix := range []string{"a/", "b/", "c/", "d"} {
+				name := fmt.Sprintf("%s%02d", prefix, i)
+				acquire(t, h.leader(), name, "o", time.Minute)
+				if prefix == "a/" || prefix == "c/" {
+					want = append(want, name)
+				}
 			}
 		}
-	}
-	slices.Sort(want)
-	c := h.clientAs(reader)
-	for _, size := range []int{1, 7, 30, 60, 100} {
-		var got []string
-		req := transport.ListRequest{Limit: size}
-		for {
-			page, err := c.List(soon(t), req)
-			if err != nil {
-				t.Fatal(err)
+		slices.Sort(want)
+		c := h.clientAs(reader)
+		for _, size := range []int{1, 7, 30, 60, 100} {
+			var got []string
+			req := transport.ListRequest{Limit: size}
+			for {
+				page, err := c.List(testContext(t), req)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, info := range page.Infos {
+					got = append(got, info.Name)
+				}
+				if page.Next == "" {
+					break
+				}
+				if len(page.Infos) != size {
+					t.Errorf("a page of %d, want %d", len(page.Infos), size)
+				}
+				req.After = page.Next
 			}
-			for _, info := range page.Infos {
-				got = append(got, info.Name)
+			if !slices.Equal(got, want) {
+				t.Errorf("in pages of %d: %q, want %q", size, got, want)
 			}
-			if page.Next == "" {
-				break
-			}
-			if len(page.Infos) != size {
-				t.Errorf("a page of %d, want %d", len(page.Infos), size)
-			}
-			req.After = page.Next
 		}
-		if !slices.Equal(got, want) {
-			t.Errorf("in pages of %d: %q, want %q", size, got, want)
+		if _, err := c.List(testContext(t), transport.ListRequest{Prefix: "b/"}); !errors.Is(err, sema.ErrDenied) {
+			t.Errorf("what may not be read: %v", err)
 		}
-	}
-	if _, err := c.List(soon(t), transport.ListRequest{Prefix: "b/"}); !errors.Is(err, sema.ErrDenied) {
-		t.Errorf("what may not be read: %v", err)
-	}
-	if _, err := c.ForceRelease(soon(t), "a/01", 1); !errors.Is(err, sema.ErrDenied) {
-		t.Errorf("without the right to force: %v", err)
-	}
-	if _, err := h.clientAs("").Get(soon(t), "a/01"); !errors.Is(err, sema.ErrUnauthenticated) {
-		t.Errorf("without a token: %v", err)
-	}
-	if err := errors.Join(h.leader().Release(soon(t), "b/01")); err != nil { // access control does not apply to the program that embeds the node
-		t.Error(err)
-	}
+		if _, err := c.ForceRelease(testContext(t), "a/01", 1); !errors.Is(err, sema.ErrDenied) {
+			t.Errorf("without the right to force: %v", err)
+		}
+		if _, err := h.clientAs("").Get(testContext(t), "a/01"); !errors.Is(err, sema.ErrUnauthenticated) {
+			t.Errorf("without a token: %v", err)
+		}
+		if err := errors.Join(h.leader().Release(testContext(t), "b/01")); err != nil { // access control does not apply to the program that embeds the node
+			t.Error(err)
+		}
+	})
 }
 
 // TestFloodLeavesOthersAlone sends far more requests as one identity than its limit allows, and measures how long
 // another identity's calls take.
-func TestFloodLeavesOthersAlone(t *testing.T) { // not parallel, because it measures times
-	h := startGuarded(t, 3, nil)
-	mine := h.clientAs(reader)
-	measure := func() (p50, p99 time.Duration) {
-		var all []time.Duration
-		for i := range 200 {
-			began := time.Now()
-			name := fmt.Sprint("a/mine", i)
-			acquire(t, mine, name, "me", time.Minute)
-			if err := mine.Release(soon(t), name); err != nil {
-				t.Fatal(err)
-			}
-			all = append(all, time.Since(began))
-		}
-		slices.Sort(all)
-		return all[len(all)/2], all[len(all)*99/100]
-	}
-	quiet50, quiet99 := measure()
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	taken, refused := 0, 0
-	began := time.Now()
-	for i := range 64 {
-		c := h.clientAs(flooder)
-		wg.Go(func() {
-			for n := 0; ctx.Err() == nil; n++ {
-				_, err := c.Acquire(ctx, fmt.Sprintf("c/flood%d/%d", i, n), "flood", time.Minute)
-				mu.Lock()
-				if errors.Is(err, sema.ErrLimit) {
-					refused++
-				} else {
-					taken++
+func TestFloodLeavesOthersAlone(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		h := startGuarded(t, 3, nil)
+		mine := h.clientAs(reader)
+		measure := func() (p50, p99 time.Duration) {
+			var all []time.Duration
+			for i := range testutil.Scale(100, 200) {
+				began := time.Now()
+				name := fmt.Sprint("a/mine", i)
+				acquire(t, mine, name, "me", time.Minute)
+				if err := mine.Release(testContext(t), name); err != nil {
+					t.Fatal(err)
 				}
-				mu.Unlock()
+				all = append(all, time.Since(began))
 			}
-		})
-	}
-	p50, p99 := measure()
-	cancel()
-	wg.Wait()
-	took := time.Since(began).Seconds()
-	rate := float64(taken) / took
-	t.Logf("a cycle took %v (p99 %v), and beside %d calls that were taken (%.0f a second) and %d that were refused %v (p99 %v)",
-		quiet50, quiet99, taken, rate, refused, p50, p99)
-	if refused == 0 {
-		t.Error("nothing of the flood was refused")
-	}
-	if most := int(2*500*took) + 500; refused > most {
-		t.Errorf("%d calls were refused, want %d at the most: refusals are paced, too", refused, most)
-	}
-	if most := 3*int(500*took+100) + 64; taken > most { // each node counts for itself, and the last 64 calls were cancelled
-		t.Errorf("%d calls were taken, want %d at the most", taken, most)
-	}
-	if most := max(20*quiet50, time.Second); p50 > most { // not the p99, in which other processes show
-		t.Errorf("somebody else's cycle took %v instead of %v, want %v at the most", p50, quiet50, most)
-	}
+			slices.Sort(all)
+			return all[len(all)/2], all[len(all)*99/100]
+		}
+		quiet50, quiet99 := measure()
+		ctx, cancel := context.WithCancel(context.Background())
+		var wg sync.WaitGroup
+		var mu sync.Mutex
+		taken, refused := 0, 0
+		began := time.Now()
+		flooders := testutil.Scale(16, 64)
+		for i := range flooders {
+			c := h.clientAs(flooder)
+			wg.Go(func() {
+				for n := 0; ctx.Err() == nil; n++ {
+					_, err := c.Acquire(ctx, fmt.Sprintf("c/flood%d/%d", i, n), "flood", time.Minute)
+					mu.Lock()
+					if errors.Is(err, sema.ErrLimit) {
+						refused++
+					} else {
+						taken++
+					}
+					mu.Unlock()
+				}
+			})
+		}
+		p50, p99 := measure()
+		cancel()
+		wg.Wait()
+		took := time.Since(began).Seconds()
+		rate := float64(taken) / took
+		t.Logf("a cycle took %v (p99 %v), and beside %d calls that were taken (%.0f a second) and %d that were refused %v (p99 %v)",
+			quiet50, quiet99, taken, rate, refused, p50, p99)
+		if refused == 0 {
+			t.Error("nothing of the flood was refused")
+		}
+		if most := int(2*500*took) + 500; refused > most {
+			t.Errorf("%d calls were refused, want %d at the most: refusals are paced, too", refused, most)
+		}
+		if most := 3*int(500*took+100) + flooders; taken > most { // each node counts for itself, and the last 64 calls were cancelled
+			t.Errorf("%d calls were taken, want %d at the most", taken, most)
+		}
+		if most := 3 * quiet99; p99 > most {
+			t.Errorf("p99 of another identity during the flood: got %v, want at most %v", p99, most)
+		}
+	})
 }
 
 // TestBadAccessFile: a node does not start with a faulty access file. The error names the file and the mistake.
 func TestBadAccessFile(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t, 1, func(c *cluster.Config) { c.AccessFile = filepath.Join(filepath.Dir(c.DataDir), "access.yaml") })
-	cfg := h.cfgs["n1"]
-	if err := os.WriteFile(cfg.AccessFile, []byte("rulez: []\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	node, err := cluster.Open(context.Background(), cfg)
-	if err == nil {
-		_ = node.Close()
-		t.Fatal("it was opened")
-	}
-	if !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), `did you mean "rules"?`) || !strings.Contains(err.Error(), cfg.AccessFile) {
-		t.Errorf("refused with %v", err)
-	}
+	simulate(t, func(t *testing.T) {
+		h := newHarness(t, 1, func(c *cluster.Config) { c.AccessFile = writeAccessFile(t, "rulez: []\n") })
+		cfg := h.cfgs["n1"]
+		node, err := cluster.Open(context.Background(), cfg)
+		if err == nil {
+			_ = node.Close()
+			t.Fatal("it was opened")
+		}
+		if !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), `did you mean "rules"?`) || !strings.Contains(err.Error(), cfg.AccessFile) {
+			t.Errorf("refused with %v", err)
+		}
+	})
 }
 
 // TestOverdueHoldsEndAtLimit: if overdue holds are in the way of an acquire, they are ended. At an identity's own
@@ -266,39 +230,29 @@ func TestBadAccessFile(t *testing.T) {
 func TestOverdueHoldsEndAtLimit(t *testing.T) {
 	t.Parallel()
 	for limit, crashed := range map[string]access.Token{"cluster: {holds: 3}": reader, "cluster: {names: 3}": reader, "limits: {holds: 3}": worker} {
-		t.Run(limit, func(t *testing.T) {
-			t.Parallel()
-			file := filepath.Join(t.TempDir(), "access.yaml")
-			if err := os.WriteFile(file, []byte(limit+`
+		runSimulated(t, limit, func(t *testing.T) {
+			file := writeAccessFile(t, limit+`
 identities:
   - {name: worker, tokens: ["`+worker.Hash().String()+`"]}
   - {name: reader, tokens: ["`+reader.Hash().String()+`"]}
 rules:
   - {who: ["*"], names: [""], rights: [read, acquire]}
-`), 0o600); err != nil {
-				t.Fatal(err)
-			}
+`)
 			h := startHarness(t, 3, func(c *cluster.Config) { c.AccessFile = file })
-			eventually(t, "limits count", func() error {
-				if !strings.Contains(h.logs.String(), "feature level raised") {
-					return errors.New("they do not")
-				}
-				return nil
-			})
-			ctx, c := soon(t), h.clientAs(worker)
+			ctx, c := testContext(t), h.clientAs(worker)
 			other := h.clientAs(crashed)
 			crash := func(name string) {
-				eventually(t, "there is room for "+name, func() error { _, err := other.Acquire(ctx, name, "crashed", sema.MinTimeout); return err })
+				testutil.Eventually(t, "there is room for "+name, func() error { _, err := other.Acquire(ctx, name, "crashed", sema.MinTimeout); return err })
 			}
 			acquire(t, c, "kept", "me", time.Hour)
 			crash("crashed/1")
 			crash("crashed/2")
-			eventually(t, "there is room for the next", func() error { _, err := c.Acquire(ctx, "next", "me", time.Hour); return err })
+			testutil.Eventually(t, "there is room for the next", func() error { _, err := c.Acquire(ctx, "next", "me", time.Hour); return err })
 			if got, err := c.Get(ctx, "crashed/1"); !errors.Is(err, sema.ErrNotFound) {
 				t.Errorf("what crashed is still there: %+v, %v", got, err)
 			}
 			crash("crashed/3")
-			eventually(t, "there is room for who waits", func() error { _, err := c.AcquireWait(ctx, "last", "me", time.Hour, nil); return err })
+			testutil.Eventually(t, "there is room for who waits", func() error { _, err := c.AcquireWait(ctx, "last", "me", time.Hour, nil); return err })
 			if _, err := c.Acquire(ctx, "more", "me", time.Hour); !errors.Is(err, sema.ErrLimit) {
 				t.Errorf("beside holds that stand: %v", err)
 			}

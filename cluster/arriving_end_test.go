@@ -10,6 +10,7 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // hangingSnapshots is a disk on which the creation of a snapshot hangs until resume is closed.
@@ -27,46 +28,40 @@ func (d hangingSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 
 // A node can be ended in time while it receives a snapshot and its disk does not answer.
 func TestKillWhileSnapshotHangs(t *testing.T) {
-	t.Parallel()
-	hangs, may := make(chan struct{}), make(chan struct{})
-	h := startHarness(t, 3, func(c *cluster.Config) {
-		c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 50*time.Millisecond, 20, 10
-	})
-	var ill string
-	for id, n := range h.nodes {
-		if n != h.leader() {
-			ill = id
-		}
-	}
-	h.close(ill)
-	h.writeEntries(300)
-	eventually(t, "the log that the node lacks is gone, whoever leads", func() error {
-		for id, n := range h.nodes {
-			if n.FirstIndex() < 100 {
-				return errors.New("it is there at " + id)
+	simulate(t, func(t *testing.T) {
+		hangs, may := make(chan struct{}), make(chan struct{})
+		h := startHarness(t, 3, func(c *cluster.Config) {
+			c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 50*time.Millisecond, 20, 10
+		})
+		ill := h.follower().ID()
+		h.close(ill)
+		h.writeEntries(300)
+		testutil.Eventually(t, "the log that the node lacks is gone, whoever leads", func() error {
+			for id, n := range h.nodes {
+				if n.FirstIndex() < 100 {
+					return errors.New("it is there at " + id)
+				}
 			}
+			return nil
+		})
+		h.configure(ill, func(cfg *cluster.Config) {
+			cfg.SnapshotThreshold = 1 << 40
+			wrapDisk(cfg, func(d host.Disk) host.Disk { return hangingSnapshots{d, sync.OnceFunc(func() { close(hangs) }), may} })
+		})
+		n := h.start(ill)
+		delete(h.nodes, ill)
+		testutil.Receive(t, "the snapshot to arrive", hangs)
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			n.Kill()
+		}()
+		select {
+		case <-ended:
+		case <-time.After(20 * time.Second):
+			t.Error("it does not end")
 		}
-		return nil
+		close(may)
+		<-ended
 	})
-	cfg := h.cfgs[ill]
-	cfg.SnapshotThreshold = 1 << 40
-	cfg.Host.WrapDisk = func(d host.Disk) host.Disk {
-		return hangingSnapshots{d, sync.OnceFunc(func() { close(hangs) }), may}
-	}
-	h.cfgs[ill] = cfg
-	n := h.start(ill)
-	delete(h.nodes, ill)
-	<-hangs
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		n.Kill()
-	}()
-	select {
-	case <-ended:
-	case <-time.After(20 * time.Second):
-		t.Error("it does not end")
-	}
-	close(may)
-	<-ended
 }

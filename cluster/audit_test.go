@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -15,46 +13,44 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
-	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // TestMembersAreAudited: the audit log has one line for each change of the membership, no matter who asked for it,
 // and even if the normal log is off.
 func TestMembersAreAudited(t *testing.T) {
-	t.Parallel()
-	admin := access.NewToken()
-	file := filepath.Join(t.TempDir(), "access.yaml")
-	if err := os.WriteFile(file, []byte("identities: [{name: admin, tokens: [\""+admin.Hash().String()+"\"]}]\nrules: [{who: [admin], rights: [admin]}]\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for name, file := range map[string]string{"without an access file": "", "with one": file} {
-		audit := new(lockedBuffer)
-		h := startHarness(t, 1, func(c *cluster.Config) {
-			c.AccessFile, c.ElectionTimeout = file, time.Second
-			c.Logger, c.AuditLogger = hclog.NewNullLogger(), hclog.New(&hclog.LoggerOptions{Output: audit})
-		})
-		h.prepareJoin("n2")
-		h.start("n2")
-		h.awaitVoters("n1", "n2")
-		if file == "" {
-			h.remove("n2")
-		} else if err := h.clientAt(h.nodes["n1"], admin, false).RemoveNode(soon(t), "n2", false); err != nil {
-			t.Fatal(err)
-		}
-		for _, line := range []string{"member joined: member=n2 raft-addr=" + h.cfgs["n2"].RaftAddr, "member has a vote: member=n2", "member removed: "} {
-			eventually(t, name+", in the audit log: "+line, func() error {
-				if n := strings.Count(audit.String(), line); n != 1 {
-					return fmt.Errorf("%d lines, want 1, in %s", n, audit.String())
-				}
-				return nil
+	simulate(t, func(t *testing.T) {
+		admin := access.NewToken()
+		file := writeAccessFile(t, "identities: [{name: admin, tokens: [\""+admin.Hash().String()+"\"]}]\nrules: [{who: [admin], rights: [admin]}]\n")
+		for name, file := range map[string]string{"without an access file": "", "with one": file} {
+			audit := new(testutil.Buffer)
+			h := startHarness(t, 1, func(c *cluster.Config) {
+				c.AccessFile = file
+				c.Logger, c.AuditLogger = hclog.NewNullLogger(), hclog.New(&hclog.LoggerOptions{Output: audit})
 			})
+			h.prepareJoin("n2")
+			h.start("n2")
+			h.awaitVoters("n1", "n2")
+			if file == "" {
+				h.remove("n2")
+			} else if err := h.clientAt(h.nodes["n1"], admin, false).RemoveNode(testContext(t), "n2", false); err != nil {
+				t.Fatal(err)
+			}
+			for _, line := range []string{"member joined: member=n2 raft-addr=" + h.cfgs["n2"].RaftAddr, "member has a vote: member=n2", "member removed: "} {
+				testutil.Eventually(t, name+", in the audit log: "+line, func() error {
+					if n := strings.Count(audit.String(), line); n != 1 {
+						return fmt.Errorf("%d lines, want 1, in %s", n, audit.String())
+					}
+					return nil
+				})
+			}
+			if file != "" && !strings.Contains(audit.String(), "member removed: identity=admin from=127.0.0.1:") {
+				t.Errorf("it does not say who: %s", audit.String())
+			}
 		}
-		if file != "" && !strings.Contains(audit.String(), "member removed: identity=admin from=127.0.0.1:") {
-			t.Errorf("it does not say who: %s", audit.String())
-		}
-	}
+	})
 }
 
 // reachedFromElsewhere is the system's network, for a node that takes its connections for those of other machines.
@@ -81,20 +77,14 @@ func (connElsewhere) LocalAddr() net.Addr {
 // TestInsecureDoesNotAcceptTokens: permission to listen without TLS does not imply permission to accept tokens that
 // others could have read on the way.
 func TestInsecureDoesNotAcceptTokens(t *testing.T) {
-	t.Parallel()
-	for _, tokens := range []bool{false, true} {
-		h := startGuarded(t, 1, func(c *cluster.Config) {
-			c.Host.Network, c.Insecure, c.InsecureTokens = reachedFromElsewhere{host.System().Network}, true, tokens
-		})
-		c, err := client.New(client.Config{Endpoints: []string{h.leader().GRPCAddr()}, Token: string(worker)})
-		if err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		for _, tokens := range []bool{false, true} {
+			h := startGuarded(t, 1, func(c *cluster.Config) {
+				c.Host.Network, c.Insecure, c.InsecureTokens = reachedFromElsewhere{c.Host.Network}, true, tokens
+			})
+			if _, err := h.clientAs(worker).Acquire(testContext(t), "a/1", "o", time.Minute); tokens != (err == nil) || !tokens && !errors.Is(err, sema.ErrUnauthenticated) {
+				t.Errorf("with insecure tokens %v: %v", tokens, err)
+			}
 		}
-		if _, err := c.Acquire(soon(t), "a/1", "o", time.Minute); tokens != (err == nil) || !tokens && !errors.Is(err, sema.ErrUnauthenticated) {
-			t.Errorf("with insecure tokens %v: %v", tokens, err)
-		}
-		if err := c.Close(); err != nil {
-			t.Error(err)
-		}
-	}
+	})
 }

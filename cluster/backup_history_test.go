@@ -5,18 +5,20 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // history records the calls of clients with their answers.
 type history struct {
 	mu    sync.Mutex
-	start time.Time
+	clock atomic.Int64 // orders events; timestamps could be equal in virtual time
 	ops   []*op
 }
 
@@ -25,14 +27,16 @@ type op struct {
 	release        bool
 	name           string
 	token          uint64 // 0: an acquire without an answer
-	begin, end     time.Duration
+	begin, end     int64
 	known, refused bool // whether there was an answer, and whether that was a refusal
 }
+
+func (h *history) now() int64 { return h.clock.Add(1) }
 
 func (h *history) begin(name string, release bool, token uint64) *op {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	o := &op{name: name, release: release, token: token, begin: time.Since(h.start)}
+	o := &op{name: name, release: release, token: token, begin: h.now()}
 	h.ops = append(h.ops, o)
 	return o
 }
@@ -40,7 +44,7 @@ func (h *history) begin(name string, release bool, token uint64) *op {
 func (h *history) end(o *op, token uint64, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if o.end = time.Since(h.start); err == nil {
+	if o.end = h.now(); err == nil {
 		o.known, o.token = true, token
 	}
 }
@@ -76,7 +80,7 @@ func (h *history) acquireAndRelease(ctx context.Context, svc sema.Waiter, worker
 // findFaults checks that the state in a backup existed at some moment of the history: if it has the effect of a call,
 // it must have the effects of all calls that ended before that one began. Tokens are granted in ascending order, so
 // the last token says which acquires the state has. It has a release if it has the acquire, and no longer the hold.
-func (h *history) findFaults(m *fsm.Machine, saveBegins, saveEnds time.Duration) (faults []string, acquires, releases int) {
+func (h *history) findFaults(m *fsm.Machine, saveBegins, saveEnds int64) (faults []string, acquires, releases int) {
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Sprintf(format, args...)) }
 	last := m.Facts().LastToken
 	in := func(o *op) bool {
@@ -87,7 +91,7 @@ func (h *history) findFaults(m *fsm.Machine, saveBegins, saveEnds time.Duration)
 		return !o.release || !view.Held || view.Token != o.token
 	}
 	granted, released := map[uint64]string{}, map[uint64]bool{}
-	latest := time.Duration(-1) // when the latest call began whose effect is in the state
+	latest := int64(-1) // when the latest call began whose effect is in the state
 	for _, o := range h.ops {
 		if o.refused || !o.known {
 			released[o.token] = released[o.token] || o.release
@@ -132,7 +136,7 @@ func (h *history) findFaults(m *fsm.Machine, saveBegins, saveEnds time.Duration)
 // awaitCalls waits until clients have made n calls.
 func (h *history) awaitCalls(t testing.TB, n int) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("clients have made %d calls", n), func() error {
+	testutil.Eventually(t, fmt.Sprintf("clients have made %d calls", n), func() error {
 		if got := h.count(); got < n {
 			return fmt.Errorf("%d calls", got)
 		}

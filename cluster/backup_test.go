@@ -15,28 +15,13 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
-// client returns a client that reaches all running nodes over the network.
-func (h *harness) client() *client.Client {
-	h.t.Helper()
-	var endpoints []string
-	for _, n := range h.nodes {
-		endpoints = append(endpoints, n.GRPCAddr())
-	}
-	c, err := client.New(client.Config{Endpoints: endpoints})
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	h.t.Cleanup(func() { c.Close() })
-	return c
-}
-
 func saved(t testing.TB, c *client.Client) []byte {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := testContext(t)
 	var file bytes.Buffer
 	if err := c.Save(ctx, transport.SaveRequest{}, &file); err != nil {
 		t.Fatal(err)
@@ -58,57 +43,58 @@ func readInto(t testing.TB, file []byte) (*fsm.Machine, backup.Summary) {
 // A backup that is taken under load has the state of one moment between its beginning and its end. It does not matter
 // which node is asked, whether the leader changes, or how slowly the backup is read.
 func TestBackupUnderLoad(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	hist := &history{start: time.Now()}
-	ctx, stop := context.WithCancel(t.Context())
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	defer stop()
-	load := h.client()
-	hist.fill(t, load, 2000)
-	filled := hist.count()
-	for i := range 16 {
-		workers.Go(func() { hist.acquireAndRelease(ctx, load.Fork().(sema.Waiter), i) })
-	}
-	type taken struct {
-		file         []byte
-		begins, ends time.Duration
-	}
-	var all []taken
-	for round := range 4 {
-		hist.awaitCalls(t, filled+300*(round+1))
-		b := taken{begins: time.Since(hist.start)}
-		switch round {
-		case 0: // a follower is asked, which passes the call on
-			b.file = saved(t, h.follower().Client())
-		case 1: // the leader changes while the backup is taken
-			handedOver := make(chan struct{})
-			leader := h.leader()
-			go func() { defer close(handedOver); leader.HandOver() }()
-			b.file = saved(t, h.client())
-			<-handedOver
-		case 2: // many calls are made between two pieces, and then another node leads
-			b.file = hist.slowlySaved(t, h.leader())
-		default:
-			b.file = saved(t, h.client())
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		hist := new(history)
+		ctx, stop := context.WithCancel(t.Context())
+		var workers sync.WaitGroup
+		defer workers.Wait()
+		defer stop()
+		load := h.client()
+		hist.fill(t, load, 2000)
+		filled := hist.count()
+		for i := range 16 {
+			workers.Go(func() { hist.acquireAndRelease(ctx, load.Fork().(sema.Waiter), i) })
 		}
-		b.ends = time.Since(hist.start)
-		all = append(all, b)
-	}
-	stop()
-	workers.Wait()
-	for i, b := range all {
-		m, s := readInto(t, b.file)
-		faults, acquires, releases := hist.findFaults(m, b.begins, b.ends)
-		t.Logf("backup %d: %d bytes, index %d, %d holds; of %d calls %d acquires and %d releases are in it", i, s.Size, s.Header.Facts.Index, s.Header.Facts.Holds, len(hist.ops), acquires, releases)
-		if acquires == 0 || releases == 0 {
-			t.Errorf("backup %d: nothing is in it", i)
+		type taken struct {
+			file         []byte
+			begins, ends int64
 		}
-		for _, f := range faults[:min(len(faults), 5)] {
-			t.Errorf("backup %d: %s", i, f)
+		var all []taken
+		for round := range 4 {
+			hist.awaitCalls(t, filled+300*(round+1))
+			b := taken{begins: hist.now()}
+			switch round {
+			case 0: // a follower is asked, which passes the call on
+				b.file = saved(t, localClient(t, h.follower()))
+			case 1: // the leader changes while the backup is taken
+				handedOver := make(chan struct{})
+				leader := h.leader()
+				go func() { defer close(handedOver); leader.HandOver() }()
+				b.file = saved(t, h.client())
+				<-handedOver
+			case 2: // many calls are made between two pieces, and then another node leads
+				b.file = hist.slowlySaved(t, h.leader())
+			default:
+				b.file = saved(t, h.client())
+			}
+			b.ends = hist.now()
+			all = append(all, b)
 		}
-	}
+		stop()
+		workers.Wait()
+		for i, b := range all {
+			m, s := readInto(t, b.file)
+			faults, acquires, releases := hist.findFaults(m, b.begins, b.ends)
+			t.Logf("backup %d: %d bytes, index %d, %d holds; of %d calls %d acquires and %d releases are in it", i, s.Size, s.Header.Facts.Index, s.Header.Facts.Holds, len(hist.ops), acquires, releases)
+			if acquires == 0 || releases == 0 {
+				t.Errorf("backup %d: nothing is in it", i)
+			}
+			for _, f := range faults[:min(len(faults), 5)] {
+				t.Errorf("backup %d: %s", i, f)
+			}
+		}
+	})
 }
 
 // slowlySaved takes a backup from a leader. Before it reads each piece, it waits until clients have made more calls.
@@ -133,65 +119,66 @@ func (h *history) slowlySaved(t testing.TB, leader *cluster.Node) []byte {
 // A leader without a majority refuses to take a backup, because it cannot know what another leader has acknowledged.
 // If asked for its own state as it is, it returns that.
 func TestBackupNeedsAMajority(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	leader := h.leader()
-	acquire(t, leader, "job", "alice", time.Hour)
-	for id := range h.nodes {
-		if id != leader.ID() {
-			h.kill(id)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		leader := h.leader()
+		acquire(t, leader, "job", "alice", time.Hour)
+		for id := range h.nodes {
+			if id != leader.ID() {
+				h.kill(id)
+			}
 		}
-	}
-	c := leader.Client()
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-	defer cancel()
-	var file bytes.Buffer
-	if err := c.Save(ctx, transport.SaveRequest{}, &file); err == nil || file.Len() > 0 {
-		t.Fatalf("a backup of %d bytes, %v", file.Len(), err)
-	}
-	if err := c.Save(t.Context(), transport.SaveRequest{Stale: true}, &file); err != nil {
-		t.Fatal(err)
-	}
-	m, s := readInto(t, file.Bytes())
-	if !m.Look("job").Held || s.Header.Source != backup.Stale || len(s.Header.Members) != 3 {
-		t.Errorf("the leader's own state: %+v", s.Header)
-	}
+		c := localClient(t, leader)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		var file bytes.Buffer
+		if err := c.Save(ctx, transport.SaveRequest{}, &file); err == nil || file.Len() > 0 {
+			t.Fatalf("a backup of %d bytes, %v", file.Len(), err)
+		}
+		if err := c.Save(t.Context(), transport.SaveRequest{Stale: true}, &file); err != nil {
+			t.Fatal(err)
+		}
+		m, s := readInto(t, file.Bytes())
+		if !m.Look("job").Held || s.Header.Source != backup.Stale || len(s.Header.Members) != 3 {
+			t.Errorf("the leader's own state: %+v", s.Header)
+		}
+	})
 }
 
 // A node takes one backup at a time, and refuses the next one with the reason. If writing a backup fails, it ends,
 // and another one can be taken.
 func TestOneBackupAtATime(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 1, nil)
-	node := h.leader()
-	saver := node.Backend().(transport.Saver)
-	begun, goOn := make(chan struct{}), make(chan struct{})
-	full := errors.New("no space left on device")
-	var once sync.Once
-	ended := make(chan error, 1)
-	go func() {
-		ended <- saver.Save(context.Background(), transport.SaveRequest{}, writerFunc(func([]byte) (int, error) {
-			once.Do(func() { close(begun); <-goOn })
-			return 0, full
-		}))
-	}()
-	<-begun
-	c := h.client()
-	err := c.Save(t.Context(), transport.SaveRequest{}, io.Discard)
-	if !errors.Is(err, sema.ErrOverloaded) || !strings.Contains(err.Error(), "is in progress") {
-		t.Errorf("beside another one: %v", err)
-	}
-	acquire(t, node, "meanwhile", "alice", time.Second) // the cluster goes on serving
-	close(goOn)
-	if err := <-ended; !errors.Is(err, full) {
-		t.Errorf("of a reader whose disk is full: %v", err)
-	}
-	if err := c.Save(t.Context(), transport.SaveRequest{}, writerFunc(func([]byte) (int, error) { return 0, full })); !errors.Is(err, full) {
-		t.Errorf("over the network: %v", err)
-	}
-	eventually(t, "the next backup is taken", func() error {
-		return c.Save(t.Context(), transport.SaveRequest{}, io.Discard)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, nil)
+		node := h.leader()
+		saver := node.Backend().(transport.Saver)
+		begun, goOn := make(chan struct{}), make(chan struct{})
+		full := errors.New("no space left on device")
+		var once sync.Once
+		ended := make(chan error, 1)
+		go func() {
+			ended <- saver.Save(context.Background(), transport.SaveRequest{}, writerFunc(func([]byte) (int, error) {
+				once.Do(func() { close(begun); <-goOn })
+				return 0, full
+			}))
+		}()
+		<-begun
+		c := h.client()
+		err := c.Save(t.Context(), transport.SaveRequest{}, io.Discard)
+		if !errors.Is(err, sema.ErrOverloaded) || !strings.Contains(err.Error(), "is in progress") {
+			t.Errorf("beside another one: %v", err)
+		}
+		acquire(t, node, "meanwhile", "alice", time.Second) // the cluster goes on serving
+		close(goOn)
+		if err := <-ended; !errors.Is(err, full) {
+			t.Errorf("of a reader whose disk is full: %v", err)
+		}
+		if err := c.Save(t.Context(), transport.SaveRequest{}, writerFunc(func([]byte) (int, error) { return 0, full })); !errors.Is(err, full) {
+			t.Errorf("over the network: %v", err)
+		}
+		testutil.Eventually(t, "the next backup is taken", func() error {
+			return c.Save(t.Context(), transport.SaveRequest{}, io.Discard)
+		})
 	})
 }
 

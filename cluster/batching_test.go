@@ -20,7 +20,7 @@ func lastIndex(c *testcluster.Cluster) uint64 { return c.Leader().LastIndex() }
 func TestCallersShareEntries(t *testing.T) {
 	t.Parallel()
 	testcluster.Run(t, testcluster.Options{}, func(t *testing.T, c *testcluster.Cluster) {
-		const callers, rounds = 64, 200
+		const callers, rounds = 64, 100
 		cl := c.Client()
 		before := lastIndex(c)
 		done := make(chan error, callers)

@@ -16,300 +16,304 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // TestFourAtATime: with four permits, four hold beside each other, each with another slot, and the fifth
 // takes the place of the first who leaves.
 func TestFourAtATime(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	c := h.follower().Client()
-	defer c.Close()
-	four := client.LockOptions{Permits: 4}
-	var locks []*client.Lock
-	var slots []int
-	for range 4 {
-		l, err := c.Lock(t.Context(), "exports", four)
-		if err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		c := localClient(t, h.follower())
+		four := client.LockOptions{Permits: 4}
+		var locks []*client.Lock
+		var slots []int
+		for range 4 {
+			l, err := c.Lock(t.Context(), "exports", four)
+			if err != nil {
+				t.Fatal(err)
+			}
+			locks, slots = append(locks, l), append(slots, l.Slots()...)
 		}
-		locks, slots = append(locks, l), append(slots, l.Slots()...)
-	}
-	if slices.Sort(slots); !slices.Equal(slots, []int{0, 1, 2, 3}) {
-		t.Errorf("the slots are %v", slots)
-	}
-	if want := fmt.Sprintf("%d,%d,%d,%d", locks[3].Token(), locks[2].Token(), locks[1].Token(), locks[0].Token()); locks[3].Fence() != want {
-		t.Errorf("the fence is %s, want %s", locks[3].Fence(), want)
-	}
-	for _, opts := range []client.LockOptions{four, {}, {Shared: true, Weight: 2}} {
-		if _, err := c.TryLock(t.Context(), "exports", opts); !errors.Is(err, sema.ErrHeld) {
-			t.Errorf("%+v as the fifth: %v", opts, err)
+		if slices.Sort(slots); !slices.Equal(slots, []int{0, 1, 2, 3}) {
+			t.Errorf("the slots are %v", slots)
 		}
-	}
-	fifth := make(chan *client.Lock, 1)
-	go func() {
-		l, err := c.Lock(t.Context(), "exports", four)
-		if err != nil {
+		if want := fmt.Sprintf("%d,%d,%d,%d", locks[3].Token(), locks[2].Token(), locks[1].Token(), locks[0].Token()); locks[3].Fence() != want {
+			t.Errorf("the fence is %s, want %s", locks[3].Fence(), want)
+		}
+		for _, opts := range []client.LockOptions{four, {}, {Shared: true, Weight: 2}} {
+			if _, err := c.TryLock(t.Context(), "exports", opts); !errors.Is(err, sema.ErrHeld) {
+				t.Errorf("%+v as the fifth: %v", opts, err)
+			}
+		}
+		fifth := make(chan *client.Lock, 1)
+		go func() {
+			l, err := c.Lock(t.Context(), "exports", four)
+			if err != nil {
+				t.Error(err)
+			}
+			fifth <- l
+		}()
+		testutil.Eventually(t, "the fifth waits", func() error {
+			if info, err := c.Get(t.Context(), "exports"); err != nil || info.Waiting != 1 {
+				return fmt.Errorf("%+v, %v", info, err)
+			}
+			return nil
+		})
+		if err := locks[2].Unlock(t.Context()); err != nil {
 			t.Error(err)
 		}
-		fifth <- l
-	}()
-	eventually(t, "the fifth waits", func() error {
-		if info, err := c.Get(t.Context(), "exports"); err != nil || info.Waiting != 1 {
-			return fmt.Errorf("%+v, %v", info, err)
+		l := <-fifth
+		if l == nil || !slices.Equal(l.Slots(), locks[2].Slots()) {
+			t.Fatalf("the fifth has the slots %v, want %v", l.Slots(), locks[2].Slots())
 		}
-		return nil
 	})
-	if err := locks[2].Unlock(t.Context()); err != nil {
-		t.Error(err)
-	}
-	l := <-fifth
-	if l == nil || !slices.Equal(l.Slots(), locks[2].Slots()) {
-		t.Fatalf("the fifth has the slots %v, want %v", l.Slots(), locks[2].Slots())
-	}
 }
 
 // TestReadersAndAWriter: readers share, a writer is alone, and it does not starve. Readers that die are ended at their
 // deadline, all of them, when that lets the writer in.
 func TestReadersAndAWriter(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	c := h.leader().Client()
-	defer c.Close()
-	const dead = 3
-	for range dead { // nobody touches these
-		if info, err := c.WithTerms(sema.Terms{Shared: true}).Acquire(t.Context(), "doc", "dead reader", time.Second); err != nil || info.Status != sema.Acquired {
-			t.Fatalf("%+v, %v", info, err)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		c := localClient(t, h.leader())
+		const dead = 3
+		for range dead { // nobody touches these
+			if info, err := c.WithTerms(sema.Terms{Shared: true}).Acquire(t.Context(), "doc", "dead reader", time.Second); err != nil || info.Status != sema.Acquired {
+				t.Fatalf("%+v, %v", info, err)
+			}
 		}
-	}
-	reader, err := c.Lock(t.Context(), "doc", client.LockOptions{Shared: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var wg sync.WaitGroup
-	order := make(chan string, 2)
-	begin := func(who string, opts client.LockOptions) {
-		wg.Go(func() {
-			l, err := c.Lock(t.Context(), "doc", opts)
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			order <- who
-			if err := l.Unlock(t.Context()); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	waiting := func(n int) {
-		eventually(t, "they wait", func() error {
-			if info, err := c.Get(t.Context(), "doc"); err != nil || info.Waiting != n {
-				return fmt.Errorf("%+v, %v", info, err)
-			}
-			return nil
-		})
-	}
-	begin("writer", client.LockOptions{})
-	waiting(1)
-	begin("late reader", client.LockOptions{Shared: true})
-	waiting(2)
-	if info := reader.Info(); info.Sharing().Holders != 1+dead {
-		t.Errorf("dead readers were ended although that lets nobody in: %+v", info.Sharing())
-	}
-	if err := reader.Unlock(t.Context()); err != nil {
-		t.Error(err)
-	}
-	wg.Wait()
-	if first := <-order; first != "writer" {
-		t.Errorf("first came the %s", first)
-	}
+		reader, err := c.Lock(t.Context(), "doc", client.LockOptions{Shared: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var wg sync.WaitGroup
+		order := make(chan string, 2)
+		begin := func(who string, opts client.LockOptions) {
+			wg.Go(func() {
+				l, err := c.Lock(t.Context(), "doc", opts)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				order <- who
+				if err := l.Unlock(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		waiting := func(n int) {
+			testutil.Eventually(t, "they wait", func() error {
+				if info, err := c.Get(t.Context(), "doc"); err != nil || info.Waiting != n {
+					return fmt.Errorf("%+v, %v", info, err)
+				}
+				return nil
+			})
+		}
+		begin("writer", client.LockOptions{})
+		waiting(1)
+		begin("late reader", client.LockOptions{Shared: true})
+		waiting(2)
+		if info := reader.Info(); info.Sharing().Holders != 1+dead {
+			t.Errorf("dead readers were ended although that lets nobody in: %+v", info.Sharing())
+		}
+		if err := reader.Unlock(t.Context()); err != nil {
+			t.Error(err)
+		}
+		wg.Wait()
+		if first := <-order; first != "writer" {
+			t.Errorf("first came the %s", first)
+		}
+	})
 }
 
 // TestAtLeast: a hold that is released early lasts as long as was asked, and then is free at once. To release it again is
 // no error.
 func TestAtLeast(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	c := h.leader().Client()
-	defer c.Close()
-	const atLeast = 2 * time.Second
-	began := time.Now()
-	job := c.WithTerms(sema.Terms{AtLeast: atLeast})
-	acquire(t, job, "report", "job", time.Minute)
-	for range 2 {
-		if err := job.Release(t.Context(), "report"); err != nil {
-			t.Error(err)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		c := localClient(t, h.leader())
+		const atLeast = 2 * time.Second
+		began := time.Now()
+		job := c.WithTerms(sema.Terms{AtLeast: atLeast})
+		acquire(t, job, "report", "job", time.Minute)
+		for range 2 {
+			if err := job.Release(t.Context(), "report"); err != nil {
+				t.Error(err)
+			}
 		}
-	}
-	info, err := job.Get(t.Context(), "report")
-	if time.Since(began) < atLeast && (err != nil || !info.Sharing().Finished || info.Status != sema.OwnedBySomeoneElse) { // a busy machine may be late
-		t.Errorf("it is shown as %+v, %v", info, err)
-	}
-	next, err := c.Lock(t.Context(), "report", client.LockOptions{AtLeast: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if took := time.Since(began); took < atLeast {
-		t.Errorf("somebody else held it after %v", took)
-	}
-	if _, err := c.TryLock(t.Context(), "report", client.LockOptions{}); !errors.Is(err, sema.ErrHeld) {
-		t.Errorf("before the next one is unlocked: %v", err)
-	}
-	for range 2 {
-		if err := next.Unlock(t.Context()); err != nil {
-			t.Error(err)
+		info, err := job.Get(t.Context(), "report")
+		if err != nil || !info.Sharing().Finished || info.Status != sema.OwnedBySomeoneElse {
+			t.Errorf("it is shown as %+v, %v", info, err)
 		}
-	}
-	if _, err := c.TryLock(t.Context(), "report", client.LockOptions{}); !errors.Is(err, sema.ErrHeld) {
-		t.Errorf("while it lasts: %v", err)
-	}
+		next, err := c.Lock(t.Context(), "report", client.LockOptions{AtLeast: time.Minute})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); took < atLeast || took > atLeast+200*time.Millisecond {
+			t.Errorf("somebody else held it after %v", took)
+		}
+		if _, err := c.TryLock(t.Context(), "report", client.LockOptions{}); !errors.Is(err, sema.ErrHeld) {
+			t.Errorf("before the next one is unlocked: %v", err)
+		}
+		for range 2 {
+			if err := next.Unlock(t.Context()); err != nil {
+				t.Error(err)
+			}
+		}
+		if _, err := c.TryLock(t.Context(), "report", client.LockOptions{}); !errors.Is(err, sema.ErrHeld) {
+			t.Errorf("while it lasts: %v", err)
+		}
+	})
 }
 
 // TestManyReaders: more hold one name than an entry has room for. They are counted, ended by force, and make way for a
 // writer once they are overdue.
 func TestManyReaders(t *testing.T) {
-	t.Parallel()
-	const readers = 600
-	s := startWithMetrics(t, 1, nil)
-	c := s.client(false)
-	read := func(timeout time.Duration) {
-		t.Helper()
-		var wg sync.WaitGroup
-		for worker := range 50 {
-			wg.Go(func() {
-				for i := worker; i < readers; i += 50 {
-					if info, err := c.WithTerms(sema.Terms{Shared: true}).Acquire(soon(t), "doc", "reader", timeout); err != nil || info.Status != sema.Acquired {
-						t.Errorf("%+v, %v", info, err)
+	simulate(t, func(t *testing.T) {
+		const readers = 600
+		s := startWithMetrics(t, 1, nil)
+		c := s.client()
+		read := func(timeout time.Duration) {
+			t.Helper()
+			var wg sync.WaitGroup
+			for worker := range 50 {
+				wg.Go(func() {
+					for i := worker; i < readers; i += 50 {
+						if info, err := c.WithTerms(sema.Terms{Shared: true}).Acquire(testContext(t), "doc", "reader", timeout); err != nil || info.Status != sema.Acquired {
+							t.Errorf("%+v, %v", info, err)
+						}
 					}
+				})
+			}
+			wg.Wait()
+		}
+		holds := func(want, names float64) {
+			t.Helper()
+			if got, of := s.sum("sema_holds"), s.sum("sema_held_names"); got != want || of != names {
+				t.Errorf("%v holds on %v names, want %v on %v", got, of, want, names)
+			}
+		}
+		read(time.Hour)
+		holds(readers, 1)
+		found, err := c.CountHolds(testContext(t), "d")
+		if err != nil || found.Count != readers {
+			t.Fatalf("%+v, %v", found, err)
+		}
+		acquire(t, c, "documents", "somebody", time.Hour)
+		if ended, err := c.ForceReleaseAll(testContext(t), found, nil); err != nil || ended != (client.Ended{Holds: readers}) {
+			t.Errorf("%+v, %v", ended, err)
+		}
+		holds(1, 1)
+
+		// All who wait for a writer are told that they hold, also those whom a later entry lets in.
+		writer, err := c.Lock(testContext(t), "doc", client.LockOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var waiting sync.WaitGroup
+		for range readers {
+			waiting.Go(func() {
+				if _, err := c.Lock(testContext(t), "doc", client.LockOptions{Shared: true}); err != nil {
+					t.Error(err)
 				}
 			})
 		}
-		wg.Wait()
-	}
-	holds := func(want, names float64) {
-		t.Helper()
-		if got, of := s.sum("sema_holds"), s.sum("sema_held_names"); got != want || of != names {
-			t.Errorf("%v holds on %v names, want %v on %v", got, of, want, names)
-		}
-	}
-	read(time.Hour)
-	holds(readers, 1)
-	found, err := c.CountHolds(soon(t), "d")
-	if err != nil || found.Count != readers {
-		t.Fatalf("%+v, %v", found, err)
-	}
-	acquire(t, c, "documents", "somebody", time.Hour)
-	if ended, err := c.ForceReleaseAll(soon(t), found, nil); err != nil || ended != (client.Ended{Holds: readers}) {
-		t.Errorf("%+v, %v", ended, err)
-	}
-	holds(1, 1)
-
-	// All who wait for a writer are told that they hold, also those whom a later entry lets in.
-	writer, err := c.Lock(soon(t), "doc", client.LockOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var waiting sync.WaitGroup
-	for range readers {
-		waiting.Go(func() {
-			if _, err := c.Lock(soon(t), "doc", client.LockOptions{Shared: true}); err != nil {
-				t.Error(err)
+		testutil.Eventually(t, "all wait", func() error {
+			if tickets := s.sum("sema_tickets"); tickets != readers {
+				return fmt.Errorf("%v do", tickets)
 			}
+			return nil
 		})
-	}
-	eventually(t, "all wait", func() error {
-		if tickets := s.sum("sema_tickets"); tickets != readers {
-			return fmt.Errorf("%v do", tickets)
+		if err := writer.Unlock(testContext(t)); err != nil {
+			t.Error(err)
 		}
-		return nil
-	})
-	if err := writer.Unlock(soon(t)); err != nil {
-		t.Error(err)
-	}
-	waiting.Wait()
-	holds(readers+1, 2)
-	if found, err = c.CountHolds(soon(t), "doc"); err != nil {
-		t.Fatal(err)
-	}
-	if ended, err := c.ForceReleaseAll(soon(t), found, nil); err != nil || ended.Holds != readers+1 {
-		t.Errorf("%+v, %v", ended, err)
-	}
+		waiting.Wait()
+		holds(readers+1, 2)
+		if found, err = c.CountHolds(testContext(t), "doc"); err != nil {
+			t.Fatal(err)
+		}
+		if ended, err := c.ForceReleaseAll(testContext(t), found, nil); err != nil || ended.Holds != readers+1 {
+			t.Errorf("%+v, %v", ended, err)
+		}
 
-	read(sema.MinTimeout)
-	if writer, err = c.Lock(soon(t), "doc", client.LockOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	holds(1, 1)
-	if expired := s.sum("sema_holds_ended_total", "how=expired"); expired != readers {
-		t.Errorf("%v holds have expired, want %d", expired, readers)
-	}
-	if err := writer.Unlock(soon(t)); err != nil {
-		t.Error(err)
-	}
+		read(sema.MinTimeout)
+		if writer, err = c.Lock(testContext(t), "doc", client.LockOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		holds(1, 1)
+		if expired := s.sum("sema_holds_ended_total", "how=expired"); expired != readers {
+			t.Errorf("%v holds have expired, want %d", expired, readers)
+		}
+		if err := writer.Unlock(testContext(t)); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestFinishedEndByThemselves: a hold that was released early ends at its time, although nobody asks for it.
 func TestFinishedEndByThemselves(t *testing.T) {
-	t.Parallel()
-	s := startWithMetrics(t, 1, nil)
-	c := s.client(false)
-	l, err := c.TryLock(soon(t), "report", client.LockOptions{AtLeast: 500 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Unlock(soon(t)); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "it has ended", func() error {
-		if holds := s.sum("sema_holds"); holds != 0 {
-			return fmt.Errorf("%v hold, and %v of them are finished", holds, s.sum("sema_finished_holds"))
+	simulate(t, func(t *testing.T) {
+		s := startWithMetrics(t, 1, nil)
+		c := s.client()
+		l, err := c.TryLock(testContext(t), "report", client.LockOptions{AtLeast: 500 * time.Millisecond})
+		if err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		if err := l.Unlock(testContext(t)); err != nil {
+			t.Fatal(err)
+		}
+		testutil.Eventually(t, "it has ended", func() error {
+			if holds := s.sum("sema_holds"); holds != 0 {
+				return fmt.Errorf("%v hold, and %v of them are finished", holds, s.sum("sema_finished_holds"))
+			}
+			return nil
+		})
+		if released := s.sum("sema_holds_ended_total", "how=released"); released != 1 {
+			t.Errorf("%v were released", released)
+		}
 	})
-	if released := s.sum("sema_holds_ended_total", "how=released"); released != 1 {
-		t.Errorf("%v were released", released)
-	}
 }
 
 // TestLeaderGoesOn: an entry lets in so many and no more. A leader that begins where one has just been applied lets in the
 // others, although nobody asks for anything.
 func TestLeaderGoesOn(t *testing.T) {
-	t.Parallel()
-	const readers = 1000
-	file := alteredBackup(t, saved(t, startHarness(t, 1, nil).client()), func(m *fsm.Machine) {
-		apply := func(commands ...fsm.Command) {
-			data, err := fsm.AppendBatch(nil, fsm.Batch{Stamp: fsm.Stamp{Term: 1, Clock: m.Clock()}, Commands: commands})
-			if err != nil {
-				t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		const readers = 1000
+		file := alteredBackup(t, saved(t, startHarness(t, 1, nil).client()), func(m *fsm.Machine) {
+			apply := func(commands ...fsm.Command) {
+				data, err := fsm.AppendBatch(nil, fsm.Batch{Stamp: fsm.Stamp{Term: 1, Clock: m.Clock()}, Commands: commands})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := m.Follow(&raft.Log{Term: 1, Data: data}); err != nil {
+					t.Fatal(err)
+				}
 			}
-			if err := m.Follow(&raft.Log{Term: 1, Data: data}); err != nil {
-				t.Fatal(err)
+			apply(fsm.Command{Kind: fsm.Acquire, Name: "doc", Owner: "writer", Timeout: time.Hour})
+			for i := range readers {
+				client := sema.ClientID{1, byte(i), byte(i >> 8)}
+				apply(fsm.Command{Kind: fsm.Acquire, Name: "doc", Owner: "reader", Timeout: time.Hour, Wait: true,
+					Terms: &sema.Terms{Shared: true}, Attempt: sema.Attempt{Client: client, Seq: 1, LowestOpen: 1}})
 			}
-		}
-		apply(fsm.Command{Kind: fsm.Acquire, Name: "doc", Owner: "writer", Timeout: time.Hour})
-		for i := range readers {
-			client := sema.ClientID{1, byte(i), byte(i >> 8)}
-			apply(fsm.Command{Kind: fsm.Acquire, Name: "doc", Owner: "reader", Timeout: time.Hour, Wait: true,
-				Terms: &sema.Terms{Shared: true}, Attempt: sema.Attempt{Client: client, Seq: 1, LowestOpen: 1}})
-		}
-		apply(fsm.Command{Kind: fsm.ForceRelease, Name: "doc", Token: m.Facts().LastToken})
-		if !m.Unserved() {
-			t.Error("all were let in by one entry")
-		}
-	}, func(*fsm.Facts) {})
+			apply(fsm.Command{Kind: fsm.ForceRelease, Name: "doc", Token: m.Facts().LastToken})
+			if !m.Unserved() {
+				t.Error("all were let in by one entry")
+			}
+		}, func(*fsm.Facts) {})
 
-	registry := prometheus.NewRegistry()
-	h := newHarness(t, 1, func(c *cluster.Config) { c.Metrics, c.WaiterGrace = registry, time.Hour })
-	cfg := h.cfgs["n1"]
-	if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: "n1", DataDir: cfg.DataDir, Peers: cfg.Peers}, bytes.NewReader(file)); err != nil {
-		t.Fatal(err)
-	}
-	h.start("n1")
-	s := metricsHarness{h, map[string]*prometheus.Registry{"n1": registry}}
-	eventually(t, "all are let in", func() error {
-		if holds := s.sum("sema_holds"); holds != readers {
-			return fmt.Errorf("%v are", holds)
+		registry := prometheus.NewRegistry()
+		h := newDiskHarness(t, 1, func(c *cluster.Config) { c.Metrics, c.WaiterGrace = registry, time.Hour })
+		cfg := h.cfgs["n1"]
+		if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: "n1", DataDir: cfg.DataDir, Peers: cfg.Peers}, bytes.NewReader(file)); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		h.start("n1")
+		s := metricsHarness{h, map[string]*prometheus.Registry{"n1": registry}}
+		testutil.Eventually(t, "all are let in", func() error {
+			if holds := s.sum("sema_holds"); holds != readers {
+				return fmt.Errorf("%v are", holds)
+			}
+			return nil
+		})
 	})
 }

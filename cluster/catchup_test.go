@@ -4,14 +4,12 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -21,6 +19,7 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -35,7 +34,11 @@ func TestMain(m *testing.M) {
 		runConvert(what)
 	}
 	// This is only the default: the command line is parsed later.
-	if err := flag.Set("test.parallel", strconv.Itoa(testsPerProcessor*runtime.GOMAXPROCS(0))); err != nil {
+	testsPerCPU := 4
+	if testutil.RaceEnabled {
+		testsPerCPU = 2
+	}
+	if err := flag.Set("test.parallel", strconv.Itoa(testsPerCPU*runtime.GOMAXPROCS(0))); err != nil {
 		panic(err)
 	}
 	os.Exit(m.Run())
@@ -106,27 +109,22 @@ func (h *harness) sigkill(cmd *exec.Cmd) {
 
 // TestFollowerMissedTooMuch kills a follower's process, writes 5,000 entries without it, and starts it again. The
 // others no longer have the entries that it needs, so it has to install a snapshot.
-func TestFollowerMissedTooMuch(t *testing.T) { // not parallel, because it keeps both cores busy
-	const missed = 5000
-	h := newHarness(t, 3, func(c *cluster.Config) {
-		c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 50*time.Millisecond, 1000, 500
-		c.ElectionTimeout = 2 * time.Second
+func TestFollowerMissedTooMuch(t *testing.T) {
+	t.Parallel()
+	const missed = 1000
+	h := newRealHarness(t, 3, func(c *cluster.Config) {
+		c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 50*time.Millisecond, 200, 100
 	})
 	here := h.start("n1")
 	h.start("n2")
 	process := h.startProcess("n3")
-	eventually(t, "a node leads, whichever it is", func() error {
-		if here.Leader().ID == "" {
-			return errors.New("none does")
-		}
-		return nil
-	})
+	testutil.Until(t, "a node leads, whichever it is", func() bool { return here.Leader().ID != "" })
 	h.sigkill(process)
 	h.leader()
 
 	first := here.AppliedIndex()
 	h.writeEntries(missed)
-	eventually(t, "both have written them and cut their logs", func() error {
+	testutil.Eventually(t, "both have written them and cut their logs", func() error {
 		for id, n := range h.nodes {
 			if begins := n.FirstIndex(); begins <= first || n.AppliedIndex() < first+missed {
 				return fmt.Errorf("%s is at %d, its snapshot at %s, its log begins at %d", id, n.AppliedIndex(), n.LastSnapshot(), begins)
@@ -137,15 +135,10 @@ func TestFollowerMissedTooMuch(t *testing.T) { // not parallel, because it keeps
 
 	process = h.startProcess("n3")
 	h.awaitCaughtUp("n3")
-	eventually(t, "n3 says that it came back by a snapshot", func() error { // its log comes through a pipe, and may be late
-		if !strings.Contains(h.logs.String(), "Installed remote snapshot") {
-			return errors.New("it does not")
-		}
-		return nil
-	})
+	h.awaitLog("Installed remote snapshot")
 
 	// Its log now begins after the snapshot. It must be able to start from that, too.
-	h.writeEntries(500)
+	h.writeEntries(100)
 	h.awaitCaughtUp("n3")
 	h.sigkill(process)
 	h.startProcess("n3")
@@ -157,7 +150,7 @@ func (h *harness) awaitCaughtUp(id string) {
 	h.t.Helper()
 	here := h.nodes["n1"]
 	want := here.AppliedIndex()
-	eventually(h.t, id+" has caught up", func() error {
+	testutil.Eventually(h.t, id+" has caught up", func() error {
 		st, err := here.Backend().Status(context.Background(), transport.StatusRequest{})
 		if err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -16,15 +17,16 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // usedDirectory runs a node until its directory has a snapshot and entries after it, stops it, and returns its
 // configuration.
 func usedDirectory(t *testing.T, store cluster.LogStore) cluster.Config {
 	t.Helper()
-	h := newHarness(t, 1, func(c *cluster.Config) {
+	h := newRealHarness(t, 1, func(c *cluster.Config) {
 		c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 10*time.Millisecond, 50, 20
-		c.ElectionTimeout, c.LogStore = 50*time.Millisecond, store
+		c.LogStore = store
 	})
 	node := h.start("n1")
 	h.leader()
@@ -103,7 +105,7 @@ func TestDamagedDirectoryIsRefused(t *testing.T) {
 		t.Fatalf("undamaged: %v", err)
 	}
 	defer node.Close()
-	eventually(t, "everything acknowledged stands", func() error {
+	testutil.Eventually(t, "everything acknowledged stands", func() error {
 		_, err := node.Get(context.Background(), "last")
 		return err
 	})
@@ -244,7 +246,7 @@ func TestLogBehindSnapshot(t *testing.T) {
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
 		t.Run(string(store), func(t *testing.T) {
 			t.Parallel()
-			h := newHarness(t, 1, func(c *cluster.Config) {
+			h := newRealHarness(t, 1, func(c *cluster.Config) {
 				c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 10*time.Millisecond, 50, 5
 				c.LogStore = store
 			})
@@ -303,7 +305,7 @@ func TestUnfinishedSnapshots(t *testing.T) {
 	if err := node.WaitLeader(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "there are two snapshots", func() error {
+	testutil.Eventually(t, "there are two snapshots", func() error {
 		acquire(t, node, fmt.Sprintf("again/%d", node.LastIndex()), "alice", time.Hour)
 		if found, err := os.ReadDir(filepath.Join(cfg.DataDir, "snapshots")); err != nil || len(found) < 2 {
 			return fmt.Errorf("%v, %v", found, err)
@@ -348,7 +350,7 @@ func TestUnfinishedSnapshots(t *testing.T) {
 // TestInterruptedBootstrap starts a node whose first start was interrupted between the two writes of a bootstrap.
 func TestInterruptedBootstrap(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, 1, nil)
+	h := newRealHarness(t, 1, nil)
 	h.start("n1")
 	h.close("n1")
 	cfg := h.cfgs["n1"]
@@ -367,13 +369,21 @@ func TestInterruptedBootstrap(t *testing.T) {
 // start, with the right address, must not be refused as that of another cluster.
 func TestFirstStartMayBeCorrected(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, 1, nil)
+	h := newRealHarness(t, 1, nil)
 	wrong := h.cfgs["n1"]
-	wrong.RaftAddr = "192.0.2.1:1" // TEST-NET-1: no address of this machine
-	wrong.Peers = []cluster.Peer{{ID: "n1", Addr: "192.0.2.1:1"}}
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	wrong.RaftAddr = taken.Addr().String()
+	wrong.Peers = []cluster.Peer{{ID: "n1", Addr: wrong.RaftAddr}}
 	if node, err := cluster.Open(context.Background(), wrong); err == nil {
 		node.Close()
 		t.Fatal("it opened")
+	}
+	if _, err := cluster.ReadFounding(wrong.DataDir); err != nil {
+		t.Fatalf("the failed start did not claim the directory: %v", err)
 	}
 	h.start("n1")
 	h.leader()

@@ -1,38 +1,30 @@
 package cluster_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/client"
 )
 
 // TestClientThroughAnyNode gives each client the address of one node only. Leader or follower, the answers must be
 // the same.
 func TestClientThroughAnyNode(t *testing.T) {
 	t.Parallel()
-	h := startHarness(t, 3, nil)
-	h.follower() // waits until a follower knows the leader
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
+	h := startRealHarness(t, 3, nil)
+	ctx := testContext(t)
 	var last uint64
 	for id, node := range h.nodes {
-		c, err := client.New(client.Config{Endpoints: []string{node.GRPCAddr()}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
+		c := h.clientAt(node, "", false)
 		name := fmt.Sprintf("through/%s", id)
-		mine := acquire(t, c, name, "alice", time.Minute)
+		mine := acquire(t, c, name, "alice", time.Hour)
 		if mine.Status != sema.Acquired || mine.Token <= last {
 			t.Fatalf("%s: %+v after token %d", id, mine, last)
 		}
 		last = mine.Token
-		if again := acquire(t, c, name, "alice", time.Minute); again.Status != sema.OwnedBySomeoneElse {
+		if again := acquire(t, c, name, "alice", time.Hour); again.Status != sema.OwnedBySomeoneElse {
 			t.Fatalf("%s: the same owner twice: %+v", id, again)
 		}
 		if touched, err := c.Touch(ctx, name); err != nil || touched.ExpiresAt.Before(mine.ExpiresAt) {

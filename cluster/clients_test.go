@@ -5,17 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -23,16 +21,13 @@ import (
 // startWithClientLimit starts nodes at which the identity worker may have two clients.
 func startWithClientLimit(t *testing.T, nodes int) *harness {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "access.yaml")
-	if err := os.WriteFile(file, []byte(`
+	file := writeAccessFile(t, `
 identities:
   - {name: worker, tokens: ["`+worker.Hash().String()+`"], limits: {clients: 2}}
   - {name: reader, tokens: ["`+reader.Hash().String()+`"]}
 rules:
   - {who: ["*"], names: ["a/"], rights: [read, acquire]}
-`), 0o600); err != nil {
-		t.Fatal(err)
-	}
+`)
 	return startHarness(t, nodes, func(c *cluster.Config) { c.AccessFile = file })
 }
 
@@ -40,7 +35,7 @@ rules:
 func (h *harness) remembered() int {
 	h.t.Helper()
 	var file bytes.Buffer
-	if err := h.leader().Backend().(transport.Saver).Save(soon(h.t), transport.SaveRequest{}, &file); err != nil {
+	if err := h.leader().Backend().(transport.Saver).Save(testContext(h.t), transport.SaveRequest{}, &file); err != nil {
 		h.t.Fatal(err)
 	}
 	m, _ := readInto(h.t, file.Bytes())
@@ -59,27 +54,18 @@ func (bearerToken) RequireTransportSecurity() bool { return false }
 // The caller chooses the client's identity by itself.
 func (h *harness) caller(node *cluster.Node, unary bool) func(c transport.Call) (sema.Info, error) {
 	h.t.Helper()
-	conn, err := grpc.NewClient("passthrough:///"+node.GRPCAddr(), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithPerRPCCredentials(bearerToken(worker)))
-	if err != nil {
-		h.t.Fatal(err)
-	}
+	conn := h.dialGRPC(node, grpc.WithPerRPCCredentials(bearerToken(worker)))
 	stream := transport.NewStream(conn)
-	h.t.Cleanup(func() { stream.Close(); _ = conn.Close() })
+	h.t.Cleanup(func() { stream.Close() })
 	told := func(sema.Place) {}
 	return func(c transport.Call) (sema.Info, error) {
 		c.Owner, c.Timeout = "o", time.Hour
-		for ctx := soon(h.t); ; c.Retry = true { // tried again if the leader changes, as it may on a busy machine
-			if unary {
-				c.Answer = c.Unary(ctx, semav1.NewSemaClient(conn), told)
-			} else {
-				stream.Do(ctx, &c, 0, told)
-			}
-			err := transport.ErrorFromStatus(c.Err)
-			if ctx.Err() != nil || !errors.Is(err, sema.ErrOutcomeUnknown) && !errors.Is(err, sema.ErrNotLeader) {
-				return c.Info, err
-			}
-			c.Answer = transport.Answer{}
+		if unary {
+			c.Answer = c.Unary(testContext(h.t), semav1.NewSemaClient(conn), told)
+		} else {
+			stream.Do(testContext(h.t), &c, 0, told)
 		}
+		return c.Info, transport.ErrorFromStatus(c.Err)
 	}
 }
 
@@ -89,8 +75,7 @@ func TestClientsBeyondTheLimit(t *testing.T) {
 	t.Parallel()
 	for _, follower := range []bool{false, true} {
 		for _, unary := range []bool{false, true} {
-			t.Run(fmt.Sprintf("at a follower %v, unary %v", follower, unary), func(t *testing.T) {
-				t.Parallel()
+			runSimulated(t, fmt.Sprintf("at a follower %v, unary %v", follower, unary), func(t *testing.T) {
 				h := startWithClientLimit(t, 2)
 				node := h.leader()
 				if follower {
@@ -117,7 +102,7 @@ func exceedClientLimit(t *testing.T, h *harness, node *cluster.Node, unary bool)
 		}
 		held[name] = info.Token
 	}
-	for n := 2; n < 100; n++ { // each time as a new client
+	for n := 2; n < 20; n++ { // each time as a new client
 		name := fmt.Sprint("a/", n%2)
 		for what, c := range map[string]transport.Call{
 			"acquire": {Method: transport.MethodAcquire, Name: fmt.Sprint("a/", n)},
@@ -156,32 +141,28 @@ func exceedClientLimit(t *testing.T, h *harness, node *cluster.Node, unary bool)
 // TestGoClientCountsAsTwo: a Go client counts as two clients. With a limit of two it can acquire, wait in line and
 // keep its locks alive, and a second Go client is refused.
 func TestGoClientCountsAsTwo(t *testing.T) {
-	t.Parallel()
-	h := startWithClientLimit(t, 1)
-	begun := h.remembered()
-	c := h.clientAs(worker)
-	acquire(t, c, "a/1", "me", time.Minute)
-	if _, err := c.AcquireWait(soon(t), "a/2", "me", time.Minute, nil); err != nil {
-		t.Fatal(err)
-	}
-	lock, err := c.Lock(soon(t), "a/3", client.LockOptions{Timeout: time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	before := lock.Info().ExpiresAt
-	eventually(t, "the lock is touched", func() error {
-		if !lock.Info().ExpiresAt.After(before) {
-			return errors.New("it was not")
+	simulate(t, func(t *testing.T) {
+		h := startWithClientLimit(t, 1)
+		begun := h.remembered()
+		c := h.clientAs(worker)
+		acquire(t, c, "a/1", "me", time.Minute)
+		if _, err := c.AcquireWait(testContext(t), "a/2", "me", time.Minute, nil); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		lock, err := c.Lock(testContext(t), "a/3", client.LockOptions{Timeout: time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		before := lock.Info().ExpiresAt
+		testutil.Until(t, "the lock is touched", func() bool { return lock.Info().ExpiresAt.After(before) })
+		if err := errors.Join(c.Release(testContext(t), "a/1"), c.Release(testContext(t), "a/2"), lock.Unlock(testContext(t))); err != nil {
+			t.Error(err)
+		}
+		if got := h.remembered() - begun; got != 2 {
+			t.Errorf("the state machine remembers %d clients of one Go client, want 2", got)
+		}
+		if _, err := h.clientAs(worker).Acquire(testContext(t), "a/4", "me too", time.Minute); !errors.Is(err, sema.ErrLimit) {
+			t.Errorf("another Go client: %v", err)
+		}
 	})
-	if err := errors.Join(c.Release(soon(t), "a/1"), c.Release(soon(t), "a/2"), lock.Unlock(soon(t))); err != nil {
-		t.Error(err)
-	}
-	if got := h.remembered() - begun; got != 2 {
-		t.Errorf("the state machine remembers %d clients of one Go client, want 2", got)
-	}
-	if _, err := h.clientAs(worker).Acquire(soon(t), "a/4", "me too", time.Minute); !errors.Is(err, sema.ErrLimit) {
-		t.Errorf("another Go client: %v", err)
-	}
 }

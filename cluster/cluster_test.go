@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -13,66 +14,66 @@ import (
 )
 
 func TestThreeNodesLock(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	leader := h.leader()
-	first := acquire(t, leader, "job", "alice", 30*time.Second)
-	if first.Status != sema.Acquired || first.Token == 0 {
-		t.Fatalf("first acquire: %+v", first)
-	}
-	if again := acquire(t, leader, "job", "alice", 30*time.Second); again.Status != sema.OwnedBySomeoneElse || again.Token != first.Token {
-		t.Fatalf("the same owner twice: %+v", again)
-	}
-	ctx := context.Background()
-	if err := leader.Release(ctx, "job"); err != nil {
-		t.Fatal(err)
-	}
-	if second := acquire(t, leader, "job", "bob", time.Second); second.Token <= first.Token {
-		t.Fatalf("token did not rise: %d after %d", second.Token, first.Token)
-	}
-	_, err := h.follower().Acquire(ctx, "job", "carol", time.Second)
-	var notLeader *sema.NotLeaderError
-	if !errors.As(err, &notLeader) || notLeader.Leader.ID != leader.ID() {
-		t.Fatalf("acquire on a follower: %v", err)
-	}
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		leader := h.leader()
+		first := acquire(t, leader, "job", "alice", 30*time.Second)
+		if first.Status != sema.Acquired || first.Token == 0 {
+			t.Fatalf("first acquire: %+v", first)
+		}
+		if again := acquire(t, leader, "job", "alice", 30*time.Second); again.Status != sema.OwnedBySomeoneElse || again.Token != first.Token {
+			t.Fatalf("the same owner twice: %+v", again)
+		}
+		ctx := context.Background()
+		if err := leader.Release(ctx, "job"); err != nil {
+			t.Fatal(err)
+		}
+		if second := acquire(t, leader, "job", "bob", time.Second); second.Token <= first.Token {
+			t.Fatalf("token did not rise: %d after %d", second.Token, first.Token)
+		}
+		_, err := h.follower().Acquire(ctx, "job", "carol", time.Second)
+		var notLeader *sema.NotLeaderError
+		if !errors.As(err, &notLeader) || notLeader.Leader.ID != leader.ID() {
+			t.Fatalf("acquire on a follower: %v", err)
+		}
+	})
 }
 
 // When a node is stopped on purpose, it logs no errors, which could raise an alarm.
 func TestStopLogsNoError(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	stopped := h.follower().ID()
-	before := len(h.logs.String())
-	h.close(stopped)
-	for line := range strings.Lines(h.logs.String()[before:]) {
-		// Rarely, raft was in the middle of a request, and logs that. This line cannot be avoided.
-		if strings.Contains(line, "[ERROR] "+stopped) && !strings.Contains(line, raft.ErrTransportShutdown.Error()) {
-			t.Errorf("%s", line)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		stopped := h.follower().ID()
+		before := len(h.logs.String())
+		h.close(stopped)
+		synctest.Wait() // Logging is asynchronous.
+		for line := range strings.Lines(h.logs.String()[before:]) {
+			// Rarely, raft was in the middle of a request, and logs that. This line cannot be avoided.
+			if strings.Contains(line, "[ERROR] "+stopped) && !strings.Contains(line, raft.ErrTransportShutdown.Error()) {
+				t.Errorf("%s", line)
+			}
 		}
-	}
+	})
 }
 
 // While a node is restarted, the others warn of nothing. When there is no leader for long, they do.
 func TestRestartWarnsOfNothing(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	before := len(h.logs.String())
-	leader := h.leader().ID()
-	h.kill(leader)
-	h.start(leader)
-	h.leader()
-	for line := range strings.Lines(h.logs.String()[before:]) {
-		if (strings.Contains(line, "[ERROR]") || strings.Contains(line, "[WARN]")) && !strings.Contains(line, "] "+leader) {
-			t.Errorf("%s", line)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		before := len(h.logs.String())
+		leader := h.leader().ID()
+		h.kill(leader)
+		h.start(leader)
+		h.leader()
+		synctest.Wait() // Logging is asynchronous.
+		for line := range strings.Lines(h.logs.String()[before:]) {
+			if (strings.Contains(line, "[ERROR]") || strings.Contains(line, "[WARN]")) && !strings.Contains(line, "] "+leader) {
+				t.Errorf("%s", line)
+			}
 		}
-	}
-	for _, id := range []string{"n1", "n2"} {
-		h.kill(id)
-	}
-	eventually(t, "the last node warns", func() error {
-		if !strings.Contains(h.logs.String(), "no leader: check") {
-			return errors.New("it does not")
+		for _, id := range []string{"n1", "n2"} {
+			h.kill(id)
 		}
-		return nil
+		h.awaitLog("no leader: check")
 	})
 }

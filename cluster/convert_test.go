@@ -18,9 +18,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 )
 
-var kills = flag.Int("kills", 12, "how often a conversion of the log is killed")
+var kills = flag.Int("kills", testutil.Scale(3, 12), "how often a conversion of the log is killed")
 
 // If convertEnv is set, the test binary converts a log. The value has the directory and the new store.
 const convertEnv = "SEMA_TEST_CONVERT"
@@ -79,7 +80,7 @@ func TestConvert(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "everything acknowledged stands", func() error {
+		testutil.Eventually(t, "everything acknowledged stands", func() error {
 			_, err := node.Get(context.Background(), "last")
 			for j := range i {
 				_, err2 := node.Get(context.Background(), fmt.Sprintf("later/%d", j))
@@ -124,7 +125,7 @@ func TestStoreOnDiskDecides(t *testing.T) {
 func TestConvertRefuses(t *testing.T) {
 	t.Parallel()
 	inBolt, inWAL := usedDirectory(t, cluster.BoltDB), usedDirectory(t, cluster.WAL)
-	running := startHarness(t, 1, nil)
+	running := startRealHarness(t, 1, nil)
 	for name, c := range map[string]struct {
 		dir  func(t *testing.T) string
 		to   cluster.LogStore
@@ -196,8 +197,8 @@ func TestConvertRefuses(t *testing.T) {
 // the next conversion succeeds.
 func TestConvertIsKilled(t *testing.T) {
 	t.Parallel()
-	h := startHarness(t, 1, func(c *cluster.Config) { c.LogStore = cluster.BoltDB })
-	h.writeEntries(3000)
+	h := startRealHarness(t, 1, func(c *cluster.Config) { c.LogStore = cluster.BoltDB })
+	h.writeEntries(testutil.Scale(1000, 3000))
 	h.close("n1")
 	dir := h.cfgs["n1"].DataDir
 	want := logEntries(t, dir)
@@ -206,7 +207,10 @@ func TestConvertIsKilled(t *testing.T) {
 	convert(t, dir, to)
 	full := time.Since(begun)
 	moved := map[bool]int{}
-	for range *kills {
+	for i := 0; i < *kills || moved[false] == 0 && i < *kills+20; i++ {
+		if i >= *kills {
+			full /= 2 // Every kill came too late so far.
+		}
 		if strings.Contains(string(read(t, filepath.Join(dir, "node.json"))), string(cluster.WAL)) {
 			to = cluster.BoltDB
 		} else {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // TestNearlyFullDisk: a node whose disk is nearly full logs that once, takes a snapshot so that its log gets shorter,
@@ -17,12 +18,11 @@ import (
 func TestNearlyFullDisk(t *testing.T) {
 	t.Parallel()
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
-		t.Run(string(store), func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, string(store), func(t *testing.T) {
 			const size = 1 << 30
 			var free atomic.Uint64
 			free.Store(size / 2)
-			h := startHarness(t, 1, func(c *cluster.Config) {
+			h := startDiskHarness(t, 1, func(c *cluster.Config) {
 				c.LogStore, c.LogSegmentSize, c.SnapshotThreshold = store, 64<<10, 1<<40
 				c.Host.DiskRoom = func() (uint64, uint64) { return free.Load(), size }
 			})
@@ -33,7 +33,7 @@ func TestNearlyFullDisk(t *testing.T) {
 			}
 			says := func(text string) {
 				t.Helper()
-				eventually(t, text, func() error {
+				testutil.Eventually(t, text, func() error {
 					if strings.Count(h.logs.String(), text) != 1 {
 						return fmt.Errorf("it is said %d times", strings.Count(h.logs.String(), text))
 					}
@@ -46,7 +46,7 @@ func TestNearlyFullDisk(t *testing.T) {
 			if free, needed := n.DiskRoom(); free != 100_000 || needed <= free {
 				t.Errorf("%d bytes are free, and %d needed", free, needed)
 			}
-			eventually(t, "the log is shorter", func() error {
+			testutil.Eventually(t, "the log is shorter", func() error {
 				if first := n.FirstIndex(); first == 1 {
 					return fmt.Errorf("it begins with entry %d", first)
 				}
@@ -69,18 +69,19 @@ func TestNearlyFullDisk(t *testing.T) {
 // TestSimulatedDiskSpaceIsUnknown: if a node's disk is simulated, the free space of this machine's disk does not
 // count.
 func TestSimulatedDiskSpaceIsUnknown(t *testing.T) {
-	t.Parallel()
-	real := startHarness(t, 1, nil).leader()
-	eventually(t, "the node knows its disk", func() error {
-		if free, needed := real.DiskRoom(); free == 0 || needed == 0 {
-			return fmt.Errorf("%d bytes free, %d needed", free, needed)
+	simulate(t, func(t *testing.T) {
+		real := startDiskHarness(t, 1, nil).leader()
+		testutil.Eventually(t, "the node knows its disk", func() error {
+			if free, needed := real.DiskRoom(); free == 0 || needed == 0 {
+				return fmt.Errorf("%d bytes free, %d needed", free, needed)
+			}
+			return nil
+		})
+		simulated := startDiskHarness(t, 1, func(c *cluster.Config) {
+			c.Host.WrapDisk = func(d host.Disk) host.Disk { return d }
+		}).leader()
+		if free, needed := simulated.DiskRoom(); free != 0 || needed != 0 {
+			t.Errorf("%d bytes free, %d needed", free, needed)
 		}
-		return nil
 	})
-	simulated := startHarness(t, 1, func(c *cluster.Config) {
-		c.Host.WrapDisk = func(d host.Disk) host.Disk { return d }
-	}).leader()
-	if free, needed := simulated.DiskRoom(); free != 0 || needed != 0 {
-		t.Errorf("%d bytes free, %d needed", free, needed)
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/tls"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -14,10 +13,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
@@ -35,19 +36,23 @@ const (
 // exported returns the metrics that the leader of a cluster exports, and those of a follower.
 func exported(t *testing.T) (leader, follower map[string]*dto.MetricFamily) {
 	t.Helper()
-	ca := pkitest.New(t)
-	s := startWithMetrics(t, 3, func(c *cluster.Config) {
-		c.PeerTLS = func() *tls.Config { return ca.Config(nil) }
-		c.TLS = ca.Config(nil)
+	testutil.Slow(t)
+	inVirtualTime(t, func(t *testing.T) {
+		config := pkitest.New(t).Config(nil)
+		s := metricsHarness{registries: map[string]*prometheus.Registry{}}
+		s.harness = startDiskHarness(t, 2, func(c *cluster.Config) {
+			s.register(c)
+			c.TLS, c.PeerTLS = config, func() *tls.Config { return config }
+		})
+		testutil.Until(t, "the periodic metrics are available", func() bool {
+			leader, follower = s.families(s.leader().ID()), s.families(s.follower().ID())
+			return leader["sema_overdue_holds"] != nil && leader["sema_log_store_bytes"] != nil && follower["sema_log_store_bytes"] != nil &&
+				leader["sema_disk_free_bytes"] != nil && follower["sema_disk_free_bytes"] != nil
+		})
 	})
-	eventually(t, "the leader has counted what is overdue", func() error {
-		leader, follower = s.families(s.leader().ID()), s.families(s.follower().ID())
-		if leader["sema_overdue_holds"] == nil || leader["sema_log_store_bytes"] == nil || follower["sema_log_store_bytes"] == nil ||
-			leader["sema_disk_free_bytes"] == nil || follower["sema_disk_free_bytes"] == nil {
-			return errors.New("it has not")
-		}
-		return nil
-	})
+	if t.Failed() {
+		t.FailNow()
+	}
 	return leader, follower
 }
 

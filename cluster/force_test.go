@@ -3,8 +3,6 @@ package cluster_test
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +14,7 @@ import (
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -26,7 +25,7 @@ func fill(t testing.TB, svc sema.Service, n int) {
 	for worker := range 64 {
 		wg.Go(func() {
 			for i := worker; i < n; i += 64 {
-				if info, err := svc.Acquire(soon(t), fmt.Sprintf("jobs/%04d", i), "alice", time.Hour); err != nil || info.Status != sema.Acquired {
+				if info, err := svc.Acquire(testContext(t), fmt.Sprintf("jobs/%04d", i), "alice", time.Hour); err != nil || info.Status != sema.Acquired {
 					t.Errorf("%+v, %v", info, err)
 				}
 			}
@@ -39,64 +38,63 @@ func fill(t testing.TB, svc sema.Service, n int) {
 // takes few entries, which leave room for the commands of others. If somebody waits for one of the semaphores, that
 // caller gets it. To repeat the call ends nothing more.
 func TestForceReleaseAll(t *testing.T) {
-	t.Parallel()
-	const jobs = 1000
-	h := startHarness(t, 3, nil)
-	c := h.follower().Client()
-	defer c.Close()
-	fill(t, c, jobs)
-	for _, name := range []string{"jobs", "job", "jobt", "a", "z"} {
-		acquire(t, c, name, "bob", time.Hour)
-	}
-	other := h.follower().Client()
-	defer other.Close()
-	served := make(chan sema.Info, 1)
-	queued := make(chan struct{})
-	go func() {
-		info, err := other.AcquireWait(soon(t), "jobs/0007", "carol", time.Hour, func(sema.Place) { close(queued) })
-		if err != nil {
-			t.Error(err)
+	simulate(t, func(t *testing.T) {
+		const jobs = 1000
+		h := startHarness(t, 3, nil)
+		c := localClient(t, h.follower())
+		fill(t, c, jobs)
+		for _, name := range []string{"jobs", "job", "jobt", "a", "z"} {
+			acquire(t, c, name, "bob", time.Hour)
 		}
-		served <- info
-	}()
-	<-queued
+		other := localClient(t, h.follower())
+		served := make(chan sema.Info, 1)
+		queued := make(chan struct{})
+		go func() {
+			info, err := other.AcquireWait(testContext(t), "jobs/0007", "carol", time.Hour, func(sema.Place) { close(queued) })
+			if err != nil {
+				t.Error(err)
+			}
+			served <- info
+		}()
+		<-queued
 
-	holds, err := c.CountHolds(soon(t), "jobs")
-	if err != nil || holds.Count != jobs+1 {
-		t.Fatalf("%+v, %v", holds, err)
-	}
-	late := acquire(t, c, "jobs/late", "dave", time.Hour)
-	first := h.leader().AppliedIndex()
-	ended, err := c.ForceReleaseAll(soon(t), holds, nil)
-	if err != nil || ended != (client.Ended{Holds: jobs + 1}) {
-		t.Fatalf("%+v, %v", ended, err)
-	}
-	if entries := h.leader().AppliedIndex() - first; entries < jobs/64 || entries > 30 {
-		t.Errorf("it took %d entries", entries)
-	}
-	if info := <-served; info.Status != sema.Acquired || info.Token <= holds.LastToken {
-		t.Errorf("who waited has %+v", info)
-	}
-	if again, err := c.ForceReleaseAll(soon(t), holds, nil); err != nil || again.Holds != 0 {
-		t.Errorf("once more: %+v, %v", again, err)
-	}
-	page, err := c.List(soon(t), transport.ListRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var left []string
-	for _, info := range page.Infos {
-		left = append(left, info.Name)
-	}
-	if got := strings.Join(left, " "); got != "a job jobs/0007 jobs/late jobt z" {
-		t.Errorf("left are %s", got)
-	}
-	if got, err := c.Get(soon(t), "jobs/late"); err != nil || got.Token != late.Token {
-		t.Errorf("what came later: %+v, %v", got, err)
-	}
-	if all, err := c.CountHolds(soon(t), ""); err != nil || all.Count != 6 {
-		t.Errorf("all: %+v, %v", all, err)
-	}
+		holds, err := c.CountHolds(testContext(t), "jobs")
+		if err != nil || holds.Count != jobs+1 {
+			t.Fatalf("%+v, %v", holds, err)
+		}
+		late := acquire(t, c, "jobs/late", "dave", time.Hour)
+		first := h.leader().AppliedIndex()
+		ended, err := c.ForceReleaseAll(testContext(t), holds, nil)
+		if err != nil || ended != (client.Ended{Holds: jobs + 1}) {
+			t.Fatalf("%+v, %v", ended, err)
+		}
+		if entries := h.leader().AppliedIndex() - first; entries < jobs/64 || entries > 30 {
+			t.Errorf("it took %d entries", entries)
+		}
+		if info := <-served; info.Status != sema.Acquired || info.Token <= holds.LastToken {
+			t.Errorf("who waited has %+v", info)
+		}
+		if again, err := c.ForceReleaseAll(testContext(t), holds, nil); err != nil || again.Holds != 0 {
+			t.Errorf("once more: %+v, %v", again, err)
+		}
+		page, err := c.List(testContext(t), transport.ListRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var left []string
+		for _, info := range page.Infos {
+			left = append(left, info.Name)
+		}
+		if got := strings.Join(left, " "); got != "a job jobs/0007 jobs/late jobt z" {
+			t.Errorf("left are %s", got)
+		}
+		if got, err := c.Get(testContext(t), "jobs/late"); err != nil || got.Token != late.Token {
+			t.Errorf("what came later: %+v, %v", got, err)
+		}
+		if all, err := c.CountHolds(testContext(t), ""); err != nil || all.Count != 6 {
+			t.Errorf("all: %+v, %v", all, err)
+		}
+	})
 }
 
 // If the leader changes in the middle of the call, the next one goes on. The result counts the holds that are known
@@ -108,12 +106,11 @@ func TestForceReleaseAllOutlivesLeaders(t *testing.T) {
 		"hands over": func(_ *harness, n *cluster.Node) { n.HandOver() },
 		"is killed":  func(h *harness, n *cluster.Node) { h.kill(n.ID()) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			h := startHarness(t, 3, nil)
 			c := h.client()
 			fill(t, c, jobs)
-			holds, err := c.CountHolds(soon(t), "jobs/")
+			holds, err := c.CountHolds(testContext(t), "jobs/")
 			if err != nil || holds.Count != jobs {
 				t.Fatalf("%+v, %v", holds, err)
 			}
@@ -125,21 +122,16 @@ func TestForceReleaseAllOutlivesLeaders(t *testing.T) {
 			}
 			done := make(chan outcome, 1)
 			go func() {
-				ended, err := c.ForceReleaseAll(soon(t), holds, nil)
+				ended, err := c.ForceReleaseAll(testContext(t), holds, nil)
 				done <- outcome{ended, err}
 			}()
-			eventually(t, "it has begun", func() error {
-				if leader.AppliedIndex() < first+3 {
-					return errors.New("it has not")
-				}
-				return nil
-			})
+			testutil.Until(t, "it has begun", func() bool { return leader.AppliedIndex() >= first+3 })
 			leave(h, leader)
 			got := <-done
 			if got.err != nil || got.ended.Holds > jobs || got.ended.Holds < jobs && !got.ended.AtLeast {
 				t.Errorf("%+v", got)
 			}
-			if left, err := c.CountHolds(soon(t), "jobs/"); err != nil || left.Count != 0 {
+			if left, err := c.CountHolds(testContext(t), "jobs/"); err != nil || left.Count != 0 {
 				t.Errorf("left: %+v, %v", left, err)
 			}
 		})
@@ -149,88 +141,85 @@ func TestForceReleaseAllOutlivesLeaders(t *testing.T) {
 // A caller with the right to some of the names only is told which, and ends nothing. Each call is in the audit log,
 // with the caller, the prefix and the number of holds.
 func TestForceReleaseAllNeedsTheRight(t *testing.T) {
-	t.Parallel()
-	operator := access.NewToken()
-	file := filepath.Join(t.TempDir(), "access.yaml")
-	if err := os.WriteFile(file, []byte(`
+	simulate(t, func(t *testing.T) {
+		operator := access.NewToken()
+		file := writeAccessFile(t, `
 identities:
   - {name: operator, tokens: ["`+operator.Hash().String()+`"]}
   - {name: reader, tokens: ["`+reader.Hash().String()+`"]}
 rules:
   - {who: [operator], names: ["jobs/a", "jobs/b"], rights: [force]}
   - {who: [reader], names: [""], rights: [read, acquire]}
-`), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	audit := new(lockedBuffer)
-	h := startHarness(t, 1, func(c *cluster.Config) {
-		c.AccessFile, c.AuditLogger = file, hclog.New(&hclog.LoggerOptions{Output: audit})
-	})
-	node := h.leader().Client() // access control does not apply to it
-	defer node.Close()
-	for _, name := range []string{"jobs/a1", "jobs/a2", "jobs/b", "jobs/c"} {
-		acquire(t, node, name, "alice", time.Hour)
-	}
-	holds, err := node.CountHolds(soon(t), "jobs/")
-	if err != nil || holds.Count != 4 {
-		t.Fatalf("%+v, %v", holds, err)
-	}
-	for _, tc := range []struct {
-		who    access.Token
-		prefix string
-		ended  uint64
-		denied string
-	}{
-		{reader, "jobs/", 0, `lacks the right "force" on "jobs/"`},
-		{operator, "jobs/", 0, `only some of the names that start with "jobs/": use "jobs/a", "jobs/b"`},
-		{operator, "", 0, `only some of the names`},
-		{operator, "jobs/c", 0, `lacks the right "force" on "jobs/c"`},
-		{operator, "jobs/a", 2, ""},
-		{operator, "jobs/b/", 0, ""},
-	} {
-		c := h.clientAs(tc.who)
-		holds.Prefix = tc.prefix
-		_, counted := c.CountHolds(soon(t), tc.prefix)
-		ended, err := c.ForceReleaseAll(soon(t), holds, nil)
-		if tc.denied == "" && (err != nil || counted != nil || ended.Holds != tc.ended) {
-			t.Errorf("%q: %+v, %v, %v", tc.prefix, ended, err, counted)
+`)
+		audit := new(testutil.Buffer)
+		h := startHarness(t, 1, func(c *cluster.Config) {
+			c.AccessFile, c.AuditLogger = file, hclog.New(&hclog.LoggerOptions{Output: audit})
+		})
+		node := localClient(t, h.leader()) // access control does not apply to it
+		for _, name := range []string{"jobs/a1", "jobs/a2", "jobs/b", "jobs/c"} {
+			acquire(t, node, name, "alice", time.Hour)
 		}
-		for _, err := range []error{err, counted} {
-			if tc.denied != "" && (!errors.Is(err, sema.ErrDenied) || !strings.Contains(err.Error(), tc.denied) || ended.Holds != 0) {
-				t.Errorf("%q: %+v, %v", tc.prefix, ended, err)
+		holds, err := node.CountHolds(testContext(t), "jobs/")
+		if err != nil || holds.Count != 4 {
+			t.Fatalf("%+v, %v", holds, err)
+		}
+		for _, tc := range []struct {
+			who    access.Token
+			prefix string
+			ended  uint64
+			denied string
+		}{
+			{reader, "jobs/", 0, `lacks the right "force" on "jobs/"`},
+			{operator, "jobs/", 0, `only some of the names that start with "jobs/": use "jobs/a", "jobs/b"`},
+			{operator, "", 0, `only some of the names`},
+			{operator, "jobs/c", 0, `lacks the right "force" on "jobs/c"`},
+			{operator, "jobs/a", 2, ""},
+			{operator, "jobs/b/", 0, ""},
+		} {
+			c := h.clientAs(tc.who)
+			holds.Prefix = tc.prefix
+			_, counted := c.CountHolds(testContext(t), tc.prefix)
+			ended, err := c.ForceReleaseAll(testContext(t), holds, nil)
+			if tc.denied == "" && (err != nil || counted != nil || ended.Holds != tc.ended) {
+				t.Errorf("%q: %+v, %v, %v", tc.prefix, ended, err, counted)
+			}
+			for _, err := range []error{err, counted} {
+				if tc.denied != "" && (!errors.Is(err, sema.ErrDenied) || !strings.Contains(err.Error(), tc.denied) || ended.Holds != 0) {
+					t.Errorf("%q: %+v, %v", tc.prefix, ended, err)
+				}
 			}
 		}
-	}
-	if left, err := node.CountHolds(soon(t), ""); err != nil || left.Count != 2 {
-		t.Errorf("left: %+v, %v", left, err)
-	}
-	eventually(t, "the audit log tells", func() error {
-		if log := audit.String(); !strings.Contains(log, "holds ended by force: identity=operator from=127.0.0.1:") || !strings.Contains(log, "prefix=jobs/a holds=2") {
-			return errors.New(log)
+		if left, err := node.CountHolds(testContext(t), ""); err != nil || left.Count != 2 {
+			t.Errorf("left: %+v, %v", left, err)
 		}
-		return nil
+		testutil.Eventually(t, "the audit log tells", func() error {
+			if log := audit.String(); !strings.Contains(log, "holds ended by force: identity=operator from=127.0.0.1:") || !strings.Contains(log, "prefix=jobs/a holds=2") {
+				return errors.New(log)
+			}
+			return nil
+		})
 	})
 }
 
 // If a cluster's memory is full, this makes room, and new holds are granted at once.
 func TestForceReleaseAllMakesRoom(t *testing.T) {
-	t.Parallel()
-	h, _ := startSmall(t, 3, 500_000)
-	c := h.follower().Client()
-	defer c.Close()
-	kept := acquire(t, c, "kept", "owner", time.Hour)
-	filled := fillUp(t, h.leader(), "jobs/")
-	holds, err := c.CountHolds(soon(t), "jobs/")
-	if err != nil || holds.Count != uint64(filled) {
-		t.Fatalf("%+v of %d, %v", holds, filled, err)
-	}
-	if ended, err := c.ForceReleaseAll(soon(t), holds, nil); err != nil || ended.Holds != holds.Count {
-		t.Fatalf("%+v, %v", ended, err)
-	}
-	if info := acquire(t, c, "new", "owner", time.Hour); info.Status != sema.Acquired {
-		t.Errorf("%+v", info)
-	}
-	if got, err := c.Get(soon(t), "kept"); err != nil || got.Token != kept.Token {
-		t.Errorf("another's: %+v, %v", got, err)
-	}
+	simulate(t, func(t *testing.T) {
+		h, _ := startSmall(t, 3, 500_000)
+		c := localClient(t, h.follower())
+		kept := acquire(t, c, "kept", "owner", time.Hour)
+		filled := fillUp(t, h.leader(), "jobs/")
+		holds, err := c.CountHolds(testContext(t), "jobs/")
+		if err != nil || holds.Count != uint64(filled) {
+			t.Fatalf("%+v of %d, %v", holds, filled, err)
+		}
+		if ended, err := c.ForceReleaseAll(testContext(t), holds, nil); err != nil || ended.Holds != holds.Count {
+			t.Fatalf("%+v, %v", ended, err)
+		}
+		if info := acquire(t, c, "new", "owner", time.Hour); info.Status != sema.Acquired {
+			t.Errorf("%+v", info)
+		}
+		if got, err := c.Get(testContext(t), "kept"); err != nil || got.Token != kept.Token {
+			t.Errorf("another's: %+v, %v", got, err)
+		}
+	})
 }

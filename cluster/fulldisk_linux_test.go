@@ -21,6 +21,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 var fills = flag.Int("fills", 4, "how often each disk fills up")
@@ -29,6 +30,7 @@ var fills = flag.Int("fills", 4, "how often each disk fills up")
 // node either refuses acquires and still releases holds, or ends and says why. While the disk is full, the node may
 // not start, and then says why. When there is room again, it starts, and nothing that was acknowledged is lost.
 func TestFullDisk(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
 		t.Run(string(store), func(t *testing.T) {
@@ -58,11 +60,12 @@ func TestFullDisk(t *testing.T) {
 // TestDisksFillUp runs a program that never releases, until the disks of all nodes are full. No node ends. Acquires
 // are refused, and holds can be touched and released. After that there is room again.
 func TestDisksFillUp(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	const size, workers = 64 << 20, 64
-	h := newHarness(t, 3, func(c *cluster.Config) {
+	h := newRealHarness(t, 3, func(c *cluster.Config) {
 		c.DataDir, c.GRPCAddr = filepath.Join(smallDisk(t, size), "node"), loopback.FreeAddr()
-		c.ElectionTimeout = 2 * time.Second
+		c.ElectionTimeout, c.LogSegmentSize = 2*time.Second, 0
 	})
 	var endpoints []string
 	var starting sync.WaitGroup
@@ -82,7 +85,7 @@ func TestDisksFillUp(t *testing.T) {
 	defer c.Close()
 	acquire(t, c, "other", "other team", time.Hour)
 
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*testutil.Timeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	var last atomic.Int64           // the number in the last name
@@ -125,7 +128,7 @@ func TestDisksFillUp(t *testing.T) {
 	if err != nil || holds.Count == 0 {
 		t.Fatalf("release %d holds: %v", holds.Count, err)
 	}
-	eventually(t, "there is room again", func() error {
+	testutil.Eventually(t, "there is room again", func() error {
 		_, err := c.Acquire(ctx, "new", "owner", time.Hour)
 		return err
 	})
@@ -150,7 +153,7 @@ func newFullDiskNode(t *testing.T, store cluster.LogStore) *fullDiskNode {
 	t.Helper()
 	t.Logf("-cutseed %d", *cutSeed)
 	f := &fullDiskNode{ledger: newLedger(), dir: smallDisk(t, tmpfsSize), r: rand.New(rand.NewPCG(*cutSeed, 0))}
-	f.harness = newHarness(t, 1, func(c *cluster.Config) {
+	f.harness = newRealHarness(t, 1, func(c *cluster.Config) {
 		c.DataDir, c.GRPCAddr = filepath.Join(f.dir, "node"), loopback.FreeAddr()
 		c.LogStore, c.LogSegmentSize = store, 128<<10
 		c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 100*time.Millisecond, 2000, 1000
@@ -163,10 +166,7 @@ func smallDisk(t *testing.T, size int) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	if err := unix.Mount("none", dir, "tmpfs", 0, fmt.Sprintf("size=%d", size)); err != nil {
-		if os.Getenv("SEMA_REQUIRE_CRASHDISK") != "" {
-			t.Fatal(err)
-		}
-		t.Skipf("no mount of our own here: %v", err)
+		testutil.Missing(t, "CRASHDISK", "cannot mount a tmpfs, which requires root: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := unix.Unmount(dir, 0); err != nil {
@@ -232,7 +232,7 @@ func (f *fullDiskNode) fill(t *testing.T) (ended bool) {
 			return false
 		}
 	}
-	eventually(t, "it is full", func() error {
+	testutil.Eventually(t, "it is full", func() error {
 		if !over() && !f.ledger.full() {
 			return errors.New("acquires are granted")
 		}

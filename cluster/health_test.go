@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -26,7 +27,7 @@ func probe(h http.Handler, path string) (code int, body string) {
 // eventuallyProbed waits until a request is answered with this code and these words.
 func eventuallyProbed(t *testing.T, h http.Handler, path string, code int, words string) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%s answers %d with %q", path, code, words), func() error {
+	testutil.Eventually(t, fmt.Sprintf("%s answers %d with %q", path, code, words), func() error {
 		if got, body := probe(h, path); got != code || !strings.Contains(body, words) {
 			return fmt.Errorf("%d, %q", got, body)
 		}
@@ -35,99 +36,96 @@ func eventuallyProbed(t *testing.T, h http.Handler, path string, code int, words
 }
 
 func TestReadyAsLongAsThereIsAQuorum(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	survivor := h.nodes["n1"]
-	health := survivor.HealthHandler()
-	eventuallyProbed(t, health, "/readyz", 200, "ok\n")
-	eventually(t, "n1 follows or leads", func() error { // a candidate may know the leader's name, and raft would not forget it when that is gone
-		st, err := survivor.Backend().Status(t.Context(), transport.StatusRequest{NodeOnly: true})
-		if err == nil && st.Nodes[0].State == "candidate" {
-			err = errors.New("it is a candidate")
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		survivor := h.nodes["n1"]
+		health := survivor.HealthHandler()
+		eventuallyProbed(t, health, "/readyz", 200, "ok\n")
+		testutil.Eventually(t, "n1 follows or leads", func() error { // a candidate may know the leader's name, and raft would not forget it when that is gone
+			st, err := survivor.Backend().Status(t.Context(), transport.StatusRequest{NodeOnly: true})
+			if err == nil && st.Nodes[0].State == "candidate" {
+				err = errors.New("it is a candidate")
+			}
+			return err
+		})
+		h.kill("n2")
+		h.kill("n3")
+		eventuallyProbed(t, health, "/readyz", 503, "leader: no leader: check")
+		eventuallyProbed(t, health, "/readyz?verbose", 503, "[+] disk\n")
+		eventuallyProbed(t, health, "/livez", 200, "ok\n")
+		h.start("n2")
+		eventuallyProbed(t, health, "/readyz", 200, "ok\n")
+		if err := survivor.Close(); err != nil {
+			t.Fatal(err)
 		}
-		return err
+		eventuallyProbed(t, health, "/readyz", 503, "running: the node is shutting down")
+		eventuallyProbed(t, health, "/livez", 200, "ok") // it was closed, and had no fault
+		delete(h.nodes, "n1")
 	})
-	h.kill("n2")
-	h.kill("n3")
-	eventuallyProbed(t, health, "/readyz", 503, "leader: no leader: check")
-	eventuallyProbed(t, health, "/readyz?verbose", 503, "[+] disk\n")
-	eventuallyProbed(t, health, "/livez", 200, "ok\n")
-	h.start("n2")
-	eventuallyProbed(t, health, "/readyz", 200, "ok\n")
-	if err := survivor.Close(); err != nil {
-		t.Fatal(err)
-	}
-	eventuallyProbed(t, health, "/readyz", 503, "running: the node is shutting down")
-	eventuallyProbed(t, health, "/livez", 200, "ok") // it was closed, and had no fault
-	delete(h.nodes, "n1")
 }
 
 // A node that was away is not ready until it has applied everything that was committed in the meantime, even if its
 // own log ends much earlier.
 func TestNotReadyBeforeItHasCaughtUp(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, func(cfg *cluster.Config) {
-		cfg.TrailingLogs, cfg.SnapshotThreshold = 100_000, 1<<40 // it catches up from the log, without a snapshot
-	})
-	behind := h.follower().ID()
-	h.kill(behind)
-	h.writeEntries(11_000)
-	missed := h.leader().LastIndex()
-	n := h.start(behind)
-	if len(n.Unready()) == 0 {
-		t.Error("it is ready before it has heard of the leader")
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	waited := make(chan error, 1)
-	go func() { waited <- n.WaitReady(ctx) }()
-	eventually(t, "it is ready", func() error {
-		unready := n.Unready()
-		if at := n.AppliedIndex(); len(unready) == 0 && at < missed {
-			t.Fatalf("it is ready at %d, and %d is committed", at, missed)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, func(cfg *cluster.Config) {
+			cfg.TrailingLogs, cfg.SnapshotThreshold = 100_000, 1<<40 // it catches up from the log, without a snapshot
+		})
+		behind := h.follower().ID()
+		h.kill(behind)
+		h.writeEntries(11_000)
+		missed := h.leader().LastIndex()
+		n := h.start(behind)
+		if len(n.Unready()) == 0 {
+			t.Error("it is ready before it has heard of the leader")
 		}
-		if len(unready) > 0 {
-			return fmt.Errorf("%q", unready)
+		ctx := testContext(t)
+		waited := make(chan error, 1)
+		go func() { waited <- n.WaitReady(ctx) }()
+		testutil.Eventually(t, "it is ready", func() error {
+			unready := n.Unready()
+			if at := n.AppliedIndex(); len(unready) == 0 && at < missed {
+				t.Fatalf("it is ready at %d, and %d is committed", at, missed)
+			}
+			if len(unready) > 0 {
+				return fmt.Errorf("%q", unready)
+			}
+			return nil
+		})
+		if err := <-waited; err != nil {
+			t.Error(err)
 		}
-		return nil
 	})
-	if err := <-waited; err != nil {
-		t.Error(err)
-	}
 }
 
 // While a disk stalls, the node is not ready, long before the watchdog ends it. If the disk goes on, the node is
 // ready again. When the watchdog has ended the node, it is not alive.
 func TestNotReadyWhileTheDiskStalls(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 1, func(cfg *cluster.Config) { cfg.WatchdogTimeout = 5 * time.Second })
-	n := h.nodes["n1"]
-	health := n.HealthHandler()
-	stall := func() (resume func()) {
-		resume = n.StallDisk()
-		go func() { // ends with the node at the latest
-			_, _ = n.Acquire(context.Background(), fmt.Sprint("a", time.Now().UnixNano()), "owner", time.Minute)
-		}()
-		eventuallyProbed(t, health, "/readyz", 503, "disk: stalled")
-		return resume
-	}
-	resume := stall()
-	eventuallyProbed(t, health, "/livez", 200, "ok\n")
-	resume()
-	eventuallyProbed(t, health, "/readyz", 200, "ok\n")
-	for _, line := range []string{"disk is slow", "slow disk operation finished"} {
-		eventually(t, "the log says "+line, func() error {
-			if !strings.Contains(h.logs.String(), line) {
-				return fmt.Errorf("it does not")
-			}
-			return nil
-		})
-	}
-	resume = stall()
-	eventuallyProbed(t, health, "/livez", 503, "disk stalled")
-	resume()
-	<-n.Done()
-	delete(h.nodes, "n1")
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, func(cfg *cluster.Config) { cfg.WatchdogTimeout = 5 * time.Second })
+		n := h.nodes["n1"]
+		health := n.HealthHandler()
+		stall := func() (resume func()) {
+			resume = h.disks["n1"].stall()
+			go func() { // ends with the node at the latest
+				_, _ = n.Acquire(context.Background(), fmt.Sprint("a", time.Now().UnixNano()), "owner", time.Minute)
+			}()
+			eventuallyProbed(t, health, "/readyz", 503, "disk: stalled")
+			return resume
+		}
+		resume := stall()
+		eventuallyProbed(t, health, "/livez", 200, "ok\n")
+		resume()
+		eventuallyProbed(t, health, "/readyz", 200, "ok\n")
+		for _, line := range []string{"disk is slow", "slow disk operation finished"} {
+			h.awaitLog(line)
+		}
+		resume = stall()
+		eventuallyProbed(t, health, "/livez", 503, "disk stalled")
+		resume()
+		<-n.Done()
+		delete(h.nodes, "n1")
+	})
 }
 
 // Until the node is open, the handler reports it as alive and not ready. Only GET is allowed.

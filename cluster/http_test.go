@@ -6,24 +6,19 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 )
 
-// overHTTP makes a request to a node. The caller hangs up when ctx ends.
-func overHTTP(ctx context.Context, n *cluster.Node, method, path, body string) (*http.Response, error) {
-	return overHTTPAs(ctx, "", n, method, path, body)
-}
-
-// overHTTPAs is overHTTP for a caller with a token.
-func overHTTPAs(ctx context.Context, token access.Token, n *cluster.Node, method, path, body string) (*http.Response, error) {
+// httpRequest sends a request to a node, with token unless it is empty. Canceling ctx closes the connection.
+func (h *harness) httpRequest(ctx context.Context, token access.Token, n *cluster.Node, method, path, body string) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.GRPCAddr()+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -31,153 +26,149 @@ func overHTTPAs(ctx context.Context, token access.Token, n *cluster.Node, method
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+string(token))
 	}
-	return http.DefaultClient.Do(req)
+	rt := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return h.network.Dial(ctx, addr) }}
+	h.t.Cleanup(rt.CloseIdleConnections)
+	return rt.RoundTrip(req)
 }
 
 // All that an identity does over HTTP counts as the work of few clients. So a limit of clients does not refuse it.
 func TestLimitOfClientsOverHTTP(t *testing.T) {
-	t.Parallel()
-	file := filepath.Join(t.TempDir(), "access.yaml")
-	if err := os.WriteFile(file, []byte(`
+	simulate(t, func(t *testing.T) {
+		file := writeAccessFile(t, `
 identities:
   - {name: worker, tokens: ["`+worker.Hash().String()+`"], limits: {clients: 2}}
 rules:
   - {who: [worker], names: [""], rights: [acquire]}
-`), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	n := startHarness(t, 1, func(c *cluster.Config) { c.AccessFile = file }).leader()
-	for i := range 5 {
-		for _, options := range []string{"", `, "wait": "1m"`} {
-			resp, err := overHTTPAs(t.Context(), worker, n, "POST", "/v1/acquire", fmt.Sprintf(`{"name": "jobs/%d%d"%s}`, i, len(options), options))
-			if err != nil {
-				t.Fatal(err)
+`)
+		h := startHarness(t, 1, func(c *cluster.Config) { c.AccessFile = file })
+		n := h.leader()
+		for i := range 5 {
+			for _, options := range []string{"", `, "wait": "1m"`} {
+				resp, err := h.httpRequest(t.Context(), worker, n, "POST", "/v1/acquire", fmt.Sprintf(`{"name": "jobs/%d%d"%s}`, i, len(options), options))
+				if err != nil {
+					t.Fatal(err)
+				}
+				var got struct{ Owner string }
+				if err := json.NewDecoder(resp.Body).Decode(&got); err != nil || resp.StatusCode != http.StatusOK || got.Owner != "worker" {
+					t.Errorf("acquire %d %q: %s, %+v, %v", i, options, resp.Status, got, err)
+				}
+				_ = resp.Body.Close()
 			}
-			var got struct{ Owner string }
-			if err := json.NewDecoder(resp.Body).Decode(&got); err != nil || resp.StatusCode != http.StatusOK || got.Owner != "worker" {
-				t.Errorf("acquire %d %q: %s, %+v, %v", i, options, resp.Status, got, err)
-			}
-			_ = resp.Body.Close()
 		}
-	}
+	})
 }
 
 // A library sends a long wait in pieces, so that it notices a node that hangs. Nobody may overtake it between them.
 func TestNumberedAttemptKeepsItsPlace(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, func(c *cluster.Config) { c.WaiterLinger = time.Hour })
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	acquire(t, h.leader(), "a", "holder", time.Hour)
-	number := 0
-	for range 2 { // the first places would be given up while the last ones are taken
-		for _, n := range h.nodes {
-			number++
-			body := fmt.Sprintf(`{"name": "a", "wait": "100ms", "client": "random", "attempt": "%d", "lowestOpen": 1`, number)
-			ask := func(more string) int {
-				resp, err := overHTTP(t.Context(), n, "POST", "/v1/acquire", body+more)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, func(c *cluster.Config) { c.WaiterLinger = time.Hour })
+		acquire(t, h.leader(), "a", "holder", time.Hour)
+		number := 0
+		for range 2 { // the first places would be given up while the last ones are taken
+			for _, n := range h.nodes {
+				number++
+				body := fmt.Sprintf(`{"name": "a", "wait": "100ms", "client": "random", "attempt": "%d", "lowestOpen": 1}`, number)
+				resp, err := h.httpRequest(t.Context(), "", n, "POST", "/v1/acquire", body)
 				if err != nil {
 					t.Fatal(err)
 				}
 				_ = resp.Body.Close()
-				return resp.StatusCode
-			}
-			status := ask("}")
-			for status == http.StatusGatewayTimeout { // a busy disk may take longer than that for a place in line
-				status = ask(`, "retry": true}`)
-			}
-			if status != http.StatusConflict {
-				t.Errorf("attempt %d: %d", number, status)
+				if status := resp.StatusCode; status != http.StatusConflict {
+					t.Errorf("attempt %d: %d", number, status)
+				}
 			}
 		}
-	}
-	if line := lineOf(t, h.leader(), "a"); len(line) != number {
-		t.Errorf("the line is %v, want all %d", line, number)
-	}
+		if line := lineOf(t, h.leader(), "a"); len(line) != number {
+			t.Errorf("the line is %v, want all %d", line, number)
+		}
+	})
 }
 
 // Who waits over HTTP and hangs up gives up its place at once, unless it has an attempt, by which it finds the hold that
 // it was granted meanwhile.
 func TestCallerOverHTTPHangsUp(t *testing.T) {
-	t.Parallel()
-	n := startHarness(t, 1, func(c *cluster.Config) { c.WaiterLinger = time.Hour }).leader()
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	acquire(t, n, "a", "holder", time.Hour)
-	waits := func(body string) (hangUp func()) {
-		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error, 1)
-		go func() {
-			_, err := overHTTP(ctx, n, "POST", "/v1/acquire", body)
-			ended <- err
-		}()
-		eventually(t, "the caller is in line", func() error {
-			if line := lineOf(t, n, "a"); len(line) != 1 {
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, func(c *cluster.Config) { c.WaiterLinger = time.Hour })
+		n := h.leader()
+		acquire(t, n, "a", "holder", time.Hour)
+		waits := func(body string) (hangUp func()) {
+			ctx, cancel := context.WithCancel(t.Context())
+			ended := make(chan error, 1)
+			go func() {
+				_, err := h.httpRequest(ctx, "", n, "POST", "/v1/acquire", body)
+				ended <- err
+			}()
+			testutil.Eventually(t, "the caller is in line", func() error {
+				if line := lineOf(t, n, "a"); len(line) != 1 {
+					return fmt.Errorf("the line is %v", line)
+				}
+				return nil
+			})
+			return func() {
+				cancel()
+				if err := <-ended; !errors.Is(err, context.Canceled) {
+					t.Errorf("the wait has ended with %v", err)
+				}
+			}
+		}
+		waits(`{"name": "a", "wait": "1h"}`)()
+		testutil.Eventually(t, "the place is given up", func() error {
+			if line := lineOf(t, n, "a"); len(line) != 0 {
 				return fmt.Errorf("the line is %v", line)
 			}
 			return nil
 		})
-		return func() {
-			cancel()
-			if err := <-ended; !errors.Is(err, context.Canceled) {
-				t.Errorf("the wait has ended with %v", err)
-			}
+		const again = `{"name": "a", "owner": "again", "wait": "1h", "attempt": "x"}`
+		waits(again)()
+		if err := n.Release(t.Context(), "a"); err != nil {
+			t.Fatal(err)
 		}
-	}
-	waits(`{"name": "a", "wait": "1h"}`)()
-	eventually(t, "the place is given up", func() error {
-		if line := lineOf(t, n, "a"); len(line) != 0 {
-			return fmt.Errorf("the line is %v", line)
+		resp, err := h.httpRequest(t.Context(), "", n, "POST", "/v1/acquire", again)
+		if err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		defer resp.Body.Close()
+		if info, err := n.Get(t.Context(), "a"); resp.StatusCode != http.StatusOK || err != nil || info.Owner != "again" {
+			t.Errorf("%s, and held by %+v, %v", resp.Status, info, err)
+		}
 	})
-	const again = `{"name": "a", "owner": "again", "wait": "1h", "attempt": "x"}`
-	waits(again)()
-	if err := n.Release(t.Context(), "a"); err != nil {
-		t.Fatal(err)
-	}
-	resp, err := overHTTP(t.Context(), n, "POST", "/v1/acquire", again)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if info, err := n.Get(t.Context(), "a"); resp.StatusCode != http.StatusOK || err != nil || info.Owner != "again" {
-		t.Errorf("%s, and held by %+v, %v", resp.Status, info, err)
-	}
 }
 
 // A stream of changes over HTTP begins with what there is, and ends with the node.
 func TestWatchOverHTTP(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 1, nil)
-	n := h.leader()
-	acquire(t, n, "a", "first", time.Hour)
-	resp, err := overHTTP(t.Context(), n, "GET", "/v1/watch", "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	stream := bufio.NewScanner(resp.Body)
-	next := func() (change struct {
-		Restart, Synced bool
-		Semaphores      []struct{ Name string }
-	}) {
-		for stream.Scan() {
-			if data, ok := strings.CutPrefix(stream.Text(), "data: "); ok {
-				if err := json.Unmarshal([]byte(data), &change); err != nil {
-					t.Errorf("%q: %v", data, err)
-				}
-				break
-			}
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, nil)
+		n := h.leader()
+		acquire(t, n, "a", "first", time.Hour)
+		resp, err := h.httpRequest(t.Context(), "", n, "GET", "/v1/watch", "")
+		if err != nil {
+			t.Fatal(err)
 		}
-		return change
-	}
-	if c := next(); !c.Restart || !c.Synced || len(c.Semaphores) != 1 {
-		t.Errorf("at first: %+v", c)
-	}
-	acquire(t, n, "b", "second", time.Hour)
-	if c := next(); c.Restart || len(c.Semaphores) != 1 || c.Semaphores[0].Name != "b" {
-		t.Errorf("then: %+v", c)
-	}
-	h.close(n.ID())
-	for stream.Scan() { // until the node has ended it
-	}
+		defer resp.Body.Close()
+		stream := bufio.NewScanner(resp.Body)
+		next := func() (change struct {
+			Restart, Synced bool
+			Semaphores      []struct{ Name string }
+		}) {
+			for stream.Scan() {
+				if data, ok := strings.CutPrefix(stream.Text(), "data: "); ok {
+					if err := json.Unmarshal([]byte(data), &change); err != nil {
+						t.Errorf("%q: %v", data, err)
+					}
+					break
+				}
+			}
+			return change
+		}
+		if c := next(); !c.Restart || !c.Synced || len(c.Semaphores) != 1 {
+			t.Errorf("at first: %+v", c)
+		}
+		acquire(t, n, "b", "second", time.Hour)
+		if c := next(); c.Restart || len(c.Semaphores) != 1 || c.Semaphores[0].Name != "b" {
+			t.Errorf("then: %+v", c)
+		}
+		h.close(n.ID())
+		for stream.Scan() { // until the node has ended it
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -29,13 +30,12 @@ func (h *harness) members() (ids []string) {
 func TestJoiningIsKilled(t *testing.T) {
 	t.Parallel()
 	for i := range 4 {
-		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			t.Parallel()
-			h := startHarness(t, 1, nil)
+		runSimulated(t, fmt.Sprint(i), func(t *testing.T) {
+			h := startDiskHarness(t, 1, nil)
 			h.prepareJoin("n2")
 			for cut := range 3 {
 				h.start("n2")
-				<-time.After(time.Duration(i*7+cut*40) * time.Millisecond) // a different moment in each round
+				time.Sleep(time.Duration(i+cut*cut*4) * time.Millisecond) // a different moment in each round
 				h.kill("n2")
 			}
 			h.start("n2")
@@ -51,32 +51,28 @@ func TestJoiningIsKilled(t *testing.T) {
 // TestLeaderDiesWhileANodeJoins kills the leader as soon as that has made a node a member. The next leader must give
 // the node its vote, even if the node has not heard from the first one.
 func TestLeaderDiesWhileANodeJoins(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	held := acquire(t, h.leader(), "kept", "me", time.Hour)
-	for i, id := range []string{"n4", "n5"} {
-		leader := h.leader().ID()
-		h.prepareJoin(id)
-		h.start(id)
-		eventually(t, "the leader has taken in the node", func() error {
-			if strings.Count(h.logs.String(), "member joined") <= i {
-				return errors.New("it has not")
-			}
-			return nil
-		})
-		h.kill(leader)
-		eventually(t, id+" has a vote", func() error {
-			for _, got := range h.voters() {
-				if got == id {
-					return nil
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		held := acquire(t, h.leader(), "kept", "me", time.Hour)
+		for i, id := range []string{"n4", "n5"} {
+			leader := h.leader().ID()
+			h.prepareJoin(id)
+			h.start(id)
+			testutil.Until(t, "the leader has taken in the node", func() bool { return strings.Count(h.logs.String(), "member joined") > i })
+			h.kill(leader)
+			testutil.Eventually(t, id+" has a vote", func() error {
+				for _, got := range h.voters() {
+					if got == id {
+						return nil
+					}
 				}
-			}
-			return errors.New("it has none")
-		})
-		h.start(leader)
-	}
-	h.awaitVoters("n1", "n2", "n3", "n4", "n5")
-	if info, err := h.leader().Get(context.Background(), "kept"); err != nil || info.Token != held.Token {
-		t.Errorf("the hold is %+v, %v", info, err)
-	}
+				return errors.New("it has none")
+			})
+			h.start(leader)
+		}
+		h.awaitVoters("n1", "n2", "n3", "n4", "n5")
+		if info, err := h.leader().Get(context.Background(), "kept"); err != nil || info.Token != held.Token {
+			t.Errorf("the hold is %+v, %v", info, err)
+		}
+	})
 }

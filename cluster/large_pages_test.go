@@ -42,26 +42,27 @@ func TestWatchSplitsInitialStateByBytes(t *testing.T) {
 }
 
 func TestListWithinLimitsSlotsAcrossPrefixes(t *testing.T) {
-	t.Parallel()
-	node := startGuarded(t, 1, nil).leader()
-	var req transport.ListRequest
-	for i := range 2*fsm.MaxPageSlots/sema.MaxPermits + 1 {
-		name := fmt.Sprintf("%02d", i)
-		req.Within = append(req.Within, name)
-		terms := sema.Terms{Permits: sema.MaxPermits, Weight: sema.MaxPermits}
-		if _, err := node.Backend().Acquire(soon(t), transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Terms: &terms}); err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		node := startGuarded(t, 1, nil).leader()
+		var req transport.ListRequest
+		for i := range 2*fsm.MaxPageSlots/sema.MaxPermits + 1 {
+			name := fmt.Sprintf("%02d", i)
+			req.Within = append(req.Within, name)
+			terms := sema.Terms{Permits: sema.MaxPermits, Weight: sema.MaxPermits}
+			if _, err := node.Backend().Acquire(testContext(t), transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Terms: &terms}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	listed := 0
-	for more := true; more; more = req.After != "" {
-		page, err := node.Backend().List(soon(t), req)
-		if err != nil || len(page.Infos)*sema.MaxPermits > fsm.MaxPageSlots {
-			t.Fatalf("a page has %d names: %v", len(page.Infos), err)
+		listed := 0
+		for more := true; more; more = req.After != "" {
+			page, err := node.Backend().List(testContext(t), req)
+			if err != nil || len(page.Infos)*sema.MaxPermits > fsm.MaxPageSlots {
+				t.Fatalf("a page has %d names: %v", len(page.Infos), err)
+			}
+			listed, req.After = listed+len(page.Infos), page.Next
 		}
-		listed, req.After = listed+len(page.Infos), page.Next
-	}
-	if listed != len(req.Within) {
-		t.Errorf("listed %d of %d names", listed, len(req.Within))
-	}
+		if listed != len(req.Within) {
+			t.Errorf("listed %d of %d names", listed, len(req.Within))
+		}
+	})
 }

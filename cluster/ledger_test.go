@@ -12,6 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -124,7 +125,7 @@ func (l *ledger) releaseOne(c *client.Client) error {
 	if !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	l.release(ctx, c, era, name, token)
 	l.mu.Lock()
@@ -152,8 +153,7 @@ func (l *ledger) powerFails() {
 // verify compares the cluster's holds with what was acknowledged, and returns the differences.
 func (l *ledger) verify(t testing.TB, c *client.Client) []string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
+	ctx := testContext(t)
 	l.mu.Lock()
 	l.next++
 	name := fmt.Sprintf("lock/%07d", l.next)

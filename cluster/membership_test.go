@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -14,16 +13,14 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -31,12 +28,10 @@ import (
 // prepareJoin makes the configuration of a node that will join the running cluster.
 func (h *harness) prepareJoin(id string) cluster.Config {
 	h.t.Helper()
-	cfg := cluster.Config{ID: id, DataDir: filepath.Join(h.t.TempDir(), id), RaftAddr: loopback.FreeAddr(), GRPCAddr: "127.0.0.1:0", ElectionTimeout: time.Second}
-	for other, c := range h.cfgs {
-		cfg.Logger = c.Logger.ResetNamed(id)
-		if h.nodes[other] != nil {
-			cfg.Join = append(cfg.Join, h.nodes[other].RaftAddr())
-		}
+	cfg := h.newConfig(id)
+	cfg.RaftAddr = h.freeAddr()
+	for _, n := range h.nodes {
+		cfg.Join = append(cfg.Join, n.RaftAddr())
 	}
 	h.cfgs[id] = cfg
 	return cfg
@@ -60,7 +55,7 @@ func (h *harness) voters() (ids []string) {
 // awaitVoters waits until exactly these members have a vote.
 func (h *harness) awaitVoters(ids ...string) {
 	h.t.Helper()
-	eventually(h.t, fmt.Sprintf("%v have a vote", ids), func() error {
+	testutil.Eventually(h.t, fmt.Sprintf("%v have a vote", ids), func() error {
 		if got := h.voters(); !slices.Equal(got, ids) {
 			return fmt.Errorf("%v have", got)
 		}
@@ -71,77 +66,64 @@ func (h *harness) awaitVoters(ids ...string) {
 // remove removes a member through another node, and waits until the removed node has ended.
 func (h *harness) remove(id string) {
 	h.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
+	ctx := testContext(h.t)
 	var asked *cluster.Node // not the one that is removed
 	for other, n := range h.nodes {
 		if other != id {
 			asked = n
 		}
 	}
-	if err := asked.Client().RemoveNode(ctx, id, false); err != nil {
+	if err := localClient(h.t, asked).RemoveNode(ctx, id, false); err != nil {
 		h.t.Fatalf("remove %s: %v", id, err)
 	}
-	node := h.nodes[id]
-	select {
-	case <-node.Done():
-	case <-ctx.Done():
-		h.t.Fatalf("%s was removed and goes on", id)
-	}
-	if err := node.Err(); !errors.Is(err, cluster.ErrRemoved) {
+	if err := h.awaitExit(id); !errors.Is(err, cluster.ErrRemoved) {
 		h.t.Errorf("%s ended because of %v, want ErrRemoved", id, err)
 	}
-	delete(h.nodes, id)
 }
 
 // TestMembershipChangesUnderLoad grows a cluster from one node to five, removes the first three nodes, and then all
 // but one, while clients acquire, touch and release. No hold that was acknowledged may be lost, and tokens must only
 // rise.
 func TestMembershipChangesUnderLoad(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 1, func(c *cluster.Config) { c.ElectionTimeout = time.Second })
-	addrs, endpoints := map[string]string{}, []string{h.nodes["n1"].GRPCAddr()}
-	for _, id := range []string{"n2", "n3", "n4", "n5"} {
-		addrs[id] = loopback.FreeAddr()
-		endpoints = append(endpoints, addrs[id])
-	}
-	c, err := client.New(client.Config{Endpoints: endpoints}) // it must know a node that stays
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	load := startLoad(t, c)
-	kept := acquire(t, c, "kept", "from beginning to end", time.Hour)
-	join := func(ids ...string) {
-		for _, id := range ids {
-			h.prepareJoin(id)
-			cfg := h.cfgs[id]
-			cfg.GRPCAddr = addrs[id]
-			h.cfgs[id] = cfg
-			h.start(id)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, nil)
+		addrs, endpoints := map[string]string{}, []string{h.nodes["n1"].GRPCAddr()}
+		for _, id := range []string{"n2", "n3", "n4", "n5"} {
+			addrs[id] = h.freeAddr()
+			endpoints = append(endpoints, addrs[id])
 		}
-	}
+		c := h.connect(client.Config{Endpoints: endpoints}) // it must know a node that stays
+		load := startLoad(t, c)
+		kept := acquire(t, c, "kept", "from beginning to end", time.Hour)
+		join := func(ids ...string) {
+			for _, id := range ids {
+				h.prepareJoin(id)
+				h.configure(id, func(cfg *cluster.Config) { cfg.GRPCAddr = addrs[id] })
+				h.start(id)
+			}
+		}
 
-	join("n2", "n3")
-	h.awaitVoters("n1", "n2", "n3")
-	join("n4", "n5")
-	h.awaitVoters("n1", "n2", "n3", "n4", "n5")
-	h.remove("n1") // the founder, which may be the leader
-	h.remove("n2")
-	h.awaitVoters("n3", "n4", "n5")
-	h.remove("n3")
-	h.remove(h.leader().ID()) // two are left, and the leader of them goes
-	if len(h.nodes) != 1 {
-		t.Fatalf("%d nodes are left", len(h.nodes))
-	}
-	cycles, gap := load.stop()
-	t.Logf("%d cycles; the longest took %v", cycles, gap)
-	for id := range h.nodes {
-		info, err := h.leader().Get(context.Background(), "kept")
-		if err != nil || info.Token != kept.Token {
-			t.Errorf("%s has %+v, %v, of what was acquired at the beginning: %+v", id, info, err, kept)
+		join("n2", "n3")
+		h.awaitVoters("n1", "n2", "n3")
+		join("n4", "n5")
+		h.awaitVoters("n1", "n2", "n3", "n4", "n5")
+		h.remove("n1") // the founder, which may be the leader
+		h.remove("n2")
+		h.awaitVoters("n3", "n4", "n5")
+		h.remove("n3")
+		h.remove(h.leader().ID()) // two are left, and the leader of them goes
+		if len(h.nodes) != 1 {
+			t.Fatalf("%d nodes are left", len(h.nodes))
 		}
-	}
+		cycles, gap := load.stop()
+		t.Logf("%d cycles; the longest took %v", cycles, gap)
+		for id := range h.nodes {
+			info, err := h.leader().Get(context.Background(), "kept")
+			if err != nil || info.Token != kept.Token {
+				t.Errorf("%s has %+v, %v, of what was acquired at the beginning: %+v", id, info, err, kept)
+			}
+		}
+	})
 }
 
 // memberLoad runs clients that acquire, touch and release.
@@ -168,7 +150,7 @@ func (l *memberLoad) work(ctx context.Context, c *client.Client, name string) {
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := func() error {
-			ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+			ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 			defer cancel()
 			info, err := c.Acquire(ctx, name, "load", time.Minute)
 			if err != nil {
@@ -188,7 +170,7 @@ func (l *memberLoad) work(ctx context.Context, c *client.Client, name string) {
 			return
 		}
 		l.cycles.Add(1)
-		<-time.After(5 * time.Millisecond) // so that the nodes are not busy with the load alone
+		time.Sleep(testutil.Scale(50, 10) * time.Millisecond) // so that the nodes are not busy with the load alone
 		for took := int64(time.Since(began)); ; {
 			if longest := l.gap.Load(); took <= longest || l.gap.CompareAndSwap(longest, took) {
 				break
@@ -207,126 +189,109 @@ func (l *memberLoad) stop() (cycles int64, longest time.Duration) {
 // TestWipedDiskDoesNotVote: a founding member that comes back with an empty disk must not take part in its cluster,
 // neither as a founder nor by joining, until it was removed.
 func TestWipedDiskDoesNotVote(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	leader := h.leader()
-	wiped := "n1"
-	if leader.ID() == wiped {
-		wiped = "n2"
-	}
-	acquire(t, leader, "a", "x", time.Hour)
-	h.kill(wiped)
-	cfg := h.cfgs[wiped]
-	wipe := func() {
-		t.Helper()
-		if err := os.RemoveAll(cfg.DataDir); err != nil {
+	simulate(t, func(t *testing.T) {
+		h := startDiskHarness(t, 3, nil)
+		leader := h.leader()
+		wiped := "n1"
+		if leader.ID() == wiped {
+			wiped = "n2"
+		}
+		acquire(t, leader, "a", "x", time.Hour)
+		h.kill(wiped)
+		cfg := h.cfgs[wiped]
+		h.wipe(wiped)
+		h.start(wiped)
+		h.awaitLog("recorded a different disk for node " + wiped)
+		// If another node stops, there is only a majority with the vote of the empty disk, which must not count.
+		var other string
+		for id := range h.nodes {
+			if id != wiped && id != leader.ID() {
+				other = id
+			}
+		}
+		h.kill(other)
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+		if _, err := localClient(t, leader).Acquire(ctx, "b", "x", time.Hour); err == nil {
+			t.Error("something was decided with the vote of a disk that was lost")
+		}
+		cancel()
+		h.start(other)
+		h.leader()
+
+		h.close(wiped)
+		h.wipe(wiped)
+		founding := cfg.Peers
+		cfg.Peers = nil
+		for id, n := range h.nodes {
+			if id != wiped {
+				cfg.Join = append(cfg.Join, n.RaftAddr())
+			}
+		}
+		h.cfgs[wiped] = cfg
+		h.start(wiped)
+		if err := h.awaitExit(wiped); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "semanode remove "+wiped) {
+			t.Errorf("a member with another disk was refused with %v", err)
+		}
+
+		ctx, cancel = context.WithTimeout(context.Background(), 20*time.Second)
+		defer cancel()
+		if err := localClient(t, h.leader()).RemoveNode(ctx, wiped, false); err != nil {
 			t.Fatal(err)
 		}
-	}
-	wipe()
-	h.start(wiped)
-	awaitLog(t, h, "recorded a different disk for node "+wiped)
-	// If another node stops, there is only a majority with the vote of the empty disk, which must not count.
-	var other string
-	for id := range h.nodes {
-		if id != wiped && id != leader.ID() {
-			other = id
+		h.start(wiped) // with the directory from the attempt before
+		h.awaitVoters("n1", "n2", "n3")
+		h.close(wiped)
+		cfg.Join, cfg.Peers = nil, nil
+		h.cfgs[wiped] = cfg
+		h.start(wiped) // the directory says that it is a member
+		h.awaitVoters("n1", "n2", "n3")
+		h.close(wiped)
+		cfg.Peers = founding // the operator's configuration may still have the founding list
+		h.cfgs[wiped] = cfg
+		h.start(wiped)
+		h.awaitVoters("n1", "n2", "n3")
+		if info, err := localClient(t, h.nodes[wiped]).Get(ctx, "a"); err != nil || info.Owner != "x" {
+			t.Errorf("it has %+v, %v", info, err)
 		}
-	}
-	h.kill(other)
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
-	if _, err := leader.Client().Acquire(ctx, "b", "x", time.Hour); err == nil {
-		t.Error("something was decided with the vote of a disk that was lost")
-	}
-	cancel()
-	h.start(other)
-	h.leader()
-
-	h.close(wiped)
-	wipe()
-	founding := cfg.Peers
-	cfg.Peers = nil
-	for id, n := range h.nodes {
-		if id != wiped {
-			cfg.Join = append(cfg.Join, n.RaftAddr())
-		}
-	}
-	h.cfgs[wiped] = cfg
-	node := h.start(wiped)
-	<-node.Done() // the cluster refuses it
-	if err := node.Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "semanode remove "+wiped) {
-		t.Errorf("a member with another disk was refused with %v", err)
-	}
-	delete(h.nodes, wiped)
-
-	ctx, cancel = context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	if err := h.leader().Client().RemoveNode(ctx, wiped, false); err != nil {
-		t.Fatal(err)
-	}
-	h.start(wiped) // with the directory from the attempt before
-	h.awaitVoters("n1", "n2", "n3")
-	h.close(wiped)
-	cfg.Join, cfg.Peers = nil, nil
-	h.cfgs[wiped] = cfg
-	h.start(wiped) // the directory says that it is a member
-	h.awaitVoters("n1", "n2", "n3")
-	h.close(wiped)
-	cfg.Peers = founding // the operator's configuration may still have the founding list
-	h.cfgs[wiped] = cfg
-	h.start(wiped)
-	h.awaitVoters("n1", "n2", "n3")
-	if info, err := h.nodes[wiped].Client().Get(ctx, "a"); err != nil || info.Owner != "x" {
-		t.Errorf("it has %+v, %v", info, err)
-	}
-}
-
-// awaitLog waits until the nodes' logs have this text.
-func awaitLog(t *testing.T, h *harness, text string) {
-	t.Helper()
-	eventually(t, "the log says "+text, func() error {
-		if !strings.Contains(h.logs.String(), text) {
-			return errors.New("it does not")
-		}
-		return nil
 	})
 }
 
 // TestNodeMoves: a node can come back at another address, whether it is a founder or has joined.
 func TestNodeMoves(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	h.prepareJoin("n4")
-	h.start("n4")
-	h.awaitVoters("n1", "n2", "n3", "n4")
-	for _, id := range []string{"n1", "n4"} {
-		h.close(id)
-		cfg := h.cfgs[id]
-		cfg.RaftAddr = loopback.FreeAddr()
-		cfg.RaftAdvertise = cfg.RaftAddr
-		h.cfgs[id] = cfg
-		node := h.start(id)
-		eventually(t, id+" is known at its new address, and follows or leads", func() error {
-			st, err := h.leader().Backend().Status(context.Background(), transport.StatusRequest{})
-			if err != nil {
-				return err
-			}
-			for _, n := range st.Nodes {
-				if n.ID == id && n.RaftAddr == node.RaftAddr() && n.Err == "" && n.AppliedIndex > 0 {
-					return nil
+	simulate(t, func(t *testing.T) {
+		h := startDiskHarness(t, 3, nil)
+		h.prepareJoin("n4")
+		h.start("n4")
+		h.awaitVoters("n1", "n2", "n3", "n4")
+		for _, id := range []string{"n1", "n4"} {
+			h.close(id)
+			cfg := h.cfgs[id]
+			cfg.RaftAddr = h.freeAddr()
+			cfg.RaftAdvertise = cfg.RaftAddr
+			h.cfgs[id] = cfg
+			node := h.start(id)
+			testutil.Eventually(t, id+" is known at its new address, and follows or leads", func() error {
+				st, err := h.leader().Backend().Status(context.Background(), transport.StatusRequest{})
+				if err != nil {
+					return err
 				}
-			}
-			return fmt.Errorf("%+v", st.Nodes)
-		})
-	}
-	h.awaitVoters("n1", "n2", "n3", "n4")
+				for _, n := range st.Nodes {
+					if n.ID == id && n.RaftAddr == node.RaftAddr() && n.Err == "" && n.AppliedIndex > 0 {
+						return nil
+					}
+				}
+				return fmt.Errorf("%+v", st.Nodes)
+			})
+		}
+		h.awaitVoters("n1", "n2", "n3", "n4")
+	})
 }
 
 // A node that listens at another address than the founding list has, without raft-advertise, logs a warning: the
 // others cannot reach it.
 func TestUnannouncedAddressIsLogged(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, 1, nil)
+	h := newRealHarness(t, 1, nil)
 	cfg := h.cfgs["n1"]
 	_, port, _ := net.SplitHostPort(cfg.RaftAddr)
 	for host, want := range map[string]int{"127.0.0.1": 0, "0.0.0.0": 0, "127.0.0.2": 1} {
@@ -343,96 +308,96 @@ func TestUnannouncedAddressIsLogged(t *testing.T) {
 
 // TestMembershipIsRefused tries changes of the membership that must be refused.
 func TestMembershipIsRefused(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
-	c := h.follower().Client()
-	if err := c.RemoveNode(ctx, "n9", false); !errors.Is(err, sema.ErrNotFound) {
-		t.Errorf("removing nobody: %v", err)
-	}
-	if err := c.RemoveNode(ctx, "", false); !errors.Is(err, sema.ErrInvalid) {
-		t.Errorf("removing nothing: %v", err)
-	}
-	if _, err := c.TransferLeadership(ctx, "n9"); !errors.Is(err, sema.ErrNotFound) {
-		t.Errorf("making nobody lead: %v", err)
-	}
-	members := h.leader().Backend().(transport.Membership)
-	for name, c := range map[string]struct {
-		req  transport.JoinRequest
-		want error
-	}{
-		"another disk":               {transport.JoinRequest{ID: "n1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrMembership},
-		"another's address":          {transport.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, RaftAddr: h.nodes["n1"].RaftAddr(), Level: fsm.Level}, sema.ErrMembership},
-		"a member that is not there": {transport.JoinRequest{ID: "n1", RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level}, sema.ErrMembership},
-		"a founder that is none":     {transport.JoinRequest{ID: "n9", RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrMembership},
-		"no id":                      {transport.JoinRequest{Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
-		"an id with a sign":          {transport.JoinRequest{ID: "n@1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
-		"no address":                 {transport.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, Level: fsm.Level}, sema.ErrInvalid},
-	} {
-		if _, err := members.Join(ctx, c.req); !errors.Is(err, c.want) {
-			t.Errorf("%s: %v, want %v", name, err, c.want)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		ctx := testContext(t)
+		c := localClient(t, h.follower())
+		if err := c.RemoveNode(ctx, "n9", false); !errors.Is(err, sema.ErrNotFound) {
+			t.Errorf("removing nobody: %v", err)
 		}
-	}
-	h.awaitVoters("n1", "n2", "n3")
+		if err := c.RemoveNode(ctx, "", false); !errors.Is(err, sema.ErrInvalid) {
+			t.Errorf("removing nothing: %v", err)
+		}
+		if _, err := c.TransferLeadership(ctx, "n9"); !errors.Is(err, sema.ErrNotFound) {
+			t.Errorf("making nobody lead: %v", err)
+		}
+		members := h.leader().Backend().(transport.Membership)
+		for name, c := range map[string]struct {
+			req  transport.JoinRequest
+			want error
+		}{
+			"another disk":               {transport.JoinRequest{ID: "n1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrMembership},
+			"another's address":          {transport.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, RaftAddr: h.nodes["n1"].RaftAddr(), Level: fsm.Level}, sema.ErrMembership},
+			"a member that is not there": {transport.JoinRequest{ID: "n1", RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level}, sema.ErrMembership},
+			"a founder that is none":     {transport.JoinRequest{ID: "n9", RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrMembership},
+			"no id":                      {transport.JoinRequest{Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
+			"an id with a sign":          {transport.JoinRequest{ID: "n@1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
+			"no address":                 {transport.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, Level: fsm.Level}, sema.ErrInvalid},
+		} {
+			if _, err := members.Join(ctx, c.req); !errors.Is(err, c.want) {
+				t.Errorf("%s: %v, want %v", name, err, c.want)
+			}
+		}
+		h.awaitVoters("n1", "n2", "n3")
 
-	// When one of three nodes has stopped, the other follower is needed for a majority, and cannot be removed.
-	var gone, other string
-	for id := range h.nodes {
-		switch {
-		case id == h.leader().ID():
-		case gone == "":
-			gone = id
-		default:
-			other = id
+		// When one of three nodes has stopped, the other follower is needed for a majority, and cannot be removed.
+		var gone, other string
+		for id := range h.nodes {
+			switch {
+			case id == h.leader().ID():
+			case gone == "":
+				gone = id
+			default:
+				other = id
+			}
 		}
-	}
-	h.kill(gone)
-	if err := h.leader().Client().RemoveNode(ctx, other, false); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "--force") {
-		t.Errorf("removing the one that is needed: %v", err)
-	}
-	if err := h.leader().Client().RemoveNode(ctx, gone, false); err != nil { // the node that does not run can be removed
-		t.Error(err)
-	}
+		h.kill(gone)
+		if err := localClient(t, h.leader()).RemoveNode(ctx, other, false); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "--force") {
+			t.Errorf("removing the one that is needed: %v", err)
+		}
+		if err := localClient(t, h.leader()).RemoveNode(ctx, gone, false); err != nil { // the node that does not run can be removed
+			t.Error(err)
+		}
+	})
 }
 
 // TestLeadershipIsTransferred: any node can be asked to make a certain member the leader.
 func TestLeadershipIsTransferred(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
-	to := h.follower().ID()
-	c := h.nodes[to].Client()
-	transfer := func(to string) (leader string) {
-		t.Helper()
-		eventually(t, "leadership is transferred", func() (err error) { // on a busy machine, the other node may be late: it says to try again
-			leader, err = c.TransferLeadership(ctx, to)
-			return err
-		})
-		return leader
-	}
-	for range 2 { // the second time it is the leader already
-		if leader := transfer(to); leader != to {
-			t.Fatalf("%q leads, want %q", leader, to)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		ctx := testContext(t)
+		to := h.follower().ID()
+		c := localClient(t, h.nodes[to])
+		transfer := func(to string) (leader string) {
+			t.Helper()
+			leader, err := c.TransferLeadership(ctx, to)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return leader
 		}
-	}
-	if leader := transfer(""); leader == to || leader == "" {
-		t.Fatalf("%q leads, want another than %q", leader, to)
-	}
-	acquire(t, c, "a", "x", time.Minute)
+		for range 2 { // the second time it is the leader already
+			if leader := transfer(to); leader != to {
+				t.Fatalf("%q leads, want %q", leader, to)
+			}
+		}
+		if leader := transfer(""); leader == to || leader == "" {
+			t.Fatalf("%q leads, want another than %q", leader, to)
+		}
+		acquire(t, c, "a", "x", time.Minute)
+	})
 }
 
 // TestJoiningNeedsAnAddress: a node cannot join if it does not know at which address others reach it.
 func TestJoiningNeedsAnAddress(t *testing.T) {
 	t.Parallel()
-	h := startHarness(t, 1, nil)
+	h := startRealHarness(t, 1, nil)
 	cfg := h.prepareJoin("n2")
 	cfg.RaftAddr, cfg.Insecure = ":0", true
 	if _, err := cluster.Open(context.Background(), cfg); !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), "raft-advertise") {
 		t.Errorf("a node at any host was opened: %v", err)
 	}
-	cfg.RaftAddr = loopback.FreeAddr()
+	cfg.RaftAddr = h.freeAddr()
 	cfg.Peers = []cluster.Peer{{ID: "n2", Addr: cfg.RaftAddr}}
 	if _, err := cluster.Open(context.Background(), cfg); !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), "join") {
 		t.Errorf("a node was opened that could found a second cluster: %v", err)
@@ -441,209 +406,195 @@ func TestJoiningNeedsAnAddress(t *testing.T) {
 
 // TestJoiningNobody: if no member answers, Open returns when its context ends, and has not claimed the directory.
 func TestJoiningNobody(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t, 1, nil)
-	cfg := h.prepareJoin("n2")
-	cfg.Join = []string{loopback.FreeAddr()}
-	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
-	defer cancel()
-	if _, err := cluster.Open(ctx, cfg); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("nobody was joined: %v", err)
-	}
-	if _, err := cluster.ReadFounding(cfg.DataDir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the directory was claimed: %v", err)
-	}
+	simulate(t, func(t *testing.T) {
+		h := newDiskHarness(t, 1, nil)
+		cfg := h.prepareJoin("n2")
+		cfg.Join = []string{h.freeAddr()}
+		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
+		defer cancel()
+		if _, err := cluster.Open(ctx, cfg); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("nobody was joined: %v", err)
+		}
+		if _, err := cluster.ReadFounding(cfg.DataDir); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the directory was claimed: %v", err)
+		}
+	})
 }
 
 // TestSoleFounderLosesItsDisk: a founder that has lost its disk founds a new cluster, because it knows no other node
 // that could stop it. It must end as soon as a member of the old cluster connects to it.
 func TestSoleFounderLosesItsDisk(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 1, func(c *cluster.Config) { c.ElectionTimeout = time.Second })
-	for _, id := range []string{"n2", "n3"} {
-		h.prepareJoin(id)
-		h.start(id)
-	}
-	h.awaitVoters("n1", "n2", "n3")
-	before, err := h.nodes["n2"].Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	money := acquire(t, h.leader().Client(), "money", "alice", time.Hour)
-	h.kill("n1")
-	if err := os.RemoveAll(h.cfgs["n1"].DataDir); err != nil {
-		t.Fatal(err)
-	}
-	again := h.start("n1")
-	eventually(t, "n1 ends", func() error {
-		if again.Err() == nil {
-			return errors.New("it goes on")
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, nil)
+		for _, id := range []string{"n2", "n3"} {
+			h.prepareJoin(id)
+			h.start(id)
 		}
-		return nil
+		h.awaitVoters("n1", "n2", "n3")
+		before, err := h.nodes["n2"].Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		money := acquire(t, localClient(t, h.leader()), "money", "alice", time.Hour)
+		h.kill("n1")
+		h.wipe("n1")
+		h.start("n1")
+		if err := h.awaitExit("n1"); !errors.Is(err, cluster.ErrFoundedAgain) {
+			t.Errorf("n1 ended because of %v", err)
+		}
+
+		after, err := h.nodes["n2"].Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
+		if err != nil || after.ClusterID != before.ClusterID {
+			t.Errorf("the cluster is %q, %v, and was %q", after.ClusterID, err, before.ClusterID)
+		}
+		for id, n := range h.nodes { // neither has joined the new cluster of n1
+			if info, err := localClient(t, n).Get(context.Background(), "money"); err != nil || info.Token != money.Token || info.Owner != "alice" {
+				t.Errorf("%s has %+v, %v", id, info, err)
+			}
+		}
 	})
-	if err := again.Err(); !errors.Is(err, cluster.ErrFoundedAgain) {
-		t.Errorf("n1 ended because of %v", err)
-	}
-	<-again.Done()
-	delete(h.nodes, "n1")
-	after, err := h.nodes["n2"].Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
-	if err != nil || after.ClusterID != before.ClusterID {
-		t.Errorf("the cluster is %q, %v, and was %q", after.ClusterID, err, before.ClusterID)
-	}
-	for id, n := range h.nodes { // neither has joined the new cluster of n1
-		if info, err := n.Client().Get(context.Background(), "money"); err != nil || info.Token != money.Token || info.Owner != "alice" {
-			t.Errorf("%s has %+v, %v", id, info, err)
-		}
-	}
 }
 
 // TestNamedClusterIsJoinedWithoutItsName: a node need not be given the cluster's name to join. It learns the name and
 // stores it.
 func TestNamedClusterIsJoinedWithoutItsName(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 1, func(c *cluster.Config) { c.ClusterName = "prod" })
-	h.prepareJoin("n2")
-	h.start("n2")
-	h.awaitVoters("n1", "n2")
-	h.close("n2")
-	h.start("n2") // with the same configuration, which still lacks the name
-	h.awaitVoters("n1", "n2")
-	h.close("n2")
-	cfg := h.cfgs["n2"]
-	cfg.ClusterName = "test"
-	if _, err := cluster.Open(context.Background(), cfg); err == nil || !strings.Contains(err.Error(), `"prod", not "test"`) {
-		t.Errorf("it was opened as one of another cluster: %v", err)
-	}
-	h.start("n2")
+	simulate(t, func(t *testing.T) {
+		h := startDiskHarness(t, 1, func(c *cluster.Config) { c.ClusterName = "prod" })
+		h.prepareJoin("n2")
+		h.start("n2")
+		h.awaitVoters("n1", "n2")
+		h.close("n2")
+		h.start("n2") // with the same configuration, which still lacks the name
+		h.awaitVoters("n1", "n2")
+		h.close("n2")
+		cfg := h.cfgs["n2"]
+		cfg.ClusterName = "test"
+		if _, err := cluster.Open(context.Background(), cfg); err == nil || !strings.Contains(err.Error(), `"prod", not "test"`) {
+			t.Errorf("it was opened as one of another cluster: %v", err)
+		}
+		h.start("n2")
+	})
 }
 
 // TestNodesJoinAtTheRaftPort: the port for clients refuses requests to join.
 func TestNodesJoinAtTheRaftPort(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 1, nil)
-	conn, err := grpc.NewClient(h.nodes["n1"].GRPCAddr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	_, err = semav1.NewSemaClient(conn).Join(ctx, &semav1.JoinRequest{Id: "n9", Incarnation: make([]byte, 16), RaftAddr: "192.0.2.1:1"})
-	if status.Code(err) != codes.PermissionDenied {
-		t.Errorf("a client took in a node: %v", err)
-	}
-	h.awaitVoters("n1")
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, nil)
+		_, err := semav1.NewSemaClient(h.dialGRPC(h.nodes["n1"])).Join(testContext(t), &semav1.JoinRequest{Id: "n9", Incarnation: make([]byte, 16), RaftAddr: h.freeAddr()})
+		if status.Code(err) != codes.PermissionDenied {
+			t.Errorf("a client took in a node: %v", err)
+		}
+		h.awaitVoters("n1")
+	})
 }
 
 // TestRemovedDiskDoesNotMove: the request with which a member announces a new address adds no new member.
 func TestRemovedDiskDoesNotMove(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	members := h.leader().Backend().(transport.Membership)
-	_, err := members.Join(context.Background(), transport.JoinRequest{ID: "n4", Incarnation: [16]byte{4}, RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level})
-	if !errors.Is(err, sema.ErrNotFound) {
-		t.Errorf("what is no member has moved: %v", err)
-	}
-	h.awaitVoters("n1", "n2", "n3")
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		members := h.leader().Backend().(transport.Membership)
+		_, err := members.Join(context.Background(), transport.JoinRequest{ID: "n4", Incarnation: [16]byte{4}, RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level})
+		if !errors.Is(err, sema.ErrNotFound) {
+			t.Errorf("what is no member has moved: %v", err)
+		}
+		h.awaitVoters("n1", "n2", "n3")
+	})
 }
 
 // TestRepeatedRemovalSparesNewMember: a node was removed, and has joined again with a new disk. If the first removal
 // is delivered once more, it must not remove the new member. But a request without the name of the member removes
 // whichever there is.
 func TestRepeatedRemovalSparesNewMember(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second)
-	defer cancel()
-	h.kill("n1")
-	leads := func() transport.Membership { return h.leader().Backend().(transport.Membership) }
-	var name string
-	again := func(do func() error) {
-		t.Helper()
-		eventually(t, "a leader answers", func() error {
-			if err := do(); errors.Is(err, sema.ErrNotLeader) {
-				return err
-			} else if err != nil {
-				t.Fatal(err)
-			}
-			return nil
-		})
-	}
-	again(func() (err error) { name, err = leads().Member(ctx, "n1"); return err })
-	first := transport.RemoveRequest{ID: "n1", Member: name}
-	again(func() error { return leads().Remove(ctx, first) })
-	if _, err := leads().Member(ctx, "n1"); !errors.Is(err, sema.ErrNotFound) {
-		t.Errorf("it was removed, and its name comes to %v", err)
-	}
-	if err := os.RemoveAll(h.cfgs["n1"].DataDir); err != nil {
-		t.Fatal(err)
-	}
-	h.prepareJoin("n1")
-	h.start("n1")
-	h.awaitVoters("n1", "n2", "n3")
-	if err := leads().Remove(ctx, first); !errors.Is(err, sema.ErrNotFound) || !strings.Contains(err.Error(), "new disk") {
-		t.Errorf("the first removal, delivered again, came to %v", err)
-	}
-	if now, err := leads().Member(ctx, "n1"); err != nil || now == name || !strings.HasPrefix(now, "n1@") {
-		t.Errorf("it is %q, error %v, and was %q", now, err, name)
-	}
-	h.awaitVoters("n1", "n2", "n3")
-	if err := leads().Remove(ctx, transport.RemoveRequest{ID: "n1"}); err != nil { // as clients of older versions ask
-		t.Fatal(err)
-	}
-	h.awaitVoters("n2", "n3")
-	<-h.nodes["n1"].Done()
-	delete(h.nodes, "n1")
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		ctx := testContext(t)
+		h.kill("n1")
+		leads := func() transport.Membership { return h.leader().Backend().(transport.Membership) }
+		var name string
+		again := func(do func() error) {
+			t.Helper()
+			testutil.Eventually(t, "a leader answers", func() error {
+				if err := do(); errors.Is(err, sema.ErrNotLeader) {
+					return err
+				} else if err != nil {
+					t.Fatal(err)
+				}
+				return nil
+			})
+		}
+		again(func() (err error) { name, err = leads().Member(ctx, "n1"); return err })
+		first := transport.RemoveRequest{ID: "n1", Member: name}
+		again(func() error { return leads().Remove(ctx, first) })
+		if _, err := leads().Member(ctx, "n1"); !errors.Is(err, sema.ErrNotFound) {
+			t.Errorf("it was removed, and its name comes to %v", err)
+		}
+		h.wipe("n1")
+		h.prepareJoin("n1")
+		h.start("n1")
+		h.awaitVoters("n1", "n2", "n3")
+		if err := leads().Remove(ctx, first); !errors.Is(err, sema.ErrNotFound) || !strings.Contains(err.Error(), "new disk") {
+			t.Errorf("the first removal, delivered again, came to %v", err)
+		}
+		if now, err := leads().Member(ctx, "n1"); err != nil || now == name || !strings.HasPrefix(now, "n1@") {
+			t.Errorf("it is %q, error %v, and was %q", now, err, name)
+		}
+		h.awaitVoters("n1", "n2", "n3")
+		if err := leads().Remove(ctx, transport.RemoveRequest{ID: "n1"}); err != nil { // as clients of older versions ask
+			t.Fatal(err)
+		}
+		h.awaitVoters("n2", "n3")
+		_ = h.awaitExit("n1")
+	})
 }
 
 // TestRemovedMemberIsLeftAlone: a member is removed while it is away. Soon the leader no longer connects to its
 // address, where another node may be by then.
 func TestRemovedMemberIsLeftAlone(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	leader := h.leader()
-	away := h.follower()
-	h.kill(away.ID())
-	lis, err := net.Listen("tcp", away.RaftAddr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	var attempts, latest atomic.Int64 // to connect, and when the latest one came
-	var accepting sync.WaitGroup
-	accepting.Go(func() {
-		for {
-			conn, err := lis.Accept()
-			if err != nil {
-				return
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		leader := h.leader()
+		away := h.follower()
+		h.kill(away.ID())
+		lis, err := h.network.Listen(t.Context(), away.RaftAddr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var attempts, latest atomic.Int64 // to connect, and when the latest one came
+		var accepting sync.WaitGroup
+		accepting.Go(func() {
+			for {
+				conn, err := lis.Accept()
+				if err != nil {
+					return
+				}
+				latest.Store(time.Now().UnixNano())
+				attempts.Add(1)
+				_ = conn.Close()
 			}
-			latest.Store(time.Now().UnixNano())
-			attempts.Add(1)
-			_ = conn.Close()
-		}
-	})
-	defer accepting.Wait()
-	defer lis.Close()
-	quietFor := func() time.Duration { return time.Since(time.Unix(0, latest.Load())) }
-	eventually(t, "only heartbeats are sent, as all else has failed a few times", func() error {
-		if n := attempts.Load(); n < 20 {
-			return fmt.Errorf("%d attempts to connect", n)
-		}
-		return nil
-	})
+		})
+		defer accepting.Wait()
+		defer lis.Close()
+		quietFor := func() time.Duration { return time.Since(time.Unix(0, latest.Load())) }
+		testutil.Eventually(t, "only heartbeats are sent, as all else has failed a few times", func() error {
+			if n := attempts.Load(); n < 20 {
+				return fmt.Errorf("%d attempts to connect", n)
+			}
+			return nil
+		})
 
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
-	if _, err := leader.Client().Status(ctx); err != nil { // asks all members
-		t.Fatal(err)
-	}
-	if err := leader.Client().RemoveNode(ctx, away.ID(), false); err != nil {
-		t.Fatal(err)
-	}
-	const heartbeats = 4 * cluster.ElectionTimeout // several would have come
-	eventually(t, "nobody connects", func() error {
-		if quiet := quietFor(); quiet < heartbeats {
-			return fmt.Errorf("somebody did %v ago", quiet)
+		ctx := testContext(t)
+		if _, err := localClient(t, leader).Status(ctx); err != nil { // asks all members
+			t.Fatal(err)
 		}
-		return nil
+		if err := localClient(t, leader).RemoveNode(ctx, away.ID(), false); err != nil {
+			t.Fatal(err)
+		}
+		const heartbeats = 4 * cluster.ElectionTimeout // several would have come
+		testutil.Eventually(t, "nobody connects", func() error {
+			if quiet := quietFor(); quiet < heartbeats {
+				return fmt.Errorf("somebody did %v ago", quiet)
+			}
+			return nil
+		})
 	})
 }

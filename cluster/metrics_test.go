@@ -20,6 +20,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -33,13 +34,18 @@ func startWithMetrics(t *testing.T, n int, tune func(*cluster.Config)) metricsHa
 	t.Helper()
 	s := metricsHarness{registries: map[string]*prometheus.Registry{}}
 	s.harness = startHarness(t, n, func(cfg *cluster.Config) {
-		s.registries[cfg.ID] = prometheus.NewRegistry()
-		cfg.Metrics = s.registries[cfg.ID]
+		s.register(cfg)
 		if tune != nil {
 			tune(cfg)
 		}
 	})
 	return s
+}
+
+// register gives a node its own registry.
+func (s metricsHarness) register(cfg *cluster.Config) {
+	s.registries[cfg.ID] = prometheus.NewRegistry()
+	cfg.Metrics = s.registries[cfg.ID]
 }
 
 // families returns the metrics that a node exports, by name.
@@ -78,21 +84,6 @@ func (s metricsHarness) sum(name string, labels ...string) (sum float64) {
 	return sum
 }
 
-// client returns a client of all nodes.
-func (s metricsHarness) client(unary bool) *client.Client {
-	s.t.Helper()
-	var endpoints []string
-	for _, n := range s.nodes {
-		endpoints = append(endpoints, n.GRPCAddr())
-	}
-	c, err := client.New(client.Config{Endpoints: endpoints, Unary: unary, TryTimeout: time.Minute})
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	s.t.Cleanup(func() { c.Close() })
-	return c
-}
-
 // cycle acquires and releases that many names, at the same time.
 func cycle(t *testing.T, c *client.Client, prefix string, names int) {
 	t.Helper()
@@ -112,12 +103,6 @@ func cycle(t *testing.T, c *client.Client, prefix string, names int) {
 	wg.Wait()
 }
 
-func testContext(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
-	t.Cleanup(cancel)
-	return ctx
-}
-
 // wantSum checks the sum of a metric.
 func (s metricsHarness) wantSum(want float64, name string, labels ...string) {
 	s.t.Helper()
@@ -129,38 +114,39 @@ func (s metricsHarness) wantSum(want float64, name string, labels ...string) {
 // When a client has its answers, the nodes have counted exactly its calls: those in a stream, those that were made
 // one by one, and those from within the process.
 func TestMetricsCountWhatClientsDo(t *testing.T) {
-	t.Parallel()
-	s := startWithMetrics(t, 3, nil)
-	ctx := testContext(t)
-	cycle(t, s.client(false), "exchange-", 200)
-	s.wantSum(200, "sema_calls_total", "from=client", "method=Acquire", "code=OK")
-	s.wantSum(200, "sema_calls_total", "from=client", "method=Release", "code=OK")
-	s.wantSum(200, "sema_call_seconds", "from=client", "method=Release")
-	cycle(t, s.client(true), "unary-", 50)
-	s.wantSum(250, "sema_calls_total", "from=client", "method=Acquire")
-	s.wantSum(250, "sema_acquires_total", "from=client", "status=ACQUIRED")
-	s.wantSum(250, "sema_grants_total", "to=free")
-	s.wantSum(250, "sema_holds_ended_total", "how=released")
-	s.wantSum(250, "sema_hold_seconds")
-	s.wantSum(0, "sema_holds")
+	simulate(t, func(t *testing.T) {
+		s := startWithMetrics(t, 3, nil)
+		ctx := testContext(t)
+		cycle(t, s.client(), "exchange-", 200)
+		s.wantSum(200, "sema_calls_total", "from=client", "method=Acquire", "code=OK")
+		s.wantSum(200, "sema_calls_total", "from=client", "method=Release", "code=OK")
+		s.wantSum(200, "sema_call_seconds", "from=client", "method=Release")
+		cycle(t, s.connect(client.Config{Unary: true}), "unary-", 50)
+		s.wantSum(250, "sema_calls_total", "from=client", "method=Acquire")
+		s.wantSum(250, "sema_acquires_total", "from=client", "status=ACQUIRED")
+		s.wantSum(250, "sema_grants_total", "to=free")
+		s.wantSum(250, "sema_holds_ended_total", "how=released")
+		s.wantSum(250, "sema_hold_seconds")
+		s.wantSum(0, "sema_holds")
 
-	for i, unary := range []bool{false, true} {
-		c := s.client(unary)
-		if _, err := c.Get(ctx, "nobody's"); !errors.Is(err, sema.ErrNotFound) {
-			t.Fatal(err)
+		for i, unary := range []bool{false, true} {
+			c := s.connect(client.Config{Unary: unary})
+			if _, err := c.Get(ctx, "nobody's"); !errors.Is(err, sema.ErrNotFound) {
+				t.Fatal(err)
+			}
+			s.wantSum(float64(i+1), "sema_calls_total", "from=client", "method=Get", "code=NOT_FOUND")
+			s.wantSum(0, "sema_calls_total", "from=client", "method=Get", "code=OK")
 		}
-		s.wantSum(float64(i+1), "sema_calls_total", "from=client", "method=Get", "code=NOT_FOUND")
-		s.wantSum(0, "sema_calls_total", "from=client", "method=Get", "code=OK")
-	}
-	cycle(t, s.follower().Client(), "process-", 10)
-	s.wantSum(10, "sema_calls_total", "from=process", "method=Acquire", "code=OK")
-	s.wantSum(250, "sema_calls_total", "from=client", "method=Acquire")
-	if got := s.sum("sema_calls_total", "from=peer", "method=Acquire"); got < 10 {
-		t.Errorf("%v acquires came from other nodes, want the 10 of a follower's process among them", got)
-	}
-	if writes, entries := s.sum("sema_disk_write_seconds", "what=log"), s.sum("sema_entry_commands"); writes < entries || entries < 1 {
-		t.Errorf("%v writes of the log for %v entries", writes, entries)
-	}
+		cycle(t, localClient(t, s.follower()), "process-", 10)
+		s.wantSum(10, "sema_calls_total", "from=process", "method=Acquire", "code=OK")
+		s.wantSum(250, "sema_calls_total", "from=client", "method=Acquire")
+		if got := s.sum("sema_calls_total", "from=peer", "method=Acquire"); got < 10 {
+			t.Errorf("%v acquires came from other nodes, want the 10 of a follower's process among them", got)
+		}
+		if writes, entries := s.sum("sema_disk_write_seconds", "what=log"), s.sum("sema_entry_commands"); writes < entries || entries < 1 {
+			t.Errorf("%v writes of the log for %v entries", writes, entries)
+		}
+	})
 }
 
 // A wait in line that ends because of its own deadline is not counted as an error, whether the client or the node
@@ -168,74 +154,52 @@ func TestMetricsCountWhatClientsDo(t *testing.T) {
 func TestMetricsOfWaitsInVain(t *testing.T) {
 	t.Parallel()
 	for name, unary := range map[string]bool{"exchange": false, "unary": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			s := startWithMetrics(t, 1, nil)
-			c := s.client(unary)
+			c := s.connect(client.Config{Unary: unary})
 			acquire(t, c, "a", "first", time.Minute)
-			var waited, late atomic.Int64 // those that were in line before their deadline, and requests that took long to get there
-			for waited.Load() < 10 {
-				var wg sync.WaitGroup
-				for range 10 {
-					wg.Go(func() {
-						ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
-						defer cancel()
-						sent, told := time.Now(), false
-						_, err := c.Fork().(sema.Waiter).AcquireWait(ctx, "a", "second", time.Minute, func(sema.Place) {
-							if !told && time.Since(sent) < 80*time.Millisecond {
-								waited.Add(1)
-							} else if !told {
-								late.Add(1)
-							}
-							told = true
-						})
-						if err == nil {
-							t.Error("it was granted")
-						}
-						if !told {
-							late.Add(1)
-						}
-					})
-				}
-				wg.Wait()
+			const waits = 10
+			var wg sync.WaitGroup
+			for range waits {
+				wg.Go(func() {
+					ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
+					defer cancel()
+					if _, err := c.Fork().(sema.Waiter).AcquireWait(ctx, "a", "second", time.Minute, nil); err == nil {
+						t.Error("a waiter acquired a held lock")
+					}
+				})
 			}
-			eventually(t, "each wait is counted", func() error {
-				if n := s.sum("sema_calls_total", "from=client", "method=Wait", "code=DEADLINE_EXCEEDED"); n < float64(waited.Load()) {
-					return fmt.Errorf("%v of %d are", n, waited.Load())
-				}
-				return nil
-			})
-			for _, code := range []string{"OUTCOME_UNKNOWN", "ATTEMPT_FINISHED", "CANCELED", "UNKNOWN"} {
-				// To the node, the deadline of a request that took long has not passed yet.
-				if n := s.sum("sema_calls_total", "from=client", "method=Wait", "code="+code); n > float64(late.Load()) {
-					t.Errorf("%v waits ended with %s, and %d requests took long", n, code, late.Load())
-				}
-			}
+			wg.Wait()
+			time.Sleep(time.Second)
+			s.wantSum(waits, "sema_calls_total", "from=client", "method=Wait", "code=DEADLINE_EXCEEDED")
+			s.wantSum(waits, "sema_calls_total", "from=client", "method=Wait")
 		})
 	}
 }
 
 // The embedding program can set the version that is exported.
 func TestMetricsTellTheVersion(t *testing.T) {
-	t.Parallel()
-	s := startWithMetrics(t, 1, func(cfg *cluster.Config) { cfg.Version = "v1.2.3" })
-	s.wantSum(1, "sema_build_info", "version=v1.2.3")
+	simulate(t, func(t *testing.T) {
+		s := startWithMetrics(t, 1, func(cfg *cluster.Config) { cfg.Version = "v1.2.3" })
+		s.wantSum(1, "sema_build_info", "version=v1.2.3")
+	})
 }
 
 // A grant is counted once, even if its answer was lost and is sent again.
 func TestMetricsCountAGrantOnce(t *testing.T) {
-	t.Parallel()
-	s := startWithMetrics(t, 1, nil)
-	b := s.leader().Backend()
-	req := transport.AcquireRequest{Name: "a", Owner: "owner", Timeout: time.Minute, Attempt: sema.Attempt{Client: [16]byte{1}, Seq: 1, LowestOpen: 1}}
-	for range 3 {
-		if info, err := b.Acquire(testContext(t), req); err != nil || info.Status != sema.Acquired {
-			t.Fatal(info, err)
+	simulate(t, func(t *testing.T) {
+		s := startWithMetrics(t, 1, nil)
+		b := s.leader().Backend()
+		req := transport.AcquireRequest{Name: "a", Owner: "owner", Timeout: time.Minute, Attempt: sema.Attempt{Client: [16]byte{1}, Seq: 1, LowestOpen: 1}}
+		for range 3 {
+			if info, err := b.Acquire(testContext(t), req); err != nil || info.Status != sema.Acquired {
+				t.Fatal(info, err)
+			}
+			req.Retry = true
 		}
-		req.Retry = true
-	}
-	s.wantSum(1, "sema_holds")
-	s.wantSum(1, "sema_grants_total", "to=free")
+		s.wantSum(1, "sema_holds")
+		s.wantSum(1, "sema_grants_total", "to=free")
+	})
 }
 
 // adjustableClock is a machine's clock whose wall clock the test can change.
@@ -248,15 +212,16 @@ func (c adjustableClock) Wall() time.Time { return c.Clock.Wall().Add(time.Durat
 
 // The metric for the lag of cluster time shows if the wall clock is set, forward or back.
 func TestMetricsSeeTheWallClockSet(t *testing.T) {
-	t.Parallel()
-	var ahead atomic.Int64
-	s := startWithMetrics(t, 1, func(cfg *cluster.Config) { cfg.Host.Clock = adjustableClock{host.System().Clock, &ahead} })
-	for _, want := range []time.Duration{0, time.Hour, -time.Hour} {
-		ahead.Store(int64(want))
-		if got := s.sum("sema_cluster_time_lag_seconds"); math.Abs(got-want.Seconds()) > 10 {
-			t.Errorf("with the wall clock set by %v the lag is %v s", want, got)
+	simulate(t, func(t *testing.T) {
+		var ahead atomic.Int64
+		s := startWithMetrics(t, 1, func(cfg *cluster.Config) { cfg.Host.Clock = adjustableClock{cfg.Host.Clock, &ahead} })
+		for _, want := range []time.Duration{0, time.Hour, -time.Hour} {
+			ahead.Store(int64(want))
+			if got := s.sum("sema_cluster_time_lag_seconds"); math.Abs(got-want.Seconds()) > 1 {
+				t.Errorf("with the wall clock set by %v the lag is %v s", want, got)
+			}
 		}
-	}
+	})
 }
 
 // unwritable is a disk on which no snapshot can be created.
@@ -268,163 +233,159 @@ func (unwritable) Create(raft.SnapshotVersion, uint64, uint64, raft.Configuratio
 
 // A snapshot that cannot be created counts as failed.
 func TestMetricsOfSnapshotsThatCannotBegin(t *testing.T) {
-	t.Parallel()
-	s := startWithMetrics(t, 1, func(cfg *cluster.Config) {
-		cfg.SnapshotInterval, cfg.SnapshotThreshold = 10*time.Millisecond, 16
-		cfg.Host.WrapDisk = func(d host.Disk) host.Disk { return unwritable{d} }
-	})
-	c := s.client(true)
-	for i := range 40 {
-		acquire(t, c, fmt.Sprint("a", i), "owner", time.Minute)
-	}
-	eventually(t, "a snapshot has failed", func() error {
-		if s.sum("sema_snapshots_total", "result=failed") == 0 {
-			return errors.New("none has")
+	simulate(t, func(t *testing.T) {
+		s := startWithMetrics(t, 1, func(cfg *cluster.Config) {
+			cfg.SnapshotInterval, cfg.SnapshotThreshold = 10*time.Millisecond, 16
+			wrapDisk(cfg, func(d host.Disk) host.Disk { return unwritable{d} })
+		})
+		c := s.connect(client.Config{Unary: true})
+		for i := range 40 {
+			acquire(t, c, fmt.Sprint("a", i), "owner", time.Minute)
 		}
-		return nil
+		testutil.Until(t, "a snapshot has failed", func() bool { return s.sum("sema_snapshots_total", "result=failed") != 0 })
+		s.wantSum(0, "sema_snapshots_total", "result=ok")
 	})
-	s.wantSum(0, "sema_snapshots_total", "result=ok")
 }
 
 // The metrics distinguish the ways in which a hold can end.
 func TestMetricsTellHowHoldsEnd(t *testing.T) {
-	t.Parallel()
-	s := startWithMetrics(t, 3, nil)
-	ctx := testContext(t)
-	a, b := s.client(false), s.client(false)
-	acquire(t, a, "line", "first", time.Minute)
-	waiting := make(chan error, 1)
-	go func() {
-		_, err := b.AcquireWait(ctx, "line", "second", time.Minute, nil)
-		waiting <- err
-	}()
-	eventually(t, "a ticket is seen", func() error {
-		if s.sum("sema_tickets") != 1 || s.sum("sema_open_calls", "from=client") != 1 {
-			return fmt.Errorf("%v tickets, %v open calls", s.sum("sema_tickets"), s.sum("sema_open_calls", "from=client"))
+	simulate(t, func(t *testing.T) {
+		s := startWithMetrics(t, 3, nil)
+		ctx := testContext(t)
+		a, b := s.client(), s.client()
+		acquire(t, a, "line", "first", time.Minute)
+		waiting := make(chan error, 1)
+		go func() {
+			_, err := b.AcquireWait(ctx, "line", "second", time.Minute, nil)
+			waiting <- err
+		}()
+		testutil.Eventually(t, "a ticket is seen", func() error {
+			if s.sum("sema_tickets") != 1 || s.sum("sema_open_calls", "from=client") != 1 {
+				return fmt.Errorf("%v tickets, %v open calls", s.sum("sema_tickets"), s.sum("sema_open_calls", "from=client"))
+			}
+			return nil
+		})
+		s.wantSum(1, "sema_holds")
+		if err := a.Release(ctx, "line"); err != nil {
+			t.Fatal(err)
 		}
-		return nil
-	})
-	s.wantSum(1, "sema_holds")
-	if err := a.Release(ctx, "line"); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-waiting; err != nil {
-		t.Fatal(err)
-	}
-	s.wantSum(1, "sema_grants_total", "to=line")
-	s.wantSum(1, "sema_wait_seconds")
-	s.wantSum(0, "sema_tickets")
-	s.wantSum(1, "sema_calls_total", "from=client", "method=Wait", "code=OK")
-
-	held := acquire(t, a, "forced", "first", time.Minute)
-	if _, err := b.ForceRelease(ctx, "forced", held.Token); err != nil {
-		t.Fatal(err)
-	}
-	s.wantSum(1, "sema_holds_ended_total", "how=forced")
-
-	acquire(t, a, "late", "first", 100*time.Millisecond)
-	eventually(t, "an overdue hold is seen", func() error {
-		if n := s.sum("sema_overdue_holds"); n != 1 {
-			return fmt.Errorf("%v are", n)
+		if err := <-waiting; err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		s.wantSum(1, "sema_grants_total", "to=line")
+		s.wantSum(1, "sema_wait_seconds")
+		s.wantSum(0, "sema_tickets")
+		s.wantSum(1, "sema_calls_total", "from=client", "method=Wait", "code=OK")
+
+		held := acquire(t, a, "forced", "first", time.Minute)
+		if _, err := b.ForceRelease(ctx, "forced", held.Token); err != nil {
+			t.Fatal(err)
+		}
+		s.wantSum(1, "sema_holds_ended_total", "how=forced")
+
+		acquire(t, a, "late", "first", 100*time.Millisecond)
+		testutil.Eventually(t, "an overdue hold is seen", func() error {
+			if n := s.sum("sema_overdue_holds"); n != 1 {
+				return fmt.Errorf("%v are", n)
+			}
+			return nil
+		})
+		if info := acquire(t, b, "late", "second", time.Minute); info.Status != sema.ForcedReleased {
+			t.Fatal(info.Status)
+		}
+		s.wantSum(1, "sema_holds_ended_total", "how=expired")
+		s.wantSum(1, "sema_acquires_total", "status=FORCED_RELEASED")
 	})
-	if info := acquire(t, b, "late", "second", time.Minute); info.Status != sema.ForcedReleased {
-		t.Fatal(info.Status)
-	}
-	s.wantSum(1, "sema_holds_ended_total", "how=expired")
-	s.wantSum(1, "sema_acquires_total", "status=FORCED_RELEASED")
 }
 
 // Metrics that only the leader knows are exported by no other node, also after the leader has changed.
 func TestMetricsOfTheLeader(t *testing.T) {
-	t.Parallel()
-	s := startWithMetrics(t, 3, nil)
-	onlyLeaders := []string{"sema_holds", "sema_tickets", "sema_overdue_holds", "sema_queue_commands", "sema_queue_limit_commands",
-		"sema_cluster_time_seconds", "sema_cluster_time_lag_seconds", "sema_lease_age_seconds"}
-	look := func() {
-		t.Helper()
-		eventually(t, "the leader, and nobody else, exports what it knows", func() error {
-			leader := s.leader()
-			for id := range s.nodes {
-				families := s.families(id)
-				for _, name := range onlyLeaders {
-					if (families[name] != nil) != (id == leader.ID()) {
-						return fmt.Errorf("%s leads, %s exports %s: %v", leader.ID(), id, name, families[name] != nil)
+	simulate(t, func(t *testing.T) {
+		s := startWithMetrics(t, 3, nil)
+		onlyLeaders := []string{"sema_holds", "sema_tickets", "sema_overdue_holds", "sema_queue_commands", "sema_queue_limit_commands",
+			"sema_cluster_time_seconds", "sema_cluster_time_lag_seconds", "sema_lease_age_seconds"}
+		look := func() {
+			t.Helper()
+			testutil.Eventually(t, "the leader, and nobody else, exports what it knows", func() error {
+				leader := s.leader()
+				for id := range s.nodes {
+					families := s.families(id)
+					for _, name := range onlyLeaders {
+						if (families[name] != nil) != (id == leader.ID()) {
+							return fmt.Errorf("%s leads, %s exports %s: %v", leader.ID(), id, name, families[name] != nil)
+						}
 					}
 				}
+				return nil
+			})
+		}
+		look()
+		acquire(t, s.client(), "a", "owner", time.Minute)
+		before := s.sum("sema_leader_changes_total")
+		old := s.leader()
+		old.HandOver()
+		testutil.Eventually(t, "another leads", func() error {
+			if l := s.leading(); l == nil || l == old {
+				return errors.New("none does")
 			}
 			return nil
 		})
-	}
-	look()
-	acquire(t, s.client(false), "a", "owner", time.Minute)
-	before := s.sum("sema_leader_changes_total")
-	old := s.leader()
-	old.HandOver()
-	eventually(t, "another leads", func() error {
-		if l := s.leading(); l == nil || l == old {
-			return errors.New("none does")
+		look()
+		s.wantSum(1, "sema_holds")
+		if after := s.sum("sema_leader_changes_total"); after <= before {
+			t.Errorf("%v changes of leader were seen, %v before the handover", after, before)
 		}
-		return nil
+		s.wantSum(1, "sema_raft_state", "state=leader")
 	})
-	look()
-	s.wantSum(1, "sema_holds")
-	if after := s.sum("sema_leader_changes_total"); after <= before {
-		t.Errorf("%v changes of leader were seen, %v before the handover", after, before)
-	}
-	s.wantSum(1, "sema_raft_state", "state=leader")
 }
 
 // Snapshots that are taken or restored are counted and logged.
 func TestMetricsOfSnapshots(t *testing.T) {
-	t.Parallel()
-	s := startWithMetrics(t, 1, func(cfg *cluster.Config) {
-		cfg.SnapshotInterval, cfg.SnapshotThreshold = 10*time.Millisecond, 16
-	})
-	c := s.client(true)
-	for i := range 40 { // each is an entry
-		acquire(t, c, fmt.Sprint("a", i), "owner", time.Minute)
-	}
-	eventually(t, "a snapshot is taken", func() error {
-		if s.sum("sema_snapshots_total", "result=ok") == 0 || s.sum("sema_snapshot_bytes") == 0 {
-			return errors.New("none was")
+	simulate(t, func(t *testing.T) {
+		s := startWithMetrics(t, 1, func(cfg *cluster.Config) {
+			cfg.SnapshotInterval, cfg.SnapshotThreshold = 10*time.Millisecond, 16
+		})
+		c := s.connect(client.Config{Unary: true})
+		for i := range 40 { // each is an entry
+			acquire(t, c, fmt.Sprint("a", i), "owner", time.Minute)
 		}
-		return nil
+		testutil.Eventually(t, "a snapshot is taken", func() error {
+			if s.sum("sema_snapshots_total", "result=ok") == 0 || s.sum("sema_snapshot_bytes") == 0 {
+				return errors.New("none was")
+			}
+			return nil
+		})
+		s.close("n1")
+		s.start("n1")
+		s.wantSum(1, "sema_snapshot_restores_total")
+		s.awaitLog("snapshot taken")
+		s.awaitLog("snapshot restored")
 	})
-	s.close("n1")
-	s.start("n1")
-	s.wantSum(1, "sema_snapshot_restores_total")
-	logs := s.logs.String()
-	for _, line := range []string{"snapshot taken", "snapshot restored"} {
-		if !strings.Contains(logs, line) {
-			t.Errorf("the log does not say %q", line)
-		}
-	}
 }
 
 // Several nodes in one process need a registry each, or a label. Without that, the second node does not start, and
 // its error says what to do.
 func TestMetricsOfSeveralNodes(t *testing.T) {
-	t.Parallel()
-	registry := prometheus.NewRegistry()
-	h := newHarness(t, 2, func(cfg *cluster.Config) { cfg.Metrics = registry })
-	h.start("n1")
-	if _, err := cluster.Open(context.Background(), h.cfgs["n2"]); err == nil || !strings.Contains(err.Error(), "its own registry") {
-		t.Fatalf("a second node in the same registry: %v", err)
-	}
-	h.close("n1")
-	if left, err := registry.Gather(); err != nil || len(left) > 0 {
-		t.Fatalf("a node that is closed exports %d metrics: %v", len(left), err)
-	}
-	registry = prometheus.NewRegistry()
-	for id, cfg := range h.cfgs {
-		cfg.Metrics = prometheus.WrapRegistererWith(prometheus.Labels{"node": id}, registry)
-		h.cfgs[id] = cfg
-		h.start(id)
-	}
-	h.leader()
-	if all, err := registry.Gather(); err != nil || len(all) == 0 {
-		t.Fatalf("two nodes with labels: %d metrics, %v", len(all), err)
-	}
+	simulate(t, func(t *testing.T) {
+		registry := prometheus.NewRegistry()
+		h := newHarness(t, 2, func(cfg *cluster.Config) { cfg.Metrics = registry })
+		h.start("n1")
+		if _, err := cluster.Open(context.Background(), h.cfgs["n2"]); err == nil || !strings.Contains(err.Error(), "its own registry") {
+			t.Fatalf("a second node in the same registry: %v", err)
+		}
+		h.close("n1")
+		if left, err := registry.Gather(); err != nil || len(left) > 0 {
+			t.Fatalf("a node that is closed exports %d metrics: %v", len(left), err)
+		}
+		registry = prometheus.NewRegistry()
+		for id, cfg := range h.cfgs {
+			cfg.Metrics = prometheus.WrapRegistererWith(prometheus.Labels{"node": id}, registry)
+			h.cfgs[id] = cfg
+			h.start(id)
+		}
+		h.leader()
+		if all, err := registry.Gather(); err != nil || len(all) == 0 {
+			t.Fatalf("two nodes with labels: %d metrics, %v", len(all), err)
+		}
+	})
 }

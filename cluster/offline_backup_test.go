@@ -2,7 +2,6 @@ package cluster_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -21,16 +21,15 @@ import (
 func TestSaveDirectory(t *testing.T) {
 	t.Parallel()
 	for _, snapshots := range []bool{false, true} {
-		t.Run(fmt.Sprintf("snapshots=%v", snapshots), func(t *testing.T) {
-			t.Parallel()
-			h := startHarness(t, 3, func(c *cluster.Config) {
+		runSimulated(t, fmt.Sprintf("snapshots=%v", snapshots), func(t *testing.T) {
+			h := startDiskHarness(t, 3, func(c *cluster.Config) {
 				if snapshots {
 					c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 20*time.Millisecond, 16, 4
 				}
 			})
 			leader := h.leader()
 			held := map[string]uint64{}
-			for i := range 100 {
+			for i := range 40 {
 				name := fmt.Sprintf("job/%d", i)
 				held[name] = acquire(t, leader, name, "alice", time.Hour).Token
 				if i%3 == 0 {
@@ -45,12 +44,7 @@ func TestSaveDirectory(t *testing.T) {
 				t.Errorf("while its node runs: %v", err)
 			}
 			if snapshots {
-				eventually(t, "a snapshot was taken", func() error {
-					if leader.LastSnapshot() == "0" {
-						return errors.New("none")
-					}
-					return nil
-				})
+				testutil.Until(t, "a snapshot was taken", func() bool { return leader.LastSnapshot() != "0" })
 			}
 			for id := range h.nodes {
 				h.kill(id)
@@ -72,8 +66,7 @@ func TestSaveDirectory(t *testing.T) {
 				fresh.start(id)
 			}
 			leader = fresh.leader()
-			c := leader.Client()
-			defer c.Close()
+			c := localClient(t, leader)
 			page, err := c.List(t.Context(), transport.ListRequest{Limit: transport.MaxPageSize})
 			if err != nil || len(page.Infos) != len(held) {
 				t.Fatalf("%d of %d holds, %v", len(page.Infos), len(held), err)

@@ -26,7 +26,7 @@ func TestOpenRefuses(t *testing.T) {
 	if err := os.WriteFile(file, []byte("mine"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	used := newHarness(t, 1, nil)
+	used := newRealHarness(t, 1, nil)
 	used.start("n1")
 	used.close("n1")
 
@@ -58,7 +58,7 @@ func TestOpenRefuses(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			cfg := newHarness(t, 1, nil).cfgs["n1"]
+			cfg := newRealHarness(t, 1, nil).cfgs["n1"]
 			c.tune(&cfg)
 			node, err := cluster.Open(context.Background(), cfg)
 			if err == nil {
@@ -75,7 +75,7 @@ func TestOpenRefuses(t *testing.T) {
 
 func TestDirectoryInUse(t *testing.T) {
 	t.Parallel()
-	h := startHarness(t, 1, nil)
+	h := startRealHarness(t, 1, nil)
 	cfg := h.cfgs["n1"]
 	cfg.RaftAddr = "127.0.0.1:0"
 	if node, err := cluster.Open(context.Background(), cfg); err == nil {
@@ -88,7 +88,7 @@ func TestDirectoryInUse(t *testing.T) {
 
 func TestLostLog(t *testing.T) {
 	t.Parallel()
-	h := startHarness(t, 1, nil)
+	h := startRealHarness(t, 1, nil)
 	h.close("n1")
 	if err := os.Remove(filepath.Join(h.cfgs["n1"].DataDir, "raft.db")); err != nil {
 		t.Fatal(err)
@@ -103,7 +103,7 @@ func TestLostLog(t *testing.T) {
 
 func TestLaterStartNeedsNoPeers(t *testing.T) {
 	t.Parallel()
-	h := startHarness(t, 1, nil)
+	h := startRealHarness(t, 1, nil)
 	h.close("n1")
 	cfg := h.cfgs["n1"]
 	cfg.Peers = nil
@@ -119,8 +119,8 @@ func TestLaterStartNeedsNoPeers(t *testing.T) {
 func TestNothingIsLeftBehind(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	t.Run("nodes", func(t *testing.T) {
-		h := startHarness(t, 3, nil)
-		acquire(t, h.leader(), "a", "alice", sema.MinTimeout)
+		h := startRealHarness(t, 3, nil)
+		acquire(t, h.client(), "a", "alice", sema.MinTimeout)
 	})
 	goleak.VerifyNone(t, before)
 }

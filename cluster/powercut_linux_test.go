@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/crashdisk"
 )
 
@@ -28,6 +28,7 @@ var cuts = flag.Int("cuts", 3, "how often the power of each cluster is cut")
 //
 // -cuts 200 takes a while.
 func TestPowerCuts(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
 		for _, nodes := range []int{1, 3} {
@@ -70,7 +71,7 @@ func newPowerCutCluster(t *testing.T, nodes int, store cluster.LogStore) *powerC
 	t.Logf("-cutseed %d", *cutSeed)
 	c := &powerCutCluster{ledger: newLedger(), r: rand.New(rand.NewPCG(*cutSeed, uint64(nodes))),
 		disks: map[string]*crashdisk.Disk{}, mounts: map[string]string{}, processes: map[string]*exec.Cmd{}}
-	c.harness = newHarness(t, nodes, func(cfg *cluster.Config) {
+	c.harness = newRealHarness(t, nodes, func(cfg *cluster.Config) {
 		cfg.LogStore, cfg.LogSegmentSize = store, 128<<10
 		cfg.SnapshotInterval, cfg.SnapshotThreshold, cfg.TrailingLogs = 50*time.Millisecond, 200, 100
 		cfg.ElectionTimeout = 300 * time.Millisecond
@@ -81,10 +82,7 @@ func newPowerCutCluster(t *testing.T, nodes int, store cluster.LogStore) *powerC
 	for id, cfg := range c.cfgs {
 		disk, err := crashdisk.New(t.TempDir(), diskSize)
 		if err != nil {
-			if os.Getenv("SEMA_REQUIRE_CRASHDISK") != "" {
-				t.Fatal(err)
-			}
-			t.Skipf("no disks that can lose power here: %v", err)
+			testutil.Missing(t, "CRASHDISK", "cannot simulate power failures, which requires root: %v", err)
 		}
 		t.Cleanup(func() {
 			if err := disk.Close(); err != nil {
@@ -156,7 +154,7 @@ func (c *powerCutCluster) startLoad() {
 		wait()
 	}
 	if c.cuts == 0 { // on a busy machine, the random moment could come too early
-		eventually(c.t, "holds are acquired and released", func() error {
+		testutil.Eventually(c.t, "holds are acquired and released", func() error {
 			if acquired, released := c.ledger.acknowledged(); acquired == 0 || released == 0 {
 				return fmt.Errorf("%d are acquired, and %d released", acquired, released)
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -40,8 +41,7 @@ func TestRecordedDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
+	ctx := testContext(t)
 	if err := n.WaitLeader(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -75,8 +75,7 @@ func record(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
+	ctx := testContext(t)
 	if err := n.WaitLeader(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +84,7 @@ func record(t *testing.T) {
 	if err := n.Release(ctx, "freed"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a snapshot was taken", func() error {
+	testutil.Eventually(t, "a snapshot was taken", func() error {
 		acquire(t, n, "freed", "alice", time.Hour)
 		if err := n.Release(ctx, "freed"); err != nil {
 			return err

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -18,12 +17,11 @@ import (
 // them. later are the ids of nodes that are no founding members, and are not started.
 func uniform(t *testing.T, later ...string) *harness {
 	t.Helper()
-	h := newHarness(t, 3, nil)
+	h := newDiskHarness(t, 3, nil)
 	var join []string
 	for _, id := range later {
-		cfg := h.cfgs["n1"]
-		cfg.ID, cfg.RaftAddr, cfg.DataDir = id, loopback.FreeAddr(), t.TempDir()
-		cfg.Logger = cfg.Logger.ResetNamed(id)
+		cfg := h.newConfig(id)
+		cfg.RaftAddr, cfg.Peers = h.freeAddr(), h.cfgs["n1"].Peers
 		h.cfgs[id] = cfg
 		join = append(join, cfg.RaftAddr)
 	}
@@ -37,9 +35,7 @@ func uniform(t *testing.T, later ...string) *harness {
 func (h *harness) loseDisk(id string) {
 	h.t.Helper()
 	h.kill(id)
-	if err := os.RemoveAll(h.cfgs[id].DataDir); err != nil {
-		h.t.Fatal(err)
-	}
+	h.wipe(id)
 }
 
 // startUniform starts nodes at the same time, because each may wait for the others, and starts those again that end, as
@@ -69,7 +65,7 @@ func (h *harness) startUniform(ready func() error, ids ...string) {
 		}
 		h.nodes[o.id] = o.node
 	}
-	eventually(h.t, "the nodes get ready", func() error {
+	testutil.Eventually(h.t, "the nodes get ready", func() error {
 		for _, id := range ids {
 			if err := h.nodes[id].Err(); err != nil {
 				<-h.nodes[id].Done()
@@ -92,7 +88,7 @@ func (h *harness) clusterID(id string) string {
 
 func (h *harness) hasLeader() error {
 	if h.leading() == nil {
-		return errors.New("nobody leads")
+		return errNoLeader
 	}
 	return nil
 }
@@ -100,109 +96,111 @@ func (h *harness) hasLeader() error {
 // TestAllNodesHaveTheSameSettings: with both Peers and Join, founding members found, others join, and a founding member
 // that has lost its disk joins again after its removal. Nobody changes or restarts anything for that.
 func TestAllNodesHaveTheSameSettings(t *testing.T) {
-	t.Parallel()
-	h := uniform(t, "n4")
-	h.startUniform(h.hasLeader, "n1", "n2", "n3", "n4")
-	h.awaitVoters("n1", "n2", "n3", "n4")
-	held := acquire(t, h.leader(), "kept", "me", time.Hour)
+	simulate(t, func(t *testing.T) {
+		h := uniform(t, "n4")
+		h.startUniform(h.hasLeader, "n1", "n2", "n3", "n4")
+		h.awaitVoters("n1", "n2", "n3", "n4")
+		held := acquire(t, h.leader(), "kept", "me", time.Hour)
 
-	for range 2 { // the second time it is a member that has joined
-		h.loseDisk("n1")
-		h.start("n1")
-		awaitLog(t, h, "node n1 is already a member with a different disk; if that disk is lost, remove the node first: semanode remove n1")
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		defer cancel()
-		if err := h.leader().Client().RemoveNode(ctx, "n1", false); err != nil {
-			t.Fatal(err)
+		for range 2 { // the second time it is a member that has joined
+			h.loseDisk("n1")
+			h.start("n1")
+			h.awaitLog("node n1 is already a member with a different disk; if that disk is lost, remove the node first: semanode remove n1")
+			ctx := testContext(t)
+			if err := localClient(t, h.leader()).RemoveNode(ctx, "n1", false); err != nil {
+				t.Fatal(err)
+			}
+			h.awaitVoters("n1", "n2", "n3", "n4")
+			h.close("n1")
+			h.start("n1") // as the member that it is now
+			h.awaitVoters("n1", "n2", "n3", "n4")
 		}
-		h.awaitVoters("n1", "n2", "n3", "n4")
-		h.close("n1")
-		h.start("n1") // as the member that it is now
-		h.awaitVoters("n1", "n2", "n3", "n4")
-	}
-	if info, err := h.leader().Get(t.Context(), "kept"); err != nil || info.Token != held.Token {
-		t.Errorf("the hold is %+v, %v", info, err)
-	}
-	h.remove("n4")
-	node := h.start("n4") // a member that was removed does not come back by itself
-	<-node.Done()
-	if err := node.Err(); !errors.Is(err, cluster.ErrRemoved) {
-		t.Errorf("it ended because of %v", err)
-	}
-	delete(h.nodes, "n4")
+		if info, err := h.leader().Get(t.Context(), "kept"); err != nil || info.Token != held.Token {
+			t.Errorf("the hold is %+v, %v", info, err)
+		}
+		h.remove("n4")
+		node := h.start("n4") // a member that was removed does not come back by itself
+		<-node.Done()
+		if err := node.Err(); !errors.Is(err, cluster.ErrRemoved) {
+			t.Errorf("it ended because of %v", err)
+		}
+		delete(h.nodes, "n4")
+	})
 }
 
 // TestDiskIsLostWhileOthersAreDown: nobody can tell the node that the cluster exists, so it starts as a founding member.
 // It must not vote as that, and joins when the others are back.
 func TestDiskIsLostWhileOthersAreDown(t *testing.T) {
-	t.Parallel()
-	h := uniform(t, "n4")
-	h.startUniform(h.hasLeader, "n1", "n2", "n3")
-	held := acquire(t, h.leader(), "kept", "me", time.Hour)
-	h.loseDisk("n1")
-	h.kill("n2")
-	h.kill("n3")
-	lost := h.start("n1")
-	h.start("n2")
-	// n2 and the empty disk would be a majority.
-	<-lost.Done()
-	if err := lost.Err(); err == nil || !strings.Contains(err.Error(), "restart the node to join") {
-		t.Fatalf("it ended because of %v", err)
-	}
-	h.start("n1")
-	awaitLog(t, h, "has no leader")
-	if h.leading() != nil {
-		t.Fatal("a node leads with the vote of an empty disk")
-	}
-	h.start("n3")
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	if err := h.leader().Client().RemoveNode(ctx, "n1", false); err != nil {
-		t.Fatal(err)
-	}
-	h.awaitVoters("n1", "n2", "n3")
-	if info, err := h.leader().Get(ctx, "kept"); err != nil || info.Token != held.Token {
-		t.Errorf("the hold is %+v, %v", info, err)
-	}
+	simulate(t, func(t *testing.T) {
+		h := uniform(t, "n4")
+		h.startUniform(h.hasLeader, "n1", "n2", "n3")
+		held := acquire(t, h.leader(), "kept", "me", time.Hour)
+		h.loseDisk("n1")
+		h.kill("n2")
+		h.kill("n3")
+		lost := h.start("n1")
+		h.start("n2")
+		// n2 and the empty disk would be a majority.
+		<-lost.Done()
+		if err := lost.Err(); err == nil || !strings.Contains(err.Error(), "restart the node to join") {
+			t.Fatalf("it ended because of %v", err)
+		}
+		h.start("n1")
+		h.awaitLog("has no leader")
+		if h.leading() != nil {
+			t.Fatal("a node leads with the vote of an empty disk")
+		}
+		h.start("n3")
+		ctx := testContext(t)
+		if err := localClient(t, h.leader()).RemoveNode(ctx, "n1", false); err != nil {
+			t.Fatal(err)
+		}
+		h.awaitVoters("n1", "n2", "n3")
+		if info, err := h.leader().Get(ctx, "kept"); err != nil || info.Token != held.Token {
+			t.Errorf("the hold is %+v, %v", info, err)
+		}
+	})
 }
 
 // TestAllFoundersLoseTheirDisks: they could found a second cluster, in which everything is free that others still hold.
 // The members that came later keep them from that.
 func TestAllFoundersLoseTheirDisks(t *testing.T) {
-	t.Parallel()
-	h := uniform(t, "n4", "n5")
-	all := []string{"n1", "n2", "n3", "n4", "n5"}
-	h.startUniform(h.hasLeader, all...)
-	h.awaitVoters(all...)
-	before := h.clusterID("n4")
-	for _, id := range all[:3] {
-		h.loseDisk(id)
-	}
-	h.startUniform(func() error {
+	simulate(t, func(t *testing.T) {
+		h := uniform(t, "n4", "n5")
+		all := []string{"n1", "n2", "n3", "n4", "n5"}
+		h.startUniform(h.hasLeader, all...)
+		h.awaitVoters(all...)
+		before := h.clusterID("n4")
 		for _, id := range all[:3] {
-			if got := h.clusterID(id); got != before {
-				return fmt.Errorf("%s is in the cluster %q, not %q", id, got, before)
-			}
+			h.loseDisk(id)
 		}
-		return nil
-	}, all[:3]...)
-	if h.leading() != nil {
-		t.Error("a node leads, with two votes of five")
-	}
+		h.startUniform(func() error {
+			for _, id := range all[:3] {
+				if got := h.clusterID(id); got != before {
+					return fmt.Errorf("%s is in the cluster %q, not %q", id, got, before)
+				}
+			}
+			return nil
+		}, all[:3]...)
+		if h.leading() != nil {
+			t.Error("a node leads, with two votes of five")
+		}
+	})
 }
 
 // TestPeersOfAnotherCluster: a node whose founding members are others than those of the cluster does not join it.
 func TestPeersOfAnotherCluster(t *testing.T) {
-	t.Parallel()
-	h := uniform(t, "n4")
-	h.startUniform(h.hasLeader, "n1", "n2", "n3")
-	cfg := h.cfgs["n4"]
-	cfg.Join = []string{cfg.Peers[0].Addr}
-	cfg.Peers = cfg.Peers[:2]
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
-	if _, err := cluster.Open(ctx, cfg); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("it was opened: %v", err)
-	}
-	awaitLog(t, h, "belongs to a cluster with the initial members n1=")
+	simulate(t, func(t *testing.T) {
+		h := uniform(t, "n4")
+		h.startUniform(h.hasLeader, "n1", "n2", "n3")
+		cfg := h.cfgs["n4"]
+		cfg.Join = []string{cfg.Peers[0].Addr}
+		cfg.Peers = cfg.Peers[:2]
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		if _, err := cluster.Open(ctx, cfg); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("it was opened: %v", err)
+		}
+		h.awaitLog("belongs to a cluster with the initial members n1=")
+	})
 }

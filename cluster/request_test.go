@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/transport"
 )
 
 // BenchmarkBlockingCycle acquires and releases through the blocking methods of a single node, with 64 goroutines per
 // CPU. Set TMPDIR to a RAM disk to measure the leader's CPU cost instead of the disk.
 func BenchmarkBlockingCycle(b *testing.B) {
-	backend := startHarness(b, 1, nil).leader().Backend()
+	backend := startRealHarness(b, 1, defaultSegments).leader().Backend()
 	ctx := b.Context()
 	var workers atomic.Uint32
 	b.SetParallelism(64)
@@ -40,7 +41,7 @@ func BenchmarkBlockingCycle(b *testing.B) {
 
 // BenchmarkRejectionFromMemory polls a busy lock with a new attempt each time.
 func BenchmarkRejectionFromMemory(b *testing.B) {
-	leader := startHarness(b, 1, nil).leader()
+	leader := startRealHarness(b, 1, defaultSegments).leader()
 	acquire(b, leader, "job", "holder", time.Hour)
 	backend, ctx := leader.Backend(), b.Context()
 	req := transport.AcquireRequest{Name: "job", Owner: "owner", Timeout: time.Minute}
@@ -53,4 +54,8 @@ func BenchmarkRejectionFromMemory(b *testing.B) {
 			b.Fatal(info.Status, err)
 		}
 	}
+}
+
+func defaultSegments(cfg *cluster.Config) {
+	cfg.LogSegmentSize, cfg.ElectionTimeout = 0, 50*time.Millisecond
 }

@@ -45,9 +45,9 @@ func fileNames(t testing.TB, dir string) (all []string) {
 // backupOfOne returns a backup of a single node, and the configurations for restoring and for starting it.
 func backupOfOne(t *testing.T) (file []byte, cfg cluster.Config, rc cluster.RestoreConfig) {
 	t.Helper()
-	h := startHarness(t, 1, nil)
+	h := startRealHarness(t, 1, nil)
 	acquire(t, h.leader(), "job", "alice", time.Hour)
-	file = saved(t, h.leader().Client())
+	file = saved(t, localClient(t, h.leader()))
 	h.close("n1")
 	cfg = h.cfgs["n1"]
 	cfg.DataDir = t.TempDir()

@@ -23,7 +23,7 @@ import (
 // restoreAll restores a backup to a new cluster with as many nodes, at new addresses.
 func (h *harness) restoreAll(file []byte, tune func(*cluster.RestoreConfig)) (*harness, cluster.Restored) {
 	h.t.Helper()
-	fresh := newHarness(h.t, len(h.cfgs), nil)
+	fresh := newDiskHarness(h.t, len(h.cfgs), nil)
 	var restored cluster.Restored
 	for id, cfg := range fresh.cfgs {
 		rc := cluster.RestoreConfig{ID: id, DataDir: cfg.DataDir, Peers: cfg.Peers, LogStore: cfg.LogStore}
@@ -47,8 +47,7 @@ func (h *harness) restoreAll(file []byte, tune func(*cluster.RestoreConfig)) (*h
 func TestRestore(t *testing.T) {
 	t.Parallel()
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
-		t.Run(string(store), func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, string(store), func(t *testing.T) {
 			h := startHarness(t, 3, nil)
 			c := h.client()
 			held := acquire(t, c, "held", "alice", time.Hour)
@@ -86,8 +85,7 @@ func TestRestore(t *testing.T) {
 			if next.Status != sema.Acquired || next.Token <= after.Token || next.Token != restored.LastToken+1 {
 				t.Errorf("the first token is %d, after %d and %d", next.Token, restored.LastToken, after.Token)
 			}
-			lc := leader.Client()
-			defer lc.Close()
+			lc := localClient(t, leader)
 			if _, err := lc.TouchToken(t.Context(), "held", held.Token); err != nil {
 				t.Errorf("the holder's touch: %v", err)
 			}
@@ -102,68 +100,67 @@ func TestRestore(t *testing.T) {
 // A restore can leave out the holds on some names, and the lines for them. All nodes get exactly the same state,
 // whatever the order in which the prefixes are given.
 func TestRestoreWithoutPrefixes(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	c := h.client()
-	last := uint64(0)
-	for _, name := range []string{"jobs", "jobs/1", "jobs/2", "job", "tmp/a", "tmp/b", "tn"} {
-		last = acquire(t, c, name, "alice", time.Hour).Token
-	}
-	waits, giveUp := context.WithCancel(t.Context())
-	var waiters sync.WaitGroup
-	for _, name := range []string{"jobs/1", "job"} {
-		queued := make(chan struct{})
-		waiters.Go(func() {
-			_, _ = c.AcquireWait(waits, name, "bob", time.Hour, func(sema.Place) { close(queued) }) // waits in line while the backup is taken
-		})
-		<-queued
-	}
-	file := saved(t, c)
-	giveUp()
-	waiters.Wait()
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		c := h.client()
+		last := uint64(0)
+		for _, name := range []string{"jobs", "jobs/1", "jobs/2", "job", "tmp/a", "tmp/b", "tn"} {
+			last = acquire(t, c, name, "alice", time.Hour).Token
+		}
+		waits, giveUp := context.WithCancel(t.Context())
+		var waiters sync.WaitGroup
+		for _, name := range []string{"jobs/1", "job"} {
+			queued := make(chan struct{})
+			waiters.Go(func() {
+				_, _ = c.AcquireWait(waits, name, "bob", time.Hour, func(sema.Place) { close(queued) }) // waits in line while the backup is taken
+			})
+			<-queued
+		}
+		file := saved(t, c)
+		giveUp()
+		waiters.Wait()
 
-	orders := [][]string{{"jobs/", "tmp/", "nothing"}, {"tmp/", "nothing", "jobs/"}, {"nothing", "tmp/b", "tmp/", "jobs/", "jobs/1"}}
-	fresh, restored := h.restoreAll(file, func(rc *cluster.RestoreConfig) {
-		rc.DropPrefixes, orders = orders[0], orders[1:]
+		orders := [][]string{{"jobs/", "tmp/", "nothing"}, {"tmp/", "nothing", "jobs/"}, {"nothing", "tmp/b", "tmp/", "jobs/", "jobs/1"}}
+		fresh, restored := h.restoreAll(file, func(rc *cluster.RestoreConfig) {
+			rc.DropPrefixes, orders = orders[0], orders[1:]
+		})
+		if restored.Holds != 3 || restored.Dropped != 4 {
+			t.Fatalf("restored: %+v", restored)
+		}
+		states := map[string]string{}
+		for id, cfg := range fresh.cfgs {
+			paths, err := filepath.Glob(filepath.Join(cfg.DataDir, "snapshots", "*", "state.bin"))
+			if err != nil || len(paths) != 1 {
+				t.Fatalf("%v, %v", paths, err)
+			}
+			state, err := os.ReadFile(paths[0])
+			if err != nil {
+				t.Fatal(err)
+			}
+			states[string(state)] = id
+		}
+		if len(states) != 1 {
+			t.Fatalf("there are %d different states", len(states))
+		}
+		for id := range fresh.cfgs {
+			fresh.start(id)
+		}
+		leader := fresh.leader()
+		for name, held := range map[string]bool{"jobs": true, "job": true, "tn": true, "jobs/1": false, "jobs/2": false, "tmp/a": false, "tmp/b": false} {
+			if _, err := leader.Get(t.Context(), name); held != (err == nil) || err != nil && !errors.Is(err, sema.ErrNotFound) {
+				t.Errorf("%s is held: want %v, got %v", name, held, err)
+			}
+		}
+		if next := acquire(t, leader, "jobs/1", "carol", time.Hour); next.Status != sema.Acquired || next.Token <= last || next.Token != restored.LastToken+1 {
+			t.Errorf("what was dropped is free: %+v", next)
+		}
 	})
-	if restored.Holds != 3 || restored.Dropped != 4 {
-		t.Fatalf("restored: %+v", restored)
-	}
-	states := map[string]string{}
-	for id, cfg := range fresh.cfgs {
-		paths, err := filepath.Glob(filepath.Join(cfg.DataDir, "snapshots", "*", "state.bin"))
-		if err != nil || len(paths) != 1 {
-			t.Fatalf("%v, %v", paths, err)
-		}
-		state, err := os.ReadFile(paths[0])
-		if err != nil {
-			t.Fatal(err)
-		}
-		states[string(state)] = id
-	}
-	if len(states) != 1 {
-		t.Fatalf("there are %d different states", len(states))
-	}
-	for id := range fresh.cfgs {
-		fresh.start(id)
-	}
-	leader := fresh.leader()
-	for name, held := range map[string]bool{"jobs": true, "job": true, "tn": true, "jobs/1": false, "jobs/2": false, "tmp/a": false, "tmp/b": false} {
-		if _, err := leader.Get(t.Context(), name); held != (err == nil) || err != nil && !errors.Is(err, sema.ErrNotFound) {
-			t.Errorf("%s is held: want %v, got %v", name, held, err)
-		}
-	}
-	if next := acquire(t, leader, "jobs/1", "carol", time.Hour); next.Status != sema.Acquired || next.Token <= last || next.Token != restored.LastToken+1 {
-		t.Errorf("what was dropped is free: %+v", next)
-	}
 }
 
 // restart stops all nodes and starts them again.
 func (h *harness) restart() {
 	h.t.Helper()
-	for id := range h.cfgs {
-		h.close(id)
-	}
+	h.closeAll()
 	for id := range h.cfgs {
 		h.start(id)
 	}
@@ -172,104 +169,92 @@ func (h *harness) restart() {
 // A restored cluster never accepts nodes of the old cluster, even if they have the same addresses. The same is true
 // of two clusters that were restored from one backup with different options.
 func TestRestoredIsAnotherCluster(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	acquire(t, h.leader(), "job", "alice", time.Hour)
-	file := saved(t, h.leader().Client())
-	ids := map[string]string{}
-	for _, name := range []string{"as it is", "without holds", "without some", "without others", "again", "of another name"} {
-		rc := cluster.RestoreConfig{ID: "n1", DataDir: t.TempDir(), Peers: h.cfgs["n1"].Peers, DropHolds: name == "without holds"}
-		if strings.HasPrefix(name, "without ") && !rc.DropHolds {
-			rc.DropPrefixes = []string{name}
+	simulate(t, func(t *testing.T) {
+		h := startDiskHarness(t, 3, nil)
+		acquire(t, h.leader(), "job", "alice", time.Hour)
+		file := saved(t, localClient(t, h.leader()))
+		ids := map[string]string{}
+		for _, name := range []string{"as it is", "without holds", "without some", "without others", "again", "of another name"} {
+			rc := cluster.RestoreConfig{ID: "n1", DataDir: t.TempDir(), Peers: h.cfgs["n1"].Peers, DropHolds: name == "without holds"}
+			if strings.HasPrefix(name, "without ") && !rc.DropHolds {
+				rc.DropPrefixes = []string{name}
+			}
+			if name == "again" {
+				rc.Generation = 2
+			}
+			if name == "of another name" {
+				rc.ClusterName = &name
+			}
+			r, err := cluster.Restore(t.Context(), rc, bytes.NewReader(file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if before, twice := ids[r.Founding.ClusterID]; twice {
+				t.Errorf("restored %s it is the same cluster as %s", name, before)
+			}
+			ids[r.Founding.ClusterID] = name
 		}
-		if name == "again" {
-			rc.Generation = 2
+		// All three nodes are restored. Then n1 is started again with its old disk.
+		h.closeAll()
+		old, peers := h.cfgs["n1"], h.cfgs["n2"].Peers
+		for _, id := range []string{"n1", "n2", "n3"} {
+			cfg := h.cfgs[id]
+			cfg.DataDir = filepath.Join(t.TempDir(), id)
+			if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: id, DataDir: cfg.DataDir, Peers: peers}, bytes.NewReader(file)); err != nil {
+				t.Fatal(err)
+			}
+			h.cfgs[id] = cfg
+			h.start(id)
 		}
-		if name == "of another name" {
-			rc.ClusterName = &name
+		h.leader() // by now the restored cluster is founded
+		h.close("n1")
+		leader := h.leader()
+		h.cfgs["n1"] = old
+		stranger := h.start("n1")
+		acquire(t, leader, "new", "bob", time.Hour)
+		h.awaitLog("another cluster")
+		if l := stranger.Leader(); l.ID != "" {
+			t.Errorf("the old node follows %+v", l)
 		}
-		r, err := cluster.Restore(t.Context(), rc, bytes.NewReader(file))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if before, twice := ids[r.Founding.ClusterID]; twice {
-			t.Errorf("restored %s it is the same cluster as %s", name, before)
-		}
-		ids[r.Founding.ClusterID] = name
-	}
-	// All three nodes are restored. Then n1 is started again with its old disk.
-	for id := range h.cfgs {
-		h.close(id)
-	}
-	old, peers := h.cfgs["n1"], h.cfgs["n2"].Peers
-	for _, id := range []string{"n1", "n2", "n3"} {
-		cfg := h.cfgs[id]
-		cfg.DataDir = filepath.Join(t.TempDir(), id)
-		if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: id, DataDir: cfg.DataDir, Peers: peers}, bytes.NewReader(file)); err != nil {
-			t.Fatal(err)
-		}
-		h.cfgs[id] = cfg
-		h.start(id)
-	}
-	h.leader() // by now the restored cluster is founded
-	h.close("n1")
-	leader := h.leader()
-	h.cfgs["n1"] = old
-	stranger := h.start("n1")
-	acquire(t, leader, "new", "bob", time.Hour)
-	eventually(t, "the old node is turned away", func() error {
-		if !strings.Contains(h.logs.String(), "another cluster") {
-			return errors.New("nobody says so")
-		}
-		return nil
 	})
-	if l := stranger.Leader(); l.ID != "" {
-		t.Errorf("the old node follows %+v", l)
-	}
 }
 
 // A node of the old cluster comes back, for which n1 is still a member. The restored n1 must not end because of that,
 // even if it is alone in its new cluster, and must tell the old node nothing.
 func TestOldNodeComesBack(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	acquire(t, h.leader(), "job", "alice", time.Hour)
-	file := saved(t, h.leader().Client())
-	for id := range h.cfgs {
-		h.close(id)
-	}
-	cfg := h.cfgs["n1"]
-	cfg.DataDir, cfg.Peers = filepath.Join(t.TempDir(), "n1"), cfg.Peers[:1]
-	if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: "n1", DataDir: cfg.DataDir, Peers: cfg.Peers}, bytes.NewReader(file)); err != nil {
-		t.Fatal(err)
-	}
-	h.cfgs["n1"] = cfg
-	restored := h.start("n1")
-	if err := restored.WaitLeader(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	h.start("n2") // with its old disk, according to which n1 is a member
-	eventually(t, "n1 is asked for its vote, and says what to do", func() error {
-		if !strings.Contains(h.logs.String(), "stop it and remove its data directory") {
-			return errors.New("it does not")
+	simulate(t, func(t *testing.T) {
+		h := startDiskHarness(t, 3, nil)
+		acquire(t, h.leader(), "job", "alice", time.Hour)
+		file := saved(t, localClient(t, h.leader()))
+		h.closeAll()
+		cfg := h.cfgs["n1"]
+		cfg.DataDir, cfg.Peers = filepath.Join(t.TempDir(), "n1"), cfg.Peers[:1]
+		if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: "n1", DataDir: cfg.DataDir, Peers: cfg.Peers}, bytes.NewReader(file)); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		h.cfgs["n1"] = cfg
+		restored := h.start("n1")
+		if err := restored.WaitLeader(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		h.start("n2") // with its old disk, according to which n1 is a member
+		h.awaitLog("stop it and remove its data directory")
+		acquire(t, restored, "new", "bob", time.Hour)
+		if err := restored.Err(); err != nil {
+			t.Errorf("the restored node ended: %v", err)
+		}
+		if l := h.nodes["n2"].Leader(); l.ID != "" {
+			t.Errorf("the old node follows %+v", l)
+		}
 	})
-	acquire(t, restored, "new", "bob", time.Hour)
-	if err := restored.Err(); err != nil {
-		t.Errorf("the restored node ended: %v", err)
-	}
-	if l := h.nodes["n2"].Leader(); l.ID != "" {
-		t.Errorf("the old node follows %+v", l)
-	}
 }
 
 // If a backup cannot be restored, the error says why, and no files are left behind.
 func TestRestoreRefuses(t *testing.T) {
 	t.Parallel()
-	h := startHarness(t, 1, nil)
+	h := startRealHarness(t, 1, nil)
 	acquire(t, h.leader(), "job", "alice", time.Hour)
-	file := saved(t, h.leader().Client())
+	file := saved(t, localClient(t, h.leader()))
 	peers := h.cfgs["n1"].Peers
 	flipped := bytes.Clone(file)
 	flipped[len(flipped)/2] ^= 1
@@ -336,9 +321,9 @@ func alteredBackup(t *testing.T, file []byte, change func(*fsm.Machine), lie fun
 // checksums are right.
 func TestRestoreChecksBackupHeader(t *testing.T) {
 	t.Parallel()
-	h := startHarness(t, 1, nil)
+	h := startRealHarness(t, 1, nil)
 	acquire(t, h.leader(), "job", "alice", time.Hour)
-	file := saved(t, h.leader().Client())
+	file := saved(t, localClient(t, h.leader()))
 	as := func(*fsm.Machine) {}
 	honest := func(*fsm.Facts) {}
 	farFuture := func(m *fsm.Machine) {
@@ -376,9 +361,9 @@ func TestRestoreChecksBackupHeader(t *testing.T) {
 // Generation 0 stands for the lowest one that is higher than that of the backup. A lower one is refused.
 func TestRestoreIntoAGeneration(t *testing.T) {
 	t.Parallel()
-	h := startHarness(t, 1, nil)
+	h := startRealHarness(t, 1, nil)
 	acquire(t, h.leader(), "job", "alice", time.Hour)
-	file := alteredBackup(t, saved(t, h.leader().Client()), func(m *fsm.Machine) {
+	file := alteredBackup(t, saved(t, localClient(t, h.leader())), func(m *fsm.Machine) {
 		if err := m.Succeed(fsm.Succession{Generation: 3}); err != nil {
 			t.Fatal(err)
 		}
@@ -398,9 +383,9 @@ func TestRestoreIntoAGeneration(t *testing.T) {
 // If a restore was killed, the next one starts again from the beginning, and no node starts with what is left of it.
 func TestRestoreIsKilled(t *testing.T) {
 	t.Parallel()
-	h := startHarness(t, 1, nil)
+	h := startRealHarness(t, 1, nil)
 	held := acquire(t, h.leader(), "job", "alice", time.Hour)
-	file := saved(t, h.leader().Client())
+	file := saved(t, localClient(t, h.leader()))
 	h.close("n1")
 	cfg := h.cfgs["n1"]
 	cfg.DataDir = t.TempDir()

@@ -13,6 +13,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -37,8 +38,7 @@ func newClient(n *cluster.Node) sema.Service { return session.New(n.Backend(), s
 // one alone would only get half of the memory.
 func fillUp(t *testing.T, leader *cluster.Node, prefix string) int {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute) // each hold is a write to the disk, which others use, too
-	defer cancel()
+	ctx := testContext(t)
 	svc := newClient(leader)
 	for i := 0; ; i++ {
 		if i%20 == 19 {
@@ -56,71 +56,73 @@ func fillUp(t *testing.T, leader *cluster.Node, prefix string) int {
 
 // When memory is full, overdue holds are ended at once, and not only after the retention time.
 func TestFullClusterEndsOverdueHolds(t *testing.T) {
-	t.Parallel()
-	h, _ := startSmall(t, 1, 200_000)
-	svc := newClient(h.leader())
-	for i := range 800 { // twice what there is room for
-		eventually(t, fmt.Sprint("there is room for hold ", i), func() error {
-			_, err := svc.Acquire(t.Context(), fmt.Sprint("crashed/", i), "job", sema.MinTimeout)
-			return err
-		})
-	}
+	simulate(t, func(t *testing.T) {
+		h, _ := startSmall(t, 1, 200_000)
+		svc := newClient(h.leader())
+		for i := range 800 { // twice what there is room for
+			testutil.Eventually(t, fmt.Sprint("there is room for hold ", i), func() error {
+				_, err := svc.Acquire(t.Context(), fmt.Sprint("crashed/", i), "job", sema.MinTimeout)
+				return err
+			})
+		}
+	})
 }
 
 // When the state has reached the limit of the nodes' memory, new holds are refused, and everything else goes on. When
 // there is room again, new holds are granted.
 func TestFullClusterGoesOn(t *testing.T) {
-	t.Parallel()
-	h, _ := startSmall(t, 3, 500_000)
-	ctx := context.Background()
-	leader, follower := h.leader(), h.follower()
-	cl := follower.Client()
-	kept := acquire(t, cl, "kept", "owner", time.Hour)
-	n := fillUp(t, leader, "job/")
-	if n < 100 || n > 1000 {
-		t.Errorf("%d holds fit into 200 kB", n)
-	}
+	simulate(t, func(t *testing.T) {
+		h, _ := startSmall(t, 3, 500_000)
+		ctx := context.Background()
+		leader, follower := h.leader(), h.follower()
+		cl := follower.Client()
+		kept := acquire(t, cl, "kept", "owner", time.Hour)
+		n := fillUp(t, leader, "job/")
+		if n < 100 || n > 1000 {
+			t.Errorf("%d holds fit into 200 kB", n)
+		}
 
-	backend := leader.Backend()
-	var full *sema.FullError
-	_, err := backend.Acquire(ctx, transport.AcquireRequest{Name: "new", Owner: "o", Timeout: time.Hour})
-	if !errors.As(err, &full) || full.Most != 200_000 || full.Used < 190_000 || full.Used > 200_000 || full.Advice == "" {
-		t.Errorf("an acquire of a new name: %#v, %v", full, err)
-	}
-	within, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	if _, err := cl.AcquireWait(within, "kept", "waiter", time.Hour, nil); !errors.Is(err, sema.ErrFull) {
-		t.Errorf("a wait: %v", err)
-	}
-	if info, err := cl.Acquire(ctx, "kept", "another", time.Hour); err != nil || info.Status != sema.OwnedBySomeoneElse {
-		t.Errorf("an acquire of what is held: %v, %v", info.Status, err)
-	}
-	if _, err := cl.Touch(ctx, "kept"); err != nil {
-		t.Errorf("touch: %v", err)
-	}
-	stranger := transport.TouchRequest{Name: "kept", Token: kept.Token, Attempt: sema.Attempt{Client: session.NewClientID()}}
-	if _, err := backend.Touch(ctx, stranger); err != nil {
-		t.Errorf("touch by a client that nobody remembers: %v", err)
-	}
-	if info, err := cl.Get(ctx, "kept"); err != nil || info.Owner != "owner" {
-		t.Errorf("get: %+v, %v", info, err)
-	}
-	if infos, err := backend.List(ctx, transport.ListRequest{Prefix: "job/", Limit: 5}); err != nil || len(infos.Infos) != 5 {
-		t.Errorf("list: %+v, %v", infos, err)
-	}
-	for i := range 10 {
-		name := fmt.Sprintf("job/%d", i)
-		info, err := cl.Get(ctx, name)
-		if err == nil && i%2 == 0 {
-			_, err = backend.Release(ctx, transport.ReleaseRequest{Name: name, Token: info.Token, Attempt: sema.Attempt{Client: session.NewClientID()}})
-		} else if err == nil {
-			_, err = backend.ForceRelease(ctx, transport.ForceReleaseRequest{Name: name, Token: info.Token})
+		backend := leader.Backend()
+		var full *sema.FullError
+		_, err := backend.Acquire(ctx, transport.AcquireRequest{Name: "new", Owner: "o", Timeout: time.Hour})
+		if !errors.As(err, &full) || full.Most != 200_000 || full.Used < 190_000 || full.Used > 200_000 || full.Advice == "" {
+			t.Errorf("an acquire of a new name: %#v, %v", full, err)
 		}
-		if err != nil {
-			t.Errorf("release of %s: %v", name, err)
+		within, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+		if _, err := cl.AcquireWait(within, "kept", "waiter", time.Hour, nil); !errors.Is(err, sema.ErrFull) {
+			t.Errorf("a wait: %v", err)
 		}
-	}
-	acquire(t, cl, "new", "owner", time.Hour)
+		if info, err := cl.Acquire(ctx, "kept", "another", time.Hour); err != nil || info.Status != sema.OwnedBySomeoneElse {
+			t.Errorf("an acquire of what is held: %v, %v", info.Status, err)
+		}
+		if _, err := cl.Touch(ctx, "kept"); err != nil {
+			t.Errorf("touch: %v", err)
+		}
+		stranger := transport.TouchRequest{Name: "kept", Token: kept.Token, Attempt: sema.Attempt{Client: session.NewClientID()}}
+		if _, err := backend.Touch(ctx, stranger); err != nil {
+			t.Errorf("touch by a client that nobody remembers: %v", err)
+		}
+		if info, err := cl.Get(ctx, "kept"); err != nil || info.Owner != "owner" {
+			t.Errorf("get: %+v, %v", info, err)
+		}
+		if infos, err := backend.List(ctx, transport.ListRequest{Prefix: "job/", Limit: 5}); err != nil || len(infos.Infos) != 5 {
+			t.Errorf("list: %+v, %v", infos, err)
+		}
+		for i := range 10 {
+			name := fmt.Sprintf("job/%d", i)
+			info, err := cl.Get(ctx, name)
+			if err == nil && i%2 == 0 {
+				_, err = backend.Release(ctx, transport.ReleaseRequest{Name: name, Token: info.Token, Attempt: sema.Attempt{Client: session.NewClientID()}})
+			} else if err == nil {
+				_, err = backend.ForceRelease(ctx, transport.ForceReleaseRequest{Name: name, Token: info.Token})
+			}
+			if err != nil {
+				t.Errorf("release of %s: %v", name, err)
+			}
+		}
+		acquire(t, cl, "new", "owner", time.Hour)
+	})
 }
 
 // If a retry is refused because memory is full, the attempt is decided: no other copy of it is granted anything, even
@@ -162,7 +164,7 @@ func TestFullIsFinalForARetry(t *testing.T) {
 			t.Errorf("a retry of a wait for what is held: %+v, %v", info, err)
 		}
 		memory["n1"].Store(50_000_000)
-		eventually(t, "there is room", func() error {
+		testutil.Eventually(t, "there is room", func() error {
 			_, err := node.Acquire(ctx, "room", "o", time.Hour)
 			return err
 		})
@@ -184,120 +186,122 @@ func TestFullIsFinalForARetry(t *testing.T) {
 // Copies of one attempt arrive at the same time, while memory changes between full and not full. If one of them is
 // told that it holds, that must be true.
 func TestCopiesWhileMemoryFills(t *testing.T) {
-	t.Parallel()
-	h, memory := startSmall(t, 1, 500_000)
-	ctx := context.Background()
-	node := h.leader()
-	backend := node.Backend()
-	fillUp(t, node, "job/")
-	client := session.NewClientID()
-	granted, refused := 0, 0
-	for seq := uint64(1); seq <= 300; seq++ {
-		name := fmt.Sprintf("copied%d", seq)
-		tokens := make([]uint64, 6)
-		var copies sync.WaitGroup
-		for i := range tokens {
-			copies.Go(func() {
-				if i == 3 {
-					memory["n1"].Store(50_000_000 - 49_500_000*(seq%2)) // 50 MB or 0.5 MB, in turn
-					node.UpdateRoom()
-				}
-				info, err := backend.Acquire(ctx, transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Retry: i > 0,
-					Attempt: sema.Attempt{Client: client, Seq: seq, LowestOpen: seq}})
-				switch {
-				case err == nil && info.Status == sema.Acquired:
-					tokens[i] = info.Token
-				case err != nil && !errors.Is(err, sema.ErrFull) && !errors.Is(err, sema.ErrAttemptFinished):
-					t.Errorf("copy %d of %s: %v", i, name, err)
-				}
-			})
+	simulate(t, func(t *testing.T) {
+		h, memory := startSmall(t, 1, 500_000)
+		ctx := context.Background()
+		node := h.leader()
+		backend := node.Backend()
+		fillUp(t, node, "job/")
+		client := session.NewClientID()
+		granted, refused := 0, 0
+		for seq := uint64(1); seq <= 300; seq++ {
+			name := fmt.Sprintf("copied%d", seq)
+			tokens := make([]uint64, 6)
+			var copies sync.WaitGroup
+			for i := range tokens {
+				copies.Go(func() {
+					if i == 3 {
+						memory["n1"].Store(50_000_000 - 49_500_000*(seq%2)) // 50 MB or 0.5 MB, in turn
+						node.UpdateRoom()
+					}
+					info, err := backend.Acquire(ctx, transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Retry: i > 0,
+						Attempt: sema.Attempt{Client: client, Seq: seq, LowestOpen: seq}})
+					switch {
+					case err == nil && info.Status == sema.Acquired:
+						tokens[i] = info.Token
+					case err != nil && !errors.Is(err, sema.ErrFull) && !errors.Is(err, sema.ErrAttemptFinished):
+						t.Errorf("copy %d of %s: %v", i, name, err)
+					}
+				})
+			}
+			copies.Wait()
+			holder, err := node.Get(ctx, name)
+			told := uint64(0)
+			for _, token := range tokens {
+				told = max(told, token)
+			}
+			if told != 0 && (err != nil || holder.Token != told) {
+				t.Fatalf("somebody was told that token %d holds %s, and it is held by %d, %v", told, name, holder.Token, err)
+			}
+			if told != 0 {
+				granted++
+			} else {
+				refused++
+			}
 		}
-		copies.Wait()
-		holder, err := node.Get(ctx, name)
-		told := uint64(0)
-		for _, token := range tokens {
-			told = max(told, token)
-		}
-		if told != 0 && (err != nil || holder.Token != told) {
-			t.Fatalf("somebody was told that token %d holds %s, and it is held by %d, %v", told, name, holder.Token, err)
-		}
-		if told != 0 {
-			granted++
-		} else {
-			refused++
-		}
-	}
-	t.Logf("%d were granted, %d were not", granted, refused)
+		t.Logf("%d were granted, %d were not", granted, refused)
+	})
 }
 
 // The member with the least memory limits the state. The next leader knows that limit at once, even if that member is
 // gone.
 func TestTheSmallestMemberCounts(t *testing.T) {
-	t.Parallel()
-	h, memory := startSmall(t, 5, 50_000_000)
-	leader := h.leader()
-	var small string
-	for id, node := range h.nodes {
-		if node != leader {
-			small = id
+	simulate(t, func(t *testing.T) {
+		h, memory := startSmall(t, 5, 50_000_000)
+		leader := h.leader()
+		var small string
+		for id, node := range h.nodes {
+			if node != leader {
+				small = id
+			}
 		}
-	}
-	memory[small].Store(500_000)
-	for _, node := range h.nodes {
-		eventually(t, node.ID()+" knows who has the least", func() error {
-			st, err := node.Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
-			if err != nil {
-				return err
-			}
-			if r := st.Nodes[0].Room; r.Least != 200_000 || r.LeastOf != small {
-				return fmt.Errorf("it goes by %+v", r)
-			}
-			return nil
-		})
-	}
-	fillUp(t, leader, "job/")
-	_, err := newClient(leader).Acquire(context.Background(), "new", "o", time.Hour)
-	if err == nil || !strings.Contains(err.Error(), small) {
-		t.Errorf("it does not say that %s has the least: %v", small, err)
-	}
-	h.kill(small)
-	h.kill(leader.ID())
-	next := h.leader()
-	if _, err := next.Acquire(context.Background(), "new", "o", time.Hour); !errors.Is(err, sema.ErrFull) {
-		t.Errorf("the next leader: %v", err)
-	}
+		memory[small].Store(500_000)
+		for _, node := range h.nodes {
+			testutil.Eventually(t, node.ID()+" knows who has the least", func() error {
+				st, err := node.Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
+				if err != nil {
+					return err
+				}
+				if r := st.Nodes[0].Room; r.Least != 200_000 || r.LeastOf != small {
+					return fmt.Errorf("it goes by %+v", r)
+				}
+				return nil
+			})
+		}
+		fillUp(t, leader, "job/")
+		_, err := newClient(leader).Acquire(context.Background(), "new", "o", time.Hour)
+		if err == nil || !strings.Contains(err.Error(), small) {
+			t.Errorf("it does not say that %s has the least: %v", small, err)
+		}
+		h.kill(small)
+		h.kill(leader.ID())
+		next := h.leader()
+		if _, err := next.Acquire(context.Background(), "new", "o", time.Hour); !errors.Is(err, sema.ErrFull) {
+			t.Errorf("the next leader: %v", err)
+		}
+	})
 }
 
 // A client that has half of the memory for holds gets no more, and others do. After it has released some of its
 // holds, it gets new ones again.
 func TestOneClientGetsHalfTheMemory(t *testing.T) {
-	t.Parallel()
-	h, _ := startSmall(t, 1, 1_250_000)                                     // 40 % of it are for holds: half a million bytes
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute) // as in fillUp
-	defer cancel()
-	node := h.leader()
-	greedy, other := newClient(node), newClient(node)
-	var err error
-	n := 0
-	for !errors.Is(err, sema.ErrFull) { // slowly: who has how much is only measured once a second
-		<-time.After(2 * time.Millisecond)
-		if n++; ctx.Err() != nil {
-			t.Fatalf("acquire %d: %v", n, err)
+	simulate(t, func(t *testing.T) {
+		h, _ := startSmall(t, 1, 1_250_000) // 40 % of it are for holds: half a million bytes
+		ctx := testContext(t)
+		node := h.leader()
+		greedy, other := newClient(node), newClient(node)
+		var err error
+		n := 0
+		for !errors.Is(err, sema.ErrFull) { // slowly: who has how much is only measured once a second
+			time.Sleep(2 * time.Millisecond)
+			if n++; ctx.Err() != nil {
+				t.Fatalf("acquire %d: %v", n, err)
+			}
+			_, err = greedy.Acquire(ctx, fmt.Sprintf("job/%d", n), "greedy", time.Hour)
 		}
-		_, err = greedy.Acquire(ctx, fmt.Sprintf("job/%d", n), "greedy", time.Hour)
-	}
-	var full *sema.FullError
-	if !errors.As(err, &full) || full.Most != 250_000 || full.Used < full.Most || !strings.Contains(full.Advice, "--prefix job/") {
-		t.Fatalf("after %d holds: %#v, %v", n, full, err)
-	}
-	acquire(t, other, "other", "other", time.Hour)
-	for i := range n / 2 {
-		if err := greedy.Release(ctx, fmt.Sprintf("job/%d", i+1)); err != nil {
-			t.Fatal(err)
+		var full *sema.FullError
+		if !errors.As(err, &full) || full.Most != 250_000 || full.Used < full.Most || !strings.Contains(full.Advice, "--prefix job/") {
+			t.Fatalf("after %d holds: %#v, %v", n, full, err)
 		}
-	}
-	eventually(t, "it gets more again", func() error {
-		_, err := greedy.Acquire(ctx, "again", "greedy", time.Hour)
-		return err
+		acquire(t, other, "other", "other", time.Hour)
+		for i := range n / 2 {
+			if err := greedy.Release(ctx, fmt.Sprintf("job/%d", i+1)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		testutil.Eventually(t, "it gets more again", func() error {
+			_, err := greedy.Acquire(ctx, "again", "greedy", time.Hour)
+			return err
+		})
 	})
 }

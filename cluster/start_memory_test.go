@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // TestTooLittleMemoryToStart: a node with less memory than its state needs does not start, and says how much it
@@ -16,9 +17,8 @@ import (
 func TestTooLittleMemoryToStart(t *testing.T) {
 	t.Parallel()
 	for _, saved := range []bool{true, false} {
-		t.Run(fmt.Sprintf("snapshot=%v", saved), func(t *testing.T) {
-			t.Parallel()
-			h := startHarness(t, 1, func(c *cluster.Config) {
+		runSimulated(t, fmt.Sprintf("snapshot=%v", saved), func(t *testing.T) {
+			h := startDiskHarness(t, 1, func(c *cluster.Config) {
 				c.SnapshotThreshold = 1 << 40
 				if saved {
 					c.SnapshotInterval, c.SnapshotThreshold = 20*time.Millisecond, 10
@@ -29,7 +29,7 @@ func TestTooLittleMemoryToStart(t *testing.T) {
 				acquire(t, n, fmt.Sprint("job/", i), strings.Repeat("o", 200), time.Hour)
 			}
 			if saved {
-				eventually(t, "a snapshot has them", func() error {
+				testutil.Eventually(t, "a snapshot has them", func() error {
 					if last := n.LastSnapshot(); len(last) < 3 {
 						acquire(t, n, fmt.Sprint("more/", time.Now().UnixNano()), "o", time.Hour)
 						return fmt.Errorf("it ends with entry %s", last)

@@ -13,9 +13,11 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/transport"
 )
 
-var tails = flag.Int("tails", 5, "how often the end of each log is damaged, in each way")
+var tails = flag.Int("tails", testutil.Scale(2, 5), "how often the end of each log is damaged, in each way")
 
 // TestDamagedTails damages the newest part of a stopped node's log in different ways. The node must either start with
 // everything that was acknowledged, or refuse to start, with an error of one line that names the file. -tails 200
@@ -96,7 +98,7 @@ func garbage(r *rand.Rand, n int) []byte {
 // acknowledged returns the configuration of a stopped node, and the holds that it had acknowledged.
 func acknowledged(t *testing.T, store cluster.LogStore) (cluster.Config, map[string]uint64) {
 	t.Helper()
-	h := startHarness(t, 1, func(c *cluster.Config) {
+	h := startRealHarness(t, 1, func(c *cluster.Config) {
 		c.LogStore, c.LogSegmentSize = store, 64<<10
 		c.GRPCAddr, c.RaftAddr = "", "127.0.0.1:0"
 	})
@@ -117,7 +119,7 @@ func findLost(cfg cluster.Config, want map[string]uint64) (string, error) {
 		return "", err
 	}
 	defer node.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	if err := node.WaitLeader(ctx); err != nil {
 		return "", err
@@ -126,8 +128,9 @@ func findLost(cfg cluster.Config, want map[string]uint64) (string, error) {
 		return fmt.Sprintf("a working log: %+v, %v", info, err), nil
 	}
 	for name, token := range want {
-		if info, err := node.Get(ctx, name); err != nil || info.Token != token {
-			return fmt.Sprintf("%s with token %d: %+v, %v", name, token, info, err), nil
+		// A stale read is current after the acquire, and does not write to the log.
+		if got, err := node.Backend().Get(ctx, transport.GetRequest{Name: name, Stale: true}); err != nil || got.Info.Token != token {
+			return fmt.Sprintf("%s with token %d: %+v, %v", name, token, got.Info, err), nil
 		}
 	}
 	return "", nil

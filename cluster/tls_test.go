@@ -14,74 +14,64 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
 // TestMutualTLS: three nodes that use TLS with each other and with clients form a cluster, pass calls on, and replace
 // their leader.
 func TestMutualTLS(t *testing.T) {
-	t.Parallel()
-	ca := pkitest.New(t)
-	h := startHarness(t, 3, func(c *cluster.Config) {
-		node := ca.Config(func(r *pki.Request) { r.Name = c.ID })
-		c.PeerTLS = func() *tls.Config { return node }
-		c.TLS = ca.Config(nil)
-		c.TLS.ClientCAs, c.TLS.ClientAuth = ca.Pool(), tls.RequireAndVerifyClientCert
-	})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	follower := h.follower()
-	dial := func(config *tls.Config) *client.Client {
-		c, err := client.New(client.Config{Endpoints: []string{follower.GRPCAddr()}, TLS: config})
-		if err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		ca := pkitest.New(t)
+		h := startHarness(t, 3, func(c *cluster.Config) {
+			node := ca.Config(func(r *pki.Request) { r.Name = c.ID })
+			c.PeerTLS = func() *tls.Config { return node }
+			c.TLS = ca.Config(nil)
+			c.TLS.ClientCAs, c.TLS.ClientAuth = ca.Pool(), tls.RequireAndVerifyClientCert
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		follower := h.follower()
+		dial := func(config *tls.Config) *client.Client {
+			return h.connect(client.Config{Endpoints: []string{follower.GRPCAddr()}, TLS: config})
 		}
-		t.Cleanup(func() { c.Close() })
-		return c
-	}
-	c := dial(ca.Config(pkitest.AsClient))
-	first, err := c.Acquire(ctx, "a", "me", time.Minute) // passed on to the leader
-	if err != nil || first.Status != sema.Acquired {
-		t.Fatal(first, err)
-	}
-	h.kill(h.leader().ID())
-	h.leader()
-	if _, err := c.Touch(ctx, "a"); err != nil {
-		t.Fatalf("after the death of the leader: %v", err)
-	}
-	short, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	if _, err := dial(nil).Get(short, "a"); !errors.Is(err, sema.ErrNoLeader) || !strings.Contains(err.Error(), "if it requires TLS, set --tls-ca") {
-		t.Errorf("in plain text: %v", err)
-	}
+		c := dial(ca.Config(pkitest.AsClient))
+		first, err := c.Acquire(ctx, "a", "me", time.Minute) // passed on to the leader
+		if err != nil || first.Status != sema.Acquired {
+			t.Fatal(first, err)
+		}
+		h.kill(h.leader().ID())
+		h.leader()
+		if _, err := c.Touch(ctx, "a"); err != nil {
+			t.Fatalf("after the death of the leader: %v", err)
+		}
+		short, cancel := context.WithTimeout(ctx, 3*time.Second)
+		defer cancel()
+		if _, err := dial(nil).Get(short, "a"); !errors.Is(err, sema.ErrNoLeader) || !strings.Contains(err.Error(), "if it requires TLS, set --tls-ca") {
+			t.Errorf("in plain text: %v", err)
+		}
+	})
 }
 
 // If the leader's process dies, it is replaced long before the election timeout, with and without TLS, because the
 // others notice that its connections are closed.
 func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
 	t.Parallel()
-	const timeout = 10 * time.Second
-	ca := pkitest.New(t)
-	for name, peers := range map[string]func() *tls.Config{"in plain text": nil, "TLS": func() *tls.Config { return ca.Config(nil) }} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			h := startHarness(t, 3, func(c *cluster.Config) { c.ElectionTimeout, c.PeerTLS = timeout, peers })
-			leader := h.leader().ID()
-			eventually(t, "all know the leader", func() error {
-				for id, n := range h.nodes {
-					if n.Leader().ID != leader {
-						return errors.New(id + " does not")
-					}
+	for name, secure := range map[string]bool{"plaintext": false, "TLS": true} {
+		runSimulated(t, name, func(t *testing.T) {
+			config := pkitest.New(t).Config(nil)
+			h := startHarness(t, 3, func(c *cluster.Config) {
+				if secure {
+					c.PeerTLS = func() *tls.Config { return config }
 				}
-				return nil
 			})
+			time.Sleep(2 * electionTimeout) // lets the first election settle
+			leader := h.leader().ID()
 			began := time.Now()
 			h.kill(leader)
 			h.leader()
-			if took := time.Since(began); took > timeout {
-				t.Errorf("it took %v, want less than the election timeout, %v", took, timeout)
-			} else {
-				t.Log("it took", took)
+			if took := time.Since(began); took > electionTimeout/2 {
+				t.Errorf("failover took %v, want at most %v", took, electionTimeout/2)
 			}
 		})
 	}
@@ -90,28 +80,24 @@ func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
 // TestANodeWithoutCertificateStaysOut starts the third node again without TLS. It takes no part in the cluster, and
 // logs why. With a client's certificate instead of a node's it does not even start.
 func TestANodeWithoutCertificateStaysOut(t *testing.T) {
-	t.Parallel()
-	ca := pkitest.New(t)
-	h := startHarness(t, 3, func(c *cluster.Config) { c.PeerTLS = func() *tls.Config { return ca.Config(nil) } })
-	h.close("n3")
-	cfg := h.cfgs["n3"]
-	cfg.PeerTLS = nil
-	h.cfgs["n3"] = cfg
-	n3 := h.start("n3")
-	h.leader()
-	eventually(t, "n3 is turned away and says why", func() error {
-		if !strings.Contains(h.logs.String(), "one of the two nodes uses TLS") {
-			return errors.New("it does not")
+	simulate(t, func(t *testing.T) {
+		ca := pkitest.New(t)
+		h := startHarness(t, 3, func(c *cluster.Config) { c.PeerTLS = func() *tls.Config { return ca.Config(nil) } })
+		h.close("n3")
+		cfg := h.cfgs["n3"]
+		cfg.PeerTLS = nil
+		h.cfgs["n3"] = cfg
+		n3 := h.start("n3")
+		h.leader()
+		h.awaitLog("one of the two nodes uses TLS")
+		if n3.Leader().ID != "" {
+			t.Errorf("it follows %v", n3.Leader())
 		}
-		return nil
+		cfg.PeerTLS = func() *tls.Config { return ca.Config(pkitest.AsClient) }
+		if err := cfg.Validate(); !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), "do not include node.sema") {
+			t.Errorf("with a client's certificate: %v", err)
+		}
 	})
-	if n3.Leader().ID != "" {
-		t.Errorf("it follows %v", n3.Leader())
-	}
-	cfg.PeerTLS = func() *tls.Config { return ca.Config(pkitest.AsClient) }
-	if err := cfg.Validate(); !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), "do not include node.sema") {
-		t.Errorf("with a client's certificate: %v", err)
-	}
 }
 
 // TestValidateListen: without TLS, other machines can only reach a port if the configuration allows that explicitly.
@@ -222,8 +208,8 @@ func TestMissingTLSErrorNamesFlags(t *testing.T) {
 
 // TestInsecureIsLogged: a port that is open on purpose is logged as a warning at every start.
 func TestInsecureIsLogged(t *testing.T) {
-	log := new(lockedBuffer)
-	h := newHarness(t, 1, func(c *cluster.Config) {
+	log := new(testutil.Buffer)
+	h := newRealHarness(t, 1, func(c *cluster.Config) {
 		c.RaftAddr, c.GRPCAddr, c.Insecure = "0.0.0.0:0", "0.0.0.0:0", true
 		c.Logger = hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Warn})
 	})

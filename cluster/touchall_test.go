@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -34,73 +35,71 @@ func manyTouches(t *testing.T, b transport.Backend, n int) transport.TouchAllReq
 
 // TestTouchAllAnswersInOrder: the outcomes are in the order of the request, even if it takes several proposals.
 func TestTouchAllAnswersInOrder(t *testing.T) {
-	h := newHarness(t, 1, nil)
-	h.start("n1")
-	b := h.leader().Backend()
-	all := manyTouches(t, b, 5000)
-	for _, n := range []int{1, 256, 257, 1024, 1025, 5000} {
-		req := transport.TouchAllRequest{Holds: all.Holds[:n]}
-		outcomes, err := b.TouchAll(t.Context(), req)
-		if err != nil || len(outcomes) != n {
-			t.Fatalf("%d touches: %d outcomes, %v", n, len(outcomes), err)
-		}
-		for i, l := range outcomes {
-			if lost := i%1000 == 999; lost != errors.Is(l.Err, sema.ErrNotHeld) || lost != (l.Err != nil) || lost != l.ExpiresAt.IsZero() {
-				t.Fatalf("touch %d of %d: %+v", i, n, l)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, nil)
+		b := h.leader().Backend()
+		all := manyTouches(t, b, 5000)
+		for _, n := range []int{1, 256, 257, 1024, 1025, 5000} {
+			req := transport.TouchAllRequest{Holds: all.Holds[:n]}
+			outcomes, err := b.TouchAll(t.Context(), req)
+			if err != nil || len(outcomes) != n {
+				t.Fatalf("%d touches: %d outcomes, %v", n, len(outcomes), err)
+			}
+			for i, l := range outcomes {
+				if lost := i%1000 == 999; lost != errors.Is(l.Err, sema.ErrNotHeld) || lost != (l.Err != nil) || lost != l.ExpiresAt.IsZero() {
+					t.Fatalf("touch %d of %d: %+v", i, n, l)
+				}
 			}
 		}
-	}
+	})
 }
 
 // TestTouchAllHoldsUpNobody: while one client touches as many holds as it may in one call, other clients are served.
 func TestTouchAllHoldsUpNobody(t *testing.T) {
-	const others = 5
-	h := newHarness(t, 1, nil)
-	h.start("n1")
-	leader := h.leader()
-	b := leader.Backend()
-	req := manyTouches(t, b, transport.MaxTouches)
-	first := leader.AppliedIndex()
-	done := make(chan error, 1)
-	go func() {
-		_, err := b.TouchAll(t.Context(), req)
-		done <- err
-	}()
-	eventually(t, "touching has begun", func() error {
-		if leader.AppliedIndex() < first+2 {
-			return errors.New("it has not")
+	simulate(t, func(t *testing.T) {
+		const others = 5
+		h := startHarness(t, 1, nil)
+		leader := h.leader()
+		b := leader.Backend()
+		req := manyTouches(t, b, transport.MaxTouches)
+		first := leader.AppliedIndex()
+		done := make(chan error, 1)
+		go func() {
+			_, err := b.TouchAll(t.Context(), req)
+			done <- err
+		}()
+		testutil.Until(t, "touching has begun", func() bool { return leader.AppliedIndex() >= first+2 })
+		for i := range others {
+			if _, err := b.Acquire(t.Context(), transport.AcquireRequest{Name: fmt.Sprintf("other/%d", i), Owner: "eve", Timeout: time.Minute}); err != nil {
+				t.Fatal(err)
+			}
+			select {
+			case err := <-done:
+				t.Fatalf("%d touches were done (%v) before %d acquires, one after the other", transport.MaxTouches, err, i+1)
+			default:
+			}
 		}
-		return nil
-	})
-	for i := range others {
-		if _, err := b.Acquire(t.Context(), transport.AcquireRequest{Name: fmt.Sprintf("other/%d", i), Owner: "eve", Timeout: time.Minute}); err != nil {
+		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
-		select {
-		case err := <-done:
-			t.Fatalf("%d touches were done (%v) before %d acquires, one after the other", transport.MaxTouches, err, i+1)
-		default:
-		}
-	}
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
+	})
 }
 
 // TestTouchAllGivesUp: when the caller gives up, the remaining touches are not proposed.
 func TestTouchAllGivesUp(t *testing.T) {
-	h := newHarness(t, 1, nil)
-	h.start("n1")
-	leader := h.leader()
-	b := leader.Backend()
-	req := manyTouches(t, b, transport.MaxTouches)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	outcomes, err := b.TouchAll(ctx, req)
-	if err != nil || len(outcomes) != len(req.Holds) {
-		t.Fatalf("%d outcomes, %v", len(outcomes), err)
-	}
-	if last := outcomes[len(outcomes)-1].Err; !errors.Is(last, context.Canceled) {
-		t.Fatalf("the last touch: %v", last)
-	}
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, nil)
+		leader := h.leader()
+		b := leader.Backend()
+		req := manyTouches(t, b, transport.MaxTouches)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		outcomes, err := b.TouchAll(ctx, req)
+		if err != nil || len(outcomes) != len(req.Holds) {
+			t.Fatalf("%d outcomes, %v", len(outcomes), err)
+		}
+		if last := outcomes[len(outcomes)-1].Err; !errors.Is(last, context.Canceled) {
+			t.Fatalf("the last touch: %v", last)
+		}
+	})
 }

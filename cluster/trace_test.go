@@ -15,6 +15,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // path returns the names of a span and its ancestors, from the root down.
@@ -32,16 +33,12 @@ func path(spans []sdktrace.ReadOnlySpan, of sdktrace.ReadOnlySpan) string {
 func TestTraces(t *testing.T) {
 	t.Parallel()
 	for _, unary := range []bool{false, true} {
-		t.Run(fmt.Sprintf("unary %v", unary), func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, fmt.Sprintf("unary %v", unary), func(t *testing.T) {
 			recorder := tracetest.NewSpanRecorder()
 			provider := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
 			h := startHarness(t, 3, func(cfg *cluster.Config) { cfg.TracerProvider = provider })
-			c, err := client.New(client.Config{Endpoints: []string{h.follower().GRPCAddr()}, Unary: unary, TracerProvider: provider})
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { c.Close() })
+			c := h.connect(client.Config{Endpoints: []string{h.follower().GRPCAddr()}, Unary: unary, TracerProvider: provider})
+
 			const call, hop = "sema/Acquire > sema.v1.Sema/Acquire", " > pass on > sema.v1.Sema/Acquire"
 			acquire(t, c, "a", "owner", time.Minute)
 			wantPaths(t, recorder, call, call+hop, call+hop+" > wait in the queue", call+hop+" > entry", call+hop+" > entry > apply")
@@ -52,7 +49,7 @@ func TestTraces(t *testing.T) {
 				_, err := other.(sema.Waiter).AcquireWait(testContext(t), "a", "other", time.Minute, nil)
 				done <- err
 			}()
-			eventually(t, "one waits", func() error {
+			testutil.Eventually(t, "one waits", func() error {
 				if info, err := c.Get(testContext(t), "a"); err != nil || info.Waiting != 1 {
 					return fmt.Errorf("%v wait, %v", info.Waiting, err)
 				}
@@ -68,7 +65,7 @@ func TestTraces(t *testing.T) {
 			if _, err := c.Get(testContext(t), "nothing"); !errors.Is(err, sema.ErrNotFound) {
 				t.Fatal(err)
 			}
-			eventually(t, "an error has its code", func() error {
+			testutil.Eventually(t, "an error has its code", func() error {
 				for _, s := range recorder.Ended() {
 					if s.Name() == "sema.v1.Sema/Get" && s.Status().Description == "NOT_FOUND" {
 						return nil
@@ -102,7 +99,7 @@ func TestTraces(t *testing.T) {
 func wantPaths(t *testing.T, recorder *tracetest.SpanRecorder, want ...string) {
 	t.Helper()
 	for _, w := range want {
-		eventually(t, "a span "+w, func() error {
+		testutil.Eventually(t, "a span "+w, func() error {
 			spans := recorder.Ended()
 			var all []string
 			for _, s := range spans {
@@ -119,20 +116,18 @@ func wantPaths(t *testing.T, recorder *tracetest.SpanRecorder, want ...string) {
 
 // If the client does not trace a call, the node does not either.
 func TestUntraced(t *testing.T) {
-	t.Parallel()
-	recorder := tracetest.NewSpanRecorder()
-	nodes := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
-	h := startHarness(t, 1, func(cfg *cluster.Config) { cfg.TracerProvider = nodes })
-	for _, unary := range []bool{false, true} {
-		c, err := client.New(client.Config{Endpoints: []string{h.leader().GRPCAddr()}, Unary: unary,
-			TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSampler(sdktrace.NeverSample()))})
-		if err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		recorder := tracetest.NewSpanRecorder()
+		nodes := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
+		h := startHarness(t, 1, func(cfg *cluster.Config) { cfg.TracerProvider = nodes })
+		for _, unary := range []bool{false, true} {
+			c := h.connect(client.Config{Endpoints: []string{h.leader().GRPCAddr()}, Unary: unary,
+				TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSampler(sdktrace.NeverSample()))})
+
+			acquire(t, c, fmt.Sprint("a", unary), "owner", time.Minute)
 		}
-		t.Cleanup(func() { c.Close() })
-		acquire(t, c, fmt.Sprint("a", unary), "owner", time.Minute)
-	}
-	if spans := recorder.Started(); len(spans) > 0 {
-		t.Errorf("%d spans, such as %s", len(spans), spans[0].Name())
-	}
+		if spans := recorder.Started(); len(spans) > 0 {
+			t.Errorf("%d spans, such as %s", len(spans), spans[0].Name())
+		}
+	})
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fence"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -31,71 +30,68 @@ func acquireOnAccount(n *cluster.Node, name string) error {
 // TestUpgrade has one node of an older version among three. Commands that it does not know are not proposed, so it
 // keeps running. Once it has the new version, they are.
 func TestUpgrade(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, func(c *cluster.Config) {
-		if c.ID == "n3" {
-			c.Host.Level = fsm.LevelAccounts - 1
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, func(c *cluster.Config) {
+			if c.ID == "n3" {
+				c.Host.Level = fsm.LevelAccounts - 1
+			}
+		})
+		ctx := context.Background()
+		lead := func() *cluster.Node { // makes a new node lead, because an old one would never propose new commands
+			t.Helper()
+			if h.leader().ID() == "n3" {
+				if _, err := localClient(t, h.nodes["n1"]).TransferLeadership(ctx, "n1"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var leader *cluster.Node
+			testutil.Eventually(t, "a new node leads", func() error {
+				if leader = h.leader(); leader.ID() == "n3" {
+					return errors.New("the old one does")
+				}
+				return nil
+			})
+			return leader
 		}
-	})
-	ctx := context.Background()
-	lead := func() *cluster.Node { // makes a new node lead, because an old one would never propose new commands
-		t.Helper()
-		if h.leader().ID() == "n3" {
-			if _, err := h.nodes["n1"].Client().TransferLeadership(ctx, "n1"); err != nil {
+		for i := range 3 { // limits are not enforced, and callers are not kept waiting
+			if err := acquireOnAccount(lead(), fmt.Sprintf("before/%d", i)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		var leader *cluster.Node
-		eventually(t, "a new node leads", func() error {
-			if leader = h.leader(); leader.ID() == "n3" {
-				return errors.New("the old one does")
+		h.awaitCaughtUpWith("n3", lead())
+		if err := h.nodes["n3"].Err(); err != nil {
+			t.Fatalf("the old node met what it does not know: %v", err)
+		}
+
+		h.restartWith("n3", upgrade)
+		tries := 0
+		testutil.Eventually(t, "limits count", func() error {
+			tries++
+			if err := acquireOnAccount(lead(), fmt.Sprintf("after/%d", tries)); !errors.Is(err, sema.ErrLimit) {
+				return fmt.Errorf("an acquire beyond them came to %v", err)
 			}
 			return nil
 		})
-		return leader
-	}
-	for i := range 3 { // limits are not enforced, and callers are not kept waiting
-		if err := acquireOnAccount(lead(), fmt.Sprintf("before/%d", i)); err != nil {
+		// From now on the log has commands that an old version cannot decode. So a node with one must not be added.
+		h.prepareJoin("n4")
+		old := h.cfgs["n4"]
+		old.Host.Level = fsm.LevelAccounts - 1
+		node, err := cluster.Open(ctx, old)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	h.awaitCaughtUpWith("n3", lead())
-	if err := h.nodes["n3"].Err(); err != nil {
-		t.Fatalf("the old node met what it does not know: %v", err)
-	}
-
-	h.close("n3")
-	cfg := h.cfgs["n3"]
-	cfg.Host.Level = 0
-	h.cfgs["n3"] = cfg
-	h.start("n3")
-	tries := 0
-	eventually(t, "limits count", func() error {
-		tries++
-		if err := acquireOnAccount(lead(), fmt.Sprintf("after/%d", tries)); !errors.Is(err, sema.ErrLimit) {
-			return fmt.Errorf("an acquire beyond them came to %v", err)
+		defer node.Close()
+		<-node.Done()
+		if err := node.Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "upgrade the node") {
+			t.Errorf("a node of the version before was taken in: %v", err)
 		}
-		return nil
 	})
-	// From now on the log has commands that an old version cannot decode. So a node with one must not be added.
-	h.prepareJoin("n4")
-	old := h.cfgs["n4"]
-	old.Host.Level, old.DataDir = fsm.LevelAccounts-1, filepath.Join(t.TempDir(), "n4")
-	node, err := cluster.Open(ctx, old)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer node.Close()
-	<-node.Done()
-	if err := node.Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "upgrade the node") {
-		t.Errorf("a node of the version before was taken in: %v", err)
-	}
 }
 
 // awaitCurrentLevel waits until the log has reached the highest level that this version knows.
 func (h *harness) awaitCurrentLevel() {
 	h.t.Helper()
-	eventually(h.t, "the log is at the level of this build", func() error {
+	testutil.Eventually(h.t, "the log is at the level of this build", func() error {
 		for _, n := range h.nodes {
 			if level := n.Level(); level != fsm.Level {
 				return fmt.Errorf("by %s it is at %d", n.ID(), level)
@@ -107,153 +103,143 @@ func (h *harness) awaitCurrentLevel() {
 
 // downgrade has a stopped node run as an older version from its next start on.
 func (h *harness) downgrade(id string) {
-	cfg := h.cfgs[id]
-	cfg.Host.Level = fsm.Level - 1
-	h.cfgs[id] = cfg
+	h.configure(id, func(cfg *cluster.Config) { cfg.Host.Level = fsm.Level - 1 })
 }
 
 // TestSharedLocksWaitForOlderNodes: while a node knows exclusive locks only, an acquire that others may hold beside is
 // refused with the reason. Otherwise that node would grant less, or more, than the others.
 func TestSharedLocksWaitForOlderNodes(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, func(c *cluster.Config) {
-		if c.ID == "n3" {
-			c.Host.Level = fsm.LevelTerms - 1
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, func(c *cluster.Config) {
+			if c.ID == "n3" {
+				c.Host.Level = fsm.LevelTerms - 1
+			}
+		})
+		c := localClient(t, h.nodes["n1"])
+		two := client.LockOptions{Permits: 2}
+		if _, err := c.TryLock(t.Context(), "a", two); !errors.Is(err, sema.ErrUpgrading) { // from the first moment on
+			t.Errorf("one node is old: %v", err)
 		}
-	})
-	c := h.nodes["n1"].Client()
-	defer c.Close()
-	two := client.LockOptions{Permits: 2}
-	if _, err := c.TryLock(t.Context(), "a", two); !errors.Is(err, sema.ErrUpgrading) { // from the first moment on
-		t.Errorf("one node is old: %v", err)
-	}
-	h.close("n3")
-	cfg := h.cfgs["n3"]
-	cfg.Host.Level = 0
-	h.cfgs["n3"] = cfg
-	h.start("n3")
-	eventually(t, "two can hold", func() error {
-		_, err := c.TryLock(t.Context(), "a", two)
-		return err
+		h.restartWith("n3", upgrade)
+		testutil.Eventually(t, "two can hold", func() error {
+			_, err := c.TryLock(t.Context(), "a", two)
+			return err
+		})
 	})
 }
 
 // A large pool keeps the old fences while one member is at feature level 3. After the upgrade, the
 // pool's past holders are rejected, including those that acquired the lock before it.
 func TestLargePoolIsFencedAfterUpgrade(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, func(c *cluster.Config) {
-		if c.ID == "n3" {
-			c.Host.Level = fsm.LevelFences - 1
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, func(c *cluster.Config) {
+			if c.ID == "n3" {
+				c.Host.Level = fsm.LevelFences - 1
+			}
+		})
+		c := localClient(t, h.nodes["n1"])
+		const size = 103
+		var resource fence.Memory
+		var pool []*client.Lock
+		write := func(l *client.Lock) error { return resource.AdvanceFence(t.Context(), "pool", l.Fence()) }
+		grow := func() {
+			t.Helper()
+			l, err := c.TryLock(t.Context(), "pool", client.LockOptions{Permits: size})
+			if err != nil {
+				t.Fatal(err)
+			}
+			pool = append(pool, l)
+			if err := errors.Join(write(l), write(pool[0])); err != nil {
+				t.Fatalf("a current holder is rejected: %v", err)
+			}
+		}
+		for range size {
+			grow()
+		}
+		before := pool
+		if got, want := pool[size-1].Fence(), pool[0].Fence(); got != want {
+			t.Errorf("with a member at level 3, the fence is %s, want %s", got, want)
+		}
+
+		h.restartWith("n3", upgrade)
+		h.awaitCurrentLevel()
+		for range 2 * size {
+			if err := pool[0].Unlock(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			pool = pool[1:]
+			grow()
+		}
+		for _, l := range before {
+			if err := write(l); !errors.Is(err, fence.ErrStale) {
+				t.Errorf("past holder %d: got %v, want ErrStale", l.Token(), err)
+			}
 		}
 	})
-	c := h.nodes["n1"].Client()
-	defer c.Close()
-	const size = 103
-	var resource fence.Memory
-	var pool []*client.Lock
-	write := func(l *client.Lock) error { return resource.AdvanceFence(t.Context(), "pool", l.Fence()) }
-	grow := func() {
-		t.Helper()
-		l, err := c.TryLock(t.Context(), "pool", client.LockOptions{Permits: size})
-		if err != nil {
-			t.Fatal(err)
-		}
-		pool = append(pool, l)
-		if err := errors.Join(write(l), write(pool[0])); err != nil {
-			t.Fatalf("a current holder is rejected: %v", err)
-		}
-	}
-	for range size {
-		grow()
-	}
-	before := pool
-	if got, want := pool[size-1].Fence(), pool[0].Fence(); got != want {
-		t.Errorf("with a member at level 3, the fence is %s, want %s", got, want)
-	}
-
-	h.close("n3")
-	cfg := h.cfgs["n3"]
-	cfg.Host.Level = 0
-	h.cfgs["n3"] = cfg
-	h.start("n3")
-	h.awaitCurrentLevel()
-	for range 2 * size {
-		if err := pool[0].Unlock(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		pool = pool[1:]
-		grow()
-	}
-	for _, l := range before {
-		if err := write(l); !errors.Is(err, fence.ErrStale) {
-			t.Errorf("past holder %d: got %v, want ErrStale", l.Token(), err)
-		}
-	}
 }
 
 // A cluster of one new node has not used any new command yet. Even so, nodes of an older version must not join: the
 // first new command would end them and, as they would be the majority, the cluster.
 func TestOlderNodesDoNotJoin(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 1, nil)
-	h.awaitCurrentLevel()
-	for _, id := range []string{"n2", "n3"} {
-		h.cfgs[id] = h.prepareJoin(id)
-		h.downgrade(id)
-		node := h.start(id)
-		delete(h.nodes, id)
-		<-node.Done()
-		if err := node.Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "upgrade the node") {
-			t.Errorf("%s was taken in: %v", id, err)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, nil)
+		h.awaitCurrentLevel()
+		for _, id := range []string{"n2", "n3"} {
+			h.prepareJoin(id)
+			h.downgrade(id)
+			h.start(id)
+			if err := h.awaitExit(id); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "upgrade the node") {
+				t.Errorf("%s was taken in: %v", id, err)
+			}
 		}
-	}
-	_, err := h.leader().Backend().(transport.Membership).Join(t.Context(), transport.JoinRequest{ID: "n4", RaftAddr: "127.0.0.1:1", Incarnation: [16]byte{4}})
-	if !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "supports only level 1") {
-		t.Errorf("a node that says no level, which is 1: %v", err)
-	}
-	if err := acquireOnAccount(h.leader(), "job"); err != nil {
-		t.Error(err)
-	}
+		_, err := h.leader().Backend().(transport.Membership).Join(t.Context(), transport.JoinRequest{ID: "n4", RaftAddr: "127.0.0.1:1", Incarnation: [16]byte{4}})
+		if !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "supports only level 1") {
+			t.Errorf("a node that says no level, which is 1: %v", err)
+		}
+		if err := acquireOnAccount(h.leader(), "job"); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // A cluster of three new nodes has not used any new command yet. Even so, a member that goes back to an older version
 // must not start, and must say what to do. With the new version, it starts again.
 func TestMembersDoNotGoBack(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	h.awaitCurrentLevel()
-	leader := h.leader()
-	for id := range h.cfgs {
-		if id == leader.ID() {
-			continue
+	simulate(t, func(t *testing.T) {
+		h := startDiskHarness(t, 3, nil)
+		h.awaitCurrentLevel()
+		leader := h.leader()
+		for id := range h.cfgs {
+			if id == leader.ID() {
+				continue
+			}
+			h.close(id)
+			is := h.cfgs[id]
+			h.downgrade(id)
+			node, err := cluster.Open(t.Context(), h.cfgs[id])
+			if err == nil {
+				node.Close()
+				t.Fatalf("%s went back", id)
+			}
+			if !errors.Is(err, fsm.ErrTooNew) || !strings.Contains(err.Error(), "start this node with the semanode version") ||
+				strings.Contains(err.Error(), "damaged") || strings.Contains(err.Error(), "remove this node") {
+				t.Errorf("%s went back: %v", id, err)
+			}
+			h.cfgs[id] = is
+			h.start(id)
+			h.awaitCaughtUpWith(id, leader)
 		}
-		h.close(id)
-		is := h.cfgs[id]
-		h.downgrade(id)
-		node, err := cluster.Open(t.Context(), h.cfgs[id])
-		if err == nil {
-			node.Close()
-			t.Fatalf("%s went back", id)
+		if err := acquireOnAccount(h.leader(), "job"); err != nil {
+			t.Error(err)
 		}
-		if !errors.Is(err, fsm.ErrTooNew) || !strings.Contains(err.Error(), "start this node with the semanode version") ||
-			strings.Contains(err.Error(), "damaged") || strings.Contains(err.Error(), "remove this node") {
-			t.Errorf("%s went back: %v", id, err)
-		}
-		h.cfgs[id] = is
-		h.start(id)
-		h.awaitCaughtUpWith(id, leader)
-	}
-	if err := acquireOnAccount(h.leader(), "job"); err != nil {
-		t.Error(err)
-	}
+	})
 }
 
 // awaitCaughtUpWith waits until a node has applied everything that another one has applied by now.
 func (h *harness) awaitCaughtUpWith(id string, with *cluster.Node) {
 	h.t.Helper()
 	want := with.AppliedIndex()
-	eventually(h.t, id+" has caught up", func() error {
+	testutil.Eventually(h.t, id+" has caught up", func() error {
 		if got := h.nodes[id].AppliedIndex(); got < want {
 			return fmt.Errorf("it is at %d of %d", got, want)
 		}
@@ -264,40 +250,39 @@ func (h *harness) awaitCaughtUpWith(id string, with *cluster.Node) {
 // Limits do not count while a member has an older version, or is down, so that nobody knows its version. The leader
 // logs that once, with the name of the member, and also when the limits begin to count.
 func TestIgnoredLimitsAreLogged(t *testing.T) {
-	t.Parallel()
-	file := filepath.Join(t.TempDir(), "access.yaml")
-	if err := os.WriteFile(file, []byte("identities:\n  - {name: worker, tokens: [\""+worker.Hash().String()+"\"], limits: {holds: 5}}\nrules:\n  - {who: [worker], names: [\"\"], rights: [acquire]}\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	h := startHarness(t, 3, func(c *cluster.Config) {
-		c.AccessFile = file
-		if c.ID == "n3" {
-			c.Host.Level = fsm.LevelAccounts - 1
+	simulate(t, func(t *testing.T) {
+		file := writeAccessFile(t, "identities:\n  - {name: worker, tokens: [\""+worker.Hash().String()+"\"], limits: {holds: 5}}\nrules:\n  - {who: [worker], names: [\"\"], rights: [acquire]}\n")
+		h := startHarness(t, 3, func(c *cluster.Config) {
+			c.AccessFile = file
+			if c.ID == "n3" {
+				c.Host.Level = fsm.LevelAccounts - 1
+			}
+		})
+		for h.leader().ID() == "n3" { // the old version does not know limits
+			if _, err := localClient(t, h.nodes["n1"]).TransferLeadership(t.Context(), "n1"); err != nil {
+				t.Log(err)
+			}
+		}
+		h.awaitLog(`are not enforced`)
+		h.awaitLog(`missing="n3 (older version)"`)
+		h.close("n3")
+		leader := h.leader()
+		if _, err := localClient(t, leader).TransferLeadership(t.Context(), ""); err != nil { // the next leader logs it again
+			t.Fatal(err)
+		}
+		h.awaitLog(`missing="n3 (unreachable)"`)
+		if strings.Contains(h.logs.String(), "quotas on locks and waiters are now enforced") {
+			t.Error("limits are said to count")
+		}
+		h.configure("n3", upgrade)
+		h.start("n3")
+		h.awaitLog("quotas on locks and waiters are now enforced")
+		leaders := strings.Count(h.logs.String(), ": became the leader: term=")
+		if told := strings.Count(h.logs.String(), "are not enforced"); told > leaders {
+			t.Errorf("it was said %d times by %d leaders", told, leaders)
 		}
 	})
-	for h.leader().ID() == "n3" { // the old version does not know limits
-		if _, err := h.nodes["n1"].Client().TransferLeadership(t.Context(), "n1"); err != nil {
-			t.Log(err)
-		}
-	}
-	awaitLog(t, h, `are not enforced`)
-	awaitLog(t, h, `missing="n3 (older version)"`)
-	h.close("n3")
-	leader := h.leader()
-	if _, err := leader.Client().TransferLeadership(t.Context(), ""); err != nil { // the next leader logs it again
-		t.Fatal(err)
-	}
-	awaitLog(t, h, `missing="n3 (unreachable)"`)
-	if strings.Contains(h.logs.String(), "quotas on locks and waiters are now enforced") {
-		t.Error("limits are said to count")
-	}
-	cfg := h.cfgs["n3"]
-	cfg.Host.Level = 0
-	h.cfgs["n3"] = cfg
-	h.start("n3")
-	awaitLog(t, h, "quotas on locks and waiters are now enforced")
-	leaders := strings.Count(h.logs.String(), ": became the leader: term=")
-	if told := strings.Count(h.logs.String(), "are not enforced"); told > leaders {
-		t.Errorf("it was said %d times by %d leaders", told, leaders)
-	}
 }
+
+// upgrade makes a node that simulates an older version run as the current one.
+func upgrade(cfg *cluster.Config) { cfg.Host.Level = 0 }

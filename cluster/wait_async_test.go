@@ -3,12 +3,12 @@ package cluster_test
 import (
 	"context"
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -17,12 +17,12 @@ type waiting func(n *cluster.Node) func(ctx context.Context, req transport.Acqui
 
 // eachWay runs a test twice: with waits that have a goroutine at the leader, and with waits that have none.
 func eachWay(t *testing.T, test func(t *testing.T, wait waiting)) {
-	t.Run("with a goroutine", func(t *testing.T) {
+	runSimulated(t, "blocking", func(t *testing.T) {
 		test(t, func(n *cluster.Node) func(context.Context, transport.AcquireRequest, func(sema.Place)) (sema.Info, error) {
 			return n.Backend().Wait
 		})
 	})
-	t.Run("without a goroutine", func(t *testing.T) { test(t, startWaits) })
+	runSimulated(t, "asynchronous", func(t *testing.T) { test(t, startWaits) })
 }
 
 // asker receives the answer to a call without a goroutine.
@@ -66,23 +66,23 @@ func startWaits(n *cluster.Node) func(context.Context, transport.AcquireRequest,
 // again at the next leader.
 func TestWaitsEndWithLeadership(t *testing.T) {
 	t.Parallel()
-	h := startHarness(t, 3, nil)
 	eachWay(t, func(t *testing.T, wait waiting) {
+		h := startHarness(t, 3, nil)
 		old := h.leader()
-		name := t.Name()[strings.LastIndex(t.Name(), "/")+1:]
+		const name = "a"
 		held := acquire(t, old, name, "holder", time.Minute)
-		left := wait.at(t.Context(), t, old, name, "next", uint64(len(name)), false)
+		left := wait.at(t.Context(), t, old, name, "next", 1, false)
 		old.HandOver()
 		if err := <-left; !errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Fatalf("at the node that led: %v", err)
 		}
 		var leader *cluster.Node
-		eventually(t, "another node leads", func() error {
+		testutil.Eventually(t, "another node leads", func() error {
 			leader = h.leader()
 			_, err := leader.Get(t.Context(), name)
 			return err
 		})
-		again := wait.at(t.Context(), t, leader, name, "next", uint64(len(name)), true)
+		again := wait.at(t.Context(), t, leader, name, "next", 1, true)
 		if _, err := leader.Backend().Release(t.Context(), transport.ReleaseRequest{Name: name, Token: held.Token}); err != nil {
 			t.Fatal(err)
 		}

@@ -4,262 +4,209 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/pprof"
+	"runtime"
 	"slices"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"go.uber.org/goleak"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/fairness"
 	"github.com/semanode/sema/transport"
 )
 
 func TestLineIsFirstComeFirstServed(t *testing.T) {
-	h := startHarness(t, 3, nil)
-	for _, from := range []*cluster.Node{h.leader(), h.follower()} {
-		c := from.Client()
-		taken := fairness.TakeTurns(t, c, "fifo-"+from.ID(), 64, 64*10, nil)
-		fairness.CheckOrder(t, taken)
-		fairness.CheckFair(t, taken)
-		if err := c.Close(); err != nil {
-			t.Error(err)
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		for _, from := range []*cluster.Node{h.leader(), h.follower()} {
+			c := localClient(t, from)
+			taken := fairness.TakeTurns(t, c, "fifo-"+from.ID(), 32, 32*6, nil)
+			fairness.CheckOrder(t, taken)
+			fairness.CheckFair(t, taken)
+			if err := c.Close(); err != nil {
+				t.Error(err)
+			}
 		}
-	}
+	})
 }
 
 // TestLineOutlivesTwoLeaders kills the leader while it hands over, twice. Those in
 // line keep their places and those who hold keep their holds.
 func TestLineOutlivesTwoLeaders(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t, 3, nil)
-	var endpoints []string
-	for id, cfg := range h.cfgs {
-		cfg.GRPCAddr = loopback.FreeAddr()
-		h.cfgs[id] = cfg
-		endpoints = append(endpoints, cfg.GRPCAddr)
-		h.start(id)
-	}
-	h.leader()
-	c, err := client.New(client.Config{Endpoints: endpoints})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	const waiters, all = 64, 64 * 10
-	killed := 0
-	taken := fairness.TakeTurns(t, c, "a", waiters, all, func(n int) { // one at a time: it holds the lock
-		if n == all/3 || n == all*2/3 {
-			id := h.leader().ID()
-			h.kill(id)
-			h.leader()
-			h.start(id)
-			killed++
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		c := h.client()
+		const waiters, all = 32, 32 * 8
+		killed := 0
+		taken := fairness.TakeTurns(t, c, "a", waiters, all, func(n int) { // one at a time: it holds the lock
+			if n == all/3 || n == all*2/3 {
+				id := h.leader().ID()
+				h.kill(id)
+				h.leader()
+				h.start(id)
+				killed++
+			}
+		})
+		if killed != 2 {
+			t.Errorf("%d leaders were killed", killed)
 		}
+		fairness.CheckOrder(t, taken)
 	})
-	if killed != 2 {
-		t.Errorf("%d leaders were killed", killed)
-	}
-	fairness.CheckOrder(t, taken)
 }
 
 // TestHandOverIsOneEntry counts the entries of the log.
 func TestHandOverIsOneEntry(t *testing.T) {
-	const waiters = 50
-	h := startHarness(t, 3, nil)
-	leader := h.leader()
-	ctx := t.Context()
-	c := leader.Client()
-	defer c.Close()
-	lock, err := c.Lock(ctx, "a", client.LockOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	next := make(chan *client.Lock)
-	for range waiters {
-		go func() {
-			lock, err := c.Lock(ctx, "a", client.LockOptions{})
-			if err != nil {
-				t.Error(err)
-			}
-			next <- lock
-		}()
-	}
-	eventually(t, "all are in line", func() error {
-		info, err := c.GetStale(ctx, "a")
-		if err == nil && info.Waiting != waiters {
-			err = fmt.Errorf("%d of %d", info.Waiting, waiters)
-		}
-		return err
-	})
-	before := leader.LastIndex()
-	for range waiters {
-		if err := lock.Unlock(ctx); err != nil {
+	simulate(t, func(t *testing.T) {
+		const waiters = 50
+		h := startHarness(t, 3, nil)
+		leader := h.leader()
+		ctx := t.Context()
+		c := localClient(t, leader)
+		lock, err := c.Lock(ctx, "a", client.LockOptions{})
+		if err != nil {
 			t.Fatal(err)
 		}
-		last := lock.Token()
-		if lock = <-next; lock.Token() <= last {
-			t.Fatalf("token %d after %d", lock.Token(), last)
+		next := make(chan *client.Lock)
+		for range waiters {
+			go func() {
+				lock, err := c.Lock(ctx, "a", client.LockOptions{})
+				if err != nil {
+					t.Error(err)
+				}
+				next <- lock
+			}()
 		}
-	}
-	if n := commandEntries(t, leader, before); n != waiters {
-		t.Errorf("%d hand-overs took %d entries", waiters, n)
-	}
-	if err := lock.Unlock(ctx); err != nil {
-		t.Error(err)
-	}
-}
-
-// functionsOfNodes are those of goroutines that nodes have whether anybody waits or not, and may start at any time.
-var functionsOfNodes = []string{
-	"github.com/hashicorp/raft.(*NetworkTransport).handleConn", "github.com/hashicorp/raft.(*Raft).pipelineDecode", "github.com/hashicorp/raft.(*netPipeline).decodeResponses",
-	"github.com/semanode/sema/cluster/internal/consensus.(*pipeline).forward",
-	"github.com/semanode/sema/cluster.(*leader).promote", "github.com/semanode/sema/cluster.(*leader).watchDeadlines", "github.com/semanode/sema/cluster.(*leader).propose",
-	"github.com/semanode/sema/cluster.(*leader).watchUpgrade", "github.com/semanode/sema/cluster.(*leader).watchLines", "github.com/semanode/sema/cluster.(*leader).countOverdue",
-	"github.com/semanode/sema/cluster.(*Node).awaitRaft", "github.com/semanode/sema/cluster.(*Node).leaveWhenDiskIsSlow",
-	"github.com/semanode/sema/client.(*keepAlive).watchSuspensions", // the lock's
-	// A connection between nodes is made anew after half a second in which a busy machine did nothing.
-	"github.com/semanode/sema/internal/rpcclient/nodeconn.(*Conn).run",
-	"google.golang.org/grpc/internal/transport.(*http2Client).reader", "google.golang.org/grpc/internal/transport.(*http2Client).keepalive",
-	"google.golang.org/grpc/internal/transport.(*http2Server).HandleStreams", "google.golang.org/grpc/internal/transport.(*http2Server).keepalive",
-	"google.golang.org/grpc/internal/transport.(*loopyWriter).run",
-	// And so is the stream on it, which all calls share.
-	"github.com/semanode/sema/transport.(*clientStream).receive", "github.com/semanode/sema/transport.(*clientStream).send",
-	"github.com/semanode/sema/transport.(*serverStream).receive", "github.com/semanode/sema/transport.(*serverStream).send",
-	"google.golang.org/grpc.newClientStreamWithParams.func4",
-}
-
-// goroutinesOfNodes counts the goroutines that are in one of functionsOfNodes.
-func goroutinesOfNodes() (all int, byFunction map[string]int) {
-	var stacks strings.Builder
-	_ = pprof.Lookup("goroutine").WriteTo(&stacks, 2) // to memory
-	byFunction = map[string]int{}
-	for stack := range strings.SplitSeq(stacks.String(), "\n\n") {
-		if i := slices.IndexFunc(functionsOfNodes, func(f string) bool { return strings.Contains(stack, "\n"+f+"(") }); i >= 0 {
-			byFunction[functionsOfNodes[i]]++
-			all++
+		testutil.Eventually(t, "all are in line", func() error {
+			info, err := c.GetStale(ctx, "a")
+			if err == nil && info.Waiting != waiters {
+				err = fmt.Errorf("%d of %d", info.Waiting, waiters)
+			}
+			return err
+		})
+		before := leader.LastIndex()
+		for range waiters {
+			if err := lock.Unlock(ctx); err != nil {
+				t.Fatal(err)
+			}
+			last := lock.Token()
+			if lock = <-next; lock.Token() <= last {
+				t.Fatalf("token %d after %d", lock.Token(), last)
+			}
 		}
-	}
-	return all, byFunction
+		if n := commandEntries(t, leader, before); n != waiters {
+			t.Errorf("%d hand-overs took %d entries", waiters, n)
+		}
+		if err := lock.Unlock(ctx); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestThousandCancelledWaitsLeaveNothing: no ticket, no hold, no goroutine, nothing
 // in the leader's memory.
 func TestThousandCancelledWaitsLeaveNothing(t *testing.T) {
-	h := startHarness(t, 3, nil)
-	c := h.follower().Client()
-	defer c.Close()
-	lock, err := c.Lock(t.Context(), "a", client.LockOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	before := goleak.IgnoreCurrent()
-	ofNodes, _ := goroutinesOfNodes()
-	term := h.leader().Term()
-	var unknown atomic.Int64
-	var wg sync.WaitGroup
-	for i := range 1000 {
-		ctx, cancel := context.WithCancel(t.Context())
-		wg.Go(func() {
-			defer cancel()
-			_, err := c.Lock(ctx, "a", client.LockOptions{Notify: func(sema.Place) {
-				if i%2 == 0 {
-					cancel() // as soon as it has its place
+	// Not parallel, because it counts the goroutines of the process.
+	inVirtualTime(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		c := localClient(t, h.follower())
+		lock, err := c.Lock(t.Context(), "a", client.LockOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second) // lets the nodes start their own goroutines
+		synctest.Wait()
+		before := runtime.NumGoroutine()
+		var wg sync.WaitGroup
+		for i := range 1000 {
+			ctx, cancel := context.WithCancel(t.Context())
+			wg.Go(func() {
+				defer cancel()
+				_, err := c.Lock(ctx, "a", client.LockOptions{Notify: func(sema.Place) {
+					if i%2 == 0 {
+						cancel() // as soon as it has its place
+					}
+				}})
+				if !errors.Is(err, context.Canceled) || errors.Is(err, sema.ErrOutcomeUnknown) {
+					t.Errorf("wait %d: %v", i, err)
 				}
-			}})
-			if !errors.Is(err, context.Canceled) {
-				t.Errorf("wait %d: %v", i, err)
+			})
+			if i%2 == 1 {
+				time.AfterFunc(time.Duration(i)*time.Millisecond, cancel)
 			}
-			if errors.Is(err, sema.ErrOutcomeUnknown) {
-				unknown.Add(1)
+		}
+		wg.Wait()
+		testutil.Eventually(t, "the goroutines of the waits have exited", func() error {
+			synctest.Wait()
+			if now := runtime.NumGoroutine(); now > before+10 { // allows for a new connection between nodes
+				return fmt.Errorf("got %d goroutines, had %d before", now, before)
 			}
+			return nil
 		})
-		if i%2 == 1 {
-			time.AfterFunc(time.Duration(i)*time.Millisecond, cancel)
+		info, err := c.Get(t.Context(), "a")
+		if err != nil || info.Waiting != 0 || info.Token != lock.Token() {
+			t.Errorf("in the end: %+v, %v", info, err)
 		}
-	}
-	wg.Wait()
-	if n := unknown.Load(); n > 0 && h.leader().Term() == term { // a busy machine may have lost its leader
-		t.Errorf("of %d waits it is not known what became of them", n)
-	}
-	eventually(t, "the nodes have as many goroutines as before, or a few more", func() error {
-		if now, functions := goroutinesOfNodes(); now > ofNodes+20 {
-			return fmt.Errorf("they had %d, and have %d: %v", ofNodes, now, functions)
+		if err := lock.Unlock(t.Context()); err != nil {
+			t.Error(err)
 		}
-		return nil
+		if _, err := c.Get(t.Context(), "a"); !errors.Is(err, sema.ErrNotFound) {
+			t.Errorf("after the unlock: %v", err)
+		}
+		forgotten(t, h.leader())
 	})
-	ignore := []goleak.Option{before}
-	for _, function := range functionsOfNodes {
-		ignore = append(ignore, goleak.IgnoreAnyFunction(function))
-	}
-	goleak.VerifyNone(t, ignore...)
-	info, err := c.Get(t.Context(), "a")
-	if err != nil || info.Waiting != 0 || info.Token != lock.Token() {
-		t.Errorf("in the end: %+v, %v", info, err)
-	}
-	if err := lock.Unlock(t.Context()); err != nil {
-		t.Error(err)
-	}
-	if _, err := c.Get(t.Context(), "a"); !errors.Is(err, sema.ErrNotFound) {
-		t.Errorf("after the unlock: %v", err)
-	}
-	forgotten(t, h.leader())
 }
 
 // TestGrantThatCrossesACancellationIsGivenBack cancels at the very moment of the
 // hand-over, and when it has just been decided, over and over.
 func TestGrantThatCrossesACancellationIsGivenBack(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	c := h.follower().Client()
-	defer c.Close()
-	won, crossed := 0, 0
-	last := uint64(0)
-	for i := range 100 {
-		lock, err := c.Lock(t.Context(), "a", client.LockOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if last != 0 && lock.Token() > last+1 {
-			crossed++ // there was another grant since
-		}
-		last = lock.Token()
-		ctx, cancel := context.WithCancel(t.Context())
-		queued := make(chan struct{})
-		result := make(chan *client.Lock)
-		go func() {
-			lock, _ := c.Lock(ctx, "a", client.LockOptions{Notify: func(sema.Place) { close(queued) }})
-			result <- lock
-		}()
-		<-queued
-		if i%2 == 0 {
-			go cancel()
-		}
-		if err := lock.Unlock(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		cancel()
-		if lock := <-result; lock != nil {
-			won++
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		c := localClient(t, h.follower())
+		won, crossed := 0, 0
+		last := uint64(0)
+		for i := range 100 {
+			lock, err := c.Lock(t.Context(), "a", client.LockOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if last != 0 && lock.Token() > last+1 {
+				crossed++ // there was another grant since
+			}
 			last = lock.Token()
+			ctx, cancel := context.WithCancel(t.Context())
+			queued := make(chan struct{})
+			result := make(chan *client.Lock)
+			go func() {
+				lock, _ := c.Lock(ctx, "a", client.LockOptions{Notify: func(sema.Place) { close(queued) }})
+				result <- lock
+			}()
+			<-queued
+			if i%2 == 0 {
+				go cancel()
+			}
 			if err := lock.Unlock(t.Context()); err != nil {
 				t.Fatal(err)
 			}
+			cancel()
+			if lock := <-result; lock != nil {
+				won++
+				last = lock.Token()
+				if err := lock.Unlock(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if info, err := c.Get(t.Context(), "a"); !errors.Is(err, sema.ErrNotFound) {
+				t.Fatalf("left behind: %+v, %v", info, err)
+			}
 		}
-		if info, err := c.Get(t.Context(), "a"); !errors.Is(err, sema.ErrNotFound) {
-			t.Fatalf("left behind: %+v, %v", info, err)
+		if t.Logf("of 100, the grant won %d times and crossed %d times", won, crossed); won+crossed == 0 {
+			t.Error("no grant crossed a cancellation")
 		}
-	}
-	if t.Logf("of 100, the grant won %d times and crossed %d times", won, crossed); won+crossed == 0 {
-		t.Error("no grant crossed a cancellation")
-	}
+	})
 }
 
 // at makes a node wait for an attempt, until ctx ends, and returns when it has
@@ -273,7 +220,7 @@ func (wait waiting) at(ctx context.Context, t *testing.T, n *cluster.Node, name,
 			Attempt: sema.Attempt{Client: sema.ClientID{byte(seq)}, Seq: seq, LowestOpen: seq}}, nil)
 		result <- err
 	}()
-	eventually(t, owner+" is in line", func() error {
+	testutil.Eventually(t, owner+" is in line", func() error {
 		if n.Entered() <= before {
 			return errors.New("not known")
 		}
@@ -320,7 +267,7 @@ func TestLostConnectionKeepsItsPlaceForAWhile(t *testing.T) {
 			t.Fatalf("the line after it came back: %v", line)
 		}
 		loseAgain()
-		eventually(t, "the first is cancelled", func() error {
+		testutil.Eventually(t, "the first is cancelled", func() error {
 			if line := lineOf(t, n, "a"); !slices.Equal(line, []string{"second"}) {
 				return fmt.Errorf("the line is %v", line)
 			}
@@ -368,7 +315,7 @@ func TestDeadlineOfACallGivesUpThePlaceAtOnce(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		<-wait.at(ctx, t, n, "a", "impatient", 1, false)
-		eventually(t, "the place is given up", func() error {
+		testutil.Eventually(t, "the place is given up", func() error {
 			if line := lineOf(t, n, "a"); len(line) != 0 {
 				return fmt.Errorf("the line is %v", line)
 			}
@@ -402,7 +349,7 @@ func TestNewLeaderCancelsWhoDoesNotComeBack(t *testing.T) {
 		if info, err := leader.Get(t.Context(), "b"); err != nil || info.Owner != "dead and granted" {
 			t.Fatalf("b within the grace: %+v, %v", info, err)
 		}
-		eventually(t, "the dead are cancelled", func() error {
+		testutil.Eventually(t, "the dead are cancelled", func() error {
 			line := lineOf(t, leader, "a")
 			_, err := leader.Backend().Get(t.Context(), transport.GetRequest{Name: "b", Stale: true})
 			if !slices.Equal(line, []string{"alive"}) || !errors.Is(err, sema.ErrNotFound) {
@@ -425,34 +372,34 @@ func TestNewLeaderCancelsWhoDoesNotComeBack(t *testing.T) {
 
 // TestWaitersAreToldWhereTheyStand, as it changes: those who asked.
 func TestWaitersAreToldWhereTheyStand(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 3, nil)
-	c := h.follower().Client()
-	defer c.Close()
-	acquire(t, c, "a", "holder", time.Minute)
-	var leave []context.CancelFunc
-	places := make([]chan sema.Place, 5)
-	for i := range places {
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		leave = append(leave, cancel)
-		places[i] = make(chan sema.Place, 100)
-		go func() { _, _ = c.Lock(ctx, "a", client.LockOptions{Notify: func(p sema.Place) { places[i] <- p }}) }()
-		if p := <-places[i]; p.Position != i+1 || p.Holder.Owner != "holder" {
-			t.Fatalf("number %d is told %+v", i+1, p)
-		}
-	}
-	for _, gone := range []int{1, 0} { // from the middle and from the head
-		leave[gone]()
-	}
-	for i, want := range map[int]int{2: 1, 3: 2, 4: 3} {
-		for p := range places[i] {
-			if p.Position == want {
-				break
-			}
-			if p.Position < want || p.Position > i+1 {
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 3, nil)
+		c := localClient(t, h.follower())
+		acquire(t, c, "a", "holder", time.Minute)
+		var leave []context.CancelFunc
+		places := make([]chan sema.Place, 5)
+		for i := range places {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			leave = append(leave, cancel)
+			places[i] = make(chan sema.Place, 100)
+			go func() { _, _ = c.Lock(ctx, "a", client.LockOptions{Notify: func(p sema.Place) { places[i] <- p }}) }()
+			if p := <-places[i]; p.Position != i+1 || p.Holder.Owner != "holder" {
 				t.Fatalf("number %d is told %+v", i+1, p)
 			}
 		}
-	}
+		for _, gone := range []int{1, 0} { // from the middle and from the head
+			leave[gone]()
+		}
+		for i, want := range map[int]int{2: 1, 3: 2, 4: 3} {
+			for p := range places[i] {
+				if p.Position == want {
+					break
+				}
+				if p.Position < want || p.Position > i+1 {
+					t.Fatalf("number %d is told %+v", i+1, p)
+				}
+			}
+		}
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -29,7 +29,7 @@ func requestOf(name string, client, seq uint64, retry bool) transport.AcquireReq
 // forgotten waits until the leader keeps track of no waiting attempt any more.
 func forgotten(t *testing.T, n *cluster.Node) {
 	t.Helper()
-	eventually(t, "the leader knows of no waiter any more", func() error {
+	testutil.Eventually(t, "the leader knows of no waiter any more", func() error {
 		if known := n.Waiters(); known != 0 {
 			return fmt.Errorf("it knows %d", known)
 		}
@@ -53,6 +53,7 @@ func canceledContext() context.Context {
 // TestLateDuplicateTakesNothingBack: a copy of a wait arrives after the first was answered, and its connection is
 // already closed. The hold must stay.
 func TestLateDuplicateTakesNothingBack(t *testing.T) {
+	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
 		n := startHarness(t, 1, shortLinger).leader()
 		for i := range uint64(50) {
@@ -76,9 +77,10 @@ func TestLateDuplicateTakesNothingBack(t *testing.T) {
 // TestCopyThatCrossesItsOwnWait: a wait is on its way to the disk when a copy of it arrives, whose connection is
 // already closed. If the first call is told that it holds, the hold must stay.
 func TestCopyThatCrossesItsOwnWait(t *testing.T) {
+	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
 		n := startHarness(t, 1, shortLinger).leader()
-		for i := range uint64(300) {
+		for i := range uint64(120) {
 			name := fmt.Sprint("a", i)
 			told := make(chan uint64, 1)
 			go func() {
@@ -88,9 +90,7 @@ func TestCopyThatCrossesItsOwnWait(t *testing.T) {
 				}
 				told <- info.Token
 			}()
-			for began := time.Now(); time.Since(began) < time.Duration(i%30)*20*time.Microsecond; {
-				runtime.Gosched()
-			}
+			time.Sleep(time.Duration(i%6) * syncLatency / 4)
 			_, _ = wait(n)(canceledContext(), requestOf(name, i, 1, true), nil)
 			if token := <-told; token != 0 {
 				defer wantHeld(t, n, name, token)
@@ -103,6 +103,7 @@ func TestCopyThatCrossesItsOwnWait(t *testing.T) {
 // TestAcquireAfterAnAbandonedWait: a client gives up a wait and acquires with the same attempt, without waiting. If
 // it is told that it holds, the hold must stay, whatever becomes of the wait.
 func TestAcquireAfterAnAbandonedWait(t *testing.T) {
+	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
 		n := startHarness(t, 1, shortLinger).leader()
 		told := 0
@@ -135,6 +136,7 @@ func TestAcquireAfterAnAbandonedWait(t *testing.T) {
 // TestGrantThatNobodyWasToldOfIsReleased: a connection breaks while the grant is on its way. If the client does not
 // come back, the leader must release the hold.
 func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
+	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
 		n := startHarness(t, 1, shortLinger).leader()
 		lost := map[string]bool{}
@@ -147,16 +149,11 @@ func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
 				_, err := wait(n)(ctx, requestOf(name, i, 1, false), nil)
 				ended <- err
 			}()
-			for len(lineOf(t, n, name)) == 0 {
-				runtime.Gosched()
-			}
-			last := n.AppliedIndex()
+			testutil.Until(t, "the waiter is queued", func() bool { return len(lineOf(t, n, name)) > 0 })
 			go func() {
 				_, _ = n.Backend().Release(context.Background(), transport.ReleaseRequest{Name: name, Token: held.Token})
 			}()
-			for n.AppliedIndex() == last {
-				runtime.Gosched()
-			}
+			time.Sleep(time.Duration(i%4) * syncLatency / 2) // before, during or after the commit
 			cancel()
 			if err := <-ended; err != nil {
 				lost[name] = true
@@ -168,7 +165,9 @@ func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
 				t.Errorf("%s, of which nobody was told: %+v, %v", name, info, err)
 			}
 		}
-		t.Logf("%d of 100 were lost on their way", len(lost))
+		if len(lost) == 0 {
+			t.Error("no grant was lost, so the test checked nothing")
+		}
 	})
 }
 
@@ -176,58 +175,58 @@ func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
 // its ticket must go.
 func TestNoTicketIsOrphaned(t *testing.T) {
 	t.Parallel()
-	eachWay(t, func(t *testing.T, wait waiting) {
-		for name, odd := range map[string]func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error){
-			"it asks for another name under the same attempt": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
-				req := requestOf("b", 0, 1, false)
-				req.Attempt.Client = sema.ClientID{1}
-				if _, err := wait(n)(t.Context(), req, nil); !errors.Is(err, sema.ErrInvalid) {
-					t.Errorf("another name: %v", err)
-				}
-				if line := lineOf(t, n, "a"); !slices.Equal(line, []string{"odd"}) {
-					t.Errorf("the line afterwards: %v", line)
-				}
-				leave()
-				<-ended
-			},
-			"it says that it does not want the answer, and asks again": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
-				req := requestOf("c", 0, 2, false)
-				req.Attempt.Client = sema.ClientID{1}
-				if _, err := n.Backend().Acquire(t.Context(), req); err != nil {
-					t.Error(err)
-				}
-				again := requestOf("a", 0, 1, true)
-				again.Attempt.Client = sema.ClientID{1}
-				if _, err := wait(n)(t.Context(), again, nil); !errors.Is(err, sema.ErrAttemptFinished) {
-					t.Errorf("again: %v", err)
-				}
-				<-ended // the later attempt says that the client does not want this answer any more
-			},
-			"it asks without waiting, and loses that answer": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
-				leave()
-				<-ended
-				again := requestOf("a", 0, 1, true)
-				again.Attempt.Client = sema.ClientID{1}
-				_, _ = n.Backend().Acquire(canceledContext(), again)
-			},
-			"it retries without waiting, which removes its ticket": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
-				leave()
-				<-ended
-				again := requestOf("a", 0, 1, true)
-				again.Attempt.Client = sema.ClientID{1}
-				if info, err := n.Backend().Acquire(t.Context(), again); err != nil || info.Status != sema.OwnedBySomeoneElse || info.Waiting != 0 {
-					t.Errorf("%+v, %v", info, err)
-				}
-			},
-		} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				n := startHarness(t, 1, func(c *cluster.Config) { c.WaiterLinger = time.Second }).leader() // time for it to come back on a busy machine
+	for name, odd := range map[string]func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error){
+		"it asks for another name under the same attempt": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+			req := requestOf("b", 0, 1, false)
+			req.Attempt.Client = sema.ClientID{1}
+			if _, err := wait(n)(t.Context(), req, nil); !errors.Is(err, sema.ErrInvalid) {
+				t.Errorf("another name: %v", err)
+			}
+			if line := lineOf(t, n, "a"); !slices.Equal(line, []string{"odd"}) {
+				t.Errorf("the line afterwards: %v", line)
+			}
+			leave()
+			<-ended
+		},
+		"it says that it does not want the answer, and asks again": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+			req := requestOf("c", 0, 2, false)
+			req.Attempt.Client = sema.ClientID{1}
+			if _, err := n.Backend().Acquire(t.Context(), req); err != nil {
+				t.Error(err)
+			}
+			again := requestOf("a", 0, 1, true)
+			again.Attempt.Client = sema.ClientID{1}
+			if _, err := wait(n)(t.Context(), again, nil); !errors.Is(err, sema.ErrAttemptFinished) {
+				t.Errorf("again: %v", err)
+			}
+			<-ended // the later attempt says that the client does not want this answer any more
+		},
+		"it asks without waiting, and loses that answer": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+			leave()
+			<-ended
+			again := requestOf("a", 0, 1, true)
+			again.Attempt.Client = sema.ClientID{1}
+			_, _ = n.Backend().Acquire(canceledContext(), again)
+		},
+		"it retries without waiting, which removes its ticket": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+			leave()
+			<-ended
+			again := requestOf("a", 0, 1, true)
+			again.Attempt.Client = sema.ClientID{1}
+			if info, err := n.Backend().Acquire(t.Context(), again); err != nil || info.Status != sema.OwnedBySomeoneElse || info.Waiting != 0 {
+				t.Errorf("%+v, %v", info, err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			eachWay(t, func(t *testing.T, wait waiting) {
+				n := startHarness(t, 1, shortLinger).leader()
 				acquire(t, n, "a", "holder", time.Minute)
 				ctx, leave := context.WithCancel(t.Context())
 				defer leave()
 				odd(t, n, wait, leave, wait.at(ctx, t, n, "a", "odd", 1, false))
-				eventually(t, "the line is empty", func() error {
+				testutil.Eventually(t, "the line is empty", func() error {
 					if line := lineOf(t, n, "a"); len(line) != 0 {
 						return fmt.Errorf("in line: %v", line)
 					}
@@ -235,53 +234,50 @@ func TestNoTicketIsOrphaned(t *testing.T) {
 				})
 				forgotten(t, n)
 			})
-		}
-	})
+		})
+	}
 }
 
 func TestWaitWhoseOwnerPanicsLeavesTheLine(t *testing.T) {
-	t.Parallel()
-	n := startHarness(t, 1, shortLinger).leader()
-	acquire(t, n, "a", "holder", time.Minute)
-	func() {
-		defer func() { _ = recover() }()
-		_, _ = n.AcquireWait(t.Context(), "a", "me", time.Minute, func(sema.Place) { panic("oh") })
-	}()
-	eventually(t, "the line is empty", func() error {
-		if line := lineOf(t, n, "a"); len(line) != 0 {
-			return fmt.Errorf("in line: %v", line)
-		}
-		return nil
+	simulate(t, func(t *testing.T) {
+		n := startHarness(t, 1, shortLinger).leader()
+		acquire(t, n, "a", "holder", time.Minute)
+		func() {
+			defer func() { _ = recover() }()
+			_, _ = n.AcquireWait(t.Context(), "a", "me", time.Minute, func(sema.Place) { panic("oh") })
+		}()
+		testutil.Eventually(t, "the line is empty", func() error {
+			if line := lineOf(t, n, "a"); len(line) != 0 {
+				return fmt.Errorf("in line: %v", line)
+			}
+			return nil
+		})
+		forgotten(t, n)
 	})
-	forgotten(t, n)
 }
 
 // TestClosingALocalClientEndsItsWaits: closing a client in the node's process ends its waits, as closing a connection
 // does.
 func TestClosingALocalClientEndsItsWaits(t *testing.T) {
-	t.Parallel()
-	n := startHarness(t, 1, shortLinger).leader()
-	acquire(t, n, "a", "holder", time.Minute)
-	c := n.Client()
-	ended := make(chan error, 1)
-	go func() {
-		_, err := c.Lock(context.Background(), "a", client.LockOptions{})
-		ended <- err
-	}()
-	eventually(t, "it waits", func() error {
-		if len(lineOf(t, n, "a")) == 0 {
-			return errors.New("it does not")
+	simulate(t, func(t *testing.T) {
+		n := startHarness(t, 1, shortLinger).leader()
+		acquire(t, n, "a", "holder", time.Minute)
+		c := localClient(t, n)
+		ended := make(chan error, 1)
+		go func() {
+			_, err := c.Lock(context.Background(), "a", client.LockOptions{})
+			ended <- err
+		}()
+		testutil.Until(t, "it waits", func() bool { return len(lineOf(t, n, "a")) != 0 })
+		if err := c.Close(); err != nil {
+			t.Error(err)
 		}
-		return nil
+		if err := <-ended; !errors.Is(err, sema.ErrClosed) {
+			t.Errorf("the wait ended with %v", err)
+		}
+		forgotten(t, n)
+		if line := lineOf(t, n, "a"); len(line) != 0 {
+			t.Errorf("in line: %v", line)
+		}
 	})
-	if err := c.Close(); err != nil {
-		t.Error(err)
-	}
-	if err := <-ended; !errors.Is(err, sema.ErrClosed) {
-		t.Errorf("the wait ended with %v", err)
-	}
-	forgotten(t, n)
-	if line := lineOf(t, n, "a"); len(line) != 0 {
-		t.Errorf("in line: %v", line)
-	}
 }

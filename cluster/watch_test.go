@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -14,105 +13,108 @@ import (
 
 // Whoever watches a node is told first what is held, and then each change.
 func TestWatch(t *testing.T) {
-	node := startHarness(t, 1, nil).leader()
-	acquire(t, node, "before", "a", time.Minute)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	steps := []func(sema.Change){
-		func(c sema.Change) {
-			if len(c.Semaphores) != 1 || c.Semaphores[0].Holders[0].Owner != "a" || !c.Synced {
-				t.Errorf("first %+v", c)
-			}
-			acquire(t, node, "later", "b", time.Minute)
-		},
-		func(c sema.Change) {
-			if len(c.Semaphores) != 1 || c.Semaphores[0].Holders[0].Owner != "b" {
-				t.Errorf("then %+v", c)
-			}
-			if err := node.Release(ctx, "before"); err != nil {
-				t.Error(err)
-			}
-		},
-		func(c sema.Change) {
-			if len(c.Semaphores) != 1 || c.Semaphores[0].Name != "before" || c.Semaphores[0].Holding != 0 {
-				t.Errorf("at last %+v", c)
-			}
-		},
-	}
-	for change, err := range node.Client().Watch(ctx, "") {
-		if err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		node := startHarness(t, 1, nil).leader()
+		acquire(t, node, "before", "a", time.Minute)
+		ctx := testContext(t)
+		steps := []func(sema.Change){
+			func(c sema.Change) {
+				if len(c.Semaphores) != 1 || c.Semaphores[0].Holders[0].Owner != "a" || !c.Synced {
+					t.Errorf("first %+v", c)
+				}
+				acquire(t, node, "later", "b", time.Minute)
+			},
+			func(c sema.Change) {
+				if len(c.Semaphores) != 1 || c.Semaphores[0].Holders[0].Owner != "b" {
+					t.Errorf("then %+v", c)
+				}
+				if err := node.Release(ctx, "before"); err != nil {
+					t.Error(err)
+				}
+			},
+			func(c sema.Change) {
+				if len(c.Semaphores) != 1 || c.Semaphores[0].Name != "before" || c.Semaphores[0].Holding != 0 {
+					t.Errorf("at last %+v", c)
+				}
+			},
 		}
-		steps[0](change)
-		if steps = steps[1:]; len(steps) == 0 {
-			return
+		for change, err := range node.Client().Watch(ctx, "") {
+			if err != nil {
+				t.Fatal(err)
+			}
+			steps[0](change)
+			if steps = steps[1:]; len(steps) == 0 {
+				return
+			}
 		}
-	}
+	})
 }
 
 // Whoever watches is told of what they may list, and of nothing else.
 func TestWatchTellsWhatMayBeRead(t *testing.T) {
-	t.Parallel()
-	h := startGuarded(t, 1, nil)
-	ctx := soon(t)
-	for _, name := range []string{"a/1", "b/1", "c/1"} {
-		acquire(t, h.leader(), name, "o", time.Minute)
-	}
-	for prefix, want := range map[string][]string{"": {"a/1", "c/1", "c/2"}, "c/": {"c/1", "c/2"}} {
-		var got []string
-		for change, err := range h.clientAs(reader).Watch(ctx, prefix) {
-			if err != nil {
-				t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		h := startGuarded(t, 1, nil)
+		ctx := testContext(t)
+		for _, name := range []string{"a/1", "b/1", "c/1"} {
+			acquire(t, h.leader(), name, "o", time.Minute)
+		}
+		for prefix, want := range map[string][]string{"": {"a/1", "c/1", "c/2"}, "c/": {"c/1", "c/2"}} {
+			var got []string
+			for change, err := range h.clientAs(reader).Watch(ctx, prefix) {
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, s := range change.Semaphores {
+					got = append(got, s.Name)
+				}
+				if change.Synced {
+					acquire(t, h.leader(), "b/2", "o", time.Minute)
+					acquire(t, h.leader(), "c/2", "o", time.Minute)
+				}
+				if len(got) >= len(want) {
+					break
+				}
 			}
-			for _, s := range change.Semaphores {
-				got = append(got, s.Name)
+			if !slices.Equal(got, want) {
+				t.Errorf("under %q: %q, want %q", prefix, got, want)
 			}
-			if change.Synced {
-				acquire(t, h.leader(), "b/2", "o", time.Minute)
-				acquire(t, h.leader(), "c/2", "o", time.Minute)
+			for _, name := range []string{"b/2", "c/2"} {
+				if err := h.leader().Release(ctx, name); err != nil {
+					t.Fatal(err)
+				}
 			}
-			if len(got) >= len(want) {
+		}
+		for token, want := range map[access.Token]error{reader: sema.ErrDenied, "": sema.ErrUnauthenticated} {
+			for change, err := range h.clientAs(token).Watch(ctx, "b/") {
+				if !errors.Is(err, want) {
+					t.Errorf("told %+v, %v, want %v", change, err, want)
+				}
 				break
 			}
 		}
-		if !slices.Equal(got, want) {
-			t.Errorf("under %q: %q, want %q", prefix, got, want)
-		}
-		for _, name := range []string{"b/2", "c/2"} {
-			if err := h.leader().Release(ctx, name); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	for token, want := range map[access.Token]error{reader: sema.ErrDenied, "": sema.ErrUnauthenticated} {
-		for change, err := range h.clientAs(token).Watch(ctx, "b/") {
-			if !errors.Is(err, want) {
-				t.Errorf("told %+v, %v, want %v", change, err, want)
-			}
-			break
-		}
-	}
+	})
 }
 
 // A node that stops says so to those who watch it.
 func TestWatchEndsWithNode(t *testing.T) {
-	t.Parallel()
-	h := startHarness(t, 1, nil)
-	node := h.leader()
-	watching := make(chan struct{}, 1)
-	ended := make(chan error, 1)
-	go func() {
-		ended <- node.Backend().(transport.Watcher).Watch(soon(t), transport.WatchRequest{}, func(transport.EncodedChange) error {
-			watching <- struct{}{}
-			return nil
-		})
-	}()
-	<-watching
-	h.close("n1")
-	if err := <-ended; !errors.Is(err, sema.ErrClosed) {
-		t.Errorf("it ended with %v", err)
-	}
-	if err := node.Backend().(transport.Watcher).Watch(soon(t), transport.WatchRequest{}, nil); !errors.Is(err, sema.ErrClosed) {
-		t.Errorf("after that: %v", err)
-	}
+	simulate(t, func(t *testing.T) {
+		h := startHarness(t, 1, nil)
+		node := h.leader()
+		watching := make(chan struct{}, 1)
+		ended := make(chan error, 1)
+		go func() {
+			ended <- node.Backend().(transport.Watcher).Watch(testContext(t), transport.WatchRequest{}, func(transport.EncodedChange) error {
+				watching <- struct{}{}
+				return nil
+			})
+		}()
+		<-watching
+		h.close("n1")
+		if err := <-ended; !errors.Is(err, sema.ErrClosed) {
+			t.Errorf("it ended with %v", err)
+		}
+		if err := node.Backend().(transport.Watcher).Watch(testContext(t), transport.WatchRequest{}, nil); !errors.Is(err, sema.ErrClosed) {
+			t.Errorf("after that: %v", err)
+		}
+	})
 }
