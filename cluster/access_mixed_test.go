@@ -23,6 +23,7 @@ func accessFile(t *testing.T, name string) string {
 // Access control can be introduced one node after the other, without a pause. As long as some nodes lack it, every
 // node says so in its log, its metrics and its status.
 func TestAccessControlIsIntroducedNodeByNode(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
 		h, file := s.harness, accessFile(t, "a")
@@ -68,6 +69,7 @@ func TestAccessControlIsIntroducedNodeByNode(t *testing.T) {
 // All others may join: a node without a port for clients, one that is a member already, and any node if the file does
 // not require it.
 func TestANewNodeDoesNotBypassAccessControl(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		file := accessFile(t, "a")
 		h := startHarness(t, 1, func(c *cluster.Config) { c.AccessFile = file })

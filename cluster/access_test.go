@@ -44,6 +44,7 @@ rules:
 // TestLimitsOutliveLeadersAndSnapshots: how much an identity holds is part of the replicated state. So another leader
 // knows it, and so does a cluster that was stopped and started.
 func TestLimitsOutliveLeadersAndSnapshots(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startGuarded(t, 3, func(c *cluster.Config) { c.SnapshotThreshold, c.SnapshotInterval = 8, 50*time.Millisecond })
 		c := h.clientAs(worker)
@@ -93,6 +94,7 @@ func TestLimitsOutliveLeadersAndSnapshots(t *testing.T) {
 // TestListShowsWhatMayBeRead lists names page by page. Names that the client may not read do not make a page shorter,
 // so they cannot be noticed.
 func TestListShowsWhatMayBeRead(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startGuarded(t, 1, nil)
 		var want []string
@@ -148,6 +150,8 @@ func TestListShowsWhatMayBeRead(t *testing.T) {
 // TestFloodLeavesOthersAlone sends far more requests as one identity than its limit allows, and measures how long
 // another identity's calls take.
 func TestFloodLeavesOthersAlone(t *testing.T) {
+	testutil.SkipRace(t)
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startGuarded(t, 3, nil)
 		mine := h.clientAs(reader)
@@ -228,6 +232,7 @@ func TestBadAccessFile(t *testing.T) {
 // TestOverdueHoldsEndAtLimit: if overdue holds are in the way of an acquire, they are ended. At an identity's own
 // limit these are its own, at a limit of the cluster anybody's. A hold that is not overdue stays.
 func TestOverdueHoldsEndAtLimit(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for limit, crashed := range map[string]access.Token{"cluster: {holds: 3}": reader, "cluster: {names: 3}": reader, "limits: {holds: 3}": worker} {
 		runSimulated(t, limit, func(t *testing.T) {

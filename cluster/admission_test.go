@@ -12,6 +12,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 	"github.com/semanode/sema/transport"
 )
@@ -186,6 +187,7 @@ func forLockKinds(t *testing.T, test func(t *admissionTest, holder, caller trans
 }
 
 func TestRetryWithdrawsQueuedAttempt(t *testing.T) {
+	testutil.Slow(t)
 	forLockKinds(t, func(t *admissionTest, holder, caller transport.Call) {
 		lock := t.expect(holder, sema.Acquired)
 		t.enqueue(waitOf(caller)).cancel()
@@ -208,6 +210,7 @@ func TestRetryWithdrawsQueuedAttempt(t *testing.T) {
 }
 
 func TestRetryEndsConnectedWait(t *testing.T) {
+	testutil.Slow(t)
 	forLockKinds(t, func(t *admissionTest, holder, caller transport.Call) {
 		lock := t.expect(holder, sema.Acquired)
 		wait := t.enqueue(waitOf(caller))
@@ -221,6 +224,7 @@ func TestRetryEndsConnectedWait(t *testing.T) {
 }
 
 func TestRetryReturnsGrantThatIsNeverRevoked(t *testing.T) {
+	testutil.Slow(t)
 	forLockKinds(t, func(t *admissionTest, holder, caller transport.Call) {
 		lock := t.expect(holder, sema.Acquired)
 		t.enqueue(waitOf(caller)).cancel()
@@ -235,6 +239,7 @@ func TestRetryReturnsGrantThatIsNeverRevoked(t *testing.T) {
 }
 
 func TestRetryWithdrawsPendingWait(t *testing.T) {
+	testutil.Slow(t)
 	for name, held := range map[string]bool{"lock is held": true, "lock still appears free": false} {
 		t.Run(name, func(t *testing.T) {
 			runAdmissionTest(t, func(t *admissionTest) {
@@ -259,6 +264,7 @@ func TestRetryWithdrawsPendingWait(t *testing.T) {
 }
 
 func TestRetryDecidesAttemptFromEarlierTerm(t *testing.T) {
+	testutil.Slow(t)
 	runAdmissionTest(t, func(t *admissionTest) {
 		lock := t.expect(tryCall(1, nil), sema.Acquired)
 		granted, rejected := tryCall(2, nil), tryCall(3, nil)
@@ -288,6 +294,7 @@ func TestWithdrawalAdmitsWaitersBehind(t *testing.T) {
 }
 
 func TestRetryForAnotherNameKeepsWaiter(t *testing.T) {
+	testutil.Slow(t)
 	runAdmissionTest(t, func(t *admissionTest) {
 		lock := t.expect(tryCall(1, nil), sema.Acquired)
 		other := tryCall(3, nil)
@@ -305,6 +312,7 @@ func TestRetryForAnotherNameKeepsWaiter(t *testing.T) {
 }
 
 func TestDuplicateReturnsOwnGrant(t *testing.T) {
+	testutil.Slow(t)
 	forLockKinds(t, func(t *admissionTest, holder, _ transport.Call) {
 		lock := t.expect(holder, sema.Acquired)
 		if again := t.expect(holder, sema.Acquired); again.Token != lock.Token {
@@ -314,6 +322,7 @@ func TestDuplicateReturnsOwnGrant(t *testing.T) {
 }
 
 func TestDuplicateOfPendingAcquireIsNotRejectedFromMemory(t *testing.T) {
+	testutil.Slow(t)
 	forLockKinds(t, func(t *admissionTest, holder, caller transport.Call) {
 		lock := t.expect(holder, sema.Acquired)
 		resume := t.stallLog()
@@ -326,6 +335,7 @@ func TestDuplicateOfPendingAcquireIsNotRejectedFromMemory(t *testing.T) {
 }
 
 func TestNewAttemptsAreRejectedFromMemory(t *testing.T) {
+	testutil.Slow(t)
 	forLockKinds(t, func(t *admissionTest, holder, caller transport.Call) {
 		t.expect(holder, sema.Acquired)
 		before := t.leader.LastIndex()
@@ -364,6 +374,7 @@ func (t *admissionTest) fill() {
 }
 
 func TestRetryWithdrawsFromFullCluster(t *testing.T) {
+	testutil.Slow(t)
 	runAdmissionTestWith(t, smallCluster, func(t *admissionTest) {
 		lock := t.expect(tryCall(1, nil), sema.Acquired)
 		caller := tryCall(2, nil)
@@ -375,6 +386,7 @@ func TestRetryWithdrawsFromFullCluster(t *testing.T) {
 }
 
 func TestDuplicateOfPendingAcquireIsNotRejectedAsFull(t *testing.T) {
+	testutil.Slow(t)
 	runAdmissionTestWith(t, smallCluster, func(t *admissionTest) {
 		caller := tryCall(1, nil)
 		resume := t.stallLog()
@@ -389,6 +401,7 @@ func TestDuplicateOfPendingAcquireIsNotRejectedAsFull(t *testing.T) {
 
 // Blocking calls are recycled. A call that times out or outlives the term must not receive another call's response.
 func TestBlockingCallsGetTheirOwnResponses(t *testing.T) {
+	testutil.Slow(t)
 	testcluster.Run(t, testcluster.Options{}, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader()
 		var wg sync.WaitGroup

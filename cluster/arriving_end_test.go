@@ -28,6 +28,7 @@ func (d hangingSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 
 // A node can be ended in time while it receives a snapshot and its disk does not answer.
 func TestKillWhileSnapshotHangs(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		hangs, may := make(chan struct{}), make(chan struct{})
 		h := startHarness(t, 3, func(c *cluster.Config) {

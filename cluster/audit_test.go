@@ -21,6 +21,7 @@ import (
 // TestMembersAreAudited: the audit log has one line for each change of the membership, no matter who asked for it,
 // and even if the normal log is off.
 func TestMembersAreAudited(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		admin := access.NewToken()
 		file := writeAccessFile(t, "identities: [{name: admin, tokens: [\""+admin.Hash().String()+"\"]}]\nrules: [{who: [admin], rights: [admin]}]\n")

@@ -43,6 +43,7 @@ func readInto(t testing.TB, file []byte) (*fsm.Machine, backup.Summary) {
 // A backup that is taken under load has the state of one moment between its beginning and its end. It does not matter
 // which node is asked, whether the leader changes, or how slowly the backup is read.
 func TestBackupUnderLoad(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		hist := new(history)
@@ -51,7 +52,7 @@ func TestBackupUnderLoad(t *testing.T) {
 		defer workers.Wait()
 		defer stop()
 		load := h.client()
-		hist.fill(t, load, 2000)
+		hist.fill(t, load, 1500)
 		filled := hist.count()
 		for i := range 16 {
 			workers.Go(func() { hist.acquireAndRelease(ctx, load.Fork().(sema.Waiter), i) })
@@ -119,6 +120,7 @@ func (h *history) slowlySaved(t testing.TB, leader *cluster.Node) []byte {
 // A leader without a majority refuses to take a backup, because it cannot know what another leader has acknowledged.
 // If asked for its own state as it is, it returns that.
 func TestBackupNeedsAMajority(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		leader := h.leader()

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 )
 
@@ -18,6 +19,7 @@ func lastIndex(c *testcluster.Cluster) uint64 { return c.Leader().LastIndex() }
 
 // Under a steady load, an entry has the commands of nearly all callers, not of every other one.
 func TestCallersShareEntries(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	testcluster.Run(t, testcluster.Options{}, func(t *testing.T, c *testcluster.Cluster) {
 		const callers, rounds = 64, 100

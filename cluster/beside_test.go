@@ -22,6 +22,7 @@ import (
 // TestFourAtATime: with four permits, four hold beside each other, each with another slot, and the fifth
 // takes the place of the first who leaves.
 func TestFourAtATime(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		c := localClient(t, h.follower())
@@ -73,6 +74,7 @@ func TestFourAtATime(t *testing.T) {
 // TestReadersAndAWriter: readers share, a writer is alone, and it does not starve. Readers that die are ended at their
 // deadline, all of them, when that lets the writer in.
 func TestReadersAndAWriter(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		c := localClient(t, h.leader())
@@ -129,6 +131,7 @@ func TestReadersAndAWriter(t *testing.T) {
 // TestAtLeast: a hold that is released early lasts as long as was asked, and then is free at once. To release it again is
 // no error.
 func TestAtLeast(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		c := localClient(t, h.leader())
@@ -169,6 +172,7 @@ func TestAtLeast(t *testing.T) {
 // TestManyReaders: more hold one name than an entry has room for. They are counted, ended by force, and make way for a
 // writer once they are overdue.
 func TestManyReaders(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		const readers = 600
 		s := startWithMetrics(t, 1, nil)
@@ -252,6 +256,7 @@ func TestManyReaders(t *testing.T) {
 
 // TestFinishedEndByThemselves: a hold that was released early ends at its time, although nobody asks for it.
 func TestFinishedEndByThemselves(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, nil)
 		c := s.client()
@@ -277,6 +282,7 @@ func TestFinishedEndByThemselves(t *testing.T) {
 // TestLeaderGoesOn: an entry lets in so many and no more. A leader that begins where one has just been applied lets in the
 // others, although nobody asks for anything.
 func TestLeaderGoesOn(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		const readers = 1000
 		file := alteredBackup(t, saved(t, startHarness(t, 1, nil).client()), func(m *fsm.Machine) {
@@ -304,7 +310,7 @@ func TestLeaderGoesOn(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		h := newDiskHarness(t, 1, func(c *cluster.Config) { c.Metrics, c.WaiterGrace = registry, time.Hour })
 		cfg := h.cfgs["n1"]
-		if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: "n1", DataDir: cfg.DataDir, Peers: cfg.Peers}, bytes.NewReader(file)); err != nil {
+		if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: cfg.DataDir, Peers: cfg.Peers}, bytes.NewReader(file)); err != nil {
 			t.Fatal(err)
 		}
 		h.start("n1")

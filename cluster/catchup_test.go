@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -34,6 +35,7 @@ func TestMain(m *testing.M) {
 		runConvert(what)
 	}
 	// This is only the default: the command line is parsed later.
+	debug.SetGCPercent(400) // The tests start hundreds of nodes, each with large buffers.
 	testsPerCPU := 4
 	if testutil.RaceEnabled {
 		testsPerCPU = 2

@@ -41,6 +41,7 @@ func usedDirectory(t *testing.T, store cluster.LogStore) cluster.Config {
 // TestDamagedDirectoryIsRefused changes files that have no checksum, in such a way that they can still be read. The
 // node must notice it.
 func TestDamagedDirectoryIsRefused(t *testing.T) {
+	testutil.SkipRace(t)
 	t.Parallel()
 	used := usedDirectory(t, cluster.BoltDB)
 	meta := func(field, value string) func(*testing.T, string) {
@@ -113,6 +114,7 @@ func TestDamagedDirectoryIsRefused(t *testing.T) {
 
 // TestDamagedSegmentsAreRefused damages or removes segments of the log, or the table that lists them.
 func TestDamagedSegmentsAreRefused(t *testing.T) {
+	testutil.SkipRace(t)
 	t.Parallel()
 	used := usedDirectory(t, cluster.WAL)
 	for name, c := range map[string]struct {

@@ -72,6 +72,7 @@ func (h *harness) caller(node *cluster.Node, unary bool) func(c transport.Call) 
 // TestClientsBeyondTheLimit: an identity cannot make the nodes remember more clients than its limit allows, whichever
 // calls it makes, at whichever node. What it holds it can still touch and release.
 func TestClientsBeyondTheLimit(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for _, follower := range []bool{false, true} {
 		for _, unary := range []bool{false, true} {

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestThreeNodesLock(t *testing.T) {
@@ -41,6 +42,7 @@ func TestThreeNodesLock(t *testing.T) {
 
 // When a node is stopped on purpose, it logs no errors, which could raise an alarm.
 func TestStopLogsNoError(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		stopped := h.follower().ID()
@@ -58,6 +60,7 @@ func TestStopLogsNoError(t *testing.T) {
 
 // While a node is restarted, the others warn of nothing. When there is no leader for long, they do.
 func TestRestartWarnsOfNothing(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		before := len(h.logs.String())

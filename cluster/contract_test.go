@@ -195,6 +195,7 @@ func TestPollingWritesNothing(t *testing.T) {
 }
 
 func TestListAndStaleReads(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		leader, ctx := h.leader(), context.Background()

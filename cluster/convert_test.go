@@ -64,6 +64,7 @@ func copyDirectory(t *testing.T, cfg cluster.Config) cluster.Config {
 // TestConvert moves a log to the other store and back, and runs a node after each step. The entries stay the same,
 // and everything that was acknowledged is there.
 func TestConvert(t *testing.T) {
+	testutil.SkipRace(t)
 	t.Parallel()
 	cfg := usedDirectory(t, cluster.BoltDB)
 	for i, to := range []cluster.LogStore{cluster.WAL, cluster.WAL, cluster.BoltDB, cluster.WAL} {
@@ -98,6 +99,7 @@ func TestConvert(t *testing.T) {
 // TestStoreOnDiskDecides: if the configuration asks for another log store than the directory has, the node does not
 // start, and says how to move the log.
 func TestStoreOnDiskDecides(t *testing.T) {
+	testutil.SkipRace(t)
 	t.Parallel()
 	for is, other := range map[cluster.LogStore]cluster.LogStore{cluster.WAL: cluster.BoltDB, cluster.BoltDB: cluster.WAL} {
 		cfg := usedDirectory(t, is)
@@ -123,6 +125,7 @@ func TestStoreOnDiskDecides(t *testing.T) {
 
 // TestConvertRefuses directories that belong to no node, to a running one, or are damaged.
 func TestConvertRefuses(t *testing.T) {
+	testutil.SkipRace(t)
 	t.Parallel()
 	inBolt, inWAL := usedDirectory(t, cluster.BoltDB), usedDirectory(t, cluster.WAL)
 	running := startRealHarness(t, 1, nil)
@@ -196,6 +199,7 @@ func TestConvertRefuses(t *testing.T) {
 // TestConvertIsKilled kills conversions at random moments. The log is always complete, in one store or the other, and
 // the next conversion succeeds.
 func TestConvertIsKilled(t *testing.T) {
+	testutil.SkipRace(t)
 	t.Parallel()
 	h := startRealHarness(t, 1, func(c *cluster.Config) { c.LogStore = cluster.BoltDB })
 	h.writeEntries(testutil.Scale(1000, 3000))

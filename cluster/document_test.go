@@ -137,6 +137,7 @@ type alertRule struct {
 // Every alert uses metrics that exist, has a summary, and links to a section of the documentation with its cause and
 // its fix. Tests of cmd/semanode check when alerts are raised.
 func TestAlerts(t *testing.T) {
+	testutil.SkipRace(t)
 	t.Parallel()
 	leader, _ := exported(t)
 	data, err := os.ReadFile(alertsFile)
@@ -185,6 +186,7 @@ func TestAlerts(t *testing.T) {
 
 // The dashboard is valid, and uses metrics that exist.
 func TestDashboard(t *testing.T) {
+	testutil.SkipRace(t)
 	t.Parallel()
 	leader, _ := exported(t)
 	data, err := os.ReadFile(dashboard)

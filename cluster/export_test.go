@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"reflect"
 	"sync"
 	"time"
-	"unsafe"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -96,28 +94,6 @@ func (n *Node) LastSnapshot() string { return n.raft.Stats()["last_snapshot_inde
 
 // HandOver transfers leadership without stopping the node.
 func (n *Node) HandOver() { n.resign() }
-
-// StallDisk blocks every log write until resume is called, like a hung disk. It does so by taking the
-// log store's write lock.
-func (n *Node) StallDisk() (resume func()) {
-	switch log := n.disk.(*datadir.Disk).LogStore.(type) {
-	case *raftboltdb.BoltStore:
-		tx, err := (*(**bbolt.DB)(fieldPointer(log, "conn"))).Begin(true)
-		if err != nil {
-			panic(err)
-		}
-		return sync.OnceFunc(func() { _ = tx.Rollback() })
-	default:
-		mu := (*sync.RWMutex)(fieldPointer(log, "mu"))
-		mu.Lock()
-		return sync.OnceFunc(mu.Unlock)
-	}
-}
-
-// fieldPointer returns a pointer to an unexported field of another package's struct.
-func fieldPointer(of any, field string) unsafe.Pointer {
-	return unsafe.Pointer(reflect.ValueOf(of).Elem().FieldByName(field).UnsafeAddr())
-}
 
 // LogEntries returns the log of a stopped node, from either log store.
 func LogEntries(dir string) (entries []*raft.Log, err error) {

@@ -42,6 +42,7 @@ func TestLeaderDies(t *testing.T) {
 }
 
 func TestClusterTimeStopsWithoutLeader(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		leader := h.leader()
@@ -65,6 +66,7 @@ func TestClusterTimeStopsWithoutLeader(t *testing.T) {
 }
 
 func TestCloseHandsOver(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		// After a split vote, a follower can stay in Raft's candidate loop until its election timer fires.
@@ -91,6 +93,7 @@ func TestCloseHandsOver(t *testing.T) {
 }
 
 func TestDiskFailureEndsNode(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		leader := h.leader()
@@ -111,6 +114,7 @@ func TestDiskFailureEndsNode(t *testing.T) {
 }
 
 func TestDiskStallEndsNode(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(c *cluster.Config) { c.WatchdogTimeout = 5 * time.Second })
 		leader := h.leader()
@@ -152,6 +156,7 @@ func (h *harness) killFollower() string {
 // TestEndOnAStalledDisk ends nodes whose disk does not answer. Close and Kill must return, although some goroutines
 // still hang in the disk.
 func TestEndOnAStalledDisk(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for name, end := range map[string]struct {
 		with  func(*cluster.Node)
@@ -239,6 +244,7 @@ func TestCloseAtOnce(t *testing.T) {
 }
 
 func TestCallsWithoutQuorum(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		leader := h.leader()

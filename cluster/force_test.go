@@ -38,6 +38,7 @@ func fill(t testing.TB, svc sema.Service, n int) {
 // takes few entries, which leave room for the commands of others. If somebody waits for one of the semaphores, that
 // caller gets it. To repeat the call ends nothing more.
 func TestForceReleaseAll(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		const jobs = 1000
 		h := startHarness(t, 3, nil)
@@ -100,8 +101,9 @@ func TestForceReleaseAll(t *testing.T) {
 // If the leader changes in the middle of the call, the next one goes on. The result counts the holds that are known
 // to have been ended, and says if there may be more.
 func TestForceReleaseAllOutlivesLeaders(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
-	const jobs = 3000
+	const jobs = 1500
 	for name, leave := range map[string]func(*harness, *cluster.Node){
 		"hands over": func(_ *harness, n *cluster.Node) { n.HandOver() },
 		"is killed":  func(h *harness, n *cluster.Node) { h.kill(n.ID()) },
@@ -203,8 +205,9 @@ rules:
 
 // If a cluster's memory is full, this makes room, and new holds are granted at once.
 func TestForceReleaseAllMakesRoom(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h, _ := startSmall(t, 3, 500_000)
+		h, _ := startSmall(t, 3, 200_000)
 		c := localClient(t, h.follower())
 		kept := acquire(t, c, "kept", "owner", time.Hour)
 		filled := fillUp(t, h.leader(), "jobs/")

@@ -36,6 +36,7 @@ func eventuallyProbed(t *testing.T, h http.Handler, path string, code int, words
 }
 
 func TestReadyAsLongAsThereIsAQuorum(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		survivor := h.nodes["n1"]
@@ -67,6 +68,7 @@ func TestReadyAsLongAsThereIsAQuorum(t *testing.T) {
 // A node that was away is not ready until it has applied everything that was committed in the meantime, even if its
 // own log ends much earlier.
 func TestNotReadyBeforeItHasCaughtUp(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(cfg *cluster.Config) {
 			cfg.TrailingLogs, cfg.SnapshotThreshold = 100_000, 1<<40 // it catches up from the log, without a snapshot

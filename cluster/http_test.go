@@ -60,6 +60,7 @@ rules:
 
 // A library sends a long wait in pieces, so that it notices a node that hangs. Nobody may overtake it between them.
 func TestNumberedAttemptKeepsItsPlace(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(c *cluster.Config) { c.WaiterLinger = time.Hour })
 		acquire(t, h.leader(), "a", "holder", time.Hour)

@@ -51,6 +51,7 @@ func TestJoiningIsKilled(t *testing.T) {
 // TestLeaderDiesWhileANodeJoins kills the leader as soon as that has made a node a member. The next leader must give
 // the node its vote, even if the node has not heard from the first one.
 func TestLeaderDiesWhileANodeJoins(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		held := acquire(t, h.leader(), "kept", "me", time.Hour)

@@ -9,12 +9,14 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
 
 // Holders with long names, owners and fences are large even without slots.
 func TestWatchSplitsInitialStateByBytes(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	const names = 12
 	m := watchMachine(t)
@@ -42,6 +44,7 @@ func TestWatchSplitsInitialStateByBytes(t *testing.T) {
 }
 
 func TestListWithinLimitsSlotsAcrossPrefixes(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		node := startGuarded(t, 1, nil).leader()
 		var req transport.ListRequest

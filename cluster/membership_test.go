@@ -85,6 +85,7 @@ func (h *harness) remove(id string) {
 // but one, while clients acquire, touch and release. No hold that was acknowledged may be lost, and tokens must only
 // rise.
 func TestMembershipChangesUnderLoad(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		addrs, endpoints := map[string]string{}, []string{h.nodes["n1"].GRPCAddr()}
@@ -170,7 +171,7 @@ func (l *memberLoad) work(ctx context.Context, c *client.Client, name string) {
 			return
 		}
 		l.cycles.Add(1)
-		time.Sleep(testutil.Scale(50, 10) * time.Millisecond) // so that the nodes are not busy with the load alone
+		time.Sleep(testutil.Scale(50*time.Millisecond, 10*time.Millisecond)) // so that the nodes are not busy with the load alone
 		for took := int64(time.Since(began)); ; {
 			if longest := l.gap.Load(); took <= longest || l.gap.CompareAndSwap(longest, took) {
 				break
@@ -308,6 +309,7 @@ func TestUnannouncedAddressIsLogged(t *testing.T) {
 
 // TestMembershipIsRefused tries changes of the membership that must be refused.
 func TestMembershipIsRefused(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		ctx := testContext(t)
@@ -363,6 +365,7 @@ func TestMembershipIsRefused(t *testing.T) {
 
 // TestLeadershipIsTransferred: any node can be asked to make a certain member the leader.
 func TestLeadershipIsTransferred(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		ctx := testContext(t)
@@ -424,6 +427,7 @@ func TestJoiningNobody(t *testing.T) {
 // TestSoleFounderLosesItsDisk: a founder that has lost its disk founds a new cluster, because it knows no other node
 // that could stop it. It must end as soon as a member of the old cluster connects to it.
 func TestSoleFounderLosesItsDisk(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		for _, id := range []string{"n2", "n3"} {
@@ -490,6 +494,7 @@ func TestNodesJoinAtTheRaftPort(t *testing.T) {
 
 // TestRemovedDiskDoesNotMove: the request with which a member announces a new address adds no new member.
 func TestRemovedDiskDoesNotMove(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		members := h.leader().Backend().(transport.Membership)
@@ -505,6 +510,7 @@ func TestRemovedDiskDoesNotMove(t *testing.T) {
 // is delivered once more, it must not remove the new member. But a request without the name of the member removes
 // whichever there is.
 func TestRepeatedRemovalSparesNewMember(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		ctx := testContext(t)
@@ -550,6 +556,7 @@ func TestRepeatedRemovalSparesNewMember(t *testing.T) {
 // TestRemovedMemberIsLeftAlone: a member is removed while it is away. Soon the leader no longer connects to its
 // address, where another node may be by then.
 func TestRemovedMemberIsLeftAlone(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		leader := h.leader()

@@ -114,6 +114,7 @@ func (s metricsHarness) wantSum(want float64, name string, labels ...string) {
 // When a client has its answers, the nodes have counted exactly its calls: those in a stream, those that were made
 // one by one, and those from within the process.
 func TestMetricsCountWhatClientsDo(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
 		ctx := testContext(t)
@@ -249,6 +250,7 @@ func TestMetricsOfSnapshotsThatCannotBegin(t *testing.T) {
 
 // The metrics distinguish the ways in which a hold can end.
 func TestMetricsTellHowHoldsEnd(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
 		ctx := testContext(t)
@@ -300,6 +302,7 @@ func TestMetricsTellHowHoldsEnd(t *testing.T) {
 
 // Metrics that only the leader knows are exported by no other node, also after the leader has changed.
 func TestMetricsOfTheLeader(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
 		onlyLeaders := []string{"sema_holds", "sema_tickets", "sema_overdue_holds", "sema_queue_commands", "sema_queue_limit_commands",

@@ -19,6 +19,7 @@ import (
 // Two of three nodes have lost their disks. A backup of the third one's directory has everything that was
 // acknowledged, and a new cluster can be made from it. The directory is not changed.
 func TestSaveDirectory(t *testing.T) {
+	testutil.SkipRace(t)
 	t.Parallel()
 	for _, snapshots := range []bool{false, true} {
 		runSimulated(t, fmt.Sprintf("snapshots=%v", snapshots), func(t *testing.T) {

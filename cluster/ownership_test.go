@@ -11,6 +11,7 @@ import (
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -32,6 +33,7 @@ rules:
 // TestNobodyEndsWhatOthersHold: a client that may read a name learns the token of its holder. With that it must not
 // be able to release or touch the hold, whichever node it asks and in whichever way. The owner can.
 func TestNobodyEndsWhatOthersHold(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startWithTwoIdentities(t, 2)
 		for where, node := range map[string]*cluster.Node{"the leader": h.leader(), "a follower": h.follower()} {

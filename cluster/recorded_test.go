@@ -31,6 +31,7 @@ func recordedConfig(dir string) cluster.Config {
 
 // TestRecordedDirectory starts a node with the recorded directory.
 func TestRecordedDirectory(t *testing.T) {
+	testutil.Slow(t)
 	if *update {
 		record(t)
 	}

@@ -18,7 +18,12 @@ import (
 	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 )
+
+// cheapStore is the log store for restores that do not depend on it. With WAL, each would create and
+// check a segment of the default size.
+const cheapStore = cluster.BoltDB
 
 // restoreAll restores a backup to a new cluster with as many nodes, at new addresses.
 func (h *harness) restoreAll(file []byte, tune func(*cluster.RestoreConfig)) (*harness, cluster.Restored) {
@@ -26,7 +31,7 @@ func (h *harness) restoreAll(file []byte, tune func(*cluster.RestoreConfig)) (*h
 	fresh := newDiskHarness(h.t, len(h.cfgs), nil)
 	var restored cluster.Restored
 	for id, cfg := range fresh.cfgs {
-		rc := cluster.RestoreConfig{ID: id, DataDir: cfg.DataDir, Peers: cfg.Peers, LogStore: cfg.LogStore}
+		rc := cluster.RestoreConfig{ID: id, DataDir: cfg.DataDir, Peers: cfg.Peers, LogStore: cheapStore}
 		if tune != nil {
 			tune(&rc)
 		}
@@ -45,6 +50,7 @@ func (h *harness) restoreAll(file []byte, tune func(*cluster.RestoreConfig)) (*h
 // A restored cluster has the holds of the backup, and each has as much time left as it had. New tokens are higher
 // than all that the old cluster has granted. The cluster can be restarted, and works with either log store.
 func TestRestore(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
 		runSimulated(t, string(store), func(t *testing.T) {
@@ -100,6 +106,7 @@ func TestRestore(t *testing.T) {
 // A restore can leave out the holds on some names, and the lines for them. All nodes get exactly the same state,
 // whatever the order in which the prefixes are given.
 func TestRestoreWithoutPrefixes(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		c := h.client()
@@ -175,7 +182,7 @@ func TestRestoredIsAnotherCluster(t *testing.T) {
 		file := saved(t, localClient(t, h.leader()))
 		ids := map[string]string{}
 		for _, name := range []string{"as it is", "without holds", "without some", "without others", "again", "of another name"} {
-			rc := cluster.RestoreConfig{ID: "n1", DataDir: t.TempDir(), Peers: h.cfgs["n1"].Peers, DropHolds: name == "without holds"}
+			rc := cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: t.TempDir(), Peers: h.cfgs["n1"].Peers, DropHolds: name == "without holds"}
 			if strings.HasPrefix(name, "without ") && !rc.DropHolds {
 				rc.DropPrefixes = []string{name}
 			}
@@ -200,7 +207,7 @@ func TestRestoredIsAnotherCluster(t *testing.T) {
 		for _, id := range []string{"n1", "n2", "n3"} {
 			cfg := h.cfgs[id]
 			cfg.DataDir = filepath.Join(t.TempDir(), id)
-			if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: id, DataDir: cfg.DataDir, Peers: peers}, bytes.NewReader(file)); err != nil {
+			if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: id, LogStore: cheapStore, DataDir: cfg.DataDir, Peers: peers}, bytes.NewReader(file)); err != nil {
 				t.Fatal(err)
 			}
 			h.cfgs[id] = cfg
@@ -229,7 +236,7 @@ func TestOldNodeComesBack(t *testing.T) {
 		h.closeAll()
 		cfg := h.cfgs["n1"]
 		cfg.DataDir, cfg.Peers = filepath.Join(t.TempDir(), "n1"), cfg.Peers[:1]
-		if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: "n1", DataDir: cfg.DataDir, Peers: cfg.Peers}, bytes.NewReader(file)); err != nil {
+		if _, err := cluster.Restore(t.Context(), cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: cfg.DataDir, Peers: cfg.Peers}, bytes.NewReader(file)); err != nil {
 			t.Fatal(err)
 		}
 		h.cfgs["n1"] = cfg
@@ -350,7 +357,7 @@ func TestRestoreChecksBackupHeader(t *testing.T) {
 		{"clients", as, func(f *fsm.Facts) { f.Clients-- }, "the header describes"},
 		{"a clock near its end", farFuture, honest, "cluster time is"},
 	} {
-		cfg := cluster.RestoreConfig{ID: "n1", DataDir: filepath.Join(t.TempDir(), "n1"), Peers: h.cfgs["n1"].Peers}
+		cfg := cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: filepath.Join(t.TempDir(), "n1"), Peers: h.cfgs["n1"].Peers}
 		_, err := cluster.Restore(t.Context(), cfg, bytes.NewReader(alteredBackup(t, file, tc.change, tc.lie)))
 		if tc.want == "" && err != nil || tc.want != "" && (!errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), tc.want)) {
 			t.Errorf("a lie about %s: want %q, got %v", tc.name, tc.want, err)
@@ -369,7 +376,7 @@ func TestRestoreIntoAGeneration(t *testing.T) {
 		}
 	}, func(*fsm.Facts) {})
 	for _, tc := range []struct{ asked, want uint64 }{{0, 4}, {1, 0}, {3, 0}, {4, 4}, {9, 9}} {
-		cfg := cluster.RestoreConfig{ID: "n1", DataDir: filepath.Join(t.TempDir(), "n1"), Peers: h.cfgs["n1"].Peers, Generation: tc.asked}
+		cfg := cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: filepath.Join(t.TempDir(), "n1"), Peers: h.cfgs["n1"].Peers, Generation: tc.asked}
 		r, err := cluster.Restore(t.Context(), cfg, bytes.NewReader(file))
 		switch {
 		case tc.want == 0 && (err == nil || !strings.Contains(err.Error(), "want 4 to")):
@@ -382,6 +389,7 @@ func TestRestoreIntoAGeneration(t *testing.T) {
 
 // If a restore was killed, the next one starts again from the beginning, and no node starts with what is left of it.
 func TestRestoreIsKilled(t *testing.T) {
+	testutil.SkipRace(t)
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
 	held := acquire(t, h.leader(), "job", "alice", time.Hour)

@@ -56,6 +56,7 @@ func fillUp(t *testing.T, leader *cluster.Node, prefix string) int {
 
 // When memory is full, overdue holds are ended at once, and not only after the retention time.
 func TestFullClusterEndsOverdueHolds(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h, _ := startSmall(t, 1, 200_000)
 		svc := newClient(h.leader())
@@ -71,6 +72,7 @@ func TestFullClusterEndsOverdueHolds(t *testing.T) {
 // When the state has reached the limit of the nodes' memory, new holds are refused, and everything else goes on. When
 // there is room again, new holds are granted.
 func TestFullClusterGoesOn(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h, _ := startSmall(t, 3, 500_000)
 		ctx := context.Background()
@@ -128,6 +130,7 @@ func TestFullClusterGoesOn(t *testing.T) {
 // If a retry is refused because memory is full, the attempt is decided: no other copy of it is granted anything, even
 // if it comes when there is room again.
 func TestFullIsFinalForARetry(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
 		h, memory := startSmall(t, 1, 500_000)
@@ -186,6 +189,7 @@ func TestFullIsFinalForARetry(t *testing.T) {
 // Copies of one attempt arrive at the same time, while memory changes between full and not full. If one of them is
 // told that it holds, that must be true.
 func TestCopiesWhileMemoryFills(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h, memory := startSmall(t, 1, 500_000)
 		ctx := context.Background()
@@ -236,6 +240,7 @@ func TestCopiesWhileMemoryFills(t *testing.T) {
 // The member with the least memory limits the state. The next leader knows that limit at once, even if that member is
 // gone.
 func TestTheSmallestMemberCounts(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h, memory := startSmall(t, 5, 50_000_000)
 		leader := h.leader()
@@ -245,14 +250,14 @@ func TestTheSmallestMemberCounts(t *testing.T) {
 				small = id
 			}
 		}
-		memory[small].Store(500_000)
+		memory[small].Store(100_000)
 		for _, node := range h.nodes {
 			testutil.Eventually(t, node.ID()+" knows who has the least", func() error {
 				st, err := node.Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
 				if err != nil {
 					return err
 				}
-				if r := st.Nodes[0].Room; r.Least != 200_000 || r.LeastOf != small {
+				if r := st.Nodes[0].Room; r.Least != 40_000 || r.LeastOf != small {
 					return fmt.Errorf("it goes by %+v", r)
 				}
 				return nil
@@ -275,6 +280,7 @@ func TestTheSmallestMemberCounts(t *testing.T) {
 // A client that has half of the memory for holds gets no more, and others do. After it has released some of its
 // holds, it gets new ones again.
 func TestOneClientGetsHalfTheMemory(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h, _ := startSmall(t, 1, 1_250_000) // 40 % of it are for holds: half a million bytes
 		ctx := testContext(t)

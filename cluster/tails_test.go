@@ -23,6 +23,7 @@ var tails = flag.Int("tails", testutil.Scale(2, 5), "how often the end of each l
 // everything that was acknowledged, or refuse to start, with an error of one line that names the file. -tails 200
 // takes a while.
 func TestDamagedTails(t *testing.T) {
+	testutil.SkipRace(t)
 	t.Parallel()
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
 		t.Run(string(store), func(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 // TestMutualTLS: three nodes that use TLS with each other and with clients form a cluster, pass calls on, and replace
 // their leader.
 func TestMutualTLS(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		ca := pkitest.New(t)
 		h := startHarness(t, 3, func(c *cluster.Config) {
@@ -56,6 +57,7 @@ func TestMutualTLS(t *testing.T) {
 // If the leader's process dies, it is replaced long before the election timeout, with and without TLS, because the
 // others notice that its connections are closed.
 func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for name, secure := range map[string]bool{"plaintext": false, "TLS": true} {
 		runSimulated(t, name, func(t *testing.T) {
@@ -80,6 +82,7 @@ func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
 // TestANodeWithoutCertificateStaysOut starts the third node again without TLS. It takes no part in the cluster, and
 // logs why. With a client's certificate instead of a node's it does not even start.
 func TestANodeWithoutCertificateStaysOut(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		ca := pkitest.New(t)
 		h := startHarness(t, 3, func(c *cluster.Config) { c.PeerTLS = func() *tls.Config { return ca.Config(nil) } })

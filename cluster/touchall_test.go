@@ -56,6 +56,7 @@ func TestTouchAllAnswersInOrder(t *testing.T) {
 
 // TestTouchAllHoldsUpNobody: while one client touches as many holds as it may in one call, other clients are served.
 func TestTouchAllHoldsUpNobody(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		const others = 5
 		h := startHarness(t, 1, nil)

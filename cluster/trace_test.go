@@ -31,6 +31,7 @@ func path(spans []sdktrace.ReadOnlySpan, of sdktrace.ReadOnlySpan) string {
 // If a client traces a call, all its spans are in one trace: from the client through the node that passes it on, to
 // the entry and its application. This is so for calls in a stream, and for those made one by one.
 func TestTraces(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for _, unary := range []bool{false, true} {
 		runSimulated(t, fmt.Sprintf("unary %v", unary), func(t *testing.T) {

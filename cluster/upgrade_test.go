@@ -30,6 +30,7 @@ func acquireOnAccount(n *cluster.Node, name string) error {
 // TestUpgrade has one node of an older version among three. Commands that it does not know are not proposed, so it
 // keeps running. Once it has the new version, they are.
 func TestUpgrade(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(c *cluster.Config) {
 			if c.ID == "n3" {
@@ -109,6 +110,7 @@ func (h *harness) downgrade(id string) {
 // TestSharedLocksWaitForOlderNodes: while a node knows exclusive locks only, an acquire that others may hold beside is
 // refused with the reason. Otherwise that node would grant less, or more, than the others.
 func TestSharedLocksWaitForOlderNodes(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(c *cluster.Config) {
 			if c.ID == "n3" {
@@ -131,6 +133,7 @@ func TestSharedLocksWaitForOlderNodes(t *testing.T) {
 // A large pool keeps the old fences while one member is at feature level 3. After the upgrade, the
 // pool's past holders are rejected, including those that acquired the lock before it.
 func TestLargePoolIsFencedAfterUpgrade(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(c *cluster.Config) {
 			if c.ID == "n3" {
@@ -250,6 +253,7 @@ func (h *harness) awaitCaughtUpWith(id string, with *cluster.Node) {
 // Limits do not count while a member has an older version, or is down, so that nobody knows its version. The leader
 // logs that once, with the name of the member, and also when the limits begin to count.
 func TestIgnoredLimitsAreLogged(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		file := writeAccessFile(t, "identities:\n  - {name: worker, tokens: [\""+worker.Hash().String()+"\"], limits: {holds: 5}}\nrules:\n  - {who: [worker], names: [\"\"], rights: [acquire]}\n")
 		h := startHarness(t, 3, func(c *cluster.Config) {

@@ -65,6 +65,7 @@ func startWaits(n *cluster.Node) func(context.Context, transport.AcquireRequest,
 // When a node ceases to lead, the calls that wait in line there end. With the same attempt, a client finds its place
 // again at the next leader.
 func TestWaitsEndWithLeadership(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
 		h := startHarness(t, 3, nil)

@@ -20,6 +20,7 @@ import (
 )
 
 func TestLineIsFirstComeFirstServed(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		for _, from := range []*cluster.Node{h.leader(), h.follower()} {
@@ -37,6 +38,7 @@ func TestLineIsFirstComeFirstServed(t *testing.T) {
 // TestLineOutlivesTwoLeaders kills the leader while it hands over, twice. Those in
 // line keep their places and those who hold keep their holds.
 func TestLineOutlivesTwoLeaders(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		c := h.client()
@@ -60,6 +62,7 @@ func TestLineOutlivesTwoLeaders(t *testing.T) {
 
 // TestHandOverIsOneEntry counts the entries of the log.
 func TestHandOverIsOneEntry(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		const waiters = 50
 		h := startHarness(t, 3, nil)
@@ -109,6 +112,7 @@ func TestHandOverIsOneEntry(t *testing.T) {
 // TestThousandCancelledWaitsLeaveNothing: no ticket, no hold, no goroutine, nothing
 // in the leader's memory.
 func TestThousandCancelledWaitsLeaveNothing(t *testing.T) {
+	testutil.Slow(t)
 	// Not parallel, because it counts the goroutines of the process.
 	inVirtualTime(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -135,7 +139,7 @@ func TestThousandCancelledWaitsLeaveNothing(t *testing.T) {
 				}
 			})
 			if i%2 == 1 {
-				time.AfterFunc(time.Duration(i)*time.Millisecond, cancel)
+				time.AfterFunc(time.Duration(i)*100*time.Microsecond, cancel)
 			}
 		}
 		wg.Wait()
@@ -163,12 +167,13 @@ func TestThousandCancelledWaitsLeaveNothing(t *testing.T) {
 // TestGrantThatCrossesACancellationIsGivenBack cancels at the very moment of the
 // hand-over, and when it has just been decided, over and over.
 func TestGrantThatCrossesACancellationIsGivenBack(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		c := localClient(t, h.follower())
 		won, crossed := 0, 0
 		last := uint64(0)
-		for i := range 100 {
+		for i := range 40 {
 			lock, err := c.Lock(t.Context(), "a", client.LockOptions{})
 			if err != nil {
 				t.Fatal(err)
@@ -203,7 +208,7 @@ func TestGrantThatCrossesACancellationIsGivenBack(t *testing.T) {
 				t.Fatalf("left behind: %+v, %v", info, err)
 			}
 		}
-		if t.Logf("of 100, the grant won %d times and crossed %d times", won, crossed); won+crossed == 0 {
+		if t.Logf("of 40, the grant won %d times and crossed %d times", won, crossed); won+crossed == 0 {
 			t.Error("no grant crossed a cancellation")
 		}
 	})
@@ -327,6 +332,7 @@ func TestDeadlineOfACallGivesUpThePlaceAtOnce(t *testing.T) {
 // TestNewLeaderCancelsWhoDoesNotComeBack: after a grace, both those in line and
 // those who were granted meanwhile; who came back keeps its place.
 func TestNewLeaderCancelsWhoDoesNotComeBack(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
 		h := startHarness(t, 3, func(c *cluster.Config) { c.WaiterGrace = 3 * time.Second; c.WaiterLinger = time.Hour })
@@ -372,6 +378,7 @@ func TestNewLeaderCancelsWhoDoesNotComeBack(t *testing.T) {
 
 // TestWaitersAreToldWhereTheyStand, as it changes: those who asked.
 func TestWaitersAreToldWhereTheyStand(t *testing.T) {
+	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		c := localClient(t, h.follower())

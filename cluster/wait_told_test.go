@@ -77,6 +77,7 @@ func TestLateDuplicateTakesNothingBack(t *testing.T) {
 // TestCopyThatCrossesItsOwnWait: a wait is on its way to the disk when a copy of it arrives, whose connection is
 // already closed. If the first call is told that it holds, the hold must stay.
 func TestCopyThatCrossesItsOwnWait(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
 		n := startHarness(t, 1, shortLinger).leader()
@@ -103,6 +104,7 @@ func TestCopyThatCrossesItsOwnWait(t *testing.T) {
 // TestAcquireAfterAnAbandonedWait: a client gives up a wait and acquires with the same attempt, without waiting. If
 // it is told that it holds, the hold must stay, whatever becomes of the wait.
 func TestAcquireAfterAnAbandonedWait(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
 		n := startHarness(t, 1, shortLinger).leader()
@@ -136,6 +138,7 @@ func TestAcquireAfterAnAbandonedWait(t *testing.T) {
 // TestGrantThatNobodyWasToldOfIsReleased: a connection breaks while the grant is on its way. If the client does not
 // come back, the leader must release the hold.
 func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
 		n := startHarness(t, 1, shortLinger).leader()

@@ -20,6 +20,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -178,7 +179,8 @@ func (m *watchedMachine) check() {
 
 // Whoever watches knows what is held, however it changes, whenever they come, and however slowly they read.
 func TestWatchersKnowTheState(t *testing.T) {
-	for range 3 {
+	testutil.Slow(t)
+	for range testutil.Scale(2, 3) {
 		seed := rand.Uint64()
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
@@ -232,6 +234,7 @@ func changeAtRandom(m *watchedMachine, names []string, random *rand.Rand) {
 
 // Whoever comes while the last one leaves misses nothing.
 func TestWatchersComeAndGo(t *testing.T) {
+	testutil.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		m := watchMachine(t)
 		leave := func() {}
@@ -254,6 +257,7 @@ func TestWatchersComeAndGo(t *testing.T) {
 
 // A reader who is too slow is told to begin anew, and holds up nobody else.
 func TestSlowWatcherBeginsAnew(t *testing.T) {
+	testutil.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		m := watchMachine(t)
 		slow, quick := m.join(t.Context(), transport.WatchRequest{}, time.Minute), m.join(t.Context(), transport.WatchRequest{}, 0)
@@ -296,6 +300,8 @@ func TestWatchersBeginAnewAfterSnapshot(t *testing.T) {
 
 // There is a limit to how many watch. Who leaves makes room.
 func TestTooManyWatchers(t *testing.T) {
+	testutil.SkipRace(t)
+	testutil.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		m := watchMachine(t)
 		ctx, cancel := context.WithCancel(t.Context())
