@@ -13,15 +13,16 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// accessFile writes an access file in which one identity, called name, may read everything. It returns the path.
+// readOnlyAccessFile writes an access file in which the identity name may read everything, and returns
+// its path.
 func accessFile(t *testing.T, name string) string {
 	t.Helper()
 	return writeAccessFile(t, "identities:\n  - {name: "+name+", certificate: {cn: ["+name+"]}}\n"+
 		"rules:\n  - {who: ["+name+"], names: [\"\"], rights: [read]}\n")
 }
 
-// Access control can be introduced one node after the other, without a pause. As long as some nodes lack it, every
-// node says so in its log, its metrics and its status.
+// Access control can be enabled in a rolling restart. While some nodes lack it, every node reports that
+// in its log, metrics and status.
 func TestAccessControlIsIntroducedNodeByNode(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -65,9 +66,9 @@ func TestAccessControlIsIntroducedNodeByNode(t *testing.T) {
 	})
 }
 
-// If the access file says that access control is required, a new node without it is turned away, and told what to do.
-// All others may join: a node without a port for clients, one that is a member already, and any node if the file does
-// not require it.
+// If the access file has "required: true", the cluster rejects a new node without access control, and
+// the error names the fix. The rule does not apply to existing members or to nodes without a client
+// port.
 func TestANewNodeDoesNotBypassAccessControl(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -92,15 +93,15 @@ func TestANewNodeDoesNotBypassAccessControl(t *testing.T) {
 			t.Errorf("it ended with %v", err)
 		}
 		h.awaitLog("rejected a new node without --access-file")
-		h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = file }) // with the directory from the first attempt
+		h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = file }) // reuses the disk of the rejected attempt
 		h.awaitVoters("n1", "n2", "n3")
-		h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = "" }) // it is a member by now, so it may
+		h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = "" }) // allowed, because n3 is now a member
 		join("n4", func(c *cluster.Config) { c.GRPCAddr = "" })
 		h.awaitVoters("n1", "n2", "n3", "n4")
 	})
 }
 
-// requiredFile returns a copy of an access file that also says that access control is required.
+// requiredAccessFile returns a copy of an access file with "required: true" added.
 func requiredFile(t *testing.T, file string) string {
 	t.Helper()
 	return writeAccessFile(t, string(read(t, file))+"required: true\n")

@@ -18,10 +18,11 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// The tokens of the identities in startGuarded.
+// Tokens of the identities that startWithAccessControl defines.
 var worker, reader, flooder = access.NewToken(), access.NewToken(), access.NewToken()
 
-// startGuarded starts n nodes with an access file that has three identities with limits.
+// startWithAccessControl starts n nodes with three identities: worker has a lock quota, flooder has a
+// rate limit, and reader has neither.
 func startGuarded(t testing.TB, n int, tune func(*cluster.Config)) *harness {
 	t.Helper()
 	file := writeAccessFile(t, `
@@ -41,8 +42,8 @@ rules:
 	})
 }
 
-// TestLimitsOutliveLeadersAndSnapshots: how much an identity holds is part of the replicated state. So another leader
-// knows it, and so does a cluster that was stopped and started.
+// An identity's usage is replicated state, so its quota still applies after a failover and after a
+// restart of the whole cluster.
 func TestLimitsOutliveLeadersAndSnapshots(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -70,9 +71,9 @@ func TestLimitsOutliveLeadersAndSnapshots(t *testing.T) {
 		}
 		acquire(t, c, "a/0", "me", 10*time.Minute)
 		full("one released and one acquired", c)
-		acquire(t, h.clientAs(reader), "a/other", "somebody", time.Minute) // the limit is that of one identity only
+		acquire(t, h.clientAs(reader), "a/other", "somebody", time.Minute) // other identities are unaffected
 
-		for i := range 20 { // enough for a snapshot
+		for i := range 20 { // enough entries for a snapshot
 			acquire(t, h.leader(), fmt.Sprint("embedded/", i), "no account", time.Minute)
 		}
 		var ids []string
@@ -91,8 +92,7 @@ func TestLimitsOutliveLeadersAndSnapshots(t *testing.T) {
 	})
 }
 
-// TestListShowsWhatMayBeRead lists names page by page. Names that the client may not read do not make a page shorter,
-// so they cannot be noticed.
+// Names that the client may not read do not shorten a page, which would reveal that they exist.
 func TestListShowsWhatMayBeRead(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -141,14 +141,14 @@ func TestListShowsWhatMayBeRead(t *testing.T) {
 		if _, err := h.clientAs("").Get(testContext(t), "a/01"); !errors.Is(err, sema.ErrUnauthenticated) {
 			t.Errorf("without a token: %v", err)
 		}
-		if err := errors.Join(h.leader().Release(testContext(t), "b/01")); err != nil { // access control does not apply to the program that embeds the node
+		if err := errors.Join(h.leader().Release(testContext(t), "b/01")); err != nil { // access control does not apply to the embedding program
 			t.Error(err)
 		}
 	})
 }
 
-// TestFloodLeavesOthersAlone sends far more requests as one identity than its limit allows, and measures how long
-// another identity's calls take.
+// One identity sends far more requests than its rate limit allows. The nodes pace both its accepted and
+// its rejected requests, and do not delay another identity.
 func TestFloodLeavesOthersAlone(t *testing.T) {
 	testutil.SkipRace(t)
 	testutil.Slow(t)
@@ -204,7 +204,7 @@ func TestFloodLeavesOthersAlone(t *testing.T) {
 		if most := int(2*500*took) + 500; refused > most {
 			t.Errorf("%d calls were refused, want %d at the most: refusals are paced, too", refused, most)
 		}
-		if most := 3*int(500*took+100) + flooders; taken > most { // each node counts for itself, and the last 64 calls were cancelled
+		if most := 3*int(500*took+100) + flooders; taken > most { // Each node has its own limiter, and each flooder's last call was canceled.
 			t.Errorf("%d calls were taken, want %d at the most", taken, most)
 		}
 		if most := 3 * quiet99; p99 > most {
@@ -213,7 +213,6 @@ func TestFloodLeavesOthersAlone(t *testing.T) {
 	})
 }
 
-// TestBadAccessFile: a node does not start with a faulty access file. The error names the file and the mistake.
 func TestBadAccessFile(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := newHarness(t, 1, func(c *cluster.Config) { c.AccessFile = writeAccessFile(t, "rulez: []\n") })
@@ -229,8 +228,8 @@ func TestBadAccessFile(t *testing.T) {
 	})
 }
 
-// TestOverdueHoldsEndAtLimit: if overdue holds are in the way of an acquire, they are ended. At an identity's own
-// limit these are its own, at a limit of the cluster anybody's. A hold that is not overdue stays.
+// When an acquire reaches a quota, the leader reclaims expired locks: the identity's own for its quota,
+// and any identity's for a cluster-wide quota. Valid locks are kept.
 func TestOverdueHoldsEndAtLimit(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()

@@ -343,7 +343,7 @@ func TestNewAttemptsAreRejectedFromMemory(t *testing.T) {
 			holder.Attempt.Seq++
 			t.expect(holder, sema.OwnedBySomeoneElse)
 			t.expect(caller, sema.OwnedBySomeoneElse)
-			time.Sleep(30 * time.Millisecond) // the lease lapses now and then
+			time.Sleep(30 * time.Millisecond) // lets the lease expire occasionally
 		}
 		if n, err := t.leader.CommandEntries(before); n != 0 || err != nil {
 			t.Errorf("polling wrote %d entries (error %v), want 0", n, err)

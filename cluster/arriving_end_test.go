@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// hangingSnapshots is a disk on which the creation of a snapshot hangs until resume is closed.
+// hangingSnapshots is a disk on which creating a snapshot blocks until resume is closed.
 type hangingSnapshots struct {
 	host.Disk
 	onHang func()
@@ -26,7 +26,6 @@ func (d hangingSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	return d.Disk.Create(version, index, term, members, membersIndex, trans)
 }
 
-// A node can be ended in time while it receives a snapshot and its disk does not answer.
 func TestKillWhileSnapshotHangs(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {

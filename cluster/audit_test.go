@@ -18,8 +18,8 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// TestMembersAreAudited: the audit log has one line for each change of the membership, no matter who asked for it,
-// and even if the normal log is off.
+// The audit log has exactly one line for each membership change, with or without access control, even
+// if the main log is disabled.
 func TestMembersAreAudited(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -54,7 +54,7 @@ func TestMembersAreAudited(t *testing.T) {
 	})
 }
 
-// reachedFromElsewhere is the system's network, for a node that takes its connections for those of other machines.
+// remoteNetwork makes a node's incoming connections appear to use a non-loopback interface.
 type reachedFromElsewhere struct{ host.Network }
 
 type listenerElsewhere struct{ net.Listener }
@@ -75,8 +75,8 @@ func (connElsewhere) LocalAddr() net.Addr {
 	return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 7362}
 }
 
-// TestInsecureDoesNotAcceptTokens: permission to listen without TLS does not imply permission to accept tokens that
-// others could have read on the way.
+// Insecure allows listening without TLS. Accepting tokens that may have been intercepted also requires
+// InsecureTokens.
 func TestInsecureDoesNotAcceptTokens(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		for _, tokens := range []bool{false, true} {

@@ -15,20 +15,20 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// history records the calls of clients with their answers.
+// A history records the requests of clients and their results.
 type history struct {
 	mu    sync.Mutex
 	clock atomic.Int64 // orders events; timestamps could be equal in virtual time
 	ops   []*op
 }
 
-// op is an acquire or a release.
+// An op is an acquire or a release.
 type op struct {
 	release        bool
 	name           string
-	token          uint64 // 0: an acquire without an answer
+	token          uint64 // 0 for an acquire without a response
 	begin, end     int64
-	known, refused bool // whether there was an answer, and whether that was a refusal
+	known, refused bool // whether a response arrived, and whether it was a rejection
 }
 
 func (h *history) now() int64 { return h.clock.Add(1) }
@@ -49,8 +49,8 @@ func (h *history) end(o *op, token uint64, err error) {
 	}
 }
 
-// acquireAndRelease acquires and releases names until ctx ends, and keeps some of the holds. Every other name is
-// shared with other workers. For these it waits in line, so that holds are handed over.
+// acquireAndRelease acquires and releases locks until ctx is done, and keeps some of them. Every second
+// lock is contended, so that the history includes handoffs to waiters.
 func (h *history) acquireAndRelease(ctx context.Context, svc sema.Waiter, worker int) {
 	for i := 0; ctx.Err() == nil; i++ {
 		name, shared := fmt.Sprintf("own/%d/%d", worker, i), i%2 == 0
@@ -77,9 +77,11 @@ func (h *history) acquireAndRelease(ctx context.Context, svc sema.Waiter, worker
 	}
 }
 
-// findFaults checks that the state in a backup existed at some moment of the history: if it has the effect of a call,
-// it must have the effects of all calls that ended before that one began. Tokens are granted in ascending order, so
-// the last token says which acquires the state has. It has a release if it has the acquire, and no longer the hold.
+// violations checks that the state in a backup existed at some point of the history: if it includes an
+// operation, it must include all operations that ended before that one began.
+//
+// Tokens increase, so the state includes exactly the acquires up to its last token. It includes a
+// release if it includes the acquire and no longer has the lock.
 func (h *history) findFaults(m *fsm.Machine, saveBegins, saveEnds int64) (faults []string, acquires, releases int) {
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Sprintf(format, args...)) }
 	last := m.Facts().LastToken
@@ -91,7 +93,7 @@ func (h *history) findFaults(m *fsm.Machine, saveBegins, saveEnds int64) (faults
 		return !o.release || !view.Held || view.Token != o.token
 	}
 	granted, released := map[uint64]string{}, map[uint64]bool{}
-	latest := int64(-1) // when the latest call began whose effect is in the state
+	latest := int64(-1) // the start of the latest operation that the state includes
 	for _, o := range h.ops {
 		if o.refused || !o.known {
 			released[o.token] = released[o.token] || o.release
@@ -150,7 +152,7 @@ func (h *history) count() int {
 	return len(h.ops)
 }
 
-// fill acquires names and keeps them. Their owners are so long that a backup is sent in many pieces.
+// fill acquires n locks and keeps them. Their owner names are long, so that a backup takes many chunks.
 func (h *history) fill(t testing.TB, c *client.Client, n int) {
 	t.Helper()
 	var all sync.WaitGroup

@@ -29,7 +29,7 @@ func saved(t testing.TB, c *client.Client) []byte {
 	return file.Bytes()
 }
 
-// readInto reads a backup into a new state machine.
+// loadBackup reads a backup into a new state machine.
 func readInto(t testing.TB, file []byte) (*fsm.Machine, backup.Summary) {
 	t.Helper()
 	m := fsm.New()
@@ -40,8 +40,8 @@ func readInto(t testing.TB, file []byte) (*fsm.Machine, backup.Summary) {
 	return m, s
 }
 
-// A backup that is taken under load has the state of one moment between its beginning and its end. It does not matter
-// which node is asked, whether the leader changes, or how slowly the backup is read.
+// A backup taken under load is a point-in-time copy, regardless of the node that serves it, of leader
+// changes, and of how slowly it is read.
 func TestBackupUnderLoad(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -66,15 +66,15 @@ func TestBackupUnderLoad(t *testing.T) {
 			hist.awaitCalls(t, filled+300*(round+1))
 			b := taken{begins: hist.now()}
 			switch round {
-			case 0: // a follower is asked, which passes the call on
+			case 0: // A follower forwards the request.
 				b.file = saved(t, localClient(t, h.follower()))
-			case 1: // the leader changes while the backup is taken
+			case 1: // The leader changes during the backup.
 				handedOver := make(chan struct{})
 				leader := h.leader()
 				go func() { defer close(handedOver); leader.HandOver() }()
 				b.file = saved(t, h.client())
 				<-handedOver
-			case 2: // many calls are made between two pieces, and then another node leads
+			case 2: // The reader is slow, and the leader changes between two chunks.
 				b.file = hist.slowlySaved(t, h.leader())
 			default:
 				b.file = saved(t, h.client())
@@ -98,8 +98,8 @@ func TestBackupUnderLoad(t *testing.T) {
 	})
 }
 
-// slowlySaved takes a backup from a leader. Before it reads each piece, it waits until clients have made more calls.
-// Halfway through, leadership is handed over.
+// takeBackupSlowly takes a backup from the leader, waits for more client calls before it reads each
+// chunk, and transfers leadership partway through.
 func (h *history) slowlySaved(t testing.TB, leader *cluster.Node) []byte {
 	t.Helper()
 	var file bytes.Buffer
@@ -117,8 +117,8 @@ func (h *history) slowlySaved(t testing.TB, leader *cluster.Node) []byte {
 	return file.Bytes()
 }
 
-// A leader without a majority refuses to take a backup, because it cannot know what another leader has acknowledged.
-// If asked for its own state as it is, it returns that.
+// A leader without a quorum rejects a backup request, because a newer leader may have acknowledged more
+// writes. It still serves a stale backup.
 func TestBackupNeedsAMajority(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -147,8 +147,8 @@ func TestBackupNeedsAMajority(t *testing.T) {
 	})
 }
 
-// A node takes one backup at a time, and refuses the next one with the reason. If writing a backup fails, it ends,
-// and another one can be taken.
+// A node rejects a backup request while another backup is in progress. A failed write ends a backup and
+// allows the next one.
 func TestOneBackupAtATime(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
@@ -170,7 +170,7 @@ func TestOneBackupAtATime(t *testing.T) {
 		if !errors.Is(err, sema.ErrOverloaded) || !strings.Contains(err.Error(), "is in progress") {
 			t.Errorf("beside another one: %v", err)
 		}
-		acquire(t, node, "meanwhile", "alice", time.Second) // the cluster goes on serving
+		acquire(t, node, "meanwhile", "alice", time.Second) // a backup does not block other requests
 		close(goOn)
 		if err := <-ended; !errors.Is(err, full) {
 			t.Errorf("of a reader whose disk is full: %v", err)

@@ -1,6 +1,6 @@
 //go:build !race
 
-// Not with the race detector, which randomizes the order of goroutines. Then callers do not come back together.
+// The race detector randomizes scheduling, so callers would not return together.
 
 package cluster_test
 
@@ -14,10 +14,9 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// lastIndex returns the index of the last entry in the leader's log.
 func lastIndex(c *testcluster.Cluster) uint64 { return c.Leader().LastIndex() }
 
-// Under a steady load, an entry has the commands of nearly all callers, not of every other one.
+// Under steady load, an entry contains the commands of nearly all callers instead of half of them.
 func TestCallersShareEntries(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -36,7 +35,7 @@ func TestCallersShareEntries(t *testing.T) {
 		}
 		n := lastIndex(c) - before
 		t.Logf("%d commands in %d entries", 2*callers*rounds, n)
-		if n > rounds*43/10 { // it would be more than 4.6 times the rounds if the proposer did not wait for returning callers
+		if n > rounds*43/10 { // It exceeds 4.6 entries per round if the proposer does not wait for returning callers.
 			t.Errorf("%d commands took %d entries", 2*callers*rounds, n)
 		}
 	})

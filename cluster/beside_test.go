@@ -19,8 +19,8 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// TestFourAtATime: with four permits, four hold beside each other, each with another slot, and the fifth
-// takes the place of the first who leaves.
+// With four permits, four clients hold the lock with distinct slots, and a fifth gets the first slot
+// that is released.
 func TestFourAtATime(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -71,15 +71,15 @@ func TestFourAtATime(t *testing.T) {
 	})
 }
 
-// TestReadersAndAWriter: readers share, a writer is alone, and it does not starve. Readers that die are ended at their
-// deadline, all of them, when that lets the writer in.
+// Readers share the lock, and later readers do not starve a waiting writer. The leader reclaims expired
+// read locks only when that admits the writer.
 func TestReadersAndAWriter(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		c := localClient(t, h.leader())
 		const dead = 3
-		for range dead { // nobody touches these
+		for range dead { // never renewed
 			if info, err := c.WithTerms(sema.Terms{Shared: true}).Acquire(t.Context(), "doc", "dead reader", time.Second); err != nil || info.Status != sema.Acquired {
 				t.Fatalf("%+v, %v", info, err)
 			}
@@ -128,8 +128,8 @@ func TestReadersAndAWriter(t *testing.T) {
 	})
 }
 
-// TestAtLeast: a hold that is released early lasts as long as was asked, and then is free at once. To release it again is
-// no error.
+// A lock that is released before its minimum hold time stays held until then, and is free immediately
+// afterwards. Releasing it twice is not an error.
 func TestAtLeast(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -169,8 +169,8 @@ func TestAtLeast(t *testing.T) {
 	})
 }
 
-// TestManyReaders: more hold one name than an entry has room for. They are counted, ended by force, and make way for a
-// writer once they are overdue.
+// A lock can have more readers than fit in one log entry. Counting, forced release, granting and expiry
+// must all handle that.
 func TestManyReaders(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -209,7 +209,8 @@ func TestManyReaders(t *testing.T) {
 		}
 		holds(1, 1)
 
-		// All who wait for a writer are told that they hold, also those whom a later entry lets in.
+		// Every reader queued behind a writer is notified of its grant, even if the grant is in a later
+		// entry.
 		writer, err := c.Lock(testContext(t), "doc", client.LockOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -254,7 +255,7 @@ func TestManyReaders(t *testing.T) {
 	})
 }
 
-// TestFinishedEndByThemselves: a hold that was released early ends at its time, although nobody asks for it.
+// The leader frees a released lock when its minimum hold time ends, even if no client wants it.
 func TestFinishedEndByThemselves(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -279,8 +280,8 @@ func TestFinishedEndByThemselves(t *testing.T) {
 	})
 }
 
-// TestLeaderGoesOn: an entry lets in so many and no more. A leader that begins where one has just been applied lets in the
-// others, although nobody asks for anything.
+// One entry makes a bounded number of grants. A leader that starts with grants outstanding must make
+// them without any client request.
 func TestLeaderGoesOn(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {

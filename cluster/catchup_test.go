@@ -24,7 +24,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// If nodeEnv is set, the test binary runs a node with the configuration in it, until it is killed.
+// If nodeEnv is set, the test binary runs a node until it is killed. The value is the configuration as
+// JSON.
 const nodeEnv = "SEMA_TEST_NODE"
 
 func TestMain(m *testing.M) {
@@ -34,7 +35,8 @@ func TestMain(m *testing.M) {
 	if what := os.Getenv(convertEnv); what != "" {
 		runConvert(what)
 	}
-	// This is only the default: the command line is parsed later.
+	// Tests that use real files or sockets mostly wait, so run more of them at once. The -parallel flag
+	// is parsed later and overrides this.
 	debug.SetGCPercent(400) // The tests start hundreds of nodes, each with large buffers.
 	testsPerCPU := 4
 	if testutil.RaceEnabled {
@@ -62,10 +64,10 @@ func runNode(config string) {
 	panic(node.Err())
 }
 
-// setFailpoints is replaced in builds with the tag failpoint.
+// setFailpoints is replaced in builds with the failpoint tag.
 var setFailpoints = func() {}
 
-// startProcess starts a node in a process of its own, and returns when the node runs.
+// startProcess starts a node in a child process and waits until it is open.
 func (h *harness) startProcess(id string) *exec.Cmd {
 	h.t.Helper()
 	cmd, err := h.tryStartProcess(id)
@@ -100,17 +102,17 @@ func (h *harness) tryStartProcess(id string) (*exec.Cmd, error) {
 	return cmd, nil
 }
 
-// sigkill kills the process. It is idempotent.
+// sigkill kills the process and waits for it. It is idempotent.
 func (h *harness) sigkill(cmd *exec.Cmd) {
 	if cmd.ProcessState != nil {
 		return
 	}
-	_ = cmd.Process.Kill() // fails if the process has ended by itself
-	_ = cmd.Wait()         // its error says that the process was killed
+	_ = cmd.Process.Kill() // fails if the process has already exited
+	_ = cmd.Wait()         // reports the signal
 }
 
-// TestFollowerMissedTooMuch kills a follower's process, writes 5,000 entries without it, and starts it again. The
-// others no longer have the entries that it needs, so it has to install a snapshot.
+// A follower's process is killed and misses entries that the other nodes then compact away. After a
+// restart it must install a snapshot. This test uses real sockets and files.
 func TestFollowerMissedTooMuch(t *testing.T) {
 	t.Parallel()
 	const missed = 1000
@@ -139,7 +141,8 @@ func TestFollowerMissedTooMuch(t *testing.T) {
 	h.awaitCaughtUp("n3")
 	h.awaitLog("Installed remote snapshot")
 
-	// Its log now begins after the snapshot. It must be able to start from that, too.
+	// The follower's log now begins after the snapshot. It must also be able to restart from that
+	// state.
 	h.writeEntries(100)
 	h.awaitCaughtUp("n3")
 	h.sigkill(process)
@@ -147,7 +150,8 @@ func TestFollowerMissedTooMuch(t *testing.T) {
 	h.awaitCaughtUp("n3")
 }
 
-// awaitCaughtUp waits until a node has applied everything that n1 has applied by now.
+// awaitProcessCaughtUp waits until a node, which may be a child process, reaches n1's current applied
+// index.
 func (h *harness) awaitCaughtUp(id string) {
 	h.t.Helper()
 	here := h.nodes["n1"]
@@ -166,7 +170,8 @@ func (h *harness) awaitCaughtUp(id string) {
 	})
 }
 
-// writeEntries writes at least n entries. It uses many goroutines, so that raft writes them to disk in batches.
+// writeEntries commits at least n entries. It uses many goroutines so that Raft batches the disk
+// writes.
 func (h *harness) writeEntries(n int) {
 	h.t.Helper()
 	const writers = 250
@@ -182,7 +187,7 @@ func (h *harness) writeEntries(n int) {
 					continue
 				}
 				batch := fsm.Batch{Stamp: fsm.Stamp{Term: leader.Term(), Clock: leader.Clock()}, Commands: []fsm.Command{c}}
-				if err := leader.ApplyEntry(batch).Error(); err == nil { // an error means that the leader changes
+				if err := leader.ApplyEntry(batch).Error(); err == nil { // An error means that the leader is changing.
 					written.Add(1)
 				}
 			}

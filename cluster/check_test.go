@@ -20,8 +20,8 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// usedDirectory runs a node until its directory has a snapshot and entries after it, stops it, and returns its
-// configuration.
+// usedDirectory runs a node until its directory has a snapshot followed by log entries. It stops the
+// node and returns its configuration.
 func usedDirectory(t *testing.T, store cluster.LogStore) cluster.Config {
 	t.Helper()
 	h := newRealHarness(t, 1, func(c *cluster.Config) {
@@ -38,8 +38,8 @@ func usedDirectory(t *testing.T, store cluster.LogStore) cluster.Config {
 	return h.cfgs["n1"]
 }
 
-// TestDamagedDirectoryIsRefused changes files that have no checksum, in such a way that they can still be read. The
-// node must notice it.
+// These files have no checksum and can still be parsed after the change, so the node must validate
+// their contents.
 func TestDamagedDirectoryIsRefused(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
@@ -112,7 +112,6 @@ func TestDamagedDirectoryIsRefused(t *testing.T) {
 	})
 }
 
-// TestDamagedSegmentsAreRefused damages or removes segments of the log, or the table that lists them.
 func TestDamagedSegmentsAreRefused(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
@@ -174,14 +173,15 @@ func TestDamagedSegmentsAreRefused(t *testing.T) {
 	}
 }
 
-// lastByte returns the length of what was written into the newest segment. The rest of the file is zeros.
+// segmentLength returns the number of bytes written to the newest segment. The rest of the file is
+// zeros.
 func lastByte(t *testing.T, dir string) int {
 	t.Helper()
 	return len(bytes.TrimRight(read(t, newestSegment(t, dir)), "\x00"))
 }
 
-// editFiles returns a function that replaces a pattern in files. The test fails if there are no such files, or one
-// lacks the pattern.
+// editFiles returns a function that replaces a pattern in the files that match glob. It fails the test
+// if no file matches or if one lacks the pattern.
 func editFiles(glob, pattern, replacement string) func(*testing.T, string) {
 	return func(t *testing.T, dir string) {
 		t.Helper()
@@ -205,8 +205,8 @@ func editFiles(glob, pattern, replacement string) func(*testing.T, string) {
 	}
 }
 
-// editLog returns a function that calls change for the entries of the log, from the newest on, and stores the first
-// one for which change returns true.
+// editLog returns a function that passes log entries to change, newest first, and stores the first one
+// for which change returns true.
 func editLog(change func(*raft.Log) bool) func(*testing.T, string) {
 	return func(t *testing.T, dir string) {
 		t.Helper()
@@ -240,9 +240,8 @@ func withLog(t *testing.T, dir string, do func(*raftboltdb.BoltStore) error) {
 	}
 }
 
-// TestLogBehindSnapshot starts a node that was ended after it had installed a snapshot from another node, and before
-// raft could remove the old log, which ends before the snapshot. The node must go on from the snapshot, with a log
-// without a gap.
+// A node crashed after it installed a snapshot but before Raft removed the old log, which ends before
+// the snapshot. It must continue from the snapshot and leave no gap in its log.
 func TestLogBehindSnapshot(t *testing.T) {
 	t.Parallel()
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
@@ -290,12 +289,12 @@ func TestLogBehindSnapshot(t *testing.T) {
 	}
 }
 
-// TestUnfinishedSnapshots: if a node ends while it writes or removes a snapshot, raft would keep the remains for
-// ever. A snapshot without a description is only damage if there are not enough newer ones.
+// Raft never cleans up after a crash during the creation or removal of a snapshot, so the node does. A
+// snapshot without metadata counts as corruption only if there are too few newer ones.
 func TestUnfinishedSnapshots(t *testing.T) {
 	t.Parallel()
 	cfg := usedDirectory(t, cluster.WAL)
-	elsewhere := cfg.DataDir + "[1]*" // the directory's name must not be used as a pattern
+	elsewhere := cfg.DataDir + "[1]*" // the name must not be interpreted as a glob
 	if err := os.Rename(cfg.DataDir, elsewhere); err != nil {
 		t.Fatal(err)
 	}
@@ -349,7 +348,7 @@ func TestUnfinishedSnapshots(t *testing.T) {
 	}
 }
 
-// TestInterruptedBootstrap starts a node whose first start was interrupted between the two writes of a bootstrap.
+// The first start crashed between the two writes of the bootstrap.
 func TestInterruptedBootstrap(t *testing.T) {
 	t.Parallel()
 	h := newRealHarness(t, 1, nil)
@@ -367,8 +366,8 @@ func TestInterruptedBootstrap(t *testing.T) {
 	h.leader()
 }
 
-// TestFirstStartMayBeCorrected: a first start with a wrong address fails after it has claimed the directory. The next
-// start, with the right address, must not be refused as that of another cluster.
+// A first start with the wrong address fails after it has claimed the directory. A start with the
+// corrected address must not be rejected as belonging to another cluster.
 func TestFirstStartMayBeCorrected(t *testing.T) {
 	t.Parallel()
 	h := newRealHarness(t, 1, nil)

@@ -9,8 +9,8 @@ import (
 	"github.com/semanode/sema"
 )
 
-// TestClientThroughAnyNode gives each client the address of one node only. Leader or follower, the answers must be
-// the same.
+// Each client has only one node as its endpoint. The leader and the followers must behave alike. This
+// test uses real sockets and files.
 func TestClientThroughAnyNode(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 3, nil)

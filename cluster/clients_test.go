@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// startWithClientLimit starts nodes at which the identity worker may have two clients.
+// startWithClientLimit starts a cluster that limits the identity worker to two clients.
 func startWithClientLimit(t *testing.T, nodes int) *harness {
 	t.Helper()
 	file := writeAccessFile(t, `
@@ -31,7 +31,7 @@ rules:
 	return startHarness(t, nodes, func(c *cluster.Config) { c.AccessFile = file })
 }
 
-// remembered returns how many clients the state machine remembers.
+// clientCount returns the number of clients in the state machine.
 func (h *harness) remembered() int {
 	h.t.Helper()
 	var file bytes.Buffer
@@ -50,8 +50,8 @@ func (s bearerToken) GetRequestMetadata(context.Context, ...string) (map[string]
 }
 func (bearerToken) RequireTransportSecurity() bool { return false }
 
-// caller returns a function that makes calls at a node as the identity worker: in a stream or, if unary, one by one.
-// The caller chooses the client's identity by itself.
+// rawCaller returns a function that sends calls to a node as the identity worker, on a stream or as
+// unary calls. Unlike the Go client, it lets the test choose client IDs.
 func (h *harness) caller(node *cluster.Node, unary bool) func(c transport.Call) (sema.Info, error) {
 	h.t.Helper()
 	conn := h.dialGRPC(node, grpc.WithPerRPCCredentials(bearerToken(worker)))
@@ -69,8 +69,8 @@ func (h *harness) caller(node *cluster.Node, unary bool) func(c transport.Call) 
 	}
 }
 
-// TestClientsBeyondTheLimit: an identity cannot make the nodes remember more clients than its limit allows, whichever
-// calls it makes, at whichever node. What it holds it can still touch and release.
+// No method and no node lets an identity register more clients than its quota allows. At the quota, it
+// can still renew and release its locks.
 func TestClientsBeyondTheLimit(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -103,7 +103,7 @@ func exceedClientLimit(t *testing.T, h *harness, node *cluster.Node, unary bool)
 		}
 		held[name] = info.Token
 	}
-	for n := 2; n < 20; n++ { // each time as a new client
+	for n := 2; n < 20; n++ { // a new client ID each time
 		name := fmt.Sprint("a/", n%2)
 		for what, c := range map[string]transport.Call{
 			"acquire": {Method: transport.MethodAcquire, Name: fmt.Sprint("a/", n)},
@@ -134,13 +134,13 @@ func exceedClientLimit(t *testing.T, h *harness, node *cluster.Node, unary bool)
 	if got := h.remembered() - begun; got != 2 {
 		t.Errorf("the state machine remembers %d clients more, want 2", got)
 	}
-	for range 3 { // the limit does not affect other identities
+	for range 3 { // other identities are unaffected
 		acquire(t, h.clientAt(node, reader, unary), "a/other", "somebody", time.Minute)
 	}
 }
 
-// TestGoClientCountsAsTwo: a Go client counts as two clients. With a limit of two it can acquire, wait in line and
-// keep its locks alive, and a second Go client is refused.
+// A Go client uses two client IDs. A quota of two lets it acquire, wait and renew, but leaves none for
+// a second Go client.
 func TestGoClientCountsAsTwo(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startWithClientLimit(t, 1)

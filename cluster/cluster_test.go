@@ -40,7 +40,7 @@ func TestThreeNodesLock(t *testing.T) {
 	})
 }
 
-// When a node is stopped on purpose, it logs no errors, which could raise an alarm.
+// A planned shutdown must not log errors, which could trigger an alert.
 func TestStopLogsNoError(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestStopLogsNoError(t *testing.T) {
 		h.close(stopped)
 		synctest.Wait() // Logging is asynchronous.
 		for line := range strings.Lines(h.logs.String()[before:]) {
-			// Rarely, raft was in the middle of a request, and logs that. This line cannot be avoided.
+			// Raft logs this error if the shutdown interrupts a request. It cannot be suppressed.
 			if strings.Contains(line, "[ERROR] "+stopped) && !strings.Contains(line, raft.ErrTransportShutdown.Error()) {
 				t.Errorf("%s", line)
 			}
@@ -58,7 +58,7 @@ func TestStopLogsNoError(t *testing.T) {
 	})
 }
 
-// While a node is restarted, the others warn of nothing. When there is no leader for long, they do.
+// Nodes log no warnings while another node restarts, but do warn if there is no leader for a long time.
 func TestRestartWarnsOfNothing(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// waitOverdue waits until the leader's own clock says that the hold is overdue.
+// sleepUntilExpired returns shortly after the lock's deadline.
 func waitOverdue(info sema.Info) { time.Sleep(time.Until(info.ExpiresAt) + 20*time.Millisecond) }
 
 // acquireAsBob acquires a lock without the node's own session, like a different client.
@@ -91,7 +91,7 @@ func TestAcquireReportsConcurrentRelease(t *testing.T) {
 					}
 				})
 			}
-			// Whether the owner still holds is decided by chance, but nobody else's hold may end.
+			// The release may or may not come in time, but it must not free another client's lock.
 			if err := leader.Release(ctx, "race"); err != nil && !errors.Is(err, sema.ErrNotHeld) {
 				t.Error(err)
 			}

@@ -23,7 +23,7 @@ import (
 
 var kills = flag.Int("kills", testutil.Scale(3, 12), "how often a conversion of the log is killed")
 
-// If convertEnv is set, the test binary converts a log. The value has the directory and the new store.
+// If convertEnv is set, the test binary converts a log and exits. The value has the form DIR=STORE.
 const convertEnv = "SEMA_TEST_CONVERT"
 
 func runConvert(what string) {
@@ -61,8 +61,8 @@ func copyDirectory(t *testing.T, cfg cluster.Config) cluster.Config {
 	return cfg
 }
 
-// TestConvert moves a log to the other store and back, and runs a node after each step. The entries stay the same,
-// and everything that was acknowledged is there.
+// The log is converted to the other store and back, and a node runs after each step. The entries must
+// stay identical, and no acknowledged lock may be lost.
 func TestConvert(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
@@ -76,7 +76,7 @@ func TestConvert(t *testing.T) {
 		if left := exists(filepath.Join(cfg.DataDir, "wal")); left != (to == cluster.WAL) {
 			t.Errorf("the log is in %s; wal is there: %t", to, left)
 		}
-		cfg.LogStore = "" // the node uses the store that it finds
+		cfg.LogStore = "" // use the directory's store
 		node, err := cluster.Open(context.Background(), cfg)
 		if err != nil {
 			t.Fatal(err)
@@ -96,8 +96,8 @@ func TestConvert(t *testing.T) {
 	}
 }
 
-// TestStoreOnDiskDecides: if the configuration asks for another log store than the directory has, the node does not
-// start, and says how to move the log.
+// If the configured log store differs from the directory's, Open fails with an error that names the
+// conversion command.
 func TestStoreOnDiskDecides(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
@@ -123,7 +123,6 @@ func TestStoreOnDiskDecides(t *testing.T) {
 	}
 }
 
-// TestConvertRefuses directories that belong to no node, to a running one, or are damaged.
 func TestConvertRefuses(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
@@ -196,8 +195,8 @@ func TestConvertRefuses(t *testing.T) {
 	})
 }
 
-// TestConvertIsKilled kills conversions at random moments. The log is always complete, in one store or the other, and
-// the next conversion succeeds.
+// A conversion that is killed at a random moment leaves a complete log in one of the stores, and the
+// next conversion succeeds.
 func TestConvertIsKilled(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
@@ -262,7 +261,7 @@ func read(t *testing.T, path string) []byte {
 	return data
 }
 
-// files lists a directory with the sizes of what is in it.
+// listFiles returns the paths and sizes of all files under dir.
 func files(t *testing.T, dir string) string {
 	t.Helper()
 	var list strings.Builder
@@ -296,7 +295,7 @@ func newestSegment(t *testing.T, dir string) string {
 	return paths[len(paths)-1]
 }
 
-// flip inverts one bit of a file.
+// flipBit inverts one bit of the byte at the given offset.
 func flip(t *testing.T, path string, at int) {
 	t.Helper()
 	data := read(t, path)

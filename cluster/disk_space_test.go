@@ -13,8 +13,8 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// TestNearlyFullDisk: a node whose disk is nearly full logs that once, takes a snapshot so that its log gets shorter,
-// and goes on serving. When there is room again, it logs that, too.
+// When its disk is nearly full, a node logs that once, compacts its log and keeps serving. It logs
+// again when there is enough space.
 func TestNearlyFullDisk(t *testing.T) {
 	t.Parallel()
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
@@ -66,8 +66,7 @@ func TestNearlyFullDisk(t *testing.T) {
 	}
 }
 
-// TestSimulatedDiskSpaceIsUnknown: if a node's disk is simulated, the free space of this machine's disk does not
-// count.
+// A node with a simulated disk must ignore the free space of the machine that runs the test.
 func TestSimulatedDiskSpaceIsUnknown(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		real := startDiskHarness(t, 1, nil).leader()

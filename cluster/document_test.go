@@ -33,7 +33,7 @@ const (
 	endOfTable   = "<!-- end -->"
 )
 
-// exported returns the metrics that the leader of a cluster exports, and those of a follower.
+// exportedMetrics returns the metrics of a leader and of a follower.
 func exported(t *testing.T) (leader, follower map[string]*dto.MetricFamily) {
 	t.Helper()
 	testutil.Slow(t)
@@ -56,7 +56,7 @@ func exported(t *testing.T) (leader, follower map[string]*dto.MetricFamily) {
 	return leader, follower
 }
 
-// The table in docs/metrics.md must have exactly the metrics that a node exports.
+// The table in docs/metrics.md must list exactly the metrics that a node exports.
 func TestDocumentedMetrics(t *testing.T) {
 	t.Parallel()
 	leader, follower := exported(t)
@@ -110,7 +110,7 @@ func TestDocumentedMetrics(t *testing.T) {
 
 var metricName = regexp.MustCompile(`\b(sema|go|process)_[a-z0-9_]+`)
 
-// unknown returns the metrics in an expression that no node exports.
+// unknownMetrics returns the metrics in a PromQL expression that are not exported.
 func unknown(expr string, exports map[string]*dto.MetricFamily) (names []string) {
 	for _, name := range metricName.FindAllString(expr, -1) {
 		base := name
@@ -134,8 +134,8 @@ type alertRule struct {
 	Annotations map[string]string `yaml:"annotations"`
 }
 
-// Every alert uses metrics that exist, has a summary, and links to a section of the documentation with its cause and
-// its fix. Tests of cmd/semanode check when alerts are raised.
+// Every alert must use existing metrics, have a summary, and link to a section that gives its cause and
+// fix. The tests in cmd/semanode check when alerts fire.
 func TestAlerts(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
@@ -184,7 +184,6 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// The dashboard is valid, and uses metrics that exist.
 func TestDashboard(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()

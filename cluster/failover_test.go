@@ -119,7 +119,7 @@ func TestDiskStallEndsNode(t *testing.T) {
 		h := startHarness(t, 3, func(c *cluster.Config) { c.WatchdogTimeout = 5 * time.Second })
 		leader := h.leader()
 		held := acquire(t, leader, "held", "alice", time.Minute)
-		away := h.killFollower() // with both followers, nobody would need the leader's disk
+		away := h.killFollower() // two followers could commit without the leader's disk
 		defer h.disks[leader.ID()].stall()()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -127,7 +127,7 @@ func TestDiskStallEndsNode(t *testing.T) {
 		if _, err := leader.Acquire(ctx, "unlucky", "alice", time.Minute); !errors.Is(err, sema.ErrOutcomeUnknown) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("acquire on a stalled disk: %v", err)
 		}
-		if _, _ = leader.Acquire(ctx, "held", "bob", time.Minute); time.Since(began) > time.Second { // it may be refused from memory
+		if _, _ = leader.Acquire(ctx, "held", "bob", time.Minute); time.Since(began) > time.Second { // It may be rejected from memory.
 			t.Fatalf("the context ended, the call after %v", time.Since(began))
 		}
 		h.awaitFault(leader, "disk stalled")
@@ -138,7 +138,7 @@ func TestDiskStallEndsNode(t *testing.T) {
 	})
 }
 
-// awaitFault waits for a node's end and checks the reason that it gives.
+// awaitFailure waits until a node shuts down, and checks that its error contains cause.
 func (h *harness) awaitFault(n *cluster.Node, cause string) {
 	h.t.Helper()
 	if err := h.awaitExit(n.ID()); err == nil || !strings.Contains(err.Error(), cause) {
@@ -146,21 +146,20 @@ func (h *harness) awaitFault(n *cluster.Node, cause string) {
 	}
 }
 
-// killFollower kills one of the followers, and returns its id.
+// killFollower kills a follower and returns its ID.
 func (h *harness) killFollower() string {
 	id := h.follower().ID()
 	h.kill(id)
 	return id
 }
 
-// TestEndOnAStalledDisk ends nodes whose disk does not answer. Close and Kill must return, although some goroutines
-// still hang in the disk.
+// Close and Kill must return even though some goroutines remain blocked on the disk.
 func TestEndOnAStalledDisk(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	for name, end := range map[string]struct {
 		with  func(*cluster.Node)
-		cause string // the fault that the watchdog reports in the meantime
+		cause string // the error that the watchdog reports meanwhile
 	}{
 		"close": {func(n *cluster.Node) { _ = n.Close() }, "disk stalled"},
 		"kill":  {func(n *cluster.Node) { n.Kill() }, ""},
@@ -168,7 +167,7 @@ func TestEndOnAStalledDisk(t *testing.T) {
 		runSimulated(t, name, func(t *testing.T) {
 			h := startHarness(t, 3, func(c *cluster.Config) { c.WatchdogTimeout = 2 * time.Second })
 			leader := h.leader()
-			h.killFollower() // with both followers, nobody would need the leader's disk
+			h.killFollower() // two followers could commit without the leader's disk
 			defer h.disks[leader.ID()].stall()()
 			ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 			defer cancel()
@@ -193,8 +192,7 @@ func TestEndOnAStalledDisk(t *testing.T) {
 	}
 }
 
-// TestCloseWhileCallsWait closes a leader under load. Each call must end with an answer or an error, even if raft
-// never answers its entry.
+// When a leader closes under load, every call must return, even if Raft never resolves its entry.
 func TestCloseWhileCallsWait(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
@@ -220,7 +218,6 @@ func TestCloseWhileCallsWait(t *testing.T) {
 	})
 }
 
-// TestCloseAtOnce ends nodes right after their start. That is no fault, and no errors are logged.
 func TestCloseAtOnce(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := newDiskHarness(t, 1, nil)

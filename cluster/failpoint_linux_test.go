@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// If unsyncedEnv is set, a node's process does not sync its log, and reports that it has.
+// If unsyncedEnv is set, a node in a child process acknowledges writes without syncing its log.
 const unsyncedEnv = "SEMA_TEST_UNSYNCED"
 
 func init() {
@@ -21,8 +21,7 @@ func init() {
 	}
 }
 
-// TestFailpointPowerCuts makes a node that does not sync its log, or a disk that reports data as flushed too early,
-// and cuts the power. The test's ledger must notice the loss.
+// The power-cut test must detect a node that does not sync its log, and a disk that ignores flushes.
 func TestFailpointPowerCuts(t *testing.T) {
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
 		t.Run(string(store)+" without sync", func(t *testing.T) {
@@ -31,7 +30,7 @@ func TestFailpointPowerCuts(t *testing.T) {
 		})
 		t.Run(string(store)+" on a disk that lies", func(t *testing.T) {
 			c := newPowerCutCluster(t, 1, store)
-			c.powerOn() // creates the directories before the disks begin to lie
+			c.powerOn() // creates the directories while flushes still work
 			c.verify(t)
 			for _, disk := range c.disks {
 				disk.IgnoreFlush()
@@ -43,7 +42,7 @@ func TestFailpointPowerCuts(t *testing.T) {
 	}
 }
 
-// expectLossNoticed cuts the power until the ledger reports a loss, or a node does not start.
+// expectLossDetected cuts the power until the ledger reports a loss or a node fails to start.
 func expectLossNoticed(t *testing.T, c *powerCutCluster) {
 	t.Helper()
 	for range 20 {

@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// fill acquires n names, jobs/0000 and so on, many at a time.
+// acquireJobs concurrently acquires n locks, named jobs/0000 and so on.
 func fill(t testing.TB, svc sema.Service, n int) {
 	t.Helper()
 	var wg sync.WaitGroup
@@ -34,9 +34,9 @@ func fill(t testing.TB, svc sema.Service, n int) {
 	wg.Wait()
 }
 
-// All holds with a prefix can be ended at once: those that were held when they were counted, and no later ones. It
-// takes few entries, which leave room for the commands of others. If somebody waits for one of the semaphores, that
-// caller gets it. To repeat the call ends nothing more.
+// ForceReleaseAll releases the locks that were held when they were counted, but no later ones. It uses
+// few entries while leaving space in them for other commands, grants the freed locks to their waiters,
+// and is idempotent.
 func TestForceReleaseAll(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -98,8 +98,8 @@ func TestForceReleaseAll(t *testing.T) {
 	})
 }
 
-// If the leader changes in the middle of the call, the next one goes on. The result counts the holds that are known
-// to have been ended, and says if there may be more.
+// If the leader changes during ForceReleaseAll, the client continues with the next one. The result
+// counts the locks that are known to be released, and AtLeast is set if there may be more.
 func TestForceReleaseAllOutlivesLeaders(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -140,8 +140,8 @@ func TestForceReleaseAllOutlivesLeaders(t *testing.T) {
 	}
 }
 
-// A caller with the right to some of the names only is told which, and ends nothing. Each call is in the audit log,
-// with the caller, the prefix and the number of holds.
+// If the caller may force only some of the names, nothing is released and the error lists the permitted
+// prefixes. The audit log records the caller, the prefix and the number of locks.
 func TestForceReleaseAllNeedsTheRight(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		operator := access.NewToken()
@@ -157,7 +157,7 @@ rules:
 		h := startHarness(t, 1, func(c *cluster.Config) {
 			c.AccessFile, c.AuditLogger = file, hclog.New(&hclog.LoggerOptions{Output: audit})
 		})
-		node := localClient(t, h.leader()) // access control does not apply to it
+		node := localClient(t, h.leader()) // exempt from access control
 		for _, name := range []string{"jobs/a1", "jobs/a2", "jobs/b", "jobs/c"} {
 			acquire(t, node, name, "alice", time.Hour)
 		}
@@ -203,7 +203,6 @@ rules:
 	})
 }
 
-// If a cluster's memory is full, this makes room, and new holds are granted at once.
 func TestForceReleaseAllMakesRoom(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// TestIsolatesOnOneNodeDoNotShareAHold runs two isolated works on the same name through the same node. The first
-// one's hold is ended by force, and the second one acquires. The first must be told that its hold is lost, and must
-// neither keep nor release the second one's hold.
+// Two calls of Isolate use the same lock through the same node. The first loses it to a forced release,
+// and the second acquires it. The first must be notified, and must neither renew nor release the
+// second's lock.
 func TestIsolatesOnOneNodeDoNotShareAHold(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
@@ -36,7 +36,7 @@ func TestIsolatesOnOneNodeDoNotShareAHold(t *testing.T) {
 		}
 		_, err := sema.Isolate(ctx, node, "shared", "second", func(work context.Context, mine sema.Info) (int, error) {
 			select {
-			case err := <-first: // the first work ends now, and releases its hold, while this one holds
+			case err := <-first: // The first call has returned, so it has already tried to release.
 				if !errors.Is(err, sema.ErrLost) {
 					t.Errorf("the first was not told: %v", err)
 				}

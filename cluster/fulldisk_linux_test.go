@@ -26,9 +26,10 @@ import (
 
 var fills = flag.Int("fills", 4, "how often each disk fills up")
 
-// TestFullDisk fills a node's disk under load, again and again, and leaves a different amount of room each time. The
-// node either refuses acquires and still releases holds, or ends and says why. While the disk is full, the node may
-// not start, and then says why. When there is room again, it starts, and nothing that was acknowledged is lost.
+// The disk fills up under load repeatedly, with a different amount of free space each time. The node
+// must either reject acquires and still release locks, or exit and log the cause. It may fail to start
+// on a full disk if it logs the cause. Once there is space, it must start with everything that it
+// acknowledged.
 func TestFullDisk(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -57,8 +58,8 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// TestDisksFillUp runs a program that never releases, until the disks of all nodes are full. No node ends. Acquires
-// are refused, and holds can be touched and released. After that there is room again.
+// A client acquires locks and never releases them, until all disks are full. The nodes must keep
+// running, reject acquires, and still renew and release locks, which frees space.
 func TestDisksFillUp(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -88,8 +89,8 @@ func TestDisksFillUp(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*testutil.Timeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	var last atomic.Int64           // the number in the last name
-	held := make([]string, workers) // one name of each worker
+	var last atomic.Int64           // the number in the latest name
+	held := make([]string, workers) // one lock of each worker
 	for w := range held {
 		wg.Go(func() {
 			for {
@@ -137,14 +138,14 @@ func TestDisksFillUp(t *testing.T) {
 	}
 }
 
-// fullDiskNode is a node in a process of its own, on a small disk that the test can fill.
+// A fullDiskNode is a node in a child process, on a small file system that the test can fill.
 type fullDiskNode struct {
 	*harness
 	ledger   *ledger
 	r        *rand.Rand
-	dir      string // where the disk is mounted
+	dir      string // the mount point
 	process  *exec.Cmd
-	logsRead int // how many bytes of the logs newLogs has returned
+	logsRead int // bytes of the log that newLogs has already returned
 }
 
 const tmpfsSize = 24 << 20
@@ -161,7 +162,7 @@ func newFullDiskNode(t *testing.T, store cluster.LogStore) *fullDiskNode {
 	return f
 }
 
-// smallDisk returns a directory with a file system of its own, of this size.
+// smallDisk mounts a tmpfs of the given size and returns its directory.
 func smallDisk(t *testing.T, size int) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -176,8 +177,8 @@ func smallDisk(t *testing.T, size int) (dir string) {
 	return dir
 }
 
-// leaveRoom fills the disk so that this many bytes are free. If room is negative, it removes what it has written
-// before.
+// leaveFree fills the disk until the given number of bytes are free. A negative number removes the
+// filler.
 func (f *fullDiskNode) leaveRoom(t *testing.T, room int64) {
 	t.Helper()
 	ballast := filepath.Join(f.dir, "ballast")
@@ -205,14 +206,14 @@ func (f *fullDiskNode) leaveRoom(t *testing.T, room int64) {
 		if err == nil {
 			return
 		}
-		if !errors.Is(err, unix.ENOSPC) { // the node may have written something in the meantime, such as a snapshot
+		if !errors.Is(err, unix.ENOSPC) { // The node may have used some space meanwhile, for example for a snapshot.
 			t.Fatal(err)
 		}
 	}
 }
 
-// fill acquires and releases until the node ends, or refuses acquires. In the latter case it checks that the node
-// still releases a hold, and then kills it.
+// fill acquires and releases locks until the node exits or rejects an acquire. In the second case, it
+// checks that a release still works and then kills the node.
 func (f *fullDiskNode) fill(t *testing.T) (ended bool) {
 	t.Helper()
 	c := f.client(t)
@@ -222,7 +223,7 @@ func (f *fullDiskNode) fill(t *testing.T) (ended bool) {
 	gone := make(chan struct{})
 	go func() {
 		defer close(gone)
-		_ = f.process.Wait() // the node's log says why it ended
+		_ = f.process.Wait() // the node's log has the cause
 	}()
 	over := func() bool {
 		select {
@@ -258,7 +259,7 @@ func (f *fullDiskNode) fill(t *testing.T) (ended bool) {
 	return ended
 }
 
-// newLogs returns what the nodes have logged since the last call.
+// newLogs returns the log output since the last call.
 func (f *fullDiskNode) newLogs() string {
 	all := f.logs.String()
 	defer func() { f.logsRead = len(all) }()

@@ -17,14 +17,14 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// probe makes a request to a health handler.
+// probe sends a GET request to a handler.
 func probe(h http.Handler, path string) (code int, body string) {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
 	return w.Code, w.Body.String()
 }
 
-// eventuallyProbed waits until a request is answered with this code and these words.
+// awaitProbe waits until the response has the given status code and contains the given text.
 func eventuallyProbed(t *testing.T, h http.Handler, path string, code int, words string) {
 	t.Helper()
 	testutil.Eventually(t, fmt.Sprintf("%s answers %d with %q", path, code, words), func() error {
@@ -42,7 +42,7 @@ func TestReadyAsLongAsThereIsAQuorum(t *testing.T) {
 		survivor := h.nodes["n1"]
 		health := survivor.HealthHandler()
 		eventuallyProbed(t, health, "/readyz", 200, "ok\n")
-		testutil.Eventually(t, "n1 follows or leads", func() error { // a candidate may know the leader's name, and raft would not forget it when that is gone
+		testutil.Eventually(t, "n1 follows or leads", func() error { // A candidate may have a leader's name, and Raft would not clear it when that leader dies.
 			st, err := survivor.Backend().Status(t.Context(), transport.StatusRequest{NodeOnly: true})
 			if err == nil && st.Nodes[0].State == "candidate" {
 				err = errors.New("it is a candidate")
@@ -60,18 +60,18 @@ func TestReadyAsLongAsThereIsAQuorum(t *testing.T) {
 			t.Fatal(err)
 		}
 		eventuallyProbed(t, health, "/readyz", 503, "running: the node is shutting down")
-		eventuallyProbed(t, health, "/livez", 200, "ok") // it was closed, and had no fault
+		eventuallyProbed(t, health, "/livez", 200, "ok") // a planned shutdown is not a failure
 		delete(h.nodes, "n1")
 	})
 }
 
-// A node that was away is not ready until it has applied everything that was committed in the meantime, even if its
-// own log ends much earlier.
+// A restarted node is not ready until it has applied everything that was committed while it was down,
+// even if its own log ends much earlier.
 func TestNotReadyBeforeItHasCaughtUp(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(cfg *cluster.Config) {
-			cfg.TrailingLogs, cfg.SnapshotThreshold = 100_000, 1<<40 // it catches up from the log, without a snapshot
+			cfg.TrailingLogs, cfg.SnapshotThreshold = 100_000, 1<<40 // catch up from the log, not from a snapshot
 		})
 		behind := h.follower().ID()
 		h.kill(behind)
@@ -100,8 +100,8 @@ func TestNotReadyBeforeItHasCaughtUp(t *testing.T) {
 	})
 }
 
-// While a disk stalls, the node is not ready, long before the watchdog ends it. If the disk goes on, the node is
-// ready again. When the watchdog has ended the node, it is not alive.
+// A node with a stalled disk reports that it is not ready long before the watchdog fires, and recovers
+// if the disk does. After the watchdog fires, the liveness check fails too.
 func TestNotReadyWhileTheDiskStalls(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, func(cfg *cluster.Config) { cfg.WatchdogTimeout = 5 * time.Second })
@@ -109,7 +109,7 @@ func TestNotReadyWhileTheDiskStalls(t *testing.T) {
 		health := n.HealthHandler()
 		stall := func() (resume func()) {
 			resume = h.disks["n1"].stall()
-			go func() { // ends with the node at the latest
+			go func() { // returns at the latest when the node shuts down
 				_, _ = n.Acquire(context.Background(), fmt.Sprint("a", time.Now().UnixNano()), "owner", time.Minute)
 			}()
 			eventuallyProbed(t, health, "/readyz", 503, "disk: stalled")
@@ -130,7 +130,7 @@ func TestNotReadyWhileTheDiskStalls(t *testing.T) {
 	})
 }
 
-// Until the node is open, the handler reports it as alive and not ready. Only GET is allowed.
+// Until the node is open, the handler reports it as live but not ready. Only GET is allowed.
 func TestHTTPHandler(t *testing.T) {
 	t.Parallel()
 	handler := cluster.NewHTTPHandler(func() *cluster.Node { return nil }, prometheus.NewRegistry())

@@ -31,7 +31,7 @@ func (h *harness) httpRequest(ctx context.Context, token access.Token, n *cluste
 	return rt.RoundTrip(req)
 }
 
-// All that an identity does over HTTP counts as the work of few clients. So a limit of clients does not refuse it.
+// All HTTP requests of an identity share a few client IDs, so they stay within a small client quota.
 func TestLimitOfClientsOverHTTP(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		file := writeAccessFile(t, `
@@ -58,14 +58,15 @@ rules:
 	})
 }
 
-// A library sends a long wait in pieces, so that it notices a node that hangs. Nobody may overtake it between them.
+// Client libraries split a long wait into short requests in order to detect a node that hangs. The
+// waiter must keep its queue position between them.
 func TestNumberedAttemptKeepsItsPlace(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(c *cluster.Config) { c.WaiterLinger = time.Hour })
 		acquire(t, h.leader(), "a", "holder", time.Hour)
 		number := 0
-		for range 2 { // the first places would be given up while the last ones are taken
+		for range 2 { // long enough that early waiters would be removed if their position were not kept
 			for _, n := range h.nodes {
 				number++
 				body := fmt.Sprintf(`{"name": "a", "wait": "100ms", "client": "random", "attempt": "%d", "lowestOpen": 1}`, number)
@@ -85,8 +86,8 @@ func TestNumberedAttemptKeepsItsPlace(t *testing.T) {
 	})
 }
 
-// Who waits over HTTP and hangs up gives up its place at once, unless it has an attempt, by which it finds the hold that
-// it was granted meanwhile.
+// An HTTP waiter that disconnects leaves the queue immediately, unless it has an idempotency key. With
+// one, a retry returns the lock that was granted meanwhile.
 func TestCallerOverHTTPHangsUp(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, func(c *cluster.Config) { c.WaiterLinger = time.Hour })
@@ -135,7 +136,7 @@ func TestCallerOverHTTPHangsUp(t *testing.T) {
 	})
 }
 
-// A stream of changes over HTTP begins with what there is, and ends with the node.
+// An HTTP watch starts with the current state and ends when the node closes.
 func TestWatchOverHTTP(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
@@ -169,7 +170,7 @@ func TestWatchOverHTTP(t *testing.T) {
 			t.Errorf("then: %+v", c)
 		}
 		h.close(n.ID())
-		for stream.Scan() { // until the node has ended it
+		for stream.Scan() { // until the node ends the stream
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// members returns the ids of all members, with or without a vote, as the leader has them.
+// members returns the IDs of all voters and non-voters, according to the leader.
 func (h *harness) members() (ids []string) {
 	h.t.Helper()
 	st, err := h.leader().Backend().Status(context.Background(), transport.StatusRequest{})
@@ -25,8 +25,8 @@ func (h *harness) members() (ids []string) {
 	return ids
 }
 
-// TestJoiningIsKilled kills a node at different moments while it joins, and starts it again. It must become one
-// member with a vote, and leave no other member behind.
+// A node is killed at various points while it joins. After a restart it must become a voter, and leave
+// no extra member behind.
 func TestJoiningIsKilled(t *testing.T) {
 	t.Parallel()
 	for i := range 4 {
@@ -35,7 +35,7 @@ func TestJoiningIsKilled(t *testing.T) {
 			h.prepareJoin("n2")
 			for cut := range 3 {
 				h.start("n2")
-				time.Sleep(time.Duration(i+cut*cut*4) * time.Millisecond) // a different moment in each round
+				time.Sleep(time.Duration(i+cut*cut*4) * time.Millisecond) // a different point in each round
 				h.kill("n2")
 			}
 			h.start("n2")
@@ -48,8 +48,8 @@ func TestJoiningIsKilled(t *testing.T) {
 	}
 }
 
-// TestLeaderDiesWhileANodeJoins kills the leader as soon as that has made a node a member. The next leader must give
-// the node its vote, even if the node has not heard from the first one.
+// The leader dies right after it adds a member. The next leader must promote the member, even if the
+// first leader's response never reached it.
 func TestLeaderDiesWhileANodeJoins(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {

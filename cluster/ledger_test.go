@@ -16,19 +16,18 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// cutSeed is the seed of everything that is random about disks.
+// cutSeed seeds the random choices of the disk fault tests.
 var cutSeed = flag.Uint64("cutseed", uint64(time.Now().UnixNano()), "of what is random about power cuts and damage")
 
-// ledger records what a cluster has acknowledged to its clients. All of that must still be true after any fault of
-// the nodes.
+// A ledger records what a cluster has acknowledged. All of it must survive any node failure.
 type ledger struct {
 	mu      sync.Mutex
-	era     int               // counts power cuts; an answer counts only in the era of its request
-	next    int               // the number of the next name
-	held    map[string]uint64 // tokens of acquires that were acknowledged, without any attempt to release them
-	freed   map[string]uint64 // tokens whose release was acknowledged
-	highest uint64            // the highest token
-	refused int               // how many acquires were refused because the disk is full
+	era     int               // number of power cuts; a response counts only if none occurred since its request
+	next    int               // number of the latest lock name
+	held    map[string]uint64 // tokens of acknowledged acquires for which no release was sent
+	freed   map[string]uint64 // tokens of acknowledged releases
+	highest uint64            // highest token
+	refused int               // acquires rejected because the disk is full
 
 	acquired, released int
 	faults             []string
@@ -36,10 +35,11 @@ type ledger struct {
 
 func newLedger() *ledger { return &ledger{held: map[string]uint64{}, freed: map[string]uint64{}} }
 
-// holds is how many holds each worker keeps.
+// locksPerWorker is the number of locks that each worker keeps.
 const holds = 4
 
-// work starts workers that acquire and release until ctx ends. wait waits for them.
+// work starts workers that acquire and release locks until ctx is done. It returns a function that
+// waits for them.
 func (l *ledger) work(ctx context.Context, c *client.Client, workers int) (wait func()) {
 	var wg sync.WaitGroup
 	era := l.era
@@ -68,7 +68,7 @@ func (l *ledger) acquire(ctx context.Context, c *client.Client, era int) {
 		l.refused++
 	}
 	if err != nil || l.era != era {
-		return // without an answer it may be held or not
+		return // the outcome is unknown
 	}
 	if info.Status != sema.Acquired {
 		l.faults = append(l.faults, fmt.Sprintf("%s, which is new, was %v", name, info.Status))
@@ -78,8 +78,8 @@ func (l *ledger) acquire(ctx context.Context, c *client.Client, era int) {
 	l.acquired++
 }
 
-// oldest returns the oldest hold and removes it from held, so that the caller can release it. It returns none unless
-// there are more than enough.
+// oldest removes the oldest lock from held and returns it, so that the caller can release it. It
+// returns false unless held has more than enough locks.
 func (l *ledger) oldest(era, enough int) (name string, token uint64, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,14 +99,14 @@ func (l *ledger) release(ctx context.Context, c *client.Client, era int, name st
 	gone, err := c.ReleaseToken(ctx, name, token)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err != nil || !gone || l.era != era { // if nothing was released, an earlier try may have done it
+	if err != nil || !gone || l.era != era { // If gone is false, an earlier try may have released the lock.
 		return
 	}
 	l.freed[name] = token
 	l.released++
 }
 
-// full reports whether an acquire was refused because the disk is full, since the last call.
+// full reports whether an acquire was rejected with ErrFull since the last call.
 func (l *ledger) full() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -115,7 +115,7 @@ func (l *ledger) full() bool {
 	return n > 0
 }
 
-// releaseOne releases the oldest hold, and returns an error if that is not acknowledged.
+// releaseOne releases the oldest lock, and returns an error if the release is not acknowledged.
 func (l *ledger) releaseOne(c *client.Client) error {
 	l.mu.Lock()
 	era := l.era
@@ -142,15 +142,15 @@ func (l *ledger) acknowledged() (acquired, released int) {
 	return l.acquired, l.released
 }
 
-// powerFails is called at the moment of a power cut. Answers that come later are ignored, because the nodes may
-// forget what they say.
+// powerFails must be called at the moment of a power cut. Later responses are ignored, because the
+// writes behind them are discarded.
 func (l *ledger) powerFails() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.era++
 }
 
-// verify compares the cluster's holds with what was acknowledged, and returns the differences.
+// verify compares the cluster's locks with the ledger and returns the differences.
 func (l *ledger) verify(t testing.TB, c *client.Client) []string {
 	t.Helper()
 	ctx := testContext(t)
@@ -158,7 +158,7 @@ func (l *ledger) verify(t testing.TB, c *client.Client) []string {
 	l.next++
 	name := fmt.Sprintf("lock/%07d", l.next)
 	l.mu.Unlock()
-	fresh, err := c.Acquire(ctx, name, "verifier", time.Hour) // also waits until there is a leader
+	fresh, err := c.Acquire(ctx, name, "verifier", time.Hour) // also waits for a leader
 	if err != nil {
 		t.Fatalf("nothing can be acquired: %v", err)
 	}
@@ -183,7 +183,7 @@ func (l *ledger) verify(t testing.TB, c *client.Client) []string {
 	return faults
 }
 
-// list returns the tokens of all holds. They may be slightly out of date.
+// listTokens returns the token of every lock. The result may be slightly stale.
 func list(ctx context.Context, t testing.TB, c *client.Client) map[string]uint64 {
 	t.Helper()
 	tokens := map[string]uint64{}
@@ -202,8 +202,8 @@ func list(ctx context.Context, t testing.TB, c *client.Client) map[string]uint64
 	}
 }
 
-// currentHold returns the hold on a name. If the list does not have the expected token, it asks the leader, whose answer
-// is up to date.
+// currentLock returns the state of a lock. If the listed token is not the expected one, it makes a
+// consistent read.
 func currentHold(ctx context.Context, t testing.TB, c *client.Client, listed map[string]uint64, name string, token uint64) sema.Info {
 	t.Helper()
 	if listed[name] == token {

@@ -25,7 +25,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// prepareJoin makes the configuration of a node that will join the running cluster.
+// prepareJoin configures a node with an empty disk to join the running nodes.
 func (h *harness) prepareJoin(id string) cluster.Config {
 	h.t.Helper()
 	cfg := h.newConfig(id)
@@ -37,7 +37,7 @@ func (h *harness) prepareJoin(id string) cluster.Config {
 	return cfg
 }
 
-// voters returns the ids of the members with a vote, as the leader has them.
+// voters returns the IDs of the voters, according to the leader.
 func (h *harness) voters() (ids []string) {
 	h.t.Helper()
 	st, err := h.leader().Backend().Status(context.Background(), transport.StatusRequest{})
@@ -52,7 +52,7 @@ func (h *harness) voters() (ids []string) {
 	return ids
 }
 
-// awaitVoters waits until exactly these members have a vote.
+// awaitVoters waits until the voters are exactly ids.
 func (h *harness) awaitVoters(ids ...string) {
 	h.t.Helper()
 	testutil.Eventually(h.t, fmt.Sprintf("%v have a vote", ids), func() error {
@@ -63,11 +63,11 @@ func (h *harness) awaitVoters(ids ...string) {
 	})
 }
 
-// remove removes a member through another node, and waits until the removed node has ended.
+// remove removes a member through another node, and waits until the member shuts down.
 func (h *harness) remove(id string) {
 	h.t.Helper()
 	ctx := testContext(h.t)
-	var asked *cluster.Node // not the one that is removed
+	var asked *cluster.Node // any other node
 	for other, n := range h.nodes {
 		if other != id {
 			asked = n
@@ -81,9 +81,8 @@ func (h *harness) remove(id string) {
 	}
 }
 
-// TestMembershipChangesUnderLoad grows a cluster from one node to five, removes the first three nodes, and then all
-// but one, while clients acquire, touch and release. No hold that was acknowledged may be lost, and tokens must only
-// rise.
+// The cluster grows from one node to five and shrinks to one again while clients acquire, renew and
+// release. No acknowledged lock may be lost, and tokens must increase.
 func TestMembershipChangesUnderLoad(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -93,7 +92,7 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 			addrs[id] = h.freeAddr()
 			endpoints = append(endpoints, addrs[id])
 		}
-		c := h.connect(client.Config{Endpoints: endpoints}) // it must know a node that stays
+		c := h.connect(client.Config{Endpoints: endpoints}) // includes the node that will remain
 		load := startLoad(t, c)
 		kept := acquire(t, c, "kept", "from beginning to end", time.Hour)
 		join := func(ids ...string) {
@@ -108,11 +107,11 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 		h.awaitVoters("n1", "n2", "n3")
 		join("n4", "n5")
 		h.awaitVoters("n1", "n2", "n3", "n4", "n5")
-		h.remove("n1") // the founder, which may be the leader
+		h.remove("n1") // the initial member, which may be the leader
 		h.remove("n2")
 		h.awaitVoters("n3", "n4", "n5")
 		h.remove("n3")
-		h.remove(h.leader().ID()) // two are left, and the leader of them goes
+		h.remove(h.leader().ID()) // the leader of the last two
 		if len(h.nodes) != 1 {
 			t.Fatalf("%d nodes are left", len(h.nodes))
 		}
@@ -127,7 +126,7 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	})
 }
 
-// memberLoad runs clients that acquire, touch and release.
+// A memberLoad runs clients that acquire, renew and release.
 type memberLoad struct {
 	t      *testing.T
 	cancel context.CancelFunc
@@ -161,7 +160,7 @@ func (l *memberLoad) work(ctx context.Context, c *client.Client, name string) {
 				return fmt.Errorf("%v with token %d after %d", info.Status, info.Token, last)
 			}
 			last = info.Token
-			if _, err := c.Touch(ctx, name); err != nil { // fails if the hold was lost
+			if _, err := c.Touch(ctx, name); err != nil { // fails if the lock was lost
 				return fmt.Errorf("touch: %w", err)
 			}
 			return c.Release(ctx, name)
@@ -171,7 +170,7 @@ func (l *memberLoad) work(ctx context.Context, c *client.Client, name string) {
 			return
 		}
 		l.cycles.Add(1)
-		time.Sleep(testutil.Scale(50*time.Millisecond, 10*time.Millisecond)) // so that the nodes are not busy with the load alone
+		time.Sleep(testutil.Scale(50*time.Millisecond, 10*time.Millisecond)) // limits the test's CPU time
 		for took := int64(time.Since(began)); ; {
 			if longest := l.gap.Load(); took <= longest || l.gap.CompareAndSwap(longest, took) {
 				break
@@ -180,15 +179,15 @@ func (l *memberLoad) work(ctx context.Context, c *client.Client, name string) {
 	}
 }
 
-// stop ends the load, and is idempotent.
+// stop ends the load. It is idempotent.
 func (l *memberLoad) stop() (cycles int64, longest time.Duration) {
 	l.cancel()
 	l.wg.Wait()
 	return l.cycles.Load(), time.Duration(l.gap.Load())
 }
 
-// TestWipedDiskDoesNotVote: a founding member that comes back with an empty disk must not take part in its cluster,
-// neither as a founder nor by joining, until it was removed.
+// An initial member that returns with an empty disk must not participate, whether it bootstraps or
+// joins, until its old membership is removed.
 func TestWipedDiskDoesNotVote(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startDiskHarness(t, 3, nil)
@@ -203,7 +202,7 @@ func TestWipedDiskDoesNotVote(t *testing.T) {
 		h.wipe(wiped)
 		h.start(wiped)
 		h.awaitLog("recorded a different disk for node " + wiped)
-		// If another node stops, there is only a majority with the vote of the empty disk, which must not count.
+		// With another node down, a quorum would need the vote of the empty disk.
 		var other string
 		for id := range h.nodes {
 			if id != wiped && id != leader.ID() {
@@ -239,15 +238,15 @@ func TestWipedDiskDoesNotVote(t *testing.T) {
 		if err := localClient(t, h.leader()).RemoveNode(ctx, wiped, false); err != nil {
 			t.Fatal(err)
 		}
-		h.start(wiped) // with the directory from the attempt before
+		h.start(wiped) // reuses the directory of the rejected attempt
 		h.awaitVoters("n1", "n2", "n3")
 		h.close(wiped)
 		cfg.Join, cfg.Peers = nil, nil
 		h.cfgs[wiped] = cfg
-		h.start(wiped) // the directory says that it is a member
+		h.start(wiped) // reads its membership from the directory
 		h.awaitVoters("n1", "n2", "n3")
 		h.close(wiped)
-		cfg.Peers = founding // the operator's configuration may still have the founding list
+		cfg.Peers = founding // the operator's configuration may still list the initial members
 		h.cfgs[wiped] = cfg
 		h.start(wiped)
 		h.awaitVoters("n1", "n2", "n3")
@@ -257,7 +256,7 @@ func TestWipedDiskDoesNotVote(t *testing.T) {
 	})
 }
 
-// TestNodeMoves: a node can come back at another address, whether it is a founder or has joined.
+// Both an initial member and a member that joined can restart at a new address.
 func TestNodeMoves(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startDiskHarness(t, 3, nil)
@@ -288,8 +287,8 @@ func TestNodeMoves(t *testing.T) {
 	})
 }
 
-// A node that listens at another address than the founding list has, without raft-advertise, logs a warning: the
-// others cannot reach it.
+// Without RaftAdvertise, other nodes cannot reach a node whose listen address differs from its address
+// in Peers.
 func TestUnannouncedAddressIsLogged(t *testing.T) {
 	t.Parallel()
 	h := newRealHarness(t, 1, nil)
@@ -307,7 +306,6 @@ func TestUnannouncedAddressIsLogged(t *testing.T) {
 	}
 }
 
-// TestMembershipIsRefused tries changes of the membership that must be refused.
 func TestMembershipIsRefused(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -342,7 +340,7 @@ func TestMembershipIsRefused(t *testing.T) {
 		}
 		h.awaitVoters("n1", "n2", "n3")
 
-		// When one of three nodes has stopped, the other follower is needed for a majority, and cannot be removed.
+		// With one of three nodes down, removing the other follower would lose the quorum.
 		var gone, other string
 		for id := range h.nodes {
 			switch {
@@ -357,13 +355,12 @@ func TestMembershipIsRefused(t *testing.T) {
 		if err := localClient(t, h.leader()).RemoveNode(ctx, other, false); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "--force") {
 			t.Errorf("removing the one that is needed: %v", err)
 		}
-		if err := localClient(t, h.leader()).RemoveNode(ctx, gone, false); err != nil { // the node that does not run can be removed
+		if err := localClient(t, h.leader()).RemoveNode(ctx, gone, false); err != nil { // The stopped node can be removed.
 			t.Error(err)
 		}
 	})
 }
 
-// TestLeadershipIsTransferred: any node can be asked to make a certain member the leader.
 func TestLeadershipIsTransferred(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -379,7 +376,7 @@ func TestLeadershipIsTransferred(t *testing.T) {
 			}
 			return leader
 		}
-		for range 2 { // the second time it is the leader already
+		for range 2 { // the second transfer targets the current leader
 			if leader := transfer(to); leader != to {
 				t.Fatalf("%q leads, want %q", leader, to)
 			}
@@ -391,7 +388,7 @@ func TestLeadershipIsTransferred(t *testing.T) {
 	})
 }
 
-// TestJoiningNeedsAnAddress: a node cannot join if it does not know at which address others reach it.
+// A joining node needs an address to advertise, and must not also be the only initial member.
 func TestJoiningNeedsAnAddress(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
@@ -407,7 +404,7 @@ func TestJoiningNeedsAnAddress(t *testing.T) {
 	}
 }
 
-// TestJoiningNobody: if no member answers, Open returns when its context ends, and has not claimed the directory.
+// If no member responds, Open returns when its context is done and leaves the directory unclaimed.
 func TestJoiningNobody(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := newDiskHarness(t, 1, nil)
@@ -424,8 +421,9 @@ func TestJoiningNobody(t *testing.T) {
 	})
 }
 
-// TestSoleFounderLosesItsDisk: a founder that has lost its disk founds a new cluster, because it knows no other node
-// that could stop it. It must end as soon as a member of the old cluster connects to it.
+// A node that bootstrapped alone and loses its disk bootstraps a second cluster, because its
+// configuration names no other node. It must shut down as soon as a member of the original cluster
+// contacts it.
 func TestSoleFounderLosesItsDisk(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -451,7 +449,7 @@ func TestSoleFounderLosesItsDisk(t *testing.T) {
 		if err != nil || after.ClusterID != before.ClusterID {
 			t.Errorf("the cluster is %q, %v, and was %q", after.ClusterID, err, before.ClusterID)
 		}
-		for id, n := range h.nodes { // neither has joined the new cluster of n1
+		for id, n := range h.nodes { // neither has joined n1's new cluster
 			if info, err := localClient(t, n).Get(context.Background(), "money"); err != nil || info.Token != money.Token || info.Owner != "alice" {
 				t.Errorf("%s has %+v, %v", id, info, err)
 			}
@@ -459,8 +457,7 @@ func TestSoleFounderLosesItsDisk(t *testing.T) {
 	})
 }
 
-// TestNamedClusterIsJoinedWithoutItsName: a node need not be given the cluster's name to join. It learns the name and
-// stores it.
+// A node that joins without a cluster name adopts and stores the cluster's.
 func TestNamedClusterIsJoinedWithoutItsName(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startDiskHarness(t, 1, func(c *cluster.Config) { c.ClusterName = "prod" })
@@ -468,7 +465,7 @@ func TestNamedClusterIsJoinedWithoutItsName(t *testing.T) {
 		h.start("n2")
 		h.awaitVoters("n1", "n2")
 		h.close("n2")
-		h.start("n2") // with the same configuration, which still lacks the name
+		h.start("n2") // still without a configured name
 		h.awaitVoters("n1", "n2")
 		h.close("n2")
 		cfg := h.cfgs["n2"]
@@ -480,7 +477,6 @@ func TestNamedClusterIsJoinedWithoutItsName(t *testing.T) {
 	})
 }
 
-// TestNodesJoinAtTheRaftPort: the port for clients refuses requests to join.
 func TestNodesJoinAtTheRaftPort(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
@@ -492,7 +488,7 @@ func TestNodesJoinAtTheRaftPort(t *testing.T) {
 	})
 }
 
-// TestRemovedDiskDoesNotMove: the request with which a member announces a new address adds no new member.
+// A request to change a member's address must not add a member.
 func TestRemovedDiskDoesNotMove(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -506,9 +502,8 @@ func TestRemovedDiskDoesNotMove(t *testing.T) {
 	})
 }
 
-// TestRepeatedRemovalSparesNewMember: a node was removed, and has joined again with a new disk. If the first removal
-// is delivered once more, it must not remove the new member. But a request without the name of the member removes
-// whichever there is.
+// A node is removed and rejoins with a new disk. A late duplicate of the removal must not remove the
+// new member. A request that does not name the incarnation removes the current one.
 func TestRepeatedRemovalSparesNewMember(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -545,7 +540,7 @@ func TestRepeatedRemovalSparesNewMember(t *testing.T) {
 			t.Errorf("it is %q, error %v, and was %q", now, err, name)
 		}
 		h.awaitVoters("n1", "n2", "n3")
-		if err := leads().Remove(ctx, transport.RemoveRequest{ID: "n1"}); err != nil { // as clients of older versions ask
+		if err := leads().Remove(ctx, transport.RemoveRequest{ID: "n1"}); err != nil { // the request of an older client
 			t.Fatal(err)
 		}
 		h.awaitVoters("n2", "n3")
@@ -553,8 +548,8 @@ func TestRepeatedRemovalSparesNewMember(t *testing.T) {
 	})
 }
 
-// TestRemovedMemberIsLeftAlone: a member is removed while it is away. Soon the leader no longer connects to its
-// address, where another node may be by then.
+// After a stopped member is removed, the leader must stop dialing its address, which another node may
+// reuse.
 func TestRemovedMemberIsLeftAlone(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -566,7 +561,7 @@ func TestRemovedMemberIsLeftAlone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var attempts, latest atomic.Int64 // to connect, and when the latest one came
+		var attempts, latest atomic.Int64 // number of connections, and the time of the latest
 		var accepting sync.WaitGroup
 		accepting.Go(func() {
 			for {
@@ -590,13 +585,13 @@ func TestRemovedMemberIsLeftAlone(t *testing.T) {
 		})
 
 		ctx := testContext(t)
-		if _, err := localClient(t, leader).Status(ctx); err != nil { // asks all members
+		if _, err := localClient(t, leader).Status(ctx); err != nil { // contacts all members
 			t.Fatal(err)
 		}
 		if err := localClient(t, leader).RemoveNode(ctx, away.ID(), false); err != nil {
 			t.Fatal(err)
 		}
-		const heartbeats = 4 * cluster.ElectionTimeout // several would have come
+		const heartbeats = 4 * cluster.ElectionTimeout // several heartbeat intervals
 		testutil.Eventually(t, "nobody connects", func() error {
 			if quiet := quietFor(); quiet < heartbeats {
 				return fmt.Errorf("somebody did %v ago", quiet)

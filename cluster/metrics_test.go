@@ -24,7 +24,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// metricsHarness is a harness in which each node has a registry of metrics.
+// A metricsHarness is a harness with a metrics registry for each node.
 type metricsHarness struct {
 	*harness
 	registries map[string]*prometheus.Registry
@@ -48,7 +48,7 @@ func (s metricsHarness) register(cfg *cluster.Config) {
 	cfg.Metrics = s.registries[cfg.ID]
 }
 
-// families returns the metrics that a node exports, by name.
+// families returns a node's metrics by name.
 func (s metricsHarness) families(id string) map[string]*dto.MetricFamily {
 	s.t.Helper()
 	gathered, err := s.registries[id].Gather()
@@ -62,8 +62,8 @@ func (s metricsHarness) families(id string) map[string]*dto.MetricFamily {
 	return all
 }
 
-// sum returns the sum of a metric over all nodes, for the given labels ("name=value"). Of a histogram it counts the
-// values.
+// sum adds up the series of a metric that have the given labels ("name=value") on all nodes. For a
+// histogram, it adds the sample counts.
 func (s metricsHarness) sum(name string, labels ...string) (sum float64) {
 	s.t.Helper()
 	for id := range s.nodes {
@@ -84,7 +84,7 @@ func (s metricsHarness) sum(name string, labels ...string) (sum float64) {
 	return sum
 }
 
-// cycle acquires and releases that many names, at the same time.
+// cycle concurrently acquires and releases the given number of locks.
 func cycle(t *testing.T, c *client.Client, prefix string, names int) {
 	t.Helper()
 	ctx := testContext(t)
@@ -103,7 +103,7 @@ func cycle(t *testing.T, c *client.Client, prefix string, names int) {
 	wg.Wait()
 }
 
-// wantSum checks the sum of a metric.
+// wantSum checks the result of sum.
 func (s metricsHarness) wantSum(want float64, name string, labels ...string) {
 	s.t.Helper()
 	if got := s.sum(name, labels...); got != want {
@@ -111,8 +111,8 @@ func (s metricsHarness) wantSum(want float64, name string, labels ...string) {
 	}
 }
 
-// When a client has its answers, the nodes have counted exactly its calls: those in a stream, those that were made
-// one by one, and those from within the process.
+// By the time a client has its responses, the nodes have counted exactly its calls, whether they were
+// streamed, unary or in-process.
 func TestMetricsCountWhatClientsDo(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -150,8 +150,8 @@ func TestMetricsCountWhatClientsDo(t *testing.T) {
 	})
 }
 
-// A wait in line that ends because of its own deadline is not counted as an error, whether the client or the node
-// notices it first.
+// A wait that reaches its own deadline counts as DEADLINE_EXCEEDED and not as a failure, whether the
+// client or the node notices first.
 func TestMetricsOfWaitsInVain(t *testing.T) {
 	t.Parallel()
 	for name, unary := range map[string]bool{"exchange": false, "unary": true} {
@@ -178,7 +178,6 @@ func TestMetricsOfWaitsInVain(t *testing.T) {
 	}
 }
 
-// The embedding program can set the version that is exported.
 func TestMetricsTellTheVersion(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, func(cfg *cluster.Config) { cfg.Version = "v1.2.3" })
@@ -186,7 +185,7 @@ func TestMetricsTellTheVersion(t *testing.T) {
 	})
 }
 
-// A grant is counted once, even if its answer was lost and is sent again.
+// A grant is counted once, even if the client retries because the response was lost.
 func TestMetricsCountAGrantOnce(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, nil)
@@ -203,7 +202,7 @@ func TestMetricsCountAGrantOnce(t *testing.T) {
 	})
 }
 
-// adjustableClock is a machine's clock whose wall clock the test can change.
+// An adjustableClock has a wall clock that the test can set.
 type adjustableClock struct {
 	host.Clock
 	ahead *atomic.Int64
@@ -211,7 +210,6 @@ type adjustableClock struct {
 
 func (c adjustableClock) Wall() time.Time { return c.Clock.Wall().Add(time.Duration(c.ahead.Load())) }
 
-// The metric for the lag of cluster time shows if the wall clock is set, forward or back.
 func TestMetricsSeeTheWallClockSet(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var ahead atomic.Int64
@@ -225,14 +223,13 @@ func TestMetricsSeeTheWallClockSet(t *testing.T) {
 	})
 }
 
-// unwritable is a disk on which no snapshot can be created.
+// unwritable is a disk that fails to create snapshots.
 type unwritable struct{ host.Disk }
 
 func (unwritable) Create(raft.SnapshotVersion, uint64, uint64, raft.Configuration, uint64, raft.Transport) (raft.SnapshotSink, error) {
 	return nil, fs.ErrPermission
 }
 
-// A snapshot that cannot be created counts as failed.
 func TestMetricsOfSnapshotsThatCannotBegin(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, func(cfg *cluster.Config) {
@@ -248,7 +245,6 @@ func TestMetricsOfSnapshotsThatCannotBegin(t *testing.T) {
 	})
 }
 
-// The metrics distinguish the ways in which a hold can end.
 func TestMetricsTellHowHoldsEnd(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -300,7 +296,6 @@ func TestMetricsTellHowHoldsEnd(t *testing.T) {
 	})
 }
 
-// Metrics that only the leader knows are exported by no other node, also after the leader has changed.
 func TestMetricsOfTheLeader(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -342,14 +337,13 @@ func TestMetricsOfTheLeader(t *testing.T) {
 	})
 }
 
-// Snapshots that are taken or restored are counted and logged.
 func TestMetricsOfSnapshots(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, func(cfg *cluster.Config) {
 			cfg.SnapshotInterval, cfg.SnapshotThreshold = 10*time.Millisecond, 16
 		})
 		c := s.connect(client.Config{Unary: true})
-		for i := range 40 { // each is an entry
+		for i := range 40 { // one entry each
 			acquire(t, c, fmt.Sprint("a", i), "owner", time.Minute)
 		}
 		testutil.Eventually(t, "a snapshot is taken", func() error {
@@ -366,8 +360,8 @@ func TestMetricsOfSnapshots(t *testing.T) {
 	})
 }
 
-// Several nodes in one process need a registry each, or a label. Without that, the second node does not start, and
-// its error says what to do.
+// Nodes in one process need separate registries or a distinguishing label. Otherwise the second node
+// fails to open, with an error that names the fix.
 func TestMetricsOfSeveralNodes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()

@@ -16,8 +16,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Two of three nodes have lost their disks. A backup of the third one's directory has everything that was
-// acknowledged, and a new cluster can be made from it. The directory is not changed.
+// After two of three disks are lost, a backup of the remaining directory contains every acknowledged
+// lock and can be restored to a new cluster. Taking it does not modify the directory.
 func TestSaveDirectory(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
@@ -89,7 +89,7 @@ func TestSaveDirectory(t *testing.T) {
 	}
 }
 
-// listing returns the names, sizes and times of all files in a directory.
+// listFilesWithTimes returns the paths, sizes and modification times of all files under dir.
 func listing(t testing.TB, dir string) string {
 	t.Helper()
 	var all strings.Builder

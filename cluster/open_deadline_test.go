@@ -12,7 +12,6 @@ import (
 	"github.com/semanode/sema/internal/host"
 )
 
-// If the disk hangs while a node is opened, Open still returns when its context ends.
 func TestOpenOnADiskThatDoesNotAnswer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -20,7 +19,7 @@ func TestOpenOnADiskThatDoesNotAnswer(t *testing.T) {
 		defer close(answer)
 		stop := errors.New("told to stop")
 		ctx, cancel := context.WithCancelCause(context.Background())
-		time.AfterFunc(time.Hour, func() { cancel(stop) }) // virtual
+		time.AfterFunc(time.Hour, func() { cancel(stop) })
 		began := time.Now()
 		_, err := cluster.Open(ctx, cluster.Config{ID: "n1", RaftAddr: "127.0.0.1:0", Peers: []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:1"}},
 			Host: host.Host{OpenDisk: func() (host.Disk, error) { <-answer; return nil, errors.New("too late") }}})

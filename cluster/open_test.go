@@ -66,7 +66,7 @@ func TestOpenRefuses(t *testing.T) {
 				t.Fatal("opened")
 			}
 			if !strings.Contains(err.Error(), c.want) || errors.Is(err, sema.ErrInvalid) != c.invalid ||
-				!c.invalid && strings.Contains(err.Error(), "\n") { // only errors in the configuration may have several lines, one for each
+				!c.invalid && strings.Contains(err.Error(), "\n") { // Only configuration errors may have several lines.
 				t.Fatalf("error %q, want one with %q, invalid: %t", err, c.want, c.invalid)
 			}
 		})

@@ -15,7 +15,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// The identities of startWithTwoIdentities. Both may read and acquire the same names, and nothing else.
+// Tokens of the identities that startWithTwoIdentities defines. Both may read and acquire the same
+// names.
 var victim, thief = access.NewToken(), access.NewToken()
 
 func startWithTwoIdentities(t *testing.T, nodes int) *harness {
@@ -30,8 +31,8 @@ rules:
 	return startHarness(t, nodes, func(c *cluster.Config) { c.AccessFile = file })
 }
 
-// TestNobodyEndsWhatOthersHold: a client that may read a name learns the token of its holder. With that it must not
-// be able to release or touch the hold, whichever node it asks and in whichever way. The owner can.
+// A client with read permission can see the holder's token. That must not let it renew or release the
+// lock, through any node or protocol.
 func TestNobodyEndsWhatOthersHold(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -69,11 +70,11 @@ func TestNobodyEndsWhatOthersHold(t *testing.T) {
 	})
 }
 
-// accountOf returns an account without limits.
+// accountOf returns an account without quotas.
 func accountOf(identity string) *transport.Account { return &transport.Account{Identity: identity} }
 
-// TestOwnHoldsOnly tries each form of touch and release with the account of another identity, with that of the owner,
-// and without an account.
+// Each form of renewal and release is tried as another identity, as the holder, and without an
+// identity.
 func TestOwnHoldsOnly(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startWithTwoIdentities(t, 1)
@@ -104,8 +105,8 @@ func TestOwnHoldsOnly(t *testing.T) {
 			}{
 				{accountOf("victim"), accountOf("thief"), sema.ErrNotHeld},
 				{accountOf("victim"), accountOf("victim"), nil},
-				{accountOf("victim"), nil, nil}, // the program that embeds the node
-				{nil, accountOf("thief"), nil},  // acquired without an account, so it belongs to nobody
+				{accountOf("victim"), nil, nil}, // the embedding program
+				{nil, accountOf("thief"), nil},  // a lock acquired without an identity is unprotected
 			} {
 				attempt.Seq++
 				attempt.LowestOpen = attempt.Seq
@@ -126,7 +127,7 @@ func TestOwnHoldsOnly(t *testing.T) {
 	})
 }
 
-// TestOwnTicketsOnly: a client that knows another's attempt cannot end its wait in line.
+// Knowing a waiter's attempt does not let another identity remove it from the queue.
 func TestOwnTicketsOnly(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startWithTwoIdentities(t, 1)
@@ -152,8 +153,8 @@ func TestOwnTicketsOnly(t *testing.T) {
 	})
 }
 
-// TestGuessedToken: tokens are predictable. Even so, a client cannot release a hold of another by naming its token
-// before it is granted, not even in the same entry.
+// Tokens are predictable. Another identity must not be able to release a lock by sending its token in
+// advance, even in the entry that grants it.
 func TestGuessedToken(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startWithTwoIdentities(t, 1)
@@ -185,8 +186,8 @@ func TestGuessedToken(t *testing.T) {
 	})
 }
 
-// TestUpgradingLeavesHoldsOpen: if a hold was acquired while a member did not know accounts yet, it belongs to no
-// account. So everybody who may acquire its name may also touch and release it.
+// A lock that was acquired before all members supported accounts belongs to no identity. Any client
+// that may acquire its name may also renew and release it.
 func TestUpgradingLeavesHoldsOpen(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, func(c *cluster.Config) { c.Host.Level = fsm.LevelAccounts - 1 })

@@ -22,11 +22,9 @@ import (
 
 var cuts = flag.Int("cuts", 3, "how often the power of each cluster is cut")
 
-// TestPowerCuts cuts the power of all nodes at once, at random moments under load, and starts them again with what is
-// on their disks, several times in a row. Nothing that was acknowledged may be lost, and tokens must only rise. With
-// one node, there is no other that could have what its disk has lost. With three, a majority could lose it.
-//
-// -cuts 200 takes a while.
+// All nodes lose power at once, at random moments under load, and restart from what reached their
+// disks. No acknowledged write may be lost, and tokens must increase. A single node has no replica that
+// could hide a loss; with three, a majority could lose the same write.
 func TestPowerCuts(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -49,8 +47,8 @@ func TestPowerCuts(t *testing.T) {
 	}
 }
 
-// powerCutCluster is a cluster whose power can be cut. Each node is a process, and has its files on a simulated disk
-// of its own.
+// A powerCutCluster runs each node in a child process, on its own block device that can lose unflushed
+// writes.
 type powerCutCluster struct {
 	*harness
 	ledger    *ledger
@@ -64,7 +62,7 @@ type powerCutCluster struct {
 	cuts, pending, lost int
 }
 
-const diskSize = 96 << 20 // large, because bbolt doubles its file when that is full
+const diskSize = 96 << 20 // large, because bbolt grows its file by doubling
 
 func newPowerCutCluster(t *testing.T, nodes int, store cluster.LogStore) *powerCutCluster {
 	t.Helper()
@@ -115,7 +113,7 @@ func (c *powerCutCluster) tryPowerOn() error {
 		if err := disk.Mount(c.mounts[id], options); err != nil {
 			return err
 		}
-		c.processes[id] = nil // not running yet, but its disk is mounted
+		c.processes[id] = nil // marks the disk as mounted
 		process, err := c.tryStartProcess(id)
 		if err != nil {
 			return err
@@ -128,7 +126,7 @@ func (c *powerCutCluster) tryPowerOn() error {
 	return err
 }
 
-// powerOff kills the nodes and unmounts the disks, as far as they run and are mounted.
+// powerOff kills the running nodes and unmounts the mounted disks.
 func (c *powerCutCluster) powerOff() {
 	if c.client != nil {
 		c.client.Close()
@@ -145,7 +143,7 @@ func (c *powerCutCluster) powerOff() {
 	}
 }
 
-// startLoad starts workers, and returns at a random moment, when the power is to be cut.
+// startLoad starts the workers and returns at a random moment, at which the caller cuts the power.
 func (c *powerCutCluster) startLoad() {
 	ctx, cancel := context.WithCancel(context.Background())
 	wait := c.ledger.work(ctx, c.client, 16)
@@ -153,7 +151,7 @@ func (c *powerCutCluster) startLoad() {
 		cancel()
 		wait()
 	}
-	if c.cuts == 0 { // on a busy machine, the random moment could come too early
+	if c.cuts == 0 { // On a busy machine, the random moment could come before any request completes.
 		testutil.Eventually(c.t, "holds are acquired and released", func() error {
 			if acquired, released := c.ledger.acknowledged(); acquired == 0 || released == 0 {
 				return fmt.Errorf("%d are acquired, and %d released", acquired, released)
@@ -165,7 +163,7 @@ func (c *powerCutCluster) startLoad() {
 	if c.r.IntN(4) == 0 {
 		return
 	}
-	for soon := time.Now().Add(50 * time.Millisecond); time.Now().Before(soon); { // mostly at a moment when a disk has data that is not flushed yet
+	for soon := time.Now().Add(50 * time.Millisecond); time.Now().Before(soon); { // Usually wait until a disk has unflushed data.
 		for _, disk := range c.disks {
 			if disk.Pending() > 0 {
 				return
@@ -174,8 +172,7 @@ func (c *powerCutCluster) startLoad() {
 	}
 }
 
-// cutPower cuts the power of all nodes. The disks are left with what they have at this moment, and that must include
-// everything that was acknowledged before.
+// cutPower cuts the power of all nodes. Each disk keeps its flushed data and a random part of the rest.
 func (c *powerCutCluster) cutPower() {
 	c.t.Helper()
 	ids := slices.Sorted(maps.Keys(c.disks))
@@ -194,7 +191,7 @@ func (c *powerCutCluster) cutPower() {
 	}
 }
 
-// verify checks that the cluster still has everything that it has acknowledged.
+// verify checks that the cluster has everything that it acknowledged.
 func (c *powerCutCluster) verify(t testing.TB) {
 	t.Helper()
 	for _, fault := range c.ledger.verify(t, c.client) {

@@ -18,18 +18,17 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// recorded is a data directory with a snapshot and entries after it, as this version writes it. Later versions must
-// be able to open it. So they keep this file, and add one of their own if the format changes. -update writes the file
-// again, which is only right before its version was released.
+// recorded is a data directory with a snapshot followed by log entries. Later versions must be able to
+// open it, so keep this file and add another if the format changes. Rewrite it with -update only if its
+// format has not been released.
 const recorded = "testdata/data-level2.tar.gz"
 
-// recordedConfig returns the configuration of the node whose directory was recorded.
+// recordedConfig returns the configuration of the recorded node.
 func recordedConfig(dir string) cluster.Config {
 	return cluster.Config{ID: "n1", DataDir: dir, RaftAddr: "127.0.0.1:0", Peers: []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:7373"}},
 		ElectionTimeout: 50 * time.Millisecond, LogSegmentSize: 64 << 10, SnapshotThreshold: 5, SnapshotInterval: 20 * time.Millisecond, TrailingLogs: 2}
 }
 
-// TestRecordedDirectory starts a node with the recorded directory.
 func TestRecordedDirectory(t *testing.T) {
 	testutil.Slow(t)
 	if *update {
@@ -68,7 +67,7 @@ func TestRecordedDirectory(t *testing.T) {
 	}
 }
 
-// record writes the recorded directory.
+// record rewrites the recorded directory.
 func record(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()

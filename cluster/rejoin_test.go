@@ -13,8 +13,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// uniform gives all nodes the same founding members and the same addresses to join, as pods of one StatefulSet have
-// them. later are the ids of nodes that are no founding members, and are not started.
+// newUniformHarness gives all nodes the same Peers and Join, like the pods of a StatefulSet. The
+// initial members are n1 to n3, and later lists the nodes that join. No node is started.
 func uniform(t *testing.T, later ...string) *harness {
 	t.Helper()
 	h := newDiskHarness(t, 3, nil)
@@ -38,8 +38,8 @@ func (h *harness) loseDisk(id string) {
 	h.wipe(id)
 }
 
-// startUniform starts nodes at the same time, because each may wait for the others, and starts those again that end, as
-// a service manager does. It returns when all have gone on until ready returns nil.
+// startUniform starts nodes concurrently, because they may wait for each other. Like a service manager,
+// it restarts those that exit, until ready returns nil.
 func (h *harness) startUniform(ready func() error, ids ...string) {
 	h.t.Helper()
 	type opened struct {
@@ -93,8 +93,8 @@ func (h *harness) hasLeader() error {
 	return nil
 }
 
-// TestAllNodesHaveTheSameSettings: with both Peers and Join, founding members found, others join, and a founding member
-// that has lost its disk joins again after its removal. Nobody changes or restarts anything for that.
+// With both Peers and Join set, initial members bootstrap and other nodes join. An initial member that
+// lost its disk rejoins after its removal, without a restart or a configuration change.
 func TestAllNodesHaveTheSameSettings(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := uniform(t, "n4")
@@ -102,7 +102,7 @@ func TestAllNodesHaveTheSameSettings(t *testing.T) {
 		h.awaitVoters("n1", "n2", "n3", "n4")
 		held := acquire(t, h.leader(), "kept", "me", time.Hour)
 
-		for range 2 { // the second time it is a member that has joined
+		for range 2 { // in the second round, n1 is a member that joined
 			h.loseDisk("n1")
 			h.start("n1")
 			h.awaitLog("node n1 is already a member with a different disk; if that disk is lost, remove the node first: semanode remove n1")
@@ -112,14 +112,14 @@ func TestAllNodesHaveTheSameSettings(t *testing.T) {
 			}
 			h.awaitVoters("n1", "n2", "n3", "n4")
 			h.close("n1")
-			h.start("n1") // as the member that it is now
+			h.start("n1") // with its new membership
 			h.awaitVoters("n1", "n2", "n3", "n4")
 		}
 		if info, err := h.leader().Get(t.Context(), "kept"); err != nil || info.Token != held.Token {
 			t.Errorf("the hold is %+v, %v", info, err)
 		}
 		h.remove("n4")
-		node := h.start("n4") // a member that was removed does not come back by itself
+		node := h.start("n4") // a removed member does not rejoin by itself
 		<-node.Done()
 		if err := node.Err(); !errors.Is(err, cluster.ErrRemoved) {
 			t.Errorf("it ended because of %v", err)
@@ -128,8 +128,8 @@ func TestAllNodesHaveTheSameSettings(t *testing.T) {
 	})
 }
 
-// TestDiskIsLostWhileOthersAreDown: nobody can tell the node that the cluster exists, so it starts as a founding member.
-// It must not vote as that, and joins when the others are back.
+// With the other nodes down, a node that lost its disk cannot detect the existing cluster and starts to
+// bootstrap. It must not vote, and must join once the others return.
 func TestDiskIsLostWhileOthersAreDown(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := uniform(t, "n4")
@@ -140,7 +140,7 @@ func TestDiskIsLostWhileOthersAreDown(t *testing.T) {
 		h.kill("n3")
 		lost := h.start("n1")
 		h.start("n2")
-		// n2 and the empty disk would be a majority.
+		// n2 and the empty disk would form a quorum.
 		<-lost.Done()
 		if err := lost.Err(); err == nil || !strings.Contains(err.Error(), "restart the node to join") {
 			t.Fatalf("it ended because of %v", err)
@@ -162,8 +162,8 @@ func TestDiskIsLostWhileOthersAreDown(t *testing.T) {
 	})
 }
 
-// TestAllFoundersLoseTheirDisks: they could found a second cluster, in which everything is free that others still hold.
-// The members that came later keep them from that.
+// If all initial members lose their disks, they could bootstrap a second cluster and grant locks that
+// are still held. The members that joined later prevent that.
 func TestAllFoundersLoseTheirDisks(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := uniform(t, "n4", "n5")
@@ -188,7 +188,6 @@ func TestAllFoundersLoseTheirDisks(t *testing.T) {
 	})
 }
 
-// TestPeersOfAnotherCluster: a node whose founding members are others than those of the cluster does not join it.
 func TestPeersOfAnotherCluster(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := uniform(t, "n4")

@@ -14,13 +14,12 @@ import (
 	"github.com/semanode/sema/cluster"
 )
 
-// hookedReader calls beforeFirstRead once, when the restore begins to read the backup.
+// A hookedReader calls beforeFirstRead once, when the restore starts to read the backup.
 type hookedReader struct {
 	io.Reader
 	beforeFirstRead func()
 }
 
-// Read implements [io.Reader].
 func (m *hookedReader) Read(p []byte) (int, error) {
 	if hook := m.beforeFirstRead; hook != nil {
 		m.beforeFirstRead = nil
@@ -42,7 +41,7 @@ func fileNames(t testing.TB, dir string) (all []string) {
 	return all
 }
 
-// backupOfOne returns a backup of a single node, and the configurations for restoring and for starting it.
+// singleNodeBackup returns a backup of a single node, with configurations to start and to restore it.
 func backupOfOne(t *testing.T) (file []byte, cfg cluster.Config, rc cluster.RestoreConfig) {
 	t.Helper()
 	h := startRealHarness(t, 1, nil)
@@ -54,8 +53,8 @@ func backupOfOne(t *testing.T) (file []byte, cfg cluster.Config, rc cluster.Rest
 	return file, cfg, cluster.RestoreConfig{ID: "n1", DataDir: cfg.DataDir, Peers: cfg.Peers}
 }
 
-// While a backup is being restored into a directory, no other restore and no node can begin there, because each would
-// remove the other's files.
+// A restore locks its directory against nodes and other restores, which would remove each other's
+// files.
 func TestRestoreExcludesOthers(t *testing.T) {
 	t.Parallel()
 	file, cfg, rc := backupOfOne(t)
@@ -79,7 +78,7 @@ func TestRestoreExcludesOthers(t *testing.T) {
 	checkOpens(t, cfg, "job")
 }
 
-// checkOpens starts the node, and checks that the name is held.
+// checkOpens opens the node and checks that the lock is held.
 func checkOpens(t *testing.T, cfg cluster.Config, name string) {
 	t.Helper()
 	n, err := cluster.Open(t.Context(), cfg)
@@ -95,7 +94,6 @@ func checkOpens(t *testing.T, cfg cluster.Config, name string) {
 	}
 }
 
-// A restore that fails removes the files that it has made, but none that somebody else has put there in the meantime.
 func TestFailedRestoreRemovesOnlyItsFiles(t *testing.T) {
 	t.Parallel()
 	file, cfg, rc := backupOfOne(t)
@@ -122,8 +120,8 @@ func TestFailedRestoreRemovesOnlyItsFiles(t *testing.T) {
 	}
 }
 
-// Restored files, and those that the node writes later, can only be read by their owner, even if the directory was
-// readable for all before.
+// Only the owner can read restored files and those that the node writes later, even if the directory
+// was world-readable.
 func TestDataIsReadableByOwnerOnly(t *testing.T) {
 	t.Parallel()
 	file, cfg, rc := backupOfOne(t)
@@ -142,7 +140,7 @@ func TestDataIsReadableByOwnerOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	closed("restored")
-	for _, path := range []string{cfg.DataDir, filepath.Join(cfg.DataDir, "snapshots")} { // as older versions have left them
+	for _, path := range []string{cfg.DataDir, filepath.Join(cfg.DataDir, "snapshots")} { // as older versions left them
 		if err := os.Chmod(path, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -151,8 +149,8 @@ func TestDataIsReadableByOwnerOnly(t *testing.T) {
 	closed("started")
 }
 
-// A node has claimed a directory without using it, and a restore has begun there. This must not be mistaken for a
-// restore that was nearly complete.
+// A restore began in a directory that a node had claimed but not used. That must not be mistaken for a
+// nearly complete restore.
 func TestClaimedDirectoryWithRestoreMark(t *testing.T) {
 	t.Parallel()
 	_, cfg, _ := backupOfOne(t)

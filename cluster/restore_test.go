@@ -25,7 +25,7 @@ import (
 // check a segment of the default size.
 const cheapStore = cluster.BoltDB
 
-// restoreAll restores a backup to a new cluster with as many nodes, at new addresses.
+// restoreAll restores a backup to a new cluster of the same size, without starting it.
 func (h *harness) restoreAll(file []byte, tune func(*cluster.RestoreConfig)) (*harness, cluster.Restored) {
 	h.t.Helper()
 	fresh := newDiskHarness(h.t, len(h.cfgs), nil)
@@ -47,8 +47,8 @@ func (h *harness) restoreAll(file []byte, tune func(*cluster.RestoreConfig)) (*h
 	return fresh, restored
 }
 
-// A restored cluster has the holds of the backup, and each has as much time left as it had. New tokens are higher
-// than all that the old cluster has granted. The cluster can be restarted, and works with either log store.
+// A restored cluster has the backup's locks with their remaining TTLs, and issues higher tokens than
+// the old cluster ever did. It can be restarted, with either log store.
 func TestRestore(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -103,8 +103,8 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-// A restore can leave out the holds on some names, and the lines for them. All nodes get exactly the same state,
-// whatever the order in which the prefixes are given.
+// A restore can drop the locks and queues under some prefixes. All nodes get identical state,
+// regardless of the order of the prefixes.
 func TestRestoreWithoutPrefixes(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -119,7 +119,7 @@ func TestRestoreWithoutPrefixes(t *testing.T) {
 		for _, name := range []string{"jobs/1", "job"} {
 			queued := make(chan struct{})
 			waiters.Go(func() {
-				_, _ = c.AcquireWait(waits, name, "bob", time.Hour, func(sema.Place) { close(queued) }) // waits in line while the backup is taken
+				_, _ = c.AcquireWait(waits, name, "bob", time.Hour, func(sema.Place) { close(queued) }) // queued during the backup
 			})
 			<-queued
 		}
@@ -164,7 +164,7 @@ func TestRestoreWithoutPrefixes(t *testing.T) {
 	})
 }
 
-// restart stops all nodes and starts them again.
+// restart closes all nodes and starts them again.
 func (h *harness) restart() {
 	h.t.Helper()
 	h.closeAll()
@@ -173,8 +173,8 @@ func (h *harness) restart() {
 	}
 }
 
-// A restored cluster never accepts nodes of the old cluster, even if they have the same addresses. The same is true
-// of two clusters that were restored from one backup with different options.
+// A restored cluster rejects nodes of the old cluster, even at the same addresses. Restores of one
+// backup with different options also produce different clusters.
 func TestRestoredIsAnotherCluster(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startDiskHarness(t, 3, nil)
@@ -201,7 +201,7 @@ func TestRestoredIsAnotherCluster(t *testing.T) {
 			}
 			ids[r.Founding.ClusterID] = name
 		}
-		// All three nodes are restored. Then n1 is started again with its old disk.
+		// Restore all three nodes, then restart n1 with its old disk.
 		h.closeAll()
 		old, peers := h.cfgs["n1"], h.cfgs["n2"].Peers
 		for _, id := range []string{"n1", "n2", "n3"} {
@@ -213,7 +213,7 @@ func TestRestoredIsAnotherCluster(t *testing.T) {
 			h.cfgs[id] = cfg
 			h.start(id)
 		}
-		h.leader() // by now the restored cluster is founded
+		h.leader() // the restored cluster has bootstrapped
 		h.close("n1")
 		leader := h.leader()
 		h.cfgs["n1"] = old
@@ -226,8 +226,8 @@ func TestRestoredIsAnotherCluster(t *testing.T) {
 	})
 }
 
-// A node of the old cluster comes back, for which n1 is still a member. The restored n1 must not end because of that,
-// even if it is alone in its new cluster, and must tell the old node nothing.
+// A node of the old cluster returns and contacts n1. The restored n1 must not shut down, even if it is
+// the only member of its cluster, and must not replicate to the old node.
 func TestOldNodeComesBack(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startDiskHarness(t, 3, nil)
@@ -244,7 +244,7 @@ func TestOldNodeComesBack(t *testing.T) {
 		if err := restored.WaitLeader(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		h.start("n2") // with its old disk, according to which n1 is a member
+		h.start("n2") // with its old disk, which lists n1 as a member
 		h.awaitLog("stop it and remove its data directory")
 		acquire(t, restored, "new", "bob", time.Hour)
 		if err := restored.Err(); err != nil {
@@ -256,7 +256,7 @@ func TestOldNodeComesBack(t *testing.T) {
 	})
 }
 
-// If a backup cannot be restored, the error says why, and no files are left behind.
+// A failed restore reports the cause and leaves no files behind.
 func TestRestoreRefuses(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
@@ -304,8 +304,8 @@ func TestRestoreRefuses(t *testing.T) {
 	}
 }
 
-// alteredBackup returns a copy of a backup. change alters its state, and lie the description of the state in its
-// header.
+// alteredBackup returns a copy of a backup with valid checksums. change modifies its state, and falsify
+// modifies the summary in its header.
 func alteredBackup(t *testing.T, file []byte, change func(*fsm.Machine), lie func(*fsm.Facts)) []byte {
 	t.Helper()
 	m, s := readInto(t, file)
@@ -324,8 +324,8 @@ func alteredBackup(t *testing.T, file []byte, change func(*fsm.Machine), lie fun
 	return to.Bytes()
 }
 
-// A backup is refused as damaged if its header does not match its state, or the state is impossible, even if all
-// checksums are right.
+// A backup with valid checksums is still rejected if its header does not match its state, or if the
+// state is impossible.
 func TestRestoreChecksBackupHeader(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
@@ -346,7 +346,7 @@ func TestRestoreChecksBackupHeader(t *testing.T) {
 		name   string
 		change func(*fsm.Machine)
 		lie    func(*fsm.Facts)
-		want   string // "": the backup is valid
+		want   string // empty if the backup is valid
 	}{
 		{"nothing", as, honest, ""},
 		{"the clock", as, func(f *fsm.Facts) { f.Clock++ }, "the header describes"},
@@ -365,7 +365,8 @@ func TestRestoreChecksBackupHeader(t *testing.T) {
 	}
 }
 
-// Generation 0 stands for the lowest one that is higher than that of the backup. A lower one is refused.
+// Generation 0 selects the generation after the backup's. A generation that is not higher than the
+// backup's is rejected.
 func TestRestoreIntoAGeneration(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
@@ -387,7 +388,7 @@ func TestRestoreIntoAGeneration(t *testing.T) {
 	}
 }
 
-// If a restore was killed, the next one starts again from the beginning, and no node starts with what is left of it.
+// After an interrupted restore, a node refuses to start, and the next restore starts over.
 func TestRestoreIsKilled(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()

@@ -17,10 +17,10 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// memories has how much memory each node may use. Tests can change it.
+// memoryLimits holds each node's memory limit, which tests can change.
 type memories map[string]*atomic.Uint64
 
-// startSmall starts nodes that may use this many bytes of memory each.
+// startWithMemory starts a cluster in which each node has the given memory limit.
 func startSmall(t *testing.T, nodes int, bytes uint64) (*harness, memories) {
 	m := memories{}
 	h := startHarness(t, nodes, func(cfg *cluster.Config) {
@@ -31,11 +31,11 @@ func startSmall(t *testing.T, nodes int, bytes uint64) (*harness, memories) {
 	return h, m
 }
 
-// newClient returns a service that the state machine counts as a new client.
+// newSession returns a service with a new client ID.
 func newClient(n *cluster.Node) sema.Service { return session.New(n.Backend(), session.NewClientID()) }
 
-// fillUp acquires names until the cluster is full, and returns how many it got. It does so as many clients, because
-// one alone would only get half of the memory.
+// fillCluster acquires locks until the cluster is full, and returns their number. It uses many client
+// IDs, because one client gets only half of the capacity.
 func fillUp(t *testing.T, leader *cluster.Node, prefix string) int {
 	t.Helper()
 	ctx := testContext(t)
@@ -54,13 +54,13 @@ func fillUp(t *testing.T, leader *cluster.Node, prefix string) int {
 	}
 }
 
-// When memory is full, overdue holds are ended at once, and not only after the retention time.
+// A full cluster reclaims expired locks without waiting for OverdueRetention.
 func TestFullClusterEndsOverdueHolds(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h, _ := startSmall(t, 1, 200_000)
 		svc := newClient(h.leader())
-		for i := range 800 { // twice what there is room for
+		for i := range 800 { // twice the capacity
 			testutil.Eventually(t, fmt.Sprint("there is room for hold ", i), func() error {
 				_, err := svc.Acquire(t.Context(), fmt.Sprint("crashed/", i), "job", sema.MinTimeout)
 				return err
@@ -69,8 +69,8 @@ func TestFullClusterEndsOverdueHolds(t *testing.T) {
 	})
 }
 
-// When the state has reached the limit of the nodes' memory, new holds are refused, and everything else goes on. When
-// there is room again, new holds are granted.
+// A full cluster rejects new locks and waiters but serves all other requests. It grants locks again
+// once some are released.
 func TestFullClusterGoesOn(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -127,8 +127,8 @@ func TestFullClusterGoesOn(t *testing.T) {
 	})
 }
 
-// If a retry is refused because memory is full, the attempt is decided: no other copy of it is granted anything, even
-// if it comes when there is room again.
+// Rejecting a retry with ErrFull decides its attempt. A duplicate must not be granted, even after
+// capacity becomes available.
 func TestFullIsFinalForARetry(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -171,7 +171,7 @@ func TestFullIsFinalForARetry(t *testing.T) {
 			_, err := node.Acquire(ctx, "room", "o", time.Hour)
 			return err
 		})
-		for seq, inLine := range map[uint64]bool{2: false, 3: true} { // another copy comes late, when there is room
+		for seq, inLine := range map[uint64]bool{2: false, 3: true} { // late duplicates
 			name := fmt.Sprintf("lost%d", seq)
 			if info, err := ask(name, attempt(seq), inLine, false); err == nil && info.Status == sema.Acquired {
 				t.Errorf("a copy that came late was granted %+v", info)
@@ -186,8 +186,8 @@ func TestFullIsFinalForARetry(t *testing.T) {
 	})
 }
 
-// Copies of one attempt arrive at the same time, while memory changes between full and not full. If one of them is
-// told that it holds, that must be true.
+// Duplicates of an attempt arrive concurrently while the cluster alternates between full and not full.
+// If any of them returns a grant, the lock must be held with that token.
 func TestCopiesWhileMemoryFills(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -205,7 +205,7 @@ func TestCopiesWhileMemoryFills(t *testing.T) {
 			for i := range tokens {
 				copies.Go(func() {
 					if i == 3 {
-						memory["n1"].Store(50_000_000 - 49_500_000*(seq%2)) // 50 MB or 0.5 MB, in turn
+						memory["n1"].Store(50_000_000 - 49_500_000*(seq%2)) // alternates between 50 MB and 0.5 MB
 						node.UpdateRoom()
 					}
 					info, err := backend.Acquire(ctx, transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Retry: i > 0,
@@ -237,8 +237,8 @@ func TestCopiesWhileMemoryFills(t *testing.T) {
 	})
 }
 
-// The member with the least memory limits the state. The next leader knows that limit at once, even if that member is
-// gone.
+// The member with the least memory determines the capacity. A new leader enforces it immediately, even
+// if that member is down.
 func TestTheSmallestMemberCounts(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -277,18 +277,18 @@ func TestTheSmallestMemberCounts(t *testing.T) {
 	})
 }
 
-// A client that has half of the memory for holds gets no more, and others do. After it has released some of its
-// holds, it gets new ones again.
+// A client that uses half of the capacity gets no more locks until it releases some. Other clients are
+// unaffected.
 func TestOneClientGetsHalfTheMemory(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h, _ := startSmall(t, 1, 1_250_000) // 40 % of it are for holds: half a million bytes
+		h, _ := startSmall(t, 1, 1_250_000) // the capacity is 40% of this: 500,000 bytes
 		ctx := testContext(t)
 		node := h.leader()
 		greedy, other := newClient(node), newClient(node)
 		var err error
 		n := 0
-		for !errors.Is(err, sema.ErrFull) { // slowly: who has how much is only measured once a second
+		for !errors.Is(err, sema.ErrFull) { // slowly, because usage per client is measured once per second
 			time.Sleep(2 * time.Millisecond)
 			if n++; ctx.Err() != nil {
 				t.Fatalf("acquire %d: %v", n, err)

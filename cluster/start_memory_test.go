@@ -12,8 +12,8 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// TestTooLittleMemoryToStart: a node with less memory than its state needs does not start, and says how much it
-// needs, whether the state is in a snapshot or in the log. With more memory it starts.
+// A node whose state does not fit in its memory fails with an error that gives the required amount,
+// whether the state is in a snapshot or in the log. It starts with more memory.
 func TestTooLittleMemoryToStart(t *testing.T) {
 	t.Parallel()
 	for _, saved := range []bool{true, false} {
@@ -42,7 +42,7 @@ func TestTooLittleMemoryToStart(t *testing.T) {
 			little := enough
 			little.Host.Memory = func() uint64 { return 40_000 }
 			started, err := cluster.Open(t.Context(), little)
-			if err == nil { // the log is only applied once the node leads, so that is when it fails
+			if err == nil { // The log is applied only after the election, so the node fails then.
 				<-started.Done()
 				if err = started.Err(); !errors.Is(started.Close(), nil) {
 					t.Error("it does not close")

@@ -8,8 +8,8 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// While a member restarts, the others go on sending to it. It must refuse them because it is starting, and not as
-// nodes that do not belong to the cluster.
+// Peers keep contacting a member while it restarts. It must reject them because it is starting, and not
+// report them as non-members.
 func TestRestartingMemberIsNoStranger(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -17,7 +17,7 @@ func TestRestartingMemberIsNoStranger(t *testing.T) {
 		h.close(id)
 		before := len(h.logs.String())
 		cfg := h.cfgs[id]
-		cfg.Host.OnOpen = func(*fsm.Machine) { // at this moment the port is open, and raft does not run yet
+		cfg.Host.OnOpen = func(*fsm.Machine) { // The port is open, but Raft is not running yet.
 			testutil.Until(t, "the leader has called it", func() bool {
 				return strings.Contains(h.logs.String()[before:], "peer handshake rejected: the node is starting")
 			})
@@ -26,7 +26,7 @@ func TestRestartingMemberIsNoStranger(t *testing.T) {
 		node := h.start(id)
 		testutil.Until(t, "the node is ready", func() bool { return len(node.Unready()) == 0 })
 		for line := range strings.Lines(h.logs.String()[before:]) {
-			looks := strings.Contains(line, "read peer handshake") // a follower may only test whether the leader's port accepts connections
+			looks := strings.Contains(line, "read peer handshake") // a follower may probe the leader's port without a handshake
 			if strings.Contains(line, "not a member") || strings.Contains(line, "rejected a ") && !looks {
 				t.Errorf("it was taken for a stranger: %s", line)
 			}

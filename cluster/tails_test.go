@@ -19,9 +19,8 @@ import (
 
 var tails = flag.Int("tails", testutil.Scale(2, 5), "how often the end of each log is damaged, in each way")
 
-// TestDamagedTails damages the newest part of a stopped node's log in different ways. The node must either start with
-// everything that was acknowledged, or refuse to start, with an error of one line that names the file. -tails 200
-// takes a while.
+// The end of a stopped node's log is corrupted in various ways. The node must either start with every
+// acknowledged lock, or fail with a one-line error that names the file.
 func TestDamagedTails(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
@@ -33,7 +32,7 @@ func TestDamagedTails(t *testing.T) {
 			used, acked := acknowledged(t, store)
 			for _, way := range []struct {
 				name   string
-				damage func(data []byte, at int) []byte // at is a position in what was written
+				damage func(data []byte, at int) []byte // at is an offset within the written data
 			}{
 				{"cut off", func(data []byte, at int) []byte { return data[:at] }},
 				{"cut off, and garbage behind it", func(data []byte, at int) []byte {
@@ -66,7 +65,7 @@ func TestDamagedTails(t *testing.T) {
 					end := len(strings.TrimRight(string(data), "\x00"))
 					at := r.IntN(end)
 					if r.IntN(2) == 0 {
-						at = max(0, end-1-r.IntN(2000)) // in the last appends
+						at = max(0, end-1-r.IntN(2000)) // within the latest appends
 					}
 					if err := os.WriteFile(path, way.damage(data, at), 0o600); err != nil {
 						t.Fatal(err)
@@ -96,7 +95,8 @@ func garbage(r *rand.Rand, n int) []byte {
 	return data
 }
 
-// acknowledged returns the configuration of a stopped node, and the holds that it had acknowledged.
+// directoryWithLocks returns the configuration of a stopped node and the tokens of the locks that it
+// acknowledged.
 func acknowledged(t *testing.T, store cluster.LogStore) (cluster.Config, map[string]uint64) {
 	t.Helper()
 	h := startRealHarness(t, 1, func(c *cluster.Config) {
@@ -112,8 +112,8 @@ func acknowledged(t *testing.T, store cluster.LogStore) (cluster.Config, map[str
 	return h.cfgs["n1"], acked
 }
 
-// findLost opens the node, and returns a hold that it has lost, if any. If the node does not open, it returns the
-// error.
+// findLost opens the node and describes the first lock that it has lost, if any. It returns an error if
+// the node does not start.
 func findLost(cfg cluster.Config, want map[string]uint64) (string, error) {
 	node, err := cluster.Open(context.Background(), cfg)
 	if err != nil {

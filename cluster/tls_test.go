@@ -18,8 +18,7 @@ import (
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
-// TestMutualTLS: three nodes that use TLS with each other and with clients form a cluster, pass calls on, and replace
-// their leader.
+// With mutual TLS on both ports, nodes form a cluster, forward requests and fail over.
 func TestMutualTLS(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -37,7 +36,7 @@ func TestMutualTLS(t *testing.T) {
 			return h.connect(client.Config{Endpoints: []string{follower.GRPCAddr()}, TLS: config})
 		}
 		c := dial(ca.Config(pkitest.AsClient))
-		first, err := c.Acquire(ctx, "a", "me", time.Minute) // passed on to the leader
+		first, err := c.Acquire(ctx, "a", "me", time.Minute) // forwarded to the leader
 		if err != nil || first.Status != sema.Acquired {
 			t.Fatal(first, err)
 		}
@@ -54,8 +53,8 @@ func TestMutualTLS(t *testing.T) {
 	})
 }
 
-// If the leader's process dies, it is replaced long before the election timeout, with and without TLS, because the
-// others notice that its connections are closed.
+// When the leader's process dies, the followers see its connections close and replace it well before
+// the election timeout.
 func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -79,8 +78,8 @@ func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
 	}
 }
 
-// TestANodeWithoutCertificateStaysOut starts the third node again without TLS. It takes no part in the cluster, and
-// logs why. With a client's certificate instead of a node's it does not even start.
+// A member that restarts without TLS cannot participate, and the log explains why. A client certificate
+// in place of a node certificate fails validation.
 func TestANodeWithoutCertificateStaysOut(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -103,14 +102,14 @@ func TestANodeWithoutCertificateStaysOut(t *testing.T) {
 	})
 }
 
-// TestValidateListen: without TLS, other machines can only reach a port if the configuration allows that explicitly.
+// A non-loopback address requires TLS or Insecure.
 func TestValidateListen(t *testing.T) {
 	node := pkitest.New(t).Config(nil)
 	peer := func() *tls.Config { return node }
 	for _, tc := range []struct {
 		name string
 		cfg  cluster.Config
-		want []string // the settings that are refused
+		want []string // the rejected settings
 	}{
 		{"loopback", cluster.Config{RaftAddr: "127.0.0.1:0", GRPCAddr: "[::1]:0"}, nil},
 		{"loopback by name", cluster.Config{RaftAddr: "localhost:0", GRPCAddr: "localhost:0"}, nil},
@@ -140,8 +139,8 @@ func TestValidateListen(t *testing.T) {
 	}
 }
 
-// TestOpenings: a valid configuration may still leave a port open to others. The warnings say so, and name the flags
-// that close it.
+// A valid configuration may still leave a port unprotected. Each warning describes the risk and names
+// the flags that fix it.
 func TestOpenings(t *testing.T) {
 	ca := pkitest.New(t)
 	node := ca.Config(nil)
@@ -157,7 +156,7 @@ func TestOpenings(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		cfg  cluster.Config
-		want []string // what each opening says
+		want []string // words that each warning must contain
 	}{
 		{"to try it", cluster.Config{RaftAddr: here, GRPCAddr: here}, nil},
 		{"to try it, by name", cluster.Config{RaftAddr: "localhost:1", GRPCAddr: "[::1]:1"}, nil},
@@ -199,7 +198,7 @@ func TestOpenings(t *testing.T) {
 	}
 }
 
-// The error about a port without TLS also names the flags that authenticate clients, not only those for encryption.
+// The error must name the flags for client authentication as well as those for encryption.
 func TestMissingTLSErrorNamesFlags(t *testing.T) {
 	err := cluster.Config{ID: "n1", DataDir: "d", RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2"}.Validate()
 	for _, flag := range []string{"--peer-tls-ca", "--tls-cert", "--tls-key", "--tls-client-ca", "--access-file", "--insecure"} {
@@ -209,7 +208,6 @@ func TestMissingTLSErrorNamesFlags(t *testing.T) {
 	}
 }
 
-// TestInsecureIsLogged: a port that is open on purpose is logged as a warning at every start.
 func TestInsecureIsLogged(t *testing.T) {
 	log := new(testutil.Buffer)
 	h := newRealHarness(t, 1, func(c *cluster.Config) {

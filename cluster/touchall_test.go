@@ -12,8 +12,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// manyTouches returns a request that touches two holds n times in all. Every thousandth touch has a token that does
-// not exist.
+// manyRenewals returns a request with n renewals that alternate between two locks. Every thousandth has
+// an unknown token.
 func manyTouches(t *testing.T, b transport.Backend, n int) transport.TouchAllRequest {
 	t.Helper()
 	var ids []transport.HoldID
@@ -33,7 +33,7 @@ func manyTouches(t *testing.T, b transport.Backend, n int) transport.TouchAllReq
 	return req
 }
 
-// TestTouchAllAnswersInOrder: the outcomes are in the order of the request, even if it takes several proposals.
+// Results are in the order of the request, even if it takes several proposals.
 func TestTouchAllAnswersInOrder(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
@@ -54,7 +54,7 @@ func TestTouchAllAnswersInOrder(t *testing.T) {
 	})
 }
 
-// TestTouchAllHoldsUpNobody: while one client touches as many holds as it may in one call, other clients are served.
+// Other clients are served during a TouchAll of the maximum size.
 func TestTouchAllHoldsUpNobody(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -86,7 +86,6 @@ func TestTouchAllHoldsUpNobody(t *testing.T) {
 	})
 }
 
-// TestTouchAllGivesUp: when the caller gives up, the remaining touches are not proposed.
 func TestTouchAllGivesUp(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)

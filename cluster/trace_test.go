@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// path returns the names of a span and its ancestors, from the root down.
+// spanPath returns the names of a span and its ancestors, starting at the root.
 func path(spans []sdktrace.ReadOnlySpan, of sdktrace.ReadOnlySpan) string {
 	for _, parent := range spans {
 		if parent.SpanContext().SpanID() == of.Parent().SpanID() && parent.SpanContext().TraceID() == of.SpanContext().TraceID() {
@@ -28,8 +28,8 @@ func path(spans []sdktrace.ReadOnlySpan, of sdktrace.ReadOnlySpan) string {
 	return of.Name()
 }
 
-// If a client traces a call, all its spans are in one trace: from the client through the node that passes it on, to
-// the entry and its application. This is so for calls in a stream, and for those made one by one.
+// A traced call produces one trace, from the client through the forwarding node to the log entry and
+// its application, for both streamed and unary calls.
 func TestTraces(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -74,7 +74,7 @@ func TestTraces(t *testing.T) {
 				}
 				return errors.New("none has")
 			})
-			for _, s := range recorder.Ended() { // spans of calls must have the attributes by which tools recognize them
+			for _, s := range recorder.Ended() { // RPC spans need the attributes by which tracing tools recognize them.
 				if s.SpanKind() == trace.SpanKindInternal {
 					continue
 				}
@@ -95,8 +95,8 @@ func TestTraces(t *testing.T) {
 	}
 }
 
-// wantPaths waits until there are spans with these ancestors. If a path begins with " > ", there may be more
-// ancestors before it.
+// wantPaths waits for a span with each of the paths. A path that starts with " > " may have more
+// ancestors.
 func wantPaths(t *testing.T, recorder *tracetest.SpanRecorder, want ...string) {
 	t.Helper()
 	for _, w := range want {
@@ -115,7 +115,6 @@ func wantPaths(t *testing.T, recorder *tracetest.SpanRecorder, want ...string) {
 	}
 }
 
-// If the client does not trace a call, the node does not either.
 func TestUntraced(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		recorder := tracetest.NewSpanRecorder()

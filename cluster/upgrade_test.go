@@ -17,8 +17,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// acquireOnAccount acquires on an account that is over its limit once anybody holds anything. So it fails as soon as
-// limits count.
+// acquireWithQuota acquires a lock under a cluster-wide quota of one. If any lock is held, it fails
+// once quotas are enforced.
 func acquireOnAccount(n *cluster.Node, name string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -27,8 +27,8 @@ func acquireOnAccount(n *cluster.Node, name string) error {
 	return err
 }
 
-// TestUpgrade has one node of an older version among three. Commands that it does not know are not proposed, so it
-// keeps running. Once it has the new version, they are.
+// While one of three nodes runs an older version, the leader proposes no commands that it cannot apply.
+// After that node's upgrade, the leader uses them.
 func TestUpgrade(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -38,7 +38,7 @@ func TestUpgrade(t *testing.T) {
 			}
 		})
 		ctx := context.Background()
-		lead := func() *cluster.Node { // makes a new node lead, because an old one would never propose new commands
+		lead := func() *cluster.Node { // moves leadership to a current node, because an old one never proposes new commands
 			t.Helper()
 			if h.leader().ID() == "n3" {
 				if _, err := localClient(t, h.nodes["n1"]).TransferLeadership(ctx, "n1"); err != nil {
@@ -54,7 +54,7 @@ func TestUpgrade(t *testing.T) {
 			})
 			return leader
 		}
-		for i := range 3 { // limits are not enforced, and callers are not kept waiting
+		for i := range 3 { // Quotas are not enforced yet, and callers are not delayed.
 			if err := acquireOnAccount(lead(), fmt.Sprintf("before/%d", i)); err != nil {
 				t.Fatal(err)
 			}
@@ -73,7 +73,7 @@ func TestUpgrade(t *testing.T) {
 			}
 			return nil
 		})
-		// From now on the log has commands that an old version cannot decode. So a node with one must not be added.
+		// The log now has commands that the old version cannot decode, so such a node must not join.
 		h.prepareJoin("n4")
 		old := h.cfgs["n4"]
 		old.Host.Level = fsm.LevelAccounts - 1
@@ -89,7 +89,7 @@ func TestUpgrade(t *testing.T) {
 	})
 }
 
-// awaitCurrentLevel waits until the log has reached the highest level that this version knows.
+// awaitCurrentLevel waits until all nodes have reached this version's feature level.
 func (h *harness) awaitCurrentLevel() {
 	h.t.Helper()
 	testutil.Eventually(h.t, "the log is at the level of this build", func() error {
@@ -102,13 +102,13 @@ func (h *harness) awaitCurrentLevel() {
 	})
 }
 
-// downgrade has a stopped node run as an older version from its next start on.
+// downgrade makes a node simulate the previous version from its next start.
 func (h *harness) downgrade(id string) {
 	h.configure(id, func(cfg *cluster.Config) { cfg.Host.Level = fsm.Level - 1 })
 }
 
-// TestSharedLocksWaitForOlderNodes: while a node knows exclusive locks only, an acquire that others may hold beside is
-// refused with the reason. Otherwise that node would grant less, or more, than the others.
+// While a member supports only exclusive locks, an acquire with lock options fails with ErrUpgrading.
+// Otherwise the replicas would make different grants.
 func TestSharedLocksWaitForOlderNodes(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -119,7 +119,7 @@ func TestSharedLocksWaitForOlderNodes(t *testing.T) {
 		})
 		c := localClient(t, h.nodes["n1"])
 		two := client.LockOptions{Permits: 2}
-		if _, err := c.TryLock(t.Context(), "a", two); !errors.Is(err, sema.ErrUpgrading) { // from the first moment on
+		if _, err := c.TryLock(t.Context(), "a", two); !errors.Is(err, sema.ErrUpgrading) { // even immediately after the start
 			t.Errorf("one node is old: %v", err)
 		}
 		h.restartWith("n3", upgrade)
@@ -181,8 +181,8 @@ func TestLargePoolIsFencedAfterUpgrade(t *testing.T) {
 	})
 }
 
-// A cluster of one new node has not used any new command yet. Even so, nodes of an older version must not join: the
-// first new command would end them and, as they would be the majority, the cluster.
+// An older node must not join even if the log has no new commands yet. The first such command would
+// stop the older nodes, and with them the cluster if they were the majority.
 func TestOlderNodesDoNotJoin(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
@@ -205,8 +205,8 @@ func TestOlderNodesDoNotJoin(t *testing.T) {
 	})
 }
 
-// A cluster of three new nodes has not used any new command yet. Even so, a member that goes back to an older version
-// must not start, and must say what to do. With the new version, it starts again.
+// A downgraded member must fail to start, with an error that names the fix, even if the log has no new
+// commands yet. It starts again with the current version.
 func TestMembersDoNotGoBack(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startDiskHarness(t, 3, nil)
@@ -238,7 +238,7 @@ func TestMembersDoNotGoBack(t *testing.T) {
 	})
 }
 
-// awaitCaughtUpWith waits until a node has applied everything that another one has applied by now.
+// awaitCaughtUpWith waits until a node reaches another node's current applied index.
 func (h *harness) awaitCaughtUpWith(id string, with *cluster.Node) {
 	h.t.Helper()
 	want := with.AppliedIndex()
@@ -250,8 +250,8 @@ func (h *harness) awaitCaughtUpWith(id string, with *cluster.Node) {
 	})
 }
 
-// Limits do not count while a member has an older version, or is down, so that nobody knows its version. The leader
-// logs that once, with the name of the member, and also when the limits begin to count.
+// Quotas are not enforced while a member runs an older version, or is down and its version is unknown.
+// Each leader logs that once with the member's name, and logs when enforcement begins.
 func TestIgnoredLimitsAreLogged(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -262,7 +262,7 @@ func TestIgnoredLimitsAreLogged(t *testing.T) {
 				c.Host.Level = fsm.LevelAccounts - 1
 			}
 		})
-		for h.leader().ID() == "n3" { // the old version does not know limits
+		for h.leader().ID() == "n3" { // the old version does not support quotas
 			if _, err := localClient(t, h.nodes["n1"]).TransferLeadership(t.Context(), "n1"); err != nil {
 				t.Log(err)
 			}
@@ -271,7 +271,7 @@ func TestIgnoredLimitsAreLogged(t *testing.T) {
 		h.awaitLog(`missing="n3 (older version)"`)
 		h.close("n3")
 		leader := h.leader()
-		if _, err := localClient(t, leader).TransferLeadership(t.Context(), ""); err != nil { // the next leader logs it again
+		if _, err := localClient(t, leader).TransferLeadership(t.Context(), ""); err != nil { // The next leader logs it again.
 			t.Fatal(err)
 		}
 		h.awaitLog(`missing="n3 (unreachable)"`)

@@ -12,10 +12,11 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// waiting is one of the two ways to wait in line. It returns a function like the node's Wait.
+// A waitMethod returns a function with the behavior of the node's Wait.
 type waiting func(n *cluster.Node) func(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error)
 
-// eachWay runs a test twice: with waits that have a goroutine at the leader, and with waits that have none.
+// forWaitMethods runs test in virtual time for each of the leader's two implementations of a wait: the
+// one that blocks a goroutine, and the one that uses callbacks.
 func eachWay(t *testing.T, test func(t *testing.T, wait waiting)) {
 	runSimulated(t, "blocking", func(t *testing.T) {
 		test(t, func(n *cluster.Node) func(context.Context, transport.AcquireRequest, func(sema.Place)) (sema.Info, error) {
@@ -25,14 +26,14 @@ func eachWay(t *testing.T, test func(t *testing.T, wait waiting)) {
 	runSimulated(t, "asynchronous", func(t *testing.T) { test(t, startWaits) })
 }
 
-// asker receives the answer to a call without a goroutine.
+// An asyncCall receives the callbacks of an asynchronous call.
 type asker struct {
 	transport.Started
 	answered chan struct{}
 	told     func(sema.Place)
 }
 
-func (a *asker) Answered() { close(a.answered) } // a second answer panics
+func (a *asker) Answered() { close(a.answered) } // panics on a second response
 
 func (a *asker) Placed(p sema.Place) {
 	if a.told != nil {
@@ -40,8 +41,7 @@ func (a *asker) Placed(p sema.Place) {
 	}
 }
 
-// startWaits returns a function that does what Wait does, but with StartWait and EndWait, as the server of a stream
-// does.
+// asyncWait is the waitMethod that uses StartWait and EndWait, as the stream server does.
 func startWaits(n *cluster.Node) func(context.Context, transport.AcquireRequest, func(sema.Place)) (sema.Info, error) {
 	return func(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
 		b := n.Backend().(transport.WaitStarter)
@@ -62,8 +62,8 @@ func startWaits(n *cluster.Node) func(context.Context, transport.AcquireRequest,
 	}
 }
 
-// When a node ceases to lead, the calls that wait in line there end. With the same attempt, a client finds its place
-// again at the next leader.
+// Waits return when their node loses leadership. A retry of the same attempt resumes its queue position
+// at the next leader.
 func TestWaitsEndWithLeadership(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()

@@ -35,8 +35,8 @@ func TestLineIsFirstComeFirstServed(t *testing.T) {
 	})
 }
 
-// TestLineOutlivesTwoLeaders kills the leader while it hands over, twice. Those in
-// line keep their places and those who hold keep their holds.
+// The leader is killed twice during a series of handoffs. Waiters keep their queue positions, and
+// holders keep their locks.
 func TestLineOutlivesTwoLeaders(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestLineOutlivesTwoLeaders(t *testing.T) {
 		c := h.client()
 		const waiters, all = 32, 32 * 8
 		killed := 0
-		taken := fairness.TakeTurns(t, c, "a", waiters, all, func(n int) { // one at a time: it holds the lock
+		taken := fairness.TakeTurns(t, c, "a", waiters, all, func(n int) { // called by the holder, so never concurrently
 			if n == all/3 || n == all*2/3 {
 				id := h.leader().ID()
 				h.kill(id)
@@ -60,7 +60,6 @@ func TestLineOutlivesTwoLeaders(t *testing.T) {
 	})
 }
 
-// TestHandOverIsOneEntry counts the entries of the log.
 func TestHandOverIsOneEntry(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -109,8 +108,7 @@ func TestHandOverIsOneEntry(t *testing.T) {
 	})
 }
 
-// TestThousandCancelledWaitsLeaveNothing: no ticket, no hold, no goroutine, nothing
-// in the leader's memory.
+// Canceled waits leave no waiter, lock, goroutine or leader state behind.
 func TestThousandCancelledWaitsLeaveNothing(t *testing.T) {
 	testutil.Slow(t)
 	// Not parallel, because it counts the goroutines of the process.
@@ -131,7 +129,7 @@ func TestThousandCancelledWaitsLeaveNothing(t *testing.T) {
 				defer cancel()
 				_, err := c.Lock(ctx, "a", client.LockOptions{Notify: func(sema.Place) {
 					if i%2 == 0 {
-						cancel() // as soon as it has its place
+						cancel() // as soon as the waiter is queued
 					}
 				}})
 				if !errors.Is(err, context.Canceled) || errors.Is(err, sema.ErrOutcomeUnknown) {
@@ -164,8 +162,8 @@ func TestThousandCancelledWaitsLeaveNothing(t *testing.T) {
 	})
 }
 
-// TestGrantThatCrossesACancellationIsGivenBack cancels at the very moment of the
-// hand-over, and when it has just been decided, over and over.
+// The wait is canceled at the moment of the handoff, or just after it. Either the caller gets the lock
+// or the lock is released.
 func TestGrantThatCrossesACancellationIsGivenBack(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -179,7 +177,7 @@ func TestGrantThatCrossesACancellationIsGivenBack(t *testing.T) {
 				t.Fatal(err)
 			}
 			if last != 0 && lock.Token() > last+1 {
-				crossed++ // there was another grant since
+				crossed++ // a canceled waiter was granted the lock in between
 			}
 			last = lock.Token()
 			ctx, cancel := context.WithCancel(t.Context())
@@ -214,8 +212,7 @@ func TestGrantThatCrossesACancellationIsGivenBack(t *testing.T) {
 	})
 }
 
-// at makes a node wait for an attempt, until ctx ends, and returns when it has
-// a place.
+// enqueue starts a wait that lasts until ctx is done, and returns once the waiter is queued.
 func (wait waiting) at(ctx context.Context, t *testing.T, n *cluster.Node, name, owner string, seq uint64, retry bool) (result chan error) {
 	t.Helper()
 	result = make(chan error, 1)
@@ -251,8 +248,8 @@ func lineOf(t *testing.T, n *cluster.Node, name string) []string {
 	return owners
 }
 
-// TestLostConnectionKeepsItsPlaceForAWhile: who comes back with the same attempt
-// stands where it stood; who does not loses the place.
+// A disconnected waiter keeps its queue position if it retries the attempt within WaiterLinger, and
+// loses it otherwise.
 func TestLostConnectionKeepsItsPlaceForAWhile(t *testing.T) {
 	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
@@ -285,8 +282,7 @@ func TestLostConnectionKeepsItsPlaceForAWhile(t *testing.T) {
 	})
 }
 
-// TestGrantToALostConnectionIsReleased: the place was kept, the grant came, nobody
-// came back for it.
+// A disconnected waiter is granted the lock and does not return, so the lock passes to the next waiter.
 func TestGrantToALostConnectionIsReleased(t *testing.T) {
 	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
@@ -310,7 +306,7 @@ func TestGrantToALostConnectionIsReleased(t *testing.T) {
 	})
 }
 
-// TestDeadlineOfACallGivesUpThePlaceAtOnce: there is nobody to come back.
+// WaiterLinger does not apply after a call's own deadline, because the client will not return.
 func TestDeadlineOfACallGivesUpThePlaceAtOnce(t *testing.T) {
 	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
@@ -329,8 +325,8 @@ func TestDeadlineOfACallGivesUpThePlaceAtOnce(t *testing.T) {
 	})
 }
 
-// TestNewLeaderCancelsWhoDoesNotComeBack: after a grace, both those in line and
-// those who were granted meanwhile; who came back keeps its place.
+// After WaiterGrace, a new leader removes the waiters that have not reconnected and revokes the grants
+// that they received meanwhile. A waiter that reconnected keeps its position.
 func TestNewLeaderCancelsWhoDoesNotComeBack(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -376,7 +372,6 @@ func TestNewLeaderCancelsWhoDoesNotComeBack(t *testing.T) {
 	})
 }
 
-// TestWaitersAreToldWhereTheyStand, as it changes: those who asked.
 func TestWaitersAreToldWhereTheyStand(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
@@ -395,7 +390,7 @@ func TestWaitersAreToldWhereTheyStand(t *testing.T) {
 				t.Fatalf("number %d is told %+v", i+1, p)
 			}
 		}
-		for _, gone := range []int{1, 0} { // from the middle and from the head
+		for _, gone := range []int{1, 0} { // from the middle, then from the head
 			leave[gone]()
 		}
 		for i, want := range map[int]int{2: 1, 3: 2, 4: 3} {

@@ -15,18 +15,18 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// A leader takes tickets and holds back from clients that are gone, but never a hold whose client was told of it.
-// These tests are about calls that come late, twice, or at the same time.
+// The leader removes the waiters of disconnected clients and revokes their grants, but never a grant
+// that the client received. These tests cover late, duplicate and concurrent calls.
 
 func shortLinger(c *cluster.Config) { c.WaiterLinger = 200 * time.Millisecond }
 
-// requestOf returns an acquire of the given client and attempt.
+// requestOf returns an acquire request with the given client ID and sequence number.
 func requestOf(name string, client, seq uint64, retry bool) transport.AcquireRequest {
 	return transport.AcquireRequest{Name: name, Owner: "owner", Timeout: time.Minute, Retry: retry,
 		Attempt: sema.Attempt{Client: sema.ClientID{1, byte(client), byte(client >> 8)}, Seq: seq, LowestOpen: seq}}
 }
 
-// forgotten waits until the leader keeps track of no waiting attempt any more.
+// awaitNoWaiters waits until the leader no longer tracks any waiter.
 func forgotten(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	testutil.Eventually(t, "the leader knows of no waiter any more", func() error {
@@ -50,8 +50,7 @@ func canceledContext() context.Context {
 	return ctx
 }
 
-// TestLateDuplicateTakesNothingBack: a copy of a wait arrives after the first was answered, and its connection is
-// already closed. The hold must stay.
+// A duplicate of a wait arrives on a closed connection after the original was granted.
 func TestLateDuplicateTakesNothingBack(t *testing.T) {
 	t.Parallel()
 	eachWay(t, func(t *testing.T, wait waiting) {
@@ -63,7 +62,7 @@ func TestLateDuplicateTakesNothingBack(t *testing.T) {
 				t.Fatalf("%+v, %v", info, err)
 			}
 			ctx, cancel := canceledContext(), context.CancelFunc(func() {})
-			if i%2 == 1 { // the copy may be decided before the leader notices that its caller has gone
+			if i%2 == 1 { // The duplicate may commit before the leader notices the disconnect.
 				ctx, cancel = context.WithTimeout(t.Context(), time.Duration(i)*20*time.Microsecond)
 			}
 			_, _ = wait(n)(ctx, requestOf(name, i, 1, true), nil)
@@ -74,8 +73,8 @@ func TestLateDuplicateTakesNothingBack(t *testing.T) {
 	})
 }
 
-// TestCopyThatCrossesItsOwnWait: a wait is on its way to the disk when a copy of it arrives, whose connection is
-// already closed. If the first call is told that it holds, the hold must stay.
+// A duplicate of a wait arrives on a closed connection while the original is being committed. If the
+// original returns a grant, the lock must stay held.
 func TestCopyThatCrossesItsOwnWait(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -101,8 +100,8 @@ func TestCopyThatCrossesItsOwnWait(t *testing.T) {
 	})
 }
 
-// TestAcquireAfterAnAbandonedWait: a client gives up a wait and acquires with the same attempt, without waiting. If
-// it is told that it holds, the hold must stay, whatever becomes of the wait.
+// A client abandons a wait and sends a non-waiting acquire with the same attempt. If that returns a
+// grant, the cleanup of the wait must not revoke it.
 func TestAcquireAfterAnAbandonedWait(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -135,8 +134,8 @@ func TestAcquireAfterAnAbandonedWait(t *testing.T) {
 	})
 }
 
-// TestGrantThatNobodyWasToldOfIsReleased: a connection breaks while the grant is on its way. If the client does not
-// come back, the leader must release the hold.
+// The connection breaks while the grant is being committed. If the client does not return, the leader
+// must release the lock.
 func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -174,8 +173,8 @@ func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
 	})
 }
 
-// TestNoTicketIsOrphaned: a client makes unusual calls with an attempt that waits in line. When the client leaves,
-// its ticket must go.
+// A client makes unusual calls with the attempt of a queued waiter. The waiter must still be removed
+// when the client leaves.
 func TestNoTicketIsOrphaned(t *testing.T) {
 	t.Parallel()
 	for name, odd := range map[string]func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error){
@@ -202,7 +201,7 @@ func TestNoTicketIsOrphaned(t *testing.T) {
 			if _, err := wait(n)(t.Context(), again, nil); !errors.Is(err, sema.ErrAttemptFinished) {
 				t.Errorf("again: %v", err)
 			}
-			<-ended // the later attempt says that the client does not want this answer any more
+			<-ended // the later attempt acknowledged this one, which ends its wait
 		},
 		"it asks without waiting, and loses that answer": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
 			leave()
@@ -259,8 +258,7 @@ func TestWaitWhoseOwnerPanicsLeavesTheLine(t *testing.T) {
 	})
 }
 
-// TestClosingALocalClientEndsItsWaits: closing a client in the node's process ends its waits, as closing a connection
-// does.
+// Closing an in-process client has the same effect on its waits as closing a connection.
 func TestClosingALocalClientEndsItsWaits(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startHarness(t, 1, shortLinger).leader()

@@ -25,7 +25,7 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// watchedMachine is a state machine without a node, and those who watch it. It is used in a synctest bubble.
+// A watchedMachine is a state machine with watchers but without a node. Use it in a synctest bubble.
 type watchedMachine struct {
 	t *testing.T
 	*fsm.Machine
@@ -36,16 +36,16 @@ type watchedMachine struct {
 	running  sync.WaitGroup
 }
 
-// stateWatcher knows of a machine what it was told.
+// A stateWatcher rebuilds the machine's state from the changes that it receives.
 type stateWatcher struct {
-	ctx context.Context // until it leaves
+	ctx context.Context // done when the watcher leaves
 	req transport.WatchRequest
 
 	mu       sync.Mutex
-	held     map[string]uint64 // the newest token of each name
+	held     map[string]uint64 // the latest token of each lock
 	synced   bool
 	restarts int
-	err      error // with which the watch ended
+	err      error // the result of the watch
 }
 
 func watchMachine(t *testing.T) *watchedMachine {
@@ -64,7 +64,8 @@ func watchMachine(t *testing.T) *watchedMachine {
 	return m
 }
 
-// join lets somebody watch until the test or ctx ends, who takes so long for each message.
+// join starts a watcher that runs until ctx is done or the test ends. It takes delay to process each
+// message.
 func (m *watchedMachine) join(ctx context.Context, req transport.WatchRequest, delay time.Duration) *stateWatcher {
 	w := &stateWatcher{ctx: ctx, req: req, held: map[string]uint64{}}
 	m.watchers = append(m.watchers, w)
@@ -114,7 +115,7 @@ func (w *stateWatcher) watches(name string) bool {
 	return within && strings.HasPrefix(name, w.req.Prefix)
 }
 
-// apply carries out commands in one entry.
+// apply applies commands as one entry.
 func (m *watchedMachine) apply(commands ...fsm.Command) {
 	m.index++
 	clock := fsm.Time(time.Now().UnixNano())
@@ -129,14 +130,14 @@ func (m *watchedMachine) acquire(name string) {
 	m.apply(fsm.Command{Kind: fsm.Acquire, Name: name, Owner: "o", Timeout: time.Hour, Wait: true, Attempt: sema.Attempt{Client: sema.ClientID{1}, Seq: m.seq, LowestOpen: m.seq}})
 }
 
-// end ends the hold on a name, if there is one.
+// end releases a lock if it is held.
 func (m *watchedMachine) end(name string, how fsm.Kind) {
 	if v := m.Look(name); v.Held {
 		m.apply(fsm.Command{Kind: how, Name: name, Token: v.Token})
 	}
 }
 
-// snapshot returns the state, for Restore.
+// snapshot returns the state in the form that Restore reads.
 func (m *watchedMachine) snapshot() io.ReadCloser {
 	captured, err := m.Snapshot()
 	if err != nil {
@@ -156,7 +157,7 @@ func (*snapshotSink) ID() string    { return "" }
 func (*snapshotSink) Close() error  { return nil }
 func (*snapshotSink) Cancel() error { return nil }
 
-// check fails the test unless everybody who watches knows what the machine has.
+// check fails the test unless every active watcher has the machine's current state.
 func (m *watchedMachine) check() {
 	m.t.Helper()
 	for i, w := range m.watchers {
@@ -177,7 +178,8 @@ func (m *watchedMachine) check() {
 	}
 }
 
-// Whoever watches knows what is held, however it changes, whenever they come, and however slowly they read.
+// Watchers reach the current state regardless of how it changes, when they join and how slowly they
+// read.
 func TestWatchersKnowTheState(t *testing.T) {
 	testutil.Slow(t)
 	for range testutil.Scale(2, 3) {
@@ -200,9 +202,9 @@ func TestWatchersKnowTheState(t *testing.T) {
 	}
 }
 
-// changeAtRandom has everything happen that watchers may meet.
+// changeAtRandom acquires and releases locks, restores snapshots and adds watchers.
 func changeAtRandom(m *watchedMachine, names []string, random *rand.Rand) {
-	var older io.ReadCloser // as if a leader sent it
+	var older io.ReadCloser // a snapshot to install later
 	for range 200 {
 		name := names[random.IntN(len(names))]
 		switch random.IntN(12) {
@@ -232,7 +234,7 @@ func changeAtRandom(m *watchedMachine, names []string, random *rand.Rand) {
 	}
 }
 
-// Whoever comes while the last one leaves misses nothing.
+// A watcher that joins while the last one leaves misses no change.
 func TestWatchersComeAndGo(t *testing.T) {
 	testutil.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -255,7 +257,8 @@ func TestWatchersComeAndGo(t *testing.T) {
 	})
 }
 
-// A reader who is too slow is told to begin anew, and holds up nobody else.
+// A watcher that falls too far behind is restarted from the current state, and does not delay other
+// watchers.
 func TestSlowWatcherBeginsAnew(t *testing.T) {
 	testutil.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -277,7 +280,6 @@ func TestSlowWatcherBeginsAnew(t *testing.T) {
 	})
 }
 
-// A node that got its state from another one makes all begin anew.
 func TestWatchersBeginAnewAfterSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := watchMachine(t)
@@ -289,7 +291,7 @@ func TestWatchersBeginAnewAfterSnapshot(t *testing.T) {
 		if err := m.Restore(state); err != nil {
 			t.Fatal(err)
 		}
-		late := m.join(t.Context(), transport.WatchRequest{}, 0) // before anybody was told
+		late := m.join(t.Context(), transport.WatchRequest{}, 0) // before any watcher is notified
 		time.Sleep(time.Second)
 		m.check()
 		if w.restarts != 1 || late.restarts > 1 {
@@ -298,7 +300,7 @@ func TestWatchersBeginAnewAfterSnapshot(t *testing.T) {
 	})
 }
 
-// There is a limit to how many watch. Who leaves makes room.
+// The number of watchers is limited, and a watcher that leaves frees its slot.
 func TestTooManyWatchers(t *testing.T) {
 	testutil.SkipRace(t)
 	testutil.Slow(t)

@@ -11,7 +11,6 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Whoever watches a node is told first what is held, and then each change.
 func TestWatch(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		node := startHarness(t, 1, nil).leader()
@@ -50,7 +49,6 @@ func TestWatch(t *testing.T) {
 	})
 }
 
-// Whoever watches is told of what they may list, and of nothing else.
 func TestWatchTellsWhatMayBeRead(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startGuarded(t, 1, nil)
@@ -95,7 +93,6 @@ func TestWatchTellsWhatMayBeRead(t *testing.T) {
 	})
 }
 
-// A node that stops says so to those who watch it.
 func TestWatchEndsWithNode(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
