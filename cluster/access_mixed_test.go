@@ -31,9 +31,9 @@ func TestAccessControlIsIntroducedNodeByNode(t *testing.T) {
 		unchecked := func(want float64) {
 			t.Helper()
 			for id := range h.nodes {
-				testutil.Eventually(t, fmt.Sprintf("%s counts %v nodes without access control", id, want), func() error {
+				testutil.Eventually(t, fmt.Sprintf("%s reports %v nodes without access control", id, want), func() error {
 					if got := s.families(id)["sema_access_unchecked_nodes"].GetMetric()[0].GetGauge().GetValue(); got != want {
-						return fmt.Errorf("it counts %v", got)
+						return fmt.Errorf("got %v", got)
 					}
 					return nil
 				})
@@ -41,7 +41,7 @@ func TestAccessControlIsIntroducedNodeByNode(t *testing.T) {
 		}
 		unchecked(0)
 		if strings.Contains(h.logs.String(), "access control can be bypassed") {
-			t.Error("where no node checks who calls, that is said to be wrong")
+			t.Error("got a warning although no node has access control")
 		}
 		for i, id := range []string{"n1", "n2", "n3"} {
 			h.restartWith(id, func(c *cluster.Config) { c.AccessFile = file })
@@ -57,7 +57,7 @@ func TestAccessControlIsIntroducedNodeByNode(t *testing.T) {
 				}
 				for _, n := range st.Nodes {
 					if open := n.Access == transport.AccessOpen; open != (n.ID != "n1") || n.Access == "" {
-						t.Errorf("%s has the access %q", n.ID, n.Access)
+						t.Errorf("%s has the wrong access mode %q", n.ID, n.Access)
 					}
 				}
 			}
@@ -90,7 +90,7 @@ func TestANewNodeDoesNotBypassAccessControl(t *testing.T) {
 		join("n3", func(*cluster.Config) {})
 		testutil.Receive(t, "n3 to shut down", h.nodes["n3"].Done())
 		if err := h.nodes["n3"].Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "--access-file") {
-			t.Errorf("it ended with %v", err)
+			t.Errorf("got %v, want ErrMembership that mentions --access-file", err)
 		}
 		h.awaitLog("rejected a new node without --access-file")
 		h.restartWith("n3", func(c *cluster.Config) { c.AccessFile = file }) // reuses the disk of the rejected attempt

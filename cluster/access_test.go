@@ -56,22 +56,22 @@ func TestLimitsOutliveLeadersAndSnapshots(t *testing.T) {
 			t.Helper()
 			var limit *sema.LimitError
 			if _, err := c.Acquire(testContext(t), "a/more", "me", time.Minute); !errors.As(err, &limit) || limit.Most != 5 {
-				t.Fatalf("%s: %v, want the limit of 5", step, err)
+				t.Fatalf("%s: got %v, want a LimitError for 5 locks", step, err)
 			}
 			if _, err := c.AcquireWait(testContext(t), "a/0", "me", time.Minute, nil); !errors.Is(err, sema.ErrLimit) {
-				t.Fatalf("%s, to wait: %v", step, err)
+				t.Fatalf("%s: wait: got %v, want ErrLimit", step, err)
 			}
 		}
-		full("at first", c)
+		full("initially", c)
 		h.kill(h.leader().ID())
 		h.leader()
-		full("with another leader", c)
+		full("after a failover", c)
 		if err := c.Release(testContext(t), "a/0"); err != nil {
 			t.Fatal(err)
 		}
 		acquire(t, c, "a/0", "me", 10*time.Minute)
-		full("one released and one acquired", c)
-		acquire(t, h.clientAs(reader), "a/other", "somebody", time.Minute) // other identities are unaffected
+		full("after a release and an acquire", c)
+		acquire(t, h.clientAs(reader), "a/other", "other", time.Minute) // other identities are unaffected
 
 		for i := range 20 { // enough entries for a snapshot
 			acquire(t, h.leader(), fmt.Sprint("embedded/", i), "no account", time.Minute)
@@ -88,7 +88,7 @@ func TestLimitsOutliveLeadersAndSnapshots(t *testing.T) {
 			h.start(id)
 		}
 		h.leader()
-		full("after a restart of all", h.clientAs(worker))
+		full("after a full restart", h.clientAs(worker))
 	})
 }
 
@@ -124,22 +124,22 @@ func TestListShowsWhatMayBeRead(t *testing.T) {
 					break
 				}
 				if len(page.Infos) != size {
-					t.Errorf("a page of %d, want %d", len(page.Infos), size)
+					t.Errorf("got a page of %d, want %d", len(page.Infos), size)
 				}
 				req.After = page.Next
 			}
 			if !slices.Equal(got, want) {
-				t.Errorf("in pages of %d: %q, want %q", size, got, want)
+				t.Errorf("page size %d: got %q, want %q", size, got, want)
 			}
 		}
 		if _, err := c.List(testContext(t), transport.ListRequest{Prefix: "b/"}); !errors.Is(err, sema.ErrDenied) {
-			t.Errorf("what may not be read: %v", err)
+			t.Errorf("list without permission: got %v, want ErrDenied", err)
 		}
 		if _, err := c.ForceRelease(testContext(t), "a/01", 1); !errors.Is(err, sema.ErrDenied) {
-			t.Errorf("without the right to force: %v", err)
+			t.Errorf("forced release without permission: got %v, want ErrDenied", err)
 		}
 		if _, err := h.clientAs("").Get(testContext(t), "a/01"); !errors.Is(err, sema.ErrUnauthenticated) {
-			t.Errorf("without a token: %v", err)
+			t.Errorf("get without a token: got %v, want ErrUnauthenticated", err)
 		}
 		if err := errors.Join(h.leader().Release(testContext(t), "b/01")); err != nil { // access control does not apply to the embedding program
 			t.Error(err)
@@ -196,16 +196,16 @@ func TestFloodLeavesOthersAlone(t *testing.T) {
 		wg.Wait()
 		took := time.Since(began).Seconds()
 		rate := float64(taken) / took
-		t.Logf("a cycle took %v (p99 %v), and beside %d calls that were taken (%.0f a second) and %d that were refused %v (p99 %v)",
+		t.Logf("cycle time: %v (p99 %v); with %d accepted (%.0f/s) and %d rejected flood calls: %v (p99 %v)",
 			quiet50, quiet99, taken, rate, refused, p50, p99)
 		if refused == 0 {
-			t.Error("nothing of the flood was refused")
+			t.Error("no flood call was rejected")
 		}
 		if most := int(2*500*took) + 500; refused > most {
-			t.Errorf("%d calls were refused, want %d at the most: refusals are paced, too", refused, most)
+			t.Errorf("%d calls were rejected, want at most %d: rejections must also be paced", refused, most)
 		}
 		if most := 3*int(500*took+100) + flooders; taken > most { // Each node has its own limiter, and each flooder's last call was canceled.
-			t.Errorf("%d calls were taken, want %d at the most", taken, most)
+			t.Errorf("%d calls were accepted, want at most %d", taken, most)
 		}
 		if most := 3 * quiet99; p99 > most {
 			t.Errorf("p99 of another identity during the flood: got %v, want at most %v", p99, most)
@@ -220,10 +220,10 @@ func TestBadAccessFile(t *testing.T) {
 		node, err := cluster.Open(context.Background(), cfg)
 		if err == nil {
 			_ = node.Close()
-			t.Fatal("it was opened")
+			t.Fatal("Open succeeded")
 		}
 		if !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), `did you mean "rules"?`) || !strings.Contains(err.Error(), cfg.AccessFile) {
-			t.Errorf("refused with %v", err)
+			t.Errorf("got %v, want ErrInvalid with the file and a suggestion", err)
 		}
 	})
 }
@@ -246,19 +246,19 @@ rules:
 			ctx, c := testContext(t), h.clientAs(worker)
 			other := h.clientAs(crashed)
 			crash := func(name string) {
-				testutil.Eventually(t, "there is room for "+name, func() error { _, err := other.Acquire(ctx, name, "crashed", sema.MinTimeout); return err })
+				testutil.Eventually(t, "the quota admits "+name, func() error { _, err := other.Acquire(ctx, name, "crashed", sema.MinTimeout); return err })
 			}
 			acquire(t, c, "kept", "me", time.Hour)
 			crash("crashed/1")
 			crash("crashed/2")
-			testutil.Eventually(t, "there is room for the next", func() error { _, err := c.Acquire(ctx, "next", "me", time.Hour); return err })
+			testutil.Eventually(t, "the quota admits an acquire", func() error { _, err := c.Acquire(ctx, "next", "me", time.Hour); return err })
 			if got, err := c.Get(ctx, "crashed/1"); !errors.Is(err, sema.ErrNotFound) {
-				t.Errorf("what crashed is still there: %+v, %v", got, err)
+				t.Errorf("expired lock: got %+v, %v, want ErrNotFound", got, err)
 			}
 			crash("crashed/3")
-			testutil.Eventually(t, "there is room for who waits", func() error { _, err := c.AcquireWait(ctx, "last", "me", time.Hour, nil); return err })
+			testutil.Eventually(t, "the quota admits a wait", func() error { _, err := c.AcquireWait(ctx, "last", "me", time.Hour, nil); return err })
 			if _, err := c.Acquire(ctx, "more", "me", time.Hour); !errors.Is(err, sema.ErrLimit) {
-				t.Errorf("beside holds that stand: %v", err)
+				t.Errorf("acquire with no expired lock to reclaim: got %v, want ErrLimit", err)
 			}
 			for _, name := range []string{"kept", "next", "last"} {
 				if err := c.Release(ctx, name); err != nil {

@@ -36,10 +36,10 @@ func TestKillWhileSnapshotHangs(t *testing.T) {
 		ill := h.follower().ID()
 		h.close(ill)
 		h.writeEntries(300)
-		testutil.Eventually(t, "the log that the node lacks is gone, whoever leads", func() error {
+		testutil.Eventually(t, "all nodes have compacted the missed entries", func() error {
 			for id, n := range h.nodes {
 				if n.FirstIndex() < 100 {
-					return errors.New("it is there at " + id)
+					return errors.New("still in the log of " + id)
 				}
 			}
 			return nil
@@ -59,7 +59,7 @@ func TestKillWhileSnapshotHangs(t *testing.T) {
 		select {
 		case <-ended:
 		case <-time.After(20 * time.Second):
-			t.Error("it does not end")
+			t.Error("Kill did not return")
 		}
 		close(may)
 		<-ended

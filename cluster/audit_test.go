@@ -25,7 +25,7 @@ func TestMembersAreAudited(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		admin := access.NewToken()
 		file := writeAccessFile(t, "identities: [{name: admin, tokens: [\""+admin.Hash().String()+"\"]}]\nrules: [{who: [admin], rights: [admin]}]\n")
-		for name, file := range map[string]string{"without an access file": "", "with one": file} {
+		for name, file := range map[string]string{"without an access file": "", "with an access file": file} {
 			audit := new(testutil.Buffer)
 			h := startHarness(t, 1, func(c *cluster.Config) {
 				c.AccessFile = file
@@ -40,15 +40,15 @@ func TestMembersAreAudited(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, line := range []string{"member joined: member=n2 raft-addr=" + h.cfgs["n2"].RaftAddr, "member has a vote: member=n2", "member removed: "} {
-				testutil.Eventually(t, name+", in the audit log: "+line, func() error {
+				testutil.Eventually(t, name+": the audit log contains "+line, func() error {
 					if n := strings.Count(audit.String(), line); n != 1 {
-						return fmt.Errorf("%d lines, want 1, in %s", n, audit.String())
+						return fmt.Errorf("got %d lines, want 1, in %s", n, audit.String())
 					}
 					return nil
 				})
 			}
 			if file != "" && !strings.Contains(audit.String(), "member removed: identity=admin from=127.0.0.1:") {
-				t.Errorf("it does not say who: %s", audit.String())
+				t.Errorf("the audit log lacks the caller: %s", audit.String())
 			}
 		}
 	})
@@ -84,7 +84,7 @@ func TestInsecureDoesNotAcceptTokens(t *testing.T) {
 				c.Host.Network, c.Insecure, c.InsecureTokens = reachedFromElsewhere{c.Host.Network}, true, tokens
 			})
 			if _, err := h.clientAs(worker).Acquire(testContext(t), "a/1", "o", time.Minute); tokens != (err == nil) || !tokens && !errors.Is(err, sema.ErrUnauthenticated) {
-				t.Errorf("with insecure tokens %v: %v", tokens, err)
+				t.Errorf("InsecureTokens=%v: unexpected result %v", tokens, err)
 			}
 		}
 	})

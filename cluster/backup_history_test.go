@@ -107,7 +107,7 @@ func (h *history) findFaults(m *fsm.Machine, saveBegins, saveEnds int64) (faults
 		if in(o) {
 			latest = max(latest, o.begin)
 			if o.begin > saveEnds {
-				fault("%+v began after the backup was taken and is in it", *o)
+				fault("includes %+v, which began after the backup", *o)
 			}
 			if o.release {
 				releases++
@@ -121,15 +121,15 @@ func (h *history) findFaults(m *fsm.Machine, saveBegins, saveEnds int64) (faults
 			continue
 		}
 		if o.end < latest {
-			fault("%+v is not in it, and what began later is", *o)
+			fault("lacks %+v but includes a later operation", *o)
 		}
 		if o.end < saveBegins {
-			fault("%+v was acknowledged before the backup and is not in it", *o)
+			fault("lacks %+v, which was acknowledged before the backup", *o)
 		}
 	}
 	for token, name := range granted {
 		if view := m.Look(name); token <= last && !released[token] && view.Token != token {
-			fault("%s was held under token %d, nobody released it, and in it is %+v", name, token, view)
+			fault("%s with token %d was never released, but the backup has %+v", name, token, view)
 		}
 	}
 	return faults, acquires, releases

@@ -87,9 +87,9 @@ func TestBackupUnderLoad(t *testing.T) {
 		for i, b := range all {
 			m, s := readInto(t, b.file)
 			faults, acquires, releases := hist.findFaults(m, b.begins, b.ends)
-			t.Logf("backup %d: %d bytes, index %d, %d holds; of %d calls %d acquires and %d releases are in it", i, s.Size, s.Header.Facts.Index, s.Header.Facts.Holds, len(hist.ops), acquires, releases)
+			t.Logf("backup %d: %d bytes, index %d, %d locks; of %d calls, it includes %d acquires and %d releases", i, s.Size, s.Header.Facts.Index, s.Header.Facts.Holds, len(hist.ops), acquires, releases)
 			if acquires == 0 || releases == 0 {
-				t.Errorf("backup %d: nothing is in it", i)
+				t.Errorf("backup %d includes no acquires or no releases", i)
 			}
 			for _, f := range faults[:min(len(faults), 5)] {
 				t.Errorf("backup %d: %s", i, f)
@@ -112,7 +112,7 @@ func (h *history) slowlySaved(t testing.TB, leader *cluster.Node) []byte {
 		return file.Write(p)
 	}))
 	if err != nil || pieces < 6 {
-		t.Fatalf("a backup in %d pieces: %v", pieces, err)
+		t.Fatalf("got %d chunks and error %v, want at least 6 chunks", pieces, err)
 	}
 	return file.Bytes()
 }
@@ -135,14 +135,14 @@ func TestBackupNeedsAMajority(t *testing.T) {
 		defer cancel()
 		var file bytes.Buffer
 		if err := c.Save(ctx, transport.SaveRequest{}, &file); err == nil || file.Len() > 0 {
-			t.Fatalf("a backup of %d bytes, %v", file.Len(), err)
+			t.Fatalf("backup without a quorum: got %d bytes and error %v, want only an error", file.Len(), err)
 		}
 		if err := c.Save(t.Context(), transport.SaveRequest{Stale: true}, &file); err != nil {
 			t.Fatal(err)
 		}
 		m, s := readInto(t, file.Bytes())
 		if !m.Look("job").Held || s.Header.Source != backup.Stale || len(s.Header.Members) != 3 {
-			t.Errorf("the leader's own state: %+v", s.Header)
+			t.Errorf("stale backup lacks the lock or has the wrong header: %+v", s.Header)
 		}
 	})
 }
@@ -168,17 +168,17 @@ func TestOneBackupAtATime(t *testing.T) {
 		c := h.client()
 		err := c.Save(t.Context(), transport.SaveRequest{}, io.Discard)
 		if !errors.Is(err, sema.ErrOverloaded) || !strings.Contains(err.Error(), "is in progress") {
-			t.Errorf("beside another one: %v", err)
+			t.Errorf("concurrent backup: got %v, want ErrOverloaded", err)
 		}
 		acquire(t, node, "meanwhile", "alice", time.Second) // a backup does not block other requests
 		close(goOn)
 		if err := <-ended; !errors.Is(err, full) {
-			t.Errorf("of a reader whose disk is full: %v", err)
+			t.Errorf("local backup: got %v, want the writer's error", err)
 		}
 		if err := c.Save(t.Context(), transport.SaveRequest{}, writerFunc(func([]byte) (int, error) { return 0, full })); !errors.Is(err, full) {
-			t.Errorf("over the network: %v", err)
+			t.Errorf("remote backup: got %v, want the writer's error", err)
 		}
-		testutil.Eventually(t, "the next backup is taken", func() error {
+		testutil.Eventually(t, "another backup succeeds", func() error {
 			return c.Save(t.Context(), transport.SaveRequest{}, io.Discard)
 		})
 	})

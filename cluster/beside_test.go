@@ -37,14 +37,14 @@ func TestFourAtATime(t *testing.T) {
 			locks, slots = append(locks, l), append(slots, l.Slots()...)
 		}
 		if slices.Sort(slots); !slices.Equal(slots, []int{0, 1, 2, 3}) {
-			t.Errorf("the slots are %v", slots)
+			t.Errorf("got slots %v, want 0 to 3", slots)
 		}
 		if want := fmt.Sprintf("%d,%d,%d,%d", locks[3].Token(), locks[2].Token(), locks[1].Token(), locks[0].Token()); locks[3].Fence() != want {
-			t.Errorf("the fence is %s, want %s", locks[3].Fence(), want)
+			t.Errorf("got fence %s, want %s", locks[3].Fence(), want)
 		}
 		for _, opts := range []client.LockOptions{four, {}, {Shared: true, Weight: 2}} {
 			if _, err := c.TryLock(t.Context(), "exports", opts); !errors.Is(err, sema.ErrHeld) {
-				t.Errorf("%+v as the fifth: %v", opts, err)
+				t.Errorf("fifth acquire with %+v: got %v, want ErrHeld", opts, err)
 			}
 		}
 		fifth := make(chan *client.Lock, 1)
@@ -55,7 +55,7 @@ func TestFourAtATime(t *testing.T) {
 			}
 			fifth <- l
 		}()
-		testutil.Eventually(t, "the fifth waits", func() error {
+		testutil.Eventually(t, "the fifth client is queued", func() error {
 			if info, err := c.Get(t.Context(), "exports"); err != nil || info.Waiting != 1 {
 				return fmt.Errorf("%+v, %v", info, err)
 			}
@@ -66,7 +66,7 @@ func TestFourAtATime(t *testing.T) {
 		}
 		l := <-fifth
 		if l == nil || !slices.Equal(l.Slots(), locks[2].Slots()) {
-			t.Fatalf("the fifth has the slots %v, want %v", l.Slots(), locks[2].Slots())
+			t.Fatalf("the fifth client got slots %v, want %v", l.Slots(), locks[2].Slots())
 		}
 	})
 }
@@ -104,7 +104,7 @@ func TestReadersAndAWriter(t *testing.T) {
 			})
 		}
 		waiting := func(n int) {
-			testutil.Eventually(t, "they wait", func() error {
+			testutil.Eventually(t, "the waiters are queued", func() error {
 				if info, err := c.Get(t.Context(), "doc"); err != nil || info.Waiting != n {
 					return fmt.Errorf("%+v, %v", info, err)
 				}
@@ -116,14 +116,14 @@ func TestReadersAndAWriter(t *testing.T) {
 		begin("late reader", client.LockOptions{Shared: true})
 		waiting(2)
 		if info := reader.Info(); info.Sharing().Holders != 1+dead {
-			t.Errorf("dead readers were ended although that lets nobody in: %+v", info.Sharing())
+			t.Errorf("expired readers were reclaimed although that admits no waiter: %+v", info.Sharing())
 		}
 		if err := reader.Unlock(t.Context()); err != nil {
 			t.Error(err)
 		}
 		wg.Wait()
 		if first := <-order; first != "writer" {
-			t.Errorf("first came the %s", first)
+			t.Errorf("the %s was granted first, want the writer", first)
 		}
 	})
 }
@@ -146,17 +146,17 @@ func TestAtLeast(t *testing.T) {
 		}
 		info, err := job.Get(t.Context(), "report")
 		if err != nil || !info.Sharing().Finished || info.Status != sema.OwnedBySomeoneElse {
-			t.Errorf("it is shown as %+v, %v", info, err)
+			t.Errorf("got %+v, %v, want a finished lock that is still held", info, err)
 		}
 		next, err := c.Lock(t.Context(), "report", client.LockOptions{AtLeast: time.Minute})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took < atLeast || took > atLeast+200*time.Millisecond {
-			t.Errorf("somebody else held it after %v", took)
+			t.Errorf("the next holder acquired the lock after %v, want the minimum hold time", took)
 		}
 		if _, err := c.TryLock(t.Context(), "report", client.LockOptions{}); !errors.Is(err, sema.ErrHeld) {
-			t.Errorf("before the next one is unlocked: %v", err)
+			t.Errorf("before the unlock: got %v, want ErrHeld", err)
 		}
 		for range 2 {
 			if err := next.Unlock(t.Context()); err != nil {
@@ -164,7 +164,7 @@ func TestAtLeast(t *testing.T) {
 			}
 		}
 		if _, err := c.TryLock(t.Context(), "report", client.LockOptions{}); !errors.Is(err, sema.ErrHeld) {
-			t.Errorf("while it lasts: %v", err)
+			t.Errorf("during the minimum hold time: got %v, want ErrHeld", err)
 		}
 	})
 }
@@ -194,7 +194,7 @@ func TestManyReaders(t *testing.T) {
 		holds := func(want, names float64) {
 			t.Helper()
 			if got, of := s.sum("sema_holds"), s.sum("sema_held_names"); got != want || of != names {
-				t.Errorf("%v holds on %v names, want %v on %v", got, of, want, names)
+				t.Errorf("got %v holders of %v locks, want %v of %v", got, of, want, names)
 			}
 		}
 		read(time.Hour)
@@ -203,7 +203,7 @@ func TestManyReaders(t *testing.T) {
 		if err != nil || found.Count != readers {
 			t.Fatalf("%+v, %v", found, err)
 		}
-		acquire(t, c, "documents", "somebody", time.Hour)
+		acquire(t, c, "documents", "other", time.Hour)
 		if ended, err := c.ForceReleaseAll(testContext(t), found, nil); err != nil || ended != (client.Ended{Holds: readers}) {
 			t.Errorf("%+v, %v", ended, err)
 		}
@@ -223,9 +223,9 @@ func TestManyReaders(t *testing.T) {
 				}
 			})
 		}
-		testutil.Eventually(t, "all wait", func() error {
+		testutil.Eventually(t, "all readers are queued", func() error {
 			if tickets := s.sum("sema_tickets"); tickets != readers {
-				return fmt.Errorf("%v do", tickets)
+				return fmt.Errorf("got %v waiters", tickets)
 			}
 			return nil
 		})
@@ -247,7 +247,7 @@ func TestManyReaders(t *testing.T) {
 		}
 		holds(1, 1)
 		if expired := s.sum("sema_holds_ended_total", "how=expired"); expired != readers {
-			t.Errorf("%v holds have expired, want %d", expired, readers)
+			t.Errorf("got %v expirations, want %d", expired, readers)
 		}
 		if err := writer.Unlock(testContext(t)); err != nil {
 			t.Error(err)
@@ -268,14 +268,14 @@ func TestFinishedEndByThemselves(t *testing.T) {
 		if err := l.Unlock(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
-		testutil.Eventually(t, "it has ended", func() error {
+		testutil.Eventually(t, "the lock is free", func() error {
 			if holds := s.sum("sema_holds"); holds != 0 {
-				return fmt.Errorf("%v hold, and %v of them are finished", holds, s.sum("sema_finished_holds"))
+				return fmt.Errorf("got %v holders, %v of them finished", holds, s.sum("sema_finished_holds"))
 			}
 			return nil
 		})
 		if released := s.sum("sema_holds_ended_total", "how=released"); released != 1 {
-			t.Errorf("%v were released", released)
+			t.Errorf("got %v releases, want 1", released)
 		}
 	})
 }
@@ -304,7 +304,7 @@ func TestLeaderGoesOn(t *testing.T) {
 			}
 			apply(fsm.Command{Kind: fsm.ForceRelease, Name: "doc", Token: m.Facts().LastToken})
 			if !m.Unserved() {
-				t.Error("all were let in by one entry")
+				t.Error("one entry made all the grants, so the test checks nothing")
 			}
 		}, func(*fsm.Facts) {})
 
@@ -316,9 +316,9 @@ func TestLeaderGoesOn(t *testing.T) {
 		}
 		h.start("n1")
 		s := metricsHarness{h, map[string]*prometheus.Registry{"n1": registry}}
-		testutil.Eventually(t, "all are let in", func() error {
+		testutil.Eventually(t, "all readers hold the lock", func() error {
 			if holds := s.sum("sema_holds"); holds != readers {
-				return fmt.Errorf("%v are", holds)
+				return fmt.Errorf("got %v holders", holds)
 			}
 			return nil
 		})

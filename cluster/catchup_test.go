@@ -122,16 +122,16 @@ func TestFollowerMissedTooMuch(t *testing.T) {
 	here := h.start("n1")
 	h.start("n2")
 	process := h.startProcess("n3")
-	testutil.Until(t, "a node leads, whichever it is", func() bool { return here.Leader().ID != "" })
+	testutil.Until(t, "n1 has a leader", func() bool { return here.Leader().ID != "" })
 	h.sigkill(process)
 	h.leader()
 
 	first := here.AppliedIndex()
 	h.writeEntries(missed)
-	testutil.Eventually(t, "both have written them and cut their logs", func() error {
+	testutil.Eventually(t, "both nodes have applied and compacted the entries", func() error {
 		for id, n := range h.nodes {
 			if begins := n.FirstIndex(); begins <= first || n.AppliedIndex() < first+missed {
-				return fmt.Errorf("%s is at %d, its snapshot at %s, its log begins at %d", id, n.AppliedIndex(), n.LastSnapshot(), begins)
+				return fmt.Errorf("%s: applied index %d, snapshot index %s, first index %d", id, n.AppliedIndex(), n.LastSnapshot(), begins)
 			}
 		}
 		return nil
@@ -163,7 +163,7 @@ func (h *harness) awaitCaughtUp(id string) {
 		}
 		for _, n := range st.Nodes {
 			if n.ID == id && n.AppliedIndex < want {
-				return fmt.Errorf("it is at %d of %d %s", n.AppliedIndex, want, n.Err)
+				return fmt.Errorf("applied index %d, want %d %s", n.AppliedIndex, want, n.Err)
 			}
 		}
 		return nil

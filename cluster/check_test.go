@@ -51,36 +51,36 @@ func TestDamagedDirectoryIsRefused(t *testing.T) {
 		damage func(t *testing.T, dir string)
 		want   string
 	}{
-		"a snapshot of a later index":   {meta("Index", "90000"), "index 90000"},
-		"a snapshot of another term":    {meta("Term", "9"), "term 9"},
-		"a snapshot of another version": {meta("Version", "77"), "version 77"},
-		"another cluster id":            {editFiles("node.json", `"clusterId": "..`, `"clusterId": "zz`), "node.json is damaged"},
-		"peers that are none":           {editFiles("node.json", `"peers": "[^"]*"`, `"peers": "xx"`), "node.json is damaged"},
-		"a log of an unknown type": {editLog(func(e *raft.Log) bool {
+		"snapshot index too high":  {meta("Index", "90000"), "index 90000"},
+		"wrong snapshot term":      {meta("Term", "9"), "term 9"},
+		"unknown snapshot version": {meta("Version", "77"), "version 77"},
+		"invalid cluster ID":       {editFiles("node.json", `"clusterId": "..`, `"clusterId": "zz`), "node.json is damaged"},
+		"invalid peers":            {editFiles("node.json", `"peers": "[^"]*"`, `"peers": "xx"`), "node.json is damaged"},
+		"unknown entry type": {editLog(func(e *raft.Log) bool {
 			e.Type = 77
 			return true
 		}), "is damaged: entry"},
-		"a command that became a barrier": {editLog(func(e *raft.Log) bool {
+		"command changed to a barrier": {editLog(func(e *raft.Log) bool {
 			was := e.Type
 			e.Type = raft.LogBarrier
 			return was == raft.LogCommand
 		}), "is damaged: entry"},
-		"a membership that cannot be read": {editLog(func(e *raft.Log) bool {
+		"undecodable membership": {editLog(func(e *raft.Log) bool {
 			e.Type, e.Data = raft.LogConfiguration, []byte{0xff, 1, 2}
 			return true
 		}), "is damaged: entry"},
-		"an entry of a term that the node has not heard of": {editLog(func(e *raft.Log) bool {
+		"entry from a future term": {editLog(func(e *raft.Log) bool {
 			e.Term += 2
 			return true
 		}), "is intact but mixes entries from two histories"},
-		"a log of a newer version": {editLog(func(e *raft.Log) bool {
+		"newer entry format": {editLog(func(e *raft.Log) bool {
 			was := e.Type
 			if was == raft.LogCommand {
 				e.Data[0] = 2
 			}
 			return was == raft.LogCommand
 		}), "format version 2 (this build supports 1); the data on disk is intact: start this node with the semanode version that it last ran, or a newer one"},
-		"a term from before the log": {func(t *testing.T, dir string) {
+		"current term older than the log": {func(t *testing.T, dir string) {
 			withLog(t, dir, func(s *raftboltdb.BoltStore) error { return s.SetUint64([]byte("CurrentTerm"), 0) })
 		}, "the node is in term 0: either a deposed leader running an older version sent the entry"},
 	} {
@@ -94,19 +94,19 @@ func TestDamagedDirectoryIsRefused(t *testing.T) {
 			node, err := cluster.Open(context.Background(), cfg)
 			if err == nil {
 				node.Close()
-				t.Fatal("it opened")
+				t.Fatal("Open succeeded")
 			}
 			if !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
-				t.Fatalf("%v\nwant one line with %q", err, c.want)
+				t.Fatalf("got %v\nwant one line with %q", err, c.want)
 			}
 		})
 	}
 	node, err := cluster.Open(context.Background(), used)
 	if err != nil {
-		t.Fatalf("undamaged: %v", err)
+		t.Fatalf("intact directory: %v", err)
 	}
 	defer node.Close()
-	testutil.Eventually(t, "everything acknowledged stands", func() error {
+	testutil.Eventually(t, "the last acknowledged lock is held", func() error {
 		_, err := node.Get(context.Background(), "last")
 		return err
 	})
@@ -120,14 +120,14 @@ func TestDamagedSegmentsAreRefused(t *testing.T) {
 		damage func(t *testing.T, dir string)
 		want   string
 	}{
-		"a bit in the middle":       {func(t *testing.T, dir string) { flip(t, newestSegment(t, dir), 300) }, "a complete append follows"},
-		"a bit of the newest entry": {func(t *testing.T, dir string) { flip(t, newestSegment(t, dir), lastByte(t, dir)-20) }, "no missing sector"},
-		"a segment that is shorter": {func(t *testing.T, dir string) {
+		"flipped bit in the middle":     {func(t *testing.T, dir string) { flip(t, newestSegment(t, dir), 300) }, "a complete append follows"},
+		"flipped bit in the last entry": {func(t *testing.T, dir string) { flip(t, newestSegment(t, dir), lastByte(t, dir)-20) }, "no missing sector"},
+		"truncated segment": {func(t *testing.T, dir string) {
 			if err := os.Truncate(newestSegment(t, dir), int64(lastByte(t, dir)-20)); err != nil {
 				t.Fatal(err)
 			}
 		}, "is truncated"},
-		"the newest entry is zeros": {func(t *testing.T, dir string) {
+		"zeroed last entry": {func(t *testing.T, dir string) {
 			path, at := newestSegment(t, dir), lastByte(t, dir)
 			data := read(t, path)
 			clear(data[at-at%512:])
@@ -135,28 +135,28 @@ func TestDamagedSegmentsAreRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 		}, "later entries are lost"},
-		"a segment that is gone": {func(t *testing.T, dir string) {
+		"missing segment": {func(t *testing.T, dir string) {
 			if err := os.Remove(newestSegment(t, dir)); err != nil {
 				t.Fatal(err)
 			}
 		}, "is missing"},
-		"all segments": {func(t *testing.T, dir string) {
+		"missing wal directory": {func(t *testing.T, dir string) {
 			if err := os.RemoveAll(filepath.Join(dir, "wal")); err != nil {
 				t.Fatal(err)
 			}
 		}, "is missing"},
-		"their table": {func(t *testing.T, dir string) {
+		"missing segment table": {func(t *testing.T, dir string) {
 			withLog(t, dir, func(s *raftboltdb.BoltStore) error { return s.Set([]byte("LogSegments"), nil) })
 		}, "segment table is missing"},
-		"a wrong table": {func(t *testing.T, dir string) {
+		"corrupt segment table": {func(t *testing.T, dir string) {
 			withLog(t, dir, func(s *raftboltdb.BoltStore) error { return s.Set([]byte("LogSegments"), []byte("1234{}")) })
 		}, "checksum mismatch in the segment table"},
-		"a term from before the log": {func(t *testing.T, dir string) {
+		"current term older than the log": {func(t *testing.T, dir string) {
 			withLog(t, dir, func(s *raftboltdb.BoltStore) error { return s.SetUint64([]byte("CurrentTerm"), 0) })
 		}, "the node is in term 0: either a deposed leader running an older version sent the entry"},
-		"raft.db":              {func(t *testing.T, dir string) { flip(t, filepath.Join(dir, "raft.db"), 30) }, "meta page 0 is damaged"},
-		"an unknown log store": {editFiles("node.json", `"logStore": "wal"`, `"logStore": "tape"`), "node.json is damaged"},
-		"a format to come":     {editFiles("node.json", `"format": 2`, `"format": 4`), "use the semanode version that wrote it"},
+		"corrupt raft.db":        {func(t *testing.T, dir string) { flip(t, filepath.Join(dir, "raft.db"), 30) }, "meta page 0 is damaged"},
+		"unknown log store":      {editFiles("node.json", `"logStore": "wal"`, `"logStore": "tape"`), "node.json is damaged"},
+		"newer directory format": {editFiles("node.json", `"format": 2`, `"format": 4`), "use the semanode version that wrote it"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := copyDirectory(t, used)
@@ -164,10 +164,10 @@ func TestDamagedSegmentsAreRefused(t *testing.T) {
 			node, err := cluster.Open(context.Background(), cfg)
 			if err == nil {
 				node.Close()
-				t.Fatal("it opened")
+				t.Fatal("Open succeeded")
 			}
 			if !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
-				t.Fatalf("%v\nwant one line with %q", err, c.want)
+				t.Fatalf("got %v\nwant one line with %q", err, c.want)
 			}
 		})
 	}
@@ -187,7 +187,7 @@ func editFiles(glob, pattern, replacement string) func(*testing.T, string) {
 		t.Helper()
 		paths, err := filepath.Glob(filepath.Join(dir, glob))
 		if err != nil || len(paths) == 0 {
-			t.Fatalf("no %s: %v", glob, err)
+			t.Fatalf("no file matches %s: %v", glob, err)
 		}
 		for _, path := range paths {
 			before, err := os.ReadFile(path)
@@ -196,7 +196,7 @@ func editFiles(glob, pattern, replacement string) func(*testing.T, string) {
 			}
 			after := regexp.MustCompile(pattern).ReplaceAll(before, []byte(replacement))
 			if bytes.Equal(before, after) {
-				t.Fatalf("%s has no %s", path, pattern)
+				t.Fatalf("%s does not match %s", path, pattern)
 			}
 			if err := os.WriteFile(path, after, 0o600); err != nil {
 				t.Fatal(err)
@@ -281,7 +281,7 @@ func TestLogBehindSnapshot(t *testing.T) {
 				}
 				acquire(t, node, fmt.Sprintf("late/%d", node.LastIndex()), "alice", time.Hour)
 				if first, snapshot := fmt.Sprint(node.FirstIndex()-1), node.LastSnapshot(); len(first) < len(snapshot) {
-					t.Errorf("the log begins behind entry %s, the snapshot ends with entry %s", first, snapshot)
+					t.Errorf("the log begins after entry %s, but the snapshot ends at entry %s", first, snapshot)
 				}
 				h.close("n1")
 			}
@@ -332,7 +332,7 @@ func TestUnfinishedSnapshots(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := cluster.Open(context.Background(), cfg); err == nil || !strings.Contains(err.Error(), newest+"/meta.json is damaged") {
-		t.Fatalf("the newest snapshot has no description: %v", err)
+		t.Fatalf("got %v, want an error about the newest snapshot's metadata", err)
 	}
 	if err := os.Remove(newest); err != nil {
 		t.Fatal(err)
@@ -343,7 +343,7 @@ func TestUnfinishedSnapshots(t *testing.T) {
 	defer node.Close()
 	for _, path := range unfinished {
 		if exists(path) {
-			t.Errorf("%s is there still", path)
+			t.Errorf("%s was not removed", path)
 		}
 	}
 }
@@ -381,7 +381,7 @@ func TestFirstStartMayBeCorrected(t *testing.T) {
 	wrong.Peers = []cluster.Peer{{ID: "n1", Addr: wrong.RaftAddr}}
 	if node, err := cluster.Open(context.Background(), wrong); err == nil {
 		node.Close()
-		t.Fatal("it opened")
+		t.Fatal("Open succeeded")
 	}
 	if _, err := cluster.ReadFounding(wrong.DataDir); err != nil {
 		t.Fatalf("the failed start did not claim the directory: %v", err)

@@ -21,14 +21,14 @@ func TestClientThroughAnyNode(t *testing.T) {
 		name := fmt.Sprintf("through/%s", id)
 		mine := acquire(t, c, name, "alice", time.Hour)
 		if mine.Status != sema.Acquired || mine.Token <= last {
-			t.Fatalf("%s: %+v after token %d", id, mine, last)
+			t.Fatalf("%s: got %+v, want a grant with a token above %d", id, mine, last)
 		}
 		last = mine.Token
 		if again := acquire(t, c, name, "alice", time.Hour); again.Status != sema.OwnedBySomeoneElse {
-			t.Fatalf("%s: the same owner twice: %+v", id, again)
+			t.Fatalf("%s: second acquire by the same owner: got %+v, want a rejection", id, again)
 		}
 		if touched, err := c.Touch(ctx, name); err != nil || touched.ExpiresAt.Before(mine.ExpiresAt) {
-			t.Fatalf("%s: touch: %+v, %v", id, touched, err)
+			t.Fatalf("%s: renew: %+v, %v", id, touched, err)
 		}
 		if got, err := c.Get(ctx, name); err != nil || got.Token != mine.Token || got.Status != sema.Acquired {
 			t.Fatalf("%s: get: %+v, %v", id, got, err)
@@ -37,7 +37,7 @@ func TestClientThroughAnyNode(t *testing.T) {
 			t.Fatalf("%s: release: %v", id, err)
 		}
 		if _, err := c.Get(ctx, name); !errors.Is(err, sema.ErrNotFound) {
-			t.Fatalf("%s: get after the release: %v", id, err)
+			t.Fatalf("%s: get after release: got %v, want ErrNotFound", id, err)
 		}
 	}
 }

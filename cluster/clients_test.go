@@ -76,7 +76,7 @@ func TestClientsBeyondTheLimit(t *testing.T) {
 	t.Parallel()
 	for _, follower := range []bool{false, true} {
 		for _, unary := range []bool{false, true} {
-			runSimulated(t, fmt.Sprintf("at a follower %v, unary %v", follower, unary), func(t *testing.T) {
+			runSimulated(t, fmt.Sprintf("follower=%v,unary=%v", follower, unary), func(t *testing.T) {
 				h := startWithClientLimit(t, 2)
 				node := h.leader()
 				if follower {
@@ -99,7 +99,7 @@ func exceedClientLimit(t *testing.T, h *harness, node *cluster.Node, unary bool)
 		name := fmt.Sprint("a/", n)
 		info, err := call(transport.Call{Method: method, Name: name, Attempt: id(n)})
 		if err != nil || info.Status != sema.Acquired {
-			t.Fatalf("within the limit: %+v, %v", info, err)
+			t.Fatalf("acquire within the quota: %+v, %v", info, err)
 		}
 		held[name] = info.Token
 	}
@@ -112,30 +112,30 @@ func exceedClientLimit(t *testing.T, h *harness, node *cluster.Node, unary bool)
 		} {
 			c.Attempt = id(n)
 			if _, err := call(c); !errors.Is(err, sema.ErrLimit) {
-				t.Fatalf("%s by client %d: %v", what, n, err)
+				t.Fatalf("%s by client %d: got %v, want ErrLimit", what, n, err)
 			}
 		}
 		touched, err := call(transport.Call{Method: transport.MethodTouch, Name: name, Token: held[name], Attempt: id(n)})
 		if err != nil || touched.Token != held[name] {
-			t.Fatalf("a touch by client %d: %+v, %v", n, touched, err)
+			t.Fatalf("renewal by client %d: %+v, %v", n, touched, err)
 		}
 		if _, err := call(transport.Call{Method: transport.MethodRelease, Name: name, Token: 1 << 60, Attempt: id(n)}); !errors.Is(err, sema.ErrNotHeld) {
-			t.Fatalf("a release of what is not held by client %d: %v", n, err)
+			t.Fatalf("release of an unknown token by client %d: got %v, want ErrNotHeld", n, err)
 		}
 	}
 	for name, token := range held {
 		if _, err := call(transport.Call{Method: transport.MethodRelease, Name: name, Token: token, Attempt: id(100)}); err != nil {
-			t.Errorf("a release by another client: %v", err)
+			t.Errorf("release by a new client: %v", err)
 		}
 		if info, err := call(transport.Call{Method: transport.MethodGet, Name: name}); !errors.Is(err, sema.ErrNotFound) {
-			t.Errorf("after the release: %+v, %v", info, err)
+			t.Errorf("get after release: got %+v, %v, want ErrNotFound", info, err)
 		}
 	}
 	if got := h.remembered() - begun; got != 2 {
-		t.Errorf("the state machine remembers %d clients more, want 2", got)
+		t.Errorf("the state machine has %d new clients, want 2", got)
 	}
 	for range 3 { // other identities are unaffected
-		acquire(t, h.clientAt(node, reader, unary), "a/other", "somebody", time.Minute)
+		acquire(t, h.clientAt(node, reader, unary), "a/other", "other", time.Minute)
 	}
 }
 
@@ -155,15 +155,15 @@ func TestGoClientCountsAsTwo(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := lock.Info().ExpiresAt
-		testutil.Until(t, "the lock is touched", func() bool { return lock.Info().ExpiresAt.After(before) })
+		testutil.Until(t, "the lock is renewed", func() bool { return lock.Info().ExpiresAt.After(before) })
 		if err := errors.Join(c.Release(testContext(t), "a/1"), c.Release(testContext(t), "a/2"), lock.Unlock(testContext(t))); err != nil {
 			t.Error(err)
 		}
 		if got := h.remembered() - begun; got != 2 {
-			t.Errorf("the state machine remembers %d clients of one Go client, want 2", got)
+			t.Errorf("one Go client added %d clients to the state machine, want 2", got)
 		}
 		if _, err := h.clientAs(worker).Acquire(testContext(t), "a/4", "me too", time.Minute); !errors.Is(err, sema.ErrLimit) {
-			t.Errorf("another Go client: %v", err)
+			t.Errorf("second Go client: got %v, want ErrLimit", err)
 		}
 	})
 }

@@ -22,7 +22,7 @@ func FuzzParsePeers(f *testing.F) {
 			return
 		}
 		if want := strings.Count(list, ",") + 1; list != "" && len(peers) != want {
-			t.Fatalf("%q: %d peers, want %d", list, len(peers), want)
+			t.Fatalf("%q: got %d peers, want %d", list, len(peers), want)
 		}
 	})
 }
@@ -32,7 +32,7 @@ func TestConfigNamesEveryFault(t *testing.T) {
 		Peers: []cluster.Peer{{ID: "n1", Addr: ":1"}, {ID: "n1", Addr: "h:0"}}}.Validate()
 	for _, field := range []string{"invalid id", "raft-addr", "grpc-addr", "data-dir", "election-timeout", "watchdog-timeout", `peers ":1"`, `peers "h:0"`, "unique IDs"} {
 		if err == nil || !strings.Contains(err.Error(), field) {
-			t.Errorf("fault of %s is not told: %v", field, err)
+			t.Errorf("the error does not mention %s: %v", field, err)
 		}
 	}
 }

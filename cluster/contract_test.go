@@ -33,23 +33,23 @@ func TestAcquireReclaimsExpiredLock(t *testing.T) {
 		leader, ctx := startHarness(t, 1, nil).leader(), t.Context()
 		first := acquire(t, leader, "forced", "alice", 2*time.Second)
 		if got := acquireAsBob(t, leader, "forced"); got.Status != sema.OwnedBySomeoneElse || got.Owner != "alice" {
-			t.Fatalf("before the deadline: %+v", got)
+			t.Fatalf("before the deadline: got %+v, want a rejection", got)
 		}
 		waitOverdue(first)
 		if got := acquireAsBob(t, leader, "forced"); got.Status != sema.ForcedReleased || got.Token != first.Token || got.Owner != "alice" {
-			t.Fatalf("after the deadline: %+v", got)
+			t.Fatalf("after the deadline: got %+v, want ForcedReleased", got)
 		}
 		if got := acquireAsBob(t, leader, "forced"); got.Status != sema.Acquired || got.Token <= first.Token {
-			t.Fatalf("asked again: %+v", got)
+			t.Fatalf("second acquire: got %+v, want a grant with a new token", got)
 		}
 		if _, err := leader.Touch(ctx, "forced"); !errors.Is(err, sema.ErrNotHeld) {
-			t.Fatalf("touch of a hold that was taken: %v", err)
+			t.Fatalf("renewal of a lost lock: got %v, want ErrNotHeld", err)
 		}
 		if err := leader.Release(ctx, "forced"); err != nil && !errors.Is(err, sema.ErrNotHeld) {
-			t.Fatalf("release of a hold that was taken: %v", err)
+			t.Fatalf("release of a lost lock: %v", err)
 		}
 		if got := acquireAsBob(t, leader, "forced"); got.Status != sema.OwnedBySomeoneElse || got.Owner != "bob" {
-			t.Fatalf("a stranger's release freed it: %+v", got)
+			t.Fatalf("the previous holder's release freed the lock: %+v", got)
 		}
 	})
 }
@@ -61,10 +61,10 @@ func TestLateRenewalSavesExpiredLock(t *testing.T) {
 		waitOverdue(first)
 		touched, err := leader.Touch(ctx, "saved")
 		if err != nil || !touched.ExpiresAt.After(first.ExpiresAt) {
-			t.Fatalf("late touch: %+v, %v", touched, err)
+			t.Fatalf("late renewal: %+v, %v", touched, err)
 		}
 		if got := acquireAsBob(t, leader, "saved"); got.Status != sema.OwnedBySomeoneElse {
-			t.Fatalf("after the touch: %+v", got)
+			t.Fatalf("after the renewal: got %+v, want a rejection", got)
 		}
 	})
 }
@@ -72,7 +72,7 @@ func TestLateRenewalSavesExpiredLock(t *testing.T) {
 func TestAcquireReportsConcurrentRelease(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		leader, ctx := startHarness(t, 1, nil).leader(), t.Context()
-		testutil.Eventually(t, "the release comes between the look and the decision", func() error {
+		testutil.Eventually(t, "a release commits between an acquire's check and its entry", func() error {
 			first := acquire(t, leader, "race", "alice", sema.MinTimeout)
 			waitOverdue(first)
 			var wg sync.WaitGroup
@@ -102,7 +102,7 @@ func TestAcquireReportsConcurrentRelease(t *testing.T) {
 					return nil
 				}
 			}
-			return errors.New("not this time")
+			return errors.New("no acquire returned ReleasedInTheMeanTime")
 		})
 	})
 }
@@ -114,21 +114,21 @@ func TestAbandonedHoldIsSwept(t *testing.T) {
 		abandoned := acquire(t, leader, "abandoned", "alice", sema.MinTimeout)
 		kept := acquire(t, leader, "kept", "alice", time.Hour)
 		backend := leader.Backend()
-		testutil.Eventually(t, "the abandoned hold is swept", func() error {
+		testutil.Eventually(t, "the expired lock is removed", func() error {
 			_, err := backend.Get(context.Background(), transport.GetRequest{Name: "abandoned", Stale: true})
 			if errors.Is(err, sema.ErrNotFound) {
 				return nil
 			}
-			return fmt.Errorf("still there, err %v", err)
+			return fmt.Errorf("got error %v, want ErrNotFound", err)
 		})
 		if early := time.Until(abandoned.ExpiresAt.Add(200 * time.Millisecond)); early > 50*time.Millisecond {
-			t.Fatalf("swept %v before its retention ended", early)
+			t.Fatalf("the lock was removed %v before its retention ended", early)
 		}
 		if info, err := leader.Get(context.Background(), "kept"); err != nil || info.Token != kept.Token {
-			t.Fatalf("a hold that is not overdue was swept: %+v, %v", info, err)
+			t.Fatalf("a valid lock was removed: %+v, %v", info, err)
 		}
 		if n := leader.Heap(); n != 1 {
-			t.Fatalf("%d deadlines watched, want 1", n)
+			t.Fatalf("the leader tracks %d deadlines, want 1", n)
 		}
 	})
 }
@@ -145,7 +145,7 @@ func TestGroupCommit(t *testing.T) {
 				for range rounds {
 					name := fmt.Sprintf("own/%d", w)
 					if info := acquire(t, leader, name, "worker", time.Minute); info.Status != sema.Acquired {
-						t.Errorf("own semaphore: %+v", info)
+						t.Errorf("acquire of a free lock: %+v", info)
 					}
 					if err := leader.Release(context.Background(), name); err != nil {
 						t.Error(err)
@@ -155,7 +155,7 @@ func TestGroupCommit(t *testing.T) {
 		}
 		wg.Wait()
 		if entries := leader.LastIndex() - before; entries > workers*rounds*2/4 {
-			t.Fatalf("%d commands took %d entries: they do not travel together", workers*rounds*2, entries)
+			t.Fatalf("%d commands took %d entries, want at least 4 commands per entry", workers*rounds*2, entries)
 		}
 	})
 }
@@ -182,14 +182,14 @@ func TestPollingWritesNothing(t *testing.T) {
 			}
 		}
 		if entries := commandEntries(t, leader, before); entries > 0 {
-			t.Fatalf("1,000 refusals wrote %d entries", entries)
+			t.Fatalf("1,000 rejections wrote %d entries, want 0", entries)
 		}
 		retry := transport.AcquireRequest{Name: "busy", Owner: "bob", Timeout: time.Minute, Retry: true}
 		if _, err := leader.Backend().Acquire(context.Background(), retry); err != nil {
 			t.Fatal(err)
 		}
 		if entries := commandEntries(t, leader, before); entries != 1 {
-			t.Fatalf("a repeated request wrote %d entries, want 1: it is decided by the log", entries)
+			t.Fatalf("a retry wrote %d entries, want 1", entries)
 		}
 	})
 }
@@ -217,16 +217,16 @@ func TestListAndStaleReads(t *testing.T) {
 			}
 		}
 		if len(names) != 25 || names[0] != "list/00" || names[24] != "list/24" {
-			t.Fatalf("listed %q", names)
+			t.Fatalf("got %q, want list/00 to list/24", names)
 		}
 		follower := h.follower()
 		if _, err := follower.Backend().List(ctx, transport.ListRequest{}); !errors.Is(err, sema.ErrNotLeader) {
-			t.Fatalf("list on a follower: %v", err)
+			t.Fatalf("list on a follower: got %v, want ErrNotLeader", err)
 		}
-		testutil.Eventually(t, "the follower's own state has all holds", func() error {
+		testutil.Eventually(t, "the follower has all locks", func() error {
 			page, err := follower.Backend().List(ctx, transport.ListRequest{Stale: true})
 			if err == nil && len(page.Infos) != 26 {
-				err = fmt.Errorf("it has %d", len(page.Infos))
+				err = fmt.Errorf("got %d locks", len(page.Infos))
 			}
 			return err
 		})
@@ -249,10 +249,10 @@ func TestEntryStampedInAnotherTerm(t *testing.T) {
 		}
 		results := future.Response().([]fsm.Result)
 		if results[1].Err != nil || results[1].Info.Token != info.Token {
-			t.Fatalf("commands of an entry stamped in another term do not apply: %+v", results[1])
+			t.Fatalf("query in an entry stamped in another term: got %+v, want the held lock", results[1])
 		}
 		if after := leader.Clock(); time.Duration(after-before) > time.Second {
-			t.Fatalf("its stamp moved the clock from %d to %d", before, after)
+			t.Fatalf("the stale stamp moved the clock from %d to %d", before, after)
 		}
 	})
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-var kills = flag.Int("kills", testutil.Scale(3, 12), "how often a conversion of the log is killed")
+var kills = flag.Int("kills", testutil.Scale(3, 12), "number of log conversions to kill")
 
 // If convertEnv is set, the test binary converts a log and exits. The value has the form DIR=STORE.
 const convertEnv = "SEMA_TEST_CONVERT"
@@ -71,17 +71,17 @@ func TestConvert(t *testing.T) {
 		want := logEntries(t, cfg.DataDir)
 		convert(t, cfg.DataDir, to)
 		if got := logEntries(t, cfg.DataDir); !slices.EqualFunc(got, want, cluster.SameEntry) {
-			t.Fatalf("%d entries became %d", len(want), len(got))
+			t.Fatalf("the log changed: %d entries before, %d after", len(want), len(got))
 		}
 		if left := exists(filepath.Join(cfg.DataDir, "wal")); left != (to == cluster.WAL) {
-			t.Errorf("the log is in %s; wal is there: %t", to, left)
+			t.Errorf("after conversion to %s, the wal directory exists: %t", to, left)
 		}
 		cfg.LogStore = "" // use the directory's store
 		node, err := cluster.Open(context.Background(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
-		testutil.Eventually(t, "everything acknowledged stands", func() error {
+		testutil.Eventually(t, "all acknowledged locks are held", func() error {
 			_, err := node.Get(context.Background(), "last")
 			for j := range i {
 				_, err2 := node.Get(context.Background(), fmt.Sprintf("later/%d", j))
@@ -107,14 +107,14 @@ func TestStoreOnDiskDecides(t *testing.T) {
 		_, err := cluster.Open(context.Background(), cfg)
 		for _, want := range []string{"stores its log in " + string(is), "semanode log-store convert --data-dir " + cfg.DataDir + " --to " + string(other)} {
 			if err == nil || !strings.Contains(err.Error(), want) {
-				t.Fatalf("%v, want one with %q", err, want)
+				t.Fatalf("got %v, want an error with %q", err, want)
 			}
 		}
 		for _, asked := range []cluster.LogStore{"", is} {
 			cfg.LogStore = asked
 			node, err := cluster.Open(context.Background(), cfg)
 			if err != nil {
-				t.Fatalf("asked for %q: %v", asked, err)
+				t.Fatalf("open with store %q: %v", asked, err)
 			}
 			if err := node.Close(); err != nil {
 				t.Fatal(err)
@@ -133,28 +133,28 @@ func TestConvertRefuses(t *testing.T) {
 		to   cluster.LogStore
 		want string
 	}{
-		"a node that runs":   {func(*testing.T) string { return running.cfgs["n1"].DataDir }, cluster.BoltDB, "in use by another process"},
-		"no node":            {func(t *testing.T) string { return t.TempDir() }, cluster.WAL, "not a node's data directory"},
-		"no store":           {func(*testing.T) string { return inBolt.DataDir }, "tape", `invalid to "tape"`},
-		"a log with a fault": {func(t *testing.T) string { return damaged(t, inBolt) }, cluster.WAL, "is damaged: entry"},
-		"a segment with a fault": {func(t *testing.T) string {
+		"running node":    {func(*testing.T) string { return running.cfgs["n1"].DataDir }, cluster.BoltDB, "in use by another process"},
+		"empty directory": {func(t *testing.T) string { return t.TempDir() }, cluster.WAL, "not a node's data directory"},
+		"unknown store":   {func(*testing.T) string { return inBolt.DataDir }, "tape", `invalid to "tape"`},
+		"corrupt entry":   {func(t *testing.T) string { return damaged(t, inBolt) }, cluster.WAL, "is damaged: entry"},
+		"corrupt segment": {func(t *testing.T) string {
 			dir := copyDirectory(t, inWAL).DataDir
 			flip(t, newestSegment(t, dir), 100)
 			return dir
 		}, cluster.BoltDB, ".wal is damaged"},
-		"a segment with a fault, although there is nothing to do": {func(t *testing.T) string {
+		"corrupt segment in the target store": {func(t *testing.T) string {
 			dir := copyDirectory(t, inWAL).DataDir
 			flip(t, newestSegment(t, dir), 100)
 			return dir
 		}, cluster.WAL, ".wal is damaged"},
-		"votes that are gone": {func(t *testing.T) string {
+		"missing votes": {func(t *testing.T) string {
 			dir := copyDirectory(t, inWAL).DataDir
 			if err := os.Remove(filepath.Join(dir, "raft.db")); err != nil {
 				t.Fatal(err)
 			}
 			return dir
 		}, cluster.BoltDB, "has lost its log"},
-		"a record of another time": {func(t *testing.T) string {
+		"outdated node.json": {func(t *testing.T) string {
 			dir := copyDirectory(t, inWAL).DataDir
 			editFiles("node.json", `"format": 2`, `"format": 1`)(t, dir)
 			editFiles("node.json", `,\s*"logStore": "wal"`, ``)(t, dir)
@@ -166,14 +166,14 @@ func TestConvertRefuses(t *testing.T) {
 			before := files(t, dir)
 			err := cluster.ConvertLog(context.Background(), dir, c.to, nil)
 			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
-				t.Fatalf("%v\nwant one line with %q", err, c.want)
+				t.Fatalf("got %v\nwant one line with %q", err, c.want)
 			}
 			if after := files(t, dir); before != after {
-				t.Errorf("it changed something:\n%s\n%s", before, after)
+				t.Errorf("the directory changed:\n%s\n%s", before, after)
 			}
 		})
 	}
-	t.Run("when it is interrupted", func(t *testing.T) {
+	t.Run("canceled", func(t *testing.T) {
 		cfg := copyDirectory(t, inBolt)
 		ctx, cancel := context.WithCancelCause(context.Background())
 		stop := errors.New("stop")
@@ -182,7 +182,7 @@ func TestConvertRefuses(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, want := logEntries(t, cfg.DataDir), logEntries(t, inBolt.DataDir); !slices.EqualFunc(got, want, cluster.SameEntry) {
-			t.Fatal("the log is another")
+			t.Fatal("the log changed")
 		}
 		node, err := cluster.Open(context.Background(), cfg)
 		if err != nil {
@@ -190,7 +190,7 @@ func TestConvertRefuses(t *testing.T) {
 		}
 		defer node.Close()
 		if exists(filepath.Join(cfg.DataDir, "wal")) {
-			t.Error("what was left behind is there still")
+			t.Error("the partial wal directory was not removed")
 		}
 	})
 }
@@ -234,13 +234,13 @@ func TestConvertIsKilled(t *testing.T) {
 		<-time.After(rand.N(full * 5 / 4))
 		h.sigkill(cmd)
 		if got := logEntries(t, dir); !slices.EqualFunc(got, want, cluster.SameEntry) {
-			t.Fatalf("killed on the way to %s: %d entries became %d", to, len(want), len(got))
+			t.Fatalf("the killed conversion to %s changed the log: %d entries before, %d after", to, len(want), len(got))
 		}
 		moved[strings.Contains(string(read(t, filepath.Join(dir, "node.json"))), string(cluster.WAL)) == (to == cluster.WAL)]++
 	}
-	t.Logf("killed %d times; %d had moved the log, %d had not", *kills, moved[true], moved[false])
+	t.Logf("%d kills: %d after the switch to the new store, %d before", *kills, moved[true], moved[false])
 	if moved[false] == 0 {
-		t.Error("no conversion was killed before its end")
+		t.Error("no conversion was killed before it finished")
 	}
 	convert(t, dir, cluster.BoltDB)
 	h.start("n1")

@@ -29,13 +29,13 @@ func TestNearlyFullDisk(t *testing.T) {
 			n := h.leader()
 			h.writeEntries(6000)
 			if first := n.FirstIndex(); first != 1 || strings.Contains(h.logs.String(), "nearly full") {
-				t.Fatalf("with room on the disk the log begins with entry %d\n%s", first, h.logs)
+				t.Fatalf("the node compacted or warned despite free space; first index %d\n%s", first, h.logs)
 			}
 			says := func(text string) {
 				t.Helper()
 				testutil.Eventually(t, text, func() error {
 					if strings.Count(h.logs.String(), text) != 1 {
-						return fmt.Errorf("it is said %d times", strings.Count(h.logs.String(), text))
+						return fmt.Errorf("logged %d times, want once", strings.Count(h.logs.String(), text))
 					}
 					return nil
 				})
@@ -44,11 +44,11 @@ func TestNearlyFullDisk(t *testing.T) {
 			free.Store(100_000)
 			says("disk is nearly full")
 			if free, needed := n.DiskRoom(); free != 100_000 || needed <= free {
-				t.Errorf("%d bytes are free, and %d needed", free, needed)
+				t.Errorf("got %d bytes free and %d needed, want a shortage", free, needed)
 			}
-			testutil.Eventually(t, "the log is shorter", func() error {
+			testutil.Eventually(t, "the log is compacted", func() error {
 				if first := n.FirstIndex(); first == 1 {
-					return fmt.Errorf("it begins with entry %d", first)
+					return fmt.Errorf("the first index is %d", first)
 				}
 				return nil
 			})
@@ -58,7 +58,7 @@ func TestNearlyFullDisk(t *testing.T) {
 				t.Errorf("readyz: %d %s", answer.Code, answer.Body)
 			}
 			if _, err := n.Touch(t.Context(), "job"); err != nil {
-				t.Errorf("touch: %v", err)
+				t.Errorf("renew: %v", err)
 			}
 			free.Store(size)
 			says("disk has enough free space again")
@@ -70,7 +70,7 @@ func TestNearlyFullDisk(t *testing.T) {
 func TestSimulatedDiskSpaceIsUnknown(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		real := startDiskHarness(t, 1, nil).leader()
-		testutil.Eventually(t, "the node knows its disk", func() error {
+		testutil.Eventually(t, "the node has measured its disk", func() error {
 			if free, needed := real.DiskRoom(); free == 0 || needed == 0 {
 				return fmt.Errorf("%d bytes free, %d needed", free, needed)
 			}

@@ -22,7 +22,7 @@ import (
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
-var update = flag.Bool("update", false, "write the tables of the documentation anew")
+var update = flag.Bool("update", false, "rewrite the generated documentation and test data")
 
 const (
 	metricsDoc   = "../docs/metrics.md"
@@ -94,14 +94,14 @@ func TestDocumentedMetrics(t *testing.T) {
 	before, rest, found := strings.Cut(string(data), beginOfTable)
 	_, after, ended := strings.Cut(rest, endOfTable)
 	if !found || !ended {
-		t.Fatalf("%s has no place for the table", metricsDoc)
+		t.Fatalf("%s lacks the table's markers", metricsDoc)
 	}
 	want := before + beginOfTable + b.String() + endOfTable + after
 	if want == string(data) {
 		return
 	}
 	if !*update {
-		t.Fatalf("%s is not what a node exports: run go test ./cluster -run TestDocumentedMetrics -update", metricsDoc)
+		t.Fatalf("%s is out of date: run go test ./cluster -run TestDocumentedMetrics -update", metricsDoc)
 	}
 	if err := os.WriteFile(metricsDoc, []byte(want), 0o644); err != nil {
 		t.Fatal(err)
@@ -164,13 +164,13 @@ func TestAlerts(t *testing.T) {
 		for _, r := range g.Rules {
 			n++
 			if bad := unknown(r.Expr, leader); len(bad) > 0 || r.Expr == "" {
-				t.Errorf("%s asks for %v, which nobody exports", r.Alert, bad)
+				t.Errorf("%s uses unknown metrics %v", r.Alert, bad)
 			}
 			if r.Annotations["summary"] == "" || r.Labels["severity"] == "" {
 				t.Errorf("%s has no summary or no severity", r.Alert)
 			}
 			if want := "docs/troubleshooting.md#" + strings.ToLower(r.Alert); !strings.HasSuffix(r.Annotations["runbook_url"], want) {
-				t.Errorf("%s points to %q, want …%s", r.Alert, r.Annotations["runbook_url"], want)
+				t.Errorf("%s links to %q, want …%s", r.Alert, r.Annotations["runbook_url"], want)
 			}
 			_, section, found := strings.Cut(string(text), "\n### "+r.Alert+"\n")
 			section, _, _ = strings.Cut(section, "\n### ")
@@ -213,23 +213,23 @@ func TestDashboard(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d.Title == "" || d.UID == "" || d.SchemaVersion < 36 || len(d.Panels) == 0 {
-		t.Errorf("a dashboard with title %q, uid %q, schema %d and %d panels", d.Title, d.UID, d.SchemaVersion, len(d.Panels))
+		t.Errorf("incomplete dashboard: title %q, uid %q, schema %d, %d panels", d.Title, d.UID, d.SchemaVersion, len(d.Panels))
 	}
 	ids := map[int]bool{}
 	for _, p := range d.Panels {
 		if ids[p.ID] || p.Title == "" || p.GridPos["w"] == 0 || p.GridPos["x"]+p.GridPos["w"] > 24 {
-			t.Errorf("panel %d, %q: id twice, no title or no place", p.ID, p.Title)
+			t.Errorf("panel %d (%q) has a duplicate ID, no title or an invalid position", p.ID, p.Title)
 		}
 		ids[p.ID] = true
 		if p.Type == "row" {
 			continue
 		}
 		if len(p.Targets) == 0 || p.Datasource["type"] != "prometheus" {
-			t.Errorf("panel %q shows nothing", p.Title)
+			t.Errorf("panel %q has no Prometheus query", p.Title)
 		}
 		for _, target := range p.Targets {
 			if bad := unknown(target.Expr, leader); len(bad) > 0 || target.Expr == "" || target.RefID == "" {
-				t.Errorf("panel %q asks for %v, which nobody exports", p.Title, bad)
+				t.Errorf("panel %q uses unknown metrics %v", p.Title, bad)
 			}
 		}
 	}

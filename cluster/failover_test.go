@@ -25,16 +25,16 @@ func TestLeaderDies(t *testing.T) {
 		h.kill(leader.ID())
 		next := h.leader()
 		if got := acquire(t, next, "held", "bob", time.Second); got.Status != sema.OwnedBySomeoneElse || got.Token != held.Token {
-			t.Fatalf("the hold did not survive its leader: %+v", got)
+			t.Fatalf("the lock did not survive the failover: %+v", got)
 		}
 		if fresh := acquire(t, next, "fresh", "bob", time.Second); fresh.Token <= held.Token {
-			t.Fatalf("token %d after %d", fresh.Token, held.Token)
+			t.Fatalf("got token %d, want more than %d", fresh.Token, held.Token)
 		}
 		if next.Clock() < clock {
 			t.Fatalf("cluster time went back from %v to %v", clock, next.Clock())
 		}
 		h.start(leader.ID())
-		testutil.Eventually(t, "the old leader is back and has caught up", func() error {
+		testutil.Eventually(t, "the old leader has caught up", func() error {
 			_, err := h.nodes[leader.ID()].Backend().Get(context.Background(), transport.GetRequest{Name: "fresh", Stale: true})
 			return err
 		})
@@ -57,10 +57,10 @@ func TestClusterTimeStopsWithoutLeader(t *testing.T) {
 		}
 		got := acquire(t, h.leader(), "held", "bob", time.Second)
 		if got.Status != sema.OwnedBySomeoneElse || got.Token != held.Token {
-			t.Fatalf("after %v without a leader: %+v", time.Since(dark), got)
+			t.Fatalf("after %v without a leader: got %+v, want the lock still held", time.Since(dark), got)
 		}
 		if left := time.Until(got.ExpiresAt); left < 4*time.Second || left > 5*time.Second {
-			t.Fatalf("%v left of 5s after %v without a leader", left, time.Since(dark))
+			t.Fatalf("got %v of the 5s TTL left after %v without a leader, want at least 4s", left, time.Since(dark))
 		}
 	})
 }
@@ -78,16 +78,16 @@ func TestCloseHandsOver(t *testing.T) {
 		h.close(leader.ID())
 		acquire(t, h.leader(), "after", "alice", time.Minute)
 		if took := time.Since(closing); took > electionTimeout/10 { // Followers take at least 1/8 of it to replace a dead leader.
-			t.Fatalf("it took %v: nothing was handed over", took)
+			t.Fatalf("the next leader responded after %v, so leadership was not transferred", took)
 		}
 		if err := leader.Err(); err != nil {
-			t.Fatalf("a closed node has a fault: %v", err)
+			t.Fatalf("Err after Close: got %v, want nil", err)
 		}
 		if _, err := leader.Acquire(context.Background(), "late", "alice", time.Minute); err == nil {
-			t.Fatal("a closed node still answers")
+			t.Fatal("Acquire succeeded on a closed node")
 		}
 		if err := leader.Close(); err != nil {
-			t.Fatalf("closing twice: %v", err)
+			t.Fatalf("second Close: %v", err)
 		}
 	})
 }
@@ -104,11 +104,11 @@ func TestDiskFailureEndsNode(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		if _, err := leader.Acquire(ctx, "unlucky", "alice", time.Minute); !errors.Is(err, sema.ErrOutcomeUnknown) && !errors.Is(err, sema.ErrNotLeader) {
-			t.Fatalf("acquire on a failed disk: %v", err)
+			t.Fatalf("acquire on a failed disk: got %v, want ErrOutcomeUnknown or ErrNotLeader", err)
 		}
 		h.awaitFault(leader, "disk failed")
 		if got := acquire(t, h.leader(), "held", "bob", time.Second); got.Token != held.Token {
-			t.Fatalf("after the fault: %+v", got)
+			t.Fatalf("the lock did not survive the failure: %+v", got)
 		}
 	})
 }
@@ -125,15 +125,15 @@ func TestDiskStallEndsNode(t *testing.T) {
 		defer cancel()
 		began := time.Now()
 		if _, err := leader.Acquire(ctx, "unlucky", "alice", time.Minute); !errors.Is(err, sema.ErrOutcomeUnknown) || !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatalf("acquire on a stalled disk: %v", err)
+			t.Fatalf("acquire on a stalled disk: got %v, want ErrOutcomeUnknown", err)
 		}
 		if _, _ = leader.Acquire(ctx, "held", "bob", time.Minute); time.Since(began) > time.Second { // It may be rejected from memory.
-			t.Fatalf("the context ended, the call after %v", time.Since(began))
+			t.Fatalf("Acquire returned after %v, later than its deadline", time.Since(began))
 		}
 		h.awaitFault(leader, "disk stalled")
 		h.start(away)
 		if got := acquire(t, h.leader(), "held", "bob", time.Second); got.Token != held.Token {
-			t.Fatalf("after the fault: %+v", got)
+			t.Fatalf("the lock did not survive the failure: %+v", got)
 		}
 	})
 }
@@ -142,7 +142,7 @@ func TestDiskStallEndsNode(t *testing.T) {
 func (h *harness) awaitFault(n *cluster.Node, cause string) {
 	h.t.Helper()
 	if err := h.awaitExit(n.ID()); err == nil || !strings.Contains(err.Error(), cause) {
-		h.t.Fatalf("%s ended with %v, want %q", n.ID(), err, cause)
+		h.t.Fatalf("%s shut down with %v, want %q", n.ID(), err, cause)
 	}
 }
 
@@ -172,7 +172,7 @@ func TestEndOnAStalledDisk(t *testing.T) {
 			ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 			defer cancel()
 			if _, err := leader.Acquire(ctx, "unlucky", "alice", time.Minute); !errors.Is(err, sema.ErrOutcomeUnknown) {
-				t.Fatalf("acquire on a stalled disk: %v", err)
+				t.Fatalf("acquire on a stalled disk: got %v, want ErrOutcomeUnknown", err)
 			}
 			ended := make(chan struct{})
 			go func() {
@@ -182,10 +182,10 @@ func TestEndOnAStalledDisk(t *testing.T) {
 			select {
 			case <-ended:
 			case <-time.After(15 * time.Second):
-				t.Fatalf("%s hangs with the disk", name)
+				t.Fatalf("%s blocks on the stalled disk", name)
 			}
 			if err := leader.Err(); end.cause != "" && (err == nil || !strings.Contains(err.Error(), end.cause)) {
-				t.Fatalf("it ended with %v", err)
+				t.Fatalf("got error %v, want the watchdog's", err)
 			}
 			delete(h.nodes, leader.ID())
 		})
@@ -229,13 +229,13 @@ func TestCloseAtOnce(t *testing.T) {
 				}
 				delete(h.nodes, "n1")
 				if err := n.Err(); err != nil {
-					t.Fatalf("a node that was closed at once says that it failed: %v", err)
+					t.Fatalf("Err after an immediate shutdown: got %v, want nil", err)
 				}
 			}
 		}
 		synctest.Wait() // Logging is asynchronous.
 		if strings.Contains(h.logs.String(), "[ERROR]") {
-			t.Error("errors are logged though nothing failed")
+			t.Error("the node logged errors")
 		}
 	})
 }
@@ -254,14 +254,14 @@ func TestCallsWithoutQuorum(t *testing.T) {
 		defer cancel()
 		_, err := leader.Acquire(ctx, "a", "alice", time.Minute)
 		if !errors.Is(err, sema.ErrOutcomeUnknown) && !errors.Is(err, sema.ErrNotLeader) {
-			t.Fatalf("without a quorum: %v", err)
+			t.Fatalf("got %v, want ErrOutcomeUnknown or ErrNotLeader", err)
 		}
-		testutil.Eventually(t, "the leader without a quorum steps down", func() error {
+		testutil.Eventually(t, "the leader steps down", func() error {
 			_, err := leader.Backend().Get(context.Background(), transport.GetRequest{Name: "a"})
 			if errors.Is(err, sema.ErrNotLeader) {
 				return nil
 			}
-			return fmt.Errorf("it answers %v", err)
+			return fmt.Errorf("got %v, want ErrNotLeader", err)
 		})
 	})
 }

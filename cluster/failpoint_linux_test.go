@@ -28,7 +28,7 @@ func TestFailpointPowerCuts(t *testing.T) {
 			t.Setenv(unsyncedEnv, "1")
 			expectLossNoticed(t, newPowerCutCluster(t, 1, store))
 		})
-		t.Run(string(store)+" on a disk that lies", func(t *testing.T) {
+		t.Run(string(store)+" with ignored flushes", func(t *testing.T) {
 			c := newPowerCutCluster(t, 1, store)
 			c.powerOn() // creates the directories while flushes still work
 			c.verify(t)
@@ -47,15 +47,15 @@ func expectLossNoticed(t *testing.T, c *powerCutCluster) {
 	t.Helper()
 	for range 20 {
 		if err := c.tryPowerOn(); err != nil {
-			t.Logf("noticed after %d cuts: a node does not start: %v", c.cuts, err)
+			t.Logf("detected after %d cuts: a node does not start: %v", c.cuts, err)
 			return
 		}
 		if faults := c.ledger.verify(t, c.client); len(faults) > 0 {
-			t.Logf("noticed after %d cuts: %d faults, such as: %s", c.cuts, len(faults), faults[0])
+			t.Logf("detected after %d cuts: %d violations, such as: %s", c.cuts, len(faults), faults[0])
 			return
 		}
 		c.startLoad()
 		c.cutPower()
 	}
-	t.Error("nothing was noticed")
+	t.Error("no loss was detected")
 }

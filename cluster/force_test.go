@@ -70,13 +70,13 @@ func TestForceReleaseAll(t *testing.T) {
 			t.Fatalf("%+v, %v", ended, err)
 		}
 		if entries := h.leader().AppliedIndex() - first; entries < jobs/64 || entries > 30 {
-			t.Errorf("it took %d entries", entries)
+			t.Errorf("the release took %d entries, want 15 to 30", entries)
 		}
 		if info := <-served; info.Status != sema.Acquired || info.Token <= holds.LastToken {
-			t.Errorf("who waited has %+v", info)
+			t.Errorf("the waiter got %+v, want a new grant", info)
 		}
 		if again, err := c.ForceReleaseAll(testContext(t), holds, nil); err != nil || again.Holds != 0 {
-			t.Errorf("once more: %+v, %v", again, err)
+			t.Errorf("repeated release: got %+v, %v, want no locks released", again, err)
 		}
 		page, err := c.List(testContext(t), transport.ListRequest{})
 		if err != nil {
@@ -87,13 +87,13 @@ func TestForceReleaseAll(t *testing.T) {
 			left = append(left, info.Name)
 		}
 		if got := strings.Join(left, " "); got != "a job jobs/0007 jobs/late jobt z" {
-			t.Errorf("left are %s", got)
+			t.Errorf("wrong locks remain: %s", got)
 		}
 		if got, err := c.Get(testContext(t), "jobs/late"); err != nil || got.Token != late.Token {
-			t.Errorf("what came later: %+v, %v", got, err)
+			t.Errorf("lock acquired after the count: %+v, %v", got, err)
 		}
 		if all, err := c.CountHolds(testContext(t), ""); err != nil || all.Count != 6 {
-			t.Errorf("all: %+v, %v", all, err)
+			t.Errorf("count of all locks: got %+v, %v, want 6", all, err)
 		}
 	})
 }
@@ -105,8 +105,8 @@ func TestForceReleaseAllOutlivesLeaders(t *testing.T) {
 	t.Parallel()
 	const jobs = 1500
 	for name, leave := range map[string]func(*harness, *cluster.Node){
-		"hands over": func(_ *harness, n *cluster.Node) { n.HandOver() },
-		"is killed":  func(h *harness, n *cluster.Node) { h.kill(n.ID()) },
+		"transfer": func(_ *harness, n *cluster.Node) { n.HandOver() },
+		"kill":     func(h *harness, n *cluster.Node) { h.kill(n.ID()) },
 	} {
 		runSimulated(t, name, func(t *testing.T) {
 			h := startHarness(t, 3, nil)
@@ -127,14 +127,14 @@ func TestForceReleaseAllOutlivesLeaders(t *testing.T) {
 				ended, err := c.ForceReleaseAll(testContext(t), holds, nil)
 				done <- outcome{ended, err}
 			}()
-			testutil.Until(t, "it has begun", func() bool { return leader.AppliedIndex() >= first+3 })
+			testutil.Until(t, "the release has started", func() bool { return leader.AppliedIndex() >= first+3 })
 			leave(h, leader)
 			got := <-done
 			if got.err != nil || got.ended.Holds > jobs || got.ended.Holds < jobs && !got.ended.AtLeast {
 				t.Errorf("%+v", got)
 			}
 			if left, err := c.CountHolds(testContext(t), "jobs/"); err != nil || left.Count != 0 {
-				t.Errorf("left: %+v, %v", left, err)
+				t.Errorf("wrong number of locks remain: %+v, %v", left, err)
 			}
 		})
 	}
@@ -192,9 +192,9 @@ rules:
 			}
 		}
 		if left, err := node.CountHolds(testContext(t), ""); err != nil || left.Count != 2 {
-			t.Errorf("left: %+v, %v", left, err)
+			t.Errorf("wrong number of locks remain: %+v, %v", left, err)
 		}
-		testutil.Eventually(t, "the audit log tells", func() error {
+		testutil.Eventually(t, "the audit log records the release", func() error {
 			if log := audit.String(); !strings.Contains(log, "holds ended by force: identity=operator from=127.0.0.1:") || !strings.Contains(log, "prefix=jobs/a holds=2") {
 				return errors.New(log)
 			}
@@ -212,7 +212,7 @@ func TestForceReleaseAllMakesRoom(t *testing.T) {
 		filled := fillUp(t, h.leader(), "jobs/")
 		holds, err := c.CountHolds(testContext(t), "jobs/")
 		if err != nil || holds.Count != uint64(filled) {
-			t.Fatalf("%+v of %d, %v", holds, filled, err)
+			t.Fatalf("got count %+v, want %d; error %v", holds, filled, err)
 		}
 		if ended, err := c.ForceReleaseAll(testContext(t), holds, nil); err != nil || ended.Holds != holds.Count {
 			t.Fatalf("%+v, %v", ended, err)
@@ -221,7 +221,7 @@ func TestForceReleaseAllMakesRoom(t *testing.T) {
 			t.Errorf("%+v", info)
 		}
 		if got, err := c.Get(testContext(t), "kept"); err != nil || got.Token != kept.Token {
-			t.Errorf("another's: %+v, %v", got, err)
+			t.Errorf("lock outside the prefix: %+v, %v", got, err)
 		}
 	})
 }

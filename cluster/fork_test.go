@@ -38,19 +38,19 @@ func TestIsolatesOnOneNodeDoNotShareAHold(t *testing.T) {
 			select {
 			case err := <-first: // The first call has returned, so it has already tried to release.
 				if !errors.Is(err, sema.ErrLost) {
-					t.Errorf("the first was not told: %v", err)
+					t.Errorf("first Isolate: got %v, want ErrLost", err)
 				}
 			case <-work.Done():
 				return 0, context.Cause(work)
 			}
 			got, err := node.Backend().Get(ctx, transport.GetRequest{Name: "shared"})
 			if err != nil || got.Info.Token != mine.Token {
-				t.Errorf("the first's release ended the second's hold: %+v, %v", got, err)
+				t.Errorf("the first Isolate released the second's lock: %+v, %v", got, err)
 			}
 			return 0, nil
 		}, opts)
 		if err != nil {
-			t.Fatalf("the second: %v", err)
+			t.Fatalf("second Isolate: %v", err)
 		}
 	})
 }

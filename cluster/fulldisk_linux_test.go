@@ -24,7 +24,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-var fills = flag.Int("fills", 4, "how often each disk fills up")
+var fills = flag.Int("fills", 4, "number of times to fill each disk")
 
 // The disk fills up under load repeatedly, with a different amount of free space each time. The node
 // must either reject acquires and still release locks, or exit and log the cause. It may fail to start
@@ -47,13 +47,13 @@ func TestFullDisk(t *testing.T) {
 				if process, err := f.tryStartProcess("n1"); err == nil {
 					f.sigkill(process)
 				} else if refused++; !strings.Contains(f.newLogs(), "no space left on device") {
-					t.Fatalf("it does not start, and does not say why: %v\n%s", err, f.logs)
+					t.Fatalf("the node failed to start without logging the cause: %v\n%s", err, f.logs)
 				}
 				f.leaveRoom(t, -1)
 			}
 			f.process = f.startProcess("n1")
 			f.verify(t)
-			t.Logf("full %d times, ended by that %d times, refused to start then %d times; acknowledged: %d acquires, %d releases, lost: 0", *fills, ended, refused, f.ledger.acquired, f.ledger.released)
+			t.Logf("%d fills, %d exits, %d failed starts; acknowledged: %d acquires, %d releases, lost: 0", *fills, ended, refused, f.ledger.acquired, f.ledger.released)
 		})
 	}
 }
@@ -112,7 +112,7 @@ func TestDisksFillUp(t *testing.T) {
 		wg.Go(func() {
 			for range 50 {
 				if _, err := c.Touch(ctx, name); err != nil {
-					t.Errorf("touch: %v", err)
+					t.Errorf("renew: %v", err)
 					return
 				}
 			}
@@ -120,21 +120,21 @@ func TestDisksFillUp(t *testing.T) {
 	}
 	wg.Wait()
 	if info, err := c.Touch(ctx, "other"); err != nil {
-		t.Fatalf("the lock of another team: %+v, %v", info, err)
+		t.Fatalf("renewal of an unrelated lock: %+v, %v", info, err)
 	}
 	holds, err := c.CountHolds(ctx, "job/")
 	if err == nil {
 		_, err = c.ForceReleaseAll(ctx, holds, func(client.Ended) bool { return true })
 	}
 	if err != nil || holds.Count == 0 {
-		t.Fatalf("release %d holds: %v", holds.Count, err)
+		t.Fatalf("release %d locks: %v", holds.Count, err)
 	}
-	testutil.Eventually(t, "there is room again", func() error {
+	testutil.Eventually(t, "an acquire succeeds again", func() error {
 		_, err := c.Acquire(ctx, "new", "owner", time.Hour)
 		return err
 	})
 	if said := h.logs.String(); strings.Contains(said, "fatal error, shutting down") || !strings.Contains(said, "disk is nearly full") || t.Failed() {
-		t.Errorf("the nodes said:\n%s", said)
+		t.Errorf("want a warning and no shutdown; node logs:\n%s", said)
 	}
 }
 
@@ -233,9 +233,9 @@ func (f *fullDiskNode) fill(t *testing.T) (ended bool) {
 			return false
 		}
 	}
-	testutil.Eventually(t, "it is full", func() error {
+	testutil.Eventually(t, "the disk is full", func() error {
 		if !over() && !f.ledger.full() {
-			return errors.New("acquires are granted")
+			return errors.New("acquires still succeed")
 		}
 		return nil
 	})
@@ -243,7 +243,7 @@ func (f *fullDiskNode) fill(t *testing.T) (ended bool) {
 	if !over() {
 		wait()
 		if err := f.ledger.releaseOne(c); err != nil && !over() {
-			t.Errorf("a full node does not release: %v", err)
+			t.Errorf("release on a full disk: %v", err)
 		}
 		_ = f.process.Process.Kill()
 	} else {
@@ -254,7 +254,7 @@ func (f *fullDiskNode) fill(t *testing.T) (ended bool) {
 	wait()
 	said := f.newLogs()
 	if ended && (!strings.Contains(said, "disk failed: ") || !strings.Contains(said, "no space left on device")) {
-		t.Fatalf("the node ended and said: %s", said)
+		t.Fatalf("the node exited without logging the full disk: %s", said)
 	}
 	return ended
 }

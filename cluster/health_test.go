@@ -27,7 +27,7 @@ func probe(h http.Handler, path string) (code int, body string) {
 // awaitProbe waits until the response has the given status code and contains the given text.
 func eventuallyProbed(t *testing.T, h http.Handler, path string, code int, words string) {
 	t.Helper()
-	testutil.Eventually(t, fmt.Sprintf("%s answers %d with %q", path, code, words), func() error {
+	testutil.Eventually(t, fmt.Sprintf("%s returns %d with %q", path, code, words), func() error {
 		if got, body := probe(h, path); got != code || !strings.Contains(body, words) {
 			return fmt.Errorf("%d, %q", got, body)
 		}
@@ -42,10 +42,10 @@ func TestReadyAsLongAsThereIsAQuorum(t *testing.T) {
 		survivor := h.nodes["n1"]
 		health := survivor.HealthHandler()
 		eventuallyProbed(t, health, "/readyz", 200, "ok\n")
-		testutil.Eventually(t, "n1 follows or leads", func() error { // A candidate may have a leader's name, and Raft would not clear it when that leader dies.
+		testutil.Eventually(t, "n1 is a follower or the leader", func() error { // A candidate may have a leader's name, and Raft would not clear it when that leader dies.
 			st, err := survivor.Backend().Status(t.Context(), transport.StatusRequest{NodeOnly: true})
 			if err == nil && st.Nodes[0].State == "candidate" {
-				err = errors.New("it is a candidate")
+				err = errors.New("n1 is a candidate")
 			}
 			return err
 		})
@@ -79,15 +79,15 @@ func TestNotReadyBeforeItHasCaughtUp(t *testing.T) {
 		missed := h.leader().LastIndex()
 		n := h.start(behind)
 		if len(n.Unready()) == 0 {
-			t.Error("it is ready before it has heard of the leader")
+			t.Error("the node is ready before it has heard from the leader")
 		}
 		ctx := testContext(t)
 		waited := make(chan error, 1)
 		go func() { waited <- n.WaitReady(ctx) }()
-		testutil.Eventually(t, "it is ready", func() error {
+		testutil.Eventually(t, "the node is ready", func() error {
 			unready := n.Unready()
 			if at := n.AppliedIndex(); len(unready) == 0 && at < missed {
-				t.Fatalf("it is ready at %d, and %d is committed", at, missed)
+				t.Fatalf("the node is ready at index %d, but the commit index is %d", at, missed)
 			}
 			if len(unready) > 0 {
 				return fmt.Errorf("%q", unready)

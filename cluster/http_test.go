@@ -76,12 +76,12 @@ func TestNumberedAttemptKeepsItsPlace(t *testing.T) {
 				}
 				_ = resp.Body.Close()
 				if status := resp.StatusCode; status != http.StatusConflict {
-					t.Errorf("attempt %d: %d", number, status)
+					t.Errorf("attempt %d: got status %d, want 409", number, status)
 				}
 			}
 		}
 		if line := lineOf(t, h.leader(), "a"); len(line) != number {
-			t.Errorf("the line is %v, want all %d", line, number)
+			t.Errorf("got queue %v, want %d waiters", line, number)
 		}
 	})
 }
@@ -100,23 +100,23 @@ func TestCallerOverHTTPHangsUp(t *testing.T) {
 				_, err := h.httpRequest(ctx, "", n, "POST", "/v1/acquire", body)
 				ended <- err
 			}()
-			testutil.Eventually(t, "the caller is in line", func() error {
+			testutil.Eventually(t, "the waiter is queued", func() error {
 				if line := lineOf(t, n, "a"); len(line) != 1 {
-					return fmt.Errorf("the line is %v", line)
+					return fmt.Errorf("the queue is %v", line)
 				}
 				return nil
 			})
 			return func() {
 				cancel()
 				if err := <-ended; !errors.Is(err, context.Canceled) {
-					t.Errorf("the wait has ended with %v", err)
+					t.Errorf("wait: got %v, want context.Canceled", err)
 				}
 			}
 		}
 		waits(`{"name": "a", "wait": "1h"}`)()
-		testutil.Eventually(t, "the place is given up", func() error {
+		testutil.Eventually(t, "the queue is empty", func() error {
 			if line := lineOf(t, n, "a"); len(line) != 0 {
-				return fmt.Errorf("the line is %v", line)
+				return fmt.Errorf("the queue is %v", line)
 			}
 			return nil
 		})
@@ -131,7 +131,7 @@ func TestCallerOverHTTPHangsUp(t *testing.T) {
 		}
 		defer resp.Body.Close()
 		if info, err := n.Get(t.Context(), "a"); resp.StatusCode != http.StatusOK || err != nil || info.Owner != "again" {
-			t.Errorf("%s, and held by %+v, %v", resp.Status, info, err)
+			t.Errorf("retry: got %s and holder %+v, %v, want the earlier grant", resp.Status, info, err)
 		}
 	})
 }
@@ -163,11 +163,11 @@ func TestWatchOverHTTP(t *testing.T) {
 			return change
 		}
 		if c := next(); !c.Restart || !c.Synced || len(c.Semaphores) != 1 {
-			t.Errorf("at first: %+v", c)
+			t.Errorf("first event: got %+v, want the initial state", c)
 		}
 		acquire(t, n, "b", "second", time.Hour)
 		if c := next(); c.Restart || len(c.Semaphores) != 1 || c.Semaphores[0].Name != "b" {
-			t.Errorf("then: %+v", c)
+			t.Errorf("second event: got %+v, want lock b", c)
 		}
 		h.close(n.ID())
 		for stream.Scan() { // until the node ends the stream

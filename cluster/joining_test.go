@@ -41,7 +41,7 @@ func TestJoiningIsKilled(t *testing.T) {
 			h.start("n2")
 			h.awaitVoters("n1", "n2")
 			if got := h.members(); len(got) != 2 {
-				t.Fatalf("the members are %v, want n1 and n2", got)
+				t.Fatalf("got members %v, want n1 and n2", got)
 			}
 			h.remove("n2")
 		})
@@ -59,21 +59,21 @@ func TestLeaderDiesWhileANodeJoins(t *testing.T) {
 			leader := h.leader().ID()
 			h.prepareJoin(id)
 			h.start(id)
-			testutil.Until(t, "the leader has taken in the node", func() bool { return strings.Count(h.logs.String(), "member joined") > i })
+			testutil.Until(t, "the leader has added the member", func() bool { return strings.Count(h.logs.String(), "member joined") > i })
 			h.kill(leader)
-			testutil.Eventually(t, id+" has a vote", func() error {
+			testutil.Eventually(t, id+" is a voter", func() error {
 				for _, got := range h.voters() {
 					if got == id {
 						return nil
 					}
 				}
-				return errors.New("it has none")
+				return errors.New("not a voter")
 			})
 			h.start(leader)
 		}
 		h.awaitVoters("n1", "n2", "n3", "n4", "n5")
 		if info, err := h.leader().Get(context.Background(), "kept"); err != nil || info.Token != held.Token {
-			t.Errorf("the hold is %+v, %v", info, err)
+			t.Errorf("the lock was lost: %+v, %v", info, err)
 		}
 	})
 }

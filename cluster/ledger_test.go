@@ -17,7 +17,7 @@ import (
 )
 
 // cutSeed seeds the random choices of the disk fault tests.
-var cutSeed = flag.Uint64("cutseed", uint64(time.Now().UnixNano()), "of what is random about power cuts and damage")
+var cutSeed = flag.Uint64("cutseed", uint64(time.Now().UnixNano()), "seed for power cuts and log corruption")
 
 // A ledger records what a cluster has acknowledged. All of it must survive any node failure.
 type ledger struct {
@@ -71,7 +71,7 @@ func (l *ledger) acquire(ctx context.Context, c *client.Client, era int) {
 		return // the outcome is unknown
 	}
 	if info.Status != sema.Acquired {
-		l.faults = append(l.faults, fmt.Sprintf("%s, which is new, was %v", name, info.Status))
+		l.faults = append(l.faults, fmt.Sprintf("acquire of the unused name %s returned %v", name, info.Status))
 	}
 	l.held[name] = info.Token
 	l.highest = max(l.highest, info.Token)
@@ -131,7 +131,7 @@ func (l *ledger) releaseOne(c *client.Client) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.released == before {
-		return fmt.Errorf("%s with token %d is not released", name, token)
+		return fmt.Errorf("%s with token %d was not released", name, token)
 	}
 	return nil
 }
@@ -160,24 +160,24 @@ func (l *ledger) verify(t testing.TB, c *client.Client) []string {
 	l.mu.Unlock()
 	fresh, err := c.Acquire(ctx, name, "verifier", time.Hour) // also waits for a leader
 	if err != nil {
-		t.Fatalf("nothing can be acquired: %v", err)
+		t.Fatalf("acquire: %v", err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	faults := l.faults
 	if fresh.Token <= l.highest {
-		faults = append(faults, fmt.Sprintf("token %d was given out, and token %d before it", fresh.Token, l.highest))
+		faults = append(faults, fmt.Sprintf("token %d was issued after token %d", fresh.Token, l.highest))
 	}
 	l.highest, l.held[name] = max(l.highest, fresh.Token), fresh.Token
 	listed := list(ctx, t, c)
 	for name, token := range l.held {
 		if info := currentHold(ctx, t, c, listed, name, token); info.Token != token {
-			faults = append(faults, fmt.Sprintf("%s was acquired with token %d, and is held with token %d", name, token, info.Token))
+			faults = append(faults, fmt.Sprintf("%s was acquired with token %d, but has token %d", name, token, info.Token))
 		}
 	}
 	for name, token := range l.freed {
 		if listed[name] != 0 && currentHold(ctx, t, c, nil, name, token).Token == token {
-			faults = append(faults, fmt.Sprintf("%s was released, and is held with that token %d", name, token))
+			faults = append(faults, fmt.Sprintf("%s was released, but is still held with token %d", name, token))
 		}
 	}
 	return faults

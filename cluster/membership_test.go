@@ -55,9 +55,9 @@ func (h *harness) voters() (ids []string) {
 // awaitVoters waits until the voters are exactly ids.
 func (h *harness) awaitVoters(ids ...string) {
 	h.t.Helper()
-	testutil.Eventually(h.t, fmt.Sprintf("%v have a vote", ids), func() error {
+	testutil.Eventually(h.t, fmt.Sprintf("the voters are %v", ids), func() error {
 		if got := h.voters(); !slices.Equal(got, ids) {
-			return fmt.Errorf("%v have", got)
+			return fmt.Errorf("got %v", got)
 		}
 		return nil
 	})
@@ -77,7 +77,7 @@ func (h *harness) remove(id string) {
 		h.t.Fatalf("remove %s: %v", id, err)
 	}
 	if err := h.awaitExit(id); !errors.Is(err, cluster.ErrRemoved) {
-		h.t.Errorf("%s ended because of %v, want ErrRemoved", id, err)
+		h.t.Errorf("%s shut down with %v, want ErrRemoved", id, err)
 	}
 }
 
@@ -113,14 +113,14 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 		h.remove("n3")
 		h.remove(h.leader().ID()) // the leader of the last two
 		if len(h.nodes) != 1 {
-			t.Fatalf("%d nodes are left", len(h.nodes))
+			t.Fatalf("got %d nodes, want 1", len(h.nodes))
 		}
 		cycles, gap := load.stop()
 		t.Logf("%d cycles; the longest took %v", cycles, gap)
 		for id := range h.nodes {
 			info, err := h.leader().Get(context.Background(), "kept")
 			if err != nil || info.Token != kept.Token {
-				t.Errorf("%s has %+v, %v, of what was acquired at the beginning: %+v", id, info, err, kept)
+				t.Errorf("%s: got %+v, %v, want the original lock %+v", id, info, err, kept)
 			}
 		}
 	})
@@ -157,11 +157,11 @@ func (l *memberLoad) work(ctx context.Context, c *client.Client, name string) {
 				return fmt.Errorf("acquire: %w", err)
 			}
 			if info.Status != sema.Acquired || info.Token <= last {
-				return fmt.Errorf("%v with token %d after %d", info.Status, info.Token, last)
+				return fmt.Errorf("got %v with token %d, want a grant with a token above %d", info.Status, info.Token, last)
 			}
 			last = info.Token
 			if _, err := c.Touch(ctx, name); err != nil { // fails if the lock was lost
-				return fmt.Errorf("touch: %w", err)
+				return fmt.Errorf("renew: %w", err)
 			}
 			return c.Release(ctx, name)
 		}()
@@ -212,7 +212,7 @@ func TestWipedDiskDoesNotVote(t *testing.T) {
 		h.kill(other)
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		if _, err := localClient(t, leader).Acquire(ctx, "b", "x", time.Hour); err == nil {
-			t.Error("something was decided with the vote of a disk that was lost")
+			t.Error("an acquire committed with the vote of an empty disk")
 		}
 		cancel()
 		h.start(other)
@@ -230,7 +230,7 @@ func TestWipedDiskDoesNotVote(t *testing.T) {
 		h.cfgs[wiped] = cfg
 		h.start(wiped)
 		if err := h.awaitExit(wiped); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "semanode remove "+wiped) {
-			t.Errorf("a member with another disk was refused with %v", err)
+			t.Errorf("join with a new disk: got %v, want ErrMembership with the fix", err)
 		}
 
 		ctx, cancel = context.WithTimeout(context.Background(), 20*time.Second)
@@ -251,7 +251,7 @@ func TestWipedDiskDoesNotVote(t *testing.T) {
 		h.start(wiped)
 		h.awaitVoters("n1", "n2", "n3")
 		if info, err := localClient(t, h.nodes[wiped]).Get(ctx, "a"); err != nil || info.Owner != "x" {
-			t.Errorf("it has %+v, %v", info, err)
+			t.Errorf("the lock was lost: %+v, %v", info, err)
 		}
 	})
 }
@@ -270,7 +270,7 @@ func TestNodeMoves(t *testing.T) {
 			cfg.RaftAdvertise = cfg.RaftAddr
 			h.cfgs[id] = cfg
 			node := h.start(id)
-			testutil.Eventually(t, id+" is known at its new address, and follows or leads", func() error {
+			testutil.Eventually(t, id+" is reachable at its new address", func() error {
 				st, err := h.leader().Backend().Status(context.Background(), transport.StatusRequest{})
 				if err != nil {
 					return err
@@ -301,7 +301,7 @@ func TestUnannouncedAddressIsLogged(t *testing.T) {
 		h.start("n1")
 		h.close("n1")
 		if got := strings.Count(strings.TrimPrefix(h.logs.String(), before), "set --raft-advertise"); got != want {
-			t.Errorf("at %s it was said %d times, want %d", host, got, want)
+			t.Errorf("listening on %s: got %d warnings, want %d", host, got, want)
 		}
 	}
 }
@@ -313,29 +313,29 @@ func TestMembershipIsRefused(t *testing.T) {
 		ctx := testContext(t)
 		c := localClient(t, h.follower())
 		if err := c.RemoveNode(ctx, "n9", false); !errors.Is(err, sema.ErrNotFound) {
-			t.Errorf("removing nobody: %v", err)
+			t.Errorf("removal of an unknown node: got %v, want ErrNotFound", err)
 		}
 		if err := c.RemoveNode(ctx, "", false); !errors.Is(err, sema.ErrInvalid) {
-			t.Errorf("removing nothing: %v", err)
+			t.Errorf("removal with an empty ID: got %v, want ErrInvalid", err)
 		}
 		if _, err := c.TransferLeadership(ctx, "n9"); !errors.Is(err, sema.ErrNotFound) {
-			t.Errorf("making nobody lead: %v", err)
+			t.Errorf("transfer to an unknown node: got %v, want ErrNotFound", err)
 		}
 		members := h.leader().Backend().(transport.Membership)
 		for name, c := range map[string]struct {
 			req  transport.JoinRequest
 			want error
 		}{
-			"another disk":               {transport.JoinRequest{ID: "n1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrMembership},
-			"another's address":          {transport.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, RaftAddr: h.nodes["n1"].RaftAddr(), Level: fsm.Level}, sema.ErrMembership},
-			"a member that is not there": {transport.JoinRequest{ID: "n1", RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level}, sema.ErrMembership},
-			"a founder that is none":     {transport.JoinRequest{ID: "n9", RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrMembership},
-			"no id":                      {transport.JoinRequest{Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
-			"an id with a sign":          {transport.JoinRequest{ID: "n@1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
-			"no address":                 {transport.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, Level: fsm.Level}, sema.ErrInvalid},
+			"different disk":              {transport.JoinRequest{ID: "n1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrMembership},
+			"address of another member":   {transport.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, RaftAddr: h.nodes["n1"].RaftAddr(), Level: fsm.Level}, sema.ErrMembership},
+			"move without an incarnation": {transport.JoinRequest{ID: "n1", RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level}, sema.ErrMembership},
+			"unknown initial member":      {transport.JoinRequest{ID: "n9", RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrMembership},
+			"empty ID":                    {transport.JoinRequest{Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
+			"ID with @":                   {transport.JoinRequest{ID: "n@1", Incarnation: [16]byte{1}, RaftAddr: "127.0.0.1:1", Level: fsm.Level}, sema.ErrInvalid},
+			"empty address":               {transport.JoinRequest{ID: "n9", Incarnation: [16]byte{1}, Level: fsm.Level}, sema.ErrInvalid},
 		} {
 			if _, err := members.Join(ctx, c.req); !errors.Is(err, c.want) {
-				t.Errorf("%s: %v, want %v", name, err, c.want)
+				t.Errorf("%s: got %v, want %v", name, err, c.want)
 			}
 		}
 		h.awaitVoters("n1", "n2", "n3")
@@ -353,7 +353,7 @@ func TestMembershipIsRefused(t *testing.T) {
 		}
 		h.kill(gone)
 		if err := localClient(t, h.leader()).RemoveNode(ctx, other, false); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "--force") {
-			t.Errorf("removing the one that is needed: %v", err)
+			t.Errorf("removal that loses the quorum: got %v, want ErrMembership that mentions --force", err)
 		}
 		if err := localClient(t, h.leader()).RemoveNode(ctx, gone, false); err != nil { // The stopped node can be removed.
 			t.Error(err)
@@ -378,11 +378,11 @@ func TestLeadershipIsTransferred(t *testing.T) {
 		}
 		for range 2 { // the second transfer targets the current leader
 			if leader := transfer(to); leader != to {
-				t.Fatalf("%q leads, want %q", leader, to)
+				t.Fatalf("got leader %q, want %q", leader, to)
 			}
 		}
 		if leader := transfer(""); leader == to || leader == "" {
-			t.Fatalf("%q leads, want another than %q", leader, to)
+			t.Fatalf("got leader %q, want any node except %q", leader, to)
 		}
 		acquire(t, c, "a", "x", time.Minute)
 	})
@@ -395,12 +395,12 @@ func TestJoiningNeedsAnAddress(t *testing.T) {
 	cfg := h.prepareJoin("n2")
 	cfg.RaftAddr, cfg.Insecure = ":0", true
 	if _, err := cluster.Open(context.Background(), cfg); !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), "raft-advertise") {
-		t.Errorf("a node at any host was opened: %v", err)
+		t.Errorf("wildcard address: got %v, want ErrInvalid for raft-advertise", err)
 	}
 	cfg.RaftAddr = h.freeAddr()
 	cfg.Peers = []cluster.Peer{{ID: "n2", Addr: cfg.RaftAddr}}
 	if _, err := cluster.Open(context.Background(), cfg); !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), "join") {
-		t.Errorf("a node was opened that could found a second cluster: %v", err)
+		t.Errorf("sole initial member with Join: got %v, want ErrInvalid for join", err)
 	}
 }
 
@@ -413,7 +413,7 @@ func TestJoiningNobody(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
 		if _, err := cluster.Open(ctx, cfg); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("nobody was joined: %v", err)
+			t.Errorf("got %v, want DeadlineExceeded", err)
 		}
 		if _, err := cluster.ReadFounding(cfg.DataDir); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the directory was claimed: %v", err)
@@ -442,16 +442,16 @@ func TestSoleFounderLosesItsDisk(t *testing.T) {
 		h.wipe("n1")
 		h.start("n1")
 		if err := h.awaitExit("n1"); !errors.Is(err, cluster.ErrFoundedAgain) {
-			t.Errorf("n1 ended because of %v", err)
+			t.Errorf("n1 shut down with %v, want ErrFoundedAgain", err)
 		}
 
 		after, err := h.nodes["n2"].Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
 		if err != nil || after.ClusterID != before.ClusterID {
-			t.Errorf("the cluster is %q, %v, and was %q", after.ClusterID, err, before.ClusterID)
+			t.Errorf("got cluster ID %q, %v, want %q", after.ClusterID, err, before.ClusterID)
 		}
 		for id, n := range h.nodes { // neither has joined n1's new cluster
 			if info, err := localClient(t, n).Get(context.Background(), "money"); err != nil || info.Token != money.Token || info.Owner != "alice" {
-				t.Errorf("%s has %+v, %v", id, info, err)
+				t.Errorf("%s lost the lock: %+v, %v", id, info, err)
 			}
 		}
 	})
@@ -471,7 +471,7 @@ func TestNamedClusterIsJoinedWithoutItsName(t *testing.T) {
 		cfg := h.cfgs["n2"]
 		cfg.ClusterName = "test"
 		if _, err := cluster.Open(context.Background(), cfg); err == nil || !strings.Contains(err.Error(), `"prod", not "test"`) {
-			t.Errorf("it was opened as one of another cluster: %v", err)
+			t.Errorf("open with another cluster name: got %v, want an error with both names", err)
 		}
 		h.start("n2")
 	})
@@ -482,7 +482,7 @@ func TestNodesJoinAtTheRaftPort(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		_, err := semav1.NewSemaClient(h.dialGRPC(h.nodes["n1"])).Join(testContext(t), &semav1.JoinRequest{Id: "n9", Incarnation: make([]byte, 16), RaftAddr: h.freeAddr()})
 		if status.Code(err) != codes.PermissionDenied {
-			t.Errorf("a client took in a node: %v", err)
+			t.Errorf("got %v, want PermissionDenied", err)
 		}
 		h.awaitVoters("n1")
 	})
@@ -496,7 +496,7 @@ func TestRemovedDiskDoesNotMove(t *testing.T) {
 		members := h.leader().Backend().(transport.Membership)
 		_, err := members.Join(context.Background(), transport.JoinRequest{ID: "n4", Incarnation: [16]byte{4}, RaftAddr: "127.0.0.1:1", Moves: true, Level: fsm.Level})
 		if !errors.Is(err, sema.ErrNotFound) {
-			t.Errorf("what is no member has moved: %v", err)
+			t.Errorf("got %v, want ErrNotFound", err)
 		}
 		h.awaitVoters("n1", "n2", "n3")
 	})
@@ -514,7 +514,7 @@ func TestRepeatedRemovalSparesNewMember(t *testing.T) {
 		var name string
 		again := func(do func() error) {
 			t.Helper()
-			testutil.Eventually(t, "a leader answers", func() error {
+			testutil.Eventually(t, "a leader responds", func() error {
 				if err := do(); errors.Is(err, sema.ErrNotLeader) {
 					return err
 				} else if err != nil {
@@ -527,17 +527,17 @@ func TestRepeatedRemovalSparesNewMember(t *testing.T) {
 		first := transport.RemoveRequest{ID: "n1", Member: name}
 		again(func() error { return leads().Remove(ctx, first) })
 		if _, err := leads().Member(ctx, "n1"); !errors.Is(err, sema.ErrNotFound) {
-			t.Errorf("it was removed, and its name comes to %v", err)
+			t.Errorf("Member after the removal: got %v, want ErrNotFound", err)
 		}
 		h.wipe("n1")
 		h.prepareJoin("n1")
 		h.start("n1")
 		h.awaitVoters("n1", "n2", "n3")
 		if err := leads().Remove(ctx, first); !errors.Is(err, sema.ErrNotFound) || !strings.Contains(err.Error(), "new disk") {
-			t.Errorf("the first removal, delivered again, came to %v", err)
+			t.Errorf("duplicate removal: got %v, want ErrNotFound that mentions the new disk", err)
 		}
 		if now, err := leads().Member(ctx, "n1"); err != nil || now == name || !strings.HasPrefix(now, "n1@") {
-			t.Errorf("it is %q, error %v, and was %q", now, err, name)
+			t.Errorf("got member %q, %v, want a different incarnation than %q", now, err, name)
 		}
 		h.awaitVoters("n1", "n2", "n3")
 		if err := leads().Remove(ctx, transport.RemoveRequest{ID: "n1"}); err != nil { // the request of an older client
@@ -577,9 +577,9 @@ func TestRemovedMemberIsLeftAlone(t *testing.T) {
 		defer accepting.Wait()
 		defer lis.Close()
 		quietFor := func() time.Duration { return time.Since(time.Unix(0, latest.Load())) }
-		testutil.Eventually(t, "only heartbeats are sent, as all else has failed a few times", func() error {
+		testutil.Eventually(t, "replication has backed off, so that only heartbeats are sent", func() error {
 			if n := attempts.Load(); n < 20 {
-				return fmt.Errorf("%d attempts to connect", n)
+				return fmt.Errorf("%d connections", n)
 			}
 			return nil
 		})
@@ -592,9 +592,9 @@ func TestRemovedMemberIsLeftAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		const heartbeats = 4 * cluster.ElectionTimeout // several heartbeat intervals
-		testutil.Eventually(t, "nobody connects", func() error {
+		testutil.Eventually(t, "the leader stops connecting", func() error {
 			if quiet := quietFor(); quiet < heartbeats {
-				return fmt.Errorf("somebody did %v ago", quiet)
+				return fmt.Errorf("the last connection was %v ago", quiet)
 			}
 			return nil
 		})

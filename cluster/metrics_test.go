@@ -107,7 +107,7 @@ func cycle(t *testing.T, c *client.Client, prefix string, names int) {
 func (s metricsHarness) wantSum(want float64, name string, labels ...string) {
 	s.t.Helper()
 	if got := s.sum(name, labels...); got != want {
-		s.t.Errorf("%s{%s} is %v, want %v", name, strings.Join(labels, ","), got, want)
+		s.t.Errorf("%s{%s}: got %v, want %v", name, strings.Join(labels, ","), got, want)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestMetricsCountWhatClientsDo(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
 		ctx := testContext(t)
-		cycle(t, s.client(), "exchange-", 200)
+		cycle(t, s.client(), "stream-", 200)
 		s.wantSum(200, "sema_calls_total", "from=client", "method=Acquire", "code=OK")
 		s.wantSum(200, "sema_calls_total", "from=client", "method=Release", "code=OK")
 		s.wantSum(200, "sema_call_seconds", "from=client", "method=Release")
@@ -132,7 +132,7 @@ func TestMetricsCountWhatClientsDo(t *testing.T) {
 
 		for i, unary := range []bool{false, true} {
 			c := s.connect(client.Config{Unary: unary})
-			if _, err := c.Get(ctx, "nobody's"); !errors.Is(err, sema.ErrNotFound) {
+			if _, err := c.Get(ctx, "missing"); !errors.Is(err, sema.ErrNotFound) {
 				t.Fatal(err)
 			}
 			s.wantSum(float64(i+1), "sema_calls_total", "from=client", "method=Get", "code=NOT_FOUND")
@@ -142,10 +142,10 @@ func TestMetricsCountWhatClientsDo(t *testing.T) {
 		s.wantSum(10, "sema_calls_total", "from=process", "method=Acquire", "code=OK")
 		s.wantSum(250, "sema_calls_total", "from=client", "method=Acquire")
 		if got := s.sum("sema_calls_total", "from=peer", "method=Acquire"); got < 10 {
-			t.Errorf("%v acquires came from other nodes, want the 10 of a follower's process among them", got)
+			t.Errorf("got %v forwarded acquires, want at least 10", got)
 		}
 		if writes, entries := s.sum("sema_disk_write_seconds", "what=log"), s.sum("sema_entry_commands"); writes < entries || entries < 1 {
-			t.Errorf("%v writes of the log for %v entries", writes, entries)
+			t.Errorf("got %v log writes for %v entries", writes, entries)
 		}
 	})
 }
@@ -154,7 +154,7 @@ func TestMetricsCountWhatClientsDo(t *testing.T) {
 // client or the node notices first.
 func TestMetricsOfWaitsInVain(t *testing.T) {
 	t.Parallel()
-	for name, unary := range map[string]bool{"exchange": false, "unary": true} {
+	for name, unary := range map[string]bool{"stream": false, "unary": true} {
 		runSimulated(t, name, func(t *testing.T) {
 			s := startWithMetrics(t, 1, nil)
 			c := s.connect(client.Config{Unary: unary})
@@ -217,7 +217,7 @@ func TestMetricsSeeTheWallClockSet(t *testing.T) {
 		for _, want := range []time.Duration{0, time.Hour, -time.Hour} {
 			ahead.Store(int64(want))
 			if got := s.sum("sema_cluster_time_lag_seconds"); math.Abs(got-want.Seconds()) > 1 {
-				t.Errorf("with the wall clock set by %v the lag is %v s", want, got)
+				t.Errorf("wall clock offset %v: got a lag of %v s", want, got)
 			}
 		}
 	})
@@ -251,20 +251,20 @@ func TestMetricsTellHowHoldsEnd(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
 		ctx := testContext(t)
 		a, b := s.client(), s.client()
-		acquire(t, a, "line", "first", time.Minute)
+		acquire(t, a, "queue", "first", time.Minute)
 		waiting := make(chan error, 1)
 		go func() {
-			_, err := b.AcquireWait(ctx, "line", "second", time.Minute, nil)
+			_, err := b.AcquireWait(ctx, "queue", "second", time.Minute, nil)
 			waiting <- err
 		}()
-		testutil.Eventually(t, "a ticket is seen", func() error {
+		testutil.Eventually(t, "the waiter is counted", func() error {
 			if s.sum("sema_tickets") != 1 || s.sum("sema_open_calls", "from=client") != 1 {
-				return fmt.Errorf("%v tickets, %v open calls", s.sum("sema_tickets"), s.sum("sema_open_calls", "from=client"))
+				return fmt.Errorf("%v waiters, %v open calls", s.sum("sema_tickets"), s.sum("sema_open_calls", "from=client"))
 			}
 			return nil
 		})
 		s.wantSum(1, "sema_holds")
-		if err := a.Release(ctx, "line"); err != nil {
+		if err := a.Release(ctx, "queue"); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-waiting; err != nil {
@@ -282,9 +282,9 @@ func TestMetricsTellHowHoldsEnd(t *testing.T) {
 		s.wantSum(1, "sema_holds_ended_total", "how=forced")
 
 		acquire(t, a, "late", "first", 100*time.Millisecond)
-		testutil.Eventually(t, "an overdue hold is seen", func() error {
+		testutil.Eventually(t, "the expired lock is counted", func() error {
 			if n := s.sum("sema_overdue_holds"); n != 1 {
-				return fmt.Errorf("%v are", n)
+				return fmt.Errorf("got %v", n)
 			}
 			return nil
 		})
@@ -304,13 +304,13 @@ func TestMetricsOfTheLeader(t *testing.T) {
 			"sema_cluster_time_seconds", "sema_cluster_time_lag_seconds", "sema_lease_age_seconds"}
 		look := func() {
 			t.Helper()
-			testutil.Eventually(t, "the leader, and nobody else, exports what it knows", func() error {
+			testutil.Eventually(t, "only the leader exports the leader's metrics", func() error {
 				leader := s.leader()
 				for id := range s.nodes {
 					families := s.families(id)
 					for _, name := range onlyLeaders {
 						if (families[name] != nil) != (id == leader.ID()) {
-							return fmt.Errorf("%s leads, %s exports %s: %v", leader.ID(), id, name, families[name] != nil)
+							return fmt.Errorf("the leader is %s; %s exports %s: %v", leader.ID(), id, name, families[name] != nil)
 						}
 					}
 				}
@@ -322,16 +322,16 @@ func TestMetricsOfTheLeader(t *testing.T) {
 		before := s.sum("sema_leader_changes_total")
 		old := s.leader()
 		old.HandOver()
-		testutil.Eventually(t, "another leads", func() error {
+		testutil.Eventually(t, "another node is the leader", func() error {
 			if l := s.leading(); l == nil || l == old {
-				return errors.New("none does")
+				return errors.New("no new leader")
 			}
 			return nil
 		})
 		look()
 		s.wantSum(1, "sema_holds")
 		if after := s.sum("sema_leader_changes_total"); after <= before {
-			t.Errorf("%v changes of leader were seen, %v before the handover", after, before)
+			t.Errorf("got %v leader changes after the transfer, want more than %v", after, before)
 		}
 		s.wantSum(1, "sema_raft_state", "state=leader")
 	})
@@ -348,7 +348,7 @@ func TestMetricsOfSnapshots(t *testing.T) {
 		}
 		testutil.Eventually(t, "a snapshot is taken", func() error {
 			if s.sum("sema_snapshots_total", "result=ok") == 0 || s.sum("sema_snapshot_bytes") == 0 {
-				return errors.New("none was")
+				return errors.New("no snapshot")
 			}
 			return nil
 		})
@@ -368,11 +368,11 @@ func TestMetricsOfSeveralNodes(t *testing.T) {
 		h := newHarness(t, 2, func(cfg *cluster.Config) { cfg.Metrics = registry })
 		h.start("n1")
 		if _, err := cluster.Open(context.Background(), h.cfgs["n2"]); err == nil || !strings.Contains(err.Error(), "its own registry") {
-			t.Fatalf("a second node in the same registry: %v", err)
+			t.Fatalf("second node with the same registry: got %v, want an error with the fix", err)
 		}
 		h.close("n1")
 		if left, err := registry.Gather(); err != nil || len(left) > 0 {
-			t.Fatalf("a node that is closed exports %d metrics: %v", len(left), err)
+			t.Fatalf("a closed node exports %d metrics: %v", len(left), err)
 		}
 		registry = prometheus.NewRegistry()
 		for id, cfg := range h.cfgs {
@@ -382,7 +382,7 @@ func TestMetricsOfSeveralNodes(t *testing.T) {
 		}
 		h.leader()
 		if all, err := registry.Gather(); err != nil || len(all) == 0 {
-			t.Fatalf("two nodes with labels: %d metrics, %v", len(all), err)
+			t.Fatalf("two labeled nodes: %d metrics, %v", len(all), err)
 		}
 	})
 }

@@ -42,7 +42,7 @@ func TestSaveDirectory(t *testing.T) {
 			}
 			dir := h.cfgs[leader.ID()].DataDir
 			if err := cluster.SaveDirectory(t.Context(), dir, io.Discard, nil); err == nil || !strings.Contains(err.Error(), "in use by another process") {
-				t.Errorf("while its node runs: %v", err)
+				t.Errorf("directory of a running node: got %v, want an error that it is in use", err)
 			}
 			if snapshots {
 				testutil.Until(t, "a snapshot was taken", func() bool { return leader.LastSnapshot() != "0" })
@@ -56,11 +56,11 @@ func TestSaveDirectory(t *testing.T) {
 				t.Fatal(err)
 			}
 			if after := listing(t, dir); after != before {
-				t.Errorf("the directory was\n%sand is\n%s", before, after)
+				t.Errorf("the directory changed from\n%sto\n%s", before, after)
 			}
 			_, s := readInto(t, file.Bytes())
 			if s.Header.Source != backup.Directory || s.Header.NodeID != leader.ID() || len(s.Header.Members) != 3 || s.Header.Facts.Index == 0 || s.Header.Facts.Term == 0 {
-				t.Errorf("its header: %+v", s.Header)
+				t.Errorf("wrong header: %+v", s.Header)
 			}
 			fresh, _ := h.restoreAll(file.Bytes(), nil)
 			for id := range fresh.cfgs {
@@ -70,22 +70,22 @@ func TestSaveDirectory(t *testing.T) {
 			c := localClient(t, leader)
 			page, err := c.List(t.Context(), transport.ListRequest{Limit: transport.MaxPageSize})
 			if err != nil || len(page.Infos) != len(held) {
-				t.Fatalf("%d of %d holds, %v", len(page.Infos), len(held), err)
+				t.Fatalf("got %d of %d locks, %v", len(page.Infos), len(held), err)
 			}
 			var highest uint64
 			for _, info := range page.Infos {
 				highest = max(highest, info.Token)
 				if held[info.Name] != info.Token {
-					t.Errorf("%s: token %d, was %d", info.Name, info.Token, held[info.Name])
+					t.Errorf("%s: got token %d, want %d", info.Name, info.Token, held[info.Name])
 				}
 			}
 			if next := acquire(t, leader, "next", "bob", time.Hour); next.Token <= highest+1<<40 {
-				t.Errorf("token %d after %d", next.Token, highest)
+				t.Errorf("got token %d, want a later generation than %d", next.Token, highest)
 			}
 		})
 	}
 	if err := cluster.SaveDirectory(t.Context(), t.TempDir(), io.Discard, nil); err == nil || !strings.Contains(err.Error(), "not a node's data directory") {
-		t.Errorf("of an empty directory: %v", err)
+		t.Errorf("empty directory: got %v, want an error that it is not a data directory", err)
 	}
 }
 

@@ -36,22 +36,22 @@ func TestOpenRefuses(t *testing.T) {
 		want    string
 		invalid bool
 	}{
-		{"no id", func(c *cluster.Config) { c.ID = "" }, "invalid id", true},
+		{"empty ID", func(c *cluster.Config) { c.ID = "" }, "invalid id", true},
 		{"no directory", func(c *cluster.Config) { c.DataDir = "" }, "invalid data-dir", true},
-		{"a repeated peer", func(c *cluster.Config) { c.Peers = append(c.Peers, c.Peers[0]) }, "unique IDs", true},
+		{"duplicate peer", func(c *cluster.Config) { c.Peers = append(c.Peers, c.Peers[0]) }, "unique IDs", true},
 		{"peers without this node", func(c *cluster.Config) { c.Peers[0].ID = "n9" }, `includes this node ("n1")`, true},
-		{"no peers at first", func(c *cluster.Config) { c.Peers = nil }, "initial members", true},
-		{"an address without a port", func(c *cluster.Config) { c.RaftAddr = "localhost" }, "HOST:PORT", true},
-		{"a raft address in use", func(c *cluster.Config) { c.RaftAddr = taken.Addr().String() }, "address already in use", false},
-		{"a grpc address in use", func(c *cluster.Config) { c.GRPCAddr = taken.Addr().String() }, "address already in use", false},
-		{"a directory under a file", func(c *cluster.Config) { c.DataDir = filepath.Join(file, "dir") }, "not a directory", false},
-		{"a directory of other things", func(c *cluster.Config) { c.DataDir = filepath.Dir(file) }, "does not belong to a node", false},
+		{"no peers on first start", func(c *cluster.Config) { c.Peers = nil }, "initial members", true},
+		{"address without a port", func(c *cluster.Config) { c.RaftAddr = "localhost" }, "HOST:PORT", true},
+		{"Raft address in use", func(c *cluster.Config) { c.RaftAddr = taken.Addr().String() }, "address already in use", false},
+		{"gRPC address in use", func(c *cluster.Config) { c.GRPCAddr = taken.Addr().String() }, "address already in use", false},
+		{"directory under a file", func(c *cluster.Config) { c.DataDir = filepath.Join(file, "dir") }, "not a directory", false},
+		{"directory with foreign files", func(c *cluster.Config) { c.DataDir = filepath.Dir(file) }, "does not belong to a node", false},
 		{"another node's directory", func(c *cluster.Config) {
 			c.DataDir = used.cfgs["n1"].DataDir
 			c.ID, c.Peers[0].ID = "n2", "n2"
 		}, `belongs to node "n1"`, false},
 		{"another cluster's directory", func(c *cluster.Config) { c.DataDir = used.cfgs["n1"].DataDir }, "with the initial members", false},
-		{"a cluster of another name", func(c *cluster.Config) {
+		{"different cluster name", func(c *cluster.Config) {
 			*c = used.cfgs["n1"]
 			c.ClusterName = "prod"
 		}, `not "prod"`, false},
@@ -63,11 +63,11 @@ func TestOpenRefuses(t *testing.T) {
 			node, err := cluster.Open(context.Background(), cfg)
 			if err == nil {
 				node.Close()
-				t.Fatal("opened")
+				t.Fatal("Open succeeded")
 			}
 			if !strings.Contains(err.Error(), c.want) || errors.Is(err, sema.ErrInvalid) != c.invalid ||
 				!c.invalid && strings.Contains(err.Error(), "\n") { // Only configuration errors may have several lines.
-				t.Fatalf("error %q, want one with %q, invalid: %t", err, c.want, c.invalid)
+				t.Fatalf("got error %q, want %q with ErrInvalid=%t", err, c.want, c.invalid)
 			}
 		})
 	}
@@ -80,7 +80,7 @@ func TestDirectoryInUse(t *testing.T) {
 	cfg.RaftAddr = "127.0.0.1:0"
 	if node, err := cluster.Open(context.Background(), cfg); err == nil {
 		node.Close()
-		t.Fatal("opened twice")
+		t.Fatal("a second Open of the directory succeeded")
 	} else if !strings.Contains(err.Error(), "in use by another process") {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func TestLostLog(t *testing.T) {
 	}
 	if node, err := cluster.Open(context.Background(), h.cfgs["n1"]); err == nil {
 		node.Close()
-		t.Fatal("a node that lost its votes voted again")
+		t.Fatal("Open succeeded although the votes are lost")
 	} else if !strings.Contains(err.Error(), "lost its log") {
 		t.Fatal(err)
 	}

@@ -45,25 +45,25 @@ func TestNobodyEndsWhatOthersHold(t *testing.T) {
 				held := acquire(t, owner, name, "victim", time.Hour)
 				seen := acquire(t, other, name, "thief", time.Hour)
 				if held.Status != sema.Acquired || seen.Token != held.Token {
-					t.Fatalf("%s: %+v, and then %+v", way, held, seen)
+					t.Fatalf("%s: got %+v and %+v, want a grant and a rejection that shows its token", way, held, seen)
 				}
 				if _, err := other.TouchToken(testContext(t), name, held.Token); !errors.Is(err, sema.ErrNotHeld) {
-					t.Errorf("%s: a touch by somebody else: %v", way, err)
+					t.Errorf("%s: renewal by another identity: got %v, want ErrNotHeld", way, err)
 				}
 				if released, err := other.ReleaseToken(testContext(t), name, held.Token); released || !errors.Is(err, sema.ErrNotHeld) {
-					t.Errorf("%s: a release by somebody else: %v, %v", way, released, err)
+					t.Errorf("%s: release by another identity: got %v, %v, want ErrNotHeld", way, released, err)
 				}
 				if again := acquire(t, other, name, "thief", time.Hour); again.Status != sema.OwnedBySomeoneElse || again.Token != held.Token || again.UpdatedAt != held.UpdatedAt {
-					t.Errorf("%s: afterwards %+v, want it as it was: %+v", way, again, held)
+					t.Errorf("%s: got %+v, want the unchanged lock %+v", way, again, held)
 				}
 				if _, err := owner.Touch(testContext(t), name); err != nil {
-					t.Errorf("%s: a touch by its owner: %v", way, err)
+					t.Errorf("%s: renewal by the holder: %v", way, err)
 				}
 				if err := owner.Release(testContext(t), name); err != nil {
-					t.Errorf("%s: a release by its owner: %v", way, err)
+					t.Errorf("%s: release by the holder: %v", way, err)
 				}
 				if freed := acquire(t, other, name, "thief", time.Hour); freed.Status != sema.Acquired {
-					t.Errorf("%s: after the release %+v", way, freed)
+					t.Errorf("%s: acquire after the release: got %+v, want a grant", way, freed)
 				}
 			}
 		}
@@ -81,11 +81,11 @@ func TestOwnHoldsOnly(t *testing.T) {
 		b := h.leader().Backend()
 		attempt := sema.Attempt{Client: sema.ClientID{1}, Seq: 1, LowestOpen: 1}
 		forms := map[string]func(name string, token uint64, by *transport.Account) error{
-			"touch": func(name string, token uint64, by *transport.Account) error {
+			"renewal": func(name string, token uint64, by *transport.Account) error {
 				_, err := b.Touch(testContext(t), transport.TouchRequest{Name: name, Token: token, Account: by})
 				return err
 			},
-			"touch of many": func(name string, token uint64, by *transport.Account) error {
+			"batch renewal": func(name string, token uint64, by *transport.Account) error {
 				outcomes, err := b.TouchAll(testContext(t), transport.TouchAllRequest{Holds: []transport.HoldID{{Name: name, Token: token}}, Account: by})
 				return errors.Join(err, outcomes[0].Err)
 			},
@@ -116,11 +116,11 @@ func TestOwnHoldsOnly(t *testing.T) {
 					t.Fatal(info, err)
 				}
 				if err := do(name, info.Token, tc.by); !errors.Is(err, tc.want) {
-					t.Errorf("%s of what is held on %v by %v: %v, want %v", form, tc.of, tc.by, err, tc.want)
+					t.Errorf("%s of a lock of %v by %v: got %v, want %v", form, tc.of, tc.by, err, tc.want)
 				}
 				got, err := b.Get(testContext(t), transport.GetRequest{Name: name})
 				if tc.want != nil && (err != nil || got.Info.Token != info.Token || got.Info.UpdatedAt != info.UpdatedAt) {
-					t.Errorf("%s: it was refused, and left %+v, %v of %+v", form, got.Info, err, info)
+					t.Errorf("%s was rejected but changed the lock: got %+v, %v, want %+v", form, got.Info, err, info)
 				}
 			}
 		}
@@ -142,13 +142,13 @@ func TestOwnTicketsOnly(t *testing.T) {
 		}()
 		<-placed
 		if _, err := b.Release(testContext(t), transport.ReleaseRequest{Name: "a/x", Attempt: attempt, Account: accountOf("thief")}); !errors.Is(err, sema.ErrNotHeld) {
-			t.Errorf("somebody else's wait was ended: %v", err)
+			t.Errorf("cancellation by another identity: got %v, want ErrNotHeld", err)
 		}
 		if _, err := b.Release(testContext(t), transport.ReleaseRequest{Name: "a/x", Token: first.Token}); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-granted; err != nil {
-			t.Errorf("the wait: %v", err)
+			t.Errorf("wait: %v", err)
 		}
 	})
 }
@@ -176,7 +176,7 @@ func TestGuessedToken(t *testing.T) {
 				t.Fatalf("%+v, %v", info, err)
 			}
 			if released, err := b.Release(testContext(t), transport.ReleaseRequest{Name: "a/x", Token: info.Token, Account: accountOf("victim")}); !released || err != nil {
-				t.Fatalf("somebody has ended it: %v, %v", released, err)
+				t.Fatalf("release by the holder: got %v, %v, want true", released, err)
 			}
 		}
 		cancel()

@@ -20,7 +20,7 @@ import (
 	"github.com/semanode/sema/internal/testutil/crashdisk"
 )
 
-var cuts = flag.Int("cuts", 3, "how often the power of each cluster is cut")
+var cuts = flag.Int("cuts", 3, "number of power cuts per cluster")
 
 // All nodes lose power at once, at random moments under load, and restart from what reached their
 // disks. No acknowledged write may be lost, and tokens must increase. A single node has no replica that
@@ -152,9 +152,9 @@ func (c *powerCutCluster) startLoad() {
 		wait()
 	}
 	if c.cuts == 0 { // On a busy machine, the random moment could come before any request completes.
-		testutil.Eventually(c.t, "holds are acquired and released", func() error {
+		testutil.Eventually(c.t, "locks are acquired and released", func() error {
 			if acquired, released := c.ledger.acknowledged(); acquired == 0 || released == 0 {
-				return fmt.Errorf("%d are acquired, and %d released", acquired, released)
+				return fmt.Errorf("%d acquires, %d releases", acquired, released)
 			}
 			return nil
 		})
@@ -205,12 +205,12 @@ func (c *powerCutCluster) verify(t testing.TB) {
 func (c *powerCutCluster) report(t testing.TB) {
 	t.Helper()
 	l := c.ledger
-	t.Logf("%d cuts; acknowledged: %d acquires, %d releases, lost: 0; sectors written and not flushed at a cut: %d, of them lost: %d; torn appends removed: %d",
+	t.Logf("%d cuts; acknowledged: %d acquires, %d releases, lost: 0; unflushed sectors: %d, lost: %d; torn appends removed: %d",
 		c.cuts, l.acquired, l.released, c.pending, c.lost, strings.Count(c.logs.String(), "interrupted, unacknowledged append"))
 	if l.acquired == 0 || l.released == 0 {
 		t.Error("nothing was acknowledged")
 	}
 	if c.cuts >= 20 && c.lost == 0 {
-		t.Error("no cut has cost anything: the disks had nothing to lose")
+		t.Error("no cut lost an unflushed sector, so the test checked nothing")
 	}
 }

@@ -49,21 +49,21 @@ func TestRecordedDirectory(t *testing.T) {
 	defer c.Close()
 	for name, owner := range map[string]string{"early": "alice", "late": "bob", "counted": "ci"} {
 		if info, err := c.Get(ctx, name); err != nil || info.Owner != owner {
-			t.Errorf("%s: %+v, %v, want it held by %s", name, info, err, owner)
+			t.Errorf("%s: got %+v, %v, want owner %s", name, info, err, owner)
 		}
 	}
 	if _, err := c.Get(ctx, "freed"); !errors.Is(err, sema.ErrNotFound) {
-		t.Errorf("freed: %v", err)
+		t.Errorf("released lock: got %v, want ErrNotFound", err)
 	}
 	last, err := c.Get(ctx, "late")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if next := acquire(t, c, "next", "carol", time.Minute); next.Token <= last.Token {
-		t.Errorf("token %d after %d", next.Token, last.Token)
+		t.Errorf("got token %d, want more than %d", next.Token, last.Token)
 	}
 	if _, err := n.Backend().Acquire(ctx, transport.AcquireRequest{Name: "more", Owner: "ci", Timeout: time.Minute, Account: &transport.Account{Identity: "ci", Holds: 1}}); !errors.Is(err, sema.ErrLimit) {
-		t.Errorf("the account of ci does not count what it has: %v", err)
+		t.Errorf("acquire over the recorded quota: got %v, want ErrLimit", err)
 	}
 }
 
@@ -90,7 +90,7 @@ func record(t *testing.T) {
 			return err
 		}
 		if n.LastSnapshot() == "0" || n.LastSnapshot() == "" {
-			return errors.New("none")
+			return errors.New("no snapshot")
 		}
 		return nil
 	})

@@ -65,12 +65,12 @@ func (h *harness) startUniform(ready func() error, ids ...string) {
 		}
 		h.nodes[o.id] = o.node
 	}
-	testutil.Eventually(h.t, "the nodes get ready", func() error {
+	testutil.Eventually(h.t, "the nodes are ready", func() error {
 		for _, id := range ids {
 			if err := h.nodes[id].Err(); err != nil {
 				<-h.nodes[id].Done()
 				h.start(id)
-				return fmt.Errorf("%s has ended: %w", id, err)
+				return fmt.Errorf("%s shut down: %w", id, err)
 			}
 		}
 		return ready()
@@ -116,13 +116,13 @@ func TestAllNodesHaveTheSameSettings(t *testing.T) {
 			h.awaitVoters("n1", "n2", "n3", "n4")
 		}
 		if info, err := h.leader().Get(t.Context(), "kept"); err != nil || info.Token != held.Token {
-			t.Errorf("the hold is %+v, %v", info, err)
+			t.Errorf("the lock was lost: %+v, %v", info, err)
 		}
 		h.remove("n4")
 		node := h.start("n4") // a removed member does not rejoin by itself
 		<-node.Done()
 		if err := node.Err(); !errors.Is(err, cluster.ErrRemoved) {
-			t.Errorf("it ended because of %v", err)
+			t.Errorf("the node shut down with the wrong error: %v", err)
 		}
 		delete(h.nodes, "n4")
 	})
@@ -143,12 +143,12 @@ func TestDiskIsLostWhileOthersAreDown(t *testing.T) {
 		// n2 and the empty disk would form a quorum.
 		<-lost.Done()
 		if err := lost.Err(); err == nil || !strings.Contains(err.Error(), "restart the node to join") {
-			t.Fatalf("it ended because of %v", err)
+			t.Fatalf("the node shut down with the wrong error: %v", err)
 		}
 		h.start("n1")
 		h.awaitLog("has no leader")
 		if h.leading() != nil {
-			t.Fatal("a node leads with the vote of an empty disk")
+			t.Fatal("a leader was elected with the vote of an empty disk")
 		}
 		h.start("n3")
 		ctx := testContext(t)
@@ -157,7 +157,7 @@ func TestDiskIsLostWhileOthersAreDown(t *testing.T) {
 		}
 		h.awaitVoters("n1", "n2", "n3")
 		if info, err := h.leader().Get(ctx, "kept"); err != nil || info.Token != held.Token {
-			t.Errorf("the hold is %+v, %v", info, err)
+			t.Errorf("the lock was lost: %+v, %v", info, err)
 		}
 	})
 }
@@ -177,13 +177,13 @@ func TestAllFoundersLoseTheirDisks(t *testing.T) {
 		h.startUniform(func() error {
 			for _, id := range all[:3] {
 				if got := h.clusterID(id); got != before {
-					return fmt.Errorf("%s is in the cluster %q, not %q", id, got, before)
+					return fmt.Errorf("%s is in cluster %q, want %q", id, got, before)
 				}
 			}
 			return nil
 		}, all[:3]...)
 		if h.leading() != nil {
-			t.Error("a node leads, with two votes of five")
+			t.Error("a leader was elected with two of five votes")
 		}
 	})
 }
@@ -198,7 +198,7 @@ func TestPeersOfAnotherCluster(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		if _, err := cluster.Open(ctx, cfg); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("it was opened: %v", err)
+			t.Errorf("Open: got %v, want DeadlineExceeded", err)
 		}
 		h.awaitLog("belongs to a cluster with the initial members n1=")
 	})

@@ -60,16 +60,16 @@ func TestRestoreExcludesOthers(t *testing.T) {
 	file, cfg, rc := backupOfOne(t)
 	_, err := cluster.Restore(t.Context(), rc, &hookedReader{bytes.NewReader(file), func() {
 		if _, err := cluster.Restore(t.Context(), rc, bytes.NewReader(file)); err == nil || !strings.Contains(err.Error(), "another backup is being restored") {
-			t.Errorf("beside another restore: %v", err)
+			t.Errorf("concurrent Restore: got %v, want an error about the first", err)
 		}
 		if n, err := cluster.Open(t.Context(), cfg); err == nil {
 			n.Close()
-			t.Error("a node started")
+			t.Error("Open succeeded during a restore")
 		} else if !strings.Contains(err.Error(), "is being restored") {
-			t.Errorf("the node: %v", err)
+			t.Errorf("Open: got %v, want an error about the restore", err)
 		}
 		if all := fileNames(t, cfg.DataDir); !slices.Equal(all, []string{"restoring"}) {
-			t.Errorf("the directory holds %v", all)
+			t.Errorf("got files %v, want only the restore marker", all)
 		}
 	}})
 	if err != nil {
@@ -104,19 +104,19 @@ func TestFailedRestoreRemovesOnlyItsFiles(t *testing.T) {
 		}
 	}})
 	if !errors.Is(err, os.ErrExist) {
-		t.Errorf("over another's node.json: %v", err)
+		t.Errorf("restore over a foreign node.json: got %v, want ErrExist", err)
 	}
 	if all := fileNames(t, cfg.DataDir); !slices.Equal(all, []string{"node.json"}) {
-		t.Errorf("left are %v", all)
+		t.Errorf("wrong files remain: %v", all)
 	}
 	if err := os.Remove(foreign); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := cluster.Restore(t.Context(), rc, bytes.NewReader(file[:len(file)-1])); err == nil {
-		t.Error("a part of a backup was restored")
+		t.Error("a truncated backup was restored")
 	}
 	if all := fileNames(t, cfg.DataDir); len(all) > 0 {
-		t.Errorf("left are %v", all)
+		t.Errorf("wrong files remain: %v", all)
 	}
 }
 
@@ -167,7 +167,7 @@ func TestClaimedDirectoryWithRestoreMark(t *testing.T) {
 	}
 	if n, err := cluster.Open(t.Context(), cfg); err == nil {
 		n.Close()
-		t.Error("it started")
+		t.Error("Open succeeded")
 	} else if !strings.Contains(err.Error(), "was interrupted") {
 		t.Error(err)
 	}

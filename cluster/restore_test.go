@@ -40,7 +40,7 @@ func (h *harness) restoreAll(file []byte, tune func(*cluster.RestoreConfig)) (*h
 			h.t.Fatal(err)
 		}
 		if restored.Founding.ClusterID != "" && restored.Founding.ClusterID != r.Founding.ClusterID {
-			h.t.Fatalf("nodes of two clusters: %+v and %+v", restored, r)
+			h.t.Fatalf("the nodes were restored to different clusters: %+v and %+v", restored, r)
 		}
 		restored = r
 	}
@@ -68,19 +68,19 @@ func TestRestore(t *testing.T) {
 
 			fresh, restored := h.restoreAll(file, func(rc *cluster.RestoreConfig) { rc.LogStore = store })
 			if restored.Founding.ClusterID == fmt.Sprintf("%x", old) || restored.Holds != 1 {
-				t.Fatalf("restored: %+v", restored)
+				t.Fatalf("wrong result of Restore: %+v", restored)
 			}
 			for id := range fresh.cfgs {
 				fresh.start(id)
 			}
 			leader := fresh.leader()
 			if got, err := leader.Get(t.Context(), "held"); err != nil || got.Token != held.Token || got.Owner != "alice" {
-				t.Errorf("what was held: %+v, %v", got, err)
+				t.Errorf("the lock was lost: %+v, %v", got, err)
 			}
 			deadline, _ := was.DeadlineOf("held", held.Token)
 			left := time.Duration(deadline.At - was.Clock())
 			if clock := leader.Clock(); clock < was.Clock() || time.Duration(clock-was.Clock()) > time.Minute || left < 59*time.Minute {
-				t.Errorf("the clock went from %v to %v, with %v left", was.Clock(), clock, left)
+				t.Errorf("cluster time went from %v to %v, with %v of the TTL left", was.Clock(), clock, left)
 			}
 			for _, name := range []string{"freed", "after"} {
 				if got, err := leader.Get(t.Context(), name); !errors.Is(err, sema.ErrNotFound) {
@@ -89,11 +89,11 @@ func TestRestore(t *testing.T) {
 			}
 			next := acquire(t, leader, "after", "dave", time.Hour)
 			if next.Status != sema.Acquired || next.Token <= after.Token || next.Token != restored.LastToken+1 {
-				t.Errorf("the first token is %d, after %d and %d", next.Token, restored.LastToken, after.Token)
+				t.Errorf("got first token %d, want the successor of %d and more than %d", next.Token, restored.LastToken, after.Token)
 			}
 			lc := localClient(t, leader)
 			if _, err := lc.TouchToken(t.Context(), "held", held.Token); err != nil {
-				t.Errorf("the holder's touch: %v", err)
+				t.Errorf("renewal with the old token: %v", err)
 			}
 			fresh.restart()
 			if got, err := fresh.leader().Get(t.Context(), "after"); err != nil || got.Token != next.Token {
@@ -132,7 +132,7 @@ func TestRestoreWithoutPrefixes(t *testing.T) {
 			rc.DropPrefixes, orders = orders[0], orders[1:]
 		})
 		if restored.Holds != 3 || restored.Dropped != 4 {
-			t.Fatalf("restored: %+v", restored)
+			t.Fatalf("wrong result of Restore: %+v", restored)
 		}
 		states := map[string]string{}
 		for id, cfg := range fresh.cfgs {
@@ -147,7 +147,7 @@ func TestRestoreWithoutPrefixes(t *testing.T) {
 			states[string(state)] = id
 		}
 		if len(states) != 1 {
-			t.Fatalf("there are %d different states", len(states))
+			t.Fatalf("got %d different states, want 1", len(states))
 		}
 		for id := range fresh.cfgs {
 			fresh.start(id)
@@ -155,11 +155,11 @@ func TestRestoreWithoutPrefixes(t *testing.T) {
 		leader := fresh.leader()
 		for name, held := range map[string]bool{"jobs": true, "job": true, "tn": true, "jobs/1": false, "jobs/2": false, "tmp/a": false, "tmp/b": false} {
 			if _, err := leader.Get(t.Context(), name); held != (err == nil) || err != nil && !errors.Is(err, sema.ErrNotFound) {
-				t.Errorf("%s is held: want %v, got %v", name, held, err)
+				t.Errorf("%s: want held=%v, got error %v", name, held, err)
 			}
 		}
 		if next := acquire(t, leader, "jobs/1", "carol", time.Hour); next.Status != sema.Acquired || next.Token <= last || next.Token != restored.LastToken+1 {
-			t.Errorf("what was dropped is free: %+v", next)
+			t.Errorf("acquire of a dropped lock: got %+v, want the generation's first token", next)
 		}
 	})
 }
@@ -181,15 +181,15 @@ func TestRestoredIsAnotherCluster(t *testing.T) {
 		acquire(t, h.leader(), "job", "alice", time.Hour)
 		file := saved(t, localClient(t, h.leader()))
 		ids := map[string]string{}
-		for _, name := range []string{"as it is", "without holds", "without some", "without others", "again", "of another name"} {
-			rc := cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: t.TempDir(), Peers: h.cfgs["n1"].Peers, DropHolds: name == "without holds"}
-			if strings.HasPrefix(name, "without ") && !rc.DropHolds {
+		for _, name := range []string{"defaults", "drop all", "drop a", "drop b", "another generation", "another name"} {
+			rc := cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: t.TempDir(), Peers: h.cfgs["n1"].Peers, DropHolds: name == "drop all"}
+			if strings.HasPrefix(name, "drop ") && !rc.DropHolds {
 				rc.DropPrefixes = []string{name}
 			}
-			if name == "again" {
+			if name == "another generation" {
 				rc.Generation = 2
 			}
-			if name == "of another name" {
+			if name == "another name" {
 				rc.ClusterName = &name
 			}
 			r, err := cluster.Restore(t.Context(), rc, bytes.NewReader(file))
@@ -197,7 +197,7 @@ func TestRestoredIsAnotherCluster(t *testing.T) {
 				t.Fatal(err)
 			}
 			if before, twice := ids[r.Founding.ClusterID]; twice {
-				t.Errorf("restored %s it is the same cluster as %s", name, before)
+				t.Errorf("the restores with %s and with %s have the same cluster ID", name, before)
 			}
 			ids[r.Founding.ClusterID] = name
 		}
@@ -248,7 +248,7 @@ func TestOldNodeComesBack(t *testing.T) {
 		h.awaitLog("stop it and remove its data directory")
 		acquire(t, restored, "new", "bob", time.Hour)
 		if err := restored.Err(); err != nil {
-			t.Errorf("the restored node ended: %v", err)
+			t.Errorf("the restored node shut down: %v", err)
 		}
 		if l := h.nodes["n2"].Leader(); l.ID != "" {
 			t.Errorf("the old node follows %+v", l)
@@ -275,16 +275,16 @@ func TestRestoreRefuses(t *testing.T) {
 		tune func(*cluster.RestoreConfig)
 		want string
 	}{
-		{"nothing", nil, nil, "empty or not a Sema backup"},
-		{"a part", file[:len(file)-1], nil, "unexpected end of file"},
-		{"a bit", flipped, nil, ""},
+		{"empty backup", nil, nil, "empty or not a Sema backup"},
+		{"truncated backup", file[:len(file)-1], nil, "unexpected end of file"},
+		{"flipped bit", flipped, nil, ""},
 		{"not among the peers", file, func(c *cluster.RestoreConfig) { c.ID = "n9" }, `"n9"`},
 		{"no peers", file, func(c *cluster.RestoreConfig) { c.Peers = nil }, "peers"},
-		{"a generation that is too high", file, func(c *cluster.RestoreConfig) { c.Generation = fsm.MaxGeneration + 1 }, "generation"},
-		{"no prefix", file, func(c *cluster.RestoreConfig) { c.DropPrefixes = []string{""} }, "use drop-holds to drop all"},
-		{"all holds and some", file, func(c *cluster.RestoreConfig) { c.DropHolds, c.DropPrefixes = true, []string{"a"} }, "no prefix together with drop-holds"},
-		{"a directory in use", file, func(c *cluster.RestoreConfig) { c.DataDir = h.cfgs["n1"].DataDir }, "not empty"},
-		{"a directory of other things", file, func(c *cluster.RestoreConfig) { c.DataDir = full }, "contains mine"},
+		{"generation too high", file, func(c *cluster.RestoreConfig) { c.Generation = fsm.MaxGeneration + 1 }, "generation"},
+		{"empty prefix", file, func(c *cluster.RestoreConfig) { c.DropPrefixes = []string{""} }, "use drop-holds to drop all"},
+		{"DropHolds with a prefix", file, func(c *cluster.RestoreConfig) { c.DropHolds, c.DropPrefixes = true, []string{"a"} }, "no prefix together with drop-holds"},
+		{"directory in use", file, func(c *cluster.RestoreConfig) { c.DataDir = h.cfgs["n1"].DataDir }, "not empty"},
+		{"directory with foreign files", file, func(c *cluster.RestoreConfig) { c.DataDir = full }, "contains mine"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			cfg := cluster.RestoreConfig{ID: "n1", DataDir: filepath.Join(t.TempDir(), "n1"), Peers: peers}
@@ -298,7 +298,7 @@ func TestRestoreRefuses(t *testing.T) {
 				return
 			}
 			if _, err := os.Stat(cfg.DataDir); !errors.Is(err, os.ErrNotExist) {
-				t.Errorf("%s was made: %v", cfg.DataDir, err)
+				t.Errorf("%s was created: %v", cfg.DataDir, err)
 			}
 		})
 	}
@@ -351,16 +351,16 @@ func TestRestoreChecksBackupHeader(t *testing.T) {
 		{"nothing", as, honest, ""},
 		{"the clock", as, func(f *fsm.Facts) { f.Clock++ }, "the header describes"},
 		{"the last token", as, func(f *fsm.Facts) { f.LastToken++ }, "the header describes"},
-		{"no last token", as, func(f *fsm.Facts) { f.LastToken = 0 }, "the header describes"},
+		{"zero last token", as, func(f *fsm.Facts) { f.LastToken = 0 }, "the header describes"},
 		{"holds", as, func(f *fsm.Facts) { f.Holds++ }, "the header describes"},
 		{"waiting", as, func(f *fsm.Facts) { f.Waiting++ }, "the header describes"},
 		{"clients", as, func(f *fsm.Facts) { f.Clients-- }, "the header describes"},
-		{"a clock near its end", farFuture, honest, "cluster time is"},
+		{"clock near overflow", farFuture, honest, "cluster time is"},
 	} {
 		cfg := cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: filepath.Join(t.TempDir(), "n1"), Peers: h.cfgs["n1"].Peers}
 		_, err := cluster.Restore(t.Context(), cfg, bytes.NewReader(alteredBackup(t, file, tc.change, tc.lie)))
 		if tc.want == "" && err != nil || tc.want != "" && (!errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), tc.want)) {
-			t.Errorf("a lie about %s: want %q, got %v", tc.name, tc.want, err)
+			t.Errorf("altered %s: want %q, got %v", tc.name, tc.want, err)
 		}
 	}
 }
@@ -381,9 +381,9 @@ func TestRestoreIntoAGeneration(t *testing.T) {
 		r, err := cluster.Restore(t.Context(), cfg, bytes.NewReader(file))
 		switch {
 		case tc.want == 0 && (err == nil || !strings.Contains(err.Error(), "want 4 to")):
-			t.Errorf("generation %d after 3: %+v, %v", tc.asked, r, err)
+			t.Errorf("generation %d after 3: got %+v, %v, want an error", tc.asked, r, err)
 		case tc.want != 0 && (err != nil || r.Generation != tc.want || r.LastToken != tc.want<<fsm.TokenShift):
-			t.Errorf("generation %d after 3: %+v, %v, want %d", tc.asked, r, err, tc.want)
+			t.Errorf("generation %d after 3: got %+v, %v, want %d", tc.asked, r, err, tc.want)
 		}
 	}
 }
@@ -408,13 +408,13 @@ func TestRestoreIsKilled(t *testing.T) {
 		}
 		if n, err := cluster.Open(t.Context(), cfg); err == nil {
 			n.Close()
-			t.Fatalf("a node started with %v", left)
+			t.Fatalf("Open succeeded with the leftovers %v", left)
 		}
 		if _, err := cluster.Restore(t.Context(), rc, bytes.NewReader(file)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := cluster.Restore(t.Context(), rc, bytes.NewReader(file)); err == nil || !strings.Contains(err.Error(), "not empty") {
-			t.Fatalf("over what was restored: %v", err)
+			t.Fatalf("second Restore: got %v, want an error that the directory is not empty", err)
 		}
 		node, err := cluster.Open(t.Context(), cfg)
 		if err != nil {

@@ -61,7 +61,7 @@ func TestFullClusterEndsOverdueHolds(t *testing.T) {
 		h, _ := startSmall(t, 1, 200_000)
 		svc := newClient(h.leader())
 		for i := range 800 { // twice the capacity
-			testutil.Eventually(t, fmt.Sprint("there is room for hold ", i), func() error {
+			testutil.Eventually(t, fmt.Sprint("the cluster admits lock ", i), func() error {
 				_, err := svc.Acquire(t.Context(), fmt.Sprint("crashed/", i), "job", sema.MinTimeout)
 				return err
 			})
@@ -81,29 +81,29 @@ func TestFullClusterGoesOn(t *testing.T) {
 		kept := acquire(t, cl, "kept", "owner", time.Hour)
 		n := fillUp(t, leader, "job/")
 		if n < 100 || n > 1000 {
-			t.Errorf("%d holds fit into 200 kB", n)
+			t.Errorf("%d locks fit in 200 kB, want 100 to 1,000", n)
 		}
 
 		backend := leader.Backend()
 		var full *sema.FullError
 		_, err := backend.Acquire(ctx, transport.AcquireRequest{Name: "new", Owner: "o", Timeout: time.Hour})
 		if !errors.As(err, &full) || full.Most != 200_000 || full.Used < 190_000 || full.Used > 200_000 || full.Advice == "" {
-			t.Errorf("an acquire of a new name: %#v, %v", full, err)
+			t.Errorf("acquire of a new lock: got %#v, %v, want a FullError near 200 kB", full, err)
 		}
 		within, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
 		if _, err := cl.AcquireWait(within, "kept", "waiter", time.Hour, nil); !errors.Is(err, sema.ErrFull) {
-			t.Errorf("a wait: %v", err)
+			t.Errorf("wait: got %v, want ErrFull", err)
 		}
 		if info, err := cl.Acquire(ctx, "kept", "another", time.Hour); err != nil || info.Status != sema.OwnedBySomeoneElse {
-			t.Errorf("an acquire of what is held: %v, %v", info.Status, err)
+			t.Errorf("acquire of a held lock: got %v, %v, want OwnedBySomeoneElse", info.Status, err)
 		}
 		if _, err := cl.Touch(ctx, "kept"); err != nil {
-			t.Errorf("touch: %v", err)
+			t.Errorf("renew: %v", err)
 		}
 		stranger := transport.TouchRequest{Name: "kept", Token: kept.Token, Attempt: sema.Attempt{Client: session.NewClientID()}}
 		if _, err := backend.Touch(ctx, stranger); err != nil {
-			t.Errorf("touch by a client that nobody remembers: %v", err)
+			t.Errorf("renewal by an unknown client: %v", err)
 		}
 		if info, err := cl.Get(ctx, "kept"); err != nil || info.Owner != "owner" {
 			t.Errorf("get: %+v, %v", info, err)
@@ -155,33 +155,33 @@ func TestFullIsFinalForARetry(t *testing.T) {
 		fillUp(t, node, "job/")
 
 		if again, err := ask("granted", attempt(1), false, true); err != nil || again.Status != sema.Acquired || again.Token != granted.Token {
-			t.Errorf("a retry of what was granted: %+v, %v", again, err)
+			t.Errorf("retry of a granted attempt: got %+v, %v, want the same grant", again, err)
 		}
 		for seq, inLine := range map[uint64]bool{2: false, 3: true} {
 			name := fmt.Sprintf("lost%d", seq)
 			if info, err := ask(name, attempt(seq), inLine, true); !errors.Is(err, sema.ErrFull) {
-				t.Errorf("a retry of what nobody knows: %+v, %v", info, err)
+				t.Errorf("retry of an unknown attempt: got %+v, %v, want ErrFull", info, err)
 			}
 		}
 		if info, err := ask("granted", attempt(4), true, true); !errors.Is(err, sema.ErrFull) {
-			t.Errorf("a retry of a wait for what is held: %+v, %v", info, err)
+			t.Errorf("retry of a wait for a held lock: got %+v, %v, want ErrFull", info, err)
 		}
 		memory["n1"].Store(50_000_000)
-		testutil.Eventually(t, "there is room", func() error {
+		testutil.Eventually(t, "the cluster has capacity", func() error {
 			_, err := node.Acquire(ctx, "room", "o", time.Hour)
 			return err
 		})
 		for seq, inLine := range map[uint64]bool{2: false, 3: true} { // late duplicates
 			name := fmt.Sprintf("lost%d", seq)
 			if info, err := ask(name, attempt(seq), inLine, false); err == nil && info.Status == sema.Acquired {
-				t.Errorf("a copy that came late was granted %+v", info)
+				t.Errorf("a late duplicate was granted: %+v", info)
 			}
 			if info, err := node.Get(ctx, name); !errors.Is(err, sema.ErrNotFound) {
-				t.Errorf("somebody holds %s: %+v, %v", name, info, err)
+				t.Errorf("%s: got %+v, %v, want ErrNotFound", name, info, err)
 			}
 		}
 		if info, err := ask("granted", attempt(4), true, false); !errors.Is(err, sema.ErrAttemptFinished) {
-			t.Errorf("a copy of a wait that came late: %+v, %v", info, err)
+			t.Errorf("late duplicate of a wait: got %+v, %v, want ErrAttemptFinished", info, err)
 		}
 	})
 }
@@ -214,7 +214,7 @@ func TestCopiesWhileMemoryFills(t *testing.T) {
 					case err == nil && info.Status == sema.Acquired:
 						tokens[i] = info.Token
 					case err != nil && !errors.Is(err, sema.ErrFull) && !errors.Is(err, sema.ErrAttemptFinished):
-						t.Errorf("copy %d of %s: %v", i, name, err)
+						t.Errorf("duplicate %d of %s: %v", i, name, err)
 					}
 				})
 			}
@@ -225,7 +225,7 @@ func TestCopiesWhileMemoryFills(t *testing.T) {
 				told = max(told, token)
 			}
 			if told != 0 && (err != nil || holder.Token != told) {
-				t.Fatalf("somebody was told that token %d holds %s, and it is held by %d, %v", told, name, holder.Token, err)
+				t.Fatalf("token %d was granted for %s, but the holder has %d, %v", told, name, holder.Token, err)
 			}
 			if told != 0 {
 				granted++
@@ -233,7 +233,7 @@ func TestCopiesWhileMemoryFills(t *testing.T) {
 				refused++
 			}
 		}
-		t.Logf("%d were granted, %d were not", granted, refused)
+		t.Logf("%d attempts were granted, %d rejected", granted, refused)
 	})
 }
 
@@ -252,13 +252,13 @@ func TestTheSmallestMemberCounts(t *testing.T) {
 		}
 		memory[small].Store(100_000)
 		for _, node := range h.nodes {
-			testutil.Eventually(t, node.ID()+" knows who has the least", func() error {
+			testutil.Eventually(t, node.ID()+" has the smallest capacity", func() error {
 				st, err := node.Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true})
 				if err != nil {
 					return err
 				}
 				if r := st.Nodes[0].Room; r.Least != 40_000 || r.LeastOf != small {
-					return fmt.Errorf("it goes by %+v", r)
+					return fmt.Errorf("got %+v", r)
 				}
 				return nil
 			})
@@ -266,13 +266,13 @@ func TestTheSmallestMemberCounts(t *testing.T) {
 		fillUp(t, leader, "job/")
 		_, err := newClient(leader).Acquire(context.Background(), "new", "o", time.Hour)
 		if err == nil || !strings.Contains(err.Error(), small) {
-			t.Errorf("it does not say that %s has the least: %v", small, err)
+			t.Errorf("the error does not name %s: %v", small, err)
 		}
 		h.kill(small)
 		h.kill(leader.ID())
 		next := h.leader()
 		if _, err := next.Acquire(context.Background(), "new", "o", time.Hour); !errors.Is(err, sema.ErrFull) {
-			t.Errorf("the next leader: %v", err)
+			t.Errorf("acquire at the next leader: got %v, want ErrFull", err)
 		}
 	})
 }
@@ -297,7 +297,7 @@ func TestOneClientGetsHalfTheMemory(t *testing.T) {
 		}
 		var full *sema.FullError
 		if !errors.As(err, &full) || full.Most != 250_000 || full.Used < full.Most || !strings.Contains(full.Advice, "--prefix job/") {
-			t.Fatalf("after %d holds: %#v, %v", n, full, err)
+			t.Fatalf("after %d locks: got %#v, %v, want a FullError for the client's share", n, full, err)
 		}
 		acquire(t, other, "other", "other", time.Hour)
 		for i := range n / 2 {
@@ -305,7 +305,7 @@ func TestOneClientGetsHalfTheMemory(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		testutil.Eventually(t, "it gets more again", func() error {
+		testutil.Eventually(t, "the client can acquire again", func() error {
 			_, err := greedy.Acquire(ctx, "again", "greedy", time.Hour)
 			return err
 		})

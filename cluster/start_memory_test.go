@@ -29,10 +29,10 @@ func TestTooLittleMemoryToStart(t *testing.T) {
 				acquire(t, n, fmt.Sprint("job/", i), strings.Repeat("o", 200), time.Hour)
 			}
 			if saved {
-				testutil.Eventually(t, "a snapshot has them", func() error {
+				testutil.Eventually(t, "a snapshot includes the locks", func() error {
 					if last := n.LastSnapshot(); len(last) < 3 {
 						acquire(t, n, fmt.Sprint("more/", time.Now().UnixNano()), "o", time.Hour)
-						return fmt.Errorf("it ends with entry %s", last)
+						return fmt.Errorf("the snapshot ends at entry %s", last)
 					}
 					return nil
 				})
@@ -45,12 +45,12 @@ func TestTooLittleMemoryToStart(t *testing.T) {
 			if err == nil { // The log is applied only after the election, so the node fails then.
 				<-started.Done()
 				if err = started.Err(); !errors.Is(started.Close(), nil) {
-					t.Error("it does not close")
+					t.Error("Close failed")
 				}
 			}
 			var room *fsm.MemoryLimitError
 			if !errors.As(err, &room) || !strings.Contains(err.Error(), "not enough memory: the state needs ") || !strings.Contains(err.Error(), "max-memory") || strings.Contains(err.Error(), "damaged") {
-				t.Fatalf("with too little memory: %v", err)
+				t.Fatalf("got %v, want a MemoryLimitError with the fix", err)
 			}
 			t.Log(err)
 			h.start("n1")

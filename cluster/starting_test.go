@@ -18,7 +18,7 @@ func TestRestartingMemberIsNoStranger(t *testing.T) {
 		before := len(h.logs.String())
 		cfg := h.cfgs[id]
 		cfg.Host.OnOpen = func(*fsm.Machine) { // The port is open, but Raft is not running yet.
-			testutil.Until(t, "the leader has called it", func() bool {
+			testutil.Until(t, "the leader has contacted the node", func() bool {
 				return strings.Contains(h.logs.String()[before:], "peer handshake rejected: the node is starting")
 			})
 		}
@@ -28,7 +28,7 @@ func TestRestartingMemberIsNoStranger(t *testing.T) {
 		for line := range strings.Lines(h.logs.String()[before:]) {
 			looks := strings.Contains(line, "read peer handshake") // a follower may probe the leader's port without a handshake
 			if strings.Contains(line, "not a member") || strings.Contains(line, "rejected a ") && !looks {
-				t.Errorf("it was taken for a stranger: %s", line)
+				t.Errorf("a member was reported as a non-member: %s", line)
 			}
 		}
 	})

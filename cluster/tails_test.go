@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-var tails = flag.Int("tails", testutil.Scale(2, 5), "how often the end of each log is damaged, in each way")
+var tails = flag.Int("tails", testutil.Scale(2, 5), "number of runs for each kind of log corruption")
 
 // The end of a stopped node's log is corrupted in various ways. The node must either start with every
 // acknowledged lock, or fail with a one-line error that names the file.
@@ -34,22 +34,22 @@ func TestDamagedTails(t *testing.T) {
 				name   string
 				damage func(data []byte, at int) []byte // at is an offset within the written data
 			}{
-				{"cut off", func(data []byte, at int) []byte { return data[:at] }},
-				{"cut off, and garbage behind it", func(data []byte, at int) []byte {
+				{"truncated", func(data []byte, at int) []byte { return data[:at] }},
+				{"truncated with trailing garbage", func(data []byte, at int) []byte {
 					return append(data[:at], garbage(r, 1+r.IntN(4096))...)
 				}},
-				{"garbage from there on", func(data []byte, at int) []byte {
+				{"overwritten with garbage", func(data []byte, at int) []byte {
 					return append(data[:at], garbage(r, len(data)-at)...)
 				}},
-				{"zeros from there on", func(data []byte, at int) []byte {
+				{"overwritten with zeros", func(data []byte, at int) []byte {
 					clear(data[at:])
 					return data
 				}},
-				{"a sector of zeros", func(data []byte, at int) []byte {
+				{"zeroed sector", func(data []byte, at int) []byte {
 					clear(data[at-at%512 : min(at-at%512+512, len(data))])
 					return data
 				}},
-				{"one bit", func(data []byte, at int) []byte {
+				{"flipped bit", func(data []byte, at int) []byte {
 					data[at] ^= 1 << r.IntN(8)
 					return data
 				}},
@@ -72,16 +72,16 @@ func TestDamagedTails(t *testing.T) {
 					}
 					switch lost, err := findLost(cfg, acked); {
 					case err != nil && (strings.Contains(err.Error(), "\n") || !strings.Contains(err.Error(), cfg.DataDir)):
-						t.Errorf("%s at byte %d: not one line that names the file: %v", way.name, at, err)
+						t.Errorf("%s at byte %d: want a one-line error that names the file, got %v", way.name, at, err)
 					case err != nil:
 						refused++
 					case lost != "":
-						t.Errorf("%s at byte %d of %d: it started without %s", way.name, at, end, lost)
+						t.Errorf("%s at byte %d of %d: the node started without %s", way.name, at, end, lost)
 					default:
 						started++
 					}
 				}
-				t.Logf("%s: %d times; started with everything: %d, refused: %d", way.name, *tails, started, refused)
+				t.Logf("%s: %d runs, %d intact starts, %d failed starts", way.name, *tails, started, refused)
 			}
 		})
 	}

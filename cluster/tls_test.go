@@ -43,12 +43,12 @@ func TestMutualTLS(t *testing.T) {
 		h.kill(h.leader().ID())
 		h.leader()
 		if _, err := c.Touch(ctx, "a"); err != nil {
-			t.Fatalf("after the death of the leader: %v", err)
+			t.Fatalf("renewal after the failover: %v", err)
 		}
 		short, cancel := context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
 		if _, err := dial(nil).Get(short, "a"); !errors.Is(err, sema.ErrNoLeader) || !strings.Contains(err.Error(), "if it requires TLS, set --tls-ca") {
-			t.Errorf("in plain text: %v", err)
+			t.Errorf("plaintext client: got %v, want ErrNoLeader with a hint about TLS", err)
 		}
 	})
 }
@@ -93,11 +93,11 @@ func TestANodeWithoutCertificateStaysOut(t *testing.T) {
 		h.leader()
 		h.awaitLog("one of the two nodes uses TLS")
 		if n3.Leader().ID != "" {
-			t.Errorf("it follows %v", n3.Leader())
+			t.Errorf("the node without TLS follows %v", n3.Leader())
 		}
 		cfg.PeerTLS = func() *tls.Config { return ca.Config(pkitest.AsClient) }
 		if err := cfg.Validate(); !errors.Is(err, sema.ErrInvalid) || !strings.Contains(err.Error(), "do not include node.sema") {
-			t.Errorf("with a client's certificate: %v", err)
+			t.Errorf("client certificate as PeerTLS: got %v, want ErrInvalid", err)
 		}
 	})
 }
@@ -113,16 +113,16 @@ func TestValidateListen(t *testing.T) {
 	}{
 		{"loopback", cluster.Config{RaftAddr: "127.0.0.1:0", GRPCAddr: "[::1]:0"}, nil},
 		{"loopback by name", cluster.Config{RaftAddr: "localhost:0", GRPCAddr: "localhost:0"}, nil},
-		{"all of 127", cluster.Config{RaftAddr: "127.1.2.3:0"}, nil},
+		{"other loopback address", cluster.Config{RaftAddr: "127.1.2.3:0"}, nil},
 		{"any address", cluster.Config{RaftAddr: ":0", GRPCAddr: "0.0.0.0:0"}, []string{"raft-addr", "grpc-addr"}},
 		{"any address, v6", cluster.Config{RaftAddr: "[::]:0", GRPCAddr: "[fe80::1]:0"}, []string{"raft-addr", "grpc-addr"}},
-		{"a name", cluster.Config{RaftAddr: "n1.example.com:1"}, []string{"raft-addr"}},
-		{"TLS on one", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", PeerTLS: peer}, []string{"grpc-addr"}},
-		{"TLS on the other", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", TLS: node}, []string{"raft-addr"}},
+		{"host name", cluster.Config{RaftAddr: "n1.example.com:1"}, []string{"raft-addr"}},
+		{"peer TLS only", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", PeerTLS: peer}, []string{"grpc-addr"}},
+		{"client TLS only", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", TLS: node}, []string{"raft-addr"}},
 		{"TLS", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", PeerTLS: peer, TLS: node}, nil},
-		{"on purpose", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", Insecure: true}, nil},
-		{"peers without authority", cluster.Config{RaftAddr: "127.0.0.1:0", PeerTLS: func() *tls.Config { return &tls.Config{Certificates: node.Certificates} }}, []string{"peer-tls"}},
-		{"peers without anything", cluster.Config{RaftAddr: "127.0.0.1:0", PeerTLS: func() *tls.Config { return nil }}, []string{"peer-tls"}},
+		{"insecure", cluster.Config{RaftAddr: "10.0.0.1:1", GRPCAddr: "10.0.0.1:2", Insecure: true}, nil},
+		{"peer TLS without a CA", cluster.Config{RaftAddr: "127.0.0.1:0", PeerTLS: func() *tls.Config { return &tls.Config{Certificates: node.Certificates} }}, []string{"peer-tls"}},
+		{"nil peer TLS", cluster.Config{RaftAddr: "127.0.0.1:0", PeerTLS: func() *tls.Config { return nil }}, []string{"peer-tls"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.cfg.ID, tc.cfg.DataDir = "n1", "d"
@@ -158,25 +158,25 @@ func TestOpenings(t *testing.T) {
 		cfg  cluster.Config
 		want []string // words that each warning must contain
 	}{
-		{"to try it", cluster.Config{RaftAddr: here, GRPCAddr: here}, nil},
-		{"to try it, by name", cluster.Config{RaftAddr: "localhost:1", GRPCAddr: "[::1]:1"}, nil},
+		{"loopback", cluster.Config{RaftAddr: here, GRPCAddr: here}, nil},
+		{"loopback by name", cluster.Config{RaftAddr: "localhost:1", GRPCAddr: "[::1]:1"}, nil},
 		{"embedded", cluster.Config{RaftAddr: there, PeerTLS: peer}, nil},
-		{"embedded, with a file that nobody needs", cluster.Config{RaftAddr: here, AccessFile: "f"}, nil},
-		{"as recommended", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: renewed(verified)}, nil},
+		{"embedded with an unused access file", cluster.Config{RaftAddr: here, AccessFile: "f"}, nil},
+		{"mutual TLS", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: renewed(verified)}, nil},
 		{"with tokens", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: renewed(any), AccessFile: "f"}, nil},
-		{"who comes is for the program to say", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: own}, nil},
+		{"custom TLS callback", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: own}, nil},
 
-		{"TLS alone", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: renewed(any)}, []string{"grpc-addr 10.0.0.1:1: TLS without client authentication: --tls-client-ca --access-file"}},
-		{"TLS alone, of a program", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: any}, []string{"grpc-addr --tls-client-ca --access-file"}},
-		{"a certificate, if there is one", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: optional}, []string{"grpc-addr --tls-client-ca --access-file"}},
-		{"TLS alone on any address", cluster.Config{RaftAddr: here, GRPCAddr: ":1", PeerTLS: peer, TLS: any}, []string{"grpc-addr --tls-client-ca --access-file"}},
-		{"TLS alone, here", cluster.Config{RaftAddr: here, GRPCAddr: here, TLS: any}, nil},
+		{"no client authentication", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: renewed(any)}, []string{"grpc-addr 10.0.0.1:1: TLS without client authentication: --tls-client-ca --access-file"}},
+		{"no client authentication, static config", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: any}, []string{"grpc-addr --tls-client-ca --access-file"}},
+		{"optional client certificate", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: optional}, []string{"grpc-addr --tls-client-ca --access-file"}},
+		{"no client authentication, any address", cluster.Config{RaftAddr: here, GRPCAddr: ":1", PeerTLS: peer, TLS: any}, []string{"grpc-addr --tls-client-ca --access-file"}},
+		{"no client authentication, loopback", cluster.Config{RaftAddr: here, GRPCAddr: here, TLS: any}, nil},
 
-		{"rules for clients, none for processes", cluster.Config{RaftAddr: here, GRPCAddr: here, AccessFile: "f"}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
-		{"certificates for clients, none for processes", cluster.Config{RaftAddr: here, GRPCAddr: there, TLS: verified}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
-		{"on purpose", cluster.Config{RaftAddr: there, GRPCAddr: there, Insecure: true}, []string{"raft-addr full access --peer-tls-ca", "grpc-addr acquire and release any lock --tls-cert --tls-client-ca"}},
-		{"on purpose, with rules", cluster.Config{RaftAddr: there, GRPCAddr: there, Insecure: true, AccessFile: "f"}, []string{"raft-addr anyone full access joining --peer-tls-ca", "grpc-addr tokens rejected --tls-cert"}},
-		{"with tokens in clear", cluster.Config{RaftAddr: here, GRPCAddr: there, PeerTLS: peer, Insecure: true, InsecureTokens: true, AccessFile: "f"}, []string{"grpc-addr read reuse tokens --tls-cert"}},
+		{"access file without peer TLS", cluster.Config{RaftAddr: here, GRPCAddr: here, AccessFile: "f"}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
+		{"client certificates without peer TLS", cluster.Config{RaftAddr: here, GRPCAddr: there, TLS: verified}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
+		{"insecure", cluster.Config{RaftAddr: there, GRPCAddr: there, Insecure: true}, []string{"raft-addr full access --peer-tls-ca", "grpc-addr acquire and release any lock --tls-cert --tls-client-ca"}},
+		{"insecure with an access file", cluster.Config{RaftAddr: there, GRPCAddr: there, Insecure: true, AccessFile: "f"}, []string{"raft-addr anyone full access joining --peer-tls-ca", "grpc-addr tokens rejected --tls-cert"}},
+		{"insecure tokens", cluster.Config{RaftAddr: here, GRPCAddr: there, PeerTLS: peer, Insecure: true, InsecureTokens: true, AccessFile: "f"}, []string{"grpc-addr read reuse tokens --tls-cert"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.cfg.ID, tc.cfg.DataDir = "n1", "d"

@@ -43,11 +43,11 @@ func TestTouchAllAnswersInOrder(t *testing.T) {
 			req := transport.TouchAllRequest{Holds: all.Holds[:n]}
 			outcomes, err := b.TouchAll(t.Context(), req)
 			if err != nil || len(outcomes) != n {
-				t.Fatalf("%d touches: %d outcomes, %v", n, len(outcomes), err)
+				t.Fatalf("%d renewals: got %d results, %v", n, len(outcomes), err)
 			}
 			for i, l := range outcomes {
 				if lost := i%1000 == 999; lost != errors.Is(l.Err, sema.ErrNotHeld) || lost != (l.Err != nil) || lost != l.ExpiresAt.IsZero() {
-					t.Fatalf("touch %d of %d: %+v", i, n, l)
+					t.Fatalf("renewal %d of %d: wrong result %+v", i, n, l)
 				}
 			}
 		}
@@ -69,14 +69,14 @@ func TestTouchAllHoldsUpNobody(t *testing.T) {
 			_, err := b.TouchAll(t.Context(), req)
 			done <- err
 		}()
-		testutil.Until(t, "touching has begun", func() bool { return leader.AppliedIndex() >= first+2 })
+		testutil.Until(t, "the renewals have started", func() bool { return leader.AppliedIndex() >= first+2 })
 		for i := range others {
 			if _, err := b.Acquire(t.Context(), transport.AcquireRequest{Name: fmt.Sprintf("other/%d", i), Owner: "eve", Timeout: time.Minute}); err != nil {
 				t.Fatal(err)
 			}
 			select {
 			case err := <-done:
-				t.Fatalf("%d touches were done (%v) before %d acquires, one after the other", transport.MaxTouches, err, i+1)
+				t.Fatalf("%d renewals finished (%v) before %d sequential acquires", transport.MaxTouches, err, i+1)
 			default:
 			}
 		}
@@ -96,10 +96,10 @@ func TestTouchAllGivesUp(t *testing.T) {
 		cancel()
 		outcomes, err := b.TouchAll(ctx, req)
 		if err != nil || len(outcomes) != len(req.Holds) {
-			t.Fatalf("%d outcomes, %v", len(outcomes), err)
+			t.Fatalf("got %d results, %v", len(outcomes), err)
 		}
 		if last := outcomes[len(outcomes)-1].Err; !errors.Is(last, context.Canceled) {
-			t.Fatalf("the last touch: %v", last)
+			t.Fatalf("last renewal: got %v, want context.Canceled", last)
 		}
 	})
 }

@@ -50,9 +50,9 @@ func TestTraces(t *testing.T) {
 				_, err := other.(sema.Waiter).AcquireWait(testContext(t), "a", "other", time.Minute, nil)
 				done <- err
 			}()
-			testutil.Eventually(t, "one waits", func() error {
+			testutil.Eventually(t, "the waiter is queued", func() error {
 				if info, err := c.Get(testContext(t), "a"); err != nil || info.Waiting != 1 {
-					return fmt.Errorf("%v wait, %v", info.Waiting, err)
+					return fmt.Errorf("%v waiters, %v", info.Waiting, err)
 				}
 				return nil
 			})
@@ -66,13 +66,13 @@ func TestTraces(t *testing.T) {
 			if _, err := c.Get(testContext(t), "nothing"); !errors.Is(err, sema.ErrNotFound) {
 				t.Fatal(err)
 			}
-			testutil.Eventually(t, "an error has its code", func() error {
+			testutil.Eventually(t, "the failed call's span has its error code", func() error {
 				for _, s := range recorder.Ended() {
 					if s.Name() == "sema.v1.Sema/Get" && s.Status().Description == "NOT_FOUND" {
 						return nil
 					}
 				}
-				return errors.New("none has")
+				return errors.New("no such span")
 			})
 			for _, s := range recorder.Ended() { // RPC spans need the attributes by which tracing tools recognize them.
 				if s.SpanKind() == trace.SpanKindInternal {
@@ -85,10 +85,10 @@ func TestTraces(t *testing.T) {
 					}
 				}
 				if method, _ := about.Value("rpc.method"); s.Name() != "pass on" && !strings.HasSuffix(s.Name(), "/"+method.AsString()) || method.AsString() == "" {
-					t.Errorf("%s: the method is %q", s.Name(), method.AsString())
+					t.Errorf("%s: wrong method %q", s.Name(), method.AsString())
 				}
 				if code, has := about.Value("rpc.grpc.status_code"); !has || (code.AsInt64() == 0) != (s.Status().Description == "") {
-					t.Errorf("%s: the code is %v, the status %+v", s.Name(), code, s.Status())
+					t.Errorf("%s: code %v does not match status %+v", s.Name(), code, s.Status())
 				}
 			}
 		})
@@ -100,7 +100,7 @@ func TestTraces(t *testing.T) {
 func wantPaths(t *testing.T, recorder *tracetest.SpanRecorder, want ...string) {
 	t.Helper()
 	for _, w := range want {
-		testutil.Eventually(t, "a span "+w, func() error {
+		testutil.Eventually(t, "a span has the path "+w, func() error {
 			spans := recorder.Ended()
 			var all []string
 			for _, s := range spans {
@@ -110,7 +110,7 @@ func wantPaths(t *testing.T, recorder *tracetest.SpanRecorder, want ...string) {
 				}
 				all = append(all, p)
 			}
-			return fmt.Errorf("there are %q", all)
+			return fmt.Errorf("got %q", all)
 		})
 	}
 }
@@ -127,7 +127,7 @@ func TestUntraced(t *testing.T) {
 			acquire(t, c, fmt.Sprint("a", unary), "owner", time.Minute)
 		}
 		if spans := recorder.Started(); len(spans) > 0 {
-			t.Errorf("%d spans, such as %s", len(spans), spans[0].Name())
+			t.Errorf("got %d spans such as %s, want none", len(spans), spans[0].Name())
 		}
 	})
 }

@@ -46,9 +46,9 @@ func TestUpgrade(t *testing.T) {
 				}
 			}
 			var leader *cluster.Node
-			testutil.Eventually(t, "a new node leads", func() error {
+			testutil.Eventually(t, "a current node is the leader", func() error {
 				if leader = h.leader(); leader.ID() == "n3" {
-					return errors.New("the old one does")
+					return errors.New("the old node is the leader")
 				}
 				return nil
 			})
@@ -61,15 +61,15 @@ func TestUpgrade(t *testing.T) {
 		}
 		h.awaitCaughtUpWith("n3", lead())
 		if err := h.nodes["n3"].Err(); err != nil {
-			t.Fatalf("the old node met what it does not know: %v", err)
+			t.Fatalf("the old node failed: %v", err)
 		}
 
 		h.restartWith("n3", upgrade)
 		tries := 0
-		testutil.Eventually(t, "limits count", func() error {
+		testutil.Eventually(t, "quotas are enforced", func() error {
 			tries++
 			if err := acquireOnAccount(lead(), fmt.Sprintf("after/%d", tries)); !errors.Is(err, sema.ErrLimit) {
-				return fmt.Errorf("an acquire beyond them came to %v", err)
+				return fmt.Errorf("got %v, want ErrLimit", err)
 			}
 			return nil
 		})
@@ -84,7 +84,7 @@ func TestUpgrade(t *testing.T) {
 		defer node.Close()
 		<-node.Done()
 		if err := node.Err(); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "upgrade the node") {
-			t.Errorf("a node of the version before was taken in: %v", err)
+			t.Errorf("join of an older node: got %v, want ErrMembership with the fix", err)
 		}
 	})
 }
@@ -92,10 +92,10 @@ func TestUpgrade(t *testing.T) {
 // awaitCurrentLevel waits until all nodes have reached this version's feature level.
 func (h *harness) awaitCurrentLevel() {
 	h.t.Helper()
-	testutil.Eventually(h.t, "the log is at the level of this build", func() error {
+	testutil.Eventually(h.t, "all nodes are at the current feature level", func() error {
 		for _, n := range h.nodes {
 			if level := n.Level(); level != fsm.Level {
-				return fmt.Errorf("by %s it is at %d", n.ID(), level)
+				return fmt.Errorf("%s is at level %d", n.ID(), level)
 			}
 		}
 		return nil
@@ -120,10 +120,10 @@ func TestSharedLocksWaitForOlderNodes(t *testing.T) {
 		c := localClient(t, h.nodes["n1"])
 		two := client.LockOptions{Permits: 2}
 		if _, err := c.TryLock(t.Context(), "a", two); !errors.Is(err, sema.ErrUpgrading) { // even immediately after the start
-			t.Errorf("one node is old: %v", err)
+			t.Errorf("with an older member: got %v, want ErrUpgrading", err)
 		}
 		h.restartWith("n3", upgrade)
-		testutil.Eventually(t, "two can hold", func() error {
+		testutil.Eventually(t, "an acquire with permits succeeds", func() error {
 			_, err := c.TryLock(t.Context(), "a", two)
 			return err
 		})
@@ -192,12 +192,12 @@ func TestOlderNodesDoNotJoin(t *testing.T) {
 			h.downgrade(id)
 			h.start(id)
 			if err := h.awaitExit(id); !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "upgrade the node") {
-				t.Errorf("%s was taken in: %v", id, err)
+				t.Errorf("join of %s: got %v, want ErrMembership with the fix", id, err)
 			}
 		}
 		_, err := h.leader().Backend().(transport.Membership).Join(t.Context(), transport.JoinRequest{ID: "n4", RaftAddr: "127.0.0.1:1", Incarnation: [16]byte{4}})
 		if !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "supports only level 1") {
-			t.Errorf("a node that says no level, which is 1: %v", err)
+			t.Errorf("join without a level, which means level 1: got %v, want ErrMembership", err)
 		}
 		if err := acquireOnAccount(h.leader(), "job"); err != nil {
 			t.Error(err)
@@ -222,11 +222,11 @@ func TestMembersDoNotGoBack(t *testing.T) {
 			node, err := cluster.Open(t.Context(), h.cfgs[id])
 			if err == nil {
 				node.Close()
-				t.Fatalf("%s went back", id)
+				t.Fatalf("%s started after a downgrade", id)
 			}
 			if !errors.Is(err, fsm.ErrTooNew) || !strings.Contains(err.Error(), "start this node with the semanode version") ||
 				strings.Contains(err.Error(), "damaged") || strings.Contains(err.Error(), "remove this node") {
-				t.Errorf("%s went back: %v", id, err)
+				t.Errorf("%s: got %v, want ErrTooNew with the fix", id, err)
 			}
 			h.cfgs[id] = is
 			h.start(id)
@@ -244,7 +244,7 @@ func (h *harness) awaitCaughtUpWith(id string, with *cluster.Node) {
 	want := with.AppliedIndex()
 	testutil.Eventually(h.t, id+" has caught up", func() error {
 		if got := h.nodes[id].AppliedIndex(); got < want {
-			return fmt.Errorf("it is at %d of %d", got, want)
+			return fmt.Errorf("applied index %d, want %d", got, want)
 		}
 		return nil
 	})
@@ -276,14 +276,14 @@ func TestIgnoredLimitsAreLogged(t *testing.T) {
 		}
 		h.awaitLog(`missing="n3 (unreachable)"`)
 		if strings.Contains(h.logs.String(), "quotas on locks and waiters are now enforced") {
-			t.Error("limits are said to count")
+			t.Error("the leader logged that quotas are enforced before the upgrade")
 		}
 		h.configure("n3", upgrade)
 		h.start("n3")
 		h.awaitLog("quotas on locks and waiters are now enforced")
 		leaders := strings.Count(h.logs.String(), ": became the leader: term=")
 		if told := strings.Count(h.logs.String(), "are not enforced"); told > leaders {
-			t.Errorf("it was said %d times by %d leaders", told, leaders)
+			t.Errorf("got %d warnings from %d leaders, want at most one each", told, leaders)
 		}
 	})
 }

@@ -75,10 +75,10 @@ func TestWaitsEndWithLeadership(t *testing.T) {
 		left := wait.at(t.Context(), t, old, name, "next", 1, false)
 		old.HandOver()
 		if err := <-left; !errors.Is(err, sema.ErrOutcomeUnknown) {
-			t.Fatalf("at the node that led: %v", err)
+			t.Fatalf("wait at the old leader: got %v, want ErrOutcomeUnknown", err)
 		}
 		var leader *cluster.Node
-		testutil.Eventually(t, "another node leads", func() error {
+		testutil.Eventually(t, "another node is the leader", func() error {
 			leader = h.leader()
 			_, err := leader.Get(t.Context(), name)
 			return err

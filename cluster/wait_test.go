@@ -54,7 +54,7 @@ func TestLineOutlivesTwoLeaders(t *testing.T) {
 			}
 		})
 		if killed != 2 {
-			t.Errorf("%d leaders were killed", killed)
+			t.Errorf("killed %d leaders, want 2", killed)
 		}
 		fairness.CheckOrder(t, taken)
 	})
@@ -82,7 +82,7 @@ func TestHandOverIsOneEntry(t *testing.T) {
 				next <- lock
 			}()
 		}
-		testutil.Eventually(t, "all are in line", func() error {
+		testutil.Eventually(t, "all waiters are queued", func() error {
 			info, err := c.GetStale(ctx, "a")
 			if err == nil && info.Waiting != waiters {
 				err = fmt.Errorf("%d of %d", info.Waiting, waiters)
@@ -96,11 +96,11 @@ func TestHandOverIsOneEntry(t *testing.T) {
 			}
 			last := lock.Token()
 			if lock = <-next; lock.Token() <= last {
-				t.Fatalf("token %d after %d", lock.Token(), last)
+				t.Fatalf("got token %d, want more than %d", lock.Token(), last)
 			}
 		}
 		if n := commandEntries(t, leader, before); n != waiters {
-			t.Errorf("%d hand-overs took %d entries", waiters, n)
+			t.Errorf("%d handoffs took %d entries, want one each", waiters, n)
 		}
 		if err := lock.Unlock(ctx); err != nil {
 			t.Error(err)
@@ -133,7 +133,7 @@ func TestThousandCancelledWaitsLeaveNothing(t *testing.T) {
 					}
 				}})
 				if !errors.Is(err, context.Canceled) || errors.Is(err, sema.ErrOutcomeUnknown) {
-					t.Errorf("wait %d: %v", i, err)
+					t.Errorf("wait %d: got %v, want a definite cancellation", i, err)
 				}
 			})
 			if i%2 == 1 {
@@ -150,13 +150,13 @@ func TestThousandCancelledWaitsLeaveNothing(t *testing.T) {
 		})
 		info, err := c.Get(t.Context(), "a")
 		if err != nil || info.Waiting != 0 || info.Token != lock.Token() {
-			t.Errorf("in the end: %+v, %v", info, err)
+			t.Errorf("got %+v, %v, want the original holder and no waiters", info, err)
 		}
 		if err := lock.Unlock(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if _, err := c.Get(t.Context(), "a"); !errors.Is(err, sema.ErrNotFound) {
-			t.Errorf("after the unlock: %v", err)
+			t.Errorf("after the unlock: got %v, want ErrNotFound", err)
 		}
 		forgotten(t, h.leader())
 	})
@@ -203,11 +203,11 @@ func TestGrantThatCrossesACancellationIsGivenBack(t *testing.T) {
 				}
 			}
 			if info, err := c.Get(t.Context(), "a"); !errors.Is(err, sema.ErrNotFound) {
-				t.Fatalf("left behind: %+v, %v", info, err)
+				t.Fatalf("the lock is still held: %+v, %v", info, err)
 			}
 		}
 		if t.Logf("of 40, the grant won %d times and crossed %d times", won, crossed); won+crossed == 0 {
-			t.Error("no grant crossed a cancellation")
+			t.Error("no grant raced with a cancellation")
 		}
 	})
 }
@@ -222,13 +222,13 @@ func (wait waiting) at(ctx context.Context, t *testing.T, n *cluster.Node, name,
 			Attempt: sema.Attempt{Client: sema.ClientID{byte(seq)}, Seq: seq, LowestOpen: seq}}, nil)
 		result <- err
 	}()
-	testutil.Eventually(t, owner+" is in line", func() error {
+	testutil.Eventually(t, owner+" is queued", func() error {
 		if n.Entered() <= before {
-			return errors.New("not known")
+			return errors.New("the leader has no new connected waiter")
 		}
 		line := lineOf(t, n, name)
 		if !slices.Contains(line, owner) {
-			return fmt.Errorf("the line is %v", line)
+			return fmt.Errorf("the queue is %v", line)
 		}
 		return nil
 	})
@@ -261,23 +261,23 @@ func TestLostConnectionKeepsItsPlaceForAWhile(t *testing.T) {
 		wait.at(t.Context(), t, n, "a", "second", 2, false)
 		lose()
 		if err := <-lost; !errors.Is(err, sema.ErrOutcomeUnknown) {
-			t.Fatalf("the first, whose place stands: %v", err)
+			t.Fatalf("disconnected wait: got %v, want ErrOutcomeUnknown", err)
 		}
 		again, loseAgain := context.WithCancel(t.Context())
 		wait.at(again, t, n, "a", "first", 1, true)
 		if line := lineOf(t, n, "a"); !slices.Equal(line, []string{"first", "second"}) {
-			t.Fatalf("the line after it came back: %v", line)
+			t.Fatalf("queue after reconnecting: got %v, want first, second", line)
 		}
 		loseAgain()
-		testutil.Eventually(t, "the first is cancelled", func() error {
+		testutil.Eventually(t, "the disconnected waiter is removed", func() error {
 			if line := lineOf(t, n, "a"); !slices.Equal(line, []string{"second"}) {
-				return fmt.Errorf("the line is %v", line)
+				return fmt.Errorf("the queue is %v", line)
 			}
 			return nil
 		})
 		wait.at(t.Context(), t, n, "a", "first", 1, true)
 		if line := lineOf(t, n, "a"); !slices.Equal(line, []string{"second", "first"}) {
-			t.Fatalf("the line after it came back too late: %v", line)
+			t.Fatalf("queue after reconnecting late: got %v, want second, first", line)
 		}
 	})
 }
@@ -298,7 +298,7 @@ func TestGrantToALostConnectionIsReleased(t *testing.T) {
 			t.Fatal(err)
 		}
 		if info, err := n.Get(t.Context(), "a"); err != nil || info.Owner != "gone" {
-			t.Fatalf("while its place was kept: %+v, %v", info, err)
+			t.Fatalf("got %+v, %v, want a grant to the disconnected waiter", info, err)
 		}
 		if err := <-next; err != nil {
 			t.Fatal(err)
@@ -316,9 +316,9 @@ func TestDeadlineOfACallGivesUpThePlaceAtOnce(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		<-wait.at(ctx, t, n, "a", "impatient", 1, false)
-		testutil.Eventually(t, "the place is given up", func() error {
+		testutil.Eventually(t, "the queue is empty", func() error {
 			if line := lineOf(t, n, "a"); len(line) != 0 {
-				return fmt.Errorf("the line is %v", line)
+				return fmt.Errorf("the queue is %v", line)
 			}
 			return nil
 		})
@@ -343,19 +343,19 @@ func TestNewLeaderCancelsWhoDoesNotComeBack(t *testing.T) {
 		leader := h.leader()
 		alive := wait.at(t.Context(), t, leader, "a", "alive", 2, true)
 		if line := lineOf(t, leader, "a"); !slices.Equal(line, []string{"dead", "alive", "dead too"}) {
-			t.Fatalf("the line at the new leader: %v", line)
+			t.Fatalf("the new leader has the wrong queue: %v", line)
 		}
 		if _, err := leader.Backend().Release(t.Context(), transport.ReleaseRequest{Name: "b", Token: held.Token}); err != nil {
 			t.Fatal(err)
 		}
 		if info, err := leader.Get(t.Context(), "b"); err != nil || info.Owner != "dead and granted" {
-			t.Fatalf("b within the grace: %+v, %v", info, err)
+			t.Fatalf("during the grace period: got %+v, %v, want a grant to the disconnected waiter", info, err)
 		}
-		testutil.Eventually(t, "the dead are cancelled", func() error {
+		testutil.Eventually(t, "the disconnected waiters are removed", func() error {
 			line := lineOf(t, leader, "a")
 			_, err := leader.Backend().Get(t.Context(), transport.GetRequest{Name: "b", Stale: true})
 			if !slices.Equal(line, []string{"alive"}) || !errors.Is(err, sema.ErrNotFound) {
-				return fmt.Errorf("the line is %v, b: %v", line, err)
+				return fmt.Errorf("the queue of a is %v; get b: %v", line, err)
 			}
 			return nil
 		})
@@ -387,7 +387,7 @@ func TestWaitersAreToldWhereTheyStand(t *testing.T) {
 			places[i] = make(chan sema.Place, 100)
 			go func() { _, _ = c.Lock(ctx, "a", client.LockOptions{Notify: func(p sema.Place) { places[i] <- p }}) }()
 			if p := <-places[i]; p.Position != i+1 || p.Holder.Owner != "holder" {
-				t.Fatalf("number %d is told %+v", i+1, p)
+				t.Fatalf("waiter %d got the wrong position: %+v", i+1, p)
 			}
 		}
 		for _, gone := range []int{1, 0} { // from the middle, then from the head
@@ -399,7 +399,7 @@ func TestWaitersAreToldWhereTheyStand(t *testing.T) {
 					break
 				}
 				if p.Position < want || p.Position > i+1 {
-					t.Fatalf("number %d is told %+v", i+1, p)
+					t.Fatalf("waiter %d got the wrong position: %+v", i+1, p)
 				}
 			}
 		}

@@ -29,9 +29,9 @@ func requestOf(name string, client, seq uint64, retry bool) transport.AcquireReq
 // awaitNoWaiters waits until the leader no longer tracks any waiter.
 func forgotten(t *testing.T, n *cluster.Node) {
 	t.Helper()
-	testutil.Eventually(t, "the leader knows of no waiter any more", func() error {
+	testutil.Eventually(t, "the leader tracks no waiters", func() error {
 		if known := n.Waiters(); known != 0 {
-			return fmt.Errorf("it knows %d", known)
+			return fmt.Errorf("got %d", known)
 		}
 		return nil
 	})
@@ -40,7 +40,7 @@ func forgotten(t *testing.T, n *cluster.Node) {
 func wantHeld(t *testing.T, n *cluster.Node, name string, token uint64) {
 	t.Helper()
 	if info, err := n.Get(t.Context(), name); err != nil || info.Token != token {
-		t.Errorf("%s, whose owner was told of token %d: %+v, %v", name, token, info, err)
+		t.Errorf("%s was granted with token %d, but is now %+v, %v", name, token, info, err)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestAcquireAfterAnAbandonedWait(t *testing.T) {
 		}
 		forgotten(t, n)
 		if told < 100 {
-			t.Errorf("only %d of 200 acquires were told that it is theirs", told)
+			t.Errorf("%d of 200 acquires were granted, want at least 100", told)
 		}
 	})
 }
@@ -164,7 +164,7 @@ func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
 		forgotten(t, n)
 		for name := range lost {
 			if info, err := n.Get(t.Context(), name); !errors.Is(err, sema.ErrNotFound) {
-				t.Errorf("%s, of which nobody was told: %+v, %v", name, info, err)
+				t.Errorf("%s, whose grant was not delivered: got %+v, %v, want ErrNotFound", name, info, err)
 			}
 		}
 		if len(lost) == 0 {
@@ -178,19 +178,19 @@ func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
 func TestNoTicketIsOrphaned(t *testing.T) {
 	t.Parallel()
 	for name, odd := range map[string]func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error){
-		"it asks for another name under the same attempt": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+		"same attempt for another name": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
 			req := requestOf("b", 0, 1, false)
 			req.Attempt.Client = sema.ClientID{1}
 			if _, err := wait(n)(t.Context(), req, nil); !errors.Is(err, sema.ErrInvalid) {
-				t.Errorf("another name: %v", err)
+				t.Errorf("got %v, want ErrInvalid", err)
 			}
 			if line := lineOf(t, n, "a"); !slices.Equal(line, []string{"odd"}) {
-				t.Errorf("the line afterwards: %v", line)
+				t.Errorf("got queue %v, want the original waiter", line)
 			}
 			leave()
 			<-ended
 		},
-		"it says that it does not want the answer, and asks again": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+		"retry of an acknowledged attempt": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
 			req := requestOf("c", 0, 2, false)
 			req.Attempt.Client = sema.ClientID{1}
 			if _, err := n.Backend().Acquire(t.Context(), req); err != nil {
@@ -199,18 +199,18 @@ func TestNoTicketIsOrphaned(t *testing.T) {
 			again := requestOf("a", 0, 1, true)
 			again.Attempt.Client = sema.ClientID{1}
 			if _, err := wait(n)(t.Context(), again, nil); !errors.Is(err, sema.ErrAttemptFinished) {
-				t.Errorf("again: %v", err)
+				t.Errorf("retry: got %v, want ErrAttemptFinished", err)
 			}
 			<-ended // the later attempt acknowledged this one, which ends its wait
 		},
-		"it asks without waiting, and loses that answer": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+		"canceled non-waiting retry": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
 			leave()
 			<-ended
 			again := requestOf("a", 0, 1, true)
 			again.Attempt.Client = sema.ClientID{1}
 			_, _ = n.Backend().Acquire(canceledContext(), again)
 		},
-		"it retries without waiting, which removes its ticket": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+		"non-waiting retry": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
 			leave()
 			<-ended
 			again := requestOf("a", 0, 1, true)
@@ -228,9 +228,9 @@ func TestNoTicketIsOrphaned(t *testing.T) {
 				ctx, leave := context.WithCancel(t.Context())
 				defer leave()
 				odd(t, n, wait, leave, wait.at(ctx, t, n, "a", "odd", 1, false))
-				testutil.Eventually(t, "the line is empty", func() error {
+				testutil.Eventually(t, "the queue is empty", func() error {
 					if line := lineOf(t, n, "a"); len(line) != 0 {
-						return fmt.Errorf("in line: %v", line)
+						return fmt.Errorf("the queue is %v", line)
 					}
 					return nil
 				})
@@ -248,9 +248,9 @@ func TestWaitWhoseOwnerPanicsLeavesTheLine(t *testing.T) {
 			defer func() { _ = recover() }()
 			_, _ = n.AcquireWait(t.Context(), "a", "me", time.Minute, func(sema.Place) { panic("oh") })
 		}()
-		testutil.Eventually(t, "the line is empty", func() error {
+		testutil.Eventually(t, "the queue is empty", func() error {
 			if line := lineOf(t, n, "a"); len(line) != 0 {
-				return fmt.Errorf("in line: %v", line)
+				return fmt.Errorf("the queue is %v", line)
 			}
 			return nil
 		})
@@ -269,16 +269,16 @@ func TestClosingALocalClientEndsItsWaits(t *testing.T) {
 			_, err := c.Lock(context.Background(), "a", client.LockOptions{})
 			ended <- err
 		}()
-		testutil.Until(t, "it waits", func() bool { return len(lineOf(t, n, "a")) != 0 })
+		testutil.Until(t, "the waiter is queued", func() bool { return len(lineOf(t, n, "a")) != 0 })
 		if err := c.Close(); err != nil {
 			t.Error(err)
 		}
 		if err := <-ended; !errors.Is(err, sema.ErrClosed) {
-			t.Errorf("the wait ended with %v", err)
+			t.Errorf("wait: got %v, want ErrClosed", err)
 		}
 		forgotten(t, n)
 		if line := lineOf(t, n, "a"); len(line) != 0 {
-			t.Errorf("in line: %v", line)
+			t.Errorf("the queue is %v", line)
 		}
 	})
 }

@@ -93,14 +93,14 @@ func (w *stateWatcher) told(t *testing.T, encoded transport.EncodedChange) {
 	}
 	for _, s := range c.Semaphores {
 		if !w.watches(s.Name) {
-			t.Errorf("told of %q: %+v", s.Name, w.req)
+			t.Errorf("got a change of %q, which is outside %+v", s.Name, w.req)
 		}
 		if s.Holding == 0 {
 			delete(w.held, s.Name)
 			continue
 		}
 		if now, before := s.Holders[0].Token, w.held[s.Name]; now < before {
-			t.Errorf("token %d of %q was told after %d", now, s.Name, before)
+			t.Errorf("got token %d of %q after token %d", now, s.Name, before)
 		}
 		w.held[s.Name] = s.Holders[0].Token
 	}
@@ -172,7 +172,7 @@ func (m *watchedMachine) check() {
 		}
 		w.mu.Lock()
 		if !w.synced || !reflect.DeepEqual(w.held, want) {
-			m.t.Errorf("watcher %d (%+v), synced: %v, was told %v, want %v", i, w.req, w.synced, w.held, want)
+			m.t.Errorf("watcher %d (%+v), synced=%v: got %v, want %v", i, w.req, w.synced, w.held, want)
 		}
 		w.mu.Unlock()
 	}
@@ -195,7 +195,7 @@ func TestWatchersKnowTheState(t *testing.T) {
 				changeAtRandom(m, names, random)
 				time.Sleep(time.Minute)
 				if m.check(); t.Failed() {
-					t.Fatalf("with seed %d", seed)
+					t.Fatalf("seed %d", seed)
 				}
 			}
 		})
@@ -269,13 +269,13 @@ func TestSlowWatcherBeginsAnew(t *testing.T) {
 			time.Sleep(25 * time.Millisecond)
 		}
 		if quick.mu.Lock(); len(quick.held) != 2000 {
-			t.Errorf("the quick one knows of %d holds", len(quick.held))
+			t.Errorf("the fast watcher has %d locks, want 2000", len(quick.held))
 		}
 		quick.mu.Unlock()
 		time.Sleep(time.Hour)
 		m.check()
 		if slow.restarts != 1 || quick.restarts != 0 {
-			t.Errorf("the slow one began anew %d times, want 1; the quick one %d times", slow.restarts, quick.restarts)
+			t.Errorf("got %d restarts of the slow watcher and %d of the fast one, want 1 and 0", slow.restarts, quick.restarts)
 		}
 	})
 }
@@ -295,7 +295,7 @@ func TestWatchersBeginAnewAfterSnapshot(t *testing.T) {
 		time.Sleep(time.Second)
 		m.check()
 		if w.restarts != 1 || late.restarts > 1 {
-			t.Errorf("%d and %d restarts, want 1, and 1 at the most", w.restarts, late.restarts)
+			t.Errorf("got %d and %d restarts, want 1 and at most 1", w.restarts, late.restarts)
 		}
 	})
 }
@@ -313,7 +313,7 @@ func TestTooManyWatchers(t *testing.T) {
 		}
 		synctest.Wait()
 		if err := m.watch(t.Context(), transport.WatchRequest{}, nil); !errors.Is(err, sema.ErrFull) {
-			t.Errorf("one too many: %v", err)
+			t.Errorf("watcher over the limit: got %v, want ErrFull", err)
 		}
 		cancel()
 		synctest.Wait()

@@ -19,13 +19,13 @@ func TestWatch(t *testing.T) {
 		steps := []func(sema.Change){
 			func(c sema.Change) {
 				if len(c.Semaphores) != 1 || c.Semaphores[0].Holders[0].Owner != "a" || !c.Synced {
-					t.Errorf("first %+v", c)
+					t.Errorf("first change: got %+v, want the initial state", c)
 				}
 				acquire(t, node, "later", "b", time.Minute)
 			},
 			func(c sema.Change) {
 				if len(c.Semaphores) != 1 || c.Semaphores[0].Holders[0].Owner != "b" {
-					t.Errorf("then %+v", c)
+					t.Errorf("second change: got %+v, want the new lock", c)
 				}
 				if err := node.Release(ctx, "before"); err != nil {
 					t.Error(err)
@@ -33,7 +33,7 @@ func TestWatch(t *testing.T) {
 			},
 			func(c sema.Change) {
 				if len(c.Semaphores) != 1 || c.Semaphores[0].Name != "before" || c.Semaphores[0].Holding != 0 {
-					t.Errorf("at last %+v", c)
+					t.Errorf("third change: got %+v, want the release", c)
 				}
 			},
 		}
@@ -74,7 +74,7 @@ func TestWatchTellsWhatMayBeRead(t *testing.T) {
 				}
 			}
 			if !slices.Equal(got, want) {
-				t.Errorf("under %q: %q, want %q", prefix, got, want)
+				t.Errorf("prefix %q: got %q, want %q", prefix, got, want)
 			}
 			for _, name := range []string{"b/2", "c/2"} {
 				if err := h.leader().Release(ctx, name); err != nil {
@@ -85,7 +85,7 @@ func TestWatchTellsWhatMayBeRead(t *testing.T) {
 		for token, want := range map[access.Token]error{reader: sema.ErrDenied, "": sema.ErrUnauthenticated} {
 			for change, err := range h.clientAs(token).Watch(ctx, "b/") {
 				if !errors.Is(err, want) {
-					t.Errorf("told %+v, %v, want %v", change, err, want)
+					t.Errorf("got %+v, %v, want %v", change, err, want)
 				}
 				break
 			}
@@ -108,10 +108,10 @@ func TestWatchEndsWithNode(t *testing.T) {
 		<-watching
 		h.close("n1")
 		if err := <-ended; !errors.Is(err, sema.ErrClosed) {
-			t.Errorf("it ended with %v", err)
+			t.Errorf("running watch: got %v, want ErrClosed", err)
 		}
 		if err := node.Backend().(transport.Watcher).Watch(testContext(t), transport.WatchRequest{}, nil); !errors.Is(err, sema.ErrClosed) {
-			t.Errorf("after that: %v", err)
+			t.Errorf("new watch: got %v, want ErrClosed", err)
 		}
 	})
 }
