@@ -15,7 +15,7 @@ import (
 
 // readOnlyAccessFile writes an access file in which the identity name may read everything, and returns
 // its path.
-func accessFile(t *testing.T, name string) string {
+func readOnlyAccessFile(t *testing.T, name string) string {
 	t.Helper()
 	return writeAccessFile(t, "identities:\n  - {name: "+name+", certificate: {cn: ["+name+"]}}\n"+
 		"rules:\n  - {who: ["+name+"], names: [\"\"], rights: [read]}\n")
@@ -23,11 +23,11 @@ func accessFile(t *testing.T, name string) string {
 
 // Access control can be enabled in a rolling restart. While some nodes lack it, every node reports that
 // in its log, metrics and status.
-func TestAccessControlIsIntroducedNodeByNode(t *testing.T) {
+func TestAccessControlCanBeEnabledNodeByNode(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
-		h, file := s.harness, accessFile(t, "a")
+		h, file := s.harness, readOnlyAccessFile(t, "a")
 		unchecked := func(want float64) {
 			t.Helper()
 			for id := range h.nodes {
@@ -69,10 +69,10 @@ func TestAccessControlIsIntroducedNodeByNode(t *testing.T) {
 // If the access file has "required: true", the cluster rejects a new node without access control, and
 // the error names the fix. The rule does not apply to existing members or to nodes without a client
 // port.
-func TestANewNodeDoesNotBypassAccessControl(t *testing.T) {
+func TestJoinRequiresAccessControl(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		file := accessFile(t, "a")
+		file := readOnlyAccessFile(t, "a")
 		h := startHarness(t, 1, func(c *cluster.Config) { c.AccessFile = file })
 		join := func(id string, change func(*cluster.Config)) {
 			t.Helper()
@@ -84,7 +84,7 @@ func TestANewNodeDoesNotBypassAccessControl(t *testing.T) {
 		h.awaitVoters("n1", "n2")
 		h.awaitLog(`node=n2 lacks=--access-file others=n1`)
 		for _, id := range []string{"n1", "n2"} {
-			h.restartWith(id, func(c *cluster.Config) { c.AccessFile = requiredFile(t, file) })
+			h.restartWith(id, func(c *cluster.Config) { c.AccessFile = requiredAccessFile(t, file) })
 		}
 		h.leader()
 		join("n3", func(*cluster.Config) {})
@@ -102,7 +102,7 @@ func TestANewNodeDoesNotBypassAccessControl(t *testing.T) {
 }
 
 // requiredAccessFile returns a copy of an access file with "required: true" added.
-func requiredFile(t *testing.T, file string) string {
+func requiredAccessFile(t *testing.T, file string) string {
 	t.Helper()
-	return writeAccessFile(t, string(read(t, file))+"required: true\n")
+	return writeAccessFile(t, string(readFile(t, file))+"required: true\n")
 }

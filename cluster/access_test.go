@@ -23,7 +23,7 @@ var worker, reader, flooder = access.NewToken(), access.NewToken(), access.NewTo
 
 // startWithAccessControl starts n nodes with three identities: worker has a lock quota, flooder has a
 // rate limit, and reader has neither.
-func startGuarded(t testing.TB, n int, tune func(*cluster.Config)) *harness {
+func startWithAccessControl(t testing.TB, n int, tune func(*cluster.Config)) *harness {
 	t.Helper()
 	file := writeAccessFile(t, `
 identities:
@@ -44,10 +44,10 @@ rules:
 
 // An identity's usage is replicated state, so its quota still applies after a failover and after a
 // restart of the whole cluster.
-func TestLimitsOutliveLeadersAndSnapshots(t *testing.T) {
+func TestQuotaSurvivesFailoverAndRestart(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h := startGuarded(t, 3, func(c *cluster.Config) { c.SnapshotThreshold, c.SnapshotInterval = 8, 50*time.Millisecond })
+		h := startWithAccessControl(t, 3, func(c *cluster.Config) { c.SnapshotThreshold, c.SnapshotInterval = 8, 50*time.Millisecond })
 		c := h.clientAs(worker)
 		for i := range 5 {
 			acquire(t, c, fmt.Sprint("a/", i), "me", 10*time.Minute)
@@ -93,10 +93,10 @@ func TestLimitsOutliveLeadersAndSnapshots(t *testing.T) {
 }
 
 // Names that the client may not read do not shorten a page, which would reveal that they exist.
-func TestListShowsWhatMayBeRead(t *testing.T) {
+func TestListReturnsOnlyReadableNames(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h := startGuarded(t, 1, nil)
+		h := startWithAccessControl(t, 1, nil)
 		var want []string
 		for i := range 30 {
 			for _, prefix := range []string{"a/", "b/", "c/", "d"} {
@@ -149,11 +149,11 @@ func TestListShowsWhatMayBeRead(t *testing.T) {
 
 // One identity sends far more requests than its rate limit allows. The nodes pace both its accepted and
 // its rejected requests, and do not delay another identity.
-func TestFloodLeavesOthersAlone(t *testing.T) {
+func TestRateLimitPacesFloodWithoutDelayingOthers(t *testing.T) {
 	testutil.SkipRace(t)
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h := startGuarded(t, 3, nil)
+		h := startWithAccessControl(t, 3, nil)
 		mine := h.clientAs(reader)
 		measure := func() (p50, p99 time.Duration) {
 			var all []time.Duration
@@ -173,7 +173,7 @@ func TestFloodLeavesOthersAlone(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
 		var mu sync.Mutex
-		taken, refused := 0, 0
+		accepted, rejected := 0, 0
 		began := time.Now()
 		flooders := testutil.Scale(16, 64)
 		for i := range flooders {
@@ -183,9 +183,9 @@ func TestFloodLeavesOthersAlone(t *testing.T) {
 					_, err := c.Acquire(ctx, fmt.Sprintf("c/flood%d/%d", i, n), "flood", time.Minute)
 					mu.Lock()
 					if errors.Is(err, sema.ErrLimit) {
-						refused++
+						rejected++
 					} else {
-						taken++
+						accepted++
 					}
 					mu.Unlock()
 				}
@@ -195,17 +195,17 @@ func TestFloodLeavesOthersAlone(t *testing.T) {
 		cancel()
 		wg.Wait()
 		took := time.Since(began).Seconds()
-		rate := float64(taken) / took
+		rate := float64(accepted) / took
 		t.Logf("cycle time: %v (p99 %v); with %d accepted (%.0f/s) and %d rejected flood calls: %v (p99 %v)",
-			quiet50, quiet99, taken, rate, refused, p50, p99)
-		if refused == 0 {
+			quiet50, quiet99, accepted, rate, rejected, p50, p99)
+		if rejected == 0 {
 			t.Error("no flood call was rejected")
 		}
-		if most := int(2*500*took) + 500; refused > most {
-			t.Errorf("%d calls were rejected, want at most %d: rejections must also be paced", refused, most)
+		if most := int(2*500*took) + 500; rejected > most {
+			t.Errorf("%d calls were rejected, want at most %d: rejections must also be paced", rejected, most)
 		}
-		if most := 3*int(500*took+100) + flooders; taken > most { // Each node has its own limiter, and each flooder's last call was canceled.
-			t.Errorf("%d calls were accepted, want at most %d", taken, most)
+		if most := 3*int(500*took+100) + flooders; accepted > most { // Each node has its own limiter, and each flooder's last call was canceled.
+			t.Errorf("%d calls were accepted, want at most %d", accepted, most)
 		}
 		if most := 3 * quiet99; p99 > most {
 			t.Errorf("p99 of another identity during the flood: got %v, want at most %v", p99, most)
@@ -213,7 +213,7 @@ func TestFloodLeavesOthersAlone(t *testing.T) {
 	})
 }
 
-func TestBadAccessFile(t *testing.T) {
+func TestOpenRejectsInvalidAccessFile(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := newHarness(t, 1, func(c *cluster.Config) { c.AccessFile = writeAccessFile(t, "rulez: []\n") })
 		cfg := h.cfgs["n1"]
@@ -230,7 +230,7 @@ func TestBadAccessFile(t *testing.T) {
 
 // When an acquire reaches a quota, the leader reclaims expired locks: the identity's own for its quota,
 // and any identity's for a cluster-wide quota. Valid locks are kept.
-func TestOverdueHoldsEndAtLimit(t *testing.T) {
+func TestQuotaReclaimsExpiredLocks(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	for limit, crashed := range map[string]access.Token{"cluster: {holds: 3}": reader, "cluster: {names: 3}": reader, "limits: {holds: 3}": worker} {

@@ -54,14 +54,14 @@ func runAdmissionTestWith(t *testing.T, opts testcluster.Options, test func(t *a
 
 // A sentCall is a call that the leader has admitted, or that is blocked in admission.
 type sentCall struct {
-	*asker
+	*asyncCall
 	cancel func() // disconnects the caller
 }
 
 // result waits for the response.
 func (c sentCall) result() (sema.Info, error) {
 	select {
-	case <-c.answered:
+	case <-c.done:
 		return c.Info, c.Err
 	case <-time.After(5 * time.Second):
 		return sema.Info{}, errors.New("no response")
@@ -70,7 +70,7 @@ func (c sentCall) result() (sema.Info, error) {
 
 // send starts a call and returns without letting time pass.
 func (t *admissionTest) send(call transport.Call) sentCall {
-	a := &asker{answered: make(chan struct{})}
+	a := &asyncCall{done: make(chan struct{})}
 	a.Call, a.By = call, a
 	backend := t.leader.Backend()
 	waits := backend.(transport.WaitStarter)
@@ -363,7 +363,7 @@ func (t *admissionTest) fill() {
 		call.Name, call.Attempt = fmt.Sprint("filler/", i), sema.Attempt{}
 		c := t.send(call)
 		select {
-		case <-c.answered:
+		case <-c.done:
 			if errors.Is(c.Err, sema.ErrFull) {
 				return
 			}

@@ -26,15 +26,15 @@ func (d hangingSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	return d.Disk.Create(version, index, term, members, membersIndex, trans)
 }
 
-func TestKillWhileSnapshotHangs(t *testing.T) {
+func TestKillReturnsWhileSnapshotInstallHangs(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		hangs, may := make(chan struct{}), make(chan struct{})
+		hanging, resume := make(chan struct{}), make(chan struct{})
 		h := startHarness(t, 3, func(c *cluster.Config) {
 			c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 50*time.Millisecond, 20, 10
 		})
-		ill := h.follower().ID()
-		h.close(ill)
+		lagging := h.follower().ID()
+		h.close(lagging)
 		h.writeEntries(300)
 		testutil.Eventually(t, "all nodes have compacted the missed entries", func() error {
 			for id, n := range h.nodes {
@@ -44,13 +44,15 @@ func TestKillWhileSnapshotHangs(t *testing.T) {
 			}
 			return nil
 		})
-		h.configure(ill, func(cfg *cluster.Config) {
+		h.configure(lagging, func(cfg *cluster.Config) {
 			cfg.SnapshotThreshold = 1 << 40
-			wrapDisk(cfg, func(d host.Disk) host.Disk { return hangingSnapshots{d, sync.OnceFunc(func() { close(hangs) }), may} })
+			wrapDisk(cfg, func(d host.Disk) host.Disk {
+				return hangingSnapshots{d, sync.OnceFunc(func() { close(hanging) }), resume}
+			})
 		})
-		n := h.start(ill)
-		delete(h.nodes, ill)
-		testutil.Receive(t, "the snapshot to arrive", hangs)
+		n := h.start(lagging)
+		delete(h.nodes, lagging)
+		testutil.Receive(t, "the snapshot to arrive", hanging)
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
@@ -61,7 +63,7 @@ func TestKillWhileSnapshotHangs(t *testing.T) {
 		case <-time.After(20 * time.Second):
 			t.Error("Kill did not return")
 		}
-		close(may)
+		close(resume)
 		<-ended
 	})
 }

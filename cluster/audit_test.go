@@ -20,7 +20,7 @@ import (
 
 // The audit log has exactly one line for each membership change, with or without access control, even
 // if the main log is disabled.
-func TestMembersAreAudited(t *testing.T) {
+func TestMembershipChangesAreAudited(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		admin := access.NewToken()
@@ -55,23 +55,23 @@ func TestMembersAreAudited(t *testing.T) {
 }
 
 // remoteNetwork makes a node's incoming connections appear to use a non-loopback interface.
-type reachedFromElsewhere struct{ host.Network }
+type remoteNetwork struct{ host.Network }
 
-type listenerElsewhere struct{ net.Listener }
+type remoteListener struct{ net.Listener }
 
-type connElsewhere struct{ net.Conn }
+type remoteConn struct{ net.Conn }
 
-func (n reachedFromElsewhere) Listen(ctx context.Context, addr string) (net.Listener, error) {
+func (n remoteNetwork) Listen(ctx context.Context, addr string) (net.Listener, error) {
 	lis, err := n.Network.Listen(ctx, addr)
-	return listenerElsewhere{lis}, err
+	return remoteListener{lis}, err
 }
 
-func (l listenerElsewhere) Accept() (net.Conn, error) {
+func (l remoteListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
-	return connElsewhere{conn}, err
+	return remoteConn{conn}, err
 }
 
-func (connElsewhere) LocalAddr() net.Addr {
+func (remoteConn) LocalAddr() net.Addr {
 	return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 7362}
 }
 
@@ -80,8 +80,8 @@ func (connElsewhere) LocalAddr() net.Addr {
 func TestInsecureDoesNotAcceptTokens(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		for _, tokens := range []bool{false, true} {
-			h := startGuarded(t, 1, func(c *cluster.Config) {
-				c.Host.Network, c.Insecure, c.InsecureTokens = reachedFromElsewhere{c.Host.Network}, true, tokens
+			h := startWithAccessControl(t, 1, func(c *cluster.Config) {
+				c.Host.Network, c.Insecure, c.InsecureTokens = remoteNetwork{c.Host.Network}, true, tokens
 			})
 			if _, err := h.clientAs(worker).Acquire(testContext(t), "a/1", "o", time.Minute); tokens != (err == nil) || !tokens && !errors.Is(err, sema.ErrUnauthenticated) {
 				t.Errorf("InsecureTokens=%v: unexpected result %v", tokens, err)

@@ -24,11 +24,11 @@ type history struct {
 
 // An op is an acquire or a release.
 type op struct {
-	release        bool
-	name           string
-	token          uint64 // 0 for an acquire without a response
-	begin, end     int64
-	known, refused bool // whether a response arrived, and whether it was a rejection
+	release         bool
+	name            string
+	token           uint64 // 0 for an acquire without a response
+	begin, end      int64
+	known, rejected bool // whether a response arrived, and whether it was a rejection
 }
 
 func (h *history) now() int64 { return h.clock.Add(1) }
@@ -66,10 +66,10 @@ func (h *history) acquireAndRelease(ctx context.Context, svc sema.Waiter, worker
 			info, err = svc.Acquire(ctx, name, "worker", time.Hour)
 		}
 		if err == nil && info.Status != sema.Acquired {
-			acquired.refused = true
+			acquired.rejected = true
 		}
 		h.end(acquired, info.Token, err)
-		if err != nil || acquired.refused || !shared && i%3 == 1 {
+		if err != nil || acquired.rejected || !shared && i%3 == 1 {
 			continue
 		}
 		released := h.begin(name, true, info.Token)
@@ -82,10 +82,10 @@ func (h *history) acquireAndRelease(ctx context.Context, svc sema.Waiter, worker
 //
 // Tokens increase, so the state includes exactly the acquires up to its last token. It includes a
 // release if it includes the acquire and no longer has the lock.
-func (h *history) findFaults(m *fsm.Machine, saveBegins, saveEnds int64) (faults []string, acquires, releases int) {
-	fault := func(format string, args ...any) { faults = append(faults, fmt.Sprintf(format, args...)) }
+func (h *history) violations(m *fsm.Machine, backupStart, backupEnd int64) (found []string, acquires, releases int) {
+	report := func(format string, args ...any) { found = append(found, fmt.Sprintf(format, args...)) }
 	last := m.Facts().LastToken
-	in := func(o *op) bool {
+	includes := func(o *op) bool {
 		if o.token > last {
 			return false
 		}
@@ -95,7 +95,7 @@ func (h *history) findFaults(m *fsm.Machine, saveBegins, saveEnds int64) (faults
 	granted, released := map[uint64]string{}, map[uint64]bool{}
 	latest := int64(-1) // the start of the latest operation that the state includes
 	for _, o := range h.ops {
-		if o.refused || !o.known {
+		if o.rejected || !o.known {
 			released[o.token] = released[o.token] || o.release
 			continue
 		}
@@ -104,10 +104,10 @@ func (h *history) findFaults(m *fsm.Machine, saveBegins, saveEnds int64) (faults
 		} else {
 			granted[o.token] = o.name
 		}
-		if in(o) {
+		if includes(o) {
 			latest = max(latest, o.begin)
-			if o.begin > saveEnds {
-				fault("includes %+v, which began after the backup", *o)
+			if o.begin > backupEnd {
+				report("includes %+v, which began after the backup", *o)
 			}
 			if o.release {
 				releases++
@@ -117,22 +117,22 @@ func (h *history) findFaults(m *fsm.Machine, saveBegins, saveEnds int64) (faults
 		}
 	}
 	for _, o := range h.ops {
-		if o.refused || !o.known || in(o) {
+		if o.rejected || !o.known || includes(o) {
 			continue
 		}
 		if o.end < latest {
-			fault("lacks %+v but includes a later operation", *o)
+			report("lacks %+v but includes a later operation", *o)
 		}
-		if o.end < saveBegins {
-			fault("lacks %+v, which was acknowledged before the backup", *o)
+		if o.end < backupStart {
+			report("lacks %+v, which was acknowledged before the backup", *o)
 		}
 	}
 	for token, name := range granted {
 		if view := m.Look(name); token <= last && !released[token] && view.Token != token {
-			fault("%s with token %d was never released, but the backup has %+v", name, token, view)
+			report("%s with token %d was never released, but the backup has %+v", name, token, view)
 		}
 	}
-	return faults, acquires, releases
+	return found, acquires, releases
 }
 
 // awaitCalls waits until clients have made n calls.

@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-func saved(t testing.TB, c *client.Client) []byte {
+func takeBackup(t testing.TB, c *client.Client) []byte {
 	t.Helper()
 	ctx := testContext(t)
 	var file bytes.Buffer
@@ -30,7 +30,7 @@ func saved(t testing.TB, c *client.Client) []byte {
 }
 
 // loadBackup reads a backup into a new state machine.
-func readInto(t testing.TB, file []byte) (*fsm.Machine, backup.Summary) {
+func loadBackup(t testing.TB, file []byte) (*fsm.Machine, backup.Summary) {
 	t.Helper()
 	m := fsm.New()
 	s, err := cluster.ReadBackup(bytes.NewReader(file), m)
@@ -42,7 +42,7 @@ func readInto(t testing.TB, file []byte) (*fsm.Machine, backup.Summary) {
 
 // A backup taken under load is a point-in-time copy, regardless of the node that serves it, of leader
 // changes, and of how slowly it is read.
-func TestBackupUnderLoad(t *testing.T) {
+func TestBackupUnderLoadIsConsistent(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -67,17 +67,17 @@ func TestBackupUnderLoad(t *testing.T) {
 			b := taken{begins: hist.now()}
 			switch round {
 			case 0: // A follower forwards the request.
-				b.file = saved(t, localClient(t, h.follower()))
+				b.file = takeBackup(t, localClient(t, h.follower()))
 			case 1: // The leader changes during the backup.
 				handedOver := make(chan struct{})
 				leader := h.leader()
 				go func() { defer close(handedOver); leader.HandOver() }()
-				b.file = saved(t, h.client())
+				b.file = takeBackup(t, h.client())
 				<-handedOver
 			case 2: // The reader is slow, and the leader changes between two chunks.
-				b.file = hist.slowlySaved(t, h.leader())
+				b.file = hist.takeBackupSlowly(t, h.leader())
 			default:
-				b.file = saved(t, h.client())
+				b.file = takeBackup(t, h.client())
 			}
 			b.ends = hist.now()
 			all = append(all, b)
@@ -85,13 +85,13 @@ func TestBackupUnderLoad(t *testing.T) {
 		stop()
 		workers.Wait()
 		for i, b := range all {
-			m, s := readInto(t, b.file)
-			faults, acquires, releases := hist.findFaults(m, b.begins, b.ends)
+			m, s := loadBackup(t, b.file)
+			violations, acquires, releases := hist.violations(m, b.begins, b.ends)
 			t.Logf("backup %d: %d bytes, index %d, %d locks; of %d calls, it includes %d acquires and %d releases", i, s.Size, s.Header.Facts.Index, s.Header.Facts.Holds, len(hist.ops), acquires, releases)
 			if acquires == 0 || releases == 0 {
 				t.Errorf("backup %d includes no acquires or no releases", i)
 			}
-			for _, f := range faults[:min(len(faults), 5)] {
+			for _, f := range violations[:min(len(violations), 5)] {
 				t.Errorf("backup %d: %s", i, f)
 			}
 		}
@@ -100,26 +100,26 @@ func TestBackupUnderLoad(t *testing.T) {
 
 // takeBackupSlowly takes a backup from the leader, waits for more client calls before it reads each
 // chunk, and transfers leadership partway through.
-func (h *history) slowlySaved(t testing.TB, leader *cluster.Node) []byte {
+func (h *history) takeBackupSlowly(t testing.TB, leader *cluster.Node) []byte {
 	t.Helper()
 	var file bytes.Buffer
-	pieces := 0
+	chunks := 0
 	err := leader.Backend().(transport.Saver).Save(t.Context(), transport.SaveRequest{}, writerFunc(func(p []byte) (int, error) {
-		if pieces++; pieces == 4 {
+		if chunks++; chunks == 4 {
 			leader.HandOver()
 		}
 		h.awaitCalls(t, h.count()+50)
 		return file.Write(p)
 	}))
-	if err != nil || pieces < 6 {
-		t.Fatalf("got %d chunks and error %v, want at least 6 chunks", pieces, err)
+	if err != nil || chunks < 6 {
+		t.Fatalf("got %d chunks and error %v, want at least 6 chunks", chunks, err)
 	}
 	return file.Bytes()
 }
 
 // A leader without a quorum rejects a backup request, because a newer leader may have acknowledged more
 // writes. It still serves a stale backup.
-func TestBackupNeedsAMajority(t *testing.T) {
+func TestBackupRequiresQuorum(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -140,7 +140,7 @@ func TestBackupNeedsAMajority(t *testing.T) {
 		if err := c.Save(t.Context(), transport.SaveRequest{Stale: true}, &file); err != nil {
 			t.Fatal(err)
 		}
-		m, s := readInto(t, file.Bytes())
+		m, s := loadBackup(t, file.Bytes())
 		if !m.Look("job").Held || s.Header.Source != backup.Stale || len(s.Header.Members) != 3 {
 			t.Errorf("stale backup lacks the lock or has the wrong header: %+v", s.Header)
 		}
@@ -149,18 +149,18 @@ func TestBackupNeedsAMajority(t *testing.T) {
 
 // A node rejects a backup request while another backup is in progress. A failed write ends a backup and
 // allows the next one.
-func TestOneBackupAtATime(t *testing.T) {
+func TestConcurrentBackupIsRejected(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		node := h.leader()
 		saver := node.Backend().(transport.Saver)
-		begun, goOn := make(chan struct{}), make(chan struct{})
+		begun, proceed := make(chan struct{}), make(chan struct{})
 		full := errors.New("no space left on device")
 		var once sync.Once
 		ended := make(chan error, 1)
 		go func() {
 			ended <- saver.Save(context.Background(), transport.SaveRequest{}, writerFunc(func([]byte) (int, error) {
-				once.Do(func() { close(begun); <-goOn })
+				once.Do(func() { close(begun); <-proceed })
 				return 0, full
 			}))
 		}()
@@ -171,7 +171,7 @@ func TestOneBackupAtATime(t *testing.T) {
 			t.Errorf("concurrent backup: got %v, want ErrOverloaded", err)
 		}
 		acquire(t, node, "meanwhile", "alice", time.Second) // a backup does not block other requests
-		close(goOn)
+		close(proceed)
 		if err := <-ended; !errors.Is(err, full) {
 			t.Errorf("local backup: got %v, want the writer's error", err)
 		}

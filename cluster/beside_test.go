@@ -21,7 +21,7 @@ import (
 
 // With four permits, four clients hold the lock with distinct slots, and a fifth gets the first slot
 // that is released.
-func TestFourAtATime(t *testing.T) {
+func TestPermitsLimitHolders(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -73,7 +73,7 @@ func TestFourAtATime(t *testing.T) {
 
 // Readers share the lock, and later readers do not starve a waiting writer. The leader reclaims expired
 // read locks only when that admits the writer.
-func TestReadersAndAWriter(t *testing.T) {
+func TestReadersDoNotStarveWriter(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -130,7 +130,7 @@ func TestReadersAndAWriter(t *testing.T) {
 
 // A lock that is released before its minimum hold time stays held until then, and is free immediately
 // afterwards. Releasing it twice is not an error.
-func TestAtLeast(t *testing.T) {
+func TestMinimumHoldTimeDelaysRelease(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -171,7 +171,7 @@ func TestAtLeast(t *testing.T) {
 
 // A lock can have more readers than fit in one log entry. Counting, forced release, granting and expiry
 // must all handle that.
-func TestManyReaders(t *testing.T) {
+func TestReadersCanExceedOneEntry(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		const readers = 600
@@ -193,8 +193,8 @@ func TestManyReaders(t *testing.T) {
 		}
 		holds := func(want, names float64) {
 			t.Helper()
-			if got, of := s.sum("sema_holds"), s.sum("sema_held_names"); got != want || of != names {
-				t.Errorf("got %v holders of %v locks, want %v of %v", got, of, want, names)
+			if got, locks := s.sum("sema_holds"), s.sum("sema_held_names"); got != want || locks != names {
+				t.Errorf("got %v holders of %v locks, want %v of %v", got, locks, want, names)
 			}
 		}
 		read(time.Hour)
@@ -256,7 +256,7 @@ func TestManyReaders(t *testing.T) {
 }
 
 // The leader frees a released lock when its minimum hold time ends, even if no client wants it.
-func TestFinishedEndByThemselves(t *testing.T) {
+func TestLockIsFreedAfterMinimumHoldTime(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, nil)
@@ -282,11 +282,11 @@ func TestFinishedEndByThemselves(t *testing.T) {
 
 // One entry makes a bounded number of grants. A leader that starts with grants outstanding must make
 // them without any client request.
-func TestLeaderGoesOn(t *testing.T) {
+func TestNewLeaderMakesOutstandingGrants(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		const readers = 1000
-		file := alteredBackup(t, saved(t, startHarness(t, 1, nil).client()), func(m *fsm.Machine) {
+		file := alteredBackup(t, takeBackup(t, startHarness(t, 1, nil).client()), func(m *fsm.Machine) {
 			apply := func(commands ...fsm.Command) {
 				data, err := fsm.AppendBatch(nil, fsm.Batch{Stamp: fsm.Stamp{Term: 1, Clock: m.Clock()}, Commands: commands})
 				if err != nil {

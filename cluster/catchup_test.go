@@ -113,7 +113,7 @@ func (h *harness) sigkill(cmd *exec.Cmd) {
 
 // A follower's process is killed and misses entries that the other nodes then compact away. After a
 // restart it must install a snapshot. This test uses real sockets and files.
-func TestFollowerMissedTooMuch(t *testing.T) {
+func TestLaggingFollowerInstallsSnapshot(t *testing.T) {
 	t.Parallel()
 	const missed = 1000
 	h := newRealHarness(t, 3, func(c *cluster.Config) {
@@ -138,21 +138,21 @@ func TestFollowerMissedTooMuch(t *testing.T) {
 	})
 
 	process = h.startProcess("n3")
-	h.awaitCaughtUp("n3")
+	h.awaitProcessCaughtUp("n3")
 	h.awaitLog("Installed remote snapshot")
 
 	// The follower's log now begins after the snapshot. It must also be able to restart from that
 	// state.
 	h.writeEntries(100)
-	h.awaitCaughtUp("n3")
+	h.awaitProcessCaughtUp("n3")
 	h.sigkill(process)
 	h.startProcess("n3")
-	h.awaitCaughtUp("n3")
+	h.awaitProcessCaughtUp("n3")
 }
 
 // awaitProcessCaughtUp waits until a node, which may be a child process, reaches n1's current applied
 // index.
-func (h *harness) awaitCaughtUp(id string) {
+func (h *harness) awaitProcessCaughtUp(id string) {
 	h.t.Helper()
 	here := h.nodes["n1"]
 	want := here.AppliedIndex()

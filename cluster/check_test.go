@@ -40,7 +40,7 @@ func usedDirectory(t *testing.T, store cluster.LogStore) cluster.Config {
 
 // These files have no checksum and can still be parsed after the change, so the node must validate
 // their contents.
-func TestDamagedDirectoryIsRefused(t *testing.T) {
+func TestOpenRejectsDamagedDirectory(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
 	used := usedDirectory(t, cluster.BoltDB)
@@ -112,7 +112,7 @@ func TestDamagedDirectoryIsRefused(t *testing.T) {
 	})
 }
 
-func TestDamagedSegmentsAreRefused(t *testing.T) {
+func TestOpenRejectsDamagedSegments(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
 	used := usedDirectory(t, cluster.WAL)
@@ -120,16 +120,16 @@ func TestDamagedSegmentsAreRefused(t *testing.T) {
 		damage func(t *testing.T, dir string)
 		want   string
 	}{
-		"flipped bit in the middle":     {func(t *testing.T, dir string) { flip(t, newestSegment(t, dir), 300) }, "a complete append follows"},
-		"flipped bit in the last entry": {func(t *testing.T, dir string) { flip(t, newestSegment(t, dir), lastByte(t, dir)-20) }, "no missing sector"},
+		"flipped bit in the middle":     {func(t *testing.T, dir string) { flipBit(t, newestSegment(t, dir), 300) }, "a complete append follows"},
+		"flipped bit in the last entry": {func(t *testing.T, dir string) { flipBit(t, newestSegment(t, dir), segmentLength(t, dir)-20) }, "no missing sector"},
 		"truncated segment": {func(t *testing.T, dir string) {
-			if err := os.Truncate(newestSegment(t, dir), int64(lastByte(t, dir)-20)); err != nil {
+			if err := os.Truncate(newestSegment(t, dir), int64(segmentLength(t, dir)-20)); err != nil {
 				t.Fatal(err)
 			}
 		}, "is truncated"},
 		"zeroed last entry": {func(t *testing.T, dir string) {
-			path, at := newestSegment(t, dir), lastByte(t, dir)
-			data := read(t, path)
+			path, at := newestSegment(t, dir), segmentLength(t, dir)
+			data := readFile(t, path)
 			clear(data[at-at%512:])
 			if err := os.WriteFile(path, data, 0o600); err != nil {
 				t.Fatal(err)
@@ -154,7 +154,7 @@ func TestDamagedSegmentsAreRefused(t *testing.T) {
 		"current term older than the log": {func(t *testing.T, dir string) {
 			withLog(t, dir, func(s *raftboltdb.BoltStore) error { return s.SetUint64([]byte("CurrentTerm"), 0) })
 		}, "the node is in term 0: either a deposed leader running an older version sent the entry"},
-		"corrupt raft.db":        {func(t *testing.T, dir string) { flip(t, filepath.Join(dir, "raft.db"), 30) }, "meta page 0 is damaged"},
+		"corrupt raft.db":        {func(t *testing.T, dir string) { flipBit(t, filepath.Join(dir, "raft.db"), 30) }, "meta page 0 is damaged"},
 		"unknown log store":      {editFiles("node.json", `"logStore": "wal"`, `"logStore": "tape"`), "node.json is damaged"},
 		"newer directory format": {editFiles("node.json", `"format": 2`, `"format": 4`), "use the semanode version that wrote it"},
 	} {
@@ -175,9 +175,9 @@ func TestDamagedSegmentsAreRefused(t *testing.T) {
 
 // segmentLength returns the number of bytes written to the newest segment. The rest of the file is
 // zeros.
-func lastByte(t *testing.T, dir string) int {
+func segmentLength(t *testing.T, dir string) int {
 	t.Helper()
-	return len(bytes.TrimRight(read(t, newestSegment(t, dir)), "\x00"))
+	return len(bytes.TrimRight(readFile(t, newestSegment(t, dir)), "\x00"))
 }
 
 // editFiles returns a function that replaces a pattern in the files that match glob. It fails the test
@@ -242,7 +242,7 @@ func withLog(t *testing.T, dir string, do func(*raftboltdb.BoltStore) error) {
 
 // A node crashed after it installed a snapshot but before Raft removed the old log, which ends before
 // the snapshot. It must continue from the snapshot and leave no gap in its log.
-func TestLogBehindSnapshot(t *testing.T) {
+func TestOpenDiscardsLogBehindSnapshot(t *testing.T) {
 	t.Parallel()
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
 		t.Run(string(store), func(t *testing.T) {
@@ -291,7 +291,7 @@ func TestLogBehindSnapshot(t *testing.T) {
 
 // Raft never cleans up after a crash during the creation or removal of a snapshot, so the node does. A
 // snapshot without metadata counts as corruption only if there are too few newer ones.
-func TestUnfinishedSnapshots(t *testing.T) {
+func TestOpenRemovesUnfinishedSnapshots(t *testing.T) {
 	t.Parallel()
 	cfg := usedDirectory(t, cluster.WAL)
 	elsewhere := cfg.DataDir + "[1]*" // the name must not be interpreted as a glob
@@ -349,7 +349,7 @@ func TestUnfinishedSnapshots(t *testing.T) {
 }
 
 // The first start crashed between the two writes of the bootstrap.
-func TestInterruptedBootstrap(t *testing.T) {
+func TestOpenResumesInterruptedBootstrap(t *testing.T) {
 	t.Parallel()
 	h := newRealHarness(t, 1, nil)
 	h.start("n1")
@@ -368,7 +368,7 @@ func TestInterruptedBootstrap(t *testing.T) {
 
 // A first start with the wrong address fails after it has claimed the directory. A start with the
 // corrected address must not be rejected as belonging to another cluster.
-func TestFirstStartMayBeCorrected(t *testing.T) {
+func TestFailedFirstStartCanBeCorrected(t *testing.T) {
 	t.Parallel()
 	h := newRealHarness(t, 1, nil)
 	wrong := h.cfgs["n1"]

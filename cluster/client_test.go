@@ -11,7 +11,7 @@ import (
 
 // Each client has only one node as its endpoint. The leader and the followers must behave alike. This
 // test uses real sockets and files.
-func TestClientThroughAnyNode(t *testing.T) {
+func TestClientWorksThroughAnyNode(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 3, nil)
 	ctx := testContext(t)
@@ -27,8 +27,8 @@ func TestClientThroughAnyNode(t *testing.T) {
 		if again := acquire(t, c, name, "alice", time.Hour); again.Status != sema.OwnedBySomeoneElse {
 			t.Fatalf("%s: second acquire by the same owner: got %+v, want a rejection", id, again)
 		}
-		if touched, err := c.Touch(ctx, name); err != nil || touched.ExpiresAt.Before(mine.ExpiresAt) {
-			t.Fatalf("%s: renew: %+v, %v", id, touched, err)
+		if renewed, err := c.Touch(ctx, name); err != nil || renewed.ExpiresAt.Before(mine.ExpiresAt) {
+			t.Fatalf("%s: renew: %+v, %v", id, renewed, err)
 		}
 		if got, err := c.Get(ctx, name); err != nil || got.Token != mine.Token || got.Status != sema.Acquired {
 			t.Fatalf("%s: get: %+v, %v", id, got, err)

@@ -32,13 +32,13 @@ rules:
 }
 
 // clientCount returns the number of clients in the state machine.
-func (h *harness) remembered() int {
+func (h *harness) clientCount() int {
 	h.t.Helper()
 	var file bytes.Buffer
 	if err := h.leader().Backend().(transport.Saver).Save(testContext(h.t), transport.SaveRequest{}, &file); err != nil {
 		h.t.Fatal(err)
 	}
-	m, _ := readInto(h.t, file.Bytes())
+	m, _ := loadBackup(h.t, file.Bytes())
 	return m.Facts().Clients
 }
 
@@ -52,18 +52,18 @@ func (bearerToken) RequireTransportSecurity() bool { return false }
 
 // rawCaller returns a function that sends calls to a node as the identity worker, on a stream or as
 // unary calls. Unlike the Go client, it lets the test choose client IDs.
-func (h *harness) caller(node *cluster.Node, unary bool) func(c transport.Call) (sema.Info, error) {
+func (h *harness) rawCaller(node *cluster.Node, unary bool) func(c transport.Call) (sema.Info, error) {
 	h.t.Helper()
 	conn := h.dialGRPC(node, grpc.WithPerRPCCredentials(bearerToken(worker)))
 	stream := transport.NewStream(conn)
 	h.t.Cleanup(func() { stream.Close() })
-	told := func(sema.Place) {}
+	notify := func(sema.Place) {}
 	return func(c transport.Call) (sema.Info, error) {
 		c.Owner, c.Timeout = "o", time.Hour
 		if unary {
-			c.Answer = c.Unary(testContext(h.t), semav1.NewSemaClient(conn), told)
+			c.Answer = c.Unary(testContext(h.t), semav1.NewSemaClient(conn), notify)
 		} else {
-			stream.Do(testContext(h.t), &c, 0, told)
+			stream.Do(testContext(h.t), &c, 0, notify)
 		}
 		return c.Info, transport.ErrorFromStatus(c.Err)
 	}
@@ -71,7 +71,7 @@ func (h *harness) caller(node *cluster.Node, unary bool) func(c transport.Call) 
 
 // No method and no node lets an identity register more clients than its quota allows. At the quota, it
 // can still renew and release its locks.
-func TestClientsBeyondTheLimit(t *testing.T) {
+func TestClientQuotaIsEnforced(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	for _, follower := range []bool{false, true} {
@@ -89,8 +89,8 @@ func TestClientsBeyondTheLimit(t *testing.T) {
 }
 
 func exceedClientLimit(t *testing.T, h *harness, node *cluster.Node, unary bool) {
-	call := h.caller(node, unary)
-	begun := h.remembered()
+	call := h.rawCaller(node, unary)
+	before := h.clientCount()
 	id := func(n int) sema.Attempt {
 		return sema.Attempt{Client: sema.ClientID{byte(n >> 8), byte(n), 1}, Seq: 1, LowestOpen: 1}
 	}
@@ -115,9 +115,9 @@ func exceedClientLimit(t *testing.T, h *harness, node *cluster.Node, unary bool)
 				t.Fatalf("%s by client %d: got %v, want ErrLimit", what, n, err)
 			}
 		}
-		touched, err := call(transport.Call{Method: transport.MethodTouch, Name: name, Token: held[name], Attempt: id(n)})
-		if err != nil || touched.Token != held[name] {
-			t.Fatalf("renewal by client %d: %+v, %v", n, touched, err)
+		renewed, err := call(transport.Call{Method: transport.MethodTouch, Name: name, Token: held[name], Attempt: id(n)})
+		if err != nil || renewed.Token != held[name] {
+			t.Fatalf("renewal by client %d: %+v, %v", n, renewed, err)
 		}
 		if _, err := call(transport.Call{Method: transport.MethodRelease, Name: name, Token: 1 << 60, Attempt: id(n)}); !errors.Is(err, sema.ErrNotHeld) {
 			t.Fatalf("release of an unknown token by client %d: got %v, want ErrNotHeld", n, err)
@@ -131,7 +131,7 @@ func exceedClientLimit(t *testing.T, h *harness, node *cluster.Node, unary bool)
 			t.Errorf("get after release: got %+v, %v, want ErrNotFound", info, err)
 		}
 	}
-	if got := h.remembered() - begun; got != 2 {
+	if got := h.clientCount() - before; got != 2 {
 		t.Errorf("the state machine has %d new clients, want 2", got)
 	}
 	for range 3 { // other identities are unaffected
@@ -141,10 +141,10 @@ func exceedClientLimit(t *testing.T, h *harness, node *cluster.Node, unary bool)
 
 // A Go client uses two client IDs. A quota of two lets it acquire, wait and renew, but leaves none for
 // a second Go client.
-func TestGoClientCountsAsTwo(t *testing.T) {
+func TestGoClientUsesTwoClientIDs(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startWithClientLimit(t, 1)
-		begun := h.remembered()
+		before := h.clientCount()
 		c := h.clientAs(worker)
 		acquire(t, c, "a/1", "me", time.Minute)
 		if _, err := c.AcquireWait(testContext(t), "a/2", "me", time.Minute, nil); err != nil {
@@ -154,12 +154,12 @@ func TestGoClientCountsAsTwo(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		before := lock.Info().ExpiresAt
-		testutil.Until(t, "the lock is renewed", func() bool { return lock.Info().ExpiresAt.After(before) })
+		expiry := lock.Info().ExpiresAt
+		testutil.Until(t, "the lock is renewed", func() bool { return lock.Info().ExpiresAt.After(expiry) })
 		if err := errors.Join(c.Release(testContext(t), "a/1"), c.Release(testContext(t), "a/2"), lock.Unlock(testContext(t))); err != nil {
 			t.Error(err)
 		}
-		if got := h.remembered() - begun; got != 2 {
+		if got := h.clientCount() - before; got != 2 {
 			t.Errorf("one Go client added %d clients to the state machine, want 2", got)
 		}
 		if _, err := h.clientAs(worker).Acquire(testContext(t), "a/4", "me too", time.Minute); !errors.Is(err, sema.ErrLimit) {

@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-func TestThreeNodesLock(t *testing.T) {
+func TestLeaderGrantsAndFollowerRedirects(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		leader := h.leader()
@@ -41,7 +41,7 @@ func TestThreeNodesLock(t *testing.T) {
 }
 
 // A planned shutdown must not log errors, which could trigger an alert.
-func TestStopLogsNoError(t *testing.T) {
+func TestCloseLogsNoErrors(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -59,7 +59,7 @@ func TestStopLogsNoError(t *testing.T) {
 }
 
 // Nodes log no warnings while another node restarts, but do warn if there is no leader for a long time.
-func TestRestartWarnsOfNothing(t *testing.T) {
+func TestRestartLogsNoWarnings(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)

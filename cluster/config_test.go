@@ -27,7 +27,7 @@ func FuzzParsePeers(f *testing.F) {
 	})
 }
 
-func TestConfigNamesEveryFault(t *testing.T) {
+func TestValidateReportsAllErrors(t *testing.T) {
 	err := cluster.Config{ID: "a b", RaftAddr: "nowhere", GRPCAddr: "x", ElectionTimeout: 1, WatchdogTimeout: -1,
 		Peers: []cluster.Peer{{ID: "n1", Addr: ":1"}, {ID: "n1", Addr: "h:0"}}}.Validate()
 	for _, field := range []string{"invalid id", "raft-addr", "grpc-addr", "data-dir", "election-timeout", "watchdog-timeout", `peers ":1"`, `peers "h:0"`, "unique IDs"} {

@@ -16,7 +16,7 @@ import (
 )
 
 // sleepUntilExpired returns shortly after the lock's deadline.
-func waitOverdue(info sema.Info) { time.Sleep(time.Until(info.ExpiresAt) + 20*time.Millisecond) }
+func sleepUntilExpired(info sema.Info) { time.Sleep(time.Until(info.ExpiresAt) + 20*time.Millisecond) }
 
 // acquireAsBob acquires a lock without the node's own session, like a different client.
 func acquireAsBob(t *testing.T, n *cluster.Node, name string) sema.Info {
@@ -35,7 +35,7 @@ func TestAcquireReclaimsExpiredLock(t *testing.T) {
 		if got := acquireAsBob(t, leader, "forced"); got.Status != sema.OwnedBySomeoneElse || got.Owner != "alice" {
 			t.Fatalf("before the deadline: got %+v, want a rejection", got)
 		}
-		waitOverdue(first)
+		sleepUntilExpired(first)
 		if got := acquireAsBob(t, leader, "forced"); got.Status != sema.ForcedReleased || got.Token != first.Token || got.Owner != "alice" {
 			t.Fatalf("after the deadline: got %+v, want ForcedReleased", got)
 		}
@@ -58,10 +58,10 @@ func TestLateRenewalSavesExpiredLock(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		leader, ctx := startHarness(t, 1, nil).leader(), t.Context()
 		first := acquire(t, leader, "saved", "alice", 2*time.Second)
-		waitOverdue(first)
-		touched, err := leader.Touch(ctx, "saved")
-		if err != nil || !touched.ExpiresAt.After(first.ExpiresAt) {
-			t.Fatalf("late renewal: %+v, %v", touched, err)
+		sleepUntilExpired(first)
+		renewed, err := leader.Touch(ctx, "saved")
+		if err != nil || !renewed.ExpiresAt.After(first.ExpiresAt) {
+			t.Fatalf("late renewal: %+v, %v", renewed, err)
 		}
 		if got := acquireAsBob(t, leader, "saved"); got.Status != sema.OwnedBySomeoneElse {
 			t.Fatalf("after the renewal: got %+v, want a rejection", got)
@@ -74,7 +74,7 @@ func TestAcquireReportsConcurrentRelease(t *testing.T) {
 		leader, ctx := startHarness(t, 1, nil).leader(), t.Context()
 		testutil.Eventually(t, "a release commits between an acquire's check and its entry", func() error {
 			first := acquire(t, leader, "race", "alice", sema.MinTimeout)
-			waitOverdue(first)
+			sleepUntilExpired(first)
 			var wg sync.WaitGroup
 			statuses := make(chan sema.Status, 8)
 			for range cap(statuses) {
@@ -107,7 +107,7 @@ func TestAcquireReportsConcurrentRelease(t *testing.T) {
 	})
 }
 
-func TestAbandonedHoldIsSwept(t *testing.T) {
+func TestExpiredLockIsRemovedAfterRetention(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, func(c *cluster.Config) { c.OverdueRetention = 200 * time.Millisecond })
 		leader := h.leader()
@@ -133,7 +133,7 @@ func TestAbandonedHoldIsSwept(t *testing.T) {
 	})
 }
 
-func TestGroupCommit(t *testing.T) {
+func TestConcurrentCommandsAreBatched(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		leader := h.leader()
@@ -170,7 +170,7 @@ func commandEntries(t *testing.T, n *cluster.Node, after uint64) (count int) {
 	return count
 }
 
-func TestPollingWritesNothing(t *testing.T) {
+func TestPollingWritesNoEntries(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		leader := h.leader()
@@ -233,7 +233,7 @@ func TestListAndStaleReads(t *testing.T) {
 	})
 }
 
-func TestEntryStampedInAnotherTerm(t *testing.T) {
+func TestStampFromAnotherTermDoesNotMoveClock(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		leader := h.leader()

@@ -63,7 +63,7 @@ func copyDirectory(t *testing.T, cfg cluster.Config) cluster.Config {
 
 // The log is converted to the other store and back, and a node runs after each step. The entries must
 // stay identical, and no acknowledged lock may be lost.
-func TestConvert(t *testing.T) {
+func TestConvertPreservesLog(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
 	cfg := usedDirectory(t, cluster.BoltDB)
@@ -98,23 +98,23 @@ func TestConvert(t *testing.T) {
 
 // If the configured log store differs from the directory's, Open fails with an error that names the
 // conversion command.
-func TestStoreOnDiskDecides(t *testing.T) {
+func TestOpenRejectsDifferentLogStore(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
-	for is, other := range map[cluster.LogStore]cluster.LogStore{cluster.WAL: cluster.BoltDB, cluster.BoltDB: cluster.WAL} {
-		cfg := usedDirectory(t, is)
+	for actual, other := range map[cluster.LogStore]cluster.LogStore{cluster.WAL: cluster.BoltDB, cluster.BoltDB: cluster.WAL} {
+		cfg := usedDirectory(t, actual)
 		cfg.LogStore = other
 		_, err := cluster.Open(context.Background(), cfg)
-		for _, want := range []string{"stores its log in " + string(is), "semanode log-store convert --data-dir " + cfg.DataDir + " --to " + string(other)} {
+		for _, want := range []string{"stores its log in " + string(actual), "semanode log-store convert --data-dir " + cfg.DataDir + " --to " + string(other)} {
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Fatalf("got %v, want an error with %q", err, want)
 			}
 		}
-		for _, asked := range []cluster.LogStore{"", is} {
-			cfg.LogStore = asked
+		for _, configured := range []cluster.LogStore{"", actual} {
+			cfg.LogStore = configured
 			node, err := cluster.Open(context.Background(), cfg)
 			if err != nil {
-				t.Fatalf("open with store %q: %v", asked, err)
+				t.Fatalf("open with store %q: %v", configured, err)
 			}
 			if err := node.Close(); err != nil {
 				t.Fatal(err)
@@ -123,7 +123,7 @@ func TestStoreOnDiskDecides(t *testing.T) {
 	}
 }
 
-func TestConvertRefuses(t *testing.T) {
+func TestFailedConvertKeepsLog(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
 	inBolt, inWAL := usedDirectory(t, cluster.BoltDB), usedDirectory(t, cluster.WAL)
@@ -136,15 +136,15 @@ func TestConvertRefuses(t *testing.T) {
 		"running node":    {func(*testing.T) string { return running.cfgs["n1"].DataDir }, cluster.BoltDB, "in use by another process"},
 		"empty directory": {func(t *testing.T) string { return t.TempDir() }, cluster.WAL, "not a node's data directory"},
 		"unknown store":   {func(*testing.T) string { return inBolt.DataDir }, "tape", `invalid to "tape"`},
-		"corrupt entry":   {func(t *testing.T) string { return damaged(t, inBolt) }, cluster.WAL, "is damaged: entry"},
+		"corrupt entry":   {func(t *testing.T) string { return copyWithCorruptEntry(t, inBolt) }, cluster.WAL, "is damaged: entry"},
 		"corrupt segment": {func(t *testing.T) string {
 			dir := copyDirectory(t, inWAL).DataDir
-			flip(t, newestSegment(t, dir), 100)
+			flipBit(t, newestSegment(t, dir), 100)
 			return dir
 		}, cluster.BoltDB, ".wal is damaged"},
 		"corrupt segment in the target store": {func(t *testing.T) string {
 			dir := copyDirectory(t, inWAL).DataDir
-			flip(t, newestSegment(t, dir), 100)
+			flipBit(t, newestSegment(t, dir), 100)
 			return dir
 		}, cluster.WAL, ".wal is damaged"},
 		"missing votes": {func(t *testing.T) string {
@@ -163,12 +163,12 @@ func TestConvertRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := c.dir(t)
-			before := files(t, dir)
+			before := listFiles(t, dir)
 			err := cluster.ConvertLog(context.Background(), dir, c.to, nil)
 			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
 				t.Fatalf("got %v\nwant one line with %q", err, c.want)
 			}
-			if after := files(t, dir); before != after {
+			if after := listFiles(t, dir); before != after {
 				t.Errorf("the directory changed:\n%s\n%s", before, after)
 			}
 		})
@@ -214,7 +214,7 @@ func TestConvertIsKilled(t *testing.T) {
 		if i >= *kills {
 			full /= 2 // Every kill came too late so far.
 		}
-		if strings.Contains(string(read(t, filepath.Join(dir, "node.json"))), string(cluster.WAL)) {
+		if strings.Contains(string(readFile(t, filepath.Join(dir, "node.json"))), string(cluster.WAL)) {
 			to = cluster.BoltDB
 		} else {
 			to = cluster.WAL
@@ -236,7 +236,7 @@ func TestConvertIsKilled(t *testing.T) {
 		if got := logEntries(t, dir); !slices.EqualFunc(got, want, cluster.SameEntry) {
 			t.Fatalf("the killed conversion to %s changed the log: %d entries before, %d after", to, len(want), len(got))
 		}
-		moved[strings.Contains(string(read(t, filepath.Join(dir, "node.json"))), string(cluster.WAL)) == (to == cluster.WAL)]++
+		moved[strings.Contains(string(readFile(t, filepath.Join(dir, "node.json"))), string(cluster.WAL)) == (to == cluster.WAL)]++
 	}
 	t.Logf("%d kills: %d after the switch to the new store, %d before", *kills, moved[true], moved[false])
 	if moved[false] == 0 {
@@ -252,7 +252,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-func read(t *testing.T, path string) []byte {
+func readFile(t *testing.T, path string) []byte {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -262,7 +262,7 @@ func read(t *testing.T, path string) []byte {
 }
 
 // listFiles returns the paths and sizes of all files under dir.
-func files(t *testing.T, dir string) string {
+func listFiles(t *testing.T, dir string) string {
 	t.Helper()
 	var list strings.Builder
 	if err := filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
@@ -276,7 +276,7 @@ func files(t *testing.T, dir string) string {
 	return list.String()
 }
 
-func damaged(t *testing.T, cfg cluster.Config) string {
+func copyWithCorruptEntry(t *testing.T, cfg cluster.Config) string {
 	t.Helper()
 	dir := copyDirectory(t, cfg).DataDir
 	editLog(func(e *raft.Log) bool {
@@ -296,9 +296,9 @@ func newestSegment(t *testing.T, dir string) string {
 }
 
 // flipBit inverts one bit of the byte at the given offset.
-func flip(t *testing.T, path string, at int) {
+func flipBit(t *testing.T, path string, at int) {
 	t.Helper()
-	data := read(t, path)
+	data := readFile(t, path)
 	data[at] ^= 1
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)

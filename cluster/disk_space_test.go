@@ -15,7 +15,7 @@ import (
 
 // When its disk is nearly full, a node logs that once, compacts its log and keeps serving. It logs
 // again when there is enough space.
-func TestNearlyFullDisk(t *testing.T) {
+func TestNearlyFullDiskCompactsLog(t *testing.T) {
 	t.Parallel()
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
 		runSimulated(t, string(store), func(t *testing.T) {
@@ -31,7 +31,7 @@ func TestNearlyFullDisk(t *testing.T) {
 			if first := n.FirstIndex(); first != 1 || strings.Contains(h.logs.String(), "nearly full") {
 				t.Fatalf("the node compacted or warned despite free space; first index %d\n%s", first, h.logs)
 			}
-			says := func(text string) {
+			awaitLoggedOnce := func(text string) {
 				t.Helper()
 				testutil.Eventually(t, text, func() error {
 					if strings.Count(h.logs.String(), text) != 1 {
@@ -42,7 +42,7 @@ func TestNearlyFullDisk(t *testing.T) {
 			}
 			acquire(t, n, "job", "owner", time.Hour)
 			free.Store(100_000)
-			says("disk is nearly full")
+			awaitLoggedOnce("disk is nearly full")
 			if free, needed := n.DiskRoom(); free != 100_000 || needed <= free {
 				t.Errorf("got %d bytes free and %d needed, want a shortage", free, needed)
 			}
@@ -52,16 +52,16 @@ func TestNearlyFullDisk(t *testing.T) {
 				}
 				return nil
 			})
-			answer := httptest.NewRecorder()
-			n.HealthHandler().ServeHTTP(answer, httptest.NewRequest("GET", "/readyz?verbose", nil))
-			if answer.Code != 200 || !strings.Contains(answer.Body.String(), "[+] disk: nearly full: 0.1 MB free, ") {
-				t.Errorf("readyz: %d %s", answer.Code, answer.Body)
+			response := httptest.NewRecorder()
+			n.HealthHandler().ServeHTTP(response, httptest.NewRequest("GET", "/readyz?verbose", nil))
+			if response.Code != 200 || !strings.Contains(response.Body.String(), "[+] disk: nearly full: 0.1 MB free, ") {
+				t.Errorf("readyz: %d %s", response.Code, response.Body)
 			}
 			if _, err := n.Touch(t.Context(), "job"); err != nil {
 				t.Errorf("renew: %v", err)
 			}
 			free.Store(size)
-			says("disk has enough free space again")
+			awaitLoggedOnce("disk has enough free space again")
 		})
 	}
 }

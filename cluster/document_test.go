@@ -25,16 +25,16 @@ import (
 var update = flag.Bool("update", false, "rewrite the generated documentation and test data")
 
 const (
-	metricsDoc   = "../docs/metrics.md"
-	alertsDoc    = "../docs/troubleshooting.md"
-	alertsFile   = "../deploy/prometheus/alerts.yaml"
-	dashboard    = "../deploy/grafana/sema.json"
-	beginOfTable = "<!-- begin: made by go test ./cluster -run TestDocumentedMetrics -update -->\n"
-	endOfTable   = "<!-- end -->"
+	metricsDoc = "../docs/metrics.md"
+	alertsDoc  = "../docs/troubleshooting.md"
+	alertsFile = "../deploy/prometheus/alerts.yaml"
+	dashboard  = "../deploy/grafana/sema.json"
+	tableStart = "<!-- begin: made by go test ./cluster -run TestDocumentedMetrics -update -->\n"
+	tableEnd   = "<!-- end -->"
 )
 
 // exportedMetrics returns the metrics of a leader and of a follower.
-func exported(t *testing.T) (leader, follower map[string]*dto.MetricFamily) {
+func exportedMetrics(t *testing.T) (leader, follower map[string]*dto.MetricFamily) {
 	t.Helper()
 	testutil.Slow(t)
 	inVirtualTime(t, func(t *testing.T) {
@@ -59,7 +59,7 @@ func exported(t *testing.T) (leader, follower map[string]*dto.MetricFamily) {
 // The table in docs/metrics.md must list exactly the metrics that a node exports.
 func TestDocumentedMetrics(t *testing.T) {
 	t.Parallel()
-	leader, follower := exported(t)
+	leader, follower := exportedMetrics(t)
 	var b strings.Builder
 	b.WriteString("| metric | type | labels | meaning |\n| --- | --- | --- | --- |\n")
 	for _, name := range slices.Sorted(maps.Keys(leader)) {
@@ -91,12 +91,12 @@ func TestDocumentedMetrics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, rest, found := strings.Cut(string(data), beginOfTable)
-	_, after, ended := strings.Cut(rest, endOfTable)
+	before, rest, found := strings.Cut(string(data), tableStart)
+	_, after, ended := strings.Cut(rest, tableEnd)
 	if !found || !ended {
 		t.Fatalf("%s lacks the table's markers", metricsDoc)
 	}
-	want := before + beginOfTable + b.String() + endOfTable + after
+	want := before + tableStart + b.String() + tableEnd + after
 	if want == string(data) {
 		return
 	}
@@ -111,7 +111,7 @@ func TestDocumentedMetrics(t *testing.T) {
 var metricName = regexp.MustCompile(`\b(sema|go|process)_[a-z0-9_]+`)
 
 // unknownMetrics returns the metrics in a PromQL expression that are not exported.
-func unknown(expr string, exports map[string]*dto.MetricFamily) (names []string) {
+func unknownMetrics(expr string, exports map[string]*dto.MetricFamily) (names []string) {
 	for _, name := range metricName.FindAllString(expr, -1) {
 		base := name
 		for _, suffix := range []string{"_bucket", "_sum", "_count"} {
@@ -136,10 +136,10 @@ type alertRule struct {
 
 // Every alert must use existing metrics, have a summary, and link to a section that gives its cause and
 // fix. The tests in cmd/semanode check when alerts fire.
-func TestAlerts(t *testing.T) {
+func TestAlertsUseExportedMetricsAndHaveRunbooks(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
-	leader, _ := exported(t)
+	leader, _ := exportedMetrics(t)
 	data, err := os.ReadFile(alertsFile)
 	if err != nil {
 		t.Fatal(err)
@@ -163,7 +163,7 @@ func TestAlerts(t *testing.T) {
 	for _, g := range file.Groups {
 		for _, r := range g.Rules {
 			n++
-			if bad := unknown(r.Expr, leader); len(bad) > 0 || r.Expr == "" {
+			if bad := unknownMetrics(r.Expr, leader); len(bad) > 0 || r.Expr == "" {
 				t.Errorf("%s uses unknown metrics %v", r.Alert, bad)
 			}
 			if r.Annotations["summary"] == "" || r.Labels["severity"] == "" {
@@ -184,10 +184,10 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-func TestDashboard(t *testing.T) {
+func TestDashboardUsesExportedMetrics(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
-	leader, _ := exported(t)
+	leader, _ := exportedMetrics(t)
 	data, err := os.ReadFile(dashboard)
 	if err != nil {
 		t.Fatal(err)
@@ -228,7 +228,7 @@ func TestDashboard(t *testing.T) {
 			t.Errorf("panel %q has no Prometheus query", p.Title)
 		}
 		for _, target := range p.Targets {
-			if bad := unknown(target.Expr, leader); len(bad) > 0 || target.Expr == "" || target.RefID == "" {
+			if bad := unknownMetrics(target.Expr, leader); len(bad) > 0 || target.Expr == "" || target.RefID == "" {
 				t.Errorf("panel %q uses unknown metrics %v", p.Title, bad)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-func TestLeaderDies(t *testing.T) {
+func TestLocksSurviveFailover(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		leader := h.leader()
@@ -50,22 +50,22 @@ func TestClusterTimeStopsWithoutLeader(t *testing.T) {
 		for id := range h.nodes {
 			h.kill(id)
 		}
-		dark := time.Now()
+		killedAt := time.Now()
 		time.Sleep(time.Minute)
 		for id := range h.cfgs {
 			h.start(id)
 		}
 		got := acquire(t, h.leader(), "held", "bob", time.Second)
 		if got.Status != sema.OwnedBySomeoneElse || got.Token != held.Token {
-			t.Fatalf("after %v without a leader: got %+v, want the lock still held", time.Since(dark), got)
+			t.Fatalf("after %v without a leader: got %+v, want the lock still held", time.Since(killedAt), got)
 		}
 		if left := time.Until(got.ExpiresAt); left < 4*time.Second || left > 5*time.Second {
-			t.Fatalf("got %v of the 5s TTL left after %v without a leader, want at least 4s", left, time.Since(dark))
+			t.Fatalf("got %v of the 5s TTL left after %v without a leader, want at least 4s", left, time.Since(killedAt))
 		}
 	})
 }
 
-func TestCloseHandsOver(t *testing.T) {
+func TestCloseTransfersLeadership(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -92,7 +92,7 @@ func TestCloseHandsOver(t *testing.T) {
 	})
 }
 
-func TestDiskFailureEndsNode(t *testing.T) {
+func TestDiskFailureStopsNode(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -106,20 +106,20 @@ func TestDiskFailureEndsNode(t *testing.T) {
 		if _, err := leader.Acquire(ctx, "unlucky", "alice", time.Minute); !errors.Is(err, sema.ErrOutcomeUnknown) && !errors.Is(err, sema.ErrNotLeader) {
 			t.Fatalf("acquire on a failed disk: got %v, want ErrOutcomeUnknown or ErrNotLeader", err)
 		}
-		h.awaitFault(leader, "disk failed")
+		h.awaitFailure(leader, "disk failed")
 		if got := acquire(t, h.leader(), "held", "bob", time.Second); got.Token != held.Token {
 			t.Fatalf("the lock did not survive the failure: %+v", got)
 		}
 	})
 }
 
-func TestDiskStallEndsNode(t *testing.T) {
+func TestDiskStallStopsNode(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(c *cluster.Config) { c.WatchdogTimeout = 5 * time.Second })
 		leader := h.leader()
 		held := acquire(t, leader, "held", "alice", time.Minute)
-		away := h.killFollower() // two followers could commit without the leader's disk
+		stopped := h.killFollower() // two followers could commit without the leader's disk
 		defer h.disks[leader.ID()].stall()()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -130,8 +130,8 @@ func TestDiskStallEndsNode(t *testing.T) {
 		if _, _ = leader.Acquire(ctx, "held", "bob", time.Minute); time.Since(began) > time.Second { // It may be rejected from memory.
 			t.Fatalf("Acquire returned after %v, later than its deadline", time.Since(began))
 		}
-		h.awaitFault(leader, "disk stalled")
-		h.start(away)
+		h.awaitFailure(leader, "disk stalled")
+		h.start(stopped)
 		if got := acquire(t, h.leader(), "held", "bob", time.Second); got.Token != held.Token {
 			t.Fatalf("the lock did not survive the failure: %+v", got)
 		}
@@ -139,7 +139,7 @@ func TestDiskStallEndsNode(t *testing.T) {
 }
 
 // awaitFailure waits until a node shuts down, and checks that its error contains cause.
-func (h *harness) awaitFault(n *cluster.Node, cause string) {
+func (h *harness) awaitFailure(n *cluster.Node, cause string) {
 	h.t.Helper()
 	if err := h.awaitExit(n.ID()); err == nil || !strings.Contains(err.Error(), cause) {
 		h.t.Fatalf("%s shut down with %v, want %q", n.ID(), err, cause)
@@ -154,7 +154,7 @@ func (h *harness) killFollower() string {
 }
 
 // Close and Kill must return even though some goroutines remain blocked on the disk.
-func TestEndOnAStalledDisk(t *testing.T) {
+func TestShutdownReturnsOnStalledDisk(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	for name, end := range map[string]struct {
@@ -193,7 +193,7 @@ func TestEndOnAStalledDisk(t *testing.T) {
 }
 
 // When a leader closes under load, every call must return, even if Raft never resolves its entry.
-func TestCloseWhileCallsWait(t *testing.T) {
+func TestCloseEndsPendingCalls(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		leader := h.leader()
@@ -218,7 +218,7 @@ func TestCloseWhileCallsWait(t *testing.T) {
 	})
 }
 
-func TestCloseAtOnce(t *testing.T) {
+func TestShutdownRightAfterOpenIsClean(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := newDiskHarness(t, 1, nil)
 		for _, end := range []func(*cluster.Node) error{(*cluster.Node).Close, func(n *cluster.Node) error { n.Kill(); return nil }} {
@@ -240,7 +240,7 @@ func TestCloseAtOnce(t *testing.T) {
 	})
 }
 
-func TestCallsWithoutQuorum(t *testing.T) {
+func TestCallsFailWithoutQuorum(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)

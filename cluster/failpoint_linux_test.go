@@ -26,7 +26,7 @@ func TestFailpointPowerCuts(t *testing.T) {
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
 		t.Run(string(store)+" without sync", func(t *testing.T) {
 			t.Setenv(unsyncedEnv, "1")
-			expectLossNoticed(t, newPowerCutCluster(t, 1, store))
+			expectLossDetected(t, newPowerCutCluster(t, 1, store))
 		})
 		t.Run(string(store)+" with ignored flushes", func(t *testing.T) {
 			c := newPowerCutCluster(t, 1, store)
@@ -37,21 +37,21 @@ func TestFailpointPowerCuts(t *testing.T) {
 			}
 			c.startLoad()
 			c.cutPower()
-			expectLossNoticed(t, c)
+			expectLossDetected(t, c)
 		})
 	}
 }
 
 // expectLossDetected cuts the power until the ledger reports a loss or a node fails to start.
-func expectLossNoticed(t *testing.T, c *powerCutCluster) {
+func expectLossDetected(t *testing.T, c *powerCutCluster) {
 	t.Helper()
 	for range 20 {
 		if err := c.tryPowerOn(); err != nil {
 			t.Logf("detected after %d cuts: a node does not start: %v", c.cuts, err)
 			return
 		}
-		if faults := c.ledger.verify(t, c.client); len(faults) > 0 {
-			t.Logf("detected after %d cuts: %d violations, such as: %s", c.cuts, len(faults), faults[0])
+		if violations := c.ledger.verify(t, c.client); len(violations) > 0 {
+			t.Logf("detected after %d cuts: %d violations, such as: %s", c.cuts, len(violations), violations[0])
 			return
 		}
 		c.startLoad()

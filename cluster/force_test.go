@@ -19,7 +19,7 @@ import (
 )
 
 // acquireJobs concurrently acquires n locks, named jobs/0000 and so on.
-func fill(t testing.TB, svc sema.Service, n int) {
+func acquireJobs(t testing.TB, svc sema.Service, n int) {
 	t.Helper()
 	var wg sync.WaitGroup
 	for worker := range 64 {
@@ -37,13 +37,13 @@ func fill(t testing.TB, svc sema.Service, n int) {
 // ForceReleaseAll releases the locks that were held when they were counted, but no later ones. It uses
 // few entries while leaving space in them for other commands, grants the freed locks to their waiters,
 // and is idempotent.
-func TestForceReleaseAll(t *testing.T) {
+func TestForceReleaseAllReleasesCountedLocks(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		const jobs = 1000
 		h := startHarness(t, 3, nil)
 		c := localClient(t, h.follower())
-		fill(t, c, jobs)
+		acquireJobs(t, c, jobs)
 		for _, name := range []string{"jobs", "job", "jobt", "a", "z"} {
 			acquire(t, c, name, "bob", time.Hour)
 		}
@@ -100,7 +100,7 @@ func TestForceReleaseAll(t *testing.T) {
 
 // If the leader changes during ForceReleaseAll, the client continues with the next one. The result
 // counts the locks that are known to be released, and AtLeast is set if there may be more.
-func TestForceReleaseAllOutlivesLeaders(t *testing.T) {
+func TestForceReleaseAllSurvivesLeaderChange(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	const jobs = 1500
@@ -111,7 +111,7 @@ func TestForceReleaseAllOutlivesLeaders(t *testing.T) {
 		runSimulated(t, name, func(t *testing.T) {
 			h := startHarness(t, 3, nil)
 			c := h.client()
-			fill(t, c, jobs)
+			acquireJobs(t, c, jobs)
 			holds, err := c.CountHolds(testContext(t), "jobs/")
 			if err != nil || holds.Count != jobs {
 				t.Fatalf("%+v, %v", holds, err)
@@ -142,7 +142,7 @@ func TestForceReleaseAllOutlivesLeaders(t *testing.T) {
 
 // If the caller may force only some of the names, nothing is released and the error lists the permitted
 // prefixes. The audit log records the caller, the prefix and the number of locks.
-func TestForceReleaseAllNeedsTheRight(t *testing.T) {
+func TestForceReleaseAllRequiresPermission(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		operator := access.NewToken()
 		file := writeAccessFile(t, `
@@ -203,13 +203,13 @@ rules:
 	})
 }
 
-func TestForceReleaseAllMakesRoom(t *testing.T) {
+func TestForceReleaseAllFreesCapacity(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h, _ := startSmall(t, 3, 200_000)
+		h, _ := startWithMemory(t, 3, 200_000)
 		c := localClient(t, h.follower())
 		kept := acquire(t, c, "kept", "owner", time.Hour)
-		filled := fillUp(t, h.leader(), "jobs/")
+		filled := fillCluster(t, h.leader(), "jobs/")
 		holds, err := c.CountHolds(testContext(t), "jobs/")
 		if err != nil || holds.Count != uint64(filled) {
 			t.Fatalf("got count %+v, want %d; error %v", holds, filled, err)

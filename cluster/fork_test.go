@@ -13,7 +13,7 @@ import (
 // Two calls of Isolate use the same lock through the same node. The first loses it to a forced release,
 // and the second acquires it. The first must be notified, and must neither renew nor release the
 // second's lock.
-func TestIsolatesOnOneNodeDoNotShareAHold(t *testing.T) {
+func TestIsolateCallsOnOneNodeDoNotShareLock(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		node := h.leader()

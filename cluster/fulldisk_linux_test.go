@@ -36,31 +36,31 @@ func TestFullDisk(t *testing.T) {
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
 		t.Run(string(store), func(t *testing.T) {
 			f := newFullDiskNode(t, store)
-			refused, ended := 0, 0
+			failedStarts, stopped := 0, 0
 			for range *fills {
 				f.process = f.startProcess("n1")
 				f.verify(t)
-				f.leaveRoom(t, f.r.Int64N(300<<10))
+				f.leaveFree(t, f.r.Int64N(300<<10))
 				if f.fill(t) {
-					ended++
+					stopped++
 				}
 				if process, err := f.tryStartProcess("n1"); err == nil {
 					f.sigkill(process)
-				} else if refused++; !strings.Contains(f.newLogs(), "no space left on device") {
+				} else if failedStarts++; !strings.Contains(f.newLogs(), "no space left on device") {
 					t.Fatalf("the node failed to start without logging the cause: %v\n%s", err, f.logs)
 				}
-				f.leaveRoom(t, -1)
+				f.leaveFree(t, -1)
 			}
 			f.process = f.startProcess("n1")
 			f.verify(t)
-			t.Logf("%d fills, %d exits, %d failed starts; acknowledged: %d acquires, %d releases, lost: 0", *fills, ended, refused, f.ledger.acquired, f.ledger.released)
+			t.Logf("%d fills, %d exits, %d failed starts; acknowledged: %d acquires, %d releases, lost: 0", *fills, stopped, failedStarts, f.ledger.acquired, f.ledger.released)
 		})
 	}
 }
 
 // A client acquires locks and never releases them, until all disks are full. The nodes must keep
 // running, reject acquires, and still renew and release locks, which frees space.
-func TestDisksFillUp(t *testing.T) {
+func TestClusterKeepsServingWhenDisksFill(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const size, workers = 64 << 20, 64
@@ -133,8 +133,8 @@ func TestDisksFillUp(t *testing.T) {
 		_, err := c.Acquire(ctx, "new", "owner", time.Hour)
 		return err
 	})
-	if said := h.logs.String(); strings.Contains(said, "fatal error, shutting down") || !strings.Contains(said, "disk is nearly full") || t.Failed() {
-		t.Errorf("want a warning and no shutdown; node logs:\n%s", said)
+	if logs := h.logs.String(); strings.Contains(logs, "fatal error, shutting down") || !strings.Contains(logs, "disk is nearly full") || t.Failed() {
+		t.Errorf("want a warning and no shutdown; node logs:\n%s", logs)
 	}
 }
 
@@ -179,13 +179,13 @@ func smallDisk(t *testing.T, size int) (dir string) {
 
 // leaveFree fills the disk until the given number of bytes are free. A negative number removes the
 // filler.
-func (f *fullDiskNode) leaveRoom(t *testing.T, room int64) {
+func (f *fullDiskNode) leaveFree(t *testing.T, free int64) {
 	t.Helper()
 	ballast := filepath.Join(f.dir, "ballast")
 	if err := os.RemoveAll(ballast); err != nil {
 		t.Fatal(err)
 	}
-	if room < 0 {
+	if free < 0 {
 		return
 	}
 	out, err := os.Create(ballast)
@@ -198,7 +198,7 @@ func (f *fullDiskNode) leaveRoom(t *testing.T, room int64) {
 		if err := unix.Statfs(f.dir, &have); err != nil {
 			t.Fatal(err)
 		}
-		size := int64(have.Bavail)*have.Bsize - room
+		size := int64(have.Bavail)*have.Bsize - free
 		if size <= 0 {
 			return
 		}
@@ -214,49 +214,49 @@ func (f *fullDiskNode) leaveRoom(t *testing.T, room int64) {
 
 // fill acquires and releases locks until the node exits or rejects an acquire. In the second case, it
 // checks that a release still works and then kills the node.
-func (f *fullDiskNode) fill(t *testing.T) (ended bool) {
+func (f *fullDiskNode) fill(t *testing.T) (stopped bool) {
 	t.Helper()
 	c := f.client(t)
 	defer c.Close()
 	ctx, cancel := context.WithCancel(context.Background())
 	wait := f.ledger.work(ctx, c, 64)
-	gone := make(chan struct{})
+	exited := make(chan struct{})
 	go func() {
-		defer close(gone)
+		defer close(exited)
 		_ = f.process.Wait() // the node's log has the cause
 	}()
-	over := func() bool {
+	hasExited := func() bool {
 		select {
-		case <-gone:
+		case <-exited:
 			return true
 		default:
 			return false
 		}
 	}
 	testutil.Eventually(t, "the disk is full", func() error {
-		if !over() && !f.ledger.full() {
+		if !hasExited() && !f.ledger.full() {
 			return errors.New("acquires still succeed")
 		}
 		return nil
 	})
 	cancel()
-	if !over() {
+	if !hasExited() {
 		wait()
-		if err := f.ledger.releaseOne(c); err != nil && !over() {
+		if err := f.ledger.releaseOne(c); err != nil && !hasExited() {
 			t.Errorf("release on a full disk: %v", err)
 		}
 		_ = f.process.Process.Kill()
 	} else {
-		ended = true
+		stopped = true
 	}
-	<-gone
+	<-exited
 	f.ledger.powerFails()
 	wait()
-	said := f.newLogs()
-	if ended && (!strings.Contains(said, "disk failed: ") || !strings.Contains(said, "no space left on device")) {
-		t.Fatalf("the node exited without logging the full disk: %s", said)
+	logs := f.newLogs()
+	if stopped && (!strings.Contains(logs, "disk failed: ") || !strings.Contains(logs, "no space left on device")) {
+		t.Fatalf("the node exited without logging the full disk: %s", logs)
 	}
-	return ended
+	return stopped
 }
 
 // newLogs returns the log output since the last call.
@@ -279,8 +279,8 @@ func (f *fullDiskNode) verify(t *testing.T) {
 	t.Helper()
 	c := f.client(t)
 	defer c.Close()
-	for _, fault := range f.ledger.verify(t, c) {
-		t.Error(fault)
+	for _, violation := range f.ledger.verify(t, c) {
+		t.Error(violation)
 	}
 	if t.Failed() {
 		t.FailNow()

@@ -25,7 +25,7 @@ func probe(h http.Handler, path string) (code int, body string) {
 }
 
 // awaitProbe waits until the response has the given status code and contains the given text.
-func eventuallyProbed(t *testing.T, h http.Handler, path string, code int, words string) {
+func awaitProbe(t *testing.T, h http.Handler, path string, code int, words string) {
 	t.Helper()
 	testutil.Eventually(t, fmt.Sprintf("%s returns %d with %q", path, code, words), func() error {
 		if got, body := probe(h, path); got != code || !strings.Contains(body, words) {
@@ -35,13 +35,13 @@ func eventuallyProbed(t *testing.T, h http.Handler, path string, code int, words
 	})
 }
 
-func TestReadyAsLongAsThereIsAQuorum(t *testing.T) {
+func TestReadinessRequiresQuorum(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		survivor := h.nodes["n1"]
 		health := survivor.HealthHandler()
-		eventuallyProbed(t, health, "/readyz", 200, "ok\n")
+		awaitProbe(t, health, "/readyz", 200, "ok\n")
 		testutil.Eventually(t, "n1 is a follower or the leader", func() error { // A candidate may have a leader's name, and Raft would not clear it when that leader dies.
 			st, err := survivor.Backend().Status(t.Context(), transport.StatusRequest{NodeOnly: true})
 			if err == nil && st.Nodes[0].State == "candidate" {
@@ -51,23 +51,23 @@ func TestReadyAsLongAsThereIsAQuorum(t *testing.T) {
 		})
 		h.kill("n2")
 		h.kill("n3")
-		eventuallyProbed(t, health, "/readyz", 503, "leader: no leader: check")
-		eventuallyProbed(t, health, "/readyz?verbose", 503, "[+] disk\n")
-		eventuallyProbed(t, health, "/livez", 200, "ok\n")
+		awaitProbe(t, health, "/readyz", 503, "leader: no leader: check")
+		awaitProbe(t, health, "/readyz?verbose", 503, "[+] disk\n")
+		awaitProbe(t, health, "/livez", 200, "ok\n")
 		h.start("n2")
-		eventuallyProbed(t, health, "/readyz", 200, "ok\n")
+		awaitProbe(t, health, "/readyz", 200, "ok\n")
 		if err := survivor.Close(); err != nil {
 			t.Fatal(err)
 		}
-		eventuallyProbed(t, health, "/readyz", 503, "running: the node is shutting down")
-		eventuallyProbed(t, health, "/livez", 200, "ok") // a planned shutdown is not a failure
+		awaitProbe(t, health, "/readyz", 503, "running: the node is shutting down")
+		awaitProbe(t, health, "/livez", 200, "ok") // a planned shutdown is not a failure
 		delete(h.nodes, "n1")
 	})
 }
 
 // A restarted node is not ready until it has applied everything that was committed while it was down,
 // even if its own log ends much earlier.
-func TestNotReadyBeforeItHasCaughtUp(t *testing.T) {
+func TestNotReadyUntilCaughtUp(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(cfg *cluster.Config) {
@@ -102,7 +102,7 @@ func TestNotReadyBeforeItHasCaughtUp(t *testing.T) {
 
 // A node with a stalled disk reports that it is not ready long before the watchdog fires, and recovers
 // if the disk does. After the watchdog fires, the liveness check fails too.
-func TestNotReadyWhileTheDiskStalls(t *testing.T) {
+func TestNotReadyWhileDiskStalls(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, func(cfg *cluster.Config) { cfg.WatchdogTimeout = 5 * time.Second })
 		n := h.nodes["n1"]
@@ -112,18 +112,18 @@ func TestNotReadyWhileTheDiskStalls(t *testing.T) {
 			go func() { // returns at the latest when the node shuts down
 				_, _ = n.Acquire(context.Background(), fmt.Sprint("a", time.Now().UnixNano()), "owner", time.Minute)
 			}()
-			eventuallyProbed(t, health, "/readyz", 503, "disk: stalled")
+			awaitProbe(t, health, "/readyz", 503, "disk: stalled")
 			return resume
 		}
 		resume := stall()
-		eventuallyProbed(t, health, "/livez", 200, "ok\n")
+		awaitProbe(t, health, "/livez", 200, "ok\n")
 		resume()
-		eventuallyProbed(t, health, "/readyz", 200, "ok\n")
+		awaitProbe(t, health, "/readyz", 200, "ok\n")
 		for _, line := range []string{"disk is slow", "slow disk operation finished"} {
 			h.awaitLog(line)
 		}
 		resume = stall()
-		eventuallyProbed(t, health, "/livez", 503, "disk stalled")
+		awaitProbe(t, health, "/livez", 503, "disk stalled")
 		resume()
 		<-n.Done()
 		delete(h.nodes, "n1")
@@ -131,13 +131,13 @@ func TestNotReadyWhileTheDiskStalls(t *testing.T) {
 }
 
 // Until the node is open, the handler reports it as live but not ready. Only GET is allowed.
-func TestHTTPHandler(t *testing.T) {
+func TestHealthHandlerBeforeOpen(t *testing.T) {
 	t.Parallel()
 	handler := cluster.NewHTTPHandler(func() *cluster.Node { return nil }, prometheus.NewRegistry())
-	eventuallyProbed(t, handler, "/livez", 200, "ok")
-	eventuallyProbed(t, handler, "/readyz", 503, "opening: the node is starting")
-	eventuallyProbed(t, handler, "/metrics", 200, "")
-	eventuallyProbed(t, handler, "/nothing", 404, "")
+	awaitProbe(t, handler, "/livez", 200, "ok")
+	awaitProbe(t, handler, "/readyz", 503, "opening: the node is starting")
+	awaitProbe(t, handler, "/metrics", 200, "")
+	awaitProbe(t, handler, "/nothing", 404, "")
 	w := httptest.NewRecorder()
 	handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/readyz", nil))
 	if w.Code != http.StatusMethodNotAllowed {

@@ -32,7 +32,7 @@ func (h *harness) httpRequest(ctx context.Context, token access.Token, n *cluste
 }
 
 // All HTTP requests of an identity share a few client IDs, so they stay within a small client quota.
-func TestLimitOfClientsOverHTTP(t *testing.T) {
+func TestHTTPRequestsShareClientIDs(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		file := writeAccessFile(t, `
 identities:
@@ -60,7 +60,7 @@ rules:
 
 // Client libraries split a long wait into short requests in order to detect a node that hangs. The
 // waiter must keep its queue position between them.
-func TestNumberedAttemptKeepsItsPlace(t *testing.T) {
+func TestHTTPNumberedAttemptKeepsQueuePosition(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(c *cluster.Config) { c.WaiterLinger = time.Hour })
@@ -80,20 +80,20 @@ func TestNumberedAttemptKeepsItsPlace(t *testing.T) {
 				}
 			}
 		}
-		if line := lineOf(t, h.leader(), "a"); len(line) != number {
-			t.Errorf("got queue %v, want %d waiters", line, number)
+		if queue := queueOf(t, h.leader(), "a"); len(queue) != number {
+			t.Errorf("got queue %v, want %d waiters", queue, number)
 		}
 	})
 }
 
 // An HTTP waiter that disconnects leaves the queue immediately, unless it has an idempotency key. With
 // one, a retry returns the lock that was granted meanwhile.
-func TestCallerOverHTTPHangsUp(t *testing.T) {
+func TestHTTPDisconnectRemovesWaiterWithoutAttempt(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, func(c *cluster.Config) { c.WaiterLinger = time.Hour })
 		n := h.leader()
 		acquire(t, n, "a", "holder", time.Hour)
-		waits := func(body string) (hangUp func()) {
+		enqueue := func(body string) (disconnect func()) {
 			ctx, cancel := context.WithCancel(t.Context())
 			ended := make(chan error, 1)
 			go func() {
@@ -101,8 +101,8 @@ func TestCallerOverHTTPHangsUp(t *testing.T) {
 				ended <- err
 			}()
 			testutil.Eventually(t, "the waiter is queued", func() error {
-				if line := lineOf(t, n, "a"); len(line) != 1 {
-					return fmt.Errorf("the queue is %v", line)
+				if queue := queueOf(t, n, "a"); len(queue) != 1 {
+					return fmt.Errorf("the queue is %v", queue)
 				}
 				return nil
 			})
@@ -113,15 +113,15 @@ func TestCallerOverHTTPHangsUp(t *testing.T) {
 				}
 			}
 		}
-		waits(`{"name": "a", "wait": "1h"}`)()
+		enqueue(`{"name": "a", "wait": "1h"}`)()
 		testutil.Eventually(t, "the queue is empty", func() error {
-			if line := lineOf(t, n, "a"); len(line) != 0 {
-				return fmt.Errorf("the queue is %v", line)
+			if queue := queueOf(t, n, "a"); len(queue) != 0 {
+				return fmt.Errorf("the queue is %v", queue)
 			}
 			return nil
 		})
 		const again = `{"name": "a", "owner": "again", "wait": "1h", "attempt": "x"}`
-		waits(again)()
+		enqueue(again)()
 		if err := n.Release(t.Context(), "a"); err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +137,7 @@ func TestCallerOverHTTPHangsUp(t *testing.T) {
 }
 
 // An HTTP watch starts with the current state and ends when the node closes.
-func TestWatchOverHTTP(t *testing.T) {
+func TestHTTPWatchStreamsChanges(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		n := h.leader()

@@ -27,7 +27,7 @@ func (h *harness) members() (ids []string) {
 
 // A node is killed at various points while it joins. After a restart it must become a voter, and leave
 // no extra member behind.
-func TestJoiningIsKilled(t *testing.T) {
+func TestJoinResumesAfterKill(t *testing.T) {
 	t.Parallel()
 	for i := range 4 {
 		runSimulated(t, fmt.Sprint(i), func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestJoiningIsKilled(t *testing.T) {
 
 // The leader dies right after it adds a member. The next leader must promote the member, even if the
 // first leader's response never reached it.
-func TestLeaderDiesWhileANodeJoins(t *testing.T) {
+func TestJoinSurvivesFailover(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)

@@ -46,7 +46,7 @@ func TestWatchSplitsInitialStateByBytes(t *testing.T) {
 func TestListWithinLimitsSlotsAcrossPrefixes(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		node := startGuarded(t, 1, nil).leader()
+		node := startWithAccessControl(t, 1, nil).leader()
 		var req transport.ListRequest
 		for i := range 2*fsm.MaxPageSlots/sema.MaxPermits + 1 {
 			name := fmt.Sprintf("%02d", i)

@@ -21,22 +21,22 @@ var cutSeed = flag.Uint64("cutseed", uint64(time.Now().UnixNano()), "seed for po
 
 // A ledger records what a cluster has acknowledged. All of it must survive any node failure.
 type ledger struct {
-	mu      sync.Mutex
-	era     int               // number of power cuts; a response counts only if none occurred since its request
-	next    int               // number of the latest lock name
-	held    map[string]uint64 // tokens of acknowledged acquires for which no release was sent
-	freed   map[string]uint64 // tokens of acknowledged releases
-	highest uint64            // highest token
-	refused int               // acquires rejected because the disk is full
+	mu       sync.Mutex
+	era      int               // number of power cuts; a response counts only if none occurred since its request
+	next     int               // number of the latest lock name
+	held     map[string]uint64 // tokens of acknowledged acquires for which no release was sent
+	freed    map[string]uint64 // tokens of acknowledged releases
+	highest  uint64            // highest token
+	rejected int               // acquires rejected because the disk is full
 
 	acquired, released int
-	faults             []string
+	violations         []string
 }
 
 func newLedger() *ledger { return &ledger{held: map[string]uint64{}, freed: map[string]uint64{}} }
 
 // locksPerWorker is the number of locks that each worker keeps.
-const holds = 4
+const locksPerWorker = 4
 
 // work starts workers that acquire and release locks until ctx is done. It returns a function that
 // waits for them.
@@ -47,7 +47,7 @@ func (l *ledger) work(ctx context.Context, c *client.Client, workers int) (wait 
 		wg.Go(func() {
 			for ctx.Err() == nil {
 				l.acquire(ctx, c, era)
-				if name, token, ok := l.oldest(era, workers*holds); ok {
+				if name, token, ok := l.oldest(era, workers*locksPerWorker); ok {
 					l.release(ctx, c, era, name, token)
 				}
 			}
@@ -65,13 +65,13 @@ func (l *ledger) acquire(ctx context.Context, c *client.Client, era int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if errors.Is(err, sema.ErrFull) {
-		l.refused++
+		l.rejected++
 	}
 	if err != nil || l.era != era {
 		return // the outcome is unknown
 	}
 	if info.Status != sema.Acquired {
-		l.faults = append(l.faults, fmt.Sprintf("acquire of the unused name %s returned %v", name, info.Status))
+		l.violations = append(l.violations, fmt.Sprintf("acquire of the unused name %s returned %v", name, info.Status))
 	}
 	l.held[name] = info.Token
 	l.highest = max(l.highest, info.Token)
@@ -110,8 +110,8 @@ func (l *ledger) release(ctx context.Context, c *client.Client, era int, name st
 func (l *ledger) full() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	n := l.refused
-	l.refused = 0
+	n := l.rejected
+	l.rejected = 0
 	return n > 0
 }
 
@@ -164,27 +164,27 @@ func (l *ledger) verify(t testing.TB, c *client.Client) []string {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	faults := l.faults
+	violations := l.violations
 	if fresh.Token <= l.highest {
-		faults = append(faults, fmt.Sprintf("token %d was issued after token %d", fresh.Token, l.highest))
+		violations = append(violations, fmt.Sprintf("token %d was issued after token %d", fresh.Token, l.highest))
 	}
 	l.highest, l.held[name] = max(l.highest, fresh.Token), fresh.Token
-	listed := list(ctx, t, c)
+	listed := listTokens(ctx, t, c)
 	for name, token := range l.held {
-		if info := currentHold(ctx, t, c, listed, name, token); info.Token != token {
-			faults = append(faults, fmt.Sprintf("%s was acquired with token %d, but has token %d", name, token, info.Token))
+		if info := currentLock(ctx, t, c, listed, name, token); info.Token != token {
+			violations = append(violations, fmt.Sprintf("%s was acquired with token %d, but has token %d", name, token, info.Token))
 		}
 	}
 	for name, token := range l.freed {
-		if listed[name] != 0 && currentHold(ctx, t, c, nil, name, token).Token == token {
-			faults = append(faults, fmt.Sprintf("%s was released, but is still held with token %d", name, token))
+		if listed[name] != 0 && currentLock(ctx, t, c, nil, name, token).Token == token {
+			violations = append(violations, fmt.Sprintf("%s was released, but is still held with token %d", name, token))
 		}
 	}
-	return faults
+	return violations
 }
 
 // listTokens returns the token of every lock. The result may be slightly stale.
-func list(ctx context.Context, t testing.TB, c *client.Client) map[string]uint64 {
+func listTokens(ctx context.Context, t testing.TB, c *client.Client) map[string]uint64 {
 	t.Helper()
 	tokens := map[string]uint64{}
 	for req := (transport.ListRequest{}); ; {
@@ -204,7 +204,7 @@ func list(ctx context.Context, t testing.TB, c *client.Client) map[string]uint64
 
 // currentLock returns the state of a lock. If the listed token is not the expected one, it makes a
 // consistent read.
-func currentHold(ctx context.Context, t testing.TB, c *client.Client, listed map[string]uint64, name string, token uint64) sema.Info {
+func currentLock(ctx context.Context, t testing.TB, c *client.Client, listed map[string]uint64, name string, token uint64) sema.Info {
 	t.Helper()
 	if listed[name] == token {
 		return sema.Info{Token: token}

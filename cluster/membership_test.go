@@ -67,13 +67,13 @@ func (h *harness) awaitVoters(ids ...string) {
 func (h *harness) remove(id string) {
 	h.t.Helper()
 	ctx := testContext(h.t)
-	var asked *cluster.Node // any other node
+	var via *cluster.Node // any other node
 	for other, n := range h.nodes {
 		if other != id {
-			asked = n
+			via = n
 		}
 	}
-	if err := localClient(h.t, asked).RemoveNode(ctx, id, false); err != nil {
+	if err := localClient(h.t, via).RemoveNode(ctx, id, false); err != nil {
 		h.t.Fatalf("remove %s: %v", id, err)
 	}
 	if err := h.awaitExit(id); !errors.Is(err, cluster.ErrRemoved) {
@@ -220,7 +220,7 @@ func TestWipedDiskDoesNotVote(t *testing.T) {
 
 		h.close(wiped)
 		h.wipe(wiped)
-		founding := cfg.Peers
+		initialMembers := cfg.Peers
 		cfg.Peers = nil
 		for id, n := range h.nodes {
 			if id != wiped {
@@ -246,7 +246,7 @@ func TestWipedDiskDoesNotVote(t *testing.T) {
 		h.start(wiped) // reads its membership from the directory
 		h.awaitVoters("n1", "n2", "n3")
 		h.close(wiped)
-		cfg.Peers = founding // the operator's configuration may still list the initial members
+		cfg.Peers = initialMembers // the operator's configuration may still list the initial members
 		h.cfgs[wiped] = cfg
 		h.start(wiped)
 		h.awaitVoters("n1", "n2", "n3")
@@ -257,7 +257,7 @@ func TestWipedDiskDoesNotVote(t *testing.T) {
 }
 
 // Both an initial member and a member that joined can restart at a new address.
-func TestNodeMoves(t *testing.T) {
+func TestMemberCanChangeAddress(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startDiskHarness(t, 3, nil)
 		h.prepareJoin("n4")
@@ -289,7 +289,7 @@ func TestNodeMoves(t *testing.T) {
 
 // Without RaftAdvertise, other nodes cannot reach a node whose listen address differs from its address
 // in Peers.
-func TestUnannouncedAddressIsLogged(t *testing.T) {
+func TestUnadvertisedAddressIsLogged(t *testing.T) {
 	t.Parallel()
 	h := newRealHarness(t, 1, nil)
 	cfg := h.cfgs["n1"]
@@ -306,7 +306,7 @@ func TestUnannouncedAddressIsLogged(t *testing.T) {
 	}
 }
 
-func TestMembershipIsRefused(t *testing.T) {
+func TestInvalidMembershipChangesAreRejected(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -361,7 +361,7 @@ func TestMembershipIsRefused(t *testing.T) {
 	})
 }
 
-func TestLeadershipIsTransferred(t *testing.T) {
+func TestTransferLeadershipThroughFollower(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -389,7 +389,7 @@ func TestLeadershipIsTransferred(t *testing.T) {
 }
 
 // A joining node needs an address to advertise, and must not also be the only initial member.
-func TestJoiningNeedsAnAddress(t *testing.T) {
+func TestOpenRejectsInvalidJoinConfig(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
 	cfg := h.prepareJoin("n2")
@@ -405,7 +405,7 @@ func TestJoiningNeedsAnAddress(t *testing.T) {
 }
 
 // If no member responds, Open returns when its context is done and leaves the directory unclaimed.
-func TestJoiningNobody(t *testing.T) {
+func TestJoinTimesOutWithoutMembers(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := newDiskHarness(t, 1, nil)
 		cfg := h.prepareJoin("n2")
@@ -424,7 +424,7 @@ func TestJoiningNobody(t *testing.T) {
 // A node that bootstrapped alone and loses its disk bootstraps a second cluster, because its
 // configuration names no other node. It must shut down as soon as a member of the original cluster
 // contacts it.
-func TestSoleFounderLosesItsDisk(t *testing.T) {
+func TestSecondBootstrapAfterDiskLossStopsNode(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
@@ -458,7 +458,7 @@ func TestSoleFounderLosesItsDisk(t *testing.T) {
 }
 
 // A node that joins without a cluster name adopts and stores the cluster's.
-func TestNamedClusterIsJoinedWithoutItsName(t *testing.T) {
+func TestJoinAdoptsClusterName(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startDiskHarness(t, 1, func(c *cluster.Config) { c.ClusterName = "prod" })
 		h.prepareJoin("n2")
@@ -477,7 +477,7 @@ func TestNamedClusterIsJoinedWithoutItsName(t *testing.T) {
 	})
 }
 
-func TestNodesJoinAtTheRaftPort(t *testing.T) {
+func TestClientPortRejectsJoin(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		_, err := semav1.NewSemaClient(h.dialGRPC(h.nodes["n1"])).Join(testContext(t), &semav1.JoinRequest{Id: "n9", Incarnation: make([]byte, 16), RaftAddr: h.freeAddr()})
@@ -489,7 +489,7 @@ func TestNodesJoinAtTheRaftPort(t *testing.T) {
 }
 
 // A request to change a member's address must not add a member.
-func TestRemovedDiskDoesNotMove(t *testing.T) {
+func TestAddressChangeOfNonMemberIsRejected(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -504,15 +504,15 @@ func TestRemovedDiskDoesNotMove(t *testing.T) {
 
 // A node is removed and rejoins with a new disk. A late duplicate of the removal must not remove the
 // new member. A request that does not name the incarnation removes the current one.
-func TestRepeatedRemovalSparesNewMember(t *testing.T) {
+func TestDuplicateRemovalKeepsNewIncarnation(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		ctx := testContext(t)
 		h.kill("n1")
-		leads := func() transport.Membership { return h.leader().Backend().(transport.Membership) }
+		membership := func() transport.Membership { return h.leader().Backend().(transport.Membership) }
 		var name string
-		again := func(do func() error) {
+		retryOnLeader := func(do func() error) {
 			t.Helper()
 			testutil.Eventually(t, "a leader responds", func() error {
 				if err := do(); errors.Is(err, sema.ErrNotLeader) {
@@ -523,24 +523,24 @@ func TestRepeatedRemovalSparesNewMember(t *testing.T) {
 				return nil
 			})
 		}
-		again(func() (err error) { name, err = leads().Member(ctx, "n1"); return err })
+		retryOnLeader(func() (err error) { name, err = membership().Member(ctx, "n1"); return err })
 		first := transport.RemoveRequest{ID: "n1", Member: name}
-		again(func() error { return leads().Remove(ctx, first) })
-		if _, err := leads().Member(ctx, "n1"); !errors.Is(err, sema.ErrNotFound) {
+		retryOnLeader(func() error { return membership().Remove(ctx, first) })
+		if _, err := membership().Member(ctx, "n1"); !errors.Is(err, sema.ErrNotFound) {
 			t.Errorf("Member after the removal: got %v, want ErrNotFound", err)
 		}
 		h.wipe("n1")
 		h.prepareJoin("n1")
 		h.start("n1")
 		h.awaitVoters("n1", "n2", "n3")
-		if err := leads().Remove(ctx, first); !errors.Is(err, sema.ErrNotFound) || !strings.Contains(err.Error(), "new disk") {
+		if err := membership().Remove(ctx, first); !errors.Is(err, sema.ErrNotFound) || !strings.Contains(err.Error(), "new disk") {
 			t.Errorf("duplicate removal: got %v, want ErrNotFound that mentions the new disk", err)
 		}
-		if now, err := leads().Member(ctx, "n1"); err != nil || now == name || !strings.HasPrefix(now, "n1@") {
+		if now, err := membership().Member(ctx, "n1"); err != nil || now == name || !strings.HasPrefix(now, "n1@") {
 			t.Errorf("got member %q, %v, want a different incarnation than %q", now, err, name)
 		}
 		h.awaitVoters("n1", "n2", "n3")
-		if err := leads().Remove(ctx, transport.RemoveRequest{ID: "n1"}); err != nil { // the request of an older client
+		if err := membership().Remove(ctx, transport.RemoveRequest{ID: "n1"}); err != nil { // the request of an older client
 			t.Fatal(err)
 		}
 		h.awaitVoters("n2", "n3")
@@ -550,14 +550,14 @@ func TestRepeatedRemovalSparesNewMember(t *testing.T) {
 
 // After a stopped member is removed, the leader must stop dialing its address, which another node may
 // reuse.
-func TestRemovedMemberIsLeftAlone(t *testing.T) {
+func TestLeaderStopsDialingRemovedMember(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		leader := h.leader()
-		away := h.follower()
-		h.kill(away.ID())
-		lis, err := h.network.Listen(t.Context(), away.RaftAddr())
+		stopped := h.follower()
+		h.kill(stopped.ID())
+		lis, err := h.network.Listen(t.Context(), stopped.RaftAddr())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -588,7 +588,7 @@ func TestRemovedMemberIsLeftAlone(t *testing.T) {
 		if _, err := localClient(t, leader).Status(ctx); err != nil { // contacts all members
 			t.Fatal(err)
 		}
-		if err := localClient(t, leader).RemoveNode(ctx, away.ID(), false); err != nil {
+		if err := localClient(t, leader).RemoveNode(ctx, stopped.ID(), false); err != nil {
 			t.Fatal(err)
 		}
 		const heartbeats = 4 * cluster.ElectionTimeout // several heartbeat intervals

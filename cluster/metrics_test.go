@@ -113,7 +113,7 @@ func (s metricsHarness) wantSum(want float64, name string, labels ...string) {
 
 // By the time a client has its responses, the nodes have counted exactly its calls, whether they were
 // streamed, unary or in-process.
-func TestMetricsCountWhatClientsDo(t *testing.T) {
+func TestMetricsCountCalls(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
@@ -152,7 +152,7 @@ func TestMetricsCountWhatClientsDo(t *testing.T) {
 
 // A wait that reaches its own deadline counts as DEADLINE_EXCEEDED and not as a failure, whether the
 // client or the node notices first.
-func TestMetricsOfWaitsInVain(t *testing.T) {
+func TestMetricsCountTimedOutWaits(t *testing.T) {
 	t.Parallel()
 	for name, unary := range map[string]bool{"stream": false, "unary": true} {
 		runSimulated(t, name, func(t *testing.T) {
@@ -178,7 +178,7 @@ func TestMetricsOfWaitsInVain(t *testing.T) {
 	}
 }
 
-func TestMetricsTellTheVersion(t *testing.T) {
+func TestMetricsReportConfiguredVersion(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, func(cfg *cluster.Config) { cfg.Version = "v1.2.3" })
 		s.wantSum(1, "sema_build_info", "version=v1.2.3")
@@ -186,7 +186,7 @@ func TestMetricsTellTheVersion(t *testing.T) {
 }
 
 // A grant is counted once, even if the client retries because the response was lost.
-func TestMetricsCountAGrantOnce(t *testing.T) {
+func TestMetricsCountRetriedGrantOnce(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, nil)
 		b := s.leader().Backend()
@@ -210,7 +210,7 @@ type adjustableClock struct {
 
 func (c adjustableClock) Wall() time.Time { return c.Clock.Wall().Add(time.Duration(c.ahead.Load())) }
 
-func TestMetricsSeeTheWallClockSet(t *testing.T) {
+func TestMetricsReportWallClockJumps(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var ahead atomic.Int64
 		s := startWithMetrics(t, 1, func(cfg *cluster.Config) { cfg.Host.Clock = adjustableClock{cfg.Host.Clock, &ahead} })
@@ -230,7 +230,7 @@ func (unwritable) Create(raft.SnapshotVersion, uint64, uint64, raft.Configuratio
 	return nil, fs.ErrPermission
 }
 
-func TestMetricsOfSnapshotsThatCannotBegin(t *testing.T) {
+func TestMetricsCountFailedSnapshots(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, func(cfg *cluster.Config) {
 			cfg.SnapshotInterval, cfg.SnapshotThreshold = 10*time.Millisecond, 16
@@ -245,7 +245,7 @@ func TestMetricsOfSnapshotsThatCannotBegin(t *testing.T) {
 	})
 }
 
-func TestMetricsTellHowHoldsEnd(t *testing.T) {
+func TestMetricsDistinguishReleaseCauses(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
@@ -296,13 +296,13 @@ func TestMetricsTellHowHoldsEnd(t *testing.T) {
 	})
 }
 
-func TestMetricsOfTheLeader(t *testing.T) {
+func TestLeaderMetricsFollowLeadership(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 3, nil)
 		onlyLeaders := []string{"sema_holds", "sema_tickets", "sema_overdue_holds", "sema_queue_commands", "sema_queue_limit_commands",
 			"sema_cluster_time_seconds", "sema_cluster_time_lag_seconds", "sema_lease_age_seconds"}
-		look := func() {
+		checkExports := func() {
 			t.Helper()
 			testutil.Eventually(t, "only the leader exports the leader's metrics", func() error {
 				leader := s.leader()
@@ -317,7 +317,7 @@ func TestMetricsOfTheLeader(t *testing.T) {
 				return nil
 			})
 		}
-		look()
+		checkExports()
 		acquire(t, s.client(), "a", "owner", time.Minute)
 		before := s.sum("sema_leader_changes_total")
 		old := s.leader()
@@ -328,7 +328,7 @@ func TestMetricsOfTheLeader(t *testing.T) {
 			}
 			return nil
 		})
-		look()
+		checkExports()
 		s.wantSum(1, "sema_holds")
 		if after := s.sum("sema_leader_changes_total"); after <= before {
 			t.Errorf("got %v leader changes after the transfer, want more than %v", after, before)
@@ -337,7 +337,7 @@ func TestMetricsOfTheLeader(t *testing.T) {
 	})
 }
 
-func TestMetricsOfSnapshots(t *testing.T) {
+func TestSnapshotsAreCountedAndLogged(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		s := startWithMetrics(t, 1, func(cfg *cluster.Config) {
 			cfg.SnapshotInterval, cfg.SnapshotThreshold = 10*time.Millisecond, 16
@@ -362,7 +362,7 @@ func TestMetricsOfSnapshots(t *testing.T) {
 
 // Nodes in one process need separate registries or a distinguishing label. Otherwise the second node
 // fails to open, with an error that names the fix.
-func TestMetricsOfSeveralNodes(t *testing.T) {
+func TestNodesNeedSeparateRegistries(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		h := newHarness(t, 2, func(cfg *cluster.Config) { cfg.Metrics = registry })

@@ -18,7 +18,7 @@ import (
 
 // After two of three disks are lost, a backup of the remaining directory contains every acknowledged
 // lock and can be restored to a new cluster. Taking it does not modify the directory.
-func TestSaveDirectory(t *testing.T) {
+func TestSaveDirectoryBacksUpStoppedNode(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
 	for _, snapshots := range []bool{false, true} {
@@ -50,15 +50,15 @@ func TestSaveDirectory(t *testing.T) {
 			for id := range h.nodes {
 				h.kill(id)
 			}
-			before := listing(t, dir)
+			before := listFilesWithTimes(t, dir)
 			var file bytes.Buffer
 			if err := cluster.SaveDirectory(t.Context(), dir, &file, nil); err != nil {
 				t.Fatal(err)
 			}
-			if after := listing(t, dir); after != before {
+			if after := listFilesWithTimes(t, dir); after != before {
 				t.Errorf("the directory changed from\n%sto\n%s", before, after)
 			}
-			_, s := readInto(t, file.Bytes())
+			_, s := loadBackup(t, file.Bytes())
 			if s.Header.Source != backup.Directory || s.Header.NodeID != leader.ID() || len(s.Header.Members) != 3 || s.Header.Facts.Index == 0 || s.Header.Facts.Term == 0 {
 				t.Errorf("wrong header: %+v", s.Header)
 			}
@@ -90,7 +90,7 @@ func TestSaveDirectory(t *testing.T) {
 }
 
 // listFilesWithTimes returns the paths, sizes and modification times of all files under dir.
-func listing(t testing.TB, dir string) string {
+func listFilesWithTimes(t testing.TB, dir string) string {
 	t.Helper()
 	var all strings.Builder
 	err := filepath.WalkDir(dir, func(path string, e os.DirEntry, err error) error {

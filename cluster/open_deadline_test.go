@@ -12,17 +12,17 @@ import (
 	"github.com/semanode/sema/internal/host"
 )
 
-func TestOpenOnADiskThatDoesNotAnswer(t *testing.T) {
+func TestOpenHonorsContextOnStalledDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		answer := make(chan struct{})
-		defer close(answer)
+		unblock := make(chan struct{})
+		defer close(unblock)
 		stop := errors.New("canceled by the test")
 		ctx, cancel := context.WithCancelCause(context.Background())
 		time.AfterFunc(time.Hour, func() { cancel(stop) })
 		began := time.Now()
 		_, err := cluster.Open(ctx, cluster.Config{ID: "n1", RaftAddr: "127.0.0.1:0", Peers: []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:1"}},
-			Host: host.Host{OpenDisk: func() (host.Disk, error) { <-answer; return nil, errors.New("too late") }}})
+			Host: host.Host{OpenDisk: func() (host.Disk, error) { <-unblock; return nil, errors.New("too late") }}})
 		if !errors.Is(err, stop) || !strings.Contains(err.Error(), "disk is not responding") {
 			t.Errorf("got %v, want the context's cause and a hint about the disk", err)
 		}

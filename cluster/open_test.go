@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/cluster"
 )
 
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRejectsInvalidSetup(t *testing.T) {
 	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -73,7 +73,7 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-func TestDirectoryInUse(t *testing.T) {
+func TestOpenRejectsDirectoryInUse(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
 	cfg := h.cfgs["n1"]
@@ -86,7 +86,7 @@ func TestDirectoryInUse(t *testing.T) {
 	}
 }
 
-func TestLostLog(t *testing.T) {
+func TestOpenRejectsLostLog(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
 	h.close("n1")
@@ -101,7 +101,7 @@ func TestLostLog(t *testing.T) {
 	}
 }
 
-func TestLaterStartNeedsNoPeers(t *testing.T) {
+func TestRestartNeedsNoPeers(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
 	h.close("n1")
@@ -116,7 +116,7 @@ func TestLaterStartNeedsNoPeers(t *testing.T) {
 	}
 }
 
-func TestNothingIsLeftBehind(t *testing.T) {
+func TestCloseLeaksNoGoroutines(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	t.Run("nodes", func(t *testing.T) {
 		h := startRealHarness(t, 3, nil)

@@ -33,7 +33,7 @@ rules:
 
 // A client with read permission can see the holder's token. That must not let it renew or release the
 // lock, through any node or protocol.
-func TestNobodyEndsWhatOthersHold(t *testing.T) {
+func TestOtherIdentityCannotRenewOrRelease(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startWithTwoIdentities(t, 2)
@@ -75,7 +75,7 @@ func accountOf(identity string) *transport.Account { return &transport.Account{I
 
 // Each form of renewal and release is tried as another identity, as the holder, and without an
 // identity.
-func TestOwnHoldsOnly(t *testing.T) {
+func TestBackendChecksLockOwnership(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startWithTwoIdentities(t, 1)
 		b := h.leader().Backend()
@@ -100,8 +100,8 @@ func TestOwnHoldsOnly(t *testing.T) {
 		}
 		for form, do := range forms {
 			for _, tc := range []struct {
-				of, by *transport.Account
-				want   error
+				holder, by *transport.Account
+				want       error
 			}{
 				{accountOf("victim"), accountOf("thief"), sema.ErrNotHeld},
 				{accountOf("victim"), accountOf("victim"), nil},
@@ -111,12 +111,12 @@ func TestOwnHoldsOnly(t *testing.T) {
 				attempt.Seq++
 				attempt.LowestOpen = attempt.Seq
 				name := fmt.Sprint("own/", attempt.Seq)
-				info, err := b.Acquire(testContext(t), transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Attempt: attempt, Account: tc.of})
+				info, err := b.Acquire(testContext(t), transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Attempt: attempt, Account: tc.holder})
 				if err != nil || info.Status != sema.Acquired {
 					t.Fatal(info, err)
 				}
 				if err := do(name, info.Token, tc.by); !errors.Is(err, tc.want) {
-					t.Errorf("%s of a lock of %v by %v: got %v, want %v", form, tc.of, tc.by, err, tc.want)
+					t.Errorf("%s of a lock of %v by %v: got %v, want %v", form, tc.holder, tc.by, err, tc.want)
 				}
 				got, err := b.Get(testContext(t), transport.GetRequest{Name: name})
 				if tc.want != nil && (err != nil || got.Info.Token != info.Token || got.Info.UpdatedAt != info.UpdatedAt) {
@@ -128,7 +128,7 @@ func TestOwnHoldsOnly(t *testing.T) {
 }
 
 // Knowing a waiter's attempt does not let another identity remove it from the queue.
-func TestOwnTicketsOnly(t *testing.T) {
+func TestOtherIdentityCannotCancelWait(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startWithTwoIdentities(t, 1)
 		b := h.leader().Backend()
@@ -155,7 +155,7 @@ func TestOwnTicketsOnly(t *testing.T) {
 
 // Tokens are predictable. Another identity must not be able to release a lock by sending its token in
 // advance, even in the entry that grants it.
-func TestGuessedToken(t *testing.T) {
+func TestGuessedTokenCannotRelease(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startWithTwoIdentities(t, 1)
 		b := h.leader().Backend()
@@ -188,7 +188,7 @@ func TestGuessedToken(t *testing.T) {
 
 // A lock that was acquired before all members supported accounts belongs to no identity. Any client
 // that may acquire its name may also renew and release it.
-func TestUpgradingLeavesHoldsOpen(t *testing.T) {
+func TestLockFromBeforeAccountsIsUnprotected(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, func(c *cluster.Config) { c.Host.Level = fsm.LevelAccounts - 1 })
 		b := h.leader().Backend()

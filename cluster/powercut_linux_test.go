@@ -163,7 +163,7 @@ func (c *powerCutCluster) startLoad() {
 	if c.r.IntN(4) == 0 {
 		return
 	}
-	for soon := time.Now().Add(50 * time.Millisecond); time.Now().Before(soon); { // Usually wait until a disk has unflushed data.
+	for deadline := time.Now().Add(50 * time.Millisecond); time.Now().Before(deadline); { // Usually wait until a disk has unflushed data.
 		for _, disk := range c.disks {
 			if disk.Pending() > 0 {
 				return
@@ -194,8 +194,8 @@ func (c *powerCutCluster) cutPower() {
 // verify checks that the cluster has everything that it acknowledged.
 func (c *powerCutCluster) verify(t testing.TB) {
 	t.Helper()
-	for _, fault := range c.ledger.verify(t, c.client) {
-		t.Error(fault)
+	for _, violation := range c.ledger.verify(t, c.client) {
+		t.Error(violation)
 	}
 	if t.Failed() {
 		t.FailNow()

@@ -29,7 +29,7 @@ func recordedConfig(dir string) cluster.Config {
 		ElectionTimeout: 50 * time.Millisecond, LogSegmentSize: 64 << 10, SnapshotThreshold: 5, SnapshotInterval: 20 * time.Millisecond, TrailingLogs: 2}
 }
 
-func TestRecordedDirectory(t *testing.T) {
+func TestRecordedDirectoryOpens(t *testing.T) {
 	testutil.Slow(t)
 	if *update {
 		record(t)

@@ -15,7 +15,7 @@ import (
 
 // newUniformHarness gives all nodes the same Peers and Join, like the pods of a StatefulSet. The
 // initial members are n1 to n3, and later lists the nodes that join. No node is started.
-func uniform(t *testing.T, later ...string) *harness {
+func newUniformHarness(t *testing.T, later ...string) *harness {
 	t.Helper()
 	h := newDiskHarness(t, 3, nil)
 	var join []string
@@ -95,9 +95,9 @@ func (h *harness) hasLeader() error {
 
 // With both Peers and Join set, initial members bootstrap and other nodes join. An initial member that
 // lost its disk rejoins after its removal, without a restart or a configuration change.
-func TestAllNodesHaveTheSameSettings(t *testing.T) {
+func TestUniformConfigBootstrapsJoinsAndRejoins(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		h := uniform(t, "n4")
+		h := newUniformHarness(t, "n4")
 		h.startUniform(h.hasLeader, "n1", "n2", "n3", "n4")
 		h.awaitVoters("n1", "n2", "n3", "n4")
 		held := acquire(t, h.leader(), "kept", "me", time.Hour)
@@ -130,9 +130,9 @@ func TestAllNodesHaveTheSameSettings(t *testing.T) {
 
 // With the other nodes down, a node that lost its disk cannot detect the existing cluster and starts to
 // bootstrap. It must not vote, and must join once the others return.
-func TestDiskIsLostWhileOthersAreDown(t *testing.T) {
+func TestDiskLossWhileOthersAreDownDoesNotVote(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		h := uniform(t, "n4")
+		h := newUniformHarness(t, "n4")
 		h.startUniform(h.hasLeader, "n1", "n2", "n3")
 		held := acquire(t, h.leader(), "kept", "me", time.Hour)
 		h.loseDisk("n1")
@@ -164,9 +164,9 @@ func TestDiskIsLostWhileOthersAreDown(t *testing.T) {
 
 // If all initial members lose their disks, they could bootstrap a second cluster and grant locks that
 // are still held. The members that joined later prevent that.
-func TestAllFoundersLoseTheirDisks(t *testing.T) {
+func TestLaterMembersPreventSecondBootstrap(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		h := uniform(t, "n4", "n5")
+		h := newUniformHarness(t, "n4", "n5")
 		all := []string{"n1", "n2", "n3", "n4", "n5"}
 		h.startUniform(h.hasLeader, all...)
 		h.awaitVoters(all...)
@@ -188,9 +188,9 @@ func TestAllFoundersLoseTheirDisks(t *testing.T) {
 	})
 }
 
-func TestPeersOfAnotherCluster(t *testing.T) {
+func TestJoinRequiresSameInitialMembers(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		h := uniform(t, "n4")
+		h := newUniformHarness(t, "n4")
 		h.startUniform(h.hasLeader, "n1", "n2", "n3")
 		cfg := h.cfgs["n4"]
 		cfg.Join = []string{cfg.Peers[0].Addr}

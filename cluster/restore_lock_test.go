@@ -42,11 +42,11 @@ func fileNames(t testing.TB, dir string) (all []string) {
 }
 
 // singleNodeBackup returns a backup of a single node, with configurations to start and to restore it.
-func backupOfOne(t *testing.T) (file []byte, cfg cluster.Config, rc cluster.RestoreConfig) {
+func singleNodeBackup(t *testing.T) (file []byte, cfg cluster.Config, rc cluster.RestoreConfig) {
 	t.Helper()
 	h := startRealHarness(t, 1, nil)
 	acquire(t, h.leader(), "job", "alice", time.Hour)
-	file = saved(t, localClient(t, h.leader()))
+	file = takeBackup(t, localClient(t, h.leader()))
 	h.close("n1")
 	cfg = h.cfgs["n1"]
 	cfg.DataDir = t.TempDir()
@@ -55,9 +55,9 @@ func backupOfOne(t *testing.T) (file []byte, cfg cluster.Config, rc cluster.Rest
 
 // A restore locks its directory against nodes and other restores, which would remove each other's
 // files.
-func TestRestoreExcludesOthers(t *testing.T) {
+func TestRestoreLocksDirectory(t *testing.T) {
 	t.Parallel()
-	file, cfg, rc := backupOfOne(t)
+	file, cfg, rc := singleNodeBackup(t)
 	_, err := cluster.Restore(t.Context(), rc, &hookedReader{bytes.NewReader(file), func() {
 		if _, err := cluster.Restore(t.Context(), rc, bytes.NewReader(file)); err == nil || !strings.Contains(err.Error(), "another backup is being restored") {
 			t.Errorf("concurrent Restore: got %v, want an error about the first", err)
@@ -96,7 +96,7 @@ func checkOpens(t *testing.T, cfg cluster.Config, name string) {
 
 func TestFailedRestoreRemovesOnlyItsFiles(t *testing.T) {
 	t.Parallel()
-	file, cfg, rc := backupOfOne(t)
+	file, cfg, rc := singleNodeBackup(t)
 	foreign := filepath.Join(cfg.DataDir, "node.json")
 	_, err := cluster.Restore(t.Context(), rc, &hookedReader{bytes.NewReader(file), func() {
 		if err := os.WriteFile(foreign, []byte("{}"), 0o600); err != nil {
@@ -124,7 +124,7 @@ func TestFailedRestoreRemovesOnlyItsFiles(t *testing.T) {
 // was world-readable.
 func TestDataIsReadableByOwnerOnly(t *testing.T) {
 	t.Parallel()
-	file, cfg, rc := backupOfOne(t)
+	file, cfg, rc := singleNodeBackup(t)
 	if err := os.Chmod(cfg.DataDir, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -151,9 +151,9 @@ func TestDataIsReadableByOwnerOnly(t *testing.T) {
 
 // A restore began in a directory that a node had claimed but not used. That must not be mistaken for a
 // nearly complete restore.
-func TestClaimedDirectoryWithRestoreMark(t *testing.T) {
+func TestOpenRejectsClaimedDirectoryWithRestoreMarker(t *testing.T) {
 	t.Parallel()
-	_, cfg, _ := backupOfOne(t)
+	_, cfg, _ := singleNodeBackup(t)
 	n, err := cluster.Open(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)

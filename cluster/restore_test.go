@@ -49,7 +49,7 @@ func (h *harness) restoreAll(file []byte, tune func(*cluster.RestoreConfig)) (*h
 
 // A restored cluster has the backup's locks with their remaining TTLs, and issues higher tokens than
 // the old cluster ever did. It can be restarted, with either log store.
-func TestRestore(t *testing.T) {
+func TestRestoreKeepsLocksAndRaisesTokens(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	for _, store := range []cluster.LogStore{cluster.WAL, cluster.BoltDB} {
@@ -61,9 +61,9 @@ func TestRestore(t *testing.T) {
 			if err := c.Release(t.Context(), "freed"); err != nil {
 				t.Fatal(err)
 			}
-			file := saved(t, c)
+			file := takeBackup(t, c)
 			after := acquire(t, c, "after", "carol", time.Hour)
-			was, s := readInto(t, file)
+			was, s := loadBackup(t, file)
 			old := s.Header.ClusterID
 
 			fresh, restored := h.restoreAll(file, func(rc *cluster.RestoreConfig) { rc.LogStore = store })
@@ -105,7 +105,7 @@ func TestRestore(t *testing.T) {
 
 // A restore can drop the locks and queues under some prefixes. All nodes get identical state,
 // regardless of the order of the prefixes.
-func TestRestoreWithoutPrefixes(t *testing.T) {
+func TestRestoreDropsPrefixes(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -114,7 +114,7 @@ func TestRestoreWithoutPrefixes(t *testing.T) {
 		for _, name := range []string{"jobs", "jobs/1", "jobs/2", "job", "tmp/a", "tmp/b", "tn"} {
 			last = acquire(t, c, name, "alice", time.Hour).Token
 		}
-		waits, giveUp := context.WithCancel(t.Context())
+		waits, cancelWaits := context.WithCancel(t.Context())
 		var waiters sync.WaitGroup
 		for _, name := range []string{"jobs/1", "job"} {
 			queued := make(chan struct{})
@@ -123,8 +123,8 @@ func TestRestoreWithoutPrefixes(t *testing.T) {
 			})
 			<-queued
 		}
-		file := saved(t, c)
-		giveUp()
+		file := takeBackup(t, c)
+		cancelWaits()
 		waiters.Wait()
 
 		orders := [][]string{{"jobs/", "tmp/", "nothing"}, {"tmp/", "nothing", "jobs/"}, {"nothing", "tmp/b", "tmp/", "jobs/", "jobs/1"}}
@@ -175,11 +175,11 @@ func (h *harness) restart() {
 
 // A restored cluster rejects nodes of the old cluster, even at the same addresses. Restores of one
 // backup with different options also produce different clusters.
-func TestRestoredIsAnotherCluster(t *testing.T) {
+func TestRestoreCreatesNewCluster(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startDiskHarness(t, 3, nil)
 		acquire(t, h.leader(), "job", "alice", time.Hour)
-		file := saved(t, localClient(t, h.leader()))
+		file := takeBackup(t, localClient(t, h.leader()))
 		ids := map[string]string{}
 		for _, name := range []string{"defaults", "drop all", "drop a", "drop b", "another generation", "another name"} {
 			rc := cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: t.TempDir(), Peers: h.cfgs["n1"].Peers, DropHolds: name == "drop all"}
@@ -217,10 +217,10 @@ func TestRestoredIsAnotherCluster(t *testing.T) {
 		h.close("n1")
 		leader := h.leader()
 		h.cfgs["n1"] = old
-		stranger := h.start("n1")
+		oldNode := h.start("n1")
 		acquire(t, leader, "new", "bob", time.Hour)
 		h.awaitLog("another cluster")
-		if l := stranger.Leader(); l.ID != "" {
+		if l := oldNode.Leader(); l.ID != "" {
 			t.Errorf("the old node follows %+v", l)
 		}
 	})
@@ -228,11 +228,11 @@ func TestRestoredIsAnotherCluster(t *testing.T) {
 
 // A node of the old cluster returns and contacts n1. The restored n1 must not shut down, even if it is
 // the only member of its cluster, and must not replicate to the old node.
-func TestOldNodeComesBack(t *testing.T) {
+func TestRestoredNodeRejectsOldPeer(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startDiskHarness(t, 3, nil)
 		acquire(t, h.leader(), "job", "alice", time.Hour)
-		file := saved(t, localClient(t, h.leader()))
+		file := takeBackup(t, localClient(t, h.leader()))
 		h.closeAll()
 		cfg := h.cfgs["n1"]
 		cfg.DataDir, cfg.Peers = filepath.Join(t.TempDir(), "n1"), cfg.Peers[:1]
@@ -257,11 +257,11 @@ func TestOldNodeComesBack(t *testing.T) {
 }
 
 // A failed restore reports the cause and leaves no files behind.
-func TestRestoreRefuses(t *testing.T) {
+func TestRestoreRejectsInvalidInput(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
 	acquire(t, h.leader(), "job", "alice", time.Hour)
-	file := saved(t, localClient(t, h.leader()))
+	file := takeBackup(t, localClient(t, h.leader()))
 	peers := h.cfgs["n1"].Peers
 	flipped := bytes.Clone(file)
 	flipped[len(flipped)/2] ^= 1
@@ -306,9 +306,9 @@ func TestRestoreRefuses(t *testing.T) {
 
 // alteredBackup returns a copy of a backup with valid checksums. change modifies its state, and falsify
 // modifies the summary in its header.
-func alteredBackup(t *testing.T, file []byte, change func(*fsm.Machine), lie func(*fsm.Facts)) []byte {
+func alteredBackup(t *testing.T, file []byte, change func(*fsm.Machine), falsify func(*fsm.Facts)) []byte {
 	t.Helper()
-	m, s := readInto(t, file)
+	m, s := loadBackup(t, file)
 	change(m)
 	state, err := m.Backup()
 	if err != nil {
@@ -316,7 +316,7 @@ func alteredBackup(t *testing.T, file []byte, change func(*fsm.Machine), lie fun
 	}
 	defer state.Release()
 	s.Header.Facts = state.Facts()
-	lie(&s.Header.Facts)
+	falsify(&s.Header.Facts)
 	var to bytes.Buffer
 	if err := backup.Write(&to, s.Header, state.WriteSnapshot); err != nil {
 		t.Fatal(err)
@@ -330,9 +330,9 @@ func TestRestoreChecksBackupHeader(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
 	acquire(t, h.leader(), "job", "alice", time.Hour)
-	file := saved(t, localClient(t, h.leader()))
-	as := func(*fsm.Machine) {}
-	honest := func(*fsm.Facts) {}
+	file := takeBackup(t, localClient(t, h.leader()))
+	unchanged := func(*fsm.Machine) {}
+	accurate := func(*fsm.Facts) {}
 	farFuture := func(m *fsm.Machine) {
 		data, err := fsm.AppendBatch(nil, fsm.Batch{Stamp: fsm.Stamp{Term: 1, Clock: 1 << 62}})
 		if err != nil {
@@ -343,22 +343,22 @@ func TestRestoreChecksBackupHeader(t *testing.T) {
 		}
 	}
 	for _, tc := range []struct {
-		name   string
-		change func(*fsm.Machine)
-		lie    func(*fsm.Facts)
-		want   string // empty if the backup is valid
+		name    string
+		change  func(*fsm.Machine)
+		falsify func(*fsm.Facts)
+		want    string // empty if the backup is valid
 	}{
-		{"nothing", as, honest, ""},
-		{"the clock", as, func(f *fsm.Facts) { f.Clock++ }, "the header describes"},
-		{"the last token", as, func(f *fsm.Facts) { f.LastToken++ }, "the header describes"},
-		{"zero last token", as, func(f *fsm.Facts) { f.LastToken = 0 }, "the header describes"},
-		{"holds", as, func(f *fsm.Facts) { f.Holds++ }, "the header describes"},
-		{"waiting", as, func(f *fsm.Facts) { f.Waiting++ }, "the header describes"},
-		{"clients", as, func(f *fsm.Facts) { f.Clients-- }, "the header describes"},
-		{"clock near overflow", farFuture, honest, "cluster time is"},
+		{"nothing", unchanged, accurate, ""},
+		{"the clock", unchanged, func(f *fsm.Facts) { f.Clock++ }, "the header describes"},
+		{"the last token", unchanged, func(f *fsm.Facts) { f.LastToken++ }, "the header describes"},
+		{"zero last token", unchanged, func(f *fsm.Facts) { f.LastToken = 0 }, "the header describes"},
+		{"holds", unchanged, func(f *fsm.Facts) { f.Holds++ }, "the header describes"},
+		{"waiting", unchanged, func(f *fsm.Facts) { f.Waiting++ }, "the header describes"},
+		{"clients", unchanged, func(f *fsm.Facts) { f.Clients-- }, "the header describes"},
+		{"clock near overflow", farFuture, accurate, "cluster time is"},
 	} {
 		cfg := cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: filepath.Join(t.TempDir(), "n1"), Peers: h.cfgs["n1"].Peers}
-		_, err := cluster.Restore(t.Context(), cfg, bytes.NewReader(alteredBackup(t, file, tc.change, tc.lie)))
+		_, err := cluster.Restore(t.Context(), cfg, bytes.NewReader(alteredBackup(t, file, tc.change, tc.falsify)))
 		if tc.want == "" && err != nil || tc.want != "" && (!errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), tc.want)) {
 			t.Errorf("altered %s: want %q, got %v", tc.name, tc.want, err)
 		}
@@ -367,34 +367,34 @@ func TestRestoreChecksBackupHeader(t *testing.T) {
 
 // Generation 0 selects the generation after the backup's. A generation that is not higher than the
 // backup's is rejected.
-func TestRestoreIntoAGeneration(t *testing.T) {
+func TestRestoreRequiresHigherGeneration(t *testing.T) {
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
 	acquire(t, h.leader(), "job", "alice", time.Hour)
-	file := alteredBackup(t, saved(t, localClient(t, h.leader())), func(m *fsm.Machine) {
+	file := alteredBackup(t, takeBackup(t, localClient(t, h.leader())), func(m *fsm.Machine) {
 		if err := m.Succeed(fsm.Succession{Generation: 3}); err != nil {
 			t.Fatal(err)
 		}
 	}, func(*fsm.Facts) {})
-	for _, tc := range []struct{ asked, want uint64 }{{0, 4}, {1, 0}, {3, 0}, {4, 4}, {9, 9}} {
-		cfg := cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: filepath.Join(t.TempDir(), "n1"), Peers: h.cfgs["n1"].Peers, Generation: tc.asked}
+	for _, tc := range []struct{ requested, want uint64 }{{0, 4}, {1, 0}, {3, 0}, {4, 4}, {9, 9}} {
+		cfg := cluster.RestoreConfig{ID: "n1", LogStore: cheapStore, DataDir: filepath.Join(t.TempDir(), "n1"), Peers: h.cfgs["n1"].Peers, Generation: tc.requested}
 		r, err := cluster.Restore(t.Context(), cfg, bytes.NewReader(file))
 		switch {
 		case tc.want == 0 && (err == nil || !strings.Contains(err.Error(), "want 4 to")):
-			t.Errorf("generation %d after 3: got %+v, %v, want an error", tc.asked, r, err)
+			t.Errorf("generation %d after 3: got %+v, %v, want an error", tc.requested, r, err)
 		case tc.want != 0 && (err != nil || r.Generation != tc.want || r.LastToken != tc.want<<fsm.TokenShift):
-			t.Errorf("generation %d after 3: got %+v, %v, want %d", tc.asked, r, err, tc.want)
+			t.Errorf("generation %d after 3: got %+v, %v, want %d", tc.requested, r, err, tc.want)
 		}
 	}
 }
 
 // After an interrupted restore, a node refuses to start, and the next restore starts over.
-func TestRestoreIsKilled(t *testing.T) {
+func TestInterruptedRestoreStartsOver(t *testing.T) {
 	testutil.SkipRace(t)
 	t.Parallel()
 	h := startRealHarness(t, 1, nil)
 	held := acquire(t, h.leader(), "job", "alice", time.Hour)
-	file := saved(t, localClient(t, h.leader()))
+	file := takeBackup(t, localClient(t, h.leader()))
 	h.close("n1")
 	cfg := h.cfgs["n1"]
 	cfg.DataDir = t.TempDir()

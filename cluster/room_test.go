@@ -18,11 +18,11 @@ import (
 )
 
 // memoryLimits holds each node's memory limit, which tests can change.
-type memories map[string]*atomic.Uint64
+type memoryLimits map[string]*atomic.Uint64
 
 // startWithMemory starts a cluster in which each node has the given memory limit.
-func startSmall(t *testing.T, nodes int, bytes uint64) (*harness, memories) {
-	m := memories{}
+func startWithMemory(t *testing.T, nodes int, bytes uint64) (*harness, memoryLimits) {
+	m := memoryLimits{}
 	h := startHarness(t, nodes, func(cfg *cluster.Config) {
 		m[cfg.ID] = new(atomic.Uint64)
 		m[cfg.ID].Store(bytes)
@@ -32,17 +32,17 @@ func startSmall(t *testing.T, nodes int, bytes uint64) (*harness, memories) {
 }
 
 // newSession returns a service with a new client ID.
-func newClient(n *cluster.Node) sema.Service { return session.New(n.Backend(), session.NewClientID()) }
+func newSession(n *cluster.Node) sema.Service { return session.New(n.Backend(), session.NewClientID()) }
 
 // fillCluster acquires locks until the cluster is full, and returns their number. It uses many client
 // IDs, because one client gets only half of the capacity.
-func fillUp(t *testing.T, leader *cluster.Node, prefix string) int {
+func fillCluster(t *testing.T, leader *cluster.Node, prefix string) int {
 	t.Helper()
 	ctx := testContext(t)
-	svc := newClient(leader)
+	svc := newSession(leader)
 	for i := 0; ; i++ {
 		if i%20 == 19 {
-			svc = newClient(leader)
+			svc = newSession(leader)
 		}
 		info, err := svc.Acquire(ctx, fmt.Sprintf("%s%d", prefix, i), "filler", time.Hour)
 		if errors.Is(err, sema.ErrFull) {
@@ -55,11 +55,11 @@ func fillUp(t *testing.T, leader *cluster.Node, prefix string) int {
 }
 
 // A full cluster reclaims expired locks without waiting for OverdueRetention.
-func TestFullClusterEndsOverdueHolds(t *testing.T) {
+func TestFullClusterReclaimsExpiredLocks(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h, _ := startSmall(t, 1, 200_000)
-		svc := newClient(h.leader())
+		h, _ := startWithMemory(t, 1, 200_000)
+		svc := newSession(h.leader())
 		for i := range 800 { // twice the capacity
 			testutil.Eventually(t, fmt.Sprint("the cluster admits lock ", i), func() error {
 				_, err := svc.Acquire(t.Context(), fmt.Sprint("crashed/", i), "job", sema.MinTimeout)
@@ -71,15 +71,15 @@ func TestFullClusterEndsOverdueHolds(t *testing.T) {
 
 // A full cluster rejects new locks and waiters but serves all other requests. It grants locks again
 // once some are released.
-func TestFullClusterGoesOn(t *testing.T) {
+func TestFullClusterRejectsOnlyNewLocks(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h, _ := startSmall(t, 3, 500_000)
+		h, _ := startWithMemory(t, 3, 500_000)
 		ctx := context.Background()
 		leader, follower := h.leader(), h.follower()
 		cl := follower.Client()
 		kept := acquire(t, cl, "kept", "owner", time.Hour)
-		n := fillUp(t, leader, "job/")
+		n := fillCluster(t, leader, "job/")
 		if n < 100 || n > 1000 {
 			t.Errorf("%d locks fit in 200 kB, want 100 to 1,000", n)
 		}
@@ -101,8 +101,8 @@ func TestFullClusterGoesOn(t *testing.T) {
 		if _, err := cl.Touch(ctx, "kept"); err != nil {
 			t.Errorf("renew: %v", err)
 		}
-		stranger := transport.TouchRequest{Name: "kept", Token: kept.Token, Attempt: sema.Attempt{Client: session.NewClientID()}}
-		if _, err := backend.Touch(ctx, stranger); err != nil {
+		unknownClient := transport.TouchRequest{Name: "kept", Token: kept.Token, Attempt: sema.Attempt{Client: session.NewClientID()}}
+		if _, err := backend.Touch(ctx, unknownClient); err != nil {
 			t.Errorf("renewal by an unknown client: %v", err)
 		}
 		if info, err := cl.Get(ctx, "kept"); err != nil || info.Owner != "owner" {
@@ -129,41 +129,41 @@ func TestFullClusterGoesOn(t *testing.T) {
 
 // Rejecting a retry with ErrFull decides its attempt. A duplicate must not be granted, even after
 // capacity becomes available.
-func TestFullIsFinalForARetry(t *testing.T) {
+func TestErrFullDecidesRetriedAttempt(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
-	eachWay(t, func(t *testing.T, wait waiting) {
-		h, memory := startSmall(t, 1, 500_000)
+	forWaitMethods(t, func(t *testing.T, wait waitMethod) {
+		h, memory := startWithMemory(t, 1, 500_000)
 		ctx := context.Background()
 		node := h.leader()
 		backend := node.Backend()
-		ask := func(name string, a sema.Attempt, inLine, retry bool) (sema.Info, error) {
+		send := func(name string, a sema.Attempt, queued, retry bool) (sema.Info, error) {
 			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 			defer cancel()
 			req := transport.AcquireRequest{Name: name, Owner: "o", Timeout: time.Hour, Attempt: a, Retry: retry}
-			if inLine {
+			if queued {
 				return wait(node)(ctx, req, nil)
 			}
 			return backend.Acquire(ctx, req)
 		}
 		client := session.NewClientID()
 		attempt := func(seq uint64) sema.Attempt { return sema.Attempt{Client: client, Seq: seq, LowestOpen: 1} }
-		granted, err := ask("granted", attempt(1), false, false)
+		granted, err := send("granted", attempt(1), false, false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		fillUp(t, node, "job/")
+		fillCluster(t, node, "job/")
 
-		if again, err := ask("granted", attempt(1), false, true); err != nil || again.Status != sema.Acquired || again.Token != granted.Token {
+		if again, err := send("granted", attempt(1), false, true); err != nil || again.Status != sema.Acquired || again.Token != granted.Token {
 			t.Errorf("retry of a granted attempt: got %+v, %v, want the same grant", again, err)
 		}
-		for seq, inLine := range map[uint64]bool{2: false, 3: true} {
+		for seq, queued := range map[uint64]bool{2: false, 3: true} {
 			name := fmt.Sprintf("lost%d", seq)
-			if info, err := ask(name, attempt(seq), inLine, true); !errors.Is(err, sema.ErrFull) {
+			if info, err := send(name, attempt(seq), queued, true); !errors.Is(err, sema.ErrFull) {
 				t.Errorf("retry of an unknown attempt: got %+v, %v, want ErrFull", info, err)
 			}
 		}
-		if info, err := ask("granted", attempt(4), true, true); !errors.Is(err, sema.ErrFull) {
+		if info, err := send("granted", attempt(4), true, true); !errors.Is(err, sema.ErrFull) {
 			t.Errorf("retry of a wait for a held lock: got %+v, %v, want ErrFull", info, err)
 		}
 		memory["n1"].Store(50_000_000)
@@ -171,16 +171,16 @@ func TestFullIsFinalForARetry(t *testing.T) {
 			_, err := node.Acquire(ctx, "room", "o", time.Hour)
 			return err
 		})
-		for seq, inLine := range map[uint64]bool{2: false, 3: true} { // late duplicates
+		for seq, queued := range map[uint64]bool{2: false, 3: true} { // late duplicates
 			name := fmt.Sprintf("lost%d", seq)
-			if info, err := ask(name, attempt(seq), inLine, false); err == nil && info.Status == sema.Acquired {
+			if info, err := send(name, attempt(seq), queued, false); err == nil && info.Status == sema.Acquired {
 				t.Errorf("a late duplicate was granted: %+v", info)
 			}
 			if info, err := node.Get(ctx, name); !errors.Is(err, sema.ErrNotFound) {
 				t.Errorf("%s: got %+v, %v, want ErrNotFound", name, info, err)
 			}
 		}
-		if info, err := ask("granted", attempt(4), true, false); !errors.Is(err, sema.ErrAttemptFinished) {
+		if info, err := send("granted", attempt(4), true, false); !errors.Is(err, sema.ErrAttemptFinished) {
 			t.Errorf("late duplicate of a wait: got %+v, %v, want ErrAttemptFinished", info, err)
 		}
 	})
@@ -188,22 +188,22 @@ func TestFullIsFinalForARetry(t *testing.T) {
 
 // Duplicates of an attempt arrive concurrently while the cluster alternates between full and not full.
 // If any of them returns a grant, the lock must be held with that token.
-func TestCopiesWhileMemoryFills(t *testing.T) {
+func TestDuplicatesAgreeWhileCapacityChanges(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h, memory := startSmall(t, 1, 500_000)
+		h, memory := startWithMemory(t, 1, 500_000)
 		ctx := context.Background()
 		node := h.leader()
 		backend := node.Backend()
-		fillUp(t, node, "job/")
+		fillCluster(t, node, "job/")
 		client := session.NewClientID()
-		granted, refused := 0, 0
+		granted, rejected := 0, 0
 		for seq := uint64(1); seq <= 300; seq++ {
 			name := fmt.Sprintf("copied%d", seq)
 			tokens := make([]uint64, 6)
-			var copies sync.WaitGroup
+			var duplicates sync.WaitGroup
 			for i := range tokens {
-				copies.Go(func() {
+				duplicates.Go(func() {
 					if i == 3 {
 						memory["n1"].Store(50_000_000 - 49_500_000*(seq%2)) // alternates between 50 MB and 0.5 MB
 						node.UpdateRoom()
@@ -218,31 +218,31 @@ func TestCopiesWhileMemoryFills(t *testing.T) {
 					}
 				})
 			}
-			copies.Wait()
+			duplicates.Wait()
 			holder, err := node.Get(ctx, name)
-			told := uint64(0)
+			returned := uint64(0)
 			for _, token := range tokens {
-				told = max(told, token)
+				returned = max(returned, token)
 			}
-			if told != 0 && (err != nil || holder.Token != told) {
-				t.Fatalf("token %d was granted for %s, but the holder has %d, %v", told, name, holder.Token, err)
+			if returned != 0 && (err != nil || holder.Token != returned) {
+				t.Fatalf("token %d was granted for %s, but the holder has %d, %v", returned, name, holder.Token, err)
 			}
-			if told != 0 {
+			if returned != 0 {
 				granted++
 			} else {
-				refused++
+				rejected++
 			}
 		}
-		t.Logf("%d attempts were granted, %d rejected", granted, refused)
+		t.Logf("%d attempts were granted, %d rejected", granted, rejected)
 	})
 }
 
 // The member with the least memory determines the capacity. A new leader enforces it immediately, even
 // if that member is down.
-func TestTheSmallestMemberCounts(t *testing.T) {
+func TestSmallestMemberLimitsCapacity(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h, memory := startSmall(t, 5, 50_000_000)
+		h, memory := startWithMemory(t, 5, 50_000_000)
 		leader := h.leader()
 		var small string
 		for id, node := range h.nodes {
@@ -263,8 +263,8 @@ func TestTheSmallestMemberCounts(t *testing.T) {
 				return nil
 			})
 		}
-		fillUp(t, leader, "job/")
-		_, err := newClient(leader).Acquire(context.Background(), "new", "o", time.Hour)
+		fillCluster(t, leader, "job/")
+		_, err := newSession(leader).Acquire(context.Background(), "new", "o", time.Hour)
 		if err == nil || !strings.Contains(err.Error(), small) {
 			t.Errorf("the error does not name %s: %v", small, err)
 		}
@@ -279,13 +279,13 @@ func TestTheSmallestMemberCounts(t *testing.T) {
 
 // A client that uses half of the capacity gets no more locks until it releases some. Other clients are
 // unaffected.
-func TestOneClientGetsHalfTheMemory(t *testing.T) {
+func TestOneClientGetsHalfTheCapacity(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h, _ := startSmall(t, 1, 1_250_000) // the capacity is 40% of this: 500,000 bytes
+		h, _ := startWithMemory(t, 1, 1_250_000) // the capacity is 40% of this: 500,000 bytes
 		ctx := testContext(t)
 		node := h.leader()
-		greedy, other := newClient(node), newClient(node)
+		greedy, other := newSession(node), newSession(node)
 		var err error
 		n := 0
 		for !errors.Is(err, sema.ErrFull) { // slowly, because usage per client is measured once per second

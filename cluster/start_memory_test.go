@@ -14,7 +14,7 @@ import (
 
 // A node whose state does not fit in its memory fails with an error that gives the required amount,
 // whether the state is in a snapshot or in the log. It starts with more memory.
-func TestTooLittleMemoryToStart(t *testing.T) {
+func TestStartFailsIfStateExceedsMemory(t *testing.T) {
 	t.Parallel()
 	for _, saved := range []bool{true, false} {
 		runSimulated(t, fmt.Sprintf("snapshot=%v", saved), func(t *testing.T) {
@@ -48,8 +48,8 @@ func TestTooLittleMemoryToStart(t *testing.T) {
 					t.Error("Close failed")
 				}
 			}
-			var room *fsm.MemoryLimitError
-			if !errors.As(err, &room) || !strings.Contains(err.Error(), "not enough memory: the state needs ") || !strings.Contains(err.Error(), "max-memory") || strings.Contains(err.Error(), "damaged") {
+			var limitErr *fsm.MemoryLimitError
+			if !errors.As(err, &limitErr) || !strings.Contains(err.Error(), "not enough memory: the state needs ") || !strings.Contains(err.Error(), "max-memory") || strings.Contains(err.Error(), "damaged") {
 				t.Fatalf("got %v, want a MemoryLimitError with the fix", err)
 			}
 			t.Log(err)

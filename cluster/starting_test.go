@@ -10,7 +10,7 @@ import (
 
 // Peers keep contacting a member while it restarts. It must reject them because it is starting, and not
 // report them as non-members.
-func TestRestartingMemberIsNoStranger(t *testing.T) {
+func TestStartingNodeDoesNotReportPeersAsNonMembers(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		id := h.follower().ID()
@@ -26,8 +26,8 @@ func TestRestartingMemberIsNoStranger(t *testing.T) {
 		node := h.start(id)
 		testutil.Until(t, "the node is ready", func() bool { return len(node.Unready()) == 0 })
 		for line := range strings.Lines(h.logs.String()[before:]) {
-			looks := strings.Contains(line, "read peer handshake") // a follower may probe the leader's port without a handshake
-			if strings.Contains(line, "not a member") || strings.Contains(line, "rejected a ") && !looks {
+			probe := strings.Contains(line, "read peer handshake") // a follower may probe the leader's port without a handshake
+			if strings.Contains(line, "not a member") || strings.Contains(line, "rejected a ") && !probe {
 				t.Errorf("a member was reported as a non-member: %s", line)
 			}
 		}

@@ -29,8 +29,8 @@ func TestDamagedTails(t *testing.T) {
 			t.Parallel()
 			t.Logf("-cutseed %d", *cutSeed)
 			r := rand.New(rand.NewPCG(*cutSeed, 0))
-			used, acked := acknowledged(t, store)
-			for _, way := range []struct {
+			used, acked := directoryWithLocks(t, store)
+			for _, kind := range []struct {
 				name   string
 				damage func(data []byte, at int) []byte // at is an offset within the written data
 			}{
@@ -54,34 +54,34 @@ func TestDamagedTails(t *testing.T) {
 					return data
 				}},
 			} {
-				started, refused := 0, 0
+				started, failed := 0, 0
 				for range *tails {
 					cfg := copyDirectory(t, used)
 					path := filepath.Join(cfg.DataDir, "raft.db")
 					if store == cluster.WAL {
 						path = newestSegment(t, cfg.DataDir)
 					}
-					data := read(t, path)
+					data := readFile(t, path)
 					end := len(strings.TrimRight(string(data), "\x00"))
 					at := r.IntN(end)
 					if r.IntN(2) == 0 {
 						at = max(0, end-1-r.IntN(2000)) // within the latest appends
 					}
-					if err := os.WriteFile(path, way.damage(data, at), 0o600); err != nil {
+					if err := os.WriteFile(path, kind.damage(data, at), 0o600); err != nil {
 						t.Fatal(err)
 					}
 					switch lost, err := findLost(cfg, acked); {
 					case err != nil && (strings.Contains(err.Error(), "\n") || !strings.Contains(err.Error(), cfg.DataDir)):
-						t.Errorf("%s at byte %d: want a one-line error that names the file, got %v", way.name, at, err)
+						t.Errorf("%s at byte %d: want a one-line error that names the file, got %v", kind.name, at, err)
 					case err != nil:
-						refused++
+						failed++
 					case lost != "":
-						t.Errorf("%s at byte %d of %d: the node started without %s", way.name, at, end, lost)
+						t.Errorf("%s at byte %d of %d: the node started without %s", kind.name, at, end, lost)
 					default:
 						started++
 					}
 				}
-				t.Logf("%s: %d runs, %d intact starts, %d failed starts", way.name, *tails, started, refused)
+				t.Logf("%s: %d runs, %d intact starts, %d failed starts", kind.name, *tails, started, failed)
 			}
 		})
 	}
@@ -97,7 +97,7 @@ func garbage(r *rand.Rand, n int) []byte {
 
 // directoryWithLocks returns the configuration of a stopped node and the tokens of the locks that it
 // acknowledged.
-func acknowledged(t *testing.T, store cluster.LogStore) (cluster.Config, map[string]uint64) {
+func directoryWithLocks(t *testing.T, store cluster.LogStore) (cluster.Config, map[string]uint64) {
 	t.Helper()
 	h := startRealHarness(t, 1, func(c *cluster.Config) {
 		c.LogStore, c.LogSegmentSize = store, 64<<10

@@ -19,7 +19,7 @@ import (
 )
 
 // With mutual TLS on both ports, nodes form a cluster, forward requests and fail over.
-func TestMutualTLS(t *testing.T) {
+func TestClusterWorksWithMutualTLS(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		ca := pkitest.New(t)
@@ -55,7 +55,7 @@ func TestMutualTLS(t *testing.T) {
 
 // When the leader's process dies, the followers see its connections close and replace it well before
 // the election timeout.
-func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
+func TestDeadLeaderIsReplacedBeforeElectionTimeout(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	for name, secure := range map[string]bool{"plaintext": false, "TLS": true} {
@@ -80,7 +80,7 @@ func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
 
 // A member that restarts without TLS cannot participate, and the log explains why. A client certificate
 // in place of a node certificate fails validation.
-func TestANodeWithoutCertificateStaysOut(t *testing.T) {
+func TestNodeWithoutCertificateIsRejected(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		ca := pkitest.New(t)
@@ -103,7 +103,7 @@ func TestANodeWithoutCertificateStaysOut(t *testing.T) {
 }
 
 // A non-loopback address requires TLS or Insecure.
-func TestValidateListen(t *testing.T) {
+func TestValidateRequiresTLSBeyondLoopback(t *testing.T) {
 	node := pkitest.New(t).Config(nil)
 	peer := func() *tls.Config { return node }
 	for _, tc := range []struct {
@@ -141,42 +141,42 @@ func TestValidateListen(t *testing.T) {
 
 // A valid configuration may still leave a port unprotected. Each warning describes the risk and names
 // the flags that fix it.
-func TestOpenings(t *testing.T) {
+func TestOpeningsReportUnprotectedPorts(t *testing.T) {
 	ca := pkitest.New(t)
 	node := ca.Config(nil)
 	peer := func() *tls.Config { return node }
-	any := &tls.Config{Certificates: node.Certificates}
+	unverified := &tls.Config{Certificates: node.Certificates}
 	verified := &tls.Config{Certificates: node.Certificates, ClientCAs: ca.Pool(), ClientAuth: tls.RequireAndVerifyClientCert}
 	optional := &tls.Config{Certificates: node.Certificates, ClientCAs: ca.Pool(), ClientAuth: tls.VerifyClientCertIfGiven}
 	renewed := func(c *tls.Config) *tls.Config {
 		return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return c, nil }}
 	}
-	own := &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) { return nil, h.Conn.Close() }}
-	const here, there = "127.0.0.1:1", "10.0.0.1:1"
+	custom := &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) { return nil, h.Conn.Close() }}
+	const local, remote = "127.0.0.1:1", "10.0.0.1:1"
 	for _, tc := range []struct {
 		name string
 		cfg  cluster.Config
 		want []string // words that each warning must contain
 	}{
-		{"loopback", cluster.Config{RaftAddr: here, GRPCAddr: here}, nil},
+		{"loopback", cluster.Config{RaftAddr: local, GRPCAddr: local}, nil},
 		{"loopback by name", cluster.Config{RaftAddr: "localhost:1", GRPCAddr: "[::1]:1"}, nil},
-		{"embedded", cluster.Config{RaftAddr: there, PeerTLS: peer}, nil},
-		{"embedded with an unused access file", cluster.Config{RaftAddr: here, AccessFile: "f"}, nil},
-		{"mutual TLS", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: renewed(verified)}, nil},
-		{"with tokens", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: renewed(any), AccessFile: "f"}, nil},
-		{"custom TLS callback", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: own}, nil},
+		{"embedded", cluster.Config{RaftAddr: remote, PeerTLS: peer}, nil},
+		{"embedded with an unused access file", cluster.Config{RaftAddr: local, AccessFile: "f"}, nil},
+		{"mutual TLS", cluster.Config{RaftAddr: remote, GRPCAddr: remote, PeerTLS: peer, TLS: renewed(verified)}, nil},
+		{"with tokens", cluster.Config{RaftAddr: remote, GRPCAddr: remote, PeerTLS: peer, TLS: renewed(unverified), AccessFile: "f"}, nil},
+		{"custom TLS callback", cluster.Config{RaftAddr: remote, GRPCAddr: remote, PeerTLS: peer, TLS: custom}, nil},
 
-		{"no client authentication", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: renewed(any)}, []string{"grpc-addr 10.0.0.1:1: TLS without client authentication: --tls-client-ca --access-file"}},
-		{"no client authentication, static config", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: any}, []string{"grpc-addr --tls-client-ca --access-file"}},
-		{"optional client certificate", cluster.Config{RaftAddr: there, GRPCAddr: there, PeerTLS: peer, TLS: optional}, []string{"grpc-addr --tls-client-ca --access-file"}},
-		{"no client authentication, any address", cluster.Config{RaftAddr: here, GRPCAddr: ":1", PeerTLS: peer, TLS: any}, []string{"grpc-addr --tls-client-ca --access-file"}},
-		{"no client authentication, loopback", cluster.Config{RaftAddr: here, GRPCAddr: here, TLS: any}, nil},
+		{"no client authentication", cluster.Config{RaftAddr: remote, GRPCAddr: remote, PeerTLS: peer, TLS: renewed(unverified)}, []string{"grpc-addr 10.0.0.1:1: TLS without client authentication: --tls-client-ca --access-file"}},
+		{"no client authentication, static config", cluster.Config{RaftAddr: remote, GRPCAddr: remote, PeerTLS: peer, TLS: unverified}, []string{"grpc-addr --tls-client-ca --access-file"}},
+		{"optional client certificate", cluster.Config{RaftAddr: remote, GRPCAddr: remote, PeerTLS: peer, TLS: optional}, []string{"grpc-addr --tls-client-ca --access-file"}},
+		{"no client authentication, any address", cluster.Config{RaftAddr: local, GRPCAddr: ":1", PeerTLS: peer, TLS: unverified}, []string{"grpc-addr --tls-client-ca --access-file"}},
+		{"no client authentication, loopback", cluster.Config{RaftAddr: local, GRPCAddr: local, TLS: unverified}, nil},
 
-		{"access file without peer TLS", cluster.Config{RaftAddr: here, GRPCAddr: here, AccessFile: "f"}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
-		{"client certificates without peer TLS", cluster.Config{RaftAddr: here, GRPCAddr: there, TLS: verified}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
-		{"insecure", cluster.Config{RaftAddr: there, GRPCAddr: there, Insecure: true}, []string{"raft-addr full access --peer-tls-ca", "grpc-addr acquire and release any lock --tls-cert --tls-client-ca"}},
-		{"insecure with an access file", cluster.Config{RaftAddr: there, GRPCAddr: there, Insecure: true, AccessFile: "f"}, []string{"raft-addr anyone full access joining --peer-tls-ca", "grpc-addr tokens rejected --tls-cert"}},
-		{"insecure tokens", cluster.Config{RaftAddr: here, GRPCAddr: there, PeerTLS: peer, Insecure: true, InsecureTokens: true, AccessFile: "f"}, []string{"grpc-addr read reuse tokens --tls-cert"}},
+		{"access file without peer TLS", cluster.Config{RaftAddr: local, GRPCAddr: local, AccessFile: "f"}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
+		{"client certificates without peer TLS", cluster.Config{RaftAddr: local, GRPCAddr: remote, TLS: verified}, []string{"raft-addr any process on this machine joining --peer-tls-ca"}},
+		{"insecure", cluster.Config{RaftAddr: remote, GRPCAddr: remote, Insecure: true}, []string{"raft-addr full access --peer-tls-ca", "grpc-addr acquire and release any lock --tls-cert --tls-client-ca"}},
+		{"insecure with an access file", cluster.Config{RaftAddr: remote, GRPCAddr: remote, Insecure: true, AccessFile: "f"}, []string{"raft-addr anyone full access joining --peer-tls-ca", "grpc-addr tokens rejected --tls-cert"}},
+		{"insecure tokens", cluster.Config{RaftAddr: local, GRPCAddr: remote, PeerTLS: peer, Insecure: true, InsecureTokens: true, AccessFile: "f"}, []string{"grpc-addr read reuse tokens --tls-cert"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.cfg.ID, tc.cfg.DataDir = "n1", "d"
@@ -208,7 +208,7 @@ func TestMissingTLSErrorNamesFlags(t *testing.T) {
 	}
 }
 
-func TestInsecureIsLogged(t *testing.T) {
+func TestInsecurePortsAreLogged(t *testing.T) {
 	log := new(testutil.Buffer)
 	h := newRealHarness(t, 1, func(c *cluster.Config) {
 		c.RaftAddr, c.GRPCAddr, c.Insecure = "0.0.0.0:0", "0.0.0.0:0", true

@@ -14,7 +14,7 @@ import (
 
 // manyRenewals returns a request with n renewals that alternate between two locks. Every thousandth has
 // an unknown token.
-func manyTouches(t *testing.T, b transport.Backend, n int) transport.TouchAllRequest {
+func manyRenewals(t *testing.T, b transport.Backend, n int) transport.TouchAllRequest {
 	t.Helper()
 	var ids []transport.HoldID
 	for _, name := range []string{"kept/a", "kept/b"} {
@@ -34,11 +34,11 @@ func manyTouches(t *testing.T, b transport.Backend, n int) transport.TouchAllReq
 }
 
 // Results are in the order of the request, even if it takes several proposals.
-func TestTouchAllAnswersInOrder(t *testing.T) {
+func TestTouchAllKeepsResultOrder(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		b := h.leader().Backend()
-		all := manyTouches(t, b, 5000)
+		all := manyRenewals(t, b, 5000)
 		for _, n := range []int{1, 256, 257, 1024, 1025, 5000} {
 			req := transport.TouchAllRequest{Holds: all.Holds[:n]}
 			outcomes, err := b.TouchAll(t.Context(), req)
@@ -55,14 +55,14 @@ func TestTouchAllAnswersInOrder(t *testing.T) {
 }
 
 // Other clients are served during a TouchAll of the maximum size.
-func TestTouchAllHoldsUpNobody(t *testing.T) {
+func TestTouchAllDoesNotBlockOtherClients(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		const others = 5
 		h := startHarness(t, 1, nil)
 		leader := h.leader()
 		b := leader.Backend()
-		req := manyTouches(t, b, transport.MaxTouches)
+		req := manyRenewals(t, b, transport.MaxTouches)
 		first := leader.AppliedIndex()
 		done := make(chan error, 1)
 		go func() {
@@ -86,12 +86,12 @@ func TestTouchAllHoldsUpNobody(t *testing.T) {
 	})
 }
 
-func TestTouchAllGivesUp(t *testing.T) {
+func TestTouchAllStopsWhenCanceled(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		leader := h.leader()
 		b := leader.Backend()
-		req := manyTouches(t, b, transport.MaxTouches)
+		req := manyRenewals(t, b, transport.MaxTouches)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		outcomes, err := b.TouchAll(ctx, req)

@@ -19,18 +19,18 @@ import (
 )
 
 // spanPath returns the names of a span and its ancestors, starting at the root.
-func path(spans []sdktrace.ReadOnlySpan, of sdktrace.ReadOnlySpan) string {
+func spanPath(spans []sdktrace.ReadOnlySpan, span sdktrace.ReadOnlySpan) string {
 	for _, parent := range spans {
-		if parent.SpanContext().SpanID() == of.Parent().SpanID() && parent.SpanContext().TraceID() == of.SpanContext().TraceID() {
-			return path(spans, parent) + " > " + of.Name()
+		if parent.SpanContext().SpanID() == span.Parent().SpanID() && parent.SpanContext().TraceID() == span.SpanContext().TraceID() {
+			return spanPath(spans, parent) + " > " + span.Name()
 		}
 	}
-	return of.Name()
+	return span.Name()
 }
 
 // A traced call produces one trace, from the client through the forwarding node to the log entry and
 // its application, for both streamed and unary calls.
-func TestTraces(t *testing.T) {
+func TestTraceSpansClientFollowerAndLeader(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	for _, unary := range []bool{false, true} {
@@ -78,16 +78,16 @@ func TestTraces(t *testing.T) {
 				if s.SpanKind() == trace.SpanKindInternal {
 					continue
 				}
-				about := attribute.NewSet(s.Attributes()...)
+				attrs := attribute.NewSet(s.Attributes()...)
 				for key, want := range map[attribute.Key]string{"rpc.system": "grpc", "rpc.service": "sema.v1.Sema"} {
-					if got, _ := about.Value(key); got.AsString() != want {
+					if got, _ := attrs.Value(key); got.AsString() != want {
 						t.Errorf("%s: %s is %q, want %q", s.Name(), key, got.AsString(), want)
 					}
 				}
-				if method, _ := about.Value("rpc.method"); s.Name() != "pass on" && !strings.HasSuffix(s.Name(), "/"+method.AsString()) || method.AsString() == "" {
+				if method, _ := attrs.Value("rpc.method"); s.Name() != "pass on" && !strings.HasSuffix(s.Name(), "/"+method.AsString()) || method.AsString() == "" {
 					t.Errorf("%s: wrong method %q", s.Name(), method.AsString())
 				}
-				if code, has := about.Value("rpc.grpc.status_code"); !has || (code.AsInt64() == 0) != (s.Status().Description == "") {
+				if code, has := attrs.Value("rpc.grpc.status_code"); !has || (code.AsInt64() == 0) != (s.Status().Description == "") {
 					t.Errorf("%s: code %v does not match status %+v", s.Name(), code, s.Status())
 				}
 			}
@@ -104,7 +104,7 @@ func wantPaths(t *testing.T, recorder *tracetest.SpanRecorder, want ...string) {
 			spans := recorder.Ended()
 			var all []string
 			for _, s := range spans {
-				p := path(spans, s)
+				p := spanPath(spans, s)
 				if p == w || strings.HasPrefix(w, " > ") && strings.HasSuffix(p, w) {
 					return nil
 				}
@@ -115,7 +115,7 @@ func wantPaths(t *testing.T, recorder *tracetest.SpanRecorder, want ...string) {
 	}
 }
 
-func TestUntraced(t *testing.T) {
+func TestUntracedCallRecordsNoSpans(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		recorder := tracetest.NewSpanRecorder()
 		nodes := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))

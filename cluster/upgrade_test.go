@@ -19,7 +19,7 @@ import (
 
 // acquireWithQuota acquires a lock under a cluster-wide quota of one. If any lock is held, it fails
 // once quotas are enforced.
-func acquireOnAccount(n *cluster.Node, name string) error {
+func acquireWithQuota(n *cluster.Node, name string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	_, err := n.Backend().Acquire(ctx, transport.AcquireRequest{Name: name, Owner: "x", Timeout: time.Minute,
@@ -29,7 +29,7 @@ func acquireOnAccount(n *cluster.Node, name string) error {
 
 // While one of three nodes runs an older version, the leader proposes no commands that it cannot apply.
 // After that node's upgrade, the leader uses them.
-func TestUpgrade(t *testing.T) {
+func TestNewCommandsWaitForUpgrade(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, func(c *cluster.Config) {
@@ -55,7 +55,7 @@ func TestUpgrade(t *testing.T) {
 			return leader
 		}
 		for i := range 3 { // Quotas are not enforced yet, and callers are not delayed.
-			if err := acquireOnAccount(lead(), fmt.Sprintf("before/%d", i)); err != nil {
+			if err := acquireWithQuota(lead(), fmt.Sprintf("before/%d", i)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -68,7 +68,7 @@ func TestUpgrade(t *testing.T) {
 		tries := 0
 		testutil.Eventually(t, "quotas are enforced", func() error {
 			tries++
-			if err := acquireOnAccount(lead(), fmt.Sprintf("after/%d", tries)); !errors.Is(err, sema.ErrLimit) {
+			if err := acquireWithQuota(lead(), fmt.Sprintf("after/%d", tries)); !errors.Is(err, sema.ErrLimit) {
 				return fmt.Errorf("got %v, want ErrLimit", err)
 			}
 			return nil
@@ -183,7 +183,7 @@ func TestLargePoolIsFencedAfterUpgrade(t *testing.T) {
 
 // An older node must not join even if the log has no new commands yet. The first such command would
 // stop the older nodes, and with them the cluster if they were the majority.
-func TestOlderNodesDoNotJoin(t *testing.T) {
+func TestOlderNodeCannotJoin(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		h.awaitCurrentLevel()
@@ -199,7 +199,7 @@ func TestOlderNodesDoNotJoin(t *testing.T) {
 		if !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "supports only level 1") {
 			t.Errorf("join without a level, which means level 1: got %v, want ErrMembership", err)
 		}
-		if err := acquireOnAccount(h.leader(), "job"); err != nil {
+		if err := acquireWithQuota(h.leader(), "job"); err != nil {
 			t.Error(err)
 		}
 	})
@@ -207,7 +207,7 @@ func TestOlderNodesDoNotJoin(t *testing.T) {
 
 // A downgraded member must fail to start, with an error that names the fix, even if the log has no new
 // commands yet. It starts again with the current version.
-func TestMembersDoNotGoBack(t *testing.T) {
+func TestDowngradedMemberDoesNotStart(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startDiskHarness(t, 3, nil)
 		h.awaitCurrentLevel()
@@ -217,7 +217,7 @@ func TestMembersDoNotGoBack(t *testing.T) {
 				continue
 			}
 			h.close(id)
-			is := h.cfgs[id]
+			current := h.cfgs[id]
 			h.downgrade(id)
 			node, err := cluster.Open(t.Context(), h.cfgs[id])
 			if err == nil {
@@ -228,11 +228,11 @@ func TestMembersDoNotGoBack(t *testing.T) {
 				strings.Contains(err.Error(), "damaged") || strings.Contains(err.Error(), "remove this node") {
 				t.Errorf("%s: got %v, want ErrTooNew with the fix", id, err)
 			}
-			h.cfgs[id] = is
+			h.cfgs[id] = current
 			h.start(id)
 			h.awaitCaughtUpWith(id, leader)
 		}
-		if err := acquireOnAccount(h.leader(), "job"); err != nil {
+		if err := acquireWithQuota(h.leader(), "job"); err != nil {
 			t.Error(err)
 		}
 	})
@@ -252,7 +252,7 @@ func (h *harness) awaitCaughtUpWith(id string, with *cluster.Node) {
 
 // Quotas are not enforced while a member runs an older version, or is down and its version is unknown.
 // Each leader logs that once with the member's name, and logs when enforcement begins.
-func TestIgnoredLimitsAreLogged(t *testing.T) {
+func TestUnenforcedQuotasAreLogged(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		file := writeAccessFile(t, "identities:\n  - {name: worker, tokens: [\""+worker.Hash().String()+"\"], limits: {holds: 5}}\nrules:\n  - {who: [worker], names: [\"\"], rights: [acquire]}\n")
@@ -282,8 +282,8 @@ func TestIgnoredLimitsAreLogged(t *testing.T) {
 		h.start("n3")
 		h.awaitLog("quotas on locks and waiters are now enforced")
 		leaders := strings.Count(h.logs.String(), ": became the leader: term=")
-		if told := strings.Count(h.logs.String(), "are not enforced"); told > leaders {
-			t.Errorf("got %d warnings from %d leaders, want at most one each", told, leaders)
+		if warnings := strings.Count(h.logs.String(), "are not enforced"); warnings > leaders {
+			t.Errorf("got %d warnings from %d leaders, want at most one each", warnings, leaders)
 		}
 	})
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-func TestLineIsFirstComeFirstServed(t *testing.T) {
+func TestQueueIsFIFO(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -37,7 +37,7 @@ func TestLineIsFirstComeFirstServed(t *testing.T) {
 
 // The leader is killed twice during a series of handoffs. Waiters keep their queue positions, and
 // holders keep their locks.
-func TestLineOutlivesTwoLeaders(t *testing.T) {
+func TestQueueSurvivesTwoFailovers(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
@@ -60,7 +60,7 @@ func TestLineOutlivesTwoLeaders(t *testing.T) {
 	})
 }
 
-func TestHandOverIsOneEntry(t *testing.T) {
+func TestHandoffTakesOneEntry(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		const waiters = 50
@@ -109,7 +109,7 @@ func TestHandOverIsOneEntry(t *testing.T) {
 }
 
 // Canceled waits leave no waiter, lock, goroutine or leader state behind.
-func TestThousandCancelledWaitsLeaveNothing(t *testing.T) {
+func TestCanceledWaitsLeakNothing(t *testing.T) {
 	testutil.Slow(t)
 	// Not parallel, because it counts the goroutines of the process.
 	inVirtualTime(t, func(t *testing.T) {
@@ -158,18 +158,18 @@ func TestThousandCancelledWaitsLeaveNothing(t *testing.T) {
 		if _, err := c.Get(t.Context(), "a"); !errors.Is(err, sema.ErrNotFound) {
 			t.Errorf("after the unlock: got %v, want ErrNotFound", err)
 		}
-		forgotten(t, h.leader())
+		awaitNoWaiters(t, h.leader())
 	})
 }
 
 // The wait is canceled at the moment of the handoff, or just after it. Either the caller gets the lock
 // or the lock is released.
-func TestGrantThatCrossesACancellationIsGivenBack(t *testing.T) {
+func TestGrantRacingWithCancellationIsReleased(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		c := localClient(t, h.follower())
-		won, crossed := 0, 0
+		won, undone := 0, 0
 		last := uint64(0)
 		for i := range 40 {
 			lock, err := c.Lock(t.Context(), "a", client.LockOptions{})
@@ -177,7 +177,7 @@ func TestGrantThatCrossesACancellationIsGivenBack(t *testing.T) {
 				t.Fatal(err)
 			}
 			if last != 0 && lock.Token() > last+1 {
-				crossed++ // a canceled waiter was granted the lock in between
+				undone++ // a canceled waiter was granted the lock in between
 			}
 			last = lock.Token()
 			ctx, cancel := context.WithCancel(t.Context())
@@ -206,14 +206,14 @@ func TestGrantThatCrossesACancellationIsGivenBack(t *testing.T) {
 				t.Fatalf("the lock is still held: %+v, %v", info, err)
 			}
 		}
-		if t.Logf("of 40, the grant won %d times and crossed %d times", won, crossed); won+crossed == 0 {
+		if t.Logf("the waiter got the lock %d times, and its grant was undone %d times", won, undone); won+undone == 0 {
 			t.Error("no grant raced with a cancellation")
 		}
 	})
 }
 
 // enqueue starts a wait that lasts until ctx is done, and returns once the waiter is queued.
-func (wait waiting) at(ctx context.Context, t *testing.T, n *cluster.Node, name, owner string, seq uint64, retry bool) (result chan error) {
+func (wait waitMethod) enqueue(ctx context.Context, t *testing.T, n *cluster.Node, name, owner string, seq uint64, retry bool) (result chan error) {
 	t.Helper()
 	result = make(chan error, 1)
 	before := n.Entered()
@@ -226,73 +226,73 @@ func (wait waiting) at(ctx context.Context, t *testing.T, n *cluster.Node, name,
 		if n.Entered() <= before {
 			return errors.New("the leader has no new connected waiter")
 		}
-		line := lineOf(t, n, name)
-		if !slices.Contains(line, owner) {
-			return fmt.Errorf("the queue is %v", line)
+		queue := queueOf(t, n, name)
+		if !slices.Contains(queue, owner) {
+			return fmt.Errorf("the queue is %v", queue)
 		}
 		return nil
 	})
 	return result
 }
 
-func lineOf(t *testing.T, n *cluster.Node, name string) []string {
+func queueOf(t *testing.T, n *cluster.Node, name string) []string {
 	t.Helper()
 	got, err := n.Backend().Get(t.Context(), transport.GetRequest{Name: name, Stale: true, Line: 100})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var owners []string
-	for _, ticket := range got.Line {
-		owners = append(owners, ticket.Owner)
+	for _, waiter := range got.Line {
+		owners = append(owners, waiter.Owner)
 	}
 	return owners
 }
 
 // A disconnected waiter keeps its queue position if it retries the attempt within WaiterLinger, and
 // loses it otherwise.
-func TestLostConnectionKeepsItsPlaceForAWhile(t *testing.T) {
+func TestDisconnectedWaiterKeepsPositionDuringLinger(t *testing.T) {
 	t.Parallel()
-	eachWay(t, func(t *testing.T, wait waiting) {
+	forWaitMethods(t, func(t *testing.T, wait waitMethod) {
 		h := startHarness(t, 1, func(c *cluster.Config) { c.WaiterLinger = 2 * time.Second })
 		n := h.leader()
 		acquire(t, n, "a", "holder", time.Minute)
-		first, lose := context.WithCancel(t.Context())
-		lost := wait.at(first, t, n, "a", "first", 1, false)
-		wait.at(t.Context(), t, n, "a", "second", 2, false)
-		lose()
+		first, disconnect := context.WithCancel(t.Context())
+		lost := wait.enqueue(first, t, n, "a", "first", 1, false)
+		wait.enqueue(t.Context(), t, n, "a", "second", 2, false)
+		disconnect()
 		if err := <-lost; !errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Fatalf("disconnected wait: got %v, want ErrOutcomeUnknown", err)
 		}
-		again, loseAgain := context.WithCancel(t.Context())
-		wait.at(again, t, n, "a", "first", 1, true)
-		if line := lineOf(t, n, "a"); !slices.Equal(line, []string{"first", "second"}) {
-			t.Fatalf("queue after reconnecting: got %v, want first, second", line)
+		again, disconnectAgain := context.WithCancel(t.Context())
+		wait.enqueue(again, t, n, "a", "first", 1, true)
+		if queue := queueOf(t, n, "a"); !slices.Equal(queue, []string{"first", "second"}) {
+			t.Fatalf("queue after reconnecting: got %v, want first, second", queue)
 		}
-		loseAgain()
+		disconnectAgain()
 		testutil.Eventually(t, "the disconnected waiter is removed", func() error {
-			if line := lineOf(t, n, "a"); !slices.Equal(line, []string{"second"}) {
-				return fmt.Errorf("the queue is %v", line)
+			if queue := queueOf(t, n, "a"); !slices.Equal(queue, []string{"second"}) {
+				return fmt.Errorf("the queue is %v", queue)
 			}
 			return nil
 		})
-		wait.at(t.Context(), t, n, "a", "first", 1, true)
-		if line := lineOf(t, n, "a"); !slices.Equal(line, []string{"second", "first"}) {
-			t.Fatalf("queue after reconnecting late: got %v, want second, first", line)
+		wait.enqueue(t.Context(), t, n, "a", "first", 1, true)
+		if queue := queueOf(t, n, "a"); !slices.Equal(queue, []string{"second", "first"}) {
+			t.Fatalf("queue after reconnecting late: got %v, want second, first", queue)
 		}
 	})
 }
 
 // A disconnected waiter is granted the lock and does not return, so the lock passes to the next waiter.
-func TestGrantToALostConnectionIsReleased(t *testing.T) {
+func TestGrantToDisconnectedWaiterIsRevoked(t *testing.T) {
 	t.Parallel()
-	eachWay(t, func(t *testing.T, wait waiting) {
+	forWaitMethods(t, func(t *testing.T, wait waitMethod) {
 		h := startHarness(t, 1, func(c *cluster.Config) { c.WaiterLinger = 2 * time.Second })
 		n := h.leader()
 		acquire(t, n, "a", "holder", time.Minute)
-		ctx, lose := context.WithCancel(t.Context())
-		lost := wait.at(ctx, t, n, "a", "gone", 1, false)
-		next := wait.at(t.Context(), t, n, "a", "next", 2, false)
-		lose()
+		ctx, disconnect := context.WithCancel(t.Context())
+		lost := wait.enqueue(ctx, t, n, "a", "gone", 1, false)
+		next := wait.enqueue(t.Context(), t, n, "a", "next", 2, false)
+		disconnect()
 		<-lost
 		if err := n.Release(t.Context(), "a"); err != nil {
 			t.Fatal(err)
@@ -307,18 +307,18 @@ func TestGrantToALostConnectionIsReleased(t *testing.T) {
 }
 
 // WaiterLinger does not apply after a call's own deadline, because the client will not return.
-func TestDeadlineOfACallGivesUpThePlaceAtOnce(t *testing.T) {
+func TestDeadlineRemovesWaiterImmediately(t *testing.T) {
 	t.Parallel()
-	eachWay(t, func(t *testing.T, wait waiting) {
+	forWaitMethods(t, func(t *testing.T, wait waitMethod) {
 		h := startHarness(t, 1, func(c *cluster.Config) { c.WaiterLinger = time.Hour })
 		n := h.leader()
 		acquire(t, n, "a", "holder", time.Minute)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		<-wait.at(ctx, t, n, "a", "impatient", 1, false)
+		<-wait.enqueue(ctx, t, n, "a", "impatient", 1, false)
 		testutil.Eventually(t, "the queue is empty", func() error {
-			if line := lineOf(t, n, "a"); len(line) != 0 {
-				return fmt.Errorf("the queue is %v", line)
+			if queue := queueOf(t, n, "a"); len(queue) != 0 {
+				return fmt.Errorf("the queue is %v", queue)
 			}
 			return nil
 		})
@@ -327,23 +327,23 @@ func TestDeadlineOfACallGivesUpThePlaceAtOnce(t *testing.T) {
 
 // After WaiterGrace, a new leader removes the waiters that have not reconnected and revokes the grants
 // that they received meanwhile. A waiter that reconnected keeps its position.
-func TestNewLeaderCancelsWhoDoesNotComeBack(t *testing.T) {
+func TestNewLeaderRemovesWaitersAfterGrace(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
-	eachWay(t, func(t *testing.T, wait waiting) {
+	forWaitMethods(t, func(t *testing.T, wait waitMethod) {
 		h := startHarness(t, 3, func(c *cluster.Config) { c.WaiterGrace = 3 * time.Second; c.WaiterLinger = time.Hour })
 		old := h.leader()
 		acquire(t, old, "a", "holder", time.Minute)
 		held := acquire(t, old, "b", "holder", time.Minute)
 		for i, owner := range []string{"dead", "alive", "dead too"} {
-			wait.at(t.Context(), t, old, "a", owner, uint64(i+1), false)
+			wait.enqueue(t.Context(), t, old, "a", owner, uint64(i+1), false)
 		}
-		wait.at(t.Context(), t, old, "b", "dead and granted", 4, false)
+		wait.enqueue(t.Context(), t, old, "b", "dead and granted", 4, false)
 		h.kill(old.ID())
 		leader := h.leader()
-		alive := wait.at(t.Context(), t, leader, "a", "alive", 2, true)
-		if line := lineOf(t, leader, "a"); !slices.Equal(line, []string{"dead", "alive", "dead too"}) {
-			t.Fatalf("the new leader has the wrong queue: %v", line)
+		alive := wait.enqueue(t.Context(), t, leader, "a", "alive", 2, true)
+		if queue := queueOf(t, leader, "a"); !slices.Equal(queue, []string{"dead", "alive", "dead too"}) {
+			t.Fatalf("the new leader has the wrong queue: %v", queue)
 		}
 		if _, err := leader.Backend().Release(t.Context(), transport.ReleaseRequest{Name: "b", Token: held.Token}); err != nil {
 			t.Fatal(err)
@@ -352,10 +352,10 @@ func TestNewLeaderCancelsWhoDoesNotComeBack(t *testing.T) {
 			t.Fatalf("during the grace period: got %+v, %v, want a grant to the disconnected waiter", info, err)
 		}
 		testutil.Eventually(t, "the disconnected waiters are removed", func() error {
-			line := lineOf(t, leader, "a")
+			queue := queueOf(t, leader, "a")
 			_, err := leader.Backend().Get(t.Context(), transport.GetRequest{Name: "b", Stale: true})
-			if !slices.Equal(line, []string{"alive"}) || !errors.Is(err, sema.ErrNotFound) {
-				return fmt.Errorf("the queue of a is %v; get b: %v", line, err)
+			if !slices.Equal(queue, []string{"alive"}) || !errors.Is(err, sema.ErrNotFound) {
+				return fmt.Errorf("the queue of a is %v; get b: %v", queue, err)
 			}
 			return nil
 		})
@@ -372,21 +372,21 @@ func TestNewLeaderCancelsWhoDoesNotComeBack(t *testing.T) {
 	})
 }
 
-func TestWaitersAreToldWhereTheyStand(t *testing.T) {
+func TestWaitersAreNotifiedOfPosition(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
 		c := localClient(t, h.follower())
 		acquire(t, c, "a", "holder", time.Minute)
 		var leave []context.CancelFunc
-		places := make([]chan sema.Place, 5)
-		for i := range places {
+		positions := make([]chan sema.Place, 5)
+		for i := range positions {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			leave = append(leave, cancel)
-			places[i] = make(chan sema.Place, 100)
-			go func() { _, _ = c.Lock(ctx, "a", client.LockOptions{Notify: func(p sema.Place) { places[i] <- p }}) }()
-			if p := <-places[i]; p.Position != i+1 || p.Holder.Owner != "holder" {
+			positions[i] = make(chan sema.Place, 100)
+			go func() { _, _ = c.Lock(ctx, "a", client.LockOptions{Notify: func(p sema.Place) { positions[i] <- p }}) }()
+			if p := <-positions[i]; p.Position != i+1 || p.Holder.Owner != "holder" {
 				t.Fatalf("waiter %d got the wrong position: %+v", i+1, p)
 			}
 		}
@@ -394,7 +394,7 @@ func TestWaitersAreToldWhereTheyStand(t *testing.T) {
 			leave[gone]()
 		}
 		for i, want := range map[int]int{2: 1, 3: 2, 4: 3} {
-			for p := range places[i] {
+			for p := range positions[i] {
 				if p.Position == want {
 					break
 				}

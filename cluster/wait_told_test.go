@@ -27,7 +27,7 @@ func requestOf(name string, client, seq uint64, retry bool) transport.AcquireReq
 }
 
 // awaitNoWaiters waits until the leader no longer tracks any waiter.
-func forgotten(t *testing.T, n *cluster.Node) {
+func awaitNoWaiters(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	testutil.Eventually(t, "the leader tracks no waiters", func() error {
 		if known := n.Waiters(); known != 0 {
@@ -51,9 +51,9 @@ func canceledContext() context.Context {
 }
 
 // A duplicate of a wait arrives on a closed connection after the original was granted.
-func TestLateDuplicateTakesNothingBack(t *testing.T) {
+func TestLateDuplicateDoesNotRevokeGrant(t *testing.T) {
 	t.Parallel()
-	eachWay(t, func(t *testing.T, wait waiting) {
+	forWaitMethods(t, func(t *testing.T, wait waitMethod) {
 		n := startHarness(t, 1, shortLinger).leader()
 		for i := range uint64(50) {
 			name := fmt.Sprint("a", i)
@@ -69,45 +69,45 @@ func TestLateDuplicateTakesNothingBack(t *testing.T) {
 			cancel()
 			defer wantHeld(t, n, name, info.Token)
 		}
-		forgotten(t, n)
+		awaitNoWaiters(t, n)
 	})
 }
 
 // A duplicate of a wait arrives on a closed connection while the original is being committed. If the
 // original returns a grant, the lock must stay held.
-func TestCopyThatCrossesItsOwnWait(t *testing.T) {
+func TestConcurrentDuplicateDoesNotRevokeGrant(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
-	eachWay(t, func(t *testing.T, wait waiting) {
+	forWaitMethods(t, func(t *testing.T, wait waitMethod) {
 		n := startHarness(t, 1, shortLinger).leader()
 		for i := range uint64(120) {
 			name := fmt.Sprint("a", i)
-			told := make(chan uint64, 1)
+			granted := make(chan uint64, 1)
 			go func() {
 				info, err := wait(n)(t.Context(), requestOf(name, i, 1, false), nil)
 				if err != nil {
 					info.Token = 0
 				}
-				told <- info.Token
+				granted <- info.Token
 			}()
 			time.Sleep(time.Duration(i%6) * syncLatency / 4)
 			_, _ = wait(n)(canceledContext(), requestOf(name, i, 1, true), nil)
-			if token := <-told; token != 0 {
+			if token := <-granted; token != 0 {
 				defer wantHeld(t, n, name, token)
 			}
 		}
-		forgotten(t, n)
+		awaitNoWaiters(t, n)
 	})
 }
 
 // A client abandons a wait and sends a non-waiting acquire with the same attempt. If that returns a
 // grant, the cleanup of the wait must not revoke it.
-func TestAcquireAfterAnAbandonedWait(t *testing.T) {
+func TestAbandonedWaitDoesNotRevokeAcquire(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
-	eachWay(t, func(t *testing.T, wait waiting) {
+	forWaitMethods(t, func(t *testing.T, wait waitMethod) {
 		n := startHarness(t, 1, shortLinger).leader()
-		told := 0
+		granted := 0
 		for i := range uint64(200) {
 			name := fmt.Sprint("a", i)
 			ctx, cancel := context.WithCancel(t.Context())
@@ -123,23 +123,23 @@ func TestAcquireAfterAnAbandonedWait(t *testing.T) {
 			info, err := n.Backend().Acquire(t.Context(), requestOf(name, i, 1, i%2 == 0))
 			<-ended
 			if err == nil && info.Status == sema.Acquired {
-				told++
+				granted++
 				defer wantHeld(t, n, name, info.Token)
 			}
 		}
-		forgotten(t, n)
-		if told < 100 {
-			t.Errorf("%d of 200 acquires were granted, want at least 100", told)
+		awaitNoWaiters(t, n)
+		if granted < 100 {
+			t.Errorf("%d of 200 acquires were granted, want at least 100", granted)
 		}
 	})
 }
 
 // The connection breaks while the grant is being committed. If the client does not return, the leader
 // must release the lock.
-func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
+func TestUndeliveredGrantIsRevoked(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
-	eachWay(t, func(t *testing.T, wait waiting) {
+	forWaitMethods(t, func(t *testing.T, wait waitMethod) {
 		n := startHarness(t, 1, shortLinger).leader()
 		lost := map[string]bool{}
 		for i := range uint64(100) {
@@ -151,7 +151,7 @@ func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
 				_, err := wait(n)(ctx, requestOf(name, i, 1, false), nil)
 				ended <- err
 			}()
-			testutil.Until(t, "the waiter is queued", func() bool { return len(lineOf(t, n, name)) > 0 })
+			testutil.Until(t, "the waiter is queued", func() bool { return len(queueOf(t, n, name)) > 0 })
 			go func() {
 				_, _ = n.Backend().Release(context.Background(), transport.ReleaseRequest{Name: name, Token: held.Token})
 			}()
@@ -161,7 +161,7 @@ func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
 				lost[name] = true
 			}
 		}
-		forgotten(t, n)
+		awaitNoWaiters(t, n)
 		for name := range lost {
 			if info, err := n.Get(t.Context(), name); !errors.Is(err, sema.ErrNotFound) {
 				t.Errorf("%s, whose grant was not delivered: got %+v, %v, want ErrNotFound", name, info, err)
@@ -175,22 +175,22 @@ func TestGrantThatNobodyWasToldOfIsReleased(t *testing.T) {
 
 // A client makes unusual calls with the attempt of a queued waiter. The waiter must still be removed
 // when the client leaves.
-func TestNoTicketIsOrphaned(t *testing.T) {
+func TestNoWaiterIsOrphaned(t *testing.T) {
 	t.Parallel()
-	for name, odd := range map[string]func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error){
-		"same attempt for another name": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+	for name, misbehave := range map[string]func(t *testing.T, n *cluster.Node, wait waitMethod, leave func(), ended chan error){
+		"same attempt for another name": func(t *testing.T, n *cluster.Node, wait waitMethod, leave func(), ended chan error) {
 			req := requestOf("b", 0, 1, false)
 			req.Attempt.Client = sema.ClientID{1}
 			if _, err := wait(n)(t.Context(), req, nil); !errors.Is(err, sema.ErrInvalid) {
 				t.Errorf("got %v, want ErrInvalid", err)
 			}
-			if line := lineOf(t, n, "a"); !slices.Equal(line, []string{"odd"}) {
-				t.Errorf("got queue %v, want the original waiter", line)
+			if queue := queueOf(t, n, "a"); !slices.Equal(queue, []string{"odd"}) {
+				t.Errorf("got queue %v, want the original waiter", queue)
 			}
 			leave()
 			<-ended
 		},
-		"retry of an acknowledged attempt": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+		"retry of an acknowledged attempt": func(t *testing.T, n *cluster.Node, wait waitMethod, leave func(), ended chan error) {
 			req := requestOf("c", 0, 2, false)
 			req.Attempt.Client = sema.ClientID{1}
 			if _, err := n.Backend().Acquire(t.Context(), req); err != nil {
@@ -203,14 +203,14 @@ func TestNoTicketIsOrphaned(t *testing.T) {
 			}
 			<-ended // the later attempt acknowledged this one, which ends its wait
 		},
-		"canceled non-waiting retry": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+		"canceled non-waiting retry": func(t *testing.T, n *cluster.Node, wait waitMethod, leave func(), ended chan error) {
 			leave()
 			<-ended
 			again := requestOf("a", 0, 1, true)
 			again.Attempt.Client = sema.ClientID{1}
 			_, _ = n.Backend().Acquire(canceledContext(), again)
 		},
-		"non-waiting retry": func(t *testing.T, n *cluster.Node, wait waiting, leave func(), ended chan error) {
+		"non-waiting retry": func(t *testing.T, n *cluster.Node, wait waitMethod, leave func(), ended chan error) {
 			leave()
 			<-ended
 			again := requestOf("a", 0, 1, true)
@@ -222,25 +222,25 @@ func TestNoTicketIsOrphaned(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			eachWay(t, func(t *testing.T, wait waiting) {
+			forWaitMethods(t, func(t *testing.T, wait waitMethod) {
 				n := startHarness(t, 1, shortLinger).leader()
 				acquire(t, n, "a", "holder", time.Minute)
 				ctx, leave := context.WithCancel(t.Context())
 				defer leave()
-				odd(t, n, wait, leave, wait.at(ctx, t, n, "a", "odd", 1, false))
+				misbehave(t, n, wait, leave, wait.enqueue(ctx, t, n, "a", "odd", 1, false))
 				testutil.Eventually(t, "the queue is empty", func() error {
-					if line := lineOf(t, n, "a"); len(line) != 0 {
-						return fmt.Errorf("the queue is %v", line)
+					if queue := queueOf(t, n, "a"); len(queue) != 0 {
+						return fmt.Errorf("the queue is %v", queue)
 					}
 					return nil
 				})
-				forgotten(t, n)
+				awaitNoWaiters(t, n)
 			})
 		})
 	}
 }
 
-func TestWaitWhoseOwnerPanicsLeavesTheLine(t *testing.T) {
+func TestPanicInCallbackRemovesWaiter(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startHarness(t, 1, shortLinger).leader()
 		acquire(t, n, "a", "holder", time.Minute)
@@ -249,17 +249,17 @@ func TestWaitWhoseOwnerPanicsLeavesTheLine(t *testing.T) {
 			_, _ = n.AcquireWait(t.Context(), "a", "me", time.Minute, func(sema.Place) { panic("oh") })
 		}()
 		testutil.Eventually(t, "the queue is empty", func() error {
-			if line := lineOf(t, n, "a"); len(line) != 0 {
-				return fmt.Errorf("the queue is %v", line)
+			if queue := queueOf(t, n, "a"); len(queue) != 0 {
+				return fmt.Errorf("the queue is %v", queue)
 			}
 			return nil
 		})
-		forgotten(t, n)
+		awaitNoWaiters(t, n)
 	})
 }
 
 // Closing an in-process client has the same effect on its waits as closing a connection.
-func TestClosingALocalClientEndsItsWaits(t *testing.T) {
+func TestClosingLocalClientEndsItsWaits(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startHarness(t, 1, shortLinger).leader()
 		acquire(t, n, "a", "holder", time.Minute)
@@ -269,16 +269,16 @@ func TestClosingALocalClientEndsItsWaits(t *testing.T) {
 			_, err := c.Lock(context.Background(), "a", client.LockOptions{})
 			ended <- err
 		}()
-		testutil.Until(t, "the waiter is queued", func() bool { return len(lineOf(t, n, "a")) != 0 })
+		testutil.Until(t, "the waiter is queued", func() bool { return len(queueOf(t, n, "a")) != 0 })
 		if err := c.Close(); err != nil {
 			t.Error(err)
 		}
 		if err := <-ended; !errors.Is(err, sema.ErrClosed) {
 			t.Errorf("wait: got %v, want ErrClosed", err)
 		}
-		forgotten(t, n)
-		if line := lineOf(t, n, "a"); len(line) != 0 {
-			t.Errorf("the queue is %v", line)
+		awaitNoWaiters(t, n)
+		if queue := queueOf(t, n, "a"); len(queue) != 0 {
+			t.Errorf("the queue is %v", queue)
 		}
 	})
 }

@@ -71,7 +71,7 @@ func (m *watchedMachine) join(ctx context.Context, req transport.WatchRequest, d
 	m.watchers = append(m.watchers, w)
 	m.running.Go(func() {
 		w.err = m.watch(ctx, req, func(c transport.EncodedChange) error {
-			w.told(m.t, c)
+			w.receive(m.t, c)
 			time.Sleep(delay)
 			return nil
 		})
@@ -79,7 +79,7 @@ func (m *watchedMachine) join(ctx context.Context, req transport.WatchRequest, d
 	return w
 }
 
-func (w *stateWatcher) told(t *testing.T, encoded transport.EncodedChange) {
+func (w *stateWatcher) receive(t *testing.T, encoded transport.EncodedChange) {
 	var message semav1.WatchResponse
 	if err := proto.Unmarshal(encoded, &message); err != nil {
 		t.Error(err)
@@ -180,7 +180,7 @@ func (m *watchedMachine) check() {
 
 // Watchers reach the current state regardless of how it changes, when they join and how slowly they
 // read.
-func TestWatchersKnowTheState(t *testing.T) {
+func TestWatchersConvergeToState(t *testing.T) {
 	testutil.Slow(t)
 	for range testutil.Scale(2, 3) {
 		seed := rand.Uint64()
@@ -235,7 +235,7 @@ func changeAtRandom(m *watchedMachine, names []string, random *rand.Rand) {
 }
 
 // A watcher that joins while the last one leaves misses no change.
-func TestWatchersComeAndGo(t *testing.T) {
+func TestWatcherJoiningAsLastLeavesMissesNothing(t *testing.T) {
 	testutil.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		m := watchMachine(t)
@@ -259,28 +259,28 @@ func TestWatchersComeAndGo(t *testing.T) {
 
 // A watcher that falls too far behind is restarted from the current state, and does not delay other
 // watchers.
-func TestSlowWatcherBeginsAnew(t *testing.T) {
+func TestSlowWatcherRestarts(t *testing.T) {
 	testutil.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		m := watchMachine(t)
-		slow, quick := m.join(t.Context(), transport.WatchRequest{}, time.Minute), m.join(t.Context(), transport.WatchRequest{}, 0)
+		slow, fast := m.join(t.Context(), transport.WatchRequest{}, time.Minute), m.join(t.Context(), transport.WatchRequest{}, 0)
 		for i := range 2000 {
 			m.acquire(fmt.Sprint(i))
 			time.Sleep(25 * time.Millisecond)
 		}
-		if quick.mu.Lock(); len(quick.held) != 2000 {
-			t.Errorf("the fast watcher has %d locks, want 2000", len(quick.held))
+		if fast.mu.Lock(); len(fast.held) != 2000 {
+			t.Errorf("the fast watcher has %d locks, want 2000", len(fast.held))
 		}
-		quick.mu.Unlock()
+		fast.mu.Unlock()
 		time.Sleep(time.Hour)
 		m.check()
-		if slow.restarts != 1 || quick.restarts != 0 {
-			t.Errorf("got %d restarts of the slow watcher and %d of the fast one, want 1 and 0", slow.restarts, quick.restarts)
+		if slow.restarts != 1 || fast.restarts != 0 {
+			t.Errorf("got %d restarts of the slow watcher and %d of the fast one, want 1 and 0", slow.restarts, fast.restarts)
 		}
 	})
 }
 
-func TestWatchersBeginAnewAfterSnapshot(t *testing.T) {
+func TestWatchersRestartAfterSnapshotInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := watchMachine(t)
 		m.acquire("a")
@@ -301,7 +301,7 @@ func TestWatchersBeginAnewAfterSnapshot(t *testing.T) {
 }
 
 // The number of watchers is limited, and a watcher that leaves frees its slot.
-func TestTooManyWatchers(t *testing.T) {
+func TestWatcherLimitIsEnforced(t *testing.T) {
 	testutil.SkipRace(t)
 	testutil.Slow(t)
 	synctest.Test(t, func(t *testing.T) {

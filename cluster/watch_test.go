@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-func TestWatch(t *testing.T) {
+func TestWatchSendsStateThenChanges(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		node := startHarness(t, 1, nil).leader()
 		acquire(t, node, "before", "a", time.Minute)
@@ -49,9 +49,9 @@ func TestWatch(t *testing.T) {
 	})
 }
 
-func TestWatchTellsWhatMayBeRead(t *testing.T) {
+func TestWatchSendsOnlyReadableNames(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		h := startGuarded(t, 1, nil)
+		h := startWithAccessControl(t, 1, nil)
 		ctx := testContext(t)
 		for _, name := range []string{"a/1", "b/1", "c/1"} {
 			acquire(t, h.leader(), name, "o", time.Minute)
@@ -93,7 +93,7 @@ func TestWatchTellsWhatMayBeRead(t *testing.T) {
 	})
 }
 
-func TestWatchEndsWithNode(t *testing.T) {
+func TestWatchEndsWhenNodeCloses(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 1, nil)
 		node := h.leader()
