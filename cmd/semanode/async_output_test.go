@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -39,8 +38,8 @@ func TestServeWithUnreadOutput(t *testing.T) {
 	for name, read := range map[string]bool{"never": false, "late": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			addr, client := loopback.FreeAddr(), loopback.FreeAddr()
-			p := prepare(t, nil, nil, "serve", "--id", "n1", "--data-dir", filepath.Join(t.TempDir(), "n1"), "--raft-addr", addr, "--grpc-addr", client, "--peers", "n1="+addr)
+			client := loopback.FreeAddr()
+			p := prepare(t, nil, nil, serveArgs(t, "--grpc-addr", client)...)
 			r, w := fullPipe(t)
 			p.cmd.Stdout, p.cmd.Stderr = w, w
 			p.begin()
@@ -55,10 +54,7 @@ func TestServeWithUnreadOutput(t *testing.T) {
 					text <- string(all)
 				}()
 			}
-			p.signal(syscall.SIGTERM)
-			if r := p.result(); r.code != exitDone {
-				t.Errorf("it ended with %d", r.code)
-			}
+			p.stop()
 			if read {
 				expectContains(t, <-text, "semanode: starting", "semanode: became the leader", "semanode: stopping", "no longer the leader")
 			}

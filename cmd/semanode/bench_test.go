@@ -3,15 +3,18 @@ package main
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/semanode/sema/internal/load"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // benchFields are the first fields of a result, in this order, and allBenchFields all of them.
@@ -21,7 +24,7 @@ var (
 )
 
 // parseBenchResult parses stdout, which must be a single result.
-func parseBenchResult(t *testing.T, stdout string) benchJSON {
+func parseBenchResult(t testing.TB, stdout string) benchJSON {
 	t.Helper()
 	var fields map[string]json.RawMessage
 	var result benchJSON
@@ -42,75 +45,73 @@ func parseBenchResult(t *testing.T, stdout string) benchJSON {
 	return result
 }
 
-// Every mode runs against a cluster of three, with output for scripts and for people, all at the
+// Every mode runs against a node, with output for scripts and for people, all at the
 // same time. The speed does not matter here.
 func TestBench(t *testing.T) {
 	t.Parallel()
-	_, endpoints := startDev(t)
-	bench := func(args ...string) *process {
-		return start(t, append([]string{"bench", "--warmup", "100ms", "--endpoints", endpoints}, args...)...)
-	}
-	modes := map[load.Mode]*process{}
-	for _, mode := range load.Modes() {
-		modes[mode] = bench("--mode", string(mode), "--workers", "3", "--duration", "2s", "--quiet", "-o", "json")
-	}
-	people := bench("--rate", "20", "--workers", "30", "--clients", "2", "--duration", "4s")
-	ctrlC := bench("--mode", "mixed", "--workers", "2", "--duration", "1h", "-o", "json")
-
-	ctrlC.waitForStderr(" cycles/s, ")
-	ctrlC.signal(syscall.SIGINT)
-	r := ctrlC.result()
-	if got := parseBenchResult(t, r.stdout); r.code != exitFailed || got.Seconds < 0.8 || got.Errors != 0 {
-		t.Errorf("after Ctrl-C: %+v", r)
-	}
-	expectContains(t, r.stderr, "semanode: interrupted after ", "s of 1h0m0s\n")
-
-	for mode, p := range modes {
-		stdout := p.result().mustSucceed(t)
-		got := parseBenchResult(t, stdout)
-		if got.Mode != mode || got.Workers != 3 || got.Clients != 1 || got.Errors != 0 || len(got.ErrorTexts) != 0 || got.Seconds != 2 ||
-			got.Cycles == 0 || got.CyclesPerSecond <= 0 || got.P50Ms <= 0 || got.P99Ms < got.P50Ms || got.MaxMs < got.P99Ms {
-			t.Errorf("%s", stdout)
+	tryFastFirst(t, 500*time.Millisecond, 3*time.Second, func(t testing.TB, duration time.Duration) {
+		endpoints := startEmbeddedNode(t).GRPCAddr()
+		bench := func(args ...string) *process {
+			return start(t, append([]string{"bench", "--warmup", "10ms", "--endpoints", endpoints}, args...)...)
 		}
-	}
-
-	r = people.result()
-	expectContains(t, r.stdout, "mode:        cycle\n", "workers:     30, sharing 2 clients\n", "rate:        20 scheduled per second\n", " in 4s\n",
-		"cycles/s:    ", "p50:         ", " ms\n", "errors:      0\n", "unfinished:  ")
-	if !regexp.MustCompile(`(?m)^ +[1-9]\.\ds  \d+ cycles/s, 0 errors$`).MatchString(r.stderr) {
-		t.Errorf("it does not tell how it goes: %q", r.stderr)
-	}
-	if r.code != exitDone {
-		t.Errorf("for people: %+v", r)
-	}
-	if left := (shell{t, endpoints}).run("list", "bench/", "-o", "json").mustSucceed(t); left != `{"semaphores":[]}`+"\n" {
-		t.Errorf("left behind: %s", left)
-	}
+		modes := map[load.Mode]*process{}
+		for _, mode := range load.Modes() {
+			modes[mode] = bench("--mode", string(mode), "--workers", "3", "--duration", duration.String(),
+				"--rate", testutil.Scale("100", "0"), "--quiet", "-o", "json")
+		}
+		people := bench("--rate", "20", "--workers", "30", "--clients", "2", "--duration", duration.String())
+		ctrlC := bench("--mode", "mixed", "--workers", "2", "--rate", "20", "--duration", "1h", "-o", "json")
+		ctrlC.waitForStderr(" cycles/s, ")
+		ctrlC.signal(syscall.SIGINT)
+		r := ctrlC.result()
+		if got := parseBenchResult(t, r.stdout); r.code != exitFailed || got.Seconds < 0.8 || got.Errors != 0 {
+			t.Errorf("after Ctrl-C: %+v", r)
+		}
+		expectContains(t, r.stderr, "semanode: interrupted after ", "s of 1h0m0s\n")
+		if !regexp.MustCompile(`(?m)^ +\d+\.\ds +\d+ cycles/s, 0 errors$`).MatchString(r.stderr) {
+			t.Errorf("no progress line in %q", r.stderr)
+		}
+		for mode, p := range modes {
+			stdout := p.result().mustSucceed(t)
+			got := parseBenchResult(t, stdout)
+			if got.Mode != mode || got.Workers != 3 || got.Clients != 1 || got.Errors != 0 || len(got.ErrorTexts) != 0 || got.Seconds != duration.Seconds() ||
+				got.Cycles == 0 || got.CyclesPerSecond <= 0 || got.P50Ms <= 0 || got.P99Ms < got.P50Ms || got.MaxMs < got.P99Ms {
+				t.Errorf("%s", stdout)
+			}
+		}
+		r = people.result()
+		expectContains(t, r.stdout, "mode:        cycle\n", "workers:     30, sharing 2 clients\n", "rate:        20 scheduled per second\n", fmt.Sprintf(" in %gs\n", duration.Seconds()),
+			"cycles/s:    ", "p50:         ", " ms\n", "errors:      0\n", "unfinished:  ")
+		if r.code != exitDone {
+			t.Errorf("for people: %+v", r)
+		}
+		if left := (shell{t, endpoints}).run("list", "bench/", "-o", "json").mustSucceed(t); left != `{"semaphores":[]}`+"\n" {
+			t.Errorf("left behind: %s", left)
+		}
+	})
 }
 
 // The cluster dies during the load. What could not be released is reported together with the
 // result.
 func TestBenchWhileTheClusterDies(t *testing.T) {
 	t.Parallel()
-	c := startNodes(t, 1) // not dev, whose ports the dev of another test may take as soon as it is dead
-	p := start(t, "bench", "--mode", "touch", "--workers", "3", "--duration", "1h", "--warmup", "0s", "-o", "json", "--rpc-timeout", "2s", "--endpoints", c.endpoints())
-	p.waitForStderr(" cycles/s, ")
-	c.killAll()
-	p.signal(syscall.SIGINT)
-	r := p.result()
-	if got := parseBenchResult(t, r.stdout); r.code != exitFailed || got.Cycles == 0 {
-		t.Errorf("%+v", r)
-	}
-	expectContains(t, r.stderr, "locks remain until their TTL expires: \"bench/", "(and 2 more)", "; interrupted after")
+	tryFastFirst(t, 500*time.Millisecond, 4*time.Second, func(t testing.TB, timeout time.Duration) {
+		node := startEmbeddedNode(t)
+		p := start(t, "bench", "--mode", "touch", "--workers", "3", "--duration", "1h", "--warmup", "0s", "-o", "json", "--rate", "50",
+			"--rpc-timeout", timeout.String(), "--endpoints", node.GRPCAddr())
+		p.waitForStderr(" cycles/s, ")
+		node.Kill()
+		p.signal(syscall.SIGINT)
+		r := p.result()
+		if got := parseBenchResult(t, r.stdout); r.code != exitFailed || got.Cycles == 0 {
+			t.Errorf("%+v", r)
+		}
+		expectContains(t, r.stderr, "locks remain until their TTL expires: \"bench/", "(and 2 more)", "; interrupted after")
+	})
 }
 
 func TestBenchWithoutACluster(t *testing.T) {
+	t.Parallel()
 	dead := loopback.FreeAddr()
-	p := start(t, "bench", "--rpc-timeout", "3s", "--endpoints", dead)
-	t.Parallel() // other tests run while it tries
-	r := p.result()
-	expectContains(t, r.mustFail(t, exitFailed), "no leader found", dead, "nothing is listening at this address")
-	if r.stdout != "" {
-		t.Errorf("printed %q", r.stdout)
-	}
+	expectTimeout(t, []string{"bench", "--endpoints", dead}, "no leader found", dead, "nothing is listening at this address")
 }

@@ -70,7 +70,7 @@ var ofRunnerLine = regexp.MustCompile(`(ended|say): .*\r\n`)
 // The command inherits everything that a child process normally inherits.
 func TestCommandInherits(t *testing.T) {
 	t.Parallel()
-	l := startLocks(t, 1)
+	l := startLocks(t)
 	for _, tc := range []struct{ name, before, look string }{
 		{"SIGPIPE ignored", `trap "" PIPE`, `grep SigIgn /proc/self/status`},
 		{"others ignored", `trap "" HUP INT QUIT TERM USR1 USR2 ALRM TSTP TTIN TTOU WINCH`, `grep SigIgn /proc/self/status`},
@@ -86,7 +86,7 @@ func TestCommandInherits(t *testing.T) {
 			t.Parallel()
 			run := func(runner string) string {
 				cmd := exec.Command("bash", "-c", tc.before+"; "+runner+"sh -c '"+tc.look+"'")
-				cmd.Env = append(os.Environ(), "RUN="+os.Args[0], endpointsEnv+"="+l.endpoints, "GORACE=atexit_sleep_ms=0")
+				cmd.Env = append(os.Environ(), "RUN="+os.Args[0], endpointsEnv+"="+l.endpoints)
 				theirs, ours := pipe(t) // processes of the tests end when their stdin is closed
 				defer ours.Close()
 				cmd.Stdin = theirs

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -20,72 +19,73 @@ import (
 // The cluster dies while commands run under holds. Each command continues until its hold is lost,
 // and then learns that.
 func TestLockOutlivesTheCluster(t *testing.T) {
-	l := startLocks(t, 3)
-	// A hold that cannot be released does not change the command's exit code.
-	unreleased := l.lock("unreleased", []string{"--timeout", "8s", "--wind-down", "100ms"}, waitForFile+"exit 4")
-	// A command ended while its runner was stopped, so nobody knows when. If the hold has ended by
-	// then, it counts as lost, whether or not the cluster answers.
-	stopped := l.lock("stopped", []string{"--timeout", "3s"}, "echo pid $$; "+waitForFile+"exit 4")
-	unreleased.waitForStdout("ready\n")
-	stopped.waitForStdout("ready\n")
-	stopped.signal(syscall.SIGSTOP)
-	since := time.Now()
-	l.nodes.killAll()
-	unreleased.createFile()
-	stopped.createFile()
-	t.Parallel() // other tests run until the holds have ended
-
-	eventually(t, "the timeout has passed", func() bool { return time.Since(since) > 3*time.Second })
-	stopped.signal(syscall.SIGCONT)
-	stopped.want(exitLost, "ready\n", `"stopped": lock lost`)
-	unreleased.want(4, "ready\n", `cannot release "unreleased", which expires within 8s: `)
+	t.Parallel()
+	tryFastFirst(t, 1500*time.Millisecond, 8*time.Second, func(t testing.TB, ttl time.Duration) {
+		l := startLocks(t)
+		// A hold that cannot be released does not change the command's exit code.
+		unreleased := l.lock("unreleased", []string{"--timeout", ttl.String(), "--wind-down", "100ms"}, waitForFile+"exit 4")
+		// A command ended while its runner was stopped, so nobody knows when. If the hold has ended by
+		// then, it counts as lost, whether or not the cluster answers.
+		stopped := l.lock("stopped", []string{"--timeout", ttl.String()}, "echo pid $$; "+waitForFile+"exit 4")
+		unreleased.waitForStdout("ready\n")
+		stopped.waitForStdout("ready\n")
+		stopped.signal(syscall.SIGSTOP)
+		l.node.Kill()
+		unreleased.createFile()
+		stopped.createFile()
+		time.Sleep(ttl)
+		stopped.signal(syscall.SIGCONT)
+		stopped.want(exitLost, "ready\n", `"stopped": lock lost`)
+		unreleased.want(4, "ready\n", fmt.Sprintf(`cannot release "unreleased", which expires within %v: `, ttl))
+	})
 }
 
 // The main promise: the command is gone before anybody else can hold. The runner is cut off from a
 // working cluster, somebody waits in line, and the command and its children keep writing to a file
 // and ignore signals.
 func TestLockPassesAfterTheCommandIsGone(t *testing.T) {
-	l := startLocks(t, 1)
-	wire := startWire(t, l.endpoints)
-	near := *l
-	near.endpoints = wire.addr()
-	each := `trap '' TERM; echo ready; while :; do echo x >>"$1"; sleep 0.02; done`
-	p := near.lock("a", []string{"--timeout", "16s", "--wind-down", "8s"}, fmt.Sprintf("((%[1]s) & %[1]s) & %[1]s", each))
-	eventually(t, "the command and its children are ready", func() bool { return strings.Count(p.stdout.String(), "ready\n") == 3 })
-	token := l.get("a").Token
-	wire.cut()
-	type grant struct {
-		hold    sema.Info
-		written os.FileInfo // the file when the next one holds
-		err     error
-	}
-	passed := make(chan grant, 1)
-	ctx := within(t)
-	go func() {
-		next, err := l.Lock(ctx, "a", client.LockOptions{Owner: "next"})
-		if err != nil {
-			passed <- grant{err: err}
-			return
+	t.Parallel()
+	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, ttl time.Duration) {
+		l := startLocks(t)
+		wire := startWire(t, l.endpoints)
+		near := *l
+		near.endpoints = wire.addr()
+		each := `trap '' TERM; echo ready; while :; do echo x >>"$1"; sleep 0.02; done`
+		p := near.lock("a", []string{"--timeout", ttl.String(), "--wind-down", (ttl / 2).String()}, fmt.Sprintf("((%[1]s) & %[1]s) & %[1]s", each))
+		p.waitForStdoutCount("ready\n", 3)
+		token := l.get("a").Token
+		wire.cut()
+		type grant struct {
+			hold    sema.Info
+			written os.FileInfo // the file when the next one holds
+			err     error
 		}
-		written, err := os.Stat(p.file)
-		passed <- grant{next.Info(), written, err}
-	}()
-	t.Parallel() // other tests run until the hold has ended
-
-	next := <-passed
-	must(t, next.err)
-	p.want(exitLost, "ready\nready\nready\n", `"a": `+lostLine)
-	ahead := next.hold.CreatedAt.Sub(next.written.ModTime())
-	t.Logf("the last line was written %v before the hold passed", ahead)
-	if ahead <= 0 {
-		t.Errorf("the command wrote until %v, and the hold passed at %v", next.written.ModTime(), next.hold.CreatedAt)
-	}
-	if later, err := os.Stat(p.file); err != nil || later.Size() != next.written.Size() {
-		t.Errorf("the command went on to write after the hold had passed: %d bytes, then %v, %v", next.written.Size(), later.Size(), err)
-	}
-	if next.hold.Token <= token {
-		t.Errorf("token %d came after %d", next.hold.Token, token)
-	}
+		passed := make(chan grant, 1)
+		ctx := within(t)
+		go func() {
+			next, err := l.Lock(ctx, "a", client.LockOptions{Owner: "next"})
+			if err != nil {
+				passed <- grant{err: err}
+				return
+			}
+			written, err := os.Stat(p.file)
+			passed <- grant{next.Info(), written, err}
+		}()
+		next := <-passed
+		must(t, next.err)
+		p.want(exitLost, "ready\nready\nready\n", `"a": `+lostLine)
+		ahead := next.hold.CreatedAt.Sub(next.written.ModTime())
+		t.Logf("the last line was written %v before the hold passed", ahead)
+		if ahead <= 0 {
+			t.Errorf("the command wrote until %v, and the hold passed at %v", next.written.ModTime(), next.hold.CreatedAt)
+		}
+		if later, err := os.Stat(p.file); err != nil || later.Size() != next.written.Size() {
+			t.Errorf("the command went on to write after the hold had passed: %d bytes, then %v, %v", next.written.Size(), later.Size(), err)
+		}
+		if next.hold.Token <= token {
+			t.Errorf("token %d came after %d", next.hold.Token, token)
+		}
+	})
 }
 
 // cuttableListener forwards connections to a node, and can be cut.
@@ -97,7 +97,7 @@ type cuttableListener struct {
 	tasks sync.WaitGroup
 }
 
-func startWire(t *testing.T, to string) *cuttableListener {
+func startWire(t testing.TB, to string) *cuttableListener {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -35,7 +35,7 @@ func startSession(t *testing.T, times string, line ...string) *session {
 	theirHold, hold := pipe(t)
 	s.hold = hold
 	s.cmd = exec.Command(line[0], line[1:]...)
-	s.cmd.Env = append(os.Environ(), "RUN="+os.Args[0], asRunner+"="+times, "GORACE=atexit_sleep_ms=0")
+	s.cmd.Env = append(os.Environ(), "RUN="+os.Args[0], asRunner+"="+times)
 	s.cmd.Stdin, s.cmd.Stdout, s.cmd.Stderr = screen, screen, screen
 	s.cmd.ExtraFiles = []*os.File{theirHold}
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
@@ -225,7 +225,7 @@ func TestTerminalStopInASharedGroup(t *testing.T) {
 // Ctrl-C during the wait in line also ends the shell's loop around the command.
 func TestTerminalInterruptedInLine(t *testing.T) {
 	t.Parallel()
-	l := startLocks(t, 1)
+	l := startLocks(t)
 	l.acquire("busy")
 	s := startSession(t, long, "bash", "-c", `for i in 1 2 3; do env -u `+asRunner+` `+asSemanode+` "$RUN" lock busy --endpoints `+l.endpoints+` true; done; echo next`)
 	eventually(t, "it waits", func() bool { return strings.Contains(s.stdout.String(), "waiting in the queue") })

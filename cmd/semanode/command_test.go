@@ -133,7 +133,7 @@ func startRunnerWith(t *testing.T, stderr *os.File, times string, args ...string
 	theirStdin, stdin := pipe(t)
 	r.stdin, r.hold = stdin, hold
 	r.cmd = exec.Command(os.Args[0], args...)
-	r.cmd.Env = append(os.Environ(), asRunner+"="+times, "GORACE=atexit_sleep_ms=0")
+	r.cmd.Env = append(os.Environ(), asRunner+"="+times)
 	r.cmd.Stdin, r.cmd.Stdout, r.cmd.Stderr = theirStdin, &r.stdout, &r.stderr
 	if stderr != nil {
 		r.cmd.Stderr = stderr

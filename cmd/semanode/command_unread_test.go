@@ -62,7 +62,7 @@ func TestCommandIsStoppedWithUnreadOutput(t *testing.T) {
 // A command starts when its hold is granted, even if nobody reads the messages about the wait.
 func TestCommandStartsWithUnreadOutput(t *testing.T) {
 	t.Parallel()
-	l := startLocks(t, 1)
+	l := startLocks(t)
 	theirs := fullPipeWriter(t)
 	theirStdin, stdin := pipe(t)
 	defer stdin.Close()
@@ -85,7 +85,7 @@ func TestCommandStartsWithUnreadOutput(t *testing.T) {
 // Background processes of a shell script ignore Ctrl-C. So does a command under a lock there.
 func TestIgnoredInterruptStaysIgnored(t *testing.T) {
 	t.Parallel()
-	l := startLocks(t, 1)
+	l := startLocks(t)
 	p := l.lockBy([]string{"sh", "-c", `trap "" INT; exec "$@"`, "sh"}, "a", nil, waitForFile+"exit 4")
 	p.waitForStdout("ready\n")
 	p.signal(syscall.SIGINT)

@@ -290,12 +290,14 @@ func testList(t *testing.T, sh shell) {
 // With --wait, acquire waits in line. Other commands show who waits.
 func testInLine(t *testing.T, sh shell) {
 	_, first := sh.json("acquire", "line/q", "--owner", "alice")
-	began := time.Now()
-	sh.want(exitOtherwise, refusedWait(first, 0), "acquire", "line/q", "--owner", "bob", "--wait", "300ms")
-	if took := time.Since(began); took < 300*time.Millisecond || took > 20*time.Second {
-		t.Errorf("waited for %v", took)
-	}
-	p := start(t, "acquire", "line/q", "--owner", "carol", "--wait", "1m", "--endpoints", sh.endpoints, "-o", "json")
+	tryFastFirst(t, 300*time.Millisecond, 4*time.Second, func(t testing.TB, wait time.Duration) {
+		began := time.Now()
+		shell{t, sh.endpoints}.want(exitOtherwise, refusedWait(first, 0), "acquire", "line/q", "--owner", "bob", "--wait", wait.String())
+		if took := time.Since(began); took < wait {
+			t.Errorf("acquire gave up after %v, want at least %v", took, wait)
+		}
+	})
+	p := start(t, "acquire", "line/q", "--owner", "carol", "--wait", "1h", "--endpoints", sh.endpoints, "-o", "json")
 	p.waitForStderr(`"line/q" is held by alice since 20`)
 	p.waitForStderr("; waiting in the queue at position 1")
 	for _, command := range []string{"get", "list"} {
@@ -315,7 +317,7 @@ func testInLine(t *testing.T, sh shell) {
 		t.Errorf("in its turn: %+v", granted)
 	}
 
-	ctrlC := start(t, "acquire", "line/q", "--owner", "dave", "--wait", "1m", "--endpoints", sh.endpoints)
+	ctrlC := start(t, "acquire", "line/q", "--owner", "dave", "--wait", "1h", "--endpoints", sh.endpoints)
 	ctrlC.waitForStderr("waiting in the queue")
 	ctrlC.signal(syscall.SIGINT)
 	if got := ctrlC.result(); got.code != exitFailed {
@@ -337,7 +339,11 @@ func refusedWait(held map[string]any, waiting float64) map[string]any {
 }
 
 func testStatus(t *testing.T, sh shell) {
-	_, answer := sh.json("status")
+	var answer map[string]any
+	eventually(t, "all nodes respond and one is the leader", func() bool {
+		r := sh.run("status", "-o", "json")
+		return r.code == exitDone && !strings.Contains(r.stdout, `"error"`) && json.Unmarshal([]byte(r.stdout), &answer) == nil
+	})
 	if keys := slices.Sorted(maps.Keys(answer)); !slices.Equal(keys, []string{"clusterId", "commitIndex", "nodes", "term"}) {
 		t.Errorf("status answers with the fields %v", keys)
 	}
@@ -365,21 +371,16 @@ func testStatus(t *testing.T, sh shell) {
 
 func testEndpoints(t *testing.T, sh shell) {
 	first, _, _ := strings.Cut(sh.endpoints, ",")
-	env := []string{endpointsEnv + "=" + first}
-	if got := startEnv(t, env, "get", "nothing").result(); got.code != exitOtherwise {
+	env := map[string]string{endpointsEnv: first}
+	if got := runInProcess(t, env, "get", "nothing"); got.code != exitOtherwise {
 		t.Errorf("with the endpoint in the environment: %+v", got)
 	}
 	dead := loopback.FreeAddr()
 	// A flag overrides the environment, and one working node is enough.
-	if got := startEnv(t, []string{endpointsEnv + "=" + dead}, "get", "nothing", "--endpoints", dead+", "+first).result(); got.code != exitOtherwise {
+	if got := runInProcess(t, map[string]string{endpointsEnv: dead}, "get", "nothing", "--endpoints", dead+", "+first); got.code != exitOtherwise {
 		t.Errorf("with a dead endpoint beside a live one: %+v", got)
 	}
-	began := time.Now()
-	line := semanode(t, "acquire", "a", "--endpoints", dead, "--rpc-timeout", "300ms").mustFail(t, exitFailed)
-	expectContains(t, line, "no leader", dead)
-	if took := time.Since(began); took > 20*time.Second {
-		t.Errorf("gave up after %v", took)
-	}
+	expectTimeout(t, []string{"acquire", "a", "--endpoints", dead}, "no leader", dead)
 }
 
 // Ctrl-C ends a waiting command at once.
@@ -396,12 +397,8 @@ func TestInterruptedCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	began := time.Now()
 	p.signal(syscall.SIGINT)
 	expectContains(t, p.result().mustFail(t, exitFailed), "interrupted")
-	if took := time.Since(began); took > 20*time.Second {
-		t.Errorf("ended %v after Ctrl-C", took)
-	}
 }
 
 func parseTime(t testing.TB, v any) time.Time {

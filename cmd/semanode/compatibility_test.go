@@ -133,7 +133,7 @@ func sampleValue(f *pflag.Flag) string {
 func TestRecordedAnswers(t *testing.T) {
 	t.Parallel()
 	_, endpoints := startDev(t)
-	dir := t.TempDir()
+	dir := dataDir(t)
 	backup := filepath.Join(dir, "backup")
 	var lines []string
 	run := func(line string, more ...string) (answer map[string]any) {
@@ -169,8 +169,15 @@ func TestRecordedAnswers(t *testing.T) {
 	run("release b --force", at...)
 	run("status", at...)
 	run("members", at...)
-	run("bench --duration 3s --warmup 0s --workers 1 --quiet", at...)
-	run("transfer-leadership", at...)
+	// On a slow machine, these two can fail: a benchmark without samples, and a transfer that times out.
+	retry := func(line string, more ...string) {
+		eventually(t, line+" succeeds", func() bool {
+			run(line, slices.Concat(more, at)...)
+			return slices.Contains(lines, line+": exits with 0")
+		})
+	}
+	retry("bench --duration 3s --warmup 0s --workers 1 --quiet", "--duration", "300ms", "--rate", "100") // faster than recorded
+	retry("transfer-leadership")
 	run("remove n3", at...)
 	semanode(t, "cert", "ca", "--dir", dir)
 	run("cert show", filepath.Join(dir, "ca.pem"))

@@ -63,12 +63,12 @@ func TestConfigCheckSaysWhatIsOpen(t *testing.T) {
 // A node logs the same warnings once, when it starts.
 func TestServeSaysWhatIsOpen(t *testing.T) {
 	t.Parallel()
-	dir, addr := t.TempDir(), loopback.FreeAddr()
+	dir := t.TempDir()
 	file := filepath.Join(dir, "access.yaml")
 	must(t, writeWhole(file, []byte(nobodysRules), 0o600))
-	p := start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "d"), "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addr, "--access-file", file)
+	p := start(t, serveArgs(t, "--access-file", file)...)
 	p.waitForStdout("node n1 is ready")
-	if log := p.stderr.String(); strings.Count(log, "[WARN]  semanode: listening without TLS: any process on this machine has full access") != 1 || !strings.Contains(log, "--peer-tls-ca") {
+	if log := p.stop().stderr; strings.Count(log, "[WARN]  semanode: listening without TLS: any process on this machine has full access") != 1 || !strings.Contains(log, "--peer-tls-ca") {
 		t.Errorf("it says\n%s", log)
 	}
 }
@@ -77,7 +77,7 @@ func TestServeSaysWhatIsOpen(t *testing.T) {
 // access control is required, such a node is refused.
 func TestStatusWarnsOfANodeThatBypassesAccessControl(t *testing.T) {
 	t.Parallel()
-	dir, addrs := t.TempDir(), []string{loopback.FreeAddr(), loopback.FreeAddr(), loopback.FreeAddr()}
+	dir, addrs := dataDir(t), []string{loopback.FreeAddr(), loopback.FreeAddr(), loopback.FreeAddr()}
 	file := filepath.Join(dir, "access.yaml")
 	must(t, writeWhole(file, []byte(nobodysRules), 0o600))
 	start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "n1"), "--raft-addr", addrs[0], "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addrs[0], "--access-file", file).waitForStdout("node n1 is ready")
@@ -93,7 +93,7 @@ func TestStatusWarnsOfANodeThatBypassesAccessControl(t *testing.T) {
 
 func TestARequiredAccessFile(t *testing.T) {
 	t.Parallel()
-	dir, addrs := t.TempDir(), []string{loopback.FreeAddr(), loopback.FreeAddr()}
+	dir, addrs := dataDir(t), []string{loopback.FreeAddr(), loopback.FreeAddr()}
 	file := filepath.Join(dir, "access.yaml")
 	must(t, writeWhole(file, []byte(nobodysRules+"required: true\n"), 0o600))
 	start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "n1"), "--raft-addr", addrs[0], "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addrs[0], "--access-file", file).waitForStdout("node n1 is ready")

@@ -73,10 +73,10 @@ func TestConfigCheckIsWhatServeDoes(t *testing.T) {
 func TestServeFromFile(t *testing.T) {
 	t.Parallel()
 	addr := loopback.FreeAddr()
-	path := configFile(t, "data-dir: "+filepath.Join(t.TempDir(), "n1")+"\nraft-addr: "+addr+"\ngrpc-addr: 127.0.0.1:0\npeers:\n  n1: "+addr+"\n")
+	path := configFile(t, "data-dir: "+dataDir(t)+"\nraft-addr: "+addr+"\ngrpc-addr: 127.0.0.1:0\npeers:\n  n1: "+addr+"\n")
 	p := startEnv(t, []string{"SEMANODE_ID=n1", "SEMANODE_CONFIG=" + path, "SEMANODE_ELECTON_TIMEOUT=1s", "SEMANODE_PORT=tcp://10.0.0.1:80"}, "serve")
 	p.waitForStdout("node n1 is ready")
-	log := p.stderr.String()
+	log := p.stop().stderr
 	first, _, _ := strings.Cut(log, "\n")
 	expectContains(t, first, "starting", "version=", "commit=", "go=go1.")
 	expectContains(t, log, "[WARN]", "ignoring unknown variable $SEMANODE_ELECTON_TIMEOUT: did you mean $SEMANODE_ELECTION_TIMEOUT?", "$SEMANODE_PORT")

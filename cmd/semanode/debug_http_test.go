@@ -2,13 +2,13 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"path/filepath"
+	"os"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -31,16 +31,15 @@ func fetch(t *testing.T, url string) (code int, body string) {
 // A node serves metrics, health and profiles on the configured ports, survives clients that misuse
 // them, and stops serving when it stops.
 func TestServeDebugPorts(t *testing.T) {
-	metrics, profiles, raftAddr := loopback.FreeAddr(), loopback.FreeAddr(), loopback.FreeAddr()
-	p := start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(t.TempDir(), "n1"), "--raft-addr", raftAddr, "--grpc-addr", "127.0.0.1:0",
-		"--peers", "n1="+raftAddr, "--metrics-addr", metrics, "--pprof-addr", profiles)
+	t.Parallel()
+	metrics, profiles := loopback.FreeAddr(), loopback.FreeAddr()
+	p := start(t, serveArgs(t, "--metrics-addr", metrics, "--pprof-addr", profiles)...)
 	p.waitForStdout("is ready")
 	endless, err := net.Dial("tcp", metrics)
 	must(t, err)
 	defer endless.Close()
 	_, err = io.WriteString(endless, "GET /metrics HTTP/1.1\r\nHost: ")
 	must(t, err)
-	t.Parallel() // other tests run until the node closes these connections
 	for url, want := range map[string]string{
 		metrics + "/metrics":                   "\nsema_has_leader 1\n",
 		metrics + "/livez":                     "ok\n",
@@ -74,26 +73,18 @@ func TestServeDebugPorts(t *testing.T) {
 	if _, err := io.ReadAll(endless); err != nil {
 		t.Errorf("a head that never ends: the connection is not closed: %v", err)
 	}
-	p.signal(syscall.SIGTERM)
-	if r := p.result(); r.code != exitDone {
-		t.Errorf("it ended with %d", r.code)
-	}
+	p.stop()
 }
 
 // If there are too many connections, new ones wait, and those that have a place are served.
 func TestDebugConnsAreBounded(t *testing.T) {
 	t.Parallel()
-	metrics, raftAddr := loopback.FreeAddr(), loopback.FreeAddr()
-	p := start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(t.TempDir(), "n1"), "--raft-addr", raftAddr, "--grpc-addr", "127.0.0.1:0",
-		"--peers", "n1="+raftAddr, "--metrics-addr", metrics)
+	metrics := loopback.FreeAddr()
+	p := start(t, serveArgs(t, "--metrics-addr", metrics)...)
 	p.waitForStdout("is ready")
 	probe := func() {
-		began := time.Now()
 		if code, _ := fetch(t, "http://"+metrics+"/livez"); code != http.StatusOK {
 			t.Errorf("livez: %d", code)
-		}
-		if took := time.Since(began); took > 4*time.Second { // idle connections are closed after 5 s
-			t.Errorf("livez took %v", took)
 		}
 	}
 	for range 3 * maxDebugConns { // idle connections
@@ -109,16 +100,23 @@ func TestDebugConnsAreBounded(t *testing.T) {
 		_, _ = fmt.Fprintf(conn, "GET /livez HTTP/1.1\r\nHost: n1\r\nContent-Length: 1000\r\n\r\n") // the server may close it
 	}
 	probe()
+	var keptAlive []net.Conn
 	for range 2 * maxDebugConns { // connections that stay open after a request
 		conn, err := net.Dial("tcp", metrics)
 		must(t, err)
 		defer conn.Close()
 		_, err = fmt.Fprintf(conn, "GET /livez HTTP/1.1\r\nHost: n1\r\n\r\n")
 		must(t, err)
+		// Only the limit can close a connection before this deadline: the idle timeout is a minute.
+		must(t, conn.SetReadDeadline(time.Now().Add(45*time.Second)))
 		_, err = conn.Read(make([]byte, 1))
 		must(t, err)
+		keptAlive = append(keptAlive, conn)
 	}
 	probe()
+	if _, err := io.ReadAll(keptAlive[0]); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("the oldest connection is still open")
+	}
 }
 
 func TestServeRefusesDebugAddrs(t *testing.T) {
@@ -139,8 +137,13 @@ func TestServeRefusesDebugAddrs(t *testing.T) {
 		{"--metrics-addr", taken.Addr().String(), exitFailed, []string{"metrics address", "address already in use"}},
 		{"--pprof-addr", taken.Addr().String(), exitFailed, []string{"pprof address", "address already in use"}},
 	} {
-		r := semanode(t, "serve", "--id", "n1", "--data-dir", filepath.Join(t.TempDir(), "n1"), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0",
-			"--peers", "n1=127.0.0.1:7001", "--log-level", "warn", tc.flag, tc.addr)
+		args := serveArgs(t, "--log-level", "warn", tc.flag, tc.addr)
+		var r result
+		if tc.code == exitUsage {
+			r = runInProcess(t, nil, args...)
+		} else {
+			r = semanode(t, args...)
+		}
 		expectContains(t, r.mustFail(t, tc.code), tc.want...)
 	}
 }

@@ -5,27 +5,30 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 func TestDemo(t *testing.T) {
-	temp := t.TempDir()
-	p := startEnv(t, []string{"TMPDIR=" + temp}, "demo", "--workers", "2", "--duration", "16s")
-	t.Parallel() // other tests run meanwhile
-	text := p.result().mustSucceed(t)
-	expectContains(t, text, "3 nodes started", "killing the leader", "  ok    ", "sections ran", "mutual exclusion", "no lost updates", "fencing tokens increased from 1 to ", "the longest pause between critical sections was ")
-	if strings.Contains(text, "FAIL") || strings.Count(text, "\n  ok    ") != 4 {
-		t.Errorf("it printed\n%s", text)
-	}
-	t.Log(text[strings.Index(text, "\n\n"):])
-	if left := contents(t, temp); len(left) != 0 {
-		t.Errorf("it left %d files", len(left))
-	}
+	t.Parallel()
+	tryFastFirst(t, 4*time.Second, 16*time.Second, func(t testing.TB, duration time.Duration) {
+		temp := dataDir(t)
+		p := startEnv(t, []string{"TMPDIR=" + temp}, "demo", "--workers", "2", "--duration", duration.String())
+		text := p.result().mustSucceed(t)
+		expectContains(t, text, "3 nodes started", "killing the leader", "  ok    ", "sections ran", "mutual exclusion", "no lost updates", "fencing tokens increased from 1 to ", "the longest pause between critical sections was ")
+		if strings.Contains(text, "FAIL") || strings.Count(text, "\n  ok    ") != 4 {
+			t.Errorf("it printed\n%s", text)
+		}
+		t.Log(text[strings.Index(text, "\n\n"):])
+		if left := contents(t, temp); len(left) != 0 {
+			t.Errorf("it left %d files", len(left))
+		}
+	})
 }
 
 // Ctrl-C ends the demo with a summary of the results so far.
 func TestDemoInterrupted(t *testing.T) {
 	t.Parallel()
-	p := start(t, "demo", "--duration", "1h", "--permits", "3")
+	p := start(t, "demo", "--duration", "1h", "--workers", "3", "--permits", "3")
 	some := regexp.MustCompile(`s  [1-9]\d* critical sections so far`) // at least one section must have finished
 	eventually(t, "sections have run", func() bool { return some.MatchString(p.stdout.String()) })
 	p.signal(syscall.SIGINT)

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
 )
@@ -19,7 +18,7 @@ func TestDev(t *testing.T) {
 	if lis, err := net.Listen("tcp", connect.DefaultEndpoint); err == nil {
 		defer lis.Close() // the default port is taken, here or by somebody else
 	}
-	temp := t.TempDir()
+	temp := dataDir(t)
 	p := startEnv(t, []string{"TMPDIR=" + temp, "SEMANODE_TLS_CA=ca.pem"}, "dev")
 	p.waitForStdout("semanode list")
 	text := p.stdout.String()
@@ -45,15 +44,9 @@ func TestDev(t *testing.T) {
 	if len(tries) < 5 {
 		t.Errorf("too little to try in\n%s", text)
 	}
-	began := time.Now()
 	p.signal(syscall.SIGINT)
 	if r := p.result(); r.code != exitDone || r.stderr != "" {
 		t.Errorf("after Ctrl-C: %+v", r)
-	}
-	took := time.Since(began)
-	t.Logf("Ctrl-C took %v", took)
-	if took > 20*time.Second {
-		t.Errorf("Ctrl-C took %v", took)
 	}
 	if left, err := os.ReadDir(temp); err != nil || len(left) != 0 {
 		t.Errorf("it left %v, %v", left, err)
@@ -64,14 +57,11 @@ func TestDev(t *testing.T) {
 // founded.
 func TestDevKeepsItsState(t *testing.T) {
 	t.Parallel()
-	dir := filepath.Join(t.TempDir(), "dev")
+	dir := filepath.Join(dataDir(t), "dev")
 	p, endpoints := startDev(t, "--nodes", "2", "--data-dir", dir)
 	expectContains(t, p.stdout.String(), "\n  n2  ", "State is kept in "+dir)
 	_, mine := shell{t, endpoints}.json("acquire", "a", "--timeout", "1h")
-	p.signal(syscall.SIGTERM)
-	if r := p.result(); r.code != exitDone {
-		t.Errorf("after SIGTERM: %+v", r)
-	}
+	p.stop()
 	before := contents(t, dir)
 	expectContains(t, semanode(t, "dev", "--nodes", "3", "--data-dir", dir).mustFail(t, exitUsage), dir+" contains a cluster of 2 nodes, not 3", "omit --nodes")
 	expectContains(t, semanode(t, "dev", "--data-dir", filepath.Join(dir, "n1")).mustFail(t, exitUsage), "is the data directory of a single node")

@@ -15,18 +15,17 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // ownDisk returns a command that runs another one with a disk of this size mounted on dir. The disk
 // vanishes with the process.
 func ownDisk(t *testing.T, dir, size string) []string {
 	t.Helper()
+	testutil.Slow(t)
 	disk := []string{"unshare", "--mount", "--map-root-user", "sh", "-c", `mount -t tmpfs -o size=` + size + ` none "$0" && exec "$@"`, dir}
 	if out, err := exec.Command(disk[0], append(disk[1:], "true")...).CombinedOutput(); err != nil {
-		if os.Getenv("SEMA_REQUIRE_CRASHDISK") != "" {
-			t.Fatalf("%v: %s", err, out)
-		}
-		t.Skipf("no mount of our own here: %v: %s", err, out)
+		testutil.Missing(t, "ROOT", "cannot mount a tmpfs in a private namespace: %v: %s", err, out)
 	}
 	return disk
 }
@@ -37,6 +36,9 @@ func TestDiskIsFull(t *testing.T) {
 	t.Parallel()
 	for store, size := range map[string]string{"boltdb": "512k", "wal": "18m"} { // enough for one segment
 		t.Run(store, func(t *testing.T) {
+			if store == "wal" { // has to write a whole segment
+				testutil.Long(t)
+			}
 			t.Parallel()
 			dir, addr := t.TempDir(), loopback.FreeAddr()
 			p := startWith(t, ownDisk(t, dir, size), nil, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--peers", "n1="+addr,
@@ -54,15 +56,15 @@ func TestDiskIsFull(t *testing.T) {
 // If the disk is full while a backup is written, no new backup appears, and the old one stays.
 func TestSnapshotDiskIsFull(t *testing.T) {
 	t.Parallel()
-	c := startNodes(t, 1)
-	cl := c.client()
+	endpoint := startEmbeddedNode(t).GRPCAddr()
+	cl := newClient(t, endpoint)
 	for i := range 300 {
 		_, err := cl.Acquire(within(t), fmt.Sprintf("job/%d", i), strings.Repeat("o", 256), time.Hour)
 		must(t, err)
 	}
 	dir := t.TempDir()
 	by := append(ownDisk(t, dir, "64k"), "sh", "-c", `echo the old one >"$0/kept"; "$@"; code=$?; ls -A "$0"; cat "$0/kept"; exit $code`, dir)
-	r := startWith(t, by, nil, "snapshot", "save", dir+"/kept", "--force", "--endpoints", c.endpoints()).result()
+	r := startWith(t, by, nil, "snapshot", "save", dir+"/kept", "--force", "--endpoints", endpoint).result()
 	expectContains(t, r.mustFail(t, exitFailed), "no space left on device")
 	if r.stdout != "kept\nthe old one\n" {
 		t.Errorf("left is %q", r.stdout)

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/transport"
@@ -21,7 +22,7 @@ const hidden = "\u202e\u200b\u3164\U000e0041"
 
 // wantEscaped checks that a command printed the hidden characters, and only as escapes. If it printed JSON, that
 // must decode to the original text.
-func wantEscaped(t *testing.T, what string, r result) {
+func wantEscaped(t testing.TB, what string, r result) {
 	t.Helper()
 	out := r.stdout + r.stderr
 	if strings.ContainsAny(out, hidden) || !strings.Contains(out, `\u202e\u200b\u3164`) {
@@ -39,7 +40,7 @@ func wantEscaped(t *testing.T, what string, r result) {
 
 func TestOutputEscapesInvisibleCharacters(t *testing.T) {
 	t.Parallel()
-	l := startLocks(t, 1)
+	l := startLocks(t)
 	sh, dir := shell{t, l.endpoints}, t.TempDir()
 	name, pool, free, owner := "job"+hidden, "pool"+hidden, "free"+hidden, "eve"+hidden
 	check := func(run func(...string) result, args ...string) {
@@ -64,7 +65,6 @@ func TestOutputEscapesInvisibleCharacters(t *testing.T) {
 	checkBoth(offline, "snapshot", "inspect", backup, "--holds")
 	for _, args := range [][]string{
 		{"acquire", name},
-		{"acquire", name, "--wait", "50ms"},
 		{"get", name}, {"get", pool}, {"get", free},
 		{"list"},
 		{"touch", name, "--token", token}, {"touch", name, "--token", "999"},
@@ -75,6 +75,11 @@ func TestOutputEscapesInvisibleCharacters(t *testing.T) {
 	} {
 		checkBoth(sh.run, args...)
 	}
+	tryFastFirst(t, 50*time.Millisecond, 4*time.Second, func(t testing.TB, wait time.Duration) {
+		for _, format := range []string{"text", "json"} {
+			wantEscaped(t, "acquire --wait -o "+format, sh.run("acquire", name, "--wait", wait.String(), "-o", format))
+		}
+	})
 	check(sh.run, "remove", "n"+hidden)
 	check(offline, "lock", name, "--endpoints", l.endpoints, "--wait", "0", "--", "true")
 	check(offline, "lock", free, "--", "program"+hidden)

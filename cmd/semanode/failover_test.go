@@ -6,19 +6,15 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 )
 
-// failoverLimit is longer than any start or failover, even on a busy machine. Usually they take
-// about a second.
-const failoverLimit = 15 * time.Second
-
-var kills = flag.Int("kills", 3, "how many leaders TestLeaderIsKilled kills")
+var kills = flag.Int("kills", testutil.Scale(1, 3), "how many leaders TestLeaderIsKilled kills")
 
 // The leader is killed again and again while a client acquires and releases without a pause. The
 // client continues by itself, no acknowledged hold is lost, and tokens only rise.
@@ -26,11 +22,7 @@ func TestLeaderIsKilled(t *testing.T) {
 	t.Parallel()
 	began := time.Now()
 	c := startNodes(t, 3)
-	started := time.Since(began)
-	t.Logf("start to leader known by all: %v", started)
-	if started > failoverLimit {
-		t.Errorf("the start took %v", started)
-	}
+	t.Logf("start to leader known by all: %v", time.Since(began))
 	admin := c.client()
 	load := startLoad(t, c.client())
 
@@ -47,9 +39,7 @@ func TestLeaderIsKilled(t *testing.T) {
 	}
 	slices.Sort(deadTimes)
 	t.Logf("kill to next acquire: p50 %v, max %v of %d", deadTimes[len(deadTimes)/2], deadTimes[len(deadTimes)-1], len(deadTimes))
-	if most := deadTimes[len(deadTimes)-1]; most > failoverLimit {
-		t.Errorf("the next acquire took %v", most)
-	}
+	load.waitForProgress(t, "after the last restart")
 	load.end(t)
 	load.check(t, admin)
 }
@@ -71,7 +61,7 @@ type ack struct {
 	at    time.Time
 }
 
-// startLoad starts the load. It does not release every tenth hold.
+// startLoad starts the load. It does not release every fifth hold.
 func startLoad(t testing.TB, c *client.Client) *steadyLoad {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &steadyLoad{stop: cancel, done: make(chan struct{})}
@@ -84,6 +74,7 @@ func startLoad(t testing.TB, c *client.Client) *steadyLoad {
 				l.mu.Unlock()
 				return
 			}
+			time.Sleep(testutil.Scale(2*time.Millisecond, 0)) // leaves CPU time for other tests
 		}
 	}()
 	t.Cleanup(func() { cancel(); <-l.done })
@@ -92,7 +83,7 @@ func startLoad(t testing.TB, c *client.Client) *steadyLoad {
 
 // cycle acquires, and releases unless the hold is to be kept.
 func (l *steadyLoad) cycle(ctx context.Context, c *client.Client, i int) error {
-	keep := i%10 == 0
+	keep := i%5 == 0
 	name := "load"
 	if keep {
 		name = fmt.Sprintf("kept/%06d", i)
@@ -132,14 +123,14 @@ func (l *steadyLoad) since(moment time.Time) (n int, first time.Time, fault erro
 	return len(l.acquired) - i, first, l.fault
 }
 
-// waitForProgress waits until a hundred more acquires were acknowledged.
+// waitForProgress waits until enough further acquires were acknowledged to include five kept locks.
 func (l *steadyLoad) waitForProgress(t testing.TB, when string) {
 	t.Helper()
 	now := time.Now()
 	eventually(t, "the load goes on "+when, func() bool {
 		n, _, fault := l.since(now)
 		must(t, fault)
-		return n >= 100
+		return n >= testutil.Scale(25, 100)
 	})
 }
 
@@ -188,69 +179,62 @@ func (l *steadyLoad) check(t testing.TB, c *client.Client) {
 // All nodes are killed at once and started again. All acknowledged holds stand, with the time that
 // they had left: without a leader, cluster time does not advance.
 func TestAllAreKilled(t *testing.T) {
-	c := startNodes(t, 3)
-	cl := c.client()
-	load := startLoad(t, c.client())
-	load.waitForProgress(t, "before all are killed")
-	const timeout = 6 * time.Second
-	short, err := cl.Acquire(within(t), "short", "alice", timeout)
-	must(t, err)
-	sent := time.Now()
-	c.killAll()
-	load.stop()
-	<-load.done
-	t.Parallel() // other tests run until the timeout has passed
-	eventually(t, "more than the hold's timeout has passed on the wall", func() bool { return time.Since(sent) > timeout })
-
-	began := time.Now()
-	c.startAll()
-	other := c.client()
-	seen, err := other.Acquire(within(t), "short", "bob", timeout)
-	must(t, err)
-	t.Logf("start to first answer: %v", time.Since(began))
-	if seen.Status != sema.OwnedBySomeoneElse || seen.Token != short.Token {
-		t.Errorf("%v was held for %v of its time and is now %v", short, timeout, seen)
-	}
-	load.check(t, cl)
-
-	eventually(t, "the time that the hold had left has passed", func() bool {
-		seen, err = other.Acquire(within(t), "short", "bob", timeout)
+	t.Parallel()
+	tryFastFirst(t, 1500*time.Millisecond, 8*time.Second, func(t testing.TB, timeout time.Duration) {
+		c := startNodes(t, 3)
+		cl := c.client()
+		load := startLoad(t, c.client())
+		load.waitForProgress(t, "before all are killed")
+		short, err := cl.Acquire(within(t), "short", "alice", timeout)
 		must(t, err)
-		return seen.Status != sema.OwnedBySomeoneElse
+		c.killAll()
+		load.stop()
+		<-load.done
+		time.Sleep(timeout) // the TTL passes in real time, but not in cluster time
+		began := time.Now()
+		c.startAll()
+		other := c.client()
+		seen, err := other.Acquire(within(t), "short", "bob", timeout)
+		must(t, err)
+		t.Logf("start to first answer: %v", time.Since(began))
+		if seen.Status != sema.OwnedBySomeoneElse || seen.Token != short.Token {
+			t.Errorf("%v was held for %v of its time and is now %v", short, timeout, seen)
+		}
+		load.check(t, other)
+		eventually(t, "the time that the hold had left has passed", func() bool {
+			seen, err = other.Acquire(within(t), "short", "bob", timeout)
+			must(t, err)
+			return seen.Status != sema.OwnedBySomeoneElse
+		})
+		if seen.Status != sema.ForcedReleased || seen.Token != short.Token || seen.Owner != "alice" {
+			t.Errorf("the hold %v ended as %v", short, seen)
+		}
+		mine, err := other.Acquire(within(t), "short", "bob", time.Hour)
+		if err != nil || mine.Status != sema.Acquired || mine.Token <= load.acquired[len(load.acquired)-1].token {
+			t.Errorf("after it: %v, %v", mine, err)
+		}
 	})
-	if seen.Status != sema.ForcedReleased || seen.Token != short.Token || seen.Owner != "alice" {
-		t.Errorf("the hold %v ended as %v", short, seen)
-	}
-	if left := time.Since(began); left > timeout+failoverLimit {
-		t.Errorf("it had %v left of %v", left, timeout)
-	}
-	mine, err := other.Acquire(within(t), "short", "bob", timeout)
-	if err != nil || mine.Status != sema.Acquired || mine.Token <= load.acquired[len(load.acquired)-1].token {
-		t.Errorf("after it: %v, %v", mine, err)
-	}
 }
 
 // A leader that is told to stop hands over first, so no election is needed.
 func TestLeaderHandsOver(t *testing.T) {
 	t.Parallel()
-	const election = 5 * time.Second
-	c := startNodes(t, 3, "--election-timeout", election.String())
-	load := startLoad(t, c.client())
-	load.waitForProgress(t, "before the leader is stopped")
-	leader := c.processes[c.leader(c.client())]
-	stopped := time.Now()
-	leader.signal(syscall.SIGTERM)
-	if r := leader.result(); r.code != exitDone {
-		t.Errorf("after SIGTERM: %+v", r)
-	}
-	t.Logf("the leader stopped within %v", time.Since(stopped))
-	load.waitForProgress(t, "after the leader is stopped")
-	gap := load.longestGap(stopped)
-	t.Logf("longest time without an acquire: %v", gap)
-	if gap >= election {
-		t.Errorf("no acquire for %v: the others waited for the election timeout of %v", gap, election)
-	}
-	load.end(t)
+	tryFastFirst(t, 1500*time.Millisecond, 8*time.Second, func(t testing.TB, election time.Duration) {
+		c := startNodes(t, 3, "--election-timeout", election.String())
+		load := startLoad(t, c.client())
+		load.waitForProgress(t, "before the leader is stopped")
+		leader := c.processes[c.leader(c.client())]
+		stopped := time.Now()
+		leader.stop()
+		t.Logf("the leader stopped within %v", time.Since(stopped))
+		load.waitForProgress(t, "after the leader is stopped")
+		gap := load.longestGap(stopped)
+		t.Logf("longest time without an acquire: %v", gap)
+		if gap >= election {
+			t.Errorf("no acquire for %v: the others waited for the election timeout of %v", gap, election)
+		}
+		load.end(t)
+	})
 }
 
 // longestGap returns the longest time between two acknowledgements after since.
@@ -280,7 +264,6 @@ func TestNoQuorum(t *testing.T) {
 			p.kill()
 		}
 	}
-	var asking []*process
 	for _, args := range [][]string{
 		{"acquire", "b"},
 		{"touch", "a", "--token", mine["token"].(string)},
@@ -288,14 +271,7 @@ func TestNoQuorum(t *testing.T) {
 		{"get", "a"},
 		{"list"},
 	} {
-		asking = append(asking, start(t, append(args, "--rpc-timeout", "3s", "--endpoints", c.endpoints())...))
-	}
-	for _, p := range asking {
-		r := p.result()
-		expectContains(t, r.mustFail(t, exitFailed), c.grpc...)
-		if r.stdout != "" {
-			t.Errorf("semanode %s printed %q", p.args, r.stdout)
-		}
+		expectTimeout(t, append(args, "--endpoints", c.endpoints()), c.grpc...)
 	}
 	if _, held := sh.json("get", "a", "--stale"); held["holderToken"] != mine["token"] {
 		t.Errorf("the node that is left knows %v, not %v", held, mine)

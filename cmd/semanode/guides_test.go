@@ -16,6 +16,7 @@ func TestTutorialSessions(t *testing.T) {
 	needPrograms(t, "bash", "curl")
 	for page, minCommands := range map[string]int{"README.md": 1, "getting-started.md": 10} {
 		t.Run(page, func(t *testing.T) {
+			t.Parallel()
 			_, endpoints := startDev(t)
 			y := newDocRunner(t)
 			y.addrs["127.0.0.1:7362"], _, _ = strings.Cut(endpoints, ",")
@@ -49,7 +50,7 @@ type recipe struct {
 func newRecipe(t *testing.T) recipe {
 	t.Helper()
 	t.Parallel()
-	r := recipe{newDocRunner(t), startLocks(t, 1)}
+	r := recipe{newDocRunner(t), startLocks(t)}
 	r.env = []string{endpointsEnv + "=" + r.locks.endpoints, "CUDA_VISIBLE_DEVICES="}
 	const job = `echo "started $CUDA_VISIBLE_DEVICES"; while [ ! -e finish ] && [ -e "$0" ]; do sleep 0.03; done; [ ! -e fail ]`
 	for _, name := range []string{"lead.sh", "train.sh", "deploy.sh", "migrate.sh"} {

@@ -12,20 +12,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-)
 
-// needPrograms skips a test if one of the programs is missing. CI has them all.
-func needPrograms(t *testing.T, names ...string) {
-	t.Helper()
-	for _, name := range names {
-		if _, err := exec.LookPath(name); err != nil {
-			t.Skip(err)
-		}
-	}
-}
+	"github.com/semanode/sema/internal/testutil"
+)
 
 // The script that shows the interface over HTTP gets the answers that it expects, from three processes.
 func TestCurl(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	needPrograms(t, "bash", "curl")
 	script, err := filepath.Abs("../../examples/http/curl.sh")
@@ -88,18 +81,18 @@ func TestTypeHTTPPage(t *testing.T) {
 	}
 }
 
-// requireGenerator makes TestGeneratedClient run. It builds the generator, which takes longer than all other tests.
-const requireGenerator = "SEMA_REQUIRE_OPENAPI"
-
 // A client that is generated from the document at /v1/openapi.json takes and releases a lock.
 func TestGeneratedClient(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
-	if os.Getenv(requireGenerator) == "" {
-		t.Skipf("%s is not set", requireGenerator)
-	}
-	_, endpoints := startDev(t)
-	node, _, _ := strings.Cut(endpoints, ",")
+
 	dir := t.TempDir()
+	probe := exec.Command("go", "tool", "-modfile=tools/go.mod", "oapi-codegen", "-version")
+	probe.Dir = "../.."
+	if out, err := probe.CombinedOutput(); err != nil {
+		testutil.Missing(t, "OPENAPI", "cannot download or build oapi-codegen: %v: %s", err, out)
+	}
+	node := startEmbeddedNode(t).GRPCAddr()
 	tool := func(args ...string) []byte {
 		t.Helper()
 		cmd := exec.Command("go", args...)

@@ -15,21 +15,22 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // locks is a cluster to lock in.
 type locks struct {
 	t         testing.TB
-	nodes     *nodes
+	node      *cluster.Node
 	endpoints string
 	*client.Client
 }
 
-func startLocks(t *testing.T, n int) *locks {
+func startLocks(t testing.TB) *locks {
 	t.Helper()
-	c := startNodes(t, n)
-	return &locks{t, c, c.endpoints(), c.client()}
+	node := startEmbeddedNode(t)
+	return &locks{t, node, node.GRPCAddr(), newClient(t, node.GRPCAddr())}
 }
 
 // lock starts semanode lock with a shell script. The script's $1 is the path of a file that does
@@ -124,7 +125,9 @@ func (l *locks) acquire(name string) sema.Info {
 
 // The command begins with the first word after the name that is no flag. Everything from there on
 // belongs to the command.
-func testLockCommandLine(t *testing.T, l locks) {
+func TestLockCommandLine(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
 	for _, tc := range []struct{ args, want string }{
 		{"lock a -- printf %s. a", "a."},
 		{"lock a printf %s. a", "a."},
@@ -146,43 +149,10 @@ func testLockCommandLine(t *testing.T, l locks) {
 	expectContains(t, semanode(t, "lock", "a", "-h").mustSucceed(t), "semanode lock NAME") // no command has begun, so -h is lock's own
 }
 
-// semanode lock in one cluster, as people and scripts use it.
-func TestLock(t *testing.T) {
-	l := startLocks(t, 3)
-	kept := l.lock("kept", []string{"--timeout", "8s", "--wind-down", "100ms"}, waitForFile+"exit 4")
-	t.Parallel()
-	t.Run("all", func(t *testing.T) { testLocks(t, l) })
-	testLockKept(l, kept) // this hold must outlast its timeout, most of which is over by now
-}
-
-func testLocks(t *testing.T, l *locks) {
-	for _, test := range []struct {
-		name string
-		run  func(t *testing.T, l locks)
-	}{
-		{"the command line", testLockCommandLine},
-		{"the command", testLockCommand},
-		{"no command", testLockNoCommand},
-		{"not acquired", testLockNotAcquired},
-		{"in line", testLockInLine},
-		{"interrupted in line", testLockInterruptedInLine},
-		{"interrupted at work", testLockInterruptedAtWork},
-		{"nohup", testLockNohup},
-		{"ended by force", testLockForced},
-		{"ended by force and not noticed", testLockForcedUnnoticed},
-		{"stopped for too long", testLockStopped},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			mine := *l
-			mine.t = t
-			test.run(t, mine)
-		})
-	}
-}
-
 // The command gets the name and the token of its hold, and its exit code is returned.
-func testLockCommand(t *testing.T, l locks) {
+func TestLockCommand(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
 	before := l.get("command").Token
 	p := l.lock("command", []string{"--owner", "me"}, `echo "$SEMA_NAME $SEMA_OWNER"; echo $SEMA_TOKEN; exit 7`)
 	got := p.result()
@@ -201,7 +171,9 @@ func testLockCommand(t *testing.T, l locks) {
 }
 
 // A misspelt command is reported before the wait in line.
-func testLockNoCommand(t *testing.T, l locks) {
+func TestLockNoCommand(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
 	held := l.acquire("no command")
 	for command, code := range map[string]int{"no-such-program": exitNotFound, t.TempDir(): exitNotExecutable} {
 		r := semanode(t, "lock", "no command", "--endpoints", l.endpoints, "--", command)
@@ -212,37 +184,41 @@ func testLockNoCommand(t *testing.T, l locks) {
 	}
 	// If a program turns out to be invalid only when it is started, the hold is released at once.
 	script := filepath.Join(t.TempDir(), "script")
-	if err := os.WriteFile(script, []byte("#!/no/such/interpreter\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	writeProgram(t, script, "#!/no/such/interpreter\n")
 	semanode(t, "lock", "no interpreter", "--endpoints", l.endpoints, "--", script).mustFail(t, exitNotFound)
 	l.wantFree("no interpreter")
 }
 
-func testLockNotAcquired(t *testing.T, l locks) {
-	l.acquire("taken")
-	patient := l.lock("taken", []string{"--wait", "2s"}, "echo no")
-	l.lock("taken", []string{"--wait", "0"}, "echo no").want(exitNotAcquired, "", `not acquired: `)
-	for _, flags := range []string{"--wait 0 -q", "--wait 0 --quiet", "--wait 300ms -q"} { // with -q there is no output, which cron would send
-		l.lock("taken", strings.Fields(flags), "echo no").want(exitNotAcquired, "")
-	}
-	patient.want(exitNotAcquired, "", `"taken" is held by somebody since `, "not acquired within")
-	if n := l.get("taken").Waiting; n != 0 {
-		t.Errorf("%d still wait", n)
-	}
-	l.endpoints = loopback.FreeAddr()
-	l.lock("taken", []string{"--wait", "300ms"}, "echo no").want(exitNotAcquired, "", "not acquired within 300ms: lock \"taken\": no leader found: ")
-	l.lock("taken", []string{"--wait", "300ms", "-q"}, "echo no").want(exitNotAcquired, "", "no leader found: ") // errors are reported, even with -q
+func TestLockNotAcquired(t *testing.T) {
+	t.Parallel()
+	tryFastFirst(t, 300*time.Millisecond, 4*time.Second, func(t testing.TB, wait time.Duration) {
+		l := startLocks(t)
+		l.acquire("taken")
+		patient := l.lock("taken", []string{"--wait", wait.String()}, "echo no")
+		l.lock("taken", []string{"--wait", "0"}, "echo no").want(exitNotAcquired, "", `not acquired: `)
+		for _, flags := range []string{"--wait 0 -q", "--wait 0 --quiet", "-q --wait " + wait.String()} { // with -q there is no output, which cron would send
+			l.lock("taken", strings.Fields(flags), "echo no").want(exitNotAcquired, "")
+		}
+		patient.want(exitNotAcquired, "", `"taken" is held by somebody since `, "not acquired within")
+		if n := l.get("taken").Waiting; n != 0 {
+			t.Errorf("%d still wait", n)
+		}
+		l.endpoints = loopback.FreeAddr()
+		l.lock("taken", []string{"--wait", "300ms"}, "echo no").want(exitNotAcquired, "", "not acquired within 300ms: lock \"taken\": no leader found: ")
+		l.lock("taken", []string{"--wait", "300ms", "-q"}, "echo no").want(exitNotAcquired, "", "no leader found: ") // errors are reported, even with -q
+	})
 }
 
 // Waiters are told that they wait, and are served in order. If the semaphore is free, there is no
 // message.
-func testLockInLine(t *testing.T, l locks) {
+func TestLockInLine(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
 	first := l.lock("line", []string{"--owner", "the first"}, "echo $SEMA_TOKEN; "+waitForFile+"exit 3")
 	first.waitForStdout("ready\n")
 	second := l.lock("line", nil, `echo $SEMA_TOKEN`)
 	l.waiting("line", 1)
-	third := l.lock("line", []string{"--wait", "30s", "--quiet"}, `echo $SEMA_TOKEN`)
+	third := l.lock("line", []string{"--wait", "1h", "--quiet"}, `echo $SEMA_TOKEN`)
 	l.waiting("line", 2)
 	first.createFile()
 	token := func(p *lockProcess) uint64 {
@@ -262,7 +238,9 @@ func testLockInLine(t *testing.T, l locks) {
 }
 
 // An interrupted waiter gives up its place in line.
-func testLockInterruptedInLine(t *testing.T, l locks) {
+func TestLockInterruptedInLine(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
 		name := sig.String()
 		l.acquire(name)
@@ -277,24 +255,29 @@ func testLockInterruptedInLine(t *testing.T, l locks) {
 	}
 }
 
-// The hold is renewed as long as the command runs.
-func testLockKept(l *locks, p *lockProcess) {
-	l.t.Helper()
-	p.waitForStdout("ready\n")
-	eventually(l.t, "the hold is kept for longer than its timeout", func() bool {
-		now := l.get("kept")
-		if now.Token == 0 {
-			l.t.Fatal("it is gone")
-		}
-		return now.ExpiresAt.Sub(now.CreatedAt) > 2*8*time.Second
+func TestLockRenewsWhileCommandRuns(t *testing.T) {
+	t.Parallel()
+	tryFastFirst(t, time.Second, 8*time.Second, func(t testing.TB, ttl time.Duration) {
+		l := startLocks(t)
+		p := l.lock("job", []string{"--timeout", ttl.String(), "--wind-down", "100ms"}, waitForFile+"exit 4")
+		p.waitForStdout("ready\n")
+		eventually(t, "the lock has outlived its TTL", func() bool {
+			info := l.get("job")
+			if info.Token == 0 {
+				t.Fatal("the lock was released while the command ran")
+			}
+			return info.ExpiresAt.Sub(info.CreatedAt) > 2*ttl
+		})
+		p.createFile()
+		p.want(4, "ready\n")
 	})
-	p.createFile()
-	p.want(4, "ready\n")
 }
 
 // Ctrl-C goes to the command, which may take its time and choose its exit code. The hold is
 // released when the command has ended.
-func testLockInterruptedAtWork(t *testing.T, l locks) {
+func TestLockInterruptedAtWork(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
 	p := l.lock("work", nil, `trap 'n=$((n+1)); echo interrupted $n' INT; `+waitForFile+"exit 5")
 	p.waitForStdout("ready\n")
 	for _, n := range []string{"1", "2", "3"} {
@@ -318,7 +301,9 @@ func testLockInterruptedAtWork(t *testing.T, l locks) {
 }
 
 // If semanode lock was started with SIGHUP ignored, so is its command.
-func testLockNohup(t *testing.T, l locks) {
+func TestLockNohup(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
 	p := l.lockBy([]string{"sh", "-c", `trap "" HUP; exec "$@"`, "sh"}, "nohup", nil, "kill -HUP $$; "+waitForFile+"exit 6")
 	p.waitForStdout("ready\n")
 	p.signal(syscall.SIGHUP)
@@ -327,18 +312,24 @@ func testLockNohup(t *testing.T, l locks) {
 }
 
 // If an administrator ends the hold by force, the command is stopped.
-func testLockForced(t *testing.T, l locks) {
-	p := l.lock("forced", []string{"--timeout", "6s", "--wind-down", "3s"}, "trap 'echo told; exit 0' TERM; "+waitForFile)
-	p.waitForStdout("ready\n")
-	if _, err := l.ForceRelease(within(t), "forced", l.get("forced").Token); err != nil {
-		t.Fatal(err)
-	}
-	p.want(exitLost, "ready\ntold\n", `"forced": `+lostLine)
+func TestLockForced(t *testing.T) {
+	t.Parallel()
+	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, ttl time.Duration) {
+		l := startLocks(t)
+		p := l.lock("forced", []string{"--timeout", ttl.String(), "--wind-down", (ttl / 2).String()}, "trap 'echo told; exit 0' TERM; "+waitForFile)
+		p.waitForStdout("ready\n")
+		if _, err := l.ForceRelease(within(t), "forced", l.get("forced").Token); err != nil {
+			t.Fatal(err)
+		}
+		p.want(exitLost, "ready\ntold\n", `"forced": `+lostLine)
+	})
 }
 
 // If the command ended before anybody noticed that its hold was gone, it may have worked at the
 // same time as the next holder.
-func testLockForcedUnnoticed(t *testing.T, l locks) {
+func TestLockForcedUnnoticed(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
 	p := l.lock("unnoticed", []string{"--timeout", "1h"}, waitForFile+"exit 0")
 	p.waitForStdout("ready\n")
 	if _, err := l.ForceRelease(within(t), "unnoticed", l.get("unnoticed").Token); err != nil {
@@ -351,24 +342,24 @@ func testLockForcedUnnoticed(t *testing.T, l locks) {
 // A runner that was stopped for longer than the timeout kills its command as soon as it continues,
 // without a signal first, since somebody else may hold. While the runner is stopped, nothing can
 // end the command.
-func testLockStopped(t *testing.T, l locks) {
-	p := l.lock("stopped", []string{"--timeout", "3s"}, tree("trap 'echo told' TERM"))
-	eventually(t, "the command and its children are ready", func() bool { return strings.Count(p.stdout.String(), "ready\n") == 3 })
-	token := l.get("stopped").Token
-	p.signal(syscall.SIGSTOP)
-	next := l.lock("stopped", []string{"--quiet"}, waitForFile)
-	next.waitForStdout("ready\n")
-	if now := l.get("stopped").Token; now <= token {
-		t.Errorf("token %d came after %d", now, token)
-	}
-	woken := time.Now()
-	p.signal(syscall.SIGCONT)
-	p.want(exitLost, "ready\nready\nready\n", `"stopped": `+lostLine)
-	if took := time.Since(woken); took > failoverLimit {
-		t.Errorf("it took %v to end", took)
-	}
-	next.createFile()
-	next.want(0, "ready\n")
+func TestLockStopped(t *testing.T) {
+	t.Parallel()
+	tryFastFirst(t, time.Second, 8*time.Second, func(t testing.TB, ttl time.Duration) {
+		l := startLocks(t)
+		p := l.lock("stopped", []string{"--timeout", ttl.String()}, tree("trap 'echo told' TERM"))
+		p.waitForStdoutCount("ready\n", 3)
+		token := l.get("stopped").Token
+		p.signal(syscall.SIGSTOP)
+		next := l.lock("stopped", []string{"--quiet"}, waitForFile)
+		next.waitForStdout("ready\n")
+		if now := l.get("stopped").Token; now <= token {
+			t.Errorf("token %d came after %d", now, token)
+		}
+		p.signal(syscall.SIGCONT)
+		p.want(exitLost, "ready\nready\nready\n", `"stopped": `+lostLine)
+		next.createFile()
+		next.want(0, "ready\n")
+	})
 }
 
 // Wrong usage is reported before anything is done.

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,6 +16,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // pages returns the documentation by file name.
@@ -101,7 +103,11 @@ func TestDocumentedNames(t *testing.T) {
 			return err
 		}
 		data, err := os.ReadFile(path)
-		tests.Write(data)
+		for line := range bytes.Lines(data) {
+			if bytes.HasPrefix(line, []byte("func ")) {
+				tests.Write(line)
+			}
+		}
 		return err
 	}))
 	for page, text := range pages(t) {
@@ -140,16 +146,16 @@ func TestDocumentedNames(t *testing.T) {
 type docRunner struct {
 	t     *testing.T
 	dir   string
+	data  string // replaces /var/lib/semanode
 	addrs map[string]string
 	env   []string
 }
 
 func newDocRunner(t *testing.T) *docRunner {
 	t.Helper()
-	if _, err := exec.LookPath("bash"); err != nil {
-		t.Skip(err)
-	}
-	y := &docRunner{t: t, dir: t.TempDir(), addrs: map[string]string{}}
+	testutil.Slow(t)
+	needPrograms(t, "bash")
+	y := &docRunner{t: t, dir: t.TempDir(), data: filepath.Join(dataDir(t), "data"), addrs: map[string]string{}}
 	y.program("semanode", fmt.Sprintf("%s exec '%s' \"$@\"", asSemanode, os.Args[0]))
 	y.program("backup.sh", `echo "backed up under token $SEMA_TOKEN"`)
 	y.program("export.sh", `echo "exported in slot $SEMA_SLOT"`)
@@ -158,7 +164,7 @@ func newDocRunner(t *testing.T) *docRunner {
 }
 
 func (y *docRunner) program(name, text string) {
-	must(y.t, os.WriteFile(filepath.Join(y.dir, name), []byte("#!/bin/sh\n"+text+"\n"), 0o700))
+	writeProgram(y.t, filepath.Join(y.dir, name), "#!/bin/sh\n"+text+"\n")
 }
 
 var (
@@ -175,7 +181,7 @@ func (y *docRunner) localise(text string) string {
 		return y.addrs[addr]
 	})
 	text = hostOnly.ReplaceAllString(text, "127.0.0.1")
-	return strings.NewReplacer("/var/lib/semanode", filepath.Join(y.dir, "data"), "/backup/", y.dir+"/").Replace(text)
+	return strings.NewReplacer("/var/lib/semanode", y.data, "/backup/", y.dir+"/").Replace(text)
 }
 
 // block returns the only code block of a page that contains a text.
@@ -196,7 +202,8 @@ func (y *docRunner) begin(text string) *process {
 	// Programs inherit the shell's stdin, so they live as long as that is open.
 	p.cmd = exec.Command("bash", "-c", `trap 'echo "it fails with $?: $BASH_COMMAND" >&2' ERR`+"\n"+text)
 	p.cmd.Dir = y.dir
-	p.cmd.Env = slices.Concat(os.Environ(), []string{"PATH=" + y.dir + ":" + os.Getenv("PATH"), "GORACE=atexit_sleep_ms=0", endpointsEnv + "=" + y.addrs["127.0.0.1:7362"]}, y.env)
+	p.cmd.Env = slices.Concat(os.Environ(), []string{"PATH=" + y.dir + ":" + os.Getenv("PATH"), "TMPDIR=" + filepath.Dir(y.data),
+		endpointsEnv + "=" + y.localise("127.0.0.1:7362")}, y.env)
 	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
 	p.begin()
 	return p
@@ -227,7 +234,7 @@ func TestTypeThreeNodes(t *testing.T) {
 	var nodes []*process
 	for i := range 3 {
 		id := localID(i)
-		own := strings.NewReplacer("--id n1", "--id "+id, "n1.pem", id+".pem", "n1-key.pem", id+"-key.pem", y.dir+"/data", y.dir+"/"+id,
+		own := strings.NewReplacer("--id n1", "--id "+id, "n1.pem", id+".pem", "n1-key.pem", id+"-key.pem", y.data, y.data+"-"+id,
 			"--raft-addr "+y.localise("10.0.0.1:7373"), "--raft-addr "+y.localise(fmt.Sprintf("10.0.0.%d:7373", i+1)),
 			"--grpc-addr "+y.localise("10.0.0.1:7362"), "--grpc-addr "+y.localise(fmt.Sprintf("10.0.0.%d:7362", i+1)))
 		nodes = append(nodes, y.begin("exec "+own.Replace(strings.TrimSpace(first))))
@@ -243,9 +250,7 @@ func TestTypeThreeNodes(t *testing.T) {
 // others.
 func TestTypeAccessControl(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("sha256sum"); err != nil {
-		t.Skip(err)
-	}
+	needPrograms(t, "sha256sum")
 	y := newDocRunner(t)
 	y.run(y.block("security.md", "token new"))
 	node := y.begin("exec " + strings.TrimSpace(y.block("security.md", "--access-file access.yaml")))
@@ -258,7 +263,7 @@ func TestTypeAccessControl(t *testing.T) {
 // Commands of the other pages, for an existing cluster.
 func TestTypeCommands(t *testing.T) {
 	t.Parallel()
-	_, endpoints := startDev(t)
+	endpoints := startEmbeddedNode(t).GRPCAddr()
 	for _, b := range []struct {
 		page, with string
 		fails      string // command that is expected to fail
@@ -274,9 +279,7 @@ func TestTypeCommands(t *testing.T) {
 		{page: "backup.md", with: "snapshot restore sema.backup --id n1", want: "generation"},
 	} {
 		t.Run(b.page+" "+b.with, func(t *testing.T) {
-			if _, err := exec.LookPath(b.needs); b.needs != "" && err != nil {
-				t.Skip(err)
-			}
+			needPrograms(t, strings.Fields(b.needs)...)
 			y := newDocRunner(t)
 			y.env = []string{endpointsEnv + "=" + endpoints}
 			if b.page == "backup.md" {

@@ -19,7 +19,7 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 		t.Helper()
 		grpc := loopback.FreeAddr()
 		p := start(t, "serve", "--id", id, "--data-dir", filepath.Join(c.dir, id), "--raft-addr", loopback.FreeAddr(), "--grpc-addr", grpc,
-			"--join", "127.0.0.1:1,"+c.raft[0], "--log-level", "error") // one working node is enough
+			"--join", loopback.FreeAddr()+","+c.raft[0], "--log-level", "error") // one working node is enough
 		p.waitForStdout("is ready")
 		return p
 	}
@@ -37,7 +37,9 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 	})
 	expectContains(t, semanode(t, append([]string{"members"}, ask...)...).mustSucceed(t), "ID  ", "VOTE", "n1  ", "n2  ", "n3  ", "yes")
 
-	expectContains(t, semanode(t, append([]string{"transfer-leadership", "n2"}, ask...)...).mustSucceed(t), "node n2 is the leader")
+	eventually(t, "the transfer succeeds", func() bool { // it times out if the machine stalls
+		return strings.Contains(semanode(t, append([]string{"transfer-leadership", "n2"}, ask...)...).stdout, "node n2 is the leader")
+	})
 	if text := semanode(t, append([]string{"transfer-leadership", "n2", "-o", "json"}, ask...)...).mustSucceed(t); text != `{"leader":"n2"}`+"\n" {
 		t.Errorf("got %q", text)
 	}
@@ -64,13 +66,14 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 }
 
 func TestMembersRefusesWrongUse(t *testing.T) {
+	t.Parallel()
 	for _, args := range [][]string{{"remove"}, {"remove", "a", "b"}, {"transfer-leadership", "a", "b"}, {"members", "a"}} {
 		if r := semanode(t, args...); r.code != exitUsage {
 			t.Errorf("semanode %v: exit code %d, %s", args, r.code, r.stderr)
 		}
 	}
-	stranger := semanode(t, "serve", "--id", "n2", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--peers", "n1=127.0.0.1:7373", "--log-level", "warn")
+	stranger := runInProcess(t, nil, "serve", "--id", "n2", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--peers", "n1=127.0.0.1:7373", "--log-level", "warn")
 	expectContains(t, stranger.mustFail(t, exitUsage), `a list that includes this node ("n2")`)
-	any := semanode(t, "serve", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--join", "nowhere")
+	any := runInProcess(t, nil, "serve", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--join", "nowhere")
 	expectContains(t, any.mustFail(t, exitUsage), "nowhere", "HOST:PORT")
 }

@@ -12,6 +12,7 @@ import (
 // If nobody listens at the endpoint, commands fail soon and say how to start a cluster, instead of
 // trying until --rpc-timeout.
 func TestNobodyListens(t *testing.T) {
+	t.Parallel()
 	dead := loopback.FreeAddr()
 	var waiting []*process
 	for _, args := range [][]string{{"get", "a"}, {"touch", "a", "--token", "1"}, {"lock", "a", "--", "true"}} { // the endpoints were given, so the cluster may come back
@@ -19,10 +20,10 @@ func TestNobodyListens(t *testing.T) {
 	}
 	misspelt := startEnv(t, []string{"SEMANODE_ENDPOINT=" + dead}, "status", "--endpoints", dead) // a common misspelling
 	patient := start(t, "get", "a", "--endpoints", dead, "--rpc-timeout", "2s")                   // the timeout was given, so it is used in full
-	t.Parallel()                                                                                  // other tests run while these try
+	// This name is invalid, so it is never sent to a DNS server.
+	invalid := start(t, "status", "--endpoints", "no..host:7362")
 	expectContains(t, semanode(t, "status", "--endpoints", dead).mustFail(t, exitFailed), "no node is listening at "+dead, `"semanode dev"`, "$SEMANODE_ENDPOINTS")
-	// This name is invalid, so no name service is asked.
-	expectContains(t, semanode(t, "status", "--endpoints", "no..host:7362").mustFail(t, exitFailed), `unknown host "no..host"`)
+	expectContains(t, invalid.result().mustFail(t, exitFailed), `unknown host "no..host"`)
 	expectContains(t, misspelt.result().mustFail(t, exitFailed), "no node is listening", "did you mean $SEMANODE_ENDPOINTS?")
 	for _, p := range waiting {
 		p.waitForStderr("still trying")

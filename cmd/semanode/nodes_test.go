@@ -2,13 +2,17 @@ package main
 
 import (
 	"context"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -33,7 +37,7 @@ func startNodes(t testing.TB, n int, more ...string) *nodes {
 
 // newNodes returns n nodes that are not started yet.
 func newNodes(t testing.TB, n int, more ...string) *nodes {
-	c := &nodes{t: t, dir: t.TempDir(), more: more, processes: make([]*process, n)}
+	c := &nodes{t: t, dir: dataDir(t), more: more, processes: make([]*process, n)}
 	for range n {
 		c.raft = append(c.raft, loopback.FreeAddr())
 		c.grpc = append(c.grpc, loopback.FreeAddr())
@@ -81,12 +85,7 @@ func (c *nodes) endpoints() string { return strings.Join(c.grpc, ",") }
 // client returns a client that knows all nodes.
 func (c *nodes) client() *client.Client {
 	c.t.Helper()
-	cl, err := client.New(client.Config{Endpoints: c.grpc})
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(func() { cl.Close() })
-	return cl
+	return newClient(c.t, c.grpc...)
 }
 
 // status returns the status of the cluster, from the first node that answers.
@@ -154,4 +153,48 @@ func within(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
 	return ctx
+}
+
+// dataDir returns a temporary directory for the data of nodes. If possible it is in memory, where fsync is free: these
+// tests kill processes but never cut the power. Programs may not be executable there. Benchmarks get a real disk.
+func dataDir(t testing.TB) string {
+	t.Helper()
+	parent := memoryDir()
+	if parent == "" || benchmarking() {
+		return t.TempDir()
+	}
+	dir, err := os.MkdirTemp(parent, "semanode-test-")
+	must(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return dir
+}
+
+// serveArgs returns the command line of a new single-node cluster. Later flags override earlier ones.
+func serveArgs(t testing.TB, flags ...string) []string {
+	addr := loopback.FreeAddr()
+	return slices.Concat([]string{"serve", "--id", "n1", "--data-dir", dataDir(t), "--raft-addr", addr, "--peers", "n1=" + addr,
+		"--grpc-addr", "127.0.0.1:0"}, flags)
+}
+
+// startEmbeddedNode starts a single-node cluster in the test process. It is much cheaper than startNodes, and is meant
+// for tests of client commands.
+func startEmbeddedNode(t testing.TB) *cluster.Node {
+	t.Helper()
+	testutil.Slow(t)
+	addr := loopback.FreeAddr()
+	node, err := cluster.Open(within(t), cluster.Config{ID: "n1", DataDir: dataDir(t), RaftAddr: addr, GRPCAddr: loopback.FreeAddr(),
+		Peers: []cluster.Peer{{ID: "n1", Addr: addr}}, LogSegmentSize: 256 << 10})
+	must(t, err)
+	t.Cleanup(func() { node.Close() })
+	must(t, node.WaitReady(within(t)))
+	return node
+}
+
+// newClient returns a client that is closed at the end of the test.
+func newClient(t testing.TB, endpoints ...string) *client.Client {
+	t.Helper()
+	c, err := client.New(client.Config{Endpoints: endpoints})
+	must(t, err)
+	t.Cleanup(func() { c.Close() })
+	return c
 }

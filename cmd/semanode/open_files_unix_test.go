@@ -3,12 +3,9 @@
 package main
 
 import (
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // A node warns at its start if it may open fewer files than it may have connections. A low soft
@@ -21,11 +18,9 @@ func TestFewFilesAreWarnedOf(t *testing.T) {
 	const warning = "open file limit is low"
 	for limit, warned := range map[string]bool{"ulimit -n 500": true, "ulimit -S -n 500": false} {
 		t.Run(limit, func(t *testing.T) {
-			addr := loopback.FreeAddr()
-			p := startWith(t, []string{"sh", "-c", limit + ` && exec "$0" "$@"`}, nil,
-				"serve", "--id", "n1", "--data-dir", filepath.Join(t.TempDir(), "n1"), "--raft-addr", addr, "--peers", "n1="+addr, "--grpc-addr", loopback.FreeAddr())
+			p := startWith(t, []string{"sh", "-c", limit + ` && exec "$0" "$@"`}, []string{skipTuningEnv + "="}, serveArgs(t)...)
 			p.waitForStdout("is ready")
-			if said := p.stderr.String(); strings.Contains(said, warning) != warned {
+			if said := p.stop().stderr; strings.Contains(said, warning) != warned {
 				t.Errorf("warned: %v, want %v", !warned, warned)
 			} else if warned && !strings.Contains(said, "limit=500 recommended=13000") {
 				t.Errorf("it does not say how many:\n%s", said)

@@ -23,12 +23,12 @@ func TestStatusOfOwnNode(t *testing.T) {
 		runInProcess(t, nil, append(append([]string{"cert"}, args...), "--dir", files)...).mustSucceed(t)
 	}
 	file := func(name string) string { return filepath.Join(files, name) }
-	dir := filepath.Join(t.TempDir(), strings.Repeat("long/", 25)) // longer than the path of a socket may be
+	dir := filepath.Join(dataDir(t), strings.Repeat("long/", 25)) // longer than the path of a socket may be
 	addr, other := loopback.FreeAddr(), loopback.FreeAddr()
 	serve := []string{"serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0",
 		"--tls-cert", file("n1.pem"), "--tls-key", file("n1-key.pem"), "--tls-client-ca", file("ca.pem")}
 	ask := func(more ...string) result {
-		return semanode(t, append([]string{"status", "--data-dir", dir, "--rpc-timeout", "1s"}, more...)...)
+		return semanode(t, append([]string{"status", "--data-dir", dir, "--rpc-timeout", "1m"}, more...)...)
 	}
 	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
 
@@ -50,25 +50,22 @@ func TestStatusOfOwnNode(t *testing.T) {
 	mine := map[string]string{"SEMANODE_DATA_DIR": dir}
 	elsewhere := map[string]string{"SEMANODE_DATA_DIR": dir, endpointsEnv: other}
 	with := func(env map[string]string, args ...string) result {
-		return runInProcess(t, env, append([]string{"status", "--rpc-timeout", "1s"}, args...)...)
+		return runInProcess(t, env, append([]string{"status", "--rpc-timeout", "1m"}, args...)...)
 	}
 	expectContains(t, with(mine).mustSucceed(t), "n1")
-	expectContains(t, with(elsewhere).mustFail(t, exitFailed), other)
-	expectContains(t, with(mine, "--endpoints", other).mustFail(t, exitFailed), other)
+	expectContains(t, with(elsewhere, "--rpc-timeout", "200ms").mustFail(t, exitFailed), other)
+	expectContains(t, with(mine, "--endpoints", other, "--rpc-timeout", "200ms").mustFail(t, exitFailed), other)
 	with(elsewhere, "--data-dir", dir).mustSucceed(t)
 	with(elsewhere, "--ready").mustSucceed(t)
 
 	eventually(t, "a node that is stopped does not answer", func() bool { // other tests may resume their process group
 		p.signal(syscall.SIGSTOP)
-		r := ask()
+		r := ask("--rpc-timeout", "200ms")
 		return r.code == exitFailed && strings.Contains(r.stderr, "is not responding")
 	})
 	p.signal(syscall.SIGCONT)
 	eventually(t, "it answers again", func() bool { return ask().code == exitDone })
-	p.signal(syscall.SIGTERM)
-	if r := p.result(); r.code != exitDone {
-		t.Errorf("after SIGTERM: %+v", r)
-	}
+	p.stop()
 	if _, err := os.Lstat(filepath.Join(dir, nodesocket.Name)); !os.IsNotExist(err) {
 		t.Errorf("the socket is left: %v", err)
 	}
@@ -79,7 +76,7 @@ func TestStatusOfOwnNode(t *testing.T) {
 // A node that cannot have a socket says so once, and runs.
 func TestNoSocketForOwnNode(t *testing.T) {
 	t.Parallel()
-	dir, addr := t.TempDir(), loopback.FreeAddr()
+	dir, addr := dataDir(t), loopback.FreeAddr()
 	p := start(t, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addr)
 	p.waitForStdout("is ready")
 	p.signal(syscall.SIGTERM)

@@ -9,16 +9,17 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"regexp"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
-	"github.com/semanode/sema/cmd/semanode/internal/cli"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // asSemanode is a variable that makes the test binary run as semanode. So the tests start real
@@ -30,31 +31,61 @@ const endpointsEnv = "SEMANODE_ENDPOINTS"
 
 func TestMain(m *testing.M) {
 	if key, value, _ := strings.Cut(asSemanode, "="); os.Getenv(key) == value {
-		go func() { // its stdin is a pipe of the tests; it ends when they do
-			_, _ = io.Copy(io.Discard, os.Stdin)
-			os.Exit(exitFailed)
-		}()
-		if os.Getenv(holderEnv) != "" {
-			os.Exit(holder())
-		}
-		args := append([]string{"semanode"}, os.Args[1:]...)
-		cli.Tune(args)
-		os.Exit(cli.Run(context.Background(), args, strings.NewReader(""), os.Stdout, os.Stderr, os.Getenv))
+		os.Exit(childMain())
 	}
+	flag.Parse()
 	unignoreSignals()
 	setParallelism()
+	setEnvironment()
+	debug.SetGCPercent(400) // commands that run in this process allocate a lot and keep little
 	os.Exit(m.Run())
 }
 
-// setParallelism lets twice as many tests run at a time as there are processors, unless -parallel
-// says how many. Most tests wait for processes, elections or the end of holds. With the race
-// detector they mostly compute.
+// childMain replaces main in a process that a test has started.
+func childMain() int {
+	go func() { // stdin is a pipe from the test process, so the child never outlives the tests
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		os.Exit(exitFailed)
+	}()
+	if os.Getenv(holderEnv) != "" {
+		return holder()
+	}
+	args := append([]string{"semanode"}, os.Args[1:]...)
+	if os.Getenv(skipTuningEnv) == "" {
+		tune(args)
+	}
+	return run(context.Background(), args, strings.NewReader(""), os.Stdout, os.Stderr, os.Getenv)
+}
+
+// skipTuningEnv keeps a child process from executing itself a second time to set its timer slack.
+const skipTuningEnv = "SEMA_TEST_SKIP_TUNING"
+
+// setEnvironment prepares the environment that child processes inherit.
+func setEnvironment() {
+	// The developer's own settings must not change the results or direct commands to a real cluster.
+	inherited := regexp.MustCompile(`^(SEMANODE_\w+|SEMA_(NAME|OWNER|TOKEN|FENCE|SLOTS?|HOLDS)|OTEL_\w+|NOTIFY_SOCKET|(?i:(https?|all)_proxy))=`)
+	for _, entry := range os.Environ() {
+		if m := inherited.FindStringSubmatch(entry); m != nil {
+			os.Unsetenv(m[1])
+		}
+	}
+	os.Setenv("GORACE", "atexit_sleep_ms=0") // by default, the race detector delays every exit by a second
+	if !testutil.LongEnabled() && !benchmarking() {
+		// Most of the CPU time of these tests is spent on starting processes.
+		os.Setenv(skipTuningEnv, "1")
+		os.Setenv("GOMAXPROCS", "1")
+	}
+}
+
+func benchmarking() bool { return flag.Lookup("test.bench").Value.String() != "" }
+
+// setParallelism raises the default of -parallel, because most tests wait for a process, an election or a TTL. Under
+// the race detector they are CPU-bound instead.
 func setParallelism() {
-	flag.Parse()
-	given := raceEnabled
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
-	if !given {
-		_ = flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))) // the flag exists
+	keep := testutil.RaceEnabled
+	flag.Visit(func(f *flag.Flag) { keep = keep || f.Name == "test.parallel" })
+	if !keep {
+		_ = flag.Set("test.parallel", strconv.Itoa(max(12, runtime.GOMAXPROCS(0)))) // the flag exists
 	}
 }
 
@@ -100,11 +131,11 @@ func startWith(t testing.TB, by, env []string, args ...string) *process {
 
 // prepare returns a process that is not started yet.
 func prepare(t testing.TB, by, env []string, args ...string) *process {
+	testutil.Slow(t)
 	p := &process{t: t, args: strings.Join(args, " "), done: make(chan struct{})}
 	line := slices.Concat(by, []string{os.Args[0]}, args)
 	p.cmd = exec.Command(line[0], line[1:]...)
-	p.cmd.Env = append(os.Environ(), asSemanode, endpointsEnv+"=", "TMPDIR="+t.TempDir(),
-		"GORACE=atexit_sleep_ms=0") // otherwise the race detector would delay every exit by a second
+	p.cmd.Env = append(os.Environ(), asSemanode, endpointsEnv+"=", "TMPDIR="+dataDir(t))
 	p.cmd.Env = append(p.cmd.Env, env...)
 	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
 	return p
@@ -168,26 +199,32 @@ func (p *process) kill() {
 // waitForStdout waits until the process has written text to stdout.
 func (p *process) waitForStdout(text string) {
 	p.t.Helper()
-	p.writes(&p.stdout, text)
+	p.writes(&p.stdout, text, 1)
 }
 
 // waitForStderr waits until the process has written text to stderr.
 func (p *process) waitForStderr(text string) {
 	p.t.Helper()
-	p.writes(&p.stderr, text)
+	p.writes(&p.stderr, text, 1)
 }
 
-func (p *process) writes(to *output, text string) {
+// waitForStdoutCount waits until the process has written text to stdout n times.
+func (p *process) waitForStdoutCount(text string, n int) {
 	p.t.Helper()
-	eventually(p.t, "semanode "+p.args+" says "+text, func() bool {
+	p.writes(&p.stdout, text, n)
+}
+
+func (p *process) writes(to *output, text string, n int) {
+	p.t.Helper()
+	eventually(p.t, "semanode "+p.args+" prints "+text, func() bool {
 		select {
 		case <-p.done:
-			if !strings.Contains(to.String(), text) {
-				p.t.Fatalf("semanode %s ended and did not say %q", p.args, text)
+			if strings.Count(to.String(), text) < n {
+				p.t.Fatalf("semanode %s exited without printing %q", p.args, text)
 			}
 		default:
 		}
-		return strings.Contains(to.String(), text)
+		return strings.Count(to.String(), text) >= n
 	})
 }
 
@@ -197,18 +234,23 @@ type result struct {
 	stdout, stderr string
 }
 
-// result waits for the end of the process.
+// result waits for the process to exit.
 func (p *process) result() result {
 	p.t.Helper()
-	eventually(p.t, "semanode "+p.args+" ends", func() bool {
-		select {
-		case <-p.done:
-			return true
-		default:
-			return false
-		}
-	})
+	testutil.Receive(p.t, "the exit of semanode "+p.args, p.done)
 	return result{p.cmd.ProcessState.ExitCode(), p.stdout.String(), p.stderr.String()}
+}
+
+// stop sends SIGTERM and checks that the process exits with code 0. Nodes log asynchronously, so their log is complete
+// only in the result.
+func (p *process) stop() result {
+	p.t.Helper()
+	p.signal(syscall.SIGTERM)
+	r := p.result()
+	if r.code != exitDone {
+		p.t.Errorf("exit code after SIGTERM is %d, want 0", r.code)
+	}
+	return r
 }
 
 // semanode runs a command to its end, in this process if possible. Some need a process of their
@@ -255,21 +297,13 @@ func expectContains(t testing.TB, text string, parts ...string) {
 
 // patience is how long to wait before a test fails: far longer than anything takes on a busy
 // machine.
-const patience = 2 * time.Minute
+const patience = testutil.Timeout
 
 // eventually waits until a condition holds, and fails the test with the condition's name if it does
 // not. It polls less and less often, as many conditions send requests to a cluster.
 func eventually(t testing.TB, condition string, holds func() bool) {
 	t.Helper()
-	late := time.NewTimer(patience)
-	defer late.Stop()
-	for pause := time.Millisecond; !holds(); pause = min(2*pause, 50*time.Millisecond) {
-		select {
-		case <-late.C:
-			t.Fatalf("not within %v: %s", patience, condition)
-		case <-time.After(pause):
-		}
-	}
+	testutil.Until(t, condition, holds)
 }
 
 // output is a buffer that can be read while a process writes to it.
@@ -288,4 +322,23 @@ func (o *output) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.buf.String()
+}
+
+// needPrograms skips the test if one of the programs is not installed.
+func needPrograms(t testing.TB, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		if _, err := exec.LookPath(name); err != nil {
+			testutil.Missing(t, "TOOLS", "%s is not installed", name)
+		}
+	}
+}
+
+// writeProgram writes an executable file.
+func writeProgram(t testing.TB, path, text string) {
+	t.Helper()
+	// A child that another test forks now would inherit the open file, and executing it would fail with ETXTBSY.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	must(t, os.WriteFile(path, []byte(text), 0o700))
 }

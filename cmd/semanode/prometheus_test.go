@@ -23,11 +23,8 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
-
-// requirePrometheus is a variable that makes the tests fail without Prometheus, instead of skipping
-// them. CI sets it.
-const requirePrometheus = "SEMA_REQUIRE_PROMETHEUS"
 
 const (
 	alertsFile    = "../../deploy/prometheus/alerts.yaml"
@@ -38,12 +35,10 @@ const (
 // findPrometheusProgram returns the path of a program of Prometheus, or skips the test.
 func findPrometheusProgram(t *testing.T, program string) string {
 	t.Helper()
+	testutil.Long(t)
 	path, err := exec.LookPath(program)
 	if err != nil {
-		if os.Getenv(requirePrometheus) != "" {
-			t.Fatal(err)
-		}
-		t.Skipf("%v (apt-get install prometheus)", err)
+		testutil.Missing(t, "PROMETHEUS", "%s is not installed (apt-get install prometheus)", program)
 	}
 	return path
 }

@@ -19,10 +19,8 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
-
-// requireProxies makes the tests fail instead of being skipped if nginx or HAProxy is missing. CI sets it.
-const requireProxies = "SEMA_REQUIRE_PROXIES"
 
 // nginxMain is the main configuration around the documented http block. It keeps all files in the prefix directory.
 const nginxMain = `daemon off; master_process off; pid nginx.pid; error_log stderr;
@@ -40,10 +38,9 @@ func startProxy(t *testing.T, program, node string, omit ...string) httpEndpoint
 	if err != nil {
 		binary, err = exec.LookPath("/usr/sbin/" + program)
 	}
-	if err != nil && os.Getenv(requireProxies) == "" {
-		t.Skipf("%s is not installed (apt-get install %[1]s)", program)
+	if err != nil {
+		testutil.Missing(t, "PROXIES", "%s is not installed (apt-get install %[1]s)", program)
 	}
-	must(t, err)
 
 	block := regexp.MustCompile("(?s)```" + program + "\n(.*?)```").FindStringSubmatch(pages(t)["http.md"])
 	if block == nil {
@@ -165,6 +162,7 @@ func (e httpEndpoint) awaitQueue(name string, owners ...string) {
 // The documented configurations pass on locks, disconnects and watch events, and keep the protection against other
 // web sites intact.
 func TestDocumentedProxies(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	for _, program := range []string{"nginx", "haproxy"} {
 		t.Run(program, func(t *testing.T) {
@@ -197,6 +195,7 @@ func TestDocumentedProxies(t *testing.T) {
 
 // By default, nginx replaces the Host header, so the Origin of the web UI's requests does not match it.
 func TestWebUIBehindPlainNginx(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	node := startNodes(t, 1, "--allowed-hosts", "locks.example.com")
 	proxy := startProxy(t, "nginx", node.grpc[0], "proxy_set_header")
@@ -212,7 +211,7 @@ func TestWebUIBehindPlainNginx(t *testing.T) {
 // A client keeps its queue position when it splits a wait as docs/http.md describes.
 func TestLongWaitInPieces(t *testing.T) {
 	t.Parallel()
-	node := httpEndpoint{t, startNodes(t, 1).grpc[0]}
+	node := httpEndpoint{t, startEmbeddedNode(t).GRPCAddr()}
 	const first = `"name":"job","owner":"first","attempt":"6f1c"`
 	release := node.acquire("job")
 	disconnect := node.wait(first)
@@ -242,6 +241,6 @@ func TestAllowedHostsSetting(t *testing.T) {
 			node.expect(421, "/v1/list", "", "Host: example.com")
 		})
 	}
-	r := semanode(t, append(newNodes(t, 1).args(0), "--allowed-hosts", "*")...)
+	r := runInProcess(t, nil, append(newNodes(t, 1).args(0), "--allowed-hosts", "*")...)
 	expectContains(t, r.stderr, "allowed-hosts", "*.example.com")
 }

@@ -19,19 +19,19 @@ func TestScheduledJobsPage(t *testing.T) {
 	t.Parallel()
 	docs := pages(t)
 	page := docs["recipes.md"] + docs["cli.md"]
-	l := startLocks(t, 1)
+	l := startLocks(t)
 	bin := t.TempDir()
 	for name, text := range map[string]string{
 		"semanode":  asSemanode + ` exec "` + os.Args[0] + `" "$@"`,
 		"report.sh": "echo ran",
 		"sync.sh":   "echo ran",
 	} {
-		must(t, os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+text+"\n"), 0o755))
+		writeProgram(t, filepath.Join(bin, name), "#!/bin/sh\n"+text+"\n")
 	}
 	run := func(line string) (stdout string, code int) {
 		t.Helper()
 		cmd := exec.Command("sh", "-c", line)
-		cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), endpointsEnv+"="+l.endpoints, "GORACE=atexit_sleep_ms=0")
+		cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), endpointsEnv+"="+l.endpoints)
 		theirs, ours := pipe(t) // processes of the tests end when their stdin is closed
 		defer ours.Close()
 		cmd.Stdin = theirs

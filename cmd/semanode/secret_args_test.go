@@ -13,6 +13,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/servecmd"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 	"github.com/semanode/sema/internal/network/pki"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/text/secret"
 )
 
@@ -59,6 +60,8 @@ func mustHide(t testing.TB, where, secret, text string) {
 
 // A secret in any setting of a node is not shown, wherever the setting comes from.
 func TestMisplacedSecretsOfNodes(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
 	base := []string{"config", "check", "--id", "n1", "--data-dir", "d", "--raft-addr", "127.0.0.1:1", "--grpc-addr", "127.0.0.1:2", "--peers", "n1=127.0.0.1:1"}
 	for what, secret := range secretsOf(t) {
 		servecmd.NewServe().Flags().VisitAll(func(f *pflag.Flag) {
@@ -94,6 +97,7 @@ func TestMisplacedSecretsOfNodes(t *testing.T) {
 // Error messages repeat unknown words of the command line, but no secrets. None of these commands
 // sends anything.
 func TestMisplacedSecretsOnTheCommandLine(t *testing.T) {
+	t.Parallel()
 	for what, secret := range secretsOf(t) {
 		for _, args := range [][]string{
 			{secret}, {"help", secret}, {"status", secret}, {"--" + secret}, {"get", "x", "--" + secret + "=1"}, {"get", "x", "-Z" + secret},

@@ -13,7 +13,7 @@ import (
 // not matter.
 func TestLockWithinItself(t *testing.T) {
 	t.Parallel()
-	l := startLocks(t, 1)
+	l := startLocks(t)
 	self := `S="` + os.Args[0] + `"; export ` + asSemanode + ` SEMANODE_ENDPOINTS="` + l.endpoints + `"; `
 	for _, tc := range []struct {
 		name, script string

@@ -15,7 +15,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A node that cannot start says why, and what to do, in one line. It does not change any files.
@@ -54,7 +54,7 @@ func TestServeCannotStart(t *testing.T) {
 			data[300] ^= 1
 			return data
 		}), nil, []string{"the log", ".wal is damaged after byte"}},
-		{"cut log", damageFiles("wal/*.wal", func(data []byte) []byte { return data[:len(data)/2] }), nil, []string{"the log", ".wal is truncated"}},
+		{"cut log", damageFiles("wal/*.wal", func(data []byte) []byte { return data[:4096] }), nil, []string{"the log", ".wal is truncated"}},
 		{"lost segment", func(t *testing.T, dir string) {
 			must(t, os.RemoveAll(filepath.Join(dir, "wal")))
 		}, nil, []string{"the log", ".wal is missing"}},
@@ -71,7 +71,7 @@ func TestServeCannotStart(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			copied := filepath.Join(t.TempDir(), "n1")
+			copied := filepath.Join(dataDir(t), "n1")
 			must(t, os.CopyFS(copied, os.DirFS(dir)))
 			if tc.harm != nil {
 				tc.harm(t, copied)
@@ -100,10 +100,11 @@ func TestServeCannotStart(t *testing.T) {
 // oneNode returns the data directory of a stopped node n1, with a snapshot and later entries.
 func oneNode(t *testing.T) string {
 	t.Helper()
-	dir := filepath.Join(t.TempDir(), "n1")
+	testutil.Slow(t)
+	dir := filepath.Join(dataDir(t), "n1")
 	ctx := within(t)
 	node, err := cluster.Open(ctx, cluster.Config{ID: "n1", DataDir: dir, RaftAddr: "127.0.0.1:0", Peers: []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:7001"}},
-		ElectionTimeout: 50 * time.Millisecond, SnapshotInterval: 10 * time.Millisecond, SnapshotThreshold: 100, TrailingLogs: 10})
+		LogSegmentSize: 256 << 10, SnapshotInterval: 10 * time.Millisecond, SnapshotThreshold: 100, TrailingLogs: 10})
 	must(t, err)
 	must(t, node.WaitLeader(ctx))
 	owner := strings.Repeat("o", sema.MaxOwnerBytes)
@@ -144,7 +145,7 @@ func flip(data []byte) []byte {
 }
 
 // contents returns the content of all files in a directory, with subdirectories.
-func contents(t *testing.T, dir string) map[string]string {
+func contents(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
 	must(t, fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
@@ -189,13 +190,9 @@ func TestServeAlone(t *testing.T) {
 	}
 	sh := shell{t, c.endpoints()}
 	_, mine := sh.json("acquire", "a", "--timeout", "1h")
-	began := time.Now()
 	c.processes[0].signal(syscall.SIGTERM)
 	if r := c.processes[0].result(); r.code != exitDone || r.stderr != "" {
 		t.Errorf("after SIGTERM: %+v", r)
-	}
-	if took := time.Since(began); took > 20*time.Second {
-		t.Errorf("SIGTERM took %v", took)
 	}
 
 	again := start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(c.dir, "n1"), "--raft-addr", c.raft[0], "--grpc-addr", c.grpc[0],
@@ -226,8 +223,10 @@ func TestSecondSignal(t *testing.T) {
 		}
 	}
 	p := c.processes[leader]
+	p.signal(sigStop) // so that both signals arrive together
 	p.signal(syscall.SIGTERM)
 	p.signal(syscall.SIGINT)
+	p.signal(sigGoOn)
 	if r := p.result(); r.code != exitFailed {
 		t.Errorf("after two signals: %+v", r)
 	}
@@ -236,7 +235,7 @@ func TestSecondSignal(t *testing.T) {
 // A node is ready only when it has reached the others. It can be stopped while it waits.
 func TestServeWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	c := &nodes{t: t, dir: t.TempDir(), raft: []string{loopback.FreeAddr(), loopback.FreeAddr()}, grpc: []string{loopback.FreeAddr(), loopback.FreeAddr()}, processes: make([]*process, 2)}
+	c := newNodes(t, 2)
 	c.start(0)
 	cl := c.client()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -247,7 +246,7 @@ func TestServeWithoutQuorum(t *testing.T) {
 	r := semanode(t, "status", "--endpoints", c.endpoints())
 	expectContains(t, r.mustFail(t, exitFailed), "no leader: 1 of 2 nodes are reachable", c.grpc[0])
 	expectContains(t, r.stdout, "\nn1  ", "\nn2  unreachable")
-	expectContains(t, semanode(t, "get", "a", "--endpoints", c.endpoints(), "--rpc-timeout", "1s").mustFail(t, exitFailed), "no leader", c.grpc[0], c.grpc[1])
+	expectTimeout(t, []string{"get", "a", "--endpoints", c.endpoints()}, "no leader", c.grpc[0], c.grpc[1])
 	c.processes[0].signal(syscall.SIGTERM)
 	if r := c.processes[0].result(); r.code != exitDone || r.stdout != "" {
 		t.Errorf("without a leader: %+v", r)

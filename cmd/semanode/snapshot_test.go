@@ -20,30 +20,25 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// restore starts a new cluster from a backup, with its own directories and addresses.
+// restore restores a backup into the data directory of each node, and starts the nodes.
 func (c *nodes) restore(file string, more ...string) *nodes {
 	c.t.Helper()
-	fresh := &nodes{t: c.t, dir: c.t.TempDir(), processes: make([]*process, len(c.processes))}
-	for range fresh.processes {
-		fresh.raft = append(fresh.raft, loopback.FreeAddr())
-		fresh.grpc = append(fresh.grpc, loopback.FreeAddr())
-	}
-	for i := range fresh.processes {
-		args := append([]string{"snapshot", "restore", file, "--id", localID(i), "--data-dir", filepath.Join(fresh.dir, localID(i)), "--peers", fresh.peers()}, more...)
+	for i := range c.processes {
+		args := append([]string{"snapshot", "restore", file, "--id", localID(i), "--data-dir", filepath.Join(c.dir, localID(i)), "--peers", c.peers()}, more...)
 		expectContains(c.t, semanode(c.t, args...).mustSucceed(c.t), localID(i)+" in ", "tokens from ", "If you have restored before", "--generation higher than every earlier one")
 	}
-	fresh.startAll()
-	return fresh
+	c.startAll()
+	return c
 }
 
 // A backup of a cluster of processes is taken, inspected and restored from the command line.
 func TestSnapshot(t *testing.T) {
 	t.Parallel()
-	c := startNodes(t, 3)
+	_, endpoints := startDev(t)
 	file := filepath.Join(t.TempDir(), "sema.backup")
-	semanode(t, "acquire", "job", "--owner", "alice", "--timeout", "1h", "--endpoints", c.endpoints()).mustSucceed(t)
-	semanode(t, "acquire", "task", "--owner", "bob", "--timeout", "2h", "--endpoints", c.endpoints()).mustSucceed(t)
-	save := []string{"snapshot", "save", file, "--endpoints", c.endpoints()}
+	semanode(t, "acquire", "job", "--owner", "alice", "--timeout", "1h", "--endpoints", endpoints).mustSucceed(t)
+	semanode(t, "acquire", "task", "--owner", "bob", "--timeout", "2h", "--endpoints", endpoints).mustSucceed(t)
+	save := []string{"snapshot", "save", file, "--endpoints", endpoints}
 	expectContains(t, semanode(t, save...).mustSucceed(t), "holds:", "2", "(leader)", "sha256:", "last token:")
 	info, err := os.Stat(file)
 	if err != nil || info.Mode().Perm() != 0o600 {
@@ -53,7 +48,7 @@ func TestSnapshot(t *testing.T) {
 	semanode(t, append(save, "--force")...).mustSucceed(t)
 	onlyFile(t, file)
 
-	piped := semanode(t, "snapshot", "save", "-", "--endpoints", c.grpc[1], "-o", "json")
+	piped := semanode(t, "snapshot", "save", "-", "--endpoints", strings.Split(endpoints, ",")[1], "-o", "json")
 	var told backupJSON
 	if err := json.Unmarshal([]byte(piped.stderr), &told); err != nil || told.Holds != 2 || told.Bytes != int64(len(piped.stdout)) || piped.code != 0 {
 		t.Errorf("to stdout: code %d, %d bytes, %q, %v", piped.code, len(piped.stdout), piped.stderr, err)
@@ -68,12 +63,12 @@ func TestSnapshot(t *testing.T) {
 	}
 	expectContains(t, semanode(t, "snapshot", "inspect", file, "--holds").mustSucceed(t), "NAME", "job", "alice", "1h0m0s", b.FirstToken)
 
-	dir := t.TempDir()
-	part := []string{"snapshot", "restore", file, "--id", "n1", "--peers", c.peers(), "--drop-prefix", "jo", "--drop-prefix", "x,"}
+	dir := dataDir(t)
+	part := []string{"snapshot", "restore", file, "--id", "n1", "--peers", "n1=" + loopback.FreeAddr(), "--drop-prefix", "jo", "--drop-prefix", "x,"}
 	expectContains(t, semanode(t, append(part, "--data-dir", filepath.Join(dir, "text"))...).mustSucceed(t), "1, 1 dropped")
 	expectContains(t, semanode(t, append(part, "--data-dir", filepath.Join(dir, "json"), "-o", "json")...).mustSucceed(t), `"holds":1,"dropped":1,`)
 
-	fresh := c.restore(file)
+	fresh := newNodes(t, 1, "--cluster-name", "dev").restore(file)
 	got := semanode(t, "get", "job", "--endpoints", fresh.endpoints(), "-o", "json").mustSucceed(t)
 	expectContains(t, got, `"owner":"alice"`, `"holderToken":"1"`)
 	next := semanode(t, "acquire", "new", "--endpoints", fresh.endpoints(), "-o", "json").mustSucceed(t)
@@ -81,7 +76,7 @@ func TestSnapshot(t *testing.T) {
 
 	second := filepath.Join(t.TempDir(), "second.backup") // a second backup of the same state
 	semanode(t, "snapshot", "save", second, "--endpoints", fresh.endpoints()).mustSucceed(t)
-	again := fresh.restore(second, "--drop-holds")
+	again := newNodes(t, 1, "--cluster-name", "dev").restore(second, "--drop-holds")
 	if out := semanode(t, "list", "--endpoints", again.endpoints(), "-o", "json").mustSucceed(t); !strings.Contains(out, `"semaphores":[]`) {
 		t.Errorf("without holds there are %s", out)
 	}
@@ -121,13 +116,13 @@ func TestQuorumIsLost(t *testing.T) {
 		}
 	}
 	c.start(2)
-	alone := semanode(t, "snapshot", "save", filepath.Join(t.TempDir(), "x"), "--endpoints", c.grpc[2], "--rpc-timeout", "2s")
-	expectContains(t, alone.mustFail(t, exitFailed), "no leader")
+	c.status(newClient(t, c.grpc[2])) // waits until the survivor responds
+	expectTimeout(t, []string{"snapshot", "save", filepath.Join(t.TempDir(), "x"), "--endpoints", c.grpc[2]}, "no leader")
 	c.processes[2].kill()
 
 	file := filepath.Join(t.TempDir(), "survivor.backup")
 	expectContains(t, semanode(t, "snapshot", "save", file, "--data-dir", filepath.Join(c.dir, "n3")).mustSucceed(t), "(directory)", "50")
-	fresh := c.restore(file)
+	fresh := newNodes(t, 3).restore(file)
 	fc := fresh.client()
 	page, err := fc.List(within(t), transport.ListRequest{Limit: transport.MaxPageSize})
 	if err != nil || len(page.Infos) != len(held) {
@@ -149,10 +144,10 @@ func TestQuorumIsLost(t *testing.T) {
 // Damaged and incomplete backups are refused by inspect and restore, with a reason.
 func TestSnapshotRefused(t *testing.T) {
 	t.Parallel()
-	c := startNodes(t, 1)
+	endpoint := startEmbeddedNode(t).GRPCAddr()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "sema.backup")
-	semanode(t, "snapshot", "save", file, "--endpoints", c.endpoints()).mustSucceed(t)
+	semanode(t, "snapshot", "save", file, "--endpoints", endpoint).mustSucceed(t)
 	data, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -193,17 +188,17 @@ func TestSnapshotBreaksOff(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "sema.backup")
-	expectContains(t, semanode(t, "snapshot", "save", file, "--endpoints", loopback.FreeAddr(), "--rpc-timeout", "300ms").mustFail(t, exitFailed), "no leader found")
+	expectTimeout(t, []string{"snapshot", "save", file, "--endpoints", loopback.FreeAddr()}, "no leader found")
 
-	c := startNodes(t, 1)
-	cl := c.client()
+	endpoint := startEmbeddedNode(t).GRPCAddr()
+	cl := newClient(t, endpoint)
 	for i := range 700 { // about 200 KB
 		if _, err := cl.Acquire(within(t), fmt.Sprintf("job/%d", i), strings.Repeat("o", 256), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, how := range []string{"the node dies", "Ctrl-C"} {
-		stops := newThrottlingProxy(t, c.grpc[0], 100<<10)
+		stops := newThrottlingProxy(t, endpoint, 100<<10)
 		p := start(t, "snapshot", "save", file, "--endpoints", stops.addr)
 		eventually(t, "a part of the backup is there", func() bool {
 			parts, err := filepath.Glob(file + ".tmp-*")
@@ -224,7 +219,7 @@ func TestSnapshotBreaksOff(t *testing.T) {
 			t.Errorf("%s: left are %v, %v", how, left, err)
 		}
 	}
-	semanode(t, "snapshot", "save", file, "--endpoints", c.endpoints()).mustSucceed(t)
+	semanode(t, "snapshot", "save", file, "--endpoints", endpoint).mustSucceed(t)
 	onlyFile(t, file)
 }
 

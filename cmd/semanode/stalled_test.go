@@ -18,13 +18,15 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/fence"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/fairness"
 )
 
 // Variables that make the test binary a holder, with its mode and the resource to which it writes.
 const (
-	holderEnv   = "SEMA_TEST_HOLDER"
-	resourceEnv = "SEMA_TEST_RESOURCE"
+	holderEnv    = "SEMA_TEST_HOLDER"
+	resourceEnv  = "SEMA_TEST_RESOURCE"
+	holderTTLEnv = "SEMA_TEST_TTL"
 
 	careful  = "careful"  // checks its context before each write
 	careless = "careless" // does not check it
@@ -41,7 +43,8 @@ func holder() int {
 		return exitFailed
 	}
 	defer c.Close()
-	lock, err := c.Lock(context.Background(), os.Getenv(holderEnv), client.LockOptions{Owner: "stalled", Timeout: 4 * time.Second})
+	ttl, _ := time.ParseDuration(os.Getenv(holderTTLEnv))
+	lock, err := c.Lock(context.Background(), os.Getenv(holderEnv), client.LockOptions{Owner: "stalled", Timeout: ttl})
 	if err != nil {
 		fmt.Println(err)
 		return exitFailed
@@ -90,7 +93,7 @@ type resource struct {
 	tokens   []uint64
 }
 
-func startResource(t *testing.T) *resource {
+func startResource(t testing.TB) *resource {
 	r := new(resource)
 	gate := new(fence.Gate)
 	accept := gate.Wrap(http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
@@ -113,52 +116,51 @@ func startResource(t *testing.T) *resource {
 // afterwards, it learns of the loss before its next write. If not, the resource refuses the write,
 // since the next holder has already written.
 func TestStalledHolder(t *testing.T) {
-	nodes := startNodes(t, 3)
-	c := nodes.client()
-	type stalled struct {
-		*process
-		to       *resource
-		end      string
-		requests int // expected number of requests, with the next holder's
-	}
-	holders := map[string]*stalled{
-		careful:  {end: "stopped: " + sema.ErrLost.Error(), requests: 2},
-		careless: {end: "refused: 412", requests: 3},
-	}
-	for how, h := range holders {
-		h.to = startResource(t)
-		h.process = startEnv(t, []string{holderEnv + "=" + how, resourceEnv + "=" + h.to.URL, endpointsEnv + "=" + nodes.endpoints()})
-		h.waitForStdout("holds")
-		h.signal(sigUser)
-		h.waitForStdout("accepted")
-		h.signal(sigStop)
-	}
-	t.Parallel() // other tests run until the holds have ended
-
-	for how, h := range holders {
-		t.Run(how, func(t *testing.T) {
+	t.Parallel()
+	tryFastFirst(t, time.Second, 8*time.Second, func(t testing.TB, ttl time.Duration) {
+		endpoint := startEmbeddedNode(t).GRPCAddr()
+		c := newClient(t, endpoint)
+		type stalled struct {
+			*process
+			to       *resource
+			end      string
+			requests int // expected number of requests, with the next holder's
+		}
+		holders := map[string]*stalled{
+			careful:  {end: "stopped: " + sema.ErrLost.Error(), requests: 2},
+			careless: {end: "refused: 412", requests: 3},
+		}
+		for how, h := range holders {
+			h.to = startResource(t)
+			h.process = startEnv(t, []string{holderEnv + "=" + how, resourceEnv + "=" + h.to.URL,
+				holderTTLEnv + "=" + ttl.String(), endpointsEnv + "=" + endpoint})
+			h.waitForStdout("holds")
+			h.signal(sigUser)
+			h.waitForStdout("accepted")
+			h.signal(sigStop)
+		}
+		for how, h := range holders {
 			next, err := c.Lock(within(t), how, client.LockOptions{Owner: "next"})
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer next.Unlock(context.WithoutCancel(t.Context()))
+			defer next.Unlock(t.Context())
 			if answer, err := write(h.to.URL, next.Token()); answer != "accepted" {
 				t.Fatalf("the next holder's write: %s, %v", answer, err)
 			}
 			h.signal(sigUser) // it writes as soon as it continues
 			h.signal(sigGoOn)
 			h.waitForStdout(h.end)
-
 			h.to.mu.Lock()
 			defer h.to.mu.Unlock()
 			if h.to.requests != h.requests {
-				t.Errorf("%d requests, want %d", h.to.requests, h.requests)
+				t.Errorf("%s holder: got %d requests, want %d", how, h.to.requests, h.requests)
 			}
 			if len(h.to.tokens) != 2 || !slices.IsSorted(h.to.tokens) || h.to.tokens[1] != next.Token() {
 				t.Errorf("accepted were the tokens %v, the last holder has %d", h.to.tokens, next.Token())
 			}
-		})
-	}
+		}
+	})
 }
 
 // The node of some waiters is stopped, but its connections stay open. The waiters continue at
@@ -198,7 +200,7 @@ func TestWaitersOutliveAStoppedLeader(t *testing.T) {
 			}})
 			grants <- grant{w, l, err}
 		}()
-		<-queued
+		testutil.Receive(t, "a queue position", queued)
 	}
 	nodes.processes[leader].signal(sigStop)
 	stopped := time.Now()
@@ -206,14 +208,15 @@ func TestWaitersOutliveAStoppedLeader(t *testing.T) {
 		if err := lock.Unlock(within(t)); err != nil && !errors.Is(err, sema.ErrLost) {
 			t.Fatal(err)
 		}
-		got := <-grants
+		got := testutil.Receive(t, "the next grant", grants)
 		if got.err != nil || got.waiter != w {
 			t.Fatalf("waiter %d was granted, want %d: %v", got.waiter, w, got.err)
 		}
 		if w == 0 {
+			const limit = 15 * time.Second // over ten times the usual delay, but less than gRPC's keepalive needs
 			took := time.Since(stopped)
-			if t.Logf("leader stopped to next grant: %v", took); took > failoverLimit {
-				t.Errorf("it took %v", took)
+			if t.Logf("leader stopped to next grant: %v", took); took > limit {
+				t.Errorf("the next grant took %v, want at most %v", took, limit)
 			}
 		}
 		lock = got.lock
@@ -229,7 +232,8 @@ func TestLineOutlivesTwoKilledLeaders(t *testing.T) {
 	t.Parallel()
 	nodes := startNodes(t, 3)
 	admin := nodes.client()
-	const waiters, all = 64, 64 * 20
+	waiters := testutil.Scale(8, 64)
+	all := waiters * testutil.Scale(9, 20)
 	killed := 0
 	taken := fairness.TakeTurns(t, nodes.client(), "a", waiters, all, func(n int) { // only the holder runs this
 		if n == all/3 || n == all*2/3 {

@@ -4,7 +4,6 @@ import (
 	"net"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
@@ -14,15 +13,11 @@ import (
 // A node continues after the reader of its log has gone.
 func TestServeAfterItsLogReaderHasGone(t *testing.T) {
 	t.Parallel()
-	addr := loopback.FreeAddr()
-	p := prepare(t, nil, nil, "serve", "--id", "n1", "--data-dir", filepath.Join(t.TempDir(), "n1"), "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addr)
+	p := prepare(t, nil, nil, serveArgs(t)...)
 	p.cmd.Stderr = brokenPipe(t)
 	p.begin()
 	p.waitForStdout("is ready")
-	p.signal(syscall.SIGTERM)
-	if r := p.result(); r.code != exitDone {
-		t.Errorf("it ended with %d", r.code)
-	}
+	p.stop()
 }
 
 // A group of commands without a command is wrong usage, and not a request for help.
@@ -55,7 +50,7 @@ func TestVariablesLeaveBackupsAlone(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "x")
-	r := runInProcess(t, map[string]string{"SEMANODE_ENDPOINTS": "127.0.0.1:1"}, "snapshot", "save", file, "--data-dir", filepath.Join(dir, "n"))
+	r := runInProcess(t, map[string]string{"SEMANODE_ENDPOINTS": loopback.FreeAddr()}, "snapshot", "save", file, "--data-dir", filepath.Join(dir, "n"))
 	if text := r.mustFail(t, exitFailed); strings.Contains(text, "--data-dir cannot be combined") {
 		t.Error(text)
 	}
@@ -71,9 +66,9 @@ func TestVariablesLeaveBackupsAlone(t *testing.T) {
 
 // Until the others run, the first node of three says what it waits for, and little else.
 func TestTheFirstNodeWaits(t *testing.T) {
+	t.Parallel()
 	c := newNodes(t, 3, "--log-level", "info", "--election-timeout", "100ms") // it stands for election several times per second
 	c.start(0)
-	t.Parallel() // other tests run until it has waited long enough to say so
 	first := c.processes[0]
 	first.waitForStderr("waiting to join the cluster")
 	expectContains(t, first.stderr.String(), "the node at "+c.raft[1]+" is unreachable", "bootstrapping requires all initial members", c.peers())

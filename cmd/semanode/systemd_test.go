@@ -10,8 +10,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/semanode/sema/internal/network/loopback"
 )
 
 // serviceManager is the service manager's end of the notification socket.
@@ -53,8 +51,9 @@ func TestServeNotifies(t *testing.T) {
 	}
 	for _, path := range paths {
 		t.Run(path[:1], func(t *testing.T) {
+			t.Parallel()
 			m := listenAsManager(t, path)
-			c := &nodes{t: t, dir: t.TempDir(), raft: []string{loopback.FreeAddr(), loopback.FreeAddr()}, grpc: []string{loopback.FreeAddr(), loopback.FreeAddr()}, processes: make([]*process, 2)}
+			c := newNodes(t, 2)
 			first := startEnv(t, []string{"NOTIFY_SOCKET=" + path}, c.args(0)...)
 			cl := c.client()
 			eventually(t, "the node answers", func() bool { _, err := cl.Status(t.Context()); return err == nil })
@@ -79,13 +78,8 @@ func TestServeNotifies(t *testing.T) {
 // If nobody listens on the socket, the node logs that and serves.
 func TestServeCannotNotify(t *testing.T) {
 	t.Parallel()
-	addr := loopback.FreeAddr()
-	p := startEnv(t, []string{"NOTIFY_SOCKET=/nowhere/notify"}, "serve", "--id", "n1", "--data-dir", t.TempDir(), "--peers", "n1="+addr,
-		"--raft-addr", addr, "--grpc-addr", "127.0.0.1:0", "--log-level", "error")
+	p := startEnv(t, []string{"NOTIFY_SOCKET=/nowhere/notify"}, serveArgs(t, "--log-level", "error")...)
 	p.waitForStdout("is ready")
 	p.waitForStderr("cannot notify the service manager")
-	p.signal(syscall.SIGTERM)
-	if r := p.result(); r.code != exitDone {
-		t.Errorf("ended with %+v", r)
-	}
+	p.stop()
 }

@@ -15,32 +15,9 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/child"
 )
 
-// Several may hold one semaphore, each on terms of its own. All commands show them.
-func TestTerms(t *testing.T) {
+func TestPermits(t *testing.T) {
 	t.Parallel()
-	l := startLocks(t, 1)
-	for _, test := range []struct {
-		name string
-		run  func(t *testing.T, l *locks, sh shell)
-	}{
-		{"four at a time", testPermits},
-		{"what a command is told", testLockEnvironment},
-		{"a job that cron starts everywhere", testAtLeast},
-		{"a command that cannot start", testAtLeastWithoutCommand},
-		{"expired holders and permits in use", testExpiredAndUsage},
-		{"until free with a minimum hold time", testUntilFreeAtLeast},
-		{"a lock within itself", testSharedWithinItself},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			mine := *l
-			mine.t = t
-			test.run(t, &mine, shell{t, l.endpoints})
-		})
-	}
-}
-
-func testPermits(t *testing.T, _ *locks, sh shell) {
+	sh := shell{t, startEmbeddedNode(t).GRPCAddr()}
 	acquire := func(owner string, flags ...string) (int, map[string]any) {
 		t.Helper()
 		return sh.json(append([]string{"acquire", "gpu", "--owner", owner}, flags...)...)
@@ -85,7 +62,9 @@ func describeJSON(values ...any) string {
 	return strings.TrimSpace(fmt.Sprintln(values...))
 }
 
-func testLockEnvironment(t *testing.T, l *locks, _ shell) {
+func TestLockEnvironment(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
 	tell := `echo "${SEMA_SLOT-none} ${SEMA_SLOTS-none} $([ "$SEMA_FENCE" = "$SEMA_TOKEN" ] && echo alone)"`
 	self := `S="` + os.Args[0] + `"; export S ` + asSemanode + ` SEMANODE_ENDPOINTS="` + l.endpoints + `"; `
 	l.lock("env", nil, tell).want(exitDone, "0 0 alone\n")
@@ -97,7 +76,10 @@ func testLockEnvironment(t *testing.T, l *locks, _ shell) {
 
 // The job is done before the next machine asks, whose clock is a little behind. It is refused for as long as the first
 // one said.
-func testAtLeast(t *testing.T, l *locks, sh shell) {
+func TestAtLeast(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
+	sh := shell{t, l.endpoints}
 	once := []string{"--wait", "0", "--at-least", "1h", "--owner", "first"}
 	l.lock("report", once, "echo ran").want(exitDone, "ran\n")
 	l.lock("report", once, "echo ran").want(exitNotAcquired, "", `not acquired: "report" was released by first but stays locked until `)
@@ -108,7 +90,10 @@ func testAtLeast(t *testing.T, l *locks, sh shell) {
 	l.lock("report", once, "echo ran").want(exitDone, "ran\n")
 }
 
-func testExpiredAndUsage(t *testing.T, l *locks, sh shell) {
+func TestExpiredAndUsage(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
+	sh := shell{t, l.endpoints}
 	sh.run("acquire", "old/mutex", "--ttl", "100ms").mustSucceed(t)
 	sh.run("acquire", "old/pool", "--owner", "alive", "--ttl", "1h", "--permits", "4", "--weight", "2").mustSucceed(t)
 	sh.run("acquire", "old/pool", "--owner", "dead", "--ttl", "100ms", "--permits", "4").mustSucceed(t)
@@ -144,8 +129,11 @@ func testExpiredAndUsage(t *testing.T, l *locks, sh shell) {
 }
 
 // The minimum hold time is longer than the TTL, and the next run must be able to acquire the lock.
-func testUntilFreeAtLeast(t *testing.T, l *locks, sh shell) {
-	sh.run("acquire", "minimum", "--ttl", "100ms", "--at-least", "2s").mustSucceed(t)
+func TestUntilFreeAtLeast(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
+	sh := shell{t, l.endpoints}
+	sh.run("acquire", "minimum", "--ttl", "100ms", "--at-least", "700ms").mustSucceed(t)
 	if r := sh.run("watch", "minimum", "--until-free"); r.code != exitDone {
 		t.Fatalf("watch exited with %d: %s", r.code, r.stderr)
 	}
@@ -153,7 +141,10 @@ func testUntilFreeAtLeast(t *testing.T, l *locks, sh shell) {
 }
 
 // The minimum hold time applies only if the command was executed, whatever its exit code.
-func testAtLeastWithoutCommand(t *testing.T, l *locks, sh shell) {
+func TestAtLeastWithoutCommand(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
+	sh := shell{t, l.endpoints}
 	for name, tc := range map[string]struct {
 		program string
 		code    int
@@ -165,12 +156,7 @@ func testAtLeastWithoutCommand(t *testing.T, l *locks, sh shell) {
 		"exits-with-127":      {"#!/bin/sh\nexit 127\n", exitNotFound, true},
 	} {
 		path := filepath.Join(t.TempDir(), name)
-		syscall.ForkLock.RLock() // a child of another test would keep the file open for writing: ETXTBSY
-		err := os.WriteFile(path, []byte(tc.program), 0o700)
-		syscall.ForkLock.RUnlock()
-		if err != nil {
-			t.Fatal(err)
-		}
+		writeProgram(t, path, tc.program)
 		r := semanode(t, "lock", name, "--endpoints", sh.endpoints, "--at-least", "1h", "--", path)
 		if kept := l.get(name).Token != 0; r.code != tc.code || kept != tc.kept {
 			t.Errorf("%s: exit code %d, lock kept: %v; want %d, %v\n%s", name, r.code, kept, tc.code, tc.kept, r.stderr)
@@ -192,7 +178,9 @@ func TestCommandDoesNotStartAfterInterrupt(t *testing.T) {
 }
 
 // A command that asks for what it holds may have it a second time, if nobody else waits for the first.
-func testSharedWithinItself(t *testing.T, l *locks, _ shell) {
+func TestSharedWithinItself(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
 	self := `S="` + os.Args[0] + `"; export S ` + asSemanode + ` SEMANODE_ENDPOINTS="` + l.endpoints + `"; `
 	nested := func(flags string) string { return self + `"$S" lock nested ` + flags + ` -- echo ran </dev/stdin` }
 	l.lock("nested", []string{"--shared"}, nested("--shared")).want(exitDone, "ran\n")

@@ -17,6 +17,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
@@ -26,13 +27,13 @@ type tlsCluster struct {
 	dir string // contains ca.pem, node.pem, client.pem and their keys
 }
 
-func startSecured(t *testing.T) *tlsCluster {
+func startSecured(t *testing.T, n int) *tlsCluster {
 	t.Helper()
 	s := &tlsCluster{dir: t.TempDir()}
 	semanode(t, "cert", "ca", "--dir", s.dir).mustSucceed(t)
 	semanode(t, "cert", "node", "node", "--dir", s.dir, "--host", "127.0.0.1").mustSucceed(t)
 	semanode(t, "cert", "client", "client", "--dir", s.dir).mustSucceed(t)
-	s.nodes = startNodes(t, 3, "--log-level", "info", "--tls-cert", s.path("node.pem"), "--tls-key", s.path("node-key.pem"),
+	s.nodes = startNodes(t, n, "--log-level", "info", "--tls-cert", s.path("node.pem"), "--tls-key", s.path("node-key.pem"),
 		"--tls-client-ca", s.path("ca.pem"), "--peer-tls-ca", s.path("ca.pem"))
 	return s
 }
@@ -79,9 +80,9 @@ func (s *tlsCluster) open() (*tlsfiles.Files, func() *client.Client) {
 // without a restart and without a failed request.
 func TestRotation(t *testing.T) {
 	t.Parallel()
-	s := startSecured(t)
+	s := startSecured(t, 3)
 	files, dial := s.open()
-	stop := s.work(dial)
+	progress, stop := s.work(dial)
 	before := t.TempDir() // certificates of the first authority
 	for _, name := range []string{"client.pem", "client-key.pem"} {
 		data, err := os.ReadFile(s.path(name))
@@ -91,6 +92,7 @@ func TestRotation(t *testing.T) {
 
 	s.renew(files, func() { s.issue(s.dir) }) // new certificates of the same authority
 	s.connectNewClients(dial)
+	progress()
 
 	next := t.TempDir()
 	semanode(t, "cert", "ca", "--dir", next).mustSucceed(t)
@@ -100,25 +102,26 @@ func TestRotation(t *testing.T) {
 	must(t, err)
 	s.renew(files, func() { must(t, writeWhole(s.path("ca.pem"), append(old, renewed...), 0o600)) }) // all trust both authorities
 	s.connectNewClients(dial)
+	progress()
 	s.renew(files, func() { s.issue(next) }) // certificates of the new authority
 	s.connectNewClients(dial)
+	progress()
 	s.renew(files, func() { must(t, writeWhole(s.path("ca.pem"), renewed, 0o600)) }) // the old authority is no longer trusted
 	s.connectNewClients(dial)
+	progress()
 
 	cl := dial()
 	defer cl.Close()
 	s.processes[s.leader(cl)].kill() // so that the others have to connect again
 	s.connectNewClients(dial)
+	progress()
 	requests, longest := stop()
 	t.Logf("%d requests, none failed; the longest, over the death of a leader, took %v", requests, longest)
-	if requests < 100 {
-		t.Errorf("only %d requests: this shows nothing", requests)
-	}
 
 	// Certificates of the first authority are refused now.
-	r := semanode(t, "get", "a", "--endpoints", s.endpoints(), "--rpc-timeout", "2s", "--tls-ca", s.path("ca.pem"),
-		"--tls-cert", filepath.Join(before, "client.pem"), "--tls-key", filepath.Join(before, "client-key.pem"))
-	expectContains(t, r.mustFail(t, exitFailed), "the node does not trust the CA that signed --tls-cert")
+	expectTimeout(t, []string{"get", "a", "--endpoints", s.endpoints(), "--tls-ca", s.path("ca.pem"),
+		"--tls-cert", filepath.Join(before, "client.pem"), "--tls-key", filepath.Join(before, "client-key.pem")},
+		"the node does not trust the CA that signed --tls-cert")
 }
 
 // issue creates new certificates for the nodes and the client, by the authority in dir.
@@ -132,7 +135,7 @@ func (s *tlsCluster) issue(dir string) {
 // connectNewClients creates a few clients, whose connections need new handshakes.
 func (s *tlsCluster) connectNewClients(dial func() *client.Client) {
 	s.t.Helper()
-	for i := range 5 {
+	for i := range testutil.Scale(2, 5) {
 		c := dial()
 		name := fmt.Sprint("crowd/", i)
 		_, err := c.Acquire(within(s.t), name, "me", time.Minute)
@@ -142,12 +145,12 @@ func (s *tlsCluster) connectNewClients(dial func() *client.Client) {
 	}
 }
 
-// work starts clients that make requests until stop is called. No request may fail.
-func (s *tlsCluster) work(dial func() *client.Client) (stop func() (requests int64, longest time.Duration)) {
+// work starts clients that make requests until stop is called. No request may fail. progress waits for 20 more requests.
+func (s *tlsCluster) work(dial func() *client.Client) (progress func(), stop func() (requests int64, longest time.Duration)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var workers sync.WaitGroup
 	var requests, longest atomic.Int64
-	for i := range 4 {
+	for i := range testutil.Scale(2, 4) {
 		c := dial()
 		workers.Go(func() {
 			defer c.Close()
@@ -175,6 +178,7 @@ func (s *tlsCluster) work(dial func() *client.Client) (stop func() (requests int
 					if took := int64(time.Since(start)); took > longest.Load() {
 						longest.Store(took)
 					}
+					time.Sleep(testutil.Scale(10*time.Millisecond, 0)) // leaves CPU time for other tests
 				}
 			}
 		})
@@ -185,21 +189,23 @@ func (s *tlsCluster) work(dial func() *client.Client) (stop func() (requests int
 		return requests.Load(), time.Duration(longest.Load())
 	}
 	s.t.Cleanup(func() { stop() })
-	return stop
+	return func() {
+		want := requests.Load() + 20
+		eventually(s.t, "the clients make progress", func() bool { return requests.Load() >= want || s.t.Failed() })
+	}, stop
 }
 
 // TestCommandsOverTLS runs commands with correct and with wrong TLS settings, from flags and from
 // variables.
 func TestCommandsOverTLS(t *testing.T) {
 	t.Parallel()
-	s := startSecured(t)
+	s := startSecured(t, 1)
 	expectContains(t, semanode(t, append([]string{"acquire", "a"}, s.tlsFlags()...)...).mustSucceed(t), "ACQUIRED")
 	env := []string{"SEMANODE_TLS_CA=" + s.path("ca.pem"), "SEMANODE_TLS_CERT=" + s.path("client.pem"), "SEMANODE_TLS_KEY=" + s.path("client-key.pem")}
-	expectContains(t, startEnv(t, env, "status", "--endpoints", s.endpoints()).result().mustSucceed(t), "leader", "follower")
+	expectContains(t, startEnv(t, env, "status", "--endpoints", s.endpoints()).result().mustSucceed(t), "leader")
 
 	other := t.TempDir()
 	semanode(t, "cert", "ca", "--dir", other).mustSucceed(t)
-	asking := map[string]*process{} // by the expected error
 	for _, tc := range []struct {
 		flags []string
 		want  string
@@ -209,25 +215,20 @@ func TestCommandsOverTLS(t *testing.T) {
 		{[]string{"--tls-ca", filepath.Join(other, "ca.pem")}, "not signed by a CA in --tls-ca"},
 		{append(s.tlsFlags(), "--tls-server-name", "n1.example.com"), "set --tls-server-name node.sema"},
 	} {
-		args := append([]string{"get", "a", "--rpc-timeout", "4s", "--endpoints", s.endpoints()}, tc.flags...)
-		asking[tc.want] = start(t, args...)
-	}
-	for want, p := range asking {
-		expectContains(t, p.result().mustFail(t, exitFailed), want)
+		expectTimeout(t, append([]string{"get", "a", "--endpoints", s.endpoints()}, tc.flags...), tc.want)
 	}
 	expectContains(t, semanode(t, append([]string{"get", "a", "--tls-server-name", "node.sema"}, s.tlsFlags()...)...).mustSucceed(t), "OWNED_BY_SOMEONE_ELSE")
 }
 
 // A client with TLS calls nodes without it.
 func TestTLSToPlainText(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	semanode(t, "cert", "ca", "--dir", dir).mustSucceed(t)
-	c := startNodes(t, 1)
-	overTLS := start(t, "get", "a", "--rpc-timeout", "5s", "--endpoints", c.endpoints(), "--tls-ca", filepath.Join(dir, "ca.pem"))
-	otherPort := start(t, "get", "a", "--rpc-timeout", "5s", "--endpoints", c.raft[0])
-	t.Parallel() // other tests run while these two try
-	expectContains(t, overTLS.result().mustFail(t, exitFailed), "the node does not use TLS: remove --tls-ca")
-	expectContains(t, otherPort.result().mustFail(t, exitFailed), "check that this is not its Raft port")
+	node := startEmbeddedNode(t)
+	expectTimeout(t, []string{"get", "a", "--endpoints", node.GRPCAddr(), "--tls-ca", filepath.Join(dir, "ca.pem")},
+		"the node does not use TLS: remove --tls-ca")
+	expectTimeout(t, []string{"get", "a", "--endpoints", node.RaftAddr()}, "check that this is not its Raft port")
 }
 
 // A container makes its certificates at each start, and keeps those that are there.

@@ -12,6 +12,7 @@ import (
 // TestTokens creates a token, adds the printed hash to an access file, and uses the token from a
 // file and from a variable. Without it, access is denied.
 func TestTokens(t *testing.T) {
+	t.Parallel()
 	made := semanode(t, "token", "new", "worker")
 	token, err := access.ParseToken(strings.TrimSpace(made.stdout))
 	if err != nil {

@@ -4,10 +4,8 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -15,6 +13,7 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // With these variables, a node sends spans for the traced calls of its clients.
@@ -28,9 +27,9 @@ func TestServeSendsSpans(t *testing.T) {
 		}
 	}))
 	defer collector.Close()
-	raftAddr, grpcAddr := loopback.FreeAddr(), loopback.FreeAddr()
+	grpcAddr := loopback.FreeAddr()
 	p := startEnv(t, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + collector.URL, "OTEL_BSP_SCHEDULE_DELAY=50"},
-		"serve", "--id", "n1", "--data-dir", filepath.Join(t.TempDir(), "n1"), "--raft-addr", raftAddr, "--grpc-addr", grpcAddr, "--peers", "n1="+raftAddr)
+		serveArgs(t, "--grpc-addr", grpcAddr)...)
 	p.waitForStdout("is ready")
 	provider := sdktrace.NewTracerProvider() // samples spans but does not send them
 	c, err := client.New(client.Config{Endpoints: []string{grpcAddr}, TracerProvider: provider})
@@ -38,18 +37,10 @@ func TestServeSendsSpans(t *testing.T) {
 	defer c.Close()
 	_, err = c.Acquire(within(t), "a", "owner", time.Minute)
 	must(t, err)
-	select {
-	case got := <-came:
-		if got != "/v1/traces" {
-			t.Errorf("spans were sent to %s", got)
-		}
-	case <-within(t).Done():
-		t.Error("no span came")
+	if got := testutil.Receive(t, "a span", came); got != "/v1/traces" {
+		t.Errorf("spans were sent to %s, want /v1/traces", got)
 	}
-	p.signal(syscall.SIGTERM)
-	if r := p.result(); r.code != exitDone {
-		t.Errorf("it ended with %d", r.code)
-	}
+	p.stop()
 }
 
 // If the collector refuses spans, the node logs that in its own format, and not too often.
@@ -61,22 +52,20 @@ func TestServeTellsThatTracingFails(t *testing.T) {
 		w.WriteHeader(http.StatusForbidden)
 	}))
 	defer collector.Close()
-	raftAddr, grpcAddr := loopback.FreeAddr(), loopback.FreeAddr()
+	grpcAddr := loopback.FreeAddr()
 	p := startEnv(t, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + collector.URL, "OTEL_BSP_SCHEDULE_DELAY=20"},
-		"serve", "--id", "n1", "--data-dir", filepath.Join(t.TempDir(), "n1"), "--raft-addr", raftAddr, "--grpc-addr", grpcAddr, "--peers", "n1="+raftAddr, "--log-format", "json")
+		serveArgs(t, "--grpc-addr", grpcAddr, "--log-format", "json")...)
 	p.waitForStdout("is ready")
 	c, err := client.New(client.Config{Endpoints: []string{grpcAddr}, TracerProvider: sdktrace.NewTracerProvider()})
 	must(t, err)
 	defer c.Close()
-	for asked.Load() < 5 {
+	eventually(t, "the collector has rejected five batches", func() bool {
 		_, err := c.Acquire(within(t), "a", "owner", time.Minute)
 		must(t, err)
-	}
+		return asked.Load() >= 5
+	})
 	p.waitForStderr("tracing failed")
-	p.signal(syscall.SIGTERM)
-	if r := p.result(); r.code != exitDone {
-		t.Errorf("it ended with %d", r.code)
-	}
+	p.stop()
 	told := 0
 	for line := range strings.Lines(p.stderr.String()) {
 		var entry map[string]any

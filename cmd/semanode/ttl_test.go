@@ -10,7 +10,7 @@ import (
 // --ttl and --timeout set the same value, and a flag overrides the variables of both names.
 func TestTTLFlagSetsTheTTL(t *testing.T) {
 	t.Parallel()
-	_, endpoints := startDev(t)
+	endpoints := startEmbeddedNode(t).GRPCAddr()
 	for i, tc := range []struct {
 		flags string
 		env   map[string]string

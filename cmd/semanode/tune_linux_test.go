@@ -5,18 +5,22 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A node uses late timers, which saves it and its disk much work. Other commands keep the timers
 // with which they were started.
 func TestServeHasLateTimers(t *testing.T) {
-	c := startNodes(t, 1)
+	t.Parallel()
+	p := startEnv(t, []string{skipTuningEnv + "="}, serveArgs(t)...)
+	p.waitForStdout("is ready")
 	if own, err := os.ReadFile("/proc/self/timerslack_ns"); err != nil || strings.TrimSpace(string(own)) != "50000" {
 		t.Skipf("this process has a slack of its own: %s%v", own, err)
 	}
-	slack, err := os.ReadFile(fmt.Sprintf("/proc/%d/timerslack_ns", c.processes[0].cmd.Process.Pid))
+	slack, err := os.ReadFile(fmt.Sprintf("/proc/%d/timerslack_ns", p.cmd.Process.Pid))
 	if err != nil {
-		t.Skip(err) // reading it for another process needs CAP_SYS_NICE
+		testutil.Missing(t, "ROOT", "reading the timer slack of another process needs CAP_SYS_NICE: %v", err)
 	}
 	if got := strings.TrimSpace(string(slack)); got != "1000000" {
 		t.Errorf("serve has a timer slack of %s ns, want a millisecond", got)

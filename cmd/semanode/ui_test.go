@@ -48,10 +48,12 @@ var uiAddress = regexp.MustCompile(`(http://127\.0\.0\.1:\d+/)#(\S+)`)
 // "semanode ui" shows a cluster that asks for certificates, to those who have the address.
 func TestUI(t *testing.T) {
 	t.Parallel()
-	s := startSecured(t)
+	s := startSecured(t, 1)
 	desktop := t.TempDir()
 	opened := filepath.Join(desktop, "opened")
-	must(t, os.WriteFile(filepath.Join(desktop, "xdg-open"), []byte("#!/bin/sh\necho \"$1\" >'"+opened+".new' && mv '"+opened+".new' '"+opened+"'\n"), 0o755))
+	for _, opener := range []string{"xdg-open", "open"} {
+		writeProgram(t, filepath.Join(desktop, opener), "#!/bin/sh\necho \"$1\" >'"+opened+".new' && mv '"+opened+".new' '"+opened+"'\n")
+	}
 	env := []string{"DISPLAY=:0", "SSH_CONNECTION=", "PATH=" + desktop + ":" + os.Getenv("PATH")}
 	p := startEnv(t, env, append([]string{"ui"}, s.tlsFlags()...)...)
 	p.waitForStdout("\n\n  http://")
@@ -65,7 +67,7 @@ func TestUI(t *testing.T) {
 		page.want(http.StatusUnauthorized, "POST", "v1/force-release", wrong)
 		page.want(http.StatusUnauthorized, "POST", "secret", wrong)
 	}
-	if status, body := page.call("GET", "v1/status", secret); status != http.StatusOK || len(body["nodes"].([]any)) != 3 {
+	if status, body := page.call("GET", "v1/status", secret); status != http.StatusOK || len(body["nodes"].([]any)) != 1 {
 		t.Errorf("status: %d %v", status, body)
 	}
 

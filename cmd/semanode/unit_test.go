@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
-	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 const unitFile = "../../deploy/semanode.service"
@@ -65,10 +65,10 @@ func TestUnitMatchesTheProgram(t *testing.T) {
 // After a panic or SIGQUIT, Go exits with the code of wrong usage. In the unit's environment it
 // ends by a signal instead, so systemd starts the node again.
 func TestCrashIsNotWrongUsage(t *testing.T) {
+	t.Parallel()
 	must(t, syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{})) // no core dumps from this process and its children
 	for env, want := range map[string]int{"": exitUsage, unit(t)["Environment"]: -1} {
-		addr := loopback.FreeAddr()
-		p := startEnv(t, []string{env}, "serve", "--id", "n1", "--data-dir", t.TempDir(), "--peers", "n1="+addr, "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0", "--log-level", "off")
+		p := startEnv(t, []string{env}, serveArgs(t, "--log-level", "off")...)
 		p.waitForStdout("is ready")
 		p.signal(syscall.SIGQUIT)
 		if r := p.result(); r.code != want {
@@ -80,10 +80,10 @@ func TestCrashIsNotWrongUsage(t *testing.T) {
 // systemd accepts the unit, and its security analysis finds little that the node may do without
 // need.
 func TestUnitBySystemd(t *testing.T) {
-	analyze, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		t.Skipf("%v (apt-get install systemd)", err)
-	}
+	testutil.Long(t)
+	t.Parallel()
+	const analyze = "systemd-analyze"
+	needPrograms(t, analyze)
 	data, err := os.ReadFile(unitFile)
 	must(t, err)
 	path := filepath.Join(t.TempDir(), "semanode.service")

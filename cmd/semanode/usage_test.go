@@ -95,7 +95,12 @@ func TestWrongUsage(t *testing.T) {
 		{"no workers", []string{"demo", "--workers", "0"}, []string{`invalid workers "0"`}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			r := semanode(t, tc.args...)
+			var r result
+			if tc.name == "no peers to found with" || tc.name == "bench where" { // detected after the command has changed global settings
+				r = semanode(t, tc.args...)
+			} else {
+				r = runInProcess(t, nil, tc.args...)
+			}
 			expectContains(t, r.mustFail(t, exitUsage), tc.want...)
 			if r.stdout != "" {
 				t.Errorf("printed %q", r.stdout)

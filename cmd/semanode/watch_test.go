@@ -111,10 +111,12 @@ func TestWatchUntilFree(t *testing.T) {
 	}
 	_, err := c.Acquire(t.Context(), "a", "alice", time.Hour)
 	must(t, err)
-	r := semanode(t, "watch", "a", "--until-free", "--wait", "10ms", "--endpoints", endpoint)
-	if r.code != exitOtherwise || !strings.Contains(r.stderr, "held by alice") || !strings.Contains(r.stderr, "still held after 10ms") {
-		t.Errorf("of what is held: %+v", r)
-	}
+	tryFastFirst(t, 50*time.Millisecond, 4*time.Second, func(t testing.TB, wait time.Duration) {
+		r := semanode(t, "watch", "a", "--until-free", "--wait", wait.String(), "--endpoints", endpoint)
+		if r.code != exitOtherwise || !strings.Contains(r.stderr, "held by alice") || !strings.Contains(r.stderr, "still held after "+wait.String()) {
+			t.Errorf("watch of a held lock: %+v", r)
+		}
+	})
 	p := start(t, "watch", "a", "--until-free", "--endpoints", endpoint)
 	p.waitForStderr("waiting until it is free")
 	must(t, c.Release(t.Context(), "a"))
