@@ -68,7 +68,7 @@ func TestBench(t *testing.T) {
 			t.Errorf("after Ctrl-C: %+v", r)
 		}
 		expectContains(t, r.stderr, "semanode: interrupted after ", "s of 1h0m0s\n")
-		if !regexp.MustCompile(`(?m)^ +\d+\.\ds +\d+ cycles/s, 0 errors$`).MatchString(r.stderr) {
+		if !regexp.MustCompile(`(?m)^ +\d+\.\ds +\d+ cycles/s, 0 errors(, \d+ late)?$`).MatchString(r.stderr) {
 			t.Errorf("no progress line in %q", r.stderr)
 		}
 		for mode, p := range modes {

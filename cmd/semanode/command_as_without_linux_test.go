@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // ask is a command that reads an answer from the terminal, wherever its own input and output go.
@@ -15,7 +17,7 @@ const ask = `sh -c 'echo ask >/dev/tty; read a </dev/tty; echo got $a; exit 9'`
 // lock ("@") in front of its commands.
 func TestTerminalLooksAsWithoutLock(t *testing.T) {
 	t.Parallel()
-	for _, tc := range []struct {
+	for i, tc := range []struct {
 		name, script string
 		keys         []string // each is typed when the line before it has appeared
 	}{
@@ -37,16 +39,15 @@ func TestTerminalLooksAsWithoutLock(t *testing.T) {
 		{"Ctrl-C behind a pipe", `sleep 100 | @sh -c 'echo ready; exec sleep 100'; echo next`, []string{"ready", ctrlC}},
 		{"Ctrl-Z without a shell that resumes", `@sh -c 'echo ready; read a; echo got $a'; echo code $?`, []string{"ready", ctrlZ + "one\n"}},
 	} {
-		for _, shell := range []string{"bash", "bash -m", "dash", "zsh -f"} {
+		// The default tier alternates between shells with and without job control.
+		for _, shell := range testutil.Scale([]string{"bash -m", "bash"}[i%2:][:1], []string{"bash", "bash -m", "dash", "zsh -f"}) {
+			if strings.Contains(tc.name, "Ctrl-Z") && shell == "bash -m" { // this shell can resume jobs
+				continue
+			}
 			t.Run(tc.name+"/"+shell, func(t *testing.T) {
 				t.Parallel()
 				line := append(strings.Fields(shell), "-c")
-				if _, err := exec.LookPath(line[0]); err != nil {
-					t.Skip(err)
-				}
-				if strings.Contains(tc.name, "Ctrl-Z") && shell == "bash -m" {
-					t.Skip("it resumes")
-				}
+				needPrograms(t, "stty", "timeout")
 				play := func(runner string) string {
 					s := startSession(t, long, append(line, strings.ReplaceAll(tc.script, "@", runner))...)
 					for i := 0; i < len(tc.keys); i += 2 {
@@ -69,6 +70,7 @@ var ofRunnerLine = regexp.MustCompile(`(ended|say): .*\r\n`)
 
 // The command inherits everything that a child process normally inherits.
 func TestCommandInherits(t *testing.T) {
+	needPrograms(t, "bash", "renice")
 	t.Parallel()
 	l := startLocks(t)
 	for _, tc := range []struct{ name, before, look string }{

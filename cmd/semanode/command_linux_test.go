@@ -37,6 +37,7 @@ func TestOrphansAreAdopted(t *testing.T) {
 // A process group that cannot be ended does not keep the runner for ever, and is reported. Here a
 // process of the group is a zombie: its parent, which has left the group, does not wait for it.
 func TestProcessGroupThatCannotBeKilled(t *testing.T) {
+	needPrograms(t, "setsid")
 	t.Parallel()
 	r := startRunner(t, "100ms,1h", "(sleep 100 & echo pid $(exec sh -c 'echo $PPID'); exec setsid sleep 100) & read line; exit 3")
 	eventually(t, "the parent has left the group", func() bool {

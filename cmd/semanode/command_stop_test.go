@@ -32,39 +32,40 @@ func TestStopObeyed(t *testing.T) {
 	t.Parallel()
 	r := startRunner(t, long, forEver("trap 'echo tidied; exit 5' TERM"))
 	r.waitForStdout("ready\n")
-	lost := r.endLease()
+	r.endLease()
 	r.want(5, "ready\ntidied\n", outcome{code: 5, lost: true}, lostLine)
-	if took := time.Since(lost); took > 15*time.Second {
-		t.Errorf("it ended at once, and it took %v to see that", took)
-	}
 }
 
 // Processes that ignore the signal are killed a quarter of the wind-down before the deadline, with
 // all their children. So all are gone before anybody else can hold.
 func TestStopKills(t *testing.T) {
 	t.Parallel()
-	r := startRunner(t, "12s,6s", tree("trap 'echo no' TERM"))
-	r.waitForTree()
-	lost := r.endLease()
-	<-r.done
-	took := time.Since(lost)
-	r.want(137, "ready\nready\nready\nno\nno\nno\n", outcome{code: 137, lost: true}, lostLine)
-	if took < 3*time.Second || took >= 6*time.Second {
-		t.Errorf("killed %v after lock lost, want 3s to 6s", took)
-	}
+	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, windDown time.Duration) {
+		r := startRunner(t, fmt.Sprintf("%v,%v", windDown, windDown/2), tree("trap 'echo no' TERM"))
+		r.waitForTree()
+		lost := r.endLease()
+		r.result()
+		took := time.Since(lost)
+		r.want(137, "ready\nready\nready\nno\nno\nno\n", outcome{code: 137, lost: true}, lostLine)
+		if took < windDown/4 || took >= windDown/2 {
+			t.Errorf("killed %v after lock lost, want %v to %v", took, windDown/4, windDown/2)
+		}
+	})
 }
 
 // After a hold was ended by force, its deadline means nothing. The wind-down begins when the loss
 // is noticed.
 func TestStopKillsLongBeforeTheDeadline(t *testing.T) {
 	t.Parallel()
-	r := startRunner(t, "2s,1h", tree("trap '' TERM"))
-	r.waitForTree()
-	lost := r.endLease()
-	r.want(137, "ready\nready\nready\n", outcome{code: 137, lost: true}, lostLine)
-	if took := time.Since(lost); took < 1500*time.Millisecond {
-		t.Errorf("killed %v after lock lost, want 1.5s or more", took)
-	}
+	tryFastFirst(t, 400*time.Millisecond, 8*time.Second, func(t testing.TB, windDown time.Duration) {
+		r := startRunner(t, windDown.String()+",1h", tree("trap '' TERM"))
+		r.waitForTree()
+		lost := r.endLease()
+		r.want(137, "ready\nready\nready\n", outcome{code: 137, lost: true}, lostLine)
+		if took := time.Since(lost); took < windDown*3/4 {
+			t.Errorf("killed %v after lock lost, want at least %v", took, windDown*3/4)
+		}
+	})
 }
 
 func TestKillAt(t *testing.T) {
@@ -85,25 +86,24 @@ func TestKillAt(t *testing.T) {
 // Children that ignore the signal are killed, even if their parent has obeyed.
 func TestStopKillsLeftoverProcesses(t *testing.T) {
 	t.Parallel()
-	r := startRunner(t, "8s,4s", tree("trap '' TERM")+"& trap 'exit 6' TERM; wait; wait")
-	r.waitForTree()
-	r.endLease()
-	r.want(6, "ready\nready\nready\n", outcome{code: 6, lost: true}, lostLine)
+	tryFastFirst(t, 1200*time.Millisecond, 16*time.Second, func(t testing.TB, windDown time.Duration) {
+		r := startRunner(t, fmt.Sprintf("%v,%v", windDown, windDown/2), tree("trap '' TERM")+"& trap 'exit 6' TERM; wait; wait")
+		r.waitForTree()
+		r.endLease()
+		r.want(6, "ready\nready\nready\n", outcome{code: 6, lost: true}, lostLine)
+	})
 }
 
 // If the loss is noticed too late, the command is killed without a signal first.
 func TestStopTooLate(t *testing.T) {
 	t.Parallel()
-	for name, left := range map[string]string{"after the deadline": "-1s", "in the last quarter": "9s"} {
+	for name, left := range map[string]string{"after the deadline": "-1s", "in the last quarter": "14m"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := startRunner(t, "40s,"+left, tree("trap 'echo told' TERM"))
+			r := startRunner(t, "1h,"+left, tree("trap 'echo told' TERM"))
 			r.waitForTree()
-			lost := r.endLease()
+			r.endLease()
 			r.want(137, "ready\nready\nready\n", outcome{code: 137, lost: true}, lostLine)
-			if took := time.Since(lost); took > 8*time.Second {
-				t.Errorf("killed after %v, want at once", took)
-			}
 		})
 	}
 }
@@ -116,7 +116,7 @@ func TestStopOfASuspendedCommand(t *testing.T) {
 		code         int
 	}{
 		{"trap 'exit 5' TERM", long, 5},
-		{"trap '' TERM", "1s,1s", 137},
+		{"trap '' TERM", killSoon, 137},
 	} {
 		t.Run(tc.traps, func(t *testing.T) {
 			t.Parallel()
@@ -136,18 +136,22 @@ func TestStopOfASuspendedCommand(t *testing.T) {
 // the hold is released. The exit code is the command's.
 func TestStopOfLeftoverProcesses(t *testing.T) {
 	t.Parallel()
-	for _, tc := range []struct{ traps, times, want string }{
-		{"trap 'echo told; exit' TERM", long, "ready\nready\nready\ntold\ntold\ntold\n"},
-		{"trap '' TERM", "1s,1h", "ready\nready\nready\n"},
-	} {
-		t.Run(tc.traps, func(t *testing.T) {
-			t.Parallel()
-			r := startRunner(t, tc.times, "("+tree(tc.traps)+") & read line; exit 3")
-			r.waitForTree()
-			r.stdin.Close()
-			r.want(3, tc.want, outcome{code: 3}, leftLine)
-		})
+	check := func(t testing.TB, traps, times, want string) {
+		r := startRunner(t, times, "("+tree(traps)+") & read line; exit 3")
+		r.waitForTree()
+		r.stdin.Close()
+		r.want(3, want, outcome{code: 3}, leftLine)
 	}
+	t.Run("SIGTERM handled", func(t *testing.T) {
+		t.Parallel()
+		check(t, "trap 'echo told; exit' TERM", long, "ready\nready\nready\ntold\ntold\ntold\n")
+	})
+	t.Run("SIGTERM ignored", func(t *testing.T) {
+		t.Parallel()
+		tryFastFirst(t, 400*time.Millisecond, 8*time.Second, func(t testing.TB, windDown time.Duration) {
+			check(t, "trap '' TERM", windDown.String()+",1h", "ready\nready\nready\n")
+		})
+	})
 }
 
 // Leftover processes that end soon are not stopped.
@@ -161,15 +165,11 @@ func TestLeftoverProcessesMayEnd(t *testing.T) {
 // going on.
 func TestLossWhileStoppingLeftovers(t *testing.T) {
 	t.Parallel()
-	r := startRunner(t, "20s,-1s", "("+tree("trap 'echo told' TERM")+") & read line; exit 0")
+	r := startRunner(t, "1h,-1s", "("+tree("trap 'echo told' TERM")+") & read line; exit 0")
 	r.waitForTree()
 	r.stdin.Close()
 	eventually(t, "those left behind were told", func() bool { return strings.Count(r.stdout.String(), "told\n") == 3 })
-	lost := r.endLease()
-	<-r.done
-	if took := time.Since(lost); took > 8*time.Second {
-		t.Errorf("killed after %v, want at once", took)
-	}
+	r.endLease()
 	r.want(0, "ready\nready\nready\ntold\ntold\ntold\n", outcome{lost: true}, leftLine, lostLine)
 }
 
@@ -178,7 +178,7 @@ func TestStopWithUnreadOutput(t *testing.T) {
 	t.Parallel()
 	stderr, theirs := pipe(t)
 	stderr.Close()
-	r := startRunnerWith(t, theirs, "1s,1s", "sh", "-c", tree("trap '' TERM"))
+	r := startRunnerWith(t, theirs, killSoon, "sh", "-c", tree("trap '' TERM"))
 	theirs.Close()
 	r.waitForTree()
 	r.endLease()

@@ -11,8 +11,11 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 const (
@@ -28,8 +31,10 @@ type session struct {
 	read     sync.WaitGroup // until all output was read
 }
 
-func startSession(t *testing.T, times string, line ...string) *session {
+func startSession(t testing.TB, times string, line ...string) *session {
 	t.Helper()
+	testutil.Slow(t)
+	needPrograms(t, line[0])
 	keyboard, screen := openTerminalPair(t)
 	s := &session{runner: &runner{process: &process{t: t, args: strings.Join(line, " "), done: make(chan struct{})}}, keyboard: keyboard}
 	theirHold, hold := pipe(t)
@@ -47,11 +52,11 @@ func startSession(t *testing.T, times string, line ...string) *session {
 	return s
 }
 
-func openTerminalPair(t *testing.T) (keyboard, screen *os.File) {
+func openTerminalPair(t testing.TB) (keyboard, screen *os.File) {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
-		t.Skipf("no terminals here: %v", err)
+		testutil.Missing(t, "TOOLS", "cannot open a pseudo-terminal: %v", err)
 	}
 	raw, err := keyboard.SyscallConn()
 	if err != nil {
@@ -111,9 +116,7 @@ func TestTerminal(t *testing.T) {
 func TestTerminalAfterNoStart(t *testing.T) {
 	t.Parallel()
 	script := filepath.Join(t.TempDir(), "script")
-	if err := os.WriteFile(script, []byte("#!/no/such/interpreter\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	writeProgram(t, script, "#!/no/such/interpreter\n")
 	s := startSession(t, long, "sh", "-c", `"$RUN" "$0"; echo code $?; read a; echo then $a`, script)
 	s.shows("code 127")
 	s.types("one\n")
@@ -190,26 +193,32 @@ func TestTerminalWithoutJobs(t *testing.T) {
 // The shell resumes all processes of a group together. A command in a shared group must not
 // continue if its hold has ended, so it is killed in time, without anybody at the keyboard.
 func TestTerminalSuspendedUntilTheHoldEnds(t *testing.T) {
+	needTerminal(t, "bash")
 	t.Parallel()
-	s := startSession(t, "1s,1s,2s", "bash", "-c", `set -m; "$RUN" sh -c 'echo ready >/dev/tty; read a </dev/tty; echo went on' | cat; echo suspended; read b`)
-	s.shows("ready")
-	s.types(ctrlZ)
-	s.shows("say: " + lostLine)
-	s.types("go on\n")
-	if s.result(); strings.Contains(s.stdout.String(), "\nwent on\r") {
-		t.Error("the command did something after its hold had ended")
-	}
+	tryFastFirst(t, 2*time.Second, 12*time.Second, func(t testing.TB, ttl time.Duration) {
+		s := startSession(t, "1s,1s,"+ttl.String(), "bash", "-c", `set -m; "$RUN" sh -c 'echo ready >/dev/tty; read a </dev/tty; echo went on' | cat; echo suspended; read b`)
+		s.shows("ready")
+		s.types(ctrlZ)
+		s.shows("say: " + lostLine)
+		s.types("go on\n")
+		if s.result(); strings.Contains(s.stdout.String(), "\nwent on\r") {
+			t.Error("the command did something after its hold had ended")
+		}
+	})
 }
 
 // If the command shares its group with others and its hold is lost, all processes of the command
 // are stopped, whatever their parent is by then, and no others.
 func TestTerminalStopInASharedGroup(t *testing.T) {
 	t.Parallel()
-	for name, traps := range map[string]string{"obeys": "trap 'exit 5' TERM", "does not": "trap '' TERM"} {
+	for name, tc := range map[string]struct{ traps, times string }{
+		"SIGTERM handled": {"trap 'exit 5' TERM", long},
+		"SIGTERM ignored": {"trap '' TERM", killSoon},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			script := "(" + tree(traps) + ") & " + tree(traps)
-			s := startSession(t, "2s,2s", "bash", "-c", `sleep 0.01; "$RUN" sh -c "$0" | (cat; echo the other end lives); echo so does the script`, script)
+			script := "(" + tree(tc.traps) + ") & " + tree(tc.traps)
+			s := startSession(t, tc.times, "bash", "-c", `sleep 0.01; "$RUN" sh -c "$0" | (cat; echo the other end lives); echo so does the script`, script)
 			eventually(t, "two commands, their children and grandchildren are ready", func() bool {
 				return strings.Count(s.stdout.String(), "ready\r\n") == 6 && len(pids(s.stdout.String())) == 6
 			})
@@ -245,4 +254,13 @@ func TestTerminalOnDemand(t *testing.T) {
 	s.types("one\n")
 	s.shows("got one")
 	s.shows("code 9")
+}
+
+// needTerminal skips the test unless it can run this shell on a terminal.
+func needTerminal(t testing.TB, shell string) {
+	t.Helper()
+	needPrograms(t, shell)
+	keyboard, screen := openTerminalPair(t)
+	keyboard.Close()
+	screen.Close()
 }

@@ -21,6 +21,8 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/child"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/internal/testutil"
+
 	cliout "github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
@@ -115,19 +117,20 @@ type runner struct {
 }
 
 // startRunner starts a runner with a script, whose $1 is a directory of the test.
-func startRunner(t *testing.T, times, script string) *runner {
+func startRunner(t testing.TB, times, script string) *runner {
 	t.Helper()
 	return startRunnerOf(t, times, "sh", "-c", script, "sh", t.TempDir())
 }
 
-func startRunnerOf(t *testing.T, times string, args ...string) *runner {
+func startRunnerOf(t testing.TB, times string, args ...string) *runner {
 	t.Helper()
 	return startRunnerWith(t, nil, times, args...)
 }
 
 // startRunnerWith starts a runner. If stderr is not nil, the runner writes there.
-func startRunnerWith(t *testing.T, stderr *os.File, times string, args ...string) *runner {
+func startRunnerWith(t testing.TB, stderr *os.File, times string, args ...string) *runner {
 	t.Helper()
+	testutil.Slow(t)
 	r := &runner{process: &process{t: t, args: strings.Join(args, " "), done: make(chan struct{})}}
 	theirHold, hold := pipe(t)
 	theirStdin, stdin := pipe(t)
@@ -162,7 +165,7 @@ func (r *runner) begin() {
 	})
 }
 
-func pipe(t *testing.T) (theirs, ours *os.File) {
+func pipe(t testing.TB) (theirs, ours *os.File) {
 	t.Helper()
 	theirs, ours, err := os.Pipe()
 	if err != nil {
@@ -247,8 +250,10 @@ func runnerOutput(stderr string) string {
 const (
 	lostLine = "lock lost: stopping the command"
 	leftLine = "command exited but left processes running: stopping them before releasing the lock"
-	// long is a wind-down that is much longer than any test.
-	long = "20s,20s"
+	// long is a wind-down that is longer than any test, so SIGKILL never follows SIGTERM.
+	long = "1h,1h,24h"
+	// killSoon makes the runner send SIGKILL 200 ms after the loss, and wait for the processes without a limit.
+	killSoon = "1h,15m200ms"
 )
 
 // The exit code is that of the command, as a shell reports it.
@@ -270,9 +275,8 @@ func TestCommandNotStarted(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string, mode os.FileMode) string {
 		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, []byte(text), mode); err != nil {
-			t.Fatal(err)
-		}
+		writeProgram(t, path, text)
+		must(t, os.Chmod(path, mode))
 		return path
 	}
 	for _, tc := range []struct {
@@ -351,5 +355,5 @@ func TestCommandSignals(t *testing.T) {
 // forEver returns a script that sets traps, prints "ready" and never ends. It sleeps in short
 // steps, because a shell runs its traps only between commands.
 func forEver(traps string) string {
-	return traps + "; echo ready; while :; do sleep 0.03; done"
+	return traps + "; echo ready; while :; do sleep 0.05; done"
 }

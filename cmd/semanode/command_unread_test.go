@@ -3,6 +3,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -12,7 +13,7 @@ import (
 
 // fullPipeWriter returns the writing end of a full pipe. Its reader exists but does not read, like
 // a pager, or a terminal after Ctrl-S.
-func fullPipeWriter(t *testing.T) (theirs *os.File) {
+func fullPipeWriter(t testing.TB) (theirs *os.File) {
 	t.Helper()
 	_, theirs = pipe(t) // the reading end stays open until the test ends
 	fd := int(theirs.Fd())
@@ -36,27 +37,22 @@ func fullPipeWriter(t *testing.T) (theirs *os.File) {
 // about it.
 func TestCommandIsStoppedWithUnreadOutput(t *testing.T) {
 	t.Parallel()
-	theirs := fullPipeWriter(t)
-	dir := t.TempDir()
-	r := startRunnerWith(t, theirs, "8s,3s", "sh", "-c", `trap '' TERM; while :; do date >>"$1/f"; sleep 0.02; done`, "sh", dir)
-	theirs.Close()
-	eventually(t, "it works", func() bool { _, err := os.Stat(filepath.Join(dir, "f")); return err == nil })
-	lost := r.endLease() // the deadline comes 3 s later
-	eventually(t, "the runner ends", func() bool {
-		select {
-		case <-r.done:
-			return true
-		default:
-			return false
+	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, windDown time.Duration) {
+		theirs := fullPipeWriter(t)
+		dir := t.TempDir()
+		r := startRunnerWith(t, theirs, fmt.Sprintf("%v,%v", windDown, windDown/2), "sh", "-c", `trap '' TERM; while :; do echo x >>"$1/f"; sleep 0.02; done`, "sh", dir)
+		theirs.Close()
+		eventually(t, "it works", func() bool { _, err := os.Stat(filepath.Join(dir, "f")); return err == nil })
+		lost := r.endLease()
+		r.result()
+		last, err := os.Stat(filepath.Join(dir, "f"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if after := last.ModTime().Sub(lost); after > windDown/2 {
+			t.Errorf("the command wrote %v after the loss, but the deadline was at %v", after, windDown/2)
 		}
 	})
-	last, err := os.Stat(filepath.Join(dir, "f"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if after := last.ModTime().Sub(lost); after > 3*time.Second {
-		t.Errorf("the command worked %v after lock lost, its deadline was 3s after that", after)
-	}
 }
 
 // A command starts when its hold is granted, even if nobody reads the messages about the wait.
@@ -68,7 +64,7 @@ func TestCommandStartsWithUnreadOutput(t *testing.T) {
 	defer stdin.Close()
 	held := l.acquire("a")
 	file := filepath.Join(t.TempDir(), "file")
-	p, err := os.StartProcess(os.Args[0], []string{os.Args[0], "lock", "a", "--timeout", "4s", "--endpoints", l.endpoints, "--", "sh", "-c", `echo x >"$1"`, "sh", file},
+	p, err := os.StartProcess(os.Args[0], []string{os.Args[0], "lock", "a", "--endpoints", l.endpoints, "--", "sh", "-c", `echo x >"$1"`, "sh", file},
 		&os.ProcAttr{Env: append(os.Environ(), asSemanode), Files: []*os.File{theirStdin, os.Stdout, theirs}})
 	if err != nil {
 		t.Fatal(err)

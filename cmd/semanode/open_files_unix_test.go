@@ -11,6 +11,7 @@ import (
 // A node warns at its start if it may open fewer files than it may have connections. A low soft
 // limit does not matter, since Go raises it.
 func TestFewFilesAreWarnedOf(t *testing.T) {
+	t.Parallel()
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Cur < 12_000 {
 		t.Skipf("this process may itself open %d files only", limit.Cur)

@@ -19,6 +19,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -52,9 +53,9 @@ func childMain() int {
 	}
 	args := append([]string{"semanode"}, os.Args[1:]...)
 	if os.Getenv(skipTuningEnv) == "" {
-		tune(args)
+		cli.Tune(args)
 	}
-	return run(context.Background(), args, strings.NewReader(""), os.Stdout, os.Stderr, os.Getenv)
+	return cli.Run(context.Background(), args, strings.NewReader(""), os.Stdout, os.Stderr, os.Getenv)
 }
 
 // skipTuningEnv keeps a child process from executing itself a second time to set its timer slack.

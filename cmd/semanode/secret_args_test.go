@@ -2,8 +2,10 @@ package main
 
 import (
 	"crypto/sha256"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -63,8 +65,14 @@ func TestMisplacedSecretsOfNodes(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	base := []string{"config", "check", "--id", "n1", "--data-dir", "d", "--raft-addr", "127.0.0.1:1", "--grpc-addr", "127.0.0.1:2", "--peers", "n1=127.0.0.1:1"}
-	for what, secret := range secretsOf(t) {
+	secrets := secretsOf(t)
+	for kind, what := range slices.Sorted(maps.Keys(secrets)) {
+		secret, n := secrets[what], 0
 		servecmd.NewServe().Flags().VisitAll(func(f *pflag.Flag) {
+			// The default tier tries the token and one other kind of secret for each flag.
+			if n++; what != "token" && n%len(secrets) != kind && !testutil.LongEnabled() {
+				return
+			}
 			if f.Value.Type() == "bool" && what != "token" {
 				return
 			}
