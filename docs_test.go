@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 var (
@@ -23,6 +25,8 @@ var (
 // Every file, package and exported name that the documentation mentions exists. A test in cmd/semanode
 // checks commands, flags and variables.
 func TestDocumentedFilesAndNames(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	sources := make(map[string]bool) // by base name
 	exported := make(map[string]map[string]bool)
 	walk(t, func(path string) {
@@ -64,6 +68,8 @@ func TestDocumentedFilesAndNames(t *testing.T) {
 
 // Every page of the documentation that source files, comments or deployment files mention exists.
 func TestMentionedPagesExist(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	walk(t, func(path string) {
 		switch filepath.Ext(path) {
 		case ".go", ".py", ".proto", ".yaml", ".json", ".service", ".tmpl":

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // state returns the current state of ctx without blocking.
@@ -73,7 +74,7 @@ func TestContextReportsLossBeforeTimersFire(t *testing.T) {
 		}},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
-			for range 500 {
+			for range testutil.Scale(100, 500) {
 				synctest.Test(t, func(t *testing.T) {
 					svc := newScript()
 					svc.touch = func(ctx context.Context, _ int) error { return unanswered(ctx) }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // validFor is how long a client relies on a lock with the default TTL: 30 s minus the drift margin of
@@ -258,7 +259,7 @@ func TestIsolateRetriesRenewalUntilDeadline(t *testing.T) {
 // The work's context is canceled exactly at the local deadline, whatever the renewals return and
 // however long they take.
 func TestIsolateCancelsWorkExactlyAtDeadline(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range testutil.Scale[uint64](60, 300) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				random := rand.New(rand.NewPCG(seed, 0))

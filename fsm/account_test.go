@@ -14,6 +14,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/fsm/internal/logv1"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // onAccount charges a command to an identity with the given quota of holds.
@@ -126,6 +127,7 @@ func TestAccountQuotasAreEnforced(t *testing.T) {
 // An account's usage always matches its holds and tickets, also after a restore, and never exceeds a
 // quota.
 func TestAccountUsageMatchesState(t *testing.T) {
+	testutil.SkipRace(t)
 	rapid.Check(t, func(t *rapid.T) {
 		m, maxHolds, maxTickets := fsm.New(), uint32(4), uint32(2)
 		var tokens uint64

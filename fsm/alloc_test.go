@@ -5,14 +5,16 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A command allocates only what it stores and its result, regardless of the number of holds.
 func TestApplyAllocations(t *testing.T) {
+	expensive(t)
 	const limit = 3
 	for _, existing := range []int{0, 10_000} {
 		m, token := withHolds(t, existing)
-		entries, _ := cycles(t, benchBatch*benchRound, 1, token)
+		entries, _ := cycles(t, testutil.Scale(100, 400), benchBatch*benchRound, 1, token)
 		i := 0
 		got := testing.AllocsPerRun(len(entries)-1, func() {
 			apply(t, m, entries[i])
@@ -29,7 +31,9 @@ func TestApplyAllocations(t *testing.T) {
 // A command that changes a queue allocates its strings and its result, and nothing for the other
 // waiters.
 func TestQueueAllocations(t *testing.T) {
-	const runs, limit = 200, 4 * benchBatch
+	expensive(t)
+	const limit = 4 * benchBatch
+	runs := testutil.Scale(20, 100)
 	random := rand.New(rand.NewPCG(1, 2))
 	for what, pair := range map[string]func(*benchQueue) []fsm.Command{
 		"handoffs":      (*benchQueue).handoff,

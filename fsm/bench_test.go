@@ -34,7 +34,7 @@ func BenchmarkApply(b *testing.B) {
 				round := uint64(0)
 				benchmarkEntries(b, m, func() (entries []*raft.Log) {
 					round++
-					entries, token = cycles(b, names, round, token)
+					entries, token = cycles(b, benchRound, names, round, token)
 					return entries
 				})
 			})
@@ -143,8 +143,8 @@ func heap() uint64 {
 
 // cycles returns n entries that alternate between benchBatch acquires and the matching releases. They
 // use benchBatch clients and the given number of names. It also returns the last token that they grant.
-func cycles(b testing.TB, names int, round, token uint64) ([]*raft.Log, uint64) {
-	entries := make([]*raft.Log, benchRound)
+func cycles(b testing.TB, n, names int, round, token uint64) ([]*raft.Log, uint64) {
+	entries := make([]*raft.Log, n)
 	for e := 0; e < len(entries); e += 2 {
 		var acquires, releases []fsm.Command
 		for i := range benchBatch {

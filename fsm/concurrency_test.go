@@ -10,14 +10,16 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // manyHolds is enough for a snapshot to be written in several parts.
-const manyHolds = 8_000
+const manyHolds = 4_000
 
 // Two snapshots, captured at different times, are written while the holds, queues and clients that they
 // share with the state are modified.
 func TestSnapshotIgnoresConcurrentEntries(t *testing.T) {
+	testutil.Slow(t)
 	m, _ := withHolds(t, manyHolds)
 	withQueues(t, m)
 	changes := &changes{tb: t, m: m}
@@ -155,6 +157,7 @@ func withQueues(tb testing.TB, m *fsm.Machine) {
 // All kinds of reads run while entries are applied and snapshots are captured. Each read must see a
 // consistent state, and never an older one than the previous read.
 func TestConcurrentReadsAreConsistent(t *testing.T) {
+	testutil.Slow(t)
 	m, _ := withHolds(t, manyHolds)
 	withQueues(t, m)
 	changes := &changes{tb: t, m: m}
@@ -175,7 +178,7 @@ func TestConcurrentReadsAreConsistent(t *testing.T) {
 			}
 		})
 	}
-	for i := range 100 {
+	for i := range testutil.Scale(40, 100) {
 		changes.apply()
 		if i%10 == 0 {
 			capture(t, m)

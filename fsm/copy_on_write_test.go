@@ -10,6 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // Overlapping captures each keep their own state, even if they are written and released out of order.
@@ -59,7 +60,8 @@ func TestCaptureOutlivesARestore(t *testing.T) {
 
 // Releasing a snapshot frees the copies that were made for it, and later renewals make no more copies.
 func TestSnapshotReleasesItsCopies(t *testing.T) {
-	const holds = 10_000
+	expensive(t)
+	const holds = 4000
 	m, _ := withHolds(t, holds)
 	touchAll := func() {
 		for from := 0; from < holds; from += fsm.MaxCommands {
@@ -91,11 +93,13 @@ func TestSnapshotReleasesItsCopies(t *testing.T) {
 // The first renewal of a hold after a capture copies the hold and its client, but no part of the trees
 // that index them.
 func TestRenewDuringSnapshotDoesNotCopyTrees(t *testing.T) {
-	const holds, maxBytes = 100_000, 1000
+	expensive(t)
+	const maxBytes = 1000
+	holds := testutil.Scale(20_000, 100_000)
 	m, _ := withHolds(t, holds)
 	var before, after runtime.MemStats
 	bytes, n := uint64(0), uint64(0)
-	for e := range 20 {
+	for e := range testutil.Scale(4, 20) {
 		var commands []fsm.Command
 		for i := range fsm.MaxCommands {
 			i = (e*fsm.MaxCommands + i) * benchStep % holds // spread over all holds

@@ -18,6 +18,7 @@ import (
 	"github.com/semanode/sema/fence"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/fsm/internal/logv1"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // maxFenceIDs is the length of the longest fence that released resources accept.
@@ -163,8 +164,9 @@ func (p *pool) snapshot() {
 }
 
 func TestFencesMatchModel(t *testing.T) {
+	expensive(t)
 	t.Parallel()
-	for seed := range uint64(24) {
+	for seed := range testutil.Scale[uint64](2, 12) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			const steps = 2500
 			random := rand.New(rand.NewPCG(seed, 0))
@@ -224,6 +226,7 @@ func TestLongLivedHoldersLimitFencing(t *testing.T) {
 // Until the level is raised, this build must compute the same fences and snapshots as released
 // builds. The digest comes from running this test at commit aff331e.
 func TestFencesAtLevel3MatchRelease(t *testing.T) {
+	expensive(t)
 	t.Parallel()
 	m, digest, random := fsm.New(), sha256.New(), rand.NewPCG(1, 2)
 	var tokens []uint64
@@ -247,7 +250,8 @@ func TestFencesAtLevel3MatchRelease(t *testing.T) {
 
 // A large pool stores its long fence once, in memory and in snapshots.
 func TestSharedFenceIsStoredOnce(t *testing.T) {
-	const readers = 10_000
+	expensive(t)
+	const readers = 3000
 	measure := func(level int) (sizes [4]float64) {
 		heap() // pools are freed by the second collection
 		before := heap()

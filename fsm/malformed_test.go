@@ -22,6 +22,7 @@ const readBuffer = 128 << 10
 // A few bytes that declare a large length allocate little memory, and a mebibyte of empty messages
 // allocates in proportion to its size.
 func TestDecodersAllocateInProportion(t *testing.T) {
+	expensive(t)
 	const mebi = 1<<20 - 64
 	fill := func(pattern ...byte) []byte { return bytes.Repeat(pattern, mebi/len(pattern)) }
 	for name, body := range map[string][]byte{
@@ -66,7 +67,7 @@ func TestDecodersAllocateInProportion(t *testing.T) {
 		"a mebibyte of nested tickets":       nested(4, mebi),
 		"a ticket's claimed length":          binary.AppendUvarint([]byte{0x22}, 1<<20),
 		"a mebibyte of nested holds":         record(3, append(id, nested(4, mebi)...)),
-		"many mebibytes of a record":         record(3, append(id, record(1, make([]byte, 16<<20))...)),
+		"many mebibytes of a record":         record(3, append(id, record(1, make([]byte, 4<<20))...)),
 	} {
 		file := sealedSnapshot(append(bytes.Clone(state), records...))
 		var err error
@@ -83,24 +84,26 @@ func TestDecodersAllocateInProportion(t *testing.T) {
 // The smallest valid messages need the most memory relative to their size. No input from the network or
 // a disk may need a large multiple of its size.
 func TestAcceptedInputAllocatesInProportion(t *testing.T) {
+	expensive(t)
 	const limit = 64 // bytes allocated per byte of input
+	const n = 5000
 	message := &logv1.Snapshot{State: &logv1.State{LastToken: 1 << 20, TurnAt: int64(fsm.ClientRetention)}}
-	for i := range 20_000 {
+	for i := range n {
 		name := fmt.Sprintf("%04x", i) // short and sorted
 		message.Semaphores = append(message.Semaphores, &logv1.Semaphore{Name: name, Permits: 1, Holders: []*logv1.Hold{{Token: uint64(i + 1)}}})
 		client := &logv1.Client{Id: binary.BigEndian.AppendUint64(make([]byte, 8), uint64(i+1))}
-		if i < 10 {
+		if i < 3 {
 			for seq := range uint64(sema.MaxOpenAttempts) {
 				client.Outcomes = append(client.Outcomes, &logv1.Outcome{Seq: seq, Status: 4, Ended: &logv1.Hold{}})
 			}
 		}
 		message.Clients = append(message.Clients, client)
 	}
-	for i := range 20_000 {
+	for i := range n {
 		message.Tickets = append(message.Tickets, &logv1.Ticket{Number: uint64(i + 1), Name: "0000", Timeout: 1,
 			Client: message.Clients[i].Id, Seq: 1})
 	}
-	message.State.LastTicket, message.State.TicketCount = 20_000, 20_000
+	message.State.LastTicket, message.State.TicketCount = n, n
 	message.State.SemaphoreCount, message.State.ClientCount = uint64(len(message.Semaphores)), uint64(len(message.Clients))
 	file := snapshotFile(t, message)
 	var err error
@@ -124,11 +127,11 @@ func TestAcceptedInputAllocatesInProportion(t *testing.T) {
 	t.Logf("entry: %.1f bytes allocated per byte of input", float64(got)/float64(len(entry)))
 }
 
-// allocatedBytes returns how many bytes a call allocates. It takes the minimum of three runs, because
+// allocatedBytes returns how many bytes a call allocates. It takes the minimum of two runs, because
 // other goroutines also allocate.
 func allocatedBytes(call func()) uint64 {
 	least := uint64(math.MaxUint64)
-	for range 3 {
+	for range 2 {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		call()

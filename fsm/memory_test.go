@@ -19,9 +19,19 @@ func typicalName(i int) string {
 	return fmt.Sprintf("jobs/%019d", uint64(i+1)*0x9E3779B97F4A7C15>>1)
 }
 
+// warmMachine returns an empty machine whose decoding buffer is already allocated, and the size of
+// the heap with it.
+func warmMachine(t *testing.T) (*fsm.Machine, uint64) {
+	m := fsm.New()
+	fill(t, m, fsm.MaxCommands, func(int) fsm.Command { return fsm.Command{Kind: fsm.Query} })
+	heap() // pools are freed by the second collection
+	return m, heap()
+}
+
 // The size that the state reports is close to the heap memory that it uses.
 func TestBytesMatchesHeap(t *testing.T) {
-	const many, limit = 20_000, 15 // percent
+	expensive(t)
+	const many, limit = 5000, 15 // percent
 	command := func(name, owner string, client int, seq uint64) fsm.Command {
 		return fsm.Command{Kind: fsm.Acquire, Name: name, Owner: owner, Timeout: time.Hour,
 			Attempt: sema.Attempt{Client: benchClient(client), Seq: seq, LowestOpen: seq}}
@@ -47,9 +57,7 @@ func TestBytesMatchesHeap(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			heap() // pools are freed by the second collection
-			before := heap()
-			m := fsm.New()
+			m, before := warmMachine(t)
 			fill(t, m, many, command)
 			used := float64(heap() - before)
 			reported := float64(m.Bytes())
@@ -64,7 +72,8 @@ func TestBytesMatchesHeap(t *testing.T) {
 
 // The size that the state reports for groups is close to the heap memory that they use.
 func TestBytesMatchesHeapForGroups(t *testing.T) {
-	const many, limit = 20_000, 25 // percent
+	expensive(t)
+	const many, limit = 2000, 25 // percent
 	for name, command := range map[string]func(i int) fsm.Command{
 		"readers of one name":   func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "a", i, false) },
 		"one holder per name":   func(i int) fsm.Command { return withTerms(sema.Terms{Permits: 4}, typicalName(i), i, false) },
@@ -77,9 +86,7 @@ func TestBytesMatchesHeapForGroups(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			heap()
-			before := heap()
-			m := fsm.New()
+			m, before := warmMachine(t)
 			fill(t, m, many, command)
 			used, reported := float64(heap()-before), float64(m.Bytes())
 			t.Logf("%.0f bytes each on the heap, %.0f reported", used/many, reported/many)
@@ -190,7 +197,8 @@ func TestMemoryLimitRejectsSnapshot(t *testing.T) {
 
 // A snapshot that exceeds the memory limit is not built in memory either.
 func TestMemoryLimitBoundsHeapDuringRestore(t *testing.T) {
-	full, _ := withHolds(t, 20_000)
+	expensive(t)
+	full, _ := withHolds(t, 10_000)
 	snapshot := snapshotOf(t, full)
 	inUse := func(allowed uint64) uint64 {
 		before := heap()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // Random entries are applied to three machines and to the model. All results and snapshots must be
@@ -21,6 +22,7 @@ import (
 // and the third uses Follow and is sometimes restored from a snapshot of the first. A failure prints
 // how to reproduce it.
 func TestReplicasMatchModel(t *testing.T) {
+	testutil.SkipRace(t)
 	rapid.Check(t, func(t *rapid.T) {
 		r := &replicas{
 			machines: [3]*fsm.Machine{fsm.NewWithIdle(2), fsm.New(), fsm.New()},

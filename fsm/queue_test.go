@@ -17,37 +17,41 @@ import (
 // A full queue rejects an acquire without recording an outcome, so a retry joins the queue once there
 // is space. A snapshot with a full queue is valid, and one with a longer queue is not.
 func TestFullQueueRejectsWaiter(t *testing.T) {
-	m, _ := withHolds(t, 1)
-	name := benchName(0)
-	for from := 0; from < fsm.MaxWaiting; from += 1000 {
-		var commands []fsm.Command
-		for i := range 1000 {
-			commands = append(commands, wait(name, from+i))
-		}
-		apply(t, m, entryOf(t, at(0), commands...))
+	expensive(t)
+	m := held(t, "a", "b")
+	const name = "a"
+	waiter := func(i int) fsm.Command { // a thousand per client
+		c := acquire(name, byte(10+i/1000), uint64(1+i%1000))
+		c.Wait = true
+		return c
 	}
+	fill(t, m, fsm.MaxWaiting, waiter)
+	// Use up one ticket number, for the extra ticket in the overfull snapshot below.
+	const spare = fsm.MaxWaiting + 1
+	apply(t, m, entryOf(t, at(0), waiting("b", 2, 1), cancel("b", 2, 1)))
 	full := snapshotOf(t, m)
+
 	for _, m := range []*fsm.Machine{m, restore(t, full)} {
 		run := func(c fsm.Command) fsm.Result { return apply(t, m, entryOf(t, at(0), c))[0] }
-		if r := run(wait(name, fsm.MaxWaiting)); !errors.Is(r.Err, sema.ErrOverloaded) || r.Ticket != 0 || m.Look(name).Info.Waiting != fsm.MaxWaiting {
-			t.Fatalf("with %d waiters, another gets %+v, want ErrOverloaded", m.Look(name).Info.Waiting, r)
+		r := run(waiter(fsm.MaxWaiting))
+		if n := m.Look(name).Info.Waiting; !errors.Is(r.Err, sema.ErrOverloaded) || r.Ticket != 0 || n != fsm.MaxWaiting {
+			t.Fatalf("with %d waiters, another gets %+v, want ErrOverloaded", n, r)
 		}
-		if r := run(wait(name, 5)); r.Ticket != 6 {
+		if r := run(waiter(5)); r.Ticket != 6 {
 			t.Fatalf("retry in a full queue: got %+v, want ticket 6", r)
 		}
 		if r := run(fsm.Command{Kind: fsm.Release, Name: name, Token: 1}); r.Granted == nil {
 			t.Fatalf("release: got %+v, want a grant", r)
 		}
-		if r := run(wait(name, fsm.MaxWaiting)); r.Ticket != fsm.MaxWaiting+1 || r.Info.Waiting != fsm.MaxWaiting {
+		if r := run(waiter(fsm.MaxWaiting)); r.Ticket != spare+1 || r.Info.Waiting != fsm.MaxWaiting {
 			t.Fatalf("acquire after the release: got %+v, want a ticket", r)
 		}
 	}
-	overfull := decodeSnapshot(t, full)
-	overfull.Tickets = append(overfull.Tickets, &logv1.Ticket{Number: fsm.MaxWaiting + 1, Name: name, Timeout: 1, Client: make([]byte, 16), Seq: 1})
-	overfull.Tickets[fsm.MaxWaiting].Client[0] = 1
-	overfull.State.LastTicket++
-	overfull.State.TicketCount++
-	if err := fsm.CheckSnapshot(bytes.NewReader(snapshotFile(t, overfull))); !errors.Is(err, fsm.ErrMalformed) || !strings.Contains(err.Error(), "full queue") {
+
+	client := clientID(3)
+	extra := record(4, marshal(t, &logv1.Ticket{Number: spare, Name: name, Timeout: 1, Client: client[:], Seq: 1}))
+	overfull := sealedSnapshot(slices.Concat(full[12:len(full)-trailerSize], extra))
+	if err := fsm.CheckSnapshot(bytes.NewReader(overfull)); !errors.Is(err, fsm.ErrMalformed) || !strings.Contains(err.Error(), "full queue") {
 		t.Errorf("snapshot with an overfull queue: got %v, want ErrMalformed", err)
 	}
 }

@@ -103,6 +103,7 @@ func TestSlotsLimitPages(t *testing.T) {
 }
 
 func TestSlotsOfEndedHoldsCountTowardWatchBuffer(t *testing.T) {
+	expensive(t)
 	m := fsm.New()
 	var releases []fsm.Command
 	for _, r := range apply(t, m, entryOf(t, at(0), heavyLocks(200)...)) { // 10 MB of slots

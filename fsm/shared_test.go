@@ -150,6 +150,7 @@ func TestExpireForQueueRechecksBlockers(t *testing.T) {
 // An entry can defer work to later entries. A machine that is restored in between must continue exactly
 // like one that was not.
 func TestDeferredGrantsSurviveRestore(t *testing.T) {
+	expensive(t)
 	seed := uint64(time.Now().UnixNano())
 	random := rand.New(rand.NewPCG(seed, 0))
 	unserved := 0

@@ -17,6 +17,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/fsm/internal/logv1"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // fullMachine returns a machine that sets every field of a snapshot without accounts or lock options.
@@ -108,6 +109,7 @@ func golden(t *testing.T, file string, got []byte) {
 
 // Every flipped bit and every truncation is detected, and leaves the machine unchanged.
 func TestRestoreRejectsCorruptSnapshot(t *testing.T) {
+	expensive(t)
 	snapshot := snapshotOf(t, fullMachine(t))
 	m, _ := withHolds(t, 3)
 	before := snapshotOf(t, m)
@@ -121,7 +123,8 @@ func TestRestoreRejectsCorruptSnapshot(t *testing.T) {
 	}
 	for i := range snapshot {
 		rejected("truncated at", i, snapshot[:i])
-		for bit := range 8 {
+		for n := range testutil.Scale(1, 8) { // all bits of each byte in the long tier
+			bit := (i + n) % 8
 			damaged := bytes.Clone(snapshot)
 			damaged[i] ^= 1 << bit
 			rejected("flipped a bit of", i, damaged)

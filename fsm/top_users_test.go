@@ -66,6 +66,7 @@ func TestUsers(t *testing.T) {
 // Among thousands of small users, in any order, Users finds every user with 1% of the state and reports
 // its size to within 0.5% of the total.
 func TestUsersFindsLargeAmongManySmall(t *testing.T) {
+	expensive(t)
 	const holds = 30_000
 	seed := time.Now().UnixNano()
 	random := rand.New(rand.NewPCG(uint64(seed), 0))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // watcher tracks a machine's state using only the changes that a Watch reports.
@@ -88,6 +90,7 @@ func (w *watcher) differs() string {
 // A watcher that rereads the changed names has the complete state after any entries, and also after a
 // restore.
 func TestWatchMissesNothing(t *testing.T) {
+	testutil.SkipRace(t)
 	rapid.Check(t, func(t *rapid.T) {
 		r := &replicas{
 			machines: [3]*fsm.Machine{fsm.NewWithIdle(2), fsm.New(), fsm.New()},
@@ -207,13 +210,15 @@ func TestWatchReportsDeferredGrants(t *testing.T) {
 
 // A watch that is not read stops buffering changes at its limit.
 func TestWatchIsBounded(t *testing.T) {
+	expensive(t)
 	m := fsm.New()
 	w := m.Watch()
-	const entries = 1<<16/fsm.MaxCommands + 1
+	padding := strings.Repeat("x", 500)
+	const entries = 8<<20/(128+500)/fsm.MaxCommands + 1 // just over the buffer's 8 MiB
 	for i := range entries {
 		all := make([]fsm.Command, fsm.MaxCommands)
 		for j := range all {
-			all[j] = acquire(fmt.Sprint(i, " ", j), 0, 0)
+			all[j] = acquire(fmt.Sprint(i, padding, j), 0, 0)
 		}
 		apply(t, m, entryOf(t, at(0), all...))
 	}
