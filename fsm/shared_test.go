@@ -253,3 +253,51 @@ func TestSucceedAndDropWithGroups(t *testing.T) {
 		}
 	}
 }
+
+// A released hold is not returned to a retry, even after the client's record was discarded.
+func TestRetryOfFinishedHoldIsRejected(t *testing.T) {
+	m := fsm.New()
+	c := withTerms(sema.Terms{AtLeast: 24 * time.Hour}, "a", 1, false)
+	apply(t, m, entryOf(t, at(0), c, fsm.Command{Kind: fsm.Release, Name: "a", Token: 1}))
+	for _, clock := range []time.Duration{0, 3 * fsm.ClientRetention} {
+		if r := apply(t, m, entryOf(t, at(clock), c))[0]; !errors.Is(r.Err, sema.ErrAttemptFinished) {
+			t.Errorf("retry after %v: got %+v, want ErrAttemptFinished", clock, r)
+		}
+	}
+}
+
+// An acquire that its entry can neither grant nor reject returns ReleasedInTheMeanTime.
+func TestUndecidedGroupAcquireIsRetried(t *testing.T) {
+	noHold := withTerms(sema.Terms{Shared: true}, "a", 2, false)
+	noHold.Token = fsm.NoHold
+	reclaim := withTerms(sema.Terms{}, "a", 2, false)
+	reclaim.Token, reclaim.Deadline = 1, fsm.Time(time.Minute)
+	for name, c := range map[string]fsm.Command{"NoHold": noHold, "no budget to reclaim": reclaim} {
+		m := fsm.NewWithEffects(0)
+		apply(t, m, entryOf(t, at(0), withTerms(sema.Terms{Shared: true}, "a", 1, false)))
+		r := apply(t, m, entryOf(t, at(time.Minute), c))[0]
+		if holds := m.Counts().Holds; r.Info.Status != sema.ReleasedInTheMeanTime || holds != 1 {
+			t.Errorf("%s: got %v with %d holds, want ReleasedInTheMeanTime with 1", name, r.Info.Status, holds)
+		}
+	}
+}
+
+// The order in which grants were deferred is not part of a snapshot, so it must not affect the
+// order in which they continue.
+func TestDeferredGrantsContinueWithOldestTicket(t *testing.T) {
+	m := fsm.NewWithEffects(1)
+	apply(t, m, entryOf(t, at(0), acquire("a", 1, 1), acquire("b", 1, 2)))
+	fill(t, m, 6, func(i int) fsm.Command { return withTerms(sema.Terms{Shared: true}, "aaabbb"[i:i+1], i, true) })
+	apply(t, m, entryOf(t, at(0),
+		fsm.Command{Kind: fsm.Release, Name: "b", Token: 2}, fsm.Command{Kind: fsm.Release, Name: "a", Token: 1}))
+
+	var got []string
+	for m.Unserved() {
+		for _, e := range apply(t, m, entryOf(t, at(0), fsm.Command{Kind: fsm.Query}))[0].More.All() {
+			got = append(got, e.Granted.Info.Name)
+		}
+	}
+	if want := []string{"a", "a", "b"}; !slices.Equal(got, want) {
+		t.Errorf("deferred grants went to %q, want %q", got, want)
+	}
+}

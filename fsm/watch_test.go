@@ -230,3 +230,15 @@ func TestWatchIsBounded(t *testing.T) {
 		t.Errorf("after the overflow: got %+v, want one free name", got)
 	}
 }
+
+// A hold that was released early has not expired, even if an Expire command removes it.
+func TestWatchDoesNotReportFinishedHoldAsExpired(t *testing.T) {
+	m := fsm.NewWithEffects(0) // so that the hold is not removed before the command runs
+	apply(t, m, entryOf(t, at(0),
+		withTerms(sema.Terms{AtLeast: time.Hour}, "a", 1, false), fsm.Command{Kind: fsm.Release, Name: "a", Token: 1}))
+	w := m.Watch()
+	r := apply(t, m, entryOf(t, at(time.Hour), fsm.Command{Kind: fsm.Expire, Name: "a", Token: 1, Deadline: fsm.Time(time.Hour)}))[0]
+	if ended := w.Take().Ended; r.Ended != 1 || len(ended) > 0 {
+		t.Errorf("the command ended token %d and the watch reports %+v, want token 1 and no report", r.Ended, ended)
+	}
+}
