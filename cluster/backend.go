@@ -14,6 +14,16 @@ import (
 // backend implements [transport.Backend] for a node.
 type backend struct{ *Node }
 
+// The optional interfaces that servers look for.
+var (
+	_ transport.Saver       = backend{}
+	_ transport.Forcer      = backend{}
+	_ transport.Membership  = backend{}
+	_ transport.Starter     = backend{}
+	_ transport.WaitStarter = backend{}
+	_ transport.Watcher     = backend{}
+)
+
 // Backend returns the node's low-level API, which takes explicit fencing tokens and attempts
 // (idempotency keys). It is for programs that serve the node over their own protocol.
 func (n *Node) Backend() transport.Backend { return backend{n} }
@@ -185,4 +195,16 @@ func (b backend) propose(ctx context.Context, invalid error, c fsm.Command) (fsm
 		return fsm.Result{}, err
 	}
 	return l.submit(ctx, c)
+}
+
+// Watch implements [transport.Watcher]. It returns as soon as the node begins to shut down.
+func (b backend) Watch(ctx context.Context, req transport.WatchRequest, send func(transport.EncodedChange) error) error {
+	if err := req.Validate(); err != nil {
+		return err
+	}
+	err := b.watches.Watch(ctx, req, send)
+	if errors.Is(err, sema.ErrClosed) {
+		return b.closedError()
+	}
+	return err
 }

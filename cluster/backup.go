@@ -14,8 +14,6 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-var _ transport.Saver = backend{}
-
 // errSaving rejects a second concurrent backup. Each backup costs memory, because the state machine
 // keeps a copy of everything that changes while it is written.
 var errSaving = fmt.Errorf("%w: another backup of this node is in progress", sema.ErrOverloaded)

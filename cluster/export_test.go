@@ -13,6 +13,7 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/disklog"
+	"github.com/semanode/sema/cluster/internal/watch"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/transport"
 )
@@ -151,36 +152,26 @@ func (n *Node) Heap() int {
 
 // Waiters returns the number of waiting attempts that the leader tracks, connected or not.
 func (n *Node) Waiters() int {
-	ws := n.leader.Load().waiters
-	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	return len(ws.byAttempt) + len(ws.unclaimedGrants)
+	tracked, _ := n.leader.Load().waiters.Count()
+	return tracked
 }
 
 // Entered returns the number of connected waiters.
 func (n *Node) Entered() int {
-	ws := n.leader.Load().waiters
-	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	there := 0
-	for _, w := range ws.byAttempt {
-		if w.call != nil {
-			there++
-		}
-	}
-	return there
+	_, connected := n.leader.Load().waiters.Count()
+	return connected
 }
 
 // UpdateRoom recalculates the cluster's limits at once.
 func (n *Node) UpdateRoom() { n.updateCapacity() }
 
 // MaxWatches is the limit on watches per node.
-const MaxWatches = maxWatches
+const MaxWatches = watch.MaxWatches
 
 // WatchMachine returns a function that watches a state machine as a node's clients do, and one that
 // stops all watches.
-func WatchMachine(m *fsm.Machine) (watch func(context.Context, transport.WatchRequest, func(transport.EncodedChange) error) error, stop func()) {
+func WatchMachine(m *fsm.Machine) (serve func(context.Context, transport.WatchRequest, func(transport.EncodedChange) error) error, stop func()) {
 	stopping := make(chan struct{})
-	ws := &watches{machine: m, stopping: stopping}
-	return ws.watch, func() { close(stopping); ws.close() }
+	ws := watch.NewHub(m, stopping)
+	return ws.Watch, func() { close(stopping); ws.Close() }
 }

@@ -10,8 +10,6 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-var _ transport.Forcer = backend{}
-
 const (
 	// forcePageTime is the time limit for one page of CountHolds or EndHolds. It is a fraction of the
 	// client's timeout for a response.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/consensus"
+	"github.com/semanode/sema/cluster/internal/waiters"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/failpoint"
 )
@@ -30,7 +31,7 @@ type leader struct {
 	// returns for them, so they are removed at their deadline.
 	releasedDeadlines *deadlines
 	sharedQueues      sharedQueues
-	waiters           *waiters
+	waiters           *waiters.Registry
 	expiredScan       expiredScan
 	level             atomic.Int32             // the feature level that all members support
 	outdated          atomic.Pointer[[]string] // members with a lower level than this node; nil until all have responded or timed out
@@ -149,18 +150,20 @@ func (n *Node) newLeader(ctx context.Context, raftGone chan struct{}) (*leader, 
 				deadlines:          newDeadlines(),
 				contendedDeadlines: newDeadlines(),
 				releasedDeadlines:  newDeadlines(),
-				waiters:            newWaiters(n.cfg.WaiterLinger, n.cfg.WaiterGrace),
-				expiredScan:        expiredScan{running: make(chan struct{}, 1)},
-				queue:              make(chan *proposal, maxQueued),
-				bulk:               bulkQueue{next: make(chan *proposal)},
-				queueFilled:        make(chan struct{}, 1),
-				clockEntryDue:      make(chan struct{}, 1),
-				ctx:                ctx,
-				ended:              make(chan struct{}),
-				raftGone:           raftGone,
+				waiters: waiters.New(waiters.Config{
+					Linger: n.cfg.WaiterLinger, Grace: n.cfg.WaiterGrace,
+					Silence: n.raft.Silence, ElectionTimeout: n.cfg.ElectionTimeout, Tracer: n.tracer.Tracer,
+				}),
+				expiredScan:   expiredScan{running: make(chan struct{}, 1)},
+				queue:         make(chan *proposal, maxQueued),
+				bulk:          bulkQueue{next: make(chan *proposal)},
+				queueFilled:   make(chan struct{}, 1),
+				clockEntryDue: make(chan struct{}, 1),
+				ctx:           ctx,
+				ended:         make(chan struct{}),
+				raftGone:      raftGone,
 			}
 			l.lease.quorumContact = func() time.Duration { return n.raft.QuorumContact(l.term) }
-			l.waiters.forwarders = newForwarders(n.raft.Silence, n.cfg.ElectionTimeout)
 			l.wakeProposerAt.Store(neverWake)
 			l.level.Store(int32(n.machine.Level()))
 			if _, err = l.awaitEntry(l.proposeEntry(newEntry())); err == nil {

@@ -18,8 +18,6 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-var _ transport.Membership = backend{}
-
 const (
 	// changeTimeout is the time limit for a membership change.
 	changeTimeout = 10 * time.Second

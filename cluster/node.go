@@ -19,6 +19,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/member"
+	"github.com/semanode/sema/cluster/internal/watch"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/host"
 	"github.com/semanode/sema/internal/network/hostport"
@@ -57,7 +58,7 @@ type Node struct {
 	ownEntries     ownEntries
 	// blockingCalls recycles *blockingCall. It is per node because channels cannot move between synctest bubbles.
 	blockingCalls sync.Pool
-	watches       *watches
+	watches       *watch.Hub
 	leader        atomic.Pointer[leader] // nil unless this node is serving as leader
 	backupRunning atomic.Bool
 
@@ -133,7 +134,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if cfg.Metrics != nil {
 		n.counters = newCounters()
 	}
-	n.watches = &watches{machine: n.machine, stopping: n.stopping}
+	n.watches = watch.NewHub(n.machine, n.stopping)
 	n.tracer.init(cfg.TracerProvider)
 	n.initDiskSpace()
 	n.limitStateAtStart()

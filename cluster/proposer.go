@@ -52,7 +52,7 @@ func (l *leader) propose() {
 	close(f.entries)
 	<-finished
 	close(l.ended)
-	l.waiters.endAll(l.node.notLeader())
+	l.waiters.EndAll(l.node.notLeader())
 	for { // enqueue rejects any later proposal, because l.ended is closed
 		select {
 		case p := <-l.queue:
@@ -251,7 +251,7 @@ func (l *leader) trackResult(c *fsm.Command, r *fsm.Result) {
 	}
 	l.trackGrant(r.Granted)
 	if r.Err == nil && c.Kind == fsm.Release && c.Token == 0 {
-		l.waiters.cancelled(c.Attempt)
+		l.waiters.Canceled(c.Attempt)
 	}
 }
 
@@ -278,7 +278,7 @@ func (l *leader) trackGrant(g *fsm.Grant) {
 	if g.Info.Waiting > 0 {
 		l.trackContended(&g.Info, g.Deadline)
 	}
-	l.waiters.granted(g)
+	l.waiters.Granted(g)
 }
 
 // trackContended records that a lock has waiters.

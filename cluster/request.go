@@ -5,11 +5,10 @@ import (
 	"errors"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/waiters"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/transport"
 )
-
-var _ transport.Starter = backend{}
 
 // A request is an admitted call on its way through the log. It needs no goroutine: the proposer completes the call
 // when the entry is applied. Blocking calls use the same path and wait for the completion.
@@ -34,7 +33,7 @@ func (r *request) init(l *leader, call *transport.Started, a *admission) {
 	r.leader, r.call, r.full, r.restricted = l, call, a.full, a.restricted
 	r.request = r
 	if c := &a.command; a.withdraw {
-		r.commands = []fsm.Command{{Kind: fsm.Cancel, Name: c.Name, Attempt: attemptID(c.Attempt)}, *c}
+		r.commands = []fsm.Command{{Kind: fsm.Cancel, Name: c.Name, Attempt: waiters.AttemptID(c.Attempt)}, *c}
 	} else {
 		r.single[0] = *c
 		r.commands = r.single[:]
@@ -59,11 +58,11 @@ func (r *request) complete(results []fsm.Result, err error) {
 	}
 	l, call := r.leader, r.call
 	if r.wait != nil {
-		l.waiters.acquireDecided(r.wait, result, err, r.waitRejection(result, err))
+		l.waiters.AcquireDecided(&r.wait.waiter, result, err, r.waitRejection(result, err))
 		return
 	}
 	if len(results) > 1 && results[0].Ticket != 0 {
-		l.waiters.withdrawn(call.Attempt, result)
+		l.waiters.Withdrawn(call.Attempt, result)
 	}
 	if result.Ticket != 0 && call.Retry {
 		// The attempt joined the queue after this request was admitted. The acquire had no effect, so it can be
@@ -116,7 +115,7 @@ func (b backend) start(s *transport.Started) bool {
 	case s.Method == transport.MethodWait:
 		w := new(waitCall)
 		s.Handle = w
-		w.start(l, s, &a)
+		w.start(l, s, &a, false)
 	default:
 		r := new(request)
 		s.Handle = r

@@ -144,7 +144,7 @@ func (n *Node) shutdown() error {
 		n.resign()
 	}
 	n.stopServers()
-	n.watches.close()
+	n.watches.Close()
 	n.cancel() // ends the term as leader, which waits for its last entry
 	err := n.releaseAll()
 	n.wg.Wait()

@@ -5,54 +5,35 @@ import (
 	"errors"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/waiters"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/transport"
 )
 
-var _ transport.WaitStarter = backend{}
-
-// A Call is a Wait in progress at the leader. It needs no goroutine: whichever event ends the wait,
-// such as the grant or a disconnection, completes the call while holding Registry.mu, so the call gets
-// exactly one response.
+// A waitCall is a request that continues as a waiter once its acquire is queued.
 type waitCall struct {
 	request
-	id             sema.Attempt // see attemptID
-	wantsPositions bool         // the caller wants every change of its queue position
-	forwarder      string       // the member that forwarded the call; empty if the client called this node
-	// blocking is true if a goroutine waits for the response. The attempt then stays registered after a
-	// grant until that goroutine calls [Registry.Finish], so the grant can be revoked if the goroutine
-	// never returns it.
-	blocking bool
-
-	// The remaining fields are guarded by waiters.mu.
-	state        waitState
-	position     int        // the last queue position that was reported
-	arrived      time.Time  // when a forwarded call was registered
-	disconnected bool       // the call was ended because its forwarder is silent
-	gone         error      // why the caller gave up, if it did so while the acquire was pending
-	goneFinal    bool       // and whether it will not resume the attempt
-	queueSpan    trace.Span // covers waitQueued if the call is traced
+	waiter waiters.Call
 }
 
-type waitState int8
-
-const (
-	waitPending   waitState = iota // the acquire is on its way through the log
-	waitQueued                     // the attempt is in the lock's queue
-	waitCompleted                  // the response is set; the transport may have reused the call
-)
-
-// start registers an admitted Wait and submits its acquire.
-func (w *waitCall) start(l *leader, s *transport.Started, a *admission) {
+// start registers an admitted Wait and submits its acquire. See [waiters.Call.Init] for blocking.
+func (w *waitCall) start(l *leader, s *transport.Started, a *admission, blocking bool) {
 	w.init(l, s, a)
-	w.wait, w.id = w, attemptID(s.Attempt)
-	w.wantsPositions, w.forwarder = s.Positions, s.Forwarder
-	if l.waiters.register(s.Name, w) {
+	w.wait = w
+	w.waiter.Init(s, blocking)
+	if l.waiters.Register(s.Name, &w.waiter) {
 		w.submit()
 	}
+}
+
+// end ends the wait because its caller has disconnected or timed out. It reports whether that kept the
+// acquire out of the log. final is true if the client will not resume the attempt.
+func (w *waitCall) end(cause error, final bool) (prevented bool) {
+	if prevented = w.leader.waiters.End(&w.waiter, cause, final) && w.claim(); prevented {
+		w.resolve(nil, cause)
+	}
+	return prevented
 }
 
 // waitRejection returns the error for a Wait whose acquire was decided without a grant, or nil if the result itself
@@ -69,45 +50,6 @@ func (r *request) waitRejection(result *fsm.Result, err error) error {
 	return nil
 }
 
-// enterQueue records that the attempt is queued behind holder. waiters.mu must be held.
-func (w *waitCall) enterQueue(holder *sema.Info) {
-	w.state = waitQueued
-	if w.span != nil {
-		w.queueSpan = w.leader.node.tracer.childSpan(w.span, "wait in line")
-	}
-	if !w.call.Retry { // a new waiter is the last in the queue
-		w.reportPosition(sema.Place{Position: holder.Waiting, Holder: *holder})
-	}
-}
-
-// reportPosition reports a queue position to the caller. waiters.mu must be held.
-func (w *waitCall) reportPosition(p sema.Place) {
-	w.position = p.Position
-	if by, ok := w.call.By.(transport.PlaceAsker); ok {
-		by.Placed(p)
-	}
-}
-
-// respond completes the call. waiters.mu must be held.
-func (w *waitCall) respond(info sema.Info, err error) {
-	w.state = waitCompleted
-	if w.queueSpan != nil {
-		transport.EndSpan(w.queueSpan, err)
-	}
-	if w.call.Err = err; err == nil {
-		w.call.Info = info
-	}
-	w.call.By.Answered()
-}
-
-// failIfQueued completes a queued call with err. A pending call is completed later, when its acquire is decided.
-// waiters.mu must be held.
-func (w *waitCall) failIfQueued(err error) {
-	if w.state == waitQueued {
-		w.respond(sema.Info{}, err)
-	}
-}
-
 // StartWait implements [transport.WaitStarter].
 func (b backend) StartWait(s *transport.Started) bool {
 	return s.Method == transport.MethodWait && b.start(s)
@@ -116,7 +58,7 @@ func (b backend) StartWait(s *transport.Started) bool {
 // EndWait implements [transport.WaitStarter].
 func (b backend) EndWait(s *transport.Started, cause error) {
 	if w, ok := s.Handle.(*waitCall); ok {
-		w.leader.waiters.end(w, cause, errors.Is(cause, context.DeadlineExceeded))
+		w.end(cause, errors.Is(cause, context.DeadlineExceeded))
 	}
 }
 
@@ -131,7 +73,7 @@ type blockingWait struct {
 // Answered implements [transport.Asker].
 func (c *blockingWait) Answered() { close(c.done) }
 
-// Placed implements [transport.PlaceAsker]. Calls are serialized by waiters.mu, so the send never blocks.
+// Placed implements [transport.PlaceAsker]. Calls are serialized by the registry's lock, so the send never blocks.
 func (c *blockingWait) Placed(p sema.Place) {
 	if c.places == nil {
 		return
@@ -146,7 +88,7 @@ func (c *blockingWait) Placed(p sema.Place) {
 // Wait implements [transport.Backend].
 func (b backend) Wait(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
 	c := &blockingWait{done: make(chan struct{})}
-	c.Call, c.By, c.wait.blocking = req.Call(transport.MethodWait), c, true
+	c.Call, c.By = req.Call(transport.MethodWait), c
 	if onPlace != nil {
 		c.places = make(chan sema.Place, 1)
 	} else {
@@ -157,11 +99,11 @@ func (b backend) Wait(ctx context.Context, req transport.AcquireRequest, onPlace
 	if l == nil {
 		return sema.Info{}, c.Err
 	}
-	c.wait.start(l, &c.Started, &a)
+	c.wait.start(l, &c.Started, &a, true)
 	panicked := true
 	defer func() {
 		if panicked { // in onPlace
-			l.waiters.end(&c.wait, context.Canceled, false)
+			c.wait.end(context.Canceled, false)
 		}
 	}()
 	completed := c.await(ctx, onPlace)
@@ -170,7 +112,7 @@ func (b backend) Wait(ctx context.Context, req transport.AcquireRequest, onPlace
 		return sema.Info{}, c.abandon(ctx)
 	}
 	if c.Err == nil && c.Info.Status == sema.Acquired {
-		if err := l.waiters.finish(&c.wait); err != nil {
+		if err := l.waiters.Finish(&c.wait.waiter); err != nil {
 			return sema.Info{}, err
 		}
 	}
@@ -196,7 +138,7 @@ func (c *blockingWait) await(ctx context.Context, onPlace func(sema.Place)) bool
 // abandon ends the wait because ctx has ended, and returns the error for the caller.
 func (c *blockingWait) abandon(ctx context.Context) error {
 	cause := context.Cause(ctx)
-	if c.wait.leader.waiters.end(&c.wait, cause, errors.Is(ctx.Err(), context.DeadlineExceeded)) {
+	if c.wait.end(cause, errors.Is(ctx.Err(), context.DeadlineExceeded)) {
 		return cause
 	}
 	return &sema.OutcomeUnknownError{Cause: cause}
@@ -231,13 +173,13 @@ func (l *leader) watchQueues() {
 		l.node.overload.endIfOver(l.node)
 		now := time.Now()
 		if l.clock.mayExpire() {
-			l.waiters.disconnectSilent()
-			l.waiters.undoDeparted(now, l.undo)
-			l.waiters.undoUnclaimed(now, l.node.machine, l.undo)
+			l.waiters.DisconnectSilent()
+			l.waiters.UndoDeparted(now, l.undo)
+			l.waiters.UndoUnclaimed(now, l.node.machine, l.undo)
 		}
 		if now.Sub(lastReport) >= positionPeriod {
 			lastReport = now
-			for name, watching := range l.waiters.copyWatchedLines() {
+			for name, watching := range l.waiters.WatchedQueues() {
 				l.reportPositions(name, watching)
 			}
 		}
@@ -252,6 +194,6 @@ func (l *leader) reportPositions(name string, watching int) {
 		page := make([]fsm.Place, 0, queuePage)
 		var holder sema.Info
 		holder, after, more = l.node.machine.Line(name, after, queuePage, func(p fsm.Place) { page = append(page, p) })
-		watching -= l.waiters.reportPositions(holder, page)
+		watching -= l.waiters.ReportPositions(holder, page)
 	}
 }

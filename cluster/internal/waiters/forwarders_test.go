@@ -1,4 +1,4 @@
-package cluster
+package waiters
 
 import (
 	"errors"
@@ -18,24 +18,24 @@ func (ignoreAnswer) Answered() {}
 func TestGrantIsWithheldFromSilentForwarder(t *testing.T) {
 	// Each path registers a call, lets time pass, grants the lock and returns the call's error.
 	grant := &fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9, Status: sema.Acquired}}
-	paths := map[string]func(ws *waiters, call *waitCall, age time.Duration) error{
-		"queued without a goroutine": func(ws *waiters, call *waitCall, age time.Duration) error {
+	paths := map[string]func(ws *Registry, call *Call, age time.Duration) error{
+		"queued without a goroutine": func(ws *Registry, call *Call, age time.Duration) error {
 			call.blocking = false
-			ws.acquireDecided(call, &fsm.Result{Ticket: 7}, nil, nil)
+			ws.AcquireDecided(call, &fsm.Result{Ticket: 7}, nil, nil)
 			time.Sleep(age)
-			ws.granted(grant)
-			return call.call.Err
+			ws.Granted(grant)
+			return call.started.Err
 		},
-		"queued with a goroutine": func(ws *waiters, call *waitCall, age time.Duration) error {
-			ws.acquireDecided(call, &fsm.Result{Ticket: 7}, nil, nil)
+		"queued with a goroutine": func(ws *Registry, call *Call, age time.Duration) error {
+			ws.AcquireDecided(call, &fsm.Result{Ticket: 7}, nil, nil)
 			time.Sleep(age)
-			ws.granted(grant)
-			return errors.Join(call.call.Err, ws.finish(call))
+			ws.Granted(grant)
+			return errors.Join(call.started.Err, ws.Finish(call))
 		},
-		"granted without queuing": func(ws *waiters, call *waitCall, age time.Duration) error {
+		"granted without queuing": func(ws *Registry, call *Call, age time.Duration) error {
 			time.Sleep(age)
-			ws.acquireDecided(call, &fsm.Result{Info: grant.Info}, nil, nil)
-			return ws.finish(call)
+			ws.AcquireDecided(call, &fsm.Result{Info: grant.Info}, nil, nil)
+			return ws.Finish(call)
 		},
 	}
 	for _, tc := range []struct {
@@ -51,19 +51,18 @@ func TestGrantIsWithheldFromSilentForwarder(t *testing.T) {
 		for path, run := range paths {
 			t.Run(tc.name+"/"+path, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					ws, log := newWaiters(time.Second, 0), new(proposals)
-					ws.forwarders = newForwarders(func(id string) time.Duration {
+					ws, log := New(Config{Linger: time.Second, ElectionTimeout: time.Second, Silence: func(id string) time.Duration {
 						if id == "responsive" {
 							return 0
 						}
 						return time.Hour
-					}, time.Second)
+					}}), new(proposals)
 					call := addCall(t, ws, tc.forwarder)
 					if err := run(ws, call, tc.age); errors.Is(err, sema.ErrOutcomeUnknown) != tc.withheld {
 						t.Errorf("got error %v, want withheld = %v", err, tc.withheld)
 					}
-					ws.disconnectSilent()
-					ws.undoDeparted(soon(), log.propose)
+					ws.DisconnectSilent()
+					ws.UndoDeparted(soon(), log.propose)
 					if revoked := len(log.commands) == 1 && log.commands[0].Token == grant.Info.Token; revoked != tc.withheld {
 						t.Errorf("proposed %+v, want revoked = %v", log.commands, tc.withheld)
 					}

@@ -1,4 +1,4 @@
-package cluster
+package watch
 
 import (
 	"slices"
@@ -45,11 +45,11 @@ type changeFeed struct {
 	lastToken uint64          // the newest fencing token at the last flush
 	early     map[string]bool // names that were reported as held with a token above lastToken
 
-	mu       sync.Mutex // guards the fields below
-	watches  []*watch   // copied on removal, because wakeAll reads it without the lock
-	first    uint64     // the sequence number of the oldest message
-	messages []*changeMessage
-	bytes    int // total size of messages
+	mu          sync.Mutex    // guards the fields below
+	subscribers []*subscriber // copied on removal, because wakeAll reads it without the lock
+	first       uint64        // the sequence number of the oldest message
+	messages    []*changeMessage
+	bytes       int // total size of messages
 }
 
 // A changeMessage holds the changes of one flush, or a part of them. It is immutable.
@@ -89,10 +89,10 @@ func (f *changeFeed) run() {
 // wakeAll notifies all subscribers, a group at a time, and returns when the next flush is due.
 func (f *changeFeed) wakeAll() {
 	f.mu.Lock()
-	watches := f.watches
+	subscribers := f.subscribers
 	f.mu.Unlock()
-	next := time.After(max(flushInterval, time.Duration(len(watches))*flushPerWatch))
-	for some := range slices.Chunk(watches, wakeGroupSize) {
+	next := time.After(max(flushInterval, time.Duration(len(subscribers))*flushPerWatch))
+	for some := range slices.Chunk(subscribers, wakeGroupSize) {
 		for _, w := range some {
 			select {
 			case w.wake <- struct{}{}:
@@ -225,4 +225,23 @@ func (f *changeFeed) message(number uint64) *changeMessage {
 		return nil
 	}
 	return f.messages[number-f.first]
+}
+
+// add adds a subscriber. It returns false if there are too many.
+func (f *changeFeed) add(w *subscriber) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.subscribers) == MaxWatches {
+		return false
+	}
+	f.subscribers = append(f.subscribers, w)
+	return true
+}
+
+// remove removes a subscriber and returns the number that remain.
+func (f *changeFeed) remove(w *subscriber) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.subscribers = slices.DeleteFunc(slices.Clone(f.subscribers), func(other *subscriber) bool { return other == w })
+	return len(f.subscribers)
 }

@@ -1,4 +1,4 @@
-package cluster
+package waiters
 
 import (
 	"errors"
@@ -26,20 +26,16 @@ type forwarders struct {
 	calls   map[string]int                    // number of registered calls, by node ID
 }
 
-func newForwarders(silence func(nodeID string) time.Duration, electionTimeout time.Duration) forwarders {
-	return forwarders{silence: silence, limit: max(electionTimeout, minSilence), calls: map[string]int{}}
-}
+func (f *forwarders) tracks(call *Call) bool { return call.forwarder != "" && f.silence != nil }
 
-func (f *forwarders) tracks(call *waitCall) bool { return call.forwarder != "" && f.silence != nil }
-
-func (f *forwarders) add(call *waitCall) {
+func (f *forwarders) add(call *Call) {
 	if f.tracks(call) {
 		call.arrived = time.Now()
 		f.calls[call.forwarder]++
 	}
 }
 
-func (f *forwarders) remove(call *waitCall) {
+func (f *forwarders) remove(call *Call) {
 	if !f.tracks(call) {
 		return
 	}
@@ -55,7 +51,7 @@ func (f *forwarders) isSilent(nodeID string) bool {
 // disconnectIfSilent ends a registered call if its forwarder is silent, and reports whether it did. The arrival of the
 // call counts as a response, so a member that can forward calls but misses heartbeats still serves its clients. ws.mu
 // is held.
-func (ws *waiters) disconnectIfSilent(call *waitCall) bool {
+func (ws *Registry) disconnectIfSilent(call *Call) bool {
 	f := &ws.forwarders
 	if !f.tracks(call) || time.Since(call.arrived) <= f.limit || !f.isSilent(call.forwarder) {
 		return false
@@ -66,9 +62,9 @@ func (ws *waiters) disconnectIfSilent(call *waitCall) bool {
 	return true
 }
 
-// disconnectSilent ends the calls of all silent members. Their linger periods then run concurrently, instead of one
+// DisconnectSilent ends the calls of all silent members. Their linger periods then run concurrently, instead of one
 // after the other as each waiter reaches the head of its queue.
-func (ws *waiters) disconnectSilent() {
+func (ws *Registry) DisconnectSilent() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for nodeID := range ws.forwarders.calls {

@@ -1,4 +1,4 @@
-package cluster
+package waiters
 
 import (
 	"errors"
@@ -13,10 +13,10 @@ import (
 
 // A ProposeFunc proposes a command and later calls then with its result. If the proposal queue is full,
 // it returns false and never calls then.
-type proposeUndo func(c fsm.Command, then func(r fsm.Result, err error)) bool
+type ProposeFunc func(c fsm.Command, then func(r fsm.Result, err error)) bool
 
 // UndoDeparted undoes the attempts of clients that did not resume in time.
-func (ws *waiters) undoDeparted(now time.Time, propose proposeUndo) {
+func (ws *Registry) UndoDeparted(now time.Time, propose ProposeFunc) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, list := range []*[]departure{&ws.gone, &ws.lingering} {
@@ -38,7 +38,7 @@ func (ws *waiters) undoDeparted(now time.Time, propose proposeUndo) {
 
 // undo proposes to cancel an attempt's ticket or revoke its grant. It forgets an attempt that has
 // neither. It returns false if the proposal queue is full. ws.mu is held.
-func (ws *waiters) undo(id sema.Attempt, w *waiter, propose proposeUndo) bool {
+func (ws *Registry) undo(id sema.Attempt, w *waiter, propose ProposeFunc) bool {
 	switch {
 	case w.pending > 0: // an acquire is in flight, so it is not yet known what to undo
 		ws.depart(id, w, true)
@@ -54,7 +54,7 @@ func (ws *waiters) undo(id sema.Attempt, w *waiter, propose proposeUndo) bool {
 
 // undoDecided handles the result of an undo. left is the waiter's leftAt when the undo was proposed.
 // The undo is retried if it failed, or if the ticket was granted just before it.
-func (ws *waiters) undoDecided(id sema.Attempt, w *waiter, left time.Time, c fsm.Command, err error) {
+func (ws *Registry) undoDecided(id sema.Attempt, w *waiter, left time.Time, c fsm.Command, err error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ws.byAttempt[id] != w {
@@ -82,7 +82,7 @@ const gracePage = 1024
 // UndoUnclaimed undoes the attempts of clients that were queued when this term began and did not resume
 // within the grace period. It does nothing until that period has ended, and then processes one page of
 // tickets per call.
-func (ws *waiters) undoUnclaimed(now time.Time, m *fsm.Machine, propose proposeUndo) {
+func (ws *Registry) UndoUnclaimed(now time.Time, m *fsm.Machine, propose ProposeFunc) {
 	if now.Before(ws.graceEnds) || !ws.isInGrace() {
 		return
 	}
@@ -91,11 +91,11 @@ func (ws *waiters) undoUnclaimed(now time.Time, m *fsm.Machine, propose proposeU
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, p := range page {
-		if _, served := ws.unclaimedGrants[attemptID(p.Attempt)]; served { // granted after the page was read
+		if _, served := ws.unclaimedGrants[AttemptID(p.Attempt)]; served { // granted after the page was read
 			ws.lastChecked = p.Number
 			continue
 		}
-		if !ws.addAndUndo(attemptID(p.Attempt), &waiter{name: p.Name, ticket: true}, propose) {
+		if !ws.addAndUndo(AttemptID(p.Attempt), &waiter{name: p.Name, ticket: true}, propose) {
 			return
 		}
 		ws.lastChecked = p.Number
@@ -114,7 +114,7 @@ func (ws *waiters) undoUnclaimed(now time.Time, m *fsm.Machine, propose proposeU
 
 // addAndUndo registers and undoes an attempt, unless its client has called this leader by now. ws.mu is
 // held.
-func (ws *waiters) addAndUndo(id sema.Attempt, w *waiter, propose proposeUndo) bool {
+func (ws *Registry) addAndUndo(id sema.Attempt, w *waiter, propose ProposeFunc) bool {
 	if ws.seen[id] || ws.byAttempt[id] != nil {
 		return true
 	}
@@ -126,7 +126,7 @@ func (ws *waiters) addAndUndo(id sema.Attempt, w *waiter, propose proposeUndo) b
 	return true
 }
 
-func (ws *waiters) isInGrace() bool {
+func (ws *Registry) isInGrace() bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	return ws.seen != nil

@@ -1,4 +1,4 @@
-package cluster
+package waiters
 
 import (
 	"context"
@@ -43,22 +43,23 @@ var (
 )
 
 // addCall registers a blocking call for someAttempt whose acquire is already in an entry.
-func addCall(t *testing.T, ws *waiters, forwarder string) *waitCall {
+func addCall(t *testing.T, ws *Registry, forwarder string) *Call {
 	t.Helper()
-	call := &waitCall{id: someAttempt, forwarder: forwarder, blocking: true}
-	call.call = &transport.Started{By: ignoreAnswer{}}
-	call.claim()
-	if !ws.register("a", call) {
-		t.Fatal(call.call.Err)
+	s := &transport.Started{By: ignoreAnswer{}}
+	s.Attempt, s.Forwarder = someAttempt, forwarder
+	call := new(Call)
+	call.Init(s, true)
+	if !ws.Register("a", call) {
+		t.Fatal(call.started.Err)
 	}
 	return call
 }
 
 // addQueued adds a call that has a ticket.
-func addQueued(t *testing.T, ws *waiters) *waitCall {
+func addQueued(t *testing.T, ws *Registry) *Call {
 	t.Helper()
 	call := addCall(t, ws, "")
-	ws.acquireDecided(call, &fsm.Result{Ticket: 7}, nil, nil)
+	ws.AcquireDecided(call, &fsm.Result{Ticket: 7}, nil, nil)
 	return call
 }
 
@@ -66,115 +67,115 @@ func soon() time.Time { return time.Now().Add(time.Minute) }
 
 // An undo is retried if the proposal queue is full or its entry fails.
 func TestUndoIsRetriedUntilApplied(t *testing.T) {
-	ws, log := newWaiters(expiredLinger, 0), new(proposals)
-	ws.end(addQueued(t, ws), context.Canceled, false)
+	ws, log := New(Config{Linger: expiredLinger}), new(proposals)
+	ws.End(addQueued(t, ws), context.Canceled, false)
 	log.full = true
-	ws.undoDeparted(soon(), log.propose)
+	ws.UndoDeparted(soon(), log.propose)
 	log.full = false
-	for _, failure := range []error{sema.ErrOverloaded, &sema.NotLeaderError{}, errors.New("who knows")} {
-		ws.undoDeparted(soon(), log.propose)
+	for _, failure := range []error{sema.ErrOverloaded, &sema.NotLeaderError{}, errors.New("unexpected failure")} {
+		ws.UndoDeparted(soon(), log.propose)
 		log.resolve(t, fsm.Cancel, fsm.Result{}, failure)
 	}
-	ws.undoDeparted(soon(), log.propose)
+	ws.UndoDeparted(soon(), log.propose)
 	log.resolve(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
 	if len(ws.byAttempt) != 0 {
-		t.Errorf("known: %+v", ws.byAttempt)
+		t.Errorf("still tracked: %+v", ws.byAttempt)
 	}
 }
 
 // If a ticket is granted before its cancellation is applied, the grant is revoked.
 func TestGrantBeforeCancelIsRevoked(t *testing.T) {
-	ws, log := newWaiters(expiredLinger, 0), new(proposals)
-	ws.end(addQueued(t, ws), context.Canceled, false)
-	ws.undoDeparted(soon(), log.propose)
-	ws.granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
+	ws, log := New(Config{Linger: expiredLinger}), new(proposals)
+	ws.End(addQueued(t, ws), context.Canceled, false)
+	ws.UndoDeparted(soon(), log.propose)
+	ws.Granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
 	log.resolve(t, fsm.Cancel, fsm.Result{}, nil)
-	ws.undoDeparted(soon(), log.propose)
+	ws.UndoDeparted(soon(), log.propose)
 	if log.commands[0].Token != 9 {
 		t.Errorf("proposed %+v", log.commands)
 	}
 	log.resolve(t, fsm.Cancel, fsm.Result{Ended: 9}, nil)
 	if len(ws.byAttempt) != 0 {
-		t.Errorf("known: %+v", ws.byAttempt)
+		t.Errorf("still tracked: %+v", ws.byAttempt)
 	}
 }
 
 // If a client resumes before the undo is proposed, nothing is undone. If it resumes later, its new
 // acquire is applied after the undo.
 func TestReturningClientPreventsUndo(t *testing.T) {
-	ws, log := newWaiters(expiredLinger, 0), new(proposals)
-	ws.end(addQueued(t, ws), context.Canceled, false)
+	ws, log := New(Config{Linger: expiredLinger}), new(proposals)
+	ws.End(addQueued(t, ws), context.Canceled, false)
 	back := addQueued(t, ws)
-	ws.undoDeparted(soon(), log.propose)
+	ws.UndoDeparted(soon(), log.propose)
 	if len(log.commands) != 0 {
-		t.Fatalf("proposed while it is there: %+v", log.commands)
+		t.Fatalf("proposed an undo for a connected waiter: %+v", log.commands)
 	}
-	ws.end(back, context.Canceled, false)
-	ws.undoDeparted(soon(), log.propose) // proposes the undo before the client resumes again
+	ws.End(back, context.Canceled, false)
+	ws.UndoDeparted(soon(), log.propose) // proposes the undo before the client resumes again
 	again := addCall(t, ws, "")
 	log.resolve(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
-	ws.acquireDecided(again, &fsm.Result{Ticket: 8}, nil, nil)
-	ws.undoDeparted(soon(), log.propose)
+	ws.AcquireDecided(again, &fsm.Result{Ticket: 8}, nil, nil)
+	ws.UndoDeparted(soon(), log.propose)
 	if len(log.commands) != 0 || len(ws.byAttempt) != 1 {
-		t.Fatalf("proposed %+v, known %+v", log.commands, ws.byAttempt)
+		t.Fatalf("proposed %+v, tracked %+v", log.commands, ws.byAttempt)
 	}
-	ws.end(again, context.Canceled, false)
-	ws.undoDeparted(soon(), log.propose)
+	ws.End(again, context.Canceled, false)
+	ws.UndoDeparted(soon(), log.propose)
 	log.resolve(t, fsm.Cancel, fsm.Result{Ticket: 8}, nil)
 }
 
 // A call ends while another acquire of its attempt is pending. The leader must wait for the result
 // before it undoes anything.
 func TestNothingIsUndoneBeforeItsOutcomeIsKnown(t *testing.T) {
-	ws, log := newWaiters(expiredLinger, 0), new(proposals)
+	ws, log := New(Config{Linger: expiredLinger}), new(proposals)
 	superseded, call := addCall(t, ws, ""), addCall(t, ws, "")
-	ws.acquireDecided(call, &fsm.Result{}, context.DeadlineExceeded, nil)
+	ws.AcquireDecided(call, &fsm.Result{}, context.DeadlineExceeded, nil)
 	for range 3 {
-		ws.undoDeparted(soon(), log.propose)
+		ws.UndoDeparted(soon(), log.propose)
 	}
 	if len(log.commands) != 0 || len(ws.byAttempt) != 1 {
-		t.Fatalf("proposed %+v, known %+v", log.commands, ws.byAttempt)
+		t.Fatalf("proposed %+v, tracked %+v", log.commands, ws.byAttempt)
 	}
-	ws.acquireDecided(superseded, &fsm.Result{Info: sema.Info{Status: sema.Acquired, Token: 9}}, nil, nil)
-	ws.undoDeparted(soon(), log.propose)
+	ws.AcquireDecided(superseded, &fsm.Result{Info: sema.Info{Status: sema.Acquired, Token: 9}}, nil, nil)
+	ws.UndoDeparted(soon(), log.propose)
 	log.resolve(t, fsm.Cancel, fsm.Result{Ended: 9}, nil)
 }
 
 // If two calls wait with the same attempt, only the later one may return the grant. The grant is
 // revoked if that call's client leaves, so no other call may have returned it.
 func TestOnlyLatestCallReturnsGrant(t *testing.T) {
-	ws := newWaiters(expiredLinger, 0)
+	ws := New(Config{Linger: expiredLinger})
 	first := addQueued(t, ws)
-	ws.granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
+	ws.Granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
 	second := addCall(t, ws, "")
-	if ws.finish(first) == nil {
-		t.Error("the first may tell")
+	if ws.Finish(first) == nil {
+		t.Error("the superseded call may return the grant")
 	}
-	if ws.finish(second) != nil {
-		t.Error("the second may not tell")
+	if ws.Finish(second) != nil {
+		t.Error("the latest call may not return the grant")
 	}
 }
 
 // A client with a ticket from an earlier term calls the new leader, is rejected, and crashes. Its
 // ticket must be canceled.
 func TestTicketFromEarlierTermIsCanceled(t *testing.T) {
-	ws, log := newWaiters(expiredLinger, time.Hour), new(proposals)
+	ws, log := New(Config{Linger: expiredLinger, Grace: time.Hour}), new(proposals)
 	call := addCall(t, ws, "")
-	ws.acquireDecided(call, &fsm.Result{}, sema.ErrOverloaded, nil)
-	ws.end(call, context.Canceled, false)
-	ws.undoDeparted(soon(), log.propose)
+	ws.AcquireDecided(call, &fsm.Result{}, sema.ErrOverloaded, nil)
+	ws.End(call, context.Canceled, false)
+	ws.UndoDeparted(soon(), log.propose)
 	log.resolve(t, fsm.Cancel, fsm.Result{Ticket: 7}, nil)
 }
 
 // After an election, a waiter is granted the lock before it has called the new leader. It then calls
 // and crashes. The grant must be revoked.
 func TestUnclaimedGrantIsRevokedAfterClientCrash(t *testing.T) {
-	ws, log := newWaiters(expiredLinger, time.Hour), new(proposals)
-	ws.granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
+	ws, log := New(Config{Linger: expiredLinger, Grace: time.Hour}), new(proposals)
+	ws.Granted(&fsm.Grant{Attempt: someAttempt, Info: sema.Info{Name: "a", Token: 9}})
 	call := addCall(t, ws, "")
-	ws.acquireDecided(call, &fsm.Result{}, context.Canceled, nil)
-	ws.end(call, context.Canceled, false)
-	ws.undoDeparted(soon(), log.propose)
+	ws.AcquireDecided(call, &fsm.Result{}, context.Canceled, nil)
+	ws.End(call, context.Canceled, false)
+	ws.UndoDeparted(soon(), log.propose)
 	if log.commands[0].Token != 9 {
 		t.Errorf("proposed %+v", log.commands)
 	}

@@ -1,4 +1,8 @@
-package cluster
+// Package waiters tracks, on the leader, which clients in the locks' queues are still connected.
+//
+// The queues themselves are replicated in package fsm. A [Registry] links each ticket to the call that
+// waits for it, delivers grants, and undoes the attempts of clients that have gone away.
+package waiters
 
 import (
 	"context"
@@ -6,6 +10,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
@@ -21,8 +27,9 @@ import (
 // revocation is queued while mu is held, and a retry registers while mu is held, so an earlier retry
 // prevents the revocation and a later one is applied after it. The state machine also refuses to revoke
 // a lock that was renewed or whose attempt was retried.
-type waiters struct {
+type Registry struct {
 	linger     time.Duration
+	tracer     trace.Tracer
 	forwarders forwarders // guarded by mu
 
 	mu        sync.Mutex
@@ -41,13 +48,13 @@ type waiters struct {
 	lastChecked     uint64 // the number of the last ticket that was checked after graceEnds
 }
 
-// attemptID returns the part of an attempt that identifies it.
-func attemptID(a sema.Attempt) sema.Attempt { return sema.Attempt{Client: a.Client, Seq: a.Seq} }
+// AttemptID returns the part of an attempt that identifies it.
+func AttemptID(a sema.Attempt) sema.Attempt { return sema.Attempt{Client: a.Client, Seq: a.Seq} }
 
 // A waiter is an attempt for which a call is waiting or recently was.
 type waiter struct {
 	name    string
-	call    *waitCall // nil if the client is disconnected
+	call    *Call     // nil if the client is disconnected
 	leftAt  time.Time // when the last call ended, if call is nil
 	pending int       // the number of the attempt's acquires that are on their way through the log
 	ticket  bool      // the attempt may be queued
@@ -63,14 +70,36 @@ type departure struct {
 // errSuperseded ends a call when a later request takes over its attempt.
 var errSuperseded = errors.New("superseded by another request for the same attempt")
 
-func newWaiters(linger, grace time.Duration) *waiters {
-	return &waiters{linger: linger, byAttempt: map[sema.Attempt]*waiter{}, watchedQueues: map[string]int{}, graceEnds: time.Now().Add(grace),
-		seen: map[sema.Attempt]bool{}, unclaimedGrants: map[sema.Attempt]sema.Info{}}
+// Config configures a [Registry].
+type Config struct {
+	Linger time.Duration // how long a disconnected client can resume its attempt
+	Grace  time.Duration // how long clients that were queued in an earlier term have to call this leader
+
+	// Silence returns the time since a member last responded to a heartbeat. Calls that a member forwarded
+	// are disconnected once that exceeds ElectionTimeout. If Silence is nil, they never are.
+	Silence         func(nodeID string) time.Duration
+	ElectionTimeout time.Duration
+
+	Tracer trace.Tracer // nil if tracing is off
 }
 
-// register adds a call before its acquire is proposed, and ends any earlier call for the same attempt. If it returns
-// true, the acquire's outcome must be passed to acquireDecided. Otherwise it has rejected the call.
-func (ws *waiters) register(name string, call *waitCall) bool {
+// New returns the registry for a term that begins now.
+func New(c Config) *Registry {
+	return &Registry{
+		linger:          c.Linger,
+		tracer:          c.Tracer,
+		forwarders:      forwarders{silence: c.Silence, limit: max(c.ElectionTimeout, minSilence), calls: map[string]int{}},
+		byAttempt:       map[sema.Attempt]*waiter{},
+		watchedQueues:   map[string]int{},
+		graceEnds:       time.Now().Add(c.Grace),
+		seen:            map[sema.Attempt]bool{},
+		unclaimedGrants: map[sema.Attempt]sema.Info{},
+	}
+}
+
+// Register adds a call before its acquire is proposed, and ends any earlier call for the same attempt. If it returns
+// true, the acquire's outcome must be passed to AcquireDecided. Otherwise it has rejected the call.
+func (ws *Registry) Register(name string, call *Call) bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := ws.byAttempt[call.id]
@@ -101,7 +130,7 @@ func (ws *waiters) register(name string, call *waitCall) bool {
 }
 
 // detach removes the call from a waiter and returns it. ws.mu is held.
-func (ws *waiters) detach(w *waiter) *waitCall {
+func (ws *Registry) detach(w *waiter) *Call {
 	call := w.call
 	w.call = nil
 	ws.forwarders.remove(call)
@@ -114,14 +143,14 @@ func (ws *waiters) detach(w *waiter) *waitCall {
 }
 
 // isCurrent reports whether the call is still the one that is registered for its attempt. ws.mu is held.
-func (ws *waiters) isCurrent(call *waitCall) bool {
+func (ws *Registry) isCurrent(call *Call) bool {
 	w := ws.byAttempt[call.id]
 	return w != nil && w.call == call
 }
 
-// acquireDecided handles the result r of a call's acquire, or err if there is no result. Afterwards the call is either
+// AcquireDecided handles the result r of a call's acquire, or err if there is no result. Afterwards the call is either
 // queued or completed. rejection, if not nil, replaces the result as the response.
-func (ws *waiters) acquireDecided(call *waitCall, r *fsm.Result, err, rejection error) {
+func (ws *Registry) AcquireDecided(call *Call, r *fsm.Result, err, rejection error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.record(call.id, r, err)
@@ -140,7 +169,7 @@ func (ws *waiters) acquireDecided(call *waitCall, r *fsm.Result, err, rejection 
 	case err != nil:
 		ws.leave(call, errors.Is(err, sema.ErrAttemptFinished) || errors.Is(err, context.DeadlineExceeded))
 	case r.Ticket != 0 && ws.isCurrent(call):
-		call.enterQueue(&r.Info)
+		call.enterQueue(&r.Info, ws.tracer)
 		return
 	case r.Info.Status == sema.Acquired && call.blocking: // its goroutine calls finish
 	default:
@@ -152,7 +181,7 @@ func (ws *waiters) acquireDecided(call *waitCall, r *fsm.Result, err, rejection 
 }
 
 // record updates an attempt's waiter with the outcome of one of its acquires. ws.mu is held.
-func (ws *waiters) record(id sema.Attempt, r *fsm.Result, err error) {
+func (ws *Registry) record(id sema.Attempt, r *fsm.Result, err error) {
 	w := ws.byAttempt[id]
 	if w == nil {
 		return
@@ -170,9 +199,9 @@ func (ws *waiters) record(id sema.Attempt, r *fsm.Result, err error) {
 	}
 }
 
-// granted sends a grant to the call that waits for it, unless the waiter is disconnected.
-func (ws *waiters) granted(g *fsm.Grant) {
-	id := attemptID(g.Attempt)
+// Granted sends a grant to the call that waits for it, unless the waiter is disconnected.
+func (ws *Registry) Granted(g *fsm.Grant) {
+	id := AttemptID(g.Attempt)
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	switch w := ws.byAttempt[id]; {
@@ -192,16 +221,16 @@ func (ws *waiters) granted(g *fsm.Grant) {
 	}
 }
 
-// finish stops tracking an attempt before its call returns a result. If finish returns an error, the call must return
+// Finish stops tracking an attempt before its call returns a result. If finish returns an error, the call must return
 // that error instead, because its client may be gone: another call has taken over the attempt, or the forwarding member
 // is silent.
-func (ws *waiters) finish(call *waitCall) error {
+func (ws *Registry) Finish(call *Call) error {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	return ws.finishLocked(call)
 }
 
-func (ws *waiters) finishLocked(call *waitCall) error {
+func (ws *Registry) finishLocked(call *Call) error {
 	if !ws.isCurrent(call) || ws.disconnectIfSilent(call) {
 		if call.disconnected {
 			return &sema.OutcomeUnknownError{Cause: errSilentForwarder}
@@ -215,7 +244,7 @@ func (ws *waiters) finishLocked(call *waitCall) error {
 
 // End ends a call whose caller has disconnected or timed out. If the call's acquire is still pending,
 // End returns true, and AcquireDecided completes the call later. See leave for final.
-func (ws *waiters) end(call *waitCall, cause error, final bool) (prevented bool) {
+func (ws *Registry) End(call *Call, cause error, final bool) (pending bool) {
 	ws.mu.Lock()
 	if call.state != waitPending {
 		defer ws.mu.Unlock()
@@ -223,16 +252,13 @@ func (ws *waiters) end(call *waitCall, cause error, final bool) (prevented bool)
 		call.failIfQueued(&sema.OutcomeUnknownError{Cause: cause})
 		return false
 	}
-	call.gone, call.goneFinal = cause, final // acquireDecided completes the call
+	call.gone, call.goneFinal = cause, final // AcquireDecided completes the call
 	ws.mu.Unlock()
-	if prevented = call.claim(); prevented {
-		call.resolve(nil, cause)
-	}
-	return prevented
+	return true
 }
 
-// endAll ends all queued calls when the term ends.
-func (ws *waiters) endAll(cause error) {
+// EndAll ends all queued calls when the term ends.
+func (ws *Registry) EndAll(cause error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, w := range ws.byAttempt {
@@ -244,7 +270,7 @@ func (ws *waiters) endAll(cause error) {
 
 // leave disconnects a call that ends without delivering a result. Unless final is set, its client can resume the
 // attempt during the linger period. After that the ticket is canceled or the grant revoked. ws.mu is held.
-func (ws *waiters) leave(call *waitCall, final bool) {
+func (ws *Registry) leave(call *Call, final bool) {
 	w := ws.byAttempt[call.id]
 	if w == nil || w.call != call {
 		return // another call has taken over the attempt
@@ -259,7 +285,7 @@ func (ws *waiters) leave(call *waitCall, final bool) {
 
 // depart schedules the undo of an attempt: at once if final is set, or after the linger period. ws.mu is
 // held.
-func (ws *waiters) depart(id sema.Attempt, w *waiter, final bool) {
+func (ws *Registry) depart(id sema.Attempt, w *waiter, final bool) {
 	w.leftAt = time.Now()
 	d := departure{id: id, leftAt: w.leftAt, dueAt: w.leftAt}
 	if final {
@@ -270,33 +296,33 @@ func (ws *waiters) depart(id sema.Attempt, w *waiter, final bool) {
 	ws.lingering = append(ws.lingering, d)
 }
 
-// cancelled ends the call of an attempt that its client has released.
-func (ws *waiters) cancelled(a sema.Attempt) {
+// Canceled ends the call of an attempt that its client has released.
+func (ws *Registry) Canceled(a sema.Attempt) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	w := ws.byAttempt[attemptID(a)]
+	w := ws.byAttempt[AttemptID(a)]
 	if w == nil {
 		return
 	}
-	delete(ws.byAttempt, attemptID(a))
+	delete(ws.byAttempt, AttemptID(a))
 	if w.call != nil {
 		ws.detach(w).failIfQueued(sema.ErrAttemptFinished)
 	}
 }
 
-// withdrawn handles an attempt that a non-waiting acquire has removed from the queue. r is that acquire's result. If it
+// Withdrawn handles an attempt that a non-waiting acquire has removed from the queue. r is that acquire's result. If it
 // is a grant, the acquire returns it, so it is not recorded here and is never revoked.
-func (ws *waiters) withdrawn(a sema.Attempt, r *fsm.Result) {
+func (ws *Registry) Withdrawn(a sema.Attempt, r *fsm.Result) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	w := ws.byAttempt[attemptID(a)]
+	w := ws.byAttempt[AttemptID(a)]
 	if w == nil {
 		return
 	}
 	w.ticket = false
 	call := w.call
 	if call == nil || call.state != waitQueued {
-		return // undoDeparted or acquireDecided removes the waiter
+		return // UndoDeparted or AcquireDecided removes the waiter
 	}
 	ws.leave(call, true)
 	if r.Err != nil || r.Info.Status == sema.Acquired {
@@ -307,19 +333,19 @@ func (ws *waiters) withdrawn(a sema.Attempt, r *fsm.Result) {
 }
 
 // WatchedQueues returns, by lock name, the number of calls that want their queue position reported.
-func (ws *waiters) copyWatchedLines() map[string]int {
+func (ws *Registry) WatchedQueues() map[string]int {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	return maps.Clone(ws.watchedQueues)
 }
 
-// reportPositions reports changed queue positions to the calls that want them. It returns the number of calls among
+// ReportPositions reports changed queue positions to the calls that want them. It returns the number of calls among
 // places that want positions.
-func (ws *waiters) reportPositions(holder sema.Info, places []fsm.Place) (watching int) {
+func (ws *Registry) ReportPositions(holder sema.Info, places []fsm.Place) (watching int) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, p := range places {
-		w := ws.byAttempt[attemptID(p.Attempt)]
+		w := ws.byAttempt[AttemptID(p.Attempt)]
 		if w == nil || w.call == nil || !w.call.wantsPositions {
 			continue
 		}
@@ -329,4 +355,16 @@ func (ws *waiters) reportPositions(holder sema.Info, places []fsm.Place) (watchi
 		}
 	}
 	return watching
+}
+
+// Count returns the number of attempts that are tracked, and how many of them have a connected call. It takes O(n).
+func (ws *Registry) Count() (tracked, connected int) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for _, w := range ws.byAttempt {
+		if w.call != nil {
+			connected++
+		}
+	}
+	return len(ws.byAttempt) + len(ws.unclaimedGrants), connected
 }

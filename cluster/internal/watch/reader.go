@@ -1,4 +1,4 @@
-package cluster
+package watch
 
 import (
 	"context"
@@ -131,4 +131,21 @@ func (r *reader) emit(c transport.EncodedChange) error {
 		return nil
 	}
 	return r.send(c)
+}
+
+// watchedPrefixes returns the prefixes of all names that a request covers, in ascending order. None is
+// a prefix of another.
+func watchedPrefixes(req transport.WatchRequest) (prefixes []string) {
+	if len(req.Within) == 0 {
+		return []string{req.Prefix}
+	}
+	for _, within := range req.Within {
+		switch {
+		case strings.HasPrefix(within, req.Prefix):
+			prefixes = append(prefixes, within)
+		case strings.HasPrefix(req.Prefix, within):
+			prefixes = append(prefixes, req.Prefix)
+		}
+	}
+	return prefixes
 }

@@ -1,0 +1,88 @@
+package waiters
+
+import (
+	"context"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/transport"
+)
+
+// A Call is a Wait in progress at the leader. It needs no goroutine: whichever event ends the wait,
+// such as the grant or a disconnection, completes the call while holding Registry.mu, so the call gets
+// exactly one response.
+type Call struct {
+	started        *transport.Started
+	id             sema.Attempt // see AttemptID
+	wantsPositions bool         // the caller wants every change of its queue position
+	forwarder      string       // the member that forwarded the call; empty if the client called this node
+	// blocking is true if a goroutine waits for the response. The attempt then stays registered after a
+	// grant until that goroutine calls [Registry.Finish], so the grant can be revoked if the goroutine
+	// never returns it.
+	blocking bool
+
+	// The remaining fields are guarded by Registry.mu.
+	state        waitState
+	position     int        // the last queue position that was reported
+	arrived      time.Time  // when a forwarded call was registered
+	disconnected bool       // the call was ended because its forwarder is silent
+	gone         error      // why the caller gave up, if it did so while the acquire was pending
+	goneFinal    bool       // and whether it will not resume the attempt
+	queueSpan    trace.Span // covers waitQueued if the call is traced
+}
+
+type waitState int8
+
+const (
+	waitPending   waitState = iota // the acquire is on its way through the log
+	waitQueued                     // the attempt is in the lock's queue
+	waitCompleted                  // the response is set; the transport may have reused the call
+)
+
+// Init prepares an unused Call to respond to s. blocking is true if a goroutine waits for the response
+// and calls [Registry.Finish] before it returns a grant.
+func (c *Call) Init(s *transport.Started, blocking bool) {
+	c.started, c.id, c.blocking = s, AttemptID(s.Attempt), blocking
+	c.wantsPositions, c.forwarder = s.Positions, s.Forwarder
+}
+
+// enterQueue records that the attempt is queued behind holder. Registry.mu must be held.
+func (c *Call) enterQueue(holder *sema.Info, tracer trace.Tracer) {
+	c.state = waitQueued
+	if c.started.Span != nil && tracer != nil {
+		_, c.queueSpan = tracer.Start(trace.ContextWithSpan(context.Background(), c.started.Span), "wait in line")
+	}
+	if !c.started.Retry { // a new waiter is the last in the queue
+		c.reportPosition(sema.Place{Position: holder.Waiting, Holder: *holder})
+	}
+}
+
+// reportPosition reports a queue position to the caller. Registry.mu must be held.
+func (c *Call) reportPosition(p sema.Place) {
+	c.position = p.Position
+	if by, ok := c.started.By.(transport.PlaceAsker); ok {
+		by.Placed(p)
+	}
+}
+
+// respond completes the call. Registry.mu must be held.
+func (c *Call) respond(info sema.Info, err error) {
+	c.state = waitCompleted
+	if c.queueSpan != nil {
+		transport.EndSpan(c.queueSpan, err)
+	}
+	if c.started.Err = err; err == nil {
+		c.started.Info = info
+	}
+	c.started.By.Answered()
+}
+
+// failIfQueued completes a queued call with err. A pending call is completed later, when its acquire is decided.
+// Registry.mu must be held.
+func (c *Call) failIfQueued(err error) {
+	if c.state == waitQueued {
+		c.respond(sema.Info{}, err)
+	}
+}

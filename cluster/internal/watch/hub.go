@@ -1,0 +1,108 @@
+// Package watch streams the state of locks, and changes to it, to the clients of one node.
+//
+// A [Hub] runs one feed for all watches. The feed reads each changed name once and encodes it once. Each
+// watch reads the shared messages at its own pace, and restarts from the full state if it falls too far
+// behind, so a slow client never delays the state machine or other clients.
+package watch
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/transport"
+)
+
+// MaxWatches limits the watches per node, because each takes memory and increases the notification
+// delay.
+const MaxWatches = 5000
+
+// A Hub serves the watches of one node. While there are any, they share a [changeFeed].
+type Hub struct {
+	machine  *fsm.Machine
+	stopping <-chan struct{} // closed when the node begins to shut down
+	running  sync.WaitGroup  // the feeds' goroutines
+
+	mu     sync.Mutex
+	closed bool
+	feed   *changeFeed // nil if there are no watches
+}
+
+// NewHub returns a hub for a state machine. Closing stopping ends all calls of [Hub.Watch].
+func NewHub(machine *fsm.Machine, stopping <-chan struct{}) *Hub {
+	return &Hub{machine: machine, stopping: stopping}
+}
+
+// A subscriber is one call of [Hub.Watch].
+type subscriber struct {
+	wake chan struct{} // signals that there may be new messages
+}
+
+// Watch sends the current state and then each change, until ctx is done or send fails. It returns
+// [sema.ErrClosed] when the node stops.
+func (h *Hub) Watch(ctx context.Context, req transport.WatchRequest, send func(transport.EncodedChange) error) error {
+	feed, w, err := h.join()
+	if err != nil {
+		return err
+	}
+	defer h.leave(feed, w)
+	r := reader{feed: feed, prefixes: watchedPrefixes(req), send: send}
+	err = r.sendState(ctx, false)
+	for err == nil {
+		select {
+		case <-w.wake:
+			err = r.sendChanges(ctx)
+		case <-h.stopping:
+			err = sema.ErrClosed
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+	}
+	return err
+}
+
+// join adds a subscriber, and starts the feed if necessary.
+func (h *Hub) join() (*changeFeed, *subscriber, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.closed {
+		return nil, nil, sema.ErrClosed
+	}
+	if h.feed == nil {
+		h.feed = newChangeFeed(h.machine)
+		h.running.Go(h.feed.run)
+	}
+	w := &subscriber{wake: make(chan struct{}, 1)}
+	if !h.feed.add(w) {
+		return nil, nil, &sema.FullError{Of: fmt.Sprintf("this node already serves %d watches", MaxWatches), Advice: "watch another node, or share one watch among several consumers"}
+	}
+	return h.feed, w, nil
+}
+
+func (h *Hub) leave(feed *changeFeed, w *subscriber) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if feed.remove(w) == 0 && h.feed == feed {
+		h.endFeed()
+	}
+}
+
+// Close stops the feed and waits for it. Calls of Watch return on their own, because the node is
+// stopping.
+func (h *Hub) Close() {
+	h.mu.Lock()
+	h.closed = true
+	if h.feed != nil {
+		h.endFeed()
+	}
+	h.mu.Unlock()
+	h.running.Wait()
+}
+
+// endFeed stops the feed. The next subscriber starts a new one. mu is held.
+func (h *Hub) endFeed() {
+	close(h.feed.stop)
+	h.feed = nil
+}
