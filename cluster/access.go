@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/access"
+	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/transport"
 )
@@ -110,7 +111,7 @@ func (a *accessByMember) of(servers []raft.Server) map[string]string {
 	defer a.mu.Unlock()
 	known := map[string]string{}
 	for _, s := range servers {
-		if m, ok := a.members[member.NodeID(s.ID)]; ok && m.missedPolls < maxMissedPolls {
+		if m, ok := a.members[member.NodeID(s.ID)]; ok && m.missedPolls < capacity.MaxMissedPolls {
 			known[member.NodeID(s.ID)] = m.access
 		}
 	}

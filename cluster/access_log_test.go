@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/transport"
 )
 
@@ -61,7 +62,7 @@ func TestAccessByMemberForgetsUnreachableMembers(t *testing.T) {
 	members := []raft.Server{{ID: "n1"}, {ID: "n2"}}
 	a.setFromLeader(map[string]string{"n1": "open", "n2": "open", "n3": "open"})
 	a.recordPoll("n1", "", true) // downgraded to a version that reports no access mode
-	for range maxMissedPolls - 1 {
+	for range capacity.MaxMissedPolls - 1 {
 		a.recordPoll("n2", "", false)
 	}
 	if got := a.of(members); !maps.Equal(got, map[string]string{"n1": "", "n2": "open"}) {

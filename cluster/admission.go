@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/transport"
 )
@@ -23,9 +24,9 @@ const (
 // An admission describes the command that the leader proposes for a call, and how to interpret its result.
 type admission struct {
 	command    fsm.Command
-	withdraw   bool      // the attempt may be queued, so its waiter is removed in the same entry
-	full       *shortage // if not nil, the command cannot be granted for lack of capacity; see [leader.rejectInLog]
-	restricted bool      // the caller does not own the lock; see [leader.restrictToOwn]
+	withdraw   bool               // the attempt may be queued, so its waiter is removed in the same entry
+	full       *capacity.Shortage // if not nil, the command cannot be granted for lack of capacity; see [leader.rejectInLog]
+	restricted bool               // the caller does not own the lock; see [leader.restrictToOwn]
 }
 
 // preparation records the blocking steps that were already taken for a call, so that none is requested twice.
@@ -99,13 +100,13 @@ func (l *leader) admitAcquire(call *transport.Call, done preparation, a *admissi
 	if c.Token == 0 && !done.reclaimed && l.atQuota(c.Account) {
 		return reclaimExpired
 	}
-	switch a.full = l.shortageFor(c); {
+	switch a.full = l.node.capacity.Check(c, l.stateBytes()); {
 	case a.full == nil:
 		return proposeCommand
 	case pending || call.Retry:
 		return proposeUnless(call, l.rejectInLog(c))
 	default:
-		return proposeUnless(call, l.refuseFull(a.full))
+		return proposeUnless(call, l.node.capacity.Reject(a.full))
 	}
 }
 

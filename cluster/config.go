@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/host"
@@ -212,7 +213,7 @@ func (c Config) Validate() error {
 	if c.LogSegmentSize != 0 && (c.LogSegmentSize < 64<<10 || c.LogSegmentSize > 1<<30) {
 		errs = append(errs, member.Invalid("log-segment-size", strconv.Itoa(int(c.LogSegmentSize)), "64 KiB to 1 GiB"))
 	}
-	if c.MaxMemory != 0 && c.MaxMemory < minMemory {
+	if c.MaxMemory != 0 && c.MaxMemory < capacity.MinMemory {
 		errs = append(errs, member.Invalid("max-memory", strconv.FormatUint(c.MaxMemory, 10), "64 MB or more"))
 	}
 	if c.ElectionTimeout != 0 && c.ElectionTimeout < consensus.MinElectionTimeout {

@@ -67,19 +67,14 @@ func (n *Node) openLog(record datadir.Founding) error {
 		return nil // a disk from Config.Host is already open
 	}
 	disk, err := datadir.Open(datadir.Options{
-		Dir: n.cfg.DataDir, Founding: record, Level: n.ownLevel(), MaxState: n.maxStateAtStart(), SegmentSize: n.cfg.LogSegmentSize, Logger: n.log,
-		Short: func() bool {
-			free, size := n.space.measure()
-			return size > 0 && free < n.logNeeds(size)
-		},
+		Dir: n.cfg.DataDir, Founding: record, Level: n.ownLevel(), MaxState: n.memory.StartLimit(), SegmentSize: n.cfg.LogSegmentSize, Logger: n.log,
+		Short: n.space.TooFullForLog,
 	})
 	if err != nil {
-		return n.explainRoomError(err)
+		return n.memory.Explain(err)
 	}
 	n.disk = disk
-	if n.space.segments = disk.Segments; disk.Segments == nil {
-		n.space.unused = disk.Reusable
-	}
+	n.space.SetLog(disk)
 	if n.cfg.Host.WrapDisk != nil {
 		n.disk = n.cfg.Host.WrapDisk(n.disk)
 	}

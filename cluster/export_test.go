@@ -88,7 +88,7 @@ func (n *Node) FirstIndex() uint64 {
 }
 
 // DiskRoom returns how many bytes are free on disk, and how many are needed.
-func (n *Node) DiskRoom() (free, needed uint64) { return n.diskRoom() }
+func (n *Node) DiskRoom() (free, needed uint64) { return n.space.Usage() }
 
 // LastSnapshot returns the index of the last snapshot.
 func (n *Node) LastSnapshot() string { return n.raft.Stats()["last_snapshot_index"] }

@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/semanode/sema/cluster/internal/capacity"
 )
 
 // maxSilentTimeouts is the number of election timeouts without contact from the leader after which a
@@ -88,8 +90,8 @@ func (n *Node) checkDisk() check {
 	if n.store.SlowOperations() > 0 {
 		c.problem = fmt.Sprintf("stalled: an operation has taken more than %v", n.store.SlowAfter())
 	}
-	if free, needed := n.diskRoom(); free < needed { // not a failure: the node still serves renewals and releases
-		c.note = fmt.Sprintf("nearly full: %s free, %s needed", megabytes(free), megabytes(needed))
+	if free, needed := n.space.Usage(); free < needed { // not a failure: the node still serves renewals and releases
+		c.note = fmt.Sprintf("nearly full: %s free, %s needed", capacity.Megabytes(free), capacity.Megabytes(needed))
 	}
 	return c
 }

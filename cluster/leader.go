@@ -111,7 +111,7 @@ func (n *Node) serveTerm(ctx context.Context, raftGone chan struct{}) {
 	wg.Go(l.watchUpgrade)
 	wg.Go(l.watchReachability)
 	wg.Go(l.watchCapacity)
-	wg.Go(l.watchClients)
+	wg.Go(func() { n.capacity.WatchClients(ctx) })
 	if n.counters.enabled {
 		wg.Go(l.countExpired)
 	}

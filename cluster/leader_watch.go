@@ -159,7 +159,7 @@ func (n *Node) pollLeaderOnce(ctx context.Context, raftAddr string) time.Duratio
 		return n.cfg.ElectionTimeout / 8
 	}
 	n.commitProgress.leaderCommitted(st.CommitIndex)
-	n.room.setFromLeader(st.Room)
+	n.capacity.SetFromLeader(st.Room)
 	n.updateCapacity()
 	n.accessByMember.setFromLeader(access)
 	n.logAccess()

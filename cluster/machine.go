@@ -33,12 +33,12 @@ func (m replicatedMachine) StoreConfiguration(index uint64, c raft.Configuration
 func (m replicatedMachine) restore(snapshot io.ReadCloser) error {
 	err := m.Machine.Restore(snapshot)
 	if err != nil {
-		m.node.fail(m.node.explainRoomError(fmt.Errorf("cannot restore snapshot: %w", err)))
+		m.node.fail(m.node.memory.Explain(fmt.Errorf("cannot restore snapshot: %w", err)))
 		return err
 	}
 	metas, err := m.node.disk.List() // the first is the newest, which was just restored
 	if err == nil && len(metas) > 0 {
-		m.node.noteSnapshot(metas[0].Size)
+		m.node.space.RecordSnapshot(metas[0].Size)
 		m.node.members.set(metas[0].ConfigurationIndex, metas[0].Configuration)
 	}
 	return err
@@ -107,7 +107,7 @@ func (s meteredSnapshot) Persist(to raft.SnapshotSink) error {
 	m.taken.Add(1)
 	m.bytes.Store(counted.bytes)
 	m.took.Store(int64(took))
-	s.node.noteSnapshot(counted.bytes)
+	s.node.space.RecordSnapshot(counted.bytes)
 	s.node.log.Info("snapshot taken", "id", to.ID(), "bytes", counted.bytes, "took", took.String())
 	return nil
 }

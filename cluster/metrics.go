@@ -192,8 +192,8 @@ func (m metrics) room(out metricWriter) {
 		out.gauge(descDiskFree, float64(r.DiskFree))
 		out.gauge(descDiskNeeded, float64(r.DiskNeeded))
 	}
-	for what := range shortageNames {
-		out.counter(descFull, m.node.room.rejected[what].Load(), shortageNames[what])
+	for kind, count := range m.node.capacity.Rejections() {
+		out.counter(descFull, count, kind)
 	}
 }
 
@@ -233,11 +233,7 @@ func (m metrics) leader(out metricWriter, l *leader) {
 	}
 	out.gauge(descQueue, float64(l.queued.Load()))
 	out.gauge(descQueueMax, maxQueued)
-	share := 0
-	if big := m.node.room.largest.Load(); big != nil {
-		share = big.share
-	}
-	out.gauge(descBiggest, float64(share)/100)
+	out.gauge(descBiggest, float64(m.node.capacity.LargestShare())/100)
 	now := l.clock.now()
 	out.gauge(descClusterTime, time.Duration(now).Seconds())
 	out.gauge(descClockLag, l.lag().Seconds())

@@ -16,8 +16,10 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
+	"github.com/semanode/sema/cluster/internal/diskspace"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/cluster/internal/watch"
 	"github.com/semanode/sema/fsm"
@@ -53,8 +55,9 @@ type Node struct {
 	clientAddrs    addressBook
 	watcher        *leaderWatcher
 	commitProgress commitProgress
-	space          diskSpace
-	room           room
+	space          *diskspace.Monitor
+	memory         capacity.Memory
+	capacity       *capacity.Tracker
 	ownEntries     ownEntries
 	// blockingCalls recycles *blockingCall. It is per node because channels cannot move between synctest bubbles.
 	blockingCalls sync.Pool
@@ -136,8 +139,10 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	}
 	n.watches = watch.NewHub(n.machine, n.stopping)
 	n.tracer.init(cfg.TracerProvider)
-	n.initDiskSpace()
-	n.limitStateAtStart()
+	n.space = diskspace.New(cfg.DataDir, cfg.Host, n.machine, n.log)
+	n.memory = capacity.Memory{Configured: cfg.MaxMemory, System: cfg.Host.Memory}
+	n.capacity = capacity.NewTracker(n.machine, n.log, cfg.AccessFile != "")
+	n.machine.SetMemoryLimit(n.memory.StartLimit())
 	n.machine.Know(n.ownLevel())
 	n.limitWaits()
 	if err := n.openWithin(ctx); err != nil {
@@ -312,7 +317,8 @@ func (n *Node) start() {
 	n.wg.Go(func() { n.pollLeader(ctx) })
 	n.wg.Go(func() { n.watchMachine(ctx) })
 	n.wg.Go(func() { n.store.WatchHealth(ctx) })
-	n.wg.Go(func() { n.watchSpace(ctx) })
+	n.wg.Go(func() { n.watchDiskSpace(ctx) })
+	n.wg.Go(func() { n.liftStartLimit(ctx) })
 	n.wg.Go(func() { n.watchPeers(ctx) })
 	n.wg.Go(func() { n.raft.WatchMainLoop(ctx, n.mainLoopTimeout()) })
 	if n.counters.enabled && n.cfg.Host.OpenDisk == nil {
@@ -340,7 +346,7 @@ func (n *Node) watchMachine(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 	case <-n.machine.Failed():
-		n.fail(n.explainRoomError(n.machine.Err()))
+		n.fail(n.memory.Explain(n.machine.Err()))
 	}
 }
 

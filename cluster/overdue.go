@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/fsm"
 )
 
@@ -15,8 +16,7 @@ import (
 // retention returns how long an expired lock is kept if no client tries to acquire it. It is zero when
 // memory is short.
 func (l *leader) retention() time.Duration {
-	limit, big := l.node.room.maxState.Load(), l.node.room.largest.Load()
-	if limit > 0 && l.stateBytes() >= limit/100*fullUntil || big != nil && big.capped {
+	if l.node.capacity.IsShort(l.stateBytes()) {
 		return 0
 	}
 	return l.node.cfg.OverdueRetention
@@ -44,7 +44,7 @@ func (l *leader) quotasReached(a *fsm.Account) (own, all bool) {
 	if a == nil {
 		return false, false
 	}
-	pending := int(max(0, l.pendingBytes.Load()) / minAcquireBytes)
+	pending := int(max(0, l.pendingBytes.Load()) / capacity.MinAcquireBytes)
 	if a.Holds != 0 {
 		usage := l.node.machine.Usage(a.Identity)
 		own = usage.Holds+usage.Tickets+pending >= int(a.Holds)

@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/fsm"
 )
 
@@ -164,7 +165,7 @@ func (l *leader) enqueue(p *proposal) error {
 // when it is queued until it is applied or dropped. Only acquires matter, because only they make the state grow.
 func (l *leader) countPending(p *proposal, delta int32) {
 	if c := p.last(); c.Kind == fsm.Acquire {
-		l.pendingBytes.Add(int64(delta) * bytesOfAcquire(c))
+		l.pendingBytes.Add(int64(delta) * capacity.AcquireBytes(c))
 		l.pendingAttempts.add(c.Attempt, delta)
 	}
 }

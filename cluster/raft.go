@@ -20,7 +20,7 @@ func stateName(s raft.RaftState) string { return strings.ToLower(s.String()) }
 func (n *Node) startRaft(record datadir.Founding) error {
 	conf := consensus.Config{
 		Member: n.serverID(), InCluster: func() bool { return n.record.get().IsMember() },
-		Store: n.store, Snapshots: countedSnapshots{guardedSnapshots{n.disk, n}, n.counters}, Machine: replicatedMachine{n.machine, n},
+		Store: n.store, Snapshots: countedSnapshots{n.space.Guard(n.disk), n.counters}, Machine: replicatedMachine{n.machine, n},
 		Transport: n.trans, WrapTransport: n.cfg.Host.WrapTransport, OnRead: n.cfg.Host.BeforeReadLog,
 		SnapshotInterval: n.cfg.SnapshotInterval, SnapshotThreshold: n.cfg.SnapshotThreshold, TrailingLogs: n.cfg.TrailingLogs,
 		Aborted: n.aborted,

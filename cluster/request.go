@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/cluster/internal/waiters"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/transport"
@@ -18,9 +19,9 @@ type request struct {
 	call   *transport.Started
 	wait   *waitCall // nil unless the call is a Wait
 
-	full       *shortage      // see [admission]
-	restricted bool           // see [admission]
-	single     [1]fsm.Command // backs proposal.commands in the common case, which saves an allocation
+	full       *capacity.Shortage // see [admission]
+	restricted bool               // see [admission]
+	single     [1]fsm.Command     // backs proposal.commands in the common case, which saves an allocation
 }
 
 // init prepares an unused request.
@@ -78,7 +79,7 @@ func (r *request) complete(results []fsm.Result, err error) {
 	case err != nil:
 		call.Err = err
 	case r.full != nil && result.Err == nil && result.Info.Status == sema.ReleasedInTheMeanTime:
-		call.Err = l.refuseFull(r.full)
+		call.Err = l.node.capacity.Reject(r.full)
 	default:
 		call.Info, call.Released, call.Err = result.Info, result.Ended != 0 || result.Finished, result.Err
 	}

@@ -43,7 +43,7 @@ func (r *request) waitRejection(result *fsm.Result, err error) error {
 	case err != nil, result.Err != nil, result.Ticket != 0, status == sema.Acquired:
 		return nil
 	case r.full != nil:
-		return r.leader.refuseFull(r.full)
+		return r.leader.node.capacity.Reject(r.full)
 	case status == sema.OwnedBySomeoneElse: // another copy of the attempt recorded a rejection
 		return sema.ErrAttemptFinished
 	}

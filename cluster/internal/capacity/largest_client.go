@@ -1,6 +1,7 @@
-package cluster
+package capacity
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -15,24 +16,24 @@ type largestClient struct {
 }
 
 // matches reports whether a command comes from this client.
-func (b *largestClient) matches(c *fsm.Command) bool {
+func (lc *largestClient) matches(c *fsm.Command) bool {
 	if c.Account != nil {
-		return c.Account.Identity == b.Identity
+		return c.Account.Identity == lc.Identity
 	}
-	return b.Identity == "" && c.Attempt.Client == b.Client && !b.Client.IsZero()
+	return lc.Identity == "" && c.Attempt.Client == lc.Client && !lc.Client.IsZero()
 }
 
 // String describes the client to an operator.
-func (b *largestClient) String() string {
+func (lc *largestClient) String() string {
 	switch {
-	case b.Identity != "":
-		return b.Identity
-	case b.Prefix != "":
-		return fmt.Sprintf("owner %q with name prefix %q", b.Owner, b.Prefix)
-	case b.Owner == "":
+	case lc.Identity != "":
+		return lc.Identity
+	case lc.Prefix != "":
+		return fmt.Sprintf("owner %q with name prefix %q", lc.Owner, lc.Prefix)
+	case lc.Owner == "":
 		return "short-lived clients"
 	}
-	return fmt.Sprintf("owner %q", b.Owner)
+	return fmt.Sprintf("owner %q", lc.Owner)
 }
 
 const (
@@ -47,42 +48,49 @@ const (
 	largestClientMaxAge = time.Minute
 )
 
+// LargestShare returns the percentage of the state that the largest client uses, or zero while the state is small.
+func (t *Tracker) LargestShare() int {
+	if largest := t.largest.Load(); largest != nil {
+		return largest.share
+	}
+	return 0
+}
+
 // WatchClients tracks the client that uses the most state memory, until ctx is done. Only the leader
 // runs it.
-func (l *leader) watchClients() {
-	n := l.node
-	defer n.room.largest.Store(nil)
+func (t *Tracker) WatchClients(ctx context.Context) {
+	defer t.largest.Store(nil)
 	next := time.NewTimer(0)
 	defer next.Stop()
 	var measuredAt time.Time
 	var measuredSize uint64 // the size of the state at measuredAt
 	for {
 		select {
-		case <-l.ctx.Done():
+		case <-ctx.Done():
 			return
 		case <-next.C:
 		}
-		size, limit := n.machine.Bytes(), n.room.maxState.Load()
-		previous := n.room.largest.Load()
+		size, limit := t.machine.Bytes(), t.maxState.Load()
+		previous := t.largest.Load()
 		took := time.Duration(0)
 		switch {
 		case limit == 0 || size < limit/100*largestClientMinPercent:
-			n.room.largest.Store(nil)
+			t.largest.Store(nil)
 		case previous == nil || previous.capped || max(size, measuredSize)-min(size, measuredSize) > limit/64 || time.Since(measuredAt) > largestClientMaxAge:
 			measuredAt, measuredSize = time.Now(), size
-			users, err := n.machine.Users(l.ctx, 1)
+			users, err := t.machine.Users(ctx, 1)
 			if err != nil || len(users) == 0 {
 				break
 			}
 			took = time.Since(measuredAt)
-			b := &largestClient{User: users[0], share: int(100 * users[0].Bytes / max(size, 1))}
-			b.share = min(b.share, 100)
-			b.capped = b.Bytes >= limit/2 && (b.Identity != "" || !b.Client.IsZero())
-			n.room.largest.Store(b)
-			if b.capped && (previous == nil || !previous.capped) {
-				n.log.Warn("one client uses half of the memory for locks: rejecting its new acquires until it releases some", "who", b.String(), "share", b.share)
+			client := &largestClient{User: users[0], share: int(100 * users[0].Bytes / max(size, 1))}
+			client.share = min(client.share, 100)
+			client.capped = client.Bytes >= limit/2 && (client.Identity != "" || !client.Client.IsZero())
+			t.largest.Store(client)
+			if client.capped && (previous == nil || !previous.capped) {
+				t.log.Warn("one client uses half of the memory for locks: rejecting its new acquires until it releases some", "who", client.String(), "share", client.share)
 			}
 		}
-		next.Reset(max(pollPeriod, largestClientPauseFactor*took))
+		next.Reset(max(PollPeriod, largestClientPauseFactor*took))
 	}
 }

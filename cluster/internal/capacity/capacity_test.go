@@ -1,4 +1,4 @@
-package cluster
+package capacity
 
 import (
 	"strings"
@@ -21,36 +21,36 @@ func TestDisksAreFullWithoutMajority(t *testing.T) {
 		unreachable string           // members that do not respond
 		full        string           // the members that the error names
 	}{
-		{name: "one alone", members: []transport.Room{some}},
-		{name: "one alone is full", members: []transport.Room{none}, full: "n1"},
+		{name: "single node", members: []transport.Room{some}},
+		{name: "single node, full", members: []transport.Room{none}, full: "n1"},
 		{name: "one of three", members: []transport.Room{some, none, some}},
-		{name: "one of three, and one does not answer", members: []transport.Room{some, none, some}, unreachable: "n3", full: "n2"},
-		{name: "one of three does not answer", members: []transport.Room{some, some, some}, unreachable: "n3"},
+		{name: "one of three, and one is unreachable", members: []transport.Room{some, none, some}, unreachable: "n3", full: "n2"},
+		{name: "one of three is unreachable", members: []transport.Room{some, some, some}, unreachable: "n3"},
 		{name: "two of three", members: []transport.Room{none, some, none}, full: "n1 and n3"},
 		{name: "two of four", members: []transport.Room{some, some, none, none}, full: "n3 and n4"},
 		{name: "two of five", members: []transport.Room{some, some, none, none, some}},
-		{name: "of a version that does not tell", members: []transport.Room{some, {}, {}}},
+		{name: "older versions report nothing", members: []transport.Room{some, {}, {}}},
 	} {
-		var r room
+		var r Tracker
 		var servers []raft.Server
 		for i, report := range c.members {
 			id := "n" + string(rune('1'+i))
 			servers = append(servers, raft.Server{ID: raft.ServerID(id)})
 			if i > 0 {
-				r.recordPoll(id, report, true)
+				r.RecordPoll(id, report, true)
 			}
-			for range maxMissedPolls {
+			for range MaxMissedPolls {
 				if strings.Contains(c.unreachable, id) {
-					r.recordPoll(id, transport.Room{}, false)
+					r.RecordPoll(id, transport.Room{}, false)
 				}
 			}
 		}
-		r.update("n1", c.members[0], servers)
+		r.Update("n1", c.members[0], servers)
 		switch full := r.fullDisks.Load(); {
 		case full == nil && c.full != "":
-			t.Errorf("%s: it has room", c.name)
+			t.Errorf("%s: got capacity, want a shortage", c.name)
 		case full != nil && (c.full == "" || !strings.HasSuffix(full.Advice, " "+c.full)):
-			t.Errorf("%s: full: %s", c.name, full.Advice)
+			t.Errorf("%s: unexpected shortage: %s", c.name, full.Advice)
 		}
 	}
 }
@@ -58,24 +58,24 @@ func TestDisksAreFullWithoutMajority(t *testing.T) {
 // The member with the least memory sets the limit until it is removed, even if it does not respond.
 func TestSmallestMemberSetsStateLimit(t *testing.T) {
 	t.Parallel()
-	var r room
+	var r Tracker
 	servers := []raft.Server{{ID: "n1"}, {ID: "n2@0a"}, {ID: "n3"}}
 	most := func(bytes uint64) transport.Room { return transport.Room{StateMost: bytes} }
 	want := func(when string, bytes uint64, id string) {
 		t.Helper()
-		r.update("n1", most(50), servers)
-		if got, by := r.least(); got != bytes || by != id {
-			t.Errorf("%s: %d of %q, want %d of %q", when, got, by, bytes, id)
+		r.Update("n1", most(50), servers)
+		if got, by := r.Least(); got != bytes || by != id {
+			t.Errorf("%s: got limit %d from %q, want %d from %q", when, got, by, bytes, id)
 		}
 	}
-	want("nobody has answered", 50, "n1")
-	r.setFromLeader(transport.Room{Least: 20, LeastOf: "n2"})
-	want("the leader has told", 20, "n2")
-	r.recordPoll("n3", most(40), true)
-	r.recordPoll("n2", transport.Room{}, false)
-	want("a member does not answer", 20, "n2")
-	r.recordPoll("n2", most(60), true)
-	want("it has more memory now", 40, "n3")
+	want("no reports", 50, "n1")
+	r.SetFromLeader(transport.Room{Least: 20, LeastOf: "n2"})
+	want("the leader's report", 20, "n2")
+	r.RecordPoll("n3", most(40), true)
+	r.RecordPoll("n2", transport.Room{}, false)
+	want("a member is unreachable", 20, "n2")
+	r.RecordPoll("n2", most(60), true)
+	want("its memory was increased", 40, "n3")
 	servers = servers[:2]
 	want("a member was removed", 50, "n1")
 }
@@ -84,7 +84,7 @@ func TestSmallestMemberSetsStateLimit(t *testing.T) {
 func TestLogStagesHaveHysteresis(t *testing.T) {
 	t.Parallel()
 	at := time.Now()
-	s := roomLog{rejectedAt: at.Add(-time.Hour)}
+	s := Log{rejectedAt: at.Add(-time.Hour)}
 	for i, step := range []struct {
 		percent  uint64
 		rejected bool
@@ -109,14 +109,14 @@ func TestLogStagesHaveHysteresis(t *testing.T) {
 func TestFullErrorHidesOtherClients(t *testing.T) {
 	t.Parallel()
 	largest := &largestClient{User: fsm.User{Identity: "billing", Owner: "worker", Prefix: "bills/"}, share: 40}
-	l := &leader{node: &Node{}}
+	var r Tracker
 	for _, c := range []struct {
 		account *fsm.Account
 		names   bool
 	}{{nil, true}, {&fsm.Account{Identity: "billing"}, true}, {&fsm.Account{Identity: "nightly"}, false}} {
-		text := l.fullMemory(&fsm.Command{Account: c.account}, 9, 10, largest).Error()
+		text := r.fullMemory(&fsm.Command{Account: c.account}, 9, 10, largest).Error()
 		if strings.Contains(text, "billing") != c.names || c.account != nil && strings.Contains(text, "bills/") {
-			t.Errorf("%+v is told: %s", c.account, text)
+			t.Errorf("%+v got error: %s", c.account, text)
 		}
 	}
 }
