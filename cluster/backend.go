@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/transport"
@@ -29,9 +30,9 @@ var (
 func (n *Node) Backend() transport.Backend { return backend{n} }
 
 // leading returns the state of the current term as leader, or an error for the caller if this node does not lead.
-func (b backend) leading() (*leader, error) {
-	if o := b.leader.Load(); o != nil {
-		return o, nil
+func (b backend) leading() (*leader.Leader, error) {
+	if l := b.leader.Load(); l != nil {
+		return l, nil
 	}
 	select {
 	case <-b.done:
@@ -41,11 +42,65 @@ func (b backend) leading() (*leader, error) {
 	}
 }
 
-// Acquire implements [transport.Backend]. See [leader.admitAcquire] for when it bypasses the log.
+// leadingFor validates a call, and returns the leader that serves it.
+func (b backend) leadingFor(call *transport.Call) (*leader.Leader, error) {
+	if err := leader.ValidateCall(call); err != nil {
+		return nil, err
+	}
+	return b.leading()
+}
+
+// call serves an acquire, renewal or release, and waits for its response.
+func (b backend) call(ctx context.Context, call *transport.Call) (info sema.Info, released bool, err error) {
+	l, err := b.leadingFor(call)
+	if err != nil {
+		return sema.Info{}, false, err
+	}
+	return l.Call(ctx, call)
+}
+
+// start serves a call without a goroutine. It returns false if that would block or this node does not lead.
+func (b backend) start(s *transport.Started) bool {
+	l := b.leader.Load()
+	return l != nil && l.Start(s)
+}
+
+// Start implements [transport.Starter].
+func (b backend) Start(s *transport.Started) bool {
+	switch s.Method {
+	case transport.MethodAcquire, transport.MethodTouch, transport.MethodRelease:
+		return b.start(s)
+	default:
+		return false
+	}
+}
+
+// Abandon implements [transport.Starter].
+func (backend) Abandon(s *transport.Started) { leader.Abandon(s) }
+
+// StartWait implements [transport.WaitStarter].
+func (b backend) StartWait(s *transport.Started) bool {
+	return s.Method == transport.MethodWait && b.start(s)
+}
+
+// EndWait implements [transport.WaitStarter].
+func (backend) EndWait(s *transport.Started, cause error) { leader.EndWait(s, cause) }
+
+// Acquire implements [transport.Backend]. A busy lock may be reported without a log entry.
 func (b backend) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
 	call := req.Call(transport.MethodAcquire)
 	info, _, err := b.call(ctx, &call)
 	return info, err
+}
+
+// Wait implements [transport.Backend].
+func (b backend) Wait(ctx context.Context, req transport.AcquireRequest, onPlace func(sema.Place)) (sema.Info, error) {
+	call := req.Call(transport.MethodWait)
+	l, err := b.leadingFor(&call)
+	if err != nil {
+		return sema.Info{}, err
+	}
+	return l.Wait(ctx, &call, onPlace)
 }
 
 // Touch implements [transport.Backend].
@@ -54,6 +109,18 @@ func (b backend) Touch(ctx context.Context, req transport.TouchRequest) (sema.In
 		Method: transport.MethodTouch, Name: req.Name, Token: req.Token, Attempt: req.Attempt, Account: req.Account,
 	})
 	return info, err
+}
+
+// TouchAll implements [transport.Backend]; see [leader.Leader.TouchAll].
+func (b backend) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
+	if err := req.Validate(); err != nil {
+		return nil, err
+	}
+	l, err := b.leading()
+	if err != nil {
+		return nil, err
+	}
+	return l.TouchAll(ctx, req)
 }
 
 // Release implements [transport.Backend].
@@ -66,7 +133,10 @@ func (b backend) Release(ctx context.Context, req transport.ReleaseRequest) (rel
 
 // ForceRelease implements [transport.Backend].
 func (b backend) ForceRelease(ctx context.Context, req transport.ForceReleaseRequest) (sema.Info, error) {
-	info, err := b.proposeInfo(ctx, req.Validate(), fsm.Command{Kind: fsm.ForceRelease, Name: req.Name, Token: req.Token})
+	if err := req.Validate(); err != nil {
+		return sema.Info{}, err
+	}
+	info, err := b.propose(ctx, fsm.Command{Kind: fsm.ForceRelease, Name: req.Name, Token: req.Token})
 	if err == nil {
 		b.log.Info("hold ended by force", "name", info.Name, "owner", info.Owner, "token", info.Token)
 	}
@@ -79,7 +149,7 @@ func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.G
 		return transport.GetResult{}, err
 	}
 	if !req.Stale && !failpoint.On(failpoint.StaleReads) {
-		info, err := b.proposeInfo(ctx, nil, fsm.Command{Kind: fsm.Query, Name: req.Name, Token: req.Token})
+		info, err := b.propose(ctx, fsm.Command{Kind: fsm.Query, Name: req.Name, Token: req.Token})
 		if err != nil || req.Line == 0 && req.Holders == 0 {
 			return transport.GetResult{Info: info}, b.readError(ctx, err)
 		}
@@ -90,8 +160,8 @@ func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.G
 	}
 	got := transport.GetResult{Info: desc.Info, Line: desc.Line, Holders: desc.Holders}
 	if req.Holders > 0 {
-		if l := b.leader.Load(); l != nil && !l.clock.mayExpire() { // an acquire would not reclaim anything yet
-			desc.ExpiresIn = max(desc.ExpiresIn, clockTick)
+		if l := b.leader.Load(); l != nil && !l.MayExpire() { // an acquire would not reclaim anything yet
+			desc.ExpiresIn = max(desc.ExpiresIn, leader.ClockTick)
 		}
 		got.ExpiresIn = &desc.ExpiresIn
 	}
@@ -105,8 +175,8 @@ func (b backend) List(ctx context.Context, req transport.ListRequest) (transport
 		return transport.ListResult{}, err
 	}
 	if !req.Stale {
-		if _, err := b.propose(ctx, nil, fsm.Command{Kind: fsm.Query}); !errors.Is(err, sema.ErrNotFound) {
-			return transport.ListResult{}, b.readError(ctx, err)
+		if _, err := b.barrier(ctx); err != nil {
+			return transport.ListResult{}, err
 		}
 	}
 	limit := req.Limit
@@ -180,23 +250,6 @@ func (b backend) readError(ctx context.Context, err error) error {
 	return b.notLeader()
 }
 
-func (b backend) proposeInfo(ctx context.Context, invalid error, c fsm.Command) (sema.Info, error) {
-	r, err := b.propose(ctx, invalid, c)
-	return r.Info, err
-}
-
-// propose commits a command and returns the state machine's result.
-func (b backend) propose(ctx context.Context, invalid error, c fsm.Command) (fsm.Result, error) {
-	if invalid != nil {
-		return fsm.Result{}, invalid
-	}
-	l, err := b.leading()
-	if err != nil {
-		return fsm.Result{}, err
-	}
-	return l.submit(ctx, c)
-}
-
 // Watch implements [transport.Watcher]. It returns as soon as the node begins to shut down.
 func (b backend) Watch(ctx context.Context, req transport.WatchRequest, send func(transport.EncodedChange) error) error {
 	if err := req.Validate(); err != nil {
@@ -207,4 +260,27 @@ func (b backend) Watch(ctx context.Context, req transport.WatchRequest, send fun
 		return b.closedError()
 	}
 	return err
+}
+
+// propose commits a command and returns the state machine's result.
+func (b backend) propose(ctx context.Context, c fsm.Command) (sema.Info, error) {
+	l, err := b.leading()
+	if err != nil {
+		return sema.Info{}, err
+	}
+	r, err := l.Submit(ctx, c)
+	return r.Info, err
+}
+
+// barrier commits and applies an entry that changes nothing. The local state then includes every command
+// that was committed before the call, even if this node has been deposed since.
+func (b backend) barrier(ctx context.Context) (*leader.Leader, error) {
+	l, err := b.leading()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := l.Submit(ctx, fsm.Command{Kind: fsm.Query}); err != nil && !errors.Is(err, sema.ErrNotFound) {
+		return nil, b.readError(ctx, err)
+	}
+	return l, nil
 }

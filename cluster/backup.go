@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/backup"
 	"github.com/semanode/sema/cluster/internal/datadir"
-	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/transport"
 )
 
@@ -34,8 +32,8 @@ func (b backend) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 	source := backup.Stale
 	if !req.Stale {
 		source = backup.Leader
-		if _, err := b.propose(ctx, nil, fsm.Command{Kind: fsm.Query}); err != nil && !errors.Is(err, sema.ErrNotFound) {
-			return b.readError(ctx, err)
+		if _, err := b.barrier(ctx); err != nil {
+			return err
 		}
 	}
 	header, err := b.backupHeader(source)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/semanode/sema/cluster/internal/capacity"
 	"github.com/semanode/sema/cluster/internal/diskspace"
+	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/transport"
 )
 
@@ -56,17 +57,17 @@ func (n *Node) pollMembers(ctx context.Context) {
 }
 
 // watchCapacity keeps the cluster's limits up to date during a term as leader.
-func (l *leader) watchCapacity() {
+func (n *Node) watchCapacity(ctx context.Context, l *leader.Leader) {
 	ticker := time.NewTicker(capacity.PollPeriod)
 	defer ticker.Stop()
 	var capacityLog capacity.Log
 	for {
-		l.node.pollMembers(l.ctx)
-		l.node.updateCapacity()
-		capacityLog.Report(l.node.capacity, l.stateBytes())
-		l.node.logAccess()
+		n.pollMembers(ctx)
+		n.updateCapacity()
+		capacityLog.Report(n.capacity, l.StateBytes())
+		n.logAccess()
 		select {
-		case <-l.ctx.Done():
+		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}

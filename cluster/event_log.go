@@ -2,13 +2,11 @@ package cluster
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/member"
 )
 
@@ -23,7 +21,7 @@ func (n *Node) logLeader(before, now sema.Leader) {
 	if now.ID != n.cfg.ID { // serveTerm logs this node's own election
 		n.log.Info("leader changed", "leader", now.ID, "raftAddr", now.RaftAddr)
 	}
-	n.counters.leaderChanges.Add(1)
+	n.counters.LeaderChanges.Add(1)
 }
 
 // absentLeaderTimeout is how long the cluster may lack a leader before that is logged. It exceeds the
@@ -69,35 +67,6 @@ func (n *Node) watchPeers(ctx context.Context) {
 	}
 }
 
-// overload tracks a period during which the proposal queue rejects commands, so that its start and end
-// are logged once.
-type overload struct {
-	active   atomic.Bool
-	rejected atomic.Uint64 // commands rejected since the overload began
-	last     atomic.Int64  // time of the last rejection, in Unix nanoseconds
-}
-
-// overloadEndsAfter is the time without rejections after which an overload is over.
-const overloadEndsAfter = 10 * time.Second
-
-// countOverload counts n commands that were rejected because the queue is full.
-func (l *leader) countOverload(n int64) {
-	over := &l.node.overload
-	l.node.counters.overloaded.Add(uint64(n))
-	over.rejected.Add(uint64(n))
-	over.last.Store(time.Now().UnixNano())
-	if over.active.CompareAndSwap(false, true) {
-		l.node.log.Warn("overloaded: rejecting commands until the proposal queue drains", "queue", cap(l.queue))
-	}
-}
-
-// endIfOver ends the overload if nothing was rejected recently. It is called periodically.
-func (v *overload) endIfOver(n *Node) {
-	if v.active.Load() && time.Now().UnixNano()-v.last.Load() > int64(overloadEndsAfter) && v.active.CompareAndSwap(true, false) {
-		n.log.Info("no longer overloaded", "refused", v.rejected.Swap(0))
-	}
-}
-
 // logSlowDisk is called when a disk operation becomes slow and when it finishes. Its output is
 // rate-limited.
 func (n *Node) logSlowDisk(operation string, ended bool) {
@@ -109,23 +78,5 @@ func (n *Node) logSlowDisk(operation string, ended bool) {
 	default:
 		n.log.Warn("disk is slow", "operation", operation, "takesMoreThan", n.store.SlowAfter().String(),
 			"endsNodeAfter", n.cfg.WatchdogTimeout.String(), "linesLeftOut", omitted)
-	}
-}
-
-// logSizePeriod is the interval at which the size of the log is measured.
-const logSizePeriod = 15 * time.Second
-
-// watchLogSize measures the size of the log until ctx is done. A metrics scrape cannot do that itself,
-// because it must not block on the disk.
-func (n *Node) watchLogSize(ctx context.Context) {
-	tick := time.NewTicker(logSizePeriod)
-	defer tick.Stop()
-	for {
-		n.counters.diskBytes.Store(datadir.Size(n.cfg.DataDir))
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
 	}
 }

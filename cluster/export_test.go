@@ -24,9 +24,8 @@ func (n *Node) ApplyEntry(batch fsm.Batch) raft.ApplyFuture {
 	if err != nil {
 		panic(err)
 	}
-	e := &entry{data: data, stamp: batch.Stamp, commands: batch.Commands}
-	n.ownEntries.add(e)
-	return &ownEntryFuture{n.raft.Apply(data, time.Minute), sync.OnceFunc(func() { n.ownEntries.remove(e) })}
+	forget := n.leaderEnv.Adopt(data, batch)
+	return &ownEntryFuture{n.raft.Apply(data, time.Minute), sync.OnceFunc(forget)}
 }
 
 // ownEntryFuture is the future of an entry from ApplyEntry.
@@ -141,24 +140,22 @@ func (n *Node) CloseLog() error { return n.disk.Close() }
 
 // Heap returns the number of deadlines that the leader tracks, or -1 if this node does not lead.
 func (n *Node) Heap() int {
-	o := n.leader.Load()
-	if o == nil {
+	l := n.leader.Load()
+	if l == nil {
 		return -1
 	}
-	o.deadlines.mu.Lock()
-	defer o.deadlines.mu.Unlock()
-	return len(o.deadlines.heap.order)
+	return l.Gauges().Deadlines
 }
 
 // Waiters returns the number of waiting attempts that the leader tracks, connected or not.
 func (n *Node) Waiters() int {
-	tracked, _ := n.leader.Load().waiters.Count()
+	tracked, _ := n.leader.Load().Waiters().Count()
 	return tracked
 }
 
 // Entered returns the number of connected waiters.
 func (n *Node) Entered() int {
-	_, connected := n.leader.Load().waiters.Count()
+	_, connected := n.leader.Load().Waiters().Count()
 	return connected
 }
 

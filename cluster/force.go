@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/transport"
 )
@@ -16,7 +17,7 @@ const (
 	forcePageTime = 500 * time.Millisecond
 	// maxForcedPerEntry is the number of locks force-released per entry. Larger entries would gain
 	// little and delay other commands.
-	maxForcedPerEntry = maxProposalCommands / 4
+	maxForcedPerEntry = leader.MaxProposalCommands / 4
 	// countBatch is the number of locks that CountHolds counts between checks of the time.
 	countBatch = 4096
 )
@@ -45,7 +46,7 @@ func (b backend) EndHolds(ctx context.Context, req transport.HoldsRequest) (tran
 		return page, err
 	}
 	for until := b.pageEnd(ctx); page.More && b.cfg.Host.Clock.Monotonic() < until; {
-		ended, next, more, err := l.forceNext(ctx, &req, page.Next)
+		ended, next, more, err := b.forceNext(ctx, l, &req, page.Next)
 		if err != nil && page.Holds == 0 && page.Next == req.After { // no lock was released yet, so there is no progress to report
 			return transport.HoldsPage{}, err
 		}
@@ -62,19 +63,15 @@ func (b backend) EndHolds(ctx context.Context, req transport.HoldsRequest) (tran
 	return page, nil
 }
 
-// beginPage starts a page of CountHolds or EndHolds. It first applies an entry, so that the local state
-// includes every earlier command. Otherwise a leader that was unknowingly deposed could report that no
-// locks remain.
-func (b backend) beginPage(ctx context.Context, req *transport.HoldsRequest) (*leader, transport.HoldsPage, error) {
+// beginPage starts a page of CountHolds or EndHolds. Without the barrier, a leader that was
+// unknowingly deposed could report that no locks remain.
+func (b backend) beginPage(ctx context.Context, req *transport.HoldsRequest) (*leader.Leader, transport.HoldsPage, error) {
 	if err := req.Validate(); err != nil {
 		return nil, transport.HoldsPage{}, err
 	}
-	l, err := b.leading()
+	l, err := b.barrier(ctx)
 	if err != nil {
 		return nil, transport.HoldsPage{}, err
-	}
-	if _, err := l.submit(ctx, fsm.Command{Kind: fsm.Query}); !errors.Is(err, sema.ErrNotFound) {
-		return nil, transport.HoldsPage{}, b.readError(ctx, err)
 	}
 	if req.UpTo == 0 {
 		req.UpTo = b.machine.Facts().LastToken
@@ -94,8 +91,8 @@ func (b backend) pageEnd(ctx context.Context) time.Duration {
 // forceNext force-releases the next locks whose names sort after the given one, in one proposal. It
 // returns the number released and the name to continue after, which is unchanged if the next name has
 // more holders than fit.
-func (l *leader) forceNext(ctx context.Context, req *transport.HoldsRequest, after string) (ended uint64, next string, more bool, err error) {
-	found, next, more, err := l.node.machine.HoldsWithPrefix(ctx, req.Prefix, after, req.UpTo, maxForcedPerEntry)
+func (b backend) forceNext(ctx context.Context, l *leader.Leader, req *transport.HoldsRequest, after string) (ended uint64, next string, more bool, err error) {
+	found, next, more, err := b.machine.HoldsWithPrefix(ctx, req.Prefix, after, req.UpTo, maxForcedPerEntry)
 	if err != nil || len(found) == 0 {
 		return 0, next, more, err
 	}
@@ -103,11 +100,7 @@ func (l *leader) forceNext(ctx context.Context, req *transport.HoldsRequest, aft
 	for i, h := range found {
 		ends[i] = fsm.Command{Kind: fsm.ForceRelease, Name: h.Name, Token: h.Token}
 	}
-	p := newProposal(ends...)
-	if err := l.enqueue(p); err != nil {
-		return 0, after, true, err
-	}
-	results, err := l.awaitResults(ctx, p)
+	results, err := l.SubmitAll(ctx, ends)
 	for i := range results {
 		if results[i].Ended != 0 {
 			ended++

@@ -16,11 +16,16 @@ import (
 // replaced.
 func (n *Node) handOver(ctx context.Context, to raft.ServerID) (raft.Server, error) {
 	next, err := n.raft.TransferLeadership(ctx, consensus.Successors{
-		Able:       func() ([]raft.Server, error) { return n.successors(to) },
-		FinalEntry: n.finalClockEntry,
+		Able: func() ([]raft.Server, error) { return n.successors(to) },
+		FinalEntry: func() []byte {
+			if l := n.leader.Load(); l != nil {
+				return l.FinalClockEntry()
+			}
+			return nil
+		},
 		BeforeElection: func() { // another node may now be elected at any time, even during the lease
 			if l := n.leader.Load(); l != nil {
-				l.lease.revoked.Store(true)
+				l.RevokeLease()
 			}
 		},
 		Abort: n.stopNow,

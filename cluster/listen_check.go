@@ -118,3 +118,19 @@ func beyondLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	return err == nil && !hostport.Loopback(host)
 }
+
+// probeTLSConfig calls c.GetConfigForClient without a client, and returns nil if that fails. The
+// callback belongs to the embedding program and may panic without a connection, which must not crash
+// the process.
+func probeTLSConfig(c *tls.Config) (current *tls.Config) {
+	defer func() {
+		if recover() != nil {
+			current = nil
+		}
+	}()
+	current, err := c.GetConfigForClient(&tls.ClientHelloInfo{})
+	if err != nil {
+		return nil
+	}
+	return current
+}

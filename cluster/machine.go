@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/consensus"
+	"github.com/semanode/sema/cluster/internal/metrics"
 	"github.com/semanode/sema/fsm"
 )
 
@@ -24,6 +24,9 @@ type replicatedMachine struct {
 }
 
 var _ raft.ConfigurationStore = replicatedMachine{}
+
+// Apply implements [raft.FSM].
+func (m replicatedMachine) Apply(log *raft.Log) any { return m.node.leaderEnv.Apply(log) }
 
 // StoreConfiguration implements [raft.ConfigurationStore].
 func (m replicatedMachine) StoreConfiguration(index uint64, c raft.Configuration) {
@@ -49,7 +52,7 @@ func (m replicatedMachine) Restore(snapshot io.ReadCloser) error {
 	began := time.Now()
 	err := m.restore(snapshot)
 	if err == nil {
-		m.node.counters.snapshots.restored.Add(1)
+		m.node.counters.Snapshots.Restored.Add(1)
 		m.node.log.Info("snapshot restored", "holds", m.Counts().Holds, "took", time.Since(began).String())
 	}
 	return err
@@ -64,12 +67,6 @@ func (m replicatedMachine) Snapshot() (raft.FSMSnapshot, error) {
 	return meteredSnapshot{snapshot, m.node}, nil
 }
 
-// SnapshotCounters count a node's snapshots.
-type snapshotCounters struct {
-	taken, failed, restored atomic.Uint64
-	bytes, took             atomic.Int64 // of the last snapshot taken
-}
-
 // meteredSnapshot counts and logs a snapshot when it is written. It only counts failures, because Raft
 // logs and retries them.
 type meteredSnapshot struct {
@@ -80,14 +77,14 @@ type meteredSnapshot struct {
 // countedSnapshots counts the snapshots that cannot be created.
 type countedSnapshots struct {
 	raft.SnapshotStore
-	counters *counters
+	counters *metrics.Counters
 }
 
 // Create implements [raft.SnapshotStore].
 func (s countedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, members, membersIndex, trans)
 	if err != nil {
-		s.counters.snapshots.failed.Add(1)
+		s.counters.Snapshots.Failed.Add(1)
 	}
 	return sink, err
 }
@@ -96,17 +93,17 @@ func (s countedSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 func (s meteredSnapshot) Persist(to raft.SnapshotSink) error {
 	began := time.Now()
 	counted := &countedSink{SnapshotSink: to}
-	m := &s.node.counters.snapshots
+	m := &s.node.counters.Snapshots
 	if err := s.FSMSnapshot.Persist(counted); err != nil {
 		if !errors.Is(err, consensus.ErrSuperseded) {
-			m.failed.Add(1)
+			m.Failed.Add(1)
 		}
 		return err
 	}
 	took := time.Since(began)
-	m.taken.Add(1)
-	m.bytes.Store(counted.bytes)
-	m.took.Store(int64(took))
+	m.Taken.Add(1)
+	m.Bytes.Store(counted.bytes)
+	m.Took.Store(int64(took))
 	s.node.space.RecordSnapshot(counted.bytes)
 	s.node.log.Info("snapshot taken", "id", to.ID(), "bytes", counted.bytes, "took", took.String())
 	return nil

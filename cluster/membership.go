@@ -300,12 +300,12 @@ func (b backend) TransferLeadership(ctx context.Context, id string) (leader stri
 }
 
 // promoteMembers promotes non-voters that have caught up, until ctx is done.
-func (l *leader) promoteMembers() {
-	b := backend{l.node}
+func (n *Node) promoteMembers(ctx context.Context) {
+	b := backend{n}
 	caughtUpBefore := map[raft.ServerID]bool{} // at the previous check
 	for {
 		select {
-		case <-l.ctx.Done():
+		case <-ctx.Done():
 			return
 		case <-time.After(promotePeriod):
 		}
@@ -315,10 +315,10 @@ func (l *leader) promoteMembers() {
 			continue
 		}
 		for _, s := range m.Configuration().Servers {
-			if s.Suffrage == raft.Nonvoter && b.hasCaughtUp(l.ctx, s) {
+			if s.Suffrage == raft.Nonvoter && b.hasCaughtUp(ctx, s) {
 				caughtUpNow[s.ID] = true
 				if caughtUpBefore[s.ID] {
-					b.promote(l.ctx, s.ID)
+					b.promote(ctx, s.ID)
 				}
 			}
 		}

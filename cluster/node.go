@@ -20,7 +20,9 @@ import (
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
 	"github.com/semanode/sema/cluster/internal/diskspace"
+	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/cluster/internal/member"
+	"github.com/semanode/sema/cluster/internal/metrics"
 	"github.com/semanode/sema/cluster/internal/watch"
 	"github.com/semanode/sema/fsm"
 	"github.com/semanode/sema/internal/host"
@@ -58,12 +60,10 @@ type Node struct {
 	space          *diskspace.Monitor
 	memory         capacity.Memory
 	capacity       *capacity.Tracker
-	ownEntries     ownEntries
-	// blockingCalls recycles *blockingCall. It is per node because channels cannot move between synctest bubbles.
-	blockingCalls sync.Pool
-	watches       *watch.Hub
-	leader        atomic.Pointer[leader] // nil unless this node is serving as leader
-	backupRunning atomic.Bool
+	leaderEnv      *leader.Env
+	watches        *watch.Hub
+	leader         atomic.Pointer[leader.Leader] // nil unless this node is serving as leader
+	backupRunning  atomic.Bool
 
 	access            *access.Control // nil without an access file
 	accessWithoutFile string          // this node's access mode if access is nil
@@ -77,10 +77,8 @@ type Node struct {
 	grpcLis           net.Listener      // nil without GRPCAddr
 	grpcAddr          string            // the address advertised to clients
 
-	counters     *counters
-	registered   bool // nil unless registered with cfg.Metrics
-	overload     overload
-	tracer       tracer
+	counters     *metrics.Counters
+	collector    *metrics.Collector // nil unless registered with cfg.Metrics
 	slowDiskLogs *ratelimit.Limiter
 
 	cancel context.CancelFunc // stops the node's goroutines
@@ -128,20 +126,17 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		stopNow:           make(chan struct{}),
 		aborted:           make(chan struct{}),
 		done:              make(chan struct{}),
-		counters:          new(counters),
+		counters:          metrics.NewCounters(cfg.Metrics != nil),
 		accessWithoutFile: cfg.accessWithoutFile(),
 		waits:             transport.NewWaits(cfg.ID, 0),
 
 		slowDiskLogs: ratelimit.New(10*time.Second, 2),
 	}
-	if cfg.Metrics != nil {
-		n.counters = newCounters()
-	}
 	n.watches = watch.NewHub(n.machine, n.stopping)
-	n.tracer.init(cfg.TracerProvider)
 	n.space = diskspace.New(cfg.DataDir, cfg.Host, n.machine, n.log)
 	n.memory = capacity.Memory{Configured: cfg.MaxMemory, System: cfg.Host.Memory}
 	n.capacity = capacity.NewTracker(n.machine, n.log, cfg.AccessFile != "")
+	n.leaderEnv = n.newLeaderEnv()
 	n.machine.SetMemoryLimit(n.memory.StartLimit())
 	n.machine.Know(n.ownLevel())
 	n.limitWaits()
@@ -180,7 +175,7 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	n.store = consensus.NewStore(consensus.StoreConfig{Disk: n.disk, Clock: n.cfg.Host.Clock, Timeout: n.cfg.WatchdogTimeout, SlowWrite: n.cfg.ElectionTimeout / 4,
-		Fail: n.fail, OnSlow: n.logSlowDisk, Logger: n.log, LogWrites: n.counters.logWrites, TermWrites: n.counters.termWrites})
+		Fail: n.fail, OnSlow: n.logSlowDisk, Logger: n.log, LogWrites: n.counters.LogWrites, TermWrites: n.counters.TermWrites})
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
@@ -300,12 +295,12 @@ func advertisedGRPC(configured string, bound net.Addr) string {
 func (n *Node) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
-	n.local = transport.NewLocal(transport.ServerConfig{NodeID: n.cfg.ID, Backend: n.Backend(), Leaders: n.watcher, Peers: n.peers, Calls: n.counters.inProcess, Waits: n.waits, Tracer: n.tracer.Tracer})
-	n.peerServer = transport.NewServer(transport.ServerConfig{NodeID: n.cfg.ID, Backend: peerBackend{backend{n}, &n.polledByPeer}, Leaders: n.watcher, FromNodes: true, Calls: n.counters.peers, Waits: n.waits, Tracer: n.tracer.Tracer})
+	n.local = transport.NewLocal(transport.ServerConfig{NodeID: n.cfg.ID, Backend: n.Backend(), Leaders: n.watcher, Peers: n.peers, Calls: n.counters.InProcess, Waits: n.waits, Tracer: n.leaderEnv.Tracer})
+	n.peerServer = transport.NewServer(transport.ServerConfig{NodeID: n.cfg.ID, Backend: peerBackend{backend{n}, &n.polledByPeer}, Leaders: n.watcher, FromNodes: true, Calls: n.counters.Peers, Waits: n.waits, Tracer: n.leaderEnv.Tracer})
 	n.wg.Go(func() { n.serve(n.peerServer, n.mux.Listener(raftport.GRPCStream)) })
 	if n.grpcLis != nil {
 		n.clientServer = transport.NewServer(transport.ServerConfig{NodeID: n.cfg.ID, Backend: n.Backend(), Leaders: n.watcher, Peers: n.peers,
-			Calls: n.counters.clients, Waits: n.waits, Tracer: n.tracer.Tracer, TLS: n.cfg.TLS, MaxConns: n.cfg.MaxConns, FromClients: true, HTTP: transport.HTTPServiceFunc(n.httpHandler), Logger: n.log, Access: n.access, InsecureTokens: n.cfg.InsecureTokens})
+			Calls: n.counters.Clients, Waits: n.waits, Tracer: n.leaderEnv.Tracer, TLS: n.cfg.TLS, MaxConns: n.cfg.MaxConns, FromClients: true, HTTP: transport.HTTPServiceFunc(n.httpHandler), Logger: n.log, Access: n.access, InsecureTokens: n.cfg.InsecureTokens})
 		n.wg.Go(func() { n.serve(n.clientServer, n.grpcLis) })
 	}
 	n.discoveryServer = transport.NewDoorServer(n)
@@ -321,7 +316,7 @@ func (n *Node) start() {
 	n.wg.Go(func() { n.liftStartLimit(ctx) })
 	n.wg.Go(func() { n.watchPeers(ctx) })
 	n.wg.Go(func() { n.raft.WatchMainLoop(ctx, n.mainLoopTimeout()) })
-	if n.counters.enabled && n.cfg.Host.OpenDisk == nil {
+	if n.cfg.Metrics != nil && n.cfg.Host.OpenDisk == nil {
 		n.wg.Go(func() { n.watchLogSize(ctx) })
 	}
 	go n.supervise() // awaited through n.done

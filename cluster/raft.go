@@ -3,17 +3,11 @@ package cluster
 import (
 	"cmp"
 	"fmt"
-	"strings"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/boltfile"
 	"github.com/semanode/sema/cluster/internal/consensus"
 	"github.com/semanode/sema/cluster/internal/datadir"
 )
-
-// StateName returns the name of a Raft state in status responses and metrics, such as "leader".
-func stateName(s raft.RaftState) string { return strings.ToLower(s.String()) }
 
 // startRaft starts Raft, which restores the newest snapshot. If the store is empty, it first writes the
 // initial membership, which is the same on every initial member.

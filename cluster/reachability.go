@@ -33,15 +33,14 @@ func (b peerBackend) Status(ctx context.Context, req transport.StatusRequest) (t
 // a firewall rejects all incoming connections. The leader opens the connections for heartbeats and
 // entries itself, so it would stay the leader indefinitely. But followers open the connections for
 // forwarded calls, so it could not serve their clients.
-func (l *leader) watchReachability() {
-	n := l.node
+func (n *Node) watchReachability(ctx context.Context) {
 	n.polledByPeer.Store(false) // polls from before this term are irrelevant
 	ticker := time.NewTicker(commitProgressPeriod)
 	defer ticker.Stop()
 	for unreached := 0; ; {
 		select {
 		case <-ticker.C:
-		case <-l.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
 		if unreached++; n.polledByPeer.Swap(false) {
@@ -51,11 +50,11 @@ func (l *leader) watchReachability() {
 			continue
 		}
 		unreached = 0
-		if !n.canReachVoters(l.ctx) || n.polledByPeer.Load() {
+		if !n.canReachVoters(ctx) || n.polledByPeer.Load() {
 			continue
 		}
 		n.log.Warn("no other node can connect to this leader, transferring leadership: check whether a firewall blocks its raft address")
-		if _, err := n.handOver(l.ctx, ""); err != nil && l.ctx.Err() == nil {
+		if _, err := n.handOver(ctx, ""); err != nil && ctx.Err() == nil {
 			n.log.Warn("leadership transfer failed, will retry", "error", err)
 		}
 	}

@@ -191,7 +191,7 @@ func (n *Node) stopServers() {
 // releaseAll releases everything that open acquired, even if open failed partway.
 func (n *Node) releaseAll() error {
 	var errs []error
-	n.unregister()
+	n.unregisterMetrics()
 	if n.raft != nil {
 		if err := n.raft.Stop(n.mux.Close); err != nil {
 			errs = append(errs, fmt.Errorf("raft: %w", err))

@@ -2,10 +2,7 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/member"
 )
@@ -61,31 +58,5 @@ func (n *Node) resignIfDiskIsSlow(ctx context.Context) {
 		}
 		behind = 0
 		retry = min(2*retry, longestRetry*n.cfg.ElectionTimeout)
-	}
-}
-
-// errResultLost ends the wait for an entry whose outcome this node can no longer learn.
-var errResultLost = errors.New("this node is no longer the leader, and its disk is not responding")
-
-// awaitRaft returns when it is pointless to wait longer for the results of a term's entries: all have
-// completed (served is closed), the node is aborting, or another node leads while Raft's main loop is
-// blocked on the disk.
-func (n *Node) awaitRaft(ctx context.Context, served <-chan struct{}) {
-	select {
-	case <-n.aborted:
-		return
-	case <-ctx.Done():
-	}
-	for {
-		select {
-		case <-served:
-			return
-		case <-n.aborted:
-			return
-		case <-time.After(n.cfg.ElectionTimeout / diskChecksPerTimeout):
-			if n.raft.State() != raft.Leader {
-				return
-			}
-		}
 	}
 }

@@ -83,7 +83,7 @@ func (b backend) nodeStatus() transport.NodeStatus {
 		RaftAddr:     string(b.trans.LocalAddr()),
 		GRPCAddr:     b.GRPCAddr(),
 		Leader:       b.IsLeader(),
-		State:        stateName(b.raft.State()),
+		State:        strings.ToLower(b.raft.State().String()),
 		Term:         b.raft.CurrentTerm(),
 		CommitIndex:  b.raft.CommitIndex(),
 		AppliedIndex: b.raft.AppliedIndex(),

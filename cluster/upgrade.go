@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema"
+	"github.com/semanode/sema/cluster/internal/leader"
 	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/fsm"
 )
@@ -32,59 +32,38 @@ const (
 // ownLevel returns the highest feature level that this node supports.
 func (n *Node) ownLevel() int { return cmp.Or(n.cfg.Host.Level, fsm.Level) }
 
-// checkLevel ensures that every member can apply a command. If some do not support accounts yet, it
-// removes the account from an acquire, which then counts against no quota: during an upgrade, ignoring
-// quotas is better than blocking callers. It rejects any other command that is too new.
-func (l *leader) checkLevel(c *fsm.Command) error {
-	outdated := l.outdated.Load() // read before the level, which is raised before this list is cleared
-	known := max(fsm.LevelBase, int(l.level.Load()))
-	if c.Level() <= known {
-		return nil
-	}
-	if known < fsm.LevelAccounts {
-		c.Account = nil
-	}
-	switch {
-	case c.Level() <= known:
-		return nil
-	case outdated == nil: // the cluster has only just started, so callers should retry
-		return fmt.Errorf("%w: not all nodes have reported yet whether they support more than exclusive locks", sema.ErrOverloaded)
-	}
-	return fmt.Errorf("%w: until then, only exclusive locks without a minimum hold time are available: %s", sema.ErrUpgrading, strings.Join(*outdated, ", "))
-}
-
 // watchUpgrade raises the log's feature level as soon as all members support a higher one.
-func (l *leader) watchUpgrade() {
-	n, period := l.node, firstLevelPeriod
+func (n *Node) watchUpgrade(ctx context.Context, l *leader.Leader) {
+	period := firstLevelPeriod
 	warnAt, responseDeadline := time.Now().Add(ignoredQuotasAfter), time.Now().Add(levelResponseTimeout)
-	for int(l.level.Load()) < n.ownLevel() {
-		lowest, outdated, silent := n.lowestLevel(l.ctx)
-		if lowest > int(l.level.Load()) {
-			if err := l.raiseLevel(); err != nil && l.ctx.Err() == nil {
+	for l.Level() < n.ownLevel() {
+		lowest, outdated, silent := n.lowestLevel(ctx)
+		if lowest > l.Level() {
+			if err := n.raiseLevel(ctx, l); err != nil && ctx.Err() == nil {
 				n.log.Warn("failed to raise the feature level, will retry", "error", err)
 			}
-		} else if len(outdated) > 0 && !time.Now().Before(warnAt) && l.ignoresQuotas() && l.ctx.Err() == nil {
+		} else if len(outdated) > 0 && !time.Now().Before(warnAt) && n.ignoresQuotas(l) && ctx.Err() == nil {
 			warnAt = time.Now().Add(ignoredQuotasPeriod)
 			n.log.Warn("quotas on locks and waiters are not enforced until all members run a version that supports them at the same time: start, upgrade or remove (semanode remove) the missing members",
 				"missing", strings.Join(outdated, ", "))
 		}
-		if silent == 0 && lowest <= int(l.level.Load()) || time.Now().After(responseDeadline) {
-			l.outdated.Store(&outdated)
+		if silent == 0 && lowest <= l.Level() || time.Now().After(responseDeadline) {
+			l.SetOutdated(outdated)
 		}
 		select {
-		case <-l.ctx.Done():
+		case <-ctx.Done():
 			return
 		case <-time.After(period):
 			period = min(2*period, levelPeriod)
 		}
 	}
-	l.outdated.Store(new([]string))
+	l.SetOutdated(nil)
 }
 
 // ignoresQuotas reports whether quotas are configured but not enforced, because some members do not
 // support them.
-func (l *leader) ignoresQuotas() bool {
-	return int(l.level.Load()) < fsm.LevelAccounts && l.node.access != nil && l.node.access.Policy().Counts()
+func (n *Node) ignoresQuotas(l *leader.Leader) bool {
+	return l.Level() < fsm.LevelAccounts && n.access != nil && n.access.Policy().Counts()
 }
 
 // raiseLevel commits the highest feature level that all members support.
@@ -92,21 +71,18 @@ func (l *leader) ignoresQuotas() bool {
 // Earlier responses may be outdated, because an older node may have joined or a member may have been
 // downgraded. It therefore polls the members again while membership changes are blocked. Once the level
 // is in the log, a node that does not support it can neither join nor start.
-func (l *leader) raiseLevel() error {
-	n := l.node
-	return backend{n}.withMembership(l.ctx, func(raft.Configuration) error {
-		lowest, _, _ := n.lowestLevel(l.ctx)
-		if lowest <= int(l.level.Load()) {
+func (n *Node) raiseLevel(ctx context.Context, l *leader.Leader) error {
+	return backend{n}.withMembership(ctx, func(raft.Configuration) error {
+		lowest, _, _ := n.lowestLevel(ctx)
+		if lowest <= l.Level() {
 			return nil
 		}
-		n.raft.AwaitTransfer(l.ctx)
-		if _, err := l.awaitEntry(l.proposeEntry(newEntry(newProposal(fsm.Mark(lowest))))); err != nil {
+		wasIgnoring := n.ignoresQuotas(l)
+		if err := l.RaiseLevel(lowest); err != nil {
 			return err
 		}
-		wasIgnoring := l.ignoresQuotas()
-		l.level.Store(int32(lowest))
 		n.log.Info("feature level raised", "level", lowest)
-		if wasIgnoring && !l.ignoresQuotas() {
+		if wasIgnoring && !n.ignoresQuotas(l) {
 			n.log.Info("quotas on locks and waiters are now enforced")
 		}
 		return nil

@@ -1,0 +1,136 @@
+package leader
+
+import (
+	"context"
+
+	"github.com/semanode/sema/cluster/internal/capacity"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/transport"
+)
+
+// Admission is what the leader does with an acquire, wait, renewal or release before it reaches the
+// log. The rules are the same for blocking and asynchronous calls: both go through [Leader.admit].
+
+// A decision is the result of [Leader.admit].
+type decision int
+
+const (
+	respondNow     decision = iota // the call's Answer is set, and nothing is proposed
+	proposeCommand                 // the admission holds the command to propose
+	verifyLease                    // must block: the leader lease has to be confirmed by a quorum
+	reclaimExpired                 // must block: expired locks may count against the caller's quota
+)
+
+// An admission describes the command that the leader proposes for a call, and how to interpret its result.
+type admission struct {
+	command    fsm.Command
+	withdraw   bool               // the attempt may be queued, so its waiter is removed in the same entry
+	full       *capacity.Shortage // if not nil, the command cannot be granted for lack of capacity; see [Leader.rejectInLog]
+	restricted bool               // the caller does not own the lock; see [Leader.restrictToOwn]
+}
+
+// preparation records the blocking steps that were already taken for a call, so that none is requested twice.
+type preparation struct {
+	leaseChecked bool // a quorum was contacted after the call arrived
+	leaseValid   bool // and it confirmed that this node leads
+	reclaimed    bool
+}
+
+// ValidateCall checks the arguments of a call that [Leader.admit] handles.
+func ValidateCall(call *transport.Call) error {
+	switch call.Method {
+	case transport.MethodWait:
+		return call.AcquireRequest().ValidateWait()
+	case transport.MethodTouch:
+		return transport.TouchRequest{Name: call.Name, Token: call.Token, Attempt: call.Attempt}.Validate()
+	case transport.MethodRelease:
+		return transport.ReleaseRequest{Name: call.Name, Token: call.Token, Attempt: call.Attempt}.Validate()
+	default:
+		return call.AcquireRequest().Validate()
+	}
+}
+
+// admit decides how to serve a valid call, and overwrites a. It never blocks.
+func (l *Leader) admit(call *transport.Call, done preparation, a *admission) decision {
+	*a = admission{command: fsm.Command{Name: call.Name, Attempt: call.Attempt}}
+	c := &a.command
+	switch call.Method {
+	case transport.MethodTouch:
+		c.Kind = fsm.Touch
+	case transport.MethodRelease:
+		c.Kind = fsm.Release
+	default:
+		c.Kind, c.Wait = fsm.Acquire, call.Method == transport.MethodWait
+		c.Owner, c.Timeout, c.Terms, c.Account = call.Owner, call.Timeout, call.Terms, (*fsm.Account)(call.Account)
+		return l.admitAcquire(call, done, a)
+	}
+	c.Token = call.Token
+	a.restricted = l.restrictToOwn(c, call.Account)
+	return proposeUnless(call, l.dropClientIfFull(c))
+}
+
+// admitAcquire is the part of admit that handles acquires and waits.
+//
+// The leader rejects an acquire from memory if the lock is busy or the cluster is full. It must not do so if another
+// copy of the attempt was or may yet be granted. Retry does not identify all such copies, because a proxy can
+// duplicate a request, so the leader also looks for the attempt among its pending commands and in the state machine.
+func (l *Leader) admitAcquire(call *transport.Call, done preparation, a *admission) decision {
+	c, machine := &a.command, l.env.Machine
+	var view fsm.View
+	if !c.Wait {
+		view = machine.LookAsNow(c.Name, c.Terms, l.clock.now)
+	}
+	// An attempt stays pending until it is applied, so this must be read before any call of KnowsAttempt.
+	pending := l.pendingAttempts.mayContain(c.Attempt)
+	if view.Held {
+		known := pending || machine.KnowsAttempt(c.Name, c.Attempt)
+		a.withdraw = known && call.Retry
+		switch {
+		case view.Deadline <= l.clock.now() && l.clock.mayExpire():
+			// The command reclaims the expired lock, unless a renewal changes the deadline first.
+			c.Token, c.Deadline = view.Token, view.Deadline
+		case known || call.Retry:
+		case done.leaseValid || l.lease.isFresh():
+			call.Info = view.Info
+			return respondNow
+		case !done.leaseChecked:
+			return verifyLease
+		}
+	}
+	if c.Token == 0 && !done.reclaimed && l.atQuota(c.Account) {
+		return reclaimExpired
+	}
+	switch a.full = l.env.Capacity.Check(c, l.StateBytes()); {
+	case a.full == nil:
+		return proposeCommand
+	case pending || call.Retry:
+		return proposeUnless(call, l.rejectInLog(c))
+	default:
+		return proposeUnless(call, l.env.Capacity.Reject(a.full))
+	}
+}
+
+// proposeUnless returns proposeCommand if err is nil. Otherwise it makes err the call's response.
+func proposeUnless(call *transport.Call, err error) decision {
+	if err == nil {
+		return proposeCommand
+	}
+	call.Err = err
+	return respondNow
+}
+
+// admitBlocking is like admit, but takes the blocking steps itself. It returns respondNow or proposeCommand.
+func (l *Leader) admitBlocking(ctx context.Context, call *transport.Call, a *admission) decision {
+	var done preparation
+	for {
+		switch d := l.admit(call, done, a); d {
+		case verifyLease:
+			done.leaseChecked, done.leaseValid = true, l.lease.verify(ctx, l.raft)
+		case reclaimExpired:
+			l.reclaimForQuota(ctx, a.command.Account)
+			done.reclaimed = true
+		default:
+			return d
+		}
+	}
+}

@@ -1,0 +1,41 @@
+package leader
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/semanode/sema/internal/host"
+)
+
+func TestClockAdvancesFromBase(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newClock(1000, host.System().Clock)
+		time.Sleep(3 * time.Second)
+		if got := c.now(); got != 1000+3_000_000_000 {
+			t.Fatalf("got time %d, want the base plus 3 s", got)
+		}
+	})
+}
+
+func TestNothingExpiresRightAfterAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newClock(0, host.System().Clock)
+		for range 50 {
+			time.Sleep(ClockTick)
+			if !c.mayExpire() {
+				t.Fatal("regular ticks were treated as a pause")
+			}
+		}
+		time.Sleep(5 * time.Second) // without a call, as if the process were paused
+		for waited := time.Duration(0); waited < pauseGrace; waited += ClockTick {
+			if c.mayExpire() {
+				t.Fatalf("may expire %v after a pause, before pending renewals are processed", waited)
+			}
+			time.Sleep(ClockTick)
+		}
+		if !c.mayExpire() {
+			t.Fatal("the grace period did not end")
+		}
+	})
+}

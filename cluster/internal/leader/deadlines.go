@@ -1,0 +1,188 @@
+package leader
+
+import (
+	"sync"
+
+	"github.com/semanode/sema/fsm"
+)
+
+// deadlines is a heap of locks, ordered by deadline. A new leader builds it from the state and updates
+// it with the results of its entries. It may be stale, which is safe because the state machine checks
+// the token and deadline again before it expires a lock.
+//
+// A renewal does not update the heap, because that would cost O(log n) for the most frequent command.
+// Instead, the lock is reinserted with its new deadline when the old one is reached.
+type deadlines struct {
+	changed chan struct{} // signals that the earliest deadline has changed
+
+	mu      sync.Mutex
+	heap    deadlineHeap
+	byToken map[uint64]uint32 // the slot of each lock
+}
+
+func newDeadlines() *deadlines {
+	return &deadlines{changed: make(chan struct{}, 1), byToken: map[uint64]uint32{}}
+}
+
+// add inserts a lock, or updates its deadline.
+func (e *deadlines) add(d fsm.Deadline) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	slot, known := e.byToken[d.Token]
+	if known {
+		index := int(e.heap.slots.at(slot).index)
+		e.heap.settle(index, heapItem{d.At, slot})
+	} else {
+		slot = e.heap.slots.add(heapLock{name: d.Name, token: d.Token})
+		e.byToken[d.Token] = slot
+		e.heap.push(heapItem{d.At, slot})
+	}
+	if e.heap.order[0].slot == slot {
+		e.wake()
+	}
+}
+
+// wake makes watchDeadlines check the deadlines immediately.
+func (e *deadlines) wake() {
+	select {
+	case e.changed <- struct{}{}:
+	default:
+	}
+}
+
+// next returns the earliest deadline, or false if the heap is empty.
+func (e *deadlines) next() (at fsm.Time, ok bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if len(e.heap.order) == 0 {
+		return 0, false
+	}
+	return e.heap.order[0].at, true
+}
+
+func (e *deadlines) remove(token uint64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if slot, known := e.byToken[token]; known {
+		e.heap.remove(int(e.heap.slots.at(slot).index))
+		e.drop(slot)
+	}
+}
+
+// takeDue removes and returns up to limit locks whose deadline has passed.
+func (e *deadlines) takeDue(now fsm.Time, limit int) []fsm.Deadline {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	var due []fsm.Deadline
+	for len(e.heap.order) > 0 && len(due) < limit && e.heap.order[0].at <= now {
+		first := e.heap.order[0]
+		e.heap.remove(0)
+		lock := e.heap.slots.at(first.slot)
+		due = append(due, fsm.Deadline{Name: lock.name, Token: lock.token, At: first.at})
+		e.drop(first.slot)
+	}
+	return due
+}
+
+// drop frees the slot of a lock that was removed from the heap.
+func (e *deadlines) drop(slot uint32) {
+	delete(e.byToken, e.heap.slots.at(slot).token)
+	e.heap.slots.free(slot)
+}
+
+func (e *deadlines) len() int {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return len(e.heap.order)
+}
+
+// deadlineHeap is a binary heap (Williams, 1964). It avoids a pointer per lock, which the garbage
+// collector would have to follow for each of a million locks. Its only pointers are to the names, which
+// the state machine retains anyway.
+type deadlineHeap struct {
+	order []heapItem // the parent of i is at (i-1)/2, and its deadline is not later
+	slots slots
+}
+
+// A heapItem is a lock's position in the heap. Its deadline dates from its insertion and may be stale.
+type heapItem struct {
+	at   fsm.Time
+	slot uint32
+}
+
+func (h *deadlineHeap) push(d heapItem) {
+	h.order = append(h.order, d)
+	h.settle(len(h.order)-1, d)
+}
+
+func (h *deadlineHeap) remove(index int) {
+	last := len(h.order) - 1
+	moved := h.order[last]
+	h.order = h.order[:last]
+	if index < last {
+		h.settle(index, moved)
+	}
+}
+
+// settle sifts d up or down from the vacant position at index.
+func (h *deadlineHeap) settle(index int, d heapItem) {
+	for index > 0 && d.at < h.order[(index-1)/2].at {
+		h.put(index, h.order[(index-1)/2])
+		index = (index - 1) / 2
+	}
+	for {
+		child := 2*index + 1
+		if child+1 < len(h.order) && h.order[child+1].at < h.order[child].at {
+			child++
+		}
+		if child >= len(h.order) || h.order[child].at >= d.at {
+			break
+		}
+		h.put(index, h.order[child])
+		index = child
+	}
+	h.put(index, d)
+}
+
+func (h *deadlineHeap) put(index int, d heapItem) {
+	h.order[index] = d
+	h.slots.at(d.slot).index = uint32(index)
+}
+
+// A heapLock identifies a lock in the heap.
+type heapLock struct {
+	name  string
+	token uint64
+	index uint32 // its position in deadlineHeap.order
+}
+
+// slots stores locks by number, in chunks that are never moved or freed.
+type slots struct {
+	chunks []*[slotChunk]heapLock
+	unused []uint32
+}
+
+const slotChunk = 1 << 10
+
+func (s *slots) at(slot uint32) *heapLock { return &s.chunks[slot/slotChunk][slot%slotChunk] }
+
+// add stores a lock and returns its slot number.
+func (s *slots) add(lock heapLock) uint32 {
+	if len(s.unused) == 0 {
+		first := uint32(len(s.chunks)) * slotChunk
+		s.chunks = append(s.chunks, new([slotChunk]heapLock))
+		for i := range uint32(slotChunk) {
+			s.unused = append(s.unused, first+slotChunk-1-i)
+		}
+	}
+	slot := s.unused[len(s.unused)-1]
+	s.unused = s.unused[:len(s.unused)-1]
+	*s.at(slot) = lock
+	return slot
+}
+
+// free makes a slot available for reuse.
+func (s *slots) free(slot uint32) {
+	*s.at(slot) = heapLock{}
+	s.unused = append(s.unused, slot)
+}

@@ -1,0 +1,159 @@
+package leader
+
+import (
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/failpoint"
+)
+
+// deadlinePage is the number of locks read from the state machine at a time.
+const deadlinePage = 1024
+
+// maxExpiries is the maximum number of locks expired at a time.
+const maxExpiries = 256
+
+// watchDeadlines builds the heaps and then runs until the term ends. It expires a lock at its deadline
+// if it has waiters or was released during its minimum hold time, and otherwise after the retention
+// period. It also requests clock entries.
+func (l *Leader) watchDeadlines() {
+	l.continueGrants()
+	for next, more := "", true; more && l.ctx.Err() == nil; more = next != "" {
+		next = l.env.Machine.Deadlines(next, deadlinePage, func(d fsm.Deadline) {
+			if d.Finished {
+				l.releasedDeadlines.add(d)
+			} else {
+				l.deadlines.add(d)
+			}
+			switch {
+			case d.Waiting && d.Beside:
+				l.sharedQueues.add(d.Name)
+			case d.Waiting:
+				l.contendedDeadlines.add(d)
+			}
+		})
+	}
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-l.ctx.Done():
+			return
+		case <-timer.C:
+		case <-l.contendedDeadlines.changed:
+		case <-l.releasedDeadlines.changed:
+		}
+		wait := ClockTick
+		if l.clock.mayExpire() && !failpoint.On(failpoint.NoExpiry) {
+			l.expireDue(l.contendedDeadlines, 0, func(d fsm.Deadline) bool { return d.Waiting && !d.Beside })
+			l.expireDue(l.releasedDeadlines, 0, func(d fsm.Deadline) bool { return d.Finished })
+			l.evictBlockers()
+			l.expireDue(l.deadlines, l.retention(), func(fsm.Deadline) bool { return true })
+			wait = min(l.untilDeadline(), l.requestClockEntry())
+		}
+		timer.Reset(wait)
+	}
+}
+
+// untilDeadline returns the time until the next deadline, but at most ClockTick, because the clock must
+// be read that often to detect a pause.
+func (l *Leader) untilDeadline() time.Duration {
+	wait, now := ClockTick, l.clock.now()
+	for _, deadlines := range []*deadlines{l.contendedDeadlines, l.releasedDeadlines} {
+		if at, ok := deadlines.next(); ok {
+			wait = min(wait, max(time.Millisecond, time.Duration(at-now)))
+		}
+	}
+	return wait
+}
+
+// expireDue proposes to expire the locks whose deadline passed at least retention ago and for which
+// wanted returns true.
+func (l *Leader) expireDue(from *deadlines, retention time.Duration, wanted func(fsm.Deadline) bool) {
+	now := l.clock.now()
+	for _, due := range from.takeDue(now.Add(-retention), maxExpiries) {
+		d, held := l.env.Machine.DeadlineOf(due.Name, due.Token)
+		if !held || !wanted(d) {
+			continue
+		}
+		if d.At.Add(retention) > now { // it was renewed
+			from.add(d)
+			continue
+		}
+		// trackResult removes the lock once the expiry is applied. Until then it is rescheduled for one
+		// second from now, in case the queue is full or a renewal saves it.
+		retry := d
+		retry.At = now.Add(time.Second - retention)
+		from.add(retry)
+		_ = l.enqueue(newProposal(fsm.Command{Kind: fsm.Expire, Name: d.Name, Token: d.Token, Deadline: d.At}))
+	}
+}
+
+// retention returns how long an expired lock is kept if no client tries to acquire it. It is zero when
+// memory is short.
+func (l *Leader) retention() time.Duration {
+	if l.env.Capacity.IsShort(l.StateBytes()) {
+		return 0
+	}
+	return l.env.OverdueRetention
+}
+
+// trackResult updates the leader's deadline heaps and waiters with the result of a command.
+func (l *Leader) trackResult(c *fsm.Command, r *fsm.Result) {
+	for _, also := range r.More.All() {
+		l.trackEnd(also.Ended, also.Finished)
+		l.trackGrant(also.Granted)
+	}
+	l.trackEnd(r.Ended, r.Finished)
+	if r.Finished && r.Ended == 0 {
+		l.trackEnd(c.Token, false)
+		l.releasedDeadlines.add(fsm.Deadline{Name: c.Name, Token: c.Token, At: r.Deadline})
+	}
+	l.rescanAfterEviction(c, r)
+	if r.Err == nil && c.Kind == fsm.Acquire && r.Info.Status == sema.Acquired {
+		l.deadlines.add(fsm.Deadline{Name: r.Info.Name, Token: r.Info.Token, At: r.Deadline})
+	}
+	if c.Kind == fsm.Acquire && r.Ticket != 0 {
+		l.trackContended(&r.Info, r.Deadline)
+	}
+	l.trackGrant(r.Granted)
+	if r.Err == nil && c.Kind == fsm.Release && c.Token == 0 {
+		l.waiters.Canceled(c.Attempt)
+	}
+}
+
+// trackEnd removes a lock that has ended from the heaps, unless token is 0. finished is true if the
+// lock had been released during its minimum hold time.
+func (l *Leader) trackEnd(token uint64, finished bool) {
+	switch {
+	case token == 0:
+	case finished:
+		l.releasedDeadlines.remove(token)
+	default:
+		l.deadlines.remove(token)
+		l.contendedDeadlines.remove(token)
+	}
+}
+
+// trackGrant tracks a lock that was granted to a waiter, and responds to the waiting call. g may be
+// nil.
+func (l *Leader) trackGrant(g *fsm.Grant) {
+	if g == nil {
+		return
+	}
+	l.deadlines.add(fsm.Deadline{Name: g.Info.Name, Token: g.Info.Token, At: g.Deadline})
+	if g.Info.Waiting > 0 {
+		l.trackContended(&g.Info, g.Deadline)
+	}
+	l.waiters.Granted(g)
+}
+
+// trackContended records that a lock has waiters.
+func (l *Leader) trackContended(lock *sema.Info, deadline fsm.Time) {
+	if !lock.HasTerms() {
+		l.contendedDeadlines.add(fsm.Deadline{Name: lock.Name, Token: lock.Token, At: deadline})
+		return
+	}
+	l.sharedQueues.add(lock.Name)
+}

@@ -1,0 +1,62 @@
+package leader
+
+import (
+	"time"
+
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/host"
+)
+
+// Gauges is a leader's current state, for metrics.
+type Gauges struct {
+	Queued      int64 // commands in the proposal queue
+	Deadlines   int   // locks in the deadline heap
+	Expired     int64 // expired locks that are not reclaimed yet; -1 until they are first counted
+	ClusterTime fsm.Time
+	LeaseAge    time.Duration // since a quorum last confirmed this leader
+	// ClockLag is how far the wall clock has advanced beyond the monotonic clock during this term. Slewing
+	// affects both, so the difference changes only if the wall clock is set or the machine is suspended.
+	ClockLag time.Duration
+}
+
+// Gauges returns the leader's current state in O(1).
+func (l *Leader) Gauges() Gauges {
+	return Gauges{
+		Queued:      l.queued.Load(),
+		Deadlines:   l.deadlines.len(),
+		Expired:     l.expired.Load(),
+		ClusterTime: l.clock.now(),
+		LeaseAge:    l.env.Clock.Monotonic() - time.Duration(l.lease.confirmed.Load()),
+		ClockLag:    monotonicZero(l.env.Clock).Sub(l.startedAt),
+	}
+}
+
+// monotonicZero returns the wall time at which the monotonic clock was zero.
+func monotonicZero(c host.Clock) time.Time { return c.Wall().Add(-c.Monotonic()) }
+
+// countExpired counts the expired locks periodically until the term ends. The deadline heap does not
+// reflect renewals, so it reads all deadlines from the state, one page at a time. It uses at most 1% of
+// the time.
+func (l *Leader) countExpired() {
+	clock := l.env.Clock
+	pause := time.NewTimer(0)
+	defer pause.Stop()
+	for {
+		select {
+		case <-l.ctx.Done():
+			return
+		case <-pause.C:
+		}
+		began, expired := clock.Monotonic(), int64(0)
+		for next, more := "", true; more && l.ctx.Err() == nil; more = next != "" {
+			now := l.clock.now()
+			next = l.env.Machine.Deadlines(next, deadlinePage, func(d fsm.Deadline) {
+				if d.At <= now && !d.Finished {
+					expired++
+				}
+			})
+		}
+		l.expired.Store(expired)
+		pause.Reset(max(time.Second, 100*(clock.Monotonic()-began)))
+	}
+}

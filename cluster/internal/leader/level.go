@@ -1,0 +1,48 @@
+package leader
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/fsm"
+)
+
+// checkLevel ensures that every member can apply a command. If some do not support accounts yet, it
+// removes the account from an acquire, which then counts against no quota: during an upgrade, ignoring
+// quotas is better than blocking callers. It rejects any other command that is too new.
+func (l *Leader) checkLevel(c *fsm.Command) error {
+	outdated := l.outdated.Load() // read before the level, which is raised before this list is cleared
+	known := max(fsm.LevelBase, int(l.level.Load()))
+	if c.Level() <= known {
+		return nil
+	}
+	if known < fsm.LevelAccounts {
+		c.Account = nil
+	}
+	switch {
+	case c.Level() <= known:
+		return nil
+	case outdated == nil: // the cluster has only just started, so callers should retry
+		return fmt.Errorf("%w: not all nodes have reported yet whether they support more than exclusive locks", sema.ErrOverloaded)
+	}
+	return fmt.Errorf("%w: until then, only exclusive locks without a minimum hold time are available: %s", sema.ErrUpgrading, strings.Join(*outdated, ", "))
+}
+
+// Level returns the feature level up to which commands are proposed.
+func (l *Leader) Level() int { return int(l.level.Load()) }
+
+// RaiseLevel commits a higher feature level, and then accepts commands of that level. The caller must have
+// checked that all members support it, and must block membership changes until RaiseLevel returns.
+func (l *Leader) RaiseLevel(level int) error {
+	l.raft.AwaitTransfer(l.ctx)
+	if _, err := l.awaitEntry(l.proposeEntry(newEntry(newProposal(fsm.Mark(level))))); err != nil {
+		return err
+	}
+	l.level.Store(int32(level))
+	return nil
+}
+
+// SetOutdated records the members that keep the level from being raised, for the error that rejects
+// newer commands. Until its first call, such commands get an error that asks the caller to retry.
+func (l *Leader) SetOutdated(members []string) { l.outdated.Store(&members) }

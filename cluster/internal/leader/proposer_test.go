@@ -1,0 +1,139 @@
+package leader
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"slices"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/fsm"
+)
+
+// testLeader returns a leader without a proposer. The test takes proposals out of the queue itself.
+func testLeader(queue int) *Leader {
+	return &Leader{env: NewEnv(Config{Log: hclog.NewNullLogger(), Stats: new(Stats)}), queue: make(chan *proposal, queue), ended: make(chan struct{})}
+}
+
+func TestFullQueueIsOverloaded(t *testing.T) {
+	l := testLeader(1)
+	if err := l.enqueue(newProposal(fsm.Command{})); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := l.Submit(context.Background(), fsm.Command{}); !errors.Is(err, sema.ErrOverloaded) {
+		t.Fatalf("submit to a full queue: got %v, want ErrOverloaded", err)
+	}
+}
+
+func TestCancelWhileQueuedFailsDefinitely(t *testing.T) {
+	l := testLeader(1)
+	ctx, cancel := context.WithCancel(context.Background())
+	result := make(chan error)
+	go func() {
+		_, err := l.Submit(ctx, fsm.Command{})
+		result <- err
+	}()
+	for len(l.queue) == 0 {
+		runtime.Gosched()
+	}
+	cancel()
+	if err := <-result; !errors.Is(err, context.Canceled) || errors.Is(err, sema.ErrOutcomeUnknown) {
+		t.Fatalf("canceled while queued: got %v, want a definite cancellation", err)
+	}
+	if e, _ := l.nextEntry(<-l.queue); len(e.batch) != 0 {
+		t.Fatal("a command was proposed after its caller was told that it had failed")
+	}
+}
+
+func TestCancelAfterBatchingHasUnknownOutcome(t *testing.T) {
+	l := testLeader(1)
+	ctx, cancel := context.WithCancel(context.Background())
+	result := make(chan error)
+	go func() {
+		_, err := l.Submit(ctx, fsm.Command{})
+		result <- err
+	}()
+	if e, _ := l.nextEntry(<-l.queue); len(e.batch) != 1 {
+		t.Fatal("the command was not added to the entry")
+	}
+	cancel()
+	if err := <-result; !errors.Is(err, sema.ErrOutcomeUnknown) || !errors.Is(err, context.Canceled) {
+		t.Fatalf("canceled after batching: got %v, want an unknown outcome", err)
+	}
+}
+
+func TestExpiriesGoLast(t *testing.T) {
+	l := testLeader(8)
+	kinds := []fsm.Command{
+		{Kind: fsm.Expire, Name: "a"},
+		{Kind: fsm.Acquire, Name: "b", Token: 7}, // reclaims an expired lock
+		{Kind: fsm.Touch, Name: "a"},
+		{Kind: fsm.Acquire, Name: "c"},
+		{Kind: fsm.Release, Name: "b"},
+	}
+	for _, c := range kinds {
+		if err := l.enqueue(newProposal(c)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var order string
+	e, _ := l.nextEntry(<-l.queue)
+	for _, p := range e.batch {
+		order += string('0'+byte(p.commands[0].Kind)) + p.commands[0].Name + " "
+	}
+	if want := "2a 1c 3b 4a 1b "; order != want {
+		t.Fatalf("order %q, want %q", order, want)
+	}
+}
+
+func TestBatchesAreBounded(t *testing.T) {
+	l := testLeader(2 * maxEntryCommands)
+	for range 2 * maxEntryCommands {
+		if err := l.enqueue(newProposal(fsm.Command{Kind: fsm.Query})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if e, left := l.nextEntry(<-l.queue); len(e.batch) != maxEntryCommands || left == nil {
+		t.Fatalf("%d commands in a batch, %v left", len(e.batch), left)
+	}
+}
+
+// Each command of a proposal counts against the limits of the queue and of an entry. A proposal that
+// does not fit into an entry starts the next one.
+func TestProposalCountsEachCommand(t *testing.T) {
+	together := make([]fsm.Command, MaxProposalCommands)
+	for i := range together {
+		together[i] = fsm.Command{Kind: fsm.Touch, Name: "a"}
+	}
+	l := testLeader(8*MaxProposalCommands + 1)
+	if err := l.enqueue(newProposal(fsm.Command{Kind: fsm.Query})); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 8 {
+		if err := l.enqueue(newProposal(together...)); err != nil {
+			t.Fatalf("proposal %d: %v", i, err)
+		}
+	}
+	if err := l.enqueue(newProposal(fsm.Command{Kind: fsm.Query})); !errors.Is(err, sema.ErrOverloaded) {
+		t.Fatalf("enqueue beyond the capacity: got %v, want ErrOverloaded", err)
+	}
+	var sizes []int
+	for next := <-l.queue; next != nil; {
+		var e *entry
+		e, next = l.nextEntry(next)
+		size := 0
+		for _, p := range e.batch {
+			size += len(p.commands)
+		}
+		sizes = append(sizes, size)
+	}
+	if want := []int{1 + MaxProposalCommands, maxEntryCommands, maxEntryCommands, maxEntryCommands, MaxProposalCommands}; !slices.Equal(sizes, want) {
+		t.Fatalf("batches of %v commands, want %v", sizes, want)
+	}
+	if n := l.queued.Load(); n != 0 {
+		t.Fatalf("%d commands counted in an empty queue", n)
+	}
+}

@@ -1,0 +1,193 @@
+// Package metrics exports the state of a node to Prometheus.
+package metrics
+
+import (
+	"cmp"
+	"crypto/tls"
+	"runtime"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/semanode/sema/cluster/internal/capacity"
+	"github.com/semanode/sema/cluster/internal/consensus"
+	"github.com/semanode/sema/cluster/internal/leader"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/telemetry/asynclog"
+	"github.com/semanode/sema/transport"
+)
+
+// A Collector exports a node's counters and state to Prometheus. It reads them on demand, in O(1) plus
+// O(n) in the number of open streams, and never blocks on the disk.
+//
+// Only the leader exports the gauges that only it knows or that are the same on all nodes, so that sums
+// over nodes are correct. Counters belong to each node: a former leader still exports what it counted
+// as leader.
+type Collector struct {
+	Version  string // the default is this module's version
+	Counters *Counters
+	Raft     *consensus.Raft
+	Store    *consensus.Store
+	Machine  *fsm.Machine
+	Capacity *capacity.Tracker
+	Loggers  []hclog.Logger
+
+	// Sample returns the remaining values. It must not block.
+	Sample func() Sample
+}
+
+// A Sample holds the values that a node computes for each scrape.
+type Sample struct {
+	Leader             *leader.Leader // nil unless this node leads
+	HasLeader, Ready   bool
+	SinceContact       time.Duration // with the leader
+	Capacity           transport.Room
+	Access             map[string]string // the members' access modes
+	PeerTLS, ClientTLS *tls.Config       // the ports' current configurations, or nil
+}
+
+// Describe implements [prometheus.Collector].
+func (c *Collector) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range descriptions {
+		ch <- d
+	}
+}
+
+// Collect implements [prometheus.Collector].
+func (c *Collector) Collect(ch chan<- prometheus.Metric) {
+	out, now := writer{ch}, c.Sample()
+	out.gauge(descBuild, 1, cmp.Or(c.Version, buildVersion()), runtime.Version())
+	out.calls("client", c.Counters.Clients)
+	out.calls("peer", c.Counters.Peers)
+	out.calls("process", c.Counters.InProcess)
+	c.work(out)
+	c.disk(out)
+	c.raft(out, now)
+	c.capacity(out, now)
+	out.counter(descLogLost, asynclog.Lost(c.Loggers...))
+	c.access(out, now)
+	out.certificateValidity("raft", now.PeerTLS)
+	out.certificateValidity("grpc", now.ClientTLS)
+	if now.Leader != nil {
+		c.leader(out, now.Leader.Gauges())
+	}
+}
+
+// access exports the differences between the nodes' access modes.
+func (c *Collector) access(out writer, now Sample) {
+	all := transport.AccessControlOf(now.Access)
+	out.gauge(descUnchecked, float64(len(all.Less)))
+	out.gauge(descAccessFiles, float64(all.Files))
+}
+
+// work exports the effects of this node's log entries.
+func (c *Collector) work(out writer) {
+	t := c.Counters.Leader
+	out.counter(descGrants, t.GrantedImmediately.Load(), "free")
+	out.counter(descGrants, t.GrantedFromQueue.Load(), "line")
+	for how := range t.Ended {
+		out.counter(descEnded, t.Ended[how].Load(), leader.EndCauseNames[how])
+	}
+	out.seconds(descWaited, t.Waited)
+	out.seconds(descHeld, t.Held)
+	out.histogram(descEntrySize, t.EntryCommands, 1)
+	out.seconds(descEntryTook, t.EntryTook)
+	out.counter(descOverloaded, t.Overloaded.Load())
+}
+
+func (c *Collector) disk(out writer) {
+	t := c.Counters
+	out.seconds(descDisk, t.LogWrites, "log")
+	out.seconds(descDisk, t.TermWrites, "term")
+	out.gauge(descDiskSlow, float64(c.Store.SlowOperations()))
+	if bytes := t.DiskBytes.Load(); bytes >= 0 {
+		out.gauge(descDiskBytes, float64(bytes))
+	}
+	s := &t.Snapshots
+	out.counter(descSnapshots, s.Taken.Load(), "ok")
+	out.counter(descSnapshots, s.Failed.Load(), "failed")
+	out.gauge(descSnapshot, float64(s.Bytes.Load()))
+	out.gauge(descSnapshotFor, time.Duration(s.Took.Load()).Seconds())
+	out.counter(descRestores, s.Restored.Load())
+}
+
+// capacity exports the memory and disk space that is available for more locks.
+func (c *Collector) capacity(out writer, now Sample) {
+	r := now.Capacity
+	out.gauge(descStateBytes, float64(r.State))
+	if r.StateMost > 0 {
+		out.gauge(descStateLimit, float64(r.StateMost))
+		out.gauge(descWaiting, float64(r.Waits))
+		out.gauge(descWaitingMax, float64(r.WaitsMost))
+	}
+	if r.DiskNeeded > 0 {
+		out.gauge(descDiskFree, float64(r.DiskFree))
+		out.gauge(descDiskNeeded, float64(r.DiskNeeded))
+	}
+	for kind, count := range c.Capacity.Rejections() {
+		out.counter(descFull, count, kind)
+	}
+}
+
+func (c *Collector) raft(out writer, now Sample) {
+	r := c.Raft
+	state := r.State()
+	for s := raft.Follower; s <= raft.Shutdown; s++ {
+		out.gauge(descState, boolGauge(s == state), strings.ToLower(s.String()))
+	}
+	out.gauge(descTerm, float64(r.CurrentTerm()))
+	out.gauge(descCommit, float64(r.CommitIndex()))
+	out.gauge(descApplied, float64(r.AppliedIndex()))
+	out.gauge(descLevel, float64(c.Machine.Level()))
+	out.gauge(descContact, now.SinceContact.Seconds())
+	voters := 0
+	for _, s := range r.GetConfiguration().Configuration().Servers {
+		if s.Suffrage == raft.Voter {
+			voters++
+		}
+	}
+	out.gauge(descVoters, float64(voters))
+	out.counter(descChanges, c.Counters.LeaderChanges.Load())
+	out.gauge(descHasLeader, boolGauge(now.HasLeader))
+	out.gauge(descReady, boolGauge(now.Ready))
+}
+
+// leader exports the metrics that only the leader has.
+func (c *Collector) leader(out writer, g leader.Gauges) {
+	counts := c.Machine.Counts()
+	out.gauge(descHolds, float64(counts.Holds))
+	out.gauge(descNames, float64(counts.Names))
+	out.gauge(descFinished, float64(counts.Finished))
+	out.gauge(descTickets, float64(counts.Tickets))
+	if g.Expired >= 0 {
+		out.gauge(descOverdue, float64(g.Expired))
+	}
+	out.gauge(descQueue, float64(g.Queued))
+	out.gauge(descQueueMax, leader.MaxQueued)
+	out.gauge(descBiggest, float64(c.Capacity.LargestShare())/100)
+	out.gauge(descClusterTime, time.Duration(g.ClusterTime).Seconds())
+	out.gauge(descClockLag, g.ClockLag.Seconds())
+	out.gauge(descLease, g.LeaseAge.Seconds())
+}
+
+// buildVersion returns the version of this module from the binary's build information.
+func buildVersion() string {
+	const module = "github.com/semanode/sema"
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return "(devel)"
+	}
+	if info.Main.Path == module && info.Main.Version != "" {
+		return info.Main.Version
+	}
+	for _, dep := range info.Deps {
+		if dep.Path == module {
+			return dep.Version
+		}
+	}
+	return "(devel)"
+}
