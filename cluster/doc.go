@@ -41,35 +41,31 @@
 // A node runs the following goroutines, in addition to those of package consensus, gRPC and the
 // logger. [Node.Close] waits for all of them.
 //
-//	serve          serves clients, peers and new nodes       one per server, until stopped
-//	joinCluster    joins, then monitors its membership       polls other nodes
-//	lead           starts and stops leader duties            raft's LeaderCh
-//	watchLeader    tracks the leader for health and waiters  raft's observer
+//	serve           serves clients, peers and new nodes       one per server, until stopped
+//	joinCluster     joins, then monitors its membership       polls other nodes
+//	lead            starts and stops leader duties            raft's LeaderCh
+//	watchLeader     tracks the leader for health and waiters  raft's observer
 //	pollLeader      fetches the leader's address and status   watchLeader; periodic
-//	watchMachine   stops the node if the FSM fails           fsm.Machine.Failed
-//	watchSpace     checks free disk space                    periodic
-//	compact  takes a snapshot when space is low        one at a time, from watchSpace
-//	watchPeers     logs unreachable nodes                    raft's observer
-//	watchLogSize   measures the log, if metrics are on       periodic
-//	access.Control reloads the access file                   periodic; stops after the servers
-//	supervise      shuts the node down                       Close, Kill and fatal errors
-//	nodeconn.Conn  probes a node with pending requests       one per node; periodic
+//	watchMachine    stops the node if the FSM fails           fsm.Machine.Failed
+//	watchDiskSpace  checks free space, compacts the log       periodic
+//	liftStartLimit  lifts the memory limit for startup        until the node has caught up
+//	watchPeers      logs unreachable nodes                    raft's observer
+//	watchLogSize    measures the log, if metrics are on       periodic
+//	access.Control  reloads the access file                   periodic; stops after the servers
+//	supervise       shuts the node down                       Close, Kill and fatal errors
+//	nodeconn.Conn   probes a node with pending requests       one per node; periodic
 //
 // A leader also runs these:
 //
 //	serveTerm           runs one term as leader                    until leadership ends
+//	leader.Run          proposes entries and expires locks         see cluster/internal/leader
 //	awaitRaft           detects that raft has stopped              until all entries complete
-//	resignIfDiskIsSlow transfers leadership if its disk lags      periodic
-//	propose             batches commands into entries              the proposal queue
-//	completeEntry         delivers results in log order              the proposer
-//	watchDeadlines      reclaims expired locks, records the time   periodic, and at deadlines
-//	watchQueues          drops absent waiters, reports positions    periodic
-//	promote             promotes caught-up members to voters       periodic
+//	resignIfDiskIsSlow  transfers leadership if its disk lags      periodic
+//	promoteMembers      promotes caught-up members to voters       periodic
 //	watchUpgrade        raises the feature level                   until it is this build's
 //	watchReachability   checks that peers can connect to it        periodic
-//	watchCapacity           tracks the members' capacity               periodic
-//	watchClients          finds the largest client of a large state  periodic
-//	countExpired        counts expired locks, if metrics are on    periodic
+//	watchCapacity       tracks the members' capacity               periodic
+//	WatchClients        finds the largest client of a large state  periodic
 //
 // # Performance
 //

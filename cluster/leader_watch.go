@@ -117,6 +117,21 @@ func (n *Node) watchLeader(ctx context.Context) {
 	}
 }
 
+// logLeader logs and counts a change of leader.
+func (n *Node) logLeader(before, now sema.Leader) {
+	if now.ID == before.ID || now.ID == "" {
+		return
+	}
+	if now.ID != n.cfg.ID { // serveTerm logs this node's own election
+		n.log.Info("leader changed", "leader", now.ID, "raftAddr", now.RaftAddr)
+	}
+	n.counters.LeaderChanges.Add(1)
+}
+
+// absentLeaderTimeout is how long the cluster may lack a leader before that is logged. It exceeds the
+// duration of an election.
+func (n *Node) absentLeaderTimeout() time.Duration { return max(4*n.cfg.ElectionTimeout, time.Second) }
+
 // pollLeader fetches the leader's client address and commit index periodically, until ctx is done. Raft
 // provides neither: the log has only Raft addresses, a node can restart with another client address,
 // and a follower's commit index never exceeds its own log.
@@ -164,22 +179,6 @@ func (n *Node) pollLeaderOnce(ctx context.Context, raftAddr string) time.Duratio
 	n.accessByMember.setFromLeader(access)
 	n.logAccess()
 	return commitProgressPeriod
-}
-
-// WaitReady blocks until the node is ready; see [Node.Unready].
-func (n *Node) WaitReady(ctx context.Context) error {
-	ticker := time.NewTicker(readyPollPeriod)
-	defer ticker.Stop()
-	for len(n.Unready()) > 0 {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-n.done:
-			return n.closedError()
-		}
-	}
-	return nil
 }
 
 // WaitLeader blocks until the node has a leader.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster/internal/leader"
+	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/transport"
 )
 
@@ -114,6 +115,45 @@ func (n *Node) awaitRaft(ctx context.Context, served <-chan struct{}) {
 		case <-time.After(n.cfg.ElectionTimeout / diskChecksPerTimeout):
 			if n.raft.State() != raft.Leader {
 				return
+			}
+		}
+	}
+}
+
+// silenceTimeout is how long a node may be unreachable before that is logged. It exceeds the duration
+// of a restart.
+const silenceTimeout = 5 * time.Second
+
+// watchPeers logs which nodes become unreachable or reachable again while this node leads. It runs
+// until ctx is done.
+func (n *Node) watchPeers(ctx context.Context) {
+	observations := make(chan raft.Observation, 64)
+	n.raft.RegisterObserver(raft.NewObserver(observations, false, func(o *raft.Observation) bool {
+		switch o.Data.(type) {
+		case raft.FailedHeartbeatObservation, raft.ResumedHeartbeatObservation, raft.RaftState:
+			return true
+		}
+		return false
+	})) // never deregistered, because Raft stops with the node
+	silent := map[raft.ServerID]bool{}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case o := <-observations:
+			switch seen := o.Data.(type) {
+			case raft.RaftState: // only a leader observes heartbeats
+				clear(silent)
+			case raft.FailedHeartbeatObservation: // repeated for every failed heartbeat
+				if !silent[seen.PeerID] && time.Since(seen.LastContact) > silenceTimeout {
+					silent[seen.PeerID] = true
+					n.log.Warn("node is unreachable", "node", member.NodeID(seen.PeerID), "lastContact", seen.LastContact.UTC())
+				}
+			case raft.ResumedHeartbeatObservation:
+				if silent[seen.PeerID] {
+					delete(silent, seen.PeerID)
+					n.log.Info("node is reachable again", "node", member.NodeID(seen.PeerID))
+				}
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -119,4 +120,13 @@ func (s *countedSink) Write(p []byte) (int, error) {
 	n, err := s.SnapshotSink.Write(p)
 	s.bytes += int64(n)
 	return n, err
+}
+
+// watchMachine shuts the node down if the state machine fails.
+func (n *Node) watchMachine(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-n.machine.Failed():
+		n.fail(n.memory.Explain(n.machine.Err()))
+	}
 }

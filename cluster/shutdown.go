@@ -4,14 +4,30 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/cluster/internal/member"
 	"github.com/semanode/sema/internal/telemetry/asynclog"
 )
+
+// lifecycle is the state of a node's goroutines and of its shutdown.
+type lifecycle struct {
+	cancel context.CancelFunc // stops the node's goroutines
+	wg     sync.WaitGroup     // waits for them
+
+	stopOnce    sync.Once
+	stopping    chan struct{} // closed when the node begins to shut down
+	stopNowOnce sync.Once
+	stopNow     chan struct{} // closed after Kill or a fatal error: the shutdown must not wait for calls or other nodes
+	abortOnce   sync.Once
+	aborted     chan struct{} // closed to abandon all waits for Raft
+	done        chan struct{} // closed when the node has shut down
+	closeErr    error         // set before done is closed
+
+	causeMu sync.Mutex // guards cause
+	cause   error      // the first error passed to fail
+}
 
 // shutdownKind is the reason for a shutdown, which determines what it waits for.
 type shutdownKind int
@@ -149,43 +165,6 @@ func (n *Node) shutdown() error {
 	err := n.releaseAll()
 	n.wg.Wait()
 	return err
-}
-
-// resign transfers leadership, if this node is the leader and has peers.
-func (n *Node) resign() {
-	if n.raft.State() != raft.Leader || len(n.raft.GetConfiguration().Configuration().Servers) < 2 {
-		return
-	}
-	next, err := n.handOver(context.Background(), "")
-	if err != nil {
-		n.log.Info("leadership transfer failed, the remaining nodes will hold an election", "error", err)
-		return
-	}
-	n.log.Info("transferred leadership before shutdown", "to", member.NodeID(next.ID))
-}
-
-// stopServers stops accepting calls, and gives those in flight up to drainTimeout to finish.
-func (n *Node) stopServers() {
-	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
-	defer cancel()
-	go func() { // exits when ctx is done
-		select {
-		case <-n.stopNow:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	n.local.Stop()
-	if n.clientServer != nil {
-		n.stopHTTPWaits()
-		n.clientServer.Stop(ctx)
-	}
-	if n.peerServer != nil {
-		n.peerServer.Stop(ctx)
-	}
-	if n.discoveryServer != nil {
-		n.discoveryServer.Stop()
-	}
 }
 
 // releaseAll releases everything that open acquired, even if open failed partway.

@@ -12,7 +12,7 @@ func TestShortReasonStripsGRPCPrefixes(t *testing.T) {
 		"another cluster": "another cluster",
 	} {
 		if got := shortReason(errors.New(text)); got != want {
-			t.Errorf("%q, want %q", got, want)
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -22,19 +22,19 @@ func (l blockedLog) Error(string, ...any) {
 func TestFatalErrorIsRecordedWhileLoggerBlocks(t *testing.T) {
 	t.Parallel()
 	log := blockedLog{hclog.NewNullLogger(), make(chan struct{}), make(chan struct{})}
-	n := &Node{log: log, stopping: make(chan struct{}), stopNow: make(chan struct{})}
+	n := &Node{log: log, lifecycle: lifecycle{stopping: make(chan struct{}), stopNow: make(chan struct{})}}
 	failed := make(chan struct{})
 	go func() {
 		defer close(failed)
 		n.fail(errors.New("the disk is gone"))
 	}()
 	<-log.writing
-	if n.setCause(errors.New("a second fault")) {
-		t.Error("the second fault is taken for the first")
+	if n.setCause(errors.New("a second error")) {
+		t.Error("the second error replaced the first")
 	}
 	close(log.read)
 	<-failed
 	if err := n.Err(); err == nil || err.Error() != "the disk is gone" {
-		t.Fatalf("the cause is %v", err)
+		t.Fatalf("got cause %v, want the first error", err)
 	}
 }

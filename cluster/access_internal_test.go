@@ -26,26 +26,26 @@ func TestAccessLogRateLimitsWarnings(t *testing.T) {
 		known map[string]string
 		want  string // words of the expected log line; "" if none is expected
 	}{
-		{"nobody checks", 0, map[string]string{"n1": transport.AccessOpen, "n2": transport.AccessOpen}, ""},
-		{"versions that do not tell", 0, map[string]string{"n1": file, "n2": "", "n3": transport.AccessNone}, ""},
+		{"no node checks", 0, map[string]string{"n1": transport.AccessOpen, "n2": transport.AccessOpen}, ""},
+		{"older versions report nothing", 0, map[string]string{"n1": file, "n2": "", "n3": transport.AccessNone}, ""},
 		{"one is open", 0, map[string]string{"n1": file, "n2": transport.AccessOpen}, "[WARN]  access control can be bypassed: node=n2 lacks=--access-file others=n1"},
-		{"still", 23 * time.Hour, map[string]string{"n1": file, "n2": transport.AccessOpen}, ""},
-		{"for a day", time.Hour, map[string]string{"n1": file, "n2": transport.AccessOpen}, "[WARN]  access control can be bypassed: node=n2"},
-		{"one more", time.Second, map[string]string{"n1": file, "n2": transport.AccessOpen, "n3": transport.AccessCertificate}, "node=\"n2, n3\""},
-		{"none any more", time.Second, map[string]string{"n1": file, "n2": file, "n3": file}, "[INFO]  access control is no longer bypassed"},
+		{"unchanged", 23 * time.Hour, map[string]string{"n1": file, "n2": transport.AccessOpen}, ""},
+		{"unchanged for a day", time.Hour, map[string]string{"n1": file, "n2": transport.AccessOpen}, "[WARN]  access control can be bypassed: node=n2"},
+		{"a second weaker node", time.Second, map[string]string{"n1": file, "n2": transport.AccessOpen, "n3": transport.AccessCertificate}, "node=\"n2, n3\""},
+		{"all fixed", time.Second, map[string]string{"n1": file, "n2": file, "n3": file}, "[INFO]  access control is no longer bypassed"},
 		{"no file, and no certificate on one", time.Second, map[string]string{"n1": transport.AccessCertificate, "n2": transport.AccessOpen}, "[WARN] node=n2 lacks=--tls-client-ca others=n1"},
-		{"on none", time.Second, map[string]string{"n1": transport.AccessOpen, "n2": transport.AccessOpen}, "no longer"},
+		{"no certificate on any", time.Second, map[string]string{"n1": transport.AccessOpen, "n2": transport.AccessOpen}, "no longer"},
 		{"another file on one", time.Hour, map[string]string{"n1": file, "n2": other}, ""},
-		{"soon on all", 9 * time.Minute, map[string]string{"n1": other, "n2": other}, ""},
+		{"rolled out within the grace period", 9 * time.Minute, map[string]string{"n1": other, "n2": other}, ""},
 		{"another file again", time.Hour, map[string]string{"n1": file, "n2": other}, ""},
-		{"for long", 10 * time.Minute, map[string]string{"n1": file, "n2": other}, "[WARN]  nodes have different access files n1=" + file + " n2=" + other},
-		{"for longer", time.Hour, map[string]string{"n1": file, "n2": other}, ""},
+		{"different beyond the grace period", 10 * time.Minute, map[string]string{"n1": file, "n2": other}, "[WARN]  nodes have different access files n1=" + file + " n2=" + other},
+		{"still different", time.Hour, map[string]string{"n1": file, "n2": other}, ""},
 	} {
 		now = now.Add(step.after)
 		var out bytes.Buffer
 		log.report(hclog.New(&hclog.LoggerOptions{Output: &out, DisableTime: true}), now, step.known)
 		if lines := strings.Count(out.String(), "\n"); lines > 1 || (lines == 0) != (step.want == "") {
-			t.Errorf("%s: it says %q", step.what, out.String())
+			t.Errorf("%s: got log %q, want %q", step.what, out.String(), step.want)
 		}
 		for word := range strings.FieldsSeq(step.want) {
 			if !strings.Contains(out.String(), word) {
@@ -66,13 +66,13 @@ func TestAccessByMemberForgetsUnreachableMembers(t *testing.T) {
 		a.recordPoll("n2", "", false)
 	}
 	if got := a.of(members); !maps.Equal(got, map[string]string{"n1": "", "n2": "open"}) {
-		t.Errorf("it knows %v", got)
+		t.Errorf("got %v, want both members", got)
 	}
 	a.recordPoll("n2", "", false)
 	if got := a.of(members); !maps.Equal(got, map[string]string{"n1": ""}) {
-		t.Errorf("of one that is silent it knows %v", got)
+		t.Errorf("got %v, want the unreachable member omitted", got)
 	}
 	if len(a.members) != 2 {
-		t.Errorf("it keeps %v", a.members)
+		t.Errorf("stored %v, want the removed member deleted", a.members)
 	}
 }

@@ -13,11 +13,11 @@ func TestProbeTLSConfigSurvivesCallbackPanic(t *testing.T) {
 		callback func(*tls.ClientHelloInfo) (*tls.Config, error)
 		want     *tls.Config
 	}{
-		"panics":  {func(h *tls.ClientHelloInfo) (*tls.Config, error) { return nil, h.Conn.Close() }, nil},
-		"answers": {func(*tls.ClientHelloInfo) (*tls.Config, error) { return want, nil }, want},
+		"panics":   {func(h *tls.ClientHelloInfo) (*tls.Config, error) { return nil, h.Conn.Close() }, nil},
+		"succeeds": {func(*tls.ClientHelloInfo) (*tls.Config, error) { return want, nil }, want},
 	} {
 		if got := probeTLSConfig(&tls.Config{GetConfigForClient: tc.callback}); got != tc.want {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("%s: got %p, want %p", name, got, tc.want)
 		}
 	}
 }

@@ -1,0 +1,236 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/semanode/sema/cluster/internal/boltfile"
+	"github.com/semanode/sema/cluster/internal/capacity"
+	"github.com/semanode/sema/cluster/internal/consensus"
+	"github.com/semanode/sema/cluster/internal/datadir"
+	"github.com/semanode/sema/cluster/internal/diskspace"
+	"github.com/semanode/sema/cluster/internal/metrics"
+	"github.com/semanode/sema/cluster/internal/watch"
+	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/telemetry/asynclog"
+	"github.com/semanode/sema/internal/telemetry/ratelimit"
+	"github.com/semanode/sema/transport"
+)
+
+// Open starts a node and returns as soon as it is running, possibly before it has a leader; see
+// [Node.WaitLeader]. Canceling ctx aborts Open but does not affect a running node. On error, Open
+// releases all resources, although a new data directory may already have been claimed for the node.
+//
+// An error that matches [sema.ErrInvalid] indicates an invalid configuration. Other errors describe
+// a problem with an address, the data directory or the disk.
+func Open(ctx context.Context, cfg Config) (*Node, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	openings := cfg.Openings()
+	cfg = cfg.withDefaults()
+	n := &Node{
+		cfg:            cfg,
+		log:            cfg.Logger,
+		machine:        fsm.New(),
+		watcher:        newLeaderWatcher(),
+		membershipLock: make(chan struct{}, 1),
+		lifecycle: lifecycle{
+			stopping: make(chan struct{}), stopNow: make(chan struct{}), aborted: make(chan struct{}), done: make(chan struct{}),
+		},
+		counters:          metrics.NewCounters(cfg.Metrics != nil),
+		accessWithoutFile: cfg.accessWithoutFile(),
+		servers:           servers{waits: transport.NewWaits(cfg.ID, 0)},
+
+		slowDiskLogs: ratelimit.New(10*time.Second, 2),
+	}
+	n.watches = watch.NewHub(n.machine, n.stopping)
+	n.space = diskspace.New(cfg.DataDir, cfg.Host, n.machine, n.log)
+	n.memory = capacity.Memory{Configured: cfg.MaxMemory, System: cfg.Host.Memory}
+	n.capacity = capacity.NewTracker(n.machine, n.log, cfg.AccessFile != "")
+	n.leaderEnv = n.newLeaderEnv()
+	n.machine.SetMemoryLimit(n.memory.StartLimit())
+	n.machine.Know(n.ownLevel())
+	n.limitWaits()
+	if err := n.openWithin(ctx); err != nil {
+		asynclog.Flush(logTimeout, cfg.Logger, cfg.AuditLogger)
+		return nil, err
+	}
+	for _, l := range openings {
+		n.log.Warn(l.What, l.Field, l.Addr, "mend", l.Mend)
+	}
+	return n, nil
+}
+
+// openWithin calls open, and releases everything if that fails. A disk can hang forever, so openWithin
+// gives up shortly after ctx is done or the disk is found to have stalled. If open succeeds later, the
+// node is killed.
+func (n *Node) openWithin(ctx context.Context) error {
+	opened := make(chan error, 1)
+	go func() {
+		err := n.open(ctx)
+		if err != nil {
+			err = errors.Join(err, n.releaseAll())
+		}
+		opened <- err
+	}()
+	select {
+	case err := <-opened:
+		return err
+	case <-ctx.Done():
+	case <-n.stopNow:
+	}
+	late := time.NewTimer(abortTimeout)
+	defer late.Stop()
+	select {
+	case err := <-opened:
+		return err
+	case <-late.C:
+	}
+	go func() {
+		if <-opened == nil {
+			n.Kill() // Open has already returned an error
+		}
+	}()
+	cause := n.Err()
+	if cause == nil {
+		cause = context.Cause(ctx)
+	}
+	return fmt.Errorf("cannot open the node: its disk is not responding: %w", cause)
+}
+
+// open acquires the node's resources in order. If it fails, releaseAll releases those acquired so far.
+func (n *Node) open(ctx context.Context) error {
+	if err := n.openAccess(); err != nil {
+		return err
+	}
+	record, err := n.openDisk()
+	if err != nil {
+		return err
+	}
+	if err := n.listen(ctx, record); err != nil {
+		return err
+	}
+	if record, err = n.rejoinIfDiskIsLost(ctx, record); err != nil {
+		return err
+	}
+	if record.ClusterID == "" {
+		if record, err = n.findCluster(ctx, record); err != nil {
+			return fmt.Errorf("cannot find a cluster to join: %w", err)
+		}
+	}
+	n.setRecord(record)
+	if err := n.openLog(record); err != nil {
+		return err
+	}
+	n.store = consensus.NewStore(consensus.StoreConfig{Disk: n.disk, Clock: n.cfg.Host.Clock, Timeout: n.cfg.WatchdogTimeout, SlowWrite: n.cfg.ElectionTimeout / 4,
+		Fail: n.fail, OnSlow: n.logSlowDisk, Logger: n.log, LogWrites: n.counters.LogWrites, TermWrites: n.counters.TermWrites})
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	if err := n.startRaft(record); err != nil {
+		return err
+	}
+	n.session = session.New(n.Backend(), session.NewClientID())
+	if err := n.registerMetrics(); err != nil {
+		return err
+	}
+	n.start()
+	return nil
+}
+
+// startRaft starts Raft, which restores the newest snapshot. If the store is empty, it first writes the
+// initial membership, which is the same on every initial member.
+func (n *Node) startRaft(record datadir.Founding) error {
+	conf := consensus.Config{
+		Member: n.serverID(), InCluster: func() bool { return n.record.get().IsMember() },
+		Store: n.store, Snapshots: countedSnapshots{n.space.Guard(n.disk), n.counters}, Machine: replicatedMachine{n.machine, n},
+		Transport: n.trans, WrapTransport: n.cfg.Host.WrapTransport, OnRead: n.cfg.Host.BeforeReadLog,
+		SnapshotInterval: n.cfg.SnapshotInterval, SnapshotThreshold: n.cfg.SnapshotThreshold, TrailingLogs: n.cfg.TrailingLogs,
+		Aborted: n.aborted,
+	}
+	if !record.Bootstrapped {
+		if err := n.store.ForgetHalfBootstrap(); err != nil {
+			return err
+		}
+	}
+	exists, err := conf.HasState()
+	switch {
+	case err != nil:
+		return err
+	case record.Joined:
+		if err := n.checkAdmitted(record); err != nil {
+			return err
+		}
+	case !exists && record.Bootstrapped:
+		return fmt.Errorf("the log in %s is unexpectedly empty, so this node's votes are lost; %s",
+			cmp.Or(n.cfg.DataDir, "the disk"), datadir.RecoveryAdvice)
+	case !exists:
+		members, err := record.Membership()
+		if err != nil {
+			return err
+		}
+		if err := conf.Bootstrap(members); err != nil {
+			return err
+		}
+	}
+	if !record.Bootstrapped && !record.Joined {
+		record.Bootstrapped = true
+		if err := n.writeRecord(record); err != nil {
+			return err
+		}
+		n.record.set(record)
+	}
+	if n.cfg.Host.OnOpen != nil {
+		n.cfg.Host.OnOpen(n.machine)
+	}
+	return boltfile.CatchFault(func() (err error) {
+		n.raft, err = consensus.New(conf)
+		return err
+	})
+}
+
+// checkAdmitted returns an error if the node joined the cluster earlier and has since lost its votes.
+func (n *Node) checkAdmitted(record datadir.Founding) error {
+	admitted, err := n.store.GetUint64(admittedKey)
+	if err != nil && err.Error() != consensus.KeyNotFound {
+		return err
+	}
+	if record.Bootstrapped && admitted != record.Admitted {
+		return fmt.Errorf("this node's votes are missing from %s; %s", cmp.Or(n.cfg.DataDir, "the disk"), datadir.RecoveryAdvice)
+	}
+	return nil
+}
+
+// start starts the node's goroutines, which the package documentation lists.
+func (n *Node) start() {
+	ctx, cancel := context.WithCancel(context.Background())
+	n.cancel = cancel
+	n.startServers()
+	n.wg.Go(func() { n.joinCluster(ctx) })
+	n.wg.Go(func() { n.lead(ctx) })
+	n.wg.Go(func() { n.watchLeader(ctx) })
+	n.wg.Go(func() { n.raft.StandForElection(ctx, n.stopping) })
+	n.wg.Go(func() { n.pollLeader(ctx) })
+	n.wg.Go(func() { n.watchMachine(ctx) })
+	n.wg.Go(func() { n.store.WatchHealth(ctx) })
+	n.wg.Go(func() { n.watchDiskSpace(ctx) })
+	n.wg.Go(func() { n.liftStartLimit(ctx) })
+	n.wg.Go(func() { n.watchPeers(ctx) })
+	n.wg.Go(func() { n.raft.WatchMainLoop(ctx, n.mainLoopTimeout()) })
+	if n.cfg.Metrics != nil && n.cfg.Host.OpenDisk == nil {
+		n.wg.Go(func() { n.watchLogSize(ctx) })
+	}
+	go n.supervise() // awaited through n.done
+}
+
+// mainLoopTimeout is how long Raft's main loop may be unresponsive before the node shuts down. It is
+// the disk watchdog's timeout, but at least the default, because a busy machine can also delay the main
+// loop.
+func (n *Node) mainLoopTimeout() time.Duration {
+	return max(n.cfg.WatchdogTimeout, DefaultWatchdogTimeout)
+}

@@ -1,0 +1,193 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+
+	"github.com/semanode/sema/cluster/internal/consensus"
+	"github.com/semanode/sema/cluster/internal/datadir"
+	"github.com/semanode/sema/cluster/internal/member"
+	"github.com/semanode/sema/internal/httpapi"
+	"github.com/semanode/sema/internal/network/hostport"
+	"github.com/semanode/sema/internal/network/raftport"
+	"github.com/semanode/sema/internal/webui"
+	"github.com/semanode/sema/transport"
+)
+
+// servers are the endpoints at which a node serves clients and other nodes.
+type servers struct {
+	waits           *transport.Waits // calls that wait for a lock at this node, including forwarded ones
+	local           *transport.Local // serves the clients that Client returns
+	peerServer      *transport.Server
+	discoveryServer *transport.DoorServer
+	polledByPeer    atomic.Bool // another node has polled this one since the last check by watchReachability
+
+	// These are zero without Config.GRPCAddr.
+	clientServer  *transport.Server
+	stopHTTPWaits func() // ends HTTP waits and watches
+	grpcLis       net.Listener
+	grpcAddr      string // the address advertised to clients
+}
+
+// listen opens the node's ports and sets up the transports to other nodes.
+func (n *Node) listen(ctx context.Context, record datadir.Founding) error {
+	network := n.cfg.Host.Network
+	lis, err := network.Listen(ctx, n.cfg.RaftAddr)
+	if err != nil {
+		return fmt.Errorf("raft address: %w", err)
+	}
+	n.mux = raftport.NewMux(raftport.MuxConfig{Listener: lis, TLS: n.cfg.PeerTLS, Dial: network.Dial, Logger: n.log, Returning: record.IsMember(), Claimed: n.claimedByOtherCluster})
+	peers, err := member.ParsePeers(record.Peers)
+	if err != nil {
+		return err
+	}
+	self := lis.Addr().String()
+	host, _, _ := net.SplitHostPort(self)
+	for _, p := range peers {
+		if p.ID == n.cfg.ID && (!record.Joined || net.ParseIP(host).IsUnspecified()) { // it may have rejoined after losing its disk
+			self = p.Addr
+		}
+	}
+	if n.cfg.RaftAdvertise != "" {
+		self = n.cfg.RaftAdvertise
+	} else if !strings.HasSuffix(n.cfg.RaftAddr, ":0") && differentAddress(self, lis.Addr().String()) {
+		n.log.Warn("advertised address differs from the listen address: if this node has moved, set --raft-advertise", "told", self, "listening", lis.Addr().String())
+	}
+	if host, _, _ = net.SplitHostPort(self); record.Joined && net.ParseIP(host).IsUnspecified() {
+		return member.Invalid("raft-advertise", "", "the HOST:PORT at which other nodes reach this node, because raft-addr has no specific host")
+	}
+	n.trans = consensus.NewTransport(consensus.TransportConfig{
+		Listener: n.mux.Listener(raftport.RaftStream), Address: self,
+		DialMember: func(ctx context.Context, addr, member string) (net.Conn, error) {
+			return n.mux.Dial(ctx, raftport.RaftStream, addr, member)
+		},
+		Dial: network.Dial, ElectionTimeout: n.cfg.ElectionTimeout, Clock: n.cfg.Host.Clock, Logger: n.log,
+		OnLeader: n.watcher.wake, Fail: n.fail,
+	})
+	n.peers = transport.NewPeers(func(ctx context.Context, addr string) (net.Conn, error) {
+		return n.mux.Dial(ctx, raftport.GRPCStream, addr, "")
+	})
+	if n.cfg.GRPCAddr == "" {
+		return nil
+	}
+	if n.grpcLis, err = network.Listen(ctx, n.cfg.GRPCAddr); err != nil {
+		return fmt.Errorf("grpc address: %w", err)
+	}
+	advertise := n.cfg.GRPCAdvertise
+	if advertise == "" && n.cfg.TLS == nil { // with TLS, the certificate may cover only the IP address
+		advertise = namedAddr(n.cfg.GRPCAddr)
+	}
+	n.grpcAddr = advertisedGRPC(advertise, n.grpcLis.Addr())
+	return nil
+}
+
+// differentAddress reports whether the advertised address definitely differs from the listen address.
+// Host names and wildcard addresses are compared by port only.
+func differentAddress(advertised, listening string) bool {
+	advertisedHost, advertisedPort, _ := net.SplitHostPort(advertised)
+	host, port, _ := net.SplitHostPort(listening)
+	a, b := net.ParseIP(advertisedHost), net.ParseIP(host)
+	return advertisedPort != port || a != nil && b != nil && !b.IsUnspecified() && !a.Equal(b)
+}
+
+// namedAddr returns addr if it has a host name, and "" otherwise. A name is preferable to its IP
+// address, which can change across restarts, as a container's does.
+func namedAddr(addr string) string {
+	host, port, _ := net.SplitHostPort(addr)
+	if host == "" || hostport.Loopback(host) || port == "0" || net.ParseIP(host) != nil {
+		return ""
+	}
+	return addr
+}
+
+// advertisedGRPC returns the address to advertise to clients. It returns "" if none is configured and
+// the node listens on a wildcard address, because 0.0.0.0 would direct each client to its own machine.
+func advertisedGRPC(configured string, bound net.Addr) string {
+	if configured != "" {
+		return configured
+	}
+	if tcp, ok := bound.(*net.TCPAddr); ok && tcp.IP.IsUnspecified() {
+		return ""
+	}
+	return bound.String()
+}
+
+// startServers starts serving this process, other nodes, clients and identity requests.
+func (n *Node) startServers() {
+	base := transport.ServerConfig{NodeID: n.cfg.ID, Leaders: n.watcher, Waits: n.waits, Tracer: n.leaderEnv.Tracer}
+
+	local := base
+	local.Backend, local.Peers, local.Calls = n.Backend(), n.peers, n.counters.InProcess
+	n.local = transport.NewLocal(local)
+
+	peer := base // without Peers, because a call is forwarded only once
+	peer.Backend, peer.FromNodes, peer.Calls = peerBackend{backend{n}}, true, n.counters.Peers
+	n.peerServer = transport.NewServer(peer)
+	n.wg.Go(func() { n.serve(n.peerServer, n.mux.Listener(raftport.GRPCStream)) })
+
+	if n.grpcLis != nil {
+		c := local
+		c.FromClients, c.Calls, c.HTTP, c.Logger = true, n.counters.Clients, transport.HTTPServiceFunc(n.httpHandler), n.log
+		c.TLS, c.MaxConns, c.Access, c.InsecureTokens = n.cfg.TLS, n.cfg.MaxConns, n.access, n.cfg.InsecureTokens
+		n.clientServer = transport.NewServer(c)
+		n.wg.Go(func() { n.serve(n.clientServer, n.grpcLis) })
+	}
+
+	n.discoveryServer = transport.NewDoorServer(n)
+	n.wg.Go(func() { n.serve(n.discoveryServer, n.mux.Listener(raftport.GuestStream)) })
+}
+
+// httpHandler returns the handler for connections to the client port that do not use gRPC.
+func (n *Node) httpHandler(g *transport.Gateway) http.Handler {
+	names := append([]string{n.cfg.GRPCAdvertise, n.cfg.GRPCAddr, n.cfg.RaftAdvertise, n.cfg.RaftAddr}, n.cfg.AllowedHosts...)
+	stopping, stop := context.WithCancel(context.Background())
+	n.stopHTTPWaits = stop
+	var ui http.Handler
+	if n.cfg.Page {
+		ui = webui.Handler()
+	}
+	backend := func(r *http.Request) httpapi.Backend { return g.Backend(r) }
+	return httpapi.New(httpapi.Config{Backend: backend, Stopping: stopping, Names: names, Page: ui, Logger: n.log})
+}
+
+// serve runs a server until it is stopped. If the server fails, the node shuts down.
+func (n *Node) serve(s interface{ Serve(net.Listener) error }, lis net.Listener) {
+	if err := s.Serve(lis); err != nil && !errors.Is(err, net.ErrClosed) {
+		n.fail(fmt.Errorf("serving on %s: %w", lis.Addr(), err))
+	}
+}
+
+func (n *Node) setServing(serving bool) {
+	if n.clientServer != nil {
+		n.clientServer.SetServing(serving)
+	}
+}
+
+// stopServers stops accepting calls, and gives those in flight up to drainTimeout to finish.
+func (n *Node) stopServers() {
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	defer cancel()
+	go func() { // exits when ctx is done
+		select {
+		case <-n.stopNow:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	n.local.Stop()
+	if n.clientServer != nil {
+		n.stopHTTPWaits()
+		n.clientServer.Stop(ctx)
+	}
+	if n.peerServer != nil {
+		n.peerServer.Stop(ctx)
+	}
+	if n.discoveryServer != nil {
+		n.discoveryServer.Stop()
+	}
+}
