@@ -154,7 +154,8 @@ func (b backend) Get(ctx context.Context, req transport.GetRequest) (transport.G
 			return transport.GetResult{Info: info}, b.readError(ctx, err)
 		}
 	}
-	desc, held := b.machine.Describe(req.Name, fsm.Wanted{Token: req.Token, Line: req.Line, Holders: req.Holders, HoldersAfter: req.HoldersAfter})
+	desc, held := b.machine.Describe(req.Name, fsm.Wanted{Token: req.Token, Line: req.Line, Holders: req.Holders,
+		HoldersAfter: req.HoldersAfter})
 	if !held {
 		return transport.GetResult{}, sema.ErrNotFound
 	}
@@ -205,7 +206,8 @@ func (b backend) listWithin(req transport.ListRequest, limit int) (page transpor
 			}
 			prefix = req.Prefix
 		}
-		read := b.machine.ListHolders(prefix, req.After, max(limit, 1), req.Line, req.Holders) // at least one, to learn whether anything follows a full page
+		// Read at least one name, to learn whether anything follows a full page.
+		read := b.machine.ListHolders(prefix, req.After, max(limit, 1), req.Line, req.Holders)
 		if limit <= 0 || slots >= fsm.MaxPageSlots {
 			if len(read.Infos) == 0 {
 				continue

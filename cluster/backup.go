@@ -56,7 +56,8 @@ func (b backend) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 	if err := backup.Write(to, header, state.WriteSnapshot); err != nil {
 		return err
 	}
-	b.log.Info("backup taken", "source", source, "index", header.Facts.Index, "holds", header.Facts.Holds, "took", time.Since(begun).Round(time.Millisecond).String())
+	b.log.Info("backup taken", "source", source, "index", header.Facts.Index, "holds", header.Facts.Holds,
+		"took", time.Since(begun).Round(time.Millisecond).String())
 	return nil
 }
 

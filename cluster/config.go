@@ -217,7 +217,8 @@ func (c Config) Validate() error {
 		errs = append(errs, member.Invalid("max-memory", strconv.FormatUint(c.MaxMemory, 10), "64 MB or more"))
 	}
 	if c.ElectionTimeout != 0 && c.ElectionTimeout < consensus.MinElectionTimeout {
-		errs = append(errs, member.Invalid("election-timeout", c.ElectionTimeout.String(), consensus.MinElectionTimeout.String()+" or more"))
+		errs = append(errs, member.Invalid("election-timeout", c.ElectionTimeout.String(),
+			consensus.MinElectionTimeout.String()+" or more"))
 	}
 	for _, d := range []struct {
 		field string

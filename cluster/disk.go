@@ -68,7 +68,8 @@ func (n *Node) openLog(record datadir.Founding) error {
 		return nil // a disk from Config.Host is already open
 	}
 	disk, err := datadir.Open(datadir.Options{
-		Dir: n.cfg.DataDir, Founding: record, Level: n.ownLevel(), MaxState: n.memory.StartLimit(), SegmentSize: n.cfg.LogSegmentSize, Logger: n.log,
+		Dir: n.cfg.DataDir, Founding: record, Level: n.ownLevel(), MaxState: n.memory.StartLimit(),
+		SegmentSize: n.cfg.LogSegmentSize, Logger: n.log,
 		Short: n.space.TooFullForLog,
 	})
 	if err != nil {

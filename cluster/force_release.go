@@ -91,7 +91,9 @@ func (b backend) pageEnd(ctx context.Context) time.Duration {
 // forceNext force-releases the next locks whose names sort after the given one, in one proposal. It
 // returns the number released and the name to continue after, which is unchanged if the next name has
 // more holders than fit.
-func (b backend) forceNext(ctx context.Context, l *leader.Leader, req *transport.HoldsRequest, after string) (ended uint64, next string, more bool, err error) {
+func (b backend) forceNext(
+	ctx context.Context, l *leader.Leader, req *transport.HoldsRequest, after string,
+) (ended uint64, next string, more bool, err error) {
 	found, next, more, err := b.machine.HoldsWithPrefix(ctx, req.Prefix, after, req.UpTo, maxForcedPerEntry)
 	if err != nil || len(found) == 0 {
 		return 0, next, more, err

@@ -46,11 +46,15 @@ const (
 
 // ErrRemoved is returned by [Node.Err] when the node stopped because it was removed from its
 // cluster.
-var ErrRemoved = fmt.Errorf("%w: this node was removed from the cluster; to rejoin, start it with an empty data directory and --join", sema.ErrMembership)
+var ErrRemoved = fmt.Errorf("%w: this node was removed from the cluster; to rejoin, start it with an empty data directory "+
+	"and --join", sema.ErrMembership)
 
 // ErrFoundedAgain is returned by [Node.Err] when the node stopped because it bootstrapped its own
 // cluster while another cluster lists it as a member.
-var ErrFoundedAgain = fmt.Errorf("%w: another cluster lists this node as a member, but this node bootstrapped its own single-node cluster. If its disk was lost, remove it from the other cluster (semanode remove), empty its data directory, and start it with --join and without --peers. Otherwise the other cluster is dialing the address of a former member: keep the data directory and give this node another address (--raft-addr)", sema.ErrMembership)
+var ErrFoundedAgain = fmt.Errorf("%w: another cluster lists this node as a member, but this node bootstrapped its own "+
+	"single-node cluster. If its disk was lost, remove it from the other cluster (semanode remove), "+
+	"empty its data directory, and start it with --join and without --peers. Otherwise the other cluster is dialing the "+
+	"address of a former member: keep the data directory and give this node another address (--raft-addr)", sema.ErrMembership)
 
 // claimedByOtherCluster is called when a node of another cluster lists this node as a member. If this
 // node is alone in its cluster, it probably belonged to the other one before it lost its disk. It then
@@ -60,7 +64,8 @@ var ErrFoundedAgain = fmt.Errorf("%w: another cluster lists this node as a membe
 func (n *Node) claimedByOtherCluster() {
 	if n.record.get().Restored != "" {
 		n.claimedOnce.Do(func() {
-			n.log.Warn("rejected a node of another cluster that lists this node as a member: if it is left over from before the restore, stop it and remove its data directory")
+			n.log.Warn("rejected a node of another cluster that lists this node as a member: " +
+				"if it is left over from before the restore, stop it and remove its data directory")
 		})
 		return
 	}
@@ -102,7 +107,8 @@ func (n *Node) retry(ctx context.Context, attempt func(context.Context) error) b
 			n.fail(err)
 			return false
 		case period <= firstRetryDelay*4:
-		case shortReason(err) != logged && time.Since(at) > changeAfter, time.Since(at) > repeatAfter, !warned && time.Since(began) > changeAfter:
+		case shortReason(err) != logged && time.Since(at) > changeAfter, time.Since(at) > repeatAfter,
+			!warned && time.Since(began) > changeAfter:
 			logged, at = shortReason(err), time.Now()
 			level := hclog.Info // the other nodes may still be starting
 			if warned = time.Since(began) > changeAfter; warned {
@@ -172,7 +178,8 @@ func (n *Node) fetchIdentity(ctx context.Context, addr string) (transport.Identi
 // Identify implements [transport.Door].
 func (n *Node) Identify(in transport.Introduction) transport.Identity {
 	r := n.record.get()
-	i := transport.Identity{ID: r.NodeID, Incarnation: r.Incarnation, ClusterName: r.ClusterName, Founders: r.Peers, Restored: r.Restored, Founded: r.IsMember(), Known: r.Incarnations()[in.ID]}
+	i := transport.Identity{ID: r.NodeID, Incarnation: r.Incarnation, ClusterName: r.ClusterName, Founders: r.Peers,
+		Restored: r.Restored, Founded: r.IsMember(), Known: r.Incarnations()[in.ID]}
 	i.ClusterID, _ = r.Cluster()
 	i.Disks, i.Level = r.Founders, n.ownLevel()
 	if r.IsMember() {
@@ -217,11 +224,13 @@ func (n *Node) bootstrap(ctx context.Context) error {
 		case i.ID != p.ID:
 			return fmt.Errorf("the node at %s is %q, not %q: check --peers and --id on both", p.Addr, i.ID, p.ID)
 		case i.Founded && i.Known != r.Incarnation && !failpoint.On(failpoint.LostVotes):
-			return fmt.Errorf("node %s has already bootstrapped this cluster and recorded a different disk for node %s: if that disk is lost, remove the node (semanode remove %s) and start it with an empty data directory and --join",
+			return fmt.Errorf("node %s has already bootstrapped this cluster and recorded a different disk for node %s: "+
+				"if that disk is lost, remove the node (semanode remove %s) and start it with an empty data directory and --join",
 				i.ID, r.NodeID, r.NodeID)
 		}
 		if disks != "" && i.Disks != "" && i.Disks != disks {
-			return errors.New("two bootstrapped nodes recorded different disks for the initial members: empty the data directories of all nodes and start again")
+			return errors.New("two bootstrapped nodes recorded different disks for the initial members: " +
+				"empty the data directories of all nodes and start again")
 		}
 		disks = cmp.Or(disks, i.Disks)
 		founders[p.ID] = i.Incarnation
@@ -283,7 +292,8 @@ func (n *Node) announce(ctx context.Context, addrs []string, moves bool) (index 
 		return 0, err
 	}
 	r := n.record.get()
-	req := &semav1.JoinRequest{Id: r.NodeID, RaftAddr: string(n.trans.LocalAddr()), Moves: moves, Level: uint32(n.ownLevel()), Access: n.ownAccess()}
+	req := &semav1.JoinRequest{Id: r.NodeID, RaftAddr: string(n.trans.LocalAddr()), Moves: moves,
+		Level: uint32(n.ownLevel()), Access: n.ownAccess()}
 	if r.Joined {
 		req.Incarnation = r.Incarnation[:]
 	}
@@ -347,7 +357,8 @@ func recordForJoin(r datadir.Founding, i transport.Identity, addr string) (datad
 		return r, fmt.Errorf("the node at %s belongs to the cluster named %q, not %q", addr, i.ClusterName, r.ClusterName)
 	}
 	if r.Peers != "" && r.Peers != i.Founders {
-		return r, fmt.Errorf("the node at %s belongs to a cluster with the initial members %s, not %s: check --peers", addr, i.Founders, r.Peers)
+		return r, fmt.Errorf("the node at %s belongs to a cluster with the initial members %s, not %s: check --peers",
+			addr, i.Founders, r.Peers)
 	}
 	joined := r
 	joined.ClusterName, joined.Peers, joined.Restored, joined.Founders = i.ClusterName, i.Founders, i.Restored, i.Disks

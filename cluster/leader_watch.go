@@ -107,7 +107,8 @@ func (n *Node) watchLeader(ctx context.Context) {
 			return
 		case <-absent:
 			if isMember {
-				n.log.Warn("no leader: check that a majority of the nodes is running and reachable from this node", "last", last, "for", n.absentLeaderTimeout().String())
+				n.log.Warn("no leader: check that a majority of the nodes is running and reachable from this node",
+					"last", last, "for", n.absentLeaderTimeout().String())
 			} else {
 				isMember, absent = n.record.get().IsMember(), time.After(n.absentLeaderTimeout())
 			}

@@ -105,7 +105,8 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 	}
 	err = b.withMembership(ctx, func(m raft.Configuration) error {
 		if level, known := b.machine.Level(), max(fsm.LevelBase, req.Level); known < level {
-			return membershipError("the log is at feature level %d, but node %s supports only level %d: upgrade the node", level, req.ID, known)
+			return membershipError("the log is at feature level %d, but node %s supports only level %d: "+
+				"upgrade the node", level, req.ID, known)
 		}
 		name, suffrage, unchanged, err := checkJoin(m, req)
 		if err != nil {
@@ -120,8 +121,11 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 		}
 		known := slices.ContainsFunc(m.Servers, func(s raft.Server) bool { return s.ID == name })
 		if !known && b.bypassesAccess(req.Access) {
-			b.log.Warn("rejected a new node without --access-file: it would bypass access control", "id", req.ID, "raft-addr", req.RaftAddr)
-			return membershipError("node %s has no access file, but this cluster requires one: the node's clients would have full access. Start it with --access-file and the same file as the other nodes", req.ID)
+			b.log.Warn("rejected a new node without --access-file: it would bypass access control",
+				"id", req.ID, "raft-addr", req.RaftAddr)
+			return membershipError("node %s has no access file, but this cluster requires one: "+
+				"the node's clients would have full access. "+
+				"Start it with --access-file and the same file as the other nodes", req.ID)
 		}
 		add := b.raft.AddNonvoter
 		if suffrage == raft.Voter {
@@ -132,7 +136,8 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 			event = "member moved"
 			// A wrong address would make the member unreachable, and the cluster would lose its vote.
 			if i, err := b.fetchIdentity(ctx, req.RaftAddr); err != nil || i.Member != string(name) {
-				return membershipError("node %s is not reachable at its advertised address %s: start it with the correct --raft-advertise", req.ID, req.RaftAddr)
+				return membershipError("node %s is not reachable at its advertised address %s: "+
+					"start it with the correct --raft-advertise", req.ID, req.RaftAddr)
 			}
 		}
 		b.raft.AwaitTransfer(ctx)
@@ -147,7 +152,9 @@ func (b backend) Join(ctx context.Context, req transport.JoinRequest) (index uin
 
 // checkJoin decides whether a node may join, and returns its name and suffrage in the Raft
 // configuration. unchanged is true if the node is already a member at this address.
-func checkJoin(m raft.Configuration, req transport.JoinRequest) (name raft.ServerID, suffrage raft.ServerSuffrage, unchanged bool, err error) {
+func checkJoin(
+	m raft.Configuration, req transport.JoinRequest,
+) (name raft.ServerID, suffrage raft.ServerSuffrage, unchanged bool, err error) {
 	name, suffrage = raft.ServerID(req.ID), raft.Nonvoter
 	founder := req.Incarnation == [16]byte{}
 	if !founder {
@@ -159,9 +166,13 @@ func checkJoin(m raft.Configuration, req transport.JoinRequest) (name raft.Serve
 		case s.ID == name:
 			known, suffrage, unchanged = true, s.Suffrage, string(s.Address) == req.RaftAddr
 		case member.NodeID(s.ID) == req.ID:
-			return name, suffrage, false, membershipError("node %s is already a member with a different disk; if that disk is lost, remove the node first: semanode remove %s", req.ID, req.ID)
+			return name, suffrage, false,
+				membershipError("node %s is already a member with a different disk; if that disk is lost, "+
+					"remove the node first: semanode remove %s", req.ID, req.ID)
 		case string(s.Address) == req.RaftAddr:
-			return name, suffrage, false, membershipError("node %s already has the address %s: if that node has moved, start it at its new address so that it announces the change; if it is permanently gone, run semanode remove %s", member.NodeID(s.ID), req.RaftAddr, member.NodeID(s.ID))
+			return name, suffrage, false, membershipError("node %s already has the address %s: if that node has moved, "+
+				"start it at its new address so that it announces the change; if it is permanently gone, "+
+				"run semanode remove %s", member.NodeID(s.ID), req.RaftAddr, member.NodeID(s.ID))
 		}
 	}
 	if req.Moves && !known {
@@ -242,7 +253,8 @@ func (b backend) checkRemoval(ctx context.Context, m raft.Configuration, req tra
 		return target, nil
 	}
 	if n := b.countReachable(ctx, remaining); n <= len(remaining)/2 {
-		return target, membershipError("only %d of the %d remaining voters are reachable, which is not a majority: start the others, or override with --force", n, len(remaining))
+		return target, membershipError("only %d of the %d remaining voters are reachable, which is not a majority: "+
+			"start the others, or override with --force", n, len(remaining))
 	}
 	return target, nil
 }

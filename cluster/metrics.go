@@ -22,7 +22,8 @@ func (n *Node) registerMetrics() error {
 		Loggers: []hclog.Logger{n.cfg.Logger, n.cfg.AuditLogger}, Sample: n.sampleMetrics,
 	}
 	if err := n.cfg.Metrics.Register(c); err != nil {
-		return fmt.Errorf("register metrics: %w; give each node in a process its own registry, or add a label with prometheus.WrapRegistererWith", err)
+		return fmt.Errorf("register metrics: %w; give each node in a process its own registry, "+
+			"or add a label with prometheus.WrapRegistererWith", err)
 	}
 	n.collector = c
 	return nil

@@ -127,7 +127,8 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openLog(record); err != nil {
 		return err
 	}
-	n.store = consensus.NewStore(consensus.StoreConfig{Disk: n.disk, Clock: n.cfg.Host.Clock, Timeout: n.cfg.WatchdogTimeout, SlowWrite: n.cfg.ElectionTimeout / 4,
+	n.store = consensus.NewStore(consensus.StoreConfig{Disk: n.disk, Clock: n.cfg.Host.Clock,
+		Timeout: n.cfg.WatchdogTimeout, SlowWrite: n.cfg.ElectionTimeout / 4,
 		Fail: n.fail, OnSlow: n.logSlowDisk, Logger: n.log, LogWrites: n.counters.LogWrites, TermWrites: n.counters.TermWrites})
 	if err := context.Cause(ctx); err != nil {
 		return err

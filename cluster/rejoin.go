@@ -39,7 +39,8 @@ import (
 // majority.
 
 // errDiskLost stops a node that started to bootstrap but must join instead.
-var errDiskLost = errors.New("the cluster already exists and recorded a different disk for this node, so that disk is presumed lost: restart the node to join as a new member")
+var errDiskLost = errors.New("the cluster already exists and recorded a different disk for this node, " +
+	"so that disk is presumed lost: restart the node to join as a new member")
 
 // rejoinIfDiskIsLost returns the bootstrap record with which a new node continues: r itself, or the
 // record of a joining node if this is an initial member that has lost its disk.

@@ -57,14 +57,16 @@ func (c RestoreConfig) Validate() error {
 		errs = append(errs, member.Invalid("log-store", string(c.LogStore), string(WAL)+" or "+string(BoltDB)))
 	}
 	if c.Generation > fsm.MaxGeneration {
-		errs = append(errs, member.Invalid("generation", strconv.FormatUint(c.Generation, 10), fmt.Sprintf("at most %d", fsm.MaxGeneration)))
+		errs = append(errs, member.Invalid("generation", strconv.FormatUint(c.Generation, 10),
+			fmt.Sprintf("at most %d", fsm.MaxGeneration)))
 	}
 	if c.DropHolds && len(c.DropPrefixes) > 0 {
 		errs = append(errs, member.Invalid("drop-prefix", c.DropPrefixes[0], "no prefix together with drop-holds, which drops all locks"))
 	}
 	for _, prefix := range c.DropPrefixes {
 		if err := sema.ValidateName(prefix); err != nil {
-			errs = append(errs, member.Invalid("drop-prefix", prefix, "a name prefix of 1 to 512 bytes of UTF-8; use drop-holds to drop all locks"))
+			errs = append(errs, member.Invalid("drop-prefix", prefix,
+				"a name prefix of 1 to 512 bytes of UTF-8; use drop-holds to drop all locks"))
 		}
 	}
 	return errors.Join(errs...)
@@ -91,12 +93,14 @@ func Restore(ctx context.Context, cfg RestoreConfig, from io.Reader) (Restored, 
 		return Restored{}, err
 	}
 	r, err := datadir.Restore(ctx, datadir.RestoreOptions{
-		NodeID: cfg.ID, Dir: cfg.DataDir, Peers: toMembers(cfg.Peers), ClusterName: cfg.ClusterName, LogStore: datadir.LogStore(cfg.LogStore),
-		Generation: cfg.Generation, DropHolds: cfg.DropHolds, DropPrefixes: cfg.DropPrefixes,
+		NodeID: cfg.ID, Dir: cfg.DataDir, Peers: toMembers(cfg.Peers), ClusterName: cfg.ClusterName,
+		LogStore: datadir.LogStore(cfg.LogStore), Generation: cfg.Generation,
+		DropHolds: cfg.DropHolds, DropPrefixes: cfg.DropPrefixes,
 	}, from)
 	if err != nil {
 		return Restored{}, err
 	}
 	made := Founding{NodeID: cfg.ID, ClusterName: r.Founding.ClusterName, ClusterID: r.Founding.ClusterID, Peers: cfg.Peers}
-	return Restored{Backup: r.Backup, Founding: made, Generation: r.Generation, LastToken: r.LastToken, Holds: r.Holds, Dropped: r.Dropped}, nil
+	return Restored{Backup: r.Backup, Founding: made, Generation: r.Generation, LastToken: r.LastToken, Holds: r.Holds,
+		Dropped: r.Dropped}, nil
 }

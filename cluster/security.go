@@ -89,7 +89,8 @@ func (c Config) Openings() (all []Opening) {
 	case c.TLS == nil && c.InsecureTokens:
 		what = "listening without TLS: anyone on the network path can read and reuse access tokens"
 	case c.TLS == nil:
-		what = "listening without TLS: access tokens from other machines are rejected, and anyone on the network path can read and modify traffic"
+		what = "listening without TLS: access tokens from other machines are rejected, and anyone on the network path can " +
+			"read and modify traffic"
 	case c.AccessFile == "" && !certificate && known:
 		what, fix = "TLS without client authentication: anyone who can reach the port can acquire and release any lock", clientAuthFlags
 	default:

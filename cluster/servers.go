@@ -41,7 +41,8 @@ func (n *Node) listen(ctx context.Context, record datadir.Founding) error {
 	if err != nil {
 		return fmt.Errorf("raft address: %w", err)
 	}
-	n.mux = raftport.NewMux(raftport.MuxConfig{Listener: lis, TLS: n.cfg.PeerTLS, Dial: network.Dial, Logger: n.log, Returning: record.IsMember(), Claimed: n.claimedByOtherCluster})
+	n.mux = raftport.NewMux(raftport.MuxConfig{Listener: lis, TLS: n.cfg.PeerTLS, Dial: network.Dial, Logger: n.log,
+		Returning: record.IsMember(), Claimed: n.claimedByOtherCluster})
 	peers, err := member.ParsePeers(record.Peers)
 	if err != nil {
 		return err
@@ -56,10 +57,12 @@ func (n *Node) listen(ctx context.Context, record datadir.Founding) error {
 	if n.cfg.RaftAdvertise != "" {
 		self = n.cfg.RaftAdvertise
 	} else if !strings.HasSuffix(n.cfg.RaftAddr, ":0") && differentAddress(self, lis.Addr().String()) {
-		n.log.Warn("advertised address differs from the listen address: if this node has moved, set --raft-advertise", "told", self, "listening", lis.Addr().String())
+		n.log.Warn("advertised address differs from the listen address: if this node has moved, set --raft-advertise",
+			"told", self, "listening", lis.Addr().String())
 	}
 	if host, _, _ = net.SplitHostPort(self); record.Joined && net.ParseIP(host).IsUnspecified() {
-		return member.Invalid("raft-advertise", "", "the HOST:PORT at which other nodes reach this node, because raft-addr has no specific host")
+		return member.Invalid("raft-advertise", "",
+			"the HOST:PORT at which other nodes reach this node, because raft-addr has no specific host")
 	}
 	n.trans = consensus.NewTransport(consensus.TransportConfig{
 		Listener: n.mux.Listener(raftport.RaftStream), Address: self,

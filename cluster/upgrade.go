@@ -44,7 +44,8 @@ func (n *Node) watchUpgrade(ctx context.Context, l *leader.Leader) {
 			}
 		} else if len(outdated) > 0 && !time.Now().Before(warnAt) && n.ignoresQuotas(l) && ctx.Err() == nil {
 			warnAt = time.Now().Add(ignoredQuotasPeriod)
-			n.log.Warn("quotas on locks and waiters are not enforced until all members run a version that supports them at the same time: start, upgrade or remove (semanode remove) the missing members",
+			n.log.Warn("quotas on locks and waiters are not enforced until all members run a version that supports them "+
+				"at the same time: start, upgrade or remove (semanode remove) the missing members",
 				"missing", strings.Join(outdated, ", "))
 		}
 		if silent == 0 && lowest <= l.Level() || time.Now().After(responseDeadline) {

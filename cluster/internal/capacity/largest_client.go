@@ -76,7 +76,8 @@ func (t *Tracker) WatchClients(ctx context.Context) {
 		switch {
 		case limit == 0 || size < limit/100*largestClientMinPercent:
 			t.largest.Store(nil)
-		case previous == nil || previous.capped || max(size, measuredSize)-min(size, measuredSize) > limit/64 || time.Since(measuredAt) > largestClientMaxAge:
+		case previous == nil || previous.capped || max(size, measuredSize)-min(size, measuredSize) > limit/64 ||
+			time.Since(measuredAt) > largestClientMaxAge:
 			measuredAt, measuredSize = time.Now(), size
 			users, err := t.machine.Users(ctx, 1)
 			if err != nil || len(users) == 0 {
@@ -88,7 +89,8 @@ func (t *Tracker) WatchClients(ctx context.Context) {
 			client.capped = client.Bytes >= limit/2 && (client.Identity != "" || !client.Client.IsZero())
 			t.largest.Store(client)
 			if client.capped && (previous == nil || !previous.capped) {
-				t.log.Warn("one client uses half of the memory for locks: rejecting its new acquires until it releases some", "who", client.String(), "share", client.share)
+				t.log.Warn("one client uses half of the memory for locks: rejecting its new acquires until it releases some",
+					"who", client.String(), "share", client.share)
 			}
 		}
 		next.Reset(max(PollPeriod, largestClientPauseFactor*took))

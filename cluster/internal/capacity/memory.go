@@ -52,7 +52,9 @@ func (m Memory) Explain(err error) error {
 	if !errors.As(err, &tooLarge) {
 		return err
 	}
-	return fmt.Errorf("not enough memory: the state needs at least %s but may use only %s, which is %d%% of %s. Give the node at least %s, and raise max-memory or GOMEMLIMIT if they are set. If no node can have that much, drop unneeded locks (semanode snapshot save, then snapshot restore --drop-prefix). The data on disk is intact: %w",
+	return fmt.Errorf("not enough memory: the state needs at least %s but may use only %s, which is %d%% of %s. "+
+		"Give the node at least %s, and raise max-memory or GOMEMLIMIT if they are set. If no node can have that much, "+
+		"drop unneeded locks (semanode snapshot save, then snapshot restore --drop-prefix). The data on disk is intact: %w",
 		Megabytes(tooLarge.Needed), Megabytes(tooLarge.Allowed), startShare, m.describe(), Megabytes(tooLarge.Needed/stateShare*100), err)
 }
 

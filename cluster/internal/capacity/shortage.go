@@ -55,7 +55,8 @@ func (t *Tracker) Check(c *fsm.Command, used uint64) *Shortage {
 	case used+uint64(AcquireBytes(c)) > limit:
 		return &Shortage{noMemory, t.fullMemory(c, used, limit, largest)}
 	}
-	return &Shortage{noShare, &sema.FullError{Of: "per-client share (half) of the memory for locks", Used: largest.Bytes, Most: limit / 2, Advice: t.advice(c, largest)}}
+	return &Shortage{noShare, &sema.FullError{Of: "per-client share (half) of the memory for locks", Used: largest.Bytes,
+		Most: limit / 2, Advice: t.advice(c, largest)}}
 }
 
 // fullMemory returns the error for a full state, which names the client that uses the most memory. With access control

@@ -138,7 +138,9 @@ func (t *Tracker) Update(self string, own transport.Room, servers []raft.Server)
 	var disks *sema.FullError
 	if len(short) > 0 && voters-unreachable-len(short) <= voters/2 {
 		slices.Sort(short)
-		disks = &sema.FullError{Of: "disks", Advice: "fewer than a majority of the nodes have space for the log and a snapshot: free disk space on " + strings.Join(short, " and ")}
+		disks = &sema.FullError{Of: "disks",
+			Advice: "fewer than a majority of the nodes have space for the log and a snapshot: " +
+				"free disk space on " + strings.Join(short, " and ")}
 	}
 	t.fullDisks.Store(disks) // a single Store, so that no call sees an intermediate value
 }

@@ -175,7 +175,8 @@ func (m *Monitor) Run(ctx context.Context, node Node) {
 func (m *Monitor) logDiskSpace(now usage) {
 	free, needed := capacity.Megabytes(now.free), capacity.Megabytes(now.needed)
 	if now.full() {
-		m.log.Warn("disk is nearly full: free space, enlarge the disk or release unneeded locks; new acquires are rejected unless a majority of the nodes has space",
+		m.log.Warn("disk is nearly full: free space, enlarge the disk or release unneeded locks; "+
+			"new acquires are rejected unless a majority of the nodes has space",
 			"directory", m.dir, "free", free, "needed", needed)
 		return
 	}
@@ -204,7 +205,8 @@ func (m *Monitor) compact(node Node, full bool) error {
 		}
 	}
 	last := node.Raft.LastIndex()
-	if upto := min(node.Raft.AppliedIndex(), last-min(last, trailingLogsWhenFull)); !m.wouldFreeLog(node, upto) && !m.wouldShrinkSnapshot() {
+	upto := min(node.Raft.AppliedIndex(), last-min(last, trailingLogsWhenFull))
+	if !m.wouldFreeLog(node, upto) && !m.wouldShrinkSnapshot() {
 		return nil
 	}
 	usual := node.Raft.ReloadableConfig()
@@ -252,9 +254,12 @@ type guardedSnapshots struct {
 }
 
 // Create implements [raft.SnapshotStore].
-func (s guardedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (s guardedSnapshots) Create(
+	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport,
+) (raft.SnapshotSink, error) {
 	if free, size := s.monitor.measure(); size > 0 && free < s.monitor.snapshotSize()*7/8 {
-		return nil, fmt.Errorf("%w: %s free, about %s needed", errNoSpace, capacity.Megabytes(free), capacity.Megabytes(s.monitor.snapshotSize()))
+		return nil, fmt.Errorf("%w: %s free, about %s needed", errNoSpace, capacity.Megabytes(free),
+			capacity.Megabytes(s.monitor.snapshotSize()))
 	}
 	return s.SnapshotStore.Create(version, index, term, members, membersIndex, trans)
 }

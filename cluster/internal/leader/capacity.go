@@ -43,7 +43,8 @@ func (l *Leader) dropClientIfFull(c *fsm.Command) error {
 // checkClientRecord returns nil if the command's client can be recorded although the state has reached its limit. An
 // additional eighth of the limit is reserved for that.
 func (l *Leader) checkClientRecord(c *fsm.Command) error {
-	if limit := l.env.Capacity.StateLimit(); limit != 0 && l.StateBytes() > limit+limit/8 && !l.env.Machine.KnowsClient(c.Attempt.Client) {
+	limit := l.env.Capacity.StateLimit()
+	if limit != 0 && l.StateBytes() > limit+limit/8 && !l.env.Machine.KnowsClient(c.Attempt.Client) {
 		return sema.ErrOverloaded
 	}
 	return nil

@@ -23,4 +23,3 @@
 //	watchQueues     drops disconnected waiters and reports queue positions
 //	countExpired    counts expired locks, if metrics are enabled
 package leader
-

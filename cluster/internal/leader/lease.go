@@ -26,7 +26,7 @@ type lease struct {
 	clock         host.Clock
 	quorumContact func() time.Duration // returns the send time of the latest message that a quorum acknowledged
 	confirmed     atomic.Int64         // the latest such time seen, in nanoseconds
-	revoked       atomic.Bool          // set for the rest of the term once a follower was told to campaign, as it can win during the lease
+	revoked       atomic.Bool          // see [Leader.RevokeLease]
 	verifying     chan struct{}        // a semaphore: one call at a time contacts the quorum
 }
 
@@ -85,5 +85,5 @@ func (l *lease) verify(ctx context.Context, raft *consensus.Raft) bool {
 }
 
 // RevokeLease stops the leader from rejecting acquires from memory for the rest of its term. It must be
-// called before another node is told to campaign.
+// called before another node is told to campaign, because that node can win during the lease.
 func (l *Leader) RevokeLease() { l.lease.revoked.Store(true) }

@@ -26,7 +26,8 @@ func (l *Leader) checkLevel(c *fsm.Command) error {
 	case outdated == nil: // the cluster has only just started, so callers should retry
 		return fmt.Errorf("%w: not all nodes have reported yet whether they support more than exclusive locks", sema.ErrOverloaded)
 	}
-	return fmt.Errorf("%w: until then, only exclusive locks without a minimum hold time are available: %s", sema.ErrUpgrading, strings.Join(*outdated, ", "))
+	return fmt.Errorf("%w: until then, only exclusive locks without a minimum hold time are available: %s",
+		sema.ErrUpgrading, strings.Join(*outdated, ", "))
 }
 
 // Level returns the feature level up to which commands are proposed.

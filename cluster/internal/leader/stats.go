@@ -42,8 +42,8 @@ func NewWriteHistogram() *histogram.Histogram {
 
 // NewStats returns the statistics for a node with metrics.
 func NewStats() *Stats {
-	work := []time.Duration{time.Millisecond, 10 * time.Millisecond, 100 * time.Millisecond, time.Second, 5 * time.Second, 15 * time.Second,
-		time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour, 6 * time.Hour, 24 * time.Hour}
+	work := []time.Duration{time.Millisecond, 10 * time.Millisecond, 100 * time.Millisecond, time.Second,
+		5 * time.Second, 15 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour, 6 * time.Hour, 24 * time.Hour}
 	return &Stats{
 		enabled:       true,
 		EntryCommands: histogram.New(1, 2, 4, 8, 16, 32, 64, 128, 256, 512),

@@ -75,7 +75,8 @@ func (t *tracer) beginEntrySpan(e *entry) {
 	}
 	if first != nil {
 		t.entries.Add(1)
-		e.span = t.childSpan(first, "entry", trace.WithLinks(links...), trace.WithAttributes(attribute.Int("sema.commands", len(e.commands))))
+		e.span = t.childSpan(first, "entry", trace.WithLinks(links...),
+			trace.WithAttributes(attribute.Int("sema.commands", len(e.commands))))
 	}
 }
 
@@ -87,7 +88,8 @@ func (t *tracer) endEntrySpan(e *entry, err error) {
 	if err == nil {
 		index := e.future.Index()
 		if a, ok := t.takeApplied(index); ok {
-			span := t.childSpan(e.span, "apply", trace.WithTimestamp(a.from), trace.WithAttributes(attribute.Int64("sema.index", int64(index))))
+			span := t.childSpan(e.span, "apply", trace.WithTimestamp(a.from),
+				trace.WithAttributes(attribute.Int64("sema.index", int64(index))))
 			span.End(trace.WithTimestamp(a.to))
 		}
 	}

@@ -15,14 +15,19 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 var (
 	descBuild = describe("build_info", "Sema and Go versions of this build. Always 1.", "version", "go")
 
-	descCalls     = describe("calls_total", "Completed requests by source, method and status code. The source is client, peer (forwarded by another node) or process (the embedding program). An acquire that finds the lock busy counts as OK.", "from", "method", "code")
+	descCalls = describe("calls_total", "Completed requests by source, method and status code. The source is client, "+
+		"peer (forwarded by another node) or process (the embedding program). "+
+		"An acquire that finds the lock busy counts as OK.", "from", "method", "code")
 	descCallTook  = describe("call_seconds", "Time from receiving a request to its response.", "from", "method")
 	descAcquires  = describe("acquires_total", "Completed acquires, including those that waited in a queue, by status.", "from", "status")
 	descOpenCalls = describe("open_calls", "Requests in flight, including those that wait in a queue.", "from")
 	descExchanges = describe("open_exchanges", "Open multiplexed streams from clients and forwarding nodes.", "from")
 
-	descGrants      = describe("grants_total", "Locks granted, either immediately or to the first waiter in a queue.", "to")
-	descEnded       = describe("holds_ended_total", "Locks that ended, by cause: released (by the holder, or after the minimum hold time), expired (reclaimed for a waiter or a new acquire), swept (after the retention period), forced (by an administrator) or undone (the client left before it learned of the grant).", "how")
+	descGrants = describe("grants_total", "Locks granted, either immediately or to the first waiter in a queue.", "to")
+	descEnded  = describe("holds_ended_total", "Locks that ended, by cause: released (by the holder, "+
+		"or after the minimum hold time), expired (reclaimed for a waiter or a new acquire), "+
+		"swept (after the retention period), forced (by an administrator) or undone "+
+		"(the client left before it learned of the grant).", "how")
 	descWaited      = describe("wait_seconds", "Wall-clock time spent in a queue before the grant.")
 	descHeld        = describe("hold_seconds", "Wall-clock time from the grant of a lock to its end.")
 	descEntrySize   = describe("entry_commands", "Commands per log entry proposed by this node.")
@@ -38,39 +43,51 @@ var (
 
 	descLogLost = describe("log_lines_lost_total", "Log lines dropped because the log output was too slow or blocked.")
 
-	descState     = describe("raft_state", "1 for the node's current Raft state.", "state")
-	descTerm      = describe("raft_term", "Current Raft term.")
-	descCommit    = describe("raft_commit_index", "Index of the last log entry known to be committed.")
-	descApplied   = describe("raft_applied_index", "Index of the last log entry applied.")
-	descLevel     = describe("log_level", "Feature level of the Raft log, raised once all members support a higher one. Below 2, quotas on locks and waiters are not enforced.")
+	descState   = describe("raft_state", "1 for the node's current Raft state.", "state")
+	descTerm    = describe("raft_term", "Current Raft term.")
+	descCommit  = describe("raft_commit_index", "Index of the last log entry known to be committed.")
+	descApplied = describe("raft_applied_index", "Index of the last log entry applied.")
+	descLevel   = describe("log_level", "Feature level of the Raft log, raised once all members support a higher one. "+
+		"Below 2, quotas on locks and waiters are not enforced.")
 	descContact   = describe("raft_last_contact_seconds", "Time since the last contact with the leader. 0 on the leader.")
 	descVoters    = describe("voting_members", "Voting members known to this node.")
 	descChanges   = describe("leader_changes_total", "Leader changes seen by this node.")
 	descHasLeader = describe("has_leader", "1 if the node has a leader.")
 	descReady     = describe("ready", "1 if the node is ready for requests, as reported by /readyz.")
 
-	descUnchecked   = describe("access_unchecked_nodes", "Nodes known to check clients less strictly than others, because they have no access file or require no client certificate. Their clients can bypass access control.")
-	descAccessFiles = describe("access_files", "Distinct access files known to be in use in the cluster. With more than one, nodes may authorize requests differently.")
+	descUnchecked = describe("access_unchecked_nodes", "Nodes known to check clients less strictly than others, "+
+		"because they have no access file or require no client certificate. Their clients can bypass access control.")
+	descAccessFiles = describe("access_files", "Distinct access files known to be in use in the cluster. "+
+		"With more than one, nodes may authorize requests differently.")
 
-	descHolds       = describe("holds", "Locks held, including released ones within their minimum hold time. Each holder of a name counts once.")
-	descNames       = describe("held_names", "Names with at least one holder.")
-	descFinished    = describe("finished_holds", "Released locks that are kept until their minimum hold time ends.")
-	descTickets     = describe("tickets", "Waiters in all queues.")
-	descOverdue     = describe("overdue_holds", "Expired locks not yet reclaimed. Counted every second, or less often if counting would take more than 1% of the time.")
-	descQueue       = describe("queue_commands", "Commands in the proposal queue.")
-	descQueueMax    = describe("queue_limit_commands", "Capacity of the proposal queue. Further commands are rejected.")
-	descStateBytes  = describe("state_bytes", "Memory used by the replicated state: locks, queues and client records.")
-	descStateLimit  = describe("state_limit_bytes", "This node's memory limit for the replicated state. The smallest limit of all nodes applies to the cluster. Absent if there is no limit.")
-	descWaiting     = describe("waiting_calls", "Requests waiting for a lock at this node.")
-	descWaitingMax  = describe("waiting_limit_calls", "Maximum number of requests that can wait for a lock at this node.")
-	descDiskFree    = describe("disk_free_bytes", "Free space on the disk of the data directory.")
-	descDiskNeeded  = describe("disk_needed_bytes", "Free space below which the disk is considered full.")
-	descFull        = describe("full_total", "Acquires that this node rejected as leader for lack of capacity: state memory, one client's half of it, or disk space on a majority of the nodes.", "what")
+	descHolds = describe("holds", "Locks held, including released ones within their minimum hold time. "+
+		"Each holder of a name counts once.")
+	descNames    = describe("held_names", "Names with at least one holder.")
+	descFinished = describe("finished_holds", "Released locks that are kept until their minimum hold time ends.")
+	descTickets  = describe("tickets", "Waiters in all queues.")
+	descOverdue  = describe("overdue_holds", "Expired locks not yet reclaimed. Counted every second, "+
+		"or less often if counting would take more than 1% of the time.")
+	descQueue      = describe("queue_commands", "Commands in the proposal queue.")
+	descQueueMax   = describe("queue_limit_commands", "Capacity of the proposal queue. Further commands are rejected.")
+	descStateBytes = describe("state_bytes", "Memory used by the replicated state: locks, queues and client records.")
+	descStateLimit = describe("state_limit_bytes", "This node's memory limit for the replicated state. "+
+		"The smallest limit of all nodes applies to the cluster. Absent if there is no limit.")
+	descWaiting    = describe("waiting_calls", "Requests waiting for a lock at this node.")
+	descWaitingMax = describe("waiting_limit_calls", "Maximum number of requests that can wait for a lock at this node.")
+	descDiskFree   = describe("disk_free_bytes", "Free space on the disk of the data directory.")
+	descDiskNeeded = describe("disk_needed_bytes", "Free space below which the disk is considered full.")
+	descFull       = describe("full_total", "Acquires that this node rejected as leader for lack of capacity: "+
+		"state memory, one client's half of it, or disk space on a majority of the nodes.", "what")
 	descBiggest     = describe("state_biggest_share", "Share of state memory used by the largest client. 0 while the state is small.")
 	descClusterTime = describe("cluster_time_seconds", "Cluster time, which advances only while there is a leader.")
-	descClockLag    = describe("cluster_time_lag_seconds", "How far the wall clock has advanced beyond the monotonic clock in this leader's term. It grows if the machine is suspended or the wall clock is set.")
-	descLease       = describe("lease_age_seconds", "Time since a quorum last confirmed this leader. Once it exceeds the lease, the leader contacts a quorum before it reports a lock as busy. It grows while the cluster is idle.")
+	descClockLag    = describe("cluster_time_lag_seconds", "How far the wall clock has advanced beyond the monotonic "+
+		"clock in this leader's term. It grows if the machine is suspended or the wall clock is set.")
+	descLease = describe("lease_age_seconds", "Time since a quorum last confirmed this leader. "+
+		"Once it exceeds the lease, the leader contacts a quorum before it reports a lock as busy. "+
+		"It grows while the cluster is idle.")
 
-	descCertificate      = describe("certificate_not_after_seconds", "Expiry of the TLS certificate on the client or peer port, as a Unix timestamp. Absent without TLS.", "port")
-	descCertificateBegin = describe("certificate_not_before_seconds", "Start of the validity period of the TLS certificate on the client or peer port, as a Unix timestamp.", "port")
+	descCertificate = describe("certificate_not_after_seconds",
+		"Expiry of the TLS certificate on the client or peer port, as a Unix timestamp. Absent without TLS.", "port")
+	descCertificateBegin = describe("certificate_not_before_seconds",
+		"Start of the validity period of the TLS certificate on the client or peer port, as a Unix timestamp.", "port")
 )

@@ -76,7 +76,8 @@ func (h *Hub) join() (*changeFeed, *subscriber, error) {
 	}
 	w := &subscriber{wake: make(chan struct{}, 1)}
 	if !h.feed.add(w) {
-		return nil, nil, &sema.FullError{Of: fmt.Sprintf("this node already serves %d watches", MaxWatches), Advice: "watch another node, or share one watch among several consumers"}
+		return nil, nil, &sema.FullError{Of: fmt.Sprintf("this node already serves %d watches", MaxWatches),
+			Advice: "watch another node, or share one watch among several consumers"}
 	}
 	return h.feed, w, nil
 }
