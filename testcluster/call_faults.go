@@ -20,34 +20,35 @@ import (
 
 // callFaults injects faults into the calls of one client.
 type callFaults struct {
-	reset func()       // breaks the client's connections
-	lost  atomic.Int64 // number of lost answers
+	reset func()       // resets the client's connections
+	lost  atomic.Int64 // number of dropped responses
 
 	mu     sync.Mutex
 	rng    *rand.Rand
-	active []*callFault // those that apply now
+	active []*callFault // faults that currently apply
 
-	ctx    context.Context // ends delayed copies
+	ctx    context.Context // canceled by Close to stop delayed copies
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-// callFault is a fault that befalls each call with a certain probability.
+// callFault is a fault that affects each call with a fixed probability.
 type callFault struct {
 	kind     callFaultKind
 	chance   float64
-	maxDelay time.Duration // of a copy or a call
+	maxDelay time.Duration // of a copy or a delayed call
 	count    atomic.Int64
 }
 
 type callFaultKind int
 
 const (
-	// cutAnswer breaks the connection after the cluster has decided, before the client gets the answer.
+	// cutAnswer resets the connection after the cluster has applied a call, but before the client
+	// receives the response.
 	cutAnswer callFaultKind = iota
-	// duplicateCall sends a copy of a call again after it was answered.
+	// duplicateCall sends a copy of a call after the original has completed.
 	duplicateCall
-	// delayCall sends a call late, so that others overtake it.
+	// delayCall delays a call so that later calls overtake it.
 	delayCall
 )
 
@@ -57,7 +58,7 @@ func newCallFaults(seed uint64, reset func()) *callFaults {
 	return c
 }
 
-// close ends delayed copies, and waits for them.
+// close cancels delayed copies and waits for their goroutines.
 func (c *callFaults) close() {
 	c.mu.Lock()
 	c.cancel()
@@ -65,7 +66,7 @@ func (c *callFaults) close() {
 	c.wg.Wait()
 }
 
-// add makes a fault apply until remove is called.
+// add activates a fault until remove is called.
 func (c *callFaults) add(h *callFault) (remove func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,7 +82,8 @@ func (c *callFaults) add(h *callFault) (remove func()) {
 	})
 }
 
-// draw decides by chance whether a fault of this kind befalls a call, and how long it is delayed.
+// draw randomly decides whether a fault of the given kind affects a call, and returns the delay to
+// apply.
 func (c *callFaults) draw(kind callFaultKind) (late time.Duration, yes bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -97,7 +99,7 @@ func (c *callFaults) draw(kind callFaultKind) (late time.Duration, yes bool) {
 	return 0, false
 }
 
-// delay waits before a call is sent, if a fault says so.
+// delay sleeps before a call is sent, if a Delay fault affects it.
 func (c *callFaults) delay(ctx context.Context) error {
 	late, yes := c.draw(delayCall)
 	if !yes {
@@ -111,8 +113,9 @@ func (c *callFaults) delay(ctx context.Context) error {
 	}
 }
 
-// answerLost returns the error for a lost answer. Its code depends on whether the connection broke, a proxy
-// answered or the stream was reset, so the three take turns.
+// answerLost returns the error for a dropped response. A real client sees different codes depending on
+// whether the connection broke, a proxy responded or the stream was reset, so it cycles through all
+// three.
 func (c *callFaults) answerLost() error {
 	said := []codes.Code{codes.Unavailable, codes.PermissionDenied, codes.ResourceExhausted}
 	return status.Error(said[int(c.lost.Add(1))%len(said)], "the connection was cut before the response arrived")
@@ -120,7 +123,7 @@ func (c *callFaults) answerLost() error {
 
 // unary is a [grpc.UnaryClientInterceptor].
 func (c *callFaults) unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-	if ctx.Value(copyKey{}) != nil || method == healthv1.Health_Check_FullMethodName { // a health check is no call of the user's
+	if ctx.Value(copyKey{}) != nil || method == healthv1.Health_Check_FullMethodName { // faults apply only to the user's own calls
 		return invoke(ctx, method, req, reply, cc, opts...)
 	}
 	if err := c.delay(ctx); err != nil {
@@ -132,7 +135,7 @@ func (c *callFaults) unary(ctx context.Context, method string, req, reply any, c
 	if !refused(reply) {
 		if late, yes := c.draw(duplicateCall); yes {
 			copied, answer := proto.Clone(req.(proto.Message)), reply.(proto.Message).ProtoReflect().New().Interface()
-			c.sendCopy(ctx, late, func(ctx context.Context) { _ = invoke(ctx, method, copied, answer, cc) }) // its answer is dropped
+			c.sendCopy(ctx, late, func(ctx context.Context) { _ = invoke(ctx, method, copied, answer, cc) }) // the response is discarded
 		}
 	}
 	if decides(method) {
@@ -144,14 +147,15 @@ func (c *callFaults) unary(ctx context.Context, method string, req, reply any, c
 	return nil
 }
 
-// refused reports whether an answer is a refusal. Leaders refuse from memory, without recording the attempt. A
-// copy that the client did not send itself would be decided again, which Sema does not promise to prevent.
+// refused reports whether a response rejects an acquire. Leaders reject from memory without recording
+// the attempt, so a copy that the client did not send itself would be evaluated as a new request. Sema
+// does not guarantee to prevent that.
 func refused(reply any) bool {
 	acquired, ok := reply.(*semav1.AcquireResponse)
 	return ok && acquired.GetInfo().GetStatus() == semav1.Status(sema.OwnedBySomeoneElse)
 }
 
-// decides reports whether calls of a method change the state.
+// decides reports whether a gRPC method can modify the state.
 func decides(method string) bool {
 	switch method {
 	case semav1.Sema_Acquire_FullMethodName, semav1.Sema_Touch_FullMethodName, semav1.Sema_TouchAll_FullMethodName,
@@ -170,7 +174,7 @@ func (c *callFaults) sendCopy(ctx context.Context, late time.Duration, call func
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx.Err() != nil {
-		return // close is waiting: nothing new may begin
+		return // Close is waiting, so no goroutine may start
 	}
 	c.wg.Go(func() {
 		select {
@@ -184,7 +188,7 @@ func (c *callFaults) sendCopy(ctx context.Context, late time.Duration, call func
 	})
 }
 
-// after calls do after a delay, unless ctx ends or the client is closed first.
+// after calls do after a delay, unless ctx is done or the injector is closed first.
 func (c *callFaults) after(ctx context.Context, late time.Duration, do func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -225,13 +229,13 @@ func (c *callFaults) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc
 		if err != nil || copied.SendMsg(req) != nil || copied.CloseSend() != nil {
 			return
 		}
-		for copied.RecvMsg(new(semav1.WaitResponse)) == nil { // until it ends, with ctx at the latest
+		for copied.RecvMsg(new(semav1.WaitResponse)) == nil { // drain until the stream ends or ctx is done
 		}
 	}
 	return &waitStream{ClientStream: inner, calls: c, repeat: again}, nil
 }
 
-// waitStream injects faults into a call that waits in line.
+// waitStream injects faults into a waiting acquire.
 type waitStream struct {
 	grpc.ClientStream
 	calls  *callFaults

@@ -14,16 +14,16 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// faultyExchange injects faults into the stream that carries all calls of a client. Each call has its own
-// faults, but a broken connection hits all of them.
+// faultyExchange injects faults into the multiplexed stream that carries all of a client's calls.
+// Faults are drawn per call, but a connection reset affects every call on the stream.
 type faultyExchange struct {
 	grpc.ClientStream
 	calls   *callFaults
 	client  semav1.SemaClient
-	sending chan struct{} // a semaphore of one: held while somebody sends
+	sending chan struct{} // a mutex for senders that does not stop virtual time
 
 	mu   sync.Mutex
-	open map[uint64]*semav1.Call // calls without an answer, by id; nil for one that is delayed
+	open map[uint64]*semav1.Call // pending calls by ID; nil while a call is delayed
 	over bool                    // CloseSend was called
 }
 
@@ -60,7 +60,7 @@ func (e *faultyExchange) markSent(call *semav1.Call) {
 	e.open[call.GetId()] = call
 }
 
-// cancel forgets a call that its caller has cancelled, and reports whether it was never sent.
+// cancel forgets a canceled call, and reports whether it was still delayed and so never sent.
 func (e *faultyExchange) cancel(id uint64) (unsent bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -69,7 +69,7 @@ func (e *faultyExchange) cancel(id uint64) (unsent bool) {
 	return sent && call == nil
 }
 
-// sendLater sends a call after a delay, unless it is cancelled before.
+// sendLater sends a call after a delay, unless it is canceled first.
 func (e *faultyExchange) sendLater(call *semav1.Call, late time.Duration) {
 	e.mu.Lock()
 	e.open[call.GetId()] = nil // delayed
@@ -105,7 +105,7 @@ func (e *faultyExchange) send(calls ...*semav1.Call) error {
 	over := e.over
 	e.mu.Unlock()
 	if over {
-		return nil // the call was delayed for too long: there will be no answer
+		return nil // the stream was closed while the call was delayed
 	}
 	return e.ClientStream.SendMsg(transport.Encoded(data))
 }
@@ -132,7 +132,7 @@ func (e *faultyExchange) RecvMsg(m any) error {
 	cut := false
 	for _, a := range all.GetAnswers() {
 		if a.GetWait() != nil && a.GetWait().GetInfo() == nil {
-			continue // a place in line
+			continue // only a queue position update
 		}
 		e.mu.Lock()
 		call := e.open[a.GetId()]
@@ -156,7 +156,7 @@ func (e *faultyExchange) RecvMsg(m any) error {
 	return nil
 }
 
-// drawCopy decides by chance whether a copy of a call is sent, and after which delay.
+// drawCopy randomly decides whether to send a copy of a completed call, and returns the delay.
 func (e *faultyExchange) drawCopy(a *semav1.Answer) (late time.Duration, yes bool) {
 	if wait := a.GetWait(); wait != nil && wait.GetInfo().GetStatus() != semav1.Status(sema.Acquired) || a.GetAcquire() != nil && refused(a.GetAcquire()) {
 		return 0, false
@@ -164,12 +164,12 @@ func (e *faultyExchange) drawCopy(a *semav1.Answer) (late time.Duration, yes boo
 	return e.calls.draw(duplicateCall)
 }
 
-// decidedBy reports whether a call has changed the state, going by its answer.
+// decidedBy reports whether a call with this response may have modified the state.
 func decidedBy(call *semav1.Call, a *semav1.Answer) bool {
 	return call.GetAcquire() != nil || call.GetTouch() != nil || call.GetRelease() != nil || a.GetWait().GetInfo().GetStatus() == semav1.Status(sema.Acquired)
 }
 
-// repeat sends a copy of a call outside of the stream, and drops the answer.
+// repeat sends a copy of a call outside the stream, and discards the response.
 func (e *faultyExchange) repeat(ctx context.Context, call *semav1.Call) {
 	ctx = context.WithValue(ctx, copyKey{}, true)
 	switch r := call.GetRequest().(type) {
@@ -183,11 +183,11 @@ func (e *faultyExchange) repeat(ctx context.Context, call *semav1.Call) {
 		_, _ = e.client.Get(ctx, r.Get)
 	case *semav1.Call_Wait:
 		stream, err := e.client.Wait(ctx, r.Wait)
-		for err == nil { // until it ends, with ctx at the latest
+		for err == nil { // drain until the stream ends or ctx is done
 			_, err = stream.Recv()
 		}
 	}
 }
 
-// copyKey marks the context of a copy, which has no faults of its own.
+// copyKey marks the context of a copy, so that no further faults are injected into it.
 type copyKey struct{}

@@ -11,8 +11,8 @@ import (
 
 const s = "a semaphore"
 
-// faultyClient is a client in virtual time, of which every call has a fault. The observer has none,
-// and sees what the calls did.
+// faultyClient is a client whose every call suffers a fault. The observer has no faults, and checks the
+// effects of those calls.
 type faultyClient struct {
 	t        *testing.T
 	c        *Cluster
@@ -34,7 +34,7 @@ func withFault(t *testing.T, fault *callFault, test func(t *testing.T, h *faulty
 	})
 }
 
-// holder returns the token of the current hold, 0 if there is none.
+// holder returns the current holder's token, or 0 if the lock is free.
 func (h *faultyClient) holder() uint64 {
 	h.t.Helper()
 	info, err := h.observer.Get(h.t.Context(), s)
@@ -44,7 +44,7 @@ func (h *faultyClient) holder() uint64 {
 	return info.Token
 }
 
-// waitForFaults waits until the fault has had an effect so often.
+// waitForFaults waits until the fault has affected the given number of calls.
 func (h *faultyClient) waitForFaults(times int64) {
 	h.t.Helper()
 	h.c.Eventually("the fault strikes", func() error {
@@ -55,7 +55,6 @@ func (h *faultyClient) waitForFaults(times int64) {
 	})
 }
 
-// mustAcquire acquires the semaphore for a client.
 func (h *faultyClient) mustAcquire(svc sema.Service, timeout time.Duration) sema.Info {
 	h.t.Helper()
 	info, err := svc.Acquire(h.t.Context(), s, "somebody", timeout)
@@ -65,8 +64,7 @@ func (h *faultyClient) mustAcquire(svc sema.Service, timeout time.Duration) sema
 	return info
 }
 
-// However often the answer is lost, the client repeats the same attempt, and gets what it was
-// granted the first time.
+// However many responses are lost, the client retries the same attempt and receives the original grant.
 func TestRetriesAfterLostAnswersAreGrantedOnce(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -109,8 +107,7 @@ func TestRetriesAfterLostAnswersAreGrantedOnce(t *testing.T) {
 	}
 }
 
-// Without an answer, the call fails with an unknown outcome, and what the cluster has decided
-// stands.
+// If no response arrives, the call fails with an unknown outcome, although the lock was granted.
 func TestNoAnswerMeansUnknownOutcome(t *testing.T) {
 	withFault(t, &callFault{kind: cutAnswer}, func(t *testing.T, h *faultyClient) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -128,7 +125,7 @@ func TestNoAnswerMeansUnknownOutcome(t *testing.T) {
 	})
 }
 
-// The fault only loses answers to calls that change something. Others do not count.
+// The fault drops only responses to calls that modify the state.
 func TestReadsKeepTheirAnswers(t *testing.T) {
 	withFault(t, &callFault{kind: cutAnswer}, func(t *testing.T, h *faultyClient) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -145,8 +142,8 @@ func TestReadsKeepTheirAnswers(t *testing.T) {
 	})
 }
 
-// Copies of a client's earlier calls arrive while another client holds the semaphore, and while
-// nobody does. They change nothing.
+// Copies of a client's earlier calls arrive both while another client holds the lock and while it is
+// free. They must change nothing.
 func TestLateCopiesHaveNoEffect(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -195,7 +192,7 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 	}
 }
 
-// Refused acquires are not copied: a refusal is not in the log, so the copy would be a new request.
+// A rejection is not in the log, so a copy of the acquire would be a new request.
 // docs/guarantees.md#idempotent-retries documents this exception.
 func TestRefusalsAreNotCopied(t *testing.T) {
 	withFault(t, &callFault{kind: duplicateCall, maxDelay: 10 * time.Second}, func(t *testing.T, h *faultyClient) {
@@ -227,8 +224,8 @@ func TestDelayedCallsHaveTheirEffect(t *testing.T) {
 	})
 }
 
-// A fault of calls affects one client, until it is lifted. Calls that are still delayed end with
-// the client.
+// A call fault affects one client, and only until it is removed. Closing the client cancels delayed
+// copies.
 func TestCallFaultsAffectOneClient(t *testing.T) {
 	withFault(t, &callFault{kind: duplicateCall, maxDelay: time.Hour}, func(t *testing.T, h *faultyClient) {
 		h.mustAcquire(h.observer, time.Minute)

@@ -10,8 +10,8 @@ import (
 	"github.com/semanode/sema/cluster"
 )
 
-// A node that comes back gets all missing entries at once, however long it was away. Until it has
-// them, the cluster tolerates one failure less.
+// A returning node receives the missing entries immediately, however long it was down. Until then, the
+// cluster tolerates one failure fewer.
 func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
 	t.Parallel()
 	leave := map[string]func(c *Cluster, id string){
@@ -62,7 +62,7 @@ func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
 	}
 }
 
-// A leader that is stopped hands over to a member that answers, whichever of the others does not.
+// A leader that shuts down transfers leadership to a reachable member, whichever follower is isolated.
 func TestStoppingLeaderHandsOverToANodeThatAnswers(t *testing.T) {
 	t.Parallel()
 	for away := range 4 {
@@ -89,8 +89,8 @@ func TestStoppingLeaderHandsOverToANodeThatAnswers(t *testing.T) {
 	}
 }
 
-// No change of the membership may come between while a leader hands over. The next leader would
-// lack that entry, and those who have it would not vote for it.
+// A membership change must not be appended during a leadership transfer. The target would lack that
+// entry, so the nodes that have it would not vote for it.
 func TestHandoverDuringAMembershipChange(t *testing.T) {
 	t.Parallel()
 	for after := range 20 {
@@ -110,7 +110,7 @@ func TestHandoverDuringAMembershipChange(t *testing.T) {
 				go func() { c.Stop(old.ID()); done <- struct{}{} }()
 				go func() {
 					<-time.After(time.Duration(after) * 500 * time.Microsecond)
-					_ = operator.RemoveNode(ctx, c.others(old.ID())[0], true) // may fail, depending on which of the two comes first
+					_ = operator.RemoveNode(ctx, c.others(old.ID())[0], true) // may fail, depending on which starts first
 					done <- struct{}{}
 				}()
 				c.Eventually("another node leads", func() error {

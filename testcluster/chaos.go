@@ -47,7 +47,7 @@ type ChaosOptions struct {
 	// its path.
 	Artifacts string
 
-	arrange func(*Cluster) // causes failures on purpose, for the tests of this package
+	arrange func(*Cluster) // if set, sabotages the cluster before the run; for this package's tests
 }
 
 func (o ChaosOptions) withDefaults() (ChaosOptions, error) {
@@ -70,7 +70,7 @@ func (o ChaosOptions) withDefaults() (ChaosOptions, error) {
 	err = errors.Join(err, o.Workload.validate(), within("Duration", o.Duration, time.Second, maxDuration), within("Gap", o.Gap, time.Millisecond, maxDuration),
 		within("MinOps", o.MinOps, 0, min(1<<40, math.MaxInt)), within("Ballast", o.Ballast, 0, 1<<20))
 	tune := o.Tune
-	o.Tune = func(cfg *cluster.Config) { // so that returning nodes need a snapshot, too
+	o.Tune = func(cfg *cluster.Config) { // snapshot often, so that restarted nodes need one to catch up
 		cfg.SnapshotInterval, cfg.SnapshotThreshold, cfg.TrailingLogs = 20*time.Second, 200, 100
 		if tune != nil {
 			tune(cfg)
@@ -124,7 +124,8 @@ func Chaos(t *testing.T, opts ChaosOptions) ChaosReport {
 	return report
 }
 
-// chaos is Chaos, but fails the test only if the run itself was impossible.
+// chaos is like Chaos, but returns violations without failing the test. It fails the test only if the
+// run cannot be carried out.
 func chaos(t *testing.T, opts ChaosOptions) (report ChaosReport) {
 	t.Helper()
 	opts, err := opts.withDefaults()
@@ -144,7 +145,7 @@ func chaos(t *testing.T, opts ChaosOptions) (report ChaosReport) {
 	if t.Failed() {
 		return report
 	}
-	// Outside of the bubble, because checking takes real time.
+	// The history is checked outside the bubble, because the checks use real time.
 	limits := history.Limits{MinOps: opts.MinOps, Overstay: 5*time.Second + 2*opts.ElectionTimeout, Drawings: r.artifactsDir(t), Timing: report.timing}
 	after := report.Violations
 	report.Report = history.Check(report.history, report.log, limits)
@@ -171,7 +172,7 @@ func (r *chaosRun) event(text string) {
 	r.events = append(r.events, fmt.Sprintf("%v %s", r.c.Elapsed(), text))
 }
 
-// run is the part of a run in virtual time.
+// run performs the part of a run that takes place in virtual time.
 func (r *chaosRun) run(t *testing.T) ChaosReport {
 	r.c = New(t, r.opts.Options)
 	r.rec = history.NewRecorder()
@@ -235,7 +236,8 @@ func (r *ChaosReport) violated(verdict string, err error) {
 	r.Violations = append(r.Violations, history.Violation{Verdict: verdict, Text: err.Error()})
 }
 
-// checkRecovery checks that the cluster has recovered: the replicas are equal, and nobody waits in line for ever.
+// checkRecovery checks the cluster after all faults were undone: the queues must drain, and the
+// replicas must match the committed log.
 func (r *chaosRun) checkRecovery(report *ChaosReport) {
 	if err := r.c.linesEmpty(r.c.Client()); err != nil {
 		report.violated("line empties", err)
@@ -258,7 +260,7 @@ func (r *chaosRun) checkRecovery(report *ChaosReport) {
 	if err := checkClusterTime(report.log, r.c.journal.terms()); err != nil {
 		report.violated("time given", err)
 	}
-	for i := range report.log { // in the time of the recorder
+	for i := range report.log { // convert to the recorder's time base
 		report.log[i].At += r.rec.At(r.c.journal.began)
 	}
 }
@@ -323,7 +325,8 @@ func (r *chaosRun) runHTTPWorkers(work context.Context, machine *Client, seed ui
 	workers.Wait()
 }
 
-// runInNode runs a worker that uses the client inside a machine's node, and goes on in the next node when that one ends.
+// runInNode runs a worker on the in-process client of a machine's node. When the node exits, it starts
+// a new worker on the next one.
 func (r *chaosRun) runInNode(m *machine, work context.Context, seed uint64) {
 	for life := 1; work.Err() == nil; life++ {
 		node := m.running()
@@ -340,7 +343,7 @@ func (r *chaosRun) runInNode(m *machine, work context.Context, seed uint64) {
 
 func (r *chaosRun) runInLife(node *cluster.Node, id string, work context.Context, seed uint64) {
 	cl := node.Client()
-	defer func() { _ = cl.Close() }() // the node may have ended before
+	defer func() { _ = cl.Close() }() // the node may have stopped
 	w := newWorker(r.opts.Workload, id, cl, r.rec, seed, work)
 	w.run(func() bool {
 		select {
@@ -361,7 +364,7 @@ func (r *chaosRun) artifactsDir(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = os.Remove(dir) }) // fails, and so keeps the directory, if it has files
+	t.Cleanup(func() { _ = os.Remove(dir) }) // removes the directory only if it is empty
 	return dir
 }
 

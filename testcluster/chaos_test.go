@@ -25,8 +25,8 @@ var (
 	chaosProfile   = flag.String("profile", "normal", `what runs TestChaos makes: "normal"; "dense", where faults follow each other closely; or those of one name, such as "five nodes"`)
 )
 
-// chaosRun is a kind of run. Most of the cost of virtual time is heartbeats, so most runs use slow
-// ones.
+// chaosRun is a named configuration for Chaos. Heartbeats dominate the cost of virtual time, so most
+// runs use long election timeouts.
 type chaosRun struct {
 	name string
 	opts testcluster.ChaosOptions
@@ -69,7 +69,7 @@ type (
 	workload = testcluster.Workload
 )
 
-// chaosRuns returns the kinds of runs of a profile, which are used in turn.
+// chaosRuns returns the runs of a profile. TestChaos cycles through them.
 func chaosRuns(t *testing.T, profile string) []chaosRun {
 	t.Helper()
 	slow := workload{Think: 30 * time.Second, Timeout: 15 * time.Second}
@@ -140,7 +140,7 @@ func shortRuns(runs []chaosRun) (short []chaosRun, length time.Duration) {
 		if raceEnabled {
 			r.opts.Duration /= 5
 		}
-		r.opts.MinOps = max(1, int(r.opts.Duration/(20*time.Second))) // a short run may by chance have fewer than the default requires
+		r.opts.MinOps = max(1, int(r.opts.Duration/(20*time.Second))) // a short run may randomly fall below the default
 		if r.opts.Workload.Locks /= 20; r.opts.Workload.Idle {
 			r.opts.Workload.Timeout, r.opts.MinOps = r.opts.Duration/3, 1
 		}
@@ -179,8 +179,8 @@ func scheduleFromFlag(t *testing.T) testcluster.Schedule {
 	return schedule
 }
 
-// TestChaos injects faults into clusters while clients work, and checks that every promise was
-// kept. With -seed it repeats the same schedules. A failure says how to repeat that run alone.
+// TestChaos injects faults while clients run a workload, and checks every guarantee. The same -seed
+// gives the same schedules. A failing run prints the command that repeats it.
 func TestChaos(t *testing.T) {
 	runs, faults := withWorkloads(t, chaosRuns(t, *chaosProfile)), faultsFromFlag(t)
 	length := *chaosDuration
@@ -224,7 +224,7 @@ func TestChaos(t *testing.T) {
 		}
 	})
 	t.Log(total)
-	if length >= 50*time.Hour && *chaosWorkloads == "" { // long enough for each to have had an effect
+	if length >= 50*time.Hour && *chaosWorkloads == "" { // long enough for every fault to have had an effect
 		for name, tally := range total.faults {
 			if tally.Proven == 0 {
 				t.Errorf("inconclusive runs: fault %s never had an effect", name)
@@ -233,7 +233,7 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-// chaosTotal is the sum of all runs.
+// chaosTotal aggregates the reports of all runs.
 type chaosTotal struct {
 	mu             sync.Mutex
 	runs           map[string]int

@@ -33,24 +33,25 @@ func (m Mistake) String() string {
 	return fmt.Sprintf("%s: %s\n  %s", m.Kind, m.About, strings.Join(m.Story, "\n  "))
 }
 
-// checker records what sections do, and finds their mistakes. Safe for use by many goroutines.
+// checker records the events of critical sections and detects their mistakes. It is safe for concurrent
+// use.
 type checker struct {
 	elapsed func() time.Duration
-	terms   sema.Terms // of all holds
+	terms   sema.Terms // options of every acquire
 
 	mu       sync.Mutex
 	events   []event
-	running  []*sectionRun // running now
-	kept     string        // the fence that a resource keeps after all effects that were accepted
-	newest   *sectionRun   // the one with the highest token of those whose effect was accepted
-	newestAt int           // index of the event of that effect
+	running  []*sectionRun
+	kept     string      // the fence that a correct resource would store after all accepted effects
+	newest   *sectionRun // the run with the highest token among those with an accepted effect
+	newestAt int         // index in events of that effect
 	result   ExerciseReport
 }
 
-// event is something that happened to one worker or to the cluster.
+// event is an entry in the timeline of an exercise.
 type event struct {
 	at   time.Duration
-	run  *sectionRun // nil: the cluster
+	run  *sectionRun // nil for an event of the cluster
 	text string
 }
 
@@ -59,10 +60,10 @@ type sectionRun struct {
 	worker string
 	token  uint64
 	fence  string
-	began  int // index of the event
+	began  int // index of its first event
 	ctx    context.Context
 	stop   func() bool // stops watching ctx
-	lost   bool        // ctx ended before the section
+	lost   bool        // ctx was canceled while the section was running
 	lostAt time.Duration
 }
 
@@ -73,7 +74,7 @@ func newChecker(elapsed func() time.Duration, terms sema.Terms) *checker {
 	return &checker{elapsed: elapsed, terms: terms}
 }
 
-// addEvent adds an event and returns its index. c.mu is held.
+// addEvent appends an event and returns its index. The caller must hold c.mu.
 func (c *checker) addEvent(s *sectionRun, format string, args ...any) int {
 	c.events = append(c.events, event{c.elapsed(), s, fmt.Sprintf(format, args...)})
 	return len(c.events) - 1
@@ -85,7 +86,7 @@ func (c *checker) fault(text string) {
 	c.addEvent(nil, "%s", text)
 }
 
-// begin records that a section begins, and watches its context.
+// begin records the start of a section, and watches its context.
 func (c *checker) begin(worker string, hold sema.Info, ctx context.Context) *sectionRun {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -97,7 +98,7 @@ func (c *checker) begin(worker string, hold sema.Info, ctx context.Context) *sec
 	return s
 }
 
-// loses records that the context of a section has ended.
+// loses records that a running section's context was canceled.
 func (c *checker) loses(s *sectionRun) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,11 +128,11 @@ func (c *checker) end(s *sectionRun, err error) {
 	}
 }
 
-// conditions are those under which a section began an effect.
+// conditions describes the moment at which a section started an effect.
 type conditions struct {
 	cancelled bool
-	newer     *sectionRun // a running section with a newer token, or nil if there was room for all
-	all       int         // how many sections took up room, with this one
+	newer     *sectionRun // a running section with a newer token, or nil if the permit limit was not exceeded
+	all       int         // the number of sections that used permits, including this one
 }
 
 func (c *checker) beforeEffect(s *sectionRun) conditions {
@@ -140,14 +141,14 @@ func (c *checker) beforeEffect(s *sectionRun) conditions {
 	if s.ctx.Err() != nil {
 		c.lose(s)
 	}
-	// A section that checked its context at the very moment at which that ended may have found it alive.
+	// A section that checked its context at the instant of cancellation may have seen no error yet.
 	a := conditions{cancelled: s.lost && c.elapsed() > s.lostAt}
 	a.all = 1
 	most := atOnce(c.terms)
 	var newer *sectionRun
 	for _, other := range c.running {
-		// With permits, a newer one may have lost its hold while this one stands. An exclusive lock has ended before any
-		// newer one begins.
+		// With permits, a newer section may have lost its lock while this one is still valid. An
+		// exclusive lock always ends before a newer one is granted.
 		if other.token > s.token && (most == 1 || !other.lost) {
 			newer = other
 			a.all++
@@ -159,7 +160,7 @@ func (c *checker) beforeEffect(s *sectionRun) conditions {
 	return a
 }
 
-// atOnce returns how many may hold at the same time if all have these terms.
+// atOnce returns the maximum number of concurrent holders if all use these options.
 func atOnce(t sema.Terms) int {
 	if t.Shared {
 		return math.MaxInt
@@ -209,7 +210,7 @@ func (c *checker) effect(s *sectionRun, what string, when conditions, err error)
 	}
 }
 
-// mistake keeps the first mistake of each kind, with the events of the two workers concerned.
+// mistake records the first mistake of each kind, with the events of the two workers involved.
 func (c *checker) mistake(kind, about string, s, other *sectionRun) {
 	if slices.ContainsFunc(c.result.Mistakes, func(m Mistake) bool { return m.Kind == kind }) {
 		return
@@ -226,7 +227,7 @@ func (c *checker) mistake(kind, about string, s, other *sectionRun) {
 	c.result.Mistakes = append(c.result.Mistakes, m)
 }
 
-// trouble keeps the first few reasons why the exercise does not count.
+// trouble records the first few reasons why the exercise is inconclusive.
 func (c *checker) trouble(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Work at the very moment at which a context ends is allowed, since the worker may have checked the
-// context just before. Work a moment later is a mistake.
+// Work at the instant of cancellation is allowed, because the worker may have checked its context just
+// before. Any later work is a mistake.
 func TestWorkWhileTheContextEnds(t *testing.T) {
 	for late, want := range map[time.Duration]int{0: 0, time.Millisecond: 1} {
 		now := time.Second

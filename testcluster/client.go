@@ -24,7 +24,7 @@ type Client struct {
 	calls *callFaults
 }
 
-// errNoNames is the result of every name lookup: here, names are addresses.
+// errNoNames is the result of every DNS lookup. The simulated network dials machine names directly.
 var errNoNames = errors.New("testcluster: DNS lookups are not supported")
 
 func (cl *Client) dialOptions() []grpc.DialOption {

@@ -9,16 +9,16 @@ import (
 	"github.com/semanode/sema/internal/host/gate"
 )
 
-// clock is a machine's clock, which may run fast or slow or be slewed, and whose wall clock
-// may be set. It implements [host.Clock].
+// clock simulates the clocks of a machine. They can drift or be slewed, and the wall clock can jump. It
+// implements [host.Clock].
 type clock struct {
 	gate        *gate.Gate
-	read, walls atomic.Int64 // how often a wrong monotonic clock, or wall clock, was read
+	read, walls atomic.Int64 // reads of an inaccurate monotonic clock and wall clock
 
 	mu        sync.Mutex
-	own, rate float64       // in seconds per second: the rate of the machine, and the rate to which a time service slews its clock
+	own, rate float64       // in seconds per second: the rate of the hardware, and the factor that NTP applies to it
 	raw, ran  counter       // without and with slewing
-	wall      time.Duration // by how much the wall clock is ahead
+	wall      time.Duration // how far the wall clock is ahead
 }
 
 var _ host.Clock = (*clock)(nil)
@@ -30,7 +30,7 @@ func newClock(gate *gate.Gate) *clock {
 
 // counter is a clock that runs at a given rate, in seconds per second.
 type counter struct {
-	since  time.Time     // time of the last change of the rate
+	since  time.Time     // when the rate last changed
 	before time.Duration // its value at that time
 	rate   float64
 }
@@ -68,10 +68,10 @@ func (c *clock) Wall() time.Time {
 	return time.Now().Round(0).Add(c.wall)
 }
 
-// setOwnRate sets the rate of the machine, and so of all its clocks, in seconds per second.
+// setOwnRate sets the rate of the hardware, which drives both monotonic clocks, in seconds per second.
 func (c *clock) setOwnRate(rate float64) { c.run(func() { c.own = rate }) }
 
-// setRate slews the clock from now on. The raw clock is not affected.
+// setRate slews the monotonic clock by a factor, as NTP does. The raw clock is not affected.
 func (c *clock) setRate(rate float64) { c.run(func() { c.rate = rate }) }
 
 func (c *clock) run(otherwise func()) {

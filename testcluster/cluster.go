@@ -35,18 +35,18 @@ type Cluster struct {
 	journal  *journal
 	machines []*machine // fixed after New
 	closed   atomic.Bool
-	// transferring is true while the fault transfer-series waits for a transfer of leadership.
+	// transferring is true while the transfer-series fault waits for a leadership transfer.
 	transferring atomic.Bool
 
 	mu      sync.Mutex
 	clients []*Client
-	lifts   map[int]func() // functions that end the partitions
+	lifts   map[int]func() // each removes one partition
 	cuts    int
-	// For machines whose disk was lost, see replacement.go.
+	// The simulated operator replaces machines that lost their disk. See replacement.go.
 	operatorClient *Client
 	operatorCtx    context.Context
 	stopOperators  context.CancelFunc
-	operators      sync.WaitGroup // added to with mu held, and not after stopOperators
+	operators      sync.WaitGroup // goroutines start only with mu held, and never after stopOperators
 }
 
 // The ports of every machine that runs a node.
@@ -91,7 +91,7 @@ func New(tb testing.TB, opts Options) *Cluster {
 	return c
 }
 
-// createMachines sets up the machines.
+// createMachines creates the machines without starting their nodes.
 func (c *Cluster) createMachines() {
 	var peers []cluster.Peer
 	for i := range c.opts.Nodes {
@@ -125,7 +125,7 @@ func (c *Cluster) createMachines() {
 	}
 }
 
-// close ends the cluster. It is called as a cleanup of the test.
+// close shuts down the cluster. It runs as a cleanup of the test.
 func (c *Cluster) close() {
 	defer c.closed.Store(true)
 	c.Heal()
@@ -144,7 +144,7 @@ func (c *Cluster) close() {
 	if c.operatorClient != nil {
 		c.closeClient(c.operatorClient)
 	}
-	_ = c.net.Close() // returns no errors
+	_ = c.net.Close() // never fails
 	if c.tb.Failed() {
 		c.tb.Logf("seed %d; logs of the nodes:\n%s", c.opts.Seed, c.logs)
 	}
@@ -206,11 +206,11 @@ func (c *Cluster) Leader() *cluster.Node {
 
 // nodeStatus returns a node's own status.
 func nodeStatus(n *cluster.Node) transport.NodeStatus {
-	st, _ := n.Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true}) // cannot fail for the node itself
+	st, _ := n.Backend().Status(context.Background(), transport.StatusRequest{NodeOnly: true}) // cannot fail with NodeOnly
 	return st.Nodes[0]
 }
 
-// gate returns the gate of a machine, of a node or a client.
+// gate returns the gate that pauses a node or client machine.
 func (c *Cluster) gate(name string) *gate.Gate {
 	c.tb.Helper()
 	c.mu.Lock()
@@ -224,8 +224,8 @@ func (c *Cluster) gate(name string) *gate.Gate {
 	return &c.machine(name).gate
 }
 
-// leading returns the current leader, or nil. If two nodes believe that they lead, because one was
-// cut off, it returns the one with the later term.
+// leading returns the current leader, or nil. If a partition leaves two nodes in the leader state, it
+// returns the one with the later term.
 func (c *Cluster) leading() *cluster.Node {
 	var leader *cluster.Node
 	term := uint64(0)
@@ -258,14 +258,14 @@ func (c *Cluster) Follower() *cluster.Node {
 	return follower
 }
 
-// alive panics if the test is over: the cluster has ended then, and no test is left to fail.
+// alive panics if the cluster is used after its test ended, when there is no test left to fail.
 func (c *Cluster) alive() {
 	if c.closed.Load() {
 		panic("testcluster: cluster used after its test ended")
 	}
 }
 
-// patience is how long Eventually waits: far longer than anything takes here.
+// patience is the timeout of Eventually. It is far longer than any recovery takes.
 const patience = 5 * time.Minute
 
 // Eventually waits until holds returns nil, for up to five minutes of the test's time. On timeout,
@@ -317,7 +317,7 @@ func (c *Cluster) ClientOf(ids ...string) *Client {
 	return cl
 }
 
-// endpoints returns the addresses at which nodes serve clients.
+// endpoints returns the client addresses of the given nodes.
 func endpoints(ids []string) (all []string) {
 	for _, id := range ids {
 		all = append(all, id+":"+grpcPort)
@@ -325,7 +325,7 @@ func endpoints(ids []string) (all []string) {
 	return all
 }
 
-// newClient creates a client on a machine with this name.
+// newClient creates a client on a new machine with the given name.
 func (c *Cluster) newClient(name string, seed uint64, endpoints []string) (cl *Client, err error) {
 	cl = &Client{Name: name}
 	cl.net = c.net.Host(name, &cl.gate)
@@ -343,7 +343,7 @@ func (c *Cluster) newClient(name string, seed uint64, endpoints []string) (cl *C
 
 func drawSeed() uint64 { return rand.Uint64N(1<<32) + 1 }
 
-// others returns the ids of all nodes but these.
+// others returns the IDs of all nodes except the given ones.
 func (c *Cluster) others(ids ...string) []string {
 	return slices.DeleteFunc(c.IDs(), func(id string) bool { return slices.Contains(ids, id) })
 }

@@ -8,17 +8,17 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// maxClockRate is above the rate of the fastest clock that a fault makes, see clockFaults.
+// maxClockRate exceeds the rate of the fastest raw clock that a built-in fault produces.
 const maxClockRate = 1.01
 
-// checkClusterTime checks that no hold loses time while there is no leader. Cluster time must stand still then: within
-// a term it may advance only by the time since the term's first entry was on a disk.
+// checkClusterTime checks that time without a leader does not count against TTLs. Within a term,
+// cluster time may advance by at most the time since the term's first entry was stored.
 func checkClusterTime(log history.Journal, terms map[uint64]time.Duration) error {
 	var term uint64
-	var base, clock fsm.Time // when the term began, and now
+	var base, clock fsm.Time // cluster time at the start of the term, and at the current entry
 	for _, e := range log {
 		if e.Batch.Term != e.Term {
-			continue // does not change cluster time
+			continue // an entry stamped in another term does not advance cluster time
 		}
 		if e.Term != term {
 			term, base = e.Term, clock

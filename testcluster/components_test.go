@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/internal/host/gate"
 )
 
-// When the rate of a clock changes, its time does not jump.
+// A change of rate does not make the clock jump.
 func TestClockRates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClock(new(gate.Gate))
@@ -46,7 +46,7 @@ func TestClockRates(t *testing.T) {
 	})
 }
 
-// A slewed clock runs at another rate than the raw one, whatever the rate of that is.
+// Slewing multiplies the hardware rate, and does not affect the raw clock.
 func TestClockSlewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClock(new(gate.Gate))
@@ -83,8 +83,7 @@ func TestClockJumps(t *testing.T) {
 	})
 }
 
-// Reading the clock of a paused machine waits until the end of the pause, and returns the time at
-// that moment.
+// A paused machine's clock read blocks, and returns the time at which the pause ends.
 func TestPausedMachineCannotReadTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g gate.Gate
@@ -108,7 +107,7 @@ func TestTheLogCaptureKeepsTheNewest(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		lines int
-		want  string // beginning of the expected text
+		want  string // expected prefix
 		size  int
 	}{
 		{"nothing", 0, "", 0},
@@ -141,8 +140,8 @@ func TestTheLogCaptureKeepsTheNewest(t *testing.T) {
 	}
 }
 
-// If only the process was killed, the machine refuses connections at once. A machine that is paused
-// or has no power does not answer.
+// If only the process died, the machine refuses connections immediately. A machine that is isolated or
+// has no power does not respond.
 func TestDialingADeadMachine(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -48,7 +48,7 @@ type Check func(tb testing.TB, open func() sema.Service)
 func TestService(t *testing.T, setup func(t *testing.T, check Check)) {
 	t.Helper()
 	for _, ch := range sections {
-		t.Run(ch.about, func(t *testing.T) { // ends after all its checks
+		t.Run(ch.about, func(t *testing.T) { // returns after all of its parallel checks
 			for _, c := range ch.checks {
 				t.Run(c.name, func(t *testing.T) {
 					t.Parallel()
@@ -66,13 +66,13 @@ func TestService(t *testing.T, setup func(t *testing.T, check Check)) {
 	}
 }
 
-// section is a part of the contract.
+// section is a group of related checks.
 type section struct {
 	about  string
 	checks []check
 }
 
-// check is a test of one rule of the contract.
+// check tests one rule of the contract.
 type check struct {
 	name string
 	run  func(*scene)

@@ -7,7 +7,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// The rules for acquires.
+// acquireChecks test Acquire.
 
 var acquireChecks = []check{
 	{"a free semaphore is acquired", func(s *scene) {
@@ -103,7 +103,7 @@ func manyAtOnce(s *scene) {
 	}
 }
 
-// everyone makes all users acquire the same semaphore at the same time.
+// everyone makes all users acquire the same semaphore concurrently, and returns their results.
 func everyone(s *scene, all []*user, name string) []hold {
 	s.Helper()
 	answers, errs := make([]hold, len(all)), make([]error, len(all))

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// The rules for calls whose context ends.
+// contextChecks test calls whose context is canceled or expires.
 
 var contextChecks = []check{
 	{"an acquire with a done context acquires nothing", func(s *scene) {
@@ -69,7 +69,7 @@ var contextChecks = []check{
 	{"a repeated acquire resumes a canceled one", func(s *scene) { endedDuring(s, true) }},
 }
 
-// ended returns two contexts that have ended: one was cancelled, the other's deadline has passed.
+// ended returns a canceled context and one whose deadline has passed.
 func (s *scene) ended() map[string]context.Context {
 	cancelled, cancel := context.WithCancel(s.ctx)
 	cancel()
@@ -78,7 +78,7 @@ func (s *scene) ended() map[string]context.Context {
 	return map[string]context.Context{"cancelled": cancelled, "late": late}
 }
 
-// wasEnded checks the error of a call whose context had ended before the call.
+// wasEnded checks the error of a call whose context was already done.
 func (s *scene) wasEnded(verb string, ctx context.Context, err error) {
 	s.Helper()
 	switch {
@@ -89,8 +89,8 @@ func (s *scene) wasEnded(verb string, ctx context.Context, err error) {
 	}
 }
 
-// endedDuring ends the contexts of acquires at many moments during the call. If the outcome is
-// unknown then, the same acquire, or a release, has to settle it.
+// endedDuring cancels acquires at many points during the call. If that leaves the outcome unknown,
+// either a repeated acquire or a release must resolve it.
 func endedDuring(s *scene, again bool) {
 	const moments = 20
 	began := time.Now()
@@ -118,7 +118,7 @@ func endedDuring(s *scene, again bool) {
 		case slices.Contains(known, name):
 			continue
 		case again && err != nil:
-			s.alice.takes(name, long) // continues the same attempt
+			s.alice.takes(name, long) // resumes the same attempt
 		}
 		s.alice.releases(name)
 	}

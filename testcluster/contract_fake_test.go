@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// fake is a simple lock service in memory, as somebody may write it for unit tests. It supports
+// fake is a simple in-memory lock service, like one that a user might write for unit tests. It supports
 // neither waiting nor forks, and has at most one flaw.
 type fake struct {
 	flaw flaw
@@ -20,7 +20,7 @@ type fake struct {
 	holds map[string]sema.Info
 }
 
-// fakeUser is one user of a fake. The fake's mu guards its tokens.
+// fakeUser is one client of a fake. The fake's mu guards its tokens.
 type fakeUser struct {
 	*fake
 	tokens map[string]uint64
@@ -30,7 +30,7 @@ func newFake(flaw flaw) *fake { return &fake{flaw: flaw, holds: map[string]sema.
 
 func (f *fake) newUser() sema.Service { return &fakeUser{fake: f, tokens: map[string]uint64{}} }
 
-// enter begins a call. The caller has to call leave at the end.
+// enter validates a call and locks the fake. The caller must call leave.
 func (u *fakeUser) enter(ctx context.Context, name string) (leave func(), err error) {
 	if u.flaw != "names are whatever one likes" {
 		if err := sema.ValidateName(name); err != nil {
@@ -212,7 +212,7 @@ func (u *fakeUser) Get(ctx context.Context, name string) (sema.Info, error) {
 	return h, nil
 }
 
-// The checks also work in real time, where all run at the same time.
+// The checks also pass outside a bubble.
 func TestContractOfAFakeInRealTime(t *testing.T) {
 	t.Parallel()
 	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {

@@ -15,11 +15,10 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// flaw is a rule of the contract that a Service breaks.
+// flaw names a deliberate violation of the contract.
 type flaw string
 
-// flaws are all flaws of the Services here, each with the check that is meant to find it. Others
-// may find it, too.
+// flaws lists each flaw with a check that must detect it. Other checks may detect it too.
 var flaws = []struct {
 	flaw  flaw
 	check string
@@ -83,7 +82,7 @@ var flaws = []struct {
 	{"released is released", "share/a released lock lasts exactly its minimum hold time"},
 }
 
-// Every flaw is found by the check that is meant to find it, and every check finds a flaw.
+// Every flaw is detected by its check, and every check detects at least one flaw.
 func TestContractFindsFlaws(t *testing.T) {
 	t.Parallel()
 	findings := map[string]int{} // number of findings by check
@@ -116,8 +115,7 @@ func TestContractFindsFlaws(t *testing.T) {
 	}
 }
 
-// findFlaws runs every check of the suite in a bubble, and returns its findings by the name of the
-// check.
+// findFlaws runs every check in a bubble, and returns the failures by check name.
 func findFlaws(t *testing.T, open func() func() sema.Service) map[string][]string {
 	root, found := t.Name()+"/", map[string][]string{}
 	var mu sync.Mutex
@@ -134,10 +132,10 @@ func findFlaws(t *testing.T, open func() func() sema.Service) map[string][]strin
 	return found
 }
 
-// maxExtraTime is how long a Service may go on working after its call has returned.
+// maxExtraTime is how long a flawed Service may keep working after a call has returned.
 const maxExtraTime = time.Minute
 
-// recorder records the findings of a check, and does not fail the test.
+// recorder is a testing.TB that records a check's failures without failing the test.
 type recorder struct {
 	testing.TB // for Context and other methods
 
@@ -145,7 +143,7 @@ type recorder struct {
 	faults []string
 }
 
-// run runs a check in a goroutine, which Fatalf ends.
+// run runs a check in its own goroutine, so that Fatalf can exit it.
 func (r *recorder) run(check testcluster.Check, open func() sema.Service) {
 	done := make(chan struct{})
 	go func() {

@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Additional rules for a [sema.Forker].
+// forkChecks test the optional [sema.Forker] interface.
 
 var forkChecks = []check{
 	{"a fork has its own locks", func(s *scene) {
@@ -52,7 +52,7 @@ var forkChecks = []check{
 	{"concurrent Isolate calls on one Service run one at a time", isolateTogether},
 }
 
-// fork returns a new user with a fork of this one's Service.
+// fork returns a new user whose Service is a fork of u's.
 func (u *user) fork(owner string) *user {
 	u.s.Helper()
 	f, ok := u.Service.(sema.Forker)
@@ -94,7 +94,7 @@ func isolateTogether(s *scene) {
 	s.free("a")
 }
 
-// looksOn calls Get, and ignores the answer.
+// looksOn checks that Get succeeds for a held lock.
 func (u *user) looksOn(name string) {
 	if _, err := u.Get(u.s.ctx, u.s.full(name)); err != nil {
 		u.s.Errorf("%s: Get(%q) of a held lock: %v", u.owner, name, err)

@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// The rules for [sema.Isolate] with this Service.
+// isolateChecks test [sema.Isolate] on top of the Service.
 
 var isolateChecks = []check{
 	{"it acquires, runs the work and releases", func(s *scene) {
@@ -93,11 +93,11 @@ func isolateWaits(s *scene) {
 	s.free("a")
 }
 
-// plain hides additional methods of a Service. Isolate then cannot fork it, so the hold belongs to
+// plain hides the optional methods of a Service. Isolate then cannot fork it, so the lock belongs to
 // the Service itself.
 type plain struct{ sema.Service }
 
-// mute is a plain Service whose touches are lost.
+// mute is like plain, but all its renewals fail.
 type mute struct{ sema.Service }
 
 func (mute) Touch(context.Context, string) (sema.Info, error) { return sema.Info{}, sema.ErrNoLeader }
@@ -137,7 +137,7 @@ func isolateReleased(s *scene) {
 	s.stands("a", next)
 }
 
-// isTold waits until the context of work ends because its hold is lost.
+// isTold waits until ctx is canceled, and checks that the cause is a lost lock.
 func isTold(s *scene, ctx context.Context) {
 	s.Helper()
 	await(s, "the work's context to be canceled", ctx.Done())
@@ -146,8 +146,8 @@ func isTold(s *scene, ctx context.Context) {
 	}
 }
 
-// takesOver acquires a semaphore as soon as its holder is gone. It returns the zero hold if that
-// does not happen.
+// takesOver polls until it acquires a semaphore. It returns the zero value if an acquire fails or the
+// check ends.
 func (u *user) takesOver(name string) hold {
 	for {
 		sent := time.Now()

@@ -9,11 +9,11 @@ import (
 	"github.com/semanode/sema"
 )
 
-// The limits of names, owners and timeouts, tested on both sides.
+// limitChecks test values on both sides of the limits for names, owners and TTLs.
 
 var limitChecks = []check{
 	{"names within the limits are accepted", func(s *scene) {
-		s.accepts("a", "alice", long) // somebody else may hold this one
+		s.accepts("a", "alice", long) // another user of the Service may hold this name
 		s.holds(s.padded("x", sema.MaxNameBytes), "alice", long)
 		s.holds(s.padded("é", sema.MaxNameBytes), "alice", long)
 		s.holds(s.full(" / \\ \" ' % ? # \u00a0 \u200b \U0001f512 "), "alice", long)
@@ -61,14 +61,14 @@ var limitChecks = []check{
 	}},
 }
 
-// padded returns a name with exactly this number of bytes, in which the last bytes repeat a text.
+// padded returns a name of exactly the given size that ends in repetitions of with.
 func (s *scene) padded(with string, bytes int) string {
 	name := s.prefix
 	name += strings.Repeat(with, (bytes-len(name))/len(with))
 	return name + strings.Repeat("x", bytes-len(name))
 }
 
-// badTexts returns texts that are only just invalid as names or owners.
+// badTexts returns strings that are barely invalid as names or owners, by description.
 func (s *scene) badTexts(most int) map[string]string {
 	return map[string]string{
 		"an empty string":                      "",
@@ -87,7 +87,7 @@ func (s *scene) badTexts(most int) map[string]string {
 	}
 }
 
-// accepts checks that arguments are valid, whoever holds the semaphore.
+// accepts checks that an acquire's arguments are accepted, whether or not the semaphore is free.
 func (s *scene) accepts(name, owner string, timeout time.Duration) {
 	s.Helper()
 	info, err := s.alice.Acquire(s.ctx, name, owner, timeout)
@@ -98,7 +98,7 @@ func (s *scene) accepts(name, owner string, timeout time.Duration) {
 	}
 }
 
-// holds checks that arguments are valid and are returned unchanged.
+// holds checks that an acquire's arguments are accepted and returned unchanged.
 func (s *scene) holds(name, owner string, timeout time.Duration) {
 	s.Helper()
 	u := s.userOf(s.alice.Service, owner)
@@ -111,7 +111,7 @@ func (s *scene) holds(name, owner string, timeout time.Duration) {
 	s.free(rest)
 }
 
-// refuses checks that an acquire is refused because of one argument.
+// refuses checks that an acquire is rejected because the given field is invalid.
 func (s *scene) refuses(field, what, name, owner string, timeout time.Duration) {
 	s.Helper()
 	info, err := s.bob.Acquire(s.ctx, name, owner, timeout)
@@ -126,7 +126,7 @@ func (s *scene) refuses(field, what, name, owner string, timeout time.Duration) 
 	}
 }
 
-// refusesName checks that the other methods refuse a name, too.
+// refusesName checks that Touch, Release and Get reject an invalid name.
 func (s *scene) refusesName(what, name string) {
 	s.Helper()
 	_, err := s.bob.Touch(s.ctx, name)

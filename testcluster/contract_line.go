@@ -9,18 +9,18 @@ import (
 	"github.com/semanode/sema"
 )
 
-// waiting is a user who waits in line.
+// waiting is a user with an AcquireWait in progress.
 type waiting struct {
 	*user
-	leave func() // leaves the line
-	// done is closed when the wait has ended. Then the other fields are set.
+	leave func() // cancels the wait
+	// done is closed when the wait returns. The fields below are valid after that.
 	done  chan struct{}
 	h     hold
 	ended time.Time
 	err   error
 }
 
-// waits makes the user wait in line, and checks that its place is the nth.
+// waits starts a wait, and returns once it is the nth in the queue.
 func (u *user) waits(name string, timeout time.Duration, nth int, told func(sema.Place)) *waiting {
 	u.s.Helper()
 	ctx, cancel := context.WithCancel(u.s.ctx)
@@ -56,7 +56,7 @@ func (u *user) waitsWith(ctx context.Context, name string, timeout time.Duration
 	return w
 }
 
-// getsIt waits for the grant, and checks it.
+// getsIt waits for the grant and checks it.
 func (w *waiting) getsIt(name string, timeout time.Duration) hold {
 	w.s.Helper()
 	await(w.s, w.owner+" to acquire "+name, w.done)
@@ -67,7 +67,7 @@ func (w *waiting) getsIt(name string, timeout time.Duration) hold {
 	return w.h
 }
 
-// hasLeft waits until the wait has failed with this error.
+// hasLeft checks that the wait fails with the given error and a known outcome.
 func (w *waiting) hasLeft(name string, want error) {
 	w.s.Helper()
 	await(w.s, w.owner+" to leave the queue of "+name, w.done)
@@ -76,7 +76,7 @@ func (w *waiting) hasLeft(name string, want error) {
 	}
 }
 
-// inLine waits until the line has this length.
+// inLine waits until the queue has the given length.
 func (s *scene) inLine(name string, want int) {
 	s.Helper()
 	s.eventually(fmt.Sprintf("%d waiters in the queue", want), func() error { return s.countLine(name, want) })

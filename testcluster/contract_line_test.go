@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/internal/session"
 )
 
-// lineFlaws are flaws of waiting and forking, which a fake does not support.
+// lineFlaws are the flaws of the optional interfaces, which fake does not implement.
 var lineFlaws = []flaw{
 	"a wait is answered with nothing", "who holds need not wait", "who waits asks again and again",
 	"who waits loses the place to who comes", "who waits is served before the deadline",
@@ -26,14 +26,14 @@ type flawedLine struct {
 	line *sharedLine
 }
 
-// sharedLine is the state that all users of a flawed line share.
+// sharedLine is the state that all users of a flawed session share.
 type sharedLine struct {
 	mu     sync.Mutex
-	asking int                // number of users that poll
-	last   context.CancelFunc // makes the latest waiter lose its place
+	asking int                // number of users that are polling
+	last   context.CancelFunc // evicts the most recent waiter
 }
 
-// flawedLines returns a function that opens Services of one node in memory.
+// flawedLines returns a function that opens flawed sessions on one in-memory node.
 func flawedLines(f flaw) func() sema.Service {
 	node, line := expiringNode{Node: new(fakenode.Node)}, new(sharedLine)
 	if f == "who waits is served before the deadline" {
@@ -79,7 +79,7 @@ func (l flawedLine) AcquireWait(ctx context.Context, name, owner string, timeout
 	return wait(ctx)
 }
 
-// pollAcquire retries until it acquires, regardless of the order of the line.
+// pollAcquire polls until it acquires the lock, ignoring the queue.
 func (l flawedLine) pollAcquire(ctx context.Context, name, owner string, timeout time.Duration) (sema.Info, error) {
 	l.line.asks(+1)
 	defer l.line.asks(-1)
@@ -96,7 +96,7 @@ func (l flawedLine) pollAcquire(ctx context.Context, name, owner string, timeout
 	}
 }
 
-// abandonCall returns when ctx ends, and leaves the call running.
+// abandonCall returns when ctx is done, but leaves the call running.
 func abandonCall(ctx context.Context, wait func(context.Context) (sema.Info, error)) (sema.Info, error) {
 	type answer struct {
 		info sema.Info

@@ -9,10 +9,10 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// expiringNode is a node in memory whose holds can be overdue.
+// expiringNode is an in-memory node whose locks expire.
 type expiringNode struct {
 	*fakenode.Node
-	early time.Duration // a flaw: how long before the deadline the next waiter is served
+	early time.Duration // a flaw: how long before the deadline a waiter is served
 }
 
 func (n expiringNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
@@ -55,7 +55,7 @@ func (n expiringNode) Wait(ctx context.Context, req transport.AcquireRequest, to
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	defer func() { cancel(); <-done }()
-	go func() { // ends overdue holds if somebody waits
+	go func() { // expires locks while there is a waiter
 		defer close(done)
 		for {
 			h := n.Holder(req.Name)

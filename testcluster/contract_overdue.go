@@ -7,7 +7,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// The rules for overdue holds.
+// overdueChecks test locks that have expired but have not been reclaimed.
 
 var overdueChecks = []check{
 	{"an acquire reclaims it and must retry", func(s *scene) {
@@ -37,7 +37,7 @@ var overdueChecks = []check{
 		h := s.alice.takes("a", sema.MinTimeout)
 		s.bob.forces("a", h)
 		s.alice.cannotTouch("a")
-		s.alice.releases("a") // it is free already
+		s.alice.releases("a") // already free
 		b := s.bob.takes("a", long)
 		s.alice.cannotTouch("a")
 		s.alice.cannotRelease("a")
@@ -47,7 +47,7 @@ var overdueChecks = []check{
 		h := s.alice.takes("a", sema.MinTimeout)
 		s.bob.forces("a", h)
 		b := s.bob.takes("a", long)
-		s.alice.cannotRelease("a") // this is the first sign that the hold was lost
+		s.alice.cannotRelease("a") // her first call since the lock was lost
 		s.stands("a", b)
 		s.bob.touches("a", b)
 	}},
@@ -94,8 +94,8 @@ func endedOnce(s *scene) {
 	s.Logf("%d acquires returned RELEASED_IN_THE_MEAN_TIME", meanwhile)
 }
 
-// releasedMeanwhile tries the race that causes [sema.ReleasedInTheMeanTime]. Either side may win,
-// but the answers must be consistent.
+// releasedMeanwhile tries to provoke the race that causes [sema.ReleasedInTheMeanTime]. Either side may
+// win, but the responses must be consistent.
 func releasedMeanwhile(s *scene) {
 	tally := map[sema.Status]int{}
 	for i := range 5 {

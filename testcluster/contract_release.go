@@ -2,7 +2,7 @@ package testcluster
 
 import "github.com/semanode/sema"
 
-// The rules for releases and gets.
+// releaseChecks test Release.
 
 var releaseChecks = []check{
 	{"it frees the semaphore", func(s *scene) {

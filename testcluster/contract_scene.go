@@ -12,44 +12,44 @@ import (
 	"github.com/semanode/sema"
 )
 
-// scene is the setting of a check: semaphores that nobody else uses, and the users Alice and Bob.
+// scene is the fixture of one check: a private prefix for lock names, and two users.
 type scene struct {
 	testing.TB
-	ctx        context.Context // ends long after any check
+	ctx        context.Context // done when the check returns or times out
 	open       func() sema.Service
 	prefix     string
 	alice, bob *user
 
-	running sync.WaitGroup // goroutines of the check
+	running sync.WaitGroup // goroutines that the check started
 	mu      sync.Mutex
 	taken   []claim
 }
 
-// claim is a hold that may have to be released.
+// claim is a lock to release when the check ends.
 type claim struct {
 	by   *user
 	name string
 }
 
 const (
-	// longest is the time limit for a check, and for everything in it.
+	// longest is the time limit of a check.
 	longest = 5 * time.Minute
-	// long is a timeout for holds that outlast the check.
+	// long is the TTL of locks that outlast the check.
 	long = 10 * time.Minute
-	// short is a timeout for holds that end during the check.
+	// short is the TTL of locks that expire during the check.
 	short = 3 * sema.MinTimeout
-	// near is how much two wall-clock times may differ and still count as equal. Wall clock and
-	// cluster time do not run at exactly the same rate.
+	// near is the tolerance for comparing timestamps. The wall clock and cluster time do not run at
+	// exactly the same rate.
 	near = 100 * time.Millisecond
-	// pause is the time that a change may take to be visible, and the time between two polls.
+	// pause is the polling interval, and how long a change may take to become visible.
 	pause = 20 * time.Millisecond
 )
 
-// runCheck runs a check.
+// runCheck runs a check in a new fixture, and cleans up after it.
 func runCheck(tb testing.TB, open func() sema.Service, story func(*scene)) {
 	ctx, cancel := context.WithTimeout(tb.Context(), longest)
 	s := &scene{TB: tb, ctx: ctx, open: open, prefix: fmt.Sprintf("contract/%016x/", rand.Uint64())}
-	defer func() { // also if the check fails
+	defer func() { // also runs after FailNow
 		cancel()
 		s.running.Wait()
 		s.releaseAll()
@@ -58,7 +58,7 @@ func runCheck(tb testing.TB, open func() sema.Service, story func(*scene)) {
 	story(s)
 }
 
-// releaseAll releases all holds. The Service may be used after the test.
+// releaseAll releases every lock that the check acquired, because the Service may outlive the test.
 func (s *scene) releaseAll() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), 10*time.Second)
 	defer cancel()
@@ -67,14 +67,14 @@ func (s *scene) releaseAll() {
 	}
 }
 
-// user adds a user.
+// user returns a user with a newly opened Service.
 func (s *scene) user(owner string) *user { return s.userOf(s.open(), owner) }
 
 func (s *scene) userOf(svc sema.Service, owner string) *user {
 	return &user{Service: svc, s: s, owner: owner}
 }
 
-// users adds so many users.
+// users returns n new users.
 func (s *scene) users(n int) []*user {
 	all := make([]*user, n)
 	for i := range all {
@@ -83,13 +83,14 @@ func (s *scene) users(n int) []*user {
 	return all
 }
 
-// full returns the full name of a semaphore.
+// full adds the check's prefix to a name.
 func (s *scene) full(name string) string { return s.prefix + name }
 
-// start runs part of a check in a goroutine. It must end with s.ctx, and must not call FailNow.
+// start runs part of a check in a goroutine. part must return when s.ctx is done, and must not call
+// FailNow.
 func (s *scene) start(part func()) { s.running.Go(part) }
 
-// pass lets time pass.
+// pass sleeps for d.
 func (s *scene) pass(d time.Duration) {
 	s.Helper()
 	select {
@@ -99,7 +100,7 @@ func (s *scene) pass(d time.Duration) {
 	}
 }
 
-// eventually waits for something that a Service need not do at once.
+// eventually polls a condition that a Service need not meet immediately.
 func (s *scene) eventually(what string, look func() error) {
 	s.Helper()
 	const limit = 10 * time.Second
@@ -116,7 +117,7 @@ func (s *scene) eventually(what string, look func() error) {
 	}
 }
 
-// await returns the next value from a channel, and fails the test if there is none in time.
+// await returns the next value from a channel, and fails the test if none arrives in time.
 func await[T any](s *scene, what string, from <-chan T) T {
 	s.Helper()
 	const limit = 30 * time.Second
@@ -129,7 +130,7 @@ func await[T any](s *scene, what string, from <-chan T) T {
 	panic("not reached")
 }
 
-// free checks that nobody holds a semaphore.
+// free checks that a semaphore has no holder.
 func (s *scene) free(name string) {
 	s.Helper()
 	if info, err := s.bob.Get(s.ctx, s.full(name)); !errors.Is(err, sema.ErrNotFound) {
@@ -137,7 +138,7 @@ func (s *scene) free(name string) {
 	}
 }
 
-// stands checks that a hold has not changed since the last answer about it.
+// stands checks that Get returns the lock unchanged.
 func (s *scene) stands(name string, h hold) {
 	s.Helper()
 	info, err := s.bob.Get(s.ctx, s.full(name))
@@ -147,7 +148,7 @@ func (s *scene) stands(name string, h hold) {
 	s.same("get", info, h)
 }
 
-// same checks that an Info describes this hold, as it was in the last answer.
+// same checks that info describes the lock h.
 func (s *scene) same(who string, info sema.Info, h hold) {
 	s.Helper()
 	switch {
@@ -158,7 +159,7 @@ func (s *scene) same(who string, info sema.Info, h hold) {
 	s.inUTC(who, info)
 }
 
-// inUTC checks the times of an Info.
+// inUTC checks that the timestamps in info are in UTC and consistent with its TTL.
 func (s *scene) inUTC(who string, info sema.Info) {
 	s.Helper()
 	for what, t := range map[string]time.Time{"CreatedAt": info.CreatedAt, "UpdatedAt": info.UpdatedAt, "ExpiresAt": info.ExpiresAt} {
@@ -173,7 +174,7 @@ func (s *scene) inUTC(who string, info sema.Info) {
 
 func isNear(a, b time.Time) bool { return a.Sub(b).Abs() <= near }
 
-// show returns an Info as one line of text.
+// show formats info on one line.
 func show(info sema.Info) string {
 	const clock = "15:04:05.000"
 	return fmt.Sprintf("{%v %.40q owner %.40q timeout %v token %d created %s updated %s expires %s waiting %d}",

@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Additional rules for a [sema.Sharer].
+// shareChecks test the optional [sema.Sharer] interface.
 
 var shareChecks = []check{
 	{"the smallest permit limit applies", func(s *scene) {
@@ -68,7 +68,7 @@ var shareChecks = []check{
 	}},
 }
 
-// on returns a new user, all of whose acquires have these terms.
+// on returns a new user whose acquires all use the given options.
 func (s *scene) on(t sema.Terms, owner string) *user {
 	s.Helper()
 	sharer, ok := s.open().(sema.Sharer)
@@ -78,7 +78,8 @@ func (s *scene) on(t sema.Terms, owner string) *user {
 	return s.userOf(sharer.WithTerms(t), owner)
 }
 
-// isRefusedBeside makes an acquire, which must be refused because of the others who hold.
+// isRefusedBeside checks that an acquire is rejected because the current holders leave no permits for
+// it.
 func (u *user) isRefusedBeside(name string) {
 	u.s.Helper()
 	if h := u.asks(name, long); h.Status != sema.OwnedBySomeoneElse {

@@ -42,7 +42,7 @@ func TestContractOfAClient(t *testing.T) {
 	})
 }
 
-// All calls of these clients go through a follower, which forwards them.
+// These clients can reach only a follower, which forwards all their calls.
 func TestContractOfAClientThatReachesAFollowerOnly(t *testing.T) {
 	t.Parallel()
 	testContract(t, func(_ *testing.T, c *testcluster.Cluster) func() sema.Service {
@@ -62,13 +62,13 @@ func TestContractOfAClientInsideAFollower(t *testing.T) {
 		follower := c.Follower()
 		return func() sema.Service {
 			cl := follower.Client()
-			t.Cleanup(func() { _ = cl.Close() }) // it returns no errors
+			t.Cleanup(func() { _ = cl.Close() }) // never fails
 			return cl
 		}
 	})
 }
 
-// Services of different kinds use the same semaphores.
+// Different kinds of Service share the same semaphores.
 func TestContractOfAllKindsTogether(t *testing.T) {
 	t.Parallel()
 	testContract(t, func(t *testing.T, c *testcluster.Cluster) func() sema.Service {
@@ -87,7 +87,7 @@ func TestContractOfAllKindsTogether(t *testing.T) {
 	})
 }
 
-// The fake node that other tests of this module use keeps the contract, too.
+// The fake node that this module's other tests use also conforms to the contract.
 func TestContractOfASession(t *testing.T) {
 	t.Parallel()
 	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {

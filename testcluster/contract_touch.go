@@ -7,7 +7,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// The rules for touches.
+// touchChecks test renewals.
 
 var touchChecks = []check{
 	{"it resets the deadline to a full TTL from now", func(s *scene) {

@@ -7,21 +7,21 @@ import (
 	"github.com/semanode/sema"
 )
 
-// user is a user in a check, with a Service of its own. Its methods make a call and fail the test
-// if the result is not the one that the name says.
+// user is a client in a check, with its own Service. Its must methods make a call and fail the test on
+// an unexpected result.
 type user struct {
 	sema.Service
 	s     *scene
 	owner string
 }
 
-// hold is a hold that a user was granted.
+// hold is a lock that a user was granted.
 type hold struct {
 	sema.Info
-	sent time.Time // just before the acquire or the last touch
+	sent time.Time // just before the acquire or the latest renewal was sent
 }
 
-// stood checks that a hold did not end before its timeout.
+// stood checks that a lock that ended at the given time lasted for its TTL.
 func (h hold) stood(s *scene, ended time.Time) {
 	s.Helper()
 	if stood := ended.Sub(h.sent); stood < h.Timeout-sema.DriftMargin(h.Timeout) {
@@ -29,7 +29,7 @@ func (h hold) stood(s *scene, ended time.Time) {
 	}
 }
 
-// asks makes an acquire and accepts any answer.
+// asks makes an acquire and accepts any status.
 func (u *user) asks(name string, timeout time.Duration) hold {
 	u.s.Helper()
 	sent := time.Now()
@@ -41,7 +41,7 @@ func (u *user) asks(name string, timeout time.Duration) hold {
 	return hold{info, sent}
 }
 
-// noteTaken records a hold that has to be released at the end.
+// noteTaken records a granted lock, so that it is released when the check ends.
 func (u *user) noteTaken(info sema.Info) {
 	if info.Status == sema.Acquired {
 		u.s.mu.Lock()
@@ -61,7 +61,7 @@ func (u *user) takes(name string, timeout time.Duration) hold {
 	return h
 }
 
-// isGrant checks the answer to an acquire that succeeded.
+// isGrant checks the response to a successful acquire.
 func (s *scene) isGrant(u *user, name string, timeout time.Duration, info sema.Info) {
 	s.Helper()
 	if info.Name != s.full(name) || info.Owner != u.owner || info.Timeout != timeout || info.Token == 0 {
@@ -76,7 +76,7 @@ func (s *scene) isGrant(u *user, name string, timeout time.Duration, info sema.I
 	s.inUTC(u.owner+": Acquire", info)
 }
 
-// isRefused makes an acquire, which must be refused because of the other's hold.
+// isRefused checks that an acquire is rejected, and that the response describes the given holder.
 func (u *user) isRefused(name string, by hold) {
 	u.s.Helper()
 	h := u.asks(name, long)
@@ -90,8 +90,8 @@ func (u *user) isRefused(name string, by hold) {
 	u.s.same("the refusal", h.Info, by)
 }
 
-// forces makes acquires until one ends the overdue hold, and checks that this happens neither too
-// early nor in another way.
+// forces polls with acquires until one reclaims the lock, and checks that this does not happen before
+// its TTL has passed.
 func (u *user) forces(name string, overdue hold) {
 	u.s.Helper()
 	u.s.eventually("the lock to expire", func() error {
@@ -109,7 +109,7 @@ func (u *user) forces(name string, overdue hold) {
 	})
 }
 
-// touches touches a hold.
+// touches renews a lock and checks the response.
 func (u *user) touches(name string, h hold) hold {
 	u.s.Helper()
 	sent := time.Now()
@@ -130,7 +130,7 @@ func (u *user) touches(name string, h hold) hold {
 	return hold{info, sent}
 }
 
-// cannotTouch makes a touch without a hold, which must fail.
+// cannotTouch checks that a renewal fails because the user does not hold the lock.
 func (u *user) cannotTouch(name string) {
 	u.s.Helper()
 	if info, err := u.Touch(u.s.ctx, u.s.full(name)); !errors.Is(err, sema.ErrNotHeld) {
@@ -138,7 +138,7 @@ func (u *user) cannotTouch(name string) {
 	}
 }
 
-// releases makes a release of the user's own hold, or of a free semaphore.
+// releases releases the user's own lock, or a free semaphore.
 func (u *user) releases(name string) {
 	u.s.Helper()
 	if err := u.Release(u.s.ctx, u.s.full(name)); err != nil {
@@ -146,7 +146,7 @@ func (u *user) releases(name string) {
 	}
 }
 
-// cannotRelease makes a release while somebody else holds, which must fail.
+// cannotRelease checks that a release fails because another user holds the lock.
 func (u *user) cannotRelease(name string) {
 	u.s.Helper()
 	if err := u.Release(u.s.ctx, u.s.full(name)); !errors.Is(err, sema.ErrNotHeld) {
@@ -154,8 +154,8 @@ func (u *user) cannotRelease(name string) {
 	}
 }
 
-// sees checks the answer to a get: Acquired for the user's own hold, OwnedBySomeoneElse for
-// another's.
+// sees checks the response to a Get. The status is Acquired for the user's own lock, and
+// OwnedBySomeoneElse otherwise.
 func (u *user) sees(name string, status sema.Status, h hold) {
 	u.s.Helper()
 	info, err := u.Get(u.s.ctx, u.s.full(name))

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// Additional rules for a [sema.Waiter].
+// waitChecks test the optional [sema.Waiter] interface.
 
 var waitChecks = []check{
 	{"a free semaphore is acquired immediately", func(s *scene) {
@@ -157,7 +157,7 @@ func toldPlaces(s *scene) {
 	s.same("the position update", first, h)
 	s.alice.releases("a")
 	toldOf(1, "bob")
-	next.getsIt("a", long) // carol may hear of it before he does
+	next.getsIt("a", long) // carol may be notified before bob's wait returns
 	s.bob.releases("a")
 	w.getsIt("a", long)
 	c.releases("a")
@@ -168,8 +168,8 @@ func toldPlaces(s *scene) {
 	}
 }
 
-// leavesMeanwhile cancels a wait just when it may be granted. Both results are allowed, but the
-// answer must match what happened.
+// leavesMeanwhile cancels a wait at about the time it is granted. Either may win, but the response must
+// match the lock's state.
 func leavesMeanwhile(s *scene) {
 	const rounds = 10
 	tally := map[bool]int{}

@@ -8,9 +8,9 @@ import (
 	"github.com/semanode/sema/internal/host/memnet"
 )
 
-// A leader with a hanging disk learns from one follower that its term is over, while the other
-// follower has not heard of the new term. The old leader must stop its heartbeats: they would keep
-// the other follower from voting until the watchdog ends the leader.
+// A leader with a stalled disk learns of a new term from one follower, while the other follower is
+// still in the old term. The old leader must stop its heartbeats, which would keep that follower from
+// voting until the watchdog stops the leader.
 func TestDeposedLeaderWithAHangingDiskIsSilent(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -30,9 +30,9 @@ func TestDeposedLeaderWithAHangingDiskIsSilent(t *testing.T) {
 		old := c.Node(leader)
 		c.machine(leader).disk.Stall()
 		defer c.machine(leader).disk.Unstall()
-		go func() { _, _ = old.Client().Acquire(t.Context(), "a", "somebody", time.Second) }() // so that it has something to write
+		go func() { _, _ = old.Client().Acquire(t.Context(), "a", "somebody", time.Second) }() // blocks the leader in a write
 		<-time.After(50 * time.Millisecond)
-		// A new term begins, of which only the leader can learn.
+		// Start a new term that the other follower cannot learn of.
 		go func() { _, _ = old.Client().TransferLeadership(t.Context(), others[0]) }()
 		c.Eventually("the next term has begun", func() error {
 			if nodeStatus(c.Node(others[0])).Term == nodeStatus(c.Node(others[1])).Term {

@@ -10,8 +10,7 @@ import (
 
 var errNotYet = errors.New("not yet")
 
-// A machine that has lost its disk comes back as a new member with a vote, and no promise is
-// broken.
+// A machine that lost its disk rejoins as a new voter, and existing locks survive.
 func TestLostDisk(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -31,7 +30,7 @@ func TestLostDisk(t *testing.T) {
 				if c.leader {
 					lost = cl.Leader().ID()
 				}
-				for range 2 { // the second time, it loses the new disk
+				for range 2 { // the second round erases the replacement disk
 					cl.LoseDisk(lost)
 					if cl.Node(lost) != nil {
 						t.Errorf("%s runs without a disk", lost)
@@ -51,8 +50,7 @@ func TestLostDisk(t *testing.T) {
 	}
 }
 
-// A machine may lose its disk while it cannot reach the others, or while there is no majority. It
-// comes back as soon as that is over.
+// A machine that loses its disk while there is no majority rejoins once the partition heals.
 func TestLostDiskWithoutAMajority(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		hold := acquired(t, c.Client(), "held all the time")
@@ -77,7 +75,7 @@ func TestLostDiskWithoutAMajority(t *testing.T) {
 	})
 }
 
-// A node that joins again as a new member may be killed at any moment.
+// A node that rejoins as a new member can be killed at any point of the process.
 func TestJoiningNodeIsKilled(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		hold := acquired(t, c.Client(), "held all the time")
@@ -103,7 +101,7 @@ func TestJoiningNodeIsKilled(t *testing.T) {
 	})
 }
 
-// A test may end while a machine has no disk, or is just joining again.
+// A cluster shuts down cleanly at every stage of a replacement.
 func TestEndWithALostDisk(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -16,17 +16,17 @@ import (
 // A first chaos test: the section checks its context, and the store checks the section's token at
 // every write.
 func TestTransfer(t *testing.T) {
-	var store fence.Memory // stands for a database that refuses old tokens
+	var store fence.Memory // stands in for a database that rejects old tokens
 	testcluster.Exercise(t, testcluster.ExerciseOptions{Duration: 5 * time.Minute}, func(ctx context.Context, lock *testcluster.Held) error {
 		for range 3 {
 			err := lock.Do("write", func() error { return store.Advance(ctx, lock.Name(), lock.Token()) })
 			if err != nil {
-				return err // somebody with a newer token has written
+				return err // a holder with a newer token has written
 			}
 			select {
 			case <-time.After(time.Second): // the work between two writes
 			case <-ctx.Done():
-				return context.Cause(ctx) // the hold is lost: stop
+				return context.Cause(ctx) // the lock is lost
 			}
 		}
 		return nil

@@ -69,7 +69,7 @@ func (o ExerciseOptions) withDefaults() (ExerciseOptions, error) {
 		within("Duration", o.Duration, time.Second, maxDuration), within("Gap", o.Gap, time.Millisecond, maxDuration))
 }
 
-// minSections is how many sections must have had an effect for an exercise to count.
+// minSections is the number of sections and accepted effects that a conclusive exercise needs.
 const minSections = 10
 
 // ExerciseReport is the result of an exercise.
@@ -161,9 +161,9 @@ type exercise struct {
 	c       *Cluster
 	checker *checker
 
-	sections    context.Context // ends sections that do not end by themselves
+	sections    context.Context // canceled to stop sections that do not return on their own
 	endSections context.CancelFunc
-	effectLock  chan struct{} // a semaphore of one, held while an effect takes place
+	effectLock  chan struct{} // serializes effects; unlike a mutex, it does not stop virtual time
 }
 
 func (e *exercise) run(t *testing.T) ExerciseReport {
@@ -198,10 +198,10 @@ func (e *exercise) run(t *testing.T) ExerciseReport {
 	return report
 }
 
-// finish waits for the running sections, and then ends them.
+// finish waits for the running sections to return, and cancels them if they take too long.
 func (e *exercise) finish(workers *sync.WaitGroup) {
 	finished := make(chan struct{})
-	go func() { // ends at the latest with the test
+	go func() { // exits when the workers do; otherwise finish panics
 		workers.Wait()
 		close(finished)
 	}()
@@ -219,7 +219,7 @@ func (e *exercise) finish(workers *sync.WaitGroup) {
 	}
 }
 
-// countsAsRun returns why an exercise that found no mistake does not count.
+// countsAsRun returns the reasons why an exercise that found no mistake is inconclusive.
 func (e *exercise) countsAsRun(r ExerciseReport) (trouble []error) {
 	if len(r.Mistakes) > 0 || len(r.Trouble) > 0 {
 		return nil
@@ -235,7 +235,7 @@ func (e *exercise) countsAsRun(r ExerciseReport) (trouble []error) {
 	return trouble
 }
 
-// sectionWorker runs the section again and again.
+// sectionWorker runs the section repeatedly.
 type sectionWorker struct {
 	*exercise
 	name   string
@@ -245,7 +245,7 @@ type sectionWorker struct {
 	chance *rand.Rand
 }
 
-// draw returns a random number below n.
+// draw returns a random number in [0, n).
 func (w *sectionWorker) draw(n int64) int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -271,17 +271,17 @@ func (w *sectionWorker) once() {
 	lock, err := w.client.Lock(ctx, w.opts.Name, client.LockOptions{Owner: w.name, Timeout: w.opts.Timeout, Wait: time.Minute,
 		Permits: t.Permits, Weight: t.Weight, Shared: t.Shared, AtLeast: t.AtLeast})
 	if err != nil {
-		return // for example because there was no leader for so long
+		return // for example, no leader was elected in time
 	}
 	held := &Held{worker: w, lock: lock}
 	held.run = w.checker.begin(w.name, lock.Info(), lock.Context())
 	w.checker.end(held.run, w.work(lock.Context(), held))
 	ctx, cancelUnlock := context.WithTimeout(context.WithoutCancel(ctx), w.opts.Timeout)
 	defer cancelUnlock()
-	_ = lock.Unlock(ctx) // may fail because the hold was lost
+	_ = lock.Unlock(ctx) // fails if the lock was lost
 }
 
-// work runs the section. It reports a section that panics or ends its goroutine, as t.FailNow does.
+// work runs the section. It reports a section that panics or exits its goroutine, as t.FailNow does.
 func (w *sectionWorker) work(ctx context.Context, held *Held) (err error) {
 	returned := false
 	defer func() {
@@ -339,7 +339,7 @@ func (h *Held) Do(what string, effect func() error) error {
 	return err
 }
 
-// stall pauses the worker's machine for a while.
+// stall pauses the worker's machine for up to three TTLs.
 func (h *Held) stall() {
 	w := h.worker
 	length := time.Duration(w.draw(int64(3 * w.opts.Timeout)))

@@ -14,13 +14,13 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// exerciseOptions returns options with less frequent heartbeats. Most of the cost of virtual time is
-// heartbeats.
+// exerciseOptions returns options with a long election timeout, because heartbeats dominate the cost of
+// virtual time.
 func exerciseOptions() testcluster.ExerciseOptions {
 	return testcluster.ExerciseOptions{Duration: 5 * time.Minute, Options: testcluster.Options{ElectionTimeout: 2 * time.Second}}
 }
 
-// ignoreContext takes some time and does not check the context.
+// ignoreContext simulates work that does not check its context.
 func ignoreContext(d time.Duration) { <-time.After(d) }
 
 func TestSectionWithoutContextAndTokenIsCaught(t *testing.T) {
@@ -41,8 +41,8 @@ func TestSectionWithoutContextAndTokenIsCaught(t *testing.T) {
 	}
 }
 
-// A section checks its context before each write, but nobody checks its token. A pause between the
-// check and the write must reveal that.
+// The section checks its context before each write, but the store does not check the token. A pause
+// between the check and the write must reveal that.
 func TestSectionWithoutTokenIsCaught(t *testing.T) {
 	t.Parallel()
 	report := testcluster.Examine(t, exerciseOptions(), func(ctx context.Context, lock *testcluster.Held) error {
@@ -83,7 +83,7 @@ func TestSectionWithContextAndTokenPasses(t *testing.T) {
 	})
 }
 
-// threeAtOnce returns options for a semaphore that three may hold.
+// threeAtOnce returns options for a semaphore with three permits.
 func threeAtOnce() testcluster.ExerciseOptions {
 	opts := exerciseOptions()
 	opts.Duration, opts.Terms = 3*time.Minute, sema.Terms{Permits: 3}
@@ -93,7 +93,7 @@ func threeAtOnce() testcluster.ExerciseOptions {
 func TestSectionsSideBySidePass(t *testing.T) {
 	t.Parallel()
 	var store fence.Memory
-	var slots [3]bool // the last one is given out only while two others hold
+	var slots [3]bool // the last slot is assigned only while there are two other holders
 	testcluster.Exercise(t, threeAtOnce(), func(ctx context.Context, lock *testcluster.Held) error {
 		for range 4 {
 			err := lock.Do("write", func() error {
@@ -140,8 +140,8 @@ func TestExerciseOfNothingDoesNotCount(t *testing.T) {
 	}
 }
 
-// A section may work until its hold ends, as an elected leader does. The end of the exercise ends
-// it. It may use several goroutines.
+// A section may run until its lock is lost, as an elected leader does, and may use several goroutines.
+// The end of the exercise cancels it.
 func TestSectionEndsWithTheExercise(t *testing.T) {
 	t.Parallel()
 	var store fence.Memory

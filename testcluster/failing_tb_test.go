@@ -16,8 +16,7 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// innerTest is a test inside a test. Its output and its failure are recorded, and do not affect the
-// outer one.
+// innerTest is a testing.TB that records output and failures without affecting the real test.
 type innerTest struct {
 	testing.TB
 	mu       sync.Mutex
@@ -37,7 +36,7 @@ func runInnerTest(t *testing.T, test func(tb testing.TB)) *innerTest {
 	return o
 }
 
-// runInGoroutine runs do in a goroutine, which Fatal can end.
+// runInGoroutine runs do in its own goroutine, so that Fatal can exit it.
 func (o *innerTest) runInGoroutine(do func()) {
 	var wg sync.WaitGroup
 	wg.Go(do)
@@ -80,7 +79,7 @@ func (o *innerTest) Failed() bool {
 	return o.failed
 }
 
-// expectFailure checks that the test failed, with all of these texts in its output.
+// expectFailure checks that the test failed, and that its output contains all the given strings.
 func (o *innerTest) expectFailure(t *testing.T, with ...string) {
 	t.Helper()
 	if !o.Failed() {
@@ -94,9 +93,9 @@ func (o *innerTest) expectFailure(t *testing.T, with ...string) {
 }
 
 const (
-	// patience is the time limit of a call that should succeed.
+	// patience is the timeout of a call that must succeed.
 	patience = 20 * time.Second
-	// long is a timeout for holds that outlast any test.
+	// long is the TTL of locks that outlast any test.
 	long = 10 * time.Minute
 )
 
@@ -133,7 +132,7 @@ func expectService(t testing.TB, cl *client.Client) {
 	released(t, svc, "for a moment")
 }
 
-// expectNoService checks that nothing can be acquired.
+// expectNoService checks that an acquire fails.
 func expectNoService(t testing.TB, cl *client.Client) {
 	t.Helper()
 	ctx, cancel := within(5 * time.Second)
@@ -143,7 +142,7 @@ func expectNoService(t testing.TB, cl *client.Client) {
 	}
 }
 
-// expectStillHeld checks that a hold has not changed.
+// expectStillHeld checks that a lock still has the same token.
 func expectStillHeld(t testing.TB, cl *client.Client, hold sema.Info) {
 	t.Helper()
 	ctx, cancel := within(patience)
@@ -154,7 +153,7 @@ func expectStillHeld(t testing.TB, cl *client.Client, hold sema.Info) {
 	}
 }
 
-// leaderIsNot waits until another node leads.
+// leaderIsNot waits until a node other than id is the leader.
 func leaderIsNot(c *testcluster.Cluster, id string) *cluster.Node {
 	var leader *cluster.Node
 	c.Eventually("a node other than "+id+" leads", func() error {

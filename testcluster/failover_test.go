@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/internal/host/memnet"
 )
 
-// How long it takes after a failure of the leader until the next grant. The limits are fractions of
+// TestFailover measures the time from a leader's failure to the next grant. The limits are multiples of
 // the election timeout.
 func TestFailover(t *testing.T) {
 	t.Parallel()
@@ -19,7 +19,7 @@ func TestFailover(t *testing.T) {
 		name    string
 		strike  func(c *Cluster, leader string)
 		mend    func(c *Cluster, leader string)
-		atMost  float64 // the median
+		atMost  float64
 		atWorst float64
 	}{
 		{"stopped in order", (*Cluster).Stop, start, 0.1, 0.5},
@@ -41,8 +41,8 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// With one of five machines gone, three of four have to agree, so the votes are easily split
-// between two candidates. The client may also try the dead machine first.
+// With one of five machines down, a candidate needs three of four votes, so split votes are likely. The
+// client may also try the dead machine first.
 func TestFailoverWithoutOneNode(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{Nodes: 5}, func(t *testing.T, c *Cluster) {
@@ -51,7 +51,7 @@ func TestFailoverWithoutOneNode(t *testing.T) {
 	})
 }
 
-// measureFailovers makes one leader after the other fail, and checks the time until the next grant.
+// measureFailovers makes successive leaders fail, and checks the time until the next grant.
 func measureFailovers(t *testing.T, c *Cluster, strike, mend func(c *Cluster, leader string), atMost, atWorst float64) {
 	t.Helper()
 	var took []time.Duration
@@ -79,8 +79,8 @@ func measureFailovers(t *testing.T, c *Cluster, strike, mend func(c *Cluster, le
 
 func start(c *Cluster, id string) { c.Start(id) }
 
-// killAndRestart kills a node and starts it at once, as some supervisors do. The node may become
-// leader again.
+// killAndRestart kills a node and restarts it immediately, as some supervisors do. The node may be
+// re-elected.
 func killAndRestart(c *Cluster, id string) {
 	c.Kill(id)
 	go func() {
@@ -89,7 +89,7 @@ func killAndRestart(c *Cluster, id string) {
 	}()
 }
 
-// A newly elected leader is replaced as quickly as one that has led for long.
+// A newly elected leader is replaced as quickly as a long-standing one.
 func TestLeadersKilledInARow(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -108,8 +108,8 @@ func TestLeadersKilledInARow(t *testing.T) {
 	})
 }
 
-// After a kill there is one election only: no other candidate deposes the new leader, however long
-// it takes to write a vote or to ask for one.
+// A kill causes a single election. No second candidate deposes the new leader, even if storing or
+// requesting a vote is slow.
 func TestKillCausesOneElection(t *testing.T) {
 	t.Parallel()
 	for _, at := range []struct {
@@ -149,8 +149,8 @@ func TestKillCausesOneElection(t *testing.T) {
 	}
 }
 
-// After an orderly stop the new leader is not deposed by a third node that notices the end of the
-// old one.
+// After a graceful shutdown, a third node that notices the old leader's exit does not depose the new
+// leader.
 func TestStopCausesOneElection(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -168,7 +168,7 @@ func TestStopCausesOneElection(t *testing.T) {
 	})
 }
 
-// A leader that pauses for less than the election timeout, as on a busy machine, stays leader.
+// A leader that pauses for less than the election timeout, as on a busy machine, remains the leader.
 func TestShortPauseCausesNoElection(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -193,7 +193,7 @@ func TestShortPauseCausesNoElection(t *testing.T) {
 	})
 }
 
-// A leader that cannot open connections for heartbeats still refuses as quickly as before.
+// A leader that cannot open connections for heartbeats still rejects acquires of a busy lock promptly.
 func TestRefusalsWithoutHeartbeats(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -224,7 +224,7 @@ func TestRefusalsWithoutHeartbeats(t *testing.T) {
 	})
 }
 
-// A leader whose heartbeats arrive is not replaced, whatever else firewalls and links do.
+// A leader is not replaced while its heartbeats arrive, despite refused and reset connections.
 func TestReachableLeaderStays(t *testing.T) {
 	t.Parallel()
 	all := func(string, string) bool { return true }
@@ -234,7 +234,7 @@ func TestReachableLeaderStays(t *testing.T) {
 	next := func(i int, followers []string) []string { return followers[i%len(followers):][:1] }
 	for _, odd := range []struct {
 		name    string
-		refused func(to, leader string) bool // new connections
+		refused func(to, leader string) bool // applies to new connections
 		reset   func(i int, followers []string) []string
 		after   time.Duration
 		times   int
@@ -242,7 +242,7 @@ func TestReachableLeaderStays(t *testing.T) {
 		{"a firewall rejects what is new", all, none, 10 * time.Second, 5},
 		{"and the links to one follower reset", all, one, 10 * time.Second, 5},
 		{"all its links reset", nil, every, 10 * time.Second, 5},
-		// It hands over after a few seconds, since nobody can reach it.
+		// Kept short, because an unreachable leader transfers leadership after a few seconds.
 		{"nobody can connect to it, and its links reset one by one", func(to, leader string) bool { return to == leader }, next, 200 * time.Millisecond, 8},
 	} {
 		for _, nodes := range []int{3, 5} {
@@ -275,8 +275,8 @@ func TestReachableLeaderStays(t *testing.T) {
 	}
 }
 
-// One follower and the leader cannot reach each other in one direction. The other followers hear
-// the leader, so it stays leader, also after the link works again.
+// The link between the leader and one follower fails in one direction. The other followers still
+// receive heartbeats, so the leader is not replaced, either then or after the link recovers.
 func TestLeaderStaysIfOneFollowerDoesNotHearIt(t *testing.T) {
 	t.Parallel()
 	for name, cut := range map[string]func(c *Cluster, leader, follower string){

@@ -11,13 +11,13 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// Clusters stop serving if leadership is transferred in raft's own way, if raft reads a snapshot
-// whose sender has stopped, or if the leader is a node that nobody can connect to.
+// A cluster stops serving if it uses raft's unmodified leadership transfer, if raft's main loop reads a
+// snapshot from a paused sender, or if a leader that accepts no connections stays in office.
 func TestFailpointOfServing(t *testing.T) {
 	for _, c := range []struct {
 		fault   string
 		what    failpoint.Break
-		timeout time.Duration // of elections
+		timeout time.Duration // election timeout
 	}{
 		{"handover", failpoint.RaftsTransfer, 0},
 		{"snapshot-paused", failpoint.SnapshotsLate, 0},
@@ -47,8 +47,8 @@ func TestFailpointOfServing(t *testing.T) {
 	}
 }
 
-// chaosThatMayHang runs chaos where goroutines of raft may be left behind for ever; stuck then
-// describes them. Raft's own transfer of leadership leaves some.
+// chaosThatMayHang is like chaos, but tolerates goroutines that are still blocked when the bubble ends,
+// and describes them in stuck. Raft's unmodified leadership transfer leaks some.
 func chaosThatMayHang(t *testing.T, opts ChaosOptions) (report ChaosReport, stuck any) {
 	defer func() { stuck = recover() }()
 	return chaos(t, opts), nil

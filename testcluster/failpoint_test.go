@@ -12,17 +12,17 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// TestFailpointsAreCaught breaks one promise after the other, and passes if a verdict notices: `go
-// test -tags failpoint -run Failpoint ./testcluster`, or `make failpoint`.
+// TestFailpointsAreCaught breaks one guarantee at a time, and passes if a check detects it. Run it with
+// `make failpoint`.
 func TestFailpointsAreCaught(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		what   failpoint.Break
 		disk   bool     // nodes do not sync
 		far    bool     // clients have a latency of 100 to 150 ms
-		free   bool     // most semaphores are free, as there are many
+		free   bool     // use many semaphores, so that most are free
 		faults []string // all if empty
-		caught []string // at least one of these verdicts must notice
+		caught []string // at least one of these checks must fail
 	}{
 		{name: "expiry one second early", what: failpoint.EarlyExpiry, caught: []string{"nothing lost", "exclusion", "told in time"}},
 		{name: "a new leader stamps from its own wall clock", what: failpoint.WallClock, faults: []string{"wall-jump", "kill", "isolate"}, caught: []string{"time given", "nothing lost", "exclusion", "told in time"}},
@@ -65,8 +65,8 @@ func TestFailpointsAreCaught(t *testing.T) {
 	}
 }
 
-// If a leader counts the followers' acknowledgements before it has written the entry itself, an
-// acknowledged hold can be lost.
+// If a leader counts itself toward the majority before it has written an entry, an acknowledged lock
+// can be lost.
 func TestFailpointOfAcknowledgements(t *testing.T) {
 	failpoint.Set(failpoint.EarlyAcks)
 	defer failpoint.Set(failpoint.Nothing)
@@ -77,8 +77,8 @@ func TestFailpointOfAcknowledgements(t *testing.T) {
 	})
 }
 
-// If a node votes again after losing its disk, it can form a majority with a node that has not
-// heard of an acknowledged entry.
+// If a node keeps its vote after losing its disk, it can form a majority with a node that lacks an
+// acknowledged entry.
 func TestFailpointOfLostVotes(t *testing.T) {
 	failpoint.Set(failpoint.LostVotes)
 	defer failpoint.Set(failpoint.Nothing)
@@ -89,8 +89,8 @@ func TestFailpointOfLostVotes(t *testing.T) {
 	})
 }
 
-// If a deposed leader goes on sending, a follower gets entries of two histories, and replicas
-// differ.
+// If a deposed leader keeps replicating, a follower receives entries from two logs, and the replicas
+// diverge.
 func TestFailpointOfDeposedSenders(t *testing.T) {
 	failpoint.Set(failpoint.StaleSenders)
 	defer failpoint.Set(failpoint.Nothing)
@@ -110,7 +110,8 @@ func TestFailpointOfDeposedSenders(t *testing.T) {
 	t.Error("ten runs, and nobody noticed")
 }
 
-// If a leader waits for its own hanging disk, everybody waits until the watchdog ends it.
+// If a leader waits for its own stalled disk, the cluster is unavailable until the watchdog stops the
+// leader.
 func TestFailpointOfSickLeaders(t *testing.T) {
 	failpoint.Set(failpoint.SickLeader)
 	defer failpoint.Set(failpoint.Nothing)
@@ -118,21 +119,21 @@ func TestFailpointOfSickLeaders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// With a short election timeout, the limit of the verdict is well below the watchdog's.
+	// A short election timeout puts the limit of the "serves" check well below the watchdog's timeout.
 	opts := ChaosOptions{Duration: time.Minute, Schedule: schedule, Options: Options{ElectionTimeout: 200 * time.Millisecond}, Artifacts: t.TempDir()}
 	if report := chaos(t, opts); !slices.ContainsFunc(report.Violations, func(v history.Violation) bool { return v.Verdict == "serves" }) {
 		t.Errorf("nobody noticed: %s", report)
 	}
 }
 
-// The same build without a broken promise passes.
+// The failpoint build passes all checks while no failpoint is set.
 func TestFailpointOfNothingIsNotCaught(t *testing.T) {
 	if verdicts := verdictsWith(t, nil, false, false, false); len(verdicts) > 0 {
 		t.Fatalf("with nothing broken: %v", verdicts)
 	}
 }
 
-// verdictsWith returns the verdicts that failed within ten virtual minutes.
+// verdictsWith runs chaos and returns the names of the checks that failed.
 func verdictsWith(t *testing.T, names []string, noSync, far, free bool) []string {
 	t.Helper()
 	opts := ChaosOptions{Duration: 10 * time.Minute, Gap: 10 * time.Second, Options: Options{ElectionTimeout: time.Second},
@@ -167,8 +168,7 @@ func verdictsWith(t *testing.T, names []string, noSync, far, free bool) []string
 	return verdicts
 }
 
-// If nodes wait for whoever reads their output, and nobody does, they elect no leader, although two
-// of three are healthy.
+// If logging blocks, two otherwise healthy nodes with blocked log output cannot elect a leader.
 func TestFailpointOfTheLog(t *testing.T) {
 	schedule, err := ParseSchedule("10s n2 log-stuck 50s\n10s n3 log-stuck 50s\n12s leader kill 20s")
 	if err != nil {

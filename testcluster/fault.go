@@ -55,7 +55,7 @@ const (
 	DisablesEveryone                 // the whole cluster may stop serving
 )
 
-// disables returns the node that need not serve, allNodes, or "" for none.
+// disables returns the node that may stop serving during the fault, allNodes, or "" for none.
 func (f Fault) disables(on string) string {
 	switch {
 	case f.Disables == DisablesEveryone, f.Disables == DisablesTarget && f.On == OnCluster:
@@ -66,7 +66,7 @@ func (f Fault) disables(on string) string {
 	return ""
 }
 
-// validate returns an error if the fault cannot be in a schedule or be injected.
+// validate returns an error if the fault cannot be scheduled or injected.
 func (f Fault) validate() error {
 	switch {
 	case len(strings.Fields(f.Name)) != 1 || strings.TrimSpace(f.Name) != f.Name:
@@ -101,7 +101,7 @@ func Faults() []Fault {
 	return slices.Concat(all, snapshotFaults(), handoverFaults(), fullFaults(), failoverFaults())
 }
 
-// checkTarget returns an error if the fault cannot affect this machine.
+// checkTarget returns an error if the named machine is not a valid target for the fault.
 func (c *Cluster) checkTarget(f Fault, on string) error {
 	switch {
 	case f.On == OnNode && !c.isNode(on):
@@ -122,7 +122,7 @@ func FaultNamed(name string) (Fault, error) {
 	return Fault{}, fmt.Errorf("unknown fault %q", name)
 }
 
-// spared reports whether a node serves, and a majority of healthy voters is left without it.
+// spared reports whether a node is serving, and a majority of healthy voters would remain without it.
 func spared(c *Cluster, on string) bool {
 	left := 0
 	for _, m := range c.machines {
@@ -136,7 +136,7 @@ func spared(c *Cluster, on string) bool {
 	return left >= len(c.machines)/2+1
 }
 
-// allWell reports whether all nodes are healthy.
+// allWell reports whether every node is a healthy voter.
 func allWell(c *Cluster, _ string) bool {
 	for _, m := range c.machines {
 		if !m.votes() {
@@ -146,7 +146,7 @@ func allWell(c *Cluster, _ string) bool {
 	return true
 }
 
-// did returns a Proof that counts. It returns "" if the count is 0.
+// did returns a Proof that reports a count, or "" while the count is 0.
 func did(what string, count func() int64) func() string {
 	return func() string {
 		if n := count(); n > 0 {
@@ -156,10 +156,10 @@ func did(what string, count func() int64) func() string {
 	}
 }
 
-// happened returns a Proof for a fault that has its effect at once.
+// happened returns a Proof for a fault that takes effect immediately.
 func happened(what string) func() string { return func() string { return what } }
 
-// lifting returns an Undo that cannot fail.
+// lifting returns an Undo that calls the given function and never fails.
 func lifting(lifts ...func()) func() error {
 	return func() error {
 		for _, lift := range lifts {
@@ -169,5 +169,4 @@ func lifting(lifts ...func()) func() error {
 	}
 }
 
-// undone is the Undo of faults that need none.
 func undone() error { return nil }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// clockFaults returns the faults of clocks.
+// clockFaults returns the faults that make a node's clocks inaccurate.
 func clockFaults() []Fault {
 	wrong := func(c *Cluster, on string, set func(*clock, float64), to float64) Injury {
 		clock := c.machine(on).clock

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// diskFaults returns the faults of nodes' disks.
+// diskFaults returns the faults that affect the disk of any node.
 func diskFaults() []Fault {
 	failing := func(err error) func(*Cluster, string, *rand.Rand) Injury {
 		return func(c *Cluster, on string, _ *rand.Rand) Injury {
@@ -49,7 +49,7 @@ func diskFaults() []Fault {
 	}
 }
 
-// slowing makes each sync of a node's disk take this long.
+// slowing makes each sync of a node's disk take the given time.
 func (c *Cluster) slowing(id string, sync time.Duration) Injury {
 	disk, before := c.machine(id).disk, c.machine(id).disk.Stats()
 	disk.SetLatency(time.Millisecond, sync)

@@ -20,7 +20,7 @@ const (
 	faultRollingKill    = "rolling-kill"
 )
 
-// failoverFaults returns the faults that run a scenario on an otherwise healthy cluster.
+// failoverFaults returns the faults that run a scenario on a healthy cluster.
 func failoverFaults() []Fault {
 	replicated := func(c *Cluster, on string) bool { return len(c.machines) >= 3 && allWell(c, on) }
 	return []Fault{

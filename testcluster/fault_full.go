@@ -11,11 +11,11 @@ import (
 	"github.com/semanode/sema"
 )
 
-// littleMemory is the memory of a machine that may take no more holds. It is not 0, which means
-// that the limit is not known.
+// littleMemory is a memory limit that leaves no capacity for new locks. A limit of 0 would mean
+// unknown.
 const littleMemory = 1000
 
-// fullFaults returns the faults of a cluster without free memory.
+// fullFaults returns the faults that exhaust the cluster's memory.
 func fullFaults() []Fault {
 	return []Fault{{
 		Name: "full", About: "a node has too little memory to grant new locks; existing locks can still be renewed and released",
@@ -41,7 +41,7 @@ func fullFaults() []Fault {
 	}}
 }
 
-// askInVain makes acquires of free semaphores, and counts how many are refused because there is no
+// askInVain acquires a free lock every second until ctx is done, and counts the rejections for lack of
 // memory.
 func (c *Cluster) askInVain(ctx context.Context, refused *atomic.Int64) {
 	for ctx.Err() == nil {
@@ -52,8 +52,8 @@ func (c *Cluster) askInVain(ctx context.Context, refused *atomic.Int64) {
 	}
 }
 
-// awaitRoom waits until the leader, if there is one, knows that there is memory again. It asks all
-// nodes once a second.
+// awaitRoom waits until the leader, if there is one, has noticed that memory is available again. It
+// polls the members' capacity once per second.
 func (c *Cluster) awaitRoom() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -62,7 +62,7 @@ func (c *Cluster) awaitRoom() {
 	}
 }
 
-// isFull reports whether the leader refuses a hold because there is no memory.
+// isFull reports whether the leader rejects an acquire for lack of memory.
 func (c *Cluster) isFull(ctx context.Context) bool {
 	n := c.leading()
 	if n == nil {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// handoverFaults returns the faults around a change of the leader.
+// handoverFaults returns the faults that interfere with leadership transfers.
 func handoverFaults() []Fault {
 	return []Fault{{
 		Name: "handover", About: "leadership is transferred repeatedly, to any node, while follower disks stall for seconds",
@@ -44,8 +44,7 @@ func handoverFaults() []Fault {
 	}}
 }
 
-// stallFollowers makes the disks of followers hang, one after the other, for less time than their
-// watchdogs allow.
+// stallFollowers stalls the disk of one follower at a time, too briefly to trigger its watchdog.
 func (c *Cluster) stallFollowers(ctx context.Context, chance *rand.Rand) {
 	for ctx.Err() == nil {
 		if n := c.leading(); n != nil {
@@ -61,7 +60,7 @@ func (c *Cluster) stallFollowers(ctx context.Context, chance *rand.Rand) {
 	}
 }
 
-// pass waits for d or until ctx ends.
+// pass waits for d, or until ctx is done.
 func pass(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):

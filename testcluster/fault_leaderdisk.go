@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// leaderDiskFaults returns faults of the leader's disk only. All others work, so the cluster must
-// hardly be affected.
+// leaderDiskFaults returns the faults that affect only the leader's disk. The other disks still form a
+// majority, so clients should barely notice.
 func leaderDiskFaults() []Fault {
 	leads := func(c *Cluster, on string) bool {
 		leader := c.leading()

@@ -60,9 +60,9 @@ func networkFaults() []Fault {
 	}
 }
 
-// firewallFaults returns the faults that refuse connections: either those to a node, or those that
-// it makes. A leader connects to its followers, and they connect to it for the calls that they
-// forward.
+// firewallFaults returns the faults that refuse a node's inbound or outbound connections. Both
+// directions matter: a leader dials its followers to replicate, and they dial the leader to forward
+// requests.
 func firewallFaults() []Fault {
 	refusing := func(reset func(c *Cluster, on string, chance *rand.Rand) func(machine string) bool) func(*Cluster, string, *rand.Rand) Injury {
 		return func(c *Cluster, on string, chance *rand.Rand) Injury {
@@ -97,7 +97,7 @@ func firewallFaults() []Fault {
 	}
 }
 
-// linkFaults returns the faults that delay or lose data on links.
+// linkFaults returns the faults that delay packets, drop packets or reset connections.
 func linkFaults() []Fault {
 	return []Fault{
 		{
@@ -127,7 +127,7 @@ func linkFaults() []Fault {
 	}
 }
 
-// messageFaults returns the faults of single messages between nodes.
+// messageFaults returns the faults that duplicate and reorder Raft messages.
 func messageFaults() []Fault {
 	again := func(upTo time.Duration) func(*Cluster, string, *rand.Rand) Injury {
 		return func(c *Cluster, on string, _ *rand.Rand) Injury {
@@ -156,7 +156,7 @@ func (c *Cluster) blocking(match func(from, to string) bool) Injury {
 	return c.imposing("blocked packets:", &memnet.Rule{Match: match, Block: true})
 }
 
-// between cuts two machines off from each other.
+// between blocks all traffic between two machines.
 func (c *Cluster) between(a, b string) Injury {
 	return c.blocking(func(from, to string) bool { return from == a && to == b || from == b && to == a })
 }
@@ -181,7 +181,7 @@ func (c *Cluster) allClients() []*Client {
 	return append([]*Client(nil), c.clients...)
 }
 
-// client returns the client on this machine.
+// client returns the client on the named machine, and fails the test if there is none.
 func (c *Cluster) client(name string) *Client {
 	cl := c.clientNamed(name)
 	if cl == nil {
@@ -199,7 +199,7 @@ func (c *Cluster) clientNamed(name string) *Client {
 	return nil
 }
 
-// clientFaults returns the faults of clients, their links and their calls.
+// clientFaults returns the faults that affect a client's process, links or calls.
 func clientFaults() []Fault {
 	harming := func(kind callFaultKind, what string, chance float64, upTo time.Duration) func(*Cluster, string, *rand.Rand) Injury {
 		return func(c *Cluster, on string, _ *rand.Rand) Injury {

@@ -49,7 +49,7 @@ func powerFaults() []Fault {
 	}
 }
 
-// processFaults returns the faults that pause nodes or stop them in order.
+// processFaults returns the faults that pause nodes, block their logging or stop them gracefully.
 func processFaults() []Fault {
 	return []Fault{
 		{
@@ -109,10 +109,11 @@ func (c *Cluster) killing(id string, powerCut bool) Injury {
 	}
 }
 
-// cuttingMidWrite arms a power cut in the middle of the next write.
+// cuttingMidWrite cuts a machine's power between its next log write and the sync. keep specifies
+// whether that write survives.
 func (c *Cluster) cuttingMidWrite(id string, keep bool) Injury {
 	m := c.machine(id)
-	m.disk.SetLatency(0, time.Millisecond) // gives the cut some time before the sync is over
+	m.disk.SetLatency(0, time.Millisecond) // so that the power cut comes before the sync completes
 	fired := m.disk.CutAtNextWrite(keep)
 	over := make(chan struct{})
 	var struck atomic.Bool
@@ -127,7 +128,7 @@ func (c *Cluster) cuttingMidWrite(id string, keep bool) Injury {
 			cut()
 		case <-over:
 			select {
-			case <-fired: // both may be ready
+			case <-fired: // both channels may be ready
 				cut()
 			default:
 			}
@@ -150,7 +151,8 @@ func (c *Cluster) cuttingMidWrite(id string, keep bool) Injury {
 	}
 }
 
-// revive starts the nodes that are not running. It does not wait for those whose disk was lost.
+// revive restarts the given nodes if they are not running. For a node that lost its disk, it only
+// starts the replacement.
 func (c *Cluster) revive(machines ...*machine) error {
 	var errs []error
 	for _, m := range machines {

@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema/internal/host/memnet"
 )
 
-// senderFaults returns the faults of the goroutines with which a leader sends its log.
+// senderFaults returns the faults that pause a leader's replication goroutines.
 func senderFaults() []Fault {
 	return []Fault{{
 		Name: "sender-stalled", About: "a leader's replication goroutines are paused between two log reads, until the node follows another leader",
@@ -32,29 +32,30 @@ func senderFaults() []Fault {
 			defer c.mu.Unlock()
 			c.operators.Go(func() {
 				var err error
-				for try := 0; try < 5 && stopped.Load() == 0 && err == nil; try++ { // may fail, if the leader changes too early
+				for try := 0; try < 5 && stopped.Load() == 0 && err == nil; try++ { // a try has no effect if the leader changes too early
 					err = c.stallSenders(ids, &stopped)
 				}
 				done <- err
 			})
 			return Injury{
-				Undo:  func() error { return <-done }, // takes a few elections, however long the fault should last
+				Undo:  func() error { return <-done }, // takes a few elections, regardless of the fault's scheduled duration
 				Proof: did("senders paused:", stopped.Load),
 			}
 		},
 	}}
 }
 
-// logReads can stop the goroutines that read a machine's log in order to send it to followers.
+// logReads can pause the goroutines that read a machine's log to replicate it. The zero value pauses
+// nothing.
 type logReads struct{ pause atomic.Pointer[senderPause] }
 
 type senderPause struct {
-	from   uint64 // index of the first entry that they must not read
+	from   uint64 // senders pause before reading this index or a later one
 	resume chan struct{}
 	waited atomic.Int64
 }
 
-// pass is called before each read. It blocks if the reader is to be stopped.
+// pass is called before each read of the log. It blocks a sender that has reached a pause.
 func (r *logReads) pass(index uint64) {
 	if s := r.pause.Load(); s != nil && index >= s.from && calledBySender() {
 		s.waited.Add(1)
@@ -62,8 +63,8 @@ func (r *logReads) pass(index uint64) {
 	}
 }
 
-// calledBySender reports whether the caller is the function of raft that reads new entries for a
-// follower.
+// calledBySender reports whether the call stack includes raft's setNewLogs, which reads the entries to
+// send to a follower.
 func calledBySender() bool {
 	var callers [16]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
@@ -76,14 +77,14 @@ func calledBySender() bool {
 	return false
 }
 
-// stallSenders pauses the goroutines that send a leader's log, and resumes them when it is no
-// longer the leader. Raft reads the entries that it sends one by one. If another leader's entries
-// replace them meanwhile, it may send a mixture of both logs.
+// stallSenders pauses a leader's replication goroutines, and resumes them after it was deposed. Raft
+// reads the entries to send one at a time, so if a new leader overwrites them in between, it may send a
+// mixture of both logs.
 //
-// First, the leader can only reach one follower, the victim. Its senders are stopped before they
-// read a new entry. Then another leader is elected, and the old one takes over its log. Now the
-// senders are resumed, and for a moment the victim gets messages from nobody else. It must not
-// accept entries of a later term than the one that it knows.
+// First the leader is partitioned with one follower, the victim, and its senders are paused before they
+// read a new entry. Then another node is elected, and its log replaces the old leader's. Finally the
+// senders are resumed while the victim can receive messages only from them. The victim must not store
+// entries of a later term than its own.
 func (c *Cluster) stallSenders(ids []string, stopped *atomic.Int64) error {
 	ctx, cancel := context.WithCancel(c.operatorCtx)
 	defer cancel()
@@ -95,7 +96,7 @@ func (c *Cluster) stallSenders(ids []string, stopped *atomic.Int64) error {
 
 	s.partition([]string{s.old.id, s.victim.id}, s.rest)
 	term := nodeStatus(s.leader).Term
-	// If the rest are a majority, the next entry is sent to the victim and not committed.
+	// If the other followers form a majority, the next entry reaches the victim but is not committed.
 	pause := &senderPause{from: nodeStatus(s.leader).CommitIndex + 2, resume: make(chan struct{})}
 	s.old.logReads.pause.Store(pause)
 	resume := sync.OnceFunc(func() { close(pause.resume) })
@@ -113,7 +114,7 @@ func (c *Cluster) stallSenders(ids []string, stopped *atomic.Int64) error {
 	}
 	s.partition([]string{s.victim.id}, s.rest)
 	resume()
-	for range 100 { // until the victim hears of the new term
+	for range 100 { // long enough for the victim to learn of the new term
 		<-time.After(5 * time.Millisecond)
 		if err := c.checkTerm(s.victim); err != nil {
 			return err
@@ -126,13 +127,13 @@ func (c *Cluster) stallSenders(ids []string, stopped *atomic.Int64) error {
 // senderStall is one run of stallSenders.
 type senderStall struct {
 	c       *Cluster
-	ctx     context.Context // of the writers
+	ctx     context.Context // cancels the writers
 	writers sync.WaitGroup
 	leader  *cluster.Node
-	old     *machine // the leader's
+	old     *machine // the leader's machine
 	victim  *machine
-	rest    []string // the other followers; clipped, so that append makes another slice
-	heal    func()   // ends the present partition
+	rest    []string // the other followers; clipped so that append copies
+	heal    func()   // removes the current partition
 }
 
 func (s *senderStall) chooseNodes(ids []string) error {
@@ -150,15 +151,14 @@ func (s *senderStall) chooseNodes(ids []string) error {
 	return nil
 }
 
-// partition replaces the last partition, without a moment in between at which all nodes reach each
-// other.
+// partition replaces the previous partition, without an instant at which all nodes are connected.
 func (s *senderStall) partition(groups ...[]string) {
 	next := s.c.net.Impose(&memnet.Rule{Block: true, Match: partitioned(groups...)})
 	s.heal()
 	s.heal = next
 }
 
-// write proposes an entry, and does not wait for it to be committed.
+// write proposes an entry without waiting for it to be committed.
 func (s *senderStall) write(n *cluster.Node) {
 	s.writers.Go(func() {
 		_, _ = n.Acquire(s.ctx, fmt.Sprintf("stalled at %v", s.c.Elapsed()), "a sender", sema.MinTimeout)
@@ -166,8 +166,8 @@ func (s *senderStall) write(n *cluster.Node) {
 	<-time.After(10 * time.Millisecond)
 }
 
-// depose makes another node the leader, and waits until the old leader has applied the log of the
-// new one up to an index.
+// depose makes another node the leader, and waits until the old leader has applied the new leader's log
+// up to index.
 func (s *senderStall) depose(term, index uint64) error {
 	s.partition([]string{s.old.id}, []string{s.victim.id}, s.rest)
 	if err := s.c.await(s.old.id+" is no longer the leader", func() error {
@@ -178,9 +178,9 @@ func (s *senderStall) depose(term, index uint64) error {
 	}); err != nil {
 		return err
 	}
-	s.old.logReads.pause.Store(nil) // senders that have stopped remain so
+	s.old.logReads.pause.Store(nil) // senders that are already paused stay paused
 	others := append(s.rest, s.old.id)
-	if 2*len(s.rest) <= len(s.c.machines) { // the rest need the old leader for a majority
+	if 2*len(s.rest) <= len(s.c.machines) { // the other followers need the old leader for a majority
 		s.partition([]string{s.victim.id}, others)
 	}
 	next, err := s.c.successor(s.leader, term, s.rest[0])
@@ -197,8 +197,8 @@ func (s *senderStall) depose(term, index uint64) error {
 	})
 }
 
-// successor waits until another node than the old leader leads a later term. If the old leader is
-// elected again, successor transfers the leadership to its heir.
+// successor waits until a node other than old is the leader of a later term. If old is re-elected,
+// successor transfers leadership to heir.
 func (c *Cluster) successor(old *cluster.Node, term uint64, heir string) (next *cluster.Node, err error) {
 	operator, err := c.operator()
 	if err != nil {
@@ -220,7 +220,7 @@ func (c *Cluster) successor(old *cluster.Node, term uint64, heir string) (next *
 	return next, err
 }
 
-// checkTerm reports a node whose disk took an entry of a later term than the node is in. Terms only rise.
+// checkTerm returns an error if a node has stored an entry of a later term than its current term.
 func (c *Cluster) checkTerm(m *machine) error {
 	latest := c.journal.latestTerm(m.id)
 	if n := m.running(); n != nil {

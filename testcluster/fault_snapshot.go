@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/internal/host/gate"
 )
 
-// snapshotFaults returns the faults that interrupt snapshots on their way from one node to another.
+// snapshotFaults returns the faults that interrupt snapshot transfers.
 func snapshotFaults() []Fault {
 	return []Fault{{
 		Name: "snapshot-paused", About: "the leader's process is paused while it sends snapshots to other nodes",
@@ -43,11 +43,11 @@ func snapshotFaults() []Fault {
 	}}
 }
 
-// halfSnapshots sends the first halves of snapshots from a leader, whose process is paused when it
-// has sent them all. The second halves are never sent, so the contents do not matter.
+// halfSnapshots makes a leader send the first half of a snapshot to each follower, and then pauses the
+// leader's process. The second half is never sent, so the content is irrelevant.
 type halfSnapshots struct {
 	gate   *gate.Gate
-	wanted int           // how many halves are sent before the leader is paused
+	wanted int           // the number of halves to send before the leader is paused
 	over   chan struct{} // closed when the leader is resumed
 
 	mu    sync.Mutex
@@ -56,12 +56,12 @@ type halfSnapshots struct {
 	ended bool
 }
 
-// halfSize is the size of a first half. It is larger than the buffer of a sender, so that the
-// follower gets some of it.
+// halfSize is the size of half a snapshot. It exceeds the sender's buffer, so that some data reaches
+// the follower.
 const halfSize = 512 << 10
 
-// send sends half a snapshot to a member, once for each. args is the request that the leader is about
-// to send to that member.
+// send starts the transfer to a member, unless it has already started. args is the request that the
+// leader is about to send to that member.
 func (h *halfSnapshots) send(w faultyTransport, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -78,7 +78,7 @@ func (h *halfSnapshots) send(w faultyTransport, id raft.ServerID, target raft.Se
 	})
 }
 
-// halfReader reads the first half of a snapshot. Then it blocks until the fault is over, and fails.
+// halfReader returns the first half of a snapshot, blocks until the fault is undone, and then fails.
 type halfReader struct {
 	h    *halfSnapshots
 	ctx  <-chan struct{}

@@ -13,8 +13,7 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// Every fault has its effect when it is injected alone. When it is undone, the cluster is as
-// before.
+// Each fault has an effect when it is injected alone, and the cluster recovers when it is undone.
 func TestFaults(t *testing.T) {
 	for _, f := range testcluster.Faults() {
 		t.Run(f.Name, func(t *testing.T) {
@@ -38,7 +37,7 @@ func TestFaults(t *testing.T) {
 					if c.Node(id) == nil {
 						t.Errorf("%s does not run when it is over", id)
 					}
-					expectService(t, c.ClientOf(id).Client) // must succeed within patience
+					expectService(t, c.ClientOf(id).Client)
 				}
 				stop = load(t, cl)
 				<-time.After(2 * time.Second)
@@ -65,8 +64,8 @@ func target(f testcluster.Fault, cl *testcluster.Client, node string) string {
 	return node
 }
 
-// load makes the client acquire and release until stop is called, which returns how many calls were
-// answered.
+// load acquires and releases a lock in a loop until stop is called. stop returns the number of acquires
+// that got a response.
 func load(t *testing.T, cl *testcluster.Client) (stop func() int64) {
 	t.Helper()
 	var answered atomic.Int64
@@ -79,7 +78,7 @@ func load(t *testing.T, cl *testcluster.Client) (stop func() int64) {
 			if _, err := svc.Acquire(ctx, "busy", "load", sema.MinTimeout); err == nil {
 				answered.Add(1)
 			}
-			_ = svc.Release(ctx, "busy") // it may fail
+			_ = svc.Release(ctx, "busy") // may fail during the fault
 			cancel()
 			select {
 			case <-over:
@@ -119,14 +118,14 @@ func TestFaultsAreDescribed(t *testing.T) {
 	}
 }
 
-// If one of three nodes is away, no fault may take another one away.
+// A fault that disables a node applies only if a majority remains without that node.
 func TestFaultsLeaveAMajority(t *testing.T) {
 	takers := []string{"kill", "power-cut", "host-vanishes", "power-cut-mid-write", "pause-short", "pause-long", "transfer", "disk-slow", "disk-stalled", "disk-full", "disk-error", "disk-lost"}
 	for _, c := range []struct {
 		name    string
 		nodes   int
 		harm    func(t *testing.T, c *testcluster.Cluster)
-		applies bool // whether it applies to n1
+		applies bool // whether those faults apply to n1
 		onAll   bool
 	}{
 		{"all well", 3, func(*testing.T, *testcluster.Cluster) {}, true, true},
@@ -175,7 +174,7 @@ func fault(t testing.TB, name string) testcluster.Fault {
 	return f
 }
 
-// injected injects a fault that ends with the cluster.
+// injected returns a function that injects a fault until the test ends.
 func injected(name, on string) func(*testing.T, *testcluster.Cluster) {
 	return func(t *testing.T, c *testcluster.Cluster) {
 		injury := c.Inject(fault(t, name), on)
@@ -216,7 +215,7 @@ func TestFaultsThatDoNotApply(t *testing.T) {
 	}
 }
 
-// Users can add their own faults to a schedule. This one is an operator who ends every hold.
+// Users can add their own faults to a schedule. This one simulates an operator who makes a call.
 func TestCustomFault(t *testing.T) {
 	t.Parallel()
 	var ended atomic.Int64

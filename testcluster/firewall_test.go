@@ -7,8 +7,8 @@ import (
 	"github.com/semanode/sema/internal/host/memnet"
 )
 
-// A leader to which no other node can connect hands over. Otherwise it could lead for ever and
-// serve nobody.
+// A leader that no other node can connect to transfers leadership. Otherwise it could lead indefinitely
+// without serving any request.
 func TestALeaderBehindAFirewall(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {

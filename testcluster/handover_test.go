@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// stallDisk stalls a node's disk until the end of the test, or until undo is called.
+// stallDisk stalls a node's disk until undo is called or the test ends.
 func stallDisk(t *testing.T, c *testcluster.Cluster, id string) (undo func() error) {
 	t.Helper()
 	f, err := testcluster.FaultNamed("disk-stalled")
@@ -19,8 +19,8 @@ func stallDisk(t *testing.T, c *testcluster.Cluster, id string) (undo func() err
 	return c.Inject(f, id).Undo
 }
 
-// Leadership is never transferred to a node with a hanging disk, however often that is requested,
-// and the leader continues to serve.
+// Leadership is never transferred to a node with a stalled disk, however often that is requested, and
+// the leader keeps serving.
 func TestNoTransferToANodeWithAHangingDisk(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
@@ -60,8 +60,8 @@ func TestNoTransferToANodeWithAHangingDisk(t *testing.T) {
 	})
 }
 
-// A leader with a hanging disk can hand over on request. Calls that it gets afterwards are served
-// by the next leader.
+// A leader with a stalled disk can transfer leadership on request, and then forwards calls to the new
+// leader.
 func TestLeaderWhoseDiskHangsHandsOver(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		ill := c.Leader().ID()

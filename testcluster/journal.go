@@ -15,15 +15,16 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// journal has every log entry that any disk has ever stored, also those that snapshots have replaced since.
+// journal records every log entry that any disk has stored, including entries that were later
+// overwritten or compacted. It is safe for concurrent use.
 type journal struct {
 	began time.Time
 
 	mu         sync.Mutex
 	entries    map[entryID]storedEntry
-	latest     map[string]map[uint64]uint64 // term of the entry that was stored last, by node and index
+	latest     map[string]map[uint64]uint64 // term of the most recently stored entry, by node and index
 	newest     map[string]newestEntry       // by node
-	mismatches []string                     // entries that differ although index and term are the same
+	mismatches []string                     // describes entries that have the same index and term but differ
 }
 
 type entryID struct{ index, term uint64 }
@@ -75,7 +76,7 @@ func (j *journal) newestOn(node string) newestEntry {
 	return j.newest[node]
 }
 
-// latestTerm returns the latest term of any entry that a node has stored.
+// latestTerm returns the highest term among the entries that a node has stored and not overwritten.
 func (j *journal) latestTerm(node string) (latest uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -96,8 +97,9 @@ func (j *journal) checkMatching() error {
 	return errors.New(strings.Join(j.mismatches, "; "))
 }
 
-// committed returns the log up to an index that is known to be committed. A majority has stored each committed entry,
-// and never replaces it by another one. So it is the entry that most nodes stored last at that index.
+// committed returns the log up to an index that is known to be committed. A committed entry is stored
+// on a majority of disks and is never overwritten there, so it is the entry that most nodes stored last
+// at its index.
 func (j *journal) committed(upTo uint64) (history.Journal, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -121,7 +123,8 @@ func (j *journal) committed(upTo uint64) (history.Journal, error) {
 	return log, nil
 }
 
-// terms returns when the first entry of each term was stored, which a new leader writes at once.
+// terms returns the time at which the first entry of each term was stored. A leader writes that entry
+// as soon as it is elected.
 func (j *journal) terms() map[uint64]time.Duration {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -134,8 +137,8 @@ func (j *journal) terms() map[uint64]time.Duration {
 	return terms
 }
 
-// storedByMost returns the term of the entry that most nodes stored last at an index. If there are several, it is the
-// latest.
+// storedByMost returns the term of the entry that most nodes stored last at an index. The higher term
+// wins a tie.
 func (j *journal) storedByMost(index uint64) (term uint64, ok bool) {
 	votes := map[uint64]int{}
 	for _, latest := range j.latest {

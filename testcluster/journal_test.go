@@ -12,8 +12,8 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// entries parses "3.1 4.1 5.2": index and term of entries with commands. A "-" marks raft's own
-// entries.
+// entries parses a list such as "3.1 4.1 5.2", in which each word is the index and term of a command
+// entry. A trailing "-" makes the entry a no-op.
 func entries(t *testing.T, text string) []*raft.Log {
 	t.Helper()
 	var list []*raft.Log
@@ -90,7 +90,7 @@ func TestUnreadableEntryIsNamed(t *testing.T) {
 	}
 }
 
-// The time of an entry is that of its first copy on any disk.
+// An entry's time is when any disk first stored it.
 func TestJournalTimesAreThoseOfTheFirstCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJournal()
@@ -104,7 +104,6 @@ func TestJournalTimesAreThoseOfTheFirstCopy(t *testing.T) {
 	})
 }
 
-// The journal has all entries, also those that the nodes have compacted.
 func TestJournalIncludesCompactedEntries(t *testing.T) {
 	t.Parallel()
 	opts := ChaosOptions{}

@@ -10,9 +10,8 @@ import (
 	"github.com/semanode/sema/internal/host/memnet"
 )
 
-// A leader that has told another node to stand for election no longer refuses from memory. The
-// other node can be elected before the old leader's lease has ended, and may already have ended the
-// hold.
+// A leader stops rejecting from memory once it has started a leadership transfer. The target can be
+// elected before the old leader's lease ends, and may already have released the lock.
 func TestNoStaleRefusalAfterAHandover(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{ElectionTimeout: 10 * time.Second}, func(t *testing.T, c *Cluster) {
@@ -26,14 +25,14 @@ func TestNoStaleRefusalAfterAHandover(t *testing.T) {
 		if info, err := holder.Acquire(ctx, "held", "holder", time.Minute); err != nil || info.Status != sema.Acquired {
 			t.Fatal(info.Status, err)
 		}
-		// Messages to the old leader are delayed, so it learns late that it leads no more.
+		// Delay messages to the old leader, so that it learns late that it was replaced.
 		defer c.net.Impose(&memnet.Rule{Delay: 300 * time.Millisecond, Match: func(from, to string) bool {
 			return to == old && slices.Contains(c.IDs(), from)
 		}})()
 		handed := make(chan struct{})
 		go func() {
 			defer close(handed)
-			for !c.Node(next).IsLeader() && ctx.Err() == nil { // polling, as the old leader would hear of it late
+			for !c.Node(next).IsLeader() && ctx.Err() == nil { // watch the target, because the old leader learns the result late
 				_, _ = there.TransferLeadership(ctx, next)
 				<-time.After(time.Millisecond)
 			}

@@ -9,7 +9,8 @@ import (
 	"github.com/semanode/sema/internal/host/gate"
 )
 
-// logCapture keeps the last lines of the nodes' logs, to show them if the test fails.
+// logCapture keeps the most recent log lines, so that a failing test can print them. The zero value is
+// ready to use.
 type logCapture struct {
 	mu      sync.Mutex
 	lines   [][]byte
@@ -17,10 +18,10 @@ type logCapture struct {
 	dropped int
 }
 
-// logCaptureSize is how many bytes are kept.
+// logCaptureSize is the number of bytes that a logCapture keeps.
 const logCaptureSize = 1 << 20
 
-// Write implements [io.Writer]. hclog writes a line at a time.
+// Write implements [io.Writer]. hclog calls it once per line.
 func (b *logCapture) Write(line []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -48,15 +49,15 @@ func (b *logCapture) String() string {
 	return string(text)
 }
 
-// gatedLogger is the logger of a machine. A goroutine that logs waits while the machine is paused, and while
-// nobody reads the log.
+// gatedLogger is the logger of a simulated machine. Logging blocks while the machine is paused or its
+// log output is blocked.
 type gatedLogger struct {
 	hclog.Logger
 	gate   *gate.Gate
-	reader *gate.Gate // nil: somebody always reads
+	reader *gate.Gate // shut while the output is blocked; nil if it never is
 }
 
-// Log implements [hclog.Logger], as do the methods below.
+// Log implements [hclog.Logger].
 func (l gatedLogger) Log(level hclog.Level, msg string, args ...any) {
 	l.gate.Pass(nil)
 	if l.reader != nil {
@@ -65,19 +66,19 @@ func (l gatedLogger) Log(level hclog.Level, msg string, args ...any) {
 	l.Logger.Log(level, msg, args...)
 }
 
-// Trace is Log at that level.
+// Trace implements [hclog.Logger].
 func (l gatedLogger) Trace(msg string, args ...any) { l.Log(hclog.Trace, msg, args...) }
 
-// Debug is Log at that level.
+// Debug implements [hclog.Logger].
 func (l gatedLogger) Debug(msg string, args ...any) { l.Log(hclog.Debug, msg, args...) }
 
-// Info is Log at that level.
+// Info implements [hclog.Logger].
 func (l gatedLogger) Info(msg string, args ...any) { l.Log(hclog.Info, msg, args...) }
 
-// Warn is Log at that level.
+// Warn implements [hclog.Logger].
 func (l gatedLogger) Warn(msg string, args ...any) { l.Log(hclog.Warn, msg, args...) }
 
-// Error is Log at that level.
+// Error implements [hclog.Logger].
 func (l gatedLogger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
 
 // With implements [hclog.Logger].

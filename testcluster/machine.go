@@ -15,40 +15,39 @@ import (
 	"github.com/semanode/sema/internal/host/memnet"
 )
 
-// machine is what a node runs on: a disk, clocks and a connection to the network. It outlives the node. The node
-// reaches all of them through a gate, which is shut while the machine is paused.
+// machine simulates the disk, clocks and network interface that a node runs on, and survives restarts
+// of the node. Every access to them passes a gate, which is shut while the machine is paused.
 type machine struct {
 	id   string
 	cfg  cluster.Config
 	gate gate.Gate
-	// logReader is shut while nobody reads the node's log output.
+	// logReader is shut while the node's log output is blocked.
 	logReader  gate.Gate
 	net        *memnet.Host
 	clock      *clock
 	disk       *memdisk.Disk
 	raftFaults *raftFaults
-	// logReads can stop the goroutines that read raft's log in order to send it.
-	logReads logReads
-	// memory is how many bytes the node may use; 0 is no limit.
+	logReads   logReads
+	// memory is the node's memory limit in bytes, or 0 for none.
 	memory atomic.Uint64
-	// diskFaults counts the present faults of the disk that keep the node from serving.
+	// diskFaults counts the active disk faults that keep the node from serving.
 	diskFaults atomic.Int32
 
-	mu        sync.Mutex // guards what follows; not held while a node starts or ends
+	mu        sync.Mutex // guards the fields below; not held while a node starts or stops
 	node      *cluster.Node
-	opening   *opening // a node that starts; nil if none does
+	opening   *opening // non-nil while a node is starting
 	state     *fsm.Machine
-	joinAddrs []string // of the other nodes, for a node that was replaced and has to join
+	joinAddrs []string // the other nodes' Raft addresses, once the node has to join as a new member
 	diskLoss
 }
 
-// opening is a start of a node that is under way.
+// opening is a call of cluster.Open in progress.
 type opening struct {
 	cancel context.CancelFunc
 	over   chan struct{}
 }
 
-// restart starts a node after the last one has ended. If that one ended by itself, it is cleaned up first.
+// restart starts a new node. If the previous one exited on its own, restart cleans it up first.
 func (m *machine) restart(ctx context.Context) error {
 	if m.running() == nil {
 		m.end(false)
@@ -83,7 +82,7 @@ func (m *machine) start(ctx context.Context) error {
 	return nil
 }
 
-// running returns the node, nil if there is none or it is ending.
+// running returns the node, or nil if there is none or it is shutting down.
 func (m *machine) running() *cluster.Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -96,19 +95,19 @@ func (m *machine) running() *cluster.Node {
 	default:
 	}
 	if m.node.Err() != nil {
-		return nil // it is ending
+		return nil
 	}
 	return m.node
 }
 
-// replica returns the state machine of the newest node.
+// replica returns the state machine of the most recently started node.
 func (m *machine) replica() *fsm.Machine {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.state
 }
 
-// cause returns why the node has ended by itself, or nil.
+// cause returns the reason why the node is not running, or nil if it is.
 func (m *machine) cause() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -133,7 +132,7 @@ func (m *machine) beginStart(o *opening) (cluster.Config, error) {
 	return cfg, nil
 }
 
-// takeNode removes the node from the machine and returns it, nil if there is none.
+// takeNode detaches the node from the machine and returns it, or nil if there is none.
 func (m *machine) takeNode() *cluster.Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -142,8 +141,8 @@ func (m *machine) takeNode() *cluster.Node {
 	return node
 }
 
-// abort ends a start that is under way, and waits for that. A machine whose disk was lost starts no node until replace
-// is called again.
+// abort cancels a startup in progress and waits for it to return. A machine that lost its disk then
+// starts no node until replace is called again.
 func (m *machine) abort(powerCut bool) {
 	m.mu.Lock()
 	m.shouldRun = false
@@ -159,7 +158,7 @@ func (m *machine) abort(powerCut bool) {
 	<-begun.over
 }
 
-// stop closes the node as its operator would, if there is one.
+// stop shuts down the node gracefully, if there is one.
 func (m *machine) stop() error {
 	m.abort(false)
 	node := m.takeNode()
@@ -170,14 +169,14 @@ func (m *machine) stop() error {
 	return node.Close()
 }
 
-// kill ends the node at once. If only the process dies, the machine resets its connections. If the power is cut, it
-// does not answer any more.
+// kill terminates the node immediately. If only the process dies, the machine resets its connections.
+// After a power cut, the machine stops responding.
 func (m *machine) kill(powerCut bool) memdisk.Lost {
 	m.abort(powerCut)
 	return m.end(powerCut)
 }
 
-// end kills a node that has started.
+// end kills the node, if one has finished starting.
 func (m *machine) end(powerCut bool) memdisk.Lost {
 	node := m.takeNode()
 	if node == nil {
@@ -185,8 +184,8 @@ func (m *machine) end(powerCut bool) memdisk.Lost {
 	}
 	m.net.Down()
 	gone := m.disk.Cut(!powerCut)
-	m.gate.Open()      // so that its goroutines can end; they reach nothing any more
-	m.logReader.Open() // the next node has a new reader
+	m.gate.Open()      // lets its goroutines exit; the network and disk are already cut off
+	m.logReader.Open() // the next process starts with unblocked output
 	node.Kill()
 	if !powerCut {
 		m.net.Up()
@@ -194,15 +193,15 @@ func (m *machine) end(powerCut bool) memdisk.Lost {
 	return gone
 }
 
-// votes reports whether the node serves and has a vote, as far as the machine knows.
+// votes reports whether the node is serving and is not being replaced, which means that it is a voter.
 func (m *machine) votes() bool { return m.serves() && !m.isLost() }
 
-// serves reports whether the node serves, with a vote or without.
+// serves reports whether the node is running, not paused and has a working disk. It may be a non-voter.
 func (m *machine) serves() bool {
 	return m.running() != nil && !m.gate.IsShut() && m.diskFaults.Load() == 0
 }
 
-// host is what the node runs on.
+// host returns the machine's resources in the form that a node uses.
 func (m *machine) host(onDisk bool) host.Host {
 	h := host.Host{
 		Network:       m.net,

@@ -18,7 +18,8 @@ type faultyTransport interface {
 	raft.WithPreVote
 }
 
-// blockingTransport is raft's transport with an added request that blocks the main loop for ever.
+// blockingTransport is a Raft transport into which a test can insert a request that blocks raft's main
+// loop.
 type blockingTransport struct {
 	faultyTransport
 	requests chan raft.RPC
@@ -27,7 +28,7 @@ type blockingTransport struct {
 
 func (w blockingTransport) Consumer() <-chan raft.RPC { return w.requests }
 
-// forward passes on the requests of other nodes.
+// forward delivers the other nodes' requests to raft.
 func (w blockingTransport) forward() {
 	for {
 		select {
@@ -43,7 +44,7 @@ func (w blockingTransport) forward() {
 	}
 }
 
-// withBlockedMainLoop runs a test with a leader whose main loop is blocked for ever.
+// withBlockedMainLoop runs a test with a leader whose main loop is blocked indefinitely.
 func withBlockedMainLoop(t *testing.T, test func(t *testing.T, c *testcluster.Cluster, leader *cluster.Node)) {
 	t.Parallel()
 	wires := map[string]blockingTransport{}
@@ -72,7 +73,7 @@ func withBlockedMainLoop(t *testing.T, test func(t *testing.T, c *testcluster.Cl
 	})
 }
 
-// Such a leader still sends heartbeats, so that nobody else can lead. It has to end itself.
+// Such a leader still sends heartbeats, which prevent an election, so it must shut itself down.
 func TestLeaderWithABlockedMainLoopEnds(t *testing.T) {
 	withBlockedMainLoop(t, func(t *testing.T, c *testcluster.Cluster, leader *cluster.Node) {
 		began := time.Now()
@@ -91,7 +92,6 @@ func TestLeaderWithABlockedMainLoopEnds(t *testing.T) {
 	})
 }
 
-// Close returns even then.
 func TestCloseWithABlockedMainLoop(t *testing.T) {
 	withBlockedMainLoop(t, func(t *testing.T, c *testcluster.Cluster, leader *cluster.Node) {
 		began := time.Now()

@@ -11,8 +11,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// A leader that is cut off has begun to remove a node, but the removal is never committed. It must
-// not report the node as removed, because the next leader knows nothing of that.
+// A partitioned leader appends a removal that is never committed. It must not report the node as
+// removed, because the next leader does not have that entry.
 func TestUncommittedRemovalIsNotReported(t *testing.T) {
 	t.Parallel()
 	testcluster.Run(t, testcluster.Options{ElectionTimeout: 5 * time.Second}, func(t *testing.T, c *testcluster.Cluster) {
@@ -39,8 +39,7 @@ func TestUncommittedRemovalIsNotReported(t *testing.T) {
 	})
 }
 
-// If a removal arrives again late, it does not remove a new member that has joined under the same
-// id.
+// A late copy of a removal does not remove a new member that has joined with the same ID.
 func TestLateRemovalSparesTheNextMember(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		operator := c.Client()
@@ -70,8 +69,7 @@ func TestLateRemovalSparesTheNextMember(t *testing.T) {
 	})
 }
 
-// Leadership is transferred only to a node that answers. If another one is requested, the leader
-// refuses and continues to serve.
+// The leader rejects a transfer to an unresponsive node, and keeps serving.
 func TestNoTransferToAnAbsentNode(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
@@ -100,8 +98,7 @@ func TestNoTransferToAnAbsentNode(t *testing.T) {
 	})
 }
 
-// A leader that is elected again serves, even if its last transfer of leadership has not been
-// answered yet.
+// A re-elected leader serves requests even if its last leadership transfer never got a response.
 func TestReelectedLeaderServes(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
@@ -110,7 +107,7 @@ func TestReelectedLeaderServes(t *testing.T) {
 		away, there := others(c, leader)[0], others(c, leader)[1]
 		c.Pause(away)
 		ctx, cancel := within(time.Second)
-		_, _ = operator.TransferLeadership(ctx, away) // fails, as the other node is away
+		_, _ = operator.TransferLeadership(ctx, away) // fails, because the target is paused
 		cancel()
 		for elected := ""; elected != leader; {
 			c.Partition([]string{leader}, []string{there})

@@ -15,27 +15,27 @@ import (
 type nemesis struct {
 	c      *Cluster
 	faults map[string]Fault
-	chance *rand.Rand // used by run's goroutine only
+	chance *rand.Rand // used only by run's goroutine
 	log    func(text string)
 
-	invalid error // of the faults it was made with
+	invalid error // the validation errors of the faults passed to newNemesis
 
 	mu         sync.Mutex
-	busyPlaces map[string]bool // where a fault strikes now, see place
+	busyPlaces map[string]bool // exclusionKeys of the active faults
 	strikes    []*strike
-	disabledBy map[string]int       // number of faults that disable a node now; allNodes for those that disable all
-	healed     map[string]time.Time // when the last fault that disabled a node was over
-	active     map[string]int       // number of faults that affect a machine now, see affects
+	disabledBy map[string]int       // number of active faults that disable each node, or allNodes
+	healed     map[string]time.Time // when the last fault that disabled each node ended
+	active     map[string]int       // number of active faults that affect each machine; see affects
 	ended      map[string]time.Time // when the last fault that affected a machine ended
 	tallies    map[string]*Tally
 	errs       []error
 }
 
-// strike is one time that a fault struck.
+// strike is one injection of a fault.
 type strike struct {
 	Fault
 	on       string
-	from, to time.Time // to is zero while it lasts
+	from, to time.Time // to is zero while the fault is active
 }
 
 // Tally counts the injections of one fault and their results.
@@ -60,7 +60,7 @@ func newNemesis(c *Cluster, faults []Fault, seed uint64, log func(string)) *neme
 	return n
 }
 
-// check returns an error if a fault or a step cannot be carried out.
+// check returns an error if a fault or a step is invalid.
 func (n *nemesis) check(s Schedule) error {
 	if n.invalid != nil {
 		return n.invalid
@@ -77,14 +77,14 @@ func (n *nemesis) check(s Schedule) error {
 	return nil
 }
 
-// run carries out the schedule, and returns when every fault is undone. When stop is closed it undoes all faults and
-// skips the rest.
+// run executes the schedule, and returns once every fault is undone. If stop is closed, it undoes the
+// active faults and skips the remaining steps.
 func (n *nemesis) run(s Schedule, stop <-chan struct{}) {
 	began := time.Now()
 	var wg sync.WaitGroup
 	defer func() {
 		wg.Wait()
-		if err := n.c.revive(n.c.machines...); err != nil { // such as one that was about to end when its fault was undone
+		if err := n.c.revive(n.c.machines...); err != nil { // a node may have been shutting down when its fault was undone
 			n.addError(err)
 		}
 	}()
@@ -106,7 +106,8 @@ func (n *nemesis) run(s Schedule, stop <-chan struct{}) {
 	}
 }
 
-// inject injects the fault of a step and returns what undoes it, or nil if the fault does not apply now.
+// inject injects the fault of a step and returns a function that undoes it, or nil if the fault does
+// not apply now.
 func (n *nemesis) inject(step Step) (end func()) {
 	f := n.faults[step.Fault]
 	on, ok := n.target(step.On)
@@ -122,7 +123,7 @@ func (n *nemesis) inject(step Step) (end func()) {
 		return nil
 	}
 	n.log(fmt.Sprintf("fault: injecting %s on %s", f.Name, on))
-	injury := f.Inject(n.c, on, n.chance) // may take a while: no lock is held
+	injury := f.Inject(n.c, on, n.chance) // may block, so n.mu is not held
 	return func() {
 		var err error
 		if injury.Undo != nil {
@@ -153,7 +154,8 @@ func (n *nemesis) addError(err error) {
 	n.errs = append(n.errs, err)
 }
 
-// claim marks the machine as struck. It returns nil if the fault does not apply, or another one strikes there.
+// claim records the injection of a fault. It returns nil if the fault does not apply or conflicts with
+// an active one.
 func (n *nemesis) claim(f Fault, on string, applies bool) *strike {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -171,7 +173,7 @@ func (n *nemesis) claim(f Fault, on string, applies bool) *strike {
 	return b
 }
 
-// release records that a fault is over. n.mu is held.
+// release records the end of a fault. The caller must hold n.mu.
 func (n *nemesis) release(b *strike) {
 	b.to = time.Now()
 	delete(n.busyPlaces, place(b.Fault, b.on))
@@ -223,7 +225,7 @@ func (n *nemesis) transferredAt(seen time.Duration, at func(time.Time) time.Dura
 	return transferred
 }
 
-// disabled reports whether a fault disables a node now, and when the last such fault was over.
+// disabled reports whether an active fault disables a node, and when the last such fault ended.
 func (n *nemesis) disabled(id string) (now bool, healed time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -233,8 +235,8 @@ func (n *nemesis) disabled(id string) (now bool, healed time.Time) {
 	return n.disabledBy[id]+n.disabledBy[allNodes] > 0, healed
 }
 
-// busy reports whether a fault strikes there already. A node has one fault at a time, so that each can be undone by
-// itself.
+// busy reports whether a fault conflicts with an active one. A node has at most one fault at a time, so
+// that each can be undone independently.
 func (n *nemesis) busy(f Fault, on string) bool {
 	if f.On != OnCluster {
 		return n.busyPlaces[place(f, on)] || n.busyPlaces[allNodes]
@@ -242,8 +244,9 @@ func (n *nemesis) busy(f Fault, on string) bool {
 	return len(n.busyPlaces) > 0
 }
 
-// place is where only one fault may strike at a time. That is a machine. A client may have several faults, as they are
-// independent there and worst together, but each only once.
+// place returns a key that at most one active fault may have. For a node, it is the machine name.
+// Different faults of a client are independent and most harmful in combination, so a client's key
+// includes the fault's name.
 func place(f Fault, on string) string {
 	if f.On == OnClient {
 		return on + " " + f.Name
@@ -251,7 +254,7 @@ func place(f Fault, on string) string {
 	return on
 }
 
-// target returns the machine for a role such as "leader".
+// target resolves a role such as "leader" to a machine. It returns false if no machine has the role.
 func (n *nemesis) target(on string) (string, bool) {
 	pick := func(names []string) (string, bool) {
 		if len(names) == 0 {
@@ -280,7 +283,7 @@ func (n *nemesis) target(on string) (string, bool) {
 	return on, true
 }
 
-// periods returns which faults struck, and when.
+// periods returns the period of every injected fault.
 func (n *nemesis) periods(at func(time.Time) time.Duration) (all []history.Period) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -10,14 +10,15 @@ import (
 	"time"
 )
 
-// faultRecorder records which faults were injected, where and when.
+// faultRecorder tracks which faults are active on which machine.
 type faultRecorder struct {
 	t  *testing.T
 	mu sync.Mutex
-	on map[string]string // faults that are in force, by machine
+	on map[string]string // name of the active fault, by machine
 }
 
-// fault returns a fault that is only recorded. No other may be in force on the same machine.
+// fault returns a fault that has no effect, and fails the test if it overlaps another on the same
+// machine.
 func (w *faultRecorder) fault(name string, on Target) Fault {
 	return Fault{Name: name, On: on, Inject: func(_ *Cluster, machine string, _ *rand.Rand) Injury {
 		w.mu.Lock()
@@ -43,7 +44,7 @@ func (w *faultRecorder) open() int {
 	return len(w.on)
 }
 
-// runSchedule runs a schedule on a cluster in virtual time, to its end or until stop.
+// runSchedule runs a schedule on a cluster in virtual time, until it ends or stop has elapsed.
 func runSchedule(t *testing.T, schedule string, stop time.Duration, faults func(w *faultRecorder) []Fault, then func(n *nemesis, took time.Duration)) {
 	t.Helper()
 	steps, err := ParseSchedule(schedule)
@@ -114,7 +115,8 @@ func TestNemesis(t *testing.T) {
 	}
 }
 
-// countsOf returns how often each of the given faults was injected, and how often it was skipped.
+// countsOf formats the tallies of the faults named in like, as "name injected" or "name
+// injected/skipped".
 func countsOf(n *nemesis, like string) string {
 	var parts []string
 	for i, word := range strings.Fields(like) {
@@ -152,7 +154,7 @@ func TestNemesisCountsFaultsThatDoNotApply(t *testing.T) {
 	})
 }
 
-// Faults that cannot be undone are reported. Those without a visible effect do not count as proven.
+// An error from Undo is reported, and a fault without a visible effect does not count as proven.
 func TestNemesisReportsErrors(t *testing.T) {
 	t.Parallel()
 	injury := func(i Injury) func(*Cluster, string, *rand.Rand) Injury {
@@ -177,7 +179,7 @@ func TestNemesisReportsErrors(t *testing.T) {
 	})
 }
 
-// At the end every node runs, also one that ended after its fault was undone.
+// Every node is running after a schedule, even one that its fault's Undo did not restart.
 func TestNemesisLeavesEveryNodeRunning(t *testing.T) {
 	t.Parallel()
 	forgetful := Fault{Name: "forgetful", Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {

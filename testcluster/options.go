@@ -41,7 +41,7 @@ type Options struct {
 	LogLevel hclog.Level
 }
 
-// within reports an option outside of its limits.
+// within returns an error if an option is outside [low, high].
 func within[T int | time.Duration](name string, value, low, high T) error {
 	if value < low || value > high {
 		return fmt.Errorf("testcluster: %s is %v: want %v to %v", name, value, low, high)
@@ -54,7 +54,7 @@ const (
 	maxDuration = 10_000 * time.Hour
 )
 
-// maxNodes limits the size of a cluster: more nodes have no advantage for consensus.
+// maxNodes limits the size of a cluster. Raft gains nothing from more nodes.
 const maxNodes = 9
 
 func (o Options) withDefaults() (Options, error) {

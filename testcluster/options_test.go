@@ -95,7 +95,6 @@ func TestOptions(t *testing.T) {
 	})
 }
 
-// Outside of a bubble, clusters work in real time.
 func TestClusterInRealTime(t *testing.T) {
 	t.Parallel()
 	c := testcluster.New(t, testcluster.Options{ElectionTimeout: 50 * time.Millisecond})
@@ -109,7 +108,7 @@ func TestClusterInRealTime(t *testing.T) {
 	expectService(t, cl.Client)
 }
 
-// Nodes restart from files, with each log store; the empty name is the default.
+// The empty name selects the default log store.
 func TestRestartFromFiles(t *testing.T) {
 	t.Parallel()
 	for _, store := range []cluster.LogStore{"", cluster.WAL, cluster.BoltDB} {

@@ -8,8 +8,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// A hold that nobody touches any more is ended by the leader itself if somebody waits for it: not before its
-// deadline, and hardly later.
+// The leader itself expires a lock that has a waiter: not before the deadline, and barely after it.
 func TestOverdueHoldPassesToTheLine(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -35,7 +34,7 @@ func TestOverdueHoldPassesToTheLine(t *testing.T) {
 				}
 				ends = time.Now().Add(timeout)
 			}
-			if late := (<-granted).Sub(ends); late < -20*time.Millisecond || late > 50*time.Millisecond { // answers are on the way for some milliseconds
+			if late := (<-granted).Sub(ends); late < -20*time.Millisecond || late > 50*time.Millisecond { // responses take a few milliseconds
 				t.Errorf("%s: granted %v after the deadline", name, late)
 			} else {
 				t.Logf("%s: granted %v after the deadline", name, late)

@@ -9,9 +9,9 @@ import (
 	"github.com/semanode/sema"
 )
 
-// crashAfterAcknowledgement makes a client acquire while the leader's disk hangs and only one
-// follower can write. Then the leader's machine loses its power, and that follower is gone. It
-// reports whether the hold was acknowledged, and whether the other two nodes know it afterwards.
+// crashAfterAcknowledgement makes an acquire while the leader's disk is stalled and only one follower
+// is reachable. It then cuts the leader's power, kills that follower and restarts the leader. It
+// reports whether the acquire was acknowledged, and whether the lock survived.
 func crashAfterAcknowledgement(t *testing.T, c *Cluster) (acknowledged, known bool) {
 	t.Helper()
 	cl := c.Client()
@@ -37,8 +37,8 @@ func crashAfterAcknowledgement(t *testing.T, c *Cluster) (acknowledged, known bo
 	return acknowledged, err == nil && got.Owner == "holder"
 }
 
-// An entry needs a majority of disks. If only one follower has written it, nothing is acknowledged
-// before the leader has written it, too.
+// An entry must be on a majority of disks. If only one follower has written it, the leader must not
+// respond before it has written it too.
 func TestLeaderAnswersWhatItHasWritten(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {

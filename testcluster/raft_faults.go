@@ -10,25 +10,25 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// faultyTransport is a raft transport that sends copies of some messages, at once or so late that newer messages
-// have overtaken them.
+// faultyTransport is a Raft transport that duplicates some messages. A copy is sent either immediately
+// or so late that newer messages overtake it.
 type faultyTransport struct {
 	raftTransport
 	faults *raftFaults
 }
 
-// raftTransport has all methods that the transport of a node has.
+// raftTransport is the method set of a node's Raft transport.
 type raftTransport interface {
 	raft.Transport
 	raft.WithPreVote
 }
 
-// raftFaults has the faults of the raft messages that one machine sends.
+// raftFaults injects faults into the Raft messages that one machine sends.
 type raftFaults struct {
-	maxDelay  atomic.Int64 // of copies, in nanoseconds; -1: there are no copies
+	maxDelay  atomic.Int64 // of copies, in nanoseconds, or -1 to send none
 	copies    atomic.Int64
-	snapshots atomic.Pointer[halfSnapshots] // nil: snapshots arrive whole
-	ctx       context.Context               // ends delayed copies
+	snapshots atomic.Pointer[halfSnapshots] // nil unless snapshots are being interrupted
+	ctx       context.Context               // canceled by Close to stop delayed copies
 	cancel    context.CancelFunc
 	wg        sync.WaitGroup
 
@@ -43,7 +43,7 @@ func newRaftFaults(seed uint64) *raftFaults {
 	return h
 }
 
-// close ends delayed copies, and waits for them.
+// close cancels delayed copies and waits for their goroutines.
 func (h *raftFaults) close() {
 	h.cancel()
 	h.wg.Wait()
@@ -53,10 +53,10 @@ func (h *raftFaults) wrap(trans raft.Transport) raft.Transport {
 	return faultyTransport{raftTransport: trans.(raftTransport), faults: h}
 }
 
-// copyChance is the share of the messages that are sent twice during the fault.
+// copyChance is the fraction of messages that are duplicated.
 const copyChance = 0.3
 
-// maybeRepeat decides by chance whether to send a copy, and after which delay.
+// maybeRepeat randomly decides whether to call send, and after which delay.
 func (h *raftFaults) maybeRepeat(send func()) {
 	upTo := h.maxDelay.Load()
 	if upTo < 0 {
@@ -83,14 +83,14 @@ func (w faultyTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	if h := w.faults.snapshots.Load(); h != nil {
 		h.send(w, id, target, args)
 	}
-	late := *args // raft reuses the memory for the next request
+	late := *args // raft reuses args for the next request
 	w.faults.maybeRepeat(func() { _ = w.raftTransport.AppendEntries(id, target, &late, new(raft.AppendEntriesResponse)) })
 	return w.raftTransport.AppendEntries(id, target, args, resp)
 }
 
 // RequestVote implements [raft.Transport].
 func (w faultyTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	late := *args // raft reuses the memory for the next request
+	late := *args // raft reuses args for the next request
 	w.faults.maybeRepeat(func() { _ = w.raftTransport.RequestVote(id, target, &late, new(raft.RequestVoteResponse)) })
 	return w.raftTransport.RequestVote(id, target, args, resp)
 }
@@ -104,7 +104,7 @@ func (w faultyTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Ser
 	return faultyPipeline{inner, w, id, target}, nil
 }
 
-// faultyPipeline sends copies of some messages, outside of the pipeline.
+// faultyPipeline duplicates some messages of a pipeline. The copies bypass the pipeline.
 type faultyPipeline struct {
 	raft.AppendPipeline
 	transport faultyTransport
@@ -114,7 +114,7 @@ type faultyPipeline struct {
 
 // AppendEntries implements [raft.AppendPipeline].
 func (p faultyPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	late := *args // raft reuses the memory for the next request
+	late := *args // raft reuses args for the next request
 	p.transport.faults.maybeRepeat(func() {
 		_ = p.transport.raftTransport.AppendEntries(p.id, p.target, &late, new(raft.AppendEntriesResponse))
 	})

@@ -8,9 +8,9 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// TestChaosFoundBefore repeats the faults under which chaos tests have found defects, see
-// CONTRIBUTING.md. A seed does not reproduce a failure every time, so each run has only the
-// relevant faults, and goes on for some time, or for the full length with -whole.
+// TestChaosFoundBefore repeats the fault combinations under which chaos runs have found bugs. A seed
+// does not reproduce a failure every time, so each run uses only the relevant faults. With -whole, the
+// runs have their full length.
 func TestChaosFoundBefore(t *testing.T) {
 	for _, c := range []struct {
 		name   string

@@ -14,30 +14,30 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// A machine whose disk was lost is replaced as an operator would do it: its node is removed from the cluster, and
-// started on the empty disk as a new member. Until that one has a vote, the machine counts as lost.
+// A simulated operator replaces a machine that lost its disk: it removes the node from the cluster, and
+// starts it on the empty disk as a new member. The machine counts as lost until that member is a voter.
 
-// diskLoss is the part of a machine that has to do with the loss of its disk. The machine's mutex guards it.
+// diskLoss is the replacement state of a machine. The machine's mutex guards it.
 type diskLoss struct {
-	lost         bool  // from the loss of the disk until the node has a vote again
-	losses       int   // how often the disk was lost
+	lost         bool  // from the loss of the disk until the node is a voter again
+	losses       int   // number of disks lost
 	operatorBusy bool  // runOperator is running for this machine
-	shouldRun    bool  // false after the node was killed or stopped: the operator does not start it then
-	replacements int64 // how often the node came back as a new member with a vote
-	lastErr      error // of the operator's latest try
-	finalErr     error // for which the operator gave up
+	shouldRun    bool  // false after the node was killed or stopped, so that the operator does not start it
+	replacements int64 // number of times the node rejoined and became a voter
+	lastErr      error // from the operator's latest try
+	finalErr     error // why the operator gave up
 }
 
-// errNotTried is the lastErr before the operator's first try.
+// errNotTried stands in for lastErr before the operator's first try.
 var errNotTried = errors.New("the node has not been replaced yet")
 
-// The operator tries again after retryPeriod; each try takes operatorTimeout at most.
+// The operator retries after retryPeriod, and limits each try to operatorTimeout.
 const (
 	retryPeriod     = 500 * time.Millisecond
 	operatorTimeout = 10 * time.Second
 )
 
-// memberFaults are those that change the membership.
+// memberFaults returns the faults that cause membership changes.
 func memberFaults() []Fault {
 	return []Fault{
 		{
@@ -58,7 +58,7 @@ func memberFaults() []Fault {
 	}
 }
 
-// loseDisk kills the node of a machine and empties the disk.
+// loseDisk kills a machine's node and erases its disk.
 func (c *Cluster) loseDisk(m *machine) error {
 	m.mu.Lock()
 	m.lost, m.lastErr, m.finalErr = true, nil, nil
@@ -76,8 +76,8 @@ func (c *Cluster) loseDisk(m *machine) error {
 	return nil
 }
 
-// replace starts an operator that brings back a machine whose disk was lost. It does not wait for that: the
-// operator needs a majority, which other faults may have taken away.
+// replace starts an operator that restores a machine whose disk was lost. It does not wait, because the
+// operator needs a majority, which other faults may have disabled.
 func (c *Cluster) replace(m *machine) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -90,7 +90,7 @@ func (c *Cluster) replace(m *machine) {
 	}
 }
 
-// runOperator replaces the node of a machine until that has a vote again.
+// runOperator replaces a machine's node, and starts over if the new disk is lost too.
 func (c *Cluster) runOperator(m *machine) {
 	for {
 		losses := m.diskLosses()
@@ -98,7 +98,7 @@ func (c *Cluster) runOperator(m *machine) {
 		m.mu.Lock()
 		if m.losses != losses && c.operatorCtx.Err() == nil {
 			m.mu.Unlock()
-			continue // the new disk was lost too
+			continue
 		}
 		m.operatorBusy = false
 		if m.finalErr = err; err == nil {
@@ -110,8 +110,8 @@ func (c *Cluster) runOperator(m *machine) {
 	}
 }
 
-// replaceNode removes the node of a machine, starts it as a new member, and waits until that has a vote or has
-// lost its disk again.
+// replaceNode removes a machine's node, starts it as a new member, and waits until it is a voter or
+// loses its disk again.
 func (c *Cluster) replaceNode(m *machine, losses int) error {
 	if err := c.removeNode(m); err != nil {
 		return err
@@ -122,7 +122,7 @@ func (c *Cluster) replaceNode(m *machine, losses int) error {
 			if err := m.cause(); errors.Is(err, sema.ErrMembership) {
 				return fmt.Errorf("node %s was removed and restarted with an empty disk, but could not rejoin: %w", m.id, err)
 			}
-			trouble = m.restart(c.operatorCtx) // an error is no reason to give up: other faults may be the cause
+			trouble = m.restart(c.operatorCtx) // retried, because another fault may have caused the error
 		}
 		if trouble == nil {
 			trouble = c.checkVote(m)
@@ -137,7 +137,7 @@ func (c *Cluster) replaceNode(m *machine, losses int) error {
 	return nil
 }
 
-// removeNode removes a dead node from the cluster, and tries until that succeeds.
+// removeNode removes a dead node from the cluster, retrying until it succeeds.
 func (c *Cluster) removeNode(m *machine) error {
 	operator, err := c.operator()
 	if err != nil {
@@ -170,8 +170,8 @@ func (c *Cluster) waitToRetry(m *machine, trouble error) error {
 	}
 }
 
-// checkVote returns nil if the node of a machine has a vote, and that is committed. To be sure of that it reads
-// through the log after it has looked at the membership.
+// checkVote returns nil if a committed configuration lists the machine's node as a voter. The leader's
+// status may include an uncommitted configuration, so checkVote follows it with a read through the log.
 func (c *Cluster) checkVote(m *machine) error {
 	leader := c.leading()
 	if leader == nil || m.running() == nil {
@@ -196,8 +196,8 @@ func (c *Cluster) checkVote(m *machine) error {
 	return nil
 }
 
-// checkFounded returns an error as long as any running node has not entered the cluster. If a founding member lost
-// its disk before that, the cluster could not be founded any more.
+// checkFounded returns an error until every running node has finished bootstrapping. If an initial
+// member lost its disk before that, the cluster could never bootstrap.
 func (c *Cluster) checkFounded() error {
 	for _, m := range c.machines {
 		if n := m.running(); n != nil && !m.isLost() && !n.Identify(transport.Introduction{}).Founded {
@@ -207,7 +207,7 @@ func (c *Cluster) checkFounded() error {
 	return nil
 }
 
-// operator returns the client with which the cluster is administrated. No fault strikes its machine.
+// operator returns the client that administers the cluster. Faults never target its machine.
 func (c *Cluster) operator() (*Client, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -221,7 +221,7 @@ func (c *Cluster) operator() (*Client, error) {
 	return cl, err
 }
 
-// diskLossErr returns why a machine is lost, nil if it is not.
+// diskLossErr returns the reason why a machine still counts as lost, or nil if it does not.
 func (m *machine) diskLossErr() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -242,14 +242,12 @@ func (m *machine) isWanted() bool {
 	return m.shouldRun
 }
 
-// diskLosses returns how often the machine has lost its disk.
 func (m *machine) diskLosses() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.losses
 }
 
-// replacementCount returns how often its node has come back as a new member.
 func (m *machine) replacementCount() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

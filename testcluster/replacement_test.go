@@ -10,10 +10,10 @@ import (
 	"github.com/semanode/sema"
 )
 
-// restartOnEmptyDisk makes a client acquire, with the votes of the leader and one follower. Then
-// that follower loses its disk and is started as if nothing had happened, while the leader is down.
-// It reports whether that follower and the third node, which does not know the hold, elect a
-// leader, and whether the hold is known when the old leader is back.
+// restartOnEmptyDisk commits an acquire on the leader and one follower. That follower then loses its
+// disk and restarts as the same member while the leader is down. The function reports whether it can
+// elect a leader with the third node, which lacks the entry, and whether the lock still exists once the
+// old leader returns.
 func restartOnEmptyDisk(t *testing.T, c *Cluster) (elected, known bool) {
 	t.Helper()
 	cl := c.Client()
@@ -28,7 +28,7 @@ func restartOnEmptyDisk(t *testing.T, c *Cluster) (elected, known bool) {
 	c.LoseDisk(wrote)
 	m := c.machine(wrote)
 	m.mu.Lock()
-	m.lost, m.joinAddrs = false, nil // so that it starts as the old member, and does not join
+	m.lost, m.joinAddrs = false, nil // start as the old member instead of joining
 	m.mu.Unlock()
 	c.CutPower(leader)
 	c.Heal()
@@ -44,7 +44,7 @@ func restartOnEmptyDisk(t *testing.T, c *Cluster) (elected, known bool) {
 	return elected, err == nil && got.Owner == "holder"
 }
 
-// A node that is started on an empty disk, as if nothing had happened, has no vote.
+// A node that restarts on an empty disk under its old identity cannot vote.
 func TestNodeWithAnEmptyDiskHasNoVote(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -54,7 +54,7 @@ func TestNodeWithAnEmptyDiskHasNoVote(t *testing.T) {
 	})
 }
 
-// A node without a vote counts as unhealthy. Faults may hit it, since no majority needs it.
+// A non-voter counts as unhealthy. Faults may still target it, because no majority depends on it.
 func TestNodeWithoutAVoteIsUnhealthy(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -85,7 +85,7 @@ func TestNodeWithoutAVoteIsUnhealthy(t *testing.T) {
 	})
 }
 
-// A run is invalid if a machine never comes back.
+// A run fails if a machine that lost its disk never rejoins.
 func TestSettlingReportsALostDisk(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -109,7 +109,7 @@ func TestSettlingReportsALostDisk(t *testing.T) {
 	}
 }
 
-// If a node cannot come back, the simulated operator gives up and reports why.
+// If a node cannot rejoin, the simulated operator gives up and reports why.
 func TestOperatorGivesUp(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -119,7 +119,7 @@ func TestOperatorGivesUp(t *testing.T) {
 		m.mu.Lock()
 		m.shouldRun = true
 		m.mu.Unlock()
-		if err := m.restart(context.Background()); err != nil { // tried before the old member was removed
+		if err := m.restart(context.Background()); err != nil { // too early: the old member has not been removed
 			t.Fatal(err)
 		}
 		c.Eventually("n1 was refused", func() error {

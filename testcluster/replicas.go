@@ -18,9 +18,9 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// settle waits until every node runs and has applied everything that was committed when all nodes
-// were first running, and returns the index of the last such entry. The log may keep growing,
-// because the leader records cluster time.
+// settle waits until every node is running and has applied all entries that were committed at that
+// point. It returns the highest applied index. The log may keep growing, because the leader records
+// cluster time.
 func (c *Cluster) settle() (applied uint64, err error) {
 	err = c.await("all nodes have applied the same log", func() error {
 		var all []transport.NodeStatus
@@ -84,8 +84,8 @@ func (c *Cluster) replicaStates() ([]replicaState, error) {
 	return states, nil
 }
 
-// compareReplicas reports a node whose state differs from that of a new state machine to which the
-// log was applied up to the same index.
+// compareReplicas returns an error if a node's state differs from a replay of the committed log up to
+// the same index.
 func (c *Cluster) compareReplicas(log history.Journal) error {
 	states, err := c.replicaStates()
 	if err != nil {
@@ -131,15 +131,15 @@ func snapshotOf(machine *fsm.Machine) ([]byte, error) {
 	return sink.Bytes(), err
 }
 
-// memorySink is a [raft.SnapshotSink] in memory.
+// memorySink is an in-memory [raft.SnapshotSink].
 type memorySink struct{ bytes.Buffer }
 
 var _ raft.SnapshotSink = (*memorySink)(nil)
 
-// ID implements [raft.SnapshotSink], as do the methods below.
+// ID implements [raft.SnapshotSink].
 func (*memorySink) ID() string { return "memory" }
 
-// Cancel does nothing: the snapshot is not used after an error.
+// Cancel implements [raft.SnapshotSink].
 func (*memorySink) Cancel() error { return nil }
 
 // Close implements [io.Closer].
@@ -147,7 +147,7 @@ func (*memorySink) Close() error { return nil }
 
 var _ io.WriteCloser = (*memorySink)(nil)
 
-// linesEmpty waits until nobody is waiting in line.
+// linesEmpty waits until no lock has a waiter.
 func (c *Cluster) linesEmpty(cl *Client) error {
 	return c.await("every queue is empty", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

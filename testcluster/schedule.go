@@ -23,7 +23,7 @@ type Step struct {
 // String returns the step in the format of [ParseSchedule], such as "12.5s leader kill 3s".
 func (s Step) String() string { return fmt.Sprintf("%v %s %s %v", s.At, s.On, s.Fault, s.For) }
 
-// Step.On is one of these, or the name of a machine.
+// The roles that Step.On accepts in addition to machine names.
 const (
 	theLeader = "leader"
 	aFollower = "follower"
@@ -32,7 +32,7 @@ const (
 	allNodes  = "all"
 )
 
-// roles returns the values of Step.On for a fault with this target, besides names of machines.
+// roles returns the roles that Step.On may name for a fault with this target.
 func (t Target) roles() []string {
 	switch t {
 	case OnClient:
@@ -43,8 +43,8 @@ func (t Target) roles() []string {
 	return []string{theLeader, aFollower, aNode}
 }
 
-// fits reports whether Step.On is one of these roles or may be the name of a machine. Whether that
-// machine exists is checked when the step is due.
+// fits reports whether on is one of the given roles or could be a machine name. Whether that machine
+// exists is checked when the step runs.
 func fits(on string, roles []string) bool {
 	everyRole := []string{theLeader, aFollower, aNode, aClient, allNodes}
 	return slices.Contains(roles, on) || !slices.Contains(everyRole, on) && !slices.Contains(roles, allNodes)
@@ -111,7 +111,7 @@ func DrawSchedule(seed uint64, length, gap time.Duration, faults []Fault) Schedu
 	}
 	var deck []Fault
 	for at := gap / 2; at < length; at += time.Duration(float64(gap) * chance.ExpFloat64()) {
-		if len(deck) == 0 { // every fault once, before any is repeated
+		if len(deck) == 0 { // use every fault once before repeating any
 			deck = slices.Clone(faults)
 			chance.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
 		}
@@ -126,7 +126,7 @@ func DrawSchedule(seed uint64, length, gap time.Duration, faults []Fault) Schedu
 	return s
 }
 
-// drawTarget chooses the leader more often than other nodes, as its faults have the most effect.
+// drawTarget returns a random role. It favors the leader, whose faults have the most effect.
 func drawTarget(chance *rand.Rand, on Target) string {
 	switch on {
 	case OnClient:

@@ -27,7 +27,7 @@ func TestTheSameSeedDrawsTheSameSchedule(t *testing.T) {
 
 func byTime(a, b testcluster.Step) int { return cmp.Compare(a.At, b.At) }
 
-// Random schedules can be carried out, and no fault is repeated before all others were used.
+// Random schedules are valid, and use every fault before they repeat one.
 func TestDrawnSchedules(t *testing.T) {
 	roles := map[testcluster.Target]string{testcluster.OnNode: "leader follower node", testcluster.OnClient: "client", testcluster.OnCluster: "all"}
 	rapid.Check(t, func(t *rapid.T) {
@@ -148,8 +148,7 @@ func FuzzParseSchedule(f *testing.F) {
 	})
 }
 
-// Times are rounded to milliseconds, but never beyond the end: Chaos refuses a schedule that is
-// longer than the run.
+// Rounding to milliseconds must not move a step past the end, because Chaos rejects such a schedule.
 func TestNoFaultIsDrawnAfterTheEnd(t *testing.T) {
 	const length = 10*time.Millisecond + 600*time.Microsecond
 	for seed := range uint64(200) {

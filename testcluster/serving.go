@@ -21,12 +21,12 @@ func ServesWithin(electionTimeout time.Duration) time.Duration {
 	return 5*time.Second + 5*electionTimeout
 }
 
-// servingMonitor records, for the verdict "serves", when a majority was healthy and when a client that acquires all
-// the time was granted something.
+// servingMonitor collects the input of the "serves" check: the periods in which a majority was healthy,
+// and the times at which a probing client was granted a lock.
 type servingMonitor struct {
 	c            *Cluster
 	nemesis      *nemesis
-	at           func(time.Time) time.Duration // converts to the time of the history
+	at           func(time.Time) time.Duration // converts to the history's time base
 	limit        time.Duration
 	healthySince map[uint]*history.Period // by majority, as a bit set of nodes
 	serving      history.Serving
@@ -35,7 +35,7 @@ type servingMonitor struct {
 	granted []time.Duration
 }
 
-// monitorServing monitors a cluster until work ends.
+// monitorServing monitors a cluster until work is done.
 func monitorServing(work context.Context, c *Cluster, n *nemesis, at func(time.Time) time.Duration) (history.Serving, error) {
 	a := &servingMonitor{c: c, nemesis: n, at: at, limit: ServesWithin(c.opts.ElectionTimeout), healthySince: map[uint]*history.Period{}}
 	prober, err := c.newClient("prober", c.opts.Seed, endpoints(c.IDs()))
@@ -58,8 +58,8 @@ func monitorServing(work context.Context, c *Cluster, n *nemesis, at func(time.T
 	}
 }
 
-// probe acquires a semaphore that nobody else uses. An earlier probe's hold on it is overdue by now. To end that one
-// also takes a working leader and an entry in the log, so it counts as a grant.
+// probe acquires a semaphore that only probes use. An earlier probe's lock on it has expired by now.
+// Reclaiming that lock also takes a working leader and a log entry, so it counts as a grant.
 func (a *servingMonitor) probe(work context.Context, prober *Client, name string) {
 	ctx, cancel := context.WithTimeout(work, 2*a.limit)
 	defer cancel()
@@ -94,7 +94,7 @@ func (a *servingMonitor) checkMajorities() {
 		}
 		healed, healthy := a.healthy(set)
 		p := a.healthySince[set]
-		if p != nil && (!healthy || a.at(healed) > p.From) { // or there was a fault since the last check
+		if p != nil && (!healthy || a.at(healed) > p.From) { // a fault may have come and gone since the last check
 			a.serving.Healthy = append(a.serving.Healthy, *p)
 			delete(a.healthySince, set)
 			p = nil
@@ -109,7 +109,8 @@ func (a *servingMonitor) checkMajorities() {
 	}
 }
 
-// healthy reports whether all nodes of a set serve and hear each other, and when their last fault was over.
+// healthy reports whether all nodes in a set are serving and connected to each other, and when their
+// last fault ended.
 func (a *servingMonitor) healthy(set uint) (healed time.Time, healthy bool) {
 	ids := a.names(set)
 	for i, id := range ids {
@@ -133,7 +134,7 @@ func (a *servingMonitor) names(set uint) (ids []string) {
 	return ids
 }
 
-// result returns what was recorded. Probes may still be under way.
+// result returns what was recorded. Probes may still be in flight.
 func (a *servingMonitor) result() history.Serving {
 	for _, p := range a.healthySince {
 		a.serving.Healthy = append(a.serving.Healthy, *p)

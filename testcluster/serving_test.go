@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A healthy cluster that serves nobody violates a promise. One without a majority does not.
+// The "serves" check fails if a cluster with a healthy majority grants nothing for too long.
 func TestAHealthyClusterServes(t *testing.T) {
 	deaf := func(disables Disabled) Fault {
 		return Fault{Name: "deaf", About: "nobody hears who asks all the time", On: OnCluster, Disables: disables,

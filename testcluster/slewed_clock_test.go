@@ -8,19 +8,19 @@ import (
 	"github.com/semanode/sema/internal/host/boottime"
 )
 
-// A holder that is cut off knows that its hold is lost before the next one is granted, however time
-// services slew the clocks.
+// An isolated holder learns that it lost its lock before the next holder is granted it, however NTP
+// slews the clocks.
 func TestHoldsEndInTimeWithSlewedClocks(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		leader      float64 // rate of the leader's clocks, except the raw one
-		timersAreBy int64   // how much slower all timers run, in millionths
+		timersAreBy int64   // how much slower all timers run, in parts per million
 	}{
 		{"the leader's clock is fast", 1.1, 0},
 		{"the leader's clock is slow", 0.9, 0},
 		{"all timers are late", 1, 111_111},
 	} {
-		t.Run(c.name, func(t *testing.T) { // not parallel: timers are slowed down in the whole process
+		t.Run(c.name, func(t *testing.T) { // not parallel, because slewing affects the whole process
 			boottime.SlewSlow(c.timersAreBy)
 			defer boottime.SlewSlow(0)
 			Run(t, Options{}, func(t *testing.T, cluster *Cluster) {
@@ -48,7 +48,7 @@ func TestHoldsEndInTimeWithSlewedClocks(t *testing.T) {
 					t.Errorf("the first holder was told %v after the second one was granted", lost-granted)
 				}
 				cluster.Heal()
-				_ = held.Unlock(t.Context()) // fails, as the hold is lost
+				_ = held.Unlock(t.Context()) // fails, because the lock is lost
 				if err := next.Unlock(t.Context()); err != nil {
 					t.Error(err)
 				}

@@ -13,9 +13,9 @@ import (
 	"github.com/semanode/sema/internal/host/memnet"
 )
 
-// A leader with a slow or hanging disk does not affect anybody: clients continue, even if they know
-// only its node, and no hold of two seconds is lost. It hands over, and is not elected again before
-// its disk has recovered.
+// A leader's slow or stalled disk does not affect clients, even those that have only its address, and a
+// lock with a TTL of 2 s survives. The node transfers leadership, and is not re-elected until its disk
+// recovers.
 func TestLeaderWithASickDisk(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{3, 5} {
@@ -81,8 +81,8 @@ func mustLock(t *testing.T, cl *Client, timeout time.Duration) (release func() e
 	}
 }
 
-// A follower with a hanging disk does not learn from raft that there is a new leader. It must
-// forward calls to that one nevertheless, for clients that reach no other node.
+// A follower with a stalled disk does not learn of a new leader from raft. It must still forward
+// requests to that leader, for clients that can reach no other node.
 func TestFollowerWhoseDiskHangsKnowsTheNextLeader(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -95,7 +95,7 @@ func TestFollowerWhoseDiskHangsKnowsTheNextLeader(t *testing.T) {
 		disk.Stall()
 		defer disk.Unstall()
 		acquired(t, healthy, "what it cannot write")
-		<-time.After(100 * time.Millisecond) // time for a first try
+		<-time.After(100 * time.Millisecond) // lets the follower block in the write
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if _, err := healthy.TransferLeadership(ctx, ""); err != nil {
@@ -105,7 +105,8 @@ func TestFollowerWhoseDiskHangsKnowsTheNextLeader(t *testing.T) {
 	})
 }
 
-// Leadership stays where it is if all disks are slow, or if one has a single slow write.
+// The leader does not transfer leadership if all disks are slow, if it had only one slow write, or if
+// no majority exists without it.
 func TestLeaderStaysIfTheOthersAreNoBetter(t *testing.T) {
 	t.Parallel()
 	for name, ail := range map[string]func(*Cluster){
@@ -147,8 +148,7 @@ func TestLeaderStaysIfTheOthersAreNoBetter(t *testing.T) {
 	}
 }
 
-// A node whose disk was slow recently does not stand for election as long as others can lead. If
-// there is nobody else, it does.
+// A node whose disk was recently slow campaigns only if no other node can lead.
 func TestSlowDiskDoesNotStand(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -179,7 +179,8 @@ func TestSlowDiskDoesNotStand(t *testing.T) {
 		c.Kill(leader)
 		killed := time.Now()
 		c.Leader()
-		// As long as one of them still counts on the dead leader, the other gets no vote. Each try begins within 2 s.
+		// Neither grants its vote while it still follows the dead leader. Each starts a new campaign
+		// within 2 s.
 		if took := time.Since(killed); took > 6*time.Second {
 			t.Errorf("it took %v until one of two slow ones led", took)
 		}

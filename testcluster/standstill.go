@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// bubble runs a test in virtual time, and prints a warning if that stands still for long. It does
-// while a goroutine of the bubble waits for a mutex or for anything outside of the bubble.
+// bubble runs a test in a synctest bubble, and prints a warning if virtual time stops advancing. That
+// happens while a goroutine in the bubble waits for a mutex or for anything outside the bubble.
 func bubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	var beats atomic.Int64
@@ -27,7 +27,7 @@ func bubble(t *testing.T, test func(t *testing.T)) {
 	synctest.Test(t, func(t *testing.T) {
 		beat := make(chan struct{})
 		beating := make(chan struct{})
-		t.Cleanup(func() { // the cleanup that is registered first runs last
+		t.Cleanup(func() { // registered first, so it runs last
 			close(beat)
 			<-beating
 		})
@@ -46,7 +46,7 @@ func bubble(t *testing.T, test func(t *testing.T)) {
 	})
 }
 
-// standstill is how much real time may pass without any virtual time before the warning.
+// standstill is how long virtual time may be stuck, in real time, before the warning.
 const standstill = 30 * time.Second
 
 func watchStandstill(name string, beats *atomic.Int64, over <-chan struct{}) {

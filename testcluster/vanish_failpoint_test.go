@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// If silent connections are not checked, calls and waits take far longer.
+// Without health checks of silent connections, calls and waits take far longer.
 func TestFailpointOfSilentNodes(t *testing.T) {
 	failpoint.Set(failpoint.SilentNodes)
 	defer failpoint.Set(failpoint.Nothing)

@@ -11,8 +11,8 @@ import (
 	"github.com/semanode/sema/client"
 )
 
-// A node vanishes to which the next waiter is connected. The client has two seconds to notice, or
-// the one behind it is served first.
+// The first waiter's node goes silent. The waiter must notice within the TTL of 2 s, or the second
+// waiter would be served first.
 func TestShortHoldsKeepTheOrderOfTheLine(t *testing.T) {
 	for what, strike := range map[string]func(c *Cluster, next string){
 		"the leader's machine vanishes": func(c *Cluster, _ string) { c.CutPower(c.Leader().ID()) },
@@ -41,8 +41,8 @@ func TestShortHoldsKeepTheOrderOfTheLine(t *testing.T) {
 	}
 }
 
-// servingOrder makes four clients wait for a lock. It is released after the fault. The result is the
-// order in which they were served.
+// servingOrder queues four waiters, injects a fault and releases the lock. It returns the order in
+// which the waiters were served.
 func servingOrder(t *testing.T, c *Cluster, strike func(c *Cluster, next string)) (order []int) {
 	opts := client.LockOptions{Timeout: 2 * time.Second}
 	held, err := c.Client().Lock(t.Context(), "short", opts)

@@ -12,10 +12,10 @@ import (
 	"github.com/semanode/sema/client"
 )
 
-// How long calls take while a node is silent but its connections stand. Measured in virtual time
-// with the default settings of clients.
+// These tests measure how long calls take when a node goes silent without closing its connections. They
+// use virtual time and the client's default settings.
 
-// Limits for the median. Most of it is the election, which takes 0.5 s or more.
+// Limits for the median. The election, which takes at least 0.5 s, accounts for most of the time.
 const (
 	newCallWithin = 1200 * time.Millisecond
 	waiterWithin  = 2 * time.Second
@@ -27,16 +27,16 @@ func median(all []time.Duration) time.Duration {
 
 var vanishTimes = flag.Int("vanish-times", 7, "how often a machine vanishes in TestALeadersMachineVanishes")
 
-// formatDurations returns the median, the 90th percentile and the maximum, as text.
+// formatDurations formats the median, the 90th percentile and the maximum.
 func formatDurations(all []time.Duration) string {
 	all = slices.Sorted(slices.Values(all))
 	at := func(part int) time.Duration { return all[(len(all)-1)*part/100].Round(time.Millisecond) }
 	return fmt.Sprintf("p50 %v, p90 %v, max %v of %d", at(50), at(90), at(100), len(all))
 }
 
-// vanishLeaders makes the leader's machine vanish again and again, up to a second after everybody was
-// served. It returns how long a call took that was made then, and how long it took until a released
-// lock reached the next in line.
+// vanishLeaders repeatedly cuts the power of the leader, at varying times after the clients' last
+// calls. For each round it returns how long a new call took, and how long a released lock took to reach
+// its waiter.
 func vanishLeaders(t *testing.T, c *Cluster, times int, endpoints func(leader string) []string) (calls, waits []time.Duration) {
 	for i := range times {
 		gone := c.Leader().ID()
@@ -117,7 +117,8 @@ func TestALeadersMachineVanishes(t *testing.T) {
 	}
 }
 
-// cutOffFromLeader cuts a client off from the leader for a minute, and returns how long its calls took.
+// cutOffFromLeader partitions a client from the leader for a minute, and returns how long each of its
+// calls took.
 func cutOffFromLeader(t *testing.T, c *Cluster) (took []time.Duration) {
 	cl, leader := c.Client(), c.Leader().ID()
 	mustCall(t, cl, 0, "before")
@@ -138,7 +139,7 @@ func cutOffFromLeader(t *testing.T, c *Cluster) (took []time.Duration) {
 	return took
 }
 
-// Only the first call of a client that is cut off from the leader is slow.
+// Only the first call after the partition is slow.
 func TestClientCutOffFromTheLeader(t *testing.T) {
 	Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
 		took := cutOffFromLeader(t, c)

@@ -44,8 +44,8 @@ func (c *Cluster) Heal() {
 	}
 }
 
-// checkNames fails the test unless machines with all these names exist. Otherwise a misspelt name
-// would have no effect.
+// checkNames fails the test if a machine does not exist, because a misspelled name would silently have
+// no effect.
 func (c *Cluster) checkNames(names ...string) {
 	c.tb.Helper()
 	for _, name := range names {
@@ -157,7 +157,7 @@ func (c *Cluster) Resume(name string) {
 	c.gate(name).Open()
 }
 
-// forEachMachine calls a function for all machines at the same time.
+// forEachMachine calls do for all machines concurrently, and waits for the calls to return.
 func (c *Cluster) forEachMachine(do func(*machine)) {
 	var wg sync.WaitGroup
 	for _, m := range c.machines {

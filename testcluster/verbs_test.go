@@ -62,7 +62,6 @@ func TestAPartitionedLeaderIsReplacedAndComesBack(t *testing.T) {
 	})
 }
 
-// A machine that is in none of the groups of a partition reaches all others.
 func TestMachineInNoPartitionReachesAll(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		cl := c.Client()
@@ -77,7 +76,7 @@ func TestMachineInNoPartitionReachesAll(t *testing.T) {
 	})
 }
 
-// statusOf asks the client's node for the status of the cluster.
+// statusOf returns the number of nodes in the status that the client receives.
 func statusOf(cl *testcluster.Client) (int, error) {
 	ctx, cancel := within(5 * time.Second)
 	defer cancel()
@@ -91,7 +90,7 @@ func TestAnIsolatedMachineIsAlone(t *testing.T) {
 		cl, lonely := c.Client(), c.Client()
 		expectService(t, lonely.Client)
 		c.Isolate(leader)
-		c.Isolate(lonely.Name) // isolation adds to other cuts
+		c.Isolate(lonely.Name) // partitions accumulate
 		leaderIsNot(c, leader)
 		expectService(t, cl.Client)
 		expectNoService(t, lonely.Client)
@@ -100,7 +99,7 @@ func TestAnIsolatedMachineIsAlone(t *testing.T) {
 	})
 }
 
-// A cut of one direction: a node that cannot send answers still grants.
+// A node that receives a request grants it even if the response cannot be delivered.
 func TestCutOfOneDirection(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -128,13 +127,12 @@ func TestCutOfOneDirection(t *testing.T) {
 					t.Errorf("the node, asked whether it is held: %v; granted should be %v", err, c.granted)
 				}
 				cl.Heal()
-				acquired(t, client, "s") // the client repeats the same attempt
+				acquired(t, client, "s") // retries the same attempt
 			})
 		})
 	}
 }
 
-// All nodes end in the same way and are started again. Holds are as before.
 func TestHoldsSurviveTheEndOfAllNodes(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -236,13 +234,13 @@ func TestAPausedClientGoesOn(t *testing.T) {
 	})
 }
 
-// A paused process is killed. The next one is not paused.
+// A node that is started on a paused machine is not paused.
 func TestStartedNodeIsNotPaused(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		id := c.Leader().ID()
 		c.Pause(id)
 		c.Kill(id)
-		c.Pause(id) // no process runs
+		c.Pause(id) // no process is running
 		c.Start(id)
 		c.Eventually("it follows", func() error {
 			if c.Node(id).Leader().ID == "" {
@@ -284,7 +282,6 @@ func TestMistakesInVerbsAreNamed(t *testing.T) {
 	}
 }
 
-// Eventually checks often enough, and returns soon after the condition holds.
 func TestEventuallyReturnsSoon(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		for _, after := range []time.Duration{0, 10 * time.Millisecond, time.Second, time.Minute} {

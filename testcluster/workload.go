@@ -48,10 +48,10 @@ type Workload struct {
 	Idle bool
 }
 
-// namePrefix is the prefix of the names that workers use.
+// namePrefix is the prefix of the lock names that workers use.
 const namePrefix = "s"
 
-// name returns the name of a semaphore, counting from 0.
+// name returns the name of the ith semaphore, counting from 0.
 func (w Workload) name(i int) string {
 	name := fmt.Sprint(namePrefix, i+1)
 	if w.Extreme {
@@ -108,18 +108,18 @@ func (w Workload) validate() error {
 		within("Workload.Timeout", w.Timeout, sema.MinTimeout, sema.MaxTimeout/4))
 }
 
-// worker uses semaphores as users do, one call at a time, and records each call.
+// worker uses locks as an application does, one call at a time, and records each call.
 type worker struct {
 	Workload
 	id     string
 	client *client.Client
-	terms  []sema.Terms                // of which each acquire has one
-	svcs   map[sema.Terms]sema.Service // by the terms of acquires; each remembers this worker's holds only
+	terms  []sema.Terms                // each acquire draws one
+	svcs   map[sema.Terms]sema.Service // by lock options; each tracks only this worker's locks
 	rec    *history.Recorder
 	chance *rand.Rand
-	stop   context.Context // after its end, there are no new calls, and waits in line end
+	stop   context.Context // once done, waits are canceled and no new cycle starts
 	count  int
-	past   []history.Op // granted acquires, for touches and releases that come too late
+	past   []history.Op // recently granted acquires, for late renewals and releases
 }
 
 func newWorker(w Workload, id string, cl *client.Client, rec *history.Recorder, seed uint64, stop context.Context) *worker {
@@ -127,7 +127,7 @@ func newWorker(w Workload, id string, cl *client.Client, rec *history.Recorder, 
 		chance: rand.New(rand.NewPCG(seed, 6))}
 }
 
-// service returns the service that acquires on these terms.
+// service returns the service that acquires with the given options.
 func (w *worker) service(t sema.Terms) sema.Service {
 	if w.svcs[t] == nil {
 		w.svcs[t] = w.client.WithTerms(t)
@@ -135,14 +135,14 @@ func (w *worker) service(t sema.Terms) sema.Service {
 	return w.svcs[t]
 }
 
-// run works until stop ends, or over returns true.
+// run works until w.stop is done or stopped returns true.
 func (w *worker) run(over func() bool) {
 	for w.pause(w.Think) && !over() {
 		w.cycle()
 	}
 }
 
-// pause waits for a random time, and reports whether to go on.
+// pause sleeps for a random time with the given mean, and reports whether to continue.
 func (w *worker) pause(mean time.Duration) bool {
 	select {
 	case <-time.After(time.Duration(w.chance.ExpFloat64() * float64(mean))):
@@ -152,7 +152,7 @@ func (w *worker) pause(mean time.Duration) bool {
 	}
 }
 
-// cycle does one of the things that users do.
+// cycle performs one randomly chosen operation.
 func (w *worker) cycle() {
 	name := w.name(w.chance.IntN(w.Semaphores))
 	timeout := w.Timeout + time.Duration(w.chance.Int64N(int64(3*w.Timeout)))
@@ -178,7 +178,7 @@ func (w *worker) cycle() {
 	}
 }
 
-// begin records a call and returns a context for it, its end and its record.
+// begin records the start of a call, and returns a context with a random timeout for it.
 func (w *worker) begin(op history.Op) (context.Context, context.CancelFunc, *history.Call) {
 	op.Client, op.Patience = w.id, 2*time.Second+time.Duration(w.chance.Int64N(int64(10*time.Second)))
 	ctx, cancel := context.WithTimeout(context.Background(), op.Patience)
@@ -192,7 +192,7 @@ func end(call *history.Call, info sema.Info, err error) history.Outcome {
 	return outcome
 }
 
-// newAcquire returns the op of an acquire, with a unique owner and terms that are drawn.
+// newAcquire returns an acquire with a unique owner and random lock options.
 func (w *worker) newAcquire(kind history.Kind, name string, timeout time.Duration) history.Op {
 	w.count++
 	owner := fmt.Sprintf("%s-%d", w.id, w.count)
@@ -219,8 +219,8 @@ func (w *worker) wait(name string, timeout time.Duration) {
 	w.afterAcquire(op, info, end(call, info, err))
 }
 
-// afterAcquire uses what was acquired: it holds for a while, touches it or not, and releases it or forgets to. After
-// an unknown outcome it may release whatever it has.
+// afterAcquire holds a granted lock for a while. It may renew it, and usually releases it. After an
+// unknown outcome, it usually releases the lock in case it was granted.
 func (w *worker) afterAcquire(op history.Op, info sema.Info, outcome history.Outcome) {
 	switch {
 	case outcome == history.Unknown && w.chance.IntN(3) > 0:
@@ -260,12 +260,12 @@ func (w *worker) release(acquired history.Op, token uint64) {
 	end(call, sema.Info{}, w.service(acquired.Terms).Release(ctx, acquired.Name))
 }
 
-// lock uses a lock handle until its context ends or the work is done.
+// lock acquires a lock handle and keeps it until it is lost or a random time has passed.
 func (w *worker) lock(name string, timeout time.Duration) {
 	op := w.newAcquire(history.Wait, name, timeout)
 	ctx, cancel, call := w.begin(op)
 	defer cancel()
-	ctx, release := context.WithCancel(context.WithoutCancel(ctx)) // the handle ends with its context
+	ctx, release := context.WithCancel(context.WithoutCancel(ctx)) // the handle must outlive the call's timeout
 	defer release()
 	defer context.AfterFunc(w.stop, release)()
 	opts := client.LockOptions{Owner: op.Owner, Timeout: timeout, Permits: op.Terms.Permits, Weight: op.Terms.Weight, Shared: op.Terms.Shared, AtLeast: op.Terms.AtLeast,
@@ -369,7 +369,7 @@ func (w *worker) stale(name string) {
 	end(call, info, err)
 }
 
-// late touches or releases an earlier hold, which may have ended long ago.
+// late renews or releases an earlier lock, which may have ended long ago.
 func (w *worker) late() {
 	if len(w.past) == 0 {
 		return
@@ -390,7 +390,7 @@ func (w *worker) late() {
 	end(call, sema.Info{}, err)
 }
 
-// force ends the current hold, as an administrator would.
+// force force-releases the current holder's lock, as an administrator would.
 func (w *worker) force(name string) {
 	ctx, cancel, call := w.begin(history.Op{Kind: history.Get, Name: name})
 	defer cancel()
@@ -401,13 +401,13 @@ func (w *worker) force(name string) {
 	ctx, cancelForce, call := w.begin(history.Op{Kind: history.Force, Name: name, Token: info.Token})
 	defer cancelForce()
 	info, err = w.client.ForceRelease(ctx, name, info.Token)
-	if info.Owner == "" { // a retry found that it had ended, and knows nothing else about it
+	if info.Owner == "" { // a retry found the lock already released, and so has no details
 		info = sema.Info{}
 	}
 	end(call, info, err)
 }
 
-// addBallast acquires so many large holds, which outlast any run.
+// addBallast acquires the given number of large locks, which outlast any run.
 func (c *Cluster) addBallast(holds int) error {
 	if holds == 0 {
 		return nil
@@ -416,7 +416,7 @@ func (c *Cluster) addBallast(holds int) error {
 	if err != nil {
 		return err
 	}
-	const atOnce = 64 // they share entries of the log
+	const atOnce = 64 // concurrent acquires share log entries
 	errs := make([]error, atOnce)
 	var loading sync.WaitGroup
 	for first := range atOnce {

@@ -50,7 +50,8 @@ func TestKillWhileCancelingHTTPWaitsLeavesNoGoroutines(t *testing.T) {
 	}
 }
 
-// When a wait ends, the node asks the log for a decision. That must not restart the search for a leader.
+// When a wait times out, the node resolves it through the log. That must not restart the timeout for
+// finding a leader.
 func TestHTTPWaitThatEndsWithoutALeaderRespondsInTime(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
