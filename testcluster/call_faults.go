@@ -113,12 +113,12 @@ func (c *callFaults) delay(ctx context.Context) error {
 	}
 }
 
-// answerLost returns the error for a dropped response. A real client sees different codes depending on
+// lostResponseError returns the error for a dropped response. A real client sees different codes depending on
 // whether the connection broke, a proxy responded or the stream was reset, so it cycles through all
 // three.
-func (c *callFaults) answerLost() error {
-	said := []codes.Code{codes.Unavailable, codes.PermissionDenied, codes.ResourceExhausted}
-	return status.Error(said[int(c.lost.Add(1))%len(said)], "the connection was cut before the response arrived")
+func (c *callFaults) lostResponseError() error {
+	errorCodes := []codes.Code{codes.Unavailable, codes.PermissionDenied, codes.ResourceExhausted}
+	return status.Error(errorCodes[int(c.lost.Add(1))%len(errorCodes)], "the connection was cut before the response arrived")
 }
 
 // unary is a [grpc.UnaryClientInterceptor].
@@ -132,31 +132,31 @@ func (c *callFaults) unary(ctx context.Context, method string, req, reply any, c
 	if err := invoke(ctx, method, req, reply, cc, opts...); err != nil {
 		return err
 	}
-	if !refused(reply) {
+	if !isRejection(reply) {
 		if late, yes := c.draw(duplicateCall); yes {
 			copied, answer := proto.Clone(req.(proto.Message)), reply.(proto.Message).ProtoReflect().New().Interface()
 			c.sendCopy(ctx, late, func(ctx context.Context) { _ = invoke(ctx, method, copied, answer, cc) }) // the response is discarded
 		}
 	}
-	if decides(method) {
+	if modifiesState(method) {
 		if _, yes := c.draw(cutAnswer); yes {
 			c.reset()
-			return c.answerLost()
+			return c.lostResponseError()
 		}
 	}
 	return nil
 }
 
-// refused reports whether a response rejects an acquire. Leaders reject from memory without recording
+// isRejection reports whether a response rejects an acquire. Leaders reject from memory without recording
 // the attempt, so a copy that the client did not send itself would be evaluated as a new request. Sema
 // does not guarantee to prevent that.
-func refused(reply any) bool {
+func isRejection(reply any) bool {
 	acquired, ok := reply.(*semav1.AcquireResponse)
 	return ok && acquired.GetInfo().GetStatus() == semav1.Status(sema.OwnedBySomeoneElse)
 }
 
-// decides reports whether a gRPC method can modify the state.
-func decides(method string) bool {
+// modifiesState reports whether a gRPC method can modify the state.
+func modifiesState(method string) bool {
 	switch method {
 	case semav1.Sema_Acquire_FullMethodName, semav1.Sema_Touch_FullMethodName, semav1.Sema_TouchAll_FullMethodName,
 		semav1.Sema_Release_FullMethodName, semav1.Sema_ForceRelease_FullMethodName:
@@ -165,8 +165,8 @@ func decides(method string) bool {
 	return false
 }
 
-// lateCall is the timeout of a delayed copy.
-const lateCall = 5 * time.Second
+// copyTimeout is the timeout of a delayed copy.
+const copyTimeout = 5 * time.Second
 
 // sendCopy sends a copy of a call after a delay, with the metadata of the original.
 func (c *callFaults) sendCopy(ctx context.Context, late time.Duration, call func(context.Context)) {
@@ -182,7 +182,7 @@ func (c *callFaults) sendCopy(ctx context.Context, late time.Duration, call func
 		case <-c.ctx.Done():
 			return
 		}
-		ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(c.ctx, md), lateCall)
+		ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(c.ctx, md), copyTimeout)
 		defer cancel()
 		call(ctx)
 	})
@@ -263,7 +263,7 @@ func (s *waitStream) RecvMsg(m any) error {
 	}
 	if _, yes := s.calls.draw(cutAnswer); yes {
 		s.calls.reset()
-		return s.calls.answerLost()
+		return s.calls.lostResponseError()
 	}
 	return nil
 }

@@ -22,9 +22,9 @@ type faultyExchange struct {
 	client  semav1.SemaClient
 	sending chan struct{} // a mutex for senders that does not stop virtual time
 
-	mu   sync.Mutex
-	open map[uint64]*semav1.Call // pending calls by ID; nil while a call is delayed
-	over bool                    // CloseSend was called
+	mu     sync.Mutex
+	open   map[uint64]*semav1.Call // pending calls by ID; nil while a call is delayed
+	closed bool                    // CloseSend was called
 }
 
 func newFaultyExchange(inner grpc.ClientStream, c *callFaults, cc grpc.ClientConnInterface) *faultyExchange {
@@ -43,8 +43,8 @@ func (e *faultyExchange) SendMsg(m any) error {
 			continue
 		}
 		if call.GetCancel() == nil {
-			if late, yes := e.calls.draw(delayCall); yes {
-				e.sendLater(call, late)
+			if delay, yes := e.calls.draw(delayCall); yes {
+				e.sendLater(call, delay)
 				continue
 			}
 			e.markSent(call)
@@ -70,11 +70,11 @@ func (e *faultyExchange) cancel(id uint64) (unsent bool) {
 }
 
 // sendLater sends a call after a delay, unless it is canceled first.
-func (e *faultyExchange) sendLater(call *semav1.Call, late time.Duration) {
+func (e *faultyExchange) sendLater(call *semav1.Call, delay time.Duration) {
 	e.mu.Lock()
 	e.open[call.GetId()] = nil // delayed
 	e.mu.Unlock()
-	e.calls.after(e.Context(), late, func() {
+	e.calls.after(e.Context(), delay, func() {
 		e.mu.Lock()
 		_, wanted := e.open[call.GetId()]
 		if wanted {
@@ -102,9 +102,9 @@ func (e *faultyExchange) send(calls ...*semav1.Call) error {
 		return e.Context().Err()
 	}
 	e.mu.Lock()
-	over := e.over
+	closed := e.closed
 	e.mu.Unlock()
-	if over {
+	if closed {
 		return nil // the stream was closed while the call was delayed
 	}
 	return e.ClientStream.SendMsg(transport.Encoded(data))
@@ -115,7 +115,7 @@ func (e *faultyExchange) CloseSend() error {
 	e.sending <- struct{}{}
 	defer func() { <-e.sending }()
 	e.mu.Lock()
-	e.over = true
+	e.closed = true
 	e.mu.Unlock()
 	return e.ClientStream.CloseSend()
 }
@@ -141,31 +141,31 @@ func (e *faultyExchange) RecvMsg(m any) error {
 		if call == nil || a.GetError() != nil {
 			continue
 		}
-		if late, yes := e.drawCopy(a); yes {
-			e.calls.sendCopy(e.Context(), late, func(ctx context.Context) { e.repeat(ctx, call) })
+		if delay, yes := e.drawCopy(a); yes {
+			e.calls.sendCopy(e.Context(), delay, func(ctx context.Context) { e.repeat(ctx, call) })
 		}
-		if decidedBy(call, a) {
+		if modifiedState(call, a) {
 			_, yes := e.calls.draw(cutAnswer)
 			cut = cut || yes
 		}
 	}
 	if cut {
 		e.calls.reset()
-		return e.calls.answerLost()
+		return e.calls.lostResponseError()
 	}
 	return nil
 }
 
 // drawCopy randomly decides whether to send a copy of a completed call, and returns the delay.
-func (e *faultyExchange) drawCopy(a *semav1.Answer) (late time.Duration, yes bool) {
-	if wait := a.GetWait(); wait != nil && wait.GetInfo().GetStatus() != semav1.Status(sema.Acquired) || a.GetAcquire() != nil && refused(a.GetAcquire()) {
+func (e *faultyExchange) drawCopy(a *semav1.Answer) (delay time.Duration, yes bool) {
+	if wait := a.GetWait(); wait != nil && wait.GetInfo().GetStatus() != semav1.Status(sema.Acquired) || a.GetAcquire() != nil && isRejection(a.GetAcquire()) {
 		return 0, false
 	}
 	return e.calls.draw(duplicateCall)
 }
 
-// decidedBy reports whether a call with this response may have modified the state.
-func decidedBy(call *semav1.Call, a *semav1.Answer) bool {
+// modifiedState reports whether a call with this response may have modified the state.
+func modifiedState(call *semav1.Call, a *semav1.Answer) bool {
 	return call.GetAcquire() != nil || call.GetTouch() != nil || call.GetRelease() != nil || a.GetWait().GetInfo().GetStatus() == semav1.Status(sema.Acquired)
 }
 

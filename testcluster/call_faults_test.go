@@ -245,7 +245,7 @@ func TestCallFaultsAffectOneClient(t *testing.T) {
 			t.Errorf("%d calls were copied, want 1", n)
 		}
 		began := time.Now()
-		if h.cl.calls.close(); time.Since(began) > lateCall {
+		if h.cl.calls.close(); time.Since(began) > copyTimeout {
 			t.Errorf("to end took %v", time.Since(began))
 		}
 	})

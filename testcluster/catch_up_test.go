@@ -75,7 +75,7 @@ func TestStoppingLeaderHandsOverToANodeThatAnswers(t *testing.T) {
 				stopped := make(chan struct{})
 				go func() { defer close(stopped); c.Stop(old.ID()) }()
 				c.Eventually("another node leads", func() error {
-					if n := c.leading(); n == nil || n == old {
+					if n := c.currentLeader(); n == nil || n == old {
 						return errors.New("none does")
 					}
 					return nil
@@ -114,7 +114,7 @@ func TestHandoverDuringAMembershipChange(t *testing.T) {
 					done <- struct{}{}
 				}()
 				c.Eventually("another node leads", func() error {
-					if n := c.leading(); n == nil || n == old {
+					if n := c.currentLeader(); n == nil || n == old {
 						return errors.New("none does")
 					}
 					return nil

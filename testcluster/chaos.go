@@ -47,7 +47,7 @@ type ChaosOptions struct {
 	// its path.
 	Artifacts string
 
-	arrange func(*Cluster) // if set, sabotages the cluster before the run; for this package's tests
+	sabotage func(*Cluster) // if set, sabotages the cluster before the run; for this package's tests
 }
 
 func (o ChaosOptions) withDefaults() (ChaosOptions, error) {
@@ -186,28 +186,28 @@ func (r *chaosRun) run(t *testing.T) ChaosReport {
 		}
 	}
 	nemesis := newNemesis(r.c, r.opts.Faults, r.opts.Seed, r.event)
-	if r.opts.arrange != nil {
-		r.opts.arrange(r.c)
+	if r.opts.sabotage != nil {
+		r.opts.sabotage(r.c)
 	}
-	work, rest := context.WithCancel(context.Background())
+	work, stopWork := context.WithCancel(context.Background())
 	var workers, faults sync.WaitGroup
 	r.startWorkers(work, &workers)
 	faults.Go(func() { nemesis.run(r.opts.Schedule, work.Done()) })
 	var serving history.Serving
-	var unseen error
+	var servingErr error
 	health := newHealthMonitor(r.c, nemesis, r.rec)
 	health.trackLeaderless = r.opts.Workload.HTTPWorkers > 0
 	if !r.opts.Workload.Idle {
 		health.onReachable = r.probeNode
-		workers.Go(func() { serving, unseen = monitorServing(work, r.c, nemesis, r.rec.At) })
+		workers.Go(func() { serving, servingErr = monitorServing(work, r.c, nemesis, r.rec.At) })
 	}
 	workers.Go(func() { health.run(work) })
 	<-time.After(r.opts.Duration)
-	rest()
+	stopWork()
 	faults.Wait() // undoes the remaining faults
 	workers.Wait()
-	if unseen != nil {
-		t.Fatal(unseen)
+	if servingErr != nil {
+		t.Fatal(servingErr)
 	}
 	report := ChaosReport{Seed: r.opts.Seed, Schedule: r.opts.Schedule, Faults: map[string]Tally{}, timing: health.result()}
 	for _, err := range nemesis.errs {
@@ -239,7 +239,7 @@ func (r *ChaosReport) violated(verdict string, err error) {
 // checkRecovery checks the cluster after all faults were undone: the queues must drain, and the
 // replicas must match the committed log.
 func (r *chaosRun) checkRecovery(report *ChaosReport) {
-	if err := r.c.linesEmpty(r.c.Client()); err != nil {
+	if err := r.c.awaitEmptyQueues(r.c.Client()); err != nil {
 		report.violated("line empties", err)
 	}
 	applied, err := r.c.settle()
@@ -337,11 +337,11 @@ func (r *chaosRun) runInNode(m *machine, work context.Context, seed uint64) {
 			}
 			continue
 		}
-		r.runInLife(node, fmt.Sprintf("%s-life%d", m.id, life), work, seed+uint64(life)<<32)
+		r.runUntilExit(node, fmt.Sprintf("%s-life%d", m.id, life), work, seed+uint64(life)<<32)
 	}
 }
 
-func (r *chaosRun) runInLife(node *cluster.Node, id string, work context.Context, seed uint64) {
+func (r *chaosRun) runUntilExit(node *cluster.Node, id string, work context.Context, seed uint64) {
 	cl := node.Client()
 	defer func() { _ = cl.Close() }() // the node may have stopped
 	w := newWorker(r.opts.Workload, id, cl, r.rec, seed, work)

@@ -92,22 +92,22 @@ func (c *checker) begin(worker string, hold sema.Info, ctx context.Context) *sec
 	defer c.mu.Unlock()
 	s := &sectionRun{worker: worker, token: hold.Token, fence: hold.Fence(), ctx: ctx}
 	s.began = c.addEvent(s, "enters its section with token %d", hold.Token)
-	s.stop = context.AfterFunc(ctx, func() { c.loses(s) })
+	s.stop = context.AfterFunc(ctx, func() { c.onCancel(s) })
 	c.running = append(c.running, s)
 	c.result.Sections++
 	return s
 }
 
-// loses records that a running section's context was canceled.
-func (c *checker) loses(s *sectionRun) {
+// onCancel records that a running section's context was canceled.
+func (c *checker) onCancel(s *sectionRun) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if slices.Contains(c.running, s) {
-		c.lose(s)
+		c.markLost(s)
 	}
 }
 
-func (c *checker) lose(s *sectionRun) {
+func (c *checker) markLost(s *sectionRun) {
 	if !s.lost {
 		s.lost, s.lostAt = true, c.elapsed()
 		c.result.Lost++
@@ -139,29 +139,29 @@ func (c *checker) beforeEffect(s *sectionRun) conditions {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s.ctx.Err() != nil {
-		c.lose(s)
+		c.markLost(s)
 	}
 	// A section that checked its context at the instant of cancellation may have seen no error yet.
 	a := conditions{cancelled: s.lost && c.elapsed() > s.lostAt}
 	a.all = 1
-	most := atOnce(c.terms)
+	limit := maxHolders(c.terms)
 	var newer *sectionRun
 	for _, other := range c.running {
 		// With permits, a newer section may have lost its lock while this one is still valid. An
 		// exclusive lock always ends before a newer one is granted.
-		if other.token > s.token && (most == 1 || !other.lost) {
+		if other.token > s.token && (limit == 1 || !other.lost) {
 			newer = other
 			a.all++
 		}
 	}
-	if a.all > most {
+	if a.all > limit {
 		a.newer = newer
 	}
 	return a
 }
 
-// atOnce returns the maximum number of concurrent holders if all use these options.
-func atOnce(t sema.Terms) int {
+// maxHolders returns the maximum number of concurrent holders if all use these options.
+func maxHolders(t sema.Terms) int {
 	if t.Shared {
 		return math.MaxInt
 	}
@@ -188,8 +188,8 @@ func (c *checker) effect(s *sectionRun, what string, when conditions, err error)
 	now := c.addEvent(s, "does %q", what)
 	if when.newer != nil {
 		kind, about := TwoAtOnce, fmt.Sprintf("%s did %q while %s was in its section", s.label(), what, when.newer.label())
-		if most := atOnce(c.terms); most > 1 {
-			kind, about = TooManyAtOnce, fmt.Sprintf("%s; %d sections were running, and the limit is %d", about, when.all, most)
+		if limit := maxHolders(c.terms); limit > 1 {
+			kind, about = TooManyAtOnce, fmt.Sprintf("%s; %d sections were running, and the limit is %d", about, when.all, limit)
 		}
 		if !when.cancelled {
 			about += "; its context was not canceled, so the bug is in the cluster, not in the section"

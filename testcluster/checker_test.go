@@ -17,7 +17,7 @@ func TestWorkWhileTheContextEnds(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		s := w.begin("worker", sema.Info{Token: 1}, ctx)
 		cancel()
-		w.loses(s)
+		w.onCancel(s)
 		now += late
 		w.effect(s, "write", w.beforeEffect(s), nil)
 		if found := w.report().Mistakes; len(found) != want {

@@ -24,8 +24,8 @@ type Client struct {
 	calls *callFaults
 }
 
-// errNoNames is the result of every DNS lookup. The simulated network dials machine names directly.
-var errNoNames = errors.New("testcluster: DNS lookups are not supported")
+// errNoDNS is the result of every DNS lookup. The simulated network dials machine names directly.
+var errNoDNS = errors.New("testcluster: DNS lookups are not supported")
 
 func (cl *Client) dialOptions() []grpc.DialOption {
 	return []grpc.DialOption{

@@ -15,17 +15,17 @@ type clock struct {
 	gate        *gate.Gate
 	read, walls atomic.Int64 // reads of an inaccurate monotonic clock and wall clock
 
-	mu        sync.Mutex
-	own, rate float64       // in seconds per second: the rate of the hardware, and the factor that NTP applies to it
-	raw, ran  counter       // without and with slewing
-	wall      time.Duration // how far the wall clock is ahead
+	mu             sync.Mutex
+	hardware, rate float64       // in seconds per second: the rate of the hardware, and the factor that NTP applies to it
+	raw, slewed    counter       // without and with slewing
+	wall           time.Duration // how far the wall clock is ahead
 }
 
 var _ host.Clock = (*clock)(nil)
 
 func newClock(gate *gate.Gate) *clock {
 	began := counter{since: time.Now(), rate: 1}
-	return &clock{gate: gate, own: 1, rate: 1, raw: began, ran: began}
+	return &clock{gate: gate, hardware: 1, rate: 1, raw: began, slewed: began}
 }
 
 // counter is a clock that runs at a given rate, in seconds per second.
@@ -35,26 +35,26 @@ type counter struct {
 	rate   float64
 }
 
-func (c *counter) shows() time.Duration {
+func (c *counter) value() time.Duration {
 	return c.before + time.Duration(float64(time.Since(c.since))*c.rate)
 }
 
-func (c *counter) setRate(rate float64) { *c = counter{time.Now(), c.shows(), rate} }
+func (c *counter) setRate(rate float64) { *c = counter{time.Now(), c.value(), rate} }
 
 // Raw implements [host.Clock].
-func (c *clock) Raw() time.Duration { return c.reading(&c.raw) }
+func (c *clock) Raw() time.Duration { return c.readCounter(&c.raw) }
 
 // Monotonic implements [host.Clock].
-func (c *clock) Monotonic() time.Duration { return c.reading(&c.ran) }
+func (c *clock) Monotonic() time.Duration { return c.readCounter(&c.slewed) }
 
-func (c *clock) reading(of *counter) time.Duration {
+func (c *clock) readCounter(of *counter) time.Duration {
 	c.gate.Pass(nil)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.own != 1 || c.rate != 1 {
+	if c.hardware != 1 || c.rate != 1 {
 		c.read.Add(1)
 	}
-	return of.shows()
+	return of.value()
 }
 
 // Wall implements [host.Clock].
@@ -69,17 +69,17 @@ func (c *clock) Wall() time.Time {
 }
 
 // setOwnRate sets the rate of the hardware, which drives both monotonic clocks, in seconds per second.
-func (c *clock) setOwnRate(rate float64) { c.run(func() { c.own = rate }) }
+func (c *clock) setOwnRate(rate float64) { c.changeRate(func() { c.hardware = rate }) }
 
 // setRate slews the monotonic clock by a factor, as NTP does. The raw clock is not affected.
-func (c *clock) setRate(rate float64) { c.run(func() { c.rate = rate }) }
+func (c *clock) setRate(rate float64) { c.changeRate(func() { c.rate = rate }) }
 
-func (c *clock) run(otherwise func()) {
+func (c *clock) changeRate(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	otherwise()
-	c.raw.setRate(c.own)
-	c.ran.setRate(c.own * c.rate)
+	change()
+	c.raw.setRate(c.hardware)
+	c.slewed.setRate(c.hardware * c.rate)
 }
 
 // jump moves the wall clock forward or back.

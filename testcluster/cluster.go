@@ -38,10 +38,10 @@ type Cluster struct {
 	// transferring is true while the transfer-series fault waits for a leadership transfer.
 	transferring atomic.Bool
 
-	mu      sync.Mutex
-	clients []*Client
-	lifts   map[int]func() // each removes one partition
-	cuts    int
+	mu             sync.Mutex
+	clients        []*Client
+	removers       map[int]func() // each removes one partition
+	partitionCount int
 	// The simulated operator replaces machines that lost their disk. See replacement.go.
 	operatorClient *Client
 	operatorCtx    context.Context
@@ -71,13 +71,13 @@ func New(tb testing.TB, opts Options) *Cluster {
 		tb.Fatal(err)
 	}
 	c := &Cluster{
-		tb:      tb,
-		opts:    opts,
-		began:   time.Now(),
-		net:     memnet.New(memnet.Latency{Min: opts.MinLatency, Max: opts.MaxLatency}, opts.Seed),
-		logs:    new(logCapture),
-		journal: newJournal(),
-		lifts:   map[int]func(){},
+		tb:       tb,
+		opts:     opts,
+		began:    time.Now(),
+		net:      memnet.New(memnet.Latency{Min: opts.MinLatency, Max: opts.MaxLatency}, opts.Seed),
+		logs:     new(logCapture),
+		journal:  newJournal(),
+		removers: map[int]func(){},
 	}
 	c.operatorCtx, c.stopOperators = context.WithCancel(context.Background())
 	c.logger = hclog.New(&hclog.LoggerOptions{Output: c.logs, Level: opts.LogLevel})
@@ -181,7 +181,7 @@ func (c *Cluster) Node(id string) *cluster.Node {
 
 func (c *Cluster) machine(id string) *machine {
 	c.tb.Helper()
-	c.alive()
+	c.checkOpen()
 	for _, m := range c.machines {
 		if m.id == id {
 			return m
@@ -196,7 +196,7 @@ func (c *Cluster) Leader() *cluster.Node {
 	c.tb.Helper()
 	var leader *cluster.Node
 	c.Eventually("a leader is elected", func() error {
-		if leader = c.leading(); leader == nil {
+		if leader = c.currentLeader(); leader == nil {
 			return errors.New("no leader")
 		}
 		return nil
@@ -224,9 +224,9 @@ func (c *Cluster) gate(name string) *gate.Gate {
 	return &c.machine(name).gate
 }
 
-// leading returns the current leader, or nil. If a partition leaves two nodes in the leader state, it
+// currentLeader returns the current leader, or nil. If a partition leaves two nodes in the leader state, it
 // returns the one with the later term.
-func (c *Cluster) leading() *cluster.Node {
+func (c *Cluster) currentLeader() *cluster.Node {
 	var leader *cluster.Node
 	term := uint64(0)
 	for _, m := range c.machines {
@@ -258,8 +258,8 @@ func (c *Cluster) Follower() *cluster.Node {
 	return follower
 }
 
-// alive panics if the cluster is used after its test ended, when there is no test left to fail.
-func (c *Cluster) alive() {
+// checkOpen panics if the cluster is used after its test ended, when there is no test left to fail.
+func (c *Cluster) checkOpen() {
 	if c.closed.Load() {
 		panic("testcluster: cluster used after its test ended")
 	}
@@ -278,7 +278,7 @@ func (c *Cluster) Eventually(name string, holds func() error) {
 }
 
 func (c *Cluster) await(name string, holds func() error) error {
-	c.alive()
+	c.checkOpen()
 	deadline := time.NewTimer(patience)
 	defer deadline.Stop()
 	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
@@ -334,7 +334,7 @@ func (c *Cluster) newClient(name string, seed uint64, endpoints []string) (cl *C
 	})
 	cl.Client, err = client.New(client.Config{
 		Endpoints:   endpoints,
-		LookupHost:  func(context.Context, string) ([]string, error) { return nil, errNoNames },
+		LookupHost:  func(context.Context, string) ([]string, error) { return nil, errNoDNS },
 		Logger:      gatedLogger{c.logger.Named(cl.Name), &cl.gate, nil},
 		DialOptions: cl.dialOptions(),
 	})

@@ -75,7 +75,7 @@ type section struct {
 // check tests one rule of the contract.
 type check struct {
 	name string
-	run  func(*scene)
+	run  func(*fixture)
 }
 
 var sections = []section{

@@ -13,64 +13,64 @@ import (
 // contextChecks test calls whose context is canceled or expires.
 
 var contextChecks = []check{
-	{"an acquire with a done context acquires nothing", func(s *scene) {
-		for name, ctx := range s.ended() {
-			info, err := s.alice.Acquire(ctx, s.full(name), s.alice.owner, long)
-			s.alice.noteTaken(info)
-			s.wasEnded("acquire", ctx, err)
-			s.pass(near)
-			s.free(name)
-			s.bob.takes(name, long)
+	{"an acquire with a done context acquires nothing", func(s *fixture) {
+		for name, ctx := range s.doneContexts() {
+			info, err := s.alice.Acquire(ctx, s.fullName(name), s.alice.owner, longTTL)
+			s.alice.trackGrant(info)
+			s.checkDoneError("acquire", ctx, err)
+			s.sleep(tolerance)
+			s.checkFree(name)
+			s.bob.mustAcquire(name, longTTL)
 		}
 	}},
-	{"a touch with a done context renews nothing", func(s *scene) {
-		h := s.alice.takes("a", long)
-		s.pass(near + pause)
-		for _, ctx := range s.ended() {
-			_, err := s.alice.Touch(ctx, s.full("a"))
-			s.wasEnded("touch", ctx, err)
+	{"a touch with a done context renews nothing", func(s *fixture) {
+		h := s.alice.mustAcquire("a", longTTL)
+		s.sleep(tolerance + pollInterval)
+		for _, ctx := range s.doneContexts() {
+			_, err := s.alice.Touch(ctx, s.fullName("a"))
+			s.checkDoneError("touch", ctx, err)
 		}
-		s.pass(near)
-		s.stands("a", h)
-		s.alice.touches("a", h)
+		s.sleep(tolerance)
+		s.checkUnchanged("a", h)
+		s.alice.mustRenew("a", h)
 	}},
-	{"a release with a done context releases nothing", func(s *scene) {
-		h := s.alice.takes("a", long)
-		for _, ctx := range s.ended() {
-			s.wasEnded("release", ctx, s.alice.Release(ctx, s.full("a")))
+	{"a release with a done context releases nothing", func(s *fixture) {
+		h := s.alice.mustAcquire("a", longTTL)
+		for _, ctx := range s.doneContexts() {
+			s.checkDoneError("release", ctx, s.alice.Release(ctx, s.fullName("a")))
 		}
-		s.pass(near)
-		s.stands("a", h)
-		s.alice.touches("a", h)
-		s.alice.releases("a")
-		s.free("a")
+		s.sleep(tolerance)
+		s.checkUnchanged("a", h)
+		s.alice.mustRenew("a", h)
+		s.alice.mustRelease("a")
+		s.checkFree("a")
 	}},
-	{"a get with a done context fails", func(s *scene) {
-		s.alice.takes("a", long)
-		for _, ctx := range s.ended() {
-			_, err := s.bob.Get(ctx, s.full("a"))
-			s.wasEnded("get", ctx, err)
+	{"a get with a done context fails", func(s *fixture) {
+		s.alice.mustAcquire("a", longTTL)
+		for _, ctx := range s.doneContexts() {
+			_, err := s.bob.Get(ctx, s.fullName("a"))
+			s.checkDoneError("get", ctx, err)
 		}
 	}},
-	{"a wait with a done context leaves no waiter", func(s *scene) {
-		h := s.alice.takes("a", long)
-		for _, ctx := range s.ended() {
-			w := s.bob.waitsWith(ctx, "a", long, nil)
+	{"a wait with a done context leaves no waiter", func(s *fixture) {
+		h := s.alice.mustAcquire("a", longTTL)
+		for _, ctx := range s.doneContexts() {
+			w := s.bob.startWait(ctx, "a", longTTL, nil)
 			await(s, "bob's wait to return", w.done)
-			s.wasEnded("wait", ctx, w.err)
+			s.checkDoneError("wait", ctx, w.err)
 		}
-		s.pass(near)
-		s.inLine("a", 0)
-		s.stands("a", h)
-		s.alice.releases("a")
-		s.free("a")
+		s.sleep(tolerance)
+		s.awaitQueueLength("a", 0)
+		s.checkUnchanged("a", h)
+		s.alice.mustRelease("a")
+		s.checkFree("a")
 	}},
-	{"a release cleans up after a canceled acquire", func(s *scene) { endedDuring(s, false) }},
-	{"a repeated acquire resumes a canceled one", func(s *scene) { endedDuring(s, true) }},
+	{"a release cleans up after a canceled acquire", func(s *fixture) { cancelInFlight(s, false) }},
+	{"a repeated acquire resumes a canceled one", func(s *fixture) { cancelInFlight(s, true) }},
 }
 
-// ended returns a canceled context and one whose deadline has passed.
-func (s *scene) ended() map[string]context.Context {
+// doneContexts returns a canceled context and one whose deadline has passed.
+func (s *fixture) doneContexts() map[string]context.Context {
 	cancelled, cancel := context.WithCancel(s.ctx)
 	cancel()
 	late, cancel := context.WithDeadline(s.ctx, time.Now().Add(-time.Second))
@@ -78,8 +78,8 @@ func (s *scene) ended() map[string]context.Context {
 	return map[string]context.Context{"cancelled": cancelled, "late": late}
 }
 
-// wasEnded checks the error of a call whose context was already done.
-func (s *scene) wasEnded(verb string, ctx context.Context, err error) {
+// checkDoneError checks the error of a call whose context was already done.
+func (s *fixture) checkDoneError(verb string, ctx context.Context, err error) {
 	s.Helper()
 	switch {
 	case !errors.Is(err, ctx.Err()):
@@ -89,12 +89,12 @@ func (s *scene) wasEnded(verb string, ctx context.Context, err error) {
 	}
 }
 
-// endedDuring cancels acquires at many points during the call. If that leaves the outcome unknown,
+// cancelInFlight cancels acquires at many points during the call. If that leaves the outcome unknown,
 // either a repeated acquire or a release must resolve it.
-func endedDuring(s *scene, again bool) {
+func cancelInFlight(s *fixture, retry bool) {
 	const moments = 20
 	began := time.Now()
-	s.alice.takes("a", long)
+	s.alice.mustAcquire("a", longTTL)
 	once := time.Since(began)
 	var known, names []string
 	unknown := 0
@@ -102,12 +102,12 @@ func endedDuring(s *scene, again bool) {
 		name := fmt.Sprint("during ", i)
 		names = append(names, name)
 		ctx, cancel := context.WithTimeout(s.ctx, once*time.Duration(i)*2/moments)
-		info, err := s.alice.Acquire(ctx, s.full(name), s.alice.owner, long)
-		s.alice.noteTaken(info)
+		info, err := s.alice.Acquire(ctx, s.fullName(name), s.alice.owner, longTTL)
+		s.alice.trackGrant(info)
 		switch {
 		case err == nil && info.Status == sema.Acquired:
 		case err == nil || ctx.Err() == nil || !errors.Is(err, ctx.Err()):
-			s.Errorf("acquire canceled in flight = %v, error %v; want ACQUIRED or an error that matches %v", show(info), err, ctx.Err())
+			s.Errorf("acquire canceled in flight = %v, error %v; want ACQUIRED or an error that matches %v", formatInfo(info), err, ctx.Err())
 		case errors.Is(err, sema.ErrOutcomeUnknown):
 			unknown++
 		default:
@@ -117,17 +117,17 @@ func endedDuring(s *scene, again bool) {
 		switch {
 		case slices.Contains(known, name):
 			continue
-		case again && err != nil:
-			s.alice.takes(name, long) // resumes the same attempt
+		case retry && err != nil:
+			s.alice.mustAcquire(name, longTTL) // resumes the same attempt
 		}
-		s.alice.releases(name)
+		s.alice.mustRelease(name)
 	}
-	s.pass(near)
+	s.sleep(tolerance)
 	for _, name := range names {
-		s.free(name)
+		s.checkFree(name)
 	}
 	for _, name := range known {
-		s.bob.takes(name, long)
+		s.bob.mustAcquire(name, longTTL)
 	}
 	s.Logf("of %d acquires canceled up to %v after they began, %d failed and %d had an unknown outcome",
 		len(names), 2*once, len(known), unknown)

@@ -90,17 +90,17 @@ func TestContractFindsFlaws(t *testing.T) {
 		var found map[string][]string
 		t.Run(string(f.flaw), func(t *testing.T) {
 			found = findFlaws(t, func() func() sema.Service {
-				if slices.Contains(lineFlaws, f.flaw) {
-					return flawedLines(f.flaw)
+				if slices.Contains(sessionFlaws, f.flaw) {
+					return flawedSessions(f.flaw)
 				}
 				return newFake(f.flaw).newUser
 			})
 		})
-		for check, faults := range found {
-			findings[check] += len(faults)
+		for check, failures := range found {
+			findings[check] += len(failures)
 		}
-		if faults := found[f.check]; len(faults) > 0 {
-			t.Logf("%s: %s", f.flaw, faults[0])
+		if failures := found[f.check]; len(failures) > 0 {
+			t.Logf("%s: %s", f.flaw, failures[0])
 		} else {
 			t.Errorf("%q is not found by %q; all that is found: %v", f.flaw, f.check, found)
 		}
@@ -126,7 +126,7 @@ func findFlaws(t *testing.T, open func() func() sema.Service) map[string][]strin
 			<-time.After(2 * maxExtraTime)
 			mu.Lock()
 			defer mu.Unlock()
-			found[strings.ReplaceAll(strings.TrimPrefix(t.Name(), root), "_", " ")] = r.faults
+			found[strings.ReplaceAll(strings.TrimPrefix(t.Name(), root), "_", " ")] = r.failures
 		})
 	})
 	return found
@@ -139,8 +139,8 @@ const maxExtraTime = time.Minute
 type recorder struct {
 	testing.TB // for Context and other methods
 
-	mu     sync.Mutex
-	faults []string
+	mu       sync.Mutex
+	failures []string
 }
 
 // run runs a check in its own goroutine, so that Fatalf can exit it.
@@ -156,7 +156,7 @@ func (r *recorder) run(check testcluster.Check, open func() sema.Service) {
 func (r *recorder) Errorf(format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.faults = append(r.faults, fmt.Sprintf(format, args...))
+	r.failures = append(r.failures, fmt.Sprintf(format, args...))
 }
 
 func (r *recorder) Fatalf(format string, args ...any) {

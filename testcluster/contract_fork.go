@@ -11,35 +11,35 @@ import (
 // forkChecks test the optional [sema.Forker] interface.
 
 var forkChecks = []check{
-	{"a fork has its own locks", func(s *scene) {
-		h := s.alice.takes("a", long)
+	{"a fork has its own locks", func(s *fixture) {
+		h := s.alice.mustAcquire("a", longTTL)
 		f := s.alice.fork("fork")
-		f.isRefused("a", h)
-		f.cannotTouch("a")
-		f.cannotRelease("a")
-		f.sees("a", sema.OwnedBySomeoneElse, h)
-		s.alice.sees("a", sema.Acquired, h)
-		s.alice.touches("a", h)
+		f.mustBeRejected("a", h)
+		f.mustFailRenew("a")
+		f.mustFailRelease("a")
+		f.mustGet("a", sema.OwnedBySomeoneElse, h)
+		s.alice.mustGet("a", sema.Acquired, h)
+		s.alice.mustRenew("a", h)
 	}},
-	{"other forks cannot use a fork's lock", func(s *scene) {
+	{"other forks cannot use a fork's lock", func(s *fixture) {
 		one, two := s.alice.fork("one"), s.alice.fork("two")
-		h := one.takes("a", long)
+		h := one.mustAcquire("a", longTTL)
 		for _, u := range []*user{s.alice, two, one.fork("its own fork")} {
-			u.isRefused("a", h)
-			u.cannotTouch("a")
-			u.cannotRelease("a")
-			u.sees("a", sema.OwnedBySomeoneElse, h)
+			u.mustBeRejected("a", h)
+			u.mustFailRenew("a")
+			u.mustFailRelease("a")
+			u.mustGet("a", sema.OwnedBySomeoneElse, h)
 		}
-		one.releases("a")
-		next := two.takes("a", long)
+		one.mustRelease("a")
+		next := two.mustAcquire("a", longTTL)
 		if next.Token <= h.Token {
 			s.Errorf("token %d is not higher than the previous token %d", next.Token, h.Token)
 		}
-		one.cannotTouch("a")
-		one.cannotRelease("a")
-		s.stands("a", next)
+		one.mustFailRenew("a")
+		one.mustFailRelease("a")
+		s.checkUnchanged("a", next)
 	}},
-	{"a fork implements the same interfaces as its parent", func(s *scene) {
+	{"a fork implements the same interfaces as its parent", func(s *fixture) {
 		f := s.alice.fork("fork")
 		if _, ok := f.Service.(sema.Forker); !ok {
 			s.Errorf("the fork (%T) does not implement sema.Forker", f.Service)
@@ -49,7 +49,7 @@ var forkChecks = []check{
 			s.Errorf("the parent (%T) implements sema.Waiter: %v; the fork (%T): %v", s.alice.Service, waiter, f.Service, ok)
 		}
 	}},
-	{"concurrent Isolate calls on one Service run one at a time", isolateTogether},
+	{"concurrent Isolate calls on one Service run one at a time", concurrentIsolates},
 }
 
 // fork returns a new user whose Service is a fork of u's.
@@ -62,7 +62,7 @@ func (u *user) fork(owner string) *user {
 	return u.s.userOf(f.Fork(), owner)
 }
 
-func isolateTogether(s *scene) {
+func concurrentIsolates(s *fixture) {
 	if _, ok := s.alice.Service.(sema.Forker); !ok {
 		s.Skip("the Service does not implement sema.Forker")
 	}
@@ -71,15 +71,15 @@ func isolateTogether(s *scene) {
 	done := make(chan error, workers)
 	for i := range workers {
 		s.start(func() {
-			_, err := sema.Isolate(s.ctx, s.alice.Service, s.full("a"), fmt.Sprint("worker ", i), func(ctx context.Context, _ sema.Info) (int, error) {
+			_, err := sema.Isolate(s.ctx, s.alice.Service, s.fullName("a"), fmt.Sprint("worker ", i), func(ctx context.Context, _ sema.Info) (int, error) {
 				if n := working.Add(1); n != 1 {
 					s.Errorf("%d workers ran concurrently", n)
 				}
-				s.bob.looksOn("a")
+				s.bob.mustBeHeld("a")
 				working.Add(-1)
 				worked.Add(1)
 				return 0, context.Cause(ctx)
-			}, sema.IsolateOptions{Timeout: long, SleepBetweenAttempts: pause})
+			}, sema.IsolateOptions{Timeout: longTTL, SleepBetweenAttempts: pollInterval})
 			done <- err
 		})
 	}
@@ -91,12 +91,12 @@ func isolateTogether(s *scene) {
 	if n := worked.Load(); n != workers {
 		s.Errorf("only %d of %d workers ran", n, workers)
 	}
-	s.free("a")
+	s.checkFree("a")
 }
 
-// looksOn checks that Get succeeds for a held lock.
-func (u *user) looksOn(name string) {
-	if _, err := u.Get(u.s.ctx, u.s.full(name)); err != nil {
+// mustBeHeld checks that Get succeeds for a held lock.
+func (u *user) mustBeHeld(name string) {
+	if _, err := u.Get(u.s.ctx, u.s.fullName(name)); err != nil {
 		u.s.Errorf("%s: Get(%q) of a held lock: %v", u.owner, name, err)
 	}
 }

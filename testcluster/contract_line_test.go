@@ -10,8 +10,8 @@ import (
 	"github.com/semanode/sema/internal/session"
 )
 
-// lineFlaws are the flaws of the optional interfaces, which fake does not implement.
-var lineFlaws = []flaw{
+// sessionFlaws are the flaws of the optional interfaces, which fake does not implement.
+var sessionFlaws = []flaw{
 	"a wait is answered with nothing", "who holds need not wait", "who waits asks again and again",
 	"who waits loses the place to who comes", "who waits is served before the deadline",
 	"who left keeps the place", "who left has it all the same", "nobody is told the place",
@@ -19,40 +19,40 @@ var lineFlaws = []flaw{
 	"everybody is alone", "readers are writers", "released is released",
 }
 
-// flawedLine is a Session with a flaw.
-type flawedLine struct {
+// flawedSession is a Session with a flaw.
+type flawedSession struct {
 	*session.Session
-	flaw flaw
-	line *sharedLine
+	flaw  flaw
+	queue *sharedQueue
 }
 
-// sharedLine is the state that all users of a flawed session share.
-type sharedLine struct {
-	mu     sync.Mutex
-	asking int                // number of users that are polling
-	last   context.CancelFunc // evicts the most recent waiter
+// sharedQueue is the state that all users of a flawed session share.
+type sharedQueue struct {
+	mu      sync.Mutex
+	pollers int                // number of users that are polling
+	last    context.CancelFunc // evicts the most recent waiter
 }
 
-// flawedLines returns a function that opens flawed sessions on one in-memory node.
-func flawedLines(f flaw) func() sema.Service {
-	node, line := expiringNode{Node: new(fakenode.Node)}, new(sharedLine)
+// flawedSessions returns a function that opens flawed sessions on one in-memory node.
+func flawedSessions(f flaw) func() sema.Service {
+	node, queue := expiringNode{Node: new(fakenode.Node)}, new(sharedQueue)
 	if f == "who waits is served before the deadline" {
 		node.early = 100 * time.Millisecond
 	}
-	return func() sema.Service { return flawedLine{session.New(node, sema.ClientID{}), f, line} }
+	return func() sema.Service { return flawedSession{session.New(node, sema.ClientID{}), f, queue} }
 }
 
 // AcquireWait implements [sema.Waiter].
-func (l flawedLine) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, told func(sema.Place)) (sema.Info, error) {
+func (l flawedSession) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, notify func(sema.Place)) (sema.Info, error) {
 	wait := func(ctx context.Context) (sema.Info, error) {
-		return l.Session.AcquireWait(ctx, name, owner, timeout, told)
+		return l.Session.AcquireWait(ctx, name, owner, timeout, notify)
 	}
 	switch l.flaw {
 	case "a wait is answered with nothing":
 		_, err := wait(ctx)
 		return sema.Info{}, err
 	case "nobody is told the place":
-		told = nil
+		notify = nil
 	case "who holds need not wait":
 		if info, err := l.Session.Get(ctx, name); err == nil && info.Status == sema.Acquired {
 			return info, nil
@@ -71,7 +71,7 @@ func (l flawedLine) AcquireWait(ctx context.Context, name, owner string, timeout
 	case "who waits loses the place to who comes":
 		place, lose := context.WithCancel(ctx)
 		defer lose()
-		l.line.comes(lose)
+		l.queue.evictPrevious(lose)
 		if info, err := wait(place); err == nil || ctx.Err() != nil {
 			return info, err
 		}
@@ -80,9 +80,9 @@ func (l flawedLine) AcquireWait(ctx context.Context, name, owner string, timeout
 }
 
 // pollAcquire polls until it acquires the lock, ignoring the queue.
-func (l flawedLine) pollAcquire(ctx context.Context, name, owner string, timeout time.Duration) (sema.Info, error) {
-	l.line.asks(+1)
-	defer l.line.asks(-1)
+func (l flawedSession) pollAcquire(ctx context.Context, name, owner string, timeout time.Duration) (sema.Info, error) {
+	l.queue.addPollers(+1)
+	defer l.queue.addPollers(-1)
 	for {
 		info, err := l.Acquire(ctx, name, owner, timeout)
 		if err != nil || info.Status == sema.Acquired {
@@ -117,13 +117,13 @@ func abandonCall(ctx context.Context, wait func(context.Context) (sema.Info, err
 	}
 }
 
-func (s *sharedLine) asks(n int) {
+func (s *sharedQueue) addPollers(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.asking += n
+	s.pollers += n
 }
 
-func (s *sharedLine) comes(lose context.CancelFunc) {
+func (s *sharedQueue) evictPrevious(lose context.CancelFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last != nil {
@@ -133,21 +133,21 @@ func (s *sharedLine) comes(lose context.CancelFunc) {
 }
 
 // Get implements [sema.Service].
-func (l flawedLine) Get(ctx context.Context, name string) (sema.Info, error) {
+func (l flawedSession) Get(ctx context.Context, name string) (sema.Info, error) {
 	info, err := l.Session.Get(ctx, name)
 	switch l.flaw {
 	case "nobody is told how many wait":
 		info.Waiting = 0
 	case "who waits asks again and again":
-		l.line.mu.Lock()
-		defer l.line.mu.Unlock()
-		info.Waiting = l.line.asking
+		l.queue.mu.Lock()
+		defer l.queue.mu.Unlock()
+		info.Waiting = l.queue.pollers
 	}
 	return info, err
 }
 
 // WithTerms implements [sema.Sharer].
-func (l flawedLine) WithTerms(t sema.Terms) sema.Service {
+func (l flawedSession) WithTerms(t sema.Terms) sema.Service {
 	switch l.flaw {
 	case "everybody is alone":
 		t.Permits, t.Weight = 0, 0
@@ -160,15 +160,15 @@ func (l flawedLine) WithTerms(t sema.Terms) sema.Service {
 }
 
 // Fork implements [sema.Forker].
-func (l flawedLine) Fork() sema.Service {
-	fork := flawedLine{l.Session.Fork().(*session.Session), l.flaw, l.line}
+func (l flawedSession) Fork() sema.Service {
+	fork := flawedSession{l.Session.Fork().(*session.Session), l.flaw, l.queue}
 	switch l.flaw {
 	case "a fork is no other":
 		return l
 	case "a fork can do less":
 		return struct{ sema.Service }{fork}
 	case "a fork is elsewhere":
-		return flawedLines(l.flaw)()
+		return flawedSessions(l.flaw)()
 	}
 	return fork
 }

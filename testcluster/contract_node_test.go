@@ -48,7 +48,7 @@ func (n expiringNode) Get(ctx context.Context, req transport.GetRequest) (transp
 	return n.Node.Get(ctx, req)
 }
 
-func (n expiringNode) Wait(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
+func (n expiringNode) Wait(ctx context.Context, req transport.AcquireRequest, notify func(sema.Place)) (sema.Info, error) {
 	if ctx.Err() != nil {
 		return sema.Info{}, ctx.Err()
 	}
@@ -69,5 +69,5 @@ func (n expiringNode) Wait(ctx context.Context, req transport.AcquireRequest, to
 			}
 		}
 	}()
-	return n.Node.Wait(ctx, req, told)
+	return n.Node.Wait(ctx, req, notify)
 }

@@ -10,68 +10,68 @@ import (
 // touchChecks test renewals.
 
 var touchChecks = []check{
-	{"it resets the deadline to a full TTL from now", func(s *scene) {
-		h := s.alice.takes("a", short)
-		s.pass(short / 2)
-		touched := s.alice.touches("a", h)
-		if moved := touched.ExpiresAt.Sub(h.ExpiresAt); moved < short/2-near || touched.UpdatedAt.Sub(h.UpdatedAt) < short/2-near {
-			s.Errorf("a renewal after %v moved the deadline by %v\nfrom %v\nto   %v", short/2, moved, show(h.Info), show(touched.Info))
+	{"it resets the deadline to a full TTL from now", func(s *fixture) {
+		h := s.alice.mustAcquire("a", shortTTL)
+		s.sleep(shortTTL / 2)
+		touched := s.alice.mustRenew("a", h)
+		if moved := touched.ExpiresAt.Sub(h.ExpiresAt); moved < shortTTL/2-tolerance || touched.UpdatedAt.Sub(h.UpdatedAt) < shortTTL/2-tolerance {
+			s.Errorf("a renewal after %v moved the deadline by %v\nfrom %v\nto   %v", shortTTL/2, moved, formatInfo(h.Info), formatInfo(touched.Info))
 		}
-		s.stands("a", touched)
-		s.bob.forces("a", touched)
+		s.checkUnchanged("a", touched)
+		s.bob.mustReclaim("a", touched)
 	}},
-	{"repeated renewals keep the lock for many TTLs", func(s *scene) {
-		h := s.alice.takes("a", short)
+	{"repeated renewals keep the lock for many TTLs", func(s *fixture) {
+		h := s.alice.mustAcquire("a", shortTTL)
 		for range 4 {
-			s.pass(short / 2)
-			h = s.alice.touches("a", h)
-			s.bob.isRefused("a", h)
+			s.sleep(shortTTL / 2)
+			h = s.alice.mustRenew("a", h)
+			s.bob.mustBeRejected("a", h)
 		}
-		s.bob.forces("a", h)
+		s.bob.mustReclaim("a", h)
 	}},
-	{"it never shortens the deadline", func(s *scene) {
-		h := s.alice.takes("a", long)
+	{"it never shortens the deadline", func(s *fixture) {
+		h := s.alice.mustAcquire("a", longTTL)
 		latest := h
 		for range 20 {
-			latest = s.alice.touches("a", latest)
+			latest = s.alice.mustRenew("a", latest)
 		}
-		s.stands("a", latest)
+		s.checkUnchanged("a", latest)
 	}},
-	{"concurrent renewals keep the latest deadline", touchedAtOnce},
-	{"it renews an expired lock that has not been reclaimed", func(s *scene) {
-		h := s.alice.takes("a", short)
-		s.pass(h.Timeout + near + pause)
-		touched := s.alice.touches("a", h)
+	{"concurrent renewals keep the latest deadline", concurrentRenewals},
+	{"it renews an expired lock that has not been reclaimed", func(s *fixture) {
+		h := s.alice.mustAcquire("a", shortTTL)
+		s.sleep(h.Timeout + tolerance + pollInterval)
+		touched := s.alice.mustRenew("a", h)
 		if !touched.ExpiresAt.After(h.ExpiresAt) {
 			s.Errorf("after a late renewal the deadline is %v; want it later than %v", touched.ExpiresAt, h.ExpiresAt)
 		}
-		s.stands("a", touched)
-		s.bob.forces("a", touched)
+		s.checkUnchanged("a", touched)
+		s.bob.mustReclaim("a", touched)
 	}},
-	{"it fails for another client's lock", func(s *scene) {
-		h := s.alice.takes("a", long)
-		s.pass(near + pause)
-		s.bob.cannotTouch("a")
-		s.stands("a", h)
+	{"it fails for another client's lock", func(s *fixture) {
+		h := s.alice.mustAcquire("a", longTTL)
+		s.sleep(tolerance + pollInterval)
+		s.bob.mustFailRenew("a")
+		s.checkUnchanged("a", h)
 	}},
-	{"it fails for a free semaphore", func(s *scene) {
-		s.alice.cannotTouch("a")
-		s.free("a")
+	{"it fails for a free semaphore", func(s *fixture) {
+		s.alice.mustFailRenew("a")
+		s.checkFree("a")
 	}},
-	{"it fails after a release", func(s *scene) {
-		s.alice.takes("a", long)
-		s.alice.releases("a")
-		s.alice.cannotTouch("a")
-		s.free("a")
-		b := s.bob.takes("a", long)
-		s.alice.cannotTouch("a")
-		s.stands("a", b)
+	{"it fails after a release", func(s *fixture) {
+		s.alice.mustAcquire("a", longTTL)
+		s.alice.mustRelease("a")
+		s.alice.mustFailRenew("a")
+		s.checkFree("a")
+		b := s.bob.mustAcquire("a", longTTL)
+		s.alice.mustFailRenew("a")
+		s.checkUnchanged("a", b)
 	}},
 }
 
-func touchedAtOnce(s *scene) {
-	h := s.alice.takes("a", long)
-	s.pass(near + pause)
+func concurrentRenewals(s *fixture) {
+	h := s.alice.mustAcquire("a", longTTL)
+	s.sleep(tolerance + pollInterval)
 	var touching sync.WaitGroup
 	var mu sync.Mutex
 	latest := time.Time{}
@@ -79,9 +79,9 @@ func touchedAtOnce(s *scene) {
 		touching.Add(1)
 		s.start(func() {
 			defer touching.Done()
-			info, err := s.alice.Touch(s.ctx, s.full("a"))
+			info, err := s.alice.Touch(s.ctx, s.fullName("a"))
 			if err != nil || info.Status != sema.Acquired || info.Token != h.Token {
-				s.Errorf("alice: concurrent Touch = %v, error %v", show(info), err)
+				s.Errorf("alice: concurrent Touch = %v, error %v", formatInfo(info), err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -91,8 +91,8 @@ func touchedAtOnce(s *scene) {
 		})
 	}
 	touching.Wait()
-	info, err := s.bob.Get(s.ctx, s.full("a"))
-	if err != nil || info.ExpiresAt.Before(latest.Add(-near)) || !info.ExpiresAt.After(h.ExpiresAt) {
-		s.Errorf("a renewal returned the deadline %v, but Get then returned %v, error %v", latest, show(info), err)
+	info, err := s.bob.Get(s.ctx, s.fullName("a"))
+	if err != nil || info.ExpiresAt.Before(latest.Add(-tolerance)) || !info.ExpiresAt.After(h.ExpiresAt) {
+		s.Errorf("a renewal returned the deadline %v, but Get then returned %v, error %v", latest, formatInfo(info), err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // an unexpected result.
 type user struct {
 	sema.Service
-	s     *scene
+	s     *fixture
 	owner string
 }
 
@@ -21,51 +21,51 @@ type hold struct {
 	sent time.Time // just before the acquire or the latest renewal was sent
 }
 
-// stood checks that a lock that ended at the given time lasted for its TTL.
-func (h hold) stood(s *scene, ended time.Time) {
+// checkLastedTTL checks that a lock that ended at the given time lasted for its TTL.
+func (h hold) checkLastedTTL(s *fixture, ended time.Time) {
 	s.Helper()
-	if stood := ended.Sub(h.sent); stood < h.Timeout-sema.DriftMargin(h.Timeout) {
-		s.Errorf("the lock of %s was reclaimed %v after it was last acquired or renewed; its TTL is %v", h.Owner, stood, h.Timeout)
+	if lasted := ended.Sub(h.sent); lasted < h.Timeout-sema.DriftMargin(h.Timeout) {
+		s.Errorf("the lock of %s was reclaimed %v after it was last acquired or renewed; its TTL is %v", h.Owner, lasted, h.Timeout)
 	}
 }
 
-// asks makes an acquire and accepts any status.
-func (u *user) asks(name string, timeout time.Duration) hold {
+// tryAcquire makes an acquire and accepts any status.
+func (u *user) tryAcquire(name string, timeout time.Duration) hold {
 	u.s.Helper()
 	sent := time.Now()
-	info, err := u.Acquire(u.s.ctx, u.s.full(name), u.owner, timeout)
+	info, err := u.Acquire(u.s.ctx, u.s.fullName(name), u.owner, timeout)
 	if err != nil {
 		u.s.Fatalf("%s: Acquire(%.40q): %v", u.owner, name, err)
 	}
-	u.noteTaken(info)
+	u.trackGrant(info)
 	return hold{info, sent}
 }
 
-// noteTaken records a granted lock, so that it is released when the check ends.
-func (u *user) noteTaken(info sema.Info) {
+// trackGrant records a granted lock, so that it is released when the check ends.
+func (u *user) trackGrant(info sema.Info) {
 	if info.Status == sema.Acquired {
 		u.s.mu.Lock()
 		defer u.s.mu.Unlock()
-		u.s.taken = append(u.s.taken, claim{u, info.Name})
+		u.s.grants = append(u.s.grants, claim{u, info.Name})
 	}
 }
 
-// takes acquires a free semaphore.
-func (u *user) takes(name string, timeout time.Duration) hold {
+// mustAcquire acquires a free semaphore.
+func (u *user) mustAcquire(name string, timeout time.Duration) hold {
 	u.s.Helper()
-	h := u.asks(name, timeout)
+	h := u.tryAcquire(name, timeout)
 	if h.Status != sema.Acquired {
-		u.s.Fatalf("%s: Acquire(%.40q) of a free lock = %v; want ACQUIRED", u.owner, name, show(h.Info))
+		u.s.Fatalf("%s: Acquire(%.40q) of a free lock = %v; want ACQUIRED", u.owner, name, formatInfo(h.Info))
 	}
-	u.s.isGrant(u, name, timeout, h.Info)
+	u.s.checkGrant(u, name, timeout, h.Info)
 	return h
 }
 
-// isGrant checks the response to a successful acquire.
-func (s *scene) isGrant(u *user, name string, timeout time.Duration, info sema.Info) {
+// checkGrant checks the response to a successful acquire.
+func (s *fixture) checkGrant(u *user, name string, timeout time.Duration, info sema.Info) {
 	s.Helper()
-	if info.Name != s.full(name) || info.Owner != u.owner || info.Timeout != timeout || info.Token == 0 {
-		s.Errorf("%s: Acquire(%.40q) with TTL %v returned mismatched details: %v", u.owner, name, timeout, show(info))
+	if info.Name != s.fullName(name) || info.Owner != u.owner || info.Timeout != timeout || info.Token == 0 {
+		s.Errorf("%s: Acquire(%.40q) with TTL %v returned mismatched details: %v", u.owner, name, timeout, formatInfo(info))
 	}
 	if !isNear(info.CreatedAt, info.UpdatedAt) {
 		s.Errorf("%s: Acquire(%.40q): CreatedAt is %v and UpdatedAt is %v; want them equal", u.owner, name, info.CreatedAt, info.UpdatedAt)
@@ -73,96 +73,96 @@ func (s *scene) isGrant(u *user, name string, timeout time.Duration, info sema.I
 	if off := time.Since(info.CreatedAt).Abs(); off > time.Hour {
 		s.Errorf("%s: Acquire(%.40q): CreatedAt is %v, which is %v from now", u.owner, name, info.CreatedAt, off)
 	}
-	s.inUTC(u.owner+": Acquire", info)
+	s.checkTimes(u.owner+": Acquire", info)
 }
 
-// isRefused checks that an acquire is rejected, and that the response describes the given holder.
-func (u *user) isRefused(name string, by hold) {
+// mustBeRejected checks that an acquire is rejected, and that the response describes the given holder.
+func (u *user) mustBeRejected(name string, by hold) {
 	u.s.Helper()
-	h := u.asks(name, long)
+	h := u.tryAcquire(name, longTTL)
 	switch {
 	case h.Status == sema.OwnedBySomeoneElse:
 	case h.Status == sema.ForcedReleased && time.Since(by.sent) > by.Timeout:
 		u.s.Skipf("the lock of %s (TTL %v) expired before it could be checked: the machine is too busy for this test", by.Owner, by.Timeout)
 	default:
-		u.s.Fatalf("%s: Acquire(%.40q), held by %s, = %v; want OWNED_BY_SOMEONE_ELSE", u.owner, name, by.Owner, show(h.Info))
+		u.s.Fatalf("%s: Acquire(%.40q), held by %s, = %v; want OWNED_BY_SOMEONE_ELSE", u.owner, name, by.Owner, formatInfo(h.Info))
 	}
-	u.s.same("the refusal", h.Info, by)
+	u.s.checkSameLock("the refusal", h.Info, by)
 }
 
-// forces polls with acquires until one reclaims the lock, and checks that this does not happen before
+// mustReclaim polls with acquires until one reclaims the lock, and checks that this does not happen before
 // its TTL has passed.
-func (u *user) forces(name string, overdue hold) {
+func (u *user) mustReclaim(name string, overdue hold) {
 	u.s.Helper()
 	u.s.eventually("the lock to expire", func() error {
-		h := u.asks(name, long)
+		h := u.tryAcquire(name, longTTL)
 		switch h.Status {
 		case sema.OwnedBySomeoneElse:
-			return errors.New(show(h.Info))
+			return errors.New(formatInfo(h.Info))
 		case sema.ForcedReleased:
-			overdue.stood(u.s, time.Now())
-			u.s.same("the forced release", h.Info, overdue)
+			overdue.checkLastedTTL(u.s, time.Now())
+			u.s.checkSameLock("the forced release", h.Info, overdue)
 		default:
-			u.s.Fatalf("%s: Acquire of the expired lock of %s = %v; want FORCED_RELEASED", u.owner, overdue.Owner, show(h.Info))
+			u.s.Fatalf("%s: Acquire of the expired lock of %s = %v; want FORCED_RELEASED", u.owner, overdue.Owner, formatInfo(h.Info))
 		}
 		return nil
 	})
 }
 
-// touches renews a lock and checks the response.
-func (u *user) touches(name string, h hold) hold {
+// mustRenew renews a lock and checks the response.
+func (u *user) mustRenew(name string, h hold) hold {
 	u.s.Helper()
 	sent := time.Now()
-	info, err := u.Touch(u.s.ctx, u.s.full(name))
+	info, err := u.Touch(u.s.ctx, u.s.fullName(name))
 	if err != nil {
 		u.s.Fatalf("%s: Touch(%.40q): %v", u.owner, name, err)
 	}
 	if info.Status != sema.Acquired || info.Name != h.Name || info.Owner != h.Owner || info.Timeout != h.Timeout || info.Token != h.Token {
-		u.s.Errorf("%s: Touch of the lock %v\nreturned %v", u.owner, show(h.Info), show(info))
+		u.s.Errorf("%s: Touch of the lock %v\nreturned %v", u.owner, formatInfo(h.Info), formatInfo(info))
 	}
 	if !isNear(info.CreatedAt, h.CreatedAt) {
 		u.s.Errorf("%s: Touch(%.40q) changed CreatedAt from %v to %v", u.owner, name, h.CreatedAt, info.CreatedAt)
 	}
-	if info.UpdatedAt.Before(h.UpdatedAt.Add(-near)) || info.ExpiresAt.Before(h.ExpiresAt.Add(-near)) {
-		u.s.Errorf("%s: Touch(%.40q) moved the timestamps backward\nfrom %v\nto   %v", u.owner, name, show(h.Info), show(info))
+	if info.UpdatedAt.Before(h.UpdatedAt.Add(-tolerance)) || info.ExpiresAt.Before(h.ExpiresAt.Add(-tolerance)) {
+		u.s.Errorf("%s: Touch(%.40q) moved the timestamps backward\nfrom %v\nto   %v", u.owner, name, formatInfo(h.Info), formatInfo(info))
 	}
-	u.s.inUTC(u.owner+": Touch", info)
+	u.s.checkTimes(u.owner+": Touch", info)
 	return hold{info, sent}
 }
 
-// cannotTouch checks that a renewal fails because the user does not hold the lock.
-func (u *user) cannotTouch(name string) {
+// mustFailRenew checks that a renewal fails because the user does not hold the lock.
+func (u *user) mustFailRenew(name string) {
 	u.s.Helper()
-	if info, err := u.Touch(u.s.ctx, u.s.full(name)); !errors.Is(err, sema.ErrNotHeld) {
-		u.s.Errorf("%s: Touch(%.40q) without holding it = %v, error %v; want sema.ErrNotHeld", u.owner, name, show(info), err)
+	if info, err := u.Touch(u.s.ctx, u.s.fullName(name)); !errors.Is(err, sema.ErrNotHeld) {
+		u.s.Errorf("%s: Touch(%.40q) without holding it = %v, error %v; want sema.ErrNotHeld", u.owner, name, formatInfo(info), err)
 	}
 }
 
-// releases releases the user's own lock, or a free semaphore.
-func (u *user) releases(name string) {
+// mustRelease releases the user's own lock, or a free semaphore.
+func (u *user) mustRelease(name string) {
 	u.s.Helper()
-	if err := u.Release(u.s.ctx, u.s.full(name)); err != nil {
+	if err := u.Release(u.s.ctx, u.s.fullName(name)); err != nil {
 		u.s.Fatalf("%s: Release(%.40q): %v", u.owner, name, err)
 	}
 }
 
-// cannotRelease checks that a release fails because another user holds the lock.
-func (u *user) cannotRelease(name string) {
+// mustFailRelease checks that a release fails because another user holds the lock.
+func (u *user) mustFailRelease(name string) {
 	u.s.Helper()
-	if err := u.Release(u.s.ctx, u.s.full(name)); !errors.Is(err, sema.ErrNotHeld) {
+	if err := u.Release(u.s.ctx, u.s.fullName(name)); !errors.Is(err, sema.ErrNotHeld) {
 		u.s.Errorf("%s: Release(%.40q) of another client's lock: error %v; want sema.ErrNotHeld", u.owner, name, err)
 	}
 }
 
-// sees checks the response to a Get. The status is Acquired for the user's own lock, and
+// mustGet checks the response to a Get. The status is Acquired for the user's own lock, and
 // OwnedBySomeoneElse otherwise.
-func (u *user) sees(name string, status sema.Status, h hold) {
+func (u *user) mustGet(name string, status sema.Status, h hold) {
 	u.s.Helper()
-	info, err := u.Get(u.s.ctx, u.s.full(name))
+	info, err := u.Get(u.s.ctx, u.s.fullName(name))
 	if err != nil {
 		u.s.Fatalf("%s holds %.40q, but Get by %s failed: %v", h.Owner, name, u.owner, err)
 	}
-	u.s.same("get", info, h)
+	u.s.checkSameLock("get", info, h)
 	if info.Status != status {
 		u.s.Errorf("%s: Get of the lock of %s: status %v; want %v", u.owner, h.Owner, info.Status, status)
 	}

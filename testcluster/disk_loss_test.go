@@ -104,8 +104,8 @@ func TestJoiningNodeIsKilled(t *testing.T) {
 // A cluster shuts down cleanly at every stage of a replacement.
 func TestEndWithALostDisk(t *testing.T) {
 	for _, c := range []struct {
-		name string
-		harm func(*testing.T, *testcluster.Cluster)
+		name    string
+		disrupt func(*testing.T, *testcluster.Cluster)
 	}{
 		{"nobody brings it back", func(_ *testing.T, c *testcluster.Cluster) { c.LoseDisk("n1") }},
 		{"nobody can remove it", func(t *testing.T, c *testcluster.Cluster) {
@@ -134,7 +134,7 @@ func TestEndWithALostDisk(t *testing.T) {
 					}
 					return nil
 				})
-				c.harm(t, cl)
+				c.disrupt(t, cl)
 			})
 		})
 	}

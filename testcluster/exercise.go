@@ -54,7 +54,7 @@ func (o ExerciseOptions) withDefaults() (ExerciseOptions, error) {
 	if o.Workers == 0 {
 		o.Workers = 3
 		if !o.Terms.Shared {
-			o.Workers = atOnce(o.Terms) + 2
+			o.Workers = maxHolders(o.Terms) + 2
 		}
 	}
 	o.Timeout = cmp.Or(o.Timeout, 5*time.Second)
@@ -171,8 +171,8 @@ func (e *exercise) run(t *testing.T) ExerciseReport {
 	e.c.Leader()
 	e.checker = newChecker(e.c.Elapsed, e.opts.Terms)
 	e.effectLock = make(chan struct{}, 1)
-	work, rest := context.WithCancel(context.Background())
-	defer rest()
+	work, stopWork := context.WithCancel(context.Background())
+	defer stopWork()
 	e.sections, e.endSections = context.WithCancel(context.Background())
 	defer e.endSections()
 	var workers, faults sync.WaitGroup
@@ -185,7 +185,7 @@ func (e *exercise) run(t *testing.T) ExerciseReport {
 	schedule := DrawSchedule(e.opts.Seed, e.opts.Duration, e.opts.Gap, e.opts.Faults)
 	faults.Go(func() { nemesis.run(schedule, work.Done()) })
 	<-time.After(e.opts.Duration)
-	rest()
+	stopWork()
 	faults.Wait()
 	e.finish(&workers)
 	report := e.checker.report()
@@ -194,7 +194,7 @@ func (e *exercise) run(t *testing.T) ExerciseReport {
 	for name, tally := range nemesis.tallies {
 		report.Faults[name] = *tally
 	}
-	report.Trouble = append(append(report.Trouble, nemesis.errs...), e.countsAsRun(report)...)
+	report.Trouble = append(append(report.Trouble, nemesis.errs...), e.checkConclusive(report)...)
 	return report
 }
 
@@ -219,8 +219,8 @@ func (e *exercise) finish(workers *sync.WaitGroup) {
 	}
 }
 
-// countsAsRun returns the reasons why an exercise that found no mistake is inconclusive.
-func (e *exercise) countsAsRun(r ExerciseReport) (trouble []error) {
+// checkConclusive returns the reasons why an exercise that found no mistake is inconclusive.
+func (e *exercise) checkConclusive(r ExerciseReport) (trouble []error) {
 	if len(r.Mistakes) > 0 || len(r.Trouble) > 0 {
 		return nil
 	}
@@ -259,12 +259,12 @@ func (w *sectionWorker) run(work context.Context) {
 		case <-work.Done():
 			return
 		}
-		w.once()
+		w.runOnce()
 	}
 }
 
-// once acquires the lock, runs the section and unlocks.
-func (w *sectionWorker) once() {
+// runOnce acquires the lock, runs the section and unlocks.
+func (w *sectionWorker) runOnce() {
 	ctx, cancel := context.WithCancel(w.sections)
 	defer cancel()
 	t := w.opts.Terms

@@ -20,7 +20,7 @@ import (
 type innerTest struct {
 	testing.TB
 	mu       sync.Mutex
-	said     []string
+	output   []string
 	failed   bool
 	cleanups []func()
 }
@@ -46,22 +46,22 @@ func (o *innerTest) runInGoroutine(do func()) {
 func (o *innerTest) text() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return strings.Join(o.said, "\n")
+	return strings.Join(o.output, "\n")
 }
 
-func (o *innerTest) say(text string, failed bool) {
+func (o *innerTest) record(text string, failed bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.said = append(o.said, text)
+	o.output = append(o.output, text)
 	o.failed = o.failed || failed
 }
 
 func (o *innerTest) Helper()                           {}
 func (o *innerTest) Cleanup(do func())                 { o.cleanups = append(o.cleanups, do) }
-func (o *innerTest) Log(args ...any)                   { o.say(fmt.Sprint(args...), false) }
-func (o *innerTest) Logf(format string, args ...any)   { o.say(fmt.Sprintf(format, args...), false) }
-func (o *innerTest) Error(args ...any)                 { o.say(fmt.Sprint(args...), true) }
-func (o *innerTest) Errorf(format string, args ...any) { o.say(fmt.Sprintf(format, args...), true) }
+func (o *innerTest) Log(args ...any)                   { o.record(fmt.Sprint(args...), false) }
+func (o *innerTest) Logf(format string, args ...any)   { o.record(fmt.Sprintf(format, args...), false) }
+func (o *innerTest) Error(args ...any)                 { o.record(fmt.Sprint(args...), true) }
+func (o *innerTest) Errorf(format string, args ...any) { o.record(fmt.Sprintf(format, args...), true) }
 
 func (o *innerTest) Fatal(args ...any) {
 	o.Error(args...)
@@ -153,8 +153,8 @@ func expectStillHeld(t testing.TB, cl *client.Client, hold sema.Info) {
 	}
 }
 
-// leaderIsNot waits until a node other than id is the leader.
-func leaderIsNot(c *testcluster.Cluster, id string) *cluster.Node {
+// awaitOtherLeader waits until a node other than id is the leader.
+func awaitOtherLeader(c *testcluster.Cluster, id string) *cluster.Node {
 	var leader *cluster.Node
 	c.Eventually("a node other than "+id+" leads", func() error {
 		if leader = c.Leader(); leader.ID() == id {

@@ -16,11 +16,11 @@ import (
 func TestFailover(t *testing.T) {
 	t.Parallel()
 	for _, failure := range []struct {
-		name    string
-		strike  func(c *Cluster, leader string)
-		mend    func(c *Cluster, leader string)
-		atMost  float64
-		atWorst float64
+		name        string
+		inject      func(c *Cluster, leader string)
+		undo        func(c *Cluster, leader string)
+		medianLimit float64
+		maxLimit    float64
 	}{
 		{"stopped in order", (*Cluster).Stop, start, 0.1, 0.5},
 		{"killed", (*Cluster).Kill, start, 0.2, 0.5},
@@ -34,7 +34,7 @@ func TestFailover(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, %d nodes", failure.name, nodes), func(t *testing.T) {
 				t.Parallel()
 				Run(t, Options{Nodes: nodes}, func(t *testing.T, c *Cluster) {
-					measureFailovers(t, c, failure.strike, failure.mend, failure.atMost, failure.atWorst)
+					measureFailovers(t, c, failure.inject, failure.undo, failure.medianLimit, failure.maxLimit)
 				})
 			})
 		}
@@ -52,7 +52,7 @@ func TestFailoverWithoutOneNode(t *testing.T) {
 }
 
 // measureFailovers makes successive leaders fail, and checks the time until the next grant.
-func measureFailovers(t *testing.T, c *Cluster, strike, mend func(c *Cluster, leader string), atMost, atWorst float64) {
+func measureFailovers(t *testing.T, c *Cluster, inject, undo func(c *Cluster, leader string), medianLimit, maxLimit float64) {
 	t.Helper()
 	var took []time.Duration
 	for i := range 5 {
@@ -61,19 +61,19 @@ func measureFailovers(t *testing.T, c *Cluster, strike, mend func(c *Cluster, le
 		acquired(t, client, fmt.Sprint("before ", i))
 		<-time.After(3*time.Second + time.Duration(i)*17*time.Millisecond)
 		began := time.Now()
-		strike(c, leader)
+		inject(c, leader)
 		acquired(t, client, fmt.Sprint("after ", i))
 		took = append(took, time.Since(began))
 		<-time.After(5 * time.Second)
-		mend(c, leader)
+		undo(c, leader)
 		c.closeClient(client)
 	}
 	slices.Sort(took)
 	median, longest := took[len(took)/2], took[len(took)-1]
 	t.Logf("until the next grant: median %v, longest %v", median, longest)
 	timeout := float64(c.opts.ElectionTimeout)
-	if float64(median) > atMost*timeout || float64(longest) > atWorst*timeout {
-		t.Errorf("want %v election timeouts at most, and %v at worst", atMost, atWorst)
+	if float64(median) > medianLimit*timeout || float64(longest) > maxLimit*timeout {
+		t.Errorf("want %v election timeouts at most, and %v at worst", medianLimit, maxLimit)
 	}
 }
 
@@ -130,19 +130,19 @@ func TestKillCausesOneElection(t *testing.T) {
 					slow(id)
 				}
 				const kills = 20
-				needless := 0
+				extra := 0
 				for i := range kills {
 					leader := c.Leader()
 					term := nodeStatus(leader).Term
 					c.Kill(leader.ID())
 					<-time.After(4 * time.Second)
-					needless += int(nodeStatus(c.Leader()).Term - term - 1)
+					extra += int(nodeStatus(c.Leader()).Term - term - 1)
 					c.Start(leader.ID())
 					slow(leader.ID())
 					<-time.After(3*time.Second + time.Duration(i)*7*time.Millisecond)
 				}
-				if needless > kills/10 {
-					t.Errorf("%d kills cost %d elections more than one each", kills, needless)
+				if extra > kills/10 {
+					t.Errorf("%d kills cost %d elections more than one each", kills, extra)
 				}
 			})
 		})
@@ -232,7 +232,7 @@ func TestReachableLeaderStays(t *testing.T) {
 	one := func(_ int, followers []string) []string { return followers[:1] }
 	every := func(_ int, followers []string) []string { return followers }
 	next := func(i int, followers []string) []string { return followers[i%len(followers):][:1] }
-	for _, odd := range []struct {
+	for _, tc := range []struct {
 		name    string
 		refused func(to, leader string) bool // applies to new connections
 		reset   func(i int, followers []string) []string
@@ -246,23 +246,23 @@ func TestReachableLeaderStays(t *testing.T) {
 		{"nobody can connect to it, and its links reset one by one", func(to, leader string) bool { return to == leader }, next, 200 * time.Millisecond, 8},
 	} {
 		for _, nodes := range []int{3, 5} {
-			t.Run(fmt.Sprintf("%s, %d nodes", odd.name, nodes), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s, %d nodes", tc.name, nodes), func(t *testing.T) {
 				t.Parallel()
 				Run(t, Options{Nodes: nodes}, func(t *testing.T, c *Cluster) {
 					leader := c.Leader().ID()
 					followers := c.others(leader)
 					<-time.After(3 * time.Second)
 					term := nodeStatus(c.Node(leader)).Term
-					if odd.refused != nil {
+					if tc.refused != nil {
 						defer c.net.Impose(&memnet.Rule{Refuse: true, Match: func(from, to string) bool {
-							return c.isNode(from) && c.isNode(to) && odd.refused(to, leader)
+							return c.isNode(from) && c.isNode(to) && tc.refused(to, leader)
 						}})()
 					}
-					for i := range odd.times {
-						for _, follower := range odd.reset(i, followers) {
+					for i := range tc.times {
+						for _, follower := range tc.reset(i, followers) {
 							c.net.Reset(func(a, b string) bool { return a == leader && b == follower || a == follower && b == leader })
 						}
-						<-time.After(odd.after)
+						<-time.After(tc.after)
 					}
 					for _, id := range c.IDs() {
 						if now := nodeStatus(c.Node(id)); now.Term != term || now.Leader != (id == leader) {

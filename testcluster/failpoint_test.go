@@ -152,7 +152,7 @@ func verdictsWith(t *testing.T, names []string, noSync, far, free bool) []string
 		opts.MinLatency, opts.MaxLatency = 100*time.Millisecond, 150*time.Millisecond
 	}
 	if noSync {
-		opts.arrange = func(c *Cluster) {
+		opts.sabotage = func(c *Cluster) {
 			for _, m := range c.machines {
 				m.disk.ForgetSync(true)
 			}

@@ -122,32 +122,32 @@ func FaultNamed(name string) (Fault, error) {
 	return Fault{}, fmt.Errorf("unknown fault %q", name)
 }
 
-// spared reports whether a node is serving, and a majority of healthy voters would remain without it.
-func spared(c *Cluster, on string) bool {
+// leavesMajority reports whether a node is serving, and a majority of healthy voters would remain without it.
+func leavesMajority(c *Cluster, on string) bool {
 	left := 0
 	for _, m := range c.machines {
 		switch {
-		case m.id == on && !m.serves():
+		case m.id == on && !m.isServing():
 			return false
-		case m.id != on && m.votes():
+		case m.id != on && m.isVoter():
 			left++
 		}
 	}
 	return left >= len(c.machines)/2+1
 }
 
-// allWell reports whether every node is a healthy voter.
-func allWell(c *Cluster, _ string) bool {
+// allHealthy reports whether every node is a healthy voter.
+func allHealthy(c *Cluster, _ string) bool {
 	for _, m := range c.machines {
-		if !m.votes() {
+		if !m.isVoter() {
 			return false
 		}
 	}
 	return true
 }
 
-// did returns a Proof that reports a count, or "" while the count is 0.
-func did(what string, count func() int64) func() string {
+// countProof returns a Proof that reports a count, or "" while the count is 0.
+func countProof(what string, count func() int64) func() string {
 	return func() string {
 		if n := count(); n > 0 {
 			return fmt.Sprintf("%s %d", what, n)
@@ -156,11 +156,11 @@ func did(what string, count func() int64) func() string {
 	}
 }
 
-// happened returns a Proof for a fault that takes effect immediately.
-func happened(what string) func() string { return func() string { return what } }
+// fixedProof returns a Proof for a fault that takes effect immediately.
+func fixedProof(what string) func() string { return func() string { return what } }
 
-// lifting returns an Undo that calls the given function and never fails.
-func lifting(lifts ...func()) func() error {
+// undoWith returns an Undo that calls the given function and never fails.
+func undoWith(lifts ...func()) func() error {
 	return func() error {
 		for _, lift := range lifts {
 			lift()

@@ -8,14 +8,14 @@ import (
 
 // clockFaults returns the faults that make a node's clocks inaccurate.
 func clockFaults() []Fault {
-	wrong := func(c *Cluster, on string, set func(*clock, float64), to float64) Injury {
+	skew := func(c *Cluster, on string, set func(*clock, float64), to float64) Injury {
 		clock := c.machine(on).clock
 		before := clock.read.Load()
 		set(clock, to)
-		return Injury{Undo: lifting(func() { set(clock, 1) }), Proof: did("readings at "+percent(to)+":", func() int64 { return clock.read.Load() - before })}
+		return Injury{Undo: undoWith(func() { set(clock, 1) }), Proof: countProof("readings at "+percent(to)+":", func() int64 { return clock.read.Load() - before })}
 	}
 	rate := func(rate float64) func(*Cluster, string, *rand.Rand) Injury {
-		return func(c *Cluster, on string, _ *rand.Rand) Injury { return wrong(c, on, (*clock).setOwnRate, rate) }
+		return func(c *Cluster, on string, _ *rand.Rand) Injury { return skew(c, on, (*clock).setOwnRate, rate) }
 	}
 	return []Fault{
 		{
@@ -34,7 +34,7 @@ func clockFaults() []Fault {
 				if chance.IntN(2) == 0 {
 					by = -by
 				}
-				return wrong(c, on, (*clock).setRate, 1+by)
+				return skew(c, on, (*clock).setRate, 1+by)
 			},
 		},
 		{
@@ -46,8 +46,8 @@ func clockFaults() []Fault {
 				before := clock.walls.Load()
 				clock.jump(by)
 				return Injury{
-					Undo:  lifting(func() { clock.jump(-by) }),
-					Proof: did(fmt.Sprintf("readings off by %v:", by.Round(time.Second)), func() int64 { return clock.walls.Load() - before }),
+					Undo:  undoWith(func() { clock.jump(-by) }),
+					Proof: countProof(fmt.Sprintf("readings off by %v:", by.Round(time.Second)), func() int64 { return clock.walls.Load() - before }),
 				}
 			},
 		},

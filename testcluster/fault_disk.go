@@ -19,45 +19,45 @@ func diskFaults() []Fault {
 				Undo: func() error {
 					m.diskFaults.Add(-1)
 					m.disk.FailWrites(nil)
-					return c.revive(m)
+					return c.ensureRunning(m)
 				},
-				Proof: did("failed writes:", func() int64 { return int64(m.disk.Stats().Failed - before.Failed) }),
+				Proof: countProof("failed writes:", func() int64 { return int64(m.disk.Stats().Failed - before.Failed) }),
 			}
 		}
 	}
 	return []Fault{
 		{
 			Name: "disk-slow", About: "each sync of a node's disk takes 10 to 80 ms",
-			MinFor: 5 * time.Second, MaxFor: 40 * time.Second, Applies: spared,
+			MinFor: 5 * time.Second, MaxFor: 40 * time.Second, Applies: leavesMajority,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
-				return c.slowing(on, time.Duration(10+chance.IntN(70))*time.Millisecond)
+				return c.slowDisk(on, time.Duration(10+chance.IntN(70))*time.Millisecond)
 			},
 		},
 		{
 			Name: "disk-stalled", About: "a node's disk hangs; after 10 s the watchdog stops the node",
-			MinFor: 500 * time.Millisecond, MaxFor: 40 * time.Second, Applies: spared,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.stalling(on) },
+			MinFor: 500 * time.Millisecond, MaxFor: 40 * time.Second, Applies: leavesMajority,
+			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.stallDisk(on) },
 		},
 		{
 			Name: "disk-full", About: "a node's disk is full",
-			MinFor: 5 * time.Second, MaxFor: 20 * time.Second, Applies: spared, Inject: failing(&fs.PathError{Op: "write", Path: "raft.db", Err: syscall.ENOSPC}),
+			MinFor: 5 * time.Second, MaxFor: 20 * time.Second, Applies: leavesMajority, Inject: failing(&fs.PathError{Op: "write", Path: "raft.db", Err: syscall.ENOSPC}),
 		},
 		{
 			Name: "disk-error", About: "writes to a node's disk fail",
-			MinFor: 5 * time.Second, MaxFor: 20 * time.Second, Applies: spared, Inject: failing(&fs.PathError{Op: "write", Path: "raft.db", Err: syscall.EIO}),
+			MinFor: 5 * time.Second, MaxFor: 20 * time.Second, Applies: leavesMajority, Inject: failing(&fs.PathError{Op: "write", Path: "raft.db", Err: syscall.EIO}),
 		},
 	}
 }
 
-// slowing makes each sync of a node's disk take the given time.
-func (c *Cluster) slowing(id string, sync time.Duration) Injury {
+// slowDisk makes each sync of a node's disk take the given time.
+func (c *Cluster) slowDisk(id string, sync time.Duration) Injury {
 	disk, before := c.machine(id).disk, c.machine(id).disk.Stats()
 	disk.SetLatency(time.Millisecond, sync)
-	return Injury{Undo: lifting(func() { disk.SetLatency(0, 0) }), Proof: did("slow operations:", func() int64 { return int64(disk.Stats().SlowSyncs - before.SlowSyncs) })}
+	return Injury{Undo: undoWith(func() { disk.SetLatency(0, 0) }), Proof: countProof("slow operations:", func() int64 { return int64(disk.Stats().SlowSyncs - before.SlowSyncs) })}
 }
 
-// stalling makes a node's disk hang.
-func (c *Cluster) stalling(id string) Injury {
+// stallDisk makes a node's disk hang.
+func (c *Cluster) stallDisk(id string) Injury {
 	m, before := c.machine(id), c.machine(id).disk.Stats()
 	m.diskFaults.Add(1)
 	m.disk.Stall()
@@ -65,8 +65,8 @@ func (c *Cluster) stalling(id string) Injury {
 		Undo: func() error {
 			m.diskFaults.Add(-1)
 			m.disk.Unstall()
-			return c.revive(m)
+			return c.ensureRunning(m)
 		},
-		Proof: did("stalled operations:", func() int64 { return int64(m.disk.Stats().Stalled - before.Stalled) }),
+		Proof: countProof("stalled operations:", func() int64 { return int64(m.disk.Stats().Stalled - before.Stalled) }),
 	}
 }

@@ -22,20 +22,20 @@ const (
 
 // failoverFaults returns the faults that run a scenario on a healthy cluster.
 func failoverFaults() []Fault {
-	replicated := func(c *Cluster, on string) bool { return len(c.machines) >= 3 && allWell(c, on) }
+	replicated := func(c *Cluster, on string) bool { return len(c.machines) >= 3 && allHealthy(c, on) }
 	return []Fault{
 		{
 			Name: faultTransferSeries, About: "leadership is transferred every few seconds while all nodes are healthy",
 			On: OnCluster, Disables: DisablesNobody, MinFor: 10 * time.Second, MaxFor: time.Minute, Applies: replicated,
 			Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
-				return repeating("transfers:", chance, c.transferOnce)
+				return repeatStep("transfers:", chance, c.transferOnce)
 			},
 		},
 		{
 			Name: faultRollingKill, About: "leaders are killed in turn, each just after the previous one has returned",
 			On: OnCluster, MinFor: 10 * time.Second, MaxFor: time.Minute, Applies: replicated,
 			Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
-				return repeating("leaders killed:", chance, c.killLeaderOnce)
+				return repeatStep("leaders killed:", chance, c.killLeaderOnce)
 			},
 		},
 		{
@@ -46,9 +46,9 @@ func failoverFaults() []Fault {
 	}
 }
 
-// repeating calls step until the fault is undone or step fails. Its proof counts the steps that had
+// repeatStep calls step until the fault is undone or step fails. Its proof counts the steps that had
 // an effect.
-func repeating(what string, chance *rand.Rand, step func(context.Context, *rand.Rand) (effect bool, err error)) Injury {
+func repeatStep(what string, chance *rand.Rand, step func(context.Context, *rand.Rand) (effect bool, err error)) Injury {
 	ctx, cancel := context.WithCancel(context.Background())
 	own := rand.New(rand.NewPCG(chance.Uint64(), 8))
 	var wg sync.WaitGroup
@@ -68,14 +68,14 @@ func repeating(what string, chance *rand.Rand, step func(context.Context, *rand.
 			wg.Wait()
 			return err
 		},
-		Proof: did(what, effects.Load),
+		Proof: countProof(what, effects.Load),
 	}
 }
 
 // transferOnce pauses, and then transfers leadership to a random follower.
 func (c *Cluster) transferOnce(ctx context.Context, chance *rand.Rand) (transferred bool, _ error) {
 	pass(ctx, time.Second+time.Duration(chance.Int64N(int64(2*time.Second))))
-	leader := c.leading()
+	leader := c.currentLeader()
 	if leader == nil || ctx.Err() != nil {
 		return false, nil
 	}
@@ -92,8 +92,8 @@ func (c *Cluster) transferOnce(ctx context.Context, chance *rand.Rand) (transfer
 // that the other nodes' connections to that node may still be in their reconnect backoff.
 func (c *Cluster) killLeaderOnce(ctx context.Context, chance *rand.Rand) (killed bool, err error) {
 	defer pass(ctx, 200*time.Millisecond+4*c.opts.MaxLatency)
-	leader := c.leading()
-	if leader == nil || !allWell(c, "") {
+	leader := c.currentLeader()
+	if leader == nil || !allHealthy(c, "") {
 		return false, nil
 	}
 	m := c.machine(leader.ID())
@@ -108,7 +108,7 @@ func (c *Cluster) killLeaderOnce(ctx context.Context, chance *rand.Rand) (killed
 		}
 	})
 	<-down.Done()
-	return true, c.revive(m)
+	return true, c.ensureRunning(m)
 }
 
 // silenceFollower queues a waiter through a follower, cuts that follower's power, and releases the
@@ -116,7 +116,7 @@ func (c *Cluster) killLeaderOnce(ctx context.Context, chance *rand.Rand) (killed
 // for the dead waiter's TTL. The fault has no effect if the leader changes meanwhile, because a new
 // leader cannot know whether a grant was delivered.
 func (c *Cluster) silenceFollower(chance *rand.Rand) Injury {
-	leader := c.leading()
+	leader := c.currentLeader()
 	if leader == nil {
 		return Injury{Undo: undone}
 	}
@@ -150,7 +150,7 @@ func (c *Cluster) silenceFollower(chance *rand.Rand) Injury {
 		return Injury{Undo: undone}
 	}
 	follower.kill(true)
-	injury := Injury{Undo: func() error { return c.revive(follower) }}
+	injury := Injury{Undo: func() error { return c.ensureRunning(follower) }}
 	pass(ctx, silence)
 	if direct.Release(ctx, name) != nil {
 		return injury
@@ -159,15 +159,15 @@ func (c *Cluster) silenceFollower(chance *rand.Rand) Injury {
 	if err == nil {
 		_ = next.Unlock(ctx) // otherwise it expires
 	}
-	if c.leading() != leader || nodeStatus(leader).Term != term {
+	if c.currentLeader() != leader || nodeStatus(leader).Term != term {
 		return injury
 	}
-	injury.Proof = happened("released a lock with a waiter behind " + follower.id)
+	injury.Proof = fixedProof("released a lock with a waiter behind " + follower.id)
 	if errors.Is(err, sema.ErrHeld) {
 		late := &violationError{verdict: "expires in time", text: fmt.Sprintf(
 			"%q was still unavailable %v after its release, although its only other waiter was behind %s, which had been silent for %v: %v",
 			name, limit, follower.id, silence, err)}
-		injury.Undo = func() error { return errors.Join(late, c.revive(follower)) }
+		injury.Undo = func() error { return errors.Join(late, c.ensureRunning(follower)) }
 	}
 	return injury
 }

@@ -12,7 +12,7 @@ import (
 func handoverFaults() []Fault {
 	return []Fault{{
 		Name: "handover", About: "leadership is transferred repeatedly, to any node, while follower disks stall for seconds",
-		On: OnCluster, Disables: DisablesNobody, MinFor: 10 * time.Second, MaxFor: 60 * time.Second, Applies: allWell,
+		On: OnCluster, Disables: DisablesNobody, MinFor: 10 * time.Second, MaxFor: 60 * time.Second, Applies: allHealthy,
 		Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
 			ctx, cancel := context.WithCancel(context.Background())
 			var wg sync.WaitGroup
@@ -22,7 +22,7 @@ func handoverFaults() []Fault {
 			wg.Go(func() { c.stallFollowers(ctx, disks) })
 			wg.Go(func() {
 				for ctx.Err() == nil {
-					if n := c.leading(); n != nil {
+					if n := c.currentLeader(); n != nil {
 						call, cancel := context.WithTimeout(ctx, 3*time.Second)
 						if _, err := n.Client().TransferLeadership(call, ids[own.IntN(len(ids))]); err == nil {
 							done.Add(1)
@@ -36,9 +36,9 @@ func handoverFaults() []Fault {
 				Undo: func() error {
 					cancel()
 					wg.Wait()
-					return c.revive(c.machines...)
+					return c.ensureRunning(c.machines...)
 				},
-				Proof: did("transfers completed or unnecessary:", done.Load),
+				Proof: countProof("transfers completed or unnecessary:", done.Load),
 			}
 		},
 	}}
@@ -47,7 +47,7 @@ func handoverFaults() []Fault {
 // stallFollowers stalls the disk of one follower at a time, too briefly to trigger its watchdog.
 func (c *Cluster) stallFollowers(ctx context.Context, chance *rand.Rand) {
 	for ctx.Err() == nil {
-		if n := c.leading(); n != nil {
+		if n := c.currentLeader(); n != nil {
 			others := c.others(n.ID())
 			m := c.machine(others[chance.IntN(len(others))])
 			m.diskFaults.Add(1)

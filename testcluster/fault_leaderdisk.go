@@ -9,21 +9,21 @@ import (
 // majority, so clients should barely notice.
 func leaderDiskFaults() []Fault {
 	leads := func(c *Cluster, on string) bool {
-		leader := c.leading()
-		return leader != nil && leader.ID() == on && spared(c, on)
+		leader := c.currentLeader()
+		return leader != nil && leader.ID() == on && leavesMajority(c, on)
 	}
 	return []Fault{
 		{
 			Name: "leader-disk-slow", About: "each sync on the current leader's disk takes 0.1 to 1.5 s, for several minutes",
 			MinFor: time.Minute, MaxFor: 5 * time.Minute, Applies: leads,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
-				return c.slowing(on, time.Duration(100+chance.IntN(1400))*time.Millisecond)
+				return c.slowDisk(on, time.Duration(100+chance.IntN(1400))*time.Millisecond)
 			},
 		},
 		{
 			Name: "leader-disk-hangs", About: "the leader's disk hangs; after 10 s the watchdog stops the node",
 			MinFor: 500 * time.Millisecond, MaxFor: 30 * time.Second, Applies: leads,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.stalling(on) },
+			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.stallDisk(on) },
 		},
 	}
 }

@@ -15,35 +15,35 @@ func networkFaults() []Fault {
 			Name: "isolate", About: "one node is cut off from all other nodes and clients",
 			MinFor: time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
-				return c.blocking(func(from, to string) bool { return from == on || to == on })
+				return c.blockTraffic(func(from, to string) bool { return from == on || to == on })
 			},
 		},
 		{
 			Name: "halves", About: "the nodes are partitioned in two, with the target in the minority; each client reaches one side",
 			MinFor: time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
-				few, many := []string{on}, c.others(on)
-				chance.Shuffle(len(many), func(i, j int) { many[i], many[j] = many[j], many[i] })
-				for 2*(len(few)+1) < len(c.machines) {
-					few, many = append(few, many[0]), many[1:]
+				minority, majority := []string{on}, c.others(on)
+				chance.Shuffle(len(majority), func(i, j int) { majority[i], majority[j] = majority[j], majority[i] })
+				for 2*(len(minority)+1) < len(c.machines) {
+					minority, majority = append(minority, majority[0]), majority[1:]
 				}
 				for _, cl := range c.allClients() {
 					if chance.IntN(2) == 0 {
-						few = append(few, cl.Name)
+						minority = append(minority, cl.Name)
 					} else {
-						many = append(many, cl.Name)
+						majority = append(majority, cl.Name)
 					}
 				}
-				return c.blocking(partitioned(few, many))
+				return c.blockTraffic(partitioned(minority, majority))
 			},
 		},
 		{
 			Name: "one-way", About: "one node cannot send to, or cannot receive from, the other nodes; the opposite direction still works",
 			MinFor: time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
-				deaf := chance.IntN(2) == 0
-				return c.blocking(func(from, to string) bool {
-					return c.isNode(from) && c.isNode(to) && (deaf && to == on || !deaf && from == on)
+				inbound := chance.IntN(2) == 0
+				return c.blockTraffic(func(from, to string) bool {
+					return c.isNode(from) && c.isNode(to) && (inbound && to == on || !inbound && from == on)
 				})
 			},
 		},
@@ -54,7 +54,7 @@ func networkFaults() []Fault {
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
 				others := c.others(on)
 				other := others[chance.IntN(len(others))]
-				return c.between(on, other)
+				return c.blockBetween(on, other)
 			},
 		},
 	}
@@ -73,7 +73,7 @@ func firewallFaults() []Fault {
 			lift := c.net.Impose(rule)
 			broken := c.net.ResetDialled(func(from, to string) bool { return match(from, to) && (breaks(from) || breaks(to)) })
 			what := []string{"to it", "from it", "to and from it"}[which]
-			return Injury{Undo: lifting(lift), Proof: did("connections "+what+", reset or refused:", func() int64 { return int64(broken) + rule.Hits.Load() })}
+			return Injury{Undo: undoWith(lift), Proof: countProof("connections "+what+", reset or refused:", func() int64 { return int64(broken) + rule.Hits.Load() })}
 		}
 	}
 	return []Fault{
@@ -105,7 +105,7 @@ func linkFaults() []Fault {
 			MinFor: 2 * time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
 				base := 20*time.Millisecond + time.Duration(chance.Int64N(int64(100*time.Millisecond)))
-				return c.imposing("delayed packets:", &memnet.Rule{Delay: base, Jitter: 180 * time.Millisecond,
+				return c.imposeRule("delayed packets:", &memnet.Rule{Delay: base, Jitter: 180 * time.Millisecond,
 					Match: func(from, to string) bool { return from == on || to == on }})
 			},
 		},
@@ -113,7 +113,7 @@ func linkFaults() []Fault {
 			Name: "loss", About: "a tenth to a third of one machine's packets are lost and retransmitted",
 			MinFor: 2 * time.Second, MaxFor: 40 * time.Second,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
-				return c.imposing("lost packets:", &memnet.Rule{Loss: 0.1 + 0.2*chance.Float64(),
+				return c.imposeRule("lost packets:", &memnet.Rule{Loss: 0.1 + 0.2*chance.Float64(),
 					Match: func(from, to string) bool { return from == on || to == on }})
 			},
 		},
@@ -121,7 +121,7 @@ func linkFaults() []Fault {
 			Name: "reset", About: "all connections of one machine are reset",
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 				broken := c.net.Reset(func(a, _ string) bool { return a == on })
-				return Injury{Undo: undone, Proof: did("connections reset:", func() int64 { return int64(broken) })}
+				return Injury{Undo: undone, Proof: countProof("connections reset:", func() int64 { return int64(broken) })}
 			},
 		},
 	}
@@ -129,41 +129,41 @@ func linkFaults() []Fault {
 
 // messageFaults returns the faults that duplicate and reorder Raft messages.
 func messageFaults() []Fault {
-	again := func(upTo time.Duration) func(*Cluster, string, *rand.Rand) Injury {
+	duplicating := func(upTo time.Duration) func(*Cluster, string, *rand.Rand) Injury {
 		return func(c *Cluster, on string, _ *rand.Rand) Injury {
-			harm := c.machine(on).raftFaults
-			before := harm.copies.Load()
-			harm.maxDelay.Store(int64(upTo))
+			faults := c.machine(on).raftFaults
+			before := faults.copies.Load()
+			faults.maxDelay.Store(int64(upTo))
 			return Injury{
-				Undo:  lifting(func() { harm.maxDelay.Store(-1) }),
-				Proof: did("copies:", func() int64 { return harm.copies.Load() - before }),
+				Undo:  undoWith(func() { faults.maxDelay.Store(-1) }),
+				Proof: countProof("copies:", func() int64 { return faults.copies.Load() - before }),
 			}
 		}
 	}
 	return []Fault{
 		{
 			Name: "duplicate", About: "a third of one node's Raft messages arrive twice",
-			MinFor: 2 * time.Second, MaxFor: 40 * time.Second, Inject: again(0),
+			MinFor: 2 * time.Second, MaxFor: 40 * time.Second, Inject: duplicating(0),
 		},
 		{
 			Name: "reorder", About: "copies of one node's Raft messages arrive up to 3 s late, after newer ones",
-			MinFor: 2 * time.Second, MaxFor: 40 * time.Second, Inject: again(3 * time.Second),
+			MinFor: 2 * time.Second, MaxFor: 40 * time.Second, Inject: duplicating(3 * time.Second),
 		},
 	}
 }
 
-func (c *Cluster) blocking(match func(from, to string) bool) Injury {
-	return c.imposing("blocked packets:", &memnet.Rule{Match: match, Block: true})
+func (c *Cluster) blockTraffic(match func(from, to string) bool) Injury {
+	return c.imposeRule("blocked packets:", &memnet.Rule{Match: match, Block: true})
 }
 
-// between blocks all traffic between two machines.
-func (c *Cluster) between(a, b string) Injury {
-	return c.blocking(func(from, to string) bool { return from == a && to == b || from == b && to == a })
+// blockBetween blocks all traffic between two machines.
+func (c *Cluster) blockBetween(a, b string) Injury {
+	return c.blockTraffic(func(from, to string) bool { return from == a && to == b || from == b && to == a })
 }
 
-func (c *Cluster) imposing(what string, rule *memnet.Rule) Injury {
+func (c *Cluster) imposeRule(what string, rule *memnet.Rule) Injury {
 	lift := c.net.Impose(rule)
-	return Injury{Undo: lifting(lift), Proof: did(what, rule.Hits.Load)}
+	return Injury{Undo: undoWith(lift), Proof: countProof(what, rule.Hits.Load)}
 }
 
 func (c *Cluster) isNode(name string) bool {
@@ -201,34 +201,34 @@ func (c *Cluster) clientNamed(name string) *Client {
 
 // clientFaults returns the faults that affect a client's process, links or calls.
 func clientFaults() []Fault {
-	harming := func(kind callFaultKind, what string, chance float64, upTo time.Duration) func(*Cluster, string, *rand.Rand) Injury {
+	injectCallFault := func(kind callFaultKind, what string, chance float64, upTo time.Duration) func(*Cluster, string, *rand.Rand) Injury {
 		return func(c *Cluster, on string, _ *rand.Rand) Injury {
-			harm := &callFault{kind: kind, chance: chance, maxDelay: upTo}
-			lift := c.client(on).calls.add(harm)
-			return Injury{Undo: lifting(lift), Proof: did(what, harm.count.Load)}
+			fault := &callFault{kind: kind, chance: chance, maxDelay: upTo}
+			lift := c.client(on).calls.add(fault)
+			return Injury{Undo: undoWith(lift), Proof: countProof(what, fault.count.Load)}
 		}
 	}
 	return []Fault{
 		{
 			Name: "lost-answers", About: "for half of a client's calls, the connection is cut after the cluster commits and before the response arrives",
 			On: OnClient, MinFor: 5 * time.Second, MaxFor: 40 * time.Second,
-			Inject: harming(cutAnswer, "lost responses:", 0.5, 0),
+			Inject: injectCallFault(cutAnswer, "lost responses:", 0.5, 0),
 		},
 		{
 			Name: "late-copies", About: "half of a client's calls are delivered a second time, up to 8 s later",
 			On: OnClient, MinFor: 5 * time.Second, MaxFor: 40 * time.Second,
-			Inject: harming(duplicateCall, "copies:", 0.5, 8*time.Second),
+			Inject: injectCallFault(duplicateCall, "copies:", 0.5, 8*time.Second),
 		},
 		{
 			Name: "overtaken", About: "half of a client's calls are delayed by up to 1.5 s, so that later calls overtake them",
 			On: OnClient, MinFor: 5 * time.Second, MaxFor: 40 * time.Second,
-			Inject: harming(delayCall, "delayed calls:", 0.5, 1500*time.Millisecond),
+			Inject: injectCallFault(delayCall, "delayed calls:", 0.5, 1500*time.Millisecond),
 		},
 		{
 			Name: "client-isolated", About: "a client is cut off from all nodes",
 			On: OnClient, MinFor: time.Second, MaxFor: time.Minute,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
-				return c.blocking(func(from, to string) bool { return from == on || to == on })
+				return c.blockTraffic(func(from, to string) bool { return from == on || to == on })
 			},
 		},
 		{
@@ -236,23 +236,23 @@ func clientFaults() []Fault {
 			On: OnClient, MinFor: 5 * time.Second, MaxFor: time.Minute,
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
 				node := c.machines[chance.IntN(len(c.machines))].id
-				if leader := c.leading(); leader != nil {
+				if leader := c.currentLeader(); leader != nil {
 					node = leader.ID()
 				}
-				return c.between(on, node)
+				return c.blockBetween(on, node)
 			},
 		},
 		{
 			Name: "client-paused", About: "a client's process is paused and later resumed",
 			On: OnClient, MinFor: time.Second, MaxFor: time.Minute,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return pausing(&c.client(on).gate) },
+			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return pauseGate(&c.client(on).gate) },
 		},
 		{
 			Name: "client-reset", About: "all connections of a client are reset",
 			On: OnClient,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 				broken := c.net.Reset(func(a, _ string) bool { return a == on })
-				return Injury{Undo: undone, Proof: did("connections reset:", func() int64 { return int64(broken) })}
+				return Injury{Undo: undone, Proof: countProof("connections reset:", func() int64 { return int64(broken) })}
 			},
 		},
 	}

@@ -17,33 +17,33 @@ func powerFaults() []Fault {
 	return []Fault{
 		{
 			Name: "kill", About: "a node's process is killed; everything it wrote survives",
-			MinFor: 100 * time.Millisecond, MaxFor: 30 * time.Second, Applies: spared,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.killing(on, false) },
+			MinFor: 100 * time.Millisecond, MaxFor: 30 * time.Second, Applies: leavesMajority,
+			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.killNode(on, false) },
 		},
 		{
 			Name: "power-cut", About: "a machine loses power and its unsynced writes; other machines are not notified",
-			MinFor: 100 * time.Millisecond, MaxFor: 30 * time.Second, Applies: spared,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.killing(on, true) },
+			MinFor: 100 * time.Millisecond, MaxFor: 30 * time.Second, Applies: leavesMajority,
+			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.killNode(on, true) },
 		},
 		{
 			Name: "host-vanishes", About: "a machine disappears for one to three minutes; packets sent to it are silently dropped",
-			MinFor: time.Minute, MaxFor: 3 * time.Minute, Applies: spared,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.killing(on, true) },
+			MinFor: time.Minute, MaxFor: 3 * time.Minute, Applies: leavesMajority,
+			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return c.killNode(on, true) },
 		},
 		{
 			Name: "power-cut-mid-write", About: "a machine loses power between a log write and its sync; the write may or may not survive",
 			MinFor: 5 * time.Second, MaxFor: 30 * time.Second,
-			Applies: func(c *Cluster, on string) bool { return !c.opts.OnDisk && spared(c, on) },
+			Applies: func(c *Cluster, on string) bool { return !c.opts.OnDisk && leavesMajority(c, on) },
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
-				return c.cuttingMidWrite(on, chance.IntN(2) == 0)
+				return c.cutPowerMidWrite(on, chance.IntN(2) == 0)
 			},
 		},
 		{
 			Name: "power-cut-all", About: "all machines lose power at once",
-			On: OnCluster, MinFor: 100 * time.Millisecond, MaxFor: 20 * time.Second, Applies: allWell,
+			On: OnCluster, MinFor: 100 * time.Millisecond, MaxFor: 20 * time.Second, Applies: allHealthy,
 			Inject: func(c *Cluster, _ string, _ *rand.Rand) Injury {
 				c.forEachMachine(func(m *machine) { m.kill(true) })
-				return Injury{Undo: func() error { return c.revive(c.machines...) }, Proof: happened("cut power to all machines")}
+				return Injury{Undo: func() error { return c.ensureRunning(c.machines...) }, Proof: fixedProof("cut power to all machines")}
 			},
 		},
 	}
@@ -54,13 +54,13 @@ func processFaults() []Fault {
 	return []Fault{
 		{
 			Name: "pause-short", About: "a node's process is paused for less than an election timeout",
-			MinFor: 20 * time.Millisecond, MaxFor: 300 * time.Millisecond, Applies: spared,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return pausing(&c.machine(on).gate) },
+			MinFor: 20 * time.Millisecond, MaxFor: 300 * time.Millisecond, Applies: leavesMajority,
+			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return pauseGate(&c.machine(on).gate) },
 		},
 		{
 			Name: "pause-long", About: "a node's process is paused for many election timeouts",
-			MinFor: 5 * time.Second, MaxFor: 60 * time.Second, Applies: spared,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return pausing(&c.machine(on).gate) },
+			MinFor: 5 * time.Second, MaxFor: 60 * time.Second, Applies: leavesMajority,
+			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return pauseGate(&c.machine(on).gate) },
 		},
 		{
 			Name: "log-stuck", About: "a node's log output blocks, and its connections are reset so that it has something to log",
@@ -70,12 +70,12 @@ func processFaults() []Fault {
 				before := reader.Waited()
 				reader.Shut()
 				c.net.Reset(func(a, _ string) bool { return a == on })
-				return Injury{Undo: lifting(reader.Open), Proof: did("blocked log lines:", func() int64 { return reader.Waited() - before })}
+				return Injury{Undo: undoWith(reader.Open), Proof: countProof("blocked log lines:", func() int64 { return reader.Waited() - before })}
 			},
 		},
 		{
 			Name: faultTransfer, About: "a node shuts down gracefully, and transfers leadership first if it is the leader",
-			MinFor: 100 * time.Millisecond, MaxFor: 10 * time.Second, Applies: spared,
+			MinFor: 100 * time.Millisecond, MaxFor: 10 * time.Second, Applies: leavesMajority,
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 				m := c.machine(on)
 				node := m.running()
@@ -86,39 +86,39 @@ func processFaults() []Fault {
 					proof = "transferred leadership and stopped"
 				}
 				return Injury{
-					Undo:  func() error { return errors.Join(err, c.revive(m)) },
-					Proof: happened(proof),
+					Undo:  func() error { return errors.Join(err, c.ensureRunning(m)) },
+					Proof: fixedProof(proof),
 				}
 			},
 		},
 	}
 }
 
-func pausing(g *gate.Gate) Injury {
+func pauseGate(g *gate.Gate) Injury {
 	before := g.Waited()
 	g.Shut()
-	return Injury{Undo: lifting(g.Open), Proof: did("goroutines paused:", func() int64 { return g.Waited() - before })}
+	return Injury{Undo: undoWith(g.Open), Proof: countProof("goroutines paused:", func() int64 { return g.Waited() - before })}
 }
 
-func (c *Cluster) killing(id string, powerCut bool) Injury {
+func (c *Cluster) killNode(id string, powerCut bool) Injury {
 	m := c.machine(id)
 	gone := m.kill(powerCut)
 	return Injury{
-		Undo:  func() error { return c.revive(m) },
-		Proof: happened(fmt.Sprintf("killed, %d unsynced entries lost", gone.Entries)),
+		Undo:  func() error { return c.ensureRunning(m) },
+		Proof: fixedProof(fmt.Sprintf("killed, %d unsynced entries lost", gone.Entries)),
 	}
 }
 
-// cuttingMidWrite cuts a machine's power between its next log write and the sync. keep specifies
+// cutPowerMidWrite cuts a machine's power between its next log write and the sync. keep specifies
 // whether that write survives.
-func (c *Cluster) cuttingMidWrite(id string, keep bool) Injury {
+func (c *Cluster) cutPowerMidWrite(id string, keep bool) Injury {
 	m := c.machine(id)
 	m.disk.SetLatency(0, time.Millisecond) // so that the power cut comes before the sync completes
 	fired := m.disk.CutAtNextWrite(keep)
-	over := make(chan struct{})
-	var struck atomic.Bool
+	stop := make(chan struct{})
+	var wasCut atomic.Bool
 	cut := func() {
-		struck.Store(true)
+		wasCut.Store(true)
 		m.kill(true)
 	}
 	var wg sync.WaitGroup
@@ -126,7 +126,7 @@ func (c *Cluster) cuttingMidWrite(id string, keep bool) Injury {
 		select {
 		case <-fired:
 			cut()
-		case <-over:
+		case <-stop:
 			select {
 			case <-fired: // both channels may be ready
 				cut()
@@ -137,13 +137,13 @@ func (c *Cluster) cuttingMidWrite(id string, keep bool) Injury {
 	return Injury{
 		Undo: func() error {
 			m.disk.Disarm()
-			close(over)
+			close(stop)
 			wg.Wait()
 			m.disk.SetLatency(0, 0)
-			return c.revive(m)
+			return c.ensureRunning(m)
 		},
 		Proof: func() string {
-			if struck.Load() {
+			if wasCut.Load() {
 				return fmt.Sprintf("cut mid-write, kept: %v", keep)
 			}
 			return ""
@@ -151,9 +151,9 @@ func (c *Cluster) cuttingMidWrite(id string, keep bool) Injury {
 	}
 }
 
-// revive restarts the given nodes if they are not running. For a node that lost its disk, it only
+// ensureRunning restarts the given nodes if they are not running. For a node that lost its disk, it only
 // starts the replacement.
-func (c *Cluster) revive(machines ...*machine) error {
+func (c *Cluster) ensureRunning(machines ...*machine) error {
 	var errs []error
 	for _, m := range machines {
 		switch {

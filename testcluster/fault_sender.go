@@ -22,7 +22,7 @@ func senderFaults() []Fault {
 	return []Fault{{
 		Name: "sender-stalled", About: "a leader's replication goroutines are paused between two log reads, until the node follows another leader",
 		On: OnCluster, MinFor: time.Second, MaxFor: 10 * time.Second,
-		Applies: func(c *Cluster, on string) bool { return len(c.machines) >= 3 && allWell(c, on) },
+		Applies: func(c *Cluster, on string) bool { return len(c.machines) >= 3 && allHealthy(c, on) },
 		Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
 			ids := c.IDs()
 			chance.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
@@ -39,7 +39,7 @@ func senderFaults() []Fault {
 			})
 			return Injury{
 				Undo:  func() error { return <-done }, // takes a few elections, regardless of the fault's scheduled duration
-				Proof: did("senders paused:", stopped.Load),
+				Proof: countProof("senders paused:", stopped.Load),
 			}
 		},
 	}}
@@ -138,7 +138,7 @@ type senderStall struct {
 
 func (s *senderStall) chooseNodes(ids []string) error {
 	if err := s.c.await("a leader is elected", func() error {
-		if s.leader = s.c.leading(); s.leader == nil {
+		if s.leader = s.c.currentLeader(); s.leader == nil {
 			return errors.New("no leader")
 		}
 		return nil
@@ -205,7 +205,7 @@ func (c *Cluster) successor(old *cluster.Node, term uint64, heir string) (next *
 		return nil, err
 	}
 	err = c.await("another node becomes the leader", func() error {
-		next = c.leading()
+		next = c.currentLeader()
 		if next == nil || nodeStatus(next).Term == term {
 			return errors.New("no new leader")
 		}

@@ -20,13 +20,13 @@ func snapshotFaults() []Fault {
 		MinFor: 5 * time.Second, MaxFor: 60 * time.Second,
 		Applies: func(c *Cluster, on string) bool {
 			n := c.machine(on).running()
-			return n != nil && n.IsLeader() && spared(c, on)
+			return n != nil && n.IsLeader() && leavesMajority(c, on)
 		},
 		Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 			m := c.machine(on)
-			h := &halfSnapshots{gate: &m.gate, begun: map[raft.ServerID]bool{}, over: make(chan struct{})}
+			h := &halfSnapshots{gate: &m.gate, begun: map[raft.ServerID]bool{}, undone: make(chan struct{})}
 			for _, id := range c.others(on) {
-				if c.machine(id).votes() {
+				if c.machine(id).isVoter() {
 					h.wanted++
 				}
 			}
@@ -48,7 +48,7 @@ func snapshotFaults() []Fault {
 type halfSnapshots struct {
 	gate   *gate.Gate
 	wanted int           // the number of halves to send before the leader is paused
-	over   chan struct{} // closed when the leader is resumed
+	undone chan struct{} // closed when the leader is resumed
 
 	mu    sync.Mutex
 	begun map[raft.ServerID]bool
@@ -95,7 +95,7 @@ func (r *halfReader) Read(p []byte) (int, error) {
 	}
 	r.h.halfway()
 	select {
-	case <-r.h.over:
+	case <-r.h.undone:
 	case <-r.ctx:
 	}
 	return 0, errors.Join(errors.New("snapshot transfer interrupted"), io.ErrUnexpectedEOF)
@@ -114,7 +114,7 @@ func (h *halfSnapshots) end() {
 	defer h.mu.Unlock()
 	h.ended = true
 	h.gate.Open()
-	close(h.over)
+	close(h.undone)
 }
 
 func (h *halfSnapshots) proof() string {

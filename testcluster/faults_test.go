@@ -120,11 +120,11 @@ func TestFaultsAreDescribed(t *testing.T) {
 
 // A fault that disables a node applies only if a majority remains without that node.
 func TestFaultsLeaveAMajority(t *testing.T) {
-	takers := []string{"kill", "power-cut", "host-vanishes", "power-cut-mid-write", "pause-short", "pause-long", "transfer", "disk-slow", "disk-stalled", "disk-full", "disk-error", "disk-lost"}
+	disabling := []string{"kill", "power-cut", "host-vanishes", "power-cut-mid-write", "pause-short", "pause-long", "transfer", "disk-slow", "disk-stalled", "disk-full", "disk-error", "disk-lost"}
 	for _, c := range []struct {
 		name    string
 		nodes   int
-		harm    func(t *testing.T, c *testcluster.Cluster)
+		disrupt func(t *testing.T, c *testcluster.Cluster)
 		applies bool // whether those faults apply to n1
 		onAll   bool
 	}{
@@ -151,8 +151,8 @@ func TestFaultsLeaveAMajority(t *testing.T) {
 					}
 					return nil
 				})
-				c.harm(t, cl)
-				for _, name := range takers {
+				c.disrupt(t, cl)
+				for _, name := range disabling {
 					if f := fault(t, name); f.Applies(cl, "n1") != c.applies {
 						t.Errorf("%s applies to n1: %v, want %v", name, !c.applies, c.applies)
 					}
@@ -190,10 +190,10 @@ func TestFaultsThatDoNotApply(t *testing.T) {
 	for _, c := range []struct {
 		name, fault, on string
 		opts            testcluster.Options
-		harm            func(*testcluster.Cluster)
+		disrupt         func(*testcluster.Cluster)
 		want            string
 	}{
-		{name: "the majority", fault: "kill", on: "n1", harm: func(c *testcluster.Cluster) { c.Kill("n2") }, want: `fault kill cannot be applied to "n1" now`},
+		{name: "the majority", fault: "kill", on: "n1", disrupt: func(c *testcluster.Cluster) { c.Kill("n2") }, want: `fault kill cannot be applied to "n1" now`},
 		{name: "no third for a chain", fault: "chain", on: "n1", opts: testcluster.Options{Nodes: 2}, want: `fault chain cannot be applied to "n1" now`},
 		{name: "files do not lose what was written", fault: "power-cut-mid-write", on: "n1", opts: testcluster.Options{OnDisk: true}, want: "cannot be applied"},
 		{name: "a node that there is not", fault: "isolate", on: "n7", want: `unknown node "n7"; the nodes are [n1 n2 n3]`},
@@ -205,8 +205,8 @@ func TestFaultsThatDoNotApply(t *testing.T) {
 				runInnerTest(t, func(tb testing.TB) {
 					cl := testcluster.New(tb, c.opts)
 					cl.Client()
-					if c.harm != nil {
-						c.harm(cl)
+					if c.disrupt != nil {
+						c.disrupt(cl)
 					}
 					cl.Inject(fault(t, c.fault), c.on)
 				}).expectFailure(t, c.want)

@@ -18,7 +18,7 @@ func TestALeaderBehindAFirewall(t *testing.T) {
 		defer lift()
 		c.net.ResetDialled(inward)
 		c.Eventually("another node leads", func() error {
-			if l := c.leading(); l == nil || l.ID() == leader {
+			if l := c.currentLeader(); l == nil || l.ID() == leader {
 				return errors.New("it does not")
 			}
 			return nil

@@ -24,17 +24,17 @@ func stallDisk(t *testing.T, c *testcluster.Cluster, id string) (undo func() err
 func TestNoTransferToANodeWithAHangingDisk(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
-		ill := others(c, leader)[0]
+		stalled := others(c, leader)[0]
 		operator, cl := c.ClientOf(leader), c.ClientOf(leader)
 		expectService(t, cl.Client)
-		undo := stallDisk(t, c, ill)
+		undo := stallDisk(t, c, stalled)
 		before := make(chan struct{})
 		go func() {
 			defer close(before)
 			for range 3 {
 				ctx, cancel := within(5 * time.Second)
-				if now, err := operator.TransferLeadership(ctx, ill); !errors.Is(err, sema.ErrMembership) {
-					t.Errorf("asked to have %s lead, whose disk hangs: %q, error %v", ill, now, err)
+				if now, err := operator.TransferLeadership(ctx, stalled); !errors.Is(err, sema.ErrMembership) {
+					t.Errorf("asked to have %s lead, whose disk hangs: %q, error %v", stalled, now, err)
 				}
 				cancel()
 			}
@@ -64,20 +64,20 @@ func TestNoTransferToANodeWithAHangingDisk(t *testing.T) {
 // leader.
 func TestLeaderWhoseDiskHangsHandsOver(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
-		ill := c.Leader().ID()
-		cl := c.ClientOf(ill)
+		stalled := c.Leader().ID()
+		cl := c.ClientOf(stalled)
 		expectService(t, cl.Client)
-		undo := stallDisk(t, c, ill)
+		undo := stallDisk(t, c, stalled)
 		ctx, cancel := within(5 * time.Second)
 		defer cancel()
 		began := time.Now()
 		now, err := cl.TransferLeadership(ctx, "")
-		if err != nil || now == ill {
+		if err != nil || now == stalled {
 			t.Fatalf("%q leads, error %v", now, err)
 		}
 		expectService(t, cl.Client)
 		if took := time.Since(began); took > 2*time.Second {
-			t.Errorf("it took %v until the next leader served who asks %s", took, ill)
+			t.Errorf("it took %v until the next leader served who asks %s", took, stalled)
 		}
 		if err := undo(); err != nil {
 			t.Error(err)

@@ -114,7 +114,7 @@ func (h *healthMonitor) sampleLeaderless(now time.Time) {
 	previous, at := h.leaderless, h.rec.At(now)
 	h.leaderless = nil
 	for _, m := range h.c.machines {
-		if node := m.running(); node == nil || !m.serves() || node.Leader().ID != "" {
+		if node := m.running(); node == nil || !m.isServing() || node.Leader().ID != "" {
 			continue
 		}
 		for _, cl := range h.c.allClients() {
@@ -162,7 +162,7 @@ func (h *healthMonitor) workingNodes(now time.Time) (term uint64, leader *machin
 		if affected := h.nemesis.lastAffected(m.id, now); affected.After(h.disturbed[m.id]) {
 			h.disturbed[m.id], h.faulted[m.id] = affected, affected
 		}
-		if !m.votes() {
+		if !m.isVoter() {
 			h.disturbed[m.id] = now
 		}
 		newest := h.c.journal.newestOn(m.id).term

@@ -37,10 +37,10 @@ func entries(t *testing.T, text string) []*raft.Log {
 
 func TestCommittedEntriesAreThoseOfAMajority(t *testing.T) {
 	for _, c := range []struct {
-		name  string
-		takes []string // what each disk stores: "node: entries"
-		upTo  uint64
-		want  string // expected journal, or error
+		name   string
+		writes []string // what each disk stores: "node: entries"
+		upTo   uint64
+		want   string // expected journal, or error
 	}{
 		{"nothing", nil, 0, ""},
 		{"every node has all", []string{"n1: 1.1 2.1", "n2: 1.1 2.1", "n3: 1.1 2.1"}, 2, "1.1 2.1"},
@@ -60,8 +60,8 @@ func TestCommittedEntriesAreThoseOfAMajority(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			j := newJournal()
-			for _, take := range c.takes {
-				node, list, _ := strings.Cut(take, ": ")
+			for _, write := range c.writes {
+				node, list, _ := strings.Cut(write, ": ")
 				j.record(node, entries(t, list))
 			}
 			log, err := j.committed(c.upTo)

@@ -35,16 +35,16 @@ type machine struct {
 
 	mu        sync.Mutex // guards the fields below; not held while a node starts or stops
 	node      *cluster.Node
-	opening   *opening // non-nil while a node is starting
+	startup   *startup // non-nil while a node is starting
 	state     *fsm.Machine
 	joinAddrs []string // the other nodes' Raft addresses, once the node has to join as a new member
 	diskLoss
 }
 
-// opening is a call of cluster.Open in progress.
-type opening struct {
+// startup is a call of cluster.Open in progress.
+type startup struct {
 	cancel context.CancelFunc
-	over   chan struct{}
+	done   chan struct{}
 }
 
 // restart starts a new node. If the previous one exited on its own, restart cleans it up first.
@@ -62,8 +62,8 @@ func (m *machine) start(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	begun := &opening{cancel, make(chan struct{})}
-	defer close(begun.over)
+	begun := &startup{cancel, make(chan struct{})}
+	defer close(begun.done)
 	cfg, err := m.beginStart(begun)
 	if err != nil {
 		return err
@@ -72,8 +72,8 @@ func (m *machine) start(ctx context.Context) error {
 	node, err := cluster.Open(ctx, cfg)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.opening == begun {
-		m.opening = nil
+	if m.startup == begun {
+		m.startup = nil
 	}
 	if err != nil {
 		return fmt.Errorf("node %s: %w", m.id, err)
@@ -118,7 +118,7 @@ func (m *machine) cause() error {
 }
 
 // beginStart records that a node is being started, and returns its configuration.
-func (m *machine) beginStart(o *opening) (cluster.Config, error) {
+func (m *machine) beginStart(o *startup) (cluster.Config, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	cfg := m.cfg
@@ -128,7 +128,7 @@ func (m *machine) beginStart(o *opening) (cluster.Config, error) {
 	if m.lost && !m.shouldRun {
 		return cfg, fmt.Errorf("node %s was stopped during startup", m.id)
 	}
-	m.opening = o
+	m.startup = o
 	return cfg, nil
 }
 
@@ -146,7 +146,7 @@ func (m *machine) takeNode() *cluster.Node {
 func (m *machine) abort(powerCut bool) {
 	m.mu.Lock()
 	m.shouldRun = false
-	begun := m.opening
+	begun := m.startup
 	m.mu.Unlock()
 	if begun == nil {
 		return
@@ -155,7 +155,7 @@ func (m *machine) abort(powerCut bool) {
 	m.net.Down()
 	m.disk.Cut(!powerCut)
 	m.gate.Open()
-	<-begun.over
+	<-begun.done
 }
 
 // stop shuts down the node gracefully, if there is one.
@@ -193,11 +193,11 @@ func (m *machine) end(powerCut bool) memdisk.Lost {
 	return gone
 }
 
-// votes reports whether the node is serving and is not being replaced, which means that it is a voter.
-func (m *machine) votes() bool { return m.serves() && !m.isLost() }
+// isVoter reports whether the node is serving and is not being replaced, which means that it is a voter.
+func (m *machine) isVoter() bool { return m.isServing() && !m.isLost() }
 
-// serves reports whether the node is running, not paused and has a working disk. It may be a non-voter.
-func (m *machine) serves() bool {
+// isServing reports whether the node is running, not paused and has a working disk. It may be a non-voter.
+func (m *machine) isServing() bool {
 	return m.running() != nil && !m.gate.IsShut() && m.diskFaults.Load() == 0
 }
 

@@ -47,12 +47,12 @@ func (w blockingTransport) forward() {
 // withBlockedMainLoop runs a test with a leader whose main loop is blocked indefinitely.
 func withBlockedMainLoop(t *testing.T, test func(t *testing.T, c *testcluster.Cluster, leader *cluster.Node)) {
 	t.Parallel()
-	wires := map[string]blockingTransport{}
+	transports := map[string]blockingTransport{}
 	opts := testcluster.Options{Tune: func(cfg *cluster.Config) {
 		wrap := cfg.Host.WrapTransport
 		cfg.Host.WrapTransport = func(inner raft.Transport) raft.Transport {
 			w := blockingTransport{wrap(inner).(faultyTransport), make(chan raft.RPC), make(chan struct{})}
-			wires[cfg.ID] = w
+			transports[cfg.ID] = w
 			go w.forward()
 			return w
 		}
@@ -63,11 +63,11 @@ func withBlockedMainLoop(t *testing.T, test func(t *testing.T, c *testcluster.Cl
 		endless, end := io.Pipe()
 		defer func() {
 			end.Close()
-			for _, w := range wires {
+			for _, w := range transports {
 				close(w.over)
 			}
 		}()
-		wires[leader.ID()].requests <- raft.RPC{Reader: endless, RespChan: make(chan raft.RPCResponse, 1),
+		transports[leader.ID()].requests <- raft.RPC{Reader: endless, RespChan: make(chan raft.RPCResponse, 1),
 			Command: &raft.InstallSnapshotRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}}
 		test(t, c, leader)
 	})

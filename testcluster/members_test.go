@@ -29,7 +29,7 @@ func TestUncommittedRemovalIsNotReported(t *testing.T) {
 				t.Errorf("%s was removed by a leader that nobody hears: error %v", gone, err)
 			}
 		}
-		leaderIsNot(c, leader)
+		awaitOtherLeader(c, leader)
 		c.Heal()
 		expectService(t, operator.Client)
 		st, err := c.Leader().Backend().Status(t.Context(), transport.StatusRequest{})

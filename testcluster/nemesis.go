@@ -21,8 +21,8 @@ type nemesis struct {
 	invalid error // the validation errors of the faults passed to newNemesis
 
 	mu         sync.Mutex
-	busyPlaces map[string]bool // exclusionKeys of the active faults
-	strikes    []*strike
+	activeKeys map[string]bool // exclusionKeys of the active faults
+	injections []*injection
 	disabledBy map[string]int       // number of active faults that disable each node, or allNodes
 	healed     map[string]time.Time // when the last fault that disabled each node ended
 	active     map[string]int       // number of active faults that affect each machine; see affects
@@ -31,8 +31,8 @@ type nemesis struct {
 	errs       []error
 }
 
-// strike is one injection of a fault.
-type strike struct {
+// injection is one injection of a fault.
+type injection struct {
 	Fault
 	on       string
 	from, to time.Time // to is zero while the fault is active
@@ -47,7 +47,7 @@ type Tally struct {
 
 func newNemesis(c *Cluster, faults []Fault, seed uint64, log func(string)) *nemesis {
 	n := &nemesis{c: c, faults: map[string]Fault{}, chance: rand.New(rand.NewPCG(seed, 5)), log: log,
-		busyPlaces: map[string]bool{}, disabledBy: map[string]int{}, healed: map[string]time.Time{}, tallies: map[string]*Tally{},
+		activeKeys: map[string]bool{}, disabledBy: map[string]int{}, healed: map[string]time.Time{}, tallies: map[string]*Tally{},
 		active: map[string]int{}, ended: map[string]time.Time{}}
 	for _, f := range faults {
 		n.invalid = errors.Join(n.invalid, f.validate())
@@ -70,7 +70,7 @@ func (n *nemesis) check(s Schedule) error {
 		if !ok {
 			return fmt.Errorf("schedule: %q: unknown fault %q", step, step.Fault)
 		}
-		if roles := f.On.roles(); !fits(step.On, roles) {
+		if roles := f.On.roles(); !validTarget(step.On, roles) {
 			return fmt.Errorf("schedule: %q: fault %s cannot target %q: use one of %s", step, f.Name, step.On, strings.Join(roles, ", "))
 		}
 	}
@@ -84,7 +84,7 @@ func (n *nemesis) run(s Schedule, stop <-chan struct{}) {
 	var wg sync.WaitGroup
 	defer func() {
 		wg.Wait()
-		if err := n.c.revive(n.c.machines...); err != nil { // a node may have been shutting down when its fault was undone
+		if err := n.c.ensureRunning(n.c.machines...); err != nil { // a node may have been shutting down when its fault was undone
 			n.addError(err)
 		}
 	}()
@@ -156,27 +156,27 @@ func (n *nemesis) addError(err error) {
 
 // claim records the injection of a fault. It returns nil if the fault does not apply or conflicts with
 // an active one.
-func (n *nemesis) claim(f Fault, on string, applies bool) *strike {
+func (n *nemesis) claim(f Fault, on string, applies bool) *injection {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	tally := n.tallies[f.Name]
-	if !applies || n.busy(f, on) {
+	if !applies || n.conflicts(f, on) {
 		tally.Passed++
 		return nil
 	}
 	tally.Injected++
-	n.busyPlaces[place(f, on)] = true
+	n.activeKeys[exclusionKey(f, on)] = true
 	n.disabledBy[f.disables(on)]++
 	n.active[affects(f, on)]++
-	b := &strike{Fault: f, on: on, from: time.Now()}
-	n.strikes = append(n.strikes, b)
+	b := &injection{Fault: f, on: on, from: time.Now()}
+	n.injections = append(n.injections, b)
 	return b
 }
 
 // release records the end of a fault. The caller must hold n.mu.
-func (n *nemesis) release(b *strike) {
+func (n *nemesis) release(b *injection) {
 	b.to = time.Now()
-	delete(n.busyPlaces, place(b.Fault, b.on))
+	delete(n.activeKeys, exclusionKey(b.Fault, b.on))
 	n.disabledBy[b.disables(b.on)]--
 	n.healed[b.disables(b.on)] = b.to
 	n.active[affects(b.Fault, b.on)]--
@@ -213,7 +213,7 @@ func (n *nemesis) lastAffected(machine string, now time.Time) time.Time {
 func (n *nemesis) transferredAt(seen time.Duration, at func(time.Time) time.Duration) (transferred bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, b := range n.strikes {
+	for _, b := range n.injections {
 		switch {
 		case b.On == OnClient, !b.to.IsZero() && at(b.to) < seen, at(b.from) > seen+n.c.opts.ElectionTimeout:
 		case b.Name != faultTransfer && b.Name != faultTransferSeries:
@@ -235,19 +235,19 @@ func (n *nemesis) disabled(id string) (now bool, healed time.Time) {
 	return n.disabledBy[id]+n.disabledBy[allNodes] > 0, healed
 }
 
-// busy reports whether a fault conflicts with an active one. A node has at most one fault at a time, so
+// conflicts reports whether a fault conflicts with an active one. A node has at most one fault at a time, so
 // that each can be undone independently.
-func (n *nemesis) busy(f Fault, on string) bool {
+func (n *nemesis) conflicts(f Fault, on string) bool {
 	if f.On != OnCluster {
-		return n.busyPlaces[place(f, on)] || n.busyPlaces[allNodes]
+		return n.activeKeys[exclusionKey(f, on)] || n.activeKeys[allNodes]
 	}
-	return len(n.busyPlaces) > 0
+	return len(n.activeKeys) > 0
 }
 
-// place returns a key that at most one active fault may have. For a node, it is the machine name.
+// exclusionKey returns a key that at most one active fault may have. For a node, it is the machine name.
 // Different faults of a client are independent and most harmful in combination, so a client's key
 // includes the fault's name.
-func place(f Fault, on string) string {
+func exclusionKey(f Fault, on string) string {
 	if f.On == OnClient {
 		return on + " " + f.Name
 	}
@@ -263,17 +263,17 @@ func (n *nemesis) target(on string) (string, bool) {
 		return names[n.chance.IntN(len(names))], true
 	}
 	leader := ""
-	if l := n.c.leading(); l != nil {
+	if l := n.c.currentLeader(); l != nil {
 		leader = l.ID()
 	}
 	switch on {
-	case theLeader:
+	case roleLeader:
 		return leader, leader != ""
-	case aFollower:
+	case roleFollower:
 		return pick(n.c.others(leader))
-	case aNode:
+	case roleNode:
 		return pick(n.c.IDs())
-	case aClient:
+	case roleClient:
 		var names []string
 		for _, cl := range n.c.allClients() {
 			names = append(names, cl.Name)
@@ -287,7 +287,7 @@ func (n *nemesis) target(on string) (string, bool) {
 func (n *nemesis) periods(at func(time.Time) time.Duration) (all []history.Period) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, b := range n.strikes {
+	for _, b := range n.injections {
 		p := history.Period{From: at(b.from), To: at(time.Now()), What: b.Name + " on " + b.on}
 		if !b.to.IsZero() {
 			p.To = at(b.to)

@@ -101,7 +101,7 @@ func TestNemesis(t *testing.T) {
 				c.stop = time.Hour
 			}
 			runSchedule(t, c.schedule, c.stop, plain, func(n *nemesis, took time.Duration) {
-				if got := countsOf(n, c.want); got != c.want {
+				if got := formatTallies(n, c.want); got != c.want {
 					t.Errorf("tallies: %s, want %s", got, c.want)
 				}
 				if len(n.errs) != c.errs {
@@ -115,9 +115,9 @@ func TestNemesis(t *testing.T) {
 	}
 }
 
-// countsOf formats the tallies of the faults named in like, as "name injected" or "name
+// formatTallies formats the tallies of the faults named in like, as "name injected" or "name
 // injected/skipped".
-func countsOf(n *nemesis, like string) string {
+func formatTallies(n *nemesis, like string) string {
 	var parts []string
 	for i, word := range strings.Fields(like) {
 		if i%2 == 1 {
@@ -145,7 +145,7 @@ func TestNemesisCountsFaultsThatDoNotApply(t *testing.T) {
 	}
 	faults := func(*faultRecorder) []Fault { return []Fault{never, kill} }
 	runSchedule(t, "1s n1 never 1s\n2s n1 kill 5s\n3s n2 kill 5s\n4s n1 kill 5s\n20s n2 kill 5s", time.Hour, faults, func(n *nemesis, _ time.Duration) {
-		if got, want := countsOf(n, "never 0 kill 0"), "never 0/1 kill 2/2"; got != want {
+		if got, want := formatTallies(n, "never 0 kill 0"), "never 0/1 kill 2/2"; got != want {
 			t.Errorf("tallies: %s, want %s", got, want)
 		}
 		if n.tallies["kill"].Proven != 2 || n.tallies["never"].Proven != 0 {
@@ -162,8 +162,8 @@ func TestNemesisReportsErrors(t *testing.T) {
 	}
 	faults := func(*faultRecorder) []Fault {
 		return []Fault{
-			{Name: "incurable", Inject: injury(Injury{Undo: func() error { return errors.New("no cure is known") }, Proof: happened("it spread")})},
-			{Name: "idle", Inject: injury(Injury{Undo: undone, Proof: happened("")})},
+			{Name: "incurable", Inject: injury(Injury{Undo: func() error { return errors.New("no cure is known") }, Proof: fixedProof("it spread")})},
+			{Name: "idle", Inject: injury(Injury{Undo: undone, Proof: fixedProof("")})},
 			{Name: "bare", Inject: injury(Injury{})},
 		}
 	}
@@ -188,7 +188,7 @@ func TestNemesisLeavesEveryNodeRunning(t *testing.T) {
 	}}
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		n := newNemesis(c, []Fault{forgetful}, 1, func(string) {})
-		n.run(Schedule{{At: time.Second, On: aFollower, Fault: "forgetful"}, {At: 5 * time.Second, On: theLeader, Fault: "forgetful"}}, nil)
+		n.run(Schedule{{At: time.Second, On: roleFollower, Fault: "forgetful"}, {At: 5 * time.Second, On: roleLeader, Fault: "forgetful"}}, nil)
 		for _, id := range c.IDs() {
 			if c.Node(id) == nil {
 				t.Errorf("%s does not run", id)

@@ -102,7 +102,7 @@ func TestClusterInRealTime(t *testing.T) {
 	hold := acquired(t, cl, "s")
 	old := c.Leader().ID()
 	c.Kill(old)
-	leaderIsNot(c, old)
+	awaitOtherLeader(c, old)
 	expectStillHeld(t, cl.Client, hold)
 	c.Start(old)
 	expectService(t, cl.Client)

@@ -13,10 +13,10 @@ func TestOverdueHoldPassesToTheLine(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		const timeout, almost = 5 * time.Second, 4 * time.Second
-		dies, next := c.Client(), c.Client()
+		holder, next := c.Client(), c.Client()
 		for _, touched := range []bool{false, true} {
 			name := fmt.Sprint("touched ", touched)
-			if _, err := dies.Acquire(t.Context(), name, "dies", timeout); err != nil {
+			if _, err := holder.Acquire(t.Context(), name, "dies", timeout); err != nil {
 				t.Fatal(err)
 			}
 			ends := time.Now().Add(timeout)
@@ -29,7 +29,7 @@ func TestOverdueHoldPassesToTheLine(t *testing.T) {
 			}()
 			if touched {
 				<-time.After(almost)
-				if _, err := dies.Touch(t.Context(), name); err != nil {
+				if _, err := holder.Touch(t.Context(), name); err != nil {
 					t.Error(err)
 				}
 				ends = time.Now().Add(timeout)

@@ -58,20 +58,20 @@ const copyChance = 0.3
 
 // maybeRepeat randomly decides whether to call send, and after which delay.
 func (h *raftFaults) maybeRepeat(send func()) {
-	upTo := h.maxDelay.Load()
-	if upTo < 0 {
+	maxDelay := h.maxDelay.Load()
+	if maxDelay < 0 {
 		return
 	}
 	h.mu.Lock()
-	strikes, late := h.chance.Float64() < copyChance, time.Duration(h.chance.Int64N(upTo+1))
+	duplicate, delay := h.chance.Float64() < copyChance, time.Duration(h.chance.Int64N(maxDelay+1))
 	h.mu.Unlock()
-	if !strikes {
+	if !duplicate {
 		return
 	}
 	h.copies.Add(1)
 	h.wg.Go(func() {
 		select {
-		case <-time.After(late):
+		case <-time.After(delay):
 			send()
 		case <-h.ctx.Done():
 		}
@@ -83,15 +83,15 @@ func (w faultyTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	if h := w.faults.snapshots.Load(); h != nil {
 		h.send(w, id, target, args)
 	}
-	late := *args // raft reuses args for the next request
-	w.faults.maybeRepeat(func() { _ = w.raftTransport.AppendEntries(id, target, &late, new(raft.AppendEntriesResponse)) })
+	copied := *args // raft reuses args for the next request
+	w.faults.maybeRepeat(func() { _ = w.raftTransport.AppendEntries(id, target, &copied, new(raft.AppendEntriesResponse)) })
 	return w.raftTransport.AppendEntries(id, target, args, resp)
 }
 
 // RequestVote implements [raft.Transport].
 func (w faultyTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	late := *args // raft reuses args for the next request
-	w.faults.maybeRepeat(func() { _ = w.raftTransport.RequestVote(id, target, &late, new(raft.RequestVoteResponse)) })
+	copied := *args // raft reuses args for the next request
+	w.faults.maybeRepeat(func() { _ = w.raftTransport.RequestVote(id, target, &copied, new(raft.RequestVoteResponse)) })
 	return w.raftTransport.RequestVote(id, target, args, resp)
 }
 
@@ -114,9 +114,9 @@ type faultyPipeline struct {
 
 // AppendEntries implements [raft.AppendPipeline].
 func (p faultyPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	late := *args // raft reuses args for the next request
+	copied := *args // raft reuses args for the next request
 	p.transport.faults.maybeRepeat(func() {
-		_ = p.transport.raftTransport.AppendEntries(p.id, p.target, &late, new(raft.AppendEntriesResponse))
+		_ = p.transport.raftTransport.AppendEntries(p.id, p.target, &copied, new(raft.AppendEntriesResponse))
 	})
 	return p.AppendPipeline.AppendEntries(args, resp)
 }

@@ -43,15 +43,15 @@ func memberFaults() []Fault {
 		{
 			Name: "disk-lost", About: "a machine loses its disk; an operator removes the node and restarts it empty, as a new member",
 			MinFor: 500 * time.Millisecond, MaxFor: 90 * time.Second,
-			Applies: func(c *Cluster, on string) bool { return spared(c, on) && c.checkFounded() == nil },
+			Applies: func(c *Cluster, on string) bool { return leavesMajority(c, on) && c.checkBootstrapped() == nil },
 			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
 				m := c.machine(on)
 				before := m.replacementCount()
 				err := c.loseDisk(m)
 				c.replace(m)
 				return Injury{
-					Undo:  func() error { return errors.Join(err, c.revive(m)) },
-					Proof: did("rejoined as a new member:", func() int64 { return m.replacementCount() - before }),
+					Undo:  func() error { return errors.Join(err, c.ensureRunning(m)) },
+					Proof: countProof("rejoined as a new member:", func() int64 { return m.replacementCount() - before }),
 				}
 			},
 		},
@@ -117,20 +117,20 @@ func (c *Cluster) replaceNode(m *machine, losses int) error {
 		return err
 	}
 	for m.diskLosses() == losses {
-		var trouble error
-		if m.running() == nil && m.isWanted() {
+		var tryErr error
+		if m.running() == nil && m.shouldStart() {
 			if err := m.cause(); errors.Is(err, sema.ErrMembership) {
 				return fmt.Errorf("node %s was removed and restarted with an empty disk, but could not rejoin: %w", m.id, err)
 			}
-			trouble = m.restart(c.operatorCtx) // retried, because another fault may have caused the error
+			tryErr = m.restart(c.operatorCtx) // retried, because another fault may have caused the error
 		}
-		if trouble == nil {
-			trouble = c.checkVote(m)
+		if tryErr == nil {
+			tryErr = c.checkVoter(m)
 		}
-		if trouble == nil {
+		if tryErr == nil {
 			return nil
 		}
-		if err := c.waitToRetry(m, trouble); err != nil {
+		if err := c.waitToRetry(m, tryErr); err != nil {
 			return err
 		}
 	}
@@ -158,9 +158,9 @@ func (c *Cluster) removeNode(m *machine) error {
 
 // waitToRetry records why a try failed, and waits before the next one. It returns an error when the cluster is
 // closed.
-func (c *Cluster) waitToRetry(m *machine, trouble error) error {
+func (c *Cluster) waitToRetry(m *machine, tryErr error) error {
 	m.mu.Lock()
-	m.lastErr = trouble
+	m.lastErr = tryErr
 	m.mu.Unlock()
 	select {
 	case <-time.After(retryPeriod):
@@ -170,10 +170,10 @@ func (c *Cluster) waitToRetry(m *machine, trouble error) error {
 	}
 }
 
-// checkVote returns nil if a committed configuration lists the machine's node as a voter. The leader's
-// status may include an uncommitted configuration, so checkVote follows it with a read through the log.
-func (c *Cluster) checkVote(m *machine) error {
-	leader := c.leading()
+// checkVoter returns nil if a committed configuration lists the machine's node as a voter. The leader's
+// status may include an uncommitted configuration, so checkVoter follows it with a read through the log.
+func (c *Cluster) checkVoter(m *machine) error {
+	leader := c.currentLeader()
 	if leader == nil || m.running() == nil {
 		return fmt.Errorf("%s is not running, or there is no leader", m.id)
 	}
@@ -196,9 +196,9 @@ func (c *Cluster) checkVote(m *machine) error {
 	return nil
 }
 
-// checkFounded returns an error until every running node has finished bootstrapping. If an initial
+// checkBootstrapped returns an error until every running node has finished bootstrapping. If an initial
 // member lost its disk before that, the cluster could never bootstrap.
-func (c *Cluster) checkFounded() error {
+func (c *Cluster) checkBootstrapped() error {
 	for _, m := range c.machines {
 		if n := m.running(); n != nil && !m.isLost() && !n.Identify(transport.Introduction{}).Founded {
 			return fmt.Errorf("%s has not joined the cluster yet", m.id)
@@ -236,7 +236,7 @@ func (m *machine) diskLossErr() error {
 
 func (m *machine) isLost() bool { return m.diskLossErr() != nil }
 
-func (m *machine) isWanted() bool {
+func (m *machine) shouldStart() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.shouldRun

@@ -18,7 +18,7 @@ func restartOnEmptyDisk(t *testing.T, c *Cluster) (elected, known bool) {
 	t.Helper()
 	cl := c.Client()
 	leader := c.Leader().ID()
-	c.Eventually("every node takes part", c.checkFounded)
+	c.Eventually("every node takes part", c.checkBootstrapped)
 	followers := c.others(leader)
 	wrote, away := followers[0], followers[1]
 	c.Isolate(away)
@@ -34,7 +34,7 @@ func restartOnEmptyDisk(t *testing.T, c *Cluster) (elected, known bool) {
 	c.Heal()
 	c.Start(wrote)
 	<-time.After(time.Minute)
-	elected = c.leading() != nil
+	elected = c.currentLeader() != nil
 	c.Start(leader)
 	c.Leader()
 	got, err := cl.Get(t.Context(), "a")
@@ -63,11 +63,11 @@ func TestNodeWithoutAVoteIsUnhealthy(t *testing.T) {
 		check := func(when string, n1, n2, all bool) {
 			t.Helper()
 			for on, want := range map[string]bool{"n1": n1, "n2": n2} {
-				if spared(c, on) != want {
+				if leavesMajority(c, on) != want {
 					t.Errorf("%s %s may be struck: %v, want %v", when, on, !want, want)
 				}
 			}
-			if allWell(c, "") != all {
+			if allHealthy(c, "") != all {
 				t.Errorf("%s all are well: %v, want %v", when, !all, all)
 			}
 		}
@@ -88,9 +88,9 @@ func TestNodeWithoutAVoteIsUnhealthy(t *testing.T) {
 // A run fails if a machine that lost its disk never rejoins.
 func TestSettlingReportsALostDisk(t *testing.T) {
 	for _, c := range []struct {
-		name string
-		harm func(c *Cluster)
-		want string
+		name    string
+		disrupt func(c *Cluster)
+		want    string
 	}{
 		{"nobody brings it back", func(*Cluster) {}, "n1 lost its disk and has not become a voter again: the node has not been replaced yet"},
 		{"it cannot be removed", func(c *Cluster) { c.Kill("n2"); c.replace(c.machine("n1")) }, "n1 lost its disk and has not become a voter again: "},
@@ -100,7 +100,7 @@ func TestSettlingReportsALostDisk(t *testing.T) {
 			Run(t, Options{ElectionTimeout: 5 * time.Second}, func(t *testing.T, cl *Cluster) {
 				cl.Leader()
 				cl.LoseDisk("n1")
-				c.harm(cl)
+				c.disrupt(cl)
 				if _, err := cl.settle(); err == nil || !strings.Contains(err.Error(), c.want) {
 					t.Errorf("error %v, want %s", err, c.want)
 				}

@@ -34,7 +34,7 @@ func (c *Cluster) settle() (applied uint64, err error) {
 			}
 			all = append(all, nodeStatus(n))
 		}
-		leader := c.leading()
+		leader := c.currentLeader()
 		if leader == nil {
 			return errors.New("no leader")
 		}
@@ -147,8 +147,8 @@ func (*memorySink) Close() error { return nil }
 
 var _ io.WriteCloser = (*memorySink)(nil)
 
-// linesEmpty waits until no lock has a waiter.
-func (c *Cluster) linesEmpty(cl *Client) error {
+// awaitEmptyQueues waits until no lock has a waiter.
+func (c *Cluster) awaitEmptyQueues(cl *Client) error {
 	return c.await("every queue is empty", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()

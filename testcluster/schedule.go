@@ -25,28 +25,28 @@ func (s Step) String() string { return fmt.Sprintf("%v %s %s %v", s.At, s.On, s.
 
 // The roles that Step.On accepts in addition to machine names.
 const (
-	theLeader = "leader"
-	aFollower = "follower"
-	aNode     = "node"
-	aClient   = "client"
-	allNodes  = "all"
+	roleLeader   = "leader"
+	roleFollower = "follower"
+	roleNode     = "node"
+	roleClient   = "client"
+	allNodes     = "all"
 )
 
 // roles returns the roles that Step.On may name for a fault with this target.
 func (t Target) roles() []string {
 	switch t {
 	case OnClient:
-		return []string{aClient}
+		return []string{roleClient}
 	case OnCluster:
 		return []string{allNodes}
 	}
-	return []string{theLeader, aFollower, aNode}
+	return []string{roleLeader, roleFollower, roleNode}
 }
 
-// fits reports whether on is one of the given roles or could be a machine name. Whether that machine
+// validTarget reports whether on is one of the given roles or could be a machine name. Whether that machine
 // exists is checked when the step runs.
-func fits(on string, roles []string) bool {
-	everyRole := []string{theLeader, aFollower, aNode, aClient, allNodes}
+func validTarget(on string, roles []string) bool {
+	everyRole := []string{roleLeader, roleFollower, roleNode, roleClient, allNodes}
 	return slices.Contains(roles, on) || !slices.Contains(everyRole, on) && !slices.Contains(roles, allNodes)
 }
 
@@ -130,9 +130,9 @@ func DrawSchedule(seed uint64, length, gap time.Duration, faults []Fault) Schedu
 func drawTarget(chance *rand.Rand, on Target) string {
 	switch on {
 	case OnClient:
-		return aClient
+		return roleClient
 	case OnCluster:
 		return allNodes
 	}
-	return []string{theLeader, theLeader, aFollower, aNode}[chance.IntN(4)]
+	return []string{roleLeader, roleLeader, roleFollower, roleNode}[chance.IntN(4)]
 }

@@ -43,13 +43,13 @@ func monitorServing(work context.Context, c *Cluster, n *nemesis, at func(time.T
 		return a.serving, err
 	}
 	defer c.closeClient(prober)
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	var probes sync.WaitGroup
+	defer probes.Wait()
 	ticker := time.NewTicker(a.limit / 6)
 	defer ticker.Stop()
 	for i := 0; ; i++ {
 		a.checkMajorities()
-		asking.Go(func() { a.probe(work, prober, fmt.Sprintf("probe%d", i%64)) })
+		probes.Go(func() { a.probe(work, prober, fmt.Sprintf("probe%d", i%64)) })
 		select {
 		case <-ticker.C:
 		case <-work.Done():
@@ -114,12 +114,12 @@ func (a *servingMonitor) checkMajorities() {
 func (a *servingMonitor) healthy(set uint) (healed time.Time, healthy bool) {
 	ids := a.names(set)
 	for i, id := range ids {
-		disabled, over := a.nemesis.disabled(id)
-		if disabled || !a.c.machine(id).votes() || slices.ContainsFunc(ids[:i], func(other string) bool { return !a.c.net.Connected(id, other) }) {
+		disabled, ended := a.nemesis.disabled(id)
+		if disabled || !a.c.machine(id).isVoter() || slices.ContainsFunc(ids[:i], func(other string) bool { return !a.c.net.Connected(id, other) }) {
 			return healed, false
 		}
-		if over.After(healed) {
-			healed = over
+		if ended.After(healed) {
+			healed = ended
 		}
 	}
 	return healed, true

@@ -12,7 +12,7 @@ func TestAHealthyClusterServes(t *testing.T) {
 	deaf := func(disables Disabled) Fault {
 		return Fault{Name: "deaf", About: "nobody hears who asks all the time", On: OnCluster, Disables: disables,
 			Inject: func(c *Cluster, _ string, _ *rand.Rand) Injury {
-				return c.blocking(func(from, _ string) bool { return from == "prober" })
+				return c.blockTraffic(func(from, _ string) bool { return from == "prober" })
 			}}
 	}
 	for _, c := range []struct {

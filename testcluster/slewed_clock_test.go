@@ -12,20 +12,20 @@ import (
 // slews the clocks.
 func TestHoldsEndInTimeWithSlewedClocks(t *testing.T) {
 	for _, c := range []struct {
-		name        string
-		leader      float64 // rate of the leader's clocks, except the raw one
-		timersAreBy int64   // how much slower all timers run, in parts per million
+		name          string
+		leader        float64 // rate of the leader's clocks, except the raw one
+		timerSlowdown int64   // how much slower all timers run, in parts per million
 	}{
 		{"the leader's clock is fast", 1.1, 0},
 		{"the leader's clock is slow", 0.9, 0},
 		{"all timers are late", 1, 111_111},
 	} {
 		t.Run(c.name, func(t *testing.T) { // not parallel, because slewing affects the whole process
-			boottime.SlewSlow(c.timersAreBy)
+			boottime.SlewSlow(c.timerSlowdown)
 			defer boottime.SlewSlow(0)
 			Run(t, Options{}, func(t *testing.T, cluster *Cluster) {
 				for _, m := range cluster.machines {
-					m.clock.setOwnRate(1 + float64(c.timersAreBy)/1e6)
+					m.clock.setOwnRate(1 + float64(c.timerSlowdown)/1e6)
 				}
 				first, second := cluster.Client(), cluster.Client()
 				held, err := first.Lock(t.Context(), "slewed", client.LockOptions{Timeout: 10 * time.Second})
@@ -34,17 +34,17 @@ func TestHoldsEndInTimeWithSlewedClocks(t *testing.T) {
 				}
 				cluster.machine(cluster.Leader().ID()).clock.setRate(c.leader)
 				cluster.Isolate(first.Name)
-				told := make(chan time.Duration, 1)
+				lostAt := make(chan time.Duration, 1)
 				go func() {
 					<-held.Context().Done()
-					told <- cluster.Elapsed()
+					lostAt <- cluster.Elapsed()
 				}()
 				next, err := second.Lock(t.Context(), "slewed", client.LockOptions{Timeout: 10 * time.Second})
 				if err != nil {
 					t.Fatal(err)
 				}
 				granted := cluster.Elapsed()
-				if lost := <-told; lost >= granted {
+				if lost := <-lostAt; lost >= granted {
 					t.Errorf("the first holder was told %v after the second one was granted", lost-granted)
 				}
 				cluster.Heal()

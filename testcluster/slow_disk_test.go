@@ -19,21 +19,21 @@ import (
 func TestLeaderWithASickDisk(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{3, 5} {
-		for name, ail := range map[string]func(*machine){
+		for name, degrade := range map[string]func(*machine){
 			"syncs of half a second": func(m *machine) { m.disk.SetLatency(0, 500*time.Millisecond) },
 			"hangs":                  func(m *machine) { m.disk.Stall() },
 		} {
 			t.Run(fmt.Sprintf("%s, %d nodes", name, nodes), func(t *testing.T) {
 				t.Parallel()
 				Run(t, Options{Nodes: nodes}, func(t *testing.T, c *Cluster) {
-					sick := c.Leader().ID()
-					m := c.machine(sick)
-					everywhere, there := c.Client(), c.ClientOf(sick)
+					degraded := c.Leader().ID()
+					m := c.machine(degraded)
+					everywhere, there := c.Client(), c.ClientOf(degraded)
 					for _, cl := range []*Client{everywhere, there} {
 						acquired(t, cl, "warm "+cl.Name)
 					}
 					held := mustLock(t, everywhere, 2*time.Second)
-					ail(m)
+					degrade(m)
 					longest := time.Duration(0)
 					for began, i := time.Now(), 0; time.Since(began) < 8*time.Second; i++ {
 						before := time.Now()
@@ -41,8 +41,8 @@ func TestLeaderWithASickDisk(t *testing.T) {
 						acquired(t, there, fmt.Sprint("there", i))
 						longest = max(longest, time.Since(before))
 						<-time.After(20 * time.Millisecond)
-						if since := time.Since(began); since > 4*time.Second && c.Leader().ID() == sick {
-							t.Fatalf("%s leads after %v", sick, since)
+						if since := time.Since(began); since > 4*time.Second && c.Leader().ID() == degraded {
+							t.Fatalf("%s leads after %v", degraded, since)
 						}
 					}
 					if longest > time.Second {
@@ -87,11 +87,11 @@ func TestFollowerWhoseDiskHangsKnowsTheNextLeader(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		leader := c.Leader().ID()
-		ill := c.others(leader)[0]
-		healthy, there := c.ClientOf(leader), c.ClientOf(ill)
+		stalled := c.others(leader)[0]
+		healthy, there := c.ClientOf(leader), c.ClientOf(stalled)
 		acquired(t, there, "warm")
-		defer c.net.Impose(&memnet.Rule{Refuse: true, Match: func(from, to string) bool { return from == there.Name && to != ill }})()
-		disk := c.machine(ill).disk
+		defer c.net.Impose(&memnet.Rule{Refuse: true, Match: func(from, to string) bool { return from == there.Name && to != stalled }})()
+		disk := c.machine(stalled).disk
 		disk.Stall()
 		defer disk.Unstall()
 		acquired(t, healthy, "what it cannot write")
@@ -109,7 +109,7 @@ func TestFollowerWhoseDiskHangsKnowsTheNextLeader(t *testing.T) {
 // no majority exists without it.
 func TestLeaderStaysIfTheOthersAreNoBetter(t *testing.T) {
 	t.Parallel()
-	for name, ail := range map[string]func(*Cluster){
+	for name, degrade := range map[string]func(*Cluster){
 		"all disks slow": func(c *Cluster) {
 			for _, m := range c.machines {
 				m.disk.SetLatency(0, 300*time.Millisecond)
@@ -135,7 +135,7 @@ func TestLeaderStaysIfTheOthersAreNoBetter(t *testing.T) {
 				leader := c.Leader()
 				term := nodeStatus(leader).Term
 				var wg sync.WaitGroup
-				wg.Go(func() { ail(c) })
+				wg.Go(func() { degrade(c) })
 				for i := range 30 {
 					acquired(t, cl, fmt.Sprint(i))
 				}
@@ -153,7 +153,7 @@ func TestSlowDiskDoesNotStand(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		cl := c.Client()
-		hiccup := func(ids ...string) {
+		slowWrite := func(ids ...string) {
 			for _, id := range ids {
 				c.machine(id).disk.SetLatency(0, 300*time.Millisecond)
 			}
@@ -166,7 +166,7 @@ func TestSlowDiskDoesNotStand(t *testing.T) {
 		for range 6 {
 			leader := c.Leader().ID()
 			others := c.others(leader)
-			hiccup(others[0])
+			slowWrite(others[0])
 			c.Kill(leader)
 			if now := c.Leader().ID(); now != others[1] {
 				t.Fatalf("%s leads, whose disk was slow, and %s could", now, others[1])
@@ -175,7 +175,7 @@ func TestSlowDiskDoesNotStand(t *testing.T) {
 			<-time.After(10 * time.Second) // until all disks count as healthy
 		}
 		leader := c.Leader().ID()
-		hiccup(c.others(leader)...)
+		slowWrite(c.others(leader)...)
 		c.Kill(leader)
 		killed := time.Now()
 		c.Leader()

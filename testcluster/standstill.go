@@ -14,14 +14,14 @@ import (
 func bubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	var beats atomic.Int64
-	over := make(chan struct{})
+	done := make(chan struct{})
 	watched := make(chan struct{})
 	go func() {
 		defer close(watched)
-		watchStandstill(t.Name(), &beats, over)
+		watchStandstill(t.Name(), &beats, done)
 	}()
 	defer func() {
-		close(over)
+		close(done)
 		<-watched
 	}()
 	synctest.Test(t, func(t *testing.T) {
@@ -49,12 +49,12 @@ func bubble(t *testing.T, test func(t *testing.T)) {
 // standstill is how long virtual time may be stuck, in real time, before the warning.
 const standstill = 30 * time.Second
 
-func watchStandstill(name string, beats *atomic.Int64, over <-chan struct{}) {
+func watchStandstill(name string, beats *atomic.Int64, done <-chan struct{}) {
 	ticker := time.NewTicker(standstill)
 	defer ticker.Stop()
 	for before := int64(-1); ; {
 		select {
-		case <-over:
+		case <-done:
 			return
 		case <-ticker.C:
 		}

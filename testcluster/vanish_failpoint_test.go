@@ -14,12 +14,12 @@ func TestFailpointOfSilentNodes(t *testing.T) {
 	defer failpoint.Set(failpoint.Nothing)
 	Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
 		calls, waits := vanishLeaders(t, c, 3, nil)
-		if median(calls) < newCallWithin || median(waits) < waiterWithin {
+		if median(calls) < newCallLimit || median(waits) < waiterLimit {
 			t.Errorf("nobody notices: new calls took %s, the next in line %s", formatDurations(calls), formatDurations(waits))
 		}
 	})
 	Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
-		if took := cutOffFromLeader(t, c); took[0] < newCallWithin {
+		if took := cutOffFromLeader(t, c); took[0] < newCallLimit {
 			t.Errorf("nobody notices: calls of a client that does not hear the leader took %s", formatDurations(took))
 		}
 	})

@@ -14,7 +14,7 @@ import (
 // The first waiter's node goes silent. The waiter must notice within the TTL of 2 s, or the second
 // waiter would be served first.
 func TestShortHoldsKeepTheOrderOfTheLine(t *testing.T) {
-	for what, strike := range map[string]func(c *Cluster, next string){
+	for what, inject := range map[string]func(c *Cluster, next string){
 		"the leader's machine vanishes": func(c *Cluster, _ string) { c.CutPower(c.Leader().ID()) },
 		"the next one does not hear the leader": func(c *Cluster, next string) {
 			leader := c.Leader().ID()
@@ -25,7 +25,7 @@ func TestShortHoldsKeepTheOrderOfTheLine(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
 				for round := range 3 {
-					if order := servingOrder(t, c, strike); !slices.Equal(order, []int{0, 1, 2, 3}) {
+					if order := servingOrder(t, c, inject); !slices.Equal(order, []int{0, 1, 2, 3}) {
 						t.Errorf("round %d: served in the order %v", round, order)
 					}
 					c.Heal()
@@ -43,7 +43,7 @@ func TestShortHoldsKeepTheOrderOfTheLine(t *testing.T) {
 
 // servingOrder queues four waiters, injects a fault and releases the lock. It returns the order in
 // which the waiters were served.
-func servingOrder(t *testing.T, c *Cluster, strike func(c *Cluster, next string)) (order []int) {
+func servingOrder(t *testing.T, c *Cluster, inject func(c *Cluster, next string)) (order []int) {
 	opts := client.LockOptions{Timeout: 2 * time.Second}
 	held, err := c.Client().Lock(t.Context(), "short", opts)
 	if err != nil {
@@ -75,7 +75,7 @@ func servingOrder(t *testing.T, c *Cluster, strike func(c *Cluster, next string)
 		<-queued
 	}
 	<-time.After(3 * time.Second)
-	strike(c, next)
+	inject(c, next)
 	if err := held.Unlock(context.WithoutCancel(t.Context())); err != nil {
 		t.Logf("unlock: %v", err)
 	}

@@ -17,8 +17,8 @@ import (
 
 // Limits for the median. The election, which takes at least 0.5 s, accounts for most of the time.
 const (
-	newCallWithin = 1200 * time.Millisecond
-	waiterWithin  = 2 * time.Second
+	newCallLimit = 1200 * time.Millisecond
+	waiterLimit  = 2 * time.Second
 )
 
 func median(all []time.Duration) time.Duration {
@@ -109,8 +109,8 @@ func TestALeadersMachineVanishes(t *testing.T) {
 			Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
 				calls, waits := vanishLeaders(t, c, *vanishTimes, endpoints(c))
 				t.Logf("new calls: %s; the next in line: %s", formatDurations(calls), formatDurations(waits))
-				if median(calls) > newCallWithin || median(waits) > waiterWithin {
-					t.Errorf("want new calls within %v, and the next in line within %v", newCallWithin, waiterWithin)
+				if median(calls) > newCallLimit || median(waits) > waiterLimit {
+					t.Errorf("want new calls within %v, and the next in line within %v", newCallLimit, waiterLimit)
 				}
 			})
 		})
@@ -123,7 +123,7 @@ func cutOffFromLeader(t *testing.T, c *Cluster) (took []time.Duration) {
 	cl, leader := c.Client(), c.Leader().ID()
 	mustCall(t, cl, 0, "before")
 	<-time.After(2 * time.Second)
-	injury := c.between(cl.Name, leader)
+	injury := c.blockBetween(cl.Name, leader)
 	for i := range 100 {
 		began := time.Now()
 		mustCall(t, cl, i, "while cut off")
@@ -144,7 +144,7 @@ func TestClientCutOffFromTheLeader(t *testing.T) {
 	Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
 		took := cutOffFromLeader(t, c)
 		t.Log(formatDurations(took))
-		if first, others := took[0], slices.Max(took[1:]); first > newCallWithin || others > 100*time.Millisecond {
+		if first, others := took[0], slices.Max(took[1:]); first > newCallLimit || others > 100*time.Millisecond {
 			t.Errorf("the first call took %v, and another one %v", first, others)
 		}
 	})

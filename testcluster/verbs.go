@@ -36,10 +36,10 @@ func (c *Cluster) Silence(from, to string) {
 // Heal undoes Partition, Isolate and Silence.
 func (c *Cluster) Heal() {
 	c.mu.Lock()
-	lifts := c.lifts
-	c.lifts = map[int]func(){}
+	removers := c.removers
+	c.removers = map[int]func(){}
 	c.mu.Unlock()
-	for _, lift := range lifts {
+	for _, lift := range removers {
 		lift()
 	}
 }
@@ -57,8 +57,8 @@ func (c *Cluster) cut(match func(from, to string) bool) {
 	lift := c.net.Impose(&memnet.Rule{Match: match, Block: true})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.cuts++
-	c.lifts[c.cuts] = lift
+	c.partitionCount++
+	c.removers[c.partitionCount] = lift
 }
 
 // partitioned returns a filter that matches the messages between machines of different groups.
@@ -92,7 +92,7 @@ func (c *Cluster) CutPower(id string) {
 func (c *Cluster) LoseDisk(id string) {
 	c.tb.Helper()
 	m := c.machine(id)
-	c.Eventually("every node has joined the cluster", c.checkFounded)
+	c.Eventually("every node has joined the cluster", c.checkBootstrapped)
 	out := 0
 	for _, other := range c.machines {
 		if other != m && other.isLost() {

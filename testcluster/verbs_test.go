@@ -47,7 +47,7 @@ func TestAPartitionedLeaderIsReplacedAndComesBack(t *testing.T) {
 		with, without := c.ClientOf(old), c.Client()
 		hold := acquired(t, with, "held before")
 		c.Partition([]string{old, with.Name}, append(others(c, old), without.Name))
-		leaderIsNot(c, old)
+		awaitOtherLeader(c, old)
 		expectStillHeld(t, without.Client, hold)
 		expectService(t, without.Client)
 		expectNoService(t, with.Client)
@@ -87,15 +87,15 @@ func statusOf(cl *testcluster.Client) (int, error) {
 func TestAnIsolatedMachineIsAlone(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
-		cl, lonely := c.Client(), c.Client()
-		expectService(t, lonely.Client)
+		cl, isolated := c.Client(), c.Client()
+		expectService(t, isolated.Client)
 		c.Isolate(leader)
-		c.Isolate(lonely.Name) // partitions accumulate
-		leaderIsNot(c, leader)
+		c.Isolate(isolated.Name) // partitions accumulate
+		awaitOtherLeader(c, leader)
 		expectService(t, cl.Client)
-		expectNoService(t, lonely.Client)
+		expectNoService(t, isolated.Client)
 		c.Heal()
-		expectService(t, lonely.Client)
+		expectService(t, isolated.Client)
 	})
 }
 
@@ -198,7 +198,7 @@ func TestAPausedLeaderIsReplacedAndGoesOnAsAFollower(t *testing.T) {
 		old := c.Leader().ID()
 		cl := c.Client()
 		c.Pause(old)
-		leaderIsNot(c, old)
+		awaitOtherLeader(c, old)
 		expectService(t, cl.Client)
 		c.Resume(old)
 		c.Eventually("the old leader follows", func() error {

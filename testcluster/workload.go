@@ -119,7 +119,7 @@ type worker struct {
 	chance *rand.Rand
 	stop   context.Context // once done, waits are canceled and no new cycle starts
 	count  int
-	past   []history.Op // recently granted acquires, for late renewals and releases
+	recent []history.Op // recently granted acquires, for late renewals and releases
 }
 
 func newWorker(w Workload, id string, cl *client.Client, rec *history.Recorder, seed uint64, stop context.Context) *worker {
@@ -136,8 +136,8 @@ func (w *worker) service(t sema.Terms) sema.Service {
 }
 
 // run works until w.stop is done or stopped returns true.
-func (w *worker) run(over func() bool) {
-	for w.pause(w.Think) && !over() {
+func (w *worker) run(stopped func() bool) {
+	for w.pause(w.Think) && !stopped() {
 		w.cycle()
 	}
 }
@@ -242,8 +242,8 @@ func (w *worker) afterAcquire(op history.Op, info sema.Info, outcome history.Out
 }
 
 func (w *worker) remember(op history.Op) {
-	if w.past = append(w.past, op); len(w.past) > 4 {
-		w.past = w.past[1:]
+	if w.recent = append(w.recent, op); len(w.recent) > 4 {
+		w.recent = w.recent[1:]
 	}
 }
 
@@ -371,10 +371,10 @@ func (w *worker) stale(name string) {
 
 // late renews or releases an earlier lock, which may have ended long ago.
 func (w *worker) late() {
-	if len(w.past) == 0 {
+	if len(w.recent) == 0 {
 		return
 	}
-	op := w.past[w.chance.IntN(len(w.past))]
+	op := w.recent[w.chance.IntN(len(w.recent))]
 	kind := history.Touch
 	if w.chance.IntN(2) == 0 {
 		kind = history.Release
@@ -416,12 +416,12 @@ func (c *Cluster) addBallast(holds int) error {
 	if err != nil {
 		return err
 	}
-	const atOnce = 64 // concurrent acquires share log entries
-	errs := make([]error, atOnce)
+	const concurrency = 64 // concurrent acquires share log entries
+	errs := make([]error, concurrency)
 	var loading sync.WaitGroup
-	for first := range atOnce {
+	for first := range concurrency {
 		loading.Go(func() {
-			for i := first; i < holds && errs[first] == nil; i += atOnce {
+			for i := first; i < holds && errs[first] == nil; i += concurrency {
 				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 				_, errs[first] = operator.Acquire(ctx, fmt.Sprintf("ballast%0400d", i), strings.Repeat("o", 200), sema.MaxTimeout)
 				cancel()

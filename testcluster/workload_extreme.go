@@ -23,9 +23,9 @@ func padded(text string, size int) string {
 
 // extremeTerms returns lock options at the limits of permits and weights.
 func extremeTerms(ttl time.Duration) []sema.Terms {
-	const most = sema.MaxPermits
-	return []sema.Terms{{}, {Permits: most}, {Permits: most, Weight: most}, {Permits: most, Weight: most - 1}, {Permits: most, Weight: most / 2},
-		{Permits: most, Weight: most / 3, AtLeast: ttl}, {Shared: true}, {Shared: true, Weight: most}}
+	const limit = sema.MaxPermits
+	return []sema.Terms{{}, {Permits: limit}, {Permits: limit, Weight: limit}, {Permits: limit, Weight: limit - 1}, {Permits: limit, Weight: limit / 2},
+		{Permits: limit, Weight: limit / 3, AtLeast: ttl}, {Shared: true}, {Shared: true, Weight: limit}}
 }
 
 // The extreme workload keeps enough heavy locks that their slots do not fit in one message. Their

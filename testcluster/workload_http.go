@@ -29,8 +29,8 @@ func (w *httpWorker) run() {
 			w.lock(name, history.NumberedAttempt)
 		case p < 84:
 			w.call(history.Op{Kind: history.Get, Name: name})
-		case len(w.past) > 0: // the lock may have passed to another client long ago
-			old := w.past[w.chance.IntN(len(w.past))]
+		case len(w.recent) > 0: // the lock may have passed to another client long ago
+			old := w.recent[w.chance.IntN(len(w.recent))]
 			kind := []history.Kind{history.Touch, history.Release, history.Release}[w.chance.IntN(3)]
 			w.call(history.Op{Kind: kind, Name: old.Name, Token: old.Token})
 		}

@@ -35,7 +35,7 @@ func TestKillWhileCancelingHTTPWaitsLeavesNoGoroutines(t *testing.T) {
 						})
 					}
 					time.Sleep(time.Second)
-					cut := c.blocking(partitioned([]string{follower}, c.others(follower)))
+					cut := c.blockTraffic(partitioned([]string{follower}, c.others(follower)))
 					time.Sleep(2 * time.Second)
 					if err := cut.Undo(); err != nil {
 						t.Error(err)

@@ -34,8 +34,8 @@ func runIdle(workers []*worker) {
 // hold time. After Timeout it acquires the lock again, which shows when the lock became available.
 func (w *worker) idleRound(name string) {
 	if w.chance.IntN(2) == 0 {
-		w.obtain(history.Acquire, name, w.Timeout, sema.Terms{})
-	} else if op, ok := w.obtain(history.Acquire, name, time.Minute, sema.Terms{AtLeast: w.Timeout}); ok {
+		w.acquireUntilGranted(history.Acquire, name, w.Timeout, sema.Terms{})
+	} else if op, ok := w.acquireUntilGranted(history.Acquire, name, time.Minute, sema.Terms{AtLeast: w.Timeout}); ok {
 		w.release(op, op.Token)
 	}
 	pass(w.stop, w.Timeout)
@@ -43,14 +43,14 @@ func (w *worker) idleRound(name string) {
 	if w.chance.IntN(3) == 0 {
 		kind = history.Wait
 	}
-	if op, ok := w.obtain(kind, name, time.Minute, sema.Terms{}); ok {
+	if op, ok := w.acquireUntilGranted(kind, name, time.Minute, sema.Terms{}); ok {
 		w.release(op, op.Token)
 	}
 }
 
-// obtain acquires a lock by polling once per second or by waiting. It returns false if the run ends
+// acquireUntilGranted acquires a lock by polling once per second or by waiting. It returns false if the run ends
 // first.
-func (w *worker) obtain(kind history.Kind, name string, ttl time.Duration, terms sema.Terms) (history.Op, bool) {
+func (w *worker) acquireUntilGranted(kind history.Kind, name string, ttl time.Duration, terms sema.Terms) (history.Op, bool) {
 	for ; w.stop.Err() == nil; pass(w.stop, time.Second) {
 		op := w.newAcquire(kind, name, ttl)
 		op.Terms = terms

@@ -11,7 +11,7 @@ import (
 func TestIdleWorkloadWritesNoCommands(t *testing.T) {
 	t.Parallel()
 	const silence = 5 * time.Minute
-	schedule := Schedule{{At: time.Minute, Fault: "kill", On: theLeader, For: time.Second}, {At: 3 * time.Minute, Fault: faultTransferSeries, On: allNodes, For: 10 * time.Second}}
+	schedule := Schedule{{At: time.Minute, Fault: "kill", On: roleLeader, For: time.Second}, {At: 3 * time.Minute, Fault: faultTransferSeries, On: allNodes, For: 10 * time.Second}}
 	report := Chaos(t, ChaosOptions{Duration: silence + time.Minute, Schedule: schedule, Options: Options{ElectionTimeout: 10 * time.Second},
 		Workload: Workload{Idle: true, Timeout: silence}})
 	for _, e := range report.log {
