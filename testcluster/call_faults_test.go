@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/testcluster/internal/callfault"
 )
 
 const s = "a semaphore"
@@ -18,18 +19,18 @@ type faultyClient struct {
 	c        *Cluster
 	cl       *Client
 	observer *Client
-	fault    *callFault
+	fault    *callfault.Fault
 	lift     func()
 }
 
-func withFault(t *testing.T, fault *callFault, test func(t *testing.T, h *faultyClient)) {
+func withFault(t *testing.T, fault *callfault.Fault, test func(t *testing.T, h *faultyClient)) {
 	t.Helper()
 	t.Parallel()
-	fault.chance = 1
+	fault.Chance = 1
 	Run(t, Options{ElectionTimeout: 2 * time.Second}, func(t *testing.T, c *Cluster) {
 		h := &faultyClient{t: t, c: c, cl: c.Client(), observer: c.Client(), fault: fault}
 		c.Leader()
-		h.lift = h.cl.calls.add(fault)
+		h.lift = h.cl.calls.Add(fault)
 		test(t, h)
 	})
 }
@@ -48,7 +49,7 @@ func (h *faultyClient) holder() uint64 {
 func (h *faultyClient) waitForFaults(times int64) {
 	h.t.Helper()
 	h.c.Eventually("the fault strikes", func() error {
-		if h.fault.count.Load() < times {
+		if h.fault.Count() < times {
 			return errors.New("not often enough")
 		}
 		return nil
@@ -78,7 +79,7 @@ func TestRetriesAfterLostAnswersAreGrantedOnce(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			withFault(t, &callFault{kind: cutAnswer}, func(t *testing.T, h *faultyClient) {
+			withFault(t, &callfault.Fault{Kind: callfault.DropResponse}, func(t *testing.T, h *faultyClient) {
 				var info sema.Info
 				done := make(chan error, 1)
 				go func() {
@@ -109,7 +110,7 @@ func TestRetriesAfterLostAnswersAreGrantedOnce(t *testing.T) {
 
 // If no response arrives, the call fails with an unknown outcome, although the lock was granted.
 func TestNoAnswerMeansUnknownOutcome(t *testing.T) {
-	withFault(t, &callFault{kind: cutAnswer}, func(t *testing.T, h *faultyClient) {
+	withFault(t, &callfault.Fault{Kind: callfault.DropResponse}, func(t *testing.T, h *faultyClient) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if _, err := h.cl.Acquire(ctx, s, "somebody", time.Minute); !errors.Is(err, sema.ErrOutcomeUnknown) {
@@ -127,7 +128,7 @@ func TestNoAnswerMeansUnknownOutcome(t *testing.T) {
 
 // The fault drops only responses to calls that modify the state.
 func TestReadsKeepTheirAnswers(t *testing.T) {
-	withFault(t, &callFault{kind: cutAnswer}, func(t *testing.T, h *faultyClient) {
+	withFault(t, &callfault.Fault{Kind: callfault.DropResponse}, func(t *testing.T, h *faultyClient) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		if _, err := h.cl.Get(ctx, s); !errors.Is(err, sema.ErrNotFound) {
@@ -136,7 +137,7 @@ func TestReadsKeepTheirAnswers(t *testing.T) {
 		if _, err := h.cl.Status(ctx); err != nil {
 			t.Error(err)
 		}
-		if n := h.fault.count.Load(); n != 0 {
+		if n := h.fault.Count(); n != 0 {
 			t.Errorf("%d answers were lost", n)
 		}
 	})
@@ -156,7 +157,7 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			withFault(t, &callFault{kind: duplicateCall, maxDelay: 30 * time.Second}, func(t *testing.T, h *faultyClient) {
+			withFault(t, &callfault.Fault{Kind: callfault.Duplicate, MaxDelay: 30 * time.Second}, func(t *testing.T, h *faultyClient) {
 				for range 5 {
 					if err := c.acquire(t, h); err != nil {
 						t.Fatal(err)
@@ -169,7 +170,7 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 					}
 				}
 				h.lift()
-				if n := h.fault.count.Load(); n != 15 {
+				if n := h.fault.Count(); n != 15 {
 					t.Errorf("%d calls were copied, want 15", n)
 				}
 				hold := h.mustAcquire(h.observer, 10*time.Minute)
@@ -195,17 +196,17 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 // A rejection is not in the log, so a copy of the acquire would be a new request.
 // docs/guarantees.md#idempotent-retries documents this exception.
 func TestRefusalsAreNotCopied(t *testing.T) {
-	withFault(t, &callFault{kind: duplicateCall, maxDelay: 10 * time.Second}, func(t *testing.T, h *faultyClient) {
+	withFault(t, &callfault.Fault{Kind: callfault.Duplicate, MaxDelay: 10 * time.Second}, func(t *testing.T, h *faultyClient) {
 		h.mustAcquire(h.observer, time.Minute)
 		info, err := h.cl.Acquire(t.Context(), s, "somebody", time.Minute)
-		if err != nil || info.Status != sema.OwnedBySomeoneElse || h.fault.count.Load() != 0 {
-			t.Errorf("status %v, error %v; %d copies", info.Status, err, h.fault.count.Load())
+		if err != nil || info.Status != sema.OwnedBySomeoneElse || h.fault.Count() != 0 {
+			t.Errorf("status %v, error %v; %d copies", info.Status, err, h.fault.Count())
 		}
 	})
 }
 
 func TestDelayedCallsHaveTheirEffect(t *testing.T) {
-	withFault(t, &callFault{kind: delayCall, maxDelay: 1500 * time.Millisecond}, func(t *testing.T, h *faultyClient) {
+	withFault(t, &callfault.Fault{Kind: callfault.Delay, MaxDelay: 1500 * time.Millisecond}, func(t *testing.T, h *faultyClient) {
 		began := time.Now()
 		for range 20 {
 			h.mustAcquire(h.cl, time.Minute)
@@ -227,9 +228,9 @@ func TestDelayedCallsHaveTheirEffect(t *testing.T) {
 // A call fault affects one client, and only until it is removed. Closing the client cancels delayed
 // copies.
 func TestCallFaultsAffectOneClient(t *testing.T) {
-	withFault(t, &callFault{kind: duplicateCall, maxDelay: time.Hour}, func(t *testing.T, h *faultyClient) {
+	withFault(t, &callfault.Fault{Kind: callfault.Duplicate, MaxDelay: time.Hour}, func(t *testing.T, h *faultyClient) {
 		h.mustAcquire(h.observer, time.Minute)
-		if n := h.fault.count.Load(); n != 0 {
+		if n := h.fault.Count(); n != 0 {
 			t.Errorf("%d calls of another client were copied", n)
 		}
 		if err := h.observer.Release(t.Context(), s); err != nil {
@@ -241,11 +242,11 @@ func TestCallFaultsAffectOneClient(t *testing.T) {
 		if err := h.cl.Release(t.Context(), s); err != nil {
 			t.Fatal(err)
 		}
-		if n := h.fault.count.Load(); n != 1 {
+		if n := h.fault.Count(); n != 1 {
 			t.Errorf("%d calls were copied, want 1", n)
 		}
 		began := time.Now()
-		if h.cl.calls.close(); time.Since(began) > copyTimeout {
+		if h.cl.calls.Close(); time.Since(began) > callfault.CopyTimeout {
 			t.Errorf("to end took %v", time.Since(began))
 		}
 	})

@@ -17,6 +17,8 @@ import (
 
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/testcluster/internal/bubble"
+	"github.com/semanode/sema/testcluster/internal/workload"
 )
 
 // ChaosOptions configures [Chaos]. The zero value runs for ten minutes with all kinds of faults.
@@ -141,7 +143,7 @@ func chaos(t *testing.T, opts ChaosOptions) (report ChaosReport) {
 	if err := newNemesis(nil, opts.Faults, opts.Seed, nil).check(opts.Schedule); err != nil {
 		t.Fatal(err)
 	}
-	bubble(t, func(t *testing.T) { report = r.run(t) })
+	bubble.Run(t, func(t *testing.T) { report = r.run(t) })
 	if t.Failed() {
 		return report
 	}
@@ -177,13 +179,8 @@ func (r *chaosRun) run(t *testing.T) ChaosReport {
 	r.c = New(t, r.opts.Options)
 	r.rec = history.NewRecorder()
 	r.c.Leader() // the schedule assumes a leader
-	if err := r.c.addBallast(r.opts.Ballast); err != nil {
+	if err := r.preload(); err != nil {
 		t.Fatal(err)
-	}
-	if r.opts.Workload.Extreme {
-		if err := r.c.addHeavyLocks(); err != nil {
-			t.Fatal(err)
-		}
 	}
 	nemesis := newNemesis(r.c, r.opts.Faults, r.opts.Seed, r.event)
 	if r.opts.sabotage != nil {
@@ -236,35 +233,6 @@ func (r *ChaosReport) violated(verdict string, err error) {
 	r.Violations = append(r.Violations, history.Violation{Verdict: verdict, Text: err.Error()})
 }
 
-// checkRecovery checks the cluster after all faults were undone: the queues must drain, and the
-// replicas must match the committed log.
-func (r *chaosRun) checkRecovery(report *ChaosReport) {
-	if err := r.c.awaitEmptyQueues(r.c.Client()); err != nil {
-		report.violated("line empties", err)
-	}
-	applied, err := r.c.settle()
-	if err != nil {
-		report.violated("recovery", err)
-		return
-	}
-	if report.log, err = r.c.journal.committed(applied); err != nil {
-		report.violated("nothing lost", err)
-		return
-	}
-	if err := r.c.journal.checkMatching(); err != nil {
-		report.violated("logs match", err)
-	}
-	if err := r.c.compareReplicas(report.log); err != nil {
-		report.violated("replicas equal", err)
-	}
-	if err := checkClusterTime(report.log, r.c.journal.terms()); err != nil {
-		report.violated("time given", err)
-	}
-	for i := range report.log { // convert to the recorder's time base
-		report.log[i].At += r.rec.At(r.c.journal.began)
-	}
-}
-
 // probeNode records one call through a node, so that "responds in time" covers the moment after each
 // failover.
 func (r *chaosRun) probeNode(node *cluster.Node) {
@@ -275,84 +243,7 @@ func (r *chaosRun) probeNode(node *cluster.Node) {
 	defer cancel()
 	call := r.rec.Begin(op)
 	info, err := cl.Get(ctx, op.Name)
-	end(call, info, err)
-}
-
-// startWorkers starts the clients of the workload.
-func (r *chaosRun) startWorkers(work context.Context, wg *sync.WaitGroup) {
-	w := r.opts.Workload
-	seed := r.opts.Seed
-	if w.Idle {
-		cl, workers := r.c.Client(), make([]*worker, w.Semaphores)
-		for i := range workers {
-			workers[i] = newWorker(w, fmt.Sprintf("%s-w%d", cl.Name, i+1), cl.Client, r.rec, seed+uint64(i), work)
-		}
-		wg.Go(func() { runIdle(workers) })
-		return
-	}
-	if w.Locks > 0 {
-		cl := r.c.Client()
-		wg.Go(func() { runLargeClient(work, w, cl, r.rec) })
-	}
-	for range w.Clients {
-		cl := r.c.Client()
-		for range w.Workers {
-			seed++
-			worker := newWorker(w, fmt.Sprintf("%s-w%d", cl.Name, seed-r.opts.Seed), cl.Client, r.rec, seed, work)
-			wg.Go(func() { worker.run(func() bool { return false }) })
-		}
-		if w.HTTPWorkers > 0 {
-			own := seed << 20
-			wg.Go(func() { r.runHTTPWorkers(work, cl, own) })
-		}
-	}
-	for _, m := range r.c.machines {
-		seed++
-		own := seed
-		wg.Go(func() { r.runInNode(m, work, own) })
-	}
-}
-
-// runHTTPWorkers runs the HTTP workers of a client machine until work is done.
-func (r *chaosRun) runHTTPWorkers(work context.Context, machine *Client, seed uint64) {
-	caller := newHTTPCaller(work, r.c, machine, r.rec, seed)
-	defer caller.close()
-	var workers sync.WaitGroup
-	for i := range r.opts.Workload.HTTPWorkers {
-		w := httpWorker{newWorker(r.opts.Workload, fmt.Sprintf("%s-http%d", machine.Name, i+1), nil, r.rec, seed+uint64(i), work), caller}
-		workers.Go(w.run)
-	}
-	workers.Wait()
-}
-
-// runInNode runs a worker on the in-process client of a machine's node. When the node exits, it starts
-// a new worker on the next one.
-func (r *chaosRun) runInNode(m *machine, work context.Context, seed uint64) {
-	for life := 1; work.Err() == nil; life++ {
-		node := m.running()
-		if node == nil {
-			select {
-			case <-time.After(time.Second):
-			case <-work.Done():
-			}
-			continue
-		}
-		r.runUntilExit(node, fmt.Sprintf("%s-life%d", m.id, life), work, seed+uint64(life)<<32)
-	}
-}
-
-func (r *chaosRun) runUntilExit(node *cluster.Node, id string, work context.Context, seed uint64) {
-	cl := node.Client()
-	defer func() { _ = cl.Close() }() // the node may have stopped
-	w := newWorker(r.opts.Workload, id, cl, r.rec, seed, work)
-	w.run(func() bool {
-		select {
-		case <-node.Done():
-			return true
-		default:
-			return false
-		}
-	})
+	workload.RecordResult(call, info, err)
 }
 
 // artifactsDir returns the directory for files that explain a failure.

@@ -3,6 +3,7 @@ package testcluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 
 	"google.golang.org/grpc"
@@ -10,6 +11,8 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/testcluster/internal/callfault"
+	"github.com/semanode/sema/testcluster/internal/simlog"
 )
 
 // Client is a real client on its own simulated machine, which can be partitioned and paused like a
@@ -21,7 +24,7 @@ type Client struct {
 
 	gate  gate.Gate
 	net   *memnet.Host
-	calls *callFaults
+	calls *callfault.Injector
 }
 
 // errNoDNS is the result of every DNS lookup. The simulated network dials machine names directly.
@@ -30,7 +33,78 @@ var errNoDNS = errors.New("testcluster: DNS lookups are not supported")
 func (cl *Client) dialOptions() []grpc.DialOption {
 	return []grpc.DialOption{
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return cl.net.Dial(ctx, addr) }),
-		grpc.WithUnaryInterceptor(cl.calls.unary),
-		grpc.WithStreamInterceptor(cl.calls.stream),
+		grpc.WithUnaryInterceptor(cl.calls.Unary),
+		grpc.WithStreamInterceptor(cl.calls.Stream),
 	}
+}
+
+// Client returns a new client that runs on its own machine and has all nodes as endpoints. It is
+// closed with the cluster.
+func (c *Cluster) Client() *Client {
+	c.tb.Helper()
+	return c.ClientOf(c.IDs()...)
+}
+
+// ClientOf returns a new client that has only the given nodes as endpoints. It may discover others.
+func (c *Cluster) ClientOf(ids ...string) *Client {
+	c.tb.Helper()
+	for _, id := range ids {
+		c.machine(id)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	cl, err := c.newClient(fmt.Sprintf("c%d", len(c.clients)+1), c.opts.Seed+uint64(len(c.clients)), endpoints(ids))
+	if err != nil {
+		c.tb.Fatal(err)
+	}
+	c.clients = append(c.clients, cl)
+	return cl
+}
+
+// newClient creates a client on a new machine with the given name.
+func (c *Cluster) newClient(name string, seed uint64, endpoints []string) (cl *Client, err error) {
+	cl = &Client{Name: name}
+	cl.net = c.net.Host(name, &cl.gate)
+	cl.calls = callfault.New(seed, func() {
+		c.net.Reset(func(a, _ string) bool { return a == name })
+	})
+	cl.Client, err = client.New(client.Config{
+		Endpoints:   endpoints,
+		LookupHost:  func(context.Context, string) ([]string, error) { return nil, errNoDNS },
+		Logger:      simlog.Gated(c.logger.Named(cl.Name), &cl.gate, nil),
+		DialOptions: cl.dialOptions(),
+	})
+	return cl, err
+}
+
+func (c *Cluster) closeClient(cl *Client) {
+	cl.gate.Open()
+	cl.calls.Close()
+	if err := cl.Client.Close(); err != nil {
+		c.tb.Errorf("closing a client: %v", err)
+	}
+}
+
+func (c *Cluster) allClients() []*Client {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return append([]*Client(nil), c.clients...)
+}
+
+// client returns the client on the named machine, and fails the test if there is none.
+func (c *Cluster) client(name string) *Client {
+	cl := c.clientNamed(name)
+	if cl == nil {
+		c.tb.Fatalf("unknown client %q", name)
+	}
+	return cl
+}
+
+func (c *Cluster) clientNamed(name string) *Client {
+	for _, cl := range c.allClients() {
+		if cl.Name == name {
+			return cl
+		}
+	}
+	return nil
 }

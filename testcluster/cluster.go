@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -15,11 +14,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/internal/host/memdisk"
 	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/testcluster/internal/bubble"
+	"github.com/semanode/sema/testcluster/internal/journal"
+	"github.com/semanode/sema/testcluster/internal/raftfault"
+	"github.com/semanode/sema/testcluster/internal/simclock"
+	"github.com/semanode/sema/testcluster/internal/simlog"
 	"github.com/semanode/sema/transport"
 )
 
@@ -30,9 +33,9 @@ type Cluster struct {
 	opts     Options
 	began    time.Time
 	net      *memnet.Network
-	logs     *logCapture
+	logs     *simlog.Capture
 	logger   hclog.Logger
-	journal  *journal
+	journal  *journal.Journal
 	machines []*machine // fixed after New
 	closed   atomic.Bool
 	// transferring is true while the transfer-series fault waits for a leadership transfer.
@@ -59,7 +62,7 @@ const (
 // the test ends.
 func Run(t *testing.T, opts Options, test func(t *testing.T, c *Cluster)) {
 	t.Helper()
-	bubble(t, func(t *testing.T) { test(t, New(t, opts)) })
+	bubble.Run(t, func(t *testing.T) { test(t, New(t, opts)) })
 }
 
 // New starts a cluster that is shut down when the test ends. It does not wait for a leader. The
@@ -75,8 +78,8 @@ func New(tb testing.TB, opts Options) *Cluster {
 		opts:     opts,
 		began:    time.Now(),
 		net:      memnet.New(memnet.Latency{Min: opts.MinLatency, Max: opts.MaxLatency}, opts.Seed),
-		logs:     new(logCapture),
-		journal:  newJournal(),
+		logs:     new(simlog.Capture),
+		journal:  journal.New(),
 		removers: map[int]func(){},
 	}
 	c.operatorCtx, c.stopOperators = context.WithCancel(context.Background())
@@ -103,15 +106,15 @@ func (c *Cluster) createMachines() {
 		dir = c.tb.TempDir()
 	}
 	for i, p := range peers {
-		m := &machine{id: p.ID, raftFaults: newRaftFaults(c.opts.Seed + uint64(i)), disk: new(memdisk.Disk)}
+		m := &machine{id: p.ID, raftFaults: raftfault.New(c.opts.Seed + uint64(i)), disk: new(memdisk.Disk)}
 		m.disk.SetGate(m.gate.Pass)
-		m.disk.OnStore(func(entries []*raft.Log) { c.journal.record(m.id, entries) })
+		m.disk.OnStore(func(entries []*raft.Log) { c.journal.Record(m.id, entries) })
 		m.net = c.net.Host(p.ID, &m.gate)
-		m.clock = newClock(&m.gate)
+		m.clock = simclock.New(&m.gate)
 		m.cfg = cluster.Config{
 			ID: p.ID, RaftAddr: p.Addr, GRPCAddr: p.ID + ":" + grpcPort, Peers: peers,
 			ElectionTimeout: c.opts.ElectionTimeout,
-			Logger:          gatedLogger{c.logger.Named(p.ID), &m.gate, &m.logReader},
+			Logger:          simlog.Gated(c.logger.Named(p.ID), &m.gate, &m.logReader),
 			Host:            m.host(c.opts.OnDisk),
 		}
 		if dir != "" {
@@ -138,7 +141,7 @@ func (c *Cluster) close() {
 	}
 	c.forEachMachine(func(m *machine) {
 		m.kill(false)
-		m.raftFaults.close()
+		m.raftFaults.Close()
 	})
 	c.operators.Wait()
 	if c.operatorClient != nil {
@@ -147,14 +150,6 @@ func (c *Cluster) close() {
 	_ = c.net.Close() // never fails
 	if c.tb.Failed() {
 		c.tb.Logf("seed %d; logs of the nodes:\n%s", c.opts.Seed, c.logs)
-	}
-}
-
-func (c *Cluster) closeClient(cl *Client) {
-	cl.gate.Open()
-	cl.calls.close()
-	if err := cl.Client.Close(); err != nil {
-		c.tb.Errorf("closing a client: %v", err)
 	}
 }
 
@@ -294,29 +289,6 @@ func (c *Cluster) await(name string, holds func() error) error {
 	}
 }
 
-// Client returns a new client that runs on its own machine and has all nodes as endpoints. It is
-// closed with the cluster.
-func (c *Cluster) Client() *Client {
-	c.tb.Helper()
-	return c.ClientOf(c.IDs()...)
-}
-
-// ClientOf returns a new client that has only the given nodes as endpoints. It may discover others.
-func (c *Cluster) ClientOf(ids ...string) *Client {
-	c.tb.Helper()
-	for _, id := range ids {
-		c.machine(id)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	cl, err := c.newClient(fmt.Sprintf("c%d", len(c.clients)+1), c.opts.Seed+uint64(len(c.clients)), endpoints(ids))
-	if err != nil {
-		c.tb.Fatal(err)
-	}
-	c.clients = append(c.clients, cl)
-	return cl
-}
-
 // endpoints returns the client addresses of the given nodes.
 func endpoints(ids []string) (all []string) {
 	for _, id := range ids {
@@ -325,25 +297,16 @@ func endpoints(ids []string) (all []string) {
 	return all
 }
 
-// newClient creates a client on a new machine with the given name.
-func (c *Cluster) newClient(name string, seed uint64, endpoints []string) (cl *Client, err error) {
-	cl = &Client{Name: name}
-	cl.net = c.net.Host(name, &cl.gate)
-	cl.calls = newCallFaults(seed, func() {
-		c.net.Reset(func(a, _ string) bool { return a == name })
-	})
-	cl.Client, err = client.New(client.Config{
-		Endpoints:   endpoints,
-		LookupHost:  func(context.Context, string) ([]string, error) { return nil, errNoDNS },
-		Logger:      gatedLogger{c.logger.Named(cl.Name), &cl.gate, nil},
-		DialOptions: cl.dialOptions(),
-	})
-	return cl, err
-}
-
-func drawSeed() uint64 { return rand.Uint64N(1<<32) + 1 }
-
 // others returns the IDs of all nodes except the given ones.
 func (c *Cluster) others(ids ...string) []string {
 	return slices.DeleteFunc(c.IDs(), func(id string) bool { return slices.Contains(ids, id) })
+}
+
+func (c *Cluster) isNode(name string) bool {
+	for _, m := range c.machines {
+		if m.id == name {
+			return true
+		}
+	}
+	return false
 }

@@ -13,12 +13,14 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/host/gate"
+	"github.com/semanode/sema/testcluster/internal/simclock"
+	"github.com/semanode/sema/testcluster/internal/simlog"
 )
 
 // A change of rate does not make the clock jump.
 func TestClockRates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newClock(new(gate.Gate))
+		c := simclock.New(new(gate.Gate))
 		shows := time.Duration(0)
 		for _, step := range []struct {
 			rate float64
@@ -31,7 +33,7 @@ func TestClockRates(t *testing.T) {
 			{0.8, 0, 0},
 			{1, time.Minute, time.Minute},
 		} {
-			c.setOwnRate(step.rate)
+			c.SetRate(step.rate)
 			<-time.After(step.lasts)
 			shows += step.gains
 			for _, got := range []time.Duration{c.Raw(), c.Monotonic()} {
@@ -40,7 +42,7 @@ func TestClockRates(t *testing.T) {
 				}
 			}
 		}
-		if n := c.read.Load(); n != 6 {
+		if n := c.SkewedReads(); n != 6 {
 			t.Errorf("read %d times at a wrong rate, want 6", n)
 		}
 	})
@@ -49,12 +51,12 @@ func TestClockRates(t *testing.T) {
 // Slewing multiplies the hardware rate, and does not affect the raw clock.
 func TestClockSlewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newClock(new(gate.Gate))
-		c.setRate(1.1)
+		c := simclock.New(new(gate.Gate))
+		c.Slew(1.1)
 		<-time.After(100 * time.Second)
-		c.setOwnRate(0.8)
+		c.SetRate(0.8)
 		<-time.After(100 * time.Second)
-		c.setRate(1)
+		c.Slew(1)
 		<-time.After(100 * time.Second)
 		if raw, ran := c.Raw(), c.Monotonic(); (raw-260*time.Second).Abs() > 10 || (ran-278*time.Second).Abs() > 10 {
 			t.Errorf("the raw clock shows %v and the slewed one %v, want 260 s and 278 s", raw, ran)
@@ -65,11 +67,11 @@ func TestClockSlewed(t *testing.T) {
 // A jump of the wall clock does not affect the monotonic clocks.
 func TestClockJumps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newClock(new(gate.Gate))
+		c := simclock.New(new(gate.Gate))
 		for _, step := range []struct{ jump, ahead time.Duration }{
 			{0, 0}, {time.Hour, time.Hour}, {-3 * time.Hour, -2 * time.Hour}, {2 * time.Hour, 0},
 		} {
-			c.jump(step.jump)
+			c.Jump(step.jump)
 			if got := time.Until(c.Wall()); got != step.ahead {
 				t.Errorf("after a jump by %v it is %v ahead, want %v", step.jump, got, step.ahead)
 			}
@@ -77,7 +79,7 @@ func TestClockJumps(t *testing.T) {
 				t.Errorf("no time has passed, and it shows %v", got)
 			}
 		}
-		if n := c.walls.Load(); n != 2 {
+		if n := c.WrongWallReads(); n != 2 {
 			t.Errorf("the wall clock was read %d times while it was wrong, want 2", n)
 		}
 	})
@@ -87,7 +89,7 @@ func TestClockJumps(t *testing.T) {
 func TestPausedMachineCannotReadTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g gate.Gate
-		c := newClock(&g)
+		c := simclock.New(&g)
 		g.Shut()
 		time.AfterFunc(time.Hour, g.Open)
 		if got := c.Monotonic(); got != time.Hour {
@@ -117,7 +119,7 @@ func TestTheLogCaptureKeepsTheNewest(t *testing.T) {
 		{"many more", 5000, "(3976 earlier lines were dropped)\nline 3976 ", 1 << 20},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			var b logCapture
+			var b simlog.Capture
 			for i := range c.lines {
 				text := []byte(fmt.Sprintf("line %d %s", i, line)[:1<<10-1] + "\n")
 				if n, err := b.Write(text); n != len(text) || err != nil {
@@ -134,8 +136,8 @@ func TestTheLogCaptureKeepsTheNewest(t *testing.T) {
 			}
 		})
 	}
-	var b logCapture
-	if _, err := b.Write(bytes.Repeat([]byte("x"), 2*logCaptureSize)); err != nil || len(b.String()) > 100 {
+	var b simlog.Capture
+	if _, err := b.Write(bytes.Repeat([]byte("x"), 2*simlog.CaptureSize)); err != nil || len(b.String()) > 100 {
 		t.Errorf("a line with no room at all: error %v, %d bytes are kept", err, len(b.String()))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/testcluster/internal/contract"
 )
 
 // Check runs one conformance check. It calls open once for each client that it needs. Each Service
@@ -47,15 +48,15 @@ type Check func(tb testing.TB, open func() sema.Service)
 // the result.
 func TestService(t *testing.T, setup func(t *testing.T, check Check)) {
 	t.Helper()
-	for _, ch := range sections {
-		t.Run(ch.about, func(t *testing.T) { // returns after all of its parallel checks
-			for _, c := range ch.checks {
-				t.Run(c.name, func(t *testing.T) {
+	for _, section := range contract.Sections {
+		t.Run(section.Name, func(t *testing.T) { // returns after all of its parallel checks
+			for _, c := range section.Checks {
+				t.Run(c.Name, func(t *testing.T) {
 					t.Parallel()
 					var called atomic.Bool
 					setup(t, func(tb testing.TB, open func() sema.Service) {
 						called.Store(true)
-						runCheck(tb, open, c.run)
+						c.Run(tb, open)
 					})
 					if !called.Load() && !t.Failed() && !t.Skipped() {
 						t.Error("setup returned without calling check")
@@ -64,30 +65,4 @@ func TestService(t *testing.T, setup func(t *testing.T, check Check)) {
 			}
 		})
 	}
-}
-
-// section is a group of related checks.
-type section struct {
-	about  string
-	checks []check
-}
-
-// check tests one rule of the contract.
-type check struct {
-	name string
-	run  func(*fixture)
-}
-
-var sections = []section{
-	{"acquire", acquireChecks},
-	{"overdue", overdueChecks},
-	{"touch", touchChecks},
-	{"release", releaseChecks},
-	{"get", getChecks},
-	{"limits", limitChecks},
-	{"context", contextChecks},
-	{"isolate", isolateChecks},
-	{"wait", waitChecks},
-	{"fork", forkChecks},
-	{"share", shareChecks},
 }

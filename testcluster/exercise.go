@@ -16,6 +16,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/testcluster/internal/bubble"
 )
 
 // Section is a critical section: work that runs while a lock is held. ctx is canceled when the lock
@@ -150,7 +151,7 @@ func Examine(t *testing.T, opts ExerciseOptions, section Section) (report Exerci
 		t.Fatal(err)
 	}
 	e := &exercise{opts: opts, section: section}
-	bubble(t, func(t *testing.T) { report = e.run(t) })
+	bubble.Run(t, func(t *testing.T) { report = e.run(t) })
 	return report
 }
 

@@ -4,18 +4,20 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/semanode/sema/testcluster/internal/simclock"
 )
 
 // clockFaults returns the faults that make a node's clocks inaccurate.
 func clockFaults() []Fault {
-	skew := func(c *Cluster, on string, set func(*clock, float64), to float64) Injury {
+	skew := func(c *Cluster, on string, set func(*simclock.Clock, float64), to float64) Injury {
 		clock := c.machine(on).clock
-		before := clock.read.Load()
+		before := clock.SkewedReads()
 		set(clock, to)
-		return Injury{Undo: undoWith(func() { set(clock, 1) }), Proof: countProof("readings at "+percent(to)+":", func() int64 { return clock.read.Load() - before })}
+		return Injury{Undo: undoWith(func() { set(clock, 1) }), Proof: countProof("readings at "+percent(to)+":", func() int64 { return clock.SkewedReads() - before })}
 	}
 	rate := func(rate float64) func(*Cluster, string, *rand.Rand) Injury {
-		return func(c *Cluster, on string, _ *rand.Rand) Injury { return skew(c, on, (*clock).setOwnRate, rate) }
+		return func(c *Cluster, on string, _ *rand.Rand) Injury { return skew(c, on, (*simclock.Clock).SetRate, rate) }
 	}
 	return []Fault{
 		{
@@ -34,7 +36,7 @@ func clockFaults() []Fault {
 				if chance.IntN(2) == 0 {
 					by = -by
 				}
-				return skew(c, on, (*clock).setRate, 1+by)
+				return skew(c, on, (*simclock.Clock).Slew, 1+by)
 			},
 		},
 		{
@@ -43,13 +45,15 @@ func clockFaults() []Fault {
 			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
 				clock := c.machine(on).clock
 				by := time.Duration(chance.Int64N(int64(48*time.Hour))) - 24*time.Hour
-				before := clock.walls.Load()
-				clock.jump(by)
+				before := clock.WrongWallReads()
+				clock.Jump(by)
 				return Injury{
-					Undo:  undoWith(func() { clock.jump(-by) }),
-					Proof: countProof(fmt.Sprintf("readings off by %v:", by.Round(time.Second)), func() int64 { return clock.walls.Load() - before }),
+					Undo:  undoWith(func() { clock.Jump(-by) }),
+					Proof: countProof(fmt.Sprintf("readings off by %v:", by.Round(time.Second)), func() int64 { return clock.WrongWallReads() - before }),
 				}
 			},
 		},
 	}
 }
+
+func percent(rate float64) string { return fmt.Sprintf("%+.1f %%", 100*(rate-1)) }

@@ -74,7 +74,7 @@ func repeatStep(what string, chance *rand.Rand, step func(context.Context, *rand
 
 // transferOnce pauses, and then transfers leadership to a random follower.
 func (c *Cluster) transferOnce(ctx context.Context, chance *rand.Rand) (transferred bool, _ error) {
-	pass(ctx, time.Second+time.Duration(chance.Int64N(int64(2*time.Second))))
+	sleep(ctx, time.Second+time.Duration(chance.Int64N(int64(2*time.Second))))
 	leader := c.currentLeader()
 	if leader == nil || ctx.Err() != nil {
 		return false, nil
@@ -91,7 +91,7 @@ func (c *Cluster) transferOnce(ctx context.Context, chance *rand.Rand) (transfer
 // killLeaderOnce kills the leader and restarts it after a few seconds. It returns so soon afterwards
 // that the other nodes' connections to that node may still be in their reconnect backoff.
 func (c *Cluster) killLeaderOnce(ctx context.Context, chance *rand.Rand) (killed bool, err error) {
-	defer pass(ctx, 200*time.Millisecond+4*c.opts.MaxLatency)
+	defer sleep(ctx, 200*time.Millisecond+4*c.opts.MaxLatency)
 	leader := c.currentLeader()
 	if leader == nil || !allHealthy(c, "") {
 		return false, nil
@@ -151,7 +151,7 @@ func (c *Cluster) silenceFollower(chance *rand.Rand) Injury {
 	}
 	follower.kill(true)
 	injury := Injury{Undo: func() error { return c.ensureRunning(follower) }}
-	pass(ctx, silence)
+	sleep(ctx, silence)
 	if direct.Release(ctx, name) != nil {
 		return injury
 	}
@@ -177,3 +177,55 @@ type violationError struct{ verdict, text string }
 
 // Error implements error.
 func (e *violationError) Error() string { return e.text }
+
+// handoverFaults returns the faults that interfere with leadership transfers.
+func handoverFaults() []Fault {
+	return []Fault{{
+		Name: "handover", About: "leadership is transferred repeatedly, to any node, while follower disks stall for seconds",
+		On: OnCluster, Disables: DisablesNobody, MinFor: 10 * time.Second, MaxFor: 60 * time.Second, Applies: allHealthy,
+		Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
+			ctx, cancel := context.WithCancel(context.Background())
+			var wg sync.WaitGroup
+			var done atomic.Int64
+			own, disks := rand.New(rand.NewPCG(chance.Uint64(), 6)), rand.New(rand.NewPCG(chance.Uint64(), 7))
+			ids := c.IDs()
+			wg.Go(func() { c.stallFollowers(ctx, disks) })
+			wg.Go(func() {
+				for ctx.Err() == nil {
+					if n := c.currentLeader(); n != nil {
+						call, cancel := context.WithTimeout(ctx, 3*time.Second)
+						if _, err := n.Client().TransferLeadership(call, ids[own.IntN(len(ids))]); err == nil {
+							done.Add(1)
+						}
+						cancel()
+					}
+					sleep(ctx, time.Duration(own.Int64N(int64(2*time.Second))))
+				}
+			})
+			return Injury{
+				Undo: func() error {
+					cancel()
+					wg.Wait()
+					return c.ensureRunning(c.machines...)
+				},
+				Proof: countProof("transfers completed or unnecessary:", done.Load),
+			}
+		},
+	}}
+}
+
+// stallFollowers stalls the disk of one follower at a time, too briefly to trigger its watchdog.
+func (c *Cluster) stallFollowers(ctx context.Context, chance *rand.Rand) {
+	for ctx.Err() == nil {
+		if n := c.currentLeader(); n != nil {
+			others := c.others(n.ID())
+			m := c.machine(others[chance.IntN(len(others))])
+			m.diskFaults.Add(1)
+			m.disk.Stall()
+			sleep(ctx, time.Second+time.Duration(chance.Int64N(int64(8*time.Second))))
+			m.disk.Unstall()
+			m.diskFaults.Add(-1)
+		}
+		sleep(ctx, time.Duration(chance.Int64N(int64(4*time.Second))))
+	}
+}

@@ -1,7 +1,6 @@
 package testcluster
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -127,31 +126,6 @@ func linkFaults() []Fault {
 	}
 }
 
-// messageFaults returns the faults that duplicate and reorder Raft messages.
-func messageFaults() []Fault {
-	duplicating := func(upTo time.Duration) func(*Cluster, string, *rand.Rand) Injury {
-		return func(c *Cluster, on string, _ *rand.Rand) Injury {
-			faults := c.machine(on).raftFaults
-			before := faults.copies.Load()
-			faults.maxDelay.Store(int64(upTo))
-			return Injury{
-				Undo:  undoWith(func() { faults.maxDelay.Store(-1) }),
-				Proof: countProof("copies:", func() int64 { return faults.copies.Load() - before }),
-			}
-		}
-	}
-	return []Fault{
-		{
-			Name: "duplicate", About: "a third of one node's Raft messages arrive twice",
-			MinFor: 2 * time.Second, MaxFor: 40 * time.Second, Inject: duplicating(0),
-		},
-		{
-			Name: "reorder", About: "copies of one node's Raft messages arrive up to 3 s late, after newer ones",
-			MinFor: 2 * time.Second, MaxFor: 40 * time.Second, Inject: duplicating(3 * time.Second),
-		},
-	}
-}
-
 func (c *Cluster) blockTraffic(match func(from, to string) bool) Injury {
 	return c.imposeRule("blocked packets:", &memnet.Rule{Match: match, Block: true})
 }
@@ -165,97 +139,3 @@ func (c *Cluster) imposeRule(what string, rule *memnet.Rule) Injury {
 	lift := c.net.Impose(rule)
 	return Injury{Undo: undoWith(lift), Proof: countProof(what, rule.Hits.Load)}
 }
-
-func (c *Cluster) isNode(name string) bool {
-	for _, m := range c.machines {
-		if m.id == name {
-			return true
-		}
-	}
-	return false
-}
-
-func (c *Cluster) allClients() []*Client {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return append([]*Client(nil), c.clients...)
-}
-
-// client returns the client on the named machine, and fails the test if there is none.
-func (c *Cluster) client(name string) *Client {
-	cl := c.clientNamed(name)
-	if cl == nil {
-		c.tb.Fatalf("unknown client %q", name)
-	}
-	return cl
-}
-
-func (c *Cluster) clientNamed(name string) *Client {
-	for _, cl := range c.allClients() {
-		if cl.Name == name {
-			return cl
-		}
-	}
-	return nil
-}
-
-// clientFaults returns the faults that affect a client's process, links or calls.
-func clientFaults() []Fault {
-	injectCallFault := func(kind callFaultKind, what string, chance float64, upTo time.Duration) func(*Cluster, string, *rand.Rand) Injury {
-		return func(c *Cluster, on string, _ *rand.Rand) Injury {
-			fault := &callFault{kind: kind, chance: chance, maxDelay: upTo}
-			lift := c.client(on).calls.add(fault)
-			return Injury{Undo: undoWith(lift), Proof: countProof(what, fault.count.Load)}
-		}
-	}
-	return []Fault{
-		{
-			Name: "lost-answers", About: "for half of a client's calls, the connection is cut after the cluster commits and before the response arrives",
-			On: OnClient, MinFor: 5 * time.Second, MaxFor: 40 * time.Second,
-			Inject: injectCallFault(cutAnswer, "lost responses:", 0.5, 0),
-		},
-		{
-			Name: "late-copies", About: "half of a client's calls are delivered a second time, up to 8 s later",
-			On: OnClient, MinFor: 5 * time.Second, MaxFor: 40 * time.Second,
-			Inject: injectCallFault(duplicateCall, "copies:", 0.5, 8*time.Second),
-		},
-		{
-			Name: "overtaken", About: "half of a client's calls are delayed by up to 1.5 s, so that later calls overtake them",
-			On: OnClient, MinFor: 5 * time.Second, MaxFor: 40 * time.Second,
-			Inject: injectCallFault(delayCall, "delayed calls:", 0.5, 1500*time.Millisecond),
-		},
-		{
-			Name: "client-isolated", About: "a client is cut off from all nodes",
-			On: OnClient, MinFor: time.Second, MaxFor: time.Minute,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
-				return c.blockTraffic(func(from, to string) bool { return from == on || to == on })
-			},
-		},
-		{
-			Name: "client-one-node", About: "a client and the leader cannot reach each other; all other links work",
-			On: OnClient, MinFor: 5 * time.Second, MaxFor: time.Minute,
-			Inject: func(c *Cluster, on string, chance *rand.Rand) Injury {
-				node := c.machines[chance.IntN(len(c.machines))].id
-				if leader := c.currentLeader(); leader != nil {
-					node = leader.ID()
-				}
-				return c.blockBetween(on, node)
-			},
-		},
-		{
-			Name: "client-paused", About: "a client's process is paused and later resumed",
-			On: OnClient, MinFor: time.Second, MaxFor: time.Minute,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury { return pauseGate(&c.client(on).gate) },
-		},
-		{
-			Name: "client-reset", About: "all connections of a client are reset",
-			On: OnClient,
-			Inject: func(c *Cluster, on string, _ *rand.Rand) Injury {
-				broken := c.net.Reset(func(a, _ string) bool { return a == on })
-				return Injury{Undo: undone, Proof: countProof("connections reset:", func() int64 { return int64(broken) })}
-			},
-		},
-	}
-}
-
-func percent(rate float64) string { return fmt.Sprintf("%+.1f %%", 100*(rate-1)) }

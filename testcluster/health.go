@@ -18,6 +18,10 @@ const healthPeriod = 100 * time.Millisecond
 // reconnectTime is how long after a fault a node or client may take to reconnect to a leader.
 const reconnectTime = 5 * time.Second
 
+// leaderlessLimit is how long a node without a leader may delay a wait that has an attempt: up to 2 s
+// to give up a wait that it forwarded to a silent leader, and 3 s to find another leader.
+const leaderlessLimit = 5 * time.Second
+
 // healthMonitor records when the cluster had a working leader, and which machines could reach it. It
 // only observes, and writes nothing to the log. When in doubt it treats the cluster as unhealthy, so
 // the timing checks raise no false alarms.
@@ -165,7 +169,7 @@ func (h *healthMonitor) workingNodes(now time.Time) (term uint64, leader *machin
 		if !m.isVoter() {
 			h.disturbed[m.id] = now
 		}
-		newest := h.c.journal.newestOn(m.id).term
+		newest := h.c.journal.NewestOn(m.id).Term
 		if newest > term {
 			term, leader = newest, nil
 		}
@@ -184,8 +188,8 @@ func (h *healthMonitor) workingNodes(now time.Time) (term uint64, leader *machin
 		if h.disturbed[leader.id].After(since) {
 			since = h.disturbed[leader.id]
 		}
-		newest, quiet := h.c.journal.newestOn(m.id), now.Sub(since)
-		if newest.term == term && quiet > healthPeriod && (newest.created.After(since) || quiet > ServesWithin(h.c.opts.ElectionTimeout)) {
+		newest, quiet := h.c.journal.NewestOn(m.id), now.Sub(since)
+		if newest.Term == term && quiet > healthPeriod && (newest.Created.After(since) || quiet > ServesWithin(h.c.opts.ElectionTimeout)) {
 			nodes = append(nodes, m)
 		}
 	}

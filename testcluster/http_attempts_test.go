@@ -20,17 +20,29 @@ type httpResult struct {
 	Error struct{ Code, Message string }
 }
 
+// postJSON posts a request from a client machine to a node, on a new connection.
+func postJSON(ctx context.Context, from *Client, node, route, body string) (r httpResult, _ error) {
+	conns := &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return from.net.Dial(ctx, addr) }}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+node+":"+grpcPort+"/v1/"+route, strings.NewReader(body))
+	if err != nil {
+		return r, err
+	}
+	resp, err := conns.RoundTrip(req)
+	if err != nil {
+		return r, err
+	}
+	defer resp.Body.Close()
+	r.code = resp.StatusCode
+	err = json.NewDecoder(resp.Body).Decode(&r)
+	return r, err
+}
+
 // httpPoster returns a function that posts a formatted body to a node, from a new client machine.
 func httpPoster(t *testing.T, c *Cluster) func(n *cluster.Node, route, format string, args ...any) httpResult {
 	machine := c.Client()
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return machine.net.Dial(ctx, addr) }}}
-	return func(n *cluster.Node, route, format string, args ...any) (r httpResult) {
-		resp, err := client.Post("http://"+n.GRPCAddr()+"/v1/"+route, "", strings.NewReader(fmt.Sprintf(format, args...)))
-		if err == nil {
-			defer resp.Body.Close()
-			r.code, err = resp.StatusCode, json.NewDecoder(resp.Body).Decode(&r)
-		}
+	return func(n *cluster.Node, route, format string, args ...any) httpResult {
+		r, err := postJSON(context.Background(), machine, n.ID(), route, fmt.Sprintf(format, args...))
 		if err != nil {
 			t.Errorf("%s: %v", route, err)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/testcluster/internal/journal"
 )
 
 // entries parses a list such as "3.1 4.1 5.2", in which each word is the index and term of a command
@@ -59,12 +60,12 @@ func TestCommittedEntriesAreThoseOfAMajority(t *testing.T) {
 		{"beyond the end", []string{"n1: 1.1"}, 2, "error: entry 2 of 2 was never stored on any disk"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			j := newJournal()
+			j := journal.New()
 			for _, write := range c.writes {
 				node, list, _ := strings.Cut(write, ": ")
-				j.record(node, entries(t, list))
+				j.Record(node, entries(t, list))
 			}
-			log, err := j.committed(c.upTo)
+			log, err := j.Committed(c.upTo)
 			var got []string
 			for _, e := range log {
 				got = append(got, fmt.Sprintf("%d.%d", e.Index, e.Term))
@@ -83,9 +84,9 @@ func TestCommittedEntriesAreThoseOfAMajority(t *testing.T) {
 }
 
 func TestUnreadableEntryIsNamed(t *testing.T) {
-	j := newJournal()
-	j.record("n1", []*raft.Log{{Index: 1, Term: 7, Type: raft.LogCommand, Data: []byte("no batch")}})
-	if _, err := j.committed(1); err == nil || !strings.Contains(err.Error(), "entry 1, term 7") {
+	j := journal.New()
+	j.Record("n1", []*raft.Log{{Index: 1, Term: 7, Type: raft.LogCommand, Data: []byte("no batch")}})
+	if _, err := j.Committed(1); err == nil || !strings.Contains(err.Error(), "entry 1, term 7") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -93,11 +94,11 @@ func TestUnreadableEntryIsNamed(t *testing.T) {
 // An entry's time is when any disk first stored it.
 func TestJournalTimesAreThoseOfTheFirstCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j := newJournal()
+		j := journal.New()
 		for i, node := range []string{"n1", "n2", "n1"} {
 			<-time.After(time.Second)
-			j.record(node, entries(t, "1.1"))
-			if log, err := j.committed(1); err != nil || log[0].At != time.Second {
+			j.Record(node, entries(t, "1.1"))
+			if log, err := j.Committed(1); err != nil || log[0].At != time.Second {
 				t.Errorf("taken %d times: %+v, error %v", i+1, log, err)
 			}
 		}
@@ -129,11 +130,11 @@ func TestJournalIncludesCompactedEntries(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		log, err := c.journal.committed(applied)
+		log, err := c.journal.Committed(applied)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n := len(c.journal.latest[away]); n >= int(applied) {
+		if n := c.journal.StoredOn(away); n >= int(applied) {
 			t.Errorf("the node that was away took all %d entries; it should have come back by a snapshot", n)
 		}
 		if err := c.compareReplicas(log); err != nil {

@@ -13,6 +13,8 @@ import (
 	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/internal/host/memdisk"
 	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/testcluster/internal/raftfault"
+	"github.com/semanode/sema/testcluster/internal/simclock"
 )
 
 // machine simulates the disk, clocks and network interface that a node runs on, and survives restarts
@@ -24,10 +26,10 @@ type machine struct {
 	// logReader is shut while the node's log output is blocked.
 	logReader  gate.Gate
 	net        *memnet.Host
-	clock      *clock
+	clock      *simclock.Clock
 	disk       *memdisk.Disk
-	raftFaults *raftFaults
-	logReads   logReads
+	raftFaults *raftfault.Injector
+	logReads   raftfault.LogReads
 	// memory is the node's memory limit in bytes, or 0 for none.
 	memory atomic.Uint64
 	// diskFaults counts the active disk faults that keep the node from serving.
@@ -207,8 +209,8 @@ func (m *machine) host(onDisk bool) host.Host {
 		Network:       m.net,
 		Clock:         m.clock,
 		Memory:        m.memory.Load,
-		WrapTransport: m.raftFaults.wrap,
-		BeforeReadLog: m.logReads.pass,
+		WrapTransport: m.raftFaults.Wrap,
+		BeforeReadLog: m.logReads.Pass,
 		OnOpen: func(state *fsm.Machine) {
 			m.mu.Lock()
 			defer m.mu.Unlock()

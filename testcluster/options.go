@@ -3,6 +3,7 @@ package testcluster
 import (
 	"cmp"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -75,3 +76,5 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	return o, nil
 }
+
+func drawSeed() uint64 { return rand.Uint64N(1<<32) + 1 }

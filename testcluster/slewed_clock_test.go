@@ -25,14 +25,14 @@ func TestHoldsEndInTimeWithSlewedClocks(t *testing.T) {
 			defer boottime.SlewSlow(0)
 			Run(t, Options{}, func(t *testing.T, cluster *Cluster) {
 				for _, m := range cluster.machines {
-					m.clock.setOwnRate(1 + float64(c.timerSlowdown)/1e6)
+					m.clock.SetRate(1 + float64(c.timerSlowdown)/1e6)
 				}
 				first, second := cluster.Client(), cluster.Client()
 				held, err := first.Lock(t.Context(), "slewed", client.LockOptions{Timeout: 10 * time.Second})
 				if err != nil {
 					t.Fatal(err)
 				}
-				cluster.machine(cluster.Leader().ID()).clock.setRate(c.leader)
+				cluster.machine(cluster.Leader().ID()).clock.Slew(c.leader)
 				cluster.Isolate(first.Name)
 				lostAt := make(chan time.Duration, 1)
 				go func() {

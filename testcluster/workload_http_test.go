@@ -7,8 +7,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/semanode/sema/testcluster/history"
 )
 
 // A node that is killed while it cancels the waits of HTTP callers must leave no goroutine behind.
@@ -24,14 +22,12 @@ func TestKillWhileCancelingHTTPWaitsLeavesNoGoroutines(t *testing.T) {
 						t.Fatal(err)
 					}
 					ctx, hangUp := context.WithCancel(t.Context())
-					caller := newHTTPCaller(ctx, c, machine, history.NewRecorder(), 1)
-					defer caller.close()
 					var waits sync.WaitGroup
 					defer waits.Wait()
-					for i, key := range []attemptJSON{{}, {}, {Attempt: "text"}, {Client: "c", Attempt: "1", LowestOpen: 1}} {
-						op := history.Op{Name: "a", Owner: fmt.Sprint("waiter", i), Timeout: time.Minute}
+					for i, attempt := range []string{``, ``, `, "attempt": "text"`, `, "client": "c", "attempt": "1", "lowestOpen": 1`} {
+						body := fmt.Sprintf(`{"name": "a", "owner": "waiter%d", "timeout": "1m", "wait": "1h"%s}`, i, attempt)
 						waits.Go(func() {
-							_, _ = caller.roundTripTo(ctx, follower, httpRequest{op: op, kind: history.Wait, key: key, wait: time.Hour})
+							_, _ = postJSON(ctx, machine, follower, "acquire", body)
 						})
 					}
 					time.Sleep(time.Second)
@@ -56,17 +52,16 @@ func TestHTTPWaitThatEndsWithoutALeaderRespondsInTime(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		follower := c.Follower().ID()
-		caller := newHTTPCaller(t.Context(), c, c.Client(), history.NewRecorder(), 1)
-		defer caller.close()
+		machine := c.Client()
 		c.Partition([]string{follower}, c.others(follower))
 		time.Sleep(10 * time.Second)
 		const limit = 3300 * time.Millisecond // in virtual time
 		for _, wait := range []time.Duration{time.Millisecond, 1400 * time.Millisecond, 2900 * time.Millisecond, time.Minute} {
-			req := httpRequest{op: history.Op{Name: "a", Timeout: time.Minute}, kind: history.Wait, key: attemptJSON{Attempt: "text"}, wait: wait}
+			body := fmt.Sprintf(`{"name": "a", "timeout": "1m", "wait": "%v", "attempt": "text"}`, wait)
 			began := time.Now()
-			res, err := caller.roundTripTo(t.Context(), follower, req)
-			if took := time.Since(began); err != nil || res.Status != http.StatusServiceUnavailable || took > limit {
-				t.Errorf("wait of %v: got %d, %v after %v, want 503 within %v", wait, res.Status, err, took, limit)
+			res, err := postJSON(t.Context(), machine, follower, "acquire", body)
+			if took := time.Since(began); err != nil || res.code != http.StatusServiceUnavailable || took > limit {
+				t.Errorf("wait of %v: got %d, %v after %v, want 503 within %v", wait, res.code, err, took, limit)
 			}
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/testcluster/internal/workload"
 )
 
 // A command during the silence would record cluster time, and so hide a leader that fails to.
@@ -30,12 +31,12 @@ func TestIdleWorkloadWritesNoCommands(t *testing.T) {
 }
 
 func TestExtremeWorkloadIsValidAndAtTheLimits(t *testing.T) {
-	w := Workload{Extreme: true}.withDefaults()
-	name, owner := w.name(0), padded("c1-w1-1", sema.MaxOwnerBytes)
+	w := workload.Config(Workload{Extreme: true}.withDefaults())
+	name, owner := w.Name(0), workload.Padded("c1-w1-1", sema.MaxOwnerBytes)
 	if err := sema.Validate(name, owner, w.Timeout); err != nil || len(name) != sema.MaxNameBytes || len(owner) != sema.MaxOwnerBytes {
 		t.Errorf("name of %d bytes, owner of %d bytes: %v", len(name), len(owner), err)
 	}
-	for _, terms := range w.terms() {
+	for _, terms := range w.Terms() {
 		if err := terms.Validate(); err != nil {
 			t.Error(err)
 		}

@@ -1,0 +1,166 @@
+package workload
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/testcluster/history"
+)
+
+// The JSON types in this file follow docs/http.md, and deliberately share no code with the server.
+
+// httpRequest is a request of an httpWorker.
+type httpRequest struct {
+	op history.Op
+	// acquire is the ID of op if it is an acquire, which its worker records. Otherwise it is 0, and
+	// each request is recorded as a separate op.
+	acquire int
+	kind    history.Kind // differs from op.Kind if the request cancels an acquire
+	attempt history.AttemptKind
+	key     attemptJSON
+	wait    time.Duration
+	retry   bool
+	copy    bool
+}
+
+type attemptJSON struct {
+	Client     string `json:"client,omitempty"`
+	Attempt    string `json:"attempt,omitempty"`
+	LowestOpen uint64 `json:"lowestOpen,omitempty"`
+}
+
+type requestJSON struct {
+	attemptJSON
+	Name    string `json:"name"`
+	Token   uint64 `json:"token,omitempty,string"`
+	Owner   string `json:"owner,omitempty"`
+	Timeout string `json:"timeout,omitempty"`
+	Wait    string `json:"wait,omitempty"`
+	Retry   bool   `json:"retry,omitempty"`
+	Permits int    `json:"permits,omitempty"`
+	Weight  int    `json:"weight,omitempty"`
+	Shared  bool   `json:"shared,omitempty"`
+	AtLeast string `json:"atLeast,omitempty"`
+}
+
+// encode returns the method, path and body of the request. Equal requests have the same bytes.
+func (r httpRequest) encode() (method, path string, body []byte) {
+	fields := requestJSON{attemptJSON: r.key, Name: r.op.Name, Token: r.op.Token}
+	switch r.kind {
+	case history.Get:
+		return http.MethodGet, "/v1/get?name=" + url.QueryEscape(r.op.Name), nil
+	case history.Touch:
+		path = "/v1/touch"
+	case history.Release:
+		path = "/v1/release"
+	default:
+		path = "/v1/acquire"
+		terms := r.op.Terms
+		fields.Owner, fields.Timeout, fields.Wait, fields.Retry = r.op.Owner, r.op.Timeout.String(), r.wait.String(), r.retry
+		fields.Permits, fields.Weight, fields.Shared, fields.AtLeast = terms.Permits, terms.Weight, terms.Shared, terms.AtLeast.String()
+	}
+	body, _ = json.Marshal(fields) // cannot fail for this type
+	return http.MethodPost, path, body
+}
+
+// responseJSON has the fields of all responses.
+type responseJSON struct {
+	Status      sema.Status
+	Name        string
+	Owner       string
+	Token       uint64 `json:",string"`
+	Slots       []int
+	Holder      string
+	HolderToken uint64 `json:",string"`
+	Holders     []struct {
+		Owner       string
+		HolderToken uint64 `json:",string"`
+		Finished    bool
+	}
+	Error struct{ Code, Message string }
+}
+
+// httpResponse is a decoded response. The zero value means that none arrived.
+type httpResponse struct {
+	Status int
+	Code   string // the error code or acquire status or, without a response, the transport's error
+	Token  uint64
+	body   responseJSON
+	// canceled is set instead of the other fields if the caller canceled its numbered attempt.
+	canceled bool
+}
+
+func newHTTPResponse(status int, body responseJSON) httpResponse {
+	res := httpResponse{Status: status, Code: body.Error.Code, Token: cmp.Or(body.Token, body.HolderToken), body: body}
+	if body.Status.Valid() {
+		res.Code = body.Status.String()
+	}
+	return res
+}
+
+// definite reports whether the response is a result, so that the request need not be retried.
+func (r httpResponse) definite() bool {
+	return r.Status == http.StatusOK || r.Status == http.StatusConflict || r.Status == http.StatusGone
+}
+
+// backoff returns how long to wait before a retry.
+func (r httpResponse) backoff() time.Duration {
+	if r.Status == http.StatusServiceUnavailable {
+		return time.Second // Retry-After
+	}
+	return 200 * time.Millisecond
+}
+
+var errAttemptCanceled = errors.New("the caller canceled the attempt")
+
+// result translates the response to the result of op in a history.
+func (r httpResponse) result(op history.Op) (history.Outcome, sema.Info, error) {
+	failure := fmt.Errorf("%d %s %s", r.Status, r.Code, r.body.Error.Message)
+	switch {
+	case r.canceled:
+		return history.Failed, sema.Info{}, errAttemptCanceled
+	case r.Status == http.StatusOK:
+		return r.success(op)
+	case r.Code == "NOT_HELD":
+		return history.Failed, sema.Info{}, sema.ErrNotHeld
+	case r.Status == http.StatusConflict && op.Kind == history.Wait: // the holder may be out of date
+		return history.Failed, sema.Info{}, sema.ErrHeld
+	case r.Status == http.StatusConflict:
+		info := sema.Info{Status: r.body.Status, Name: r.body.Name, Owner: r.body.Holder, Token: r.body.HolderToken}
+		info.SetSharing(sema.Sharing{Finished: true}) // it may be: a rejection does not include that field
+		return history.OK, info, nil
+	case r.Status == http.StatusGone, r.Status == http.StatusServiceUnavailable, r.Status == http.StatusTooManyRequests:
+		return history.Failed, sema.Info{}, failure
+	}
+	return history.Unknown, sema.Info{}, failure
+}
+
+// success translates a 200 response.
+func (r httpResponse) success(op history.Op) (history.Outcome, sema.Info, error) {
+	info := sema.Info{Status: r.body.Status, Name: r.body.Name, Owner: r.body.Owner, Token: r.body.Token}
+	switch {
+	case op.Kind == history.Release:
+		info = sema.Info{}
+	case op.Kind == history.Get && len(r.body.Holders) == 0:
+		return history.Failed, sema.Info{}, sema.ErrNotFound
+	case op.Kind == history.Get:
+		first := r.body.Holders[0]
+		info.Owner, info.Token = first.Owner, first.HolderToken
+		info.SetSharing(sema.Sharing{Finished: first.Finished})
+	case op.Kind != history.Touch:
+		slots := make([]string, len(r.body.Slots))
+		for i, slot := range r.body.Slots {
+			slots[i] = strconv.Itoa(slot)
+		}
+		info.SetSharing(sema.Sharing{Terms: op.Terms.Canonical(), Slots: strings.Join(slots, ",")}) // a grant does not repeat the options
+	}
+	return history.OK, info, nil
+}

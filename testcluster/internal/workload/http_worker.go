@@ -1,0 +1,191 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/testcluster/history"
+)
+
+// httpWorker uses locks over HTTP, as docs/http.md instructs. It makes one call at a time.
+type httpWorker struct {
+	*Worker // for its configuration, recorder and random choices; it has no Go client
+	caller  *httpCaller
+}
+
+// RunHTTPWorkers runs the HTTP workers of a client machine until stop is done.
+func RunHTTPWorkers(stop context.Context, cfg Config, machine HTTPMachine, rec *history.Recorder, seed uint64) {
+	caller := newHTTPCaller(stop, machine, rec, seed)
+	defer caller.close()
+	var workers sync.WaitGroup
+	for i := range cfg.HTTPWorkers {
+		w := httpWorker{NewWorker(cfg, fmt.Sprintf("%s-http%d", machine.Name, i+1), nil, rec, seed+uint64(i), stop), caller}
+		workers.Go(w.run)
+	}
+	workers.Wait()
+}
+
+// run works until w.stop is done.
+func (w *httpWorker) run() {
+	for w.pause(w.Think) {
+		name := w.Name(w.chance.IntN(w.Semaphores))
+		switch p := w.chance.IntN(100); {
+		case p < 15:
+			w.lock(name, history.NoAttempt)
+		case p < 55:
+			w.lock(name, history.TextAttempt)
+		case p < 80:
+			w.lock(name, history.NumberedAttempt)
+		case p < 84:
+			w.call(history.Op{Kind: history.Get, Name: name})
+		case len(w.recent) > 0: // the lock may have passed to another client long ago
+			old := w.recent[w.chance.IntN(len(w.recent))]
+			kind := []history.Kind{history.Touch, history.Release, history.Release}[w.chance.IntN(3)]
+			w.call(history.Op{Kind: kind, Name: old.Name, Token: old.Token})
+		}
+	}
+}
+
+// upTo returns a random positive duration of at most limit.
+func (w *httpWorker) upTo(limit time.Duration) time.Duration {
+	return 1 + time.Duration(w.chance.Int64N(int64(limit)))
+}
+
+// lock acquires a lock and, if it is granted, uses it.
+func (w *httpWorker) lock(name string, kind history.AttemptKind) {
+	op := w.newAcquire(history.Acquire, name, w.Timeout+w.upTo(3*w.Timeout))
+	var wait time.Duration
+	if w.chance.IntN(5) < 3 {
+		// Short waits often end just as the lock is granted. Long ones outlast the loss of a leader.
+		op.Kind, wait = history.Wait, w.upTo([]time.Duration{w.Timeout / 10, w.Timeout, 5 * w.Timeout}[w.chance.IntN(3)])
+	}
+	op.Client, op.Patience = w.id, wait+w.caller.timeout
+	switch {
+	case w.chance.IntN(10) == 0: // hangs up early
+		op.Patience = w.upTo(wait + 4*w.caller.roundTrip)
+	case kind != history.NoAttempt:
+		op.Patience += w.upTo(3 * w.caller.timeout) // for retries
+	}
+	sent := time.Now()
+	if op.Token = w.acquire(op, kind, wait); op.Token != 0 {
+		w.remember(op)
+		w.hold(op, sent)
+	}
+}
+
+// acquire records and makes an acquire, and returns the token, or 0 if it got none.
+func (w *httpWorker) acquire(op history.Op, kind history.AttemptKind, wait time.Duration) uint64 {
+	ctx, cancel := context.WithTimeout(context.Background(), op.Patience)
+	defer cancel()
+	if wait > 0 {
+		defer context.AfterFunc(w.stop, cancel)()
+	}
+	call := w.rec.Begin(op)
+	req := httpRequest{op: op, acquire: call.ID(), kind: op.Kind, attempt: kind, wait: wait}
+	var res httpResponse
+	switch kind {
+	case history.NoAttempt:
+		res = w.caller.send(ctx, req)
+	case history.TextAttempt:
+		req.key.Attempt = strconv.FormatUint(w.chance.Uint64(), 16)
+		res = w.retry(ctx, &req)
+	case history.NumberedAttempt:
+		seq := w.caller.numbers.open()
+		defer w.caller.numbers.close(seq)
+		req.key = w.caller.numbers.key(seq)
+		res = w.numbered(ctx, req)
+	}
+	outcome, info, err := res.result(op)
+	call.End(outcome, info, err)
+	if res.Status != http.StatusOK {
+		return 0
+	}
+	return info.Token
+}
+
+// retry sends a request with an attempt until it gets a definite response or ctx is done.
+func (w *httpWorker) retry(ctx context.Context, req *httpRequest) httpResponse {
+	for {
+		res := w.caller.send(ctx, *req)
+		req.retry = req.attempt == history.NumberedAttempt
+		if res.definite() {
+			return res
+		}
+		if !sleep(ctx, res.backoff()) {
+			return httpResponse{} // even after a 503, because an earlier request may have taken effect
+		}
+	}
+}
+
+// numbered makes a numbered attempt. It waits in up to three pieces, and cancels the attempt if it
+// may still be queued or granted.
+func (w *httpWorker) numbered(ctx context.Context, req httpRequest) httpResponse {
+	pieces := 1
+	if req.wait > 0 {
+		pieces += w.chance.IntN(3)
+		req.wait = max(1, req.wait/time.Duration(pieces))
+	}
+	for ; pieces > 0; pieces-- {
+		res := w.retry(ctx, &req)
+		if !res.definite() {
+			break
+		}
+		if req.wait == 0 || res.Status != http.StatusConflict {
+			return res
+		}
+	}
+	if w.chance.IntN(10) == 0 { // the process crashes
+		return httpResponse{}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), w.caller.timeout)
+	defer cancel()
+	req.kind, req.wait = history.Release, 0
+	return httpResponse{canceled: w.retry(ctx, &req).definite()}
+}
+
+// hold works under a lock that was requested at sent, renews it every third of its TTL, and usually
+// releases it. It stops when the lock is lost or its deadline has passed.
+func (w *httpWorker) hold(op history.Op, sent time.Time) {
+	valid := op.Timeout - sema.DriftMargin(op.Timeout)
+	deadline, renewal := sent.Add(valid), sent.Add(op.Timeout/3)
+	done := time.Now().Add(time.Duration(w.chance.ExpFloat64() * float64(op.Timeout/3)))
+	for renewal.Before(done) && sleep(w.stop, time.Until(renewal)) {
+		sent = time.Now()
+		switch res := w.call(history.Op{Kind: history.Touch, Name: op.Name, Token: op.Token}); {
+		case res.Status == http.StatusOK:
+			deadline, renewal = sent.Add(valid), sent.Add(op.Timeout/3)
+		case res.definite():
+			return
+		default:
+			if renewal = time.Now().Add(res.backoff()); renewal.After(deadline) {
+				done = time.Now()
+			}
+		}
+	}
+	if !sleep(w.stop, time.Until(done)) || w.chance.IntN(10) == 0 {
+		return
+	}
+	for range 3 {
+		res := w.call(history.Op{Kind: history.Release, Name: op.Name, Token: op.Token})
+		if res.definite() || !sleep(w.stop, res.backoff()) {
+			return
+		}
+	}
+}
+
+// call makes a touch, a release or a get.
+func (w *httpWorker) call(op history.Op) httpResponse {
+	op.Client = w.id
+	timeout := w.caller.timeout
+	if w.chance.IntN(20) == 0 { // hangs up early
+		timeout = w.upTo(4 * w.caller.roundTrip)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return w.caller.send(ctx, httpRequest{op: op, kind: op.Kind})
+}

@@ -1,0 +1,324 @@
+package workload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/testcluster/history"
+	"github.com/semanode/sema/transport"
+)
+
+// Worker uses locks as an application does, one call at a time, and records each call.
+type Worker struct {
+	Config
+	id     string
+	client *client.Client
+	terms  []sema.Terms                // each acquire draws one
+	svcs   map[sema.Terms]sema.Service // by lock options; each tracks only this worker's locks
+	rec    *history.Recorder
+	chance *rand.Rand
+	stop   context.Context // once done, waits are canceled and no new cycle starts
+	count  int
+	recent []history.Op // recently granted acquires, for late renewals and releases
+}
+
+// NewWorker returns a worker that records its calls under id, and works until stop is done.
+func NewWorker(w Config, id string, cl *client.Client, rec *history.Recorder, seed uint64, stop context.Context) *Worker {
+	return &Worker{Config: w, id: id, client: cl, terms: w.Terms(), svcs: map[sema.Terms]sema.Service{}, rec: rec, stop: stop,
+		chance: rand.New(rand.NewPCG(seed, 6))}
+}
+
+// service returns the service that acquires with the given options.
+func (w *Worker) service(t sema.Terms) sema.Service {
+	if w.svcs[t] == nil {
+		w.svcs[t] = w.client.WithTerms(t)
+	}
+	return w.svcs[t]
+}
+
+// Run works until w.stop is done or stopped returns true.
+func (w *Worker) Run(stopped func() bool) {
+	for w.pause(w.Think) && !stopped() {
+		w.cycle()
+	}
+}
+
+// pause sleeps for a random time with the given mean, and reports whether to continue.
+func (w *Worker) pause(mean time.Duration) bool {
+	select {
+	case <-time.After(time.Duration(w.chance.ExpFloat64() * float64(mean))):
+		return w.stop.Err() == nil
+	case <-w.stop.Done():
+		return false
+	}
+}
+
+// cycle performs one randomly chosen operation.
+func (w *Worker) cycle() {
+	name := w.Name(w.chance.IntN(w.Semaphores))
+	timeout := w.Timeout + time.Duration(w.chance.Int64N(int64(3*w.Timeout)))
+	switch p := w.chance.IntN(100); {
+	case p < 25:
+		w.poll(name, timeout)
+	case p < 45:
+		w.wait(name, timeout)
+	case p < 70:
+		w.lock(name, timeout)
+	case p < 79:
+		w.get(name)
+	case p < 82:
+		w.list()
+	case p < 85 && w.Extreme:
+		w.watch()
+	case p < 88:
+		w.stale(name)
+	case p < 98:
+		w.late()
+	default:
+		w.force(name)
+	}
+}
+
+// begin records the start of a call, and returns a context with a random timeout for it.
+func (w *Worker) begin(op history.Op) (context.Context, context.CancelFunc, *history.Call) {
+	op.Client, op.Patience = w.id, 2*time.Second+time.Duration(w.chance.Int64N(int64(10*time.Second)))
+	ctx, cancel := context.WithTimeout(context.Background(), op.Patience)
+	return ctx, cancel, w.rec.Begin(op)
+}
+
+// RecordResult records the result of a call.
+func RecordResult(call *history.Call, info sema.Info, err error) history.Outcome {
+	outcome, _ := history.Classify(err)
+	call.End(outcome, info, err)
+	return outcome
+}
+
+// newAcquire returns an acquire with a unique owner and random lock options.
+func (w *Worker) newAcquire(kind history.Kind, name string, timeout time.Duration) history.Op {
+	w.count++
+	owner := fmt.Sprintf("%s-%d", w.id, w.count)
+	if w.Extreme {
+		owner = Padded(owner, sema.MaxOwnerBytes)
+	}
+	return history.Op{Kind: kind, Name: name, Owner: owner, Timeout: timeout, Terms: w.terms[w.chance.IntN(len(w.terms))]}
+}
+
+func (w *Worker) poll(name string, timeout time.Duration) {
+	op := w.newAcquire(history.Acquire, name, timeout)
+	ctx, cancel, call := w.begin(op)
+	defer cancel()
+	info, err := w.service(op.Terms).Acquire(ctx, name, op.Owner, timeout)
+	w.afterAcquire(op, info, RecordResult(call, info, err))
+}
+
+func (w *Worker) wait(name string, timeout time.Duration) {
+	op := w.newAcquire(history.Wait, name, timeout)
+	ctx, cancel, call := w.begin(op)
+	defer cancel()
+	defer context.AfterFunc(w.stop, cancel)()
+	info, err := w.service(op.Terms).(sema.Waiter).AcquireWait(ctx, name, op.Owner, timeout, func(p sema.Place) { call.Placed(p.Position) })
+	w.afterAcquire(op, info, RecordResult(call, info, err))
+}
+
+// afterAcquire holds a granted lock for a while. It may renew it, and usually releases it. After an
+// unknown outcome, it usually releases the lock in case it was granted.
+func (w *Worker) afterAcquire(op history.Op, info sema.Info, outcome history.Outcome) {
+	switch {
+	case outcome == history.Unknown && w.chance.IntN(3) > 0:
+		w.release(op, 0)
+		return
+	case outcome != history.OK || info.Status != sema.Acquired:
+		return
+	}
+	op.Token = info.Token
+	w.remember(op)
+	for w.chance.IntN(3) > 0 && w.pause(op.Timeout/2) {
+		if w.touch(op) == history.Failed {
+			return
+		}
+	}
+	if w.pause(op.Timeout/3) && w.chance.IntN(10) > 0 {
+		w.release(op, op.Token)
+	}
+}
+
+func (w *Worker) remember(op history.Op) {
+	if w.recent = append(w.recent, op); len(w.recent) > 4 {
+		w.recent = w.recent[1:]
+	}
+}
+
+func (w *Worker) touch(op history.Op) history.Outcome {
+	ctx, cancel, call := w.begin(history.Op{Kind: history.Touch, Name: op.Name, Token: op.Token})
+	defer cancel()
+	info, err := w.service(op.Terms).Touch(ctx, op.Name)
+	return RecordResult(call, info, err)
+}
+
+func (w *Worker) release(acquired history.Op, token uint64) {
+	ctx, cancel, call := w.begin(history.Op{Kind: history.Release, Name: acquired.Name, Token: token})
+	defer cancel()
+	RecordResult(call, sema.Info{}, w.service(acquired.Terms).Release(ctx, acquired.Name))
+}
+
+// lock acquires a lock handle and keeps it until it is lost or a random time has passed.
+func (w *Worker) lock(name string, timeout time.Duration) {
+	op := w.newAcquire(history.Wait, name, timeout)
+	ctx, cancel, call := w.begin(op)
+	defer cancel()
+	ctx, release := context.WithCancel(context.WithoutCancel(ctx)) // the handle must outlive the call's timeout
+	defer release()
+	defer context.AfterFunc(w.stop, release)()
+	opts := client.LockOptions{Owner: op.Owner, Timeout: timeout, Permits: op.Terms.Permits, Weight: op.Terms.Weight, Shared: op.Terms.Shared, AtLeast: op.Terms.AtLeast,
+		Wait: 15 * time.Second, WindDown: time.Duration(w.chance.IntN(2)) * timeout / 5,
+		Notify: func(p sema.Place) { call.Placed(p.Position) }}
+	acquire := w.client.Lock
+	if w.chance.IntN(4) == 0 {
+		acquire, opts.Wait, opts.Notify = w.client.TryLock, 0, nil
+	}
+	lock, err := acquire(ctx, name, opts)
+	if err != nil {
+		RecordResult(call, sema.Info{}, err)
+		return
+	}
+	info := lock.Info()
+	RecordResult(call, info, nil)
+	op.Token = lock.Token()
+	w.remember(op)
+	held := w.rec.Hold(history.Hold{Op: call.ID(), Client: w.id, Name: name, Owner: op.Owner, Token: op.Token, WindDown: opts.WindDown})
+	select {
+	case <-lock.Context().Done():
+	case <-time.After(time.Duration(w.chance.ExpFloat64() * float64(timeout))):
+	}
+	held.End(lock.Context().Err() != nil && w.stop.Err() == nil, w.rec.At(lock.Deadline()))
+	ctx, cancelUnlock, call := w.begin(history.Op{Kind: history.Release, Name: name, Token: op.Token})
+	defer cancelUnlock()
+	unlock(ctx, call, lock)
+}
+
+// unlock releases a lock handle and records the result.
+func unlock(ctx context.Context, call *history.Call, lock *client.Lock) {
+	lapsed := lock.Context().Err() != nil
+	err := lock.Unlock(ctx)
+	if errors.Is(err, sema.ErrLost) && (lapsed || !time.Now().Before(lock.Deadline())) {
+		call.End(history.Unknown, sema.Info{}, err) // an earlier try of this call may have released the lock
+		return
+	}
+	RecordResult(call, sema.Info{}, err)
+}
+
+func (w *Worker) get(name string) {
+	ctx, cancel, call := w.begin(history.Op{Kind: history.Get, Name: name})
+	defer cancel()
+	info, err := w.client.Get(ctx, name)
+	RecordResult(call, info, err)
+}
+
+// list reads all semaphores, page by page.
+func (w *Worker) list() {
+	w.readAll(history.Get, func(ctx context.Context) (infos []sema.Info, _ error) {
+		heavy := 0
+		for req, more := (transport.ListRequest{Prefix: namePrefix}), true; more; more = req.After != "" {
+			page, err := w.client.List(ctx, req)
+			if err != nil {
+				return nil, err
+			}
+			for _, info := range page.Infos {
+				if strings.HasPrefix(info.Name, heavyPrefix) {
+					heavy++
+				}
+			}
+			infos, req.After = append(infos, page.Infos...), page.Next
+		}
+		if w.Extreme && heavy != heavyLocks {
+			return nil, fmt.Errorf("the list has %d heavy locks, want %d", heavy, heavyLocks)
+		}
+		return infos, nil
+	})
+}
+
+// readAll calls read, and records its result as one call for each semaphore.
+func (w *Worker) readAll(kind history.Kind, read func(context.Context) ([]sema.Info, error)) {
+	const timeout = 10 * time.Second
+	calls := map[string]*history.Call{}
+	for i := range w.Semaphores {
+		name := w.Name(i)
+		calls[name] = w.rec.Begin(history.Op{Client: w.id, Kind: kind, Name: name, Patience: timeout})
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	infos, err := read(ctx)
+	for _, info := range infos {
+		if call := calls[info.Name]; call != nil {
+			RecordResult(call, info, nil)
+			delete(calls, info.Name)
+		}
+	}
+	for _, call := range calls {
+		if err == nil {
+			RecordResult(call, sema.Info{}, sema.ErrNotFound)
+		} else {
+			RecordResult(call, sema.Info{}, err)
+		}
+	}
+}
+
+func (w *Worker) stale(name string) {
+	ctx, cancel, call := w.begin(history.Op{Kind: history.Stale, Name: name})
+	defer cancel()
+	info, err := w.client.GetStale(ctx, name)
+	RecordResult(call, info, err)
+}
+
+// late renews or releases an earlier lock, which may have ended long ago.
+func (w *Worker) late() {
+	if len(w.recent) == 0 {
+		return
+	}
+	op := w.recent[w.chance.IntN(len(w.recent))]
+	kind := history.Touch
+	if w.chance.IntN(2) == 0 {
+		kind = history.Release
+	}
+	ctx, cancel, call := w.begin(history.Op{Kind: kind, Name: op.Name, Token: op.Token})
+	defer cancel()
+	if kind == history.Touch {
+		info, err := w.client.TouchToken(ctx, op.Name, op.Token)
+		RecordResult(call, info, err)
+		return
+	}
+	_, err := w.client.ReleaseToken(ctx, op.Name, op.Token)
+	RecordResult(call, sema.Info{}, err)
+}
+
+// force force-releases the current holder's lock, as an administrator would.
+func (w *Worker) force(name string) {
+	ctx, cancel, call := w.begin(history.Op{Kind: history.Get, Name: name})
+	defer cancel()
+	info, err := w.client.Get(ctx, name)
+	if RecordResult(call, info, err) != history.OK {
+		return
+	}
+	ctx, cancelForce, call := w.begin(history.Op{Kind: history.Force, Name: name, Token: info.Token})
+	defer cancelForce()
+	info, err = w.client.ForceRelease(ctx, name, info.Token)
+	if info.Owner == "" { // a retry found the lock already released, and so has no details
+		info = sema.Info{}
+	}
+	RecordResult(call, info, err)
+}
+
+// sleep waits for d, and reports whether ctx is still not done.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
