@@ -66,7 +66,7 @@ func (h *faultyClient) mustAcquire(svc sema.Service, timeout time.Duration) sema
 }
 
 // However many responses are lost, the client retries the same attempt and receives the original grant.
-func TestRetriesAfterLostAnswersAreGrantedOnce(t *testing.T) {
+func TestRetriesAfterLostResponsesAreGrantedOnce(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		acquire func(ctx context.Context, cl *Client) (sema.Info, error)
@@ -109,7 +109,7 @@ func TestRetriesAfterLostAnswersAreGrantedOnce(t *testing.T) {
 }
 
 // If no response arrives, the call fails with an unknown outcome, although the lock was granted.
-func TestNoAnswerMeansUnknownOutcome(t *testing.T) {
+func TestLostResponseMeansUnknownOutcome(t *testing.T) {
 	withFault(t, &callfault.Fault{Kind: callfault.DropResponse}, func(t *testing.T, h *faultyClient) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
@@ -127,7 +127,7 @@ func TestNoAnswerMeansUnknownOutcome(t *testing.T) {
 }
 
 // The fault drops only responses to calls that modify the state.
-func TestReadsKeepTheirAnswers(t *testing.T) {
+func TestResponsesToReadsAreNotDropped(t *testing.T) {
 	withFault(t, &callfault.Fault{Kind: callfault.DropResponse}, func(t *testing.T, h *faultyClient) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
@@ -195,7 +195,7 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 
 // A rejection is not in the log, so a copy of the acquire would be a new request.
 // docs/guarantees.md#idempotent-retries documents this exception.
-func TestRefusalsAreNotCopied(t *testing.T) {
+func TestRejectedAcquiresAreNotCopied(t *testing.T) {
 	withFault(t, &callfault.Fault{Kind: callfault.Duplicate, MaxDelay: 10 * time.Second}, func(t *testing.T, h *faultyClient) {
 		h.mustAcquire(h.observer, time.Minute)
 		info, err := h.cl.Acquire(t.Context(), s, "somebody", time.Minute)
@@ -205,7 +205,7 @@ func TestRefusalsAreNotCopied(t *testing.T) {
 	})
 }
 
-func TestDelayedCallsHaveTheirEffect(t *testing.T) {
+func TestDelayedCallsTakeEffect(t *testing.T) {
 	withFault(t, &callfault.Fault{Kind: callfault.Delay, MaxDelay: 1500 * time.Millisecond}, func(t *testing.T, h *faultyClient) {
 		began := time.Now()
 		for range 20 {

@@ -12,7 +12,7 @@ import (
 
 // A returning node receives the missing entries immediately, however long it was down. Until then, the
 // cluster tolerates one failure fewer.
-func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
+func TestReturningNodeCatchesUpImmediately(t *testing.T) {
 	t.Parallel()
 	leave := map[string]func(c *Cluster, id string){
 		"killed":  func(c *Cluster, id string) { c.Kill(id) },
@@ -63,7 +63,7 @@ func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
 }
 
 // A leader that shuts down transfers leadership to a reachable member, whichever follower is isolated.
-func TestStoppingLeaderHandsOverToANodeThatAnswers(t *testing.T) {
+func TestStoppingLeaderTransfersToAReachableNode(t *testing.T) {
 	t.Parallel()
 	for away := range 4 {
 		t.Run(fmt.Sprint(away), func(t *testing.T) {
@@ -91,7 +91,7 @@ func TestStoppingLeaderHandsOverToANodeThatAnswers(t *testing.T) {
 
 // A membership change must not be appended during a leadership transfer. The target would lack that
 // entry, so the nodes that have it would not vote for it.
-func TestHandoverDuringAMembershipChange(t *testing.T) {
+func TestTransferSucceedsDuringMembershipChange(t *testing.T) {
 	t.Parallel()
 	for after := range 20 {
 		t.Run(fmt.Sprint(after), func(t *testing.T) {

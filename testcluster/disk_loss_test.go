@@ -11,7 +11,7 @@ import (
 var errNotYet = errors.New("not yet")
 
 // A machine that lost its disk rejoins as a new voter, and existing locks survive.
-func TestLostDisk(t *testing.T) {
+func TestNodeRejoinsAfterLosingItsDisk(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		leader bool
@@ -51,7 +51,7 @@ func TestLostDisk(t *testing.T) {
 }
 
 // A machine that loses its disk while there is no majority rejoins once the partition heals.
-func TestLostDiskWithoutAMajority(t *testing.T) {
+func TestReplacementWaitsForAMajority(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		hold := acquired(t, c.Client(), "held all the time")
 		injury := c.Inject(fault(t, "disk-lost"), "n1")
@@ -76,7 +76,7 @@ func TestLostDiskWithoutAMajority(t *testing.T) {
 }
 
 // A node that rejoins as a new member can be killed at any point of the process.
-func TestJoiningNodeIsKilled(t *testing.T) {
+func TestJoiningNodeSurvivesKills(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		hold := acquired(t, c.Client(), "held all the time")
 		for i := range 12 {
@@ -102,7 +102,7 @@ func TestJoiningNodeIsKilled(t *testing.T) {
 }
 
 // A cluster shuts down cleanly at every stage of a replacement.
-func TestEndWithALostDisk(t *testing.T) {
+func TestClusterShutsDownDuringReplacement(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		disrupt func(*testing.T, *testcluster.Cluster)

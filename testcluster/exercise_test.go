@@ -90,7 +90,7 @@ func threeAtOnce() testcluster.ExerciseOptions {
 	return opts
 }
 
-func TestSectionsSideBySidePass(t *testing.T) {
+func TestCorrectSectionsWithPermitsPass(t *testing.T) {
 	t.Parallel()
 	var store fence.Memory
 	var slots [3]bool // the last slot is assigned only while there are two other holders
@@ -116,7 +116,7 @@ func TestSectionsSideBySidePass(t *testing.T) {
 	}
 }
 
-func TestSectionsSideBySideAreCaught(t *testing.T) {
+func TestIncorrectSectionsWithPermitsAreCaught(t *testing.T) {
 	t.Parallel()
 	report := testcluster.Examine(t, threeAtOnce(), func(_ context.Context, lock *testcluster.Held) error {
 		for range 4 {
@@ -132,7 +132,7 @@ func TestSectionsSideBySideAreCaught(t *testing.T) {
 	}
 }
 
-func TestExerciseOfNothingDoesNotCount(t *testing.T) {
+func TestExerciseWithoutEffectsIsInconclusive(t *testing.T) {
 	t.Parallel()
 	report := testcluster.Examine(t, testcluster.ExerciseOptions{Duration: time.Minute}, func(context.Context, *testcluster.Held) error { return nil })
 	if report.OK() || len(report.Trouble) == 0 {
@@ -187,7 +187,7 @@ func TestSectionThatPanicsOrExitsIsReported(t *testing.T) {
 	}
 }
 
-func TestExerciseWithoutFaultsOfTheClusterStallsHolders(t *testing.T) {
+func TestExerciseWithoutClusterFaultsStillPausesHolders(t *testing.T) {
 	t.Parallel()
 	report := testcluster.Examine(t, testcluster.ExerciseOptions{Duration: 5 * time.Minute, Faults: []testcluster.Fault{}}, func(_ context.Context, lock *testcluster.Held) error {
 		return lock.Do("write", func() error { return nil })
@@ -197,7 +197,7 @@ func TestExerciseWithoutFaultsOfTheClusterStallsHolders(t *testing.T) {
 	}
 }
 
-func TestClusterEndsWithItsTest(t *testing.T) {
+func TestClusterPanicsAfterItsTestEnds(t *testing.T) {
 	t.Parallel()
 	var kept *testcluster.Cluster
 	testcluster.Run(t, testcluster.Options{}, func(_ *testing.T, c *testcluster.Cluster) { kept = c })

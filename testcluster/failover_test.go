@@ -90,7 +90,7 @@ func killAndRestart(c *Cluster, id string) {
 }
 
 // A newly elected leader is replaced as quickly as a long-standing one.
-func TestLeadersKilledInARow(t *testing.T) {
+func TestSuccessiveLeadersAreReplacedQuickly(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		client := c.Client()
@@ -194,7 +194,7 @@ func TestShortPauseCausesNoElection(t *testing.T) {
 }
 
 // A leader that cannot open connections for heartbeats still rejects acquires of a busy lock promptly.
-func TestRefusalsWithoutHeartbeats(t *testing.T) {
+func TestLeaderRejectsPromptlyWithoutHeartbeatConnections(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		c.Leader()
@@ -277,7 +277,7 @@ func TestReachableLeaderStays(t *testing.T) {
 
 // The link between the leader and one follower fails in one direction. The other followers still
 // receive heartbeats, so the leader is not replaced, either then or after the link recovers.
-func TestLeaderStaysIfOneFollowerDoesNotHearIt(t *testing.T) {
+func TestLeaderSurvivesOneWayLinkFailure(t *testing.T) {
 	t.Parallel()
 	for name, cut := range map[string]func(c *Cluster, leader, follower string){
 		"the follower does not hear it": func(c *Cluster, leader, follower string) { c.Silence(leader, follower) },

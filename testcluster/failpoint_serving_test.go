@@ -13,7 +13,7 @@ import (
 
 // A cluster stops serving if it uses raft's unmodified leadership transfer, if raft's main loop reads a
 // snapshot from a paused sender, or if a leader that accepts no connections stays in office.
-func TestFailpointOfServing(t *testing.T) {
+func TestFailpointsOfAvailability(t *testing.T) {
 	for _, c := range []struct {
 		fault   string
 		what    failpoint.Break

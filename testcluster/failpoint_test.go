@@ -67,7 +67,7 @@ func TestFailpointsAreCaught(t *testing.T) {
 
 // If a leader counts itself toward the majority before it has written an entry, an acknowledged lock
 // can be lost.
-func TestFailpointOfAcknowledgements(t *testing.T) {
+func TestFailpointEarlyAcks(t *testing.T) {
 	failpoint.Set(failpoint.EarlyAcks)
 	defer failpoint.Set(failpoint.Nothing)
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -79,7 +79,7 @@ func TestFailpointOfAcknowledgements(t *testing.T) {
 
 // If a node keeps its vote after losing its disk, it can form a majority with a node that lacks an
 // acknowledged entry.
-func TestFailpointOfLostVotes(t *testing.T) {
+func TestFailpointLostVotes(t *testing.T) {
 	failpoint.Set(failpoint.LostVotes)
 	defer failpoint.Set(failpoint.Nothing)
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
@@ -91,7 +91,7 @@ func TestFailpointOfLostVotes(t *testing.T) {
 
 // If a deposed leader keeps replicating, a follower receives entries from two logs, and the replicas
 // diverge.
-func TestFailpointOfDeposedSenders(t *testing.T) {
+func TestFailpointStaleSenders(t *testing.T) {
 	failpoint.Set(failpoint.StaleSenders)
 	defer failpoint.Set(failpoint.Nothing)
 	f, err := FaultNamed("sender-stalled")
@@ -112,7 +112,7 @@ func TestFailpointOfDeposedSenders(t *testing.T) {
 
 // If a leader waits for its own stalled disk, the cluster is unavailable until the watchdog stops the
 // leader.
-func TestFailpointOfSickLeaders(t *testing.T) {
+func TestFailpointSickLeader(t *testing.T) {
 	failpoint.Set(failpoint.SickLeader)
 	defer failpoint.Set(failpoint.Nothing)
 	schedule, err := ParseSchedule("10s leader leader-disk-hangs 30s")
@@ -127,7 +127,7 @@ func TestFailpointOfSickLeaders(t *testing.T) {
 }
 
 // The failpoint build passes all checks while no failpoint is set.
-func TestFailpointOfNothingIsNotCaught(t *testing.T) {
+func TestFailpointBuildPassesWithoutFailpoints(t *testing.T) {
 	if verdicts := verdictsWith(t, nil, false, false, false); len(verdicts) > 0 {
 		t.Fatalf("with nothing broken: %v", verdicts)
 	}
@@ -169,7 +169,7 @@ func verdictsWith(t *testing.T, names []string, noSync, far, free bool) []string
 }
 
 // If logging blocks, two otherwise healthy nodes with blocked log output cannot elect a leader.
-func TestFailpointOfTheLog(t *testing.T) {
+func TestFailpointBlockingLog(t *testing.T) {
 	schedule, err := ParseSchedule("10s n2 log-stuck 50s\n10s n3 log-stuck 50s\n12s leader kill 20s")
 	if err != nil {
 		t.Fatal(err)

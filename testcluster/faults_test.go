@@ -14,7 +14,7 @@ import (
 )
 
 // Each fault has an effect when it is injected alone, and the cluster recovers when it is undone.
-func TestFaults(t *testing.T) {
+func TestFaultsTakeEffectAndAreUndone(t *testing.T) {
 	for _, f := range testcluster.Faults() {
 		t.Run(f.Name, func(t *testing.T) {
 			t.Parallel()
@@ -186,7 +186,7 @@ func injected(name, on string) func(*testing.T, *testcluster.Cluster) {
 	}
 }
 
-func TestFaultsThatDoNotApply(t *testing.T) {
+func TestInjectRejectsInapplicableFaults(t *testing.T) {
 	for _, c := range []struct {
 		name, fault, on string
 		opts            testcluster.Options

@@ -66,7 +66,7 @@ func forEachAttemptKind(t *testing.T, opts Options, test func(t *testing.T, c *C
 }
 
 // The holder releases at each moment around the end of a wait. The waiter must hold the lock if and only if it got 200.
-func TestHTTPResponseAtTheEndOfAWaitIsTrue(t *testing.T) {
+func TestHTTPResponseAtWaitTimeoutMatchesTheLock(t *testing.T) {
 	t.Parallel()
 	const latency, wait = 10 * time.Millisecond, 300 * time.Millisecond
 	forEachAttemptKind(t, Options{MinLatency: latency, MaxLatency: latency}, func(t *testing.T, c *Cluster, attempt func(int) string) {

@@ -83,7 +83,7 @@ func TestCommittedEntriesAreThoseOfAMajority(t *testing.T) {
 	}
 }
 
-func TestUnreadableEntryIsNamed(t *testing.T) {
+func TestJournalReportsUndecodableEntry(t *testing.T) {
 	j := journal.New()
 	j.Record("n1", []*raft.Log{{Index: 1, Term: 7, Type: raft.LogCommand, Data: []byte("no batch")}})
 	if _, err := j.Committed(1); err == nil || !strings.Contains(err.Error(), "entry 1, term 7") {

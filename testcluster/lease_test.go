@@ -12,7 +12,7 @@ import (
 
 // A leader stops rejecting from memory once it has started a leadership transfer. The target can be
 // elected before the old leader's lease ends, and may already have released the lock.
-func TestNoStaleRefusalAfterAHandover(t *testing.T) {
+func TestNoStaleRejectionAfterTransfer(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{ElectionTimeout: 10 * time.Second}, func(t *testing.T, c *Cluster) {
 		old := c.Leader().ID()

@@ -74,7 +74,7 @@ func withBlockedMainLoop(t *testing.T, test func(t *testing.T, c *testcluster.Cl
 }
 
 // Such a leader still sends heartbeats, which prevent an election, so it must shut itself down.
-func TestLeaderWithABlockedMainLoopEnds(t *testing.T) {
+func TestLeaderWithBlockedMainLoopShutsDown(t *testing.T) {
 	withBlockedMainLoop(t, func(t *testing.T, c *testcluster.Cluster, leader *cluster.Node) {
 		began := time.Now()
 		<-leader.Done()
@@ -92,7 +92,7 @@ func TestLeaderWithABlockedMainLoopEnds(t *testing.T) {
 	})
 }
 
-func TestCloseWithABlockedMainLoop(t *testing.T) {
+func TestCloseReturnsWithBlockedMainLoop(t *testing.T) {
 	withBlockedMainLoop(t, func(t *testing.T, c *testcluster.Cluster, leader *cluster.Node) {
 		began := time.Now()
 		if err := leader.Close(); err == nil || !strings.Contains(err.Error(), "cannot stop the node") {

@@ -70,7 +70,7 @@ func TestLateRemovalSparesTheNextMember(t *testing.T) {
 }
 
 // The leader rejects a transfer to an unresponsive node, and keeps serving.
-func TestNoTransferToAnAbsentNode(t *testing.T) {
+func TestNoTransferToUnresponsiveNode(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
 		operator := c.ClientOf(leader)

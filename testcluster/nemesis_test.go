@@ -73,7 +73,7 @@ func runSchedule(t *testing.T, schedule string, stop time.Duration, faults func(
 	})
 }
 
-func TestNemesis(t *testing.T) {
+func TestNemesisRunsSchedules(t *testing.T) {
 	plain := func(w *faultRecorder) []Fault {
 		return []Fault{w.fault("cut", OnNode), w.fault("bruise", OnNode), w.fault("flu", OnCluster), w.fault("worry", OnClient)}
 	}
@@ -197,7 +197,7 @@ func TestNemesisLeavesEveryNodeRunning(t *testing.T) {
 	})
 }
 
-func TestNemesisRefusesInvalidSchedules(t *testing.T) {
+func TestNemesisRejectsInvalidSchedules(t *testing.T) {
 	inject := func(*Cluster, string, *rand.Rand) Injury { return Injury{} }
 	good := []Fault{{Name: "cut", Inject: inject}, {Name: "flu", On: OnCluster, Inject: inject}, {Name: "worry", On: OnClient, Inject: inject}}
 	for _, c := range []struct {

@@ -19,7 +19,7 @@ func inBubble(t *testing.T, test func(t *testing.T)) {
 	synctest.Test(t, test)
 }
 
-func TestOptionsThatAreRefused(t *testing.T) {
+func TestInvalidOptionsAreRejected(t *testing.T) {
 	type options = testcluster.Options
 	for _, c := range []struct {
 		name string

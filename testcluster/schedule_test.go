@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-func TestTheSameSeedDrawsTheSameSchedule(t *testing.T) {
+func TestSeedDeterminesSchedule(t *testing.T) {
 	draw := func(seed uint64) string {
 		return testcluster.DrawSchedule(seed, time.Hour, 10*time.Second, testcluster.Faults()).String()
 	}
@@ -64,7 +64,7 @@ func TestDrawnSchedules(t *testing.T) {
 	})
 }
 
-func TestFaultsComeAsOftenAsAsked(t *testing.T) {
+func TestGapDeterminesFaultFrequency(t *testing.T) {
 	s := testcluster.DrawSchedule(7, 100*time.Hour, time.Minute, testcluster.Faults())
 	if n := len(s); n < 5500 || n > 6500 {
 		t.Errorf("%d faults in 6000 minutes", n)
@@ -85,7 +85,7 @@ func TestFaultsComeAsOftenAsAsked(t *testing.T) {
 	}
 }
 
-func TestAScheduleIsReadAsItIsWritten(t *testing.T) {
+func TestScheduleRoundTripsThroughText(t *testing.T) {
 	word := rapid.StringMatching(`[a-z][a-z0-9-]{0,9}`)
 	length := rapid.Custom(func(t *rapid.T) time.Duration { return time.Duration(rapid.Int64Min(0).Draw(t, "length")) })
 	rapid.Check(t, func(t *rapid.T) {

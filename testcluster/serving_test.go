@@ -8,7 +8,7 @@ import (
 )
 
 // The "serves" check fails if a cluster with a healthy majority grants nothing for too long.
-func TestAHealthyClusterServes(t *testing.T) {
+func TestServesCheckDetectsOutages(t *testing.T) {
 	deaf := func(disables Disabled) Fault {
 		return Fault{Name: "deaf", About: "nobody hears who asks all the time", On: OnCluster, Disables: disables,
 			Inject: func(c *Cluster, _ string, _ *rand.Rand) Injury {

@@ -10,7 +10,7 @@ import (
 
 // An isolated holder learns that it lost its lock before the next holder is granted it, however NTP
 // slews the clocks.
-func TestHoldsEndInTimeWithSlewedClocks(t *testing.T) {
+func TestHolderLearnsOfLossFirstWithSlewedClocks(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		leader        float64 // rate of the leader's clocks, except the raw one

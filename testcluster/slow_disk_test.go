@@ -16,7 +16,7 @@ import (
 // A leader's slow or stalled disk does not affect clients, even those that have only its address, and a
 // lock with a TTL of 2 s survives. The node transfers leadership, and is not re-elected until its disk
 // recovers.
-func TestLeaderWithASickDisk(t *testing.T) {
+func TestLeaderWithSlowDiskDoesNotDelayClients(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{3, 5} {
 		for name, degrade := range map[string]func(*machine){
@@ -83,7 +83,7 @@ func mustLock(t *testing.T, cl *Client, timeout time.Duration) (release func() e
 
 // A follower with a stalled disk does not learn of a new leader from raft. It must still forward
 // requests to that leader, for clients that can reach no other node.
-func TestFollowerWhoseDiskHangsKnowsTheNextLeader(t *testing.T) {
+func TestFollowerWithStalledDiskForwardsToNewLeader(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		leader := c.Leader().ID()
@@ -107,7 +107,7 @@ func TestFollowerWhoseDiskHangsKnowsTheNextLeader(t *testing.T) {
 
 // The leader does not transfer leadership if all disks are slow, if it had only one slow write, or if
 // no majority exists without it.
-func TestLeaderStaysIfTheOthersAreNoBetter(t *testing.T) {
+func TestLeaderStaysIfOtherDisksAreNoFaster(t *testing.T) {
 	t.Parallel()
 	for name, degrade := range map[string]func(*Cluster){
 		"all disks slow": func(c *Cluster) {
@@ -149,7 +149,7 @@ func TestLeaderStaysIfTheOthersAreNoBetter(t *testing.T) {
 }
 
 // A node whose disk was recently slow campaigns only if no other node can lead.
-func TestSlowDiskDoesNotStand(t *testing.T) {
+func TestNodeWithSlowDiskCampaignsLast(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		cl := c.Client()

@@ -21,7 +21,7 @@ func stallDisk(t *testing.T, c *testcluster.Cluster, id string) (undo func() err
 
 // Leadership is never transferred to a node with a stalled disk, however often that is requested, and
 // the leader keeps serving.
-func TestNoTransferToANodeWithAHangingDisk(t *testing.T) {
+func TestNoTransferToNodeWithStalledDisk(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
 		stalled := others(c, leader)[0]
@@ -62,7 +62,7 @@ func TestNoTransferToANodeWithAHangingDisk(t *testing.T) {
 
 // A leader with a stalled disk can transfer leadership on request, and then forwards calls to the new
 // leader.
-func TestLeaderWhoseDiskHangsHandsOver(t *testing.T) {
+func TestLeaderWithStalledDiskTransfersOnRequest(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		stalled := c.Leader().ID()
 		cl := c.ClientOf(stalled)

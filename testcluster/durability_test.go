@@ -39,7 +39,7 @@ func crashAfterAcknowledgement(t *testing.T, c *Cluster) (acknowledged, known bo
 
 // An entry must be on a majority of disks. If only one follower has written it, the leader must not
 // respond before it has written it too.
-func TestLeaderAnswersWhatItHasWritten(t *testing.T) {
+func TestAcquireNeedsAMajorityOfDisks(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		if acknowledged, _ := crashAfterAcknowledgement(t, c); acknowledged {

@@ -9,7 +9,7 @@ import (
 
 // A leader that no other node can connect to transfers leadership. Otherwise it could lead indefinitely
 // without serving any request.
-func TestALeaderBehindAFirewall(t *testing.T) {
+func TestLeaderBehindFirewallTransfersLeadership(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		leader := c.Follower().Leader().ID

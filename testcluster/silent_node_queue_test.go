@@ -13,7 +13,7 @@ import (
 
 // The first waiter's node goes silent. The waiter must notice within the TTL of 2 s, or the second
 // waiter would be served first.
-func TestShortHoldsKeepTheOrderOfTheLine(t *testing.T) {
+func TestQueueOrderSurvivesSilentNodeWithShortTTL(t *testing.T) {
 	for what, inject := range map[string]func(c *Cluster, next string){
 		"the leader's machine vanishes": func(c *Cluster, _ string) { c.CutPower(c.Leader().ID()) },
 		"the next one does not hear the leader": func(c *Cluster, next string) {

@@ -11,7 +11,7 @@ import (
 // A leader with a stalled disk learns of a new term from one follower, while the other follower is
 // still in the old term. The old leader must stop its heartbeats, which would keep that follower from
 // voting until the watchdog stops the leader.
-func TestDeposedLeaderWithAHangingDiskIsSilent(t *testing.T) {
+func TestDeposedLeaderWithStalledDiskStopsHeartbeats(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		leader := c.Follower().Leader().ID

@@ -1,24 +1,17 @@
 package testcluster
 
 import (
-	"bytes"
-	"context"
-	"errors"
-	"fmt"
 	"math"
-	"strings"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/testcluster/internal/simclock"
-	"github.com/semanode/sema/testcluster/internal/simlog"
 )
 
 // A change of rate does not make the clock jump.
-func TestClockRates(t *testing.T) {
+func TestClockFollowsItsRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := simclock.New(new(gate.Gate))
 		shows := time.Duration(0)
@@ -49,7 +42,7 @@ func TestClockRates(t *testing.T) {
 }
 
 // Slewing multiplies the hardware rate, and does not affect the raw clock.
-func TestClockSlewed(t *testing.T) {
+func TestSlewingSparesTheRawClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := simclock.New(new(gate.Gate))
 		c.Slew(1.1)
@@ -65,7 +58,7 @@ func TestClockSlewed(t *testing.T) {
 }
 
 // A jump of the wall clock does not affect the monotonic clocks.
-func TestClockJumps(t *testing.T) {
+func TestWallClockJumpSparesMonotonicClocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := simclock.New(new(gate.Gate))
 		for _, step := range []struct{ jump, ahead time.Duration }{
@@ -102,75 +95,4 @@ func TestPausedMachineCannotReadTheClock(t *testing.T) {
 			t.Errorf("it is %v later, want an hour", got)
 		}
 	})
-}
-
-func TestTheLogCaptureKeepsTheNewest(t *testing.T) {
-	line := strings.Repeat("x", 1<<10-8)
-	for _, c := range []struct {
-		name  string
-		lines int
-		want  string // expected prefix
-		size  int
-	}{
-		{"nothing", 0, "", 0},
-		{"all of it", 3, "line 0 ", 3 << 10},
-		{"as much as there is room for", 1 << 10, "line 0 ", 1 << 20},
-		{"one more", 1<<10 + 1, "(1 earlier lines were dropped)\nline 1 ", 1 << 20},
-		{"many more", 5000, "(3976 earlier lines were dropped)\nline 3976 ", 1 << 20},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			var b simlog.Capture
-			for i := range c.lines {
-				text := []byte(fmt.Sprintf("line %d %s", i, line)[:1<<10-1] + "\n")
-				if n, err := b.Write(text); n != len(text) || err != nil {
-					t.Fatal(n, err)
-				}
-				copy(text, "whoever writes may use its buffer again")
-			}
-			got := b.String()
-			if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
-				t.Errorf("it begins with %.60q, want %q", got, c.want)
-			}
-			if kept := strings.TrimPrefix(got, "("); len(kept) < c.size || len(kept) > c.size+100 {
-				t.Errorf("%d bytes are kept, want %d", len(kept), c.size)
-			}
-		})
-	}
-	var b simlog.Capture
-	if _, err := b.Write(bytes.Repeat([]byte("x"), 2*simlog.CaptureSize)); err != nil || len(b.String()) > 100 {
-		t.Errorf("a line with no room at all: error %v, %d bytes are kept", err, len(b.String()))
-	}
-}
-
-// If only the process died, the machine refuses connections immediately. A machine that is isolated or
-// has no power does not respond.
-func TestDialingADeadMachine(t *testing.T) {
-	for _, c := range []struct {
-		name string
-		end  func(c *Cluster)
-		want error
-	}{
-		{"running", func(*Cluster) {}, nil},
-		{"killed", func(c *Cluster) { c.Kill("n1") }, syscall.ECONNREFUSED},
-		{"stopped", func(c *Cluster) { c.Stop("n1") }, syscall.ECONNREFUSED},
-		{"without power", func(c *Cluster) { c.CutPower("n1") }, context.DeadlineExceeded},
-		{"isolated", func(c *Cluster) { c.Isolate("n1") }, context.DeadlineExceeded},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			Run(t, Options{}, func(t *testing.T, cl *Cluster) {
-				client := cl.Client()
-				c.end(cl)
-				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				defer cancel()
-				conn, err := client.net.Dial(ctx, "n1:"+grpcPort)
-				if !errors.Is(err, c.want) {
-					t.Errorf("dialled: error %v, want %v", err, c.want)
-				}
-				if err == nil {
-					_ = conn.Close()
-				}
-			})
-		})
-	}
 }

@@ -41,7 +41,7 @@ func TestLeaderFollowerAndClients(t *testing.T) {
 	})
 }
 
-func TestAPartitionedLeaderIsReplacedAndComesBack(t *testing.T) {
+func TestPartitionedLeaderIsReplacedAndRejoins(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		old := c.Leader().ID()
 		with, without := c.ClientOf(old), c.Client()
@@ -84,7 +84,7 @@ func statusOf(cl *testcluster.Client) (int, error) {
 	return len(st.Nodes), err
 }
 
-func TestAnIsolatedMachineIsAlone(t *testing.T) {
+func TestIsolatedMachineReachesNoOther(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
 		cl, isolated := c.Client(), c.Client()
@@ -100,7 +100,7 @@ func TestAnIsolatedMachineIsAlone(t *testing.T) {
 }
 
 // A node that receives a request grants it even if the response cannot be delivered.
-func TestCutOfOneDirection(t *testing.T) {
+func TestBlockedDirectionDecidesWhetherAcquireTakesEffect(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		cut     func(*testcluster.Cluster)
@@ -133,7 +133,7 @@ func TestCutOfOneDirection(t *testing.T) {
 	}
 }
 
-func TestHoldsSurviveTheEndOfAllNodes(t *testing.T) {
+func TestLocksSurviveRestartOfAllNodes(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		end  func(c *testcluster.Cluster, id string)
@@ -164,7 +164,7 @@ func TestHoldsSurviveTheEndOfAllNodes(t *testing.T) {
 	}
 }
 
-func TestAStoppedLeaderHandsOver(t *testing.T) {
+func TestStoppedLeaderTransfersLeadership(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
 		c.Follower()
@@ -177,7 +177,7 @@ func TestAStoppedLeaderHandsOver(t *testing.T) {
 	})
 }
 
-func TestARestartedNodeIsAnother(t *testing.T) {
+func TestRestartReturnsANewNode(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		old := c.Leader()
 		n := c.Restart(old.ID())
@@ -193,7 +193,7 @@ func TestARestartedNodeIsAnother(t *testing.T) {
 	})
 }
 
-func TestAPausedLeaderIsReplacedAndGoesOnAsAFollower(t *testing.T) {
+func TestPausedLeaderIsReplacedAndResumesAsFollower(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		old := c.Leader().ID()
 		cl := c.Client()
@@ -210,7 +210,7 @@ func TestAPausedLeaderIsReplacedAndGoesOnAsAFollower(t *testing.T) {
 	})
 }
 
-func TestAPausedClientGoesOn(t *testing.T) {
+func TestPausedClientBlocksUntilResumed(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		cl := c.Client()
 		expectService(t, cl.Client)
@@ -251,7 +251,7 @@ func TestStartedNodeIsNotPaused(t *testing.T) {
 	})
 }
 
-func TestMistakesInVerbsAreNamed(t *testing.T) {
+func TestClusterMethodsExplainMisuse(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		do   func(*testcluster.Cluster)

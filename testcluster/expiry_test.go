@@ -9,7 +9,7 @@ import (
 )
 
 // The leader itself expires a lock that has a waiter: not before the deadline, and barely after it.
-func TestOverdueHoldPassesToTheLine(t *testing.T) {
+func TestExpiredLockPassesToWaiterAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		const timeout, almost = 5 * time.Second, 4 * time.Second

@@ -10,7 +10,7 @@ import (
 
 // Work at the instant of cancellation is allowed, because the worker may have checked its context just
 // before. Any later work is a mistake.
-func TestWorkWhileTheContextEnds(t *testing.T) {
+func TestWorkAtTheInstantOfCancellationIsAllowed(t *testing.T) {
 	for late, want := range map[time.Duration]int{0: 0, time.Millisecond: 1} {
 		now := time.Second
 		w := newChecker(func() time.Duration { return now }, sema.Terms{})

@@ -98,7 +98,7 @@ func mustCall(t *testing.T, cl *Client, i int, when string) {
 	}
 }
 
-func TestALeadersMachineVanishes(t *testing.T) {
+func TestClientsRecoverWhenLeaderLosesPower(t *testing.T) {
 	for what, endpoints := range map[string]func(*Cluster) func(string) []string{
 		"clients know all nodes": func(*Cluster) func(string) []string { return nil },
 		"clients know a follower only": func(c *Cluster) func(string) []string {
@@ -140,7 +140,7 @@ func cutOffFromLeader(t *testing.T, c *Cluster) (took []time.Duration) {
 }
 
 // Only the first call after the partition is slow.
-func TestClientCutOffFromTheLeader(t *testing.T) {
+func TestClientPartitionedFromLeaderAvoidsIt(t *testing.T) {
 	Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
 		took := cutOffFromLeader(t, c)
 		t.Log(formatDurations(took))

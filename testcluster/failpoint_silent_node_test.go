@@ -9,7 +9,7 @@ import (
 )
 
 // Without health checks of silent connections, calls and waits take far longer.
-func TestFailpointOfSilentNodes(t *testing.T) {
+func TestFailpointSilentNodes(t *testing.T) {
 	failpoint.Set(failpoint.SilentNodes)
 	defer failpoint.Set(failpoint.Nothing)
 	Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
