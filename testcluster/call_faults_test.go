@@ -48,9 +48,9 @@ func (h *faultyClient) holder() uint64 {
 // waitForFaults waits until the fault has affected the given number of calls.
 func (h *faultyClient) waitForFaults(times int64) {
 	h.t.Helper()
-	h.c.Eventually("the fault strikes", func() error {
+	h.c.Eventually("the fault has affected enough calls", func() error {
 		if h.fault.Count() < times {
-			return errors.New("not often enough")
+			return errors.New("too few calls were affected")
 		}
 		return nil
 	})
@@ -58,7 +58,7 @@ func (h *faultyClient) waitForFaults(times int64) {
 
 func (h *faultyClient) mustAcquire(svc sema.Service, timeout time.Duration) sema.Info {
 	h.t.Helper()
-	info, err := svc.Acquire(h.t.Context(), s, "somebody", timeout)
+	info, err := svc.Acquire(h.t.Context(), s, "owner", timeout)
 	if err != nil || info.Status != sema.Acquired {
 		h.t.Fatalf("acquiring: status %v, error %v", info.Status, err)
 	}
@@ -71,11 +71,11 @@ func TestRetriesAfterLostResponsesAreGrantedOnce(t *testing.T) {
 		name    string
 		acquire func(ctx context.Context, cl *Client) (sema.Info, error)
 	}{
-		{"asking", func(ctx context.Context, cl *Client) (sema.Info, error) {
-			return cl.Acquire(ctx, s, "somebody", time.Minute)
+		{"without waiting", func(ctx context.Context, cl *Client) (sema.Info, error) {
+			return cl.Acquire(ctx, s, "owner", time.Minute)
 		}},
-		{"waiting in line", func(ctx context.Context, cl *Client) (sema.Info, error) {
-			return cl.AcquireWait(ctx, s, "somebody", time.Minute, nil)
+		{"waiting", func(ctx context.Context, cl *Client) (sema.Info, error) {
+			return cl.AcquireWait(ctx, s, "owner", time.Minute, nil)
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -95,13 +95,13 @@ func TestRetriesAfterLostResponsesAreGrantedOnce(t *testing.T) {
 				}
 				h.lift()
 				if err := <-done; err != nil || info.Status != sema.Acquired || info.Token != granted {
-					t.Errorf("the answer is status %v with token %d, error %v; granted was token %d", info.Status, info.Token, err, granted)
+					t.Errorf("got status %v, token %d, error %v; want a grant with token %d", info.Status, info.Token, err, granted)
 				}
 				if err := h.cl.Release(t.Context(), s); err != nil {
 					t.Error(err)
 				}
 				if token := h.holder(); token != 0 {
-					t.Errorf("when it is released it is held with token %d", token)
+					t.Errorf("after the release, the lock is held with token %d", token)
 				}
 			})
 		})
@@ -113,15 +113,15 @@ func TestLostResponseMeansUnknownOutcome(t *testing.T) {
 	withFault(t, &callfault.Fault{Kind: callfault.DropResponse}, func(t *testing.T, h *faultyClient) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		if _, err := h.cl.Acquire(ctx, s, "somebody", time.Minute); !errors.Is(err, sema.ErrOutcomeUnknown) {
+		if _, err := h.cl.Acquire(ctx, s, "owner", time.Minute); !errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Errorf("error %v, want %v", err, sema.ErrOutcomeUnknown)
 		}
 		if h.holder() == 0 {
-			t.Error("nobody holds what was granted")
+			t.Error("the lock is free, want it held")
 		}
 		h.lift()
 		if err := h.cl.Release(t.Context(), s); err != nil || h.holder() != 0 {
-			t.Errorf("given up, error %v, it is held with token %d", err, h.holder())
+			t.Errorf("Release returned %v and left token %d, want the lock free", err, h.holder())
 		}
 	})
 }
@@ -138,7 +138,7 @@ func TestResponsesToReadsAreNotDropped(t *testing.T) {
 			t.Error(err)
 		}
 		if n := h.fault.Count(); n != 0 {
-			t.Errorf("%d answers were lost", n)
+			t.Errorf("%d responses were dropped, want 0", n)
 		}
 	})
 }
@@ -150,9 +150,9 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 		name    string
 		acquire func(t *testing.T, h *faultyClient) error
 	}{
-		{"of who asked", func(_ *testing.T, h *faultyClient) error { h.mustAcquire(h.cl, time.Minute); return nil }},
-		{"of who waited in line", func(t *testing.T, h *faultyClient) error {
-			_, err := h.cl.AcquireWait(t.Context(), s, "somebody", time.Minute, nil)
+		{"without waiting", func(_ *testing.T, h *faultyClient) error { h.mustAcquire(h.cl, time.Minute); return nil }},
+		{"waiting", func(t *testing.T, h *faultyClient) error {
+			_, err := h.cl.AcquireWait(t.Context(), s, "owner", time.Minute, nil)
 			return err
 		}},
 	} {
@@ -177,7 +177,7 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 				<-time.After(15 * time.Second) // about half of the copies have arrived
 				seen, err := h.observer.Get(t.Context(), s)
 				if err != nil || seen.Token != hold.Token || !seen.ExpiresAt.Equal(hold.ExpiresAt) {
-					t.Errorf("the hold %+v\nhas become %+v, error %v", hold, seen, err)
+					t.Errorf("the lock %+v\nchanged to %+v, error %v", hold, seen, err)
 				}
 				if err := h.observer.Release(t.Context(), s); err != nil {
 					t.Fatal(err)
@@ -185,7 +185,7 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 				for range 30 {
 					<-time.After(time.Second)
 					if token := h.holder(); token != 0 {
-						t.Fatalf("nobody asked for it, and it is held with token %d", token)
+						t.Fatalf("a late copy acquired the lock with token %d", token)
 					}
 				}
 			})
@@ -198,7 +198,7 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 func TestRejectedAcquiresAreNotCopied(t *testing.T) {
 	withFault(t, &callfault.Fault{Kind: callfault.Duplicate, MaxDelay: 10 * time.Second}, func(t *testing.T, h *faultyClient) {
 		h.mustAcquire(h.observer, time.Minute)
-		info, err := h.cl.Acquire(t.Context(), s, "somebody", time.Minute)
+		info, err := h.cl.Acquire(t.Context(), s, "owner", time.Minute)
 		if err != nil || info.Status != sema.OwnedBySomeoneElse || h.fault.Count() != 0 {
 			t.Errorf("status %v, error %v; %d copies", info.Status, err, h.fault.Count())
 		}
@@ -219,8 +219,8 @@ func TestDelayedCallsTakeEffect(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if _, err := h.cl.Acquire(ctx, s, "somebody", time.Minute); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("too late for its deadline: error %v, want %v", err, context.DeadlineExceeded)
+		if _, err := h.cl.Acquire(ctx, s, "owner", time.Minute); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("call delayed past its deadline: error %v, want %v", err, context.DeadlineExceeded)
 		}
 	})
 }
@@ -247,7 +247,7 @@ func TestCallFaultsAffectOneClient(t *testing.T) {
 		}
 		began := time.Now()
 		if h.cl.calls.Close(); time.Since(began) > callfault.CopyTimeout {
-			t.Errorf("to end took %v", time.Since(began))
+			t.Errorf("Close took %v", time.Since(began))
 		}
 	})
 }

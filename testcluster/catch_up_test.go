@@ -15,14 +15,14 @@ import (
 func TestReturningNodeCatchesUpImmediately(t *testing.T) {
 	t.Parallel()
 	leave := map[string]func(c *Cluster, id string){
-		"killed":  func(c *Cluster, id string) { c.Kill(id) },
-		"stopped": func(c *Cluster, id string) { c.Stop(id) },
-		"cut off": func(c *Cluster, id string) { c.Isolate(id) },
+		"killed":   func(c *Cluster, id string) { c.Kill(id) },
+		"stopped":  func(c *Cluster, id string) { c.Stop(id) },
+		"isolated": func(c *Cluster, id string) { c.Isolate(id) },
 	}
 	back := map[string]func(c *Cluster, id string){
-		"killed":  func(c *Cluster, id string) { c.Start(id) },
-		"stopped": func(c *Cluster, id string) { c.Start(id) },
-		"cut off": func(c *Cluster, _ string) { c.Heal() },
+		"killed":   func(c *Cluster, id string) { c.Start(id) },
+		"stopped":  func(c *Cluster, id string) { c.Start(id) },
+		"isolated": func(c *Cluster, _ string) { c.Heal() },
 	}
 	for how := range leave {
 		for _, snapshot := range []bool{false, true} {
@@ -38,22 +38,22 @@ func TestReturningNodeCatchesUpImmediately(t *testing.T) {
 						id := c.Follower().ID()
 						leave[how](c, id)
 						for i := range 50 {
-							if _, err := svc.Acquire(t.Context(), fmt.Sprintf("%v %d", away, i), "somebody", time.Minute); err != nil {
+							if _, err := svc.Acquire(t.Context(), fmt.Sprintf("%v %d", away, i), "owner", time.Minute); err != nil {
 								t.Fatal(err)
 							}
 						}
 						<-time.After(away)
 						back[how](c, id)
 						came := time.Now()
-						c.Eventually("it has all", func() error {
+						c.Eventually("the node has caught up", func() error {
 							if has, all := nodeStatus(c.Node(id)).AppliedIndex, nodeStatus(c.Leader()).AppliedIndex; has < all {
-								return fmt.Errorf("it has %d entries of %d", has, all)
+								return fmt.Errorf("applied %d of %d entries", has, all)
 							}
 							return nil
 						})
-						t.Logf("away for %v: it has all after %v", away, time.Since(came))
+						t.Logf("down for %v, caught up after %v", away, time.Since(came))
 						if took := time.Since(came); took > time.Second {
-							t.Errorf("it was back after %v, and had all %v later", away, took)
+							t.Errorf("after %v down, the node took %v to catch up, want at most 1s", away, took)
 						}
 					}
 				})
@@ -74,14 +74,14 @@ func TestStoppingLeaderTransfersToAReachableNode(t *testing.T) {
 				began := time.Now()
 				stopped := make(chan struct{})
 				go func() { defer close(stopped); c.Stop(old.ID()) }()
-				c.Eventually("another node leads", func() error {
+				c.Eventually("another node is the leader", func() error {
 					if n := c.currentLeader(); n == nil || n == old {
-						return errors.New("none does")
+						return errors.New("no new leader")
 					}
 					return nil
 				})
 				if took := time.Since(began); took > time.Second { // less than an election, which takes 3 s or more
-					t.Errorf("another node led after %v", took)
+					t.Errorf("the transfer took %v, want at most 1s", took)
 				}
 				<-stopped
 			})
@@ -113,14 +113,14 @@ func TestTransferSucceedsDuringMembershipChange(t *testing.T) {
 					_ = operator.RemoveNode(ctx, c.others(old.ID())[0], true) // may fail, depending on which starts first
 					done <- struct{}{}
 				}()
-				c.Eventually("another node leads", func() error {
+				c.Eventually("another node is the leader", func() error {
 					if n := c.currentLeader(); n == nil || n == old {
-						return errors.New("none does")
+						return errors.New("no new leader")
 					}
 					return nil
 				})
 				if took := time.Since(began); took > time.Second { // less than an election, which takes 3 s or more
-					t.Errorf("another node led after %v", took)
+					t.Errorf("the transfer took %v, want at most 1s", took)
 				}
 				<-done
 				<-done

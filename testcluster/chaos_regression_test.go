@@ -18,12 +18,12 @@ func TestChaosFoundBefore(t *testing.T) {
 		faults []string
 		length time.Duration
 	}{
-		{"a follower is stuck in raft's pipeline, and the node cannot be stopped", 462797336, []string{"duplicate", "reorder", "disk-slow", "disk-error", "kill"}, 20 * time.Minute},
-		{"raft stops and leaves an entry without an answer", 829844413, []string{"kill", "power-cut", "power-cut-mid-write", "disk-error"}, 20 * time.Minute},
-		{"a log that blocks keeps the node's watchdog", 2329056195, []string{"pause-long", "disk-stalled", "disk-full"}, 20 * time.Minute},
-		{"a node that ends waits for one that does not answer", 1357415656, []string{"isolate", "halves", "disk-full", "disk-error", "transfer"}, 20 * time.Minute},
+		{"a blocked raft pipeline prevents shutdown", 462797336, []string{"duplicate", "reorder", "disk-slow", "disk-error", "kill"}, 20 * time.Minute},
+		{"raft shuts down without completing a future", 829844413, []string{"kill", "power-cut", "power-cut-mid-write", "disk-error"}, 20 * time.Minute},
+		{"blocked logging stalls the watchdog", 2329056195, []string{"pause-long", "disk-stalled", "disk-full"}, 20 * time.Minute},
+		{"shutdown waits for an unresponsive peer", 1357415656, []string{"isolate", "halves", "disk-full", "disk-error", "transfer"}, 20 * time.Minute},
 		{"a deposed leader writes entries of the next term", 2329056195, []string{"pause-long", "disk-stalled", "disk-full"}, time.Hour},
-		{"a disk stalls for just as long as the watchdog allows", 3956076003, []string{"disk-stalled"}, 20 * time.Minute},
+		{"a disk stalls for exactly the watchdog timeout", 3956076003, []string{"disk-stalled"}, 20 * time.Minute},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -41,7 +41,7 @@ func TestChaosFoundBefore(t *testing.T) {
 	}
 }
 
-var whole = flag.Bool("whole", false, "run tests whose virtual time is a matter of taste for all of it, and not for a part: minutes of computing time")
+var whole = flag.Bool("whole", false, "run the chaos tests at full length, which takes minutes")
 
 // shareOfTime returns a fraction of a virtual time, or all of it with -whole. It is less under the race
 // detector, which makes virtual time ten times as expensive.

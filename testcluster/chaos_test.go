@@ -17,12 +17,12 @@ import (
 )
 
 var (
-	chaosDuration  = flag.Duration("duration", 0, "how long TestChaos goes on, in virtual time; if 0, some minutes for each kind of run, or 60 h with -whole")
-	chaosSchedule  = flag.String("schedule", "", "a file with a schedule, as a run that failed leaves it, in place of those that are drawn")
-	chaosSeed      = flag.Uint64("seed", 0, "what TestChaos draws all seeds from; drawn if 0")
-	chaosFaults    = flag.String("faults", "", "the only faults that TestChaos draws from, such as kill,isolate; all if empty")
-	chaosWorkloads = flag.String("workloads", "", "the only workloads that TestChaos runs, such as idle,far; all if empty")
-	chaosProfile   = flag.String("profile", "normal", `what runs TestChaos makes: "normal"; "dense", where faults follow each other closely; or those of one name, such as "five nodes"`)
+	chaosDuration  = flag.Duration("duration", 0, "total virtual time of TestChaos; if 0, a few short runs, or 60 h with -whole")
+	chaosSchedule  = flag.String("schedule", "", "file with a schedule to replay, as saved by a failing run")
+	chaosSeed      = flag.Uint64("seed", 0, "seed from which TestChaos derives all seeds; random if 0")
+	chaosFaults    = flag.String("faults", "", "faults that TestChaos injects, such as kill,isolate; all if empty")
+	chaosWorkloads = flag.String("workloads", "", "workloads that TestChaos runs, such as idle,far; all if empty")
+	chaosProfile   = flag.String("profile", "normal", `runs of TestChaos: "normal", "dense" (closely spaced faults), or one by name, such as "five nodes"`)
 )
 
 // chaosRun is a named configuration for Chaos. Heartbeats dominate the cost of virtual time, so most
@@ -126,7 +126,7 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			}
 		}
 	}
-	t.Fatalf("-profile %q: there is no such profile, and no run of that name", profile)
+	t.Fatalf("-profile %q: unknown profile or run", profile)
 	return nil
 }
 
@@ -217,7 +217,7 @@ func TestChaos(t *testing.T) {
 				r := testcluster.Chaos(t, p.opts)
 				total.add(p, r, time.Since(began))
 				if t.Failed() {
-					t.Logf("the same again, but for what is left to chance: go test ./testcluster -run 'TestChaos$' -v -profile %q -duration %v -seed %d -faults %q",
+					t.Logf("to repeat this schedule: go test ./testcluster -run 'TestChaos$' -v -profile %q -duration %v -seed %d -faults %q",
 						p.name, p.opts.Duration, p.opts.Seed, *chaosFaults)
 				}
 			})
@@ -283,16 +283,16 @@ func (c *chaosTotal) String() string {
 	var lasted time.Duration
 	for _, name := range slices.Sorted(maps.Keys(c.runs)) {
 		lasted += c.lasted[name]
-		fmt.Fprintf(&b, "\n%-23s %4d runs, %8.1f virtual hours, %6.2f s of real time an hour, %v at most without a grant",
+		fmt.Fprintf(&b, "\n%-23s %4d runs, %8.1f virtual hours, %6.2f s of real time per hour, at most %v without a grant",
 			name, c.runs[name], c.lasted[name].Hours(), c.took[name].Seconds()/c.lasted[name].Hours(), c.longest[name].Round(time.Millisecond))
 	}
 	for _, name := range workloadNames {
 		fmt.Fprintf(&b, "\nworkload %-14s %8.1f virtual hours", name, c.byWorkload[name].Hours())
 	}
-	fmt.Fprintf(&b, "\n%.1f virtual hours, %d calls of which %d were answered, %d lock handles, %d faults struck, %d with proof, %d violations (%d at a time)",
+	fmt.Fprintf(&b, "\n%.1f virtual hours, %d calls, %d responses, %d lock handles, %d faults injected, %d with an effect, %d violations (%d CPUs)",
 		lasted.Hours(), c.ops, c.answered, c.holds, c.injected, c.done, c.violations, runtime.GOMAXPROCS(0))
 	for _, name := range slices.Sorted(maps.Keys(c.faults)) {
-		fmt.Fprintf(&b, "\n  %-20s struck %6d times, with proof %6d", name, c.faults[name].Injected, c.faults[name].Proven)
+		fmt.Fprintf(&b, "\n  %-20s injected %6d times, %6d with an effect", name, c.faults[name].Injected, c.faults[name].Proven)
 	}
 	return b.String()
 }

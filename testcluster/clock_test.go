@@ -31,7 +31,7 @@ func TestClockFollowsItsRate(t *testing.T) {
 			shows += step.gains
 			for _, got := range []time.Duration{c.Raw(), c.Monotonic()} {
 				if math.Abs(float64(got-shows)) > 10 {
-					t.Errorf("after %v at rate %v it shows %v, want %v", step.lasts, step.rate, got, shows)
+					t.Errorf("after %v at rate %v: got %v, want %v", step.lasts, step.rate, got, shows)
 				}
 			}
 		}
@@ -52,7 +52,7 @@ func TestSlewingSparesTheRawClock(t *testing.T) {
 		c.Slew(1)
 		<-time.After(100 * time.Second)
 		if raw, ran := c.Raw(), c.Monotonic(); (raw-260*time.Second).Abs() > 10 || (ran-278*time.Second).Abs() > 10 {
-			t.Errorf("the raw clock shows %v and the slewed one %v, want 260 s and 278 s", raw, ran)
+			t.Errorf("got raw time %v and slewed time %v, want 260 s and 278 s", raw, ran)
 		}
 	})
 }
@@ -66,10 +66,10 @@ func TestWallClockJumpSparesMonotonicClocks(t *testing.T) {
 		} {
 			c.Jump(step.jump)
 			if got := time.Until(c.Wall()); got != step.ahead {
-				t.Errorf("after a jump by %v it is %v ahead, want %v", step.jump, got, step.ahead)
+				t.Errorf("after a jump by %v, the wall clock is %v ahead, want %v", step.jump, got, step.ahead)
 			}
 			if got := c.Monotonic(); got != 0 {
-				t.Errorf("no time has passed, and it shows %v", got)
+				t.Errorf("Monotonic() = %v, want 0", got)
 			}
 		}
 		if n := c.WrongWallReads(); n != 2 {
@@ -86,13 +86,13 @@ func TestPausedMachineCannotReadTheClock(t *testing.T) {
 		g.Shut()
 		time.AfterFunc(time.Hour, g.Open)
 		if got := c.Monotonic(); got != time.Hour {
-			t.Errorf("it shows %v, want an hour", got)
+			t.Errorf("Monotonic() = %v, want 1h", got)
 		}
 		g.Shut()
 		time.AfterFunc(time.Hour, g.Open)
 		began := time.Now()
 		if got := c.Wall().Sub(began); got != time.Hour {
-			t.Errorf("it is %v later, want an hour", got)
+			t.Errorf("the wall clock advanced by %v, want 1h", got)
 		}
 	})
 }

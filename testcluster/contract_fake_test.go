@@ -32,12 +32,12 @@ func (f *fake) newUser() sema.Service { return &fakeUser{fake: f, tokens: map[st
 
 // enter validates a call and locks the fake. The caller must call leave.
 func (u *fakeUser) enter(ctx context.Context, name string) (leave func(), err error) {
-	if u.flaw != "names are whatever one likes" {
+	if u.flaw != "names are not validated" {
 		if err := sema.ValidateName(name); err != nil {
 			return nil, err
 		}
 	}
-	if u.flaw != "contexts are of no concern" && ctx.Err() != nil {
+	if u.flaw != "contexts are ignored" && ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
 	u.mu.Lock()
@@ -55,31 +55,31 @@ func (u *fakeUser) Acquire(ctx context.Context, name, owner string, timeout time
 	}
 	defer leave()
 	key := name
-	if u.flaw == "all names are one" {
+	if u.flaw == "all names share one lock" {
 		key = ""
 	}
 	h, held := u.holds[key]
 	late := held && !time.Now().Before(h.ExpiresAt)
 	switch {
-	case !held, u.flaw == "an acquire steals", u.flaw == "a late hold is there for the taking" && late:
-	case u.flaw == "an owner enters again" && h.Owner == owner:
+	case !held, u.flaw == "acquire steals the lock", u.flaw == "expired lock is granted without a reclaim" && late:
+	case u.flaw == "locks are reentrant" && h.Owner == owner:
 		u.tokens[name] = h.Token
 		return h, nil
-	case late && u.flaw == "a late hold stands for good":
+	case late && u.flaw == "locks never expire":
 		h.Status = sema.OwnedBySomeoneElse
 		return h, nil
-	case late, u.flaw == "holds end early" && time.Until(h.ExpiresAt) < 50*time.Millisecond:
-		if u.flaw != "who was forced stays in the way" {
+	case late, u.flaw == "locks expire early" && time.Until(h.ExpiresAt) < 50*time.Millisecond:
+		if u.flaw != "reclaim does not free the lock" {
 			delete(u.holds, key)
 		}
 		h.Status = sema.ForcedReleased
-		if u.flaw == "the forced are not named" {
+		if u.flaw == "reclaim omits the old holder" {
 			h = sema.Info{Status: h.Status, Name: name}
 		}
 		return h, nil
 	default:
 		h.Status = sema.OwnedBySomeoneElse
-		if u.flaw == "nobody is told who holds" {
+		if u.flaw == "rejection omits the owner" {
 			h.Owner = ""
 		}
 		return h, nil
@@ -90,25 +90,25 @@ func (u *fakeUser) Acquire(ctx context.Context, name, owner string, timeout time
 func (u *fakeUser) validate(name, owner string, timeout time.Duration) error {
 	err := sema.Validate(name, owner, timeout)
 	switch u.flaw {
-	case "names are whatever one likes":
+	case "names are not validated":
 		return sema.Validate("any", owner, timeout)
-	case "owners are whatever one likes":
+	case "owners are not validated":
 		return sema.Validate(name, "anybody", timeout)
-	case "timeouts are whatever one likes":
+	case "TTLs are not validated":
 		return sema.Validate(name, owner, time.Minute)
-	case "names are short":
+	case "long names are rejected":
 		if len(name) > 100 {
 			return sema.ErrInvalid
 		}
-	case "owners are short":
+	case "long owners are rejected":
 		if len(owner) > 100 {
 			return sema.ErrInvalid
 		}
-	case "timeouts are whole seconds":
+	case "TTLs must be whole seconds":
 		if timeout%time.Second != 0 {
 			return sema.ErrInvalid
 		}
-	case "nobody is told what is invalid":
+	case "validation error omits the field":
 		if err != nil {
 			return sema.ErrInvalid
 		}
@@ -120,19 +120,19 @@ func (u *fakeUser) grant(key, name, owner string, timeout time.Duration) sema.In
 	u.last++
 	token := u.last
 	switch u.flaw {
-	case "tokens start anew with each name":
+	case "tokens restart for each name":
 		token = 1
-	case "tokens fall":
+	case "tokens decrease":
 		token = 1_000_000 - u.last
 	}
 	now := time.Now().UTC()
 	h := sema.Info{Status: sema.Acquired, Name: name, Owner: owner, Timeout: timeout, Token: token,
 		CreatedAt: now, UpdatedAt: now, ExpiresAt: now.Add(timeout)}
-	if u.flaw == "times are local" {
+	if u.flaw == "times are not UTC" {
 		h.CreatedAt = h.CreatedAt.In(time.FixedZone("there", 3600))
 	}
 	u.holds[key], u.tokens[name] = h, token
-	if u.flaw == "an acquire is forgotten" {
+	if u.flaw == "acquire is not stored" {
 		delete(u.holds, key)
 	}
 	return h
@@ -149,21 +149,21 @@ func (u *fakeUser) Touch(ctx context.Context, name string) (sema.Info, error) {
 	mine := held && h.Token == u.tokens[name]
 	now := time.Now().UTC()
 	switch {
-	case u.flaw == "a touch takes what is free" && !held:
+	case u.flaw == "renewal acquires a free lock" && !held:
 		return u.grant(name, name, "nobody", time.Minute), nil
-	case u.flaw == "anybody touches" && held:
-	case u.flaw == "a touch never says no" && !mine:
+	case u.flaw == "any client can renew" && held:
+	case u.flaw == "renewal never fails" && !mine:
 		return sema.Info{Status: sema.Acquired, Name: name, Token: u.tokens[name]}, nil
-	case !mine, u.flaw == "a late touch comes too late" && now.After(h.ExpiresAt):
+	case !mine, u.flaw == "late renewal fails" && now.After(h.ExpiresAt):
 		return sema.Info{}, sema.ErrNotHeld
 	}
 	h.UpdatedAt, h.ExpiresAt = now, now.Add(h.Timeout)
 	switch u.flaw {
-	case "a touch shortens":
+	case "renewal shortens the deadline":
 		h.ExpiresAt = now.Add(h.Timeout / 2)
-	case "a touch is only said to have been":
+	case "renewal is not stored":
 		return h, nil
-	case "a touch is a new hold":
+	case "renewal resets CreatedAt":
 		h.CreatedAt = now
 	}
 	u.holds[name] = h
@@ -179,14 +179,14 @@ func (u *fakeUser) Release(ctx context.Context, name string) error {
 	defer leave()
 	h, held := u.holds[name]
 	switch {
-	case u.flaw == "a release frees anybody's":
-	case !held && u.flaw == "a release of nothing fails":
+	case u.flaw == "any client can release":
+	case !held && u.flaw == "release of a free lock fails":
 		return sema.ErrNotFound
-	case held && h.Token != u.tokens[name] && u.flaw == "a release of another's is no error":
+	case held && h.Token != u.tokens[name] && u.flaw == "release of another client's lock succeeds":
 		return nil
 	case held && h.Token != u.tokens[name]:
 		return sema.ErrNotHeld
-	case u.flaw == "a release frees nothing":
+	case u.flaw == "release has no effect":
 		return nil
 	}
 	delete(u.holds, name)
@@ -202,11 +202,11 @@ func (u *fakeUser) Get(ctx context.Context, name string) (sema.Info, error) {
 	defer leave()
 	h, held := u.holds[name]
 	switch {
-	case !held && u.flaw == "a get invents":
+	case !held && u.flaw == "get reports a holder of a free lock":
 		return sema.Info{Status: sema.OwnedBySomeoneElse, Name: name, Owner: "nobody"}, nil
-	case !held, u.flaw == "a get does not see what is late" && time.Now().After(h.ExpiresAt):
+	case !held, u.flaw == "get hides expired locks" && time.Now().After(h.ExpiresAt):
 		return sema.Info{}, sema.ErrNotFound
-	case h.Token != u.tokens[name] && u.flaw != "a get calls everything one's own":
+	case h.Token != u.tokens[name] && u.flaw != "get always reports ACQUIRED":
 		h.Status = sema.OwnedBySomeoneElse
 	}
 	return h, nil

@@ -23,63 +23,63 @@ var flaws = []struct {
 	flaw  flaw
 	check string
 }{
-	{"an acquire is forgotten", "acquire/a free semaphore is acquired"},
-	{"an acquire steals", "acquire/acquiring a held semaphore reports the holder and its times"},
-	{"nobody is told who holds", "acquire/acquiring a held semaphore reports the holder and its times"},
-	{"an owner enters again", "acquire/locks are not reentrant"},
-	{"all names are one", "acquire/semaphores are independent"},
-	{"tokens start anew with each name", "acquire/tokens increase across names and grants"},
-	{"tokens fall", "acquire/exactly one concurrent acquire wins, and the others see the winner"},
-	{"times are local", "acquire/a free semaphore is acquired"},
+	{"acquire is not stored", "acquire/a free semaphore is acquired"},
+	{"acquire steals the lock", "acquire/acquiring a held semaphore reports the holder and its times"},
+	{"rejection omits the owner", "acquire/acquiring a held semaphore reports the holder and its times"},
+	{"locks are reentrant", "acquire/locks are not reentrant"},
+	{"all names share one lock", "acquire/semaphores are independent"},
+	{"tokens restart for each name", "acquire/tokens increase across names and grants"},
+	{"tokens decrease", "acquire/exactly one concurrent acquire wins, and the others see the winner"},
+	{"times are not UTC", "acquire/a free semaphore is acquired"},
 
-	{"a late hold is there for the taking", "overdue/an acquire reclaims it and must retry"},
-	{"a late hold stands for good", "overdue/an acquire reclaims it and must retry"},
-	{"holds end early", "overdue/an acquire reclaims it and must retry"},
-	{"the forced are not named", "overdue/concurrent acquires reclaim it only once"},
-	{"who was forced stays in the way", "overdue/any client can acquire it after it is reclaimed"},
+	{"expired lock is granted without a reclaim", "overdue/an acquire reclaims it and must retry"},
+	{"locks never expire", "overdue/an acquire reclaims it and must retry"},
+	{"locks expire early", "overdue/an acquire reclaims it and must retry"},
+	{"reclaim omits the old holder", "overdue/concurrent acquires reclaim it only once"},
+	{"reclaim does not free the lock", "overdue/any client can acquire it after it is reclaimed"},
 
-	{"a touch shortens", "touch/it resets the deadline to a full TTL from now"},
-	{"a touch is only said to have been", "touch/repeated renewals keep the lock for many TTLs"},
-	{"a touch is a new hold", "touch/it resets the deadline to a full TTL from now"},
-	{"a touch takes what is free", "touch/it fails for a free semaphore"},
-	{"a touch never says no", "isolate/work is canceled when its lock is released"},
-	{"a late touch comes too late", "touch/it renews an expired lock that has not been reclaimed"},
-	{"anybody touches", "touch/it fails for another client's lock"},
+	{"renewal shortens the deadline", "touch/it resets the deadline to a full TTL from now"},
+	{"renewal is not stored", "touch/repeated renewals keep the lock for many TTLs"},
+	{"renewal resets CreatedAt", "touch/it resets the deadline to a full TTL from now"},
+	{"renewal acquires a free lock", "touch/it fails for a free semaphore"},
+	{"renewal never fails", "isolate/work is canceled when its lock is released"},
+	{"late renewal fails", "touch/it renews an expired lock that has not been reclaimed"},
+	{"any client can renew", "touch/it fails for another client's lock"},
 
-	{"a release frees nothing", "release/it frees the semaphore"},
-	{"a release frees anybody's", "release/releasing another client's lock fails and changes nothing"},
-	{"a release of nothing fails", "release/releasing a free semaphore succeeds"},
-	{"a release of another's is no error", "release/a repeated release does not free the next holder's lock"},
+	{"release has no effect", "release/it frees the semaphore"},
+	{"any client can release", "release/releasing another client's lock fails and changes nothing"},
+	{"release of a free lock fails", "release/releasing a free semaphore succeeds"},
+	{"release of another client's lock succeeds", "release/a repeated release does not free the next holder's lock"},
 
-	{"a get invents", "get/it returns not found for a free semaphore"},
-	{"a get does not see what is late", "overdue/it stays valid until an acquire reclaims it"},
-	{"a get calls everything one's own", "get/it reports the holder to every client"},
+	{"get reports a holder of a free lock", "get/it returns not found for a free semaphore"},
+	{"get hides expired locks", "overdue/it stays valid until an acquire reclaims it"},
+	{"get always reports ACQUIRED", "get/it reports the holder to every client"},
 
-	{"names are whatever one likes", "limits/names outside the limits are rejected"},
-	{"names are short", "limits/names within the limits are accepted"},
-	{"owners are whatever one likes", "limits/owners outside the limits are rejected"},
-	{"owners are short", "limits/owners within the limits are accepted"},
-	{"timeouts are whatever one likes", "limits/timeouts outside the limits are rejected"},
-	{"timeouts are whole seconds", "limits/timeouts within the limits are accepted"},
-	{"nobody is told what is invalid", "limits/a rejected request leaves the lock unchanged"},
-	{"contexts are of no concern", "context/a get with a done context fails"},
+	{"names are not validated", "limits/names outside the limits are rejected"},
+	{"long names are rejected", "limits/names within the limits are accepted"},
+	{"owners are not validated", "limits/owners outside the limits are rejected"},
+	{"long owners are rejected", "limits/owners within the limits are accepted"},
+	{"TTLs are not validated", "limits/timeouts outside the limits are rejected"},
+	{"TTLs must be whole seconds", "limits/timeouts within the limits are accepted"},
+	{"validation error omits the field", "limits/a rejected request leaves the lock unchanged"},
+	{"contexts are ignored", "context/a get with a done context fails"},
 
-	{"a wait is answered with nothing", "wait/a free semaphore is acquired immediately"},
-	{"who holds need not wait", "wait/waiting for one's own lock leaves nothing behind"},
-	{"who waits asks again and again", "wait/a release hands the lock directly to the next waiter"},
-	{"who waits loses the place to who comes", "wait/waiters are served in FIFO order"},
-	{"who waits is served before the deadline", "wait/an expired lock goes to the next waiter, but not before its deadline"},
-	{"who left keeps the place", "wait/a canceled waiter leaves the queue"},
-	{"who left has it all the same", "wait/a waiter canceled during a handover gets a definite outcome"},
-	{"nobody is told the place", "wait/a waiter is notified of its position and the holder"},
-	{"nobody is told how many wait", "wait/every client sees the number of waiters"},
-	{"a fork is no other", "fork/a fork has its own locks"},
-	{"a fork can do less", "fork/a fork implements the same interfaces as its parent"},
-	{"a fork is elsewhere", "fork/concurrent Isolate calls on one Service run one at a time"},
+	{"wait returns an empty result", "wait/a free semaphore is acquired immediately"},
+	{"holder skips the queue", "wait/waiting for one's own lock leaves nothing behind"},
+	{"wait polls instead of queuing", "wait/a release hands the lock directly to the next waiter"},
+	{"new waiter evicts the previous one", "wait/waiters are served in FIFO order"},
+	{"waiter is served before the deadline", "wait/an expired lock goes to the next waiter, but not before its deadline"},
+	{"canceled waiter stays queued", "wait/a canceled waiter leaves the queue"},
+	{"canceled waiter keeps its grant", "wait/a waiter canceled during a handover gets a definite outcome"},
+	{"waiter gets no position updates", "wait/a waiter is notified of its position and the holder"},
+	{"get omits the queue length", "wait/every client sees the number of waiters"},
+	{"fork shares its parent's locks", "fork/a fork has its own locks"},
+	{"fork lacks optional interfaces", "fork/a fork implements the same interfaces as its parent"},
+	{"fork uses different semaphores", "fork/concurrent Isolate calls on one Service run one at a time"},
 
-	{"everybody is alone", "share/the smallest permit limit applies"},
-	{"readers are writers", "share/readers and writers exclude each other"},
-	{"released is released", "share/a released lock lasts exactly its minimum hold time"},
+	{"permits are ignored", "share/the smallest permit limit applies"},
+	{"shared locks are exclusive", "share/readers and writers exclude each other"},
+	{"minimum hold time is ignored", "share/a released lock lasts exactly its minimum hold time"},
 }
 
 // Every flaw is detected by its check, and every check detects at least one flaw.
@@ -102,16 +102,16 @@ func TestContractFindsFlaws(t *testing.T) {
 		if failures := found[f.check]; len(failures) > 0 {
 			t.Logf("%s: %s", f.flaw, failures[0])
 		} else {
-			t.Errorf("%q is not found by %q; all that is found: %v", f.flaw, f.check, found)
+			t.Errorf("%q is not detected by %q; all failures: %v", f.flaw, f.check, found)
 		}
 	}
 	for _, check := range slices.Sorted(maps.Keys(findings)) {
 		if findings[check] == 0 {
-			t.Errorf("%q finds nothing, whatever is wrong", check)
+			t.Errorf("%q detects no flaw", check)
 		}
 	}
 	if len(findings) < 60 {
-		t.Errorf("there were %d checks only", len(findings))
+		t.Errorf("only %d checks ran", len(findings))
 	}
 }
 

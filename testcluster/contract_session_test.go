@@ -12,11 +12,11 @@ import (
 
 // sessionFlaws are the flaws of the optional interfaces, which fake does not implement.
 var sessionFlaws = []flaw{
-	"a wait is answered with nothing", "who holds need not wait", "who waits asks again and again",
-	"who waits loses the place to who comes", "who waits is served before the deadline",
-	"who left keeps the place", "who left has it all the same", "nobody is told the place",
-	"nobody is told how many wait", "a fork is no other", "a fork can do less", "a fork is elsewhere",
-	"everybody is alone", "readers are writers", "released is released",
+	"wait returns an empty result", "holder skips the queue", "wait polls instead of queuing",
+	"new waiter evicts the previous one", "waiter is served before the deadline",
+	"canceled waiter stays queued", "canceled waiter keeps its grant", "waiter gets no position updates",
+	"get omits the queue length", "fork shares its parent's locks", "fork lacks optional interfaces", "fork uses different semaphores",
+	"permits are ignored", "shared locks are exclusive", "minimum hold time is ignored",
 }
 
 // flawedSession is a Session with a flaw.
@@ -36,7 +36,7 @@ type sharedQueue struct {
 // flawedSessions returns a function that opens flawed sessions on one in-memory node.
 func flawedSessions(f flaw) func() sema.Service {
 	node, queue := expiringNode{Node: new(fakenode.Node)}, new(sharedQueue)
-	if f == "who waits is served before the deadline" {
+	if f == "waiter is served before the deadline" {
 		node.early = 100 * time.Millisecond
 	}
 	return func() sema.Service { return flawedSession{session.New(node, sema.ClientID{}), f, queue} }
@@ -48,27 +48,27 @@ func (l flawedSession) AcquireWait(ctx context.Context, name, owner string, time
 		return l.Session.AcquireWait(ctx, name, owner, timeout, notify)
 	}
 	switch l.flaw {
-	case "a wait is answered with nothing":
+	case "wait returns an empty result":
 		_, err := wait(ctx)
 		return sema.Info{}, err
-	case "nobody is told the place":
+	case "waiter gets no position updates":
 		notify = nil
-	case "who holds need not wait":
+	case "holder skips the queue":
 		if info, err := l.Session.Get(ctx, name); err == nil && info.Status == sema.Acquired {
 			return info, nil
 		}
-	case "who waits asks again and again":
+	case "wait polls instead of queuing":
 		return l.pollAcquire(ctx, name, owner, timeout)
-	case "who left keeps the place":
+	case "canceled waiter stays queued":
 		return abandonCall(ctx, wait)
-	case "who left has it all the same":
+	case "canceled waiter keeps its grant":
 		info, err := wait(ctx)
 		if err == nil {
 			<-time.After(time.Millisecond)
 			err = ctx.Err()
 		}
 		return info, err
-	case "who waits loses the place to who comes":
+	case "new waiter evicts the previous one":
 		place, lose := context.WithCancel(ctx)
 		defer lose()
 		l.queue.evictPrevious(lose)
@@ -136,9 +136,9 @@ func (s *sharedQueue) evictPrevious(lose context.CancelFunc) {
 func (l flawedSession) Get(ctx context.Context, name string) (sema.Info, error) {
 	info, err := l.Session.Get(ctx, name)
 	switch l.flaw {
-	case "nobody is told how many wait":
+	case "get omits the queue length":
 		info.Waiting = 0
-	case "who waits asks again and again":
+	case "wait polls instead of queuing":
 		l.queue.mu.Lock()
 		defer l.queue.mu.Unlock()
 		info.Waiting = l.queue.pollers
@@ -149,11 +149,11 @@ func (l flawedSession) Get(ctx context.Context, name string) (sema.Info, error) 
 // WithTerms implements [sema.Sharer].
 func (l flawedSession) WithTerms(t sema.Terms) sema.Service {
 	switch l.flaw {
-	case "everybody is alone":
+	case "permits are ignored":
 		t.Permits, t.Weight = 0, 0
-	case "readers are writers":
+	case "shared locks are exclusive":
 		t.Shared = false
-	case "released is released":
+	case "minimum hold time is ignored":
 		t.AtLeast = 0
 	}
 	return l.Session.WithTerms(t)
@@ -163,11 +163,11 @@ func (l flawedSession) WithTerms(t sema.Terms) sema.Service {
 func (l flawedSession) Fork() sema.Service {
 	fork := flawedSession{l.Session.Fork().(*session.Session), l.flaw, l.queue}
 	switch l.flaw {
-	case "a fork is no other":
+	case "fork shares its parent's locks":
 		return l
-	case "a fork can do less":
+	case "fork lacks optional interfaces":
 		return struct{ sema.Service }{fork}
-	case "a fork is elsewhere":
+	case "fork uses different semaphores":
 		return flawedSessions(l.flaw)()
 	}
 	return fork

@@ -21,13 +21,13 @@ func TestLeaderFollowerAndClients(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader, follower := c.Leader(), c.Follower()
 		if !leader.IsLeader() || follower.IsLeader() || follower.Leader().ID != leader.ID() {
-			t.Errorf("%s should lead, and %s follow it", leader.ID(), follower.ID())
+			t.Errorf("want %s to be the leader and %s its follower", leader.ID(), follower.ID())
 		}
 		if got := fmt.Sprint(c.IDs()); got != "[n1 n2 n3]" {
 			t.Errorf("the nodes are %s", got)
 		}
 		if c.Node(leader.ID()) != leader {
-			t.Error("Node returns another node than Leader")
+			t.Error("Node and Leader returned different nodes")
 		}
 		first, second := c.Client(), c.ClientOf(follower.ID())
 		if first.Name != "c1" || second.Name != "c2" {
@@ -69,7 +69,7 @@ func TestMachineInNoPartitionReachesAll(t *testing.T) {
 		c.Partition([]string{leader}, others(c, leader))
 		for _, id := range c.IDs() {
 			if _, err := statusOf(c.ClientOf(id)); err != nil {
-				t.Errorf("a client does not hear %s: %v", id, err)
+				t.Errorf("a client cannot reach %s: %v", id, err)
 			}
 		}
 		expectService(t, cl.Client)
@@ -107,10 +107,10 @@ func TestBlockedDirectionDecidesWhetherAcquireTakesEffect(t *testing.T) {
 		granted bool
 	}{
 		{"the request does not arrive", func(c *testcluster.Cluster) { c.Silence("c1", "n1") }, false},
-		{"the answer does not arrive", func(c *testcluster.Cluster) { c.Silence("n1", "c1") }, true},
+		{"the response does not arrive", func(c *testcluster.Cluster) { c.Silence("n1", "c1") }, true},
 		{"the node is isolated", func(c *testcluster.Cluster) { c.Isolate("n1") }, false},
 		{"the client is isolated", func(c *testcluster.Cluster) { c.Isolate("c1") }, false},
-		{"they are in two parts", func(c *testcluster.Cluster) { c.Partition([]string{"c1"}, []string{"n1"}) }, false},
+		{"they are partitioned", func(c *testcluster.Cluster) { c.Partition([]string{"c1"}, []string{"n1"}) }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -120,11 +120,11 @@ func TestBlockedDirectionDecidesWhetherAcquireTakesEffect(t *testing.T) {
 				c.cut(cl)
 				ctx, cancel := within(time.Second)
 				defer cancel()
-				if _, err := client.Acquire(ctx, "s", "somebody", long); !errors.Is(err, sema.ErrOutcomeUnknown) {
-					t.Errorf("no answer: error %v, want %v", err, sema.ErrOutcomeUnknown)
+				if _, err := client.Acquire(ctx, "s", "owner", long); !errors.Is(err, sema.ErrOutcomeUnknown) {
+					t.Errorf("no response: error %v, want %v", err, sema.ErrOutcomeUnknown)
 				}
 				if _, err := node.Get(t.Context(), "s"); (err == nil) != c.granted {
-					t.Errorf("the node, asked whether it is held: %v; granted should be %v", err, c.granted)
+					t.Errorf("Get on the node returned %v; want granted = %v", err, c.granted)
 				}
 				cl.Heal()
 				acquired(t, client, "s") // retries the same attempt
@@ -148,14 +148,14 @@ func TestLocksSurviveRestartOfAllNodes(t *testing.T) {
 				for _, id := range cl.IDs() {
 					c.end(cl, id)
 					if cl.Node(id) != nil {
-						t.Errorf("%s still runs", id)
+						t.Errorf("%s is still running", id)
 					}
 					c.end(cl, id) // a second call does nothing
 				}
 				expectNoService(t, cl.Client().Client)
 				for _, id := range cl.IDs() {
 					if n := cl.Start(id); n == nil || n != cl.Node(id) {
-						t.Errorf("%s was started and does not run", id)
+						t.Errorf("%s is not running after Start", id)
 					}
 				}
 				expectStillHeld(t, cl.Client().Client, hold)
@@ -170,7 +170,7 @@ func TestStoppedLeaderTransfersLeadership(t *testing.T) {
 		c.Follower()
 		c.Stop(leader)
 		if n := c.Leader(); n.ID() == leader || c.Elapsed() > 10*time.Second {
-			t.Errorf("%s leads after %v", n.ID(), c.Elapsed())
+			t.Errorf("%s is the leader after %v", n.ID(), c.Elapsed())
 		}
 		c.Start(leader)
 		expectService(t, c.Client().Client)
@@ -187,7 +187,7 @@ func TestRestartReturnsANewNode(t *testing.T) {
 		select {
 		case <-old.Done():
 		default:
-			t.Error("the old node has not ended")
+			t.Error("the old node has not stopped")
 		}
 		expectService(t, c.Client().Client)
 	})
@@ -219,12 +219,12 @@ func TestPausedClientBlocksUntilResumed(t *testing.T) {
 		go func() {
 			ctx, cancel := within(time.Hour)
 			defer cancel()
-			_, err := cl.Acquire(ctx, "s", "somebody", long)
+			_, err := cl.Acquire(ctx, "s", "owner", long)
 			done <- err
 		}()
 		select {
 		case err := <-done:
-			t.Fatalf("a paused client was answered, error %v", err)
+			t.Fatalf("a paused client's call returned, with error %v", err)
 		case <-time.After(time.Minute):
 		}
 		c.Resume(cl.Name)
@@ -242,7 +242,7 @@ func TestStartedNodeIsNotPaused(t *testing.T) {
 		c.Kill(id)
 		c.Pause(id) // no process is running
 		c.Start(id)
-		c.Eventually("it follows", func() error {
+		c.Eventually("the node has a leader", func() error {
 			if c.Node(id).Leader().ID == "" {
 				return errors.New("not yet")
 			}
@@ -257,18 +257,18 @@ func TestClusterMethodsExplainMisuse(t *testing.T) {
 		do   func(*testcluster.Cluster)
 		want string
 	}{
-		{"a node that there is not", func(c *testcluster.Cluster) { c.Kill("n4") }, `unknown node "n4"; the nodes are [n1 n2 n3]`},
-		{"a machine that there is not", func(c *testcluster.Cluster) { c.Pause("c1") }, `unknown node "c1"`},
-		{"a client of none", func(c *testcluster.Cluster) { c.ClientOf("n9") }, `unknown node "n9"`},
-		{"a partition of none", func(c *testcluster.Cluster) { c.Partition([]string{"n1"}, []string{"n2", "x"}) }, `unknown node "x"`},
-		{"isolating none", func(c *testcluster.Cluster) { c.Isolate("x") }, `unknown node "x"`},
-		{"silencing none", func(c *testcluster.Cluster) { c.Silence("n1", "x") }, `unknown node "x"`},
-		{"more disks than a minority", func(c *testcluster.Cluster) { c.LoseDisk("n1"); c.LoseDisk("n2") }, "n2 cannot lose its disk: the remaining 1 of 3 nodes would not be a majority"},
-		{"the only disk's node that there is not", func(c *testcluster.Cluster) { c.LoseDisk("n4") }, `unknown node "n4"`},
+		{"unknown node", func(c *testcluster.Cluster) { c.Kill("n4") }, `unknown node "n4"; the nodes are [n1 n2 n3]`},
+		{"unknown machine", func(c *testcluster.Cluster) { c.Pause("c1") }, `unknown node "c1"`},
+		{"client of an unknown node", func(c *testcluster.Cluster) { c.ClientOf("n9") }, `unknown node "n9"`},
+		{"partition with an unknown machine", func(c *testcluster.Cluster) { c.Partition([]string{"n1"}, []string{"n2", "x"}) }, `unknown node "x"`},
+		{"isolating an unknown machine", func(c *testcluster.Cluster) { c.Isolate("x") }, `unknown node "x"`},
+		{"silencing an unknown machine", func(c *testcluster.Cluster) { c.Silence("n1", "x") }, `unknown node "x"`},
+		{"losing a majority of disks", func(c *testcluster.Cluster) { c.LoseDisk("n1"); c.LoseDisk("n2") }, "n2 cannot lose its disk: the remaining 1 of 3 nodes would not be a majority"},
+		{"disk of an unknown node", func(c *testcluster.Cluster) { c.LoseDisk("n4") }, `unknown node "n4"`},
 		{"started twice", func(c *testcluster.Cluster) { c.Start("n1") }, "node n1 is already running"},
-		{"a leader in vain", func(c *testcluster.Cluster) { c.Kill("n1"); c.Kill("n2"); c.Leader() }, `timed out after 5m0s waiting for "a leader is elected": no leader`},
-		{"a follower in vain", func(c *testcluster.Cluster) { c.Leader(); c.Kill("n1"); c.Kill("n2"); c.Follower() }, `timed out`},
-		{"anything in vain", func(c *testcluster.Cluster) {
+		{"no leader", func(c *testcluster.Cluster) { c.Kill("n1"); c.Kill("n2"); c.Leader() }, `timed out after 5m0s waiting for "a leader is elected": no leader`},
+		{"no follower", func(c *testcluster.Cluster) { c.Leader(); c.Kill("n1"); c.Kill("n2"); c.Follower() }, `timed out`},
+		{"condition never holds", func(c *testcluster.Cluster) {
 			c.Eventually("the moon is full", func() error { return errors.New("it is new") })
 		}, `timed out after 5m0s waiting for "the moon is full": it is new`},
 	} {
@@ -293,7 +293,7 @@ func TestEventuallyReturnsSoon(t *testing.T) {
 				return nil
 			})
 			if late := time.Since(began) - after; late < 0 || late > 100*time.Millisecond {
-				t.Errorf("waited for %v, and %v longer", after, late)
+				t.Errorf("the condition held after %v, but Eventually returned %v later", after, late)
 			}
 		}
 	})

@@ -16,7 +16,7 @@ func TestDeposedLeaderWithStalledDiskStopsHeartbeats(t *testing.T) {
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		leader := c.Follower().Leader().ID
 		others := c.others(leader)
-		c.Eventually("all know the leader", func() error {
+		c.Eventually("every follower has the leader", func() error {
 			for _, id := range others {
 				if c.Node(id).Leader().ID != leader {
 					return errNotTried
@@ -30,29 +30,29 @@ func TestDeposedLeaderWithStalledDiskStopsHeartbeats(t *testing.T) {
 		old := c.Node(leader)
 		c.machine(leader).disk.Stall()
 		defer c.machine(leader).disk.Unstall()
-		go func() { _, _ = old.Client().Acquire(t.Context(), "a", "somebody", time.Second) }() // blocks the leader in a write
+		go func() { _, _ = old.Client().Acquire(t.Context(), "a", "owner", time.Second) }() // blocks the leader in a write
 		<-time.After(50 * time.Millisecond)
 		// Start a new term that the other follower cannot learn of.
 		go func() { _, _ = old.Client().TransferLeadership(t.Context(), others[0]) }()
 		c.Eventually("the next term has begun", func() error {
 			if nodeStatus(c.Node(others[0])).Term == nodeStatus(c.Node(others[1])).Term {
-				return errors.New("it has not")
+				return errors.New("the followers are in the same term")
 			}
 			return nil
 		})
 		<-time.After(200 * time.Millisecond)
 		lift()
 		began := time.Now()
-		c.Eventually("another node leads", func() error {
+		c.Eventually("another node is the leader", func() error {
 			for _, id := range others {
 				if c.Node(id).IsLeader() {
 					return nil
 				}
 			}
-			return errors.New("none does")
+			return errors.New("no new leader")
 		})
 		if took := time.Since(began); took > 7*time.Second {
-			t.Errorf("it took %v, as long as the old leader's watchdog", took)
+			t.Errorf("the election took %v, want it well before the old leader's watchdog fires", took)
 		}
 	})
 }

@@ -17,15 +17,15 @@ func TestNodeRejoinsAfterLosingItsDisk(t *testing.T) {
 		leader bool
 		opts   testcluster.Options
 	}{
-		{"of a follower", false, testcluster.Options{}},
-		{"of the leader", true, testcluster.Options{}},
-		{"of files", true, testcluster.Options{OnDisk: true}},
-		{"of one in five", true, testcluster.Options{Nodes: 5}},
+		{"follower", false, testcluster.Options{}},
+		{"leader", true, testcluster.Options{}},
+		{"real files", true, testcluster.Options{OnDisk: true}},
+		{"five nodes", true, testcluster.Options{Nodes: 5}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			testcluster.Run(t, c.opts, func(t *testing.T, cl *testcluster.Cluster) {
-				hold := acquired(t, cl.Client(), "held all the time")
+				hold := acquired(t, cl.Client(), "held throughout")
 				lost := cl.Follower().ID()
 				if c.leader {
 					lost = cl.Leader().ID()
@@ -33,11 +33,11 @@ func TestNodeRejoinsAfterLosingItsDisk(t *testing.T) {
 				for range 2 { // the second round erases the replacement disk
 					cl.LoseDisk(lost)
 					if cl.Node(lost) != nil {
-						t.Errorf("%s runs without a disk", lost)
+						t.Errorf("%s is still running after losing its disk", lost)
 					}
 					expectService(t, cl.Client().Client)
 					if n := cl.Start(lost); n == nil || n != cl.Node(lost) {
-						t.Fatalf("%s was started and does not run", lost)
+						t.Fatalf("%s is not running after Start", lost)
 					}
 				}
 				for _, other := range others(cl, lost)[:(len(cl.IDs())-1)/2] {
@@ -53,19 +53,19 @@ func TestNodeRejoinsAfterLosingItsDisk(t *testing.T) {
 // A machine that loses its disk while there is no majority rejoins once the partition heals.
 func TestReplacementWaitsForAMajority(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
-		hold := acquired(t, c.Client(), "held all the time")
+		hold := acquired(t, c.Client(), "held throughout")
 		injury := c.Inject(fault(t, "disk-lost"), "n1")
 		c.Partition([]string{"n1"}, []string{"n2"}, []string{"n3"})
 		<-time.After(time.Minute)
 		began := time.Now()
 		if err := injury.Undo(); err != nil || time.Since(began) > 0 {
-			t.Errorf("undone after %v, error %v: it should not wait for the network", time.Since(began), err)
+			t.Errorf("Undo took %v and returned %v, want it to return nil without waiting", time.Since(began), err)
 		}
 		if proof := injury.Proof(); proof != "" {
-			t.Errorf("nobody hears anybody, and its proof is %q", proof)
+			t.Errorf("the proof during the partition is %q, want none", proof)
 		}
 		c.Heal()
-		c.Eventually("it is back", func() error {
+		c.Eventually("the node has rejoined", func() error {
 			if injury.Proof() == "" {
 				return errNotYet
 			}
@@ -78,7 +78,7 @@ func TestReplacementWaitsForAMajority(t *testing.T) {
 // A node that rejoins as a new member can be killed at any point of the process.
 func TestJoiningNodeSurvivesKills(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
-		hold := acquired(t, c.Client(), "held all the time")
+		hold := acquired(t, c.Client(), "held throughout")
 		for i := range 12 {
 			injury := c.Inject(fault(t, "disk-lost"), "n1")
 			for range 3 {
@@ -86,7 +86,7 @@ func TestJoiningNodeSurvivesKills(t *testing.T) {
 				c.CutPower("n1")
 				<-time.After(time.Second)
 				if c.Node("n1") != nil {
-					t.Fatal("a machine without power has a node")
+					t.Fatal("the node is running after a power cut")
 				}
 				if err := injury.Undo(); err != nil { // the node may be running again
 					t.Fatal(err)
@@ -94,7 +94,7 @@ func TestJoiningNodeSurvivesKills(t *testing.T) {
 			}
 			c.Start("n1")
 			if proof := injury.Proof(); proof != "rejoined as a new member: 1" {
-				t.Errorf("its proof is %q", proof)
+				t.Errorf("got proof %q, want one replacement", proof)
 			}
 			expectStillHeld(t, c.ClientOf("n1").Client, hold)
 		}
@@ -107,19 +107,19 @@ func TestClusterShutsDownDuringReplacement(t *testing.T) {
 		name    string
 		disrupt func(*testing.T, *testcluster.Cluster)
 	}{
-		{"nobody brings it back", func(_ *testing.T, c *testcluster.Cluster) { c.LoseDisk("n1") }},
-		{"nobody can remove it", func(t *testing.T, c *testcluster.Cluster) {
+		{"never replaced", func(_ *testing.T, c *testcluster.Cluster) { c.LoseDisk("n1") }},
+		{"no majority for the removal", func(t *testing.T, c *testcluster.Cluster) {
 			c.Inject(fault(t, "disk-lost"), "n1")
 			c.Kill("n2")
 			<-time.After(10 * time.Second)
 		}},
-		{"at once", func(t *testing.T, c *testcluster.Cluster) { c.Inject(fault(t, "disk-lost"), "n1") }},
-		{"it finds nobody to join", func(t *testing.T, c *testcluster.Cluster) {
+		{"immediately", func(t *testing.T, c *testcluster.Cluster) { c.Inject(fault(t, "disk-lost"), "n1") }},
+		{"new member is isolated", func(t *testing.T, c *testcluster.Cluster) {
 			c.Inject(fault(t, "disk-lost"), "n1")
 			c.Isolate("n1")
 			<-time.After(10 * time.Second)
 		}},
-		{"it is paused", func(t *testing.T, c *testcluster.Cluster) {
+		{"new member is paused", func(t *testing.T, c *testcluster.Cluster) {
 			c.Inject(fault(t, "disk-lost"), "n1")
 			c.Pause("n1")
 			<-time.After(10 * time.Second)
@@ -128,7 +128,7 @@ func TestClusterShutsDownDuringReplacement(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			withThreeNodes(t, func(t *testing.T, cl *testcluster.Cluster) {
 				expectService(t, cl.Client().Client)
-				cl.Eventually("the disk may be lost", func() error {
+				cl.Eventually("the fault applies", func() error {
 					if !fault(t, "disk-lost").Applies(cl, "n1") {
 						return errNotYet
 					}

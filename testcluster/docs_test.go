@@ -16,7 +16,7 @@ func TestDocumentationListsAllFaults(t *testing.T) {
 	}
 	for _, f := range testcluster.Faults() {
 		if !strings.Contains(string(doc), "`"+f.Name+"`") {
-			t.Errorf("docs/testing.md does not tell of the fault %s: %s", f.Name, f.About)
+			t.Errorf("docs/testing.md does not list the fault %s: %s", f.Name, f.About)
 		}
 	}
 }

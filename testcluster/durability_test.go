@@ -43,7 +43,7 @@ func TestAcquireNeedsAMajorityOfDisks(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		if acknowledged, _ := crashAfterAcknowledgement(t, c); acknowledged {
-			t.Error("an acquire was acknowledged that the leader had not written")
+			t.Error("an acquire was acknowledged before the leader had written it")
 		}
 	})
 }

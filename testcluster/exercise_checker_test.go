@@ -21,7 +21,7 @@ func TestWorkAtTheInstantOfCancellationIsAllowed(t *testing.T) {
 		now += late
 		w.effect(s, "write", w.beforeEffect(s), nil)
 		if found := w.report().Mistakes; len(found) != want {
-			t.Errorf("%v after the end: want %d mistakes, found %v", late, want, found)
+			t.Errorf("work %v after cancellation: want %d mistakes, got %v", late, want, found)
 		}
 		w.end(s, nil)
 	}

@@ -112,7 +112,7 @@ func TestCorrectSectionsWithPermitsPass(t *testing.T) {
 		return nil
 	})
 	if slots != [3]bool{true, true, true} {
-		t.Errorf("of the three slots were used: %v", slots)
+		t.Errorf("used slots: %v, want all three", slots)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestSectionThatPanicsOrExitsIsReported(t *testing.T) {
 		want    string
 	}{
 		{"panics", func(context.Context, *testcluster.Held) error { panic("out of paper") }, "panicked: out of paper"},
-		{"ends its goroutine", func(context.Context, *testcluster.Held) error { runtime.Goexit(); return nil }, "return an error instead"},
+		{"exits its goroutine", func(context.Context, *testcluster.Held) error { runtime.Goexit(); return nil }, "return an error instead"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			report := testcluster.Examine(t, testcluster.ExerciseOptions{Duration: time.Minute, Faults: []testcluster.Fault{}}, c.section)

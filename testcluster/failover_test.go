@@ -22,13 +22,13 @@ func TestFailover(t *testing.T) {
 		medianLimit float64
 		maxLimit    float64
 	}{
-		{"stopped in order", (*Cluster).Stop, start, 0.1, 0.5},
+		{"stopped gracefully", (*Cluster).Stop, start, 0.1, 0.5},
 		{"killed", (*Cluster).Kill, start, 0.2, 0.5},
-		{"killed, and started again at once", killAndRestart, func(*Cluster, string) {}, 0.3, 0.5},
-		{"machine vanishes", (*Cluster).CutPower, start, 1.1, 2.5},
-		{"cut off", (*Cluster).Isolate, func(c *Cluster, _ string) { c.Heal() }, 1.1, 2.5},
-		{"process stands still", (*Cluster).Pause, (*Cluster).Resume, 1.1, 2.5},
-		{"disk hangs", func(c *Cluster, id string) { c.machine(id).disk.Stall() }, func(c *Cluster, id string) { c.machine(id).disk.Unstall() }, 0.1, 0.5},
+		{"killed and restarted immediately", killAndRestart, func(*Cluster, string) {}, 0.3, 0.5},
+		{"power cut", (*Cluster).CutPower, start, 1.1, 2.5},
+		{"isolated", (*Cluster).Isolate, func(c *Cluster, _ string) { c.Heal() }, 1.1, 2.5},
+		{"paused", (*Cluster).Pause, (*Cluster).Resume, 1.1, 2.5},
+		{"disk stalled", func(c *Cluster, id string) { c.machine(id).disk.Stall() }, func(c *Cluster, id string) { c.machine(id).disk.Unstall() }, 0.1, 0.5},
 	} {
 		for _, nodes := range []int{3, 5} {
 			t.Run(fmt.Sprintf("%s, %d nodes", failure.name, nodes), func(t *testing.T) {
@@ -73,7 +73,7 @@ func measureFailovers(t *testing.T, c *Cluster, inject, undo func(c *Cluster, le
 	t.Logf("until the next grant: median %v, longest %v", median, longest)
 	timeout := float64(c.opts.ElectionTimeout)
 	if float64(median) > medianLimit*timeout || float64(longest) > maxLimit*timeout {
-		t.Errorf("want %v election timeouts at most, and %v at worst", medianLimit, maxLimit)
+		t.Errorf("want a median of at most %v election timeouts, and a maximum of %v", medianLimit, maxLimit)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestSuccessiveLeadersAreReplacedQuickly(t *testing.T) {
 			c.Kill(leader)
 			acquired(t, client, fmt.Sprint("after ", i))
 			if took, most := time.Since(began), c.opts.ElectionTimeout/2; took > most {
-				t.Errorf("the %d. leader in a row: %v until the next grant, want %v at most", i+1, took, most)
+				t.Errorf("kill %d: %v until the next grant, want at most %v", i+1, took, most)
 			}
 			c.Start(leader)
 			<-time.After(50*time.Millisecond + time.Duration(i)*5*time.Millisecond)
@@ -142,7 +142,7 @@ func TestKillCausesOneElection(t *testing.T) {
 					<-time.After(3*time.Second + time.Duration(i)*7*time.Millisecond)
 				}
 				if extra > kills/10 {
-					t.Errorf("%d kills cost %d elections more than one each", kills, extra)
+					t.Errorf("%d kills caused %d extra elections", kills, extra)
 				}
 			})
 		})
@@ -160,7 +160,7 @@ func TestStopCausesOneElection(t *testing.T) {
 			c.Stop(leader)
 			<-time.After(time.Second)
 			if term++; nodeStatus(c.Leader()).Term != term {
-				t.Fatalf("after the %d. stop, %s leads in term %d, want %d", i+1, c.Leader().ID(), nodeStatus(c.Leader()).Term, term)
+				t.Fatalf("after stop %d, %s leads in term %d, want %d", i+1, c.Leader().ID(), nodeStatus(c.Leader()).Term, term)
 			}
 			c.Start(leader)
 			<-time.After(2*time.Second + time.Duration(i)*7*time.Millisecond)
@@ -187,7 +187,7 @@ func TestShortPauseCausesNoElection(t *testing.T) {
 				}
 			}
 			if elections > 1 {
-				t.Errorf("%d of %d pauses of %v cost an election", elections, pauses, pause)
+				t.Errorf("%d of %d pauses of %v caused an election", elections, pauses, pause)
 			}
 		}
 	})
@@ -208,7 +208,7 @@ func TestLeaderRejectsPromptlyWithoutHeartbeatConnections(t *testing.T) {
 			}
 			for range 5 {
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-				info, err := other.Acquire(ctx, "held", "somebody else", time.Minute)
+				info, err := other.Acquire(ctx, "held", "other", time.Minute)
 				cancel()
 				if err != nil || info.Status != sema.OwnedBySomeoneElse {
 					t.Fatalf("after %d transfers: status %v, error %v", transfers, info.Status, err)
@@ -219,7 +219,7 @@ func TestLeaderRejectsPromptlyWithoutHeartbeatConnections(t *testing.T) {
 			<-time.After(2 * time.Second)
 		}
 		if transfers == 0 {
-			t.Error("leadership was never handed over")
+			t.Error("no leadership transfer succeeded")
 		}
 	})
 }
@@ -239,11 +239,11 @@ func TestReachableLeaderStays(t *testing.T) {
 		after   time.Duration
 		times   int
 	}{
-		{"a firewall rejects what is new", all, none, 10 * time.Second, 5},
-		{"and the links to one follower reset", all, one, 10 * time.Second, 5},
-		{"all its links reset", nil, every, 10 * time.Second, 5},
+		{"new connections refused", all, none, 10 * time.Second, 5},
+		{"new connections refused, one follower's reset", all, one, 10 * time.Second, 5},
+		{"all connections reset", nil, every, 10 * time.Second, 5},
 		// Kept short, because an unreachable leader transfers leadership after a few seconds.
-		{"nobody can connect to it, and its links reset one by one", func(to, leader string) bool { return to == leader }, next, 200 * time.Millisecond, 8},
+		{"inbound connections refused, existing ones reset in turn", func(to, leader string) bool { return to == leader }, next, 200 * time.Millisecond, 8},
 	} {
 		for _, nodes := range []int{3, 5} {
 			t.Run(fmt.Sprintf("%s, %d nodes", tc.name, nodes), func(t *testing.T) {
@@ -280,8 +280,8 @@ func TestReachableLeaderStays(t *testing.T) {
 func TestLeaderSurvivesOneWayLinkFailure(t *testing.T) {
 	t.Parallel()
 	for name, cut := range map[string]func(c *Cluster, leader, follower string){
-		"the follower does not hear it": func(c *Cluster, leader, follower string) { c.Silence(leader, follower) },
-		"it does not hear the follower": func(c *Cluster, leader, follower string) { c.Silence(follower, leader) },
+		"leader to follower blocked": func(c *Cluster, leader, follower string) { c.Silence(leader, follower) },
+		"follower to leader blocked": func(c *Cluster, leader, follower string) { c.Silence(follower, leader) },
 	} {
 		for _, nodes := range []int{3, 5} {
 			t.Run(fmt.Sprintf("%s, %d nodes", name, nodes), func(t *testing.T) {
@@ -298,10 +298,10 @@ func TestLeaderSurvivesOneWayLinkFailure(t *testing.T) {
 					for range 5 {
 						cut(c, leader, c.others(leader)[0])
 						<-time.After(10 * time.Second)
-						leads("during the cut")
+						leads("during the failure")
 						c.Heal()
 						<-time.After(5 * time.Second)
-						leads("after it")
+						leads("after the failure")
 					}
 				})
 			})

@@ -31,7 +31,7 @@ func TestFailpointsOfAvailability(t *testing.T) {
 			opts := ChaosOptions{Duration: 4 * time.Minute, Gap: 20 * time.Second, Faults: []Fault{f}, Options: Options{ElectionTimeout: c.timeout}}
 			serves := func(v history.Violation) bool { return v.Verdict == "serves" }
 			if report := chaos(t, opts); !report.OK() {
-				t.Errorf("with nothing broken: %s", report)
+				t.Errorf("with the failpoint off: %s", report)
 			}
 			failpoint.Set(c.what)
 			defer failpoint.Set(failpoint.Nothing)
@@ -42,7 +42,7 @@ func TestFailpointsOfAvailability(t *testing.T) {
 					return
 				}
 			}
-			t.Error("nobody noticed, ten times")
+			t.Error("not detected in 10 runs")
 		})
 	}
 }

@@ -15,12 +15,12 @@ func TestFailpointSilentNodes(t *testing.T) {
 	Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
 		calls, waits := vanishLeaders(t, c, 3, nil)
 		if median(calls) < newCallLimit || median(waits) < waiterLimit {
-			t.Errorf("nobody notices: new calls took %s, the next in line %s", formatDurations(calls), formatDurations(waits))
+			t.Errorf("not detected: new calls took %s, waiters %s", formatDurations(calls), formatDurations(waits))
 		}
 	})
 	Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
 		if took := cutOffFromLeader(t, c); took[0] < newCallLimit {
-			t.Errorf("nobody notices: calls of a client that does not hear the leader took %s", formatDurations(took))
+			t.Errorf("not detected: calls of a client partitioned from the leader took %s", formatDurations(took))
 		}
 	})
 }

@@ -26,27 +26,27 @@ func TestFailpointsAreCaught(t *testing.T) {
 	}{
 		{name: "expiry one second early", what: failpoint.EarlyExpiry, caught: []string{"nothing lost", "exclusion", "told in time"}},
 		{name: "a new leader stamps from its own wall clock", what: failpoint.WallClock, faults: []string{"wall-jump", "kill", "isolate"}, caught: []string{"time given", "nothing lost", "exclusion", "told in time"}},
-		{name: "time without a leader makes holds older", what: failpoint.TimeTaken, caught: []string{"time given"}},
+		{name: "time without a leader counts against TTLs", what: failpoint.TimeTaken, caught: []string{"time given"}},
 		{name: "a token reset on restore", what: failpoint.TokenReset, caught: []string{"tokens rise", "replicas equal"}},
 		{name: "a retry that acquires twice", what: failpoint.RetryAcquires, free: true, faults: []string{"lost-answers", "late-copies", "overtaken"}, caught: []string{"genuine", "linearizable"}},
-		{name: "what a proxy says is taken for a node's word", what: failpoint.AnyWord, free: true, faults: []string{"lost-answers"}, caught: []string{"nothing lost", "linearizable"}},
-		{name: "a stale read sold as a fresh one", what: failpoint.StaleReads, caught: []string{"linearizable"}},
+		{name: "a proxy's error is treated as a node's rejection", what: failpoint.AnyWord, free: true, faults: []string{"lost-answers"}, caught: []string{"nothing lost", "linearizable"}},
+		{name: "a consistent read returns stale data", what: failpoint.StaleReads, caught: []string{"linearizable"}},
 		{name: "a release that ignores the token", what: failpoint.AnyRelease, caught: []string{"nothing lost", "exclusion", "linearizable"}},
-		{name: "holds last twenty times as long as was asked", what: failpoint.LongHolds, caught: []string{"by the log"}},
-		{name: "nobody ends a hold that others wait for", what: failpoint.NoExpiry, free: true, faults: []string{"client-isolated", "client-paused"}, caught: []string{"by the log"}},
-		{name: "heads of lines are thrown away", what: failpoint.LostTicket, caught: []string{"by the log"}},
-		{name: "who released is told that it held nothing", what: failpoint.DeniedRelease, caught: []string{"by the log"}},
-		{name: "a lock counts its deadline from the answer", what: failpoint.LateLease, far: true,
+		{name: "locks last twenty times their TTL", what: failpoint.LongHolds, caught: []string{"by the log"}},
+		{name: "a lock with waiters never expires", what: failpoint.NoExpiry, free: true, faults: []string{"client-isolated", "client-paused"}, caught: []string{"by the log"}},
+		{name: "the first waiter is dropped", what: failpoint.LostTicket, caught: []string{"by the log"}},
+		{name: "a successful release reports not held", what: failpoint.DeniedRelease, caught: []string{"by the log"}},
+		{name: "a lease starts when the response arrives", what: failpoint.LateLease, far: true,
 			faults: []string{"clock-fast", "client-isolated", "client-paused"}, caught: []string{"by the log", "exclusion", "told in time"}},
-		{name: "a lock leaves no margin for clocks that drift", what: failpoint.NoMargin,
+		{name: "a lease has no drift margin", what: failpoint.NoMargin,
 			faults: []string{"clock-fast", "client-isolated", "client-paused"}, caught: []string{"by the log", "exclusion", "told in time"}},
-		{name: "a leader counts by a clock that is slewed", what: failpoint.SlewedClock,
+		{name: "a leader uses the slewed clock", what: failpoint.SlewedClock,
 			faults: []string{"clock-slewed", "client-isolated", "client-paused"}, caught: []string{"exclusion", "told in time"}},
-		{name: "a line that forgets its order on failover", what: failpoint.LineForgotten, caught: []string{"first come, first served"}},
-		{name: "one more is let in than was tolerated", what: failpoint.ExtraPermit, caught: []string{"exclusion", "by the log", "linearizable"}},
-		{name: "who fits passes the line", what: failpoint.Overtaking, caught: []string{"first come, first served"}},
-		{name: "a finished hold is kept for an hour more", what: failpoint.LongLeast, caught: []string{"by the log"}},
-		{name: "an fsync left out", disk: true, faults: []string{"power-cut-all", "power-cut"}, caught: []string{"nothing lost", "linearizable", "tokens rise", "genuine"}},
+		{name: "a queue loses its order on failover", what: failpoint.LineForgotten, caught: []string{"first come, first served"}},
+		{name: "the permit limit is exceeded by one", what: failpoint.ExtraPermit, caught: []string{"exclusion", "by the log", "linearizable"}},
+		{name: "an acquire overtakes the queue", what: failpoint.Overtaking, caught: []string{"first come, first served"}},
+		{name: "the minimum hold time is an hour too long", what: failpoint.LongLeast, caught: []string{"by the log"}},
+		{name: "an fsync is omitted", disk: true, faults: []string{"power-cut-all", "power-cut"}, caught: []string{"nothing lost", "linearizable", "tokens rise", "genuine"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			failpoint.Set(c.what)
@@ -60,7 +60,7 @@ func TestFailpointsAreCaught(t *testing.T) {
 					}
 				}
 			}
-			t.Fatalf("none of %v noticed, ten times", c.caught)
+			t.Fatalf("none of the checks %q failed in 10 runs", c.caught)
 		})
 	}
 }
@@ -72,7 +72,7 @@ func TestFailpointEarlyAcks(t *testing.T) {
 	defer failpoint.Set(failpoint.Nothing)
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		if acknowledged, known := crashAfterAcknowledgement(t, c); !acknowledged || known {
-			t.Errorf("acknowledged %v, and known afterwards %v", acknowledged, known)
+			t.Errorf("acknowledged: %v, survived: %v; want an acknowledged lock to be lost", acknowledged, known)
 		}
 	})
 }
@@ -84,7 +84,7 @@ func TestFailpointLostVotes(t *testing.T) {
 	defer failpoint.Set(failpoint.Nothing)
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		if elected, known := restartOnEmptyDisk(t, c); !elected || known {
-			t.Errorf("the two others elected a leader: %v; the hold is known: %v", elected, known)
+			t.Errorf("the other two nodes elected a leader: %v; the lock survived: %v", elected, known)
 		}
 	})
 }
@@ -107,7 +107,7 @@ func TestFailpointStaleSenders(t *testing.T) {
 			return
 		}
 	}
-	t.Error("ten runs, and nobody noticed")
+	t.Error("not detected in 10 runs")
 }
 
 // If a leader waits for its own stalled disk, the cluster is unavailable until the watchdog stops the
@@ -122,14 +122,14 @@ func TestFailpointSickLeader(t *testing.T) {
 	// A short election timeout puts the limit of the "serves" check well below the watchdog's timeout.
 	opts := ChaosOptions{Duration: time.Minute, Schedule: schedule, Options: Options{ElectionTimeout: 200 * time.Millisecond}, Artifacts: t.TempDir()}
 	if report := chaos(t, opts); !slices.ContainsFunc(report.Violations, func(v history.Violation) bool { return v.Verdict == "serves" }) {
-		t.Errorf("nobody noticed: %s", report)
+		t.Errorf("not detected: %s", report)
 	}
 }
 
 // The failpoint build passes all checks while no failpoint is set.
 func TestFailpointBuildPassesWithoutFailpoints(t *testing.T) {
 	if verdicts := verdictsWith(t, nil, false, false, false); len(verdicts) > 0 {
-		t.Fatalf("with nothing broken: %v", verdicts)
+		t.Fatalf("with the failpoint off: %v", verdicts)
 	}
 }
 
@@ -179,11 +179,11 @@ func TestFailpointBlockingLog(t *testing.T) {
 		return slices.ContainsFunc(report.Violations, func(v history.Violation) bool { return v.Verdict == "serves" })
 	}
 	if noticed() {
-		t.Error("nothing is broken, and nobody was served")
+		t.Error(`the check "serves" failed with the failpoint off`)
 	}
 	failpoint.Set(failpoint.BlockingLog)
 	defer failpoint.Set(failpoint.Nothing)
 	if !noticed() && !noticed() && !noticed() {
-		t.Error("three times nobody noticed")
+		t.Error("not detected in 3 runs")
 	}
 }

@@ -21,34 +21,34 @@ func TestFaultsTakeEffectAndAreUndone(t *testing.T) {
 			testcluster.Run(t, testcluster.Options{}, func(t *testing.T, c *testcluster.Cluster) {
 				cl := c.Client()
 				leader := c.Leader().ID()
-				hold := acquired(t, cl, "held all the time")
+				hold := acquired(t, cl, "held throughout")
 				stop := load(t, cl)
 				injury := c.Inject(f, target(f, cl, leader))
 				<-time.After(max(f.MinFor, min(f.MaxFor, 8*time.Second)))
 				if err := injury.Undo(); err != nil {
-					t.Errorf("undoing it: %v", err)
+					t.Errorf("Undo: %v", err)
 				}
 				proof := injury.Proof()
 				if proof == "" {
-					t.Error("it has no proof that it did something")
+					t.Error("the fault had no effect")
 				}
 				answered := stop()
 				for _, id := range c.IDs() {
 					if c.Node(id) == nil {
-						t.Errorf("%s does not run when it is over", id)
+						t.Errorf("%s is not running after Undo", id)
 					}
 					expectService(t, c.ClientOf(id).Client)
 				}
 				stop = load(t, cl)
 				<-time.After(2 * time.Second)
 				if stop() == 0 {
-					t.Error("it is over, and no call was answered in 2 s")
+					t.Error("no call succeeded within 2 s after Undo")
 				}
 				expectStillHeld(t, cl.Client, hold)
 				if after := injury.Proof(); after != proof {
-					t.Errorf("it goes on when it is over: %s, and then %s", proof, after)
+					t.Errorf("the proof changed after Undo, from %q to %q", proof, after)
 				}
-				t.Logf("%s; %d calls were answered meanwhile", proof, answered)
+				t.Logf("%s; %d calls succeeded during the fault", proof, answered)
 			})
 		})
 	}
@@ -99,22 +99,22 @@ func TestFaultsAreDescribed(t *testing.T) {
 	for _, f := range testcluster.Faults() {
 		switch {
 		case names[f.Name]:
-			t.Errorf("there are two faults called %q", f.Name)
+			t.Errorf("duplicate fault name %q", f.Name)
 		case f.Name == "" || strings.ContainsAny(f.Name, " \t\n#"):
-			t.Errorf("a schedule cannot list %q", f.Name)
+			t.Errorf("the name %q is not valid in a schedule", f.Name)
 		case f.About == "" || strings.Contains(f.About, "\n"):
-			t.Errorf("%s: what it is about should be one line: %q", f.Name, f.About)
+			t.Errorf("%s: About is %q, want one line", f.Name, f.About)
 		case f.MinFor < 0 || f.MinFor > f.MaxFor:
-			t.Errorf("%s lasts from %v to %v", f.Name, f.MinFor, f.MaxFor)
+			t.Errorf("%s: MinFor is %v and MaxFor is %v", f.Name, f.MinFor, f.MaxFor)
 		}
 		names[f.Name] = true
 		same, err := testcluster.FaultNamed(f.Name)
 		if err != nil || same.About != f.About {
-			t.Errorf("FaultNamed(%q) is about %q, error %v", f.Name, same.About, err)
+			t.Errorf("FaultNamed(%q) returned About %q, error %v", f.Name, same.About, err)
 		}
 	}
 	if _, err := testcluster.FaultNamed("flood"); err == nil || !strings.Contains(err.Error(), `"flood"`) {
-		t.Errorf("a fault that there is not: error %v", err)
+		t.Errorf("unknown fault: got error %v", err)
 	}
 }
 
@@ -128,22 +128,22 @@ func TestFaultsLeaveAMajority(t *testing.T) {
 		applies bool // whether those faults apply to n1
 		onAll   bool
 	}{
-		{"all well", 3, func(*testing.T, *testcluster.Cluster) {}, true, true},
+		{"all healthy", 3, func(*testing.T, *testcluster.Cluster) {}, true, true},
 		{"one killed", 3, func(_ *testing.T, c *testcluster.Cluster) { c.Kill("n2") }, false, false},
 		{"one paused", 3, func(_ *testing.T, c *testcluster.Cluster) { c.Pause("n2") }, false, false},
-		{"one with a disk that is full", 3, injected("disk-full", "n2"), false, false},
-		{"one with a disk that is stalled", 3, injected("disk-stalled", "n2"), false, false},
+		{"one with a full disk", 3, injected("disk-full", "n2"), false, false},
+		{"one with a stalled disk", 3, injected("disk-stalled", "n2"), false, false},
 		{"one without its disk", 3, func(_ *testing.T, c *testcluster.Cluster) { c.LoseDisk("n2") }, false, false},
-		{"itself killed", 5, func(_ *testing.T, c *testcluster.Cluster) { c.Kill("n1") }, false, false},
+		{"target killed", 5, func(_ *testing.T, c *testcluster.Cluster) { c.Kill("n1") }, false, false},
 		{"one killed of five", 5, func(_ *testing.T, c *testcluster.Cluster) { c.Kill("n2") }, true, false},
 		{"two killed of five", 5, func(_ *testing.T, c *testcluster.Cluster) { c.Kill("n2"); c.Kill("n3") }, false, false},
-		{"the only one", 1, func(*testing.T, *testcluster.Cluster) {}, false, true},
+		{"single node", 1, func(*testing.T, *testcluster.Cluster) {}, false, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			testcluster.Run(t, testcluster.Options{Nodes: c.nodes}, func(t *testing.T, cl *testcluster.Cluster) {
 				cl.Leader()
-				cl.Eventually("every node takes part", func() error {
+				cl.Eventually("every node has joined", func() error {
 					for _, id := range cl.IDs() {
 						if cl.Node(id).Leader().ID == "" {
 							return errNotYet
@@ -193,12 +193,12 @@ func TestInjectRejectsInapplicableFaults(t *testing.T) {
 		disrupt         func(*testcluster.Cluster)
 		want            string
 	}{
-		{name: "the majority", fault: "kill", on: "n1", disrupt: func(c *testcluster.Cluster) { c.Kill("n2") }, want: `fault kill cannot be applied to "n1" now`},
-		{name: "no third for a chain", fault: "chain", on: "n1", opts: testcluster.Options{Nodes: 2}, want: `fault chain cannot be applied to "n1" now`},
-		{name: "files do not lose what was written", fault: "power-cut-mid-write", on: "n1", opts: testcluster.Options{OnDisk: true}, want: "cannot be applied"},
-		{name: "a node that there is not", fault: "isolate", on: "n7", want: `unknown node "n7"; the nodes are [n1 n2 n3]`},
-		{name: "a client for a node", fault: "kill", on: "c1", want: `fault kill targets a node`},
-		{name: "a node for a client", fault: "late-copies", on: "n1", want: `fault late-copies targets a client: unknown client "n1"`},
+		{name: "would disable the majority", fault: "kill", on: "n1", disrupt: func(c *testcluster.Cluster) { c.Kill("n2") }, want: `fault kill cannot be applied to "n1" now`},
+		{name: "chain with two nodes", fault: "chain", on: "n1", opts: testcluster.Options{Nodes: 2}, want: `fault chain cannot be applied to "n1" now`},
+		{name: "mid-write power cut with real files", fault: "power-cut-mid-write", on: "n1", opts: testcluster.Options{OnDisk: true}, want: "cannot be applied"},
+		{name: "unknown node", fault: "isolate", on: "n7", want: `unknown node "n7"; the nodes are [n1 n2 n3]`},
+		{name: "node fault on a client", fault: "kill", on: "c1", want: `fault kill targets a node`},
+		{name: "client fault on a node", fault: "late-copies", on: "n1", want: `fault late-copies targets a client: unknown client "n1"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -220,7 +220,7 @@ func TestCustomFault(t *testing.T) {
 	t.Parallel()
 	var ended atomic.Int64
 	purge := testcluster.Fault{
-		Name: "purge", About: "an operator releases whatever is held", On: testcluster.OnClient, MinFor: time.Second, MaxFor: time.Second,
+		Name: "purge", About: "an operator acquires a lock", On: testcluster.OnClient, MinFor: time.Second, MaxFor: time.Second,
 		Inject: func(c *testcluster.Cluster, _ string, _ *rand.Rand) testcluster.Injury {
 			var wg sync.WaitGroup
 			ctx, stop := context.WithTimeout(context.Background(), 10*time.Second)
@@ -250,7 +250,7 @@ func TestCustomFault(t *testing.T) {
 		Duration: time.Minute, Schedule: schedule, Faults: []testcluster.Fault{purge, fault(t, "kill")}, NeedProof: true, MinOps: 10,
 	})
 	if tally := report.Faults["purge"]; tally.Injected != 2 || tally.Proven != 2 || ended.Load() != 2 {
-		t.Errorf("purge: %+v, it ended %d", tally, ended.Load())
+		t.Errorf("purge: got %+v and %d calls, want 2 of each", tally, ended.Load())
 	}
 	if tally := report.Faults["kill"]; tally.Injected != 1 {
 		t.Errorf("kill: %+v", tally)

@@ -83,11 +83,11 @@ func (o *innerTest) Failed() bool {
 func (o *innerTest) expectFailure(t *testing.T, with ...string) {
 	t.Helper()
 	if !o.Failed() {
-		t.Errorf("the test passed; it should have failed with %q", with)
+		t.Errorf("the test passed, want a failure with %q", with)
 	}
 	for _, part := range with {
 		if !strings.Contains(o.text(), part) {
-			t.Errorf("the test said:\n%s\nwhich should have %q in it", o.text(), part)
+			t.Errorf("the test printed:\n%s\nwant it to contain %q", o.text(), part)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func acquired(t testing.TB, svc sema.Service, name string) sema.Info {
 	t.Helper()
 	ctx, cancel := within(patience)
 	defer cancel()
-	info, err := svc.Acquire(ctx, name, "somebody", long)
+	info, err := svc.Acquire(ctx, name, "owner", long)
 	if err != nil || info.Status != sema.Acquired {
 		t.Fatalf("acquiring %s: status %v, error %v", name, info.Status, err)
 	}
@@ -128,8 +128,8 @@ func released(t testing.TB, svc sema.Service, name string) {
 func expectService(t testing.TB, cl *client.Client) {
 	t.Helper()
 	svc := cl.Fork()
-	acquired(t, svc, "for a moment")
-	released(t, svc, "for a moment")
+	acquired(t, svc, "probe")
+	released(t, svc, "probe")
 }
 
 // expectNoService checks that an acquire fails.
@@ -137,8 +137,8 @@ func expectNoService(t testing.TB, cl *client.Client) {
 	t.Helper()
 	ctx, cancel := within(5 * time.Second)
 	defer cancel()
-	if info, err := cl.Fork().Acquire(ctx, "not to be had", "somebody", sema.MinTimeout); err == nil {
-		t.Fatalf("acquired, although nobody can grant it: %+v", info)
+	if info, err := cl.Fork().Acquire(ctx, "unavailable", "owner", sema.MinTimeout); err == nil {
+		t.Fatalf("Acquire returned %+v, want an error", info)
 	}
 }
 
@@ -149,7 +149,7 @@ func expectStillHeld(t testing.TB, cl *client.Client, hold sema.Info) {
 	defer cancel()
 	info, err := cl.Get(ctx, hold.Name)
 	if err != nil || info.Token != hold.Token {
-		t.Fatalf("%s was held with token %d, and is held with %d, error %v", hold.Name, hold.Token, info.Token, err)
+		t.Fatalf("%s: want token %d, got %d, error %v", hold.Name, hold.Token, info.Token, err)
 	}
 }
 
@@ -158,7 +158,7 @@ func awaitOtherLeader(c *testcluster.Cluster, id string) *cluster.Node {
 	var leader *cluster.Node
 	c.Eventually("a node other than "+id+" leads", func() error {
 		if leader = c.Leader(); leader.ID() == id {
-			return fmt.Errorf("%s does", id)
+			return fmt.Errorf("%s is still the leader", id)
 		}
 		return nil
 	})

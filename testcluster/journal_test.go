@@ -44,19 +44,19 @@ func TestCommittedEntriesAreThoseOfAMajority(t *testing.T) {
 		want   string // expected journal, or error
 	}{
 		{"nothing", nil, 0, ""},
-		{"every node has all", []string{"n1: 1.1 2.1", "n2: 1.1 2.1", "n3: 1.1 2.1"}, 2, "1.1 2.1"},
-		{"what comes after is not committed", []string{"n1: 1.1 2.1 3.1", "n2: 1.1 2.1"}, 2, "1.1 2.1"},
-		{"raft's own entries are left out", []string{"n1: 1.1- 2.1 3.2- 4.2", "n2: 1.1- 2.1 3.2- 4.2"}, 4, "2.1 4.2"},
-		{"a minority has not heard", []string{"n1: 1.1 2.1 3.1", "n2: 1.1 2.1 3.1", "n3: 1.1"}, 3, "1.1 2.1 3.1"},
-		{"overwritten on the node that led", []string{"n1: 1.1 2.1 3.1", "n2: 1.1", "n3: 1.1", "n2: 2.2", "n3: 2.2", "n1: 2.2"}, 2, "1.1 2.2"},
-		{"overwritten, and the node that led is away", []string{"n1: 1.1 2.1", "n2: 1.1 2.2", "n3: 1.1 2.2"}, 2, "1.1 2.2"},
-		{"an old entry, taken again in a later term's place", []string{"n1: 1.1 2.1", "n2: 1.1 2.3", "n3: 1.1", "n2: 2.1", "n3: 2.1"}, 2, "1.1 2.1"},
-		{"of a majority, and yet not committed", []string{"n1: 1.2", "n2: 1.2", "n3: 1.2", "n5: 1.3", "n1: 1.3", "n2: 1.3", "n3: 1.3"}, 1, "1.3"},
+		{"all nodes agree", []string{"n1: 1.1 2.1", "n2: 1.1 2.1", "n3: 1.1 2.1"}, 2, "1.1 2.1"},
+		{"later entries are excluded", []string{"n1: 1.1 2.1 3.1", "n2: 1.1 2.1"}, 2, "1.1 2.1"},
+		{"no-op entries are excluded", []string{"n1: 1.1- 2.1 3.2- 4.2", "n2: 1.1- 2.1 3.2- 4.2"}, 4, "2.1 4.2"},
+		{"a minority lags", []string{"n1: 1.1 2.1 3.1", "n2: 1.1 2.1 3.1", "n3: 1.1"}, 3, "1.1 2.1 3.1"},
+		{"overwritten on the old leader", []string{"n1: 1.1 2.1 3.1", "n2: 1.1", "n3: 1.1", "n2: 2.2", "n3: 2.2", "n1: 2.2"}, 2, "1.1 2.2"},
+		{"overwritten except on the old leader", []string{"n1: 1.1 2.1", "n2: 1.1 2.2", "n3: 1.1 2.2"}, 2, "1.1 2.2"},
+		{"an old entry replaces a newer one", []string{"n1: 1.1 2.1", "n2: 1.1 2.3", "n3: 1.1", "n2: 2.1", "n3: 2.1"}, 2, "1.1 2.1"},
+		{"stored on a majority but never committed", []string{"n1: 1.2", "n2: 1.2", "n3: 1.2", "n5: 1.3", "n1: 1.3", "n2: 1.3", "n3: 1.3"}, 1, "1.3"},
 		{"three of five against two newer ones", []string{"n1: 1.1", "n2: 1.1", "n3: 1.1", "n4: 1.2", "n5: 1.2"}, 1, "1.1"},
-		{"one came back by a snapshot and lacks what it covers", []string{"n1: 1.1 2.1 3.1", "n2: 1.1 2.1 3.1", "n3: 3.1"}, 3, "1.1 2.1 3.1"},
-		{"two have a snapshot in place of the same entry", []string{"n1: 1.1 2.1 3.1", "n2: 1.1 2.1 3.1", "n3: 1.1 3.1"}, 3, "1.1 2.1 3.1"},
-		{"taken twice", []string{"n1: 1.1 1.1", "n1: 1.1", "n2: 1.1"}, 1, "1.1"},
-		{"one that no disk ever took", []string{"n1: 1.1 3.1", "n2: 1.1 3.1"}, 3, "error: entry 2 of 3 was never stored on any disk"},
+		{"one node skipped entries through a snapshot", []string{"n1: 1.1 2.1 3.1", "n2: 1.1 2.1 3.1", "n3: 3.1"}, 3, "1.1 2.1 3.1"},
+		{"one node skipped a single entry", []string{"n1: 1.1 2.1 3.1", "n2: 1.1 2.1 3.1", "n3: 1.1 3.1"}, 3, "1.1 2.1 3.1"},
+		{"stored twice", []string{"n1: 1.1 1.1", "n1: 1.1", "n2: 1.1"}, 1, "1.1"},
+		{"never stored", []string{"n1: 1.1 3.1", "n2: 1.1 3.1"}, 3, "error: entry 2 of 3 was never stored on any disk"},
 		{"beyond the end", []string{"n1: 1.1"}, 2, "error: entry 2 of 2 was never stored on any disk"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -70,7 +70,7 @@ func TestCommittedEntriesAreThoseOfAMajority(t *testing.T) {
 			for _, e := range log {
 				got = append(got, fmt.Sprintf("%d.%d", e.Index, e.Term))
 				if e.Batch.Term != e.Term {
-					t.Errorf("entry %d of term %d has what term %d wrote", e.Index, e.Term, e.Batch.Term)
+					t.Errorf("entry %d of term %d has a batch of term %d", e.Index, e.Term, e.Batch.Term)
 				}
 			}
 			if err != nil {
@@ -99,7 +99,7 @@ func TestJournalTimesAreThoseOfTheFirstCopy(t *testing.T) {
 			<-time.After(time.Second)
 			j.Record(node, entries(t, "1.1"))
 			if log, err := j.Committed(1); err != nil || log[0].At != time.Second {
-				t.Errorf("taken %d times: %+v, error %v", i+1, log, err)
+				t.Errorf("stored %d times: %+v, error %v", i+1, log, err)
 			}
 		}
 	})
@@ -117,7 +117,7 @@ func TestJournalIncludesCompactedEntries(t *testing.T) {
 		away := c.others(c.Leader().ID())[1]
 		c.Kill(away)
 		for range 200 {
-			if _, err := cl.Acquire(t.Context(), s, "somebody", time.Minute); err != nil {
+			if _, err := cl.Acquire(t.Context(), s, "owner", time.Minute); err != nil {
 				t.Fatal(err)
 			}
 			if err := cl.Release(t.Context(), s); err != nil {
@@ -135,7 +135,7 @@ func TestJournalIncludesCompactedEntries(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := c.journal.StoredOn(away); n >= int(applied) {
-			t.Errorf("the node that was away took all %d entries; it should have come back by a snapshot", n)
+			t.Errorf("the restarted node stored all %d entries, want it to install a snapshot", n)
 		}
 		if err := c.compareReplicas(log); err != nil {
 			t.Error(err)

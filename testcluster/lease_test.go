@@ -45,7 +45,7 @@ func TestNoStaleRejectionAfterTransfer(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !c.Node(old).IsLeader() {
-			t.Fatal("the old leader has heard of it already: this shows nothing")
+			t.Fatal("inconclusive: the old leader has already stepped down")
 		}
 		if info, err := there.Acquire(ctx, "held", "other", time.Minute); err != nil || info.Status != sema.Acquired {
 			t.Errorf("after the release: %v of token %d, error %v", info.Status, info.Token, err)

@@ -18,8 +18,8 @@ func TestLogCaptureKeepsTheNewestLines(t *testing.T) {
 		size  int
 	}{
 		{"nothing", 0, "", 0},
-		{"all of it", 3, "line 0 ", 3 << 10},
-		{"as much as there is room for", 1 << 10, "line 0 ", 1 << 20},
+		{"below the limit", 3, "line 0 ", 3 << 10},
+		{"at the limit", 1 << 10, "line 0 ", 1 << 20},
 		{"one more", 1<<10 + 1, "(1 earlier lines were dropped)\nline 1 ", 1 << 20},
 		{"many more", 5000, "(3976 earlier lines were dropped)\nline 3976 ", 1 << 20},
 	} {
@@ -30,11 +30,11 @@ func TestLogCaptureKeepsTheNewestLines(t *testing.T) {
 				if n, err := b.Write(text); n != len(text) || err != nil {
 					t.Fatal(n, err)
 				}
-				copy(text, "whoever writes may use its buffer again")
+				copy(text, "the caller may reuse its buffer")
 			}
 			got := b.String()
 			if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
-				t.Errorf("it begins with %.60q, want %q", got, c.want)
+				t.Errorf("got %.60q, want the prefix %q", got, c.want)
 			}
 			if kept := strings.TrimPrefix(got, "("); len(kept) < c.size || len(kept) > c.size+100 {
 				t.Errorf("%d bytes are kept, want %d", len(kept), c.size)
@@ -43,6 +43,6 @@ func TestLogCaptureKeepsTheNewestLines(t *testing.T) {
 	}
 	var b simlog.Capture
 	if _, err := b.Write(bytes.Repeat([]byte("x"), 2*simlog.CaptureSize)); err != nil || len(b.String()) > 100 {
-		t.Errorf("a line with no room at all: error %v, %d bytes are kept", err, len(b.String()))
+		t.Errorf("line larger than the limit: error %v, %d bytes are kept", err, len(b.String()))
 	}
 }

@@ -31,7 +31,7 @@ func TestDialingADeadMachine(t *testing.T) {
 				defer cancel()
 				conn, err := client.net.Dial(ctx, "n1:"+grpcPort)
 				if !errors.Is(err, c.want) {
-					t.Errorf("dialled: error %v, want %v", err, c.want)
+					t.Errorf("Dial: error %v, want %v", err, c.want)
 				}
 				if err == nil {
 					_ = conn.Close()

@@ -79,15 +79,15 @@ func TestLeaderWithBlockedMainLoopShutsDown(t *testing.T) {
 		began := time.Now()
 		<-leader.Done()
 		if err := leader.Err(); err == nil || !strings.Contains(err.Error(), "raft's main loop is stuck") {
-			t.Errorf("it ended with %v", err)
+			t.Errorf("the node stopped with the error %v", err)
 		}
 		ctx, cancel := within(5 * time.Second)
 		defer cancel()
-		if _, err := c.Client().Acquire(ctx, "next", "somebody", sema.MinTimeout); err != nil {
-			t.Errorf("after its end: %v", err)
+		if _, err := c.Client().Acquire(ctx, "next", "owner", sema.MinTimeout); err != nil {
+			t.Errorf("acquire after the leader stopped: %v", err)
 		}
 		if took := time.Since(began); took > 20*time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("shutdown took %v", took)
 		}
 	})
 }
@@ -96,10 +96,10 @@ func TestCloseReturnsWithBlockedMainLoop(t *testing.T) {
 	withBlockedMainLoop(t, func(t *testing.T, c *testcluster.Cluster, leader *cluster.Node) {
 		began := time.Now()
 		if err := leader.Close(); err == nil || !strings.Contains(err.Error(), "cannot stop the node") {
-			t.Errorf("it ended with %v", err)
+			t.Errorf("the node stopped with the error %v", err)
 		}
 		if took := time.Since(began); took > 30*time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("shutdown took %v", took)
 		}
 	})
 }

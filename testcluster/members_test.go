@@ -26,7 +26,7 @@ func TestUncommittedRemovalIsNotReported(t *testing.T) {
 			err := operator.RemoveNode(ctx, gone, true)
 			cancel()
 			if err == nil || errors.Is(err, sema.ErrNotFound) {
-				t.Errorf("%s was removed by a leader that nobody hears: error %v", gone, err)
+				t.Errorf("removing %s through a partitioned leader returned %v, want a failure", gone, err)
 			}
 		}
 		awaitOtherLeader(c, leader)
@@ -63,7 +63,7 @@ func TestLateRemovalSparesTheNextMember(t *testing.T) {
 			}
 			st, err := c.Leader().Backend().Status(t.Context(), transport.StatusRequest{})
 			if err != nil || !slices.ContainsFunc(st.Nodes, func(n transport.NodeStatus) bool { return n.ID == "n1" }) {
-				t.Fatalf("after round %d n1 is no member: %+v, error %v", round, st.Nodes, err)
+				t.Fatalf("after round %d, n1 is not a member: %+v, error %v", round, st.Nodes, err)
 			}
 		}
 	})
@@ -84,16 +84,16 @@ func TestNoTransferToUnresponsiveNode(t *testing.T) {
 		}
 		for range 2 {
 			if now, err := transfer(away); !errors.Is(err, sema.ErrMembership) {
-				t.Errorf("asked to have %s lead, which is away: %q, error %v", away, now, err)
+				t.Errorf("transfer to the paused %s: got %q, %v; want sema.ErrMembership", away, now, err)
 			}
 			began := time.Now()
 			expectService(t, operator.Client)
 			if took := time.Since(began); took > time.Second {
-				t.Errorf("%s served nobody for %v", leader, took)
+				t.Errorf("a request to %s took %v, want at most 1s", leader, took)
 			}
 		}
 		if now, err := transfer(""); now != there || err != nil {
-			t.Errorf("asked to have any other lead: %q, error %v, want %s", now, err, there)
+			t.Errorf("transfer to any node: got %q, %v; want %s", now, err, there)
 		}
 	})
 }
@@ -111,9 +111,9 @@ func TestReelectedLeaderServes(t *testing.T) {
 		cancel()
 		for elected := ""; elected != leader; {
 			c.Partition([]string{leader}, []string{there})
-			c.Eventually("nobody leads", func() error {
+			c.Eventually("there is no leader", func() error {
 				if c.Node(leader).IsLeader() || c.Node(there).IsLeader() {
-					return errors.New("somebody does")
+					return errors.New("a node is still the leader")
 				}
 				return nil
 			})

@@ -25,7 +25,7 @@ func (w *faultRecorder) fault(name string, on Target) Fault {
 		defer w.mu.Unlock()
 		for other, by := range w.on {
 			if other == machine || other == allNodes || machine == allNodes {
-				w.t.Errorf("%s strikes %s while %s strikes %s", name, machine, by, other)
+				w.t.Errorf("%s was injected on %s while %s was active on %s", name, machine, by, other)
 			}
 		}
 		w.on[machine] = name
@@ -75,7 +75,7 @@ func runSchedule(t *testing.T, schedule string, stop time.Duration, faults func(
 
 func TestNemesisRunsSchedules(t *testing.T) {
 	plain := func(w *faultRecorder) []Fault {
-		return []Fault{w.fault("cut", OnNode), w.fault("bruise", OnNode), w.fault("flu", OnCluster), w.fault("worry", OnClient)}
+		return []Fault{w.fault("cut", OnNode), w.fault("slow", OnNode), w.fault("outage", OnCluster), w.fault("drop", OnClient)}
 	}
 	for _, c := range []struct {
 		name     string
@@ -86,14 +86,14 @@ func TestNemesisRunsSchedules(t *testing.T) {
 		errs     int
 	}{
 		{name: "nothing", want: "", took: 0},
-		{name: "one after the other", schedule: "1s n1 cut 2s\n4s n1 bruise 2s\n7s all flu 1s", want: "cut 1 bruise 1 flu 1", took: 8 * time.Second},
-		{name: "on different machines at once", schedule: "1s n1 cut 5s\n2s n2 cut 5s\n3s c1 worry 5s", want: "cut 2 worry 1", took: 8 * time.Second},
-		{name: "never two on one machine", schedule: "1s n1 cut 5s\n2s n1 bruise 1s\n3s n1 cut 1s", want: "cut 1/1 bruise 0/1", took: 6 * time.Second},
-		{name: "nothing beside what strikes all", schedule: "1s all flu 5s\n2s n1 cut 1s\n3s c1 worry 1s\n7s n1 cut 1s", want: "flu 1 cut 1/1 worry 0/1", took: 8 * time.Second},
-		{name: "what strikes all waits for nobody", schedule: "1s c2 worry 5s\n2s all flu 1s", want: "worry 1 flu 0/1", took: 6 * time.Second},
-		{name: "roles", schedule: "1s leader cut 1s\n3s follower cut 1s\n5s node cut 1s\n7s client worry 1s", want: "cut 3 worry 1", took: 8 * time.Second},
-		{name: "stopped, it undoes what is open and begins nothing", schedule: "1s n1 cut 1h\n2s n2 bruise 1h\n20s n3 cut 1s", stop: 10 * time.Second, want: "cut 1 bruise 1", took: 10 * time.Second},
-		{name: "machines that there are not", schedule: "1s n9 cut 1s\n2s c9 worry 1s\n3s c1 cut 1s", want: "cut 0/2 worry 0/1", took: 3 * time.Second, errs: 3},
+		{name: "one after the other", schedule: "1s n1 cut 2s\n4s n1 slow 2s\n7s all outage 1s", want: "cut 1 slow 1 outage 1", took: 8 * time.Second},
+		{name: "on different machines at once", schedule: "1s n1 cut 5s\n2s n2 cut 5s\n3s c1 drop 5s", want: "cut 2 drop 1", took: 8 * time.Second},
+		{name: "never two on one machine", schedule: "1s n1 cut 5s\n2s n1 slow 1s\n3s n1 cut 1s", want: "cut 1/1 slow 0/1", took: 6 * time.Second},
+		{name: "a cluster fault excludes all others", schedule: "1s all outage 5s\n2s n1 cut 1s\n3s c1 drop 1s\n7s n1 cut 1s", want: "outage 1 cut 1/1 drop 0/1", took: 8 * time.Second},
+		{name: "a cluster fault is skipped while another is active", schedule: "1s c2 drop 5s\n2s all outage 1s", want: "drop 1 outage 0/1", took: 6 * time.Second},
+		{name: "roles", schedule: "1s leader cut 1s\n3s follower cut 1s\n5s node cut 1s\n7s client drop 1s", want: "cut 3 drop 1", took: 8 * time.Second},
+		{name: "stopping undoes active faults and skips the rest", schedule: "1s n1 cut 1h\n2s n2 slow 1h\n20s n3 cut 1s", stop: 10 * time.Second, want: "cut 1 slow 1", took: 10 * time.Second},
+		{name: "unknown machines", schedule: "1s n9 cut 1s\n2s c9 drop 1s\n3s c1 cut 1s", want: "cut 0/2 drop 0/1", took: 3 * time.Second, errs: 3},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -108,7 +108,7 @@ func TestNemesisRunsSchedules(t *testing.T) {
 					t.Errorf("errors: %v", n.errs)
 				}
 				if took != c.took {
-					t.Errorf("it took %v, want %v", took, c.took)
+					t.Errorf("the schedule took %v, want %v", took, c.took)
 				}
 			})
 		})
@@ -136,7 +136,7 @@ func formatTallies(n *nemesis, like string) string {
 func TestNemesisCountsFaultsThatDoNotApply(t *testing.T) {
 	t.Parallel()
 	never := Fault{Name: "never", Applies: func(*Cluster, string) bool { return false }, Inject: func(*Cluster, string, *rand.Rand) Injury {
-		t.Error("it was injected, and does not apply")
+		t.Error("the fault was injected although it does not apply")
 		return Injury{}
 	}}
 	kill, err := FaultNamed("kill")
@@ -162,16 +162,16 @@ func TestNemesisReportsErrors(t *testing.T) {
 	}
 	faults := func(*faultRecorder) []Fault {
 		return []Fault{
-			{Name: "incurable", Inject: injury(Injury{Undo: func() error { return errors.New("no cure is known") }, Proof: fixedProof("it spread")})},
+			{Name: "permanent", Inject: injury(Injury{Undo: func() error { return errors.New("undo failed") }, Proof: fixedProof("done")})},
 			{Name: "idle", Inject: injury(Injury{Undo: undone, Proof: fixedProof("")})},
 			{Name: "bare", Inject: injury(Injury{})},
 		}
 	}
-	runSchedule(t, "1s n1 incurable 1s\n3s n1 idle 1s\n5s n1 bare 1s", time.Hour, faults, func(n *nemesis, _ time.Duration) {
-		if len(n.errs) != 1 || n.errs[0].Error() != "undoing incurable on n1: no cure is known" {
+	runSchedule(t, "1s n1 permanent 1s\n3s n1 idle 1s\n5s n1 bare 1s", time.Hour, faults, func(n *nemesis, _ time.Duration) {
+		if len(n.errs) != 1 || n.errs[0].Error() != "undoing permanent on n1: undo failed" {
 			t.Errorf("errors: %v", n.errs)
 		}
-		for name, want := range map[string]Tally{"incurable": {Injected: 1, Proven: 1}, "idle": {Injected: 1}, "bare": {Injected: 1}} {
+		for name, want := range map[string]Tally{"permanent": {Injected: 1, Proven: 1}, "idle": {Injected: 1}, "bare": {Injected: 1}} {
 			if got := *n.tallies[name]; got != want {
 				t.Errorf("%s: %+v, want %+v", name, got, want)
 			}
@@ -191,7 +191,7 @@ func TestNemesisLeavesEveryNodeRunning(t *testing.T) {
 		n.run(Schedule{{At: time.Second, On: roleFollower, Fault: "forgetful"}, {At: 5 * time.Second, On: roleLeader, Fault: "forgetful"}}, nil)
 		for _, id := range c.IDs() {
 			if c.Node(id) == nil {
-				t.Errorf("%s does not run", id)
+				t.Errorf("%s is not running", id)
 			}
 		}
 	})
@@ -199,7 +199,7 @@ func TestNemesisLeavesEveryNodeRunning(t *testing.T) {
 
 func TestNemesisRejectsInvalidSchedules(t *testing.T) {
 	inject := func(*Cluster, string, *rand.Rand) Injury { return Injury{} }
-	good := []Fault{{Name: "cut", Inject: inject}, {Name: "flu", On: OnCluster, Inject: inject}, {Name: "worry", On: OnClient, Inject: inject}}
+	good := []Fault{{Name: "cut", Inject: inject}, {Name: "outage", On: OnCluster, Inject: inject}, {Name: "drop", On: OnClient, Inject: inject}}
 	for _, c := range []struct {
 		name     string
 		schedule string
@@ -207,18 +207,18 @@ func TestNemesisRejectsInvalidSchedules(t *testing.T) {
 		want     string // expected error; empty if the schedule is accepted
 	}{
 		{name: "a node by its name", schedule: "1s n1 cut 1s"},
-		{name: "a client by its name", schedule: "1s c1 worry 1s"},
-		{name: "roles", schedule: "1s leader cut 1s\n1s follower cut 1s\n1s node cut 1s\n1s client worry 1s\n1s all flu 1s"},
-		{name: "an unknown fault", schedule: "1s n1 cut 1s\n12s leader plague 3s", want: `schedule: "12s leader plague 3s": unknown fault "plague"`},
-		{name: "all, for one", schedule: "1s all cut 1s", want: `cut cannot target "all": use one of leader, follower, node`},
-		{name: "a client, for a node", schedule: "1s client cut 1s", want: `cut cannot target "client"`},
-		{name: "the leader, for a client", schedule: "1s leader worry 1s", want: `worry cannot target "leader": use one of client`},
-		{name: "one, for all", schedule: "1s n1 flu 1s", want: `flu cannot target "n1": use one of all`},
-		{name: "two of one name", faults: []Fault{{Name: "cut", Inject: inject}, {Name: "cut", Inject: inject}}, want: `duplicate fault name "cut"`},
+		{name: "a client by its name", schedule: "1s c1 drop 1s"},
+		{name: "roles", schedule: "1s leader cut 1s\n1s follower cut 1s\n1s node cut 1s\n1s client drop 1s\n1s all outage 1s"},
+		{name: "an unknown fault", schedule: "1s n1 cut 1s\n12s leader flood 3s", want: `schedule: "12s leader flood 3s": unknown fault "flood"`},
+		{name: "node fault on all", schedule: "1s all cut 1s", want: `cut cannot target "all": use one of leader, follower, node`},
+		{name: "node fault on a client", schedule: "1s client cut 1s", want: `cut cannot target "client"`},
+		{name: "client fault on the leader", schedule: "1s leader drop 1s", want: `drop cannot target "leader": use one of client`},
+		{name: "cluster fault on one node", schedule: "1s n1 outage 1s", want: `outage cannot target "n1": use one of all`},
+		{name: "duplicate name", faults: []Fault{{Name: "cut", Inject: inject}, {Name: "cut", Inject: inject}}, want: `duplicate fault name "cut"`},
 		{name: "two words", faults: []Fault{{Name: "deep cut", Inject: inject}}, want: `fault "deep cut": Name must be one word`},
 		{name: "no name", faults: []Fault{{Inject: inject}}, want: "Name must be one word"},
-		{name: "nothing to inject", faults: []Fault{{Name: "cut"}}, want: "fault cut: Inject is nil"},
-		{name: "backwards", faults: []Fault{{Name: "cut", Inject: inject, MinFor: time.Second}}, want: "fault cut: MinFor is 1s and MaxFor is 0s"},
+		{name: "no Inject function", faults: []Fault{{Name: "cut"}}, want: "fault cut: Inject is nil"},
+		{name: "MinFor above MaxFor", faults: []Fault{{Name: "cut", Inject: inject, MinFor: time.Second}}, want: "fault cut: MinFor is 1s and MaxFor is 0s"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			steps, err := ParseSchedule(c.schedule)

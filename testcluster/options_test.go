@@ -29,11 +29,11 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 		{"too few nodes", options{Nodes: -1}, []string{"Nodes", "-1", "1 to 9"}},
 		{"too many nodes", options{Nodes: 10}, []string{"Nodes", "10", "1 to 9"}},
 		{"negative latency", options{MinLatency: -time.Second}, []string{"MinLatency is -1s and MaxLatency is 0s", "0 <= MinLatency"}},
-		{"latency backwards", options{MinLatency: time.Second, MaxLatency: time.Millisecond}, []string{"MinLatency is 1s and MaxLatency is 1ms"}},
-		{"no latency at its end", options{MinLatency: time.Second}, []string{"MinLatency is 1s and MaxLatency is 0s"}},
+		{"MinLatency above MaxLatency", options{MinLatency: time.Second, MaxLatency: time.Millisecond}, []string{"MinLatency is 1s and MaxLatency is 1ms"}},
+		{"MinLatency without MaxLatency", options{MinLatency: time.Second}, []string{"MinLatency is 1s and MaxLatency is 0s"}},
 		{"negative election timeout", options{ElectionTimeout: -time.Second}, []string{"election-timeout", "-1s"}},
 		{"short election timeout", options{ElectionTimeout: time.Millisecond}, []string{"election-timeout", "1ms"}},
-		{"a configuration that was spoilt", options{Tune: func(cfg *cluster.Config) { cfg.WatchdogTimeout = -1 }}, []string{"node n1", "watchdog-timeout"}},
+		{"invalid configuration from Tune", options{Tune: func(cfg *cluster.Config) { cfg.WatchdogTimeout = -1 }}, []string{"node n1", "watchdog-timeout"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestOptions(t *testing.T) {
 			expectService(t, c.Client().Client)
 		})
 	})
-	t.Run("five nodes, of which two may go", func(t *testing.T) {
+	t.Run("five nodes tolerate two failures", func(t *testing.T) {
 		t.Parallel()
 		testcluster.Run(t, testcluster.Options{Nodes: 5}, func(t *testing.T, c *testcluster.Cluster) {
 			cl := c.Client()
@@ -62,7 +62,7 @@ func TestOptions(t *testing.T) {
 			expectNoService(t, cl.Client)
 		})
 	})
-	t.Run("the seed that was given", func(t *testing.T) {
+	t.Run("seed", func(t *testing.T) {
 		t.Parallel()
 		testcluster.Run(t, testcluster.Options{Nodes: 1, Seed: 42}, func(t *testing.T, c *testcluster.Cluster) {
 			if c.Seed() != 42 {
@@ -79,7 +79,7 @@ func TestOptions(t *testing.T) {
 			began := time.Now()
 			acquired(t, cl, "s")
 			if took := time.Since(began); took < 100*time.Millisecond || took > 150*time.Millisecond {
-				t.Errorf("a call there and back over 50 ms took %v", took)
+				t.Errorf("a call with 50 ms of latency each way took %v", took)
 			}
 		})
 	})
@@ -89,7 +89,7 @@ func TestOptions(t *testing.T) {
 		tune := func(cfg *cluster.Config) { tuned = append(tuned, cfg.ID) }
 		testcluster.Run(t, testcluster.Options{Nodes: 2, Tune: tune}, func(t *testing.T, c *testcluster.Cluster) {
 			if got := strings.Join(tuned, " "); got != "n1 n2" {
-				t.Errorf("tuned were %s", got)
+				t.Errorf("tuned nodes: %s, want n1 n2", got)
 			}
 		})
 	})
@@ -138,7 +138,7 @@ func TestLogsAreShownWhenATestFails(t *testing.T) {
 	}{
 		{"passed", false, 0, false},
 		{"failed", true, 0, true},
-		{"failed, for warnings only", true, hclog.Warn, false},
+		{"failed with log level Warn", true, hclog.Warn, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -152,7 +152,7 @@ func TestLogsAreShownWhenATestFails(t *testing.T) {
 					t.Errorf("logs shown: %v, want %v:\n%s", got, c.shown, o.text())
 				}
 				if !c.fail && o.text() != "" {
-					t.Errorf("a test that passed said:\n%s", o.text())
+					t.Errorf("a passing test printed:\n%s", o.text())
 				}
 				if c.shown {
 					o.expectFailure(t, "seed 42", "n1", "n2", "n3")

@@ -18,7 +18,7 @@ func restartOnEmptyDisk(t *testing.T, c *Cluster) (elected, known bool) {
 	t.Helper()
 	cl := c.Client()
 	leader := c.Leader().ID()
-	c.Eventually("every node takes part", c.checkBootstrapped)
+	c.Eventually("every node has joined", c.checkBootstrapped)
 	followers := c.others(leader)
 	wrote, away := followers[0], followers[1]
 	c.Isolate(away)
@@ -49,7 +49,7 @@ func TestNodeWithAnEmptyDiskHasNoVote(t *testing.T) {
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		if elected, known := restartOnEmptyDisk(t, c); elected || !known {
-			t.Errorf("the two others elected a leader: %v; the hold is known: %v", elected, known)
+			t.Errorf("the other two nodes elected a leader: %v; the lock survived: %v", elected, known)
 		}
 	})
 }
@@ -64,11 +64,11 @@ func TestNodeWithoutAVoteIsUnhealthy(t *testing.T) {
 			t.Helper()
 			for on, want := range map[string]bool{"n1": n1, "n2": n2} {
 				if leavesMajority(c, on) != want {
-					t.Errorf("%s %s may be struck: %v, want %v", when, on, !want, want)
+					t.Errorf("%s: leavesMajority(%s) = %v, want %v", when, on, !want, want)
 				}
 			}
 			if allHealthy(c, "") != all {
-				t.Errorf("%s all are well: %v, want %v", when, !all, all)
+				t.Errorf("%s: allHealthy = %v, want %v", when, !all, all)
 			}
 		}
 		check("without a disk", false, false, false)
@@ -92,8 +92,8 @@ func TestSettlingReportsALostDisk(t *testing.T) {
 		disrupt func(c *Cluster)
 		want    string
 	}{
-		{"nobody brings it back", func(*Cluster) {}, "n1 lost its disk and has not become a voter again: the node has not been replaced yet"},
-		{"it cannot be removed", func(c *Cluster) { c.Kill("n2"); c.replace(c.machine("n1")) }, "n1 lost its disk and has not become a voter again: "},
+		{"never replaced", func(*Cluster) {}, "n1 lost its disk and has not become a voter again: the node has not been replaced yet"},
+		{"no majority for the removal", func(c *Cluster) { c.Kill("n2"); c.replace(c.machine("n1")) }, "n1 lost its disk and has not become a voter again: "},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -122,9 +122,9 @@ func TestOperatorGivesUp(t *testing.T) {
 		if err := m.restart(context.Background()); err != nil { // too early: the old member has not been removed
 			t.Fatal(err)
 		}
-		c.Eventually("n1 was refused", func() error {
+		c.Eventually("n1 is rejected", func() error {
 			if m.running() != nil {
-				return errors.New("it still runs")
+				return errors.New("still running")
 			}
 			return nil
 		})

@@ -18,10 +18,10 @@ func TestSeedDeterminesSchedule(t *testing.T) {
 	}
 	first, again := draw(1), draw(1)
 	if first != again {
-		t.Error("drawn twice, it differs")
+		t.Error("the same seed gave different schedules")
 	}
 	if first == draw(2) {
-		t.Error("two seeds drew the same")
+		t.Error("different seeds gave the same schedule")
 	}
 }
 
@@ -42,7 +42,7 @@ func TestDrawnSchedules(t *testing.T) {
 		s := testcluster.DrawSchedule(rapid.Uint64().Draw(t, "seed"), length, gap, faults)
 
 		if !slices.IsSortedFunc(s, byTime) {
-			t.Error("it is not in order of time")
+			t.Error("the schedule is not in chronological order")
 		}
 		round := map[string]bool{}
 		for i, step := range s {
@@ -51,13 +51,13 @@ func TestDrawnSchedules(t *testing.T) {
 				t.Errorf("step %v; the fault lasts from %v to %v", step, f.MinFor, f.MaxFor)
 			}
 			if !strings.Contains(roles[f.On], step.On) {
-				t.Errorf("step %v should strike one of: %s", step, roles[f.On])
+				t.Errorf("step %v: want one of the targets %s", step, roles[f.On])
 			}
 			if i%len(faults) == 0 {
 				clear(round)
 			}
 			if round[step.Fault] {
-				t.Errorf("%s comes again before all others have come, at %v", step.Fault, step.At)
+				t.Errorf("%s is repeated at %v, before all other faults were used", step.Fault, step.At)
 			}
 			round[step.Fault] = true
 		}
@@ -109,13 +109,13 @@ func TestParseSchedule(t *testing.T) {
 		{name: "nothing"},
 		{name: "comments and empty lines", text: "# seed 7\n\n  \t\n" + kill + "\n#" + heal, want: kill + "\n"},
 		{name: "out of order", text: kill + "\n" + heal, want: heal + "\n" + kill + "\n"},
-		{name: "spaces and line ends of others", text: "  12s\tleader  kill 3s \r\n", want: kill + "\n"},
+		{name: "tabs, spaces and CRLF", text: "  12s\tleader  kill 3s \r\n", want: kill + "\n"},
 		{name: "too few words", text: "# one\n" + kill + "\n12s kill 3s", err: []string{`line 3, "12s kill 3s"`, `such as "12s leader kill 3s"`}},
 		{name: "too many words", text: kill + " or so", err: []string{"line 1", "want AT MACHINE FAULT FOR"}},
 		{name: "no time", text: "soon leader kill 3s", err: []string{"line 1", `"soon"`}},
 		{name: "no length", text: "12s leader kill long", err: []string{"line 1", `"long"`}},
 		{name: "no unit", text: "12 leader kill 3s", err: []string{"line 1", "missing unit"}},
-		{name: "a time before the beginning", text: "-1s leader kill 3s", err: []string{"line 1", "negative"}},
+		{name: "a negative time", text: "-1s leader kill 3s", err: []string{"line 1", "negative"}},
 		{name: "a negative length", text: "1s leader kill -3s", err: []string{"line 1", "negative"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -125,7 +125,7 @@ func TestParseSchedule(t *testing.T) {
 			}
 			for _, part := range c.err {
 				if !strings.Contains(err.Error(), part) {
-					t.Errorf("error %q should have %q in it", err, part)
+					t.Errorf("got error %q, want it to contain %q", err, part)
 				}
 			}
 		})

@@ -10,7 +10,7 @@ import (
 // The "serves" check fails if a cluster with a healthy majority grants nothing for too long.
 func TestServesCheckDetectsOutages(t *testing.T) {
 	deaf := func(disables Disabled) Fault {
-		return Fault{Name: "deaf", About: "nobody hears who asks all the time", On: OnCluster, Disables: disables,
+		return Fault{Name: "deaf", About: "the prober cannot reach any node", On: OnCluster, Disables: disables,
 			Inject: func(c *Cluster, _ string, _ *rand.Rand) Injury {
 				return c.blockTraffic(func(from, _ string) bool { return from == "prober" })
 			}}

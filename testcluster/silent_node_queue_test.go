@@ -15,8 +15,8 @@ import (
 // waiter would be served first.
 func TestQueueOrderSurvivesSilentNodeWithShortTTL(t *testing.T) {
 	for what, inject := range map[string]func(c *Cluster, next string){
-		"the leader's machine vanishes": func(c *Cluster, _ string) { c.CutPower(c.Leader().ID()) },
-		"the next one does not hear the leader": func(c *Cluster, next string) {
+		"the leader loses power": func(c *Cluster, _ string) { c.CutPower(c.Leader().ID()) },
+		"the first waiter is partitioned from the leader": func(c *Cluster, next string) {
 			leader := c.Leader().ID()
 			c.Silence(next, leader)
 			c.Silence(leader, next)

@@ -25,7 +25,7 @@ func median(all []time.Duration) time.Duration {
 	return slices.Sorted(slices.Values(all))[len(all)/2]
 }
 
-var vanishTimes = flag.Int("vanish-times", 7, "how often a machine vanishes in TestALeadersMachineVanishes")
+var vanishTimes = flag.Int("vanish-times", 7, "number of power cuts in TestClientsRecoverWhenLeaderLosesPower")
 
 // formatDurations formats the median, the 90th percentile and the maximum.
 func formatDurations(all []time.Duration) string {
@@ -71,7 +71,7 @@ func vanishLeaders(t *testing.T, c *Cluster, times int, endpoints func(leader st
 			t.Errorf("the holder: %v", err)
 		}
 		if err := <-granted; err != nil {
-			t.Errorf("the next in line: %v", err)
+			t.Errorf("the waiter: %v", err)
 		}
 		waits = append(waits, time.Since(began))
 		c.Start(gone)
@@ -100,17 +100,17 @@ func mustCall(t *testing.T, cl *Client, i int, when string) {
 
 func TestClientsRecoverWhenLeaderLosesPower(t *testing.T) {
 	for what, endpoints := range map[string]func(*Cluster) func(string) []string{
-		"clients know all nodes": func(*Cluster) func(string) []string { return nil },
-		"clients know a follower only": func(c *Cluster) func(string) []string {
+		"all nodes as endpoints": func(*Cluster) func(string) []string { return nil },
+		"one follower as endpoint": func(c *Cluster) func(string) []string {
 			return func(leader string) []string { return c.others(leader)[:1] }
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
 			Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
 				calls, waits := vanishLeaders(t, c, *vanishTimes, endpoints(c))
-				t.Logf("new calls: %s; the next in line: %s", formatDurations(calls), formatDurations(waits))
+				t.Logf("new calls: %s; waiters: %s", formatDurations(calls), formatDurations(waits))
 				if median(calls) > newCallLimit || median(waits) > waiterLimit {
-					t.Errorf("want new calls within %v, and the next in line within %v", newCallLimit, waiterLimit)
+					t.Errorf("want new calls within %v, and waiters within %v", newCallLimit, waiterLimit)
 				}
 			})
 		})
@@ -131,7 +131,7 @@ func cutOffFromLeader(t *testing.T, c *Cluster) (took []time.Duration) {
 		<-time.After(600 * time.Millisecond)
 	}
 	if now := c.Leader().ID(); now != leader {
-		t.Errorf("%s leads, and %s had no reason to stop", now, leader)
+		t.Errorf("the leader is %s, want %s", now, leader)
 	}
 	if err := injury.Undo(); err != nil {
 		t.Error(err)

@@ -18,7 +18,7 @@ func TestHolderLearnsOfLossFirstWithSlewedClocks(t *testing.T) {
 	}{
 		{"the leader's clock is fast", 1.1, 0},
 		{"the leader's clock is slow", 0.9, 0},
-		{"all timers are late", 1, 111_111},
+		{"all timers are slow", 1, 111_111},
 	} {
 		t.Run(c.name, func(t *testing.T) { // not parallel, because slewing affects the whole process
 			boottime.SlewSlow(c.timerSlowdown)
@@ -45,7 +45,7 @@ func TestHolderLearnsOfLossFirstWithSlewedClocks(t *testing.T) {
 				}
 				granted := cluster.Elapsed()
 				if lost := <-lostAt; lost >= granted {
-					t.Errorf("the first holder was told %v after the second one was granted", lost-granted)
+					t.Errorf("the first holder was notified %v after the second grant", lost-granted)
 				}
 				cluster.Heal()
 				_ = held.Unlock(t.Context()) // fails, because the lock is lost

@@ -20,8 +20,8 @@ func TestLeaderWithSlowDiskDoesNotDelayClients(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{3, 5} {
 		for name, degrade := range map[string]func(*machine){
-			"syncs of half a second": func(m *machine) { m.disk.SetLatency(0, 500*time.Millisecond) },
-			"hangs":                  func(m *machine) { m.disk.Stall() },
+			"slow":    func(m *machine) { m.disk.SetLatency(0, 500*time.Millisecond) },
+			"stalled": func(m *machine) { m.disk.Stall() },
 		} {
 			t.Run(fmt.Sprintf("%s, %d nodes", name, nodes), func(t *testing.T) {
 				t.Parallel()
@@ -42,7 +42,7 @@ func TestLeaderWithSlowDiskDoesNotDelayClients(t *testing.T) {
 						longest = max(longest, time.Since(before))
 						<-time.After(20 * time.Millisecond)
 						if since := time.Since(began); since > 4*time.Second && c.Leader().ID() == degraded {
-							t.Fatalf("%s leads after %v", degraded, since)
+							t.Fatalf("%s is the leader after %v", degraded, since)
 						}
 					}
 					if longest > time.Second {
@@ -94,14 +94,14 @@ func TestFollowerWithStalledDiskForwardsToNewLeader(t *testing.T) {
 		disk := c.machine(stalled).disk
 		disk.Stall()
 		defer disk.Unstall()
-		acquired(t, healthy, "what it cannot write")
+		acquired(t, healthy, "blocks the follower")
 		<-time.After(100 * time.Millisecond) // lets the follower block in the write
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if _, err := healthy.TransferLeadership(ctx, ""); err != nil {
 			t.Fatal(err)
 		}
-		acquired(t, there, "by way of it")
+		acquired(t, there, "forwarded")
 	})
 }
 
@@ -115,13 +115,13 @@ func TestLeaderStaysIfOtherDisksAreNoFaster(t *testing.T) {
 				m.disk.SetLatency(0, 300*time.Millisecond)
 			}
 		},
-		"a hiccup": func(c *Cluster) {
+		"one slow write": func(c *Cluster) {
 			m := c.machine(c.Leader().ID())
 			m.disk.Stall()
 			<-time.After(300 * time.Millisecond)
 			m.disk.Unstall()
 		},
-		"no others to do without it": func(c *Cluster) {
+		"no majority without the leader": func(c *Cluster) {
 			leader := c.Leader().ID()
 			c.Kill(c.others(leader)[0])
 			c.machine(leader).disk.SetLatency(0, 500*time.Millisecond)
@@ -141,7 +141,7 @@ func TestLeaderStaysIfOtherDisksAreNoFaster(t *testing.T) {
 				}
 				wg.Wait()
 				if now := nodeStatus(c.Leader()).Term; now != term {
-					t.Errorf("term %d, and it was %d", now, term)
+					t.Errorf("got term %d, want %d", now, term)
 				}
 			})
 		})
@@ -169,7 +169,7 @@ func TestNodeWithSlowDiskCampaignsLast(t *testing.T) {
 			slowWrite(others[0])
 			c.Kill(leader)
 			if now := c.Leader().ID(); now != others[1] {
-				t.Fatalf("%s leads, whose disk was slow, and %s could", now, others[1])
+				t.Fatalf("%s was elected despite its slow disk, want %s", now, others[1])
 			}
 			c.Start(leader)
 			<-time.After(10 * time.Second) // until all disks count as healthy
@@ -182,7 +182,7 @@ func TestNodeWithSlowDiskCampaignsLast(t *testing.T) {
 		// Neither grants its vote while it still follows the dead leader. Each starts a new campaign
 		// within 2 s.
 		if took := time.Since(killed); took > 6*time.Second {
-			t.Errorf("it took %v until one of two slow ones led", took)
+			t.Errorf("an election between two slow nodes took %v", took)
 		}
 	})
 }

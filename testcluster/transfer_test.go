@@ -34,7 +34,7 @@ func TestNoTransferToNodeWithStalledDisk(t *testing.T) {
 			for range 3 {
 				ctx, cancel := within(5 * time.Second)
 				if now, err := operator.TransferLeadership(ctx, stalled); !errors.Is(err, sema.ErrMembership) {
-					t.Errorf("asked to have %s lead, whose disk hangs: %q, error %v", stalled, now, err)
+					t.Errorf("transfer to %s, whose disk is stalled: got %q, %v; want sema.ErrMembership", stalled, now, err)
 				}
 				cancel()
 			}
@@ -43,7 +43,7 @@ func TestNoTransferToNodeWithStalledDisk(t *testing.T) {
 			began := time.Now()
 			expectService(t, cl.Client)
 			if took := time.Since(began); took > time.Second {
-				t.Errorf("nobody was served for %v", took)
+				t.Errorf("a request took %v, want at most 1s", took)
 			}
 			select {
 			case <-before:
@@ -55,7 +55,7 @@ func TestNoTransferToNodeWithStalledDisk(t *testing.T) {
 			t.Error(err)
 		}
 		if now := c.Leader().ID(); now != leader {
-			t.Errorf("%s leads, want %s", now, leader)
+			t.Errorf("the leader is %s, want %s", now, leader)
 		}
 	})
 }
@@ -73,11 +73,11 @@ func TestLeaderWithStalledDiskTransfersOnRequest(t *testing.T) {
 		began := time.Now()
 		now, err := cl.TransferLeadership(ctx, "")
 		if err != nil || now == stalled {
-			t.Fatalf("%q leads, error %v", now, err)
+			t.Fatalf("TransferLeadership returned %q, %v; want another node", now, err)
 		}
 		expectService(t, cl.Client)
 		if took := time.Since(began); took > 2*time.Second {
-			t.Errorf("it took %v until the next leader served who asks %s", took, stalled)
+			t.Errorf("a request took %v through %s, want at most 2s", took, stalled)
 		}
 		if err := undo(); err != nil {
 			t.Error(err)

@@ -17,14 +17,14 @@ func TestLeaderBehindFirewallTransfersLeadership(t *testing.T) {
 		lift := c.net.Impose(&memnet.Rule{Refuse: true, Match: inward})
 		defer lift()
 		c.net.ResetDialled(inward)
-		c.Eventually("another node leads", func() error {
+		c.Eventually("another node is the leader", func() error {
 			if l := c.currentLeader(); l == nil || l.ID() == leader {
-				return errors.New("it does not")
+				return errors.New("no new leader")
 			}
 			return nil
 		})
 		if took := c.Elapsed(); took > ServesWithin(c.opts.ElectionTimeout) {
-			t.Errorf("it took until %v", took)
+			t.Errorf("the transfer completed only after %v", took)
 		}
 	})
 }
