@@ -58,7 +58,7 @@ const (
 	grpcPort = "7400"
 )
 
-// Run runs test in virtual time, inside a [synctest] bubble, with a cluster that is shut down when
+// Run runs test in virtual time, inside a [testing/synctest] bubble, with a cluster that is shut down when
 // the test ends.
 func Run(t *testing.T, opts Options, test func(t *testing.T, c *Cluster)) {
 	t.Helper()
@@ -66,7 +66,7 @@ func Run(t *testing.T, opts Options, test func(t *testing.T, c *Cluster)) {
 }
 
 // New starts a cluster that is shut down when the test ends. It does not wait for a leader. The
-// cluster uses virtual time inside a [synctest] bubble, and real time otherwise.
+// cluster uses virtual time inside a [testing/synctest] bubble, and real time otherwise.
 func New(tb testing.TB, opts Options) *Cluster {
 	tb.Helper()
 	opts, err := opts.withDefaults()

@@ -30,7 +30,7 @@ type Check func(tb testing.TB, open func() sema.Service)
 // have other users.
 //
 // The checks wait for TTLs to pass, for a few seconds in total. To avoid that, run them in a
-// [synctest] bubble:
+// [testing/synctest] bubble:
 //
 //	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
 //		synctest.Test(t, func(t *testing.T) { check(t, newFake().NewUser) })
