@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster/internal/callfault"
 )
 
@@ -67,6 +68,7 @@ func (h *faultyClient) mustAcquire(svc sema.Service, timeout time.Duration) sema
 
 // However many responses are lost, the client retries the same attempt and receives the original grant.
 func TestRetriesAfterLostResponsesAreGrantedOnce(t *testing.T) {
+	testutil.Slow(t)
 	for _, c := range []struct {
 		name    string
 		acquire func(ctx context.Context, cl *Client) (sema.Info, error)
@@ -146,6 +148,7 @@ func TestResponsesToReadsAreNotDropped(t *testing.T) {
 // Copies of a client's earlier calls arrive both while another client holds the lock and while it is
 // free. They must change nothing.
 func TestLateCopiesHaveNoEffect(t *testing.T) {
+	testutil.Slow(t)
 	for _, c := range []struct {
 		name    string
 		acquire func(t *testing.T, h *faultyClient) error
@@ -157,7 +160,7 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			withFault(t, &callfault.Fault{Kind: callfault.Duplicate, MaxDelay: 30 * time.Second}, func(t *testing.T, h *faultyClient) {
+			withFault(t, &callfault.Fault{Kind: callfault.Duplicate, MaxDelay: 10 * time.Second}, func(t *testing.T, h *faultyClient) {
 				for range 5 {
 					if err := c.acquire(t, h); err != nil {
 						t.Fatal(err)
@@ -174,7 +177,7 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 					t.Errorf("%d calls were copied, want 15", n)
 				}
 				hold := h.mustAcquire(h.observer, 10*time.Minute)
-				<-time.After(15 * time.Second) // about half of the copies have arrived
+				<-time.After(5 * time.Second) // about half of the copies have arrived
 				seen, err := h.observer.Get(t.Context(), s)
 				if err != nil || seen.Token != hold.Token || !seen.ExpiresAt.Equal(hold.ExpiresAt) {
 					t.Errorf("the lock %+v\nchanged to %+v, error %v", hold, seen, err)
@@ -182,7 +185,7 @@ func TestLateCopiesHaveNoEffect(t *testing.T) {
 				if err := h.observer.Release(t.Context(), s); err != nil {
 					t.Fatal(err)
 				}
-				for range 30 {
+				for range 10 {
 					<-time.After(time.Second)
 					if token := h.holder(); token != 0 {
 						t.Fatalf("a late copy acquired the lock with token %d", token)
@@ -206,6 +209,8 @@ func TestRejectedAcquiresAreNotCopied(t *testing.T) {
 }
 
 func TestDelayedCallsTakeEffect(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	withFault(t, &callfault.Fault{Kind: callfault.Delay, MaxDelay: 1500 * time.Millisecond}, func(t *testing.T, h *faultyClient) {
 		began := time.Now()
 		for range 20 {

@@ -8,11 +8,14 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A returning node receives the missing entries immediately, however long it was down. Until then, the
 // cluster tolerates one failure fewer.
 func TestReturningNodeCatchesUpImmediately(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	leave := map[string]func(c *Cluster, id string){
 		"killed":   func(c *Cluster, id string) { c.Kill(id) },
@@ -27,6 +30,9 @@ func TestReturningNodeCatchesUpImmediately(t *testing.T) {
 	for how := range leave {
 		for _, snapshot := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, snapshot %v", how, snapshot), func(t *testing.T) {
+				if how == "stopped" || snapshot != (how == "killed") {
+					testutil.Long(t)
+				}
 				t.Parallel()
 				Run(t, Options{Tune: func(c *cluster.Config) {
 					if snapshot {
@@ -34,7 +40,7 @@ func TestReturningNodeCatchesUpImmediately(t *testing.T) {
 					}
 				}}, func(t *testing.T, c *Cluster) {
 					svc := c.Client()
-					for _, away := range []time.Duration{5 * time.Second, 90 * time.Second} {
+					for _, away := range testutil.Scale([]time.Duration{45 * time.Second}, []time.Duration{5 * time.Second, 90 * time.Second}) {
 						id := c.Follower().ID()
 						leave[how](c, id)
 						for i := range 50 {
@@ -64,6 +70,8 @@ func TestReturningNodeCatchesUpImmediately(t *testing.T) {
 
 // A leader that shuts down transfers leadership to a reachable member, whichever follower is isolated.
 func TestStoppingLeaderTransfersToAReachableNode(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	for away := range 4 {
 		t.Run(fmt.Sprint(away), func(t *testing.T) {
@@ -92,8 +100,9 @@ func TestStoppingLeaderTransfersToAReachableNode(t *testing.T) {
 // A membership change must not be appended during a leadership transfer. The target would lack that
 // entry, so the nodes that have it would not vote for it.
 func TestTransferSucceedsDuringMembershipChange(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
-	for after := range 20 {
+	for after := 0; after < 20; after += testutil.Scale(4, 1) {
 		t.Run(fmt.Sprint(after), func(t *testing.T) {
 			t.Parallel()
 			Run(t, Options{Nodes: 5, Tune: func(c *cluster.Config) { c.ElectionTimeout = 3 * time.Second }}, func(t *testing.T, c *Cluster) {

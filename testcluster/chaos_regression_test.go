@@ -1,10 +1,10 @@
 package testcluster_test
 
 import (
-	"flag"
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 )
 
@@ -12,6 +12,9 @@ import (
 // does not reproduce a failure every time, so each run uses only the relevant faults. With -whole, the
 // runs have their full length.
 func TestChaosFoundBefore(t *testing.T) {
+	if !*whole {
+		testutil.Long(t)
+	}
 	for _, c := range []struct {
 		name   string
 		seed   uint64
@@ -41,13 +44,11 @@ func TestChaosFoundBefore(t *testing.T) {
 	}
 }
 
-var whole = flag.Bool("whole", false, "run the chaos tests at full length, which takes minutes")
-
 // shareOfTime returns a fraction of a virtual time, or all of it with -whole. It is less under the race
 // detector, which makes virtual time ten times as expensive.
 func shareOfTime(all time.Duration, part int) time.Duration {
 	switch {
-	case raceEnabled:
+	case testutil.RaceEnabled:
 		return all / time.Duration(max(part, 5))
 	case *whole:
 		return all

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 )
 
@@ -22,7 +23,7 @@ var (
 	chaosSeed      = flag.Uint64("seed", 0, "seed from which TestChaos derives all seeds; random if 0")
 	chaosFaults    = flag.String("faults", "", "faults that TestChaos injects, such as kill,isolate; all if empty")
 	chaosWorkloads = flag.String("workloads", "", "workloads that TestChaos runs, such as idle,far; all if empty")
-	chaosProfile   = flag.String("profile", "normal", `runs of TestChaos: "normal", "dense" (closely spaced faults), or one by name, such as "five nodes"`)
+	chaosProfile   = flag.String("profile", "", `runs of TestChaos: "normal", "dense" (closely spaced faults), "quick", or one by name, such as "five nodes"; if empty, "normal" with SEMA_LONG, -whole, -duration, -workloads or -schedule, and otherwise "quick"`)
 )
 
 // chaosRun is a named configuration for Chaos. Heartbeats dominate the cost of virtual time, so most
@@ -55,7 +56,7 @@ func withWorkloads(t *testing.T, runs []chaosRun) []chaosRun {
 	wanted := strings.Split(*chaosWorkloads, ",")
 	for _, name := range wanted {
 		if !slices.ContainsFunc(runs, func(r chaosRun) bool { return slices.Contains(r.workloads(), name) }) {
-			t.Fatalf("-workloads: profile %q has no workload %q; the normal profile has %v", *chaosProfile, name, workloadNames)
+			t.Fatalf("-workloads: profile %q has no workload %q; the normal profile has %v", chaosProfileName(), name, workloadNames)
 		}
 	}
 	return slices.DeleteFunc(runs, func(r chaosRun) bool {
@@ -68,6 +69,17 @@ type (
 	options  = testcluster.Options
 	workload = testcluster.Workload
 )
+
+// chaosProfileName returns the value of the flag -profile, or its default.
+func chaosProfileName() string {
+	switch {
+	case *chaosProfile != "":
+		return *chaosProfile
+	case testutil.LongEnabled(), *whole, *chaosDuration > 0, *chaosWorkloads != "", *chaosSchedule != "":
+		return "normal"
+	}
+	return "quick"
+}
 
 // chaosRuns returns the runs of a profile. TestChaos cycles through them.
 func chaosRuns(t *testing.T, profile string) []chaosRun {
@@ -107,6 +119,12 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 			idle,
 			idle,
 		},
+		"quick": { // the default without SEMA_LONG
+			{"quick", chaos{Duration: time.Minute, Gap: 4 * time.Second, MinOps: 3,
+				Workload: workload{Clients: 2, HTTPWorkers: 1, Think: time.Second, Semaphores: 3, Locks: 50}}},
+			{"quick, extreme", chaos{Duration: 40 * time.Second, Gap: 15 * time.Second, MinOps: 1, Options: options{ElectionTimeout: 2 * time.Second},
+				Workload: workload{Clients: 2, Extreme: true}, Ballast: 20}},
+		},
 		"dense": {
 			{"dense, 10 s", chaos{Duration: 3 * time.Hour, Gap: 20 * time.Second, Options: options{ElectionTimeout: 10 * time.Second}, Workload: workload{HTTPWorkers: 1, Think: 20 * time.Second, Timeout: 15 * time.Second}}},
 			{"dense, 2 s, five nodes", chaos{Duration: 30 * time.Minute, Gap: 4 * time.Second, Options: options{Nodes: 5, ElectionTimeout: 2 * time.Second}}},
@@ -130,14 +148,14 @@ func chaosRuns(t *testing.T, profile string) []chaosRun {
 	return nil
 }
 
-// shortRuns returns a short run of each kind, and the sum of their virtual time.
+// shortRuns returns a shortened run of each kind, and the sum of their virtual time.
 func shortRuns(runs []chaosRun) (short []chaosRun, length time.Duration) {
 	for _, r := range runs {
 		if slices.ContainsFunc(short, func(s chaosRun) bool { return s.name == r.name }) {
 			continue
 		}
-		r.opts.Duration = min(r.opts.Duration/6, 30*time.Minute)
-		if raceEnabled {
+		r.opts.Duration = min(r.opts.Duration/6, 10*time.Minute)
+		if testutil.RaceEnabled {
 			r.opts.Duration /= 5
 		}
 		r.opts.MinOps = max(1, int(r.opts.Duration/(20*time.Second))) // a short run may randomly fall below the default
@@ -182,11 +200,20 @@ func scheduleFromFlag(t *testing.T) testcluster.Schedule {
 // TestChaos injects faults while clients run a workload, and checks every guarantee. The same -seed
 // gives the same schedules. A failing run prints the command that repeats it.
 func TestChaos(t *testing.T) {
-	runs, faults := withWorkloads(t, chaosRuns(t, *chaosProfile)), faultsFromFlag(t)
+	testutil.Slow(t)
+	profile := chaosProfileName()
+	runs, faults := withWorkloads(t, chaosRuns(t, profile)), faultsFromFlag(t)
 	length := *chaosDuration
 	switch {
 	case length > 0:
-	case *whole && !raceEnabled:
+	case profile == "quick":
+		if testutil.RaceEnabled {
+			runs = runs[:1]
+		}
+		for _, r := range runs {
+			length += r.opts.Duration
+		}
+	case *whole && !testutil.RaceEnabled:
 		length = 60 * time.Hour
 	default:
 		runs, length = shortRuns(runs)
@@ -195,7 +222,7 @@ func TestChaos(t *testing.T) {
 	if seed == 0 {
 		seed = rand.Uint64N(1<<32) + 1
 	}
-	t.Logf("-seed %d -duration %v", seed, length)
+	t.Logf("-profile %q -seed %d -duration %v", profile, seed, length)
 	chance := rand.New(rand.NewPCG(seed, 0))
 	total := newChaosTotal()
 	t.Run("runs", func(t *testing.T) {

@@ -29,6 +29,7 @@ import (
 // Cluster is a Sema cluster that runs inside a test. If a method times out, it fails the test with
 // a description of what it was waiting for. It is safe for concurrent use.
 type Cluster struct {
+	timeout  time.Duration // of Eventually; shortened by tests that expect it to expire
 	tb       testing.TB
 	opts     Options
 	began    time.Time
@@ -74,6 +75,7 @@ func New(tb testing.TB, opts Options) *Cluster {
 		tb.Fatal(err)
 	}
 	c := &Cluster{
+		timeout:  patience,
 		tb:       tb,
 		opts:     opts,
 		began:    time.Now(),
@@ -274,7 +276,7 @@ func (c *Cluster) Eventually(name string, holds func() error) {
 
 func (c *Cluster) await(name string, holds func() error) error {
 	c.checkOpen()
-	deadline := time.NewTimer(patience)
+	deadline := time.NewTimer(c.timeout)
 	defer deadline.Stop()
 	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		err := holds()
@@ -284,7 +286,7 @@ func (c *Cluster) await(name string, holds func() error) error {
 		select {
 		case <-time.After(pause):
 		case <-deadline.C:
-			return fmt.Errorf("timed out after %v waiting for %q: %w", patience, name, err)
+			return fmt.Errorf("timed out after %v waiting for %q: %w", c.timeout, name, err)
 		}
 	}
 }

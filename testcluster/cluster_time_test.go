@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -23,6 +24,8 @@ func leaderStatus(t *testing.T, c *Cluster) transport.NodeStatus {
 }
 
 func TestQuietClusterKeepsTimeAcrossLeaderChanges(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	const (
 		duration = 20 * time.Second
@@ -56,6 +59,9 @@ func TestQuietClusterKeepsTimeAcrossLeaderChanges(t *testing.T) {
 	for name, test := range leaderChanges {
 		for _, minimumHold := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, minimum hold time %t", name, minimumHold), func(t *testing.T) {
+				if minimumHold != (name == "shutdown") {
+					testutil.Long(t)
+				}
 				t.Parallel()
 				Run(t, Options{}, func(t *testing.T, c *Cluster) {
 					var holder sema.Service = c.Client()
@@ -98,6 +104,8 @@ func TestQuietClusterKeepsTimeAcrossLeaderChanges(t *testing.T) {
 }
 
 func TestIdleWriteRate(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	Run(t, Options{Nodes: 1, ElectionTimeout: time.Minute}, func(t *testing.T, c *Cluster) {
 		wantEntries := func(state string, period time.Duration, want uint64) {
@@ -133,6 +141,8 @@ func TestIdleWriteRate(t *testing.T) {
 }
 
 func TestClockEntriesReclaimNoLock(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		holder := c.Client()
@@ -154,6 +164,8 @@ func TestClockEntriesReclaimNoLock(t *testing.T) {
 }
 
 func TestClusterFullOfClientRecordsRecoversWithoutTraffic(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	Run(t, Options{Nodes: 1, ElectionTimeout: time.Minute}, func(t *testing.T, c *Cluster) {
 		c.machine("n1").memory.Store(100_000)

@@ -2,11 +2,15 @@ package testcluster_test
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 )
 
@@ -212,10 +216,22 @@ func (u *fakeUser) Get(ctx context.Context, name string) (sema.Info, error) {
 	return h, nil
 }
 
-// The checks also pass outside a bubble.
+// TestService also works outside a bubble. Only the sections without short TTLs run, because the
+// others depend on the speed of the machine.
 func TestContractOfAFakeInRealTime(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
+		if section := strings.Split(t.Name(), "/")[1]; !slices.Contains([]string{"acquire", "release", "get"}, section) {
+			t.Skip("covered in virtual time")
+		}
 		check(t, newFake("").newUser)
+	})
+}
+
+func TestContractOfAFake(t *testing.T) {
+	t.Parallel()
+	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
+		synctest.Test(t, func(t *testing.T) { check(t, newFake("").newUser) })
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 )
 
@@ -82,14 +83,17 @@ var flaws = []struct {
 	{"minimum hold time is ignored", "share/a released lock lasts exactly its minimum hold time"},
 }
 
-// Every flaw is detected by its check, and every check detects at least one flaw.
+// Every flaw is detected by its check. The long tier runs all checks on all flaws, to verify that every
+// check detects at least one.
 func TestContractFindsFlaws(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	findings := map[string]int{} // number of findings by check
 	for _, f := range flaws {
 		var found map[string][]string
 		t.Run(string(f.flaw), func(t *testing.T) {
-			found = findFlaws(t, func() func() sema.Service {
+			found = findFlaws(t, testutil.Scale(f.check, ""), func() func() sema.Service {
 				if slices.Contains(sessionFlaws, f.flaw) {
 					return flawedSessions(f.flaw)
 				}
@@ -105,6 +109,9 @@ func TestContractFindsFlaws(t *testing.T) {
 			t.Errorf("%q is not detected by %q; all failures: %v", f.flaw, f.check, found)
 		}
 	}
+	if !testutil.LongEnabled() {
+		return
+	}
 	for _, check := range slices.Sorted(maps.Keys(findings)) {
 		if findings[check] == 0 {
 			t.Errorf("%q detects no flaw", check)
@@ -115,18 +122,22 @@ func TestContractFindsFlaws(t *testing.T) {
 	}
 }
 
-// findFlaws runs every check in a bubble, and returns the failures by check name.
-func findFlaws(t *testing.T, open func() func() sema.Service) map[string][]string {
+// findFlaws runs the named check, or all checks if only is empty, and returns the failures by check name.
+func findFlaws(t *testing.T, only string, open func() func() sema.Service) map[string][]string {
 	root, found := t.Name()+"/", map[string][]string{}
 	var mu sync.Mutex
 	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
+		name := strings.ReplaceAll(strings.TrimPrefix(t.Name(), root), "_", " ")
+		if only != "" && name != only {
+			t.SkipNow()
+		}
 		synctest.Test(t, func(t *testing.T) {
 			r := &recorder{TB: t}
 			r.run(check, open())
 			<-time.After(2 * maxExtraTime)
 			mu.Lock()
 			defer mu.Unlock()
-			found[strings.ReplaceAll(strings.TrimPrefix(t.Name(), root), "_", " ")] = r.failures
+			found[name] = r.failures
 		})
 	})
 	return found

@@ -2,10 +2,14 @@ package testcluster_test
 
 import (
 	"context"
+	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/testcluster"
 	"github.com/semanode/sema/transport"
 )
 
@@ -70,4 +74,15 @@ func (n expiringNode) Wait(ctx context.Context, req transport.AcquireRequest, no
 		}
 	}()
 	return n.Node.Wait(ctx, req, notify)
+}
+
+// The fake node that this module's other tests use also conforms to the contract.
+func TestContractOfASession(t *testing.T) {
+	t.Parallel()
+	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
+		synctest.Test(t, func(t *testing.T) {
+			node := expiringNode{Node: new(fakenode.Node)}
+			check(t, func() sema.Service { return session.New(node, sema.ClientID{}) })
+		})
+	})
 }

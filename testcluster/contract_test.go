@@ -1,29 +1,62 @@
-package testcluster_test
+package testcluster
 
 import (
-	"slices"
+	"fmt"
+	"runtime"
+	"sync"
 	"testing"
-	"testing/synctest"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/session"
-	"github.com/semanode/sema/testcluster"
+	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/testutil/adaptertest"
+	"github.com/semanode/sema/testcluster/internal/contract"
 )
 
-// testContract runs the suite against a cluster in virtual time.
-func testContract(t *testing.T, open func(t *testing.T, c *testcluster.Cluster) func() sema.Service) {
+// testContract runs all conformance checks concurrently on one cluster, which is much cheaper than
+// the cluster per check that TestService needs in virtual time. It calls setup once per check.
+func testContract(t *testing.T, setup func(t *testing.T, c *Cluster) (open func() sema.Service)) {
 	t.Helper()
-	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
-		testcluster.Run(t, testcluster.Options{}, func(t *testing.T, c *testcluster.Cluster) {
-			check(t, open(t, c))
-		})
+	testutil.Slow(t)
+	t.Parallel()
+	Run(t, Options{}, func(t *testing.T, c *Cluster) {
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for _, section := range contract.Sections {
+			for _, check := range section.Checks {
+				open := setup(t, c)
+				wg.Go(func() { check.Run(checkTB{t, section.Name + "/" + check.Name}, open) })
+			}
+		}
 	})
 }
 
+// checkTB stands in for a subtest, which a bubble does not allow. It labels failures with the name
+// of a check, and ends only that check's goroutine.
+type checkTB struct {
+	testing.TB
+	name string
+}
+
+func (c checkTB) Errorf(format string, args ...any) {
+	c.TB.Helper()
+	c.TB.Errorf("%s: %s", c.name, fmt.Sprintf(format, args...))
+}
+
+func (c checkTB) Fatalf(format string, args ...any) {
+	c.TB.Helper()
+	c.Errorf(format, args...)
+	runtime.Goexit()
+}
+
+func (c checkTB) Error(args ...any) { c.Errorf("%s", fmt.Sprint(args...)) }
+func (checkTB) Skip(...any)         { runtime.Goexit() }
+
+// Skipf fails the test. Checks call it only on an overloaded machine, which virtual time rules out.
+func (c checkTB) Skipf(format string, args ...any) { c.Fatalf(format, args...) }
+
 func TestContractOfTheLeader(t *testing.T) {
-	t.Parallel()
-	testContract(t, func(_ *testing.T, c *testcluster.Cluster) func() sema.Service {
+	testContract(t, func(_ *testing.T, c *Cluster) func() sema.Service {
 		leader, users := c.Leader(), 0
 		return func() sema.Service {
 			if users++; users > 1 {
@@ -35,8 +68,8 @@ func TestContractOfTheLeader(t *testing.T) {
 }
 
 func TestContractOfAClient(t *testing.T) {
-	t.Parallel()
-	testContract(t, func(_ *testing.T, c *testcluster.Cluster) func() sema.Service {
+	testutil.Long(t) // TestContractOfAllKindsTogether includes clients
+	testContract(t, func(_ *testing.T, c *Cluster) func() sema.Service {
 		c.Leader()
 		return func() sema.Service { return c.Client().Client }
 	})
@@ -44,21 +77,20 @@ func TestContractOfAClient(t *testing.T) {
 
 // These clients can reach only a follower, which forwards all their calls.
 func TestContractOfAClientThatReachesAFollowerOnly(t *testing.T) {
-	t.Parallel()
-	testContract(t, func(_ *testing.T, c *testcluster.Cluster) func() sema.Service {
-		id := c.Follower().ID()
-		others := slices.DeleteFunc(c.IDs(), func(other string) bool { return other == id })
-		return func() sema.Service {
-			cl := c.ClientOf(id)
-			c.Partition([]string{cl.Name}, others)
-			return cl.Client
+	testutil.SkipRace(t)
+	follower := ""
+	testContract(t, func(_ *testing.T, c *Cluster) func() sema.Service {
+		if follower == "" {
+			follower = c.Follower().ID()
+			c.cut(func(from, to string) bool { return !c.isNode(from) && to != follower })
 		}
+		return func() sema.Service { return c.ClientOf(follower).Client }
 	})
 }
 
 func TestContractOfAClientInsideAFollower(t *testing.T) {
-	t.Parallel()
-	testContract(t, func(t *testing.T, c *testcluster.Cluster) func() sema.Service {
+	testutil.SkipRace(t)
+	testContract(t, func(t *testing.T, c *Cluster) func() sema.Service {
 		follower := c.Follower()
 		return func() sema.Service {
 			cl := follower.Client()
@@ -70,8 +102,7 @@ func TestContractOfAClientInsideAFollower(t *testing.T) {
 
 // Different kinds of Service share the same semaphores.
 func TestContractOfAllKindsTogether(t *testing.T) {
-	t.Parallel()
-	testContract(t, func(t *testing.T, c *testcluster.Cluster) func() sema.Service {
+	testContract(t, func(t *testing.T, c *Cluster) func() sema.Service {
 		leader, embedded, users := c.Leader(), c.Follower().Client(), 0
 		t.Cleanup(func() { _ = embedded.Close() })
 		return func() sema.Service {
@@ -87,13 +118,21 @@ func TestContractOfAllKindsTogether(t *testing.T) {
 	})
 }
 
-// The fake node that this module's other tests use also conforms to the contract.
-func TestContractOfASession(t *testing.T) {
+// The contract holds over every protocol. The calls go to a follower, so they are also forwarded.
+func TestContractOfEveryAdapter(t *testing.T) {
+	testutil.SkipRace(t)
 	t.Parallel()
-	testcluster.TestService(t, func(t *testing.T, check testcluster.Check) {
-		synctest.Test(t, func(t *testing.T) {
-			node := expiringNode{Node: new(fakenode.Node)}
-			check(t, func() sema.Service { return session.New(node, sema.ClientID{}) })
+	for name, connect := range adaptertest.Adapters {
+		t.Run(name, func(t *testing.T) {
+			if name == "stream" { // the Go client uses it
+				testutil.Long(t)
+			}
+			testContract(t, func(t *testing.T, c *Cluster) func() sema.Service {
+				target := adaptertest.Target{Addr: endpoints([]string{c.Follower().ID()})[0], Dial: c.Client().net.Dial}
+				return func() sema.Service {
+					return struct{ sema.Service }{session.New(connect(t, target), sema.ClientID{})} // hides the optional interfaces
+				}
+			})
 		})
-	})
+	}
 }

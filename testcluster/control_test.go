@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 )
 
@@ -63,6 +64,7 @@ func TestPartitionedLeaderIsReplacedAndRejoins(t *testing.T) {
 }
 
 func TestMachineInNoPartitionReachesAll(t *testing.T) {
+	testutil.Slow(t)
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		cl := c.Client()
 		leader := c.Leader().ID()
@@ -85,6 +87,7 @@ func statusOf(cl *testcluster.Client) (int, error) {
 }
 
 func TestIsolatedMachineReachesNoOther(t *testing.T) {
+	testutil.Slow(t)
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
 		cl, isolated := c.Client(), c.Client()
@@ -134,6 +137,7 @@ func TestBlockedDirectionDecidesWhetherAcquireTakesEffect(t *testing.T) {
 }
 
 func TestLocksSurviveRestartOfAllNodes(t *testing.T) {
+	testutil.Slow(t)
 	for _, c := range []struct {
 		name string
 		end  func(c *testcluster.Cluster, id string)
@@ -211,7 +215,8 @@ func TestPausedLeaderIsReplacedAndResumesAsFollower(t *testing.T) {
 }
 
 func TestPausedClientBlocksUntilResumed(t *testing.T) {
-	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
+	t.Parallel()
+	testcluster.Run(t, testcluster.Options{Nodes: 1}, func(t *testing.T, c *testcluster.Cluster) {
 		cl := c.Client()
 		expectService(t, cl.Client)
 		c.Pause(cl.Name)
@@ -252,6 +257,13 @@ func TestStartedNodeIsNotPaused(t *testing.T) {
 }
 
 func TestClusterMethodsExplainMisuse(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
+	killAll := func(c *testcluster.Cluster) { // also makes it cheap to wait for a timeout
+		for _, id := range c.IDs() {
+			c.Kill(id)
+		}
+	}
 	for _, c := range []struct {
 		name string
 		do   func(*testcluster.Cluster)
@@ -266,9 +278,10 @@ func TestClusterMethodsExplainMisuse(t *testing.T) {
 		{"losing a majority of disks", func(c *testcluster.Cluster) { c.LoseDisk("n1"); c.LoseDisk("n2") }, "n2 cannot lose its disk: the remaining 1 of 3 nodes would not be a majority"},
 		{"disk of an unknown node", func(c *testcluster.Cluster) { c.LoseDisk("n4") }, `unknown node "n4"`},
 		{"started twice", func(c *testcluster.Cluster) { c.Start("n1") }, "node n1 is already running"},
-		{"no leader", func(c *testcluster.Cluster) { c.Kill("n1"); c.Kill("n2"); c.Leader() }, `timed out after 5m0s waiting for "a leader is elected": no leader`},
-		{"no follower", func(c *testcluster.Cluster) { c.Leader(); c.Kill("n1"); c.Kill("n2"); c.Follower() }, `timed out`},
+		{"no leader", func(c *testcluster.Cluster) { killAll(c); c.Leader() }, `timed out after 5m0s waiting for "a leader is elected": no leader`},
+		{"no follower", func(c *testcluster.Cluster) { c.Leader(); killAll(c); c.Follower() }, `timed out`},
 		{"condition never holds", func(c *testcluster.Cluster) {
+			killAll(c)
 			c.Eventually("the moon is full", func() error { return errors.New("it is new") })
 		}, `timed out after 5m0s waiting for "the moon is full": it is new`},
 	} {
@@ -283,7 +296,8 @@ func TestClusterMethodsExplainMisuse(t *testing.T) {
 }
 
 func TestEventuallyReturnsSoon(t *testing.T) {
-	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
+	t.Parallel()
+	testcluster.Run(t, testcluster.Options{Nodes: 1}, func(t *testing.T, c *testcluster.Cluster) {
 		for _, after := range []time.Duration{0, 10 * time.Millisecond, time.Second, time.Minute} {
 			began := time.Now()
 			c.Eventually("time has passed", func() error {

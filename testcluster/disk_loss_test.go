@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 )
 
@@ -12,6 +13,8 @@ var errNotYet = errors.New("not yet")
 
 // A machine that lost its disk rejoins as a new voter, and existing locks survive.
 func TestNodeRejoinsAfterLosingItsDisk(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	for _, c := range []struct {
 		name   string
 		leader bool
@@ -23,6 +26,9 @@ func TestNodeRejoinsAfterLosingItsDisk(t *testing.T) {
 		{"five nodes", true, testcluster.Options{Nodes: 5}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if c.opts.Nodes == 5 {
+				testutil.Long(t)
+			}
 			t.Parallel()
 			testcluster.Run(t, c.opts, func(t *testing.T, cl *testcluster.Cluster) {
 				hold := acquired(t, cl.Client(), "held throughout")
@@ -52,6 +58,8 @@ func TestNodeRejoinsAfterLosingItsDisk(t *testing.T) {
 
 // A machine that loses its disk while there is no majority rejoins once the partition heals.
 func TestReplacementWaitsForAMajority(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		hold := acquired(t, c.Client(), "held throughout")
 		injury := c.Inject(fault(t, "disk-lost"), "n1")
@@ -77,9 +85,10 @@ func TestReplacementWaitsForAMajority(t *testing.T) {
 
 // A node that rejoins as a new member can be killed at any point of the process.
 func TestJoiningNodeSurvivesKills(t *testing.T) {
+	testutil.Slow(t)
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		hold := acquired(t, c.Client(), "held throughout")
-		for i := range 12 {
+		for i := 0; i < 12; i += testutil.Scale(3, 1) {
 			injury := c.Inject(fault(t, "disk-lost"), "n1")
 			for range 3 {
 				<-time.After(time.Duration(i*17) * time.Millisecond)
@@ -103,6 +112,7 @@ func TestJoiningNodeSurvivesKills(t *testing.T) {
 
 // A cluster shuts down cleanly at every stage of a replacement.
 func TestClusterShutsDownDuringReplacement(t *testing.T) {
+	testutil.Slow(t)
 	for _, c := range []struct {
 		name    string
 		disrupt func(*testing.T, *testcluster.Cluster)

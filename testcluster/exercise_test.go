@@ -11,19 +11,30 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/fence"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 )
 
-// exerciseOptions returns options with a long election timeout, because heartbeats dominate the cost of
-// virtual time.
+// exerciseOptions returns options under which holders are paused and lose their locks. Only the long
+// tier adds cluster faults, which need several nodes, whose messages dominate the cost of virtual
+// time. TestTransferKeepsTheTotal covers those in the default tier.
 func exerciseOptions() testcluster.ExerciseOptions {
-	return testcluster.ExerciseOptions{Duration: 5 * time.Minute, Options: testcluster.Options{ElectionTimeout: 2 * time.Second}}
+	if testutil.LongEnabled() {
+		return testcluster.ExerciseOptions{Duration: 5 * time.Minute, Options: testcluster.Options{ElectionTimeout: 2 * time.Second}}
+	}
+	return withoutClusterFaults(4 * time.Minute)
+}
+
+func withoutClusterFaults(duration time.Duration) testcluster.ExerciseOptions {
+	return testcluster.ExerciseOptions{Duration: duration, Faults: []testcluster.Fault{}, Options: testcluster.Options{Nodes: 1}}
 }
 
 // ignoreContext simulates work that does not check its context.
 func ignoreContext(d time.Duration) { <-time.After(d) }
 
 func TestSectionWithoutContextAndTokenIsCaught(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	balance := 0
 	report := testcluster.Examine(t, exerciseOptions(), func(_ context.Context, lock *testcluster.Held) error {
@@ -44,6 +55,8 @@ func TestSectionWithoutContextAndTokenIsCaught(t *testing.T) {
 // The section checks its context before each write, but the store does not check the token. A pause
 // between the check and the write must reveal that.
 func TestSectionWithoutTokenIsCaught(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	report := testcluster.Examine(t, exerciseOptions(), func(ctx context.Context, lock *testcluster.Held) error {
 		for range 4 {
@@ -64,6 +77,8 @@ func TestSectionWithoutTokenIsCaught(t *testing.T) {
 }
 
 func TestSectionWithContextAndTokenPasses(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	var store fence.Memory
 	testcluster.Exercise(t, exerciseOptions(), func(ctx context.Context, lock *testcluster.Held) error {
@@ -91,6 +106,8 @@ func threeAtOnce() testcluster.ExerciseOptions {
 }
 
 func TestCorrectSectionsWithPermitsPass(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	var store fence.Memory
 	var slots [3]bool // the last slot is assigned only while there are two other holders
@@ -117,6 +134,8 @@ func TestCorrectSectionsWithPermitsPass(t *testing.T) {
 }
 
 func TestIncorrectSectionsWithPermitsAreCaught(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	report := testcluster.Examine(t, threeAtOnce(), func(_ context.Context, lock *testcluster.Held) error {
 		for range 4 {
@@ -133,8 +152,10 @@ func TestIncorrectSectionsWithPermitsAreCaught(t *testing.T) {
 }
 
 func TestExerciseWithoutEffectsIsInconclusive(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
-	report := testcluster.Examine(t, testcluster.ExerciseOptions{Duration: time.Minute}, func(context.Context, *testcluster.Held) error { return nil })
+	report := testcluster.Examine(t, withoutClusterFaults(time.Minute), func(context.Context, *testcluster.Held) error { return nil })
 	if report.OK() || len(report.Trouble) == 0 {
 		t.Fatal(report)
 	}
@@ -143,6 +164,7 @@ func TestExerciseWithoutEffectsIsInconclusive(t *testing.T) {
 // A section may run until its lock is lost, as an elected leader does, and may use several goroutines.
 // The end of the exercise cancels it.
 func TestSectionEndsWithTheExercise(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	var store fence.Memory
 	testcluster.Exercise(t, exerciseOptions(), func(ctx context.Context, lock *testcluster.Held) error {
@@ -179,7 +201,7 @@ func TestSectionThatPanicsOrExitsIsReported(t *testing.T) {
 		{"exits its goroutine", func(context.Context, *testcluster.Held) error { runtime.Goexit(); return nil }, "return an error instead"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			report := testcluster.Examine(t, testcluster.ExerciseOptions{Duration: time.Minute, Faults: []testcluster.Fault{}}, c.section)
+			report := testcluster.Examine(t, withoutClusterFaults(10*time.Second), c.section)
 			if len(report.Trouble) == 0 || !strings.Contains(report.Trouble[0].Error(), c.want) {
 				t.Fatalf("want %q, got %v", c.want, report)
 			}
@@ -188,8 +210,10 @@ func TestSectionThatPanicsOrExitsIsReported(t *testing.T) {
 }
 
 func TestExerciseWithoutClusterFaultsStillPausesHolders(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
-	report := testcluster.Examine(t, testcluster.ExerciseOptions{Duration: 5 * time.Minute, Faults: []testcluster.Fault{}}, func(_ context.Context, lock *testcluster.Held) error {
+	report := testcluster.Examine(t, withoutClusterFaults(4*time.Minute), func(_ context.Context, lock *testcluster.Held) error {
 		return lock.Do("write", func() error { return nil })
 	})
 	if report.Stalls == 0 || report.Lost == 0 {

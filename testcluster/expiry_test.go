@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // The leader itself expires a lock that has a waiter: not before the deadline, and barely after it.
 func TestExpiredLockPassesToWaiterAtItsDeadline(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		const timeout, almost = 5 * time.Second, 4 * time.Second

@@ -9,11 +9,14 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // TestFailover measures the time from a leader's failure to the next grant. The limits are multiples of
 // the election timeout.
 func TestFailover(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	for _, failure := range []struct {
 		name        string
@@ -30,8 +33,12 @@ func TestFailover(t *testing.T) {
 		{"paused", (*Cluster).Pause, (*Cluster).Resume, 1.1, 2.5},
 		{"disk stalled", func(c *Cluster, id string) { c.machine(id).disk.Stall() }, func(c *Cluster, id string) { c.machine(id).disk.Unstall() }, 0.1, 0.5},
 	} {
-		for _, nodes := range []int{3, 5} {
+		for _, nodes := range clusterSizes() {
 			t.Run(fmt.Sprintf("%s, %d nodes", failure.name, nodes), func(t *testing.T) {
+				// Isolation resembles a power cut. TestLeaderWithSlowDiskDoesNotDelayClients also stalls a disk.
+				if failure.name == "isolated" || failure.name == "disk stalled" {
+					testutil.Long(t)
+				}
 				t.Parallel()
 				Run(t, Options{Nodes: nodes}, func(t *testing.T, c *Cluster) {
 					measureFailovers(t, c, failure.inject, failure.undo, failure.medianLimit, failure.maxLimit)
@@ -44,6 +51,8 @@ func TestFailover(t *testing.T) {
 // With one of five machines down, a candidate needs three of four votes, so split votes are likely. The
 // client may also try the dead machine first.
 func TestFailoverWithoutOneNode(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	Run(t, Options{Nodes: 5}, func(t *testing.T, c *Cluster) {
 		c.CutPower(c.others(c.Leader().ID())[0])
@@ -64,7 +73,7 @@ func measureFailovers(t *testing.T, c *Cluster, inject, undo func(c *Cluster, le
 		inject(c, leader)
 		acquired(t, client, fmt.Sprint("after ", i))
 		took = append(took, time.Since(began))
-		<-time.After(5 * time.Second)
+		<-time.After(testutil.Scale(time.Second, 5*time.Second))
 		undo(c, leader)
 		c.closeClient(client)
 	}
@@ -76,6 +85,9 @@ func measureFailovers(t *testing.T, c *Cluster, inject, undo func(c *Cluster, le
 		t.Errorf("want a median of at most %v election timeouts, and a maximum of %v", medianLimit, maxLimit)
 	}
 }
+
+// clusterSizes returns the numbers of nodes to test with.
+func clusterSizes() []int { return testutil.Scale([]int{3}, []int{3, 5}) }
 
 func start(c *Cluster, id string) { c.Start(id) }
 
@@ -91,10 +103,11 @@ func killAndRestart(c *Cluster, id string) {
 
 // A newly elected leader is replaced as quickly as a long-standing one.
 func TestSuccessiveLeadersAreReplacedQuickly(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		client := c.Client()
-		for i := range 40 {
+		for i := range testutil.Scale(10, 40) {
 			leader := c.Leader().ID()
 			began := time.Now()
 			c.Kill(leader)
@@ -111,6 +124,8 @@ func TestSuccessiveLeadersAreReplacedQuickly(t *testing.T) {
 // A kill causes a single election. No second candidate deposes the new leader, even if storing or
 // requesting a vote is slow.
 func TestKillCausesOneElection(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	for _, at := range []struct {
 		nodes          int
@@ -123,6 +138,9 @@ func TestKillCausesOneElection(t *testing.T) {
 		{5, 0, 30 * time.Millisecond},
 	} {
 		t.Run(fmt.Sprintf("%d nodes, syncs %v, one way %v", at.nodes, at.syncs, at.latency), func(t *testing.T) {
+			if at.syncs != 20*time.Millisecond {
+				testutil.Long(t)
+			}
 			t.Parallel()
 			Run(t, Options{Nodes: at.nodes, MinLatency: at.latency * 4 / 5, MaxLatency: at.latency}, func(t *testing.T, c *Cluster) {
 				slow := func(id string) { c.machine(id).disk.SetLatency(0, at.syncs) }
@@ -152,10 +170,12 @@ func TestKillCausesOneElection(t *testing.T) {
 // After a graceful shutdown, a third node that notices the old leader's exit does not depose the new
 // leader.
 func TestStopCausesOneElection(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		term := nodeStatus(c.Leader()).Term
-		for i := range 40 {
+		for i := range testutil.Scale(10, 40) {
 			leader := c.Leader().ID()
 			c.Stop(leader)
 			<-time.After(time.Second)
@@ -170,10 +190,12 @@ func TestStopCausesOneElection(t *testing.T) {
 
 // A leader that pauses for less than the election timeout, as on a busy machine, remains the leader.
 func TestShortPauseCausesNoElection(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		const pauses = 20
-		for _, part := range []time.Duration{50, 70, 85} {
+		for _, part := range testutil.Scale([]time.Duration{85}, []time.Duration{50, 70, 85}) {
 			pause, elections := c.opts.ElectionTimeout*part/100, 0
 			for i := range pauses {
 				leader := c.Leader()
@@ -195,13 +217,15 @@ func TestShortPauseCausesNoElection(t *testing.T) {
 
 // A leader that cannot open connections for heartbeats still rejects acquires of a busy lock promptly.
 func TestLeaderRejectsPromptlyWithoutHeartbeatConnections(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		c.Leader()
 		holder, other := c.Client(), c.Client()
 		acquired(t, holder, "held")
 		transfers := 0
-		for range 15 {
+		for range testutil.Scale(8, 15) {
 			lift := c.net.Impose(&memnet.Rule{Refuse: true, Match: func(from, to string) bool { return c.isNode(from) && c.isNode(to) }})
 			if _, err := holder.TransferLeadership(t.Context(), ""); err == nil { // the transfer needs a connection, too
 				transfers++
@@ -226,6 +250,8 @@ func TestLeaderRejectsPromptlyWithoutHeartbeatConnections(t *testing.T) {
 
 // A leader is not replaced while its heartbeats arrive, despite refused and reset connections.
 func TestReachableLeaderStays(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	all := func(string, string) bool { return true }
 	none := func(int, []string) []string { return nil }
@@ -239,13 +265,13 @@ func TestReachableLeaderStays(t *testing.T) {
 		after   time.Duration
 		times   int
 	}{
-		{"new connections refused", all, none, 10 * time.Second, 5},
-		{"new connections refused, one follower's reset", all, one, 10 * time.Second, 5},
-		{"all connections reset", nil, every, 10 * time.Second, 5},
+		{"new connections refused", all, none, 10 * time.Second, testutil.Scale(1, 5)},
+		{"new connections refused, one follower's reset", all, one, 10 * time.Second, testutil.Scale(1, 5)},
+		{"all connections reset", nil, every, 10 * time.Second, testutil.Scale(1, 5)},
 		// Kept short, because an unreachable leader transfers leadership after a few seconds.
 		{"inbound connections refused, existing ones reset in turn", func(to, leader string) bool { return to == leader }, next, 200 * time.Millisecond, 8},
 	} {
-		for _, nodes := range []int{3, 5} {
+		for _, nodes := range clusterSizes() {
 			t.Run(fmt.Sprintf("%s, %d nodes", tc.name, nodes), func(t *testing.T) {
 				t.Parallel()
 				Run(t, Options{Nodes: nodes}, func(t *testing.T, c *Cluster) {
@@ -278,12 +304,14 @@ func TestReachableLeaderStays(t *testing.T) {
 // The link between the leader and one follower fails in one direction. The other followers still
 // receive heartbeats, so the leader is not replaced, either then or after the link recovers.
 func TestLeaderSurvivesOneWayLinkFailure(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	for name, cut := range map[string]func(c *Cluster, leader, follower string){
 		"leader to follower blocked": func(c *Cluster, leader, follower string) { c.Silence(leader, follower) },
 		"follower to leader blocked": func(c *Cluster, leader, follower string) { c.Silence(follower, leader) },
 	} {
-		for _, nodes := range []int{3, 5} {
+		for _, nodes := range clusterSizes() {
 			t.Run(fmt.Sprintf("%s, %d nodes", name, nodes), func(t *testing.T) {
 				t.Parallel()
 				Run(t, Options{Nodes: nodes}, func(t *testing.T, c *Cluster) {
@@ -295,7 +323,7 @@ func TestLeaderSurvivesOneWayLinkFailure(t *testing.T) {
 							t.Errorf("%s %s, which led in term %d, was replaced: %+v", when, leader, term, now)
 						}
 					}
-					for range 5 {
+					for range testutil.Scale(1, 5) {
 						cut(c, leader, c.others(leader)[0])
 						<-time.After(10 * time.Second)
 						leads("during the failure")

@@ -13,7 +13,7 @@ func TestFailpointKeepBackoff(t *testing.T) {
 	defer failpoint.Set(failpoint.Nothing)
 	for _, s := range reconnectScenarios {
 		t.Run(s.name, func(t *testing.T) {
-			if took := slowestRound(t, s.round); took <= s.limit {
+			if took := slowestRound(t, 10, s.round); took <= s.limit {
 				t.Errorf("the slowest round took %v, so the scenario does not detect the bug", took)
 			}
 		})

@@ -3,6 +3,7 @@ package testcluster_test
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -10,13 +11,21 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 )
 
 // Each fault has an effect when it is injected alone, and the cluster recovers when it is undone.
 func TestFaultsTakeEffectAndAreUndone(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
+	// The default tier has one fault for each mechanism of the simulation.
+	sample := []string{"isolate", "reorder", "kill", "pause-long", "clock-slewed", "disk-error", "lost-answers"}
 	for _, f := range testcluster.Faults() {
 		t.Run(f.Name, func(t *testing.T) {
+			if !slices.Contains(sample, f.Name) {
+				testutil.Long(t)
+			}
 			t.Parallel()
 			testcluster.Run(t, testcluster.Options{}, func(t *testing.T, c *testcluster.Cluster) {
 				cl := c.Client()
@@ -24,7 +33,7 @@ func TestFaultsTakeEffectAndAreUndone(t *testing.T) {
 				hold := acquired(t, cl, "held throughout")
 				stop := load(t, cl)
 				injury := c.Inject(f, target(f, cl, leader))
-				<-time.After(max(f.MinFor, min(f.MaxFor, 8*time.Second)))
+				<-time.After(max(f.MinFor, min(f.MaxFor, testutil.Scale(3*time.Second, 8*time.Second))))
 				if err := injury.Undo(); err != nil {
 					t.Errorf("Undo: %v", err)
 				}
@@ -120,6 +129,8 @@ func TestFaultsAreDescribed(t *testing.T) {
 
 // A fault that disables a node applies only if a majority remains without that node.
 func TestFaultsLeaveAMajority(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	disabling := []string{"kill", "power-cut", "host-vanishes", "power-cut-mid-write", "pause-short", "pause-long", "transfer", "disk-slow", "disk-stalled", "disk-full", "disk-error", "disk-lost"}
 	for _, c := range []struct {
 		name    string
@@ -187,6 +198,7 @@ func injected(name, on string) func(*testing.T, *testcluster.Cluster) {
 }
 
 func TestInjectRejectsInapplicableFaults(t *testing.T) {
+	testutil.Slow(t)
 	for _, c := range []struct {
 		name, fault, on string
 		opts            testcluster.Options
@@ -217,6 +229,8 @@ func TestInjectRejectsInapplicableFaults(t *testing.T) {
 
 // Users can add their own faults to a schedule. This one simulates an operator who makes a call.
 func TestCustomFault(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	var ended atomic.Int64
 	purge := testcluster.Fault{
@@ -242,12 +256,12 @@ func TestCustomFault(t *testing.T) {
 			}
 		},
 	}
-	schedule, err := testcluster.ParseSchedule("10s client purge 1s\n20s leader kill 5s\n40s c1 purge 1s")
+	schedule, err := testcluster.ParseSchedule("2s client purge 1s\n5s leader kill 5s\n15s c1 purge 1s")
 	if err != nil {
 		t.Fatal(err)
 	}
 	report := testcluster.Chaos(t, testcluster.ChaosOptions{
-		Duration: time.Minute, Schedule: schedule, Faults: []testcluster.Fault{purge, fault(t, "kill")}, NeedProof: true, MinOps: 10,
+		Duration: 20 * time.Second, Schedule: schedule, Faults: []testcluster.Fault{purge, fault(t, "kill")}, NeedProof: true, MinOps: 10,
 	})
 	if tally := report.Faults["purge"]; tally.Injected != 2 || tally.Proven != 2 || ended.Load() != 2 {
 		t.Errorf("purge: got %+v and %d calls, want 2 of each", tally, ended.Load())

@@ -3,9 +3,13 @@ package testcluster
 import (
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestReplacedNodeIsPromotedAtMaximumRoundTripTime(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	const latency = 150 * time.Millisecond
 	Run(t, Options{MinLatency: latency, MaxLatency: latency, ElectionTimeout: 3 * time.Second}, func(t *testing.T, c *Cluster) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // httpResult is the part of a response that these tests check.
@@ -67,13 +68,15 @@ func forEachAttemptKind(t *testing.T, opts Options, test func(t *testing.T, c *C
 
 // The holder releases at each moment around the end of a wait. The waiter must hold the lock if and only if it got 200.
 func TestHTTPResponseAtWaitTimeoutMatchesTheLock(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	const latency, wait = 10 * time.Millisecond, 300 * time.Millisecond
 	forEachAttemptKind(t, Options{MinLatency: latency, MaxLatency: latency}, func(t *testing.T, c *Cluster, attempt func(int) string) {
 		post, leader, follower := httpPoster(t, c), c.Leader(), c.Follower()
 		var codes []int
 		for permits := 1; permits <= 2; permits++ {
-			for offset := -6 * latency; offset <= 6*latency; offset += latency / 2 {
+			for offset := -6 * latency; offset <= 6*latency; offset += testutil.Scale(3*latency/2, latency/2) {
 				n := len(codes) + 1
 				lock := fmt.Sprintf(`"name": "%d", "timeout": "1h", "permits": %d`, n, permits)
 				var holder httpResult
@@ -103,6 +106,7 @@ func TestHTTPResponseAtWaitTimeoutMatchesTheLock(t *testing.T) {
 }
 
 func TestHTTPCopiesOfAnAttemptGetTheSameDecision(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	forEachAttemptKind(t, Options{}, func(t *testing.T, c *Cluster, attempt func(int) string) {
 		post := httpPoster(t, c)
@@ -123,6 +127,8 @@ func TestHTTPCopiesOfAnAttemptGetTheSameDecision(t *testing.T) {
 }
 
 func TestHTTPWaiterLeavesAnIsolatedNodeAndKeepsItsPosition(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	for role, pick := range map[string]func(*Cluster) *cluster.Node{"leader": (*Cluster).Leader, "follower": (*Cluster).Follower} {
 		t.Run(role, func(t *testing.T) {
@@ -163,6 +169,7 @@ func TestHTTPWaiterLeavesAnIsolatedNodeAndKeepsItsPosition(t *testing.T) {
 }
 
 func TestHTTPReleaseOfALostLockFailsWhenTheLeaderHangs(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		post := httpPoster(t, c)

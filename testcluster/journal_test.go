@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/fsm"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster/internal/journal"
 )
 
@@ -106,6 +107,8 @@ func TestJournalTimesAreThoseOfTheFirstCopy(t *testing.T) {
 }
 
 func TestJournalIncludesCompactedEntries(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	opts := ChaosOptions{}
 	full, err := opts.withDefaults() // the defaults make nodes take snapshots often

@@ -12,6 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/text/shellquote"
 	"github.com/semanode/sema/transport"
 )
@@ -19,6 +20,7 @@ import (
 // The client rejects messages above 1 MiB, as released clients do. It calls a follower, so
 // consistent reads are also forwarded.
 func TestLargestStateCanBeRead(t *testing.T) {
+	testutil.Long(t) // TestChaos's extreme workload also reads a state that exceeds one message
 	t.Parallel()
 	const heavyLocks, holders, waiters = 60, sema.MaxPermits, transport.MaxPageSize
 	name := func(i int) string { return fmt.Sprintf("%0*d", sema.MaxNameBytes, i) }
@@ -156,6 +158,8 @@ func TestLargestStateCanBeRead(t *testing.T) {
 // The error for a full cluster quotes the owner and the name prefix of the largest user. Each
 // character of both needs an escape sequence here.
 func TestFullErrorDescribesLargestUser(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	const softHyphen, digits = "\u00ad", 4
 	owner := strings.Repeat(softHyphen, sema.MaxOwnerBytes/len(softHyphen))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 )
 
@@ -75,6 +76,7 @@ func withBlockedMainLoop(t *testing.T, test func(t *testing.T, c *testcluster.Cl
 
 // Such a leader still sends heartbeats, which prevent an election, so it must shut itself down.
 func TestLeaderWithBlockedMainLoopShutsDown(t *testing.T) {
+	testutil.Slow(t)
 	withBlockedMainLoop(t, func(t *testing.T, c *testcluster.Cluster, leader *cluster.Node) {
 		began := time.Now()
 		<-leader.Done()
@@ -93,6 +95,8 @@ func TestLeaderWithBlockedMainLoopShutsDown(t *testing.T) {
 }
 
 func TestCloseReturnsWithBlockedMainLoop(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	withBlockedMainLoop(t, func(t *testing.T, c *testcluster.Cluster, leader *cluster.Node) {
 		began := time.Now()
 		if err := leader.Close(); err == nil || !strings.Contains(err.Error(), "cannot stop the node") {

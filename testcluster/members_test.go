@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 	"github.com/semanode/sema/transport"
 )
@@ -41,10 +42,12 @@ func TestUncommittedRemovalIsNotReported(t *testing.T) {
 
 // A late copy of a removal does not remove a new member that has joined with the same ID.
 func TestLateRemovalSparesTheNextMember(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		operator := c.Client()
 		expectService(t, operator.Client)
-		for round := range 10 {
+		for round := range testutil.Scale(3, 10) {
 			injury := c.Inject(fault(t, "late-copies"), operator.Name)
 			c.LoseDisk("n1")
 			c.Eventually("n1 is removed", func() error {

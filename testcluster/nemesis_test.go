@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // faultRecorder tracks which faults are active on which machine.
@@ -74,6 +76,8 @@ func runSchedule(t *testing.T, schedule string, stop time.Duration, faults func(
 }
 
 func TestNemesisRunsSchedules(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	plain := func(w *faultRecorder) []Fault {
 		return []Fault{w.fault("cut", OnNode), w.fault("slow", OnNode), w.fault("outage", OnCluster), w.fault("drop", OnClient)}
 	}
@@ -134,6 +138,8 @@ func formatTallies(n *nemesis, like string) string {
 
 // Steps whose fault does not apply at that time are skipped and counted.
 func TestNemesisCountsFaultsThatDoNotApply(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	never := Fault{Name: "never", Applies: func(*Cluster, string) bool { return false }, Inject: func(*Cluster, string, *rand.Rand) Injury {
 		t.Error("the fault was injected although it does not apply")

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 )
 
@@ -44,6 +45,8 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 }
 
 func TestOptions(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Run("one node", func(t *testing.T) {
 		t.Parallel()
 		testcluster.Run(t, testcluster.Options{Nodes: 1}, func(t *testing.T, c *testcluster.Cluster) {
@@ -96,6 +99,7 @@ func TestOptions(t *testing.T) {
 }
 
 func TestClusterInRealTime(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	c := testcluster.New(t, testcluster.Options{ElectionTimeout: 50 * time.Millisecond})
 	cl := c.Client()
@@ -110,6 +114,7 @@ func TestClusterInRealTime(t *testing.T) {
 
 // The empty name selects the default log store.
 func TestRestartFromFiles(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for _, store := range []cluster.LogStore{"", cluster.WAL, cluster.BoltDB} {
 		t.Run(string(store), func(t *testing.T) {
@@ -129,6 +134,7 @@ func TestRestartFromFiles(t *testing.T) {
 }
 
 func TestLogsAreShownWhenATestFails(t *testing.T) {
+	testutil.Slow(t)
 	const line = "entering follower state" // logged by raft when a node starts
 	for _, c := range []struct {
 		name  string

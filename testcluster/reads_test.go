@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -66,6 +67,7 @@ func TestReadsReportExpiryAndPermitUsage(t *testing.T) {
 }
 
 func TestAwaitFreeLeavesExpiredLockToAcquire(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		cl := c.ClientOf(c.Follower().ID())

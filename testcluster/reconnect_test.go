@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // reconnectScenarios measure how long it takes to use a node again after connections to it failed.
@@ -23,20 +24,22 @@ var reconnectScenarios = []struct {
 }
 
 func TestReconnectSkipsBackoff(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	for _, s := range reconnectScenarios {
 		t.Run(s.name, func(t *testing.T) {
-			if took := slowestRound(t, s.round); took > s.limit {
+			if took := slowestRound(t, testutil.Scale(3, 10), s.round); took > s.limit {
 				t.Errorf("the slowest round took %v, want at most %v", took, s.limit)
 			}
 		})
 	}
 }
 
-func slowestRound(t *testing.T, round func(*testing.T, *Cluster, time.Duration) time.Duration) (slowest time.Duration) {
+func slowestRound(t *testing.T, rounds int, round func(*testing.T, *Cluster, time.Duration) time.Duration) (slowest time.Duration) {
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
-		for i := range 10 {
-			slowest = max(slowest, round(t, c, 4*time.Second+time.Duration(i)*110*time.Millisecond))
+		for i := range rounds {
+			slowest = max(slowest, round(t, c, 4*time.Second+time.Duration(i)*1100*time.Millisecond/time.Duration(rounds)))
 		}
 	})
 	return slowest

@@ -12,6 +12,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -66,12 +67,17 @@ func lostByLargeClient(t *testing.T, n, nameBytes int) (lost int) {
 }
 
 func TestLargeClientKeepsLocksWithDistantNodes(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
-	if lost := lostByLargeClient(t, 6000, 8); lost > 0 {
-		t.Errorf("lost %d locks with short names", lost)
-	}
 	if lost := lostByLargeClient(t, 2500, sema.MaxNameBytes); lost > 0 {
 		t.Errorf("lost %d locks whose names exceed one message", lost)
+	}
+	if !testutil.LongEnabled() {
+		return
+	}
+	if lost := lostByLargeClient(t, 6000, 8); lost > 0 {
+		t.Errorf("lost %d locks with short names", lost)
 	}
 }
 
@@ -95,6 +101,8 @@ func renewedPrefix(outcomes []transport.TouchOutcome) (n int) {
 
 // Released clients put as many locks into a request as fit, and wait for one try.
 func TestLeaderPipelinesBulkRenewal(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	Run(t, withRoundTrip(100*time.Millisecond), func(t *testing.T, c *Cluster) {
 		req := bulkRenewal(t, c, "a", 25_000)
@@ -112,6 +120,8 @@ func expiringContext(t *testing.T, d time.Duration) context.Context {
 }
 
 func TestBulkRenewalReturnsPartialResultBeforeDeadline(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	const rtt = 20 * time.Millisecond
 	Run(t, withRoundTrip(rtt), func(t *testing.T, c *Cluster) {
@@ -131,6 +141,7 @@ func TestBulkRenewalReturnsPartialResultBeforeDeadline(t *testing.T) {
 }
 
 func TestBulkRenewalsDoNotStarveOtherRequests(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	const rtt = 20 * time.Millisecond
 	Run(t, withRoundTrip(rtt), func(t *testing.T, c *Cluster) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // restartOnEmptyDisk commits an acquire on the leader and one follower. That follower then loses its
@@ -46,6 +47,8 @@ func restartOnEmptyDisk(t *testing.T, c *Cluster) (elected, known bool) {
 
 // A node that restarts on an empty disk under its old identity cannot vote.
 func TestNodeWithAnEmptyDiskHasNoVote(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		if elected, known := restartOnEmptyDisk(t, c); elected || !known {
@@ -56,6 +59,7 @@ func TestNodeWithAnEmptyDiskHasNoVote(t *testing.T) {
 
 // A non-voter counts as unhealthy. Faults may still target it, because no majority depends on it.
 func TestNodeWithoutAVoteIsUnhealthy(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		c.Leader()
@@ -87,6 +91,8 @@ func TestNodeWithoutAVoteIsUnhealthy(t *testing.T) {
 
 // A run fails if a machine that lost its disk never rejoins.
 func TestSettlingReportsALostDisk(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	for _, c := range []struct {
 		name    string
 		disrupt func(c *Cluster)
@@ -101,6 +107,7 @@ func TestSettlingReportsALostDisk(t *testing.T) {
 				cl.Leader()
 				cl.LoseDisk("n1")
 				c.disrupt(cl)
+				cl.timeout = 30 * time.Second
 				if _, err := cl.settle(); err == nil || !strings.Contains(err.Error(), c.want) {
 					t.Errorf("error %v, want %s", err, c.want)
 				}
@@ -111,6 +118,8 @@ func TestSettlingReportsALostDisk(t *testing.T) {
 
 // If a node cannot rejoin, the simulated operator gives up and reports why.
 func TestOperatorGivesUp(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		c.Leader()
@@ -129,6 +138,7 @@ func TestOperatorGivesUp(t *testing.T) {
 			return nil
 		})
 		c.replace(m)
+		c.timeout = 30 * time.Second
 		_, err := c.settle()
 		if !errors.Is(err, sema.ErrMembership) || !strings.Contains(err.Error(), "n1 lost its disk and did not rejoin: ") {
 			t.Errorf("error %v", err)

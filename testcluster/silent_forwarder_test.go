@@ -18,6 +18,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/access"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A waitPath waits for the lock "job" through one node, with a TTL of an hour.
@@ -143,6 +144,7 @@ func ownerBehindSilentFollower(t *testing.T, withAccess bool, wait waitPath) (ow
 }
 
 func TestGrantBehindSilentFollowerIsRevoked(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	for _, path := range waitPaths {
 		t.Run(path.name, func(t *testing.T) {
@@ -156,6 +158,8 @@ func TestGrantBehindSilentFollowerIsRevoked(t *testing.T) {
 // The lock is released either before or after the leader notices the silence. In the first case the
 // grant is in flight for longer than the linger period, and must not be revoked.
 func TestGrantReachesWaiterWhenFollowerRecovers(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	for _, tc := range []struct {
 		name                    string
@@ -166,6 +170,9 @@ func TestGrantReachesWaiterWhenFollowerRecovers(t *testing.T) {
 	} {
 		for _, path := range waitPaths {
 			t.Run(tc.name+"/"+path.name, func(t *testing.T) {
+				if path.name != "shared stream" && path.name != "HTTP" {
+					testutil.Long(t)
+				}
 				runForwardedQueue(t, path.access, path.wait, 1, func(c *Cluster, q forwardedQueue) {
 					c.Isolate(q.follower)
 					<-time.After(tc.untilRelease)

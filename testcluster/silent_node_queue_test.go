@@ -9,11 +9,14 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // The first waiter's node goes silent. The waiter must notice within the TTL of 2 s, or the second
 // waiter would be served first.
 func TestQueueOrderSurvivesSilentNodeWithShortTTL(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	for what, inject := range map[string]func(c *Cluster, next string){
 		"the leader loses power": func(c *Cluster, _ string) { c.CutPower(c.Leader().ID()) },
 		"the first waiter is partitioned from the leader": func(c *Cluster, next string) {
@@ -24,7 +27,10 @@ func TestQueueOrderSurvivesSilentNodeWithShortTTL(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
-				for round := range 3 {
+				for round := range testutil.Scale(1, 3) {
+					if round > 0 {
+						<-time.After(15 * time.Second) // lets the cluster recover
+					}
 					if order := servingOrder(t, c, inject); !slices.Equal(order, []int{0, 1, 2, 3}) {
 						t.Errorf("round %d: served in the order %v", round, order)
 					}
@@ -34,7 +40,6 @@ func TestQueueOrderSurvivesSilentNodeWithShortTTL(t *testing.T) {
 							c.Start(id)
 						}
 					}
-					<-time.After(15 * time.Second)
 				}
 			})
 		})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // These tests measure how long calls take when a node goes silent without closing its connections. They
@@ -25,7 +26,7 @@ func median(all []time.Duration) time.Duration {
 	return slices.Sorted(slices.Values(all))[len(all)/2]
 }
 
-var vanishTimes = flag.Int("vanish-times", 7, "number of power cuts in TestClientsRecoverWhenLeaderLosesPower")
+var vanishTimes = flag.Int("vanish-times", testutil.Scale(5, 7), "number of power cuts in TestClientsRecoverWhenLeaderLosesPower")
 
 // formatDurations formats the median, the 90th percentile and the maximum.
 func formatDurations(all []time.Duration) string {
@@ -99,6 +100,8 @@ func mustCall(t *testing.T, cl *Client, i int, when string) {
 }
 
 func TestClientsRecoverWhenLeaderLosesPower(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	for what, endpoints := range map[string]func(*Cluster) func(string) []string{
 		"all nodes as endpoints": func(*Cluster) func(string) []string { return nil },
 		"one follower as endpoint": func(c *Cluster) func(string) []string {
@@ -117,14 +120,14 @@ func TestClientsRecoverWhenLeaderLosesPower(t *testing.T) {
 	}
 }
 
-// cutOffFromLeader partitions a client from the leader for a minute, and returns how long each of its
+// cutOffFromLeader partitions a client from the leader for up to a minute, and returns how long each of its
 // calls took.
 func cutOffFromLeader(t *testing.T, c *Cluster) (took []time.Duration) {
 	cl, leader := c.Client(), c.Leader().ID()
 	mustCall(t, cl, 0, "before")
 	<-time.After(2 * time.Second)
 	injury := c.blockBetween(cl.Name, leader)
-	for i := range 100 {
+	for i := range testutil.Scale(30, 100) {
 		began := time.Now()
 		mustCall(t, cl, i, "while cut off")
 		took = append(took, time.Since(began))
@@ -141,6 +144,8 @@ func cutOffFromLeader(t *testing.T, c *Cluster) (took []time.Duration) {
 
 // Only the first call after the partition is slow.
 func TestClientPartitionedFromLeaderAvoidsIt(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	Run(t, Options{Seed: 1}, func(t *testing.T, c *Cluster) {
 		took := cutOffFromLeader(t, c)
 		t.Log(formatDurations(took))

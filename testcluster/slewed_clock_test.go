@@ -6,11 +6,14 @@ import (
 
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/host/boottime"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // An isolated holder learns that it lost its lock before the next holder is granted it, however NTP
 // slews the clocks.
 func TestHolderLearnsOfLossFirstWithSlewedClocks(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	for _, c := range []struct {
 		name          string
 		leader        float64 // rate of the leader's clocks, except the raw one

@@ -11,14 +11,17 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A leader's slow or stalled disk does not affect clients, even those that have only its address, and a
 // lock with a TTL of 2 s survives. The node transfers leadership, and is not re-elected until its disk
 // recovers.
 func TestLeaderWithSlowDiskDoesNotDelayClients(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
-	for _, nodes := range []int{3, 5} {
+	for _, nodes := range clusterSizes() {
 		for name, degrade := range map[string]func(*machine){
 			"slow":    func(m *machine) { m.disk.SetLatency(0, 500*time.Millisecond) },
 			"stalled": func(m *machine) { m.disk.Stall() },
@@ -108,6 +111,8 @@ func TestFollowerWithStalledDiskForwardsToNewLeader(t *testing.T) {
 // The leader does not transfer leadership if all disks are slow, if it had only one slow write, or if
 // no majority exists without it.
 func TestLeaderStaysIfOtherDisksAreNoFaster(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	for name, degrade := range map[string]func(*Cluster){
 		"all disks slow": func(c *Cluster) {
@@ -150,6 +155,8 @@ func TestLeaderStaysIfOtherDisksAreNoFaster(t *testing.T) {
 
 // A node whose disk was recently slow campaigns only if no other node can lead.
 func TestNodeWithSlowDiskCampaignsLast(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		cl := c.Client()
@@ -163,7 +170,7 @@ func TestNodeWithSlowDiskCampaignsLast(t *testing.T) {
 				c.machine(id).disk.SetLatency(0, 0)
 			}
 		}
-		for range 6 {
+		for range testutil.Scale(3, 6) {
 			leader := c.Leader().ID()
 			others := c.others(leader)
 			slowWrite(others[0])

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster"
 )
 
@@ -22,6 +23,7 @@ func stallDisk(t *testing.T, c *testcluster.Cluster, id string) (undo func() err
 // Leadership is never transferred to a node with a stalled disk, however often that is requested, and
 // the leader keeps serving.
 func TestNoTransferToNodeWithStalledDisk(t *testing.T) {
+	testutil.Slow(t)
 	withThreeNodes(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader := c.Leader().ID()
 		stalled := others(c, leader)[0]

@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A leader that no other node can connect to transfers leadership. Otherwise it could lead indefinitely
 // without serving any request.
 func TestLeaderBehindFirewallTransfersLeadership(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		leader := c.Follower().Leader().ID

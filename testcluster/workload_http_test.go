@@ -7,15 +7,21 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A node that is killed while it cancels the waits of HTTP callers must leave no goroutine behind.
 // The bubble fails the test if one is still blocked at its end.
 func TestKillWhileCancelingHTTPWaitsLeavesNoGoroutines(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
-	for _, connected := range []time.Duration{0, 5 * time.Millisecond, 200 * time.Millisecond, time.Second} {
-		for _, canceling := range []time.Duration{0, time.Millisecond, 10 * time.Millisecond} {
+	for i, connected := range []time.Duration{0, 5 * time.Millisecond, 200 * time.Millisecond, time.Second} {
+		for j, canceling := range []time.Duration{0, time.Millisecond, 10 * time.Millisecond} {
 			t.Run(fmt.Sprintf("connected for %v, canceling for %v", connected, canceling), func(t *testing.T) {
+				if j != i%3 {
+					testutil.Long(t)
+				}
 				Run(t, Options{}, func(t *testing.T, c *Cluster) {
 					follower, machine := c.Follower().ID(), c.Client()
 					if _, err := machine.Acquire(t.Context(), "a", "holder", time.Hour); err != nil {
@@ -49,6 +55,7 @@ func TestKillWhileCancelingHTTPWaitsLeavesNoGoroutines(t *testing.T) {
 // When a wait times out, the node resolves it through the log. That must not restart the timeout for
 // finding a leader.
 func TestHTTPWaitThatEndsWithoutALeaderRespondsInTime(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	Run(t, Options{}, func(t *testing.T, c *Cluster) {
 		follower := c.Follower().ID()

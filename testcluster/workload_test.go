@@ -5,14 +5,17 @@ import (
 	"time"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster/internal/workload"
 )
 
 // A command during the silence would record cluster time, and so hide a leader that fails to.
 func TestIdleWorkloadWritesNoCommands(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
-	const silence = 5 * time.Minute
-	schedule := Schedule{{At: time.Minute, Fault: "kill", On: roleLeader, For: time.Second}, {At: 3 * time.Minute, Fault: faultTransferSeries, On: allNodes, For: 10 * time.Second}}
+	const silence = 2 * time.Minute
+	schedule := Schedule{{At: 40 * time.Second, Fault: "kill", On: roleLeader, For: time.Second}, {At: 90 * time.Second, Fault: faultTransferSeries, On: allNodes, For: 10 * time.Second}}
 	report := Chaos(t, ChaosOptions{Duration: silence + time.Minute, Schedule: schedule, Options: Options{ElectionTimeout: 10 * time.Second},
 		Workload: Workload{Idle: true, Timeout: silence}})
 	for _, e := range report.log {
