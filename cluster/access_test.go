@@ -25,7 +25,17 @@ var worker, reader, flooder = access.NewToken(), access.NewToken(), access.NewTo
 // rate limit, and reader has neither.
 func startWithAccessControl(t testing.TB, n int, tune func(*cluster.Config)) *harness {
 	t.Helper()
-	file := writeAccessFile(t, `
+	file := teamAccessFile(t)
+	return startHarness(t, n, func(c *cluster.Config) {
+		c.AccessFile = file
+		if tune != nil {
+			tune(c)
+		}
+	})
+}
+
+func teamAccessFile(t testing.TB) string {
+	return writeAccessFile(t, `
 identities:
   - {name: worker, tokens: ["`+worker.Hash().String()+`"], limits: {holds: 5}}
   - {name: reader, tokens: ["`+reader.Hash().String()+`"]}
@@ -34,12 +44,6 @@ rules:
   - {who: [worker, reader, flooder], names: ["a/", "c/"], rights: [read, acquire]}
   - {who: [worker], names: [""], rights: [acquire]}
 `)
-	return startHarness(t, n, func(c *cluster.Config) {
-		c.AccessFile = file
-		if tune != nil {
-			tune(c)
-		}
-	})
 }
 
 // An identity's usage is replicated state, so its quota still applies after a failover and after a
@@ -150,67 +154,78 @@ func TestListReturnsOnlyReadableNames(t *testing.T) {
 // One identity sends far more requests than its rate limit allows. The nodes pace both its accepted and
 // its rejected requests, and do not delay another identity.
 func TestRateLimitPacesFloodWithoutDelayingOthers(t *testing.T) {
-	testutil.SkipRace(t)
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
-		h := startWithAccessControl(t, 3, nil)
-		mine := h.clientAs(reader)
-		measure := func() (p50, p99 time.Duration) {
-			var all []time.Duration
-			for i := range testutil.Scale(100, 200) {
-				began := time.Now()
-				name := fmt.Sprint("a/mine", i)
-				acquire(t, mine, name, "me", time.Minute)
-				if err := mine.Release(testContext(t), name); err != nil {
-					t.Fatal(err)
-				}
-				all = append(all, time.Since(began))
-			}
-			slices.Sort(all)
-			return all[len(all)/2], all[len(all)*99/100]
-		}
-		quiet50, quiet99 := measure()
-		ctx, cancel := context.WithCancel(context.Background())
-		var wg sync.WaitGroup
-		var mu sync.Mutex
-		accepted, rejected := 0, 0
-		began := time.Now()
-		flooders := testutil.Scale(16, 64)
-		for i := range flooders {
-			c := h.clientAs(flooder)
-			wg.Go(func() {
-				for n := 0; ctx.Err() == nil; n++ {
-					_, err := c.Acquire(ctx, fmt.Sprintf("c/flood%d/%d", i, n), "flood", time.Minute)
-					mu.Lock()
-					if errors.Is(err, sema.ErrLimit) {
-						rejected++
-					} else {
-						accepted++
-					}
-					mu.Unlock()
-				}
-			})
-		}
-		p50, p99 := measure()
-		cancel()
-		wg.Wait()
-		took := time.Since(began).Seconds()
-		rate := float64(accepted) / took
-		t.Logf("cycle time: %v (p99 %v); with %d accepted (%.0f/s) and %d rejected flood calls: %v (p99 %v)",
-			quiet50, quiet99, accepted, rate, rejected, p50, p99)
-		if rejected == 0 {
-			t.Error("no flood call was rejected")
-		}
-		if most := int(2*500*took) + 500; rejected > most {
-			t.Errorf("%d calls were rejected, want at most %d: rejections must also be paced", rejected, most)
-		}
-		if most := 3*int(500*took+100) + flooders; accepted > most { // Each node has its own limiter, and each flooder's last call was canceled.
-			t.Errorf("%d calls were accepted, want at most %d", accepted, most)
-		}
-		if most := 3 * quiet99; p99 > most {
-			t.Errorf("p99 of another identity during the flood: got %v, want at most %v", p99, most)
+		quiet, flooded := flood(t, startWithAccessControl(t, 3, nil), 16, 100)
+		if flooded > 3*quiet {
+			t.Errorf("p99 of another identity during the flood: got %v, want at most %v", flooded, 3*quiet)
 		}
 	})
+}
+
+// TestFloodLatency logs the latencies in docs/security.md. It is not parallel, because it measures real time.
+func TestFloodLatency(t *testing.T) {
+	testutil.Long(t)
+	file := teamAccessFile(t)
+	flood(t, startRealHarness(t, 3, func(c *cluster.Config) { c.AccessFile = file }), 64, 200)
+}
+
+// flood checks that the nodes pace a flood of acquires. It returns the p99 of another identity's lock
+// cycles before and during the flood.
+func flood(t *testing.T, h *harness, flooders, cycles int) (quiet, flooded time.Duration) {
+	mine := h.clientAs(reader)
+	measure := func() (p50, p99 time.Duration) {
+		var all []time.Duration
+		for i := range cycles {
+			began := time.Now()
+			name := fmt.Sprint("a/mine", i)
+			acquire(t, mine, name, "me", time.Minute)
+			if err := mine.Release(testContext(t), name); err != nil {
+				t.Fatal(err)
+			}
+			all = append(all, time.Since(began))
+		}
+		slices.Sort(all)
+		return all[len(all)/2], all[len(all)*99/100]
+	}
+	quiet50, quiet99 := measure()
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	accepted, rejected := 0, 0
+	began := time.Now()
+	for i := range flooders {
+		c := h.clientAs(flooder)
+		wg.Go(func() {
+			for n := 0; ctx.Err() == nil; n++ {
+				_, err := c.Acquire(ctx, fmt.Sprintf("c/flood%d/%d", i, n), "flood", time.Minute)
+				mu.Lock()
+				if errors.Is(err, sema.ErrLimit) {
+					rejected++
+				} else {
+					accepted++
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	p50, p99 := measure()
+	cancel()
+	wg.Wait()
+	took := time.Since(began).Seconds()
+	rate := float64(accepted) / took
+	t.Logf("cycle time: %v (p99 %v); with %d accepted (%.0f/s) and %d rejected flood calls: %v (p99 %v)",
+		quiet50, quiet99, accepted, rate, rejected, p50, p99)
+	if rejected == 0 {
+		t.Error("no flood call was rejected")
+	}
+	if most := int(2*500*took) + 500; rejected > most {
+		t.Errorf("%d calls were rejected, want at most %d: rejections must also be paced", rejected, most)
+	}
+	if most := 3*int(500*took+100) + flooders; accepted > most { // Each node has its own limiter, and each flooder's last call was canceled.
+		t.Errorf("%d calls were accepted, want at most %d", accepted, most)
+	}
+	return quiet99, p99
 }
 
 func TestOpenRejectsInvalidAccessFile(t *testing.T) {

@@ -69,8 +69,8 @@ func TestCloseTransfersLeadership(t *testing.T) {
 	testutil.Slow(t)
 	simulate(t, func(t *testing.T) {
 		h := startHarness(t, 3, nil)
-		// After a split vote, a follower can stay in Raft's candidate loop until its election timer fires.
-		// It ignores a request to take over until then.
+		// A node that lost the first election can remain a candidate until its election timer fires, even
+		// while it accepts the leader's entries. Until then it ignores a request to take over.
 		time.Sleep(2 * electionTimeout)
 		leader := h.leader()
 		acquire(t, leader, "before", "alice", time.Minute)
