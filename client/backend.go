@@ -14,10 +14,9 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// caller implements the same Backend as a node, by calls to the cluster.
 var _ transport.Backend = (*caller)(nil)
 
-// calls are reused. Nobody may use a call after do has returned.
+// calls is a pool of Call values. A Call must not be used after it has been returned to the pool.
 var calls = sync.Pool{New: func() any { return new(transport.Call) }}
 
 func newCall(c transport.Call) *transport.Call {
@@ -40,8 +39,8 @@ func (c *caller) Touch(ctx context.Context, req transport.TouchRequest) (sema.In
 	return call.Info, err
 }
 
-// Wait continues at another node, with the same attempt, whenever its node fails. So it keeps its
-// place in line. It ends with an answer or with ctx.
+// Wait blocks until it gets a response or ctx is done. If a node fails, Wait retries the same attempt
+// on another node, which preserves the queue position.
 func (c *caller) Wait(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
 	if told == nil {
 		told = func(sema.Place) {}
@@ -91,7 +90,8 @@ func (c *caller) release(ctx context.Context, req transport.ReleaseRequest) (rel
 	return call.Released, repeat, err
 }
 
-// ForceRelease does the same. In that case only the name and the token of the hold are known.
+// ForceRelease treats "not held" and "not found" as success if an earlier try may have been applied.
+// The result then has only the lock's name and token.
 func (c *caller) ForceRelease(ctx context.Context, req transport.ForceReleaseRequest) (sema.Info, error) {
 	resp, repeat, err := unary(ctx, c, writes, &semav1.ForceReleaseRequest{Name: req.Name, Token: req.Token}, semav1.SemaClient.ForceRelease)
 	if repeat && (errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrNotFound)) {

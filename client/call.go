@@ -22,14 +22,15 @@ import (
 )
 
 const (
-	// maxHops is how many hints are followed in a row. Two nodes may each name the other as the
-	// leader, and the client would go back and forth.
+	// maxHops limits the number of consecutive redirects. Without it, two nodes that each report the
+	// other as the leader would keep the client in a tight loop.
 	maxHops = 3
-	// minTry is the shortest time limit for a try.
+	// minTryTimeout is the lower bound for the timeout that a try derives from its context.
 	minTry = 100 * time.Millisecond
 )
 
-// caller makes calls, and retries until there is an answer or the context ends.
+// caller sends calls to the cluster and retries them until it gets a response or the context is done.
+// It implements [transport.Backend], as a node does.
 type caller struct {
 	nodes       *nodes
 	tryTimeout  time.Duration
@@ -37,44 +38,45 @@ type caller struct {
 	backoffMax  time.Duration
 	log         hclog.Logger
 	tracer      trace.Tracer    // nil without tracing
-	life        context.Context // ends with Client.Close
+	life        context.Context // canceled by Client.Close
 }
 
-// kind says whether a call changes anything, and how long its answer may take.
+// kind describes whether a call changes state, and whether it may block.
 type kind int
 
 const (
 	reads  kind = iota
-	writes      // changes something, and is answered soon
-	waits       // changes something, and may be answered late
+	writes      // changes state and returns promptly
+	waits       // changes state and may block in the queue
 )
 
-// tries is the state of one call over all its tries.
+// retryState is the state of one call across all its tries.
 type tries struct {
 	*caller
 	kind    kind
-	repeat  bool // an earlier try may have been carried out, and its answer was lost
-	hops    int  // hints followed since the last pause
+	repeat  bool // an earlier try may have been applied, but its response was lost
+	hops    int  // redirects followed since the last backoff
 	backoff time.Duration
-	tried   []*node // nodes that failed in this round through the endpoints
+	tried   []*node // nodes that failed in the current round through the endpoints
 	asked   []EndpointError
 
-	refusals   int       // number of refusals in a row, see refused
-	lastUnsure *node     // the last node that answered "outcome unknown"
-	began      time.Time // start of the current try, if it waits
+	refusals   int       // consecutive rejections by an intermediary; see countRejection
+	lastUnsure *node     // the last node that returned "outcome unknown"
+	began      time.Time // start of the current try; only set for a waitCall
 }
 
 func (c *caller) newTries(kind kind) *tries {
 	return &tries{caller: c, kind: kind, backoff: c.backoffBase}
 }
 
-// try sends the request to one node, once. repeat is true if an earlier try may have been carried
-// out. It returns the leader's address, if that is another node, and whether the request may have
+// A tryFunc sends a request to one node, once. maybeApplied is true if an earlier try may have been
+// applied. It returns the leader's address if n forwarded the request, and whether the request may have
 // left this process.
 type try func(ctx context.Context, n *node, repeat bool) (leader string, sent bool, err error)
 
-// invoke tries until there is an answer. repeat reports whether an earlier try may have been
-// carried out, without an answer. Then some answers have another meaning.
+// invoke calls try until it gets a final response or ctx is done. maybeApplied reports whether an
+// earlier try may have been applied without a response, which changes the meaning of errors such as
+// "not held".
 func (c *caller) invoke(ctx context.Context, kind kind, try try) (repeat bool, err error) {
 	t := c.newTries(kind)
 	for {
@@ -106,7 +108,7 @@ func (c *caller) invoke(ctx context.Context, kind kind, try try) (repeat bool, e
 	}
 }
 
-// do makes a call that can be part of an exchange.
+// do makes a call that the multiplexed stream supports, with retries. It stores the response in call.
 func (c *caller) do(ctx context.Context, kind kind, call *transport.Call, told func(sema.Place)) (repeat bool, err error) {
 	asked := call.Retry
 	ctx, span := c.begin(ctx, call.Method.FullName())
@@ -127,8 +129,8 @@ func (c *caller) do(ctx context.Context, kind kind, call *transport.Call, told f
 	})
 }
 
-// askForPlace is ask for a wait. If its context ends after the node has reported a place in line,
-// the error says so, as "no answer" would be wrong.
+// sendWait is like send for a Wait call. If ctx expires after the node has reported a queue position,
+// it returns a queuedError, because "no response" would be misleading.
 func (c *caller) askForPlace(ctx context.Context, n *node, call *transport.Call, told func(sema.Place)) (sent bool, err error) {
 	placed := false
 	sent = c.ask(ctx, n, waits, call, func(p sema.Place) {
@@ -146,7 +148,8 @@ func (c *caller) askForPlace(ctx context.Context, n *node, call *transport.Call,
 	return sent, err
 }
 
-// ask sends a call to one node, in the exchange with it or, without one, as a call of its own.
+// send sends a call to one node over the multiplexed stream, or as a separate gRPC call if the node has
+// no stream.
 func (c *caller) ask(ctx context.Context, n *node, kind kind, call *transport.Call, told func(sema.Place)) (sent bool) {
 	if n.stream != nil {
 		var deadline time.Time
@@ -165,7 +168,7 @@ func (c *caller) ask(ctx context.Context, n *node, kind kind, call *transport.Ca
 	return sent
 }
 
-// unary makes a call that cannot be part of an exchange.
+// unary makes a call that the multiplexed stream does not support, with retries.
 func unary[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 	rpc func(semav1.SemaClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error)) (resp *Resp, repeat bool, err error) {
 
@@ -183,7 +186,7 @@ func unary[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 	return resp, repeat, err
 }
 
-// call makes one gRPC call, or one within this process.
+// call makes one try as a separate gRPC call, or as a direct call to an in-process node.
 func (c *caller) call(ctx context.Context, n *node, kind kind, rpc func(context.Context, semav1.SemaClient, ...grpc.CallOption) error) (leader string, sent bool, err error) {
 	ctx, done := c.limit(ctx, n, kind)
 	defer done()
@@ -193,7 +196,7 @@ func (c *caller) call(ctx context.Context, n *node, kind kind, rpc func(context.
 	ctx, watched := transport.WatchSent(ctx)
 	var header metadata.MD
 	var opts []grpc.CallOption
-	if kind != waits { // a wait's stream may still be writing the request
+	if kind != waits { // a Wait stream may still be writing the request
 		opts = append(opts, grpc.Header(&header))
 	}
 	if err := rpc(ctx, n.client, opts...); err != nil {
@@ -205,8 +208,9 @@ func (c *caller) call(ctx context.Context, n *node, kind kind, rpc func(context.
 	return leader, true, nil
 }
 
-// limit returns the context for a try. It has a time limit, unless the call waits. Within this
-// process it also ends with the client, as there is no connection that Close would break.
+// tryContext returns the context for one try. It has a timeout unless the call is a Wait. For an
+// in-process node it is also canceled by Close, because there is no connection whose closing would end
+// the call.
 func (c *caller) limit(ctx context.Context, n *node, kind kind) (_ context.Context, done func()) {
 	var cancel context.CancelFunc
 	if kind == waits {
@@ -221,7 +225,8 @@ func (c *caller) limit(ctx context.Context, n *node, kind kind) (_ context.Conte
 	return ctx, func() { stop(); cancel() }
 }
 
-// timeLimit returns the time limit for a try that begins now, given how much time ctx leaves.
+// timeLimit returns the timeout for a try that starts now. It leaves half of the remaining time of ctx
+// for other nodes.
 func (c *caller) timeLimit(ctx context.Context, now time.Time) time.Duration {
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -230,8 +235,8 @@ func (c *caller) timeLimit(ctx context.Context, now time.Time) time.Duration {
 	return min(c.tryTimeout, max(minTry, deadline.Sub(now)/2))
 }
 
-// failed handles a failed try. It returns the error that ends the call, or whether to try again
-// without a pause.
+// handleFailure processes a failed try. It returns either the call's final error, or whether to retry
+// without a backoff.
 func (t *tries) failed(ctx context.Context, n *node, err error, sent bool) (atOnce bool, final error) {
 	v, effect := judge(err, sent)
 	if v == answered {
@@ -258,11 +263,11 @@ func (t *tries) failed(ctx context.Context, n *node, err error, sent bool) (atOn
 		return false, t.ended(refusalError(err))
 	}
 	if v == askAnother && errors.Is(err, sema.ErrOutcomeUnknown) && t.lastUnsure != n {
-		// The node works, but has just lost its leader. It will be among the first to know the next
-		// one.
+		// The node is healthy but has just lost its leader. It will be among the first to learn of the
+		// next one.
 		t.lastUnsure, v = n, askAgain
 	}
-	if v == askAgain || expired(ctx) { // it is not the node's fault
+	if v == askAgain || expired(ctx) { // the node is not at fault
 		return false, nil
 	}
 	t.tried = append(t.tried, n)
@@ -278,15 +283,15 @@ func (t *tries) failed(ctx context.Context, n *node, err error, sent bool) (atOn
 	return true, nil
 }
 
-// expired reports whether ctx has ended or its deadline has passed. A node knows the deadline, too,
-// and may answer with it before the timer here has fired.
+// expired reports whether ctx is done or its deadline has passed. Nodes receive the deadline too, and
+// may report that it has passed before the local timer fires.
 func expired(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
 	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
 }
 
-// hungFor returns how long not to use a node that accepted a call and did not answer: about five
-// times as long as that took, so that calls lose at most a fifth of their time to such a node.
+// hangPenalty returns how long to avoid a node that accepted a call but did not respond. It is five
+// times the try's timeout, so that calls lose at most a fifth of their time to such a node.
 func (t *tries) hungFor(ctx context.Context, err error, sent bool) time.Duration {
 	if !sent || status.Code(err) != codes.DeadlineExceeded && !errors.Is(err, context.DeadlineExceeded) {
 		return 0
@@ -294,8 +299,8 @@ func (t *tries) hungFor(ctx context.Context, err error, sent bool) time.Duration
 	return 5 * t.timeLimit(ctx, time.Now())
 }
 
-// record stores the last error of a node for the error of the call. Errors that come after the end
-// of ctx do not count.
+// record stores a node's latest error for the call's final error. An error that follows the expiry of
+// ctx does not replace an earlier, more informative one.
 func (t *tries) record(ctx context.Context, addr string, err error) {
 	i := slices.IndexFunc(t.asked, func(e EndpointError) bool { return e.Endpoint == addr })
 	switch {
@@ -306,8 +311,8 @@ func (t *tries) record(ctx context.Context, addr string, err error) {
 	}
 }
 
-// backOff waits before the next try. The time is random, so that clients that failed together do
-// not retry together. It ends early with ctx or the client.
+// backOff sleeps before the next try. The delay is random, so that clients that failed together do not
+// retry together. It returns early if ctx is done or the client is closed.
 func (t *tries) backOff(ctx context.Context) {
 	timer := time.NewTimer(rand.N(t.backoff + 1))
 	defer timer.Stop()
@@ -320,7 +325,8 @@ func (t *tries) backOff(ctx context.Context) {
 	t.backoff = min(2*t.backoff, t.backoffMax)
 }
 
-// ended returns the error for a call that ran out of time, or whose client was closed.
+// finalError returns the error for a call that gives up without a response, for example because its
+// context is done or the client was closed.
 func (t *tries) ended(cause error) error {
 	switch {
 	case t.kind != reads && t.repeat:

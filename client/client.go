@@ -21,7 +21,7 @@ type Client struct {
 	session   *session.Session
 	keepAlive *keepAlive
 	shut      func() error // may be called more than once
-	marks     bool         // the cluster is a fake for unit tests, which learns what is renewed: see package autorenew
+	marks     bool         // the backend is a sematest fake, which needs to know which locks are renewed; see package autorenew
 }
 
 var (
@@ -66,7 +66,7 @@ func newClient(cfg Config, nodes *nodes) *Client {
 		session:   s,
 		keepAlive: keepAlive,
 		shut: sync.OnceValue(func() error {
-			keepAlive.close() // first, so that a lock that is granted now may still be given back
+			keepAlive.close() // first, so that a lock granted concurrently can still be released
 			err := c.nodes.close()
 			end()
 			return err
@@ -206,7 +206,7 @@ func (c *Client) Status(ctx context.Context) (transport.ClusterStatus, error) {
 	return c.caller.Status(ctx, transport.StatusRequest{})
 }
 
-// validateToken checks a request that needs a token.
+// validateToken validates a request that requires a fencing token.
 func validateToken(req interface{ Validate() error }, token uint64) error {
 	if err := req.Validate(); err != nil || token != 0 {
 		return err

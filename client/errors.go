@@ -51,7 +51,7 @@ func (e EndpointError) Error() string {
 // Unwrap returns Err.
 func (e EndpointError) Unwrap() error { return e.Err }
 
-// said returns the text of Err without what gRPC adds.
+// reason returns the text of Err without gRPC's prefix, and with a hint for common mistakes.
 func (e EndpointError) said() string {
 	if inLine := (*inLineError)(nil); errors.As(e.Err, &inLine) {
 		return "request was queued"
@@ -68,14 +68,14 @@ func (e EndpointError) said() string {
 	return withHint(st.Message())
 }
 
-// inLineError is the error of a wait that ended with its context after the node had reported a
-// place in line.
+// queuedError wraps the error of a Wait whose context expired after the node had reported a queue
+// position.
 type inLineError struct{ error }
 
 func (e *inLineError) Unwrap() error { return e.error }
 
-// connectionHints are gRPC's error texts for common mistakes, such as an address without a node,
-// TLS on one side only, or a refused certificate, with advice for each.
+// connectionHints maps gRPC's error texts for common mistakes to advice. The mistakes include a wrong
+// address, TLS on only one side, and a rejected certificate.
 var connectionHints = []struct{ sign, advice string }{
 	{"connect: connection refused", `nothing is listening at this address: start the node, or set --endpoints; "semanode dev" starts a local test cluster`},
 	{"first record does not look like a TLS handshake", "the node does not use TLS: remove --tls-ca, or start the node with --tls-cert"},
@@ -93,8 +93,8 @@ var connectionHints = []struct{ sign, advice string }{
 	{"broken pipe", hungUp},
 }
 
-// hungUp is the advice if a node closes the connection without an answer. gRPC reports that in
-// different ways, depending on what was under way at that moment.
+// hungUp is the advice for a node that closes the connection without a response. gRPC's error text
+// varies with what it was doing at that moment.
 const hungUp = "the node closed the connection: if it requires TLS, set --tls-ca; " +
 	"if it requires a client certificate, set --tls-cert and --tls-key; also check that this is not its Raft port"
 
@@ -107,7 +107,7 @@ func withHint(message string) string {
 	return message
 }
 
-// asked returns a text with all nodes that were tried, and their errors.
+// describeEndpoints lists the nodes that were tried, with their errors.
 func asked(endpoints []EndpointError) string {
 	if len(endpoints) == 0 {
 		return "no node was tried"
@@ -119,19 +119,19 @@ func asked(endpoints []EndpointError) string {
 	return "tried " + strings.Join(texts, ", ")
 }
 
-// verdict is what to do after a failed try.
+// retryAction is the next step after a failed try.
 type verdict int
 
 const (
-	askAnother verdict = iota // this node cannot answer, but another one may
-	askLeader                 // this node names the leader
-	askAgain                  // this node can answer, but not now
-	giveUp                    // every node would refuse the call
-	answered                  // the error is the cluster's answer
+	askAnother verdict = iota // this node cannot respond, but another may
+	askLeader                 // this node redirects to the leader
+	askAgain                  // this node can respond later
+	giveUp                    // every node would reject the call
+	answered                  // the error is the cluster's final response
 )
 
-// judge returns what to do after a try that ended with err, and whether the call may have been
-// carried out. sent is whether the request may have left this process.
+// classify returns the next step after a try failed with err, and whether that try may have been
+// applied. sent is whether the request may have left this process.
 func judge(err error, sent bool) (v verdict, effect bool) {
 	switch {
 	case errors.Is(err, sema.ErrOutcomeUnknown):
@@ -146,11 +146,11 @@ func judge(err error, sent bool) (v verdict, effect bool) {
 		return askAnother, false
 	case errors.Is(err, sema.ErrInvalid), errors.Is(err, sema.ErrDenied), errors.Is(err, sema.ErrUnauthenticated), errors.Is(err, sema.ErrLimit),
 		errors.Is(err, sema.ErrMembership), errors.Is(err, sema.ErrUpgrading):
-		return giveUp, false // all nodes would answer the same
+		return giveUp, false // all nodes would return the same error
 	}
 	st, ok := status.FromError(err)
 	if !ok {
-		return giveUp, true // an error of a newer version
+		return giveUp, true // an error from a newer version
 	}
 	if failpoint.On(failpoint.AnyWord) && transport.Refuses(st.Code()) {
 		return giveUp, false
@@ -158,18 +158,19 @@ func judge(err error, sent bool) (v verdict, effect bool) {
 	return askAnother, sent
 }
 
-// maxRefusals is how many refusals that come from no node end a call. That is enough to ignore a
-// single one, such as a stream that a proxy has reset, and to try each node of most clusters.
+// maxRejections is the number of consecutive rejections by an intermediary that end a call. It is large
+// enough to tolerate a single one, such as a stream reset by a proxy, and to try every node of most
+// clusters.
 const maxRefusals = 5
 
-// letThrough is how long a wait must last to prove that its request got through, whatever it ends
-// with.
+// minAcceptedWait is how long a Wait must last to prove that its request was accepted, regardless of
+// the error that ends it.
 const letThrough = 10 * time.Second
 
-// errRefused is the prefix of errors that come from no node.
+// errRejected is the prefix of errors that did not come from a node.
 var errRefused = errors.New("request rejected by an intermediary: check any proxy between the client and the nodes")
 
-// errTooLarge replaces errRefused if gRPC rejected a message for its size.
+// errTooLarge replaces errRejected if gRPC rejected a message for its size.
 var errTooLarge = errors.New("message too large: request fewer items at once, or upgrade the nodes so that they limit the size of responses")
 
 // tooLarge reports whether gRPC rejected a message for its size, here or on a node. gRPC has no
@@ -181,7 +182,8 @@ func tooLarge(err error) bool {
 	return false
 }
 
-// refusalError returns the cause of a call that gives up after too many refusals. err is the last.
+// rejectionError returns the cause for a call that gives up after too many rejections, of which err is
+// the last.
 func refusalError(err error) error {
 	if tooLarge(err) {
 		return apierror.WithKind(err, errTooLarge)
@@ -195,7 +197,7 @@ func (t *tries) refused(err error) bool {
 	switch st, ok := status.FromError(err); {
 	case tooLarge(err):
 		t.refusals++
-	case !ok, t.kind == waits && time.Since(t.began) > letThrough: // a node has answered, or had the call
+	case !ok, t.kind == waits && time.Since(t.began) > letThrough: // a node responded, or accepted the call
 		t.refusals = 0
 	case transport.Refuses(st.Code()):
 		t.refusals++

@@ -74,13 +74,13 @@ func (c *Client) ForceReleaseAll(ctx context.Context, holds Holds, notify func(E
 	}
 }
 
-// force makes a call of the service for many holds.
+// force makes a call to the Force service, with retries.
 func force[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 	rpc func(semav1.ForceClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error)) (resp *Resp, repeat bool, err error) {
 
 	repeat, err = c.invoke(ctx, kind, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
 		leader, sent, err = c.call(ctx, n, kind, func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) (err error) {
-			fc, ok := sc.(semav1.ForceClient) // within this process
+			fc, ok := sc.(semav1.ForceClient) // an in-process node
 			switch {
 			case ok:
 			case n.conn == nil:
@@ -91,7 +91,7 @@ func force[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 			resp, err = rpc(fc, ctx, m, opts...)
 			return err
 		})
-		if status.Code(err) == codes.Unimplemented { // the node is older, and nothing has changed
+		if status.Code(err) == codes.Unimplemented { // the node runs an older version and changed nothing
 			err = transport.TooOldToForce(n.addr)
 		}
 		return leader, sent, err

@@ -14,8 +14,7 @@ import (
 	"github.com/semanode/sema/internal/session"
 )
 
-// maxSleep is the longest sleep of keepAlive, so that it continues soon after a suspension of the
-// machine.
+// maxSleep limits how long keepAlive sleeps, so that it resumes soon after the machine was suspended.
 const maxSleep = time.Second
 
 // keepAlive schedules the renewals of a client's locks. A heartbeat starts every third of the shortest
@@ -32,13 +31,13 @@ type keepAlive struct {
 
 	mu            sync.Mutex
 	locks         map[*Lock]struct{}
-	shortest      time.Duration // at most a third of the shortest timeout; 0 without locks
+	shortest      time.Duration // at most a third of the shortest TTL; 0 without locks
 	slack         time.Duration // the least time that a lease has left when it becomes due, as of the current heartbeat
-	nextHeartbeat time.Time     // when the next one is due
-	abort         func()        // cancels the current message; nil if there is none
-	running       chan struct{} // closed when both goroutines are gone; nil if there are none
+	nextHeartbeat time.Time
+	abort         func()        // cancels the request in flight; nil if there is none
+	running       chan struct{} // closed when both goroutines have exited; nil if they are not running
 	stop          context.CancelFunc
-	changed       chan struct{} // signals, with room for one, that nextHeartbeat is earlier, or that the last lock was removed
+	changed       chan struct{} // capacity 1; signals that nextHeartbeat moved earlier or the last lock was removed
 	closed        bool
 }
 
@@ -46,7 +45,7 @@ func newKeepalive(s *session.Session, c *caller) *keepAlive {
 	return &keepAlive{session: s, caller: c, batch: minBatch, locks: map[*Lock]struct{}{}, changed: make(chan struct{}, 1)}
 }
 
-// add returns false if the client is closed.
+// add starts renewing l. It returns false if the client is closed.
 func (k *keepAlive) add(l *Lock) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -57,7 +56,7 @@ func (k *keepAlive) add(l *Lock) bool {
 	third := l.info.Timeout / 3
 	if k.shortest == 0 || third < k.shortest {
 		if k.shortest = third; k.abort != nil {
-			time.AfterFunc(max(third, minHeartbeat), k.abort) // the current message may take longer than this lock can wait
+			time.AfterFunc(max(third, minHeartbeat), k.abort) // the request in flight may take longer than this lock can wait
 		}
 	}
 	first := time.Now().Add(max(0, jitter(third-l.touched.Elapsed())))
@@ -83,7 +82,7 @@ func (k *keepAlive) remove(l *Lock) {
 	}
 }
 
-// wake is called with mu held.
+// wake makes run check its schedule again. k.mu must be held.
 func (k *keepAlive) wake() {
 	select {
 	case k.changed <- struct{}{}:
@@ -91,8 +90,8 @@ func (k *keepAlive) wake() {
 	}
 }
 
-// close ends the goroutines and waits for them. The remaining locks check the clocks themselves
-// from then on. It may be called more than once.
+// close stops the goroutines and waits for them to exit. The leases of the remaining locks then detect
+// suspensions themselves. It is idempotent.
 func (k *keepAlive) close() {
 	k.mu.Lock()
 	k.closed = true
@@ -112,11 +111,11 @@ func (k *keepAlive) close() {
 	}
 }
 
-// run sends heartbeats until there are no locks left, or ctx ends.
+// run sends heartbeats until no locks remain or ctx is done.
 func (k *keepAlive) run(ctx context.Context, gone chan struct{}) {
 	defer close(gone)
 	var watching sync.WaitGroup
-	defer watching.Wait() // ends with ctx
+	defer watching.Wait() // exits when ctx is canceled
 	watching.Go(func() { k.watchSuspensions(ctx) })
 	woke := boottime.Now()
 	for {
@@ -130,7 +129,7 @@ func (k *keepAlive) run(ctx context.Context, gone chan struct{}) {
 			timer.Stop()
 		}
 		now := boottime.Now()
-		slept := now.SuspendedSince(woke) > 0 // locks that still stand have little time left
+		slept := now.SuspendedSince(woke) > 0 // if so, the surviving locks have little time left
 		woke = now
 		if k.stopIfIdle() {
 			return
@@ -142,9 +141,9 @@ func (k *keepAlive) run(ctx context.Context, gone chan struct{}) {
 	}
 }
 
-// watchSuspensions checks all leases after each suspension of the machine, since timers stood still
-// meanwhile. It has its own goroutine, because a heartbeat may wait for its answer for longer than
-// a lock may still be used.
+// watchSuspensions checks all leases after each suspension of the machine, because timers do not
+// advance during one. It needs its own goroutine, since a heartbeat can block for longer than a lease
+// remains valid.
 func (k *keepAlive) watchSuspensions(ctx context.Context) {
 	tick := time.NewTicker(lease.MaxSleep)
 	defer tick.Stop()
@@ -162,7 +161,7 @@ func (k *keepAlive) watchSuspensions(ctx context.Context) {
 	}
 }
 
-// checkLeases ends the leases whose time is up.
+// checkLeases ends the leases that have expired.
 func (k *keepAlive) checkLeases() {
 	k.mu.Lock()
 	locks := slices.Collect(maps.Keys(k.locks))
@@ -178,8 +177,8 @@ func (k *keepAlive) untilHeartbeat() time.Duration {
 	return time.Until(k.nextHeartbeat)
 }
 
-// schedule sets the time of the next heartbeat. It counts from the beginning of the last one, as
-// the timeouts of the holds do. After a failure the next one comes soon.
+// schedule sets the time of the next heartbeat. Like a TTL, the interval counts from the start of the
+// previous heartbeat. A failed heartbeat is retried sooner.
 func (k *keepAlive) schedule(began time.Time, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -192,7 +191,7 @@ func (k *keepAlive) schedule(began time.Time, ok bool) {
 	}
 }
 
-// jitter returns d less up to a tenth, at random.
+// jitter shortens d by a random amount of up to 10%.
 func jitter(d time.Duration) time.Duration {
 	if d <= 0 {
 		return d
@@ -200,7 +199,7 @@ func jitter(d time.Duration) time.Duration {
 	return d - rand.N(d/10+1)
 }
 
-// stopIfIdle ends both goroutines if there are no locks.
+// stopIfIdle stops both goroutines if there are no locks, and reports whether it did.
 func (k *keepAlive) stopIfIdle() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -212,7 +211,7 @@ func (k *keepAlive) stopIfIdle() bool {
 	return true
 }
 
-// due returns the locks that cannot wait for the next heartbeat, and removes those that are lost.
+// due returns the locks that cannot wait for the next heartbeat. It also removes lost locks.
 func (k *keepAlive) due() []*Lock {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -143,20 +143,20 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 type Lock struct {
 	client   *Client
 	lease    *lease.Lease
-	attempt  session.Attempt // the acquire, for Undo
-	validFor time.Duration   // how long the hold is valid, counted from the sending of the last touch
+	attempt  session.Attempt // identifies the acquire, for Undo
+	validFor time.Duration   // how long the lock stays valid after a successful renewal was sent
 	marked   *autorenew.Mark // nil except in unit tests
 
 	// Only the client's keepAlive writes these. Its mu guards info.
 	info    sema.Info
 	touched boottime.Time
 
-	ending sync.Once // the first call of Unlock or Undo, which sets unused
+	ending sync.Once // records in undone whether Unlock or Undo was called first
 	unused bool      // Undo was called first
 
-	unlocking chan struct{} // a mutex, as a channel, for what follows
+	unlocking chan struct{} // a cancelable mutex that guards the fields below
 	unlocked  bool
-	result    error // of Unlock, once unlocked
+	result    error // the result of Unlock, once unlocked is set
 	unsure    bool  // a release was sent, and its response was lost
 }
 
@@ -197,7 +197,7 @@ func (l *Lock) Context() context.Context { return l.lease.Context() }
 // the machine or clock correction; Context does.
 func (l *Lock) Deadline() time.Time { return time.Now().Add(l.lease.Sent().Until(l.validFor)) }
 
-// unlockWithin is how long Unlock has to release the hold if its ctx ends, or has ended before.
+// unlockTimeout is how long Unlock keeps trying if its context is done.
 const unlockWithin = 5 * time.Second
 
 // Unlock releases the lock and cancels its Context. It may be called more than once, and returns

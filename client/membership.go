@@ -48,7 +48,8 @@ func (c *Client) RemoveNode(ctx context.Context, id string, force bool) error {
 	return err
 }
 
-// member returns the name of a node's member, "" if the cluster's version does not tell it.
+// member returns the member name of the node with the given ID, or "" if the cluster's version does not
+// report it.
 func (c *Client) member(ctx context.Context, id string) (name string, err error) {
 	resp, _, err := unary(ctx, c.caller, reads, &semav1.FindMemberRequest{Id: id}, semav1.SemaClient.FindMember)
 	if status.Code(err) == codes.Unimplemented {

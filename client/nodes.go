@@ -21,22 +21,22 @@ import (
 )
 
 const (
-	// avoidFor is how long an address is not used after it could not be reached.
+	// avoidFor is how long the client avoids an unreachable address.
 	avoidFor = 10 * time.Second
-	// maxHinted limits the connections to addresses that are no endpoints.
+	// maxHinted limits the number of connections to leader addresses that are not endpoints.
 	maxHinted = 8
 )
 
-// node is one address with its connection.
+// node is the address of a node together with its connection.
 type node struct {
 	addr   string
-	conn   *transport.Conn // nil if the node is this process
+	conn   *transport.Conn // nil for an in-process node
 	client semav1.SemaClient
-	stream *transport.Stream // nil if every call is a gRPC call of its own
+	stream *transport.Stream // nil if each call is a separate gRPC call
 
 	// Guarded by nodes.mu.
-	avoidUntil time.Time // it could not be reached; not used until then, or until it is connected
-	hungUntil  time.Time // it did not answer calls; not used until then, or until it answers
+	avoidUntil time.Time // the node was unreachable; avoid it until this time or until it is connected
+	hungUntil  time.Time // the node did not respond to calls; avoid it until this time or until it responds
 }
 
 func (n *node) connected() bool { return n.conn == nil || n.conn.Ready() }
@@ -44,36 +44,36 @@ func (n *node) silent() bool    { return n.conn != nil && n.conn.Silent() }
 
 // close closes the connection, which ends all calls on it.
 func (n *node) close() error {
-	err := n.conn.Close() // first, so that the stream need not wait
+	err := n.conn.Close() // first, so that closing the stream does not block
 	if n.stream != nil {
 		n.stream.Close()
 	}
 	return err
 }
 
-// usable reports whether n should be used while there are other nodes. nodes.mu is held.
+// usable reports whether n should be used even though other nodes are available. nodes.mu must be held.
 func (n *node) usable(now time.Time) bool {
 	return !n.hungUntil.After(now) && (n.connected() || !n.silent() && !n.avoidUntil.After(now))
 }
 
-// nodes has the addresses of the cluster, and chooses which of them to use.
+// nodes tracks the known nodes of the cluster and selects one for each try.
 type nodes struct {
 	options    []grpc.DialOption
 	creds      credentials.TransportCredentials
-	token      *tokenCredentials // nil without one
-	unary      bool              // without exchanges
-	local      bool              // the only node is in this process, and forwards calls itself
-	resolver   *nameResolver     // of the endpoints' names; nil if there are none
-	configured int               // number of configured endpoints, which come first
+	token      *tokenCredentials // nil without an access token
+	unary      bool              // do not use multiplexed streams
+	local      bool              // the only node is in this process and forwards calls itself
+	resolver   *nameResolver     // nil if no endpoint has a host name
+	configured int               // the number of configured endpoints, which come first in endpoints
 	closing    sync.WaitGroup    // connections that are being closed
 
 	mu           sync.Mutex
 	closed       bool
-	endpoints    []*node // the configured ones, then those to which their names resolve
-	hinted       []*node // leaders that nodes have named, oldest first
-	nextEndpoint int     // the endpoint to try next while preferred is nil
-	preferred    *node   // the node to use: the one that answered last, or the named leader; may be nil
-	leader       *node   // the leader according to preferred, used once it is connected; may be nil
+	endpoints    []*node // the configured endpoints, then the addresses that their names resolve to
+	hinted       []*node // leader addresses that nodes reported, oldest first
+	nextEndpoint int     // index of the endpoint to try next while preferred is nil
+	preferred    *node   // the node to use: the last one that responded, or the reported leader; may be nil
+	leader       *node   // the leader that preferred reported, which replaces it once connected; may be nil
 }
 
 // newNodes prepares a connection to each endpoint, but does not connect.
@@ -91,7 +91,7 @@ func newNodes(cfg Config) (*nodes, error) {
 		grpc.WithConnectParams(transport.ReconnectParams),
 		transport.SentOption(),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(transport.MaxMessageBytes)),
-		// So a vanished host is noticed within 15 s even if no call waits for it.
+		// Detect a vanished host within 15 s even if no call is pending.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second, PermitWithoutStream: true}),
 	}}
 	if !cfg.UseProxy {
@@ -114,7 +114,8 @@ func localNodes(svc semav1.SemaClient) *nodes {
 	return &nodes{local: true, endpoints: []*node{{addr: "this node", client: svc}}}
 }
 
-// newNode prepares a connection to an endpoint. If at is empty, gRPC chooses one of its addresses.
+// newNode prepares a connection to an endpoint at the address addr. If addr is empty, gRPC selects one
+// of the endpoint's addresses.
 func (ns *nodes) newNode(endpoint, at string) (*node, error) {
 	n, target, options := &node{addr: endpoint}, "passthrough:///", ns.options[:len(ns.options):len(ns.options)]
 	if at == "" && strings.Contains(endpoint, "%") { // the zone must not be part of the authority
@@ -135,8 +136,8 @@ func (ns *nodes) newNode(endpoint, at string) (*node, error) {
 	return n, nil
 }
 
-// pick returns the node to use next. It returns one that has failed this call only after all
-// endpoints have: then a new round begins.
+// pick returns the node for the next try. It skips the nodes in tried until all endpoints have been
+// tried, and then starts a new round.
 func (ns *nodes) pick(tried []*node) (n *node, newRound bool, err error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -151,7 +152,7 @@ func (ns *nodes) pick(tried []*node) (n *node, newRound bool, err error) {
 	}
 	ns.resolver.refresh(len(tried) > 0)
 	now := time.Now()
-	var fallback *node // for the case that no node is usable
+	var fallback *node // used if no node is usable
 	for i := range ns.endpoints {
 		switch e := ns.endpoints[(ns.nextEndpoint+i)%len(ns.endpoints)]; {
 		case slices.Contains(tried, e):
@@ -175,8 +176,8 @@ func (ns *nodes) pick(tried []*node) (n *node, newRound bool, err error) {
 	return ns.endpoints[ns.nextEndpoint], true, nil
 }
 
-// pickFollower is pick for calls that any node answers without the leader, who has enough to do. So it comes last.
-// The others are taken at random, in order that many clients spread over them.
+// pickFollower is like pick for calls that any node can serve locally. It selects a random follower to
+// spread the load, and the leader only as a last resort.
 func (ns *nodes) pickFollower(tried []*node) (n *node, newRound bool, err error) {
 	ns.mu.Lock()
 	now := time.Now()
@@ -193,14 +194,15 @@ func (ns *nodes) pickFollower(tried []*node) (n *node, newRound bool, err error)
 	return ns.pick(tried)
 }
 
-// answers records that n works.
+// markHealthy records that n has responded.
 func (ns *nodes) answers(n *node) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	n.avoidUntil, n.hungUntil = time.Time{}, time.Time{}
 }
 
-// answered records that n works and, unless leader is empty, that it has forwarded the call there.
+// succeeded records a successful call to n. If leader is not empty, n forwarded the call to that
+// address.
 func (ns *nodes) answered(n *node, leader string) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -216,8 +218,8 @@ func (ns *nodes) answered(n *node, leader string) {
 	}
 }
 
-// failed makes another node the next one to use. If n could not be reached, or did not answer and
-// hungFor is not zero, it is not used for a while.
+// failed moves on from n to another node. It also avoids n for a while if n was unreachable, or for
+// hungFor if that is not zero.
 func (ns *nodes) failed(n *node, unreachable bool, hungFor time.Duration) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -231,8 +233,8 @@ func (ns *nodes) failed(n *node, unreachable bool, hungFor time.Duration) {
 	}
 }
 
-// redirected switches from n to the leader that it has named, and reports whether to try that one
-// at once.
+// redirected switches from n to the leader that n reported, and reports whether to try that leader
+// immediately.
 func (ns *nodes) redirected(n *node, leader string) bool {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -242,14 +244,14 @@ func (ns *nodes) redirected(n *node, leader string) bool {
 		return false
 	}
 	if !l.usable(time.Now()) {
-		l.conn.ConnectSoon() // it is used once it is connected
+		l.conn.ConnectSoon() // it becomes usable once it is connected
 		return false
 	}
 	ns.preferred = l
 	return true
 }
 
-// moveOn makes sure that n is not the next node to use. ns.mu is held.
+// rotateFrom ensures that n is not the next node to be picked. ns.mu must be held.
 func (ns *nodes) moveOn(n *node) {
 	if ns.preferred == n {
 		ns.preferred = nil
@@ -262,8 +264,8 @@ func (ns *nodes) moveOn(n *node) {
 	}
 }
 
-// find returns the node for an address, and creates it if necessary. It returns nil if the address
-// is invalid, which is possible as it comes from the network. ns.mu is held.
+// find returns the node for an address, creating it if necessary. Addresses come from the network, so
+// it returns nil for an invalid one. ns.mu must be held.
 func (ns *nodes) find(addr string) *node {
 	for _, n := range ns.endpoints {
 		if n.addr == addr {
@@ -289,7 +291,7 @@ func (ns *nodes) find(addr string) *node {
 	return n
 }
 
-// dropHinted closes the oldest hinted connection that is not in use. ns.mu is held.
+// dropHinted closes the oldest hinted connection that is not in use. ns.mu must be held.
 func (ns *nodes) dropHinted() {
 	for i, n := range ns.hinted {
 		if n != ns.preferred && n != ns.leader {
@@ -300,9 +302,9 @@ func (ns *nodes) dropHinted() {
 	}
 }
 
-// closeLater closes the connection to a node that is no longer an endpoint. Calls on it are retried
-// elsewhere. It does not wait: if a machine has vanished, gRPC takes seconds to close the
-// connection. ns.mu is held.
+// closeLater closes the connection to a node that is no longer needed. Pending calls are retried
+// elsewhere. It does not wait, because gRPC takes seconds to close a connection to a vanished machine.
+// ns.mu must be held.
 func (ns *nodes) closeLater(n *node) { ns.closing.Go(func() { _ = n.close() }) }
 
 // close closes all connections, which ends the calls on them. It may be called more than once.

@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// lookupTimeout limits a lookup, lookupPause is the least time between two.
+	// lookupTimeout limits a lookup, and lookupInterval is the minimum time between two lookups.
 	lookupTimeout = 3 * time.Second
 	lookupPause   = time.Second
-	// maxAddresses is how many addresses of one name are used.
+	// maxAddresses limits how many addresses of one name are used.
 	maxAddresses = 16
 )
 
-// nameResolver resolves the names of endpoints, where one name stands for several nodes. A nil
-// nameResolver has no names.
+// nameResolver resolves host names in endpoints, which may each stand for several nodes. A nil
+// nameResolver is valid and does nothing.
 type nameResolver struct {
 	lookup func(ctx context.Context, host string) ([]string, error)
 	tell   func([]address)
@@ -35,18 +35,18 @@ type nameResolver struct {
 	began time.Time // start of the last lookup; zero if there was none
 	busy  bool
 
-	known map[string][]netip.Addr // by endpoint; used by the lookup's goroutine only
+	known map[string][]netip.Addr // the last addresses of each endpoint; only the lookup goroutine uses it
 }
 
-// address is one of several addresses of an endpoint.
+// address is one of the addresses that an endpoint resolves to.
 type address struct{ endpoint, at string }
 
-// newResolver returns nil if all endpoints are IP addresses. It calls tell with the addresses to
-// use in addition to the names.
+// newResolver returns a resolver that calls onResolved with the addresses to use in addition to the
+// names. It returns nil if all endpoints are IP addresses.
 func newResolver(cfg Config, tell func([]address)) *nameResolver {
 	n := &nameResolver{lookup: cfg.LookupHost, tell: tell, known: map[string][]netip.Addr{}}
 	for _, endpoint := range cfg.Endpoints {
-		host, _, _ := net.SplitHostPort(endpoint) // valid, it was checked before
+		host, _, _ := net.SplitHostPort(endpoint) // already validated
 		if _, err := netip.ParseAddr(host); err != nil {
 			n.known[endpoint] = nil
 		}
@@ -58,8 +58,8 @@ func newResolver(cfg Config, tell func([]address)) *nameResolver {
 	return n
 }
 
-// refresh starts a lookup the first time, and when known nodes fail. Nobody waits for the result.
-// nodes.mu is held.
+// refresh starts a background lookup on first use, and again when known nodes fail. nodes.mu must be
+// held.
 func (n *nameResolver) refresh(failed bool) {
 	if n == nil || n.busy || !n.began.IsZero() && (!failed || time.Since(n.began) < lookupPause) {
 		return
@@ -68,8 +68,8 @@ func (n *nameResolver) refresh(failed bool) {
 	n.wg.Go(n.resolve)
 }
 
-// resolve looks up all names at the same time. If one cannot be resolved, its last known addresses
-// stay.
+// resolve looks up all names concurrently. A name that cannot be resolved keeps its last known
+// addresses.
 func (n *nameResolver) resolve() {
 	ctx, cancel := context.WithTimeout(n.life, lookupTimeout)
 	defer cancel()
@@ -106,7 +106,7 @@ func (n *nameResolver) resolve() {
 	n.tell(all)
 }
 
-// parse returns the valid addresses among texts, in an order that does not depend on theirs.
+// parseAddrs returns the valid addresses in texts, sorted and without duplicates.
 func parse(texts []string) (addrs []netip.Addr) {
 	for _, text := range texts {
 		if addr, err := netip.ParseAddr(text); err == nil {
@@ -118,8 +118,8 @@ func parse(texts []string) (addrs []netip.Addr) {
 	return addrs[:min(len(addrs), maxAddresses)]
 }
 
-// several reports whether the addresses seem to belong to more than one machine. A single machine
-// may have an IPv4 and an IPv6 address.
+// multipleHosts reports whether the addresses appear to belong to more than one machine. A single
+// machine may have both an IPv4 and an IPv6 address.
 func several(addrs []netip.Addr) bool {
 	four := 0
 	for _, addr := range addrs {
@@ -130,7 +130,7 @@ func several(addrs []netip.Addr) bool {
 	return four > 1 || len(addrs)-four > 1
 }
 
-// close cancels the current lookup and waits for its end.
+// close cancels the current lookup and waits for it to return.
 func (n *nameResolver) close() {
 	if n != nil {
 		n.end()
@@ -138,8 +138,8 @@ func (n *nameResolver) close() {
 	}
 }
 
-// resolved replaces the endpoints that come from names. An address that is no longer among them
-// stays as long as it is in use.
+// resolved replaces the endpoints that came from name lookups. It keeps an outdated address for as long
+// as that is in use.
 func (ns *nodes) resolved(all []address) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -171,15 +171,15 @@ func (ns *nodes) resolved(all []address) {
 	ns.endpoints, ns.nextEndpoint = endpoints, ns.nextEndpoint%len(endpoints)
 }
 
-// addressOf is a [resolver.Builder] that resolves every name to one address. So gRPC still verifies
-// certificates by the name.
+// addressOf is a [resolver.Builder] that resolves every name to one fixed address, so that gRPC still
+// verifies certificates against the name.
 type addressOf string
 
 // Scheme implements [resolver.Builder].
 func (addressOf) Scheme() string { return "address" }
 
-// OverrideAuthority implements [resolver.AuthorityOverrider]. It removes the zone of an IPv6
-// address, which has a meaning on this machine only and is never in a certificate.
+// OverrideAuthority implements [resolver.AuthorityOverrider]. It removes the zone of an IPv6 address,
+// which is local to this machine and never appears in a certificate.
 func (addressOf) OverrideAuthority(target resolver.Target) string {
 	host, port, err := net.SplitHostPort(target.Endpoint())
 	if err != nil {

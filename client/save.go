@@ -16,12 +16,12 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// saveSilence is how long a node may pause between two pieces of a backup. It reads the backup from
-// memory, so a longer pause means that it hangs.
+// saveIdleTimeout is how long a node may pause between two chunks of a backup. The node reads the
+// backup from memory, so a longer pause means that it hangs.
 const saveSilence = 20 * time.Second
 
-// errSilent is the cause with which a try ends if the node sends nothing more. Another node may
-// send the backup.
+// errSaveStalled cancels a try if the node stops sending. It is retryable, because another node may be
+// able to send the backup.
 var errSilent = status.Errorf(codes.Unavailable, "no backup data received for %v", saveSilence)
 
 // Save writes a backup of the cluster, in the format of package backup. The backup includes every
@@ -60,7 +60,7 @@ func (c *Client) Save(ctx context.Context, req transport.SaveRequest, to io.Writ
 	return fmt.Errorf("backup incomplete after %d bytes: discard it and try again: %w", broken.wrote, cause)
 }
 
-// saveFrom takes the backup from one node.
+// saveFrom receives the backup from one node.
 func saveFrom(ctx context.Context, n *node, req transport.SaveRequest, w *counted, life context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -83,10 +83,10 @@ func saveFrom(ctx context.Context, n *node, req transport.SaveRequest, w *counte
 	return err
 }
 
-// counted counts the written bytes, and keeps the error of the writer.
+// countingWriter counts the bytes written and records the underlying writer's error.
 type counted struct {
 	to           io.Writer
-	begins, ends func() // called around each write, whose duration does not count as the node's delay
+	begins, ends func() // called around each write, so that a slow writer does not count as a stalled node
 	n            int64
 	failed       error
 }
@@ -103,9 +103,8 @@ func (w *counted) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// brokenSave is the error of a backup that must not be retried, because part of it was written
-// already, or because it was refused. It hides the cause from errors.Is, so that no caller retries
-// because of that.
+// permanentSaveError marks a backup that must not be retried, because it was partly written or
+// rejected. It has no Unwrap method, so that the retry loop cannot classify the cause as retryable.
 type brokenSave struct {
 	wrote int64
 	cause error

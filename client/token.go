@@ -24,11 +24,11 @@ import (
 )
 
 const (
-	// tokenEvery is the least time between two readings of a token's file.
+	// tokenCacheTime is the minimum time between two reads of a token file.
 	tokenEvery = time.Second
-	// maxTokenFile is the largest size of that file.
+	// maxTokenFile limits how many bytes of a token file are read.
 	maxTokenFile = 4096
-	// tokenGrace is how long the last token is used while the file has no valid one.
+	// tokenGrace is how long the previous token is used while the file has no valid token.
 	tokenGrace = 10 * time.Second
 )
 
@@ -45,8 +45,8 @@ type tokenFile struct {
 	path string
 
 	mu    sync.Mutex
-	at    time.Time // time of the last reading
-	good  time.Time // time of the last reading with a valid token
+	at    time.Time // time of the last read
+	good  time.Time // time of the last read that found a valid token
 	token string
 }
 
@@ -89,7 +89,7 @@ func readToken(path string) (access.Token, error) {
 // tokenCredentials adds the token to calls. It implements [credentials.PerRPCCredentials].
 type tokenCredentials struct {
 	source   func() (string, error)
-	insecure bool // send it without TLS, too
+	insecure bool // send the token even without TLS
 }
 
 // newTokenCredentials returns nil if there is no token.
@@ -103,7 +103,7 @@ func newTokenCredentials(cfg Config) *tokenCredentials {
 	return nil
 }
 
-// option returns the option that adds the token to calls to this address.
+// option returns the dial option that adds the token to calls to addr.
 func (c *tokenCredentials) option(addr string) grpc.DialOption {
 	if c == nil {
 		return grpc.EmptyDialOption{}
@@ -125,7 +125,7 @@ func (c *tokenCredentials) GetRequestMetadata(ctx context.Context, _ ...string) 
 	return map[string]string{"authorization": "Bearer " + token}, nil
 }
 
-// unidentified returns the error for a call without a token, which was not sent.
+// unauthenticated returns the error for a call that was not sent because its token is unavailable.
 func unidentified(why error) error {
 	return transport.ErrorToStatus(apierror.WithKind(sema.ErrUnauthenticated, why))
 }

@@ -21,7 +21,7 @@ import (
 //	}
 type View struct {
 	semaphores map[string]sema.Semaphore
-	next       map[string]sema.Semaphore // what was told since a restart that is not Synced yet; nil if there is none
+	next       map[string]sema.Semaphore // the state received since a Restart, until it is Synced; otherwise nil
 }
 
 // Apply applies a change and reports whether the View is up to date. After a Restart, the View

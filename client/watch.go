@@ -47,23 +47,23 @@ func (c *Client) Watch(ctx context.Context, prefix string) iter.Seq2[sema.Change
 	}
 }
 
-// watch is one loop over [Client.Watch].
+// watch is the state of one loop over [Client.Watch].
 type watch struct {
 	*caller
 	req     transport.WatchRequest
 	yield   func(sema.Change, error) bool
-	begun   bool // some node has told everything
-	told    bool // something was told since the last Restart
-	stopped bool // the caller has left the loop
+	begun   bool // a node has sent the full state at least once
+	told    bool // state was yielded since the last Restart
+	stopped bool // the consumer has left the loop
 }
 
-// run watches at one node after the other. It returns nil if the caller has left the loop.
+// run watches one node after another. It returns nil if the consumer leaves the loop.
 func (w *watch) run(ctx context.Context) error {
 	if err := w.req.Validate(); err != nil {
 		return err
 	}
 	t := w.newTries(reads)
-	tooOld := 0 // how many of t.tried do not know the service
+	tooOld := 0 // the number of nodes in t.tried that do not support watches
 	for {
 		if ctx.Err() != nil {
 			return t.ended(apierror.FromContext(ctx))
@@ -87,22 +87,22 @@ func (w *watch) run(ctx context.Context) error {
 			<-ctx.Done()
 			return apierror.FromContext(ctx)
 		case synced:
-			// Whatever it ended with, the next node says whether that is true for all.
+			// Treat any error as retryable. If it applies to all nodes, the next one returns it too.
 			err = status.Errorf(codes.Unavailable, "the watch stream ended: %v", err)
 			pause := t.backoff
 			t, tooOld = w.newTries(reads), 0
-			if time.Since(began) < w.backoffMax { // or it might be asked for everything again and again
+			if time.Since(began) < w.backoffMax { // keep backing off, or a flapping node would send its full state in a tight loop
 				t.backoff = pause
 			}
 		case status.Code(err) == codes.Unimplemented:
 			err = status.Error(codes.Unavailable, "this node's version does not support watches")
 			tooOld++
-		case errors.Is(err, sema.ErrFull): // others may have room
+		case errors.Is(err, sema.ErrFull): // other nodes may have capacity
 			err = status.Error(codes.Unavailable, err.Error())
 		}
 		again, err := t.failed(ctx, n, err, sent)
 		if limit := (*sema.LimitError)(nil); w.begun && errors.As(err, &limit) && limit.RetryAfter > 0 {
-			t.backoff = max(t.backoff, limit.RetryAfter) // many watches of a node that has failed come here at the same time
+			t.backoff = max(t.backoff, limit.RetryAfter) // the watches of a failed node all reconnect at the same time
 		} else if err != nil {
 			return err
 		}
@@ -115,19 +115,20 @@ func (w *watch) run(ctx context.Context) error {
 	}
 }
 
-// tell passes a change on, and reports whether the caller wants more.
+// emit yields a change and reports whether the consumer wants more.
 func (w *watch) tell(change sema.Change) bool {
 	w.told = !change.Restart || len(change.Semaphores) > 0 || change.Synced
 	w.stopped = !w.yield(change, nil)
 	return !w.stopped
 }
 
-// at watches at one node. synced is true if that has told everything there was. Until then, each answer may take so long.
+// watchNode watches one node until an error occurs. synced reports whether the node sent its full
+// state. Until it has, each response must arrive within limit.
 func (w *watch) at(ctx context.Context, n *node, limit time.Duration) (synced, sent bool, err error) {
-	ctx, cancel := context.WithCancelCause(ctx) // a stream that is not read to its end must be cancelled
+	ctx, cancel := context.WithCancelCause(ctx) // gRPC requires canceling a stream that is not read to its end
 	defer cancel(nil)
 	ctx, left := transport.WatchSent(ctx)
-	if n.conn == nil { // there is no connection that Close would break
+	if n.conn == nil { // an in-process node has no connection for Close to break
 		defer context.AfterFunc(w.life, func() { cancel(sema.ErrClosed) })()
 	}
 	silent := status.Errorf(codes.DeadlineExceeded, "no response within %v", limit)
@@ -166,9 +167,9 @@ func (w *watch) at(ctx context.Context, n *node, limit time.Duration) (synced, s
 	}
 }
 
-// watcherOf returns the client of the service that tells changes.
+// watcherOf returns a client for the Watcher service of n.
 func watcherOf(n *node) (semav1.WatcherClient, error) {
-	if local, ok := n.client.(semav1.WatcherClient); ok { // within this process
+	if local, ok := n.client.(semav1.WatcherClient); ok { // an in-process node
 		return local, nil
 	}
 	if n.conn == nil {

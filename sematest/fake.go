@@ -45,10 +45,10 @@ type Fake struct {
 	local markedLocal
 }
 
-// markedLocal makes clients mark the holds that they renew, so that Advance does not end them.
+// markedLocal makes clients mark the locks that they renew, so that Advance does not expire them.
 type markedLocal struct{ *transport.Local }
 
-// KeptAreMarked is the method by which package client recognises this type.
+// KeptAreMarked is the marker method by which package client recognizes this type.
 func (markedLocal) KeptAreMarked() {}
 
 // New returns a Fake that is shut down when the test ends.

@@ -1,5 +1,5 @@
-// Package apierror relates errors to those that package sema documents. Every error of a client
-// matches one of them with errors.Is, whatever its text, and callers rely on that.
+// Package apierror maps errors to the sentinel errors that package sema documents. Callers rely on
+// every error from a client matching one of them with errors.Is, regardless of its text.
 package apierror
 
 import (
@@ -9,11 +9,11 @@ import (
 	"slices"
 )
 
-// documented is set once, when package sema is initialised.
+// documented is set once, when package sema is initialized.
 var documented []error
 
-// Register sets the documented errors. Package sema calls it, because this package cannot import
-// that one.
+// Register sets the documented errors. Package sema calls it, because importing sema here would create
+// a cycle.
 func Register(errs ...error) { documented = errs }
 
 // All returns the documented errors.
@@ -24,8 +24,8 @@ func Documented(err error) bool {
 	return slices.ContainsFunc(documented, func(c error) bool { return errors.Is(err, c) })
 }
 
-// FromContext returns why ctx has ended. The error matches ctx.Err(), and the cause of the
-// cancellation if there is one.
+// FromContext returns the reason why ctx is done. The error matches both ctx.Err() and the cancellation
+// cause, if any.
 func FromContext(ctx context.Context) error {
 	err, cause := ctx.Err(), context.Cause(ctx)
 	if errors.Is(cause, err) {

@@ -1,5 +1,5 @@
-// Package fakenode is a node in memory for tests: a [transport.Backend] with the state machine of real nodes, and
-// without a log, a clock or other nodes. Tests can change how it handles requests.
+// Package fakenode provides an in-memory [transport.Backend] for tests. It runs the real state machine
+// without a Raft log or other nodes, and lets tests intercept requests.
 package fakenode
 
 import (
@@ -19,45 +19,47 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Intercept handles a request before the node does. req is one of transport's request types. apply
-// carries the request out and returns its error. Without a call of apply, the request has no
-// effect. An Intercept that calls apply and returns another error simulates a lost answer.
+// An Intercept handles a request in place of the node. req is one of transport's request types. apply
+// executes the request and returns its error; if it is not called, the request has no effect. To
+// simulate a lost response, call apply and return a different error.
 type Intercept func(ctx context.Context, req any, apply func() error) error
 
-// Node is the fake. Its zero value is ready to use.
+// Node is a fake node. The zero value is ready to use.
 type Node struct {
-	// Ages makes overdue holds end as soon as somebody wants them. Otherwise holds never end by
-	// themselves, except for those that are finished. It must be set before the Node is used.
+	// Ages makes the node reclaim an expired lock as soon as another client requests it. Otherwise
+	// locks never expire, except for released locks at the end of their minimum hold time. It must be
+	// set before the Node is used.
 	Ages bool
 
 	mu        sync.Mutex
-	ahead     time.Duration // of real time, see Advance
+	ahead     time.Duration // offset from real time; see Advance
 	intercept Intercept
 	requests  []any
 	machine   *fsm.Machine
 	began     time.Time
-	waiters   map[sema.Attempt]*waiter   // Client and Seq only
-	renewed   map[uint64]*autorenew.Mark // by token, of holds that stand
+	waiters   map[sema.Attempt]*waiter   // keyed by attemptKey
+	renewed   map[uint64]*autorenew.Mark // the marks of held locks, by token
 	watchers  map[*watcher]struct{}
 }
 
 var _ transport.Backend = (*Node)(nil)
 
-// Intercept sets the function that handles later requests; nil means none.
+// Intercept sets the function that handles subsequent requests. A nil function removes it.
 func (n *Node) Intercept(by Intercept) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.intercept = by
 }
 
-// Requests returns all requests so far, in the order in which they came.
+// Requests returns all requests received so far, in order.
 func (n *Node) Requests() []any {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Clone(n.requests)
 }
 
-// Holder returns the current hold of this name, the oldest if there are several, and the zero Info if there is none.
+// Holder returns the current lock on name, or the oldest if there are several. It returns the zero Info
+// if the semaphore is free.
 func (n *Node) Holder(name string) sema.Info {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -69,7 +71,7 @@ func (n *Node) Holder(name string) sema.Info {
 	return d.Info
 }
 
-// End ends the hold that Holder returns, without telling its owner.
+// End revokes the lock that Holder returns, without notifying its owner.
 func (n *Node) End(name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -78,7 +80,7 @@ func (n *Node) End(name string) {
 	}
 }
 
-// serve handles one request.
+// serve records a request and calls do with n.mu held, subject to the Intercept.
 func (n *Node) serve(ctx context.Context, req any, do func() error) error {
 	n.mu.Lock()
 	n.requests = append(n.requests, req)
@@ -95,7 +97,7 @@ func (n *Node) serve(ctx context.Context, req any, do func() error) error {
 	return intercept(ctx, req, apply)
 }
 
-// state returns the state machine, which it makes when it is first needed. n.mu is held.
+// state returns the state machine, creating it on first use. n.mu must be held.
 func (n *Node) state() *fsm.Machine {
 	if n.machine == nil {
 		n.machine, n.began = fsm.New(), time.Now()
@@ -106,7 +108,7 @@ func (n *Node) state() *fsm.Machine {
 	return n.machine
 }
 
-// command carries out a command, as an entry of its own. n.mu is held.
+// command applies c as a separate log entry, and notifies waiters and watchers. n.mu must be held.
 func (n *Node) command(c fsm.Command) fsm.Result {
 	machine, now := n.state(), n.now()
 	batch := fsm.Batch{Stamp: fsm.Stamp{Term: 1, Clock: now, Wall: n.began.Add(time.Duration(now)).UnixNano()}, Commands: []fsm.Command{c}}
@@ -137,7 +139,7 @@ func (n *Node) command(c fsm.Command) fsm.Result {
 func (n *Node) Acquire(ctx context.Context, req transport.AcquireRequest) (info sema.Info, err error) {
 	err = n.serve(ctx, req, func() error {
 		n.state()
-		if by := attemptOf(req.Attempt); req.Retry && n.waiters[by] != nil { // a retry without a wait decides a queued attempt
+		if by := attemptOf(req.Attempt); req.Retry && n.waiters[by] != nil { // a non-waiting retry removes the attempt from the queue
 			n.command(fsm.Command{Kind: fsm.Cancel, Name: req.Name, Attempt: by})
 			delete(n.waiters, by)
 		}
@@ -157,7 +159,7 @@ func acquireCommand(req transport.AcquireRequest) fsm.Command {
 	return fsm.Command{Kind: fsm.Acquire, Name: req.Name, Owner: req.Owner, Timeout: req.Timeout, Attempt: req.Attempt, Terms: req.Terms}
 }
 
-// keep notes who renews a hold that was just granted. n.mu is held.
+// trackRenewal records the mark of a newly granted lock. n.mu must be held.
 func (n *Node) keep(r fsm.Result, by *autorenew.Mark) {
 	if r.New && by != nil {
 		n.renewed[r.Info.Token] = by
@@ -262,7 +264,7 @@ func (n *Node) Join(ctx context.Context, req transport.JoinRequest) (index uint6
 	return 1, n.serve(ctx, req, func() error { return nil })
 }
 
-// Member implements [transport.Membership]. Every id belongs to a member.
+// Member implements [transport.Membership]. It treats every ID as a member.
 func (n *Node) Member(ctx context.Context, id string) (name string, err error) {
 	return id, n.serve(ctx, id, func() error { return nil })
 }
@@ -277,5 +279,5 @@ func (n *Node) TransferLeadership(ctx context.Context, id string) (leader string
 	return id, n.serve(ctx, id, func() error { return nil })
 }
 
-// ErrLost is the error for an [Intercept] that simulates a lost answer.
+// ErrLost is the error that an [Intercept] returns to simulate a lost response.
 var ErrLost = &sema.OutcomeUnknownError{Cause: errors.New("the response was lost")}

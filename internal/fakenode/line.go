@@ -9,19 +9,20 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Wait is a request to wait in line, as an [Intercept] and Requests see it. apply answers the
-// request or takes a ticket. The waiting itself begins after the Intercept.
+// Wait is a waiting acquire, as an [Intercept] and Requests see it. apply either grants the lock or
+// queues the request. The call blocks only after the Intercept has returned.
 type Wait struct{ transport.AcquireRequest }
 
-// waiter is an attempt that has a ticket. It stays until it is granted or released, also while no call waits.
+// waiter is a queued attempt. It exists until the attempt is granted or released, even while no call is
+// waiting for it.
 type waiter struct {
 	renewed *autorenew.Mark
-	granted chan sema.Info  // has room for one
-	moved   chan sema.Place // has room for the latest place; nil if nobody wants to know
-	changed chan struct{}   // signals, with room for one, that a hold may end earlier
+	granted chan sema.Info  // capacity 1
+	moved   chan sema.Place // holds the latest position; nil unless positions were requested
+	changed chan struct{}   // capacity 1; signals that the next deadline may be earlier
 }
 
-// Line returns the owners that wait for this name, in order.
+// Line returns the owners of the waiters for name, in queue order.
 func (n *Node) Line(name string) (owners []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -32,8 +33,8 @@ func (n *Node) Line(name string) (owners []string) {
 	return owners
 }
 
-// Wait implements [transport.Backend]. When the call ends, its ticket stays in line until it is
-// released by its attempt.
+// Wait implements [transport.Backend]. If ctx is done first, the waiter stays queued until its attempt
+// is released.
 func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
 	var info sema.Info
 	var mine *waiter
@@ -59,7 +60,7 @@ func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, told func
 			n.waiters[by] = mine
 		}
 		if n.expire(req.Name); len(mine.granted) > 0 {
-			place = sema.Place{} // it has not waited
+			place = sema.Place{} // granted without waiting
 		}
 		return nil
 	})
@@ -88,10 +89,10 @@ func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, told func
 	}
 }
 
-// attemptOf returns what identifies an attempt.
+// attemptKey returns the fields that identify an attempt.
 func attemptOf(a sema.Attempt) sema.Attempt { return sema.Attempt{Client: a.Client, Seq: a.Seq} }
 
-// granted tells a waiter that it holds. n.mu is held.
+// notifyGranted delivers a grant to its waiter. n.mu must be held.
 func (n *Node) granted(g *fsm.Grant) {
 	w := n.waiters[attemptOf(g.Attempt)]
 	if w == nil {
@@ -104,8 +105,8 @@ func (n *Node) granted(g *fsm.Grant) {
 	w.granted <- g.Info
 }
 
-// tellLine tells all who wait for this name that something has changed, and their places to those who asked for that.
-// n.mu is held.
+// notifyWaiters wakes all waiters for name, and sends new positions to those that requested them. n.mu
+// must be held.
 func (n *Node) tellLine(name string) {
 	if len(n.waiters) == 0 {
 		return
@@ -124,7 +125,7 @@ func (n *Node) tellLine(name string) {
 			return
 		}
 		select {
-		case <-w.moved: // only the latest counts
+		case <-w.moved: // discard the outdated position
 		default:
 		}
 		w.moved <- sema.Place{Position: p.Position, Holder: holder}

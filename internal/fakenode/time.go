@@ -8,16 +8,17 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// now is the node's time. n.mu is held.
+// now returns the node's time. n.mu must be held.
 func (n *Node) now() fsm.Time {
 	n.state()
 	return fsm.Time(time.Since(n.began) + n.ahead)
 }
 
-// sweep ends the finished holds of this name whose time is over, as every command does. n.mu is held.
+// sweep removes the released locks on name whose minimum hold time has passed, as any command would.
+// n.mu must be held.
 func (n *Node) sweep(name string) { n.command(fsm.Command{Kind: fsm.Query, Name: name}) }
 
-// expire ends the overdue holds of this name that keep somebody in line. n.mu is held.
+// expire reclaims the expired locks on name that block a waiter. n.mu must be held.
 func (n *Node) expire(name string) {
 	n.sweep(name)
 	for n.Ages {
@@ -29,7 +30,7 @@ func (n *Node) expire(name string) {
 	}
 }
 
-// nextDeadline returns a channel that gets a value at the next deadline of a hold of this name, or never if there is none.
+// nextDeadline returns a channel that fires when the next lock on name expires, or nil if none will.
 func (n *Node) nextDeadline(name string) <-chan time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -46,8 +47,8 @@ func (n *Node) nextDeadline(name string) <-chan time.Time {
 	return time.After(max(next, time.Millisecond))
 }
 
-// Advance moves the node's time forward. Holds that are renewed automatically are touched
-// meanwhile.
+// Advance moves the node's time forward by d, and renews the locks that are marked as automatically
+// renewed.
 func (n *Node) Advance(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -64,16 +65,16 @@ func (n *Node) Advance(d time.Duration) {
 		}
 	})
 	for _, d := range renewed {
-		n.command(fsm.Command{Kind: fsm.Touch, Name: d.Name, Token: d.Token}) // finished ones stay as they are
+		n.command(fsm.Command{Kind: fsm.Touch, Name: d.Name, Token: d.Token}) // has no effect on released locks
 	}
-	for _, name := range awaited { // otherwise it ends at the next acquire, which is told whose hold that was
+	for _, name := range awaited { // without waiters, the next acquire reclaims the lock and reports its previous holder
 		n.expire(name)
 		n.tellLine(name)
 	}
 }
 
-// Lose ends the hold of this name, the oldest if there are several, after telling whoever renews it. It returns the zero
-// Info if there is none.
+// Lose notifies the code that renews the lock on name, and then revokes the lock. If there are several,
+// it takes the oldest. It returns the lock, or the zero Info if there is none.
 func (n *Node) Lose(name string) sema.Info {
 	h := n.Holder(name)
 	n.mu.Lock()
@@ -83,7 +84,7 @@ func (n *Node) Lose(name string) sema.Info {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if h.Token != 0 {
-		n.command(fsm.Command{Kind: fsm.ForceRelease, Name: name, Token: h.Token}) // unless its owner has released it by now
+		n.command(fsm.Command{Kind: fsm.ForceRelease, Name: name, Token: h.Token}) // has no effect if the owner has just released it
 	}
 	return h
 }

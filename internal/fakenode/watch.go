@@ -12,16 +12,16 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// maxTold is how many holders and tickets of a semaphore are told.
+// maxListed limits the holders and waiters that a watch reports for one semaphore.
 const maxTold = 100
 
-// watcher is a call that is told changes. Node.mu guards it.
+// watcher is an active Watch call. Node.mu guards its fields.
 type watcher struct {
 	prefix  string
-	restart bool            // tell everything again
-	changed map[string]bool // names
+	restart bool            // send the full state again
+	changed map[string]bool // keyed by name
 	ended   []sema.EndedHold
-	wake    chan struct{} // holds one token: there is something to tell
+	wake    chan struct{} // capacity 1; signals pending changes
 }
 
 var _ transport.Watcher = (*Node)(nil)
@@ -58,7 +58,7 @@ func (n *Node) Watch(ctx context.Context, req transport.WatchRequest, send func(
 	}
 }
 
-// RestartWatches makes all who watch start over, as a node does that has got its state from another one.
+// RestartWatches restarts all watches, as a node does after it installs a snapshot.
 func (n *Node) RestartWatches() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -68,7 +68,7 @@ func (n *Node) RestartWatches() {
 	}
 }
 
-// Watching returns how many calls are told changes.
+// Watching returns the number of active Watch calls.
 func (n *Node) Watching() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -82,7 +82,7 @@ func (w *watcher) signal() {
 	}
 }
 
-// news returns what w was not told yet.
+// takeChange returns and clears the pending changes of w.
 func (n *Node) news(w *watcher) sema.Change {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -99,7 +99,7 @@ func (n *Node) news(w *watcher) sema.Change {
 	return change
 }
 
-// semaphores describes all that are held under a prefix. n.mu is held.
+// semaphores describes all held semaphores with the given prefix. n.mu must be held.
 func (n *Node) semaphores(prefix string) (all []sema.Semaphore) {
 	for _, info := range n.state().List(prefix, "", fsm.MaxWaiting, 0).Infos {
 		all = append(all, n.semaphore(info.Name))
@@ -107,7 +107,7 @@ func (n *Node) semaphores(prefix string) (all []sema.Semaphore) {
 	return all
 }
 
-// semaphore describes one. n.mu is held.
+// semaphore describes one semaphore. n.mu must be held.
 func (n *Node) semaphore(name string) sema.Semaphore {
 	d, held := n.state().Describe(name, fsm.Wanted{Line: maxTold, Holders: maxTold})
 	if !held {
@@ -116,8 +116,8 @@ func (n *Node) semaphore(name string) sema.Semaphore {
 	return sema.Semaphore{Name: name, Holders: d.Holders, Holding: max(1, d.Info.Sharing().Holders), Line: d.Line, Waiting: d.Info.Waiting}
 }
 
-// note is called before a command with what there is of its semaphore, if somebody watches. The result is called after
-// it. n.mu is held.
+// trackChange records the state of a semaphore before command c is applied. The returned function must
+// be called with the command's result, and notifies watchers of any change. n.mu must be held.
 func (n *Node) note(c fsm.Command) (done func(fsm.Result)) {
 	if len(n.watchers) == 0 || c.Kind == fsm.Touch {
 		return func(fsm.Result) {}
@@ -148,7 +148,7 @@ func (n *Node) note(c fsm.Command) (done func(fsm.Result)) {
 	}
 }
 
-// equal reports whether the same hold and the same wait.
+// equal reports whether a and b have the same holders and waiters.
 func equal(a, b sema.Semaphore) bool {
 	return a.Holding == b.Holding && a.Waiting == b.Waiting &&
 		slices.EqualFunc(a.Holders, b.Holders, func(a, b sema.Info) bool {

@@ -1,15 +1,15 @@
-// Package lease is the local deadline of a hold, as a context: the context ends when the hold may
-// pass to somebody else, even if this process is not told.
+// Package lease provides a context that is canceled before a lock can pass to another client, even if
+// this process cannot reach the cluster.
 //
-// The cluster counts the timeout of a hold from when it decided the request that acquired or
-// touched it. A lease counts from before that request was sent, so it ends earlier. It is measured
-// by the clocks of package boottime. A timer ends it. A process that was stopped may go on with its
-// work before its timers have run, so Err and Done of the context compare the clocks too.
+// The cluster counts a lock's TTL from when it applied the acquire or renewal. A lease counts from just
+// before that request was sent, so it always expires first. It uses the clocks of package boottime, and
+// a timer cancels its context. A paused process can resume its work before its timers fire, so the
+// context's Err and Done methods also read the clocks.
 //
-// Timers stand still while the machine is suspended, and are late if its clock is slewed. So a
-// timer wakes before the end, compares the clocks, and sleeps for the time that is left. The timer
-// of [New] wakes often. Whoever has many leases uses [NewWatched], and calls Check for all of them
-// after a suspension.
+// Timers do not advance while the machine is suspended, and fire late if the clock is slewed. The timer
+// therefore fires early, reads the clocks, and is reset for the remaining time. The timer of [New]
+// fires frequently. An owner of many leases should instead use [NewWatched], and call Check on each
+// lease after a suspension.
 package lease
 
 import (
@@ -21,10 +21,11 @@ import (
 	"github.com/semanode/sema/internal/host/boottime"
 )
 
-// Lease ends once, for good. It is safe for use by many goroutines.
+// A Lease is valid until it expires, is lost or is dropped, and never becomes valid again. It is safe
+// for concurrent use.
 type Lease struct {
 	validFor time.Duration // counted from sent
-	maxSleep time.Duration // of the timer
+	maxSleep time.Duration // upper bound for the timer's duration
 	cause    error
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
@@ -36,14 +37,14 @@ type Lease struct {
 	lost  bool
 }
 
-// New returns a lease that ends with cause once validFor has passed since sent, or earlier with
-// parent. The caller must call Drop or Lose in the end.
+// New returns a lease whose context is canceled with cause once validFor has passed since sent, or
+// earlier if parent is canceled. The caller must eventually call Drop or Lose.
 func New(parent context.Context, sent boottime.Time, validFor time.Duration, cause error) *Lease {
 	return start(parent, &Lease{validFor: validFor, maxSleep: MaxSleep, cause: cause, sent: sent})
 }
 
-// NewWatched is New for an owner who calls Check within MaxSleep after each suspension of the
-// machine. Its timer wakes rarely.
+// NewWatched is like New, but its timer fires rarely. The caller must call Check within MaxSleep after
+// each suspension of the machine.
 func NewWatched(parent context.Context, sent boottime.Time, validFor time.Duration, cause error) *Lease {
 	return start(parent, &Lease{validFor: validFor, maxSleep: math.MaxInt64, cause: cause, sent: sent})
 }
@@ -56,12 +57,12 @@ func start(parent context.Context, l *Lease) *Lease {
 	return l
 }
 
-// MaxSleep bounds how long after a suspension of the machine a lease may end too late for those who
-// only wait for Done.
+// MaxSleep bounds how long after the machine resumes it can take to wake a goroutine that is blocked on
+// the Done channel of an expired lease.
 const MaxSleep = 2 * time.Second
 
-// Unwatch is called by the owner of a [NewWatched] lease who stops calling Check: from then on the
-// timer wakes as often as that of [New].
+// Unwatch makes a [NewWatched] lease behave like one from [New]. Its owner must call Unwatch when it
+// stops calling Check.
 func (l *Lease) Unwatch() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -70,9 +71,9 @@ func (l *Lease) Unwatch() {
 	}
 }
 
-// untilWake returns how long the timer may sleep: a tenth less than the time that is left, because
-// Linux lets a clock be slewed by that much. A last short sleep is not shortened: a goroutine may be
-// scheduled later than that anyway.
+// untilWake returns the timer's next duration. That is 10% less than the remaining time, because Linux
+// can slew a clock by that much. The final short sleep is not reduced, because scheduling delays can be
+// longer anyway.
 func (l *Lease) untilWake() time.Duration {
 	left := max(0, l.sent.Until(l.validFor))
 	if left > shortSleep {
@@ -83,15 +84,16 @@ func (l *Lease) untilWake() time.Duration {
 
 const shortSleep = 10 * time.Millisecond
 
-// Context returns the context that ends with the lease.
+// Context returns a context that is canceled when the lease ends.
 func (l *Lease) Context() context.Context { return leaseContext{l.ctx, l} }
 
-// Extend counts from sent on, if that is later than before. It returns false if the lease has ended: a
-// late answer never revives it.
+// Extend restarts the lease from sent, unless it already counts from a later time. It returns false if
+// the lease has ended: a late response never revives it.
 func (l *Lease) Extend(sent boottime.Time) bool { return l.ExtendAt(boottime.Now(), sent) }
 
-// ExtendAt is Extend for callers who extend many leases and read the clocks once for all, after the
-// answer. A lease that would have ended since then, and which nobody has looked at, is extended.
+// ExtendAt is like Extend for callers that extend many leases and read the clocks only once, after the
+// response arrived. A lease that expired after now is still extended, provided that its expiry has not
+// been observed.
 func (l *Lease) ExtendAt(now, sent boottime.Time) bool {
 	if l.checkAt(now) {
 		return false
@@ -107,7 +109,7 @@ func (l *Lease) ExtendAt(now, sent boottime.Time) bool {
 	return true
 }
 
-// Check ends the lease if its time is up.
+// Check ends the lease if it has expired.
 func (l *Lease) Check() { l.check() }
 
 // ValidFor returns how long the lease lasts, counted from Sent.
@@ -123,7 +125,7 @@ func (l *Lease) Sent() boottime.Time {
 // Lose ends the lease with its cause, unless it was dropped before.
 func (l *Lease) Lose() { l.end(true) }
 
-// Drop ends the lease because it is not needed any more, and reports whether it was lost before.
+// Drop ends a lease that is no longer needed, and reports whether it had already been lost.
 func (l *Lease) Drop() (lost bool) {
 	l.check()
 	l.end(false)
@@ -138,7 +140,7 @@ func (l *Lease) Lost() bool {
 	return l.lost
 }
 
-// Ended reports whether the lease has ended. It does not compare the clocks, as Check does.
+// Ended reports whether the lease has ended. Unlike Check, it does not read the clocks.
 func (l *Lease) Ended() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -147,7 +149,7 @@ func (l *Lease) Ended() bool {
 
 func (l *Lease) end(lost bool) {
 	l.mu.Lock()
-	defer l.mu.Unlock() // after the context is cancelled: whoever finds the lease ended finds the context cancelled
+	defer l.mu.Unlock() // held until the context is canceled, so that an ended lease always has a canceled context
 	if l.ended {
 		return
 	}
@@ -160,7 +162,7 @@ func (l *Lease) end(lost bool) {
 	}
 }
 
-// check ends the lease if its time is up, and reports whether it has ended.
+// check ends the lease if it has expired, and reports whether it has ended.
 func (l *Lease) check() (ended bool) { return l.checkAt(boottime.Now()) }
 
 func (l *Lease) checkAt(now boottime.Time) (ended bool) {
@@ -174,7 +176,7 @@ func (l *Lease) checkAt(now boottime.Time) (ended bool) {
 	return ended || late
 }
 
-// wake is called by the timer, which sleeps for less than the time that was left.
+// wake runs when the timer fires, which is usually before the lease expires.
 func (l *Lease) wake() {
 	if l.check() {
 		return
@@ -186,7 +188,7 @@ func (l *Lease) wake() {
 	}
 }
 
-// leaseContext compares the clocks before it says that it has not ended.
+// leaseContext reads the clocks before it reports that it is not done.
 type leaseContext struct {
 	context.Context
 	lease *Lease

@@ -30,7 +30,7 @@ func NewConn(target string, creds credentials.TransportCredentials, options ...g
 	return newConn(target, creds, nil, options...)
 }
 
-// newConn is NewConn with what [nodeconn.New] calls maxWait.
+// newConn is like NewConn, with the maxWait argument of [nodeconn.New].
 func newConn(target string, creds credentials.TransportCredentials, maxWait func(context.Context) time.Duration, options ...grpc.DialOption) (*Conn, error) {
 	conn, err := nodeconn.New(target, creds, maxWait, options...)
 	if err != nil {
@@ -45,9 +45,9 @@ type Peers struct {
 	dial nodeconn.Dialer
 
 	mu      sync.Mutex
-	conns   map[string]*Conn              // by raft address; bounded by the membership
+	conns   map[string]*Conn              // by Raft address; bounded by the membership
 	dialers map[string]*nodeconn.Redialer // one for each of conns
-	streams map[string]*Stream            // over some of conns
+	streams map[string]*Stream            // for the connections that have forwarded calls
 	closed  bool
 }
 
@@ -127,9 +127,9 @@ func (p *Peers) conn(addr string) (*Conn, error) {
 		conn, err = newConn("passthrough:///"+addr, insecure.NewCredentials(), maxConnectWait,
 			grpc.WithContextDialer(dialer.Dial),
 			grpc.WithConnectParams(ReconnectParams),
-			// gRPC would try for half an hour to reach a node that nobody calls any more, as it was removed.
+			// Otherwise gRPC would keep dialing a removed node for half an hour.
 			grpc.WithIdleTimeout(peerIdleTimeout),
-			// A node that vanishes is noticed within 15 s even if there are no calls.
+			// Detect a vanished node within 15 s even if no call is pending.
 			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
 			grpc.WithStaticStreamWindowSize(1<<20),
 			grpc.WithStaticConnWindowSize(1<<20),
@@ -142,8 +142,8 @@ func (p *Peers) conn(addr string) (*Conn, error) {
 	return conn, nil
 }
 
-// maxConnectWait returns how long a call that is passed on may wait for a connection to the leader.
-// It is as long as for a leader, because no other node can take the call until this one is doubted.
+// maxConnectWait returns how long a forwarded call may wait for a connection to the leader. It waits as
+// long as it would for an election, because no other node can serve the call until Doubt is called.
 func maxConnectWait(ctx context.Context) time.Duration {
 	if _, leads := forwardedTo(ctx); leads {
 		return MaxLeaderWait(ctx)
@@ -213,8 +213,8 @@ func (p *Peers) Close() error {
 	return errors.Join(errs...)
 }
 
-// peerIdleTimeout is after how long without a call the connection to another node is closed, or no longer tried.
-// Followers ask the leader more often.
+// peerIdleTimeout is how long a connection to another node stays open, or keeps being retried, without
+// calls. Followers call the leader more often than that.
 const peerIdleTimeout = 10 * time.Second
 
 // ReconnectParams makes gRPC reconnect within a second, so that a restarted node is used promptly.
@@ -224,12 +224,12 @@ var ReconnectParams = grpc.ConnectParams{
 	MinConnectTimeout: 2 * time.Second,
 }
 
-// leaderWait is how long a call may wait for a leader. Several elections fit into it.
+// leaderWait is how long a call may wait for a leader. It allows for several elections.
 const leaderWait = 3 * time.Second
 
-// MaxLeaderWait returns how long a call may wait for a leader. It reserves a quarter of the call's
-// time for the answer that there is none. If the caller's time ran out first, the caller would not
-// learn that the call had no effect.
+// MaxLeaderWait returns how long a call may wait for a leader. It reserves a quarter of the call's time
+// for the "no leader" response. If the caller timed out first, it would not learn that the call had no
+// effect.
 func MaxLeaderWait(ctx context.Context) time.Duration {
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -240,7 +240,7 @@ func MaxLeaderWait(ctx context.Context) time.Duration {
 
 type forwardedToKey struct{}
 
-// WithForwardedTo returns ctx with the leader that a call is passed on to.
+// WithForwardedTo returns a context that records the leader to which a call is forwarded.
 func WithForwardedTo(ctx context.Context, leader sema.Leader) context.Context {
 	return context.WithValue(ctx, forwardedToKey{}, leader)
 }

@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// maxBatch bounds the calls in one message, as wire.FullMessage does its bytes.
+	// maxBatch limits the number of calls in one message. wire.FullMessage limits its size.
 	maxBatch = 1000
-	// minSweep is the least time between two sweeps, as each looks at all open calls.
+	// minSweep is the minimum interval between two sweeps, because each scans all open calls.
 	minSweep = 5 * time.Millisecond
-	// gatherMore is how many calls must have joined the queue to make waiting for more worth it.
+	// gatherMore is the number of new calls that make it worthwhile to yield again before sending.
 	gatherMore = 4
 )
 
@@ -33,14 +33,14 @@ const (
 // which saves two goroutine switches.
 type Stream struct {
 	conn     grpc.ClientConnInterface
-	nodeConn *Conn // conn, if it is a Conn: it is told when answers are awaited
+	nodeConn *Conn // conn, if it is a *Conn, which monitors the node while calls are pending
 	life     context.Context
 	end      context.CancelFunc
 	wg       sync.WaitGroup
-	idle     sync.Pool // of *pendingCall; not shared by Streams, as a channel may belong to a synctest bubble
+	idle     sync.Pool // unused *pendingCall values; per Stream, because their channels may belong to a synctest bubble
 
 	mu      sync.Mutex
-	current *clientStream // nil: none is open
+	current *clientStream // nil if no gRPC stream is open
 }
 
 // NewStream returns a Stream that uses conn. The Stream does not close conn.
@@ -55,7 +55,7 @@ func newStream(ctx context.Context, conn grpc.ClientConnInterface) *Stream {
 	return s
 }
 
-// awaited is a [nodeconn.Awaited].
+// pending is a [nodeconn.PendingFunc].
 func (s *Stream) awaited() (calls int, begun uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,18 +67,18 @@ func (s *Stream) awaited() (calls int, begun uint64) {
 
 // Close cancels pending calls and waits for the Stream's goroutines to exit. It is idempotent.
 func (s *Stream) Close() {
-	s.mu.Lock() // from here on no call opens a gRPC stream
+	s.mu.Lock() // ensures that no call opens a gRPC stream after this
 	s.end()
 	s.mu.Unlock()
 	s.wg.Wait()
 }
 
-// clientStream is one gRPC stream of a [Stream], whose mu guards the fields from queue on.
+// clientStream is one gRPC stream of a [Stream]. The Stream's mu guards queue and all later fields.
 type clientStream struct {
 	stream *Stream
 	ctx    context.Context
 	cancel context.CancelFunc
-	wake   chan struct{} // holds one token: there is something to send
+	wake   chan struct{} // capacity 1; signals that there is something to send
 
 	// sendMu serializes sending. It is locked before the Stream's mu, except by TryLock.
 	sendMu  sync.Mutex
@@ -86,28 +86,28 @@ type clientStream struct {
 	message []byte            // encoding buffer
 
 	queue       []*pendingCall          // not sent yet
-	doneInQueue int                     // how many of queue are done
-	open        map[uint64]*pendingCall // by id; those that are not done
-	canceled    []uint64                // ids of calls that the node has to be told of
+	doneInQueue int                     // number of calls in queue that are done
+	open        map[uint64]*pendingCall // calls that are not done, by ID
+	canceled    []uint64                // IDs of canceled calls that must be reported to the node
 	lastID      uint64
 	loneID      uint64 // ID of the only call in the last message, or 0 if it had none or several
 	flushed     bool   // the node has responded to loneID, so gRPC has written all messages
-	answered    bool   // the node has sent something
-	draining    bool   // the node takes no more calls
+	answered    bool   // the node has sent at least one message
+	draining    bool   // the node accepts no more calls on this stream
 	sweeper     *time.Timer
 	sweepAt     time.Time
 }
 
-// pendingCall is a call that has no answer, or whose caller has not seen it yet.
+// pendingCall is a call whose caller has not received the response yet.
 type pendingCall struct {
 	call      *wire.Call
 	id        uint64
-	deadline  time.Time     // zero: none
-	changed   chan struct{} // holds one token: done or place has changed
-	sent      bool          // it may have left this process
-	done      bool          // it is answered, or has failed
-	abandoned bool          // the caller does not wait any more
-	place     *sema.Place   // the latest that the caller was not told; nil: none
+	deadline  time.Time     // zero if there is none
+	changed   chan struct{} // capacity 1; signals that done or place has changed
+	sent      bool          // the call may have left this process
+	done      bool          // the call has a response or has failed
+	abandoned bool          // the caller has stopped waiting
+	place     *sema.Place   // the latest queue position not yet reported to the caller, or nil
 }
 
 // Do makes a call and stores the response in c. c.Err is a gRPC status. If sent is false, the call
@@ -148,7 +148,7 @@ func (s *Stream) DoUntil(ctx context.Context, c *wire.Call, deadline time.Time, 
 	for {
 		select {
 		case <-p.changed:
-			if c.Method != wire.MethodWait && p.sent { // it is answered, and nobody else refers to it
+			if c.Method != wire.MethodWait && p.sent { // the call is done, and no other goroutine refers to p
 				*p = pendingCall{changed: p.changed}
 				s.idle.Put(p)
 				return true
@@ -209,7 +209,8 @@ func (s *Stream) newClientStream() *clientStream {
 	return cs
 }
 
-// abandon notes that the caller of p has gone. over is true if the answer was there before.
+// abandon records that the caller of p has stopped waiting. done is true if the response had already
+// arrived.
 func (cs *clientStream) abandon(p *pendingCall) (sent, over bool) {
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
@@ -219,8 +220,8 @@ func (cs *clientStream) abandon(p *pendingCall) (sent, over bool) {
 	return p.sent, p.done && !p.abandoned
 }
 
-// remove ends a call without an answer, and has the node told if it may know of the call. The
-// Stream's mu is held.
+// remove ends a call without a response. If the call was sent, it queues a cancellation for the node.
+// The Stream's mu must be held.
 func (cs *clientStream) remove(p *pendingCall) {
 	p.abandoned, p.done = true, true
 	delete(cs.open, p.id)
@@ -229,16 +230,15 @@ func (cs *clientStream) remove(p *pendingCall) {
 		signal(cs.wake)
 		return
 	}
-	// The queue gets no shorter while the node reads nothing, so ended calls must not pile up in
-	// it.
+	// The queue does not drain while the node is not reading, so compact it to keep finished calls from
+	// piling up.
 	if cs.doneInQueue++; cs.doneInQueue > maxBatch && cs.doneInQueue > len(cs.queue)/2 {
 		cs.queue = slices.DeleteFunc(cs.queue, func(p *pendingCall) bool { return p.done })
 		cs.doneInQueue = 0
 	}
 }
 
-// progress returns the latest place in line of a Wait, if it has changed, and whether the call is
-// over.
+// progress returns the latest queue position of a Wait if it has changed, and whether the call is done.
 func (cs *clientStream) progress(p *pendingCall) (place *sema.Place, over bool) {
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
@@ -246,14 +246,14 @@ func (cs *clientStream) progress(p *pendingCall) (place *sema.Place, over bool) 
 	return place, p.done
 }
 
-// endsBySweep reports whether a sweep ends the call at its deadline, which saves a timer for each.
-// Waits end by their contexts: there may be thousands, each with another deadline, and as many
-// sweeps.
+// endsBySweep reports whether a sweep enforces the call's deadline, which saves a timer per call. Waits
+// rely on their contexts instead: there may be thousands with different deadlines, and each would need
+// its own sweep.
 func (p *pendingCall) endsBySweep() bool {
 	return !p.deadline.IsZero() && p.call.Method != wire.MethodWait
 }
 
-// scheduleSweep makes sure that there is a sweep at this deadline. The Stream's mu is held.
+// scheduleSweep ensures that a sweep runs no later than deadline. The Stream's mu must be held.
 func (cs *clientStream) scheduleSweep(deadline time.Time) {
 	switch {
 	case cs.sweeper == nil:
@@ -266,8 +266,8 @@ func (cs *clientStream) scheduleSweep(deadline time.Time) {
 	cs.sweepAt = deadline
 }
 
-// sweep ends the calls whose deadline has passed. It looks at all open calls, and runs only when
-// the deadline of one of them has passed, or of one that is over by now.
+// sweep fails the calls whose deadline has passed. It scans all open calls, so it runs only at the
+// deadline of a call, which may have completed since.
 func (cs *clientStream) sweep() {
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
@@ -279,7 +279,7 @@ func (cs *clientStream) sweep() {
 		case !p.deadline.After(now):
 			p.call.Err = status.Error(codes.DeadlineExceeded, "timed out waiting for a response")
 			cs.remove(p)
-			p.abandoned = false // the caller still waits, and this is its answer
+			p.abandoned = false // the caller is still waiting and receives this error
 			signal(p.changed)
 		case next.IsZero() || p.deadline.Before(next):
 			next = p.deadline
@@ -294,7 +294,7 @@ func (cs *clientStream) sweep() {
 	}
 }
 
-// signal wakes the goroutine that waits for the channel, or lets it pass when it comes.
+// signal sends on c, which has capacity 1, unless a signal is already pending.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

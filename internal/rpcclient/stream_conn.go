@@ -26,14 +26,14 @@ func (cs *clientStream) run() {
 		cs.fail(err)
 		return
 	}
-	_ = st.Context() // after this gRPC does not retry the stream by itself, for which it would hold a lock that senders need
+	_ = st.Context() // disables gRPC's transparent retries, which would hold a lock that senders need
 	cs.rpc = st
 	received := make(chan struct{})
 	go func() {
 		defer close(received)
 		err := cs.receive(st)
 		cs.fail(err)
-		cs.cancel() // ends send
+		cs.cancel() // stops send
 	}()
 	cs.send()
 	<-received
@@ -101,8 +101,8 @@ func (cs *clientStream) sendMessage() (more, last bool, err error) {
 	return more, last, err
 }
 
-// gather lets goroutines that are about to call do so, in order to send their calls in the same
-// message. It goes on while enough new calls come each time. A lone call does not wait.
+// gather yields to goroutines that are about to make calls, so that their calls share a message. It
+// repeats while each round adds enough calls. A lone call is not delayed.
 func (cs *clientStream) gather() {
 	for came := 0; ; {
 		runtime.Gosched()
@@ -148,7 +148,7 @@ func (cs *clientStream) nextMessage(message []byte) (_ []byte, more, last bool) 
 	return message, more, cs.draining && !more
 }
 
-// remaining returns how long the caller still waits, as the protocol has it: zero means for ever.
+// remaining returns the time until deadline as the protocol encodes it, where zero means no limit.
 func remaining(now, deadline time.Time) time.Duration {
 	if deadline.IsZero() {
 		return 0
@@ -156,7 +156,7 @@ func remaining(now, deadline time.Time) time.Duration {
 	return max(time.Microsecond, deadline.Sub(now))
 }
 
-// receive passes on answers until the stream breaks, and returns why it did.
+// receive delivers responses until the stream breaks, and returns the reason.
 func (cs *clientStream) receive(st grpc.ClientStream) error {
 	var message wire.Undecoded
 	var answers []wire.AnswerMessage
@@ -176,8 +176,8 @@ func (cs *clientStream) receive(st grpc.ClientStream) error {
 	}
 }
 
-// deliver gives answers to the callers that wait for them. It wakes them only after releasing the
-// lock, which the first would need at once for its next call.
+// deliver hands responses to their callers. It wakes them only after releasing the mutex, which the
+// first of them would immediately need for its next call.
 func (cs *clientStream) deliver(answers []wire.AnswerMessage, draining bool, woken []*pendingCall) []*pendingCall {
 	woken = cs.assign(answers, draining, woken)
 	for _, p := range woken {
@@ -195,7 +195,7 @@ func (cs *clientStream) assign(answers []wire.AnswerMessage, draining bool, woke
 		m := &answers[i]
 		p := cs.open[m.ID]
 		if p == nil {
-			continue // its caller has gone
+			continue // the call was abandoned
 		}
 		if m.ID == cs.loneID {
 			cs.flushed = true
@@ -221,30 +221,30 @@ func (cs *clientStream) assign(answers []wire.AnswerMessage, draining bool, woke
 	return woken
 }
 
-// fillName sets the name of a hold. An answer leaves it out if it is the one that was asked for.
+// fillName restores the lock's name, which a response omits if it equals the requested name.
 func fillName(info *sema.Info, asked string) {
 	if info.Name == "" && info.Status != 0 {
 		info.Name = asked
 	}
 }
 
-// replace makes the next call open another gRPC stream. The Stream's mu is held.
+// retire makes the next call open a new gRPC stream. The Stream's mu must be held.
 func (cs *clientStream) replace() {
 	if cs.stream.current == cs {
 		cs.stream.current = nil
 	}
 }
 
-// fail ends all calls that have no answer, because the stream broke with err. Its code says nothing
-// about any of the calls. So a code by which callers would take their call for refused is kept only
-// if the node refused the stream itself.
+// fail ends all open calls after the stream broke with err. The stream's status code does not apply to
+// individual calls, so fail keeps a code that implies a rejection only if the stream itself was
+// rejected.
 func (cs *clientStream) fail(err error) {
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
 	switch code := status.Code(err); {
 	case code == codes.Unavailable, code == codes.Canceled:
 	case wire.Refuses(code) && !cs.answered:
-	default: // also io.EOF: the node has ended it
+	default: // includes io.EOF, if the node closed the stream
 		err = status.Error(codes.Unavailable, fmt.Sprintf("multiplexed stream closed: %v", err))
 	}
 	cs.replace()

@@ -10,13 +10,12 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// maxFinished limits how often one Acquire starts anew because its hold has ended before the answer
-// arrived. More than two in a row mean that something else is wrong, such as a client id that was
-// used before.
+// maxFinished limits the attempts of one Acquire whose locks were already gone when the response
+// arrived. More than two in a row indicate another problem, such as a reused client ID.
 const maxFinished = 3
 
-// Acquire implements [sema.Service]. See the package documentation for what
-// becomes of an earlier acquire of the same name whose outcome is unknown.
+// Acquire implements [sema.Service]. The package documentation describes how it handles an earlier
+// acquire of the same name whose outcome is unknown.
 func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.Duration) (sema.Info, error) {
 	if err := s.validate(name, owner, timeout); err != nil {
 		return sema.Info{}, err
@@ -42,7 +41,7 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 				return sema.Info{}, err
 			}
 			continued = false
-		case errors.Is(err, sema.ErrFull): // the log has decided it, so it cannot be granted later
+		case errors.Is(err, sema.ErrFull): // the rejection is in the log, so the attempt cannot be granted later
 			s.attempts.end(a.attempt)
 			return sema.Info{}, err
 		case continued || errors.Is(err, sema.ErrOutcomeUnknown):
@@ -55,8 +54,8 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 	}
 }
 
-// try sends the attempt. If a continued attempt turns out to have a hold, try touches it, so that
-// its time counts from this call. If the hold has ended meanwhile, the attempt counts as finished.
+// try sends the attempt. If a resumed attempt turns out to hold the lock, try renews it, so that the
+// TTL counts from this call. If the lock is gone by then, try returns [sema.ErrAttemptFinished].
 func (s *Session) try(ctx context.Context, a acquire, continued bool) (sema.Info, error) {
 	req := a.request
 	req.Attempt, req.Retry = s.attempts.toRequest(a.attempt), continued
@@ -74,8 +73,9 @@ func (s *Session) try(ctx context.Context, a acquire, continued bool) (sema.Info
 	return touched, err
 }
 
-// resume returns an earlier acquire of unknown outcome with the same request, and undoes all others
-// of that name; if same is nil, it undoes all. If that fails, it leaves them as they were.
+// resume returns an earlier acquire of name with an unknown outcome whose request equals same, and
+// undoes all others. If same is nil, it undoes all of them. If an undo fails, the remaining acquires
+// stay in the session.
 func (s *Session) resume(ctx context.Context, name string, same *transport.AcquireRequest) (a acquire, found bool, err error) {
 	_, open := s.take(name)
 	for i, old := range open {
@@ -94,9 +94,8 @@ func (s *Session) resume(ctx context.Context, name string, same *transport.Acqui
 	return a, found, nil
 }
 
-// undo releases whatever the attempt was granted, makes sure that it is granted nothing later, and
-// closes it. To release the hold by its token would not be enough: one with a least duration would
-// stand until that is over.
+// undo releases any lock that the attempt was granted, prevents a later grant, and closes the attempt.
+// A release by token would not be enough, because the lock would remain for its minimum hold time.
 func (s *Session) undo(ctx context.Context, name string, a attempt) error {
 	_, err := s.backend.Release(ctx, transport.ReleaseRequest{Name: name, Attempt: s.attempts.toRequest(a)})
 	if err != nil && !errors.Is(err, sema.ErrNotHeld) && !errors.Is(err, sema.ErrAttemptFinished) {

@@ -7,33 +7,34 @@ import (
 	"github.com/semanode/sema"
 )
 
-// NewClientID returns a new client id: 16 random bytes.
+// NewClientID returns a random 16-byte client ID.
 func NewClientID() (id sema.ClientID) {
-	_, _ = rand.Read(id[:]) // never returns an error: without random numbers the process ends
+	_, _ = rand.Read(id[:]) // never returns an error; it crashes the process instead
 	return id
 }
 
-// attempts numbers the acquires of a client and tracks which are open. It is safe for use by many
-// goroutines.
+// attempts assigns sequence numbers to the acquires of a client, and tracks which are open. It is safe
+// for concurrent use.
 type attempts struct {
-	mu      sync.Mutex  // guards every identity too
+	mu      sync.Mutex  // also guards each identity
 	current *identity   // used for new attempts
-	idle    []*identity // earlier ones whose attempts are all closed
+	idle    []*identity // earlier identities whose attempts are all closed
 }
 
-// identity is a client id with its attempts. The cluster remembers the answers to all attempts from
-// the lowest open one on, and limits how many. So if an attempt stays open for long, later ones use
-// a new identity. The old one is used only by those that need it.
+// identity is a client ID together with its attempts. The cluster stores the outcome of every attempt
+// from the lowest open one onward, and limits their number. If one attempt stays open for long, later
+// attempts therefore switch to another identity. Only requests that refer to the old identity's
+// attempts and locks keep using it.
 type identity struct {
-	of         *attempts // whose mu guards it
+	of         *attempts // its mu guards this identity
 	client     sema.ClientID
 	lowestOpen uint64 // the lowest open Seq, or next if none is open
 	next       uint64 // the next unused Seq
-	// open has a bit for each Seq from lowest to next, at Seq % MaxOpenAttempts.
+	// open has one bit for each Seq from lowestOpen to next, at index Seq % MaxOpenAttempts.
 	open [sema.MaxOpenAttempts / 64]uint64
 }
 
-// attempt is an open attempt.
+// attempt identifies one acquire. It is the idempotency key of all its retries.
 type attempt struct {
 	from *identity
 	seq  uint64
@@ -75,13 +76,13 @@ func (as *attempts) begin() attempt {
 	return a
 }
 
-// end closes an attempt when its answer is known or no longer needed. It may be closed already, and it may
-// belong to other attempts, such as those of waits, whose mu guards it then.
+// end closes an attempt whose outcome is known or no longer needed. The attempt may already be closed,
+// and it may belong to another attempts value, such as the one for waits.
 func (as *attempts) end(a attempt) {
 	id := a.from
 	id.of.mu.Lock()
 	defer id.of.mu.Unlock()
-	if a.seq < id.lowestOpen { // its bit may belong to a later one by now
+	if a.seq < id.lowestOpen { // its bit may have been reused by a later attempt
 		return
 	}
 	word, mask := bit(a.seq)
@@ -97,17 +98,17 @@ func (as *attempts) end(a attempt) {
 	}
 }
 
-// toRequest returns the attempt in the form that requests have. If it is closed already, the request
-// can only undo it.
+// toRequest returns the attempt in the form that requests carry. A closed attempt can only be used in
+// an undo.
 func (as *attempts) toRequest(a attempt) sema.Attempt {
 	ack := as.ack(a.from)
 	ack.Seq, ack.LowestOpen = a.seq, min(ack.LowestOpen, a.seq)
 	return ack
 }
 
-// ack returns what requests that are no attempts carry, so that the cluster learns which answers
-// have arrived. id may belong to other attempts, such as those of waits; nil stands for the current
-// identity.
+// ack returns the acknowledgment that requests other than acquires carry, which lets the cluster
+// discard the outcomes that the client has received. id may belong to another attempts value, such as
+// the one for waits. A nil id means the current identity.
 func (as *attempts) ack(id *identity) sema.Attempt {
 	if id != nil && id.of != as {
 		return id.of.ack(id)

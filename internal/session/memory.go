@@ -5,53 +5,53 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// memory is what a Session remembers about a name.
+// nameState is the state that a Session keeps for one name.
 type memory struct {
 	held    hold
-	unknown []acquire // acquires of unknown outcome, oldest first
+	unknown []acquire // acquires with an unknown outcome, oldest first
 }
 
-// hold is a granted hold. The zero value means that there is none.
+// hold is a granted lock. The zero value means that no lock is held.
 type hold struct {
 	token uint64
-	by    attempt // that acquired it
-	// releasing means that a release was sent and its answer was lost. If the hold turns out to
-	// have ended, that release counts as successful.
+	by    attempt // the attempt that acquired it
+	// releasing is set if a release may have taken effect. If the lock then turns out to be gone, that
+	// release counts as successful.
 	releasing bool
 }
 
-// acquire is an attempt with its request. It is in a memory while its outcome is unknown and no
-// call is using it.
+// acquire is an attempt together with its request. It is stored in a nameState while its outcome is
+// unknown and no call is using it.
 type acquire struct {
 	attempt
-	request transport.AcquireRequest // but for Attempt and Retry
+	request transport.AcquireRequest // without Attempt and Retry
 }
 
-// held returns the hold of this name, the zero hold if there is none.
+// held returns the session's lock on name, or the zero hold.
 func (s *Session) held(name string) hold {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.names[name].held
 }
 
-// learn updates the memory with the answer to an acquire.
+// recordResult updates the session with the response to an acquire.
 func (s *Session) learn(name string, info sema.Info, by attempt) {
 	switch info.Status {
 	case sema.Acquired:
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		m := s.names[name]
-		if info.Token > m.held.token { // answers may overtake each other; tokens rise
+		if info.Token > m.held.token { // responses can arrive out of order, but tokens increase
 			m.held = hold{token: info.Token, by: by}
 			s.names[name] = m
 		}
 	case sema.ForcedReleased:
-		s.forget(name, info.Token) // the hold that was ended may have been this session's own
+		s.forget(name, info.Token) // the reclaimed lock may have been this session's own
 	}
 }
 
-// forget removes the hold if it still has this token: the name may have been acquired again
-// meanwhile.
+// forget removes the lock on name if it has the given token. The name may have been acquired again
+// since.
 func (s *Session) forget(name string, token uint64) {
 	s.change(name, func(m *memory) {
 		if m.held.token == token {
@@ -60,7 +60,7 @@ func (s *Session) forget(name string, token uint64) {
 	})
 }
 
-// noteRelease remembers that a release of this hold may have taken effect.
+// markReleasing records that a release of the lock with the given token may have taken effect.
 func (s *Session) noteRelease(name string, token uint64) {
 	s.change(name, func(m *memory) {
 		if m.held.token == token && token != 0 {
@@ -69,13 +69,13 @@ func (s *Session) noteRelease(name string, token uint64) {
 	})
 }
 
-// keep stores acquires of unknown outcome for the next call with this name.
+// keepUnknown stores acquires with an unknown outcome for the next call on name.
 func (s *Session) keep(name string, as ...acquire) {
 	s.change(name, func(m *memory) { m.unknown = append(m.unknown, as...) })
 }
 
-// take removes the acquires of unknown outcome from the memory and returns them. The caller must
-// close them, or store them again with keep.
+// takeUnknown removes and returns the acquires of name with an unknown outcome. The caller must close
+// them or store them again with keepUnknown.
 func (s *Session) take(name string) (held hold, unknown []acquire) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +94,7 @@ func (s *Session) change(name string, by func(*memory)) {
 	s.store(name, m)
 }
 
-// store saves the memory of a name, or deletes it if it is empty. s.mu is held.
+// store saves the state of a name, or deletes it if it is empty. s.mu must be held.
 func (s *Session) store(name string, m memory) {
 	if m.held.token == 0 && len(m.unknown) == 0 {
 		delete(s.names, name)

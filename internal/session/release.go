@@ -9,41 +9,41 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Release implements [sema.Service]. It ends everything that this session has, or may have, under
-// the name: it undoes acquires of unknown outcome, and releases the hold by its token. What cannot
-// be ended is remembered for the next call.
+// Release implements [sema.Service]. It releases everything that this session holds, or may hold, under
+// the name: it undoes acquires with an unknown outcome, and releases the lock by its token. Anything
+// that it fails to release is kept for the next call. If it succeeds only in part, the outcome is
+// unknown.
 //
-// If an earlier release of the same hold had an unknown outcome, "not held" counts as success, as
-// that release has most likely ended the hold. That does not apply if a touch found the hold lost
-// in between. Then there is nothing to release, and the result says whether somebody else holds the
-// semaphore.
-//
-// If only part of it could be ended, the outcome is unknown.
+// If an earlier release of the same lock had an unknown outcome, "not held" counts as success, because
+// that release most likely took effect. The exception is a lock that a renewal has found lost in
+// between. There is nothing to release then, and the result only indicates whether another client holds
+// the semaphore.
 func (s *Session) Release(ctx context.Context, name string) error {
 	_, err := s.End(ctx, name)
 	return err
 }
 
-// End is Release, and also reports whether the hold stood until then. [sema.Isolate] needs that,
-// because somebody else may have held the semaphore and released it again.
+// End is like Release, but also reports whether the lock was still held. [sema.Isolate] needs this,
+// because another client may have acquired and released the semaphore in the meantime.
 func (s *Session) End(ctx context.Context, name string) (stood bool, err error) {
 	return s.end(ctx, name, s.release)
 }
 
-// Undo is Release for a hold that was never used. It ends at once, even if it has a least duration.
+// Undo is like Release for a lock that was never used. It frees the lock immediately, regardless of its
+// minimum hold time.
 func (s *Session) Undo(ctx context.Context, name string) error {
 	_, err := s.end(ctx, name, s.undoHold)
 	return err
 }
 
-// end undoes acquires of unknown outcome, and ends the hold in one of two ways.
+// end undoes the acquires with an unknown outcome, and then calls endHold for the lock.
 func (s *Session) end(ctx context.Context, name string, endHold func(context.Context, string, hold) (bool, error)) (stood bool, err error) {
 	if err := sema.ValidateName(name); err != nil {
 		return false, err
 	}
 	held, open := s.take(name)
 	var errs []error
-	done := false // whether anything was ended
+	done := false // at least one step succeeded
 	for _, a := range open {
 		if err := s.undo(ctx, name, a.attempt); err != nil {
 			s.keep(name, a)
@@ -64,17 +64,18 @@ func (s *Session) end(ctx context.Context, name string, endHold func(context.Con
 		err = errs[0]
 	}
 	if done && err != nil && !errors.Is(err, sema.ErrNotHeld) {
-		return stood, &sema.OutcomeUnknownError{Cause: err} // not a failure, as something was ended
+		return stood, &sema.OutcomeUnknownError{Cause: err} // not a definite failure, because part of it took effect
 	}
 	return stood, err
 }
 
-// release releases the hold. If there is none, it asks whether somebody else holds.
+// release releases the lock by its token. Without a lock, the request checks whether another client
+// holds the semaphore.
 func (s *Session) release(ctx context.Context, name string, held hold) (stood bool, err error) {
 	released, err := s.backend.Release(ctx, transport.ReleaseRequest{Name: name, Token: held.token, Attempt: s.attempts.ack(held.by.from)})
 	switch {
 	case err == nil && released && s.terms != nil && s.terms.AtLeast > 0:
-		s.noteRelease(name, held.token) // it may stand for a while, and to release it again is no error
+		s.noteRelease(name, held.token) // the lock may remain for its minimum hold time, and releasing it again must succeed
 		time.AfterFunc(s.terms.AtLeast, func() { s.forget(name, held.token) })
 	case err == nil:
 		s.forget(name, held.token)
@@ -89,7 +90,7 @@ func (s *Session) release(ctx context.Context, name string, held hold) (stood bo
 	return err == nil && (released || held.releasing), err
 }
 
-// undoHold ends the hold by its attempt.
+// undoHold undoes the attempt that acquired the lock.
 func (s *Session) undoHold(ctx context.Context, name string, held hold) (stood bool, err error) {
 	if held.token == 0 {
 		return false, nil

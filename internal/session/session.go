@@ -1,33 +1,32 @@
-// Package session is the state behind a [sema.Service]: which holds it has, and which attempts are
-// open. It turns a [Backend], whose calls have tokens and attempts, into a Service, whose calls
-// have neither. The network client and the node both use it.
+// Package session tracks the locks and open attempts behind a [sema.Service]. It adapts a [Backend],
+// whose calls take explicit tokens and attempts, to a Service, whose calls take neither. Both the
+// network client and the node use it.
 //
-// # What is remembered
+// # State
 //
-// For each name, a session remembers the token of its latest hold, and acquires of unknown outcome.
-// It forgets a name when its hold was released or lost, so its memory depends only on what it
-// holds.
+// For each name, a session stores the token of its latest lock and any acquires with an unknown
+// outcome. It forgets a name once the lock is released or lost, so its memory use depends only on what
+// it holds.
 //
 // # Attempts
 //
-// Every acquire is an attempt with its own number. It stays open until its answer is known:
+// Each acquire is an attempt with its own sequence number, which serves as the idempotency key. An
+// attempt stays open until its outcome is known:
 //
-//   - An answer of any status ends it, and so does a failure that says that
-//     nothing was changed.
-//   - An unknown outcome leaves it open. The next Acquire of that name with the
-//     same owner and timeout continues it; one with another owner or timeout
-//     undoes it first, and fails if that cannot be done; Release undoes it. Once
-//     an outcome was unknown, only an answer of the log makes it known: a later
-//     failure to ask is reported as "outcome unknown" again.
-//   - An acquire that is told that its attempt is finished was granted a hold that
-//     has ended since, and its answer was lost. It goes on with a new attempt.
+//   - A response with any status closes it, as does an error that guarantees that nothing changed.
+//   - An unknown outcome leaves it open. The next Acquire of that name resumes it if the owner and TTL
+//     are the same. Otherwise that Acquire first undoes it, and fails if it cannot. Release also undoes
+//     it. Only a response from the log resolves an unknown outcome, so any other failure of a retry is
+//     again reported as "outcome unknown".
+//   - [sema.ErrAttemptFinished] means that the attempt was granted a lock, the response was lost, and
+//     the lock is now gone. The acquire continues with a new attempt.
 //
-// An acquire that waits in line, or whose hold a lock renews, is undone at once if its outcome is
-// unknown: [Session.Obtain] leaves nothing that a later call would have to continue. Waits use
-// identities of their own, because they stay open for long.
+// A resumed attempt may have been granted long ago. The session therefore renews the lock before it
+// returns, because the caller counts the TTL from the current call.
 //
-// If a continued attempt turns out to have a hold, that may have been granted long before. So the
-// session touches it before returning it: the caller counts the timeout from the current call.
+// [Session.Obtain] and [Session.AcquireWait] undo an attempt with an unknown outcome immediately, so
+// they leave nothing for a later call to resume. Waits use separate client IDs, because they can stay
+// open for a long time.
 package session
 
 import (
@@ -40,8 +39,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// Backend is the part of a [transport.Backend] that a Session needs. Its methods
-// are called from many goroutines, never with a lock held.
+// Backend is the part of [transport.Backend] that a Session needs. Its methods are called concurrently,
+// and never with a mutex held.
 type Backend interface {
 	Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error)
 	Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error)
@@ -50,17 +49,17 @@ type Backend interface {
 	Wait(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error)
 }
 
-// Session is a [sema.Service] over a Backend. It is safe for use by many goroutines. It needs no
-// Close.
+// Session implements [sema.Service] on top of a Backend. It is safe for concurrent use and does not
+// need to be closed.
 //
-// A session has one hold per name. Goroutines that compete for the same name need a session each,
-// see [Session.Fork].
+// A session holds at most one lock per name. Goroutines that compete for the same name each need their
+// own session; see [Session.Fork].
 type Session struct {
 	backend  Backend
 	attempts *attempts   // shared with all forks
-	waits    *attempts   // for waits in line; also shared with all forks
-	terms    *sema.Terms // of all acquires; nil: exclusive locks
-	invalid  error       // why every acquire is refused: the terms are invalid
+	waits    *attempts   // the attempts of waits; also shared with all forks
+	terms    *sema.Terms // lock options for all acquires; nil for exclusive locks
+	invalid  error       // returned by every acquire if terms is invalid
 
 	mu    sync.Mutex // never held across a call of the backend
 	names map[string]memory
@@ -72,8 +71,8 @@ var (
 	_ sema.Sharer = (*Session)(nil)
 )
 
-// New returns a Session for the client with this id, which must be unused. The zero id stands for a
-// new one.
+// New returns a Session with the given client ID, which must not have been used before. If id is zero,
+// New generates one.
 func New(backend Backend, id sema.ClientID) *Session {
 	if id.IsZero() {
 		id = NewClientID()
@@ -81,13 +80,13 @@ func New(backend Backend, id sema.ClientID) *Session {
 	return &Session{backend: backend, attempts: newAttempts(id), waits: newAttempts(NewClientID()), names: map[string]memory{}}
 }
 
-// Fork returns a Service over the same backend that does not share its holds with s. Both use the
-// same client id, so a fork costs the cluster nothing.
+// Fork returns a Service that uses the same backend but shares no locks with s. Both use the same
+// client IDs, so a fork adds no state to the cluster.
 func (s *Session) Fork() sema.Service {
 	return s.fork(s.terms, s.invalid)
 }
 
-// WithTerms implements [sema.Sharer]. Like a fork, the result shares no holds with s.
+// WithTerms implements [sema.Sharer]. Like a fork, the result shares no locks with s.
 func (s *Session) WithTerms(terms sema.Terms) sema.Service {
 	return s.fork(terms.Pointer(), terms.Validate())
 }
@@ -96,8 +95,8 @@ func (s *Session) fork(terms *sema.Terms, invalid error) *Session {
 	return &Session{backend: s.backend, attempts: s.attempts, waits: s.waits, terms: terms, invalid: invalid, names: map[string]memory{}}
 }
 
-// validate checks what an acquire asks for. Numbers that are too large for the wire would arrive as
-// others, so invalid terms must not be sent.
+// validate checks the arguments of an acquire. Invalid lock options must not be sent, because the wire
+// format would truncate numbers that are too large.
 func (s *Session) validate(name, owner string, timeout time.Duration) error {
 	err := sema.Validate(name, owner, timeout)
 	if s.invalid == nil {
@@ -106,12 +105,12 @@ func (s *Session) validate(name, owner string, timeout time.Duration) error {
 	return errors.Join(err, s.invalid)
 }
 
-// Ack returns what requests carry that touch holds which the Session does not remember. It tells
-// the cluster that this client is alive, and which answers it has.
+// Ack returns the acknowledgment to send with renewals of locks that the Session does not track. It
+// shows the cluster that this client is alive, and which responses it has received.
 func (s *Session) Ack() sema.Attempt { return s.waits.ack(nil) }
 
-// Touch implements [sema.Service]. Without a hold of this name it returns [sema.ErrNotHeld] and
-// sends nothing.
+// Touch implements [sema.Service]. If the session has no lock on name, it returns [sema.ErrNotHeld]
+// without sending a request.
 func (s *Session) Touch(ctx context.Context, name string) (sema.Info, error) {
 	if err := sema.ValidateName(name); err != nil {
 		return sema.Info{}, err
@@ -135,7 +134,8 @@ func (s *Session) Get(ctx context.Context, name string) (sema.Info, error) {
 	return s.get(ctx, transport.GetRequest{Name: name})
 }
 
-// GetStale is Get from the memory of any node. It needs no leader, and the answer may be outdated.
+// GetStale is like Get, but reads the local state of any node. It needs no leader, and the result may
+// be out of date.
 func (s *Session) GetStale(ctx context.Context, name string) (sema.Info, error) {
 	return s.get(ctx, transport.GetRequest{Name: name, Stale: true})
 }
@@ -144,7 +144,7 @@ func (s *Session) get(ctx context.Context, req transport.GetRequest) (sema.Info,
 	if err := req.Validate(); err != nil {
 		return sema.Info{}, err
 	}
-	req.Token = s.Token(req.Name) // others may hold beside it
+	req.Token = s.Token(req.Name) // selects this session's lock if there are several holders
 	got, err := s.backend.Get(ctx, req)
 	if err != nil {
 		return sema.Info{}, err
@@ -153,11 +153,11 @@ func (s *Session) get(ctx context.Context, req transport.GetRequest) (sema.Info,
 	return got.Info, nil
 }
 
-// Token returns the token of this session's hold of the name, or 0.
+// Token returns the token of this session's lock on name, or 0.
 func (s *Session) Token(name string) uint64 { return s.held(name).token }
 
-// Label sets Status as Get and lists show it: Acquired if the hold belongs to this session, and
-// otherwise OwnedBySomeoneElse.
+// Label sets info.Status for the result of a read: Acquired if the lock belongs to this session, and
+// OwnedBySomeoneElse otherwise.
 func (s *Session) Label(info *sema.Info) {
 	info.Status = sema.OwnedBySomeoneElse
 	if info.Token != 0 && info.Token == s.Token(info.Name) && !info.Sharing().Finished {

@@ -12,30 +12,30 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// undoTimeout is the time limit for undoing an acquire whose caller has gone. If that fails, the
-// cluster cancels the acquire by itself later.
+// undoTimeout limits the undo of an acquire whose caller has given up. If the undo fails, the cluster
+// cancels the acquire later.
 const undoTimeout = 5 * time.Second
 
-// toUndo returns the context for undoing an acquire whose own context is ctx, which may have ended.
+// undoContext returns the context for undoing an acquire. It is independent of ctx, which may be done.
 func toUndo(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 }
 
 // ObtainRequest is the request of [Session.Obtain].
 type ObtainRequest struct {
-	transport.AcquireRequest // but for Attempt and Retry
-	// Wait makes the call wait in line while somebody else holds.
+	transport.AcquireRequest // Attempt and Retry are ignored
+	// Wait makes the call wait in the queue while another client holds the semaphore.
 	Wait bool
-	// Told, if set, is called with the place in line when there is one and, with Positions, at each
-	// change. A goroutine of the call calls it.
+	// OnPosition, if set, is called with the initial queue position and, if Positions is set, with each
+	// change. It runs on a goroutine that belongs to the call.
 	Told func(sema.Place)
 }
 
-// Granted is the result of [Session.Obtain]. The Session does not remember the hold.
+// Granted is the result of [Session.Obtain]. The Session does not track the lock.
 type Granted struct {
-	Info sema.Info // Status Acquired
-	// Sent is the earliest time from which the timeout may count: just before the last request that
-	// confirmed the hold was sent.
+	Info sema.Info // its Status is Acquired
+	// Sent is the time just before the last request that confirmed the lock was sent. The cluster
+	// cannot have started the TTL any earlier.
 	Sent boottime.Time
 	by   attempt
 }
@@ -52,8 +52,8 @@ func (s *Session) UndoAttempt(ctx context.Context, name string, a Attempt) error
 	return s.undo(ctx, name, a.by)
 }
 
-// AcquireWait implements [sema.Waiter]. It first undoes earlier acquires of the name with an
-// unknown outcome. Otherwise it could wait for a hold of its own caller.
+// AcquireWait implements [sema.Waiter]. It first undoes earlier acquires of name with an unknown
+// outcome, because it could otherwise wait for its own caller's lock.
 func (s *Session) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, told func(sema.Place)) (sema.Info, error) {
 	if err := s.validate(name, owner, timeout); err != nil {
 		return sema.Info{}, err
@@ -70,14 +70,14 @@ func (s *Session) AcquireWait(ctx context.Context, name, owner string, timeout t
 	return granted.Info, nil
 }
 
-// Obtain acquires a hold, and leaves nothing behind if it fails: it gives up its ticket or hold,
-// even if ctx has ended. If that fails, too, the error matches [sema.ErrOutcomeUnknown]; the
-// cluster then cancels the ticket by itself, and the hold ends with its timeout. If acquiring took
-// long, Obtain touches the hold, so that most of the timeout is left.
+// Obtain acquires a lock. If it fails, it removes its waiter or releases its lock, even if ctx is done.
+// If that cleanup also fails, the error matches [sema.ErrOutcomeUnknown]; the cluster then removes the
+// waiter itself, or the lock expires. After a slow acquire, Obtain renews the lock so that most of its
+// TTL remains.
 //
-// If somebody else holds and the request does not wait, the error is a [sema.HeldError]. It is one
-// also if the deadline of ctx passes meanwhile. If ctx ends in another way, the error matches
-// [sema.ErrNoLeader] and the reason for that end.
+// The error is a [sema.HeldError] if another client holds the semaphore, and either the request does
+// not wait or the deadline of ctx passes. If ctx is done for any other reason, the error matches
+// [sema.ErrNoLeader] and the context's cause.
 func (s *Session) Obtain(ctx context.Context, req ObtainRequest) (Granted, error) {
 	for {
 		granted, err := s.obtain(ctx, req)
@@ -87,7 +87,7 @@ func (s *Session) Obtain(ctx context.Context, req ObtainRequest) (Granted, error
 		switch refreshed, err := s.refresh(ctx, granted); {
 		case err == nil:
 			return refreshed, nil
-		case !errors.Is(err, sema.ErrNotHeld): // it is not known how much of the timeout is left
+		case !errors.Is(err, sema.ErrNotHeld): // the remaining TTL is unknown
 			return Granted{}, s.GiveBack(ctx, granted, err)
 		case ctx.Err() != nil:
 			return Granted{}, canceled(ctx)
@@ -95,7 +95,7 @@ func (s *Session) Obtain(ctx context.Context, req ObtainRequest) (Granted, error
 	}
 }
 
-// refresh touches a hold, so that its timeout starts again.
+// refresh renews a lock, which restarts its TTL.
 func (s *Session) refresh(ctx context.Context, hold Granted) (Granted, error) {
 	sent := boottime.Now()
 	ctx, cancel := context.WithTimeout(ctx, hold.Info.Timeout)
@@ -104,8 +104,8 @@ func (s *Session) refresh(ctx context.Context, hold Granted) (Granted, error) {
 	return Granted{info, sent, hold.by}, err
 }
 
-// GiveBack undoes an acquire whose hold nobody will use, and returns the error for its caller: why, if
-// that has succeeded.
+// Abandon undoes the acquire of a lock that will not be used, and returns the error for the acquire's
+// caller. That is cause if the undo succeeds, and "outcome unknown" otherwise.
 func (s *Session) GiveBack(ctx context.Context, hold Granted, why error) error {
 	undoing, cancel := toUndo(ctx)
 	defer cancel()
@@ -118,7 +118,7 @@ func (s *Session) GiveBack(ctx context.Context, hold Granted, why error) error {
 	return why
 }
 
-// obtain makes attempts until one has a final answer.
+// obtain makes attempts until one has a final result.
 func (s *Session) obtain(ctx context.Context, req ObtainRequest) (Granted, error) {
 	if err := sema.Validate(req.Name, req.Owner, req.Timeout); err != nil {
 		return Granted{}, err
@@ -127,7 +127,7 @@ func (s *Session) obtain(ctx context.Context, req ObtainRequest) (Granted, error
 		sent := boottime.Now()
 		info, by, err := s.attempt(ctx, req)
 		switch {
-		case errors.Is(err, sema.ErrAttemptFinished): // its hold has ended before the answer arrived
+		case errors.Is(err, sema.ErrAttemptFinished): // the lock was gone before the response arrived
 			if finished++; finished == maxFinished {
 				return Granted{}, err
 			}
@@ -144,8 +144,8 @@ func (s *Session) obtain(ctx context.Context, req ObtainRequest) (Granted, error
 	}
 }
 
-// attempt makes one attempt, and undoes it if its outcome is unknown. Waits use identities of their
-// own, as they may stay open for long.
+// attempt makes one attempt, and undoes it if its outcome is unknown. Waits use separate client IDs,
+// because they can stay open for a long time.
 func (s *Session) attempt(ctx context.Context, want ObtainRequest) (sema.Info, attempt, error) {
 	numbers := s.attempts
 	if want.Wait {
@@ -181,13 +181,13 @@ func (s *Session) attempt(ctx context.Context, want ObtainRequest) (sema.Info, a
 	return sema.Info{}, attempt{}, s.leftBecause(ctx, undoing, req, last, knownFailure(ctx, err))
 }
 
-// leftBecause returns the error for a caller that got no hold: if the deadline of ctx has passed,
-// it names the holder, and otherwise it is why. last is the last known place in line, or zero.
+// giveUpError returns the error for a caller that did not get the lock. If ctx is done, the error names
+// the holder where possible; otherwise it is cause. last is the last known queue position, or zero.
 func (s *Session) leftBecause(ctx, asking context.Context, req transport.AcquireRequest, last sema.Place, why error) error {
 	late := errors.Is(ctx.Err(), context.DeadlineExceeded)
 	holder, known := last.Holder, last.Position != 0
-	// Without Positions only the first place was reported, so the holder may have changed. If the
-	// holder has no token, this caller may not read the name, and asking again would not help.
+	// Without Positions, only the initial position was reported, so the holder may have changed. A
+	// holder without a token means that this caller may not read the name, so a Get would not help.
 	if late && (!known || !req.Positions && holder.Token != 0) {
 		if now, err := s.backend.Get(asking, transport.GetRequest{Name: req.Name}); err == nil {
 			s.Label(&now.Info)
@@ -204,9 +204,9 @@ func (s *Session) leftBecause(ctx, asking context.Context, req transport.Acquire
 	return apierror.WithKind(sema.ErrNoLeader, fmt.Errorf("%v: %w", &sema.HeldError{Info: holder}, apierror.FromContext(ctx)))
 }
 
-// checkAnswer returns an error for an answer that this version does not understand, such as one of
-// a newer node. The outcome is unknown then, as there may be a hold. "Somebody else holds" is no
-// valid answer to a wait.
+// checkResponse rejects a response that this version does not understand, such as one from a newer
+// node. The outcome is then unknown, because a lock may have been granted. OwnedBySomeoneElse is not a
+// valid response to a wait.
 func checkAnswer(info sema.Info, waits bool) error {
 	if !info.Status.Valid() || info.Status == sema.Acquired && info.Token == 0 || info.Status == sema.OwnedBySomeoneElse && waits {
 		return &sema.OutcomeUnknownError{Cause: fmt.Errorf("unrecognized response: status %v with token %d", info.Status, info.Token)}
@@ -214,9 +214,8 @@ func checkAnswer(info sema.Info, waits bool) error {
 	return nil
 }
 
-// knownFailure returns the error of an attempt whose outcome was unknown until it was undone. Now
-// it is known that the caller holds nothing. The error is the reason why the outcome was unknown,
-// if that helps the caller.
+// definiteFailure converts the "outcome unknown" error of an attempt that has since been undone into a
+// definite failure. It keeps the original cause if that is useful to the caller.
 func knownFailure(ctx context.Context, err error) error {
 	var unknown *sema.OutcomeUnknownError
 	switch {
@@ -230,7 +229,7 @@ func knownFailure(ctx context.Context, err error) error {
 	return apierror.WithKind(sema.ErrNoLeader, unknown.Cause)
 }
 
-// canceled returns the error for a caller that has cancelled, and left nothing behind.
+// canceled returns the error for a caller whose context is done and that left nothing behind.
 func canceled(ctx context.Context) error {
 	return apierror.WithKind(sema.ErrNoLeader, apierror.FromContext(ctx))
 }

@@ -1,7 +1,7 @@
-// Package autorenew tells the fake node of package sematest which holds are renewed in the
-// background, as those of a Lock and of Isolate are. When a test moves the fake's time forward,
-// such holds do not expire. When a test ends such a hold, the fake reports that to the code that
-// renews it. Real nodes ignore the marks.
+// Package autorenew marks the locks that are renewed in the background, such as those of client.Lock
+// and sema.Isolate, for the fake node of package sematest. Marked locks do not expire when a test
+// advances the fake's time. When a test revokes a marked lock, the fake notifies the code that renews
+// it. Real nodes ignore marks.
 package autorenew
 
 import (
@@ -9,30 +9,31 @@ import (
 	"sync"
 )
 
-// Mark means that the hold which is being acquired will be renewed. A nil Mark belongs to a hold
-// that nobody renews.
+// A Mark indicates that the lock being acquired will be renewed. A nil Mark is valid and represents a
+// lock that is not renewed.
 type Mark struct {
 	mu      sync.Mutex
-	onLost  func() // nil: not set yet
+	onLost  func() // nil until OnLost is called
 	lost    bool
 	stopped bool
 }
 
 type key struct{}
 
-// WithMark marks the holds that are acquired with ctx as renewed, until Stop.
+// WithMark returns a context that marks the locks acquired with it as renewed, until Stop is called.
 func WithMark(ctx context.Context) (context.Context, *Mark) {
 	m := new(Mark)
 	return context.WithValue(ctx, key{}, m), m
 }
 
-// FromContext returns the mark of a call, nil if it has none.
+// FromContext returns the mark in ctx, or nil.
 func FromContext(ctx context.Context) *Mark {
 	m, _ := ctx.Value(key{}).(*Mark)
 	return m
 }
 
-// OnLost sets what is called when the hold is lost, and calls it at once if it is lost already.
+// OnLost sets the function to call when the lock is lost. If it is already lost, OnLost calls the
+// function immediately.
 func (m *Mark) OnLost(lost func()) {
 	if m == nil {
 		return
@@ -46,7 +47,7 @@ func (m *Mark) OnLost(lost func()) {
 	}
 }
 
-// Stop means that the hold is not renewed any more.
+// Stop records that the lock is no longer renewed.
 func (m *Mark) Stop() {
 	if m == nil {
 		return
@@ -56,7 +57,7 @@ func (m *Mark) Stop() {
 	m.stopped = true
 }
 
-// Active reports whether somebody renews the hold.
+// Active reports whether the lock is being renewed.
 func (m *Mark) Active() bool {
 	if m == nil {
 		return false
@@ -66,7 +67,7 @@ func (m *Mark) Active() bool {
 	return !m.stopped
 }
 
-// Lose reports that the hold is lost to the code that renews it.
+// Lose notifies the code that renews the lock that it is lost.
 func (m *Mark) Lose() {
 	if m == nil {
 		return

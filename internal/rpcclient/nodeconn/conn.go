@@ -1,4 +1,5 @@
-// Package nodeconn notices that a node is gone although its connection stands.
+// Package nodeconn provides a gRPC connection that detects an unresponsive node even while TCP reports
+// no error.
 package nodeconn
 
 import (
@@ -19,55 +20,56 @@ import (
 )
 
 const (
-	// checkEvery is how often a connection is checked while answers are awaited on it.
+	// checkInterval is how often a connection with pending calls is checked.
 	checkEvery = 350 * time.Millisecond
-	// askEvery is after how many checks a silent node is asked again whether it lives. Calls that
-	// wait in line are silent for long, so this is a second. After a new call it is asked at once.
+	// checksPerProbe is the number of checks between two probes of a silent node, about one second.
+	// Queued waiters are silent for a long time, so they must not cause more probes. A new call
+	// triggers a probe at the next check.
 	askEvery = 3
-	// A node that was asked has between minPatience and maxPatience to send a byte of any kind.
+	// minProbeTimeout and maxProbeTimeout bound how long a probed node has to send any byte.
 	minPatience, maxPatience = 400 * time.Millisecond, 2 * time.Second
-	// connectPatience is how long a call waits for a connection before it fails, and may go to
-	// another node.
+	// connectTimeout is how long a call waits for a connection before it fails and can try another
+	// node.
 	connectPatience = 500 * time.Millisecond
 )
 
-// Conn is a gRPC connection that is closed when its node is gone. TCP does not tell that a machine
-// has vanished, a process is stopped, or a network swallows what it is given. So while somebody
-// waits for an answer and nothing comes in, the node's health service is asked, which takes no
-// right. If nothing comes in then either, the connection is closed: calls on it end as they do when
-// a node dies, and gRPC connects again as soon as the node answers.
+// Conn is a gRPC connection that closes itself when its node stops responding. TCP does not promptly
+// report a vanished machine, a stopped process or a network that drops packets. While calls are pending
+// and no data arrives, Conn therefore probes the node's health service, which requires no permission.
+// If still no data arrives, it closes the connection. Pending calls then fail as if the node had
+// crashed, and gRPC reconnects as soon as the node responds.
 //
-// Every byte is a sign of life, also a part of a large answer. There is one goroutine while answers
-// are awaited.
+// Any received byte counts as a sign of life, including part of a large response. Conn runs one
+// goroutine while calls are pending.
 type Conn struct {
 	*grpc.ClientConn
 	maxWait func(context.Context) time.Duration // see New
-	life    context.Context                     // ends with Close
+	life    context.Context                     // canceled by Close
 	end     context.CancelFunc
 
-	current  atomic.Pointer[watchedConn] // on which something has come in; nil: none
-	received atomic.Uint64               // how often something came in
-	silent   atomic.Bool                 // it was closed for silence, and nothing has come in since
+	current  atomic.Pointer[watchedConn] // the open connection, once it has received data; otherwise nil
+	received atomic.Uint64               // number of reads that returned data
+	silent   atomic.Bool                 // closed as unresponsive, and no data has arrived since
 	patience atomic.Int64                // a time.Duration
-	calls    atomic.Int64                // that await an answer, without those of others
-	begun    atomic.Uint64               // such calls so far
+	calls    atomic.Int64                // pending calls, excluding those of multiplexed
+	begun    atomic.Uint64               // total number of such calls
 	others   atomic.Pointer[Awaited]     // see Watch
-	checking atomic.Bool                 // there is a goroutine
-	doubted  atomic.Bool                 // since the last check
+	checking atomic.Bool                 // the goroutine is running
+	doubted  atomic.Bool                 // Doubt was called since the last check
 
-	mu      sync.Mutex // held to start the goroutine, and to close
+	mu      sync.Mutex // serializes starting the goroutine with Close
 	wg      sync.WaitGroup
-	trusted context.Context // ends when the node is doubted
+	trusted context.Context // canceled and replaced by Doubt
 	doubt   context.CancelFunc
 
 	lastReset time.Time // when ConnectSoon last reset the backoff; guarded by mu
 }
 
-// Awaited returns how many calls await an answer, and a number that each new call raises.
+// A PendingFunc returns the number of pending calls, and a counter that increases with each new call.
 type Awaited func() (calls int, begun uint64)
 
-// New prepares a connection, as [grpc.NewClient] does. maxWait, unless nil, returns how long a call
-// with this context may wait for the connection to be made; zero is the default, half a second.
+// New prepares a connection, as [grpc.NewClient] does. If maxWait is not nil, it returns how long a
+// call with the given context may wait for the connection. Zero selects the default of 0.5 s.
 func New(target string, creds credentials.TransportCredentials, maxWait func(context.Context) time.Duration, options ...grpc.DialOption) (*Conn, error) {
 	c := &Conn{maxWait: maxWait}
 	c.patience.Store(int64(minPatience))
@@ -81,8 +83,8 @@ func New(target string, creds credentials.TransportCredentials, maxWait func(con
 	return c, nil
 }
 
-// Doubt says that the node may be gone. Calls that wait for a connection to it fail, and if the
-// node is silent at the next check, it is asked at once and has half the time to answer.
+// Doubt signals that the node may be down. Calls that are waiting for a connection fail. If the node is
+// still silent at the next check, it is probed immediately with half the usual timeout.
 func (c *Conn) Doubt() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,8 +93,8 @@ func (c *Conn) Doubt() {
 	c.trusted, c.doubt = context.WithCancel(c.life)
 }
 
-// HangUp says that the node is gone. Calls under way end, and gRPC connects again as soon as the
-// node answers.
+// HangUp signals that the node is down. Pending calls fail, and gRPC reconnects as soon as the node
+// responds.
 func (c *Conn) HangUp() {
 	if conn := c.current.Load(); conn != nil {
 		c.closeSilent(conn)
@@ -102,23 +104,23 @@ func (c *Conn) HangUp() {
 
 func (c *Conn) closeSilent(conn *watchedConn) {
 	c.silent.Store(true)
-	_ = conn.Close() // gRPC, which reads from it, sees it end
+	_ = conn.Close() // gRPC notices through its failed read
 }
 
-// Close ends the calls under way. It is idempotent.
+// Close closes the connection and cancels pending calls. It is idempotent.
 func (c *Conn) Close() error {
 	c.mu.Lock()
 	c.end()
 	c.mu.Unlock()
 	err := c.ClientConn.Close()
 	c.wg.Wait()
-	if status.Code(err) == codes.Canceled { // closed before
+	if status.Code(err) == codes.Canceled { // already closed
 		return nil
 	}
 	return err
 }
 
-// Silent reports whether the connection was closed for silence, and nothing has come in since.
+// Silent reports whether the connection was closed as unresponsive, and no data has arrived since.
 func (c *Conn) Silent() bool { return c.silent.Load() }
 
 // Ready reports whether a call can be sent at once.
@@ -134,12 +136,13 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, opts 
 	return c.ClientConn.Invoke(ctx, method, args, reply, opts...)
 }
 
-// NewStream implements [grpc.ClientConnInterface]. Until ctx ends, answers are awaited.
+// NewStream implements [grpc.ClientConnInterface]. The stream counts as a pending call until ctx is
+// done.
 func (c *Conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	if err := c.connect(ctx); err != nil {
 		return nil, err
 	}
-	if method != semav1.Sema_Exchange_FullMethodName { // its calls are counted by Watch's others
+	if method != semav1.Sema_Exchange_FullMethodName { // the calls on this stream are counted through Watch
 		c.begin()
 		context.AfterFunc(ctx, func() { c.calls.Add(-1) })
 	}
@@ -201,12 +204,13 @@ func (c *Conn) begin() {
 	Check(c)
 }
 
-// Watch says that others has calls on this connection that it does not see, as they share a stream.
-// Whoever begins one calls [Check] then. It is no method, as [Conn] is part of an exported type.
+// Watch registers a function that counts the calls that are multiplexed on one stream, which c cannot
+// see. The caller must call [Check] whenever it starts such a call. Watch is not a method, because
+// [Conn] is part of an exported type.
 func Watch(c *Conn, others Awaited) { c.others.Store(&others) }
 
-// Check starts the goroutine that checks the connection, unless it runs. The call that needs it
-// must be counted already, so that the goroutine does not end without having seen it.
+// Check starts the goroutine that monitors the connection, unless it is already running. The new call
+// must already be counted as pending, or the goroutine could exit without seeing it.
 func Check(c *Conn) {
 	if c.checking.Load() || !c.checking.CompareAndSwap(false, true) {
 		return
@@ -218,7 +222,7 @@ func Check(c *Conn) {
 	}
 }
 
-// awaited is [Awaited] for all calls on the connection.
+// pending is the [PendingFunc] for all calls on the connection.
 func (c *Conn) awaited() (calls int, begun uint64) {
 	calls, begun = int(c.calls.Load()), c.begun.Load()
 	if others := c.others.Load(); others != nil {
@@ -228,14 +232,14 @@ func (c *Conn) awaited() (calls int, begun uint64) {
 	return calls, begun
 }
 
-// run checks the connection until no answer is awaited. It counts checks and not time, so that a
-// process which was stopped for a while does not take its nodes for dead.
+// run monitors the connection until no calls are pending. It counts checks instead of measuring time,
+// so that a process that was paused does not conclude that its nodes are dead.
 func (c *Conn) run() {
 	ticker := time.NewTicker(checkEvery)
 	defer ticker.Stop()
 	c.doubted.Store(false)
-	received, asked := c.received.Load(), uint64(0) // asked is begun as it was when the node was asked last
-	for since := askEvery; ; {                      // checks since then
+	received, asked := c.received.Load(), uint64(0) // probedAt is the value of started at the last probe
+	for since := askEvery; ; {                      // checks since the last probe
 		c.measure()
 		select {
 		case <-c.life.Done():
@@ -244,9 +248,9 @@ func (c *Conn) run() {
 		}
 		calls, begun := c.awaited()
 		state := c.GetState()
-		lost := c.silent.Load() && (state == connectivity.Idle || state == connectivity.Ready) // gRPC has yet to notice, if it is Ready
+		lost := c.silent.Load() && (state == connectivity.Idle || state == connectivity.Ready) // Ready means that gRPC has not noticed the close yet
 		if lost {
-			c.Connect() // once it has begun, gRPC goes on by itself
+			c.Connect() // gRPC keeps retrying after the first attempt
 		}
 		if calls == 0 && !lost {
 			c.checking.Store(false)
@@ -272,8 +276,9 @@ func (c *Conn) run() {
 	}
 }
 
-// measure asks a node that was slow to greet, once for each connection. It may only have been starting,
-// and would keep its extra time until its first silence, which is when that time counts.
+// calibrate probes a node whose handshake was slow, once per connection. The node may only have been
+// starting up. Without this probe it would keep its long timeout until it first goes silent, which is
+// when the timeout matters.
 func (c *Conn) measure() {
 	conn := c.current.Load()
 	if conn == nil || !conn.slowGreeting.Swap(false) || failpoint.On(failpoint.SilentNodes) {
@@ -284,11 +289,11 @@ func (c *Conn) measure() {
 	}
 }
 
-// answers asks the node whether it lives. If that took longer than it may, this process was stopped
-// meanwhile, and an answer may be waiting to be read: then it asks again.
+// probe sends a health check and reports whether the node is alive. If the check overran its timeout,
+// this process was probably paused and a response may be waiting to be read, so probe tries again.
 //
-// A quick answer shortens the time for later ones. The node may have been busy or stopped when the
-// connection was made.
+// A fast response lowers the timeout of later probes, because the node may have been busy or paused
+// when the connection was established.
 func (c *Conn) answers(patience time.Duration) bool {
 	received := c.received.Load()
 	for {
@@ -296,11 +301,11 @@ func (c *Conn) answers(patience time.Duration) bool {
 		ctx, cancel := context.WithTimeout(c.life, patience)
 		_, err := healthv1.NewHealthClient(c.ClientConn).Check(ctx, &healthv1.HealthCheckRequest{})
 		cancel()
-		if err == nil { // one way there and back; to greet takes two or more
+		if err == nil { // a probe takes one round trip, and a handshake at least two
 			c.patience.Store(min(c.patience.Load(), int64(max(minPatience, 8*time.Since(began)))))
 		}
 		if status.Code(err) != codes.DeadlineExceeded || c.received.Load() != received {
-			return true // alive, or gRPC knows already what is wrong
+			return true // the node is alive, or gRPC has already detected the failure
 		}
 		if time.Since(began) < patience*5/4 {
 			return false

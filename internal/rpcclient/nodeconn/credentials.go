@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// watchingCreds show a [Conn] what comes in, below TLS.
+// watchingCreds wraps each raw connection, below TLS, so that a [Conn] can observe incoming data.
 type watchingCreds struct {
 	credentials.TransportCredentials
 	conn *Conn
@@ -29,14 +29,14 @@ func (c watchingCreds) Clone() credentials.TransportCredentials {
 	return watchingCreds{c.TransportCredentials.Clone(), c.conn}
 }
 
-// watchedConn is one of the connections that gRPC makes for a [Conn], one after the other.
+// watchedConn is one of the successive network connections that gRPC opens for a [Conn].
 type watchedConn struct {
 	net.Conn
 	owner  *Conn
 	dialed time.Time
-	spoken bool // something has come in; of the goroutine that reads
+	spoken bool // data has arrived; only the reading goroutine uses it
 
-	slowGreeting atomic.Bool // until the node is asked, which shows whether it is far away or was only busy
+	slowGreeting atomic.Bool // set until a probe shows whether the node is distant or was only busy
 }
 
 // Read implements [net.Conn].
@@ -52,8 +52,8 @@ func (c *watchedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// greeted is called when the first bytes come in. A node that is far away or busy takes long to
-// send them, and is given more time to answer later.
+// onFirstData runs when the first bytes arrive. It derives the probe timeout from their delay, so that
+// a distant or busy node gets more time to respond.
 func (c *watchedConn) greeted() {
 	patience := min(max(minPatience, 4*time.Since(c.dialed)), maxPatience)
 	c.slowGreeting.Store(patience > minPatience)
@@ -71,8 +71,9 @@ func (c *watchedConn) Close() error {
 // A Dialer connects to an address.
 type Dialer func(ctx context.Context, addr string) (net.Conn, error)
 
-// Timed is for a Dialer that shakes hands with the node before it returns. A node greets at once
-// after that, so how far away it is shows only if the time is taken from the beginning.
+// Timed wraps a Dialer that performs its own handshake, so that the probe timeout includes the time
+// spent dialing. The node's first bytes follow such a handshake immediately, and would not reveal its
+// distance.
 func Timed(dial Dialer) Dialer {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		start := time.Now()

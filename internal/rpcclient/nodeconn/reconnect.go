@@ -79,7 +79,7 @@ type Redialer struct {
 	dial Dialer
 
 	mu     sync.Mutex
-	cancel context.CancelFunc // of the latest dial
+	cancel context.CancelFunc // cancels the latest dial
 }
 
 // NewRedialer returns a Redialer that connects with dial.
