@@ -26,7 +26,7 @@ const (
 	// other as the leader would keep the client in a tight loop.
 	maxHops = 3
 	// minTryTimeout is the lower bound for the timeout that a try derives from its context.
-	minTry = 100 * time.Millisecond
+	minTryTimeout = 100 * time.Millisecond
 )
 
 // caller sends calls to the cluster and retries them until it gets a response or the context is done.
@@ -45,62 +45,62 @@ type caller struct {
 type kind int
 
 const (
-	reads  kind = iota
-	writes      // changes state and returns promptly
-	waits       // changes state and may block in the queue
+	readCall  kind = iota
+	writeCall      // changes state and returns promptly
+	waitCall       // changes state and may block in the queue
 )
 
 // retryState is the state of one call across all its tries.
-type tries struct {
+type retryState struct {
 	*caller
-	kind    kind
-	repeat  bool // an earlier try may have been applied, but its response was lost
-	hops    int  // redirects followed since the last backoff
-	backoff time.Duration
-	tried   []*node // nodes that failed in the current round through the endpoints
-	asked   []EndpointError
+	kind         kind
+	maybeApplied bool // an earlier try may have been applied, but its response was lost
+	hops         int  // redirects followed since the last backoff
+	backoff      time.Duration
+	tried        []*node // nodes that failed in the current round through the endpoints
+	lastErrors   []EndpointError
 
-	refusals   int       // consecutive rejections by an intermediary; see countRejection
-	lastUnsure *node     // the last node that returned "outcome unknown"
-	began      time.Time // start of the current try; only set for a waitCall
+	rejections  int       // consecutive rejections by an intermediary; see countRejection
+	lastUnknown *node     // the last node that returned "outcome unknown"
+	began       time.Time // start of the current try; only set for a waitCall
 }
 
-func (c *caller) newTries(kind kind) *tries {
-	return &tries{caller: c, kind: kind, backoff: c.backoffBase}
+func (c *caller) newRetryState(kind kind) *retryState {
+	return &retryState{caller: c, kind: kind, backoff: c.backoffBase}
 }
 
 // A tryFunc sends a request to one node, once. maybeApplied is true if an earlier try may have been
 // applied. It returns the leader's address if n forwarded the request, and whether the request may have
 // left this process.
-type try func(ctx context.Context, n *node, repeat bool) (leader string, sent bool, err error)
+type tryFunc func(ctx context.Context, n *node, maybeApplied bool) (leader string, sent bool, err error)
 
 // invoke calls try until it gets a final response or ctx is done. maybeApplied reports whether an
 // earlier try may have been applied without a response, which changes the meaning of errors such as
 // "not held".
-func (c *caller) invoke(ctx context.Context, kind kind, try try) (repeat bool, err error) {
-	t := c.newTries(kind)
+func (c *caller) invoke(ctx context.Context, kind kind, try tryFunc) (maybeApplied bool, err error) {
+	t := c.newRetryState(kind)
 	for {
 		if err := ctx.Err(); err != nil {
-			return t.repeat, t.ended(apierror.FromContext(ctx))
+			return t.maybeApplied, t.finalError(apierror.FromContext(ctx))
 		}
 		n, newRound, err := c.nodes.pick(t.tried)
 		if err != nil {
-			return t.repeat, t.ended(err)
+			return t.maybeApplied, t.finalError(err)
 		}
 		if newRound {
 			t.tried = nil
 		}
-		if kind == waits {
+		if kind == waitCall {
 			t.began = time.Now()
 		}
-		leader, sent, err := try(ctx, n, t.repeat)
+		leader, sent, err := try(ctx, n, t.maybeApplied)
 		if err == nil {
-			c.nodes.answered(n, leader)
-			return t.repeat, nil
+			c.nodes.succeeded(n, leader)
+			return t.maybeApplied, nil
 		}
-		again, err := t.failed(ctx, n, err, sent)
+		again, err := t.handleFailure(ctx, n, err, sent)
 		if err != nil {
-			return t.repeat, err
+			return t.maybeApplied, err
 		}
 		if !again {
 			t.backOff(ctx)
@@ -109,20 +109,20 @@ func (c *caller) invoke(ctx context.Context, kind kind, try try) (repeat bool, e
 }
 
 // do makes a call that the multiplexed stream supports, with retries. It stores the response in call.
-func (c *caller) do(ctx context.Context, kind kind, call *transport.Call, told func(sema.Place)) (repeat bool, err error) {
-	asked := call.Retry
-	ctx, span := c.begin(ctx, call.Method.FullName())
+func (c *caller) do(ctx context.Context, kind kind, call *transport.Call, onPosition func(sema.Place)) (maybeApplied bool, err error) {
+	isRetry := call.Retry
+	ctx, span := c.startSpan(ctx, call.Method.FullName())
 	if span != nil {
 		call.Trace = transport.TraceOf(ctx)
 		defer func() { endSpan(span, err) }()
 	}
-	return c.invoke(ctx, kind, func(ctx context.Context, n *node, repeat bool) (leader string, sent bool, err error) {
-		call.Retry = asked || repeat
-		if kind == waits {
-			sent, err = c.askForPlace(ctx, n, call, told)
+	return c.invoke(ctx, kind, func(ctx context.Context, n *node, maybeApplied bool) (leader string, sent bool, err error) {
+		call.Retry = isRetry || maybeApplied
+		if kind == waitCall {
+			sent, err = c.sendWait(ctx, n, call, onPosition)
 			return call.Leader, sent, err
 		}
-		if sent = c.ask(ctx, n, kind, call, nil); call.Err != nil {
+		if sent = c.send(ctx, n, kind, call, nil); call.Err != nil {
 			return "", sent, call.ExplainError(n.addr, transport.ErrorFromStatus(call.Err))
 		}
 		return call.Leader, sent, nil
@@ -131,64 +131,64 @@ func (c *caller) do(ctx context.Context, kind kind, call *transport.Call, told f
 
 // sendWait is like send for a Wait call. If ctx expires after the node has reported a queue position,
 // it returns a queuedError, because "no response" would be misleading.
-func (c *caller) askForPlace(ctx context.Context, n *node, call *transport.Call, told func(sema.Place)) (sent bool, err error) {
-	placed := false
-	sent = c.ask(ctx, n, waits, call, func(p sema.Place) {
-		placed = true
-		told(p)
+func (c *caller) sendWait(ctx context.Context, n *node, call *transport.Call, onPosition func(sema.Place)) (sent bool, err error) {
+	queued := false
+	sent = c.send(ctx, n, waitCall, call, func(p sema.Place) {
+		queued = true
+		onPosition(p)
 	})
 	if call.Err == nil {
 		return sent, nil
 	}
 	call.Leader = ""
 	err = call.ExplainError(n.addr, transport.ErrorFromStatus(call.Err))
-	if placed && expired(ctx) {
-		err = &inLineError{err}
+	if queued && expired(ctx) {
+		err = &queuedError{err}
 	}
 	return sent, err
 }
 
 // send sends a call to one node over the multiplexed stream, or as a separate gRPC call if the node has
 // no stream.
-func (c *caller) ask(ctx context.Context, n *node, kind kind, call *transport.Call, told func(sema.Place)) (sent bool) {
+func (c *caller) send(ctx context.Context, n *node, kind kind, call *transport.Call, onPosition func(sema.Place)) (sent bool) {
 	if n.stream != nil {
 		var deadline time.Time
-		if kind != waits {
+		if kind != waitCall {
 			now := time.Now()
 			deadline = now.Add(c.timeLimit(ctx, now))
 		}
-		return n.stream.DoUntil(ctx, call, deadline, told)
+		return n.stream.DoUntil(ctx, call, deadline, onPosition)
 	}
-	answer := func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
-		call.Answer = call.Unary(ctx, sc, told, opts...)
+	rpc := func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) error {
+		call.Answer = call.Unary(ctx, sc, onPosition, opts...)
 		return call.Err
 	}
-	leader, sent, _ := c.call(ctx, n, kind, answer)
+	leader, sent, _ := c.call(ctx, n, kind, rpc)
 	call.Leader = leader
 	return sent
 }
 
 // unary makes a call that the multiplexed stream does not support, with retries.
 func unary[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
-	rpc func(semav1.SemaClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error)) (resp *Resp, repeat bool, err error) {
+	rpc func(semav1.SemaClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error)) (resp *Resp, maybeApplied bool, err error) {
 
 	if c.tracer != nil {
 		var span trace.Span
-		ctx, span = c.begin(ctx, transport.MethodOf(m))
+		ctx, span = c.startSpan(ctx, transport.MethodOf(m))
 		defer func() { endSpan(span, err) }()
 	}
-	repeat, err = c.invoke(ctx, kind, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
+	maybeApplied, err = c.invoke(ctx, kind, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
 		return c.call(ctx, n, kind, func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) (err error) {
 			resp, err = rpc(sc, ctx, m, opts...)
 			return err
 		})
 	})
-	return resp, repeat, err
+	return resp, maybeApplied, err
 }
 
 // call makes one try as a separate gRPC call, or as a direct call to an in-process node.
 func (c *caller) call(ctx context.Context, n *node, kind kind, rpc func(context.Context, semav1.SemaClient, ...grpc.CallOption) error) (leader string, sent bool, err error) {
-	ctx, done := c.limit(ctx, n, kind)
+	ctx, done := c.tryContext(ctx, n, kind)
 	defer done()
 	if c.tracer != nil {
 		ctx = transport.WithTraceparent(ctx)
@@ -196,7 +196,7 @@ func (c *caller) call(ctx context.Context, n *node, kind kind, rpc func(context.
 	ctx, watched := transport.WatchSent(ctx)
 	var header metadata.MD
 	var opts []grpc.CallOption
-	if kind != waits { // a Wait stream may still be writing the request
+	if kind != waitCall { // a Wait stream may still be writing the request
 		opts = append(opts, grpc.Header(&header))
 	}
 	if err := rpc(ctx, n.client, opts...); err != nil {
@@ -211,9 +211,9 @@ func (c *caller) call(ctx context.Context, n *node, kind kind, rpc func(context.
 // tryContext returns the context for one try. It has a timeout unless the call is a Wait. For an
 // in-process node it is also canceled by Close, because there is no connection whose closing would end
 // the call.
-func (c *caller) limit(ctx context.Context, n *node, kind kind) (_ context.Context, done func()) {
+func (c *caller) tryContext(ctx context.Context, n *node, kind kind) (_ context.Context, done func()) {
 	var cancel context.CancelFunc
-	if kind == waits {
+	if kind == waitCall {
 		ctx, cancel = context.WithCancel(ctx)
 	} else {
 		ctx, cancel = context.WithTimeout(ctx, c.timeLimit(ctx, time.Now()))
@@ -232,48 +232,48 @@ func (c *caller) timeLimit(ctx context.Context, now time.Time) time.Duration {
 	if !ok {
 		return c.tryTimeout
 	}
-	return min(c.tryTimeout, max(minTry, deadline.Sub(now)/2))
+	return min(c.tryTimeout, max(minTryTimeout, deadline.Sub(now)/2))
 }
 
 // handleFailure processes a failed try. It returns either the call's final error, or whether to retry
 // without a backoff.
-func (t *tries) failed(ctx context.Context, n *node, err error, sent bool) (atOnce bool, final error) {
-	v, effect := judge(err, sent)
-	if v == answered {
+func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent bool) (atOnce bool, final error) {
+	action, applied := classify(err, sent)
+	if action == finalResponse {
 		return false, err
 	}
-	t.repeat = t.repeat || effect
+	t.maybeApplied = t.maybeApplied || applied
 	if errors.Is(err, sema.ErrClosed) && t.nodes.local { // there is no other node
-		v = giveUp
+		action = giveUp
 	}
-	if v == giveUp {
-		if t.kind != reads && t.repeat {
+	if action == giveUp {
+		if t.kind != readCall && t.maybeApplied {
 			err = &sema.OutcomeUnknownError{Cause: err}
 		} else if !apierror.Documented(err) {
-			err = &NoLeaderError{Endpoints: t.asked, Cause: err}
+			err = &NoLeaderError{Endpoints: t.lastErrors, Cause: err}
 		}
 		return false, err
 	}
 	t.record(ctx, n.addr, err)
 	if t.tracer != nil {
-		tellTry(ctx, n, err)
+		traceFailedTry(ctx, n, err)
 	}
 	t.log.Debug("try failed", "endpoint", n.addr, "sent", sent, "error", err)
-	if t.refused(err) {
-		return false, t.ended(refusalError(err))
+	if t.countRejection(err) {
+		return false, t.finalError(rejectionError(err))
 	}
-	if v == askAnother && errors.Is(err, sema.ErrOutcomeUnknown) && t.lastUnsure != n {
+	if action == tryAnother && errors.Is(err, sema.ErrOutcomeUnknown) && t.lastUnknown != n {
 		// The node is healthy but has just lost its leader. It will be among the first to learn of the
 		// next one.
-		t.lastUnsure, v = n, askAgain
+		t.lastUnknown, action = n, tryAgain
 	}
-	if v == askAgain || expired(ctx) { // the node is not at fault
+	if action == tryAgain || expired(ctx) { // the node is not at fault
 		return false, nil
 	}
 	t.tried = append(t.tried, n)
 	var notLeader *sema.NotLeaderError
-	if v != askLeader || !errors.As(err, &notLeader) {
-		t.nodes.failed(n, !sent, t.hungFor(ctx, err, sent))
+	if action != tryLeader || !errors.As(err, &notLeader) {
+		t.nodes.failed(n, !sent, t.hangPenalty(ctx, err, sent))
 		return false, nil
 	}
 	if !t.nodes.redirected(n, notLeader.Leader.GRPCAddr) || t.hops == maxHops {
@@ -292,7 +292,7 @@ func expired(ctx context.Context) bool {
 
 // hangPenalty returns how long to avoid a node that accepted a call but did not respond. It is five
 // times the try's timeout, so that calls lose at most a fifth of their time to such a node.
-func (t *tries) hungFor(ctx context.Context, err error, sent bool) time.Duration {
+func (t *retryState) hangPenalty(ctx context.Context, err error, sent bool) time.Duration {
 	if !sent || status.Code(err) != codes.DeadlineExceeded && !errors.Is(err, context.DeadlineExceeded) {
 		return 0
 	}
@@ -301,19 +301,19 @@ func (t *tries) hungFor(ctx context.Context, err error, sent bool) time.Duration
 
 // record stores a node's latest error for the call's final error. An error that follows the expiry of
 // ctx does not replace an earlier, more informative one.
-func (t *tries) record(ctx context.Context, addr string, err error) {
-	i := slices.IndexFunc(t.asked, func(e EndpointError) bool { return e.Endpoint == addr })
+func (t *retryState) record(ctx context.Context, addr string, err error) {
+	i := slices.IndexFunc(t.lastErrors, func(e EndpointError) bool { return e.Endpoint == addr })
 	switch {
 	case i < 0:
-		t.asked = append(t.asked, EndpointError{Endpoint: addr, Err: err})
+		t.lastErrors = append(t.lastErrors, EndpointError{Endpoint: addr, Err: err})
 	case !expired(ctx):
-		t.asked[i].Err = err
+		t.lastErrors[i].Err = err
 	}
 }
 
 // backOff sleeps before the next try. The delay is random, so that clients that failed together do not
 // retry together. It returns early if ctx is done or the client is closed.
-func (t *tries) backOff(ctx context.Context) {
+func (t *retryState) backOff(ctx context.Context) {
 	timer := time.NewTimer(rand.N(t.backoff + 1))
 	defer timer.Stop()
 	select {
@@ -327,12 +327,12 @@ func (t *tries) backOff(ctx context.Context) {
 
 // finalError returns the error for a call that gives up without a response, for example because its
 // context is done or the client was closed.
-func (t *tries) ended(cause error) error {
+func (t *retryState) finalError(cause error) error {
 	switch {
-	case t.kind != reads && t.repeat:
-		return &sema.OutcomeUnknownError{Cause: fmt.Errorf("%w; %s", cause, asked(t.asked))}
+	case t.kind != readCall && t.maybeApplied:
+		return &sema.OutcomeUnknownError{Cause: fmt.Errorf("%w; %s", cause, describeEndpoints(t.lastErrors))}
 	case errors.Is(cause, sema.ErrClosed):
 		return cause
 	}
-	return &NoLeaderError{Endpoints: t.asked, Cause: cause}
+	return &NoLeaderError{Endpoints: t.lastErrors, Cause: cause}
 }

@@ -17,11 +17,11 @@ import (
 // Client is a [sema.Service] that connects to a cluster over the network. It also provides
 // administrative operations.
 type Client struct {
-	caller    *caller
-	session   *session.Session
-	keepAlive *keepAlive
-	shut      func() error // may be called more than once
-	marks     bool         // the backend is a sematest fake, which needs to know which locks are renewed; see package autorenew
+	caller      *caller
+	session     *session.Session
+	keepAlive   *keepAlive
+	closeOnce   func() error // may be called more than once
+	markRenewed bool         // the backend is a sematest fake, which needs to know which locks are renewed; see package autorenew
 }
 
 var (
@@ -49,7 +49,7 @@ func New(cfg Config) (*Client, error) {
 func NewLocal(svc semav1.SemaClient, logger hclog.Logger) *Client {
 	cfg := Config{Logger: logger}.withDefaults()
 	c := newClient(cfg, localNodes(svc))
-	_, c.marks = svc.(interface{ KeptAreMarked() })
+	_, c.markRenewed = svc.(interface{ KeptAreMarked() })
 	return c
 }
 
@@ -60,12 +60,12 @@ func newClient(cfg Config, nodes *nodes) *Client {
 		c.tracer = cfg.TracerProvider.Tracer(transport.TracerName)
 	}
 	s := session.New(c, session.NewClientID())
-	keepAlive := newKeepalive(s, c)
+	keepAlive := newKeepAlive(s, c)
 	return &Client{
 		caller:    c,
 		session:   s,
 		keepAlive: keepAlive,
-		shut: sync.OnceValue(func() error {
+		closeOnce: sync.OnceValue(func() error {
 			keepAlive.close() // first, so that a lock granted concurrently can still be released
 			err := c.nodes.close()
 			end()
@@ -82,7 +82,7 @@ func (c *Client) Backend() transport.Backend { return c.caller }
 // [sema.ErrOutcomeUnknown] if they may have taken effect. Close does not release locks: they stay
 // held until their TTL passes, and their contexts are canceled before that. Close may be called
 // more than once.
-func (c *Client) Close() error { return c.shut() }
+func (c *Client) Close() error { return c.closeOnce() }
 
 // Acquire implements [sema.Service].
 func (c *Client) Acquire(ctx context.Context, name, owner string, timeout time.Duration) (sema.Info, error) {

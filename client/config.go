@@ -77,42 +77,42 @@ type Config struct {
 // Validate checks the configuration and returns all errors, joined. Each is a [sema.InvalidError].
 func (c Config) Validate() error {
 	c = c.withDefaults()
-	var faults []error
+	var errs []error
 	if len(c.Endpoints) == 0 {
-		faults = append(faults, &sema.InvalidError{Field: "Endpoints", Limit: "at least one host:port"})
+		errs = append(errs, &sema.InvalidError{Field: "Endpoints", Limit: "at least one host:port"})
 	}
 	seen := map[string]int{}
 	for i, addr := range c.Endpoints {
 		field := fmt.Sprintf("Endpoints[%d]", i)
 		if !validAddr(addr) {
-			faults = append(faults, &sema.InvalidError{Field: field, Value: addr, Limit: "host:port, with a port from 1 to 65535"})
+			errs = append(errs, &sema.InvalidError{Field: field, Value: addr, Limit: "host:port, with a port from 1 to 65535"})
 		} else if first, again := seen[addr]; again {
-			faults = append(faults, &sema.InvalidError{Field: field, Value: addr, Limit: fmt.Sprintf("a unique address, but this one repeats Endpoints[%d]", first)})
+			errs = append(errs, &sema.InvalidError{Field: field, Value: addr, Limit: fmt.Sprintf("a unique address, but this one repeats Endpoints[%d]", first)})
 		} else {
 			seen[addr] = i
 		}
 	}
 	if c.TLS != nil && c.Credentials != nil {
-		faults = append(faults, &sema.InvalidError{Field: "Credentials", Limit: "either TLS or Credentials, not both"})
+		errs = append(errs, &sema.InvalidError{Field: "Credentials", Limit: "either TLS or Credentials, not both"})
 	}
 	if c.Token != "" && c.TokenSource != nil {
-		faults = append(faults, &sema.InvalidError{Field: "TokenSource", Value: "set together with Token", Limit: "either Token or TokenSource, not both"})
+		errs = append(errs, &sema.InvalidError{Field: "TokenSource", Value: "set together with Token", Limit: "either Token or TokenSource, not both"})
 	}
 	if c.Token != "" {
 		if _, err := access.ParseToken(c.Token); err != nil {
-			faults = append(faults, err)
+			errs = append(errs, err)
 		}
 	}
 	if c.TryTimeout < 0 {
-		faults = append(faults, invalidDuration("TryTimeout", c.TryTimeout, "0 (2s) or more"))
+		errs = append(errs, invalidDuration("TryTimeout", c.TryTimeout, "0 (2s) or more"))
 	}
 	if c.BackoffBase < 0 {
-		faults = append(faults, invalidDuration("BackoffBase", c.BackoffBase, "0 (25ms) or more"))
+		errs = append(errs, invalidDuration("BackoffBase", c.BackoffBase, "0 (25ms) or more"))
 	}
 	if c.BackoffMax < c.BackoffBase {
-		faults = append(faults, invalidDuration("BackoffMax", c.BackoffMax, fmt.Sprintf("at least BackoffBase (%v)", c.BackoffBase)))
+		errs = append(errs, invalidDuration("BackoffMax", c.BackoffMax, fmt.Sprintf("at least BackoffBase (%v)", c.BackoffBase)))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 func (c Config) withDefaults() Config {

@@ -35,9 +35,9 @@ type EndpointError struct {
 
 func (e *NoLeaderError) Error() string {
 	if errors.Is(e.Cause, errTooLarge) { // a leader may well have responded
-		return secret.Hide(fmt.Sprintf("%v; %s", e.Cause, asked(e.Endpoints)))
+		return secret.Hide(fmt.Sprintf("%v; %s", e.Cause, describeEndpoints(e.Endpoints)))
 	}
-	return secret.Hide(fmt.Sprintf("no leader found: %v; %s", e.Cause, asked(e.Endpoints)))
+	return secret.Hide(fmt.Sprintf("no leader found: %v; %s", e.Cause, describeEndpoints(e.Endpoints)))
 }
 
 // Unwrap returns [sema.ErrNoLeader] and the cause. It omits the errors from individual nodes: for
@@ -45,15 +45,15 @@ func (e *NoLeaderError) Error() string {
 func (e *NoLeaderError) Unwrap() []error { return []error{sema.ErrNoLeader, e.Cause} }
 
 func (e EndpointError) Error() string {
-	return secret.Hide(fmt.Sprintf("%s (%s)", e.Endpoint, e.said()))
+	return secret.Hide(fmt.Sprintf("%s (%s)", e.Endpoint, e.reason()))
 }
 
 // Unwrap returns Err.
 func (e EndpointError) Unwrap() error { return e.Err }
 
 // reason returns the text of Err without gRPC's prefix, and with a hint for common mistakes.
-func (e EndpointError) said() string {
-	if inLine := (*inLineError)(nil); errors.As(e.Err, &inLine) {
+func (e EndpointError) reason() string {
+	if queued := (*queuedError)(nil); errors.As(e.Err, &queued) {
 		return "request was queued"
 	}
 	st, ok := status.FromError(e.Err)
@@ -70,13 +70,13 @@ func (e EndpointError) said() string {
 
 // queuedError wraps the error of a Wait whose context expired after the node had reported a queue
 // position.
-type inLineError struct{ error }
+type queuedError struct{ error }
 
-func (e *inLineError) Unwrap() error { return e.error }
+func (e *queuedError) Unwrap() error { return e.error }
 
 // connectionHints maps gRPC's error texts for common mistakes to advice. The mistakes include a wrong
 // address, TLS on only one side, and a rejected certificate.
-var connectionHints = []struct{ sign, advice string }{
+var connectionHints = []struct{ substring, advice string }{
 	{"connect: connection refused", `nothing is listening at this address: start the node, or set --endpoints; "semanode dev" starts a local test cluster`},
 	{"first record does not look like a TLS handshake", "the node does not use TLS: remove --tls-ca, or start the node with --tls-cert"},
 	{"tls: certificate required", "the node requires a client certificate: set --tls-cert and --tls-key"},
@@ -100,7 +100,7 @@ const hungUp = "the node closed the connection: if it requires TLS, set --tls-ca
 
 func withHint(message string) string {
 	for _, m := range connectionHints {
-		if strings.Contains(message, m.sign) {
+		if strings.Contains(message, m.substring) {
 			return message + ": " + m.advice
 		}
 	}
@@ -108,7 +108,7 @@ func withHint(message string) string {
 }
 
 // describeEndpoints lists the nodes that were tried, with their errors.
-func asked(endpoints []EndpointError) string {
+func describeEndpoints(endpoints []EndpointError) string {
 	if len(endpoints) == 0 {
 		return "no node was tried"
 	}
@@ -120,30 +120,30 @@ func asked(endpoints []EndpointError) string {
 }
 
 // retryAction is the next step after a failed try.
-type verdict int
+type retryAction int
 
 const (
-	askAnother verdict = iota // this node cannot respond, but another may
-	askLeader                 // this node redirects to the leader
-	askAgain                  // this node can respond later
-	giveUp                    // every node would reject the call
-	answered                  // the error is the cluster's final response
+	tryAnother    retryAction = iota // this node cannot respond, but another may
+	tryLeader                        // this node redirects to the leader
+	tryAgain                         // this node can respond later
+	giveUp                           // every node would reject the call
+	finalResponse                    // the error is the cluster's final response
 )
 
 // classify returns the next step after a try failed with err, and whether that try may have been
 // applied. sent is whether the request may have left this process.
-func judge(err error, sent bool) (v verdict, effect bool) {
+func classify(err error, sent bool) (action retryAction, applied bool) {
 	switch {
 	case errors.Is(err, sema.ErrOutcomeUnknown):
-		return askAnother, true
+		return tryAnother, true
 	case errors.Is(err, sema.ErrNotHeld), errors.Is(err, sema.ErrNotFound), errors.Is(err, sema.ErrAttemptFinished), errors.Is(err, sema.ErrFull):
-		return answered, false
+		return finalResponse, false
 	case errors.Is(err, sema.ErrNotLeader):
-		return askLeader, false
+		return tryLeader, false
 	case errors.Is(err, sema.ErrOverloaded):
-		return askAgain, false // other nodes would forward it to the same queue
+		return tryAgain, false // other nodes would forward it to the same queue
 	case errors.Is(err, sema.ErrClosed):
-		return askAnother, false
+		return tryAnother, false
 	case errors.Is(err, sema.ErrInvalid), errors.Is(err, sema.ErrDenied), errors.Is(err, sema.ErrUnauthenticated), errors.Is(err, sema.ErrLimit),
 		errors.Is(err, sema.ErrMembership), errors.Is(err, sema.ErrUpgrading):
 		return giveUp, false // all nodes would return the same error
@@ -155,20 +155,20 @@ func judge(err error, sent bool) (v verdict, effect bool) {
 	if failpoint.On(failpoint.AnyWord) && transport.Refuses(st.Code()) {
 		return giveUp, false
 	}
-	return askAnother, sent
+	return tryAnother, sent
 }
 
 // maxRejections is the number of consecutive rejections by an intermediary that end a call. It is large
 // enough to tolerate a single one, such as a stream reset by a proxy, and to try every node of most
 // clusters.
-const maxRefusals = 5
+const maxRejections = 5
 
 // minAcceptedWait is how long a Wait must last to prove that its request was accepted, regardless of
 // the error that ends it.
-const letThrough = 10 * time.Second
+const minAcceptedWait = 10 * time.Second
 
 // errRejected is the prefix of errors that did not come from a node.
-var errRefused = errors.New("request rejected by an intermediary: check any proxy between the client and the nodes")
+var errRejected = errors.New("request rejected by an intermediary: check any proxy between the client and the nodes")
 
 // errTooLarge replaces errRejected if gRPC rejected a message for its size.
 var errTooLarge = errors.New("message too large: request fewer items at once, or upgrade the nodes so that they limit the size of responses")
@@ -184,23 +184,23 @@ func tooLarge(err error) bool {
 
 // rejectionError returns the cause for a call that gives up after too many rejections, of which err is
 // the last.
-func refusalError(err error) error {
+func rejectionError(err error) error {
 	if tooLarge(err) {
 		return apierror.WithKind(err, errTooLarge)
 	}
-	return apierror.WithKind(err, errRefused)
+	return apierror.WithKind(err, errRejected)
 }
 
-// refused counts rejections that did not come from a node, and reports whether to give up. They may
+// countRejection counts rejections that did not come from a node, and reports whether to give up. They may
 // come from a proxy or from gRPC on either side, and the request may still have taken effect.
-func (t *tries) refused(err error) bool {
+func (t *retryState) countRejection(err error) bool {
 	switch st, ok := status.FromError(err); {
 	case tooLarge(err):
-		t.refusals++
-	case !ok, t.kind == waits && time.Since(t.began) > letThrough: // a node responded, or accepted the call
-		t.refusals = 0
+		t.rejections++
+	case !ok, t.kind == waitCall && time.Since(t.began) > minAcceptedWait: // a node responded, or accepted the call
+		t.rejections = 0
 	case transport.Refuses(st.Code()):
-		t.refusals++
+		t.rejections++
 	}
-	return t.refusals >= maxRefusals
+	return t.rejections >= maxRejections
 }

@@ -30,7 +30,7 @@ func (c *Client) CountHolds(ctx context.Context, prefix string) (Holds, error) {
 		return holds, err
 	}
 	for after := ""; ; {
-		page, _, err := force(ctx, c.caller, reads, &semav1.CountHoldsRequest{Prefix: prefix, After: after, UpTo: holds.LastToken}, semav1.ForceClient.CountHolds)
+		page, _, err := force(ctx, c.caller, readCall, &semav1.CountHoldsRequest{Prefix: prefix, After: after, UpTo: holds.LastToken}, semav1.ForceClient.CountHolds)
 		if err != nil {
 			return Holds{Prefix: prefix}, err
 		}
@@ -62,9 +62,9 @@ func (c *Client) ForceReleaseAll(ctx context.Context, holds Holds, notify func(E
 		return ended, (transport.HoldsRequest{Prefix: holds.Prefix}).Validate()
 	}
 	for after := ""; ; {
-		page, repeat, err := force(ctx, c.caller, writes, &semav1.EndHoldsRequest{Prefix: holds.Prefix, After: after, UpTo: holds.LastToken}, semav1.ForceClient.EndHolds)
+		page, maybeApplied, err := force(ctx, c.caller, writeCall, &semav1.EndHoldsRequest{Prefix: holds.Prefix, After: after, UpTo: holds.LastToken}, semav1.ForceClient.EndHolds)
 		ended.Holds += page.GetEnded()
-		ended.AtLeast = ended.AtLeast || repeat || page.GetPerhapsMoreEnded()
+		ended.AtLeast = ended.AtLeast || maybeApplied || page.GetPerhapsMoreEnded()
 		if err != nil || !page.GetMore() {
 			return ended, err
 		}
@@ -76,9 +76,9 @@ func (c *Client) ForceReleaseAll(ctx context.Context, holds Holds, notify func(E
 
 // force makes a call to the Force service, with retries.
 func force[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
-	rpc func(semav1.ForceClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error)) (resp *Resp, repeat bool, err error) {
+	rpc func(semav1.ForceClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error)) (resp *Resp, maybeApplied bool, err error) {
 
-	repeat, err = c.invoke(ctx, kind, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
+	maybeApplied, err = c.invoke(ctx, kind, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
 		leader, sent, err = c.call(ctx, n, kind, func(ctx context.Context, sc semav1.SemaClient, opts ...grpc.CallOption) (err error) {
 			fc, ok := sc.(semav1.ForceClient) // an in-process node
 			switch {
@@ -96,5 +96,5 @@ func force[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 		}
 		return leader, sent, err
 	})
-	return resp, repeat, err
+	return resp, maybeApplied, err
 }

@@ -41,7 +41,7 @@ type keepAlive struct {
 	closed        bool
 }
 
-func newKeepalive(s *session.Session, c *caller) *keepAlive {
+func newKeepAlive(s *session.Session, c *caller) *keepAlive {
 	return &keepAlive{session: s, caller: c, batch: minBatch, locks: map[*Lock]struct{}{}, changed: make(chan struct{}, 1)}
 }
 
@@ -59,7 +59,7 @@ func (k *keepAlive) add(l *Lock) bool {
 			time.AfterFunc(max(third, minHeartbeat), k.abort) // the request in flight may take longer than this lock can wait
 		}
 	}
-	first := time.Now().Add(max(0, jitter(third-l.touched.Elapsed())))
+	first := time.Now().Add(max(0, jitter(third-l.renewedAt.Elapsed())))
 	if k.running == nil {
 		k.nextHeartbeat = first
 		ctx, stop := context.WithCancel(context.Background())
@@ -112,8 +112,8 @@ func (k *keepAlive) close() {
 }
 
 // run sends heartbeats until no locks remain or ctx is done.
-func (k *keepAlive) run(ctx context.Context, gone chan struct{}) {
-	defer close(gone)
+func (k *keepAlive) run(ctx context.Context, done chan struct{}) {
+	defer close(done)
 	var watching sync.WaitGroup
 	defer watching.Wait() // exits when ctx is canceled
 	watching.Go(func() { k.watchSuspensions(ctx) })
@@ -232,7 +232,7 @@ func (k *keepAlive) due() []*Lock {
 	var due []*Lock
 	now := boottime.Now()
 	for l := range k.locks {
-		if now.Sub(l.touched) > l.info.Timeout/3-shortest {
+		if now.Sub(l.renewedAt) > l.info.Timeout/3-shortest {
 			due = append(due, l)
 		}
 	}

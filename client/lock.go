@@ -49,14 +49,14 @@ type LockOptions struct {
 // Validate checks the options and returns all errors, joined.
 func (o LockOptions) Validate() error {
 	o = o.withDefaults()
-	faults := []error{sema.ValidateOwner(o.Owner), sema.ValidateTimeout(o.Timeout)}
+	errs := []error{sema.ValidateOwner(o.Owner), sema.ValidateTimeout(o.Timeout)}
 	if o.Wait < 0 {
-		faults = append(faults, invalidDuration("Wait", o.Wait, "0 (no limit) or more"))
+		errs = append(errs, invalidDuration("Wait", o.Wait, "0 (no limit) or more"))
 	}
 	if o.WindDown < 0 || o.WindDown > o.Timeout/2 {
-		faults = append(faults, invalidDuration("WindDown", o.WindDown, fmt.Sprintf("0 to half of Timeout, %v", o.Timeout/2)))
+		errs = append(errs, invalidDuration("WindDown", o.WindDown, fmt.Sprintf("0 to half of Timeout, %v", o.Timeout/2)))
 	}
-	return errors.Join(append(faults, o.terms().Validate())...)
+	return errors.Join(append(errs, o.terms().Validate())...)
 }
 
 func (o LockOptions) terms() sema.Terms {
@@ -112,19 +112,19 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 	}
 	defer cancel()
 	var mark *autorenew.Mark
-	if c.marks {
+	if c.markRenewed {
 		waiting, mark = autorenew.WithMark(waiting)
 	}
-	granted, err := c.session.Obtain(waiting, session.ObtainRequest{Wait: wait, Told: opts.Notify,
+	granted, err := c.session.Obtain(waiting, session.ObtainRequest{Wait: wait, OnPosition: opts.Notify,
 		AcquireRequest: transport.AcquireRequest{Name: name, Owner: opts.Owner, Timeout: opts.Timeout, Positions: opts.Notify != nil, Terms: opts.terms().Pointer()}})
 	if err != nil {
 		return nil, fmt.Errorf("lock %q: %w", name, err)
 	}
 	if ctx.Err() != nil { // the caller could not start any work under this lock
-		why := apierror.WithKind(sema.ErrNoLeader, apierror.FromContext(ctx))
-		return nil, fmt.Errorf("lock %q: %w", name, c.session.GiveBack(ctx, granted, why))
+		cause := apierror.WithKind(sema.ErrNoLeader, apierror.FromContext(ctx))
+		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, cause))
 	}
-	l := &Lock{client: c, info: granted.Info, attempt: granted.Attempt(), unlocking: make(chan struct{}, 1), touched: granted.Sent, marked: mark}
+	l := &Lock{client: c, info: granted.Info, attempt: granted.Attempt(), unlocking: make(chan struct{}, 1), renewedAt: granted.Sent, marked: mark}
 	l.validFor = opts.Timeout - sema.DriftMargin(opts.Timeout)
 	if failpoint.On(failpoint.NoMargin) {
 		l.validFor = opts.Timeout
@@ -132,7 +132,7 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 	l.lease = lease.NewWatched(ctx, granted.Sent, l.validFor-opts.WindDown, sema.ErrLost)
 	if !c.keepAlive.add(l) {
 		l.lease.Drop()
-		return nil, fmt.Errorf("lock %q: %w", name, c.session.GiveBack(ctx, granted, sema.ErrClosed))
+		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, sema.ErrClosed))
 	}
 	mark.OnLost(l.lease.Lose)
 	return l, nil
@@ -148,16 +148,16 @@ type Lock struct {
 	marked   *autorenew.Mark // nil except in unit tests
 
 	// Only the client's keepAlive writes these. Its mu guards info.
-	info    sema.Info
-	touched boottime.Time
+	info      sema.Info
+	renewedAt boottime.Time
 
 	ending sync.Once // records in undone whether Unlock or Undo was called first
-	unused bool      // Undo was called first
+	undone bool      // Undo was called first
 
-	unlocking chan struct{} // a cancelable mutex that guards the fields below
-	unlocked  bool
-	result    error // the result of Unlock, once unlocked is set
-	unsure    bool  // a release was sent, and its response was lost
+	unlocking      chan struct{} // a cancelable mutex that guards the fields below
+	unlocked       bool
+	result         error // the result of Unlock, once unlocked is set
+	releaseUnknown bool  // a release was sent, and its response was lost
 }
 
 // Name returns the semaphore's name.
@@ -198,7 +198,7 @@ func (l *Lock) Context() context.Context { return l.lease.Context() }
 func (l *Lock) Deadline() time.Time { return time.Now().Add(l.lease.Sent().Until(l.validFor)) }
 
 // unlockTimeout is how long Unlock keeps trying if its context is done.
-const unlockWithin = 5 * time.Second
+const unlockTimeout = 5 * time.Second
 
 // Unlock releases the lock and cancels its Context. It may be called more than once, and returns
 // the same result once the lock is gone.
@@ -227,8 +227,8 @@ func (l *Lock) Unlock(ctx context.Context) error { return l.end(ctx, false) }
 func (l *Lock) Undo(ctx context.Context) error { return l.end(ctx, true) }
 
 // end implements Unlock and Undo.
-func (l *Lock) end(ctx context.Context, unused bool) error {
-	l.ending.Do(func() { l.unused = unused })
+func (l *Lock) end(ctx context.Context, undone bool) error {
+	l.ending.Do(func() { l.undone = undone })
 	l.client.keepAlive.remove(l) // renewal stops even if the release fails
 	l.lease.Drop()
 	began := time.Now()
@@ -237,8 +237,8 @@ func (l *Lock) end(ctx context.Context, unused bool) error {
 			return err
 		}
 	}
-	limit := unlockWithin - time.Since(began)
-	if !l.unused { // an undo is useful even after the TTL, because the minimum hold time may be longer
+	limit := unlockTimeout - time.Since(began)
+	if !l.undone { // an undo is useful even after the TTL, because the minimum hold time may be longer
 		limit = min(limit, time.Until(l.Deadline()))
 	}
 	own, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
@@ -261,8 +261,8 @@ func (l *Lock) release(ctx context.Context) (done bool, err error) {
 	if l.unlocked {
 		return true, l.result
 	}
-	if l.unused {
-		ctx, cancel := context.WithTimeout(ctx, max(l.info.Timeout, unlockWithin))
+	if l.undone {
+		ctx, cancel := context.WithTimeout(ctx, max(l.info.Timeout, unlockTimeout))
 		defer cancel()
 		if err := l.client.session.UndoAttempt(ctx, l.Name(), l.attempt); err != nil {
 			return false, fmt.Errorf("undo %q: %w", l.Name(), err)
@@ -272,13 +272,13 @@ func (l *Lock) release(ctx context.Context) (done bool, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.info.Timeout)
 	defer cancel()
-	released, repeat, err := l.client.caller.release(ctx, transport.ReleaseRequest{Name: l.Name(), Token: l.Token()})
+	released, maybeApplied, err := l.client.caller.release(ctx, transport.ReleaseRequest{Name: l.Name(), Token: l.Token()})
 	switch {
 	case err != nil && !errors.Is(err, sema.ErrNotHeld):
-		l.unsure = l.unsure || errors.Is(err, sema.ErrOutcomeUnknown)
+		l.releaseUnknown = l.releaseUnknown || errors.Is(err, sema.ErrOutcomeUnknown)
 		return false, fmt.Errorf("unlock %q: %w", l.Name(), err)
 	case err == nil && released:
-	case !repeat && !l.unsure:
+	case !maybeApplied && !l.releaseUnknown:
 		l.result = fmt.Errorf("%w: %q (token %d) was no longer held at unlock", sema.ErrLost, l.Name(), l.Token())
 	case l.lease.Lost(): // an earlier try may have released the lock, but so may another client after it expired
 		l.result = fmt.Errorf("%w: %q (token %d) could not be renewed and was no longer held at unlock", sema.ErrLost, l.Name(), l.Token())

@@ -33,11 +33,11 @@ func (c *Client) RemoveNode(ctx context.Context, id string, force bool) error {
 	if err != nil {
 		return err
 	}
-	_, repeat, err := unary(ctx, c.caller, writes, &semav1.RemoveRequest{Id: id, Force: force, Member: member}, semav1.SemaClient.Remove)
+	_, maybeApplied, err := unary(ctx, c.caller, writeCall, &semav1.RemoveRequest{Id: id, Force: force, Member: member}, semav1.SemaClient.Remove)
 	switch {
 	case !errors.Is(err, sema.ErrNotFound):
 		return err
-	case repeat: // the member is gone, most likely because of an earlier try
+	case maybeApplied: // the member is gone, most likely because of an earlier try
 		return nil
 	case member == "":
 		return err
@@ -51,7 +51,7 @@ func (c *Client) RemoveNode(ctx context.Context, id string, force bool) error {
 // member returns the member name of the node with the given ID, or "" if the cluster's version does not
 // report it.
 func (c *Client) member(ctx context.Context, id string) (name string, err error) {
-	resp, _, err := unary(ctx, c.caller, reads, &semav1.FindMemberRequest{Id: id}, semav1.SemaClient.FindMember)
+	resp, _, err := unary(ctx, c.caller, readCall, &semav1.FindMemberRequest{Id: id}, semav1.SemaClient.FindMember)
 	if status.Code(err) == codes.Unimplemented {
 		return "", nil
 	}
@@ -63,6 +63,6 @@ func (c *Client) member(ctx context.Context, id string) (name string, err error)
 // member, and [sema.ErrMembership] if the node cannot become the leader. This is an administrative
 // operation.
 func (c *Client) TransferLeadership(ctx context.Context, id string) (leader string, err error) {
-	resp, _, err := unary(ctx, c.caller, writes, &semav1.TransferLeadershipRequest{Id: id}, semav1.SemaClient.TransferLeadership)
+	resp, _, err := unary(ctx, c.caller, writeCall, &semav1.TransferLeadershipRequest{Id: id}, semav1.SemaClient.TransferLeadership)
 	return resp.GetId(), err
 }

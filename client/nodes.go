@@ -116,14 +116,14 @@ func localNodes(svc semav1.SemaClient) *nodes {
 
 // newNode prepares a connection to an endpoint at the address addr. If addr is empty, gRPC selects one
 // of the endpoint's addresses.
-func (ns *nodes) newNode(endpoint, at string) (*node, error) {
+func (ns *nodes) newNode(endpoint, addr string) (*node, error) {
 	n, target, options := &node{addr: endpoint}, "passthrough:///", ns.options[:len(ns.options):len(ns.options)]
-	if at == "" && strings.Contains(endpoint, "%") { // the zone must not be part of the authority
-		at = endpoint
+	if addr == "" && strings.Contains(endpoint, "%") { // the zone must not be part of the authority
+		addr = endpoint
 	}
-	if at != "" {
-		n.addr, target = at, addressOf(at).Scheme()+":///"
-		options = append(options, grpc.WithResolvers(addressOf(at)))
+	if addr != "" {
+		n.addr, target = addr, addressOf(addr).Scheme()+":///"
+		options = append(options, grpc.WithResolvers(addressOf(addr)))
 	}
 	var err error
 	if n.conn, err = transport.NewConn(target+url.PathEscape(endpoint), ns.creds, append(options, ns.token.option(n.addr))...); err != nil {
@@ -195,7 +195,7 @@ func (ns *nodes) pickFollower(tried []*node) (n *node, newRound bool, err error)
 }
 
 // markHealthy records that n has responded.
-func (ns *nodes) answers(n *node) {
+func (ns *nodes) markHealthy(n *node) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	n.avoidUntil, n.hungUntil = time.Time{}, time.Time{}
@@ -203,7 +203,7 @@ func (ns *nodes) answers(n *node) {
 
 // succeeded records a successful call to n. If leader is not empty, n forwarded the call to that
 // address.
-func (ns *nodes) answered(n *node, leader string) {
+func (ns *nodes) succeeded(n *node, leader string) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	n.avoidUntil, n.hungUntil = time.Time{}, time.Time{}
@@ -223,7 +223,7 @@ func (ns *nodes) answered(n *node, leader string) {
 func (ns *nodes) failed(n *node, unreachable bool, hungFor time.Duration) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	ns.moveOn(n)
+	ns.rotateFrom(n)
 	now := time.Now()
 	if unreachable {
 		n.avoidUntil = now.Add(avoidFor)
@@ -238,7 +238,7 @@ func (ns *nodes) failed(n *node, unreachable bool, hungFor time.Duration) {
 func (ns *nodes) redirected(n *node, leader string) bool {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	ns.moveOn(n)
+	ns.rotateFrom(n)
 	l := ns.find(leader)
 	if l == nil || l == n {
 		return false
@@ -252,7 +252,7 @@ func (ns *nodes) redirected(n *node, leader string) bool {
 }
 
 // rotateFrom ensures that n is not the next node to be picked. ns.mu must be held.
-func (ns *nodes) moveOn(n *node) {
+func (ns *nodes) rotateFrom(n *node) {
 	if ns.preferred == n {
 		ns.preferred = nil
 	}

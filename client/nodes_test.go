@@ -77,7 +77,7 @@ func TestHintsAreCheckedAndBounded(t *testing.T) {
 			t.Errorf("hint %q was followed", hint)
 		}
 	}
-	ns.answered(first, "nonsense")
+	ns.succeeded(first, "nonsense")
 	if len(ns.hinted) != 0 {
 		t.Errorf("remembered: %d addresses", len(ns.hinted))
 	}
@@ -98,7 +98,7 @@ func TestAClosedClientHasNoNodes(t *testing.T) {
 	if err := ns.close(); err != nil {
 		t.Error(err)
 	}
-	ns.answered(n, "n2:1") // a call that had begun before
+	ns.succeeded(n, "n2:1") // a call that had begun before
 	ns.failed(n, true, 0)
 	if ns.redirected(n, "n2:1") {
 		t.Error("a closed client was redirected")

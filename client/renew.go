@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// touchBytes limits the names and tokens in one request, well below the message size limit.
-	touchBytes = transport.MaxMessageBytes * 3 / 4
-	// holdBytes is the maximum encoded size of a lock in a request, without its name.
-	holdBytes = 24
+	// maxRenewalBytes limits the names and tokens in one request, well below the message size limit.
+	maxRenewalBytes = transport.MaxMessageBytes * 3 / 4
+	// bytesPerLock is the maximum encoded size of a lock in a request, without its name.
+	bytesPerLock = 24
 	// minBatch is the initial and smallest limit on the locks in one request. They fit into one log
 	// entry, so a smaller request would not be faster.
 	minBatch = 512
@@ -77,7 +77,7 @@ func sortByDeadline(locks []*Lock) {
 
 // timeLeft returns the time until the lock's lease ends. Only the goroutine that renews may call it.
 func (l *Lock) timeLeft(now boottime.Time) time.Duration {
-	return l.lease.ValidFor() - now.Sub(l.touched)
+	return l.lease.ValidFor() - now.Sub(l.renewedAt)
 }
 
 // skipDoomed drops the leading locks whose leases will end before a response can arrive, for as long
@@ -97,8 +97,8 @@ func (k *keepAlive) batchSize(due []*Lock) (n int) {
 	if failpoint.On(failpoint.WholeRenewal) {
 		limit = transport.MaxTouches
 	}
-	for size := 0; n < len(due) && n < limit && size < touchBytes; n++ {
-		size += len(due[n].info.Name) + holdBytes
+	for size := 0; n < len(due) && n < limit && size < maxRenewalBytes; n++ {
+		size += len(due[n].info.Name) + bytesPerLock
 	}
 	return n
 }
@@ -130,7 +130,7 @@ func (k *keepAlive) renew(ctx context.Context, locks []*Lock) (retry []*Lock, de
 		switch outcome := outcomes[i]; {
 		case outcome.Err == nil:
 			if l.lease.ExtendAt(now, sent) {
-				l.touched, l.info.ExpiresAt = sent, outcome.ExpiresAt
+				l.renewedAt, l.info.ExpiresAt = sent, outcome.ExpiresAt
 			} else { // the lease ran out, or the lock was unlocked
 				late = late || l.timeLeft(now) <= 0
 			}

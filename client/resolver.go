@@ -16,8 +16,8 @@ import (
 
 const (
 	// lookupTimeout limits a lookup, and lookupInterval is the minimum time between two lookups.
-	lookupTimeout = 3 * time.Second
-	lookupPause   = time.Second
+	lookupTimeout  = 3 * time.Second
+	lookupInterval = time.Second
 	// maxAddresses limits how many addresses of one name are used.
 	maxAddresses = 16
 )
@@ -25,11 +25,11 @@ const (
 // nameResolver resolves host names in endpoints, which may each stand for several nodes. A nil
 // nameResolver is valid and does nothing.
 type nameResolver struct {
-	lookup func(ctx context.Context, host string) ([]string, error)
-	tell   func([]address)
-	life   context.Context
-	end    context.CancelFunc
-	wg     sync.WaitGroup
+	lookup     func(ctx context.Context, host string) ([]string, error)
+	onResolved func([]address)
+	life       context.Context
+	end        context.CancelFunc
+	wg         sync.WaitGroup
 
 	// Guarded by nodes.mu.
 	began time.Time // start of the last lookup; zero if there was none
@@ -39,12 +39,12 @@ type nameResolver struct {
 }
 
 // address is one of the addresses that an endpoint resolves to.
-type address struct{ endpoint, at string }
+type address struct{ endpoint, addr string }
 
 // newResolver returns a resolver that calls onResolved with the addresses to use in addition to the
 // names. It returns nil if all endpoints are IP addresses.
-func newResolver(cfg Config, tell func([]address)) *nameResolver {
-	n := &nameResolver{lookup: cfg.LookupHost, tell: tell, known: map[string][]netip.Addr{}}
+func newResolver(cfg Config, onResolved func([]address)) *nameResolver {
+	n := &nameResolver{lookup: cfg.LookupHost, onResolved: onResolved, known: map[string][]netip.Addr{}}
 	for _, endpoint := range cfg.Endpoints {
 		host, _, _ := net.SplitHostPort(endpoint) // already validated
 		if _, err := netip.ParseAddr(host); err != nil {
@@ -61,7 +61,7 @@ func newResolver(cfg Config, tell func([]address)) *nameResolver {
 // refresh starts a background lookup on first use, and again when known nodes fail. nodes.mu must be
 // held.
 func (n *nameResolver) refresh(failed bool) {
-	if n == nil || n.busy || !n.began.IsZero() && (!failed || time.Since(n.began) < lookupPause) {
+	if n == nil || n.busy || !n.began.IsZero() && (!failed || time.Since(n.began) < lookupInterval) {
 		return
 	}
 	n.began, n.busy = time.Now(), true
@@ -85,7 +85,7 @@ func (n *nameResolver) resolve() {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			answers[endpoint] = parse(texts)
+			answers[endpoint] = parseAddrs(texts)
 		})
 	}
 	lookups.Wait()
@@ -95,7 +95,7 @@ func (n *nameResolver) resolve() {
 		if len(answer) > 0 {
 			known, n.known[endpoint] = answer, answer
 		}
-		if len(answer) > 0 && !several(answer) || failpoint.On(failpoint.OneAddress) {
+		if len(answer) > 0 && !multipleHosts(answer) || failpoint.On(failpoint.OneAddress) {
 			continue // connecting to the name is enough
 		}
 		_, port, _ := net.SplitHostPort(endpoint)
@@ -103,11 +103,11 @@ func (n *nameResolver) resolve() {
 			all = append(all, address{endpoint, net.JoinHostPort(addr.String(), port)})
 		}
 	}
-	n.tell(all)
+	n.onResolved(all)
 }
 
 // parseAddrs returns the valid addresses in texts, sorted and without duplicates.
-func parse(texts []string) (addrs []netip.Addr) {
+func parseAddrs(texts []string) (addrs []netip.Addr) {
 	for _, text := range texts {
 		if addr, err := netip.ParseAddr(text); err == nil {
 			addrs = append(addrs, addr.Unmap())
@@ -120,14 +120,14 @@ func parse(texts []string) (addrs []netip.Addr) {
 
 // multipleHosts reports whether the addresses appear to belong to more than one machine. A single
 // machine may have both an IPv4 and an IPv6 address.
-func several(addrs []netip.Addr) bool {
-	four := 0
+func multipleHosts(addrs []netip.Addr) bool {
+	ipv4 := 0
 	for _, addr := range addrs {
 		if addr.Is4() {
-			four++
+			ipv4++
 		}
 	}
-	return four > 1 || len(addrs)-four > 1
+	return ipv4 > 1 || len(addrs)-ipv4 > 1
 }
 
 // close cancels the current lookup and waits for it to return.
@@ -150,12 +150,12 @@ func (ns *nodes) resolved(all []address) {
 	before := ns.endpoints[ns.configured:]
 	endpoints := slices.Clone(ns.endpoints[:ns.configured])
 	for _, a := range all {
-		if slices.ContainsFunc(endpoints, func(n *node) bool { return n.addr == a.at }) {
+		if slices.ContainsFunc(endpoints, func(n *node) bool { return n.addr == a.addr }) {
 			continue
 		}
-		if i := slices.IndexFunc(before, func(n *node) bool { return n.addr == a.at }); i >= 0 {
+		if i := slices.IndexFunc(before, func(n *node) bool { return n.addr == a.addr }); i >= 0 {
 			endpoints = append(endpoints, before[i])
-		} else if n, err := ns.newNode(a.endpoint, a.at); err == nil {
+		} else if n, err := ns.newNode(a.endpoint, a.addr); err == nil {
 			endpoints = append(endpoints, n)
 		}
 	}

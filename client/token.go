@@ -25,7 +25,7 @@ import (
 
 const (
 	// tokenCacheTime is the minimum time between two reads of a token file.
-	tokenEvery = time.Second
+	tokenCacheTime = time.Second
 	// maxTokenFile limits how many bytes of a token file are read.
 	maxTokenFile = 4096
 	// tokenGrace is how long the previous token is used while the file has no valid token.
@@ -44,28 +44,28 @@ func TokenFile(path string) func() (string, error) {
 type tokenFile struct {
 	path string
 
-	mu    sync.Mutex
-	at    time.Time // time of the last read
-	good  time.Time // time of the last read that found a valid token
-	token string
+	mu        sync.Mutex
+	lastRead  time.Time // time of the last read
+	lastValid time.Time // time of the last read that found a valid token
+	token     string
 }
 
 func (f *tokenFile) read() (string, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.at.IsZero() && time.Since(f.at) < tokenEvery {
+	if !f.lastRead.IsZero() && time.Since(f.lastRead) < tokenCacheTime {
 		return f.token, nil
 	}
 	token, err := readToken(f.path)
 	now := time.Now()
 	if err == nil {
-		f.token, f.at, f.good = string(token), now, now
+		f.token, f.lastRead, f.lastValid = string(token), now, now
 		return f.token, nil
 	}
-	if f.good.IsZero() || now.Sub(f.good) >= tokenGrace {
+	if f.lastValid.IsZero() || now.Sub(f.lastValid) >= tokenGrace {
 		return "", err
 	}
-	f.at = now
+	f.lastRead = now
 	return f.token, nil
 }
 
@@ -116,18 +116,18 @@ func (c *tokenCredentials) option(addr string) grpc.DialOption {
 // GetRequestMetadata implements [credentials.PerRPCCredentials].
 func (c *tokenCredentials) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
 	if info, ok := credentials.RequestInfoFromContext(ctx); !c.insecure && (!ok || credentials.CheckSecurityLevel(info.AuthInfo, credentials.PrivacyAndIntegrity) != nil) {
-		return nil, unidentified(errors.New("refusing to send the access token over an unencrypted connection: use TLS"))
+		return nil, unauthenticated(errors.New("refusing to send the access token over an unencrypted connection: use TLS"))
 	}
 	token, err := c.source()
 	if err != nil {
-		return nil, unidentified(err)
+		return nil, unauthenticated(err)
 	}
 	return map[string]string{"authorization": "Bearer " + token}, nil
 }
 
 // unauthenticated returns the error for a call that was not sent because its token is unavailable.
-func unidentified(why error) error {
-	return transport.ErrorToStatus(apierror.WithKind(sema.ErrUnauthenticated, why))
+func unauthenticated(cause error) error {
+	return transport.ErrorToStatus(apierror.WithKind(sema.ErrUnauthenticated, cause))
 }
 
 // RequireTransportSecurity implements [credentials.PerRPCCredentials]. It returns false, because

@@ -11,7 +11,7 @@ import (
 )
 
 // startSpan starts the span that covers all tries of a call. The span is nil if the call is not traced.
-func (c *caller) begin(ctx context.Context, fullMethod string) (context.Context, trace.Span) {
+func (c *caller) startSpan(ctx context.Context, fullMethod string) (context.Context, trace.Span) {
 	if c.tracer == nil {
 		return ctx, nil
 	}
@@ -29,7 +29,7 @@ func endSpan(span trace.Span, err error) {
 }
 
 // traceFailedTry adds a failed try to the call's span.
-func tellTry(ctx context.Context, n *node, err error) {
+func traceFailedTry(ctx context.Context, n *node, err error) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		span.AddEvent("try failed", trace.WithAttributes(attribute.String("endpoint", n.addr), attribute.String("error", err.Error())))
 	}

@@ -50,11 +50,11 @@ func (c *Client) Watch(ctx context.Context, prefix string) iter.Seq2[sema.Change
 // watch is the state of one loop over [Client.Watch].
 type watch struct {
 	*caller
-	req     transport.WatchRequest
-	yield   func(sema.Change, error) bool
-	begun   bool // a node has sent the full state at least once
-	told    bool // state was yielded since the last Restart
-	stopped bool // the consumer has left the loop
+	req        transport.WatchRequest
+	yield      func(sema.Change, error) bool
+	everSynced bool // a node has sent the full state at least once
+	yielded    bool // state was yielded since the last Restart
+	stopped    bool // the consumer has left the loop
 }
 
 // run watches one node after another. It returns nil if the consumer leaves the loop.
@@ -62,24 +62,24 @@ func (w *watch) run(ctx context.Context) error {
 	if err := w.req.Validate(); err != nil {
 		return err
 	}
-	t := w.newTries(reads)
+	t := w.newRetryState(readCall)
 	tooOld := 0 // the number of nodes in t.tried that do not support watches
 	for {
 		if ctx.Err() != nil {
-			return t.ended(apierror.FromContext(ctx))
+			return t.finalError(apierror.FromContext(ctx))
 		}
 		n, newRound, err := w.nodes.pickFollower(t.tried)
 		if err != nil {
-			return t.ended(err)
+			return t.finalError(err)
 		}
 		if newRound {
 			if tooOld > 0 && tooOld == len(t.tried) {
-				return fmt.Errorf("%w: %s", sema.ErrUpgrading, asked(t.asked))
+				return fmt.Errorf("%w: %s", sema.ErrUpgrading, describeEndpoints(t.lastErrors))
 			}
 			t.tried, tooOld = nil, 0
 		}
 		began := time.Now()
-		synced, sent, err := w.at(ctx, n, t.timeLimit(ctx, began))
+		synced, sent, err := w.watchNode(ctx, n, t.timeLimit(ctx, began))
 		switch {
 		case w.stopped:
 			return nil
@@ -90,7 +90,7 @@ func (w *watch) run(ctx context.Context) error {
 			// Treat any error as retryable. If it applies to all nodes, the next one returns it too.
 			err = status.Errorf(codes.Unavailable, "the watch stream ended: %v", err)
 			pause := t.backoff
-			t, tooOld = w.newTries(reads), 0
+			t, tooOld = w.newRetryState(readCall), 0
 			if time.Since(began) < w.backoffMax { // keep backing off, or a flapping node would send its full state in a tight loop
 				t.backoff = pause
 			}
@@ -100,13 +100,13 @@ func (w *watch) run(ctx context.Context) error {
 		case errors.Is(err, sema.ErrFull): // other nodes may have capacity
 			err = status.Error(codes.Unavailable, err.Error())
 		}
-		again, err := t.failed(ctx, n, err, sent)
-		if limit := (*sema.LimitError)(nil); w.begun && errors.As(err, &limit) && limit.RetryAfter > 0 {
+		again, err := t.handleFailure(ctx, n, err, sent)
+		if limit := (*sema.LimitError)(nil); w.everSynced && errors.As(err, &limit) && limit.RetryAfter > 0 {
 			t.backoff = max(t.backoff, limit.RetryAfter) // the watches of a failed node all reconnect at the same time
 		} else if err != nil {
 			return err
 		}
-		if w.told && ctx.Err() == nil && !w.tell(sema.Change{Restart: true}) {
+		if w.yielded && ctx.Err() == nil && !w.emit(sema.Change{Restart: true}) {
 			return nil
 		}
 		if !again {
@@ -116,15 +116,15 @@ func (w *watch) run(ctx context.Context) error {
 }
 
 // emit yields a change and reports whether the consumer wants more.
-func (w *watch) tell(change sema.Change) bool {
-	w.told = !change.Restart || len(change.Semaphores) > 0 || change.Synced
+func (w *watch) emit(change sema.Change) bool {
+	w.yielded = !change.Restart || len(change.Semaphores) > 0 || change.Synced
 	w.stopped = !w.yield(change, nil)
 	return !w.stopped
 }
 
 // watchNode watches one node until an error occurs. synced reports whether the node sent its full
 // state. Until it has, each response must arrive within limit.
-func (w *watch) at(ctx context.Context, n *node, limit time.Duration) (synced, sent bool, err error) {
+func (w *watch) watchNode(ctx context.Context, n *node, limit time.Duration) (synced, sent bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx) // gRPC requires canceling a stream that is not read to its end
 	defer cancel(nil)
 	ctx, left := transport.WatchSent(ctx)
@@ -155,10 +155,10 @@ func (w *watch) at(ctx context.Context, n *node, limit time.Duration) (synced, s
 		}
 		silence.Stop()
 		if !synced && m.GetSynced() {
-			synced, w.begun = true, true
-			w.nodes.answers(n)
+			synced, w.everSynced = true, true
+			w.nodes.markHealthy(n)
 		}
-		if !w.tell(transport.ChangeFromWire(m)) {
+		if !w.emit(transport.ChangeFromWire(m)) {
 			return synced, true, nil
 		}
 		if !synced {

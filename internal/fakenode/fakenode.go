@@ -116,21 +116,21 @@ func (n *Node) command(c fsm.Command) fsm.Result {
 	if err != nil {
 		return fsm.Result{Err: err}
 	}
-	noted := n.note(c)
+	notifyWatchers := n.trackChange(c)
 	results, ok := machine.Apply(&raft.Log{Type: raft.LogCommand, Term: 1, Data: data}).([]fsm.Result)
 	if !ok {
 		panic(fmt.Sprintf("fakenode: %v", machine.Err()))
 	}
 	r := results[0]
-	noted(r)
+	notifyWatchers(r)
 	for _, e := range append([]fsm.Effect{{Ended: r.Ended, Granted: r.Granted}}, r.More.All()...) {
 		delete(n.renewed, e.Ended)
 		if e.Granted != nil {
-			n.granted(e.Granted)
+			n.notifyGranted(e.Granted)
 		}
 	}
 	if r.Ended != 0 || r.Finished || r.Granted != nil || r.More != nil || c.Kind == fsm.Release && c.Token == 0 {
-		n.tellLine(c.Name)
+		n.notifyWaiters(c.Name)
 	}
 	return r
 }
@@ -139,7 +139,7 @@ func (n *Node) command(c fsm.Command) fsm.Result {
 func (n *Node) Acquire(ctx context.Context, req transport.AcquireRequest) (info sema.Info, err error) {
 	err = n.serve(ctx, req, func() error {
 		n.state()
-		if by := attemptOf(req.Attempt); req.Retry && n.waiters[by] != nil { // a non-waiting retry removes the attempt from the queue
+		if by := attemptKey(req.Attempt); req.Retry && n.waiters[by] != nil { // a non-waiting retry removes the attempt from the queue
 			n.command(fsm.Command{Kind: fsm.Cancel, Name: req.Name, Attempt: by})
 			delete(n.waiters, by)
 		}
@@ -148,7 +148,7 @@ func (n *Node) Acquire(ctx context.Context, req transport.AcquireRequest) (info 
 			c.Token, c.Deadline = v.Token, v.Deadline
 		}
 		r := n.command(c)
-		n.keep(r, autorenew.FromContext(ctx))
+		n.trackRenewal(r, autorenew.FromContext(ctx))
 		info, err = r.Info, r.Err
 		return err
 	})
@@ -160,7 +160,7 @@ func acquireCommand(req transport.AcquireRequest) fsm.Command {
 }
 
 // trackRenewal records the mark of a newly granted lock. n.mu must be held.
-func (n *Node) keep(r fsm.Result, by *autorenew.Mark) {
+func (n *Node) trackRenewal(r fsm.Result, by *autorenew.Mark) {
 	if r.New && by != nil {
 		n.renewed[r.Info.Token] = by
 	}
@@ -193,7 +193,7 @@ func (n *Node) Release(ctx context.Context, req transport.ReleaseRequest) (relea
 	err = n.serve(ctx, req, func() error {
 		r := n.command(fsm.Command{Kind: fsm.Release, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
 		if req.Token == 0 {
-			delete(n.waiters, attemptOf(req.Attempt))
+			delete(n.waiters, attemptKey(req.Attempt))
 		}
 		released = r.Ended != 0 || r.Finished
 		return r.Err

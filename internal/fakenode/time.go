@@ -54,11 +54,11 @@ func (n *Node) Advance(d time.Duration) {
 	defer n.mu.Unlock()
 	n.state()
 	n.ahead += d
-	var awaited []string
+	var contended []string
 	var renewed []fsm.Deadline
 	n.machine.Deadlines("", math.MaxInt, func(d fsm.Deadline) {
 		if d.Waiting {
-			awaited = append(awaited, d.Name)
+			contended = append(contended, d.Name)
 		}
 		if n.renewed[d.Token].Active() {
 			renewed = append(renewed, d)
@@ -67,9 +67,9 @@ func (n *Node) Advance(d time.Duration) {
 	for _, d := range renewed {
 		n.command(fsm.Command{Kind: fsm.Touch, Name: d.Name, Token: d.Token}) // has no effect on released locks
 	}
-	for _, name := range awaited { // without waiters, the next acquire reclaims the lock and reports its previous holder
+	for _, name := range contended { // without waiters, the next acquire reclaims the lock and reports its previous holder
 		n.expire(name)
-		n.tellLine(name)
+		n.notifyWaiters(name)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // maxListed limits the holders and waiters that a watch reports for one semaphore.
-const maxTold = 100
+const maxListed = 100
 
 // watcher is an active Watch call. Node.mu guards its fields.
 type watcher struct {
@@ -29,13 +29,13 @@ var _ transport.Watcher = (*Node)(nil)
 // Watch implements [transport.Watcher].
 func (n *Node) Watch(ctx context.Context, req transport.WatchRequest, send func(transport.EncodedChange) error) error {
 	w := &watcher{prefix: req.Prefix, wake: make(chan struct{}, 1)}
-	begun := false
+	started := false
 	err := n.serve(ctx, req, func() error {
 		n.state()
-		n.watchers[w], begun = struct{}{}, true
+		n.watchers[w], started = struct{}{}, true
 		return nil
 	})
-	if err != nil || !begun {
+	if err != nil || !started {
 		return err
 	}
 	defer func() {
@@ -46,7 +46,7 @@ func (n *Node) Watch(ctx context.Context, req transport.WatchRequest, send func(
 	n.mu.Lock()
 	all := n.semaphores(w.prefix)
 	n.mu.Unlock()
-	for change := (sema.Change{Semaphores: all, Synced: true}); ; change = n.news(w) {
+	for change := (sema.Change{Semaphores: all, Synced: true}); ; change = n.takeChange(w) {
 		if err := send(transport.AppendChange(nil, change)); err != nil {
 			return err
 		}
@@ -83,7 +83,7 @@ func (w *watcher) signal() {
 }
 
 // takeChange returns and clears the pending changes of w.
-func (n *Node) news(w *watcher) sema.Change {
+func (n *Node) takeChange(w *watcher) sema.Change {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var change sema.Change
@@ -109,7 +109,7 @@ func (n *Node) semaphores(prefix string) (all []sema.Semaphore) {
 
 // semaphore describes one semaphore. n.mu must be held.
 func (n *Node) semaphore(name string) sema.Semaphore {
-	d, held := n.state().Describe(name, fsm.Wanted{Line: maxTold, Holders: maxTold})
+	d, held := n.state().Describe(name, fsm.Wanted{Line: maxListed, Holders: maxListed})
 	if !held {
 		return sema.Semaphore{Name: name}
 	}
@@ -118,7 +118,7 @@ func (n *Node) semaphore(name string) sema.Semaphore {
 
 // trackChange records the state of a semaphore before command c is applied. The returned function must
 // be called with the command's result, and notifies watchers of any change. n.mu must be held.
-func (n *Node) note(c fsm.Command) (done func(fsm.Result)) {
+func (n *Node) trackChange(c fsm.Command) (done func(fsm.Result)) {
 	if len(n.watchers) == 0 || c.Kind == fsm.Touch {
 		return func(fsm.Result) {}
 	}

@@ -145,7 +145,7 @@ func (p *Peers) conn(addr string) (*Conn, error) {
 // maxConnectWait returns how long a forwarded call may wait for a connection to the leader. It waits as
 // long as it would for an election, because no other node can serve the call until Doubt is called.
 func maxConnectWait(ctx context.Context) time.Duration {
-	if _, leads := forwardedTo(ctx); leads {
+	if _, forwarded := forwardedTo(ctx); forwarded {
 		return MaxLeaderWait(ctx)
 	}
 	return 0

@@ -50,13 +50,13 @@ func newStream(ctx context.Context, conn grpc.ClientConnInterface) *Stream {
 	s := &Stream{conn: conn, idle: sync.Pool{New: func() any { return &pendingCall{changed: make(chan struct{}, 1)} }}}
 	s.life, s.end = context.WithCancel(ctx)
 	if s.nodeConn, _ = conn.(*Conn); s.nodeConn != nil {
-		nodeconn.Watch(s.nodeConn.Conn, s.awaited)
+		nodeconn.Watch(s.nodeConn.Conn, s.pending)
 	}
 	return s
 }
 
 // pending is a [nodeconn.PendingFunc].
-func (s *Stream) awaited() (calls int, begun uint64) {
+func (s *Stream) pending() (calls int, started uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.current == nil {
@@ -154,7 +154,7 @@ func (s *Stream) DoUntil(ctx context.Context, c *wire.Call, deadline time.Time, 
 				return true
 			}
 		case <-ctx.Done():
-			if sent, over := cs.abandon(p); !over {
+			if sent, done := cs.abandon(p); !done {
 				c.Err = status.FromContextError(ctx.Err()).Err()
 				return sent
 			}
@@ -163,8 +163,8 @@ func (s *Stream) DoUntil(ctx context.Context, c *wire.Call, deadline time.Time, 
 		if c.Method != wire.MethodWait {
 			return p.sent
 		}
-		place, over := cs.progress(p)
-		if over {
+		place, done := cs.progress(p)
+		if done {
 			return p.sent
 		}
 		if place != nil && onPosition != nil {
@@ -211,7 +211,7 @@ func (s *Stream) newClientStream() *clientStream {
 
 // abandon records that the caller of p has stopped waiting. done is true if the response had already
 // arrived.
-func (cs *clientStream) abandon(p *pendingCall) (sent, over bool) {
+func (cs *clientStream) abandon(p *pendingCall) (sent, done bool) {
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
 	if !p.done {
@@ -239,7 +239,7 @@ func (cs *clientStream) remove(p *pendingCall) {
 }
 
 // progress returns the latest queue position of a Wait if it has changed, and whether the call is done.
-func (cs *clientStream) progress(p *pendingCall) (place *sema.Place, over bool) {
+func (cs *clientStream) progress(p *pendingCall) (place *sema.Place, done bool) {
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
 	place, p.place = p.place, nil

@@ -104,15 +104,15 @@ func (cs *clientStream) sendMessage() (more, last bool, err error) {
 // gather yields to goroutines that are about to make calls, so that their calls share a message. It
 // repeats while each round adds enough calls. A lone call is not delayed.
 func (cs *clientStream) gather() {
-	for came := 0; ; {
+	for seen := 0; ; {
 		runtime.Gosched()
 		cs.stream.mu.Lock()
 		n := len(cs.queue)
 		cs.stream.mu.Unlock()
-		if n-came < gatherMore || n >= maxBatch {
+		if n-seen < gatherMore || n >= maxBatch {
 			return
 		}
-		came = n
+		seen = n
 	}
 }
 
@@ -215,21 +215,21 @@ func (cs *clientStream) assign(answers []wire.AnswerMessage, draining bool, woke
 	}
 	if draining {
 		cs.draining = true
-		cs.replace()
+		cs.retire()
 		signal(cs.wake)
 	}
 	return woken
 }
 
 // fillName restores the lock's name, which a response omits if it equals the requested name.
-func fillName(info *sema.Info, asked string) {
+func fillName(info *sema.Info, requested string) {
 	if info.Name == "" && info.Status != 0 {
-		info.Name = asked
+		info.Name = requested
 	}
 }
 
 // retire makes the next call open a new gRPC stream. The Stream's mu must be held.
-func (cs *clientStream) replace() {
+func (cs *clientStream) retire() {
 	if cs.stream.current == cs {
 		cs.stream.current = nil
 	}
@@ -247,7 +247,7 @@ func (cs *clientStream) fail(err error) {
 	default: // includes io.EOF, if the node closed the stream
 		err = status.Error(codes.Unavailable, fmt.Sprintf("multiplexed stream closed: %v", err))
 	}
-	cs.replace()
+	cs.retire()
 	if cs.sweeper != nil {
 		cs.sweeper.Stop()
 	}

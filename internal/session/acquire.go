@@ -21,31 +21,31 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 		return sema.Info{}, err
 	}
 	req := transport.AcquireRequest{Name: name, Owner: owner, Timeout: timeout, Terms: s.terms}
-	a, continued, err := s.resume(ctx, name, &req)
+	a, resumed, err := s.resume(ctx, name, &req)
 	if err != nil {
 		return sema.Info{}, err
 	}
 	for finished := 1; ; finished++ {
-		if !continued {
+		if !resumed {
 			a = acquire{attempt: s.attempts.begin(), request: req}
 		}
-		info, err := s.try(ctx, a, continued)
+		info, err := s.try(ctx, a, resumed)
 		switch {
 		case err == nil:
 			s.attempts.end(a.attempt)
-			s.learn(name, info, a.attempt)
+			s.recordResult(name, info, a.attempt)
 			return info, nil
 		case errors.Is(err, sema.ErrAttemptFinished):
 			s.attempts.end(a.attempt)
 			if finished == maxFinished {
 				return sema.Info{}, err
 			}
-			continued = false
+			resumed = false
 		case errors.Is(err, sema.ErrFull): // the rejection is in the log, so the attempt cannot be granted later
 			s.attempts.end(a.attempt)
 			return sema.Info{}, err
-		case continued || errors.Is(err, sema.ErrOutcomeUnknown):
-			s.keep(name, a)
+		case resumed || errors.Is(err, sema.ErrOutcomeUnknown):
+			s.keepUnknown(name, a)
 			return sema.Info{}, unknown(err)
 		default:
 			s.attempts.end(a.attempt)
@@ -56,14 +56,14 @@ func (s *Session) Acquire(ctx context.Context, name, owner string, timeout time.
 
 // try sends the attempt. If a resumed attempt turns out to hold the lock, try renews it, so that the
 // TTL counts from this call. If the lock is gone by then, try returns [sema.ErrAttemptFinished].
-func (s *Session) try(ctx context.Context, a acquire, continued bool) (sema.Info, error) {
+func (s *Session) try(ctx context.Context, a acquire, resumed bool) (sema.Info, error) {
 	req := a.request
-	req.Attempt, req.Retry = s.attempts.toRequest(a.attempt), continued
+	req.Attempt, req.Retry = s.attempts.toRequest(a.attempt), resumed
 	info, err := s.backend.Acquire(ctx, req)
 	if err == nil {
-		err = checkAnswer(info, false)
+		err = checkResponse(info, false)
 	}
-	if err != nil || !continued || info.Status != sema.Acquired {
+	if err != nil || !resumed || info.Status != sema.Acquired {
 		return info, err
 	}
 	touched, err := s.backend.Touch(ctx, transport.TouchRequest{Name: req.Name, Token: info.Token, Attempt: s.attempts.ack(a.from)})
@@ -77,7 +77,7 @@ func (s *Session) try(ctx context.Context, a acquire, continued bool) (sema.Info
 // undoes all others. If same is nil, it undoes all of them. If an undo fails, the remaining acquires
 // stay in the session.
 func (s *Session) resume(ctx context.Context, name string, same *transport.AcquireRequest) (a acquire, found bool, err error) {
-	_, open := s.take(name)
+	_, open := s.takeUnknown(name)
 	for i, old := range open {
 		if !found && same != nil && old.request == *same {
 			a, found = old, true
@@ -85,9 +85,9 @@ func (s *Session) resume(ctx context.Context, name string, same *transport.Acqui
 		}
 		if err := s.undo(ctx, name, old.attempt); err != nil {
 			if found {
-				s.keep(name, a)
+				s.keepUnknown(name, a)
 			}
-			s.keep(name, open[i:]...)
+			s.keepUnknown(name, open[i:]...)
 			return acquire{}, false, fmt.Errorf("undoing an earlier acquire of %q by %q, whose outcome is unknown: %w", name, old.request.Owner, err)
 		}
 	}

@@ -26,7 +26,7 @@ type attempts struct {
 // attempts therefore switch to another identity. Only requests that refer to the old identity's
 // attempts and locks keep using it.
 type identity struct {
-	of         *attempts // its mu guards this identity
+	owner      *attempts // its mu guards this identity
 	client     sema.ClientID
 	lowestOpen uint64 // the lowest open Seq, or next if none is open
 	next       uint64 // the next unused Seq
@@ -47,7 +47,7 @@ func newAttempts(id sema.ClientID) *attempts {
 }
 
 func (as *attempts) newIdentity(id sema.ClientID) *identity {
-	return &identity{of: as, client: id, lowestOpen: 1, next: 1}
+	return &identity{owner: as, client: id, lowestOpen: 1, next: 1}
 }
 
 // bit returns the position of seq in open.
@@ -80,8 +80,8 @@ func (as *attempts) begin() attempt {
 // and it may belong to another attempts value, such as the one for waits.
 func (as *attempts) end(a attempt) {
 	id := a.from
-	id.of.mu.Lock()
-	defer id.of.mu.Unlock()
+	id.owner.mu.Lock()
+	defer id.owner.mu.Unlock()
 	if a.seq < id.lowestOpen { // its bit may have been reused by a later attempt
 		return
 	}
@@ -93,8 +93,8 @@ func (as *attempts) end(a attempt) {
 		}
 		id.lowestOpen++
 	}
-	if id != id.of.current {
-		id.of.idle = append(id.of.idle, id)
+	if id != id.owner.current {
+		id.owner.idle = append(id.owner.idle, id)
 	}
 }
 
@@ -110,8 +110,8 @@ func (as *attempts) toRequest(a attempt) sema.Attempt {
 // discard the outcomes that the client has received. id may belong to another attempts value, such as
 // the one for waits. A nil id means the current identity.
 func (as *attempts) ack(id *identity) sema.Attempt {
-	if id != nil && id.of != as {
-		return id.of.ack(id)
+	if id != nil && id.owner != as {
+		return id.owner.ack(id)
 	}
 	as.mu.Lock()
 	defer as.mu.Unlock()

@@ -22,4 +22,4 @@ type OpenAttempt struct {
 }
 
 // End allows the cluster to forget the outcome. A release can still cancel the attempt.
-func (a OpenAttempt) End() { a.open.from.of.end(a.open) }
+func (a OpenAttempt) End() { a.open.from.owner.end(a.open) }

@@ -25,7 +25,7 @@ func (s *Session) Release(ctx context.Context, name string) error {
 
 // End is like Release, but also reports whether the lock was still held. [sema.Isolate] needs this,
 // because another client may have acquired and released the semaphore in the meantime.
-func (s *Session) End(ctx context.Context, name string) (stood bool, err error) {
+func (s *Session) End(ctx context.Context, name string) (wasHeld bool, err error) {
 	return s.end(ctx, name, s.release)
 }
 
@@ -37,23 +37,23 @@ func (s *Session) Undo(ctx context.Context, name string) error {
 }
 
 // end undoes the acquires with an unknown outcome, and then calls endHold for the lock.
-func (s *Session) end(ctx context.Context, name string, endHold func(context.Context, string, hold) (bool, error)) (stood bool, err error) {
+func (s *Session) end(ctx context.Context, name string, endHold func(context.Context, string, hold) (bool, error)) (wasHeld bool, err error) {
 	if err := sema.ValidateName(name); err != nil {
 		return false, err
 	}
-	held, open := s.take(name)
+	held, open := s.takeUnknown(name)
 	var errs []error
 	done := false // at least one step succeeded
 	for _, a := range open {
 		if err := s.undo(ctx, name, a.attempt); err != nil {
-			s.keep(name, a)
+			s.keepUnknown(name, a)
 			errs = append(errs, err)
 		} else {
 			done = true
 		}
 	}
 	if held.token != 0 || len(open) == 0 {
-		if stood, err = endHold(ctx, name, held); err != nil {
+		if wasHeld, err = endHold(ctx, name, held); err != nil {
 			errs = append(errs, err)
 		} else {
 			done = true
@@ -64,18 +64,18 @@ func (s *Session) end(ctx context.Context, name string, endHold func(context.Con
 		err = errs[0]
 	}
 	if done && err != nil && !errors.Is(err, sema.ErrNotHeld) {
-		return stood, &sema.OutcomeUnknownError{Cause: err} // not a definite failure, because part of it took effect
+		return wasHeld, &sema.OutcomeUnknownError{Cause: err} // not a definite failure, because part of it took effect
 	}
-	return stood, err
+	return wasHeld, err
 }
 
 // release releases the lock by its token. Without a lock, the request checks whether another client
 // holds the semaphore.
-func (s *Session) release(ctx context.Context, name string, held hold) (stood bool, err error) {
+func (s *Session) release(ctx context.Context, name string, held hold) (wasHeld bool, err error) {
 	released, err := s.backend.Release(ctx, transport.ReleaseRequest{Name: name, Token: held.token, Attempt: s.attempts.ack(held.by.from)})
 	switch {
 	case err == nil && released && s.terms != nil && s.terms.AtLeast > 0:
-		s.noteRelease(name, held.token) // the lock may remain for its minimum hold time, and releasing it again must succeed
+		s.markReleasing(name, held.token) // the lock may remain for its minimum hold time, and releasing it again must succeed
 		time.AfterFunc(s.terms.AtLeast, func() { s.forget(name, held.token) })
 	case err == nil:
 		s.forget(name, held.token)
@@ -85,19 +85,19 @@ func (s *Session) release(ctx context.Context, name string, held hold) (stood bo
 			err = nil
 		}
 	case errors.Is(err, sema.ErrOutcomeUnknown):
-		s.noteRelease(name, held.token)
+		s.markReleasing(name, held.token)
 	}
 	return err == nil && (released || held.releasing), err
 }
 
 // undoHold undoes the attempt that acquired the lock.
-func (s *Session) undoHold(ctx context.Context, name string, held hold) (stood bool, err error) {
+func (s *Session) undoHold(ctx context.Context, name string, held hold) (wasHeld bool, err error) {
 	if held.token == 0 {
 		return false, nil
 	}
 	if err := s.undo(ctx, name, held.by); err != nil {
 		if errors.Is(err, sema.ErrOutcomeUnknown) {
-			s.noteRelease(name, held.token)
+			s.markReleasing(name, held.token)
 		}
 		return false, err
 	}

@@ -46,7 +46,7 @@ type Backend interface {
 	Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error)
 	Release(ctx context.Context, req transport.ReleaseRequest) (released bool, err error)
 	Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error)
-	Wait(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error)
+	Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error)
 }
 
 // Session implements [sema.Service] on top of a Backend. It is safe for concurrent use and does not
@@ -62,7 +62,7 @@ type Session struct {
 	invalid  error       // returned by every acquire if terms is invalid
 
 	mu    sync.Mutex // never held across a call of the backend
-	names map[string]memory
+	names map[string]nameState
 }
 
 var (
@@ -77,7 +77,7 @@ func New(backend Backend, id sema.ClientID) *Session {
 	if id.IsZero() {
 		id = NewClientID()
 	}
-	return &Session{backend: backend, attempts: newAttempts(id), waits: newAttempts(NewClientID()), names: map[string]memory{}}
+	return &Session{backend: backend, attempts: newAttempts(id), waits: newAttempts(NewClientID()), names: map[string]nameState{}}
 }
 
 // Fork returns a Service that uses the same backend but shares no locks with s. Both use the same
@@ -92,7 +92,7 @@ func (s *Session) WithTerms(terms sema.Terms) sema.Service {
 }
 
 func (s *Session) fork(terms *sema.Terms, invalid error) *Session {
-	return &Session{backend: s.backend, attempts: s.attempts, waits: s.waits, terms: terms, invalid: invalid, names: map[string]memory{}}
+	return &Session{backend: s.backend, attempts: s.attempts, waits: s.waits, terms: terms, invalid: invalid, names: map[string]nameState{}}
 }
 
 // validate checks the arguments of an acquire. Invalid lock options must not be sent, because the wire

@@ -133,7 +133,7 @@ func TestObtainWaitsItsTurn(t *testing.T) {
 		release := acquireForAnother(t, node)
 		var places []sema.Place
 		want := waitRequest
-		want.Told = func(p sema.Place) { places = append(places, p) }
+		want.OnPosition = func(p sema.Place) { places = append(places, p) }
 		done := obtain(t.Context(), s, want)
 		if line := node.Line("a"); !slices.Equal(line, []string{"me"}) {
 			t.Fatalf("in line: %q", line)

@@ -74,9 +74,9 @@ func (m *Mark) Lose() {
 	}
 	m.mu.Lock()
 	m.lost = true
-	tell := m.onLost
+	notify := m.onLost
 	m.mu.Unlock()
-	if tell != nil {
-		tell()
+	if notify != nil {
+		notify()
 	}
 }

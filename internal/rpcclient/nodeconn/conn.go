@@ -21,16 +21,16 @@ import (
 
 const (
 	// checkInterval is how often a connection with pending calls is checked.
-	checkEvery = 350 * time.Millisecond
+	checkInterval = 350 * time.Millisecond
 	// checksPerProbe is the number of checks between two probes of a silent node, about one second.
 	// Queued waiters are silent for a long time, so they must not cause more probes. A new call
 	// triggers a probe at the next check.
-	askEvery = 3
+	checksPerProbe = 3
 	// minProbeTimeout and maxProbeTimeout bound how long a probed node has to send any byte.
-	minPatience, maxPatience = 400 * time.Millisecond, 2 * time.Second
+	minProbeTimeout, maxProbeTimeout = 400 * time.Millisecond, 2 * time.Second
 	// connectTimeout is how long a call waits for a connection before it fails and can try another
 	// node.
-	connectPatience = 500 * time.Millisecond
+	connectTimeout = 500 * time.Millisecond
 )
 
 // Conn is a gRPC connection that closes itself when its node stops responding. TCP does not promptly
@@ -47,15 +47,15 @@ type Conn struct {
 	life    context.Context                     // canceled by Close
 	end     context.CancelFunc
 
-	current  atomic.Pointer[watchedConn] // the open connection, once it has received data; otherwise nil
-	received atomic.Uint64               // number of reads that returned data
-	silent   atomic.Bool                 // closed as unresponsive, and no data has arrived since
-	patience atomic.Int64                // a time.Duration
-	calls    atomic.Int64                // pending calls, excluding those of multiplexed
-	begun    atomic.Uint64               // total number of such calls
-	others   atomic.Pointer[Awaited]     // see Watch
-	checking atomic.Bool                 // the goroutine is running
-	doubted  atomic.Bool                 // Doubt was called since the last check
+	current      atomic.Pointer[watchedConn] // the open connection, once it has received data; otherwise nil
+	received     atomic.Uint64               // number of reads that returned data
+	silent       atomic.Bool                 // closed as unresponsive, and no data has arrived since
+	probeTimeout atomic.Int64                // a time.Duration
+	calls        atomic.Int64                // pending calls, excluding those of multiplexed
+	started      atomic.Uint64               // total number of such calls
+	multiplexed  atomic.Pointer[PendingFunc] // see Watch
+	checking     atomic.Bool                 // the goroutine is running
+	doubted      atomic.Bool                 // Doubt was called since the last check
 
 	mu      sync.Mutex // serializes starting the goroutine with Close
 	wg      sync.WaitGroup
@@ -66,13 +66,13 @@ type Conn struct {
 }
 
 // A PendingFunc returns the number of pending calls, and a counter that increases with each new call.
-type Awaited func() (calls int, begun uint64)
+type PendingFunc func() (calls int, started uint64)
 
 // New prepares a connection, as [grpc.NewClient] does. If maxWait is not nil, it returns how long a
 // call with the given context may wait for the connection. Zero selects the default of 0.5 s.
 func New(target string, creds credentials.TransportCredentials, maxWait func(context.Context) time.Duration, options ...grpc.DialOption) (*Conn, error) {
 	c := &Conn{maxWait: maxWait}
-	c.patience.Store(int64(minPatience))
+	c.probeTimeout.Store(int64(minProbeTimeout))
 	var err error
 	c.ClientConn, err = grpc.NewClient(target, append([]grpc.DialOption{grpc.WithTransportCredentials(watchingCreds{creds, c})}, options...)...)
 	if err != nil {
@@ -156,7 +156,7 @@ func (c *Conn) connect(ctx context.Context) error {
 	if c.current.Load() != nil {
 		return nil
 	}
-	limit := connectPatience
+	limit := connectTimeout
 	if c.maxWait != nil {
 		if d := c.maxWait(ctx); d != 0 {
 			limit = d
@@ -200,14 +200,14 @@ func Connect(ctx context.Context, c *Conn, limit time.Duration) error {
 
 func (c *Conn) begin() {
 	c.calls.Add(1)
-	c.begun.Add(1)
+	c.started.Add(1)
 	Check(c)
 }
 
 // Watch registers a function that counts the calls that are multiplexed on one stream, which c cannot
 // see. The caller must call [Check] whenever it starts such a call. Watch is not a method, because
 // [Conn] is part of an exported type.
-func Watch(c *Conn, others Awaited) { c.others.Store(&others) }
+func Watch(c *Conn, multiplexed PendingFunc) { c.multiplexed.Store(&multiplexed) }
 
 // Check starts the goroutine that monitors the connection, unless it is already running. The new call
 // must already be counted as pending, or the goroutine could exit without seeing it.
@@ -223,30 +223,30 @@ func Check(c *Conn) {
 }
 
 // pending is the [PendingFunc] for all calls on the connection.
-func (c *Conn) awaited() (calls int, begun uint64) {
-	calls, begun = int(c.calls.Load()), c.begun.Load()
-	if others := c.others.Load(); others != nil {
-		open, last := (*others)()
-		calls, begun = calls+open, begun+last
+func (c *Conn) pending() (calls int, started uint64) {
+	calls, started = int(c.calls.Load()), c.started.Load()
+	if multiplexed := c.multiplexed.Load(); multiplexed != nil {
+		open, last := (*multiplexed)()
+		calls, started = calls+open, started+last
 	}
-	return calls, begun
+	return calls, started
 }
 
 // run monitors the connection until no calls are pending. It counts checks instead of measuring time,
 // so that a process that was paused does not conclude that its nodes are dead.
 func (c *Conn) run() {
-	ticker := time.NewTicker(checkEvery)
+	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	c.doubted.Store(false)
-	received, asked := c.received.Load(), uint64(0) // probedAt is the value of started at the last probe
-	for since := askEvery; ; {                      // checks since the last probe
-		c.measure()
+	received, probedAt := c.received.Load(), uint64(0) // probedAt is the value of started at the last probe
+	for since := checksPerProbe; ; {                   // checks since the last probe
+		c.calibrate()
 		select {
 		case <-c.life.Done():
 			return
 		case <-ticker.C:
 		}
-		calls, begun := c.awaited()
+		calls, started := c.pending()
 		state := c.GetState()
 		lost := c.silent.Load() && (state == connectivity.Idle || state == connectivity.Ready) // Ready means that gRPC has not noticed the close yet
 		if lost {
@@ -254,7 +254,7 @@ func (c *Conn) run() {
 		}
 		if calls == 0 && !lost {
 			c.checking.Store(false)
-			if calls, _ = c.awaited(); calls == 0 || !c.checking.CompareAndSwap(false, true) {
+			if calls, _ = c.pending(); calls == 0 || !c.checking.CompareAndSwap(false, true) {
 				return
 			}
 		}
@@ -264,13 +264,13 @@ func (c *Conn) run() {
 			received = now
 			continue
 		}
-		patience := time.Duration(c.patience.Load())
+		timeout := time.Duration(c.probeTimeout.Load())
 		if c.doubted.Swap(false) {
-			patience /= 2
-		} else if since < askEvery && begun == asked {
+			timeout /= 2
+		} else if since < checksPerProbe && started == probedAt {
 			continue
 		}
-		if asked, since = begun, 0; !c.answers(patience) {
+		if probedAt, since = started, 0; !c.probe(timeout) {
 			c.closeSilent(current)
 		}
 	}
@@ -279,12 +279,12 @@ func (c *Conn) run() {
 // calibrate probes a node whose handshake was slow, once per connection. The node may only have been
 // starting up. Without this probe it would keep its long timeout until it first goes silent, which is
 // when the timeout matters.
-func (c *Conn) measure() {
+func (c *Conn) calibrate() {
 	conn := c.current.Load()
-	if conn == nil || !conn.slowGreeting.Swap(false) || failpoint.On(failpoint.SilentNodes) {
+	if conn == nil || !conn.slowHandshake.Swap(false) || failpoint.On(failpoint.SilentNodes) {
 		return
 	}
-	if !c.answers(time.Duration(c.patience.Load())) {
+	if !c.probe(time.Duration(c.probeTimeout.Load())) {
 		c.closeSilent(conn)
 	}
 }
@@ -294,20 +294,20 @@ func (c *Conn) measure() {
 //
 // A fast response lowers the timeout of later probes, because the node may have been busy or paused
 // when the connection was established.
-func (c *Conn) answers(patience time.Duration) bool {
+func (c *Conn) probe(timeout time.Duration) bool {
 	received := c.received.Load()
 	for {
 		began := time.Now()
-		ctx, cancel := context.WithTimeout(c.life, patience)
+		ctx, cancel := context.WithTimeout(c.life, timeout)
 		_, err := healthv1.NewHealthClient(c.ClientConn).Check(ctx, &healthv1.HealthCheckRequest{})
 		cancel()
 		if err == nil { // a probe takes one round trip, and a handshake at least two
-			c.patience.Store(min(c.patience.Load(), int64(max(minPatience, 8*time.Since(began)))))
+			c.probeTimeout.Store(min(c.probeTimeout.Load(), int64(max(minProbeTimeout, 8*time.Since(began)))))
 		}
 		if status.Code(err) != codes.DeadlineExceeded || c.received.Load() != received {
 			return true // the node is alive, or gRPC has already detected the failure
 		}
-		if time.Since(began) < patience*5/4 {
+		if time.Since(began) < timeout*5/4 {
 			return false
 		}
 	}

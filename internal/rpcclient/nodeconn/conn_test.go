@@ -27,12 +27,12 @@ var reconnect = grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 50 * time.
 type slowNode struct {
 	healthv1.UnimplementedHealthServer
 	proceed chan struct{}
-	asked   atomic.Int64 // number of other checks
+	probes  atomic.Int64 // number of other checks
 }
 
 func (n *slowNode) Check(ctx context.Context, m *healthv1.HealthCheckRequest) (*healthv1.HealthCheckResponse, error) {
 	if m.Service != "slow" {
-		n.asked.Add(1)
+		n.probes.Add(1)
 		return new(healthv1.HealthCheckResponse), nil
 	}
 	select {
@@ -43,13 +43,13 @@ func (n *slowNode) Check(ctx context.Context, m *healthv1.HealthCheckRequest) (*
 	}
 }
 
-// wire is a connection that can drop all data silently.
-type wire struct {
+// cutConn is a connection that can drop all data silently.
+type cutConn struct {
 	net.Conn
 	cut *atomic.Bool
 }
 
-func (w wire) Write(b []byte) (int, error) {
+func (w cutConn) Write(b []byte) (int, error) {
 	if w.cut.Load() {
 		return len(b), nil
 	}
@@ -71,7 +71,7 @@ func TestSilentConnections(t *testing.T) {
 					return nil, ctx.Err()
 				}
 				raw, err := lis.DialContext(ctx)
-				return wire{raw, &cut}, err
+				return cutConn{raw, &cut}, err
 			}))
 		if err != nil {
 			t.Fatal(err)
@@ -92,11 +92,11 @@ func TestSilentConnections(t *testing.T) {
 		if err := call("slow"); err != nil {
 			t.Errorf("a node that thinks for a minute: %v", err)
 		}
-		if n := node.asked.Load(); n < 30 || n > 61 {
+		if n := node.probes.Load(); n < 30 || n > 61 {
 			t.Errorf("it was asked %d times in a minute whether it lives, want once a second at the most", n)
 		}
 		time.Sleep(10 * time.Minute)
-		if n := node.asked.Load(); n > 61 {
+		if n := node.probes.Load(); n > 61 {
 			t.Errorf("it was asked while nobody waited")
 		}
 
@@ -120,13 +120,13 @@ func TestSilentConnections(t *testing.T) {
 	})
 }
 
-// farWire is a connection on which all that is written takes its time.
-type farWire struct {
+// delayedConn is a connection on which all that is written takes its time.
+type delayedConn struct {
 	net.Conn
 	delay time.Duration
 }
 
-func (w farWire) Write(b []byte) (int, error) {
+func (w delayedConn) Write(b []byte) (int, error) {
 	<-time.After(w.delay)
 	return w.Conn.Write(b)
 }
@@ -134,15 +134,15 @@ func (w farWire) Write(b []byte) (int, error) {
 // The time allowed for an answer depends on how far away the node is. One that is near and only greets
 // late, as while it starts, gets no more than others, also if it is never silent.
 func TestTimeoutsGrowWithTheDistance(t *testing.T) {
-	if patience := patienceAfterSlowGreeting(t, 150*time.Millisecond); patience < time.Second {
-		t.Errorf("a node that is far away has %v to answer", patience)
+	if probeTimeout := probeTimeoutAfterSlowHandshake(t, 150*time.Millisecond); probeTimeout < time.Second {
+		t.Errorf("a node that is far away has %v to answer", probeTimeout)
 	}
-	if patience := patienceAfterSlowGreeting(t, 0); patience != minPatience {
-		t.Errorf("a node that is near has %v to answer, want %v", patience, minPatience)
+	if probeTimeout := probeTimeoutAfterSlowHandshake(t, 0); probeTimeout != minProbeTimeout {
+		t.Errorf("a node that is near has %v to answer, want %v", probeTimeout, minProbeTimeout)
 	}
 }
 
-func patienceAfterSlowGreeting(t *testing.T, delay time.Duration) (patience time.Duration) {
+func probeTimeoutAfterSlowHandshake(t *testing.T, delay time.Duration) (probeTimeout time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		lis, server := bufconn.Listen(1<<16), grpc.NewServer()
 		healthv1.RegisterHealthServer(server, new(slowNode))
@@ -152,7 +152,7 @@ func patienceAfterSlowGreeting(t *testing.T, delay time.Duration) (patience time
 		conn, err := New("passthrough:///node", insecure.NewCredentials(), maxWait, grpc.WithContextDialer(Timed(func(ctx context.Context, _ string) (net.Conn, error) {
 			<-time.After(300 * time.Millisecond)
 			raw, err := lis.DialContext(ctx)
-			return farWire{raw, delay}, err
+			return delayedConn{raw, delay}, err
 		})))
 		if err != nil {
 			t.Fatal(err)
@@ -161,10 +161,10 @@ func patienceAfterSlowGreeting(t *testing.T, delay time.Duration) (patience time
 			t.Error(err)
 		}
 		conn.wg.Wait() // until the connection is no longer checked
-		patience = time.Duration(conn.patience.Load())
+		probeTimeout = time.Duration(conn.probeTimeout.Load())
 		_ = conn.Close()
 		server.Stop()
 		<-served
 	})
-	return patience
+	return probeTimeout
 }

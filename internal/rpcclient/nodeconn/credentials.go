@@ -32,20 +32,20 @@ func (c watchingCreds) Clone() credentials.TransportCredentials {
 // watchedConn is one of the successive network connections that gRPC opens for a [Conn].
 type watchedConn struct {
 	net.Conn
-	owner  *Conn
-	dialed time.Time
-	spoken bool // data has arrived; only the reading goroutine uses it
+	owner   *Conn
+	dialed  time.Time
+	gotData bool // data has arrived; only the reading goroutine uses it
 
-	slowGreeting atomic.Bool // set until a probe shows whether the node is distant or was only busy
+	slowHandshake atomic.Bool // set until a probe shows whether the node is distant or was only busy
 }
 
 // Read implements [net.Conn].
 func (c *watchedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
-		if !c.spoken {
-			c.spoken = true
-			c.greeted()
+		if !c.gotData {
+			c.gotData = true
+			c.onFirstData()
 		}
 		c.owner.received.Add(1)
 	}
@@ -54,10 +54,10 @@ func (c *watchedConn) Read(b []byte) (int, error) {
 
 // onFirstData runs when the first bytes arrive. It derives the probe timeout from their delay, so that
 // a distant or busy node gets more time to respond.
-func (c *watchedConn) greeted() {
-	patience := min(max(minPatience, 4*time.Since(c.dialed)), maxPatience)
-	c.slowGreeting.Store(patience > minPatience)
-	c.owner.patience.Store(int64(patience))
+func (c *watchedConn) onFirstData() {
+	probeTimeout := min(max(minProbeTimeout, 4*time.Since(c.dialed)), maxProbeTimeout)
+	c.slowHandshake.Store(probeTimeout > minProbeTimeout)
+	c.owner.probeTimeout.Store(int64(probeTimeout))
 	c.owner.current.Store(c)
 	c.owner.silent.Store(false)
 }

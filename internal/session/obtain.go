@@ -17,7 +17,7 @@ import (
 const undoTimeout = 5 * time.Second
 
 // undoContext returns the context for undoing an acquire. It is independent of ctx, which may be done.
-func toUndo(ctx context.Context) (context.Context, context.CancelFunc) {
+func undoContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 }
 
@@ -28,7 +28,7 @@ type ObtainRequest struct {
 	Wait bool
 	// OnPosition, if set, is called with the initial queue position and, if Positions is set, with each
 	// change. It runs on a goroutine that belongs to the call.
-	Told func(sema.Place)
+	OnPosition func(sema.Place)
 }
 
 // Granted is the result of [Session.Obtain]. The Session does not track the lock.
@@ -54,19 +54,19 @@ func (s *Session) UndoAttempt(ctx context.Context, name string, a Attempt) error
 
 // AcquireWait implements [sema.Waiter]. It first undoes earlier acquires of name with an unknown
 // outcome, because it could otherwise wait for its own caller's lock.
-func (s *Session) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, told func(sema.Place)) (sema.Info, error) {
+func (s *Session) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, onPosition func(sema.Place)) (sema.Info, error) {
 	if err := s.validate(name, owner, timeout); err != nil {
 		return sema.Info{}, err
 	}
 	if _, _, err := s.resume(ctx, name, nil); err != nil {
 		return sema.Info{}, err
 	}
-	granted, err := s.obtain(ctx, ObtainRequest{Wait: true, Told: told,
-		AcquireRequest: transport.AcquireRequest{Name: name, Owner: owner, Timeout: timeout, Positions: told != nil, Terms: s.terms}})
+	granted, err := s.obtain(ctx, ObtainRequest{Wait: true, OnPosition: onPosition,
+		AcquireRequest: transport.AcquireRequest{Name: name, Owner: owner, Timeout: timeout, Positions: onPosition != nil, Terms: s.terms}})
 	if err != nil {
 		return sema.Info{}, err
 	}
-	s.learn(name, granted.Info, granted.by)
+	s.recordResult(name, granted.Info, granted.by)
 	return granted.Info, nil
 }
 
@@ -88,7 +88,7 @@ func (s *Session) Obtain(ctx context.Context, req ObtainRequest) (Granted, error
 		case err == nil:
 			return refreshed, nil
 		case !errors.Is(err, sema.ErrNotHeld): // the remaining TTL is unknown
-			return Granted{}, s.GiveBack(ctx, granted, err)
+			return Granted{}, s.Abandon(ctx, granted, err)
 		case ctx.Err() != nil:
 			return Granted{}, canceled(ctx)
 		}
@@ -106,16 +106,16 @@ func (s *Session) refresh(ctx context.Context, hold Granted) (Granted, error) {
 
 // Abandon undoes the acquire of a lock that will not be used, and returns the error for the acquire's
 // caller. That is cause if the undo succeeds, and "outcome unknown" otherwise.
-func (s *Session) GiveBack(ctx context.Context, hold Granted, why error) error {
-	undoing, cancel := toUndo(ctx)
+func (s *Session) Abandon(ctx context.Context, hold Granted, cause error) error {
+	undoCtx, cancel := undoContext(ctx)
 	defer cancel()
-	if err := s.undo(undoing, hold.Info.Name, hold.by); err != nil {
-		return unknown(fmt.Errorf("%q was acquired but cannot be used (%w), and releasing it failed: %w", hold.Info.Name, why, err))
+	if err := s.undo(undoCtx, hold.Info.Name, hold.by); err != nil {
+		return unknown(fmt.Errorf("%q was acquired but cannot be used (%w), and releasing it failed: %w", hold.Info.Name, cause, err))
 	}
-	if errors.Is(why, sema.ErrOutcomeUnknown) {
-		return knownFailure(ctx, why)
+	if errors.Is(cause, sema.ErrOutcomeUnknown) {
+		return definiteFailure(ctx, cause)
 	}
-	return why
+	return cause
 }
 
 // obtain makes attempts until one has a final result.
@@ -147,55 +147,55 @@ func (s *Session) obtain(ctx context.Context, req ObtainRequest) (Granted, error
 // attempt makes one attempt, and undoes it if its outcome is unknown. Waits use separate client IDs,
 // because they can stay open for a long time.
 func (s *Session) attempt(ctx context.Context, want ObtainRequest) (sema.Info, attempt, error) {
-	numbers := s.attempts
+	pool := s.attempts
 	if want.Wait {
-		numbers = s.waits
+		pool = s.waits
 	}
-	a := numbers.begin()
-	defer numbers.end(a)
+	a := pool.begin()
+	defer pool.end(a)
 	req := want.AcquireRequest
-	req.Attempt = numbers.toRequest(a)
+	req.Attempt = pool.toRequest(a)
 	var info sema.Info
 	var err error
 	var last sema.Place
 	if want.Wait {
 		info, err = s.backend.Wait(ctx, req, func(p sema.Place) {
-			if last = p; want.Told != nil {
-				want.Told(p)
+			if last = p; want.OnPosition != nil {
+				want.OnPosition(p)
 			}
 		})
 	} else {
 		info, err = s.backend.Acquire(ctx, req)
 	}
 	if err == nil {
-		err = checkAnswer(info, want.Wait)
+		err = checkResponse(info, want.Wait)
 	}
 	if !errors.Is(err, sema.ErrOutcomeUnknown) {
 		return info, a, err
 	}
-	undoing, cancel := toUndo(ctx)
+	undoCtx, cancel := undoContext(ctx)
 	defer cancel()
-	if undo := s.undo(undoing, want.Name, a); undo != nil {
+	if undo := s.undo(undoCtx, want.Name, a); undo != nil {
 		return sema.Info{}, attempt{}, fmt.Errorf("%w (undoing the acquire also failed: %w)", err, undo)
 	}
-	return sema.Info{}, attempt{}, s.leftBecause(ctx, undoing, req, last, knownFailure(ctx, err))
+	return sema.Info{}, attempt{}, s.giveUpError(ctx, undoCtx, req, last, definiteFailure(ctx, err))
 }
 
 // giveUpError returns the error for a caller that did not get the lock. If ctx is done, the error names
 // the holder where possible; otherwise it is cause. last is the last known queue position, or zero.
-func (s *Session) leftBecause(ctx, asking context.Context, req transport.AcquireRequest, last sema.Place, why error) error {
+func (s *Session) giveUpError(ctx, lookupCtx context.Context, req transport.AcquireRequest, last sema.Place, cause error) error {
 	late := errors.Is(ctx.Err(), context.DeadlineExceeded)
 	holder, known := last.Holder, last.Position != 0
 	// Without Positions, only the initial position was reported, so the holder may have changed. A
 	// holder without a token means that this caller may not read the name, so a Get would not help.
 	if late && (!known || !req.Positions && holder.Token != 0) {
-		if now, err := s.backend.Get(asking, transport.GetRequest{Name: req.Name}); err == nil {
+		if now, err := s.backend.Get(lookupCtx, transport.GetRequest{Name: req.Name}); err == nil {
 			s.Label(&now.Info)
 			holder, known = now.Info, true
 		}
 	}
 	if ctx.Err() == nil || !known {
-		return why
+		return cause
 	}
 	holder.Name = req.Name
 	if late {
@@ -207,7 +207,7 @@ func (s *Session) leftBecause(ctx, asking context.Context, req transport.Acquire
 // checkResponse rejects a response that this version does not understand, such as one from a newer
 // node. The outcome is then unknown, because a lock may have been granted. OwnedBySomeoneElse is not a
 // valid response to a wait.
-func checkAnswer(info sema.Info, waits bool) error {
+func checkResponse(info sema.Info, waits bool) error {
 	if !info.Status.Valid() || info.Status == sema.Acquired && info.Token == 0 || info.Status == sema.OwnedBySomeoneElse && waits {
 		return &sema.OutcomeUnknownError{Cause: fmt.Errorf("unrecognized response: status %v with token %d", info.Status, info.Token)}
 	}
@@ -216,7 +216,7 @@ func checkAnswer(info sema.Info, waits bool) error {
 
 // definiteFailure converts the "outcome unknown" error of an attempt that has since been undone into a
 // definite failure. It keeps the original cause if that is useful to the caller.
-func knownFailure(ctx context.Context, err error) error {
+func definiteFailure(ctx context.Context, err error) error {
 	var unknown *sema.OutcomeUnknownError
 	switch {
 	case !errors.As(err, &unknown) || unknown.Cause == nil || errors.Is(unknown.Cause, sema.ErrOutcomeUnknown):

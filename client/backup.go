@@ -18,11 +18,11 @@ import (
 
 // saveIdleTimeout is how long a node may pause between two chunks of a backup. The node reads the
 // backup from memory, so a longer pause means that it hangs.
-const saveSilence = 20 * time.Second
+const saveIdleTimeout = 20 * time.Second
 
 // errSaveStalled cancels a try if the node stops sending. It is retryable, because another node may be
 // able to send the backup.
-var errSilent = status.Errorf(codes.Unavailable, "no backup data received for %v", saveSilence)
+var errSaveStalled = status.Errorf(codes.Unavailable, "no backup data received for %v", saveIdleTimeout)
 
 // Save writes a backup of the cluster, in the format of package backup. The backup includes every
 // change that was acknowledged before the call, and the cluster keeps serving while it is taken.
@@ -33,41 +33,41 @@ var errSilent = status.Errorf(codes.Unavailable, "no backup data received for %v
 //
 // [backup.Read]: https://pkg.go.dev/github.com/semanode/sema/backup#Read
 func (c *Client) Save(ctx context.Context, req transport.SaveRequest, to io.Writer) error {
-	w := &counted{to: to}
-	_, err := c.caller.invoke(ctx, reads, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
+	w := &countingWriter{to: to}
+	_, err := c.caller.invoke(ctx, readCall, func(ctx context.Context, n *node, _ bool) (leader string, sent bool, err error) {
 		err = saveFrom(ctx, n, req, w, c.caller.life)
 		if err != nil && (w.n > 0 || w.failed != nil || errors.Is(err, sema.ErrOverloaded)) {
-			return "", true, &brokenSave{wrote: w.n, cause: err}
+			return "", true, &permanentSaveError{wrote: w.n, cause: err}
 		}
 		return "", true, err
 	})
-	var broken *brokenSave
+	var permanent *permanentSaveError
 	switch {
 	case w.failed != nil:
 		return w.failed
-	case !errors.As(err, &broken):
+	case !errors.As(err, &permanent):
 		return err
-	case broken.wrote == 0:
-		return broken.cause
+	case permanent.wrote == 0:
+		return permanent.cause
 	}
-	cause := broken.cause
+	cause := permanent.cause
 	if ctx.Err() != nil {
 		cause = apierror.FromContext(ctx)
 	}
 	if !apierror.Documented(cause) {
 		cause = apierror.WithKind(sema.ErrNoLeader, cause)
 	}
-	return fmt.Errorf("backup incomplete after %d bytes: discard it and try again: %w", broken.wrote, cause)
+	return fmt.Errorf("backup incomplete after %d bytes: discard it and try again: %w", permanent.wrote, cause)
 }
 
 // saveFrom receives the backup from one node.
-func saveFrom(ctx context.Context, n *node, req transport.SaveRequest, w *counted, life context.Context) error {
+func saveFrom(ctx context.Context, n *node, req transport.SaveRequest, w *countingWriter, life context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(life, func() { cancel(sema.ErrClosed) })()
-	silence := time.AfterFunc(saveSilence, func() { cancel(errSilent) })
+	silence := time.AfterFunc(saveIdleTimeout, func() { cancel(errSaveStalled) })
 	defer silence.Stop()
-	w.begins, w.ends = func() { silence.Stop() }, func() { silence.Reset(saveSilence) }
+	w.beforeWrite, w.afterWrite = func() { silence.Stop() }, func() { silence.Reset(saveIdleTimeout) }
 	var err error
 	if local, ok := n.client.(interface {
 		Save(context.Context, transport.SaveRequest, io.Writer) error
@@ -77,24 +77,24 @@ func saveFrom(ctx context.Context, n *node, req transport.SaveRequest, w *counte
 		err = transport.ReceiveSave(semav1.NewBackupClient(n.conn), ctx, &semav1.SaveRequest{Stale: req.Stale}, w)
 		err = transport.ErrorFromStatus(err)
 	}
-	if err != nil && errors.Is(context.Cause(ctx), errSilent) {
-		return errSilent
+	if err != nil && errors.Is(context.Cause(ctx), errSaveStalled) {
+		return errSaveStalled
 	}
 	return err
 }
 
 // countingWriter counts the bytes written and records the underlying writer's error.
-type counted struct {
-	to           io.Writer
-	begins, ends func() // called around each write, so that a slow writer does not count as a stalled node
-	n            int64
-	failed       error
+type countingWriter struct {
+	to                      io.Writer
+	beforeWrite, afterWrite func() // called around each write, so that a slow writer does not count as a stalled node
+	n                       int64
+	failed                  error
 }
 
 // Write implements [io.Writer].
-func (w *counted) Write(p []byte) (int, error) {
-	w.begins()
-	defer w.ends()
+func (w *countingWriter) Write(p []byte) (int, error) {
+	w.beforeWrite()
+	defer w.afterWrite()
 	n, err := w.to.Write(p)
 	w.n += int64(n)
 	if err != nil {
@@ -105,9 +105,9 @@ func (w *counted) Write(p []byte) (int, error) {
 
 // permanentSaveError marks a backup that must not be retried, because it was partly written or
 // rejected. It has no Unwrap method, so that the retry loop cannot classify the cause as retryable.
-type brokenSave struct {
+type permanentSaveError struct {
 	wrote int64
 	cause error
 }
 
-func (e *brokenSave) Error() string { return e.cause.Error() }
+func (e *permanentSaveError) Error() string { return e.cause.Error() }

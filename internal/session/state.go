@@ -6,7 +6,7 @@ import (
 )
 
 // nameState is the state that a Session keeps for one name.
-type memory struct {
+type nameState struct {
 	held    hold
 	unknown []acquire // acquires with an unknown outcome, oldest first
 }
@@ -35,7 +35,7 @@ func (s *Session) held(name string) hold {
 }
 
 // recordResult updates the session with the response to an acquire.
-func (s *Session) learn(name string, info sema.Info, by attempt) {
+func (s *Session) recordResult(name string, info sema.Info, by attempt) {
 	switch info.Status {
 	case sema.Acquired:
 		s.mu.Lock()
@@ -53,7 +53,7 @@ func (s *Session) learn(name string, info sema.Info, by attempt) {
 // forget removes the lock on name if it has the given token. The name may have been acquired again
 // since.
 func (s *Session) forget(name string, token uint64) {
-	s.change(name, func(m *memory) {
+	s.update(name, func(m *nameState) {
 		if m.held.token == token {
 			m.held = hold{}
 		}
@@ -61,8 +61,8 @@ func (s *Session) forget(name string, token uint64) {
 }
 
 // markReleasing records that a release of the lock with the given token may have taken effect.
-func (s *Session) noteRelease(name string, token uint64) {
-	s.change(name, func(m *memory) {
+func (s *Session) markReleasing(name string, token uint64) {
+	s.update(name, func(m *nameState) {
 		if m.held.token == token && token != 0 {
 			m.held.releasing = true
 		}
@@ -70,23 +70,23 @@ func (s *Session) noteRelease(name string, token uint64) {
 }
 
 // keepUnknown stores acquires with an unknown outcome for the next call on name.
-func (s *Session) keep(name string, as ...acquire) {
-	s.change(name, func(m *memory) { m.unknown = append(m.unknown, as...) })
+func (s *Session) keepUnknown(name string, as ...acquire) {
+	s.update(name, func(m *nameState) { m.unknown = append(m.unknown, as...) })
 }
 
 // takeUnknown removes and returns the acquires of name with an unknown outcome. The caller must close
 // them or store them again with keepUnknown.
-func (s *Session) take(name string) (held hold, unknown []acquire) {
+func (s *Session) takeUnknown(name string) (held hold, unknown []acquire) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := s.names[name]
 	if len(m.unknown) > 0 {
-		s.store(name, memory{held: m.held})
+		s.store(name, nameState{held: m.held})
 	}
 	return m.held, m.unknown
 }
 
-func (s *Session) change(name string, by func(*memory)) {
+func (s *Session) update(name string, by func(*nameState)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := s.names[name]
@@ -95,7 +95,7 @@ func (s *Session) change(name string, by func(*memory)) {
 }
 
 // store saves the state of a name, or deletes it if it is empty. s.mu must be held.
-func (s *Session) store(name string, m memory) {
+func (s *Session) store(name string, m nameState) {
 	if m.held.token == 0 && len(m.unknown) == 0 {
 		delete(s.names, name)
 		return

@@ -62,18 +62,18 @@ func TestSlowReaderOfABackupIsNoSilentNode(t *testing.T) {
 			givenUpIn time.Duration // 0: it does not give up
 		}{
 			{"all quick", sender{pieces: 3}, io.Discard, 0},
-			{"a slow reader", sender{pieces: 3, each: time.Second}, slow(saveSilence + time.Minute), 0},
-			{"a slow node", sender{pieces: 3, each: saveSilence - time.Second}, slow(saveSilence - time.Second), 0},
-			{"a node that hangs", sender{pieces: 3, each: time.Hour}, io.Discard, saveSilence},
-			{"a node that hangs in the middle", sender{pieces: 3, each: time.Second, hangs: 2}, io.Discard, 2*time.Second + saveSilence},
+			{"a slow reader", sender{pieces: 3, each: time.Second}, slow(saveIdleTimeout + time.Minute), 0},
+			{"a slow node", sender{pieces: 3, each: saveIdleTimeout - time.Second}, slow(saveIdleTimeout - time.Second), 0},
+			{"a node that hangs", sender{pieces: 3, each: time.Hour}, io.Discard, saveIdleTimeout},
+			{"a node that hangs in the middle", sender{pieces: 3, each: time.Second, hangs: 2}, io.Discard, 2*time.Second + saveIdleTimeout},
 		} {
 			began := time.Now()
-			w := &counted{to: tc.to}
+			w := &countingWriter{to: tc.to}
 			err := saveFrom(t.Context(), &node{client: tc.node}, transport.SaveRequest{}, w, t.Context())
 			switch {
 			case tc.givenUpIn == 0 && (err != nil || w.n != 30):
 				t.Errorf("%s: %d bytes, %v", tc.name, w.n, err)
-			case tc.givenUpIn != 0 && (!errors.Is(err, errSilent) || status.Code(err) != codes.Unavailable || time.Since(began) != tc.givenUpIn):
+			case tc.givenUpIn != 0 && (!errors.Is(err, errSaveStalled) || status.Code(err) != codes.Unavailable || time.Since(began) != tc.givenUpIn):
 				t.Errorf("%s: %v, after %v", tc.name, err, time.Since(began))
 			}
 		}
@@ -85,7 +85,7 @@ func TestInterruptedBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewLocal(sender{pieces: 3, each: time.Second, hangs: 2}, nil)
 		defer c.Close()
-		if err := c.Save(t.Context(), transport.SaveRequest{}, io.Discard); !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, errSilent) {
+		if err := c.Save(t.Context(), transport.SaveRequest{}, io.Discard); !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, errSaveStalled) {
 			t.Errorf("because of its node: %v", err)
 		}
 		ctx, cancel := context.WithCancelCause(t.Context())

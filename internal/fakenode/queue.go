@@ -35,53 +35,53 @@ func (n *Node) Line(name string) (owners []string) {
 
 // Wait implements [transport.Backend]. If ctx is done first, the waiter stays queued until its attempt
 // is released.
-func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
+func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
 	var info sema.Info
-	var mine *waiter
+	var w *waiter
 	var place sema.Place
 	err := n.serve(ctx, Wait{req}, func() error {
 		c := acquireCommand(req)
 		c.Wait = true
 		r := n.command(c)
 		if info = r.Info; r.Err != nil || r.Ticket == 0 {
-			n.keep(r, autorenew.FromContext(ctx))
+			n.trackRenewal(r, autorenew.FromContext(ctx))
 			return r.Err
 		}
-		by := attemptOf(req.Attempt)
-		mine = n.waiters[by]
-		if mine == nil || !req.Retry {
+		by := attemptKey(req.Attempt)
+		w = n.waiters[by]
+		if w == nil || !req.Retry {
 			place = sema.Place{Position: r.Info.Waiting, Holder: r.Info}
 		}
-		if mine == nil {
-			mine = &waiter{renewed: autorenew.FromContext(ctx), granted: make(chan sema.Info, 1), changed: make(chan struct{}, 1)}
+		if w == nil {
+			w = &waiter{renewed: autorenew.FromContext(ctx), granted: make(chan sema.Info, 1), changed: make(chan struct{}, 1)}
 			if req.Positions {
-				mine.moved = make(chan sema.Place, 1)
+				w.moved = make(chan sema.Place, 1)
 			}
-			n.waiters[by] = mine
+			n.waiters[by] = w
 		}
-		if n.expire(req.Name); len(mine.granted) > 0 {
+		if n.expire(req.Name); len(w.granted) > 0 {
 			place = sema.Place{} // granted without waiting
 		}
 		return nil
 	})
-	if err != nil || mine == nil {
+	if err != nil || w == nil {
 		return info, err
 	}
-	if told != nil && place.Position != 0 {
-		told(place)
+	if onPosition != nil && place.Position != 0 {
+		onPosition(place)
 	}
 	for {
 		select {
-		case info := <-mine.granted:
+		case info := <-w.granted:
 			return info, nil
-		case <-mine.changed:
+		case <-w.changed:
 		case <-n.nextDeadline(req.Name):
 			n.mu.Lock()
 			n.expire(req.Name)
 			n.mu.Unlock()
-		case place := <-mine.moved:
-			if told != nil {
-				told(place)
+		case place := <-w.moved:
+			if onPosition != nil {
+				onPosition(place)
 			}
 		case <-ctx.Done():
 			return sema.Info{}, &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
@@ -90,15 +90,15 @@ func (n *Node) Wait(ctx context.Context, req transport.AcquireRequest, told func
 }
 
 // attemptKey returns the fields that identify an attempt.
-func attemptOf(a sema.Attempt) sema.Attempt { return sema.Attempt{Client: a.Client, Seq: a.Seq} }
+func attemptKey(a sema.Attempt) sema.Attempt { return sema.Attempt{Client: a.Client, Seq: a.Seq} }
 
 // notifyGranted delivers a grant to its waiter. n.mu must be held.
-func (n *Node) granted(g *fsm.Grant) {
-	w := n.waiters[attemptOf(g.Attempt)]
+func (n *Node) notifyGranted(g *fsm.Grant) {
+	w := n.waiters[attemptKey(g.Attempt)]
 	if w == nil {
 		return
 	}
-	delete(n.waiters, attemptOf(g.Attempt))
+	delete(n.waiters, attemptKey(g.Attempt))
 	if w.renewed != nil {
 		n.renewed[g.Info.Token] = w.renewed
 	}
@@ -107,13 +107,13 @@ func (n *Node) granted(g *fsm.Grant) {
 
 // notifyWaiters wakes all waiters for name, and sends new positions to those that requested them. n.mu
 // must be held.
-func (n *Node) tellLine(name string) {
+func (n *Node) notifyWaiters(name string) {
 	if len(n.waiters) == 0 {
 		return
 	}
 	holder := n.machine.Look(name).Info
 	n.machine.Line(name, fsm.Place{}, fsm.MaxWaiting, func(p fsm.Place) {
-		w := n.waiters[attemptOf(p.Attempt)]
+		w := n.waiters[attemptKey(p.Attempt)]
 		if w == nil {
 			return
 		}
