@@ -1,19 +1,18 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/apierror"
@@ -21,13 +20,8 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-const (
-	// maxHops limits the number of consecutive redirects. Without it, two nodes that each report the
-	// other as the leader would keep the client in a tight loop.
-	maxHops = 3
-	// minTryTimeout is the lower bound for the timeout that a try derives from its context.
-	minTryTimeout = 100 * time.Millisecond
-)
+// minTryTimeout is the lower bound for the timeout that a try derives from its context.
+const minTryTimeout = 100 * time.Millisecond
 
 // caller sends calls to the cluster and retries them until it gets a response or the context is done.
 // It implements [transport.Backend], as a node does.
@@ -50,23 +44,118 @@ const (
 	waitCall       // changes state and may block in the queue
 )
 
-// retryState is the state of one call across all its tries.
-type retryState struct {
-	*caller
-	kind         kind
-	maybeApplied bool // an earlier try may have been applied, but its response was lost
-	hops         int  // redirects followed since the last backoff
-	backoff      time.Duration
-	tried        []*node // nodes that failed in the current round through the endpoints
-	lastErrors   []EndpointError
+var _ transport.Backend = (*caller)(nil)
 
-	rejections  int       // consecutive rejections by an intermediary; see countRejection
-	lastUnknown *node     // the last node that returned "outcome unknown"
-	began       time.Time // start of the current try; only set for a waitCall
+// calls is a pool of Call values. A Call must not be used after it has been returned to the pool.
+var calls = sync.Pool{New: func() any { return new(transport.Call) }}
+
+func newCall(c transport.Call) *transport.Call {
+	call := calls.Get().(*transport.Call)
+	*call = c
+	return call
 }
 
-func (c *caller) newRetryState(kind kind) *retryState {
-	return &retryState{caller: c, kind: kind, backoff: c.backoffBase}
+func (c *caller) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+	call := newCall(req.Call(transport.MethodAcquire))
+	defer calls.Put(call)
+	_, err := c.do(ctx, writeCall, call, nil)
+	return call.Info, err
+}
+
+func (c *caller) Touch(ctx context.Context, req transport.TouchRequest) (sema.Info, error) {
+	call := newCall(transport.Call{Method: transport.MethodTouch, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
+	defer calls.Put(call)
+	_, err := c.do(ctx, writeCall, call, nil)
+	return call.Info, err
+}
+
+// Wait blocks until it gets a response or ctx is done. If a node fails, Wait retries the same attempt
+// on another node, which preserves the queue position.
+func (c *caller) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+	if onPosition == nil {
+		onPosition = func(sema.Place) {}
+	}
+	call := req.Call(transport.MethodWait)
+	_, err := c.do(ctx, waitCall, &call, onPosition)
+	return call.Info, err
+}
+
+// TouchAll implements [transport.Backend].
+func (c *caller) TouchAll(ctx context.Context, req transport.TouchAllRequest) ([]transport.TouchOutcome, error) {
+	resp, _, err := unary(ctx, c, writeCall, transport.TouchAllToWire(req), semav1.SemaClient.TouchAll)
+	if err != nil {
+		return nil, err
+	}
+	if got, want := len(resp.GetOutcomes()), len(req.Holds); got != want {
+		return nil, fmt.Errorf("got %d results for %d renewals: %w", got, want, sema.ErrOutcomeUnknown)
+	}
+	return transport.OutcomesFromWire(resp), nil
+}
+
+// Release treats "not held" and "already free" as success if an earlier try may have been applied,
+// because that try has most likely released the lock.
+func (c *caller) Release(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
+	released, maybeApplied, err := c.release(ctx, req)
+	if maybeApplied && req.Token != 0 && (err == nil || errors.Is(err, sema.ErrNotHeld)) {
+		return true, nil
+	}
+	return released, err
+}
+
+// ReleaseStrict is like Release, but returns [sema.ErrOutcomeUnknown] where Release assumes success. It is for
+// "semanode ui".
+func (c *caller) ReleaseStrict(ctx context.Context, req transport.ReleaseRequest) (released bool, err error) {
+	released, maybeApplied, err := c.release(ctx, req)
+	if maybeApplied && !released && (err == nil || errors.Is(err, sema.ErrNotHeld)) {
+		return false, &sema.OutcomeUnknownError{Cause: errors.New("the response was lost")}
+	}
+	return released, err
+}
+
+// release returns the response to the last try, and whether an earlier try may have been applied.
+func (c *caller) release(ctx context.Context, req transport.ReleaseRequest) (released, maybeApplied bool, err error) {
+	call := newCall(transport.Call{Method: transport.MethodRelease, Name: req.Name, Token: req.Token, Attempt: req.Attempt})
+	defer calls.Put(call)
+	maybeApplied, err = c.do(ctx, writeCall, call, nil)
+	return call.Released, maybeApplied, err
+}
+
+// ForceRelease treats "not held" and "not found" as success if an earlier try may have been applied.
+// The result then has only the lock's name and token.
+func (c *caller) ForceRelease(ctx context.Context, req transport.ForceReleaseRequest) (sema.Info, error) {
+	resp, maybeApplied, err := unary(ctx, c, writeCall, &semav1.ForceReleaseRequest{Name: req.Name, Token: req.Token}, semav1.SemaClient.ForceRelease)
+	if maybeApplied && (errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrNotFound)) {
+		return sema.Info{Status: sema.ForcedReleased, Name: req.Name, Token: req.Token}, nil
+	}
+	return transport.InfoFromWire(resp.GetInfo()), err
+}
+
+func (c *caller) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
+	if req.Holders > 0 {
+		m := &semav1.GetRequest{Name: req.Name, Stale: req.Stale, Line: uint32(req.Line), Token: req.Token, Holders: uint32(req.Holders), HoldersAfter: req.HoldersAfter}
+		resp, _, err := unary(ctx, c, readCall, m, semav1.SemaClient.Get)
+		return transport.GetResultFromWire(resp), err
+	}
+	call := &transport.Call{Method: transport.MethodGet, Name: req.Name, Stale: req.Stale, Line: req.Line, Token: req.Token}
+	_, err := c.do(ctx, readCall, call, nil)
+	return transport.GetResult{Info: call.Info, Line: call.Tickets}, err
+}
+
+// List retries with smaller pages if a response is too large, which only older nodes send.
+func (c *caller) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
+	m := &semav1.ListRequest{Prefix: req.Prefix, PageToken: req.After, PageSize: uint32(req.Limit), Stale: req.Stale, Line: uint32(req.Line), Holders: uint32(req.Holders)}
+	resp, _, err := unary(ctx, c, readCall, m, semav1.SemaClient.List)
+	for errors.Is(err, errTooLarge) && m.GetPageSize() != 1 {
+		m = proto.CloneOf(m) // gRPC may still refer to the last request
+		m.PageSize = max(1, cmp.Or(m.GetPageSize(), transport.DefaultPageSize)/10)
+		resp, _, err = unary(ctx, c, readCall, m, semav1.SemaClient.List)
+	}
+	return transport.ListResult{Infos: transport.InfosFromWire(resp.GetInfos()), Next: resp.GetNextPageToken(), Lines: transport.LinesFromWire(resp.GetLines()), Holders: transport.HoldersFromWire(resp.GetHolders())}, err
+}
+
+func (c *caller) Status(ctx context.Context, req transport.StatusRequest) (transport.ClusterStatus, error) {
+	resp, _, err := unary(ctx, c, readCall, &semav1.StatusRequest{NodeOnly: req.NodeOnly}, semav1.SemaClient.Status)
+	return transport.StatusFromWire(resp), err
 }
 
 // A tryFunc sends a request to one node, once. maybeApplied is true if an earlier try may have been
@@ -233,106 +322,4 @@ func (c *caller) timeLimit(ctx context.Context, now time.Time) time.Duration {
 		return c.tryTimeout
 	}
 	return min(c.tryTimeout, max(minTryTimeout, deadline.Sub(now)/2))
-}
-
-// handleFailure processes a failed try. It returns either the call's final error, or whether to retry
-// without a backoff.
-func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent bool) (atOnce bool, final error) {
-	action, applied := classify(err, sent)
-	if action == finalResponse {
-		return false, err
-	}
-	t.maybeApplied = t.maybeApplied || applied
-	if errors.Is(err, sema.ErrClosed) && t.nodes.local { // there is no other node
-		action = giveUp
-	}
-	if action == giveUp {
-		if t.kind != readCall && t.maybeApplied {
-			err = &sema.OutcomeUnknownError{Cause: err}
-		} else if !apierror.Documented(err) {
-			err = &NoLeaderError{Endpoints: t.lastErrors, Cause: err}
-		}
-		return false, err
-	}
-	t.record(ctx, n.addr, err)
-	if t.tracer != nil {
-		traceFailedTry(ctx, n, err)
-	}
-	t.log.Debug("try failed", "endpoint", n.addr, "sent", sent, "error", err)
-	if t.countRejection(err) {
-		return false, t.finalError(rejectionError(err))
-	}
-	if action == tryAnother && errors.Is(err, sema.ErrOutcomeUnknown) && t.lastUnknown != n {
-		// The node is healthy but has just lost its leader. It will be among the first to learn of the
-		// next one.
-		t.lastUnknown, action = n, tryAgain
-	}
-	if action == tryAgain || expired(ctx) { // the node is not at fault
-		return false, nil
-	}
-	t.tried = append(t.tried, n)
-	var notLeader *sema.NotLeaderError
-	if action != tryLeader || !errors.As(err, &notLeader) {
-		t.nodes.failed(n, !sent, t.hangPenalty(ctx, err, sent))
-		return false, nil
-	}
-	if !t.nodes.redirected(n, notLeader.Leader.GRPCAddr) || t.hops == maxHops {
-		return false, nil
-	}
-	t.hops++
-	return true, nil
-}
-
-// expired reports whether ctx is done or its deadline has passed. Nodes receive the deadline too, and
-// may report that it has passed before the local timer fires.
-func expired(ctx context.Context) bool {
-	deadline, ok := ctx.Deadline()
-	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
-}
-
-// hangPenalty returns how long to avoid a node that accepted a call but did not respond. It is five
-// times the try's timeout, so that calls lose at most a fifth of their time to such a node.
-func (t *retryState) hangPenalty(ctx context.Context, err error, sent bool) time.Duration {
-	if !sent || status.Code(err) != codes.DeadlineExceeded && !errors.Is(err, context.DeadlineExceeded) {
-		return 0
-	}
-	return 5 * t.timeLimit(ctx, time.Now())
-}
-
-// record stores a node's latest error for the call's final error. An error that follows the expiry of
-// ctx does not replace an earlier, more informative one.
-func (t *retryState) record(ctx context.Context, addr string, err error) {
-	i := slices.IndexFunc(t.lastErrors, func(e EndpointError) bool { return e.Endpoint == addr })
-	switch {
-	case i < 0:
-		t.lastErrors = append(t.lastErrors, EndpointError{Endpoint: addr, Err: err})
-	case !expired(ctx):
-		t.lastErrors[i].Err = err
-	}
-}
-
-// backOff sleeps before the next try. The delay is random, so that clients that failed together do not
-// retry together. It returns early if ctx is done or the client is closed.
-func (t *retryState) backOff(ctx context.Context) {
-	timer := time.NewTimer(rand.N(t.backoff + 1))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	case <-t.life.Done():
-	}
-	t.hops = 0
-	t.backoff = min(2*t.backoff, t.backoffMax)
-}
-
-// finalError returns the error for a call that gives up without a response, for example because its
-// context is done or the client was closed.
-func (t *retryState) finalError(cause error) error {
-	switch {
-	case t.kind != readCall && t.maybeApplied:
-		return &sema.OutcomeUnknownError{Cause: fmt.Errorf("%w; %s", cause, describeEndpoints(t.lastErrors))}
-	case errors.Is(cause, sema.ErrClosed):
-		return cause
-	}
-	return &NoLeaderError{Endpoints: t.lastErrors, Cause: cause}
 }

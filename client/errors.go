@@ -4,14 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
-	"github.com/semanode/sema/internal/apierror"
-	"github.com/semanode/sema/internal/failpoint"
 	"github.com/semanode/sema/internal/text/secret"
 	"github.com/semanode/sema/transport"
 )
@@ -117,90 +114,4 @@ func describeEndpoints(endpoints []EndpointError) string {
 		texts[i] = e.Error()
 	}
 	return "tried " + strings.Join(texts, ", ")
-}
-
-// retryAction is the next step after a failed try.
-type retryAction int
-
-const (
-	tryAnother    retryAction = iota // this node cannot respond, but another may
-	tryLeader                        // this node redirects to the leader
-	tryAgain                         // this node can respond later
-	giveUp                           // every node would reject the call
-	finalResponse                    // the error is the cluster's final response
-)
-
-// classify returns the next step after a try failed with err, and whether that try may have been
-// applied. sent is whether the request may have left this process.
-func classify(err error, sent bool) (action retryAction, applied bool) {
-	switch {
-	case errors.Is(err, sema.ErrOutcomeUnknown):
-		return tryAnother, true
-	case errors.Is(err, sema.ErrNotHeld), errors.Is(err, sema.ErrNotFound), errors.Is(err, sema.ErrAttemptFinished), errors.Is(err, sema.ErrFull):
-		return finalResponse, false
-	case errors.Is(err, sema.ErrNotLeader):
-		return tryLeader, false
-	case errors.Is(err, sema.ErrOverloaded):
-		return tryAgain, false // other nodes would forward it to the same queue
-	case errors.Is(err, sema.ErrClosed):
-		return tryAnother, false
-	case errors.Is(err, sema.ErrInvalid), errors.Is(err, sema.ErrDenied), errors.Is(err, sema.ErrUnauthenticated), errors.Is(err, sema.ErrLimit),
-		errors.Is(err, sema.ErrMembership), errors.Is(err, sema.ErrUpgrading):
-		return giveUp, false // all nodes would return the same error
-	}
-	st, ok := status.FromError(err)
-	if !ok {
-		return giveUp, true // an error from a newer version
-	}
-	if failpoint.On(failpoint.AnyWord) && transport.Refuses(st.Code()) {
-		return giveUp, false
-	}
-	return tryAnother, sent
-}
-
-// maxRejections is the number of consecutive rejections by an intermediary that end a call. It is large
-// enough to tolerate a single one, such as a stream reset by a proxy, and to try every node of most
-// clusters.
-const maxRejections = 5
-
-// minAcceptedWait is how long a Wait must last to prove that its request was accepted, regardless of
-// the error that ends it.
-const minAcceptedWait = 10 * time.Second
-
-// errRejected is the prefix of errors that did not come from a node.
-var errRejected = errors.New("request rejected by an intermediary: check any proxy between the client and the nodes")
-
-// errTooLarge replaces errRejected if gRPC rejected a message for its size.
-var errTooLarge = errors.New("message too large: request fewer items at once, or upgrade the nodes so that they limit the size of responses")
-
-// tooLarge reports whether gRPC rejected a message for its size, here or on a node. gRPC has no
-// separate code for this, and a follower forwards only the text.
-func tooLarge(err error) bool {
-	if errors.Is(err, sema.ErrOutcomeUnknown) || status.Code(err) == codes.ResourceExhausted {
-		return strings.Contains(err.Error(), "larger than max (")
-	}
-	return false
-}
-
-// rejectionError returns the cause for a call that gives up after too many rejections, of which err is
-// the last.
-func rejectionError(err error) error {
-	if tooLarge(err) {
-		return apierror.WithKind(err, errTooLarge)
-	}
-	return apierror.WithKind(err, errRejected)
-}
-
-// countRejection counts rejections that did not come from a node, and reports whether to give up. They may
-// come from a proxy or from gRPC on either side, and the request may still have taken effect.
-func (t *retryState) countRejection(err error) bool {
-	switch st, ok := status.FromError(err); {
-	case tooLarge(err):
-		t.rejections++
-	case !ok, t.kind == waitCall && time.Since(t.began) > minAcceptedWait: // a node responded, or accepted the call
-		t.rejections = 0
-	case transport.Refuses(st.Code()):
-		t.rejections++
-	}
-	return t.rejections >= maxRejections
 }

@@ -73,6 +73,32 @@ func (s *Session) try(ctx context.Context, a acquire, resumed bool) (sema.Info, 
 	return touched, err
 }
 
+// checkResponse rejects a response that this version does not understand, such as one from a newer
+// node. The outcome is then unknown, because a lock may have been granted. OwnedBySomeoneElse is not a
+// valid response to a wait.
+func checkResponse(info sema.Info, waits bool) error {
+	if !info.Status.Valid() || info.Status == sema.Acquired && info.Token == 0 || info.Status == sema.OwnedBySomeoneElse && waits {
+		return &sema.OutcomeUnknownError{Cause: fmt.Errorf("unrecognized response: status %v with token %d", info.Status, info.Token)}
+	}
+	return nil
+}
+
+// recordResult updates the session with the response to an acquire.
+func (s *Session) recordResult(name string, info sema.Info, by attempt) {
+	switch info.Status {
+	case sema.Acquired:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		m := s.names[name]
+		if info.Token > m.held.token { // responses can arrive out of order, but tokens increase
+			m.held = hold{token: info.Token, by: by}
+			s.names[name] = m
+		}
+	case sema.ForcedReleased:
+		s.forget(name, info.Token) // the reclaimed lock may have been this session's own
+	}
+}
+
 // resume returns an earlier acquire of name with an unknown outcome whose request equals same, and
 // undoes all others. If same is nil, it undoes all of them. If an undo fails, the remaining acquires
 // stay in the session.

@@ -204,16 +204,6 @@ func (s *Session) giveUpError(ctx, lookupCtx context.Context, req transport.Acqu
 	return apierror.WithKind(sema.ErrNoLeader, fmt.Errorf("%v: %w", &sema.HeldError{Info: holder}, apierror.FromContext(ctx)))
 }
 
-// checkResponse rejects a response that this version does not understand, such as one from a newer
-// node. The outcome is then unknown, because a lock may have been granted. OwnedBySomeoneElse is not a
-// valid response to a wait.
-func checkResponse(info sema.Info, waits bool) error {
-	if !info.Status.Valid() || info.Status == sema.Acquired && info.Token == 0 || info.Status == sema.OwnedBySomeoneElse && waits {
-		return &sema.OutcomeUnknownError{Cause: fmt.Errorf("unrecognized response: status %v with token %d", info.Status, info.Token)}
-	}
-	return nil
-}
-
 // definiteFailure converts the "outcome unknown" error of an attempt that has since been undone into a
 // definite failure. It keeps the original cause if that is useful to the caller.
 func definiteFailure(ctx context.Context, err error) error {

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"github.com/semanode/sema"
 	"github.com/semanode/sema/transport"
 )
 
@@ -32,22 +31,6 @@ func (s *Session) held(name string) hold {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.names[name].held
-}
-
-// recordResult updates the session with the response to an acquire.
-func (s *Session) recordResult(name string, info sema.Info, by attempt) {
-	switch info.Status {
-	case sema.Acquired:
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		m := s.names[name]
-		if info.Token > m.held.token { // responses can arrive out of order, but tokens increase
-			m.held = hold{token: info.Token, by: by}
-			s.names[name] = m
-		}
-	case sema.ForcedReleased:
-		s.forget(name, info.Token) // the reclaimed lock may have been this session's own
-	}
 }
 
 // forget removes the lock on name if it has the given token. The name may have been acquired again

@@ -1,0 +1,230 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/apierror"
+	"github.com/semanode/sema/internal/failpoint"
+	"github.com/semanode/sema/transport"
+)
+
+// maxHops limits the number of consecutive redirects. Without it, two nodes that each report the
+// other as the leader would keep the client in a tight loop.
+const maxHops = 3
+
+// retryState is the state of one call across all its tries.
+type retryState struct {
+	*caller
+	kind         kind
+	maybeApplied bool // an earlier try may have been applied, but its response was lost
+	hops         int  // redirects followed since the last backoff
+	backoff      time.Duration
+	tried        []*node // nodes that failed in the current round through the endpoints
+	lastErrors   []EndpointError
+
+	rejections  int       // consecutive rejections by an intermediary; see countRejection
+	lastUnknown *node     // the last node that returned "outcome unknown"
+	began       time.Time // start of the current try; only set for a waitCall
+}
+
+func (c *caller) newRetryState(kind kind) *retryState {
+	return &retryState{caller: c, kind: kind, backoff: c.backoffBase}
+}
+
+// handleFailure processes a failed try. It returns either the call's final error, or whether to retry
+// without a backoff.
+func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent bool) (atOnce bool, final error) {
+	action, applied := classify(err, sent)
+	if action == finalResponse {
+		return false, err
+	}
+	t.maybeApplied = t.maybeApplied || applied
+	if errors.Is(err, sema.ErrClosed) && t.nodes.local { // there is no other node
+		action = giveUp
+	}
+	if action == giveUp {
+		if t.kind != readCall && t.maybeApplied {
+			err = &sema.OutcomeUnknownError{Cause: err}
+		} else if !apierror.Documented(err) {
+			err = &NoLeaderError{Endpoints: t.lastErrors, Cause: err}
+		}
+		return false, err
+	}
+	t.record(ctx, n.addr, err)
+	if t.tracer != nil {
+		traceFailedTry(ctx, n, err)
+	}
+	t.log.Debug("try failed", "endpoint", n.addr, "sent", sent, "error", err)
+	if t.countRejection(err) {
+		return false, t.finalError(rejectionError(err))
+	}
+	if action == tryAnother && errors.Is(err, sema.ErrOutcomeUnknown) && t.lastUnknown != n {
+		// The node is healthy but has just lost its leader. It will be among the first to learn of the
+		// next one.
+		t.lastUnknown, action = n, tryAgain
+	}
+	if action == tryAgain || expired(ctx) { // the node is not at fault
+		return false, nil
+	}
+	t.tried = append(t.tried, n)
+	var notLeader *sema.NotLeaderError
+	if action != tryLeader || !errors.As(err, &notLeader) {
+		t.nodes.failed(n, !sent, t.hangPenalty(ctx, err, sent))
+		return false, nil
+	}
+	if !t.nodes.redirected(n, notLeader.Leader.GRPCAddr) || t.hops == maxHops {
+		return false, nil
+	}
+	t.hops++
+	return true, nil
+}
+
+// expired reports whether ctx is done or its deadline has passed. Nodes receive the deadline too, and
+// may report that it has passed before the local timer fires.
+func expired(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
+}
+
+// hangPenalty returns how long to avoid a node that accepted a call but did not respond. It is five
+// times the try's timeout, so that calls lose at most a fifth of their time to such a node.
+func (t *retryState) hangPenalty(ctx context.Context, err error, sent bool) time.Duration {
+	if !sent || status.Code(err) != codes.DeadlineExceeded && !errors.Is(err, context.DeadlineExceeded) {
+		return 0
+	}
+	return 5 * t.timeLimit(ctx, time.Now())
+}
+
+// record stores a node's latest error for the call's final error. An error that follows the expiry of
+// ctx does not replace an earlier, more informative one.
+func (t *retryState) record(ctx context.Context, addr string, err error) {
+	i := slices.IndexFunc(t.lastErrors, func(e EndpointError) bool { return e.Endpoint == addr })
+	switch {
+	case i < 0:
+		t.lastErrors = append(t.lastErrors, EndpointError{Endpoint: addr, Err: err})
+	case !expired(ctx):
+		t.lastErrors[i].Err = err
+	}
+}
+
+// backOff sleeps before the next try. The delay is random, so that clients that failed together do not
+// retry together. It returns early if ctx is done or the client is closed.
+func (t *retryState) backOff(ctx context.Context) {
+	timer := time.NewTimer(rand.N(t.backoff + 1))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	case <-t.life.Done():
+	}
+	t.hops = 0
+	t.backoff = min(2*t.backoff, t.backoffMax)
+}
+
+// finalError returns the error for a call that gives up without a response, for example because its
+// context is done or the client was closed.
+func (t *retryState) finalError(cause error) error {
+	switch {
+	case t.kind != readCall && t.maybeApplied:
+		return &sema.OutcomeUnknownError{Cause: fmt.Errorf("%w; %s", cause, describeEndpoints(t.lastErrors))}
+	case errors.Is(cause, sema.ErrClosed):
+		return cause
+	}
+	return &NoLeaderError{Endpoints: t.lastErrors, Cause: cause}
+}
+
+// retryAction is the next step after a failed try.
+type retryAction int
+
+const (
+	tryAnother    retryAction = iota // this node cannot respond, but another may
+	tryLeader                        // this node redirects to the leader
+	tryAgain                         // this node can respond later
+	giveUp                           // every node would reject the call
+	finalResponse                    // the error is the cluster's final response
+)
+
+// classify returns the next step after a try failed with err, and whether that try may have been
+// applied. sent is whether the request may have left this process.
+func classify(err error, sent bool) (action retryAction, applied bool) {
+	switch {
+	case errors.Is(err, sema.ErrOutcomeUnknown):
+		return tryAnother, true
+	case errors.Is(err, sema.ErrNotHeld), errors.Is(err, sema.ErrNotFound), errors.Is(err, sema.ErrAttemptFinished), errors.Is(err, sema.ErrFull):
+		return finalResponse, false
+	case errors.Is(err, sema.ErrNotLeader):
+		return tryLeader, false
+	case errors.Is(err, sema.ErrOverloaded):
+		return tryAgain, false // other nodes would forward it to the same queue
+	case errors.Is(err, sema.ErrClosed):
+		return tryAnother, false
+	case errors.Is(err, sema.ErrInvalid), errors.Is(err, sema.ErrDenied), errors.Is(err, sema.ErrUnauthenticated), errors.Is(err, sema.ErrLimit),
+		errors.Is(err, sema.ErrMembership), errors.Is(err, sema.ErrUpgrading):
+		return giveUp, false // all nodes would return the same error
+	}
+	st, ok := status.FromError(err)
+	if !ok {
+		return giveUp, true // an error from a newer version
+	}
+	if failpoint.On(failpoint.AnyWord) && transport.Refuses(st.Code()) {
+		return giveUp, false
+	}
+	return tryAnother, sent
+}
+
+// maxRejections is the number of consecutive rejections by an intermediary that end a call. It is large
+// enough to tolerate a single one, such as a stream reset by a proxy, and to try every node of most
+// clusters.
+const maxRejections = 5
+
+// minAcceptedWait is how long a Wait must last to prove that its request was accepted, regardless of
+// the error that ends it.
+const minAcceptedWait = 10 * time.Second
+
+// errRejected is the prefix of errors that did not come from a node.
+var errRejected = errors.New("request rejected by an intermediary: check any proxy between the client and the nodes")
+
+// errTooLarge replaces errRejected if gRPC rejected a message for its size.
+var errTooLarge = errors.New("message too large: request fewer items at once, or upgrade the nodes so that they limit the size of responses")
+
+// tooLarge reports whether gRPC rejected a message for its size, here or on a node. gRPC has no
+// separate code for this, and a follower forwards only the text.
+func tooLarge(err error) bool {
+	if errors.Is(err, sema.ErrOutcomeUnknown) || status.Code(err) == codes.ResourceExhausted {
+		return strings.Contains(err.Error(), "larger than max (")
+	}
+	return false
+}
+
+// rejectionError returns the cause for a call that gives up after too many rejections, of which err is
+// the last.
+func rejectionError(err error) error {
+	if tooLarge(err) {
+		return apierror.WithKind(err, errTooLarge)
+	}
+	return apierror.WithKind(err, errRejected)
+}
+
+// countRejection counts rejections that did not come from a node, and reports whether to give up. They may
+// come from a proxy or from gRPC on either side, and the request may still have taken effect.
+func (t *retryState) countRejection(err error) bool {
+	switch st, ok := status.FromError(err); {
+	case tooLarge(err):
+		t.rejections++
+	case !ok, t.kind == waitCall && time.Since(t.began) > minAcceptedWait: // a node responded, or accepted the call
+		t.rejections = 0
+	case transport.Refuses(st.Code()):
+		t.rejections++
+	}
+	return t.rejections >= maxRejections
+}
