@@ -123,7 +123,8 @@ func (c *caller) release(ctx context.Context, req transport.ReleaseRequest) (rel
 // ForceRelease treats "not held" and "not found" as success if an earlier try may have been applied.
 // The result then has only the lock's name and token.
 func (c *caller) ForceRelease(ctx context.Context, req transport.ForceReleaseRequest) (sema.Info, error) {
-	resp, maybeApplied, err := unary(ctx, c, writeCall, &semav1.ForceReleaseRequest{Name: req.Name, Token: req.Token}, semav1.SemaClient.ForceRelease)
+	m := &semav1.ForceReleaseRequest{Name: req.Name, Token: req.Token}
+	resp, maybeApplied, err := unary(ctx, c, writeCall, m, semav1.SemaClient.ForceRelease)
 	if maybeApplied && (errors.Is(err, sema.ErrNotHeld) || errors.Is(err, sema.ErrNotFound)) {
 		return sema.Info{Status: sema.ForcedReleased, Name: req.Name, Token: req.Token}, nil
 	}
@@ -132,7 +133,10 @@ func (c *caller) ForceRelease(ctx context.Context, req transport.ForceReleaseReq
 
 func (c *caller) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
 	if req.Holders > 0 {
-		m := &semav1.GetRequest{Name: req.Name, Stale: req.Stale, Line: uint32(req.Line), Token: req.Token, Holders: uint32(req.Holders), HoldersAfter: req.HoldersAfter}
+		m := &semav1.GetRequest{
+			Name: req.Name, Stale: req.Stale, Line: uint32(req.Line), Token: req.Token,
+			Holders: uint32(req.Holders), HoldersAfter: req.HoldersAfter,
+		}
 		resp, _, err := unary(ctx, c, readCall, m, semav1.SemaClient.Get)
 		return transport.GetResultFromWire(resp), err
 	}
@@ -143,14 +147,22 @@ func (c *caller) Get(ctx context.Context, req transport.GetRequest) (transport.G
 
 // List retries with smaller pages if a response is too large, which only older nodes send.
 func (c *caller) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
-	m := &semav1.ListRequest{Prefix: req.Prefix, PageToken: req.After, PageSize: uint32(req.Limit), Stale: req.Stale, Line: uint32(req.Line), Holders: uint32(req.Holders)}
+	m := &semav1.ListRequest{
+		Prefix: req.Prefix, PageToken: req.After, PageSize: uint32(req.Limit),
+		Stale: req.Stale, Line: uint32(req.Line), Holders: uint32(req.Holders),
+	}
 	resp, _, err := unary(ctx, c, readCall, m, semav1.SemaClient.List)
 	for errors.Is(err, errTooLarge) && m.GetPageSize() != 1 {
 		m = proto.CloneOf(m) // gRPC may still refer to the last request
 		m.PageSize = max(1, cmp.Or(m.GetPageSize(), transport.DefaultPageSize)/10)
 		resp, _, err = unary(ctx, c, readCall, m, semav1.SemaClient.List)
 	}
-	return transport.ListResult{Infos: transport.InfosFromWire(resp.GetInfos()), Next: resp.GetNextPageToken(), Lines: transport.LinesFromWire(resp.GetLines()), Holders: transport.HoldersFromWire(resp.GetHolders())}, err
+	return transport.ListResult{
+		Infos:   transport.InfosFromWire(resp.GetInfos()),
+		Next:    resp.GetNextPageToken(),
+		Lines:   transport.LinesFromWire(resp.GetLines()),
+		Holders: transport.HoldersFromWire(resp.GetHolders()),
+	}, err
 }
 
 func (c *caller) Status(ctx context.Context, req transport.StatusRequest) (transport.ClusterStatus, error) {
@@ -276,7 +288,8 @@ func unary[Req, Resp any](ctx context.Context, c *caller, kind kind, m *Req,
 }
 
 // call makes one try as a separate gRPC call, or as a direct call to an in-process node.
-func (c *caller) call(ctx context.Context, n *node, kind kind, rpc func(context.Context, semav1.SemaClient, ...grpc.CallOption) error) (leader string, sent bool, err error) {
+func (c *caller) call(ctx context.Context, n *node, kind kind,
+	rpc func(context.Context, semav1.SemaClient, ...grpc.CallOption) error) (leader string, sent bool, err error) {
 	ctx, done := c.tryContext(ctx, n, kind)
 	defer done()
 	if c.tracer != nil {

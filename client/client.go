@@ -55,7 +55,10 @@ func NewLocal(svc semav1.SemaClient, logger hclog.Logger) *Client {
 
 func newClient(cfg Config, nodes *nodes) *Client {
 	life, end := context.WithCancel(context.Background())
-	c := &caller{nodes: nodes, tryTimeout: cfg.TryTimeout, backoffBase: cfg.BackoffBase, backoffMax: cfg.BackoffMax, log: cfg.Logger, life: life}
+	c := &caller{
+		nodes: nodes, log: cfg.Logger, life: life,
+		tryTimeout: cfg.TryTimeout, backoffBase: cfg.BackoffBase, backoffMax: cfg.BackoffMax,
+	}
 	if cfg.TracerProvider != nil {
 		c.tracer = cfg.TracerProvider.Tracer(transport.TracerName)
 	}

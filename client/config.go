@@ -87,7 +87,8 @@ func (c Config) Validate() error {
 		if !validAddr(addr) {
 			errs = append(errs, &sema.InvalidError{Field: field, Value: addr, Limit: "host:port, with a port from 1 to 65535"})
 		} else if first, again := seen[addr]; again {
-			errs = append(errs, &sema.InvalidError{Field: field, Value: addr, Limit: fmt.Sprintf("a unique address, but this one repeats Endpoints[%d]", first)})
+			errs = append(errs, &sema.InvalidError{Field: field, Value: addr,
+				Limit: fmt.Sprintf("a unique address, but this one repeats Endpoints[%d]", first)})
 		} else {
 			seen[addr] = i
 		}
@@ -96,7 +97,8 @@ func (c Config) Validate() error {
 		errs = append(errs, &sema.InvalidError{Field: "Credentials", Limit: "either TLS or Credentials, not both"})
 	}
 	if c.Token != "" && c.TokenSource != nil {
-		errs = append(errs, &sema.InvalidError{Field: "TokenSource", Value: "set together with Token", Limit: "either Token or TokenSource, not both"})
+		errs = append(errs, &sema.InvalidError{Field: "TokenSource", Value: "set together with Token",
+			Limit: "either Token or TokenSource, not both"})
 	}
 	if c.Token != "" {
 		if _, err := access.ParseToken(c.Token); err != nil {

@@ -30,7 +30,8 @@ func (c *Client) CountHolds(ctx context.Context, prefix string) (Holds, error) {
 		return holds, err
 	}
 	for after := ""; ; {
-		page, _, err := force(ctx, c.caller, readCall, &semav1.CountHoldsRequest{Prefix: prefix, After: after, UpTo: holds.LastToken}, semav1.ForceClient.CountHolds)
+		m := &semav1.CountHoldsRequest{Prefix: prefix, After: after, UpTo: holds.LastToken}
+		page, _, err := force(ctx, c.caller, readCall, m, semav1.ForceClient.CountHolds)
 		if err != nil {
 			return Holds{Prefix: prefix}, err
 		}
@@ -62,7 +63,8 @@ func (c *Client) ForceReleaseAll(ctx context.Context, holds Holds, notify func(E
 		return ended, (transport.HoldsRequest{Prefix: holds.Prefix}).Validate()
 	}
 	for after := ""; ; {
-		page, maybeApplied, err := force(ctx, c.caller, writeCall, &semav1.EndHoldsRequest{Prefix: holds.Prefix, After: after, UpTo: holds.LastToken}, semav1.ForceClient.EndHolds)
+		m := &semav1.EndHoldsRequest{Prefix: holds.Prefix, After: after, UpTo: holds.LastToken}
+		page, maybeApplied, err := force(ctx, c.caller, writeCall, m, semav1.ForceClient.EndHolds)
 		ended.Holds += page.GetEnded()
 		ended.AtLeast = ended.AtLeast || maybeApplied || page.GetPerhapsMoreEnded()
 		if err != nil || !page.GetMore() {

@@ -116,7 +116,9 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 		waiting, mark = autorenew.WithMark(waiting)
 	}
 	granted, err := c.session.Obtain(waiting, session.ObtainRequest{Wait: wait, OnPosition: opts.Notify,
-		AcquireRequest: transport.AcquireRequest{Name: name, Owner: opts.Owner, Timeout: opts.Timeout, Positions: opts.Notify != nil, Terms: opts.terms().Pointer()}})
+		AcquireRequest: transport.AcquireRequest{
+			Name: name, Owner: opts.Owner, Timeout: opts.Timeout, Positions: opts.Notify != nil, Terms: opts.terms().Pointer(),
+		}})
 	if err != nil {
 		return nil, fmt.Errorf("lock %q: %w", name, err)
 	}
@@ -124,7 +126,10 @@ func (c *Client) lock(ctx context.Context, name string, opts LockOptions, wait b
 		cause := apierror.WithKind(sema.ErrNoLeader, apierror.FromContext(ctx))
 		return nil, fmt.Errorf("lock %q: %w", name, c.session.Abandon(ctx, granted, cause))
 	}
-	l := &Lock{client: c, info: granted.Info, attempt: granted.Attempt(), unlocking: make(chan struct{}, 1), renewedAt: granted.Sent, marked: mark}
+	l := &Lock{
+		client: c, info: granted.Info, attempt: granted.Attempt(), renewedAt: granted.Sent, marked: mark,
+		unlocking: make(chan struct{}, 1),
+	}
 	l.validFor = opts.Timeout - sema.DriftMargin(opts.Timeout)
 	if failpoint.On(failpoint.NoMargin) {
 		l.validFor = opts.Timeout

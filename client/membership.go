@@ -33,7 +33,8 @@ func (c *Client) RemoveNode(ctx context.Context, id string, force bool) error {
 	if err != nil {
 		return err
 	}
-	_, maybeApplied, err := unary(ctx, c.caller, writeCall, &semav1.RemoveRequest{Id: id, Force: force, Member: member}, semav1.SemaClient.Remove)
+	m := &semav1.RemoveRequest{Id: id, Force: force, Member: member}
+	_, maybeApplied, err := unary(ctx, c.caller, writeCall, m, semav1.SemaClient.Remove)
 	switch {
 	case !errors.Is(err, sema.ErrNotFound):
 		return err
@@ -43,7 +44,8 @@ func (c *Client) RemoveNode(ctx context.Context, id string, force bool) error {
 		return err
 	}
 	if now, again := c.member(ctx, id); again == nil && now != member {
-		return fmt.Errorf("%w: node %s rejoined with a new disk during the removal: check that you still want to remove it, then retry", sema.ErrMembership, id)
+		return fmt.Errorf("%w: node %s rejoined with a new disk during the removal: check that you still want to remove it, then retry",
+			sema.ErrMembership, id)
 	}
 	return err
 }

@@ -43,7 +43,7 @@ func (c *caller) newRetryState(kind kind) *retryState {
 
 // handleFailure processes a failed try. It returns either the call's final error, or whether to retry
 // without a backoff.
-func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent bool) (atOnce bool, final error) {
+func (t *retryState) handleFailure(ctx context.Context, n *node, err error, sent bool) (immediately bool, final error) {
 	action, applied := classify(err, sent)
 	if action == finalResponse {
 		return false, err
@@ -160,7 +160,8 @@ func classify(err error, sent bool) (action retryAction, applied bool) {
 	switch {
 	case errors.Is(err, sema.ErrOutcomeUnknown):
 		return tryAnother, true
-	case errors.Is(err, sema.ErrNotHeld), errors.Is(err, sema.ErrNotFound), errors.Is(err, sema.ErrAttemptFinished), errors.Is(err, sema.ErrFull):
+	case errors.Is(err, sema.ErrNotHeld), errors.Is(err, sema.ErrNotFound),
+		errors.Is(err, sema.ErrAttemptFinished), errors.Is(err, sema.ErrFull):
 		return finalResponse, false
 	case errors.Is(err, sema.ErrNotLeader):
 		return tryLeader, false
@@ -168,8 +169,8 @@ func classify(err error, sent bool) (action retryAction, applied bool) {
 		return tryAgain, false // other nodes would forward it to the same queue
 	case errors.Is(err, sema.ErrClosed):
 		return tryAnother, false
-	case errors.Is(err, sema.ErrInvalid), errors.Is(err, sema.ErrDenied), errors.Is(err, sema.ErrUnauthenticated), errors.Is(err, sema.ErrLimit),
-		errors.Is(err, sema.ErrMembership), errors.Is(err, sema.ErrUpgrading):
+	case errors.Is(err, sema.ErrInvalid), errors.Is(err, sema.ErrDenied), errors.Is(err, sema.ErrUnauthenticated),
+		errors.Is(err, sema.ErrLimit), errors.Is(err, sema.ErrMembership), errors.Is(err, sema.ErrUpgrading):
 		return giveUp, false // all nodes would return the same error
 	}
 	st, ok := status.FromError(err)

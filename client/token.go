@@ -115,7 +115,8 @@ func (c *tokenCredentials) option(addr string) grpc.DialOption {
 
 // GetRequestMetadata implements [credentials.PerRPCCredentials].
 func (c *tokenCredentials) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
-	if info, ok := credentials.RequestInfoFromContext(ctx); !c.insecure && (!ok || credentials.CheckSecurityLevel(info.AuthInfo, credentials.PrivacyAndIntegrity) != nil) {
+	info, ok := credentials.RequestInfoFromContext(ctx)
+	if !c.insecure && (!ok || credentials.CheckSecurityLevel(info.AuthInfo, credentials.PrivacyAndIntegrity) != nil) {
 		return nil, unauthenticated(errors.New("refusing to send the access token over an unencrypted connection: use TLS"))
 	}
 	token, err := c.source()

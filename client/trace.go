@@ -15,7 +15,8 @@ func (c *caller) startSpan(ctx context.Context, fullMethod string) (context.Cont
 	if c.tracer == nil {
 		return ctx, nil
 	}
-	ctx, span := c.tracer.Start(ctx, "sema/"+path.Base(fullMethod), trace.WithSpanKind(trace.SpanKindClient), transport.CallAttributes(fullMethod))
+	ctx, span := c.tracer.Start(ctx, "sema/"+path.Base(fullMethod),
+		trace.WithSpanKind(trace.SpanKindClient), transport.CallAttributes(fullMethod))
 	if !span.SpanContext().IsSampled() {
 		return ctx, nil
 	}

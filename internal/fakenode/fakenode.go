@@ -215,7 +215,8 @@ func (n *Node) ForceRelease(ctx context.Context, req transport.ForceReleaseReque
 func (n *Node) Get(ctx context.Context, req transport.GetRequest) (got transport.GetResult, err error) {
 	err = n.serve(ctx, req, func() error {
 		n.sweep(req.Name)
-		d, held := n.state().Describe(req.Name, fsm.Wanted{Token: req.Token, Line: req.Line, Holders: req.Holders, HoldersAfter: req.HoldersAfter})
+		wanted := fsm.Wanted{Token: req.Token, Line: req.Line, Holders: req.Holders, HoldersAfter: req.HoldersAfter}
+		d, held := n.state().Describe(req.Name, wanted)
 		if !held {
 			return sema.ErrNotFound
 		}

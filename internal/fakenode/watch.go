@@ -128,7 +128,8 @@ func (n *Node) trackChange(c fsm.Command) (done func(fsm.Result)) {
 		for _, e := range append([]fsm.Effect{{Ended: r.Ended, Finished: r.Finished}}, r.More.All()...) {
 			at := slices.IndexFunc(before.Holders, func(h sema.Info) bool { return h.Token == e.Ended })
 			if at >= 0 && c.Kind != fsm.Release && !e.Finished {
-				ended = append(ended, sema.EndedHold{Info: before.Holders[at], Forced: c.Kind == fsm.ForceRelease, At: n.began.Add(time.Duration(n.now()))})
+				now := n.began.Add(time.Duration(n.now()))
+				ended = append(ended, sema.EndedHold{Info: before.Holders[at], Forced: c.Kind == fsm.ForceRelease, At: now})
 			}
 		}
 		if len(ended) == 0 && equal(before, n.semaphore(c.Name)) {

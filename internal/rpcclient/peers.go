@@ -31,7 +31,8 @@ func NewConn(target string, creds credentials.TransportCredentials, options ...g
 }
 
 // newConn is like NewConn, with the maxWait argument of [nodeconn.New].
-func newConn(target string, creds credentials.TransportCredentials, maxWait func(context.Context) time.Duration, options ...grpc.DialOption) (*Conn, error) {
+func newConn(target string, creds credentials.TransportCredentials, maxWait func(context.Context) time.Duration,
+	options ...grpc.DialOption) (*Conn, error) {
 	conn, err := nodeconn.New(target, creds, maxWait, options...)
 	if err != nil {
 		return nil, err
@@ -53,7 +54,12 @@ type Peers struct {
 
 // NewPeers returns a Peers that connects with dial.
 func NewPeers(dial func(ctx context.Context, addr string) (net.Conn, error)) *Peers {
-	return &Peers{dial: nodeconn.Timed(dial), conns: map[string]*Conn{}, dialers: map[string]*nodeconn.Redialer{}, streams: map[string]*Stream{}}
+	return &Peers{
+		dial:    nodeconn.Timed(dial),
+		conns:   map[string]*Conn{},
+		dialers: map[string]*nodeconn.Redialer{},
+		streams: map[string]*Stream{},
+	}
 }
 
 // Client returns a client for the node at the given Raft address. It does not wait for a

@@ -114,7 +114,8 @@ func (s *Session) resume(ctx context.Context, name string, same *transport.Acqui
 				s.keepUnknown(name, a)
 			}
 			s.keepUnknown(name, open[i:]...)
-			return acquire{}, false, fmt.Errorf("undoing an earlier acquire of %q by %q, whose outcome is unknown: %w", name, old.request.Owner, err)
+			return acquire{}, false, fmt.Errorf("undoing an earlier acquire of %q by %q, whose outcome is unknown: %w",
+				name, old.request.Owner, err)
 		}
 	}
 	return a, found, nil

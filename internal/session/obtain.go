@@ -54,7 +54,8 @@ func (s *Session) UndoAttempt(ctx context.Context, name string, a Attempt) error
 
 // AcquireWait implements [sema.Waiter]. It first undoes earlier acquires of name with an unknown
 // outcome, because it could otherwise wait for its own caller's lock.
-func (s *Session) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration, onPosition func(sema.Place)) (sema.Info, error) {
+func (s *Session) AcquireWait(ctx context.Context, name, owner string, timeout time.Duration,
+	onPosition func(sema.Place)) (sema.Info, error) {
 	if err := s.validate(name, owner, timeout); err != nil {
 		return sema.Info{}, err
 	}
@@ -100,7 +101,8 @@ func (s *Session) refresh(ctx context.Context, hold Granted) (Granted, error) {
 	sent := boottime.Now()
 	ctx, cancel := context.WithTimeout(ctx, hold.Info.Timeout)
 	defer cancel()
-	info, err := s.backend.Touch(ctx, transport.TouchRequest{Name: hold.Info.Name, Token: hold.Info.Token, Attempt: s.waits.ack(hold.by.from)})
+	req := transport.TouchRequest{Name: hold.Info.Name, Token: hold.Info.Token, Attempt: s.waits.ack(hold.by.from)}
+	info, err := s.backend.Touch(ctx, req)
 	return Granted{info, sent, hold.by}, err
 }
 
@@ -210,7 +212,8 @@ func definiteFailure(ctx context.Context, err error) error {
 	var unknown *sema.OutcomeUnknownError
 	switch {
 	case !errors.As(err, &unknown) || unknown.Cause == nil || errors.Is(unknown.Cause, sema.ErrOutcomeUnknown):
-		return apierror.WithKind(sema.ErrNoLeader, errors.New("acquire abandoned: the response was lost, and any lock that it granted was released"))
+		return apierror.WithKind(sema.ErrNoLeader,
+			errors.New("acquire abandoned: the response was lost, and any lock that it granted was released"))
 	case apierror.Documented(unknown.Cause):
 		return unknown.Cause
 	case ctx.Err() != nil && !errors.Is(unknown.Cause, ctx.Err()):

@@ -37,7 +37,8 @@ func (s *Session) Undo(ctx context.Context, name string) error {
 }
 
 // end undoes the acquires with an unknown outcome, and then calls endHold for the lock.
-func (s *Session) end(ctx context.Context, name string, endHold func(context.Context, string, hold) (bool, error)) (wasHeld bool, err error) {
+func (s *Session) end(ctx context.Context, name string,
+	endHold func(context.Context, string, hold) (bool, error)) (wasHeld bool, err error) {
 	if err := sema.ValidateName(name); err != nil {
 		return false, err
 	}

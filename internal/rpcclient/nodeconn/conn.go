@@ -70,11 +70,13 @@ type PendingFunc func() (calls int, started uint64)
 
 // New prepares a connection, as [grpc.NewClient] does. If maxWait is not nil, it returns how long a
 // call with the given context may wait for the connection. Zero selects the default of 0.5 s.
-func New(target string, creds credentials.TransportCredentials, maxWait func(context.Context) time.Duration, options ...grpc.DialOption) (*Conn, error) {
+func New(target string, creds credentials.TransportCredentials, maxWait func(context.Context) time.Duration,
+	options ...grpc.DialOption) (*Conn, error) {
 	c := &Conn{maxWait: maxWait}
 	c.probeTimeout.Store(int64(minProbeTimeout))
 	var err error
-	c.ClientConn, err = grpc.NewClient(target, append([]grpc.DialOption{grpc.WithTransportCredentials(watchingCreds{creds, c})}, options...)...)
+	options = append([]grpc.DialOption{grpc.WithTransportCredentials(watchingCreds{creds, c})}, options...)
+	c.ClientConn, err = grpc.NewClient(target, options...)
 	if err != nil {
 		return nil, err
 	}
@@ -248,7 +250,8 @@ func (c *Conn) run() {
 		}
 		calls, started := c.pending()
 		state := c.GetState()
-		lost := c.silent.Load() && (state == connectivity.Idle || state == connectivity.Ready) // Ready means that gRPC has not noticed the close yet
+		// If the state is Ready, gRPC has not noticed the close yet.
+		lost := c.silent.Load() && (state == connectivity.Idle || state == connectivity.Ready)
 		if lost {
 			c.Connect() // gRPC keeps retrying after the first attempt
 		}
