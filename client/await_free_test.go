@@ -21,8 +21,8 @@ func holdWith(t *testing.T, c *client.Client, ttl time.Duration, terms sema.Term
 	return holder
 }
 
-// awaitFreeCases leave the semaphore "a" in a state that an acquire can get after freeIn. A client
-// of a node that does not report expiry needs legacyIn to be sure of that.
+// awaitFreeCases each leave the semaphore "a" in a state in which an acquire succeeds after freeIn. If
+// the node does not report expiry, the client needs legacyIn to be sure of that.
 var awaitFreeCases = []struct {
 	name             string
 	freeIn, legacyIn time.Duration

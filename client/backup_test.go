@@ -16,15 +16,15 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// sender is a node that sends a backup in pieces, with a pause before each.
+// backupSender is a node that sends a backup in chunks, with a pause before each.
 type sender struct {
 	semav1.SemaClient
 	pieces int
 	each   time.Duration
-	hangs  int // number of pieces after which it hangs; 0: never
+	hangs  int // number of chunks after which it hangs; 0 means never
 }
 
-// Save implements the call for a node in this process.
+// Save implements the backup call of an in-process node.
 func (s sender) Save(ctx context.Context, _ transport.SaveRequest, to io.Writer) error {
 	for i := range s.pieces {
 		pause := s.each
@@ -43,23 +43,22 @@ func (s sender) Save(ctx context.Context, _ transport.SaveRequest, to io.Writer)
 	return nil
 }
 
-// slow is a writer that takes this long for each piece.
+// slowWriter takes this long for each write.
 type slow time.Duration
 
-// Write implements [io.Writer].
 func (s slow) Write(p []byte) (int, error) {
 	<-time.After(time.Duration(s))
 	return len(p), nil
 }
 
-// Writing a backup may be slow. The client gives up on a node only if the node itself is silent.
+// Only a node's pauses count toward the idle timeout, not the time spent in the writer.
 func TestSlowReaderOfABackupIsNoSilentNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, tc := range []struct {
 			name      string
 			node      sender
 			to        io.Writer
-			givenUpIn time.Duration // 0: it does not give up
+			givenUpIn time.Duration // 0 if the backup succeeds
 		}{
 			{"all quick", sender{pieces: 3}, io.Discard, 0},
 			{"a slow reader", sender{pieces: 3, each: time.Second}, slow(saveIdleTimeout + time.Minute), 0},
@@ -80,7 +79,7 @@ func TestSlowReaderOfABackupIsNoSilentNode(t *testing.T) {
 	})
 }
 
-// A backup that is interrupted fails with a documented error.
+// An interrupted backup fails with a documented error.
 func TestInterruptedBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewLocal(sender{pieces: 3, each: time.Second, hangs: 2}, nil)

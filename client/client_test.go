@@ -145,7 +145,7 @@ func TestStatusNeedsNoLeader(t *testing.T) {
 // startTLS starts a node with a certificate for example.com, 127.0.0.1 and ::1.
 func startTLS(t *testing.T) (addr string, roots *x509.CertPool) {
 	t.Helper()
-	authority := httptest.NewTLSServer(nil) // for its certificate
+	authority := httptest.NewTLSServer(nil) // only for its certificate
 	t.Cleanup(authority.Close)
 	addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node),
 		TLS: &tls.Config{Certificates: authority.TLS.Certificates}})
@@ -167,7 +167,7 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// The certificate's name or address is recognised in every way to write it in an endpoint.
+// Certificate verification accepts every spelling of the endpoint's name or address.
 func TestTLSNames(t *testing.T) {
 	addr, roots := startTLS(t)
 	for _, endpoint := range []string{"example.com:7362", "Example.COM:7362", "example.com.:7362", "[::1]:7362", "[0:0::1]:7362", "[::1%eth0]:7362", "127.0.0.1:7362"} {
@@ -283,8 +283,7 @@ func TestClose(t *testing.T) {
 	})
 }
 
-// An idle client pings its node now and then, but no more often than nodes allow: they would close
-// the connection.
+// An idle client sends keepalive pings, but not so often that the node closes the connection.
 func TestPingsAreNotTooFrequent(t *testing.T) {
 	virtual(func(t *testing.T) {
 		node := serve(t, nil)
@@ -299,7 +298,7 @@ func TestPingsAreNotTooFrequent(t *testing.T) {
 			if err := c.Release(t.Context(), "a"); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(10 * time.Minute) // virtual
+			time.Sleep(10 * time.Minute)
 		}
 		if n := connections.Load(); n != 1 {
 			t.Errorf("it connected %d times", n)

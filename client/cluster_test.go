@@ -20,18 +20,17 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const timeout = 30 * time.Second
 
-// member is a node on loopback. Its backend is a fake that shares no state with other members. So
-// these tests do not show that a retry has the effect of a single call: that is up to the state
-// machine.
+// testNode is a gRPC server with a fake backend. Nodes share no state, so these tests cannot show that
+// a retry takes effect only once; the state machine's tests do.
 type member struct {
 	fakenode.Node
 	addr string
-	kill func() // stops it at once, with all its connections
-	// names are the answers of Member, one per call; if empty, the fake node answers.
+	kill func() // stops the node and closes its connections immediately
+	// names holds the results of Member, one per call. If it is empty, the fake backend responds.
 	names []string
 }
 
-// serve starts a member. With peers it forwards calls to the leader.
+// serve starts a node. If peers is not nil, the node forwards calls to the leader.
 func serve(t testing.TB, peers *transport.Peers) *member {
 	t.Helper()
 	return serveAt(t, "127.0.0.1:0", peers)
@@ -48,7 +47,7 @@ func serveAt(t testing.TB, addr string, peers *transport.Peers) *member {
 	return m
 }
 
-// start serves on addr until kill is called. It returns the address in use.
+// start runs a server on addr until kill is called. It returns the actual address.
 func start(addr string, cfg transport.ServerConfig) (at string, kill func(), err error) {
 	lis, at, err := listen(addr)
 	if err != nil {
@@ -68,7 +67,7 @@ func start(addr string, cfg transport.ServerConfig) (at string, kill func(), err
 	}), nil
 }
 
-// passing returns Peers for members that forward calls. In these tests a node's raft address is its
+// newPeers returns Peers for nodes that forward calls. In these tests, a node's Raft address is its
 // gRPC address.
 func passing(t testing.TB) *transport.Peers {
 	peers := transport.NewPeers(dialMember)
@@ -76,15 +75,15 @@ func passing(t testing.TB) *transport.Peers {
 	return peers
 }
 
-// follow makes m a follower of the leader at raftAddr. It tells clients to go to grpcAddr.
+// follow makes m a follower of the leader at raftAddr. It redirects clients to grpcAddr.
 func (m *member) follow(raftAddr, grpcAddr string) {
 	m.Intercept(func(context.Context, any, func() error) error {
 		return &sema.NotLeaderError{Leader: sema.Leader{ID: "leader", RaftAddr: raftAddr, GRPCAddr: grpcAddr}}
 	})
 }
 
-// answerNext makes m answer the next requests with these errors, without carrying them out. A nil
-// lets a request through, as are all later ones.
+// failNext makes m fail the next requests with errs, without applying them. A nil error lets its
+// request through. All later requests succeed.
 func (m *member) answerNext(errs ...error) {
 	var mu sync.Mutex
 	m.Intercept(func(_ context.Context, _ any, apply func() error) error {
@@ -102,7 +101,7 @@ func (m *member) answerNext(errs ...error) {
 	})
 }
 
-// hang makes m accept requests without answering. Each is sent to asked.
+// hang makes m accept requests without responding. It returns a channel of those requests.
 func (m *member) hang() (asked <-chan any) {
 	requests := make(chan any, 1000)
 	m.Intercept(func(ctx context.Context, req any, _ func() error) error {
@@ -124,10 +123,10 @@ func refusingAddr(t testing.TB) string {
 	return addr
 }
 
-// silentAddr returns an address that accepts connections and never answers.
+// silentAddr returns an address that accepts connections but never responds.
 func silentAddr(t testing.TB) string {
 	t.Helper()
-	lis, addr, err := listen("127.0.0.1:0") // nobody calls Accept
+	lis, addr, err := listen("127.0.0.1:0") // Accept is never called
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +134,7 @@ func silentAddr(t testing.TB) string {
 	return addr
 }
 
-// dial returns a client with short timeouts and pauses.
+// dial returns a client with a long try timeout and short backoffs.
 func dial(t testing.TB, endpoints ...string) *client.Client {
 	t.Helper()
 	return dialWith(t, client.Config{Endpoints: endpoints, TryTimeout: time.Minute, BackoffBase: time.Millisecond, BackoffMax: 20 * time.Millisecond})
@@ -159,11 +158,9 @@ func dialWith(t testing.TB, cfg client.Config) *client.Client {
 	return c
 }
 
-// patience is how long to wait before a test fails: far longer than anything takes, even with the
-// race detector on a busy machine.
 const patience = 2 * time.Minute
 
-// within returns a context that ends after d.
+// withTimeout returns a context that expires after d.
 func within(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
@@ -179,7 +176,7 @@ func mustAcquire(t *testing.T, svc sema.Service, name string) sema.Info {
 	return info
 }
 
-// acquires returns the acquires among the requests that m got.
+// acquires returns the acquire requests that m has received.
 func (m *member) acquires() (all []transport.AcquireRequest) {
 	for _, req := range m.Requests() {
 		if req, ok := req.(transport.AcquireRequest); ok {

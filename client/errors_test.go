@@ -27,7 +27,8 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// allCalls returns all calls of a client, for semaphores that somebody may hold.
+// allCalls returns one function for each method of a client. Another client may hold the semaphore
+// "held".
 func allCalls(c *client.Client) map[string]func(ctx context.Context) error {
 	idle := func(context.Context, sema.Info) (int, error) { return 0, nil }
 	return map[string]func(ctx context.Context) error{
@@ -61,28 +62,28 @@ func allCalls(c *client.Client) map[string]func(ctx context.Context) error {
 	}
 }
 
-// reads are the calls that change nothing.
+// readOnly lists the entries of allCalls that change nothing.
 var reads = map[string]bool{"get": true, "get stale": true, "line": true, "list": true, "status": true, "save": true}
 
-// failure is something that makes calls fail.
+// failure is a scenario in which calls fail.
 type failure struct {
 	what string
-	// ends is the error with which the context of the calls ends; nil if it does not end.
+	// ctxErr is the error with which the calls' context ends, or nil if it never ends.
 	ends error
-	// itself reports whether calls may end before their context does, with sema.ErrNoLeader.
+	// failsEarly is true if calls may fail with sema.ErrNoLeader before their context is done.
 	itself bool
-	// begin causes the failure. Another client holds the semaphore "held" by then. It may return
-	// another client to use.
+	// inject causes the failure and returns the client to test. Another client already holds the
+	// semaphore "held".
 	begin func(t *testing.T, node *member, p *proxy, c *client.Client) *client.Client
 }
 
-// releasesUnknown reports whether a request releases what a call without an answer may have acquired.
+// isUndo reports whether req undoes an acquire with an unknown outcome.
 func releasesUnknown(req any) bool {
 	r, ok := req.(transport.ReleaseRequest)
 	return ok && r.Token == 0 && r.Attempt.Seq != 0
 }
 
-// errCallerGone is the cause with which some callers cancel their context.
+// errCallerGone is the cause with which some scenarios cancel the context.
 var errCallerGone = errors.New("no longer wanted")
 
 func troubles() []failure {
@@ -155,7 +156,7 @@ func troubles() []failure {
 			}
 			later := st.Err()
 			p.refuses.Store(&later)
-			return dial(t, p.addr) // a new client, as open connections are not refused
+			return dial(t, p.addr) // a new client, because the proxy does not reject open streams
 		}},
 		{"a lost answer", context.DeadlineExceeded, false, says(fakenode.ErrLost)},
 		{"a fault of the node", context.DeadlineExceeded, false, says(errors.New("disk on fire"))},
@@ -169,11 +170,11 @@ func troubles() []failure {
 	return all
 }
 
-// Whatever fails, the caller gets an error that is documented; or that of the caller's context, if
-// that has ended.
+// In every failure scenario, every call returns a documented error. If the context is done, the error
+// also matches the context's error.
 func TestEveryErrorIsDocumented(t *testing.T) {
 	t.Parallel()
-	var begin []func() // all in parallel, as some calls take 5 s to release what they may have acquired
+	var begin []func()
 	var all sync.WaitGroup
 	for _, tr := range troubles() {
 		for _, unary := range []bool{false, true} {
@@ -224,7 +225,6 @@ func expectDocumentedError(t *testing.T, tr failure, what string, call func(cont
 	}
 }
 
-// writerFunc is an io.Writer.
 type writerFunc func([]byte)
 
 func (f writerFunc) Write(p []byte) (int, error) {
@@ -232,8 +232,8 @@ func (f writerFunc) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestNodeHangsUp calls servers that close the connection without an answer, as early and as late
-// as possible. The caller gets the same error each time, whatever gRPC saw.
+// Servers close a real TCP connection at various points without responding. gRPC reports each case
+// differently, but the caller always gets the same advice.
 func TestNodeHangsUp(t *testing.T) {
 	t.Parallel()
 	for name, hangUp := range map[string]func(net.Conn) error{
@@ -257,7 +257,7 @@ func TestNodeHangsUp(t *testing.T) {
 						return
 					}
 					if err := errors.Join(hangUp(conn), conn.Close()); err != nil {
-						t.Log(err) // the client has closed the connection first
+						t.Log(err) // the client closed the connection first
 					}
 				}
 			}()
@@ -268,7 +268,7 @@ func TestNodeHangsUp(t *testing.T) {
 				Endpoints: []string{l.Addr().String()}, TryTimeout: patience,
 				Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: writerFunc(func(line []byte) {
 					if bytes.Contains(line, []byte("try failed")) {
-						cancel() // one is enough
+						cancel() // one failed try is enough
 					}
 				})}),
 			})

@@ -6,16 +6,17 @@ import (
 	"unsafe"
 )
 
-// Heartbeat touches the client's locks now.
+// Heartbeat renews the client's locks now.
 func (c *Client) Heartbeat() (ok bool) { return c.keepAlive.heartbeat(context.Background()) }
 
-// StopKeeping does the first part of Close: nobody keeps locks any more, and the nodes can be reached.
+// StopRenewing performs the first step of Close: it stops renewing locks, but leaves the connections
+// open.
 func (c *Client) StopKeeping() { c.keepAlive.close() }
 
-// SimulateSuspension makes the lock believe that the machine was suspended since its last touch,
-// for longer than the hold lasts. It does not wake anybody.
+// SimulateSuspension makes the lock behave as if the machine had been suspended for longer than its
+// TTL. It wakes no goroutine.
 func (l *Lock) SimulateSuspension() {
-	l.lease.Sent() // for the race detector: this call and the last one take the lease's mutex
+	l.lease.Sent() // takes the lease's mutex before and after the write, for the race detector
 	sent := reflect.ValueOf(l.lease).Elem().FieldByName("sent")
 	reflect.NewAt(sent.Type(), unsafe.Pointer(sent.UnsafeAddr())).Elem().SetZero()
 	l.lease.Sent()

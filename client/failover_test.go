@@ -54,7 +54,7 @@ func TestAHangingNodeIsLeftForAnother(t *testing.T) {
 	})(t)
 }
 
-// If little time is left, a hanging node does not use up all of it.
+// A hanging node must not use up the whole of a short deadline.
 func TestTryLeavesTimeForAnother(t *testing.T) {
 	virtual(func(t *testing.T) {
 		hanging, node := serve(t, nil), serve(t, nil)
@@ -70,7 +70,7 @@ func TestAHintIsFollowedAndRemembered(t *testing.T) {
 	virtual(func(t *testing.T) {
 		follower, leader := serve(t, nil), serve(t, nil)
 		follower.follow(leader.addr, leader.addr)
-		// After a failure the client would pause for an hour. Following a hint is not a failure.
+		// A backoff would last up to an hour, so following the redirect must not back off.
 		c := dialWith(t, client.Config{Endpoints: []string{follower.addr}, BackoffBase: time.Hour})
 		mustAcquire(t, c, "a")
 		for range 10 {
@@ -95,12 +95,11 @@ func TestHintedLeaderThatStopsLeading(t *testing.T) {
 		mustAcquire(t, c, "a")
 		second.Intercept(nil)
 		first.kill()
-		mustAcquire(t, c, "b") // returns to its only endpoint, which leads now
+		mustAcquire(t, c, "b") // falls back to the only endpoint, which is now the leader
 	})(t)
 }
 
-// Two nodes name each other as the leader. The client neither follows the hints without a pause nor
-// gives up.
+// Two nodes each report the other as the leader. The client backs off, but does not give up.
 func TestCircularHints(t *testing.T) {
 	virtual(func(t *testing.T) {
 		one, two := serve(t, nil), serve(t, nil)
@@ -119,8 +118,7 @@ func TestCircularHints(t *testing.T) {
 	})(t)
 }
 
-// A node that forwards calls tells which node is the leader, and the client then calls that one
-// directly.
+// A forwarding node reports the leader's address, and the client then calls the leader directly.
 func TestKnownLeaderIsAskedDirectly(t *testing.T) {
 	follower, leader := serve(t, passing(t)), serve(t, nil)
 	follower.follow(leader.addr, leader.addr)
@@ -141,17 +139,17 @@ func TestKnownLeaderIsAskedDirectly(t *testing.T) {
 	}
 	leader.kill()
 	follower.Intercept(nil)
-	mustAcquire(t, c, "b") // and returns to the follower when the leader is gone
+	mustAcquire(t, c, "b") // falls back to the follower
 }
 
-// The leader is known, but cannot be reached from the client. Calls go on through the node that
-// forwards them, and none waits for a connection to the leader.
+// The client knows the leader but cannot reach it. Calls keep going through the follower, and never
+// wait for a connection to the leader.
 func TestUnreachableLeaderCostsNothing(t *testing.T) {
 	for what, unreachable := range map[string]string{"refused": refusingAddr(t), "silent": silentAddr(t), "no address": "leader.invalid"} {
 		t.Run(what, virtual(func(t *testing.T) {
 			follower, leader := serve(t, passing(t)), serve(t, nil)
 			follower.follow(leader.addr, unreachable)
-			// After a failure the client would pause for an hour, so no try may fail.
+			// A backoff would last up to an hour, so no try may fail.
 			c := dialWith(t, client.Config{Endpoints: []string{follower.addr}, BackoffBase: time.Hour})
 			mustAcquire(t, c, "a")
 			for range 200 {
@@ -166,8 +164,8 @@ func TestUnreachableLeaderCostsNothing(t *testing.T) {
 	}
 }
 
-// A node that does not forward calls names a leader that cannot be reached, while another endpoint
-// can answer.
+// A node that does not forward calls redirects to an unreachable leader, while another endpoint can
+// respond.
 func TestFailedHintIsNotFollowedAgain(t *testing.T) {
 	virtual(func(t *testing.T) {
 		misled, node := serve(t, nil), serve(t, nil)
@@ -181,7 +179,7 @@ func TestFailedHintIsNotFollowedAgain(t *testing.T) {
 				}
 			})})
 		mustAcquire(t, c, "a")
-		node.answerNext(sema.ErrClosed, sema.ErrClosed, sema.ErrClosed) // the client goes back to the other node, three times
+		node.answerNext(sema.ErrClosed, sema.ErrClosed, sema.ErrClosed) // sends the client back to the other node three times
 		if _, err := c.Get(within(t, patience), "a"); err != nil {
 			t.Error(err)
 		}
@@ -243,7 +241,7 @@ func TestANodeThatStopsIsLeft(t *testing.T) {
 	})(t)
 }
 
-// The only node is restarted at the same address, which the client avoids after its failure.
+// The leader restarts at its old address, which the client is avoiding after the failure.
 func TestAvoidedAddressIsUsedAgain(t *testing.T) {
 	virtual(func(t *testing.T) {
 		follower, leader := serve(t, nil), serve(t, nil)

@@ -12,8 +12,8 @@ import (
 	"github.com/semanode/sema/cluster"
 )
 
-// BenchmarkKeepAlive renews the locks of one client over a cluster of three in this process, with
-// real disks and loopback. An operation is one heartbeat, as it is sent every third of the timeout.
+// BenchmarkKeepAlive renews the locks of one client against three in-process nodes with real disks and
+// loopback connections. One operation is one heartbeat, which a client sends every third of the TTL.
 func BenchmarkKeepAlive(b *testing.B) {
 	endpoints := benchCluster(b)
 	for _, locks := range []int{1, 100, 10_000} {

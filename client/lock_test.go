@@ -16,11 +16,9 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// These tests run in virtual time, with a real client and a fake node in this process.
-
 const aMinute = time.Minute
 
-// inVirtualTime runs a test with a client of a fake node.
+// withLocalClient runs a test in virtual time, with a real client of an in-process fake node.
 func inVirtualTime(t *testing.T, test func(t *testing.T, node *fakenode.Node, c *client.Client)) {
 	synctest.Test(t, func(t *testing.T) {
 		node := new(fakenode.Node)
@@ -48,12 +46,12 @@ func unlock(t *testing.T, l *client.Lock) {
 	}
 }
 
-// touches records the messages that renew locks, and when they came.
+// renewalLog records the size and timing of renewal requests.
 type touches struct {
 	mu    sync.Mutex
 	sizes []int
 	last  map[uint64]time.Time
-	gaps  map[uint64]time.Duration // longest time between two touches, by token
+	gaps  map[uint64]time.Duration // longest interval between two renewals, by token
 }
 
 func watchTouches(node *fakenode.Node) *touches {
@@ -91,7 +89,7 @@ func TestOneMessageKeepsAllLocksAlive(t *testing.T) {
 		}
 		ts.mu.Lock()
 		defer ts.mu.Unlock()
-		if n := len(ts.sizes); n < 60 || n > 67 { // every 10 s, less up to a tenth
+		if n := len(ts.sizes); n < 60 || n > 67 { // every 10 s, minus up to 10% jitter
 			t.Errorf("%d messages in 10 minutes", n)
 		}
 		for _, size := range ts.sizes {
@@ -102,8 +100,8 @@ func TestOneMessageKeepsAllLocksAlive(t *testing.T) {
 	})
 }
 
-// A lock with a short timeout causes more messages, but not more touches of locks with long ones.
-// No touch comes late.
+// A lock with a short TTL causes more requests, but no extra renewals of locks with long TTLs. No
+// renewal is late.
 func TestLocksOfLongTimeoutsAreTouchedSeldom(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		ts := watchTouches(node)
@@ -137,8 +135,7 @@ func TestLocksOfLongTimeoutsAreTouchedSeldom(t *testing.T) {
 	})
 }
 
-// A new lock with a shorter timeout is touched in time. It does not wait for the next heartbeat of
-// the others.
+// A new lock with a shorter TTL does not wait for the heartbeat that is already scheduled.
 func TestShorterTimeoutIsTouchedInTime(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
 		long := lock(t, c, "long", client.LockOptions{Timeout: time.Hour})
@@ -157,15 +154,15 @@ func TestShorterTimeoutIsTouchedInTime(t *testing.T) {
 	})
 }
 
-// If nobody answers, a lock ends one timeout, less the margin, after the moment just before its
-// last successful request.
+// If renewals fail, a lock is lost one TTL, minus the drift margin, after its last successful request
+// was sent.
 func TestLockEndsInTimeIfNobodyAnswers(t *testing.T) {
 	for _, windDown := range []time.Duration{0, 10 * time.Second} {
 		inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 			const slow = 3 * time.Second
 			node.Intercept(func(_ context.Context, _ any, apply func() error) error {
 				err := apply()
-				time.Sleep(slow) // the answer is slow, and the hold's time runs
+				time.Sleep(slow) // the TTL runs while the response is delayed
 				return err
 			})
 			began := time.Now()
@@ -183,12 +180,12 @@ func TestLockEndsInTimeIfNobodyAnswers(t *testing.T) {
 				t.Errorf("ended with %v", cause)
 			}
 			node.Intercept(nil)
-			unlock(t, l) // nobody has acquired it meanwhile
+			unlock(t, l) // no other client has acquired it
 		})
 	}
 }
 
-// The time of a hold counts from just before a touch is sent. The answer may be slow.
+// The lease counts from when a renewal was sent, not from when its response arrived.
 func TestTouchCountsFromBeforeItWasSent(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		const timeout, slow = 30 * time.Second, 1500 * time.Millisecond
@@ -199,7 +196,7 @@ func TestTouchCountsFromBeforeItWasSent(t *testing.T) {
 				return apply()
 			}
 			if !touched.IsZero() {
-				return fakenode.ErrLost // all later answers are lost
+				return fakenode.ErrLost // all later responses are lost
 			}
 			touched = time.Now()
 			err := apply()
@@ -222,8 +219,8 @@ func TestLateAnswerDoesNotReviveALock(t *testing.T) {
 		answers := make(chan struct{})
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
 			if _, ok := req.(transport.TouchAllRequest); ok {
-				err := apply() // the touch arrives in time
-				<-answers      // but its answer comes too late
+				err := apply() // the renewal arrives in time
+				<-answers      // but its response is too late
 				return err
 			}
 			return apply()
@@ -271,7 +268,7 @@ func TestUnlockIsIdempotent(t *testing.T) {
 			t.Errorf("the context ended with %v", context.Cause(l.Context()))
 		}
 		next := lock(t, c, "a", client.LockOptions{})
-		unlock(t, l) // does not end the new hold
+		unlock(t, l) // must not release the new lock
 		if node.Holder("a").Token != next.Token() {
 			t.Error("a second unlock ended somebody else's hold")
 		}
@@ -279,7 +276,7 @@ func TestUnlockIsIdempotent(t *testing.T) {
 	})
 }
 
-// If the answer to an Unlock is lost, a second Unlock succeeds.
+// If the response to Unlock is lost, a second Unlock succeeds.
 func TestUnlockWhoseAnswerWasLost(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{})
@@ -297,7 +294,7 @@ func TestUnlockWhoseAnswerWasLost(t *testing.T) {
 	})
 }
 
-// Unlock stops trying after the timeout: the hold has ended by itself then.
+// Unlock stops trying after one TTL, because the lock has expired by then.
 func TestUnlockGivesUpAfterTheTimeout(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: 10 * time.Second})
@@ -311,8 +308,8 @@ func TestUnlockGivesUpAfterTheTimeout(t *testing.T) {
 	})
 }
 
-// Unlock releases the hold even if its context has ended. Others must not wait for the timeout
-// because the caller of a request has gone.
+// Unlock releases the lock even if its context is done, so that other clients need not wait for the TTL
+// just because a caller went away.
 func TestUnlockWhoseContextEnds(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -353,8 +350,7 @@ func TestUnlockWhoseContextEnds(t *testing.T) {
 	}
 }
 
-// If its context has ended and no node answers, Unlock gives up soon, and the hold is no longer
-// renewed.
+// If its context is done and there is no leader, Unlock gives up quickly and renewal stops.
 func TestUnlockAfterItsContextWithoutANode(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		ts := watchTouches(node)
@@ -384,7 +380,7 @@ func TestUnlockAfterItsContextWithoutANode(t *testing.T) {
 	})
 }
 
-// If a Lock took long, it is touched in time, even with a long wind-down.
+// A lock that was granted after a long wait is renewed in time, even with a long WindDown.
 func TestSlowLockIsTouchedInTime(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
 		first := lock(t, c, "a", client.LockOptions{})
@@ -398,8 +394,8 @@ func TestSlowLockIsTouchedInTime(t *testing.T) {
 	})
 }
 
-// A message for locks with long timeouts hangs while a lock with a short one is acquired. That one
-// is touched in time.
+// A lock with a short TTL is acquired while a renewal request for a long TTL hangs. The new lock is
+// still renewed in time.
 func TestSlowMessageDoesNotStarveAShortTimeout(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		hung := make(chan struct{}, 1)
@@ -427,7 +423,7 @@ func TestSlowMessageDoesNotStarveAShortTimeout(t *testing.T) {
 	})
 }
 
-// slowDown delays every request. A request ends early with its context.
+// slowDown delays every request by d, or until its context is done.
 func slowDown(node *fakenode.Node, d time.Duration) {
 	node.Intercept(func(ctx context.Context, _ any, apply func() error) error {
 		select {
@@ -439,8 +435,8 @@ func slowDown(node *fakenode.Node, d time.Duration) {
 	})
 }
 
-// Locks with short timeouts come and go. The one that stays, with a longer timeout, is touched in
-// time.
+// A constant stream of short-lived locks with a shorter TTL must not keep canceling the renewal of a
+// long-lived lock.
 func TestLocksThatComeAndGoDoNotStarveALongOne(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		slowDown(node, 50*time.Millisecond)
@@ -467,7 +463,7 @@ func TestLocksThatComeAndGoDoNotStarveALongOne(t *testing.T) {
 	})
 }
 
-// Slow answers are accepted if the timeout leaves time for them.
+// Slow responses are accepted if the TTL leaves time for them.
 func TestSlowAnswersAreWaitedFor(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		slowDown(node, 200*time.Millisecond)
@@ -480,8 +476,7 @@ func TestSlowAnswersAreWaitedFor(t *testing.T) {
 	})
 }
 
-// The answer to a touch is slow, as during an election, while the hold's time runs. There is time
-// for the next touch nevertheless.
+// One renewal is slow, as during an election. The next one must still arrive before the lease expires.
 func TestOneSlowAnswerLeavesTimeForTheNextTouch(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: time.Second})
@@ -532,8 +527,7 @@ func TestLockWaitsItsTurnAndNoLonger(t *testing.T) {
 	})
 }
 
-// An error at the deadline names the holder. It says "no answer" only of nodes that have not
-// answered.
+// The error at the deadline names the holder, and does not claim that the node failed to respond.
 func TestADeadlineNamesTheHolder(t *testing.T) {
 	for what, call := range map[string]func(context.Context, *client.Client) error{
 		"lock": func(ctx context.Context, c *client.Client) error {
@@ -564,8 +558,8 @@ func TestADeadlineNamesTheHolder(t *testing.T) {
 	}
 }
 
-// If a wait was told its place in line, the node has answered, even if the place could not be given up
-// afterwards.
+// A node that reported a queue position has responded, even if the client then fails to leave the
+// queue.
 func TestPlaceInLineCountsAsAnAnswer(t *testing.T) {
 	for _, unary := range []bool{false, true} {
 		virtual(func(t *testing.T) {
@@ -586,7 +580,7 @@ func TestPlaceInLineCountsAsAnAnswer(t *testing.T) {
 	}
 }
 
-// When the context of the Lock call ends, so does the lock's context, but the hold stands until
+// Canceling the context passed to Lock cancels the lock's context, but the lock stays held until
 // Unlock.
 func TestContextOfTheCallDoesNotEndTheHold(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
@@ -610,7 +604,7 @@ func TestContextOfTheCallDoesNotEndTheHold(t *testing.T) {
 func TestClosedClientTellsItsLocksInTime(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: 30 * time.Second})
-		time.Sleep(20 * time.Second) // time for two touches
+		time.Sleep(20 * time.Second) // long enough for two renewals
 		c.Close()
 		began := time.Now()
 		<-l.Context().Done()
@@ -626,8 +620,8 @@ func TestClosedClientTellsItsLocksInTime(t *testing.T) {
 	})
 }
 
-// After Close, the client no longer checks the clocks for its locks. They must notice a suspension
-// nevertheless.
+// After Close, the client no longer watches for suspensions, so the leases must detect them on their
+// own.
 func TestLocksNoticeASuspensionAfterClose(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: time.Hour})
@@ -668,7 +662,7 @@ func TestLockOptionsAreChecked(t *testing.T) {
 	})
 }
 
-// Many locks are touched with few messages, none of which is larger than the wire allows.
+// Many locks are renewed in few requests, none of which exceeds the message size limit.
 func TestManyLocksGoInFewMessages(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		ts := watchTouches(node)
@@ -677,7 +671,7 @@ func TestManyLocksGoInFewMessages(t *testing.T) {
 			long[i] = 'x'
 		}
 		var locks []*client.Lock
-		for i := range 4000 { // with 2 MB of names
+		for i := range 4000 { // 2 MB of names
 			locks = append(locks, lock(t, c, string(long)+string([]byte{'a' + byte(i%16), 'a' + byte(i/16%16), 'a' + byte(i/256)}), client.LockOptions{}))
 		}
 		time.Sleep(11 * time.Second)
@@ -699,7 +693,7 @@ func TestManyLocksGoInFewMessages(t *testing.T) {
 	})
 }
 
-// If a node has no memory for another hold, Lock fails at once and leaves nothing behind.
+// If a node has no capacity for another waiter, Lock fails immediately and leaves nothing behind.
 func TestLockWithoutRoomFailsAtOnce(t *testing.T) {
 	node := new(member)
 	addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "n1", Backend: node, Waits: transport.NewWaits("n1", 1)})

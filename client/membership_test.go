@@ -13,15 +13,15 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// A removal asks once which member has this id, and names that one in every retry.
+// RemoveNode looks up the member name once, and sends that name in every retry.
 func TestRepeatedRemovalNamesTheSameMember(t *testing.T) {
 	lost := &sema.OutcomeUnknownError{Cause: errors.New("the answer was lost")}
 	notFound := sema.ErrNotFound
 	first := transport.RemoveRequest{ID: "n1", Member: "n1@1"}
 	for _, tc := range []struct {
 		what    string
-		names   []string // member names, one for each request; "": the node does not know
-		answers []error  // to removals
+		names   []string // the result of each lookup; "" if the node does not support lookups
+		answers []error  // the result of each removal
 		want    error
 		sent    []transport.RemoveRequest
 	}{

@@ -11,15 +11,16 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 )
 
-// memory is a network in this process, so that members can work in virtual time, where a busy
-// machine causes no timeouts.
+// memNetwork is an in-memory network. It lets tests run in virtual time, where a busy machine cannot
+// cause timeouts.
 type memory struct {
 	mu        sync.Mutex
 	listeners map[string]*bufconn.Listener
 	last      int
 }
 
-// virtual returns the test in virtual time, with members on a network in memory.
+// virtual wraps a test so that it runs in virtual time on an in-memory network. Such tests must not be
+// parallel, because they share the variable network.
 func virtual(test func(t *testing.T)) func(t *testing.T) {
 	return func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -30,7 +31,7 @@ func virtual(test func(t *testing.T)) func(t *testing.T) {
 	}
 }
 
-// inMemory is the network of the current test; nil for loopback.
+// network is the current test's in-memory network. If it is nil, nodes listen on loopback.
 var inMemory *memory
 
 func listen(addr string) (net.Listener, string, error) {
@@ -57,7 +58,8 @@ func (m *memory) listen(addr string) (*bufconn.Listener, string) {
 	return m.listeners[addr], addr
 }
 
-// dialMember connects to a member. In memory it fails at once if nobody listens.
+// dialNode connects to a test node. On the in-memory network, it fails immediately if nothing is
+// listening.
 func dialMember(ctx context.Context, addr string) (net.Conn, error) {
 	if inMemory == nil {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)

@@ -36,19 +36,19 @@ func TestEndpointsAreAskedInTurn(t *testing.T) {
 			if n.addr != want {
 				t.Fatalf("round %d: asked %s, want %s", round, n.addr, want)
 			}
-			ns.failed(n, round > 0, 0) // once all endpoints are avoided, they are used nevertheless
+			ns.failed(n, round > 0, 0) // if all endpoints are avoided, they are used anyway
 		}
 	}
 	ns = prepare(t, "n1:1", "n2:1", "n3:1")
 	ns.failed(next(t, ns), true, 0)  // n1 is avoided
 	ns.failed(next(t, ns), false, 0) // n2 is not
-	ns.failed(next(t, ns), false, 0) // nor n3
+	ns.failed(next(t, ns), false, 0) // nor is n3
 	if n := next(t, ns); n.addr != "n2:1" {
 		t.Errorf("asked %s, want n2:1: n1 is avoided", n.addr)
 	}
 }
 
-// Concurrent calls that fail must not make a call skip an endpoint.
+// Failures of concurrent calls must not make a call skip an endpoint.
 func TestEachCallAsksEveryEndpoint(t *testing.T) {
 	ns := prepare(t, "n1:1", "n2:1", "n3:1")
 	for round := range 3 {
@@ -60,7 +60,7 @@ func TestEachCallAsksEveryEndpoint(t *testing.T) {
 			}
 			spent = append(spent, n)
 			ns.failed(n, true, 0)
-			ns.failed(ns.endpoints[2], true, 0) // by another call; without care, n1 would be next again
+			ns.failed(ns.endpoints[2], true, 0) // by another call, which makes n1 the next endpoint again
 		}
 		if _, newRound, _ := ns.pick(spent); !newRound {
 			t.Errorf("round %d does not end", round)
@@ -68,7 +68,7 @@ func TestEachCallAsksEveryEndpoint(t *testing.T) {
 	}
 }
 
-// Hints come from the network, so they may contain anything, and there may be any number of them.
+// Leader addresses come from the network, so they may be invalid and their number is unbounded.
 func TestHintsAreCheckedAndBounded(t *testing.T) {
 	ns := prepare(t, "n1:1")
 	first := next(t, ns)
@@ -98,7 +98,7 @@ func TestAClosedClientHasNoNodes(t *testing.T) {
 	if err := ns.close(); err != nil {
 		t.Error(err)
 	}
-	ns.succeeded(n, "n2:1") // a call that had begun before
+	ns.succeeded(n, "n2:1") // from a call that started before close
 	ns.failed(n, true, 0)
 	if ns.redirected(n, "n2:1") {
 		t.Error("a closed client was redirected")

@@ -105,8 +105,7 @@ func TestAContextThatHasEndedAsksNobody(t *testing.T) {
 
 var errHang = errors.New("no answer at all")
 
-// Whether the outcome is unknown when the time is up depends on the answers before, and on their
-// order.
+// Whether a call that runs out of time has an unknown outcome depends on the results of all its tries.
 func TestUnknownAndFailedAreKeptApart(t *testing.T) {
 	calls := []struct {
 		what  string
@@ -123,7 +122,7 @@ func TestUnknownAndFailedAreKeptApart(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		what    string
-		answers []error // the context ends after the last one
+		answers []error // the context is canceled after the last one
 		unknown bool
 	}{
 		{"no answer", []error{errHang}, true},
@@ -158,8 +157,8 @@ func TestUnknownAndFailedAreKeptApart(t *testing.T) {
 	}
 }
 
-// afterAnswers makes a call to a node that answers the tries with these errors. After the last one
-// the call's context ends. It returns the node's address and the call's error.
+// callWithErrors makes a call to a node that fails successive tries with errs, and then cancels the
+// call's context. It returns the node's address and the call's error.
 func afterAnswers(t *testing.T, answers []error, call func(context.Context, *client.Client) error) (addr string, err error) {
 	node := serve(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -184,7 +183,7 @@ func afterAnswers(t *testing.T, answers []error, call func(context.Context, *cli
 	return node.addr, call(ctx, c)
 }
 
-// onFailure returns a logger that calls tell for each failed try.
+// onFailure returns a logger that calls notify for each failed try.
 func onFailure(tell func(line string)) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: lines(func(line string) {
 		if strings.Contains(line, "try failed") {
@@ -221,8 +220,8 @@ func aLostAnswerIsFoundAgain(t *testing.T) {
 	}
 }
 
-// The hold has ended before the answer to its acquire arrived. The retry learns that its attempt is
-// finished, and the client makes a new one.
+// The lock is gone before the response to its acquire arrives. The retry reports a finished attempt, so
+// the client starts a new one.
 func TestFinishedAttemptIsReplaced(t *testing.T) {
 	virtual(finishedAttemptIsReplaced)(t)
 }
@@ -243,7 +242,7 @@ func finishedAttemptIsReplaced(t *testing.T) {
 	}
 }
 
-// When a release is repeated, somebody else may hold the semaphore already.
+// By the time a release is retried, another client may hold the semaphore.
 func TestRepeatedReleaseSucceeds(t *testing.T) {
 	for _, tc := range []struct {
 		what    string
@@ -274,7 +273,7 @@ func TestRepeatedReleaseSucceeds(t *testing.T) {
 			node.Intercept(func(_ context.Context, _ any, apply func() error) error {
 				node.Intercept(nil)
 				_ = apply()
-				node.End("a") // the hold ends only now, after the touch
+				node.End("a") // needed for the renewal, which does not free the lock
 				mustAcquire(t, other, "a")
 				return fakenode.ErrLost
 			})
@@ -297,7 +296,7 @@ func refusalsAreNotRepeated(t *testing.T) {
 	} {
 		node := serve(t, nil)
 		node.Intercept(func(context.Context, any, func() error) error { return answer })
-		_, err := dial(t, node.addr).Acquire(t.Context(), "a", "me", timeout) // without a deadline: the call must end by itself
+		_, err := dial(t, node.addr).Acquire(t.Context(), "a", "me", timeout) // no deadline, so the call must give up on its own
 		if !apierror.Documented(err) || errors.Is(err, sema.ErrOutcomeUnknown) || err.Error() != answer.Error() {
 			t.Errorf("%v: got %v", answer, err)
 		}
@@ -321,8 +320,8 @@ func aRefusalDoesNotMakeAnEarlierTryKnown(t *testing.T) {
 	}
 }
 
-// A proxy ends each wait after some time. That is no refusal: the client goes on waiting, and is
-// served in the end.
+// A proxy cuts off each wait after 15 s. That does not count as a rejection, so the client keeps
+// waiting until it gets the lock.
 func TestWaitBehindAProxyThatEndsStreams(t *testing.T) {
 	for _, unary := range []bool{false, true} {
 		virtual(func(t *testing.T) {
@@ -374,8 +373,7 @@ func TestServerOfAnotherService(t *testing.T) {
 	}
 }
 
-// The answer to a release is lost, and the retry finds the semaphore free. The release has
-// succeeded.
+// The response to a release is lost, and the retry finds the semaphore free. That counts as success.
 func TestReleaseRetryFindsItFree(t *testing.T) {
 	virtual(releaseRetryFindsItFree)(t)
 }

@@ -25,19 +25,18 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// proxy is a gRPC server in front of a node. It forwards all calls, and can refuse them, or change
-// or replace their answers.
+// proxy is a gRPC proxy in front of a node. It can reject calls, and modify or replace their responses.
 type proxy struct {
 	addr string
 	node *grpc.ClientConn
 
-	refuses      atomic.Pointer[error]               // error for every call, which then does not reach the node; nil: none
-	garbles      atomic.Pointer[func([]byte) []byte] // changes every answer; nil: none
+	refuses      atomic.Pointer[error]               // if set, fails every call without forwarding it
+	garbles      atomic.Pointer[func([]byte) []byte] // if set, modifies every response
 	mu           sync.Mutex
-	replacements []error // errors that replace the next answers of the node
+	replacements []error // errors that replace the node's next responses
 }
 
-// startProxy starts a proxy in front of a node.
+// startProxy starts a proxy for the node at target.
 func startProxy(t testing.TB, before string) *proxy {
 	t.Helper()
 	conn, err := grpc.NewClient("passthrough:///"+before, grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -61,14 +60,14 @@ func startProxy(t testing.TB, before string) *proxy {
 	return p
 }
 
-// replaceAnswers replaces the next answers of the node by errors.
+// replaceResponses replaces the node's next responses with errors.
 func (p *proxy) replaceAnswers(by ...error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.replacements = by
 }
 
-// nextReplacement returns the error that replaces the next answer, or nil.
+// nextReplacement returns the error that replaces the next response, or nil.
 func (p *proxy) nextReplacement() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,7 +90,7 @@ func (p *proxy) pass(_ any, from grpc.ServerStream) error {
 	if err != nil {
 		return err
 	}
-	go func() { // ends with the call
+	go func() { // exits when the call ends
 		for {
 			var m []byte
 			if err := from.RecvMsg(&m); err != nil {
@@ -136,12 +135,12 @@ func (rawBytes) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
-// withStreamAndUnary runs a test with a client that sends all calls over one stream, and with one that uses
-// gRPC's unary calls.
+// withStreamAndUnary runs a test through a proxy in virtual time, once with a multiplexed stream and
+// once with unary calls.
 func withStreamAndUnary(t *testing.T, test func(t *testing.T, unary bool, node *member, p *proxy, c *client.Client)) {
 	for _, unary := range []bool{false, true} {
 		t.Run(fmt.Sprint("unary ", unary), func(t *testing.T) {
-			t.Parallel() // the tests mostly wait
+			t.Parallel()
 			node := serve(t, nil)
 			p := startProxy(t, node.addr)
 			test(t, unary, node, p, dialWith(t, client.Config{Endpoints: []string{p.addr}, Unary: unary, TryTimeout: time.Minute}))
@@ -149,8 +148,8 @@ func withStreamAndUnary(t *testing.T, test func(t *testing.T, unary bool, node *
 	}
 }
 
-// The node has granted, but a proxy answers with a refusal. The client repeats the same attempt
-// until a node has answered.
+// The node grants the lock, but the proxy returns an error. The client retries the same attempt until
+// it gets the node's response.
 func TestRefusalByAProxyIsNoAnswer(t *testing.T) {
 	withStreamAndUnary(t, func(t *testing.T, _ bool, node *member, p *proxy, c *client.Client) {
 		for code := codes.Canceled; code <= codes.Unauthenticated; code++ {
@@ -171,8 +170,8 @@ func TestRefusalByAProxyIsNoAnswer(t *testing.T) {
 	})
 }
 
-// The node grants, but a proxy replaces its answer by refusals, and also the answer to the release.
-// The next call finds the hold.
+// The node grants the lock, but the proxy replaces every response with an error until the call gives
+// up. The next call finds the lock.
 func TestHoldIsFoundAfterRefusalsByAProxy(t *testing.T) {
 	withStreamAndUnary(t, func(t *testing.T, _ bool, node *member, p *proxy, c *client.Client) {
 		always := slices.Repeat([]error{status.Error(codes.PermissionDenied, "no")}, 100)
@@ -193,15 +192,15 @@ func TestHoldIsFoundAfterRefusalsByAProxy(t *testing.T) {
 				t.Errorf("%s: token %d was granted, and %d stands", name, granted, holder)
 			}
 		}
-		p.replaceAnswers(always[:6]...) // afterwards the hold can be released
+		p.replaceAnswers(always[:6]...) // few enough that the undo succeeds
 		if _, err := c.TryLock(t.Context(), "a", client.LockOptions{}); err == nil || errors.Is(err, sema.ErrOutcomeUnknown) || node.Holder("a").Token != 0 {
 			t.Errorf("a lock that nobody has: %v, and held by %+v", err, node.Holder("a"))
 		}
 	})
 }
 
-// A proxy refuses every call. Each call ends by itself, with an error that has the proxy's message
-// and address.
+// If a proxy rejects every call, each call gives up on its own, and its error has the proxy's address
+// and message.
 func TestProxyRefusesEverything(t *testing.T) {
 	t.Parallel()
 	for code := codes.OK; code <= codes.Unauthenticated; code++ {
@@ -222,12 +221,12 @@ func refuseEverything(t *testing.T, code codes.Code, unary bool, node *member, p
 	var all sync.WaitGroup
 	for what, call := range allCalls(c) {
 		all.Go(func() {
-			err := call(t.Context()) // without a deadline
+			err := call(t.Context()) // no deadline
 			unknown := errors.Is(err, sema.ErrOutcomeUnknown)
 			if unknown == errors.Is(err, sema.ErrNoLeader) || unknown && reads[what] {
 				t.Errorf("%s: %v", what, err)
 			}
-			if !unknown && unary && !reads[what] && what != "remove" { // remove begins with a read
+			if !unknown && unary && !reads[what] && what != "remove" { // RemoveNode starts with a read
 				t.Errorf("%s: %v, though it was sent", what, err)
 			}
 			if err == nil || status.Code(err) != code || !strings.Contains(err.Error(), p.addr+" ("+code.String()+": RBAC: access denied)") {
@@ -243,7 +242,7 @@ func refuseEverything(t *testing.T, code codes.Code, unary bool, node *member, p
 	mustAcquire(t, c, "a")
 }
 
-// A call that was never sent has no effect, and its error must not say that the outcome is unknown.
+// A call that was never sent had no effect, so its outcome must not be reported as unknown.
 func TestUnsentCallHasAKnownOutcome(t *testing.T) {
 	node := serve(t, nil)
 	for _, unary := range []bool{false, true} {

@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// A client that uses only one address of a name loses its nodes.
+// TestNodesBehindOneNameAreReplaced must fail if the client uses only one address of a name.
 func TestFailpointOfNames(t *testing.T) {
 	virtual(func(t *testing.T) {
 		failpoint.Set(failpoint.OneAddress)

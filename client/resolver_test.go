@@ -34,8 +34,8 @@ func (s *nameService) lookup(_ context.Context, host string) ([]string, error) {
 	return nil, errors.New("no such host")
 }
 
-// replaceNodes acquires from the nodes behind one name while they are replaced, and then while the
-// name service and one node are down. It returns the first error.
+// replaceNodes acquires locks from the nodes behind one name: initially, after all nodes are replaced,
+// and while both the name service and one node are down. It returns the first error.
 func replaceNodes(t *testing.T) error {
 	at := func(i int) string { return fmt.Sprintf("10.0.0.%d:7400", i) }
 	service := new(nameService)
@@ -81,7 +81,7 @@ func TestNodesBehindOneNameAreReplaced(t *testing.T) {
 	})(t)
 }
 
-// All nodes have the same name, with real addresses. Their certificate is for the name only.
+// All nodes share one name. Their certificate is valid for that name but not for their addresses.
 func TestOneNameForAllNodes(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("127.0.0.2 is an address of this machine on Linux only")
@@ -95,7 +95,7 @@ func TestOneNameForAllNodes(t *testing.T) {
 	service := new(nameService)
 	service.addrs.Store(&hosts)
 	c := dialWith(t, client.Config{Endpoints: []string{"example.com:" + port}, LookupHost: service.lookup, TLS: &tls.Config{RootCAs: roots},
-		// This is how the system dials a name: it takes the first address.
+		// Like the system's dialer, use the first address of a name.
 		DialOptions: []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			if addr == "example.com:"+port {
 				addr = net.JoinHostPort(hosts[0], port)

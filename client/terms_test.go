@@ -19,14 +19,14 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// oldNode stands before a node, and hides from it what nodes of earlier versions do not know: the
-// terms of acquires.
+// oldNode simulates a version without lock options. It removes them from each acquire, and forwards the
+// request to a current node.
 type oldNode struct {
 	semav1.UnimplementedSemaServer
 	node semav1.SemaClient
 }
 
-// rawClient returns a client as other languages have it.
+// rawClient returns a plain gRPC client, like those generated for other languages.
 func rawClient(t *testing.T, addr string) semav1.SemaClient {
 	t.Helper()
 	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithContextDialer(dialMember), grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -80,7 +80,7 @@ func (o *oldNode) Exchange(stream grpc.BidiStreamingServer[semav1.ExchangeReques
 	if err != nil {
 		return err
 	}
-	go func() { // ends with the stream
+	go func() { // exits when the stream ends
 		defer node.CloseSend()
 		for {
 			m, err := stream.Recv()
@@ -118,8 +118,8 @@ func ignoreEOF(err error) error {
 	return err
 }
 
-// A node that does not know terms must not grant an exclusive lock instead. Callers are told what to
-// do, whichever node is the old one.
+// A node that does not support lock options must not grant an exclusive lock instead. Callers get
+// ErrUpgrading, whether the endpoint or the leader is the old node.
 func TestOldNodesRefuseTerms(t *testing.T) {
 	for _, old := range []string{"the node", "the leader behind it"} {
 		leader := serve(t, nil)
@@ -140,7 +140,7 @@ func TestOldNodesRefuseTerms(t *testing.T) {
 				t.Errorf("%s with terms, where %s is old: %v", way, old, err)
 			}
 		}
-		if old == "the leader behind it" { // programs in other languages have no client that explains it
+		if old == "the leader behind it" { // plain gRPC clients depend on the follower to translate the error
 			_, err := rawClient(t, endpoint).Acquire(within(t, patience), &semav1.AcquireRequest{Name: "doc", Owner: "me",
 				Terms: &semav1.Terms{Timeout: durationpb.New(timeout), Shared: true}})
 			if err = transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrUpgrading) {
@@ -158,7 +158,7 @@ func TestOldNodesRefuseTerms(t *testing.T) {
 	}
 }
 
-// crowded is a node that tells of somebody else's older hold beside each of its own.
+// sharedNode reports an older lock of another client in addition to each real one.
 type crowded struct{ *fakenode.Node }
 
 func besides(own sema.Info) []sema.Info {
@@ -189,7 +189,8 @@ func (n crowded) List(ctx context.Context, req transport.ListRequest) (transport
 	return page, err
 }
 
-// Where several hold, a client is shown its own hold, and which that is among the others.
+// If there are several holders, Line and List return the client's own lock and mark it among the
+// holders.
 func TestOwnHoldAmongOthers(t *testing.T) {
 	local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: crowded{new(fakenode.Node)}})
 	defer local.Stop()
@@ -218,8 +219,8 @@ func TestOwnHoldAmongOthers(t *testing.T) {
 	check("List", page.Infos[0], page.Holders["exports"])
 }
 
-// A lock that is granted while its client closes is given back, and at once: its least duration has
-// not begun to matter.
+// A lock that is granted while its client is closing is undone immediately, despite its minimum hold
+// time.
 func TestLockThatNobodyKeepsIsGivenBack(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		c.StopKeeping()
@@ -234,7 +235,7 @@ func TestLockThatNobodyKeepsIsGivenBack(t *testing.T) {
 	})
 }
 
-// For the race detector: a touch changes what Info returns.
+// For the race detector: a renewal modifies the state that Fence and Slots read.
 func TestFenceWhileTheLockIsTouched(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "exports", client.LockOptions{Permits: 4})
@@ -248,8 +249,8 @@ func TestFenceWhileTheLockIsTouched(t *testing.T) {
 	})
 }
 
-// Unlocked before its least duration is over, a lock is finished: that is success, however often it is
-// asked for, and others are told until when they are kept out.
+// Releasing a lock during its minimum hold time succeeds, also repeatedly, and other clients stay
+// blocked until that time has passed.
 func TestUnlockBeforeTheLeastDurationIsOver(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "report", client.LockOptions{AtLeast: time.Hour})

@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/client"
 )
 
-// A changed token file is used within a second. A damaged token is never sent.
+// A new token takes effect within a second, and an invalid token is never returned.
 func TestTokenFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "token")
@@ -56,7 +56,6 @@ func TestTokenFile(t *testing.T) {
 	})
 }
 
-// An invalid token is refused at once.
 func TestTokenConfig(t *testing.T) {
 	base := client.Config{Endpoints: []string{"127.0.0.1:1"}}
 	for _, change := range []func(*client.Config){

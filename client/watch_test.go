@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// follower is a loop over Watch, whose changes the test takes one by one.
+// watcher runs a loop over Watch, and lets the test receive its changes one at a time.
 type follower struct {
 	t        *testing.T
 	view     client.View
@@ -41,13 +41,13 @@ func follow(ctx context.Context, t *testing.T, c *client.Client, prefix string) 
 		}
 	}()
 	t.Cleanup(func() {
-		for range f.steps { // until the loop has ended
+		for range f.steps { // wait for the loop to exit
 		}
 	})
 	return f
 }
 
-// next waits until everything was told up to a change, and returns that.
+// next returns the next change that leaves the view up to date.
 func (f *follower) next() sema.Change {
 	f.t.Helper()
 	for s := range f.steps {
@@ -65,7 +65,7 @@ func (f *follower) next() sema.Change {
 	return sema.Change{}
 }
 
-// until waits until so many hold and wait.
+// until receives changes until name has the given numbers of holders and waiters.
 func (f *follower) until(name string, holding, waiting int) sema.Semaphore {
 	f.t.Helper()
 	for {
@@ -76,7 +76,7 @@ func (f *follower) until(name string, holding, waiting int) sema.Semaphore {
 	}
 }
 
-// end returns the error with which the loop ended.
+// end returns the error that ended the loop.
 func (f *follower) end() error {
 	f.t.Helper()
 	var err error
@@ -127,7 +127,7 @@ func TestWatchTellsWhatThereIsAndWhatChanges(t *testing.T) {
 	})(t)
 }
 
-// What was released while nobody told it is not there any more after a restart.
+// After a restart, the view no longer has locks that were released while the watch was disconnected.
 func TestWatchStartsOver(t *testing.T) {
 	virtual(func(t *testing.T) {
 		node := serve(t, nil)
@@ -136,7 +136,7 @@ func TestWatchStartsOver(t *testing.T) {
 		f := follow(within(t, time.Hour), t, c, "")
 		f.next()
 		node.kill()
-		again := serveAt(t, node.addr, nil) // without the hold
+		again := serveAt(t, node.addr, nil) // with empty state
 		mustAcquire(t, c, "b")
 		f.until("b", 1, 0)
 		if f.view.Get("a").Holding != 0 || f.restarts != 1 {
@@ -151,7 +151,7 @@ func TestWatchStartsOver(t *testing.T) {
 	})(t)
 }
 
-// wire is a connection to a machine that may vanish: then nothing arrives there.
+// vanishingConn drops all writes once its machine has vanished.
 type wire struct {
 	net.Conn
 	vanished *atomic.Bool
@@ -207,14 +207,14 @@ func TestWatchLeavesAHangingNode(t *testing.T) {
 	virtual(func(t *testing.T) {
 		hanging, node := serve(t, nil), serve(t, nil)
 		asked := hanging.hang()
-		for len(asked) == 0 { // it is chance which node is asked first
+		for len(asked) == 0 { // the client picks the first node at random
 			c := dialWith(t, client.Config{Endpoints: []string{hanging.addr, node.addr}})
 			follow(within(t, time.Minute), t, c, "").next()
 		}
 	})(t)
 }
 
-// Watching is no work for the leader if another node can do it.
+// A watch uses a follower if one is available.
 func TestWatchSparesTheLeader(t *testing.T) {
 	virtual(func(t *testing.T) {
 		leader, follower := serve(t, nil), serve(t, nil)
@@ -231,7 +231,7 @@ func TestWatchSparesTheLeader(t *testing.T) {
 		}
 		follower.kill()
 		c := dial(t, leader.addr, follower.addr)
-		follow(within(t, time.Minute), t, c, "").next() // and if there is no other, the leader does it
+		follow(within(t, time.Minute), t, c, "").next() // falls back to the leader
 	})(t)
 }
 
@@ -281,7 +281,7 @@ func TestWatchEnds(t *testing.T) {
 	}))
 }
 
-// A limit on how often somebody may ask ends no watch that has worked before.
+// A rate limit does not end a watch that has already been established once.
 func TestWatchWaitsForARateLimit(t *testing.T) {
 	virtual(func(t *testing.T) {
 		node := serve(t, nil)
@@ -294,7 +294,7 @@ func TestWatchWaitsForARateLimit(t *testing.T) {
 	})(t)
 }
 
-// There may be room for one more later, or at another node.
+// A node at capacity is retried, because it or another node may have capacity later.
 func TestWatchLeavesAFullNode(t *testing.T) {
 	virtual(func(t *testing.T) {
 		node := serve(t, nil)
@@ -303,13 +303,13 @@ func TestWatchLeavesAFullNode(t *testing.T) {
 	})(t)
 }
 
-// old hides that a node tells changes.
+// noWatchBackend hides the Watch method of a backend.
 type old struct{ transport.Backend }
 
 func TestWatchSkipsOldNodes(t *testing.T) {
 	virtual(func(t *testing.T) {
 		var endpoints []string
-		for range 7 { // more than a client takes for a proxy that refuses everything
+		for range 7 { // more than the client's limit on rejections by an intermediary
 			addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "old", Backend: old{new(fakenode.Node)}})
 			if err != nil {
 				t.Fatal(err)
@@ -360,7 +360,7 @@ func TestWatchWithinTheProcessEndsWithTheNode(t *testing.T) {
 	})(t)
 }
 
-// The first pause after a success is short, however long the nodes were away before.
+// The backoff is reset after a stable watch, however long the previous outage was.
 func TestPausesOfAWatchStartAnew(t *testing.T) {
 	virtual(func(t *testing.T) {
 		addr := refusingAddr(t)
@@ -390,7 +390,7 @@ func TestAwaitFree(t *testing.T) {
 		if err := <-await(); err != nil {
 			t.Errorf("of what is free: %v", err)
 		}
-		mustAcquire(t, c, "ab") // is another one, though its name begins alike
+		mustAcquire(t, c, "ab") // a different semaphore with the same prefix
 		lock, err := c.Lock(t.Context(), "a", client.LockOptions{Timeout: timeout})
 		if err != nil {
 			t.Fatal(err)
@@ -410,7 +410,7 @@ func TestAwaitFree(t *testing.T) {
 			t.Errorf("%v after its release: %v", time.Since(released), err)
 		}
 
-		mustAcquire(t, c, "a") // and is never touched, as by somebody who died
+		mustAcquire(t, c, "a") // never renewed, as if the holder had crashed
 		acquired := time.Now()
 		if err := <-await(); err != nil || time.Since(acquired) < timeout || time.Since(acquired) > 2*timeout {
 			t.Errorf("%v after its holder died: %v", time.Since(acquired), err)

@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// The fake keeps the contract that nodes keep.
+// The fake passes the same contract tests as a real cluster.
 func TestContract(t *testing.T) {
 	for what, open := range map[string]func(*sematest.Fake) sema.Service{
 		"clients": func(f *sematest.Fake) sema.Service { return f.NewClient() },
@@ -34,7 +34,8 @@ func TestContract(t *testing.T) {
 	}
 }
 
-// holders are the ways to hold "a" for 30 s. Each returns the context of the work, if it has one.
+// holders lists the ways to hold "a" with a TTL of 30 s. Each returns the lock's context, or nil if the
+// lock is not renewed.
 var holders = map[string]func(t *testing.T, c *client.Client) context.Context{
 	"acquire": func(t *testing.T, c *client.Client) context.Context {
 		if info, err := c.Acquire(t.Context(), "a", "holder", 30*time.Second); err != nil || info.Status != sema.Acquired {
@@ -98,7 +99,7 @@ func TestAdvance(t *testing.T) {
 			if what == "isolate" {
 				return
 			}
-			_ = holder.Close() // it dies
+			_ = holder.Close() // simulates a crash
 			f.Advance(31 * time.Second)
 			if _, err := f.TryLock(t.Context(), "a", client.LockOptions{}); err != nil {
 				t.Errorf("its holder died, and: %v", err)
@@ -153,14 +154,14 @@ func TestLose(t *testing.T) {
 	}
 }
 
-// In a bubble all time moves, and what is kept alive stands.
+// In a synctest bubble, sleeping expires locks unless they are renewed.
 func TestVirtualTime(t *testing.T) {
 	for what, hold := range holders {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := sematest.New(t)
 				work := hold(t, f.NewClient())
-				time.Sleep(time.Hour) // virtual
+				time.Sleep(time.Hour)
 				_, err := f.TryLock(t.Context(), "a", client.LockOptions{})
 				if want := work != nil; errors.Is(err, sema.ErrHeld) != want || want && work.Err() != nil {
 					t.Errorf("after an hour: %v, want it held: %v", err, want)
@@ -170,7 +171,7 @@ func TestVirtualTime(t *testing.T) {
 	}
 }
 
-// complaints are of a test that uses the Fake wrongly.
+// errorCounter counts the errors that a Fake reports to its test.
 type complaints struct {
 	testing.TB
 	n int

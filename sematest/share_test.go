@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/sematest"
 )
 
-// Several hold at once as with a cluster, and Advance ends least durations, too.
+// The fake supports several holders, and Advance also applies to minimum hold times.
 func TestSeveralHold(t *testing.T) {
 	f := sematest.New(t)
 	two := client.LockOptions{Permits: 2}
@@ -43,7 +43,7 @@ func TestSeveralHold(t *testing.T) {
 	lock(client.LockOptions{})
 }
 
-// Who waits for a finished hold gets in when its time is over.
+// A waiter is granted a released lock once its minimum hold time has passed.
 func TestWaitForAFinishedHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := sematest.New(t)

@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/internal/apierror"
 )
 
-// Every error that package sema exports is in the table of errors and in the manual.
+// Every error that package sema exports is registered here and listed in docs/go.md.
 func TestExportedErrorsAreDocumented(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "../../errors.go", nil, 0)
 	if err != nil {

@@ -85,7 +85,7 @@ func TestEndIsSeenBeforeTheTimerFires(t *testing.T) {
 			},
 		}
 		for name, ended := range ask {
-			l := lease.New(t.Context(), sent, time.Second, errLost) // its timer has not run
+			l := lease.New(t.Context(), sent, time.Second, errLost) // its timer has not fired yet
 			if !ended(l.Context()) {
 				t.Errorf("%s does not say that it is over", name)
 			}
@@ -129,8 +129,8 @@ func TestEndsWithItsParent(t *testing.T) {
 	})
 }
 
-// A watched lease ends like any other, by its timer or by Check. Extending it does not reset the
-// timer: that fires and is set again.
+// A watched lease expires through its timer or through Check. Extend does not reset the timer, which
+// instead fires and is then set again.
 func TestWatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -144,7 +144,7 @@ func TestWatched(t *testing.T) {
 		if d := time.Since(began); d < 89*time.Minute || d > 91*time.Minute || !l.Lost() {
 			t.Fatalf("ended after %v, lost %v; want 90 minutes", d, l.Lost())
 		}
-		late := lease.NewWatched(t.Context(), boottime.Time{}, time.Hour, errLost) // its timer has not run
+		late := lease.NewWatched(t.Context(), boottime.Time{}, time.Hour, errLost) // its timer has not fired yet
 		late.Check()
 		if !late.Ended() || !late.Lost() {
 			t.Fatal("its time is up, and it has not ended")
@@ -152,8 +152,8 @@ func TestWatched(t *testing.T) {
 	})
 }
 
-// A lease ends in time even if Go's timers run at nine tenths of the rate of the cluster's clock.
-// Not parallel, as it slews the virtual time of the whole process.
+// A lease expires on time even if Go's timers run at 90% of the rate of the cluster's clock. The test
+// is not parallel, because it slews the clock of the whole process.
 func TestEndsInTimeWithSlowClock(t *testing.T) {
 	boottime.SlewSlow(111_111)
 	defer boottime.SlewSlow(0)
@@ -180,7 +180,7 @@ func BenchmarkErr(b *testing.B) {
 	}
 }
 
-// If the end is in the past, the timer may fire before New has returned.
+// If the lease has already expired, its timer may fire before New returns.
 func TestEndInThePast(t *testing.T) {
 	for range 1000 {
 		l := lease.New(t.Context(), boottime.Time{}, time.Second, errLost)

@@ -25,7 +25,7 @@ func TestClientIDsDiffer(t *testing.T) {
 }
 
 // An attempt that stays open must not block later ones. The cluster limits how far a client may run
-// ahead of its lowest open attempt, so the client continues with a new identity.
+// ahead of its lowest open attempt, so the session switches to a new identity.
 func TestFullWindowStartsANewIdentity(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
@@ -51,7 +51,7 @@ func TestFullWindowStartsANewIdentity(t *testing.T) {
 		t.Errorf("identities with their highest seq: %v; want two, and the first one full", identities)
 	}
 
-	// The old identity is still used for its open attempt, and for what was acquired under it.
+	// The old identity is still used for its open attempt, and for the resulting lock.
 	before := len(node.Requests())
 	if info := mustAcquire(t, s, "stuck"); info.Token == 0 {
 		t.Error("no token")
@@ -78,8 +78,8 @@ func TestFullWindowStartsANewIdentity(t *testing.T) {
 	}
 }
 
-// The cluster remembers every client for hours. So one whose attempts have all ended is used again before there is a
-// new one.
+// The cluster remembers every client ID for hours, so the session reuses an idle identity instead of
+// creating another.
 func TestIdentitiesAreUsedAgain(t *testing.T) {
 	line := &shortLine{long: make(chan string), clients: map[sema.ClientID]bool{}}
 	s := session.New(line, id)
@@ -92,11 +92,11 @@ func TestIdentitiesAreUsedAgain(t *testing.T) {
 	for range 5 {
 		var long sync.WaitGroup
 		long.Go(func() { wait("long") })
-		<-line.long // it has begun
+		<-line.long // the wait has started
 		for range 2 * sema.MaxOpenAttempts {
 			wait("short")
 		}
-		<-line.long // it may end
+		<-line.long // let it finish
 		long.Wait()
 	}
 	if len(line.clients) != 2 {
@@ -104,7 +104,7 @@ func TestIdentitiesAreUsedAgain(t *testing.T) {
 	}
 }
 
-// shortLine grants everything at once, but for "long".
+// blockingBackend grants every wait immediately, except that waits for "long" block on a channel.
 type shortLine struct {
 	session.Backend
 	long    chan string
@@ -123,8 +123,8 @@ func (l *shortLine) Wait(_ context.Context, req transport.AcquireRequest, _ func
 	return sema.Info{Status: sema.Acquired, Name: req.Name, Token: req.Attempt.Seq}, nil
 }
 
-// Many goroutines use a backend that fails in every way. The lowest open attempt never passes one
-// without an answer, and the session knows exactly what is held.
+// Many goroutines use a backend that loses requests and responses. LowestOpen never passes an attempt
+// without a response, and the session always tracks exactly the locks that are held.
 func TestConcurrentUse(t *testing.T) {
 	const workers, rounds = 8, 60
 	node := new(fakenode.Node)
@@ -206,7 +206,7 @@ func BenchmarkAcquireRelease(b *testing.B) {
 	}
 }
 
-// instantBackend grants everything at once.
+// instantBackend grants every acquire immediately.
 type instantBackend struct{ session.Backend }
 
 func (instantBackend) Acquire(_ context.Context, req transport.AcquireRequest) (sema.Info, error) {

@@ -25,8 +25,8 @@ func TestForksShareAttemptsAndNothingElse(t *testing.T) {
 	expect(t, node, "acquire a seq 1 open 1", "acquire b seq 2 open 2", "release b token 0 seq 0 open 3")
 }
 
-// Two pieces of work share one Service. The first outlives its hold and ends while the second is
-// running: its release must not end the second one's hold.
+// Two Isolate calls share one Service. The first loses its lock and returns while the second is
+// running. Its release must not free the second call's lock.
 func TestIsolatedWorkLeavesItsSuccessorsHoldAlone(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
@@ -57,8 +57,8 @@ func TestIsolatedWorkLeavesItsSuccessorsHoldAlone(t *testing.T) {
 	}
 }
 
-// The hold is ended by force, and somebody else acquires and releases the semaphore before the work
-// ends. The semaphore is free then, but the work was not alone, and must be told.
+// The lock is revoked, and another client acquires and releases the semaphore before the work returns.
+// The semaphore is then free, but Isolate must still report the loss.
 func TestIsolatedWorkLearnsOfASuccessorThatHasLeft(t *testing.T) {
 	node := new(fakenode.Node)
 	_, err := sema.Isolate(t.Context(), session.New(node, id), "a", "first", func(context.Context, sema.Info) (int, error) {

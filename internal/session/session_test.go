@@ -18,7 +18,7 @@ const timeout = 30 * time.Second
 
 var id = sema.ClientID{1}
 
-// describe returns requests as lines of text, which tests compare.
+// describe formats each request as a line of text, for comparison.
 func describe(requests []any) []string {
 	var lines []string
 	for _, req := range requests {
@@ -59,8 +59,8 @@ func mustAcquire(t *testing.T, svc sema.Service, name string) sema.Info {
 	return info
 }
 
-// answerNext makes the node answer the next requests with these errors, without carrying them out.
-// A nil lets a request through.
+// failNext makes the node fail the next requests with errs, without applying them. A nil error lets its
+// request through.
 func answerNext(node *fakenode.Node, errs ...error) {
 	node.Intercept(func(_ context.Context, _ any, apply func() error) error {
 		if len(errs) == 0 {
@@ -75,7 +75,7 @@ func answerNext(node *fakenode.Node, errs ...error) {
 	})
 }
 
-// loseAnswers makes the node carry out the next n requests, and loses the answers.
+// loseResponses makes the node apply the next n requests but lose their responses.
 func loseAnswers(node *fakenode.Node, n int) {
 	node.Intercept(func(_ context.Context, _ any, apply func() error) error {
 		err := apply()
@@ -109,7 +109,7 @@ func TestAHoldIsRememberedUntilItIsReleased(t *testing.T) {
 	if _, err := s.Touch(t.Context(), "a"); err != sema.ErrNotHeld { // no request is sent
 		t.Errorf("touch after release: %v", err)
 	}
-	if err := s.Release(t.Context(), "a"); err != nil { // it is free already
+	if err := s.Release(t.Context(), "a"); err != nil { // already free
 		t.Error(err)
 	}
 	expect(t, node, "acquire a seq 1 open 1", "acquire b seq 2 open 2", "touch a token 1 open 3", "get a", "get b",
@@ -164,11 +164,11 @@ func TestALostHoldIsForgotten(t *testing.T) {
 			t.Errorf("touch: %v", err)
 		}
 	}
-	expect(t, node, "acquire a seq 1 open 1", "touch a token 1 open 2") // the second touch sends nothing
+	expect(t, node, "acquire a seq 1 open 1", "touch a token 1 open 2") // the second Touch sends nothing
 }
 
-// While a touch learns that its hold has ended, the name is acquired again. The session must keep
-// the new hold.
+// The name is acquired again while a renewal of the old lock is failing. The session must keep the new
+// lock.
 func TestANewerHoldIsNotForgottenForAnOlder(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
@@ -190,7 +190,7 @@ func TestANewerHoldIsNotForgottenForAnOlder(t *testing.T) {
 	}
 }
 
-// The answer to an acquire arrives after that to a later one. The newer hold counts.
+// The responses to two acquires arrive out of order. The session must keep the newer lock.
 func TestAnOlderHoldDoesNotReplaceANewer(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
@@ -238,12 +238,11 @@ func TestAnUnknownAcquireIsContinued(t *testing.T) {
 		t.Error(err)
 	}
 	expect(t, node, "acquire a seq 1 open 1", "acquire b seq 2 open 1",
-		"acquire a seq 1 open 1 again", "touch a token 1 open 1", // so that the hold's timeout starts now
+		"acquire a seq 1 open 1 again", "touch a token 1 open 1", // restarts the TTL
 		"release a token 1 seq 0 open 3")
 }
 
-// An unknown outcome is only settled by an answer from the log. Refusals from a node's memory say
-// nothing about it.
+// Only a response from the log resolves an unknown outcome. A node's local rejection does not.
 func TestAnUnknownAcquireStaysUnknown(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
@@ -256,7 +255,7 @@ func TestAnUnknownAcquireStaysUnknown(t *testing.T) {
 	}
 	mustAcquire(t, s, "a")
 	expect(t, node, "acquire a seq 1 open 1", "acquire a seq 1 open 1 again", "acquire a seq 1 open 1 again",
-		"acquire a seq 1 open 1 again", "touch a token 1 open 1", // granted, but touching it failed
+		"acquire a seq 1 open 1 again", "touch a token 1 open 1", // granted, but the renewal failed
 		"acquire a seq 1 open 1 again", "touch a token 1 open 1")
 }
 
@@ -279,7 +278,7 @@ func TestNothingIsAcquiredIfTheOldCannotBeUndone(t *testing.T) {
 	if _, err := s.Acquire(t.Context(), "a", "you", timeout); !errors.Is(err, sema.ErrNoLeader) || !strings.Contains(err.Error(), `"me"`) {
 		t.Errorf("got %v, want ErrNoLeader and whose acquire is in the way", err)
 	}
-	mustAcquire(t, s, "a") // the session's own hold continues
+	mustAcquire(t, s, "a") // resumes the first attempt
 	expect(t, node, "acquire a seq 1 open 1", "release a token 0 seq 1 open 1", "acquire a seq 1 open 1 again", "touch a token 1 open 1")
 }
 
@@ -324,7 +323,7 @@ func TestAFailedUndoIsTriedAgain(t *testing.T) {
 	expect(t, node, "acquire a seq 1 open 1", "release a token 0 seq 1 open 1", "release a token 0 seq 1 open 1")
 }
 
-// Release ends the hold that is known, and any that an unknown acquire may have left.
+// Release frees the known lock, and also any lock from an acquire with an unknown outcome.
 func TestReleaseEndsEverythingUnderTheName(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
@@ -338,8 +337,8 @@ func TestReleaseEndsEverythingUnderTheName(t *testing.T) {
 	expect(t, node, "acquire a seq 1 open 1", "acquire a seq 2 open 2", "release a token 0 seq 2 open 2", "release a token 1 seq 0 open 3")
 }
 
-// Release succeeds if it has ended the hold, even if it could not undo an acquire of unknown
-// outcome.
+// If Release frees the lock but cannot undo an acquire, its outcome is unknown, and a second Release
+// finishes the job.
 func TestReleaseSucceedsOnceTheHoldIsFree(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
@@ -449,10 +448,10 @@ func TestOwnOverdueHoldEndedByOwnAcquire(t *testing.T) {
 	if _, err := s.Touch(t.Context(), "a"); err != sema.ErrNotHeld {
 		t.Errorf("touch: %v", err)
 	}
-	expect(t, node, "acquire a seq 1 open 1", "acquire a seq 2 open 2") // the touch sent nothing
+	expect(t, node, "acquire a seq 1 open 1", "acquire a seq 2 open 2") // Touch sent nothing
 }
 
-// overdueNode is a node where every hold of another client is overdue.
+// expiringNode treats every existing lock as expired.
 type overdueNode struct{ *fakenode.Node }
 
 func (f overdueNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {

@@ -14,7 +14,8 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// termsSent returns the terms of all acquires that the node got. Without any they are zero.
+// termsSent returns the lock options of each acquire that the node received, or the zero value if it
+// had none.
 func termsSent(node *fakenode.Node) (all []sema.Terms) {
 	note := func(req transport.AcquireRequest) {
 		if req.Terms == nil {
@@ -42,7 +43,7 @@ func TestEveryAcquireHasTheTerms(t *testing.T) {
 	if _, err := four.Acquire(t.Context(), "a", "me", timeout); !errors.Is(err, sema.ErrOutcomeUnknown) {
 		t.Fatal(err)
 	}
-	mustAcquire(t, four, "a") // continues the same attempt
+	mustAcquire(t, four, "a") // resumes the same attempt
 	if _, err := four.(sema.Waiter).AcquireWait(t.Context(), "b", "me", timeout, nil); err != nil {
 		t.Error(err)
 	}
@@ -59,7 +60,7 @@ func TestEveryAcquireHasTheTerms(t *testing.T) {
 	}
 }
 
-// Some invalid terms would be others on the wire, where numbers have 32 bits.
+// The wire format has 32-bit numbers, so it would turn some invalid options into valid ones.
 func TestInvalidTermsAreNotSent(t *testing.T) {
 	node := new(fakenode.Node)
 	for _, terms := range []sema.Terms{{Permits: -1}, {Permits: math.MaxInt}, {Weight: 2}, {Permits: 1, Shared: true}, {AtLeast: -1}} {
@@ -76,8 +77,8 @@ func TestInvalidTermsAreNotSent(t *testing.T) {
 	expect(t, node)
 }
 
-// A hold that was never used is ended by its attempt, as one with a least duration would survive a
-// release by its token. That must not disturb attempts that are open.
+// Undo releases by attempt, because a lock with a minimum hold time would survive a release by token.
+// It must not affect other open attempts.
 func TestUndoEndsTheHoldByItsAttempt(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
@@ -99,7 +100,7 @@ func TestUndoEndsTheHoldByItsAttempt(t *testing.T) {
 		"release a token 0 seq 1 open 1", "release c token 0 seq 3 open 2")
 }
 
-// A later release finds the hold gone, which is what the lost undo was for.
+// After the response to an undo is lost, a release that finds the lock gone succeeds.
 func TestReleaseAfterALostUndo(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
@@ -114,7 +115,7 @@ func TestReleaseAfterALostUndo(t *testing.T) {
 	}
 }
 
-// Others may hold beside it, so a request for the holder names the session's own hold.
+// There may be several holders, so Get sends the token of the session's own lock.
 func TestGetAsksForTheOwnHold(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
@@ -134,7 +135,7 @@ func TestGetAsksForTheOwnHold(t *testing.T) {
 	}
 }
 
-// A name that was released is remembered for as long as its hold can last, and no longer.
+// The session remembers a released lock until its minimum hold time has passed, and no longer.
 func TestFinishedHoldsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := session.New(new(fakenode.Node), id).WithTerms(sema.Terms{AtLeast: time.Minute}).(*session.Session)

@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// waitRequest asks for the semaphore a, and waits in line.
+// waitRequest is a waiting acquire of the semaphore "a".
 var waitRequest = session.ObtainRequest{AcquireRequest: transport.AcquireRequest{Name: "a", Owner: "me", Timeout: timeout}, Wait: true}
 
 // outcome is the result of an Obtain.
@@ -24,7 +24,7 @@ type outcome struct {
 	err error
 }
 
-// obtain starts an Obtain, and returns when all goroutines of the test are blocked.
+// obtain calls Obtain on a new goroutine, and returns once all goroutines are blocked.
 func obtain(ctx context.Context, s *session.Session, want session.ObtainRequest) <-chan outcome {
 	done := make(chan outcome, 1)
 	go func() {
@@ -35,7 +35,7 @@ func obtain(ctx context.Context, s *session.Session, want session.ObtainRequest)
 	return done
 }
 
-// acquireForAnother makes another client acquire the semaphore a. release ends that hold.
+// acquireForAnother makes another client acquire "a", and returns a function that releases it.
 func acquireForAnother(t *testing.T, node *fakenode.Node) (release func()) {
 	t.Helper()
 	other := session.New(node, sema.ClientID{})
@@ -50,7 +50,7 @@ func acquireForAnother(t *testing.T, node *fakenode.Node) (release func()) {
 	}
 }
 
-// expectSince is expect without the first requests, from in number.
+// expectSince is like expect, but ignores the first from requests.
 func expectSince(t *testing.T, node *fakenode.Node, from int, want ...string) {
 	t.Helper()
 	if got := describe(node.Requests()[from:]); !slices.Equal(got, want) {
@@ -58,8 +58,8 @@ func expectSince(t *testing.T, node *fakenode.Node, from int, want ...string) {
 	}
 }
 
-// expectHolder fails the test unless owner, or nobody if empty, holds the semaphore a, and nobody
-// waits for it.
+// expectHolder checks that owner holds "a", or that it is free if owner is empty, and that its queue is
+// empty.
 func expectHolder(t *testing.T, node *fakenode.Node, owner string) {
 	t.Helper()
 	if got, line := node.Holder("a").Owner, node.Line("a"); got != owner || len(line) != 0 {
@@ -67,9 +67,8 @@ func expectHolder(t *testing.T, node *fakenode.Node, owner string) {
 	}
 }
 
-// expectNoOpenAttempts fails the test if an attempt is open. If none is, LowestOpen is the next
-// number that an identity will use. The session has one identity for waits and one for everything
-// else.
+// expectNoOpenAttempts checks that LowestOpen equals the next sequence number, both for the identity
+// that waits use and for the one that other acquires use.
 func expectNoOpenAttempts(t *testing.T, node *fakenode.Node, s *session.Session) {
 	t.Helper()
 	next := map[sema.ClientID]uint64{}
@@ -93,15 +92,15 @@ func expectNoOpenAttempts(t *testing.T, node *fakenode.Node, s *session.Session)
 	}
 }
 
-// isCancelled reports whether err is that of a caller who gave up and left nothing behind.
+// isCanceled reports whether err is the error of a canceled call that left nothing behind.
 func isCancelled(err error) bool {
 	return errors.Is(err, context.Canceled) && errors.Is(err, sema.ErrNoLeader) && !errors.Is(err, sema.ErrOutcomeUnknown)
 }
 
-// nearly reports whether d is want, but for the clocks' inaccuracy.
+// nearly reports whether d equals want, within the accuracy of the clocks.
 func nearly(d, want time.Duration) bool { return (d - want).Abs() < 10*time.Millisecond }
 
-// inVirtualTime runs a test with one node and one session in virtual time.
+// withSession runs a test in virtual time with one node and one session.
 func inVirtualTime(t *testing.T, tell func(t *testing.T, node *fakenode.Node, s *session.Session)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -153,8 +152,8 @@ func TestObtainWaitsItsTurn(t *testing.T) {
 	})
 }
 
-// A hold may have been granted at any time since it was asked for. If that took long, the session
-// touches it, and its time counts from just before the touch.
+// A lock may have been granted at any time since the request was sent. After a long wait, the session
+// therefore renews it and counts the TTL from just before the renewal.
 func TestSlowGrantIsTouched(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		release := acquireForAnother(t, node)
@@ -162,7 +161,7 @@ func TestSlowGrantIsTouched(t *testing.T) {
 		time.Sleep(time.Hour)
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
 			if _, touch := req.(transport.TouchRequest); touch {
-				time.Sleep(3 * time.Second) // virtual: the answer is slow
+				time.Sleep(3 * time.Second) // a slow response
 			}
 			return apply()
 		})
@@ -179,8 +178,8 @@ func TestSlowGrantIsTouched(t *testing.T) {
 	})
 }
 
-// The first hold ends before it can be touched, so the session waits again. The second is granted
-// at once.
+// The first lock is lost before it can be renewed, so the session waits again and is granted a second
+// one immediately.
 func TestObtainWaitsAgainAfterALostGrant(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		release := acquireForAnother(t, node)
@@ -201,13 +200,13 @@ func TestObtainWaitsAgainAfterALostGrant(t *testing.T) {
 	})
 }
 
-// It is not known when the hold was granted, and touching it fails. So nobody can say how long it
-// is valid, and it is released.
+// If the renewal after a long wait fails, the remaining TTL is unknown, so the session releases the
+// lock.
 func TestGrantThatCannotBeTouchedIsReleased(t *testing.T) {
 	for _, tc := range []struct {
 		what    string
 		touch   error
-		release error // of the hold that was granted
+		release error // the result of the undo
 		want    []error
 		unknown bool
 	}{
@@ -264,7 +263,7 @@ func TestCancelWhileTheGrantIsTouched(t *testing.T) {
 				leave()
 				<-ctx.Done()
 			}
-			if ctx.Err() != nil { // the session must release the hold nevertheless
+			if ctx.Err() != nil { // the undo must not use the canceled context
 				return &sema.OutcomeUnknownError{Cause: context.Cause(ctx)}
 			}
 			return apply()
@@ -278,8 +277,7 @@ func TestCancelWhileTheGrantIsTouched(t *testing.T) {
 	})
 }
 
-// The caller gives up after the hold was lost: there is nothing to release, and no reason to wait
-// again.
+// The caller cancels after the lock was lost. The session neither releases nor waits again.
 func TestCancelAfterTheGrantWasLost(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		release := acquireForAnother(t, node)
@@ -340,7 +338,7 @@ func TestAcquireWaitRemembersItsHold(t *testing.T) {
 		var err error
 		go func() { info, err = s.AcquireWait(t.Context(), "a", "me", timeout, nil) }()
 		synctest.Wait()
-		time.Sleep(time.Hour) // the session does not renew it, that is up to the caller
+		time.Sleep(time.Hour) // AcquireWait leaves renewal to the caller
 		release()
 		synctest.Wait()
 		if err != nil || info.Status != sema.Acquired || info.Token != 2 {
@@ -368,7 +366,7 @@ func TestAcquireWaitRemembersItsHold(t *testing.T) {
 	})
 }
 
-// A fork uses the same identity in line as the session that it was made from.
+// A fork waits under the same identity as its parent.
 func TestForksWaitUnderOneIdentity(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		for i, svc := range []sema.Service{s, s.Fork(), s.Fork()} {
@@ -383,7 +381,7 @@ func TestForksWaitUnderOneIdentity(t *testing.T) {
 	})
 }
 
-// An acquire of unknown outcome may have succeeded. A wait for the same semaphore would then wait
+// An acquire with an unknown outcome may have succeeded. A wait for the same semaphore would then wait
 // for its own client.
 func TestAcquireWaitUndoesAnAcquireOfUnknownOutcomeFirst(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {

@@ -17,8 +17,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// These tests are about failed waits: the place in line, or the hold, that they may leave behind is
-// cleaned up.
+// These tests check that a failed wait leaves neither a waiter nor a lock behind.
 
 func TestCancelledWaitLeavesTheLine(t *testing.T) {
 	why := errors.New("no longer wanted")
@@ -26,7 +25,7 @@ func TestCancelledWaitLeavesTheLine(t *testing.T) {
 		what  string
 		leave func(ctx context.Context) (context.Context, func())
 		want  error
-		asks  []string // requests after the caller has given up
+		asks  []string // further requests after the undo
 	}{
 		{"by cancelling", func(ctx context.Context) (context.Context, func()) {
 			ctx, cancel := context.WithCancelCause(ctx)
@@ -54,7 +53,7 @@ func TestCancelledWaitLeavesTheLine(t *testing.T) {
 	}
 }
 
-// An error at the deadline names the holder, whatever the session knew before: it asks the nodes.
+// The error at the deadline names the current holder, which the session looks up if necessary.
 func TestDeadlineErrorNamesTheHolder(t *testing.T) {
 	refuse := func(what func(req any) bool, how func(ctx context.Context) error) fakenode.Intercept {
 		return func(ctx context.Context, req any, apply func() error) error {
@@ -78,9 +77,9 @@ func TestDeadlineErrorNamesTheHolder(t *testing.T) {
 		what            string
 		wait, positions bool
 		by              fakenode.Intercept
-		handOver        bool // the semaphore passes to somebody else while the caller waits
-		free            bool // nobody holds
-		cancelled       bool // the context is cancelled and has no deadline
+		handOver        bool // the semaphore passes to another client during the wait
+		free            bool // the semaphore is free
+		cancelled       bool // the context is canceled before its deadline
 		want            string
 	}{
 		{what: "who waits", wait: true, want: "somebody"},
@@ -128,7 +127,7 @@ func TestDeadlineErrorNamesTheHolder(t *testing.T) {
 	}
 }
 
-// lossyNode is a node that loses the answer of every wait.
+// lossyNode loses the response to every wait.
 type lossyNode struct{ *fakenode.Node }
 
 func (n lossyNode) Wait(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
@@ -191,8 +190,7 @@ func TestLostAnswerIsUndone(t *testing.T) {
 	})
 }
 
-// An outcome is unknown only if the attempt could not be undone, and the caller learns that as soon
-// as undoing it has failed.
+// The outcome is unknown only if the undo fails, and Obtain returns as soon as it does.
 func TestFailedUndoIsOutcomeUnknown(t *testing.T) {
 	for _, tc := range []struct {
 		what    string
@@ -232,8 +230,8 @@ func TestFailedUndoIsOutcomeUnknown(t *testing.T) {
 	}
 }
 
-// When undoing is answered with "finished", the attempt was undone by an earlier try. It must not
-// be made again.
+// If an undo returns ErrAttemptFinished, an earlier try has already undone the attempt. Obtain must not
+// start a new one.
 func TestLostAnswerThatWasUndoneBefore(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		answerNext(node, fakenode.ErrLost, sema.ErrAttemptFinished)
@@ -245,8 +243,7 @@ func TestLostAnswerThatWasUndoneBefore(t *testing.T) {
 	})
 }
 
-// scriptedNode is a node that first answers acquires with the given statuses, without carrying them
-// out.
+// scriptedNode responds to the first acquires with the given statuses, without applying them.
 type scriptedNode struct {
 	*fakenode.Node
 	answers []sema.Status
@@ -277,13 +274,13 @@ func (n *scriptedNode) Acquire(ctx context.Context, req transport.AcquireRequest
 	return n.Node.Acquire(ctx, req)
 }
 
-// After a lost place in line, and after this call has ended an overdue hold, the session tries
-// again at once, as a new attempt.
+// After losing its queue position or reclaiming an expired lock, the session immediately retries with a
+// new attempt.
 func TestStatusesThatAreRetried(t *testing.T) {
 	for _, wait := range []bool{true, false} {
 		inVirtualTime(t, func(t *testing.T, node *fakenode.Node, _ *session.Session) {
 			n := &scriptedNode{Node: node}
-			for range 20 { // however often it happens
+			for range 20 { // there is no limit on these retries
 				n.answers = append(n.answers, sema.ReleasedInTheMeanTime, sema.ForcedReleased)
 			}
 			s, began := session.New(n, id), time.Now()
@@ -338,8 +335,8 @@ func TestAFinishedWaitGivesWayToANewOne(t *testing.T) {
 	}
 }
 
-// Waits may stay open for long, and must not block other calls. So they have identities of their
-// own, as many as are needed.
+// Waits can stay open for a long time and must not block other calls, so they use as many separate
+// identities as they need.
 func TestWaitsHaveIdentitiesOfTheirOwn(t *testing.T) {
 	const waits = 2*sema.MaxOpenAttempts + 6
 	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
@@ -379,8 +376,8 @@ func TestWaitsHaveIdentitiesOfTheirOwn(t *testing.T) {
 	})
 }
 
-// Whatever answers are lost, and whenever callers give up: a caller with an error holds nothing,
-// and one with a hold has the current one.
+// With random lost responses and deadlines, a caller that gets an error holds nothing, and a caller
+// that succeeds holds the current lock.
 func TestNothingIsLeftBehind(t *testing.T) {
 	for seed := range uint64(100) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -413,7 +410,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 							case errors.Is(err, sema.ErrOutcomeUnknown):
 								t.Errorf("every undo worked, and it ended with %v", err)
 							case err == nil:
-								time.Sleep(time.Duration(draw(20_000)) * time.Millisecond) // the caller works
+								time.Sleep(time.Duration(draw(20_000)) * time.Millisecond) // the caller's work
 								if token := node.Holder("a").Token; token != granted.Info.Token {
 									t.Errorf("token %d was granted, and %d stands", granted.Info.Token, token)
 								}

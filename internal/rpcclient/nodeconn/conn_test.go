@@ -20,10 +20,10 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// reconnect lets connections be made again within a second, as nodes do.
+// reconnect retries a connection within a second, as clients and nodes do.
 var reconnect = grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, MaxDelay: time.Second}, MinConnectTimeout: 2 * time.Second}
 
-// slowNode answers a health check of "slow" when the test allows it, and all others at once.
+// slowNode responds to a health check of "slow" when the test allows it, and to all others immediately.
 type slowNode struct {
 	healthv1.UnimplementedHealthServer
 	proceed chan struct{}
@@ -56,7 +56,7 @@ func (w cutConn) Write(b []byte) (int, error) {
 	return w.Conn.Write(b)
 }
 
-// At a node that is alive, a call may take any time. At a node that is cut off it ends soon.
+// A call to a live node may take arbitrarily long. A call to a partitioned node fails quickly.
 func TestSilentConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, lis, server := &slowNode{proceed: make(chan struct{})}, bufconn.Listen(1<<16), grpc.NewServer()
@@ -131,8 +131,8 @@ func (w delayedConn) Write(b []byte) (int, error) {
 	return w.Conn.Write(b)
 }
 
-// The time allowed for an answer depends on how far away the node is. One that is near and only greets
-// late, as while it starts, gets no more than others, also if it is never silent.
+// The probe timeout depends on the node's distance. A nearby node whose handshake was slow, as during
+// startup, gets the minimum timeout even if it is never silent.
 func TestTimeoutsGrowWithTheDistance(t *testing.T) {
 	if probeTimeout := probeTimeoutAfterSlowHandshake(t, 150*time.Millisecond); probeTimeout < time.Second {
 		t.Errorf("a node that is far away has %v to answer", probeTimeout)
