@@ -71,7 +71,7 @@ func TestAwaitFreeAgreesWithAcquire(t *testing.T) {
 				c := dial(t, node.addr)
 				test.setUp(t, c)
 				began, requests := time.Now(), len(node.Requests())
-				if err := c.AwaitFree(within(t, 10*time.Minute), "a"); err != nil {
+				if err := c.AwaitFree(withTimeout(t, 10*time.Minute), "a"); err != nil {
 					t.Fatal(err)
 				}
 				latest := test.freeIn + 250*time.Millisecond
@@ -112,7 +112,7 @@ func TestAwaitFreeYieldsToWaiters(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(kill)
-			if err := dial(t, addr).AwaitFree(within(t, time.Minute), "a"); !errors.Is(err, context.DeadlineExceeded) {
+			if err := dial(t, addr).AwaitFree(withTimeout(t, time.Minute), "a"); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("got %v, want a timeout", err)
 			}
 		}

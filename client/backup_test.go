@@ -17,16 +17,16 @@ import (
 )
 
 // backupSender is a node that sends a backup in chunks, with a pause before each.
-type sender struct {
+type backupSender struct {
 	semav1.SemaClient
-	pieces int
+	chunks int
 	each   time.Duration
 	hangs  int // number of chunks after which it hangs; 0 means never
 }
 
 // Save implements the backup call of an in-process node.
-func (s sender) Save(ctx context.Context, _ transport.SaveRequest, to io.Writer) error {
-	for i := range s.pieces {
+func (s backupSender) Save(ctx context.Context, _ transport.SaveRequest, to io.Writer) error {
+	for i := range s.chunks {
 		pause := s.each
 		if s.hangs > 0 && i == s.hangs {
 			pause = time.Hour
@@ -44,35 +44,35 @@ func (s sender) Save(ctx context.Context, _ transport.SaveRequest, to io.Writer)
 }
 
 // slowWriter takes this long for each write.
-type slow time.Duration
+type slowWriter time.Duration
 
-func (s slow) Write(p []byte) (int, error) {
+func (s slowWriter) Write(p []byte) (int, error) {
 	<-time.After(time.Duration(s))
 	return len(p), nil
 }
 
 // Only a node's pauses count toward the idle timeout, not the time spent in the writer.
-func TestSlowReaderOfABackupIsNoSilentNode(t *testing.T) {
+func TestBackupIdleTimeoutExcludesWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, tc := range []struct {
-			name      string
-			node      sender
-			to        io.Writer
-			givenUpIn time.Duration // 0 if the backup succeeds
+			name       string
+			node       backupSender
+			to         io.Writer
+			failsAfter time.Duration // 0 if the backup succeeds
 		}{
-			{"all quick", sender{pieces: 3}, io.Discard, 0},
-			{"a slow reader", sender{pieces: 3, each: time.Second}, slow(saveIdleTimeout + time.Minute), 0},
-			{"a slow node", sender{pieces: 3, each: saveIdleTimeout - time.Second}, slow(saveIdleTimeout - time.Second), 0},
-			{"a node that hangs", sender{pieces: 3, each: time.Hour}, io.Discard, saveIdleTimeout},
-			{"a node that hangs in the middle", sender{pieces: 3, each: time.Second, hangs: 2}, io.Discard, 2*time.Second + saveIdleTimeout},
+			{"no delays", backupSender{chunks: 3}, io.Discard, 0},
+			{"slow writer", backupSender{chunks: 3, each: time.Second}, slowWriter(saveIdleTimeout + time.Minute), 0},
+			{"slow node", backupSender{chunks: 3, each: saveIdleTimeout - time.Second}, slowWriter(saveIdleTimeout - time.Second), 0},
+			{"node hangs", backupSender{chunks: 3, each: time.Hour}, io.Discard, saveIdleTimeout},
+			{"node hangs midway", backupSender{chunks: 3, each: time.Second, hangs: 2}, io.Discard, 2*time.Second + saveIdleTimeout},
 		} {
 			began := time.Now()
 			w := &countingWriter{to: tc.to}
 			err := saveFrom(t.Context(), &node{client: tc.node}, transport.SaveRequest{}, w, t.Context())
 			switch {
-			case tc.givenUpIn == 0 && (err != nil || w.n != 30):
+			case tc.failsAfter == 0 && (err != nil || w.n != 30):
 				t.Errorf("%s: %d bytes, %v", tc.name, w.n, err)
-			case tc.givenUpIn != 0 && (!errors.Is(err, errSaveStalled) || status.Code(err) != codes.Unavailable || time.Since(began) != tc.givenUpIn):
+			case tc.failsAfter != 0 && (!errors.Is(err, errSaveStalled) || status.Code(err) != codes.Unavailable || time.Since(began) != tc.failsAfter):
 				t.Errorf("%s: %v, after %v", tc.name, err, time.Since(began))
 			}
 		}
@@ -82,16 +82,16 @@ func TestSlowReaderOfABackupIsNoSilentNode(t *testing.T) {
 // An interrupted backup fails with a documented error.
 func TestInterruptedBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := NewLocal(sender{pieces: 3, each: time.Second, hangs: 2}, nil)
+		c := NewLocal(backupSender{chunks: 3, each: time.Second, hangs: 2}, nil)
 		defer c.Close()
 		if err := c.Save(t.Context(), transport.SaveRequest{}, io.Discard); !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, errSaveStalled) {
-			t.Errorf("because of its node: %v", err)
+			t.Errorf("stalled node: got %v", err)
 		}
 		ctx, cancel := context.WithCancelCause(t.Context())
 		why := errors.New("no longer wanted")
 		time.AfterFunc(5*time.Second, func() { cancel(why) })
 		if err := c.Save(ctx, transport.SaveRequest{}, io.Discard); !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, context.Canceled) || !errors.Is(err, why) {
-			t.Errorf("because of its caller: %v", err)
+			t.Errorf("canceled context: got %v", err)
 		}
 	})
 }

@@ -19,30 +19,31 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
-func TestClientIsAService(t *testing.T) {
+func TestClientImplementsService(t *testing.T) {
 	node := serve(t, nil)
 	c, other := dial(t, node.addr), dial(t, node.addr)
-	ctx := within(t, patience)
+	ctx := withTimeout(t, testutil.Timeout)
 
 	info := mustAcquire(t, c, "a")
 	if info.Owner != "me" || info.Timeout != timeout || info.Token == 0 || info.ExpiresAt.Location() != time.UTC {
 		t.Errorf("acquired %+v", info)
 	}
 	if info, err := other.Acquire(ctx, "a", "you", timeout); err != nil || info.Status != sema.OwnedBySomeoneElse || info.Owner != "me" {
-		t.Errorf("acquired by another: %+v, %v", info, err)
+		t.Errorf("acquire by another client: %+v, %v", info, err)
 	}
 	if touched, err := c.Touch(ctx, "a"); err != nil || touched.Token != info.Token || touched.UpdatedAt.Before(info.UpdatedAt) {
-		t.Errorf("touched: %+v, %v", touched, err)
+		t.Errorf("Touch = %+v, %v", touched, err)
 	}
 	for what, get := range map[string]func(context.Context, string) (sema.Info, error){"get": c.Get, "stale get": c.GetStale} {
 		if got, err := get(ctx, "a"); err != nil || got.Status != sema.Acquired || got.Token != info.Token {
 			t.Errorf("%s: %+v, %v", what, got, err)
 		}
 		if _, err := get(ctx, "nothing"); !errors.Is(err, sema.ErrNotFound) {
-			t.Errorf("%s of what is free: %v", what, err)
+			t.Errorf("%s of a free semaphore: got %v, want ErrNotFound", what, err)
 		}
 	}
 	if got, err := c.Fork().Get(ctx, "a"); err != nil || got.Status != sema.OwnedBySomeoneElse {
@@ -52,14 +53,14 @@ func TestClientIsAService(t *testing.T) {
 		t.Errorf("release: %v", err)
 	}
 	if err := c.Release(ctx, "a"); err != nil {
-		t.Errorf("release of what is free: %v", err)
+		t.Errorf("release of a free semaphore: %v", err)
 	}
 }
 
-func TestHoldsByToken(t *testing.T) {
+func TestOperationsByToken(t *testing.T) {
 	node := serve(t, nil)
 	holder, admin := dial(t, node.addr), dial(t, node.addr)
-	ctx := within(t, patience)
+	ctx := withTimeout(t, testutil.Timeout)
 	token := mustAcquire(t, holder, "a").Token
 
 	if info, err := admin.TouchToken(ctx, "a", token); err != nil || info.Token != token {
@@ -77,7 +78,7 @@ func TestHoldsByToken(t *testing.T) {
 		}
 	}
 	if _, err := admin.ForceRelease(ctx, "a", token); !errors.Is(err, sema.ErrNotFound) {
-		t.Errorf("forced release of what is free: %v", err)
+		t.Errorf("forced release of a free semaphore: %v", err)
 	}
 	token = mustAcquire(t, holder, "a").Token
 	if _, err := admin.ForceRelease(ctx, "a", token-1); !errors.Is(err, sema.ErrNotHeld) {
@@ -97,11 +98,11 @@ func TestHoldsByToken(t *testing.T) {
 		}
 	}
 	if len(node.Requests()) != before {
-		t.Error("something invalid was sent")
+		t.Error("an invalid request was sent")
 	}
 }
 
-func TestListTellsOwnHoldsApart(t *testing.T) {
+func TestListMarksOwnLocks(t *testing.T) {
 	node := serve(t, nil)
 	c, other := dial(t, node.addr), dial(t, node.addr)
 	for i := range 5 {
@@ -111,7 +112,7 @@ func TestListTellsOwnHoldsApart(t *testing.T) {
 	var got []string
 	req := transport.ListRequest{Prefix: "job/", Limit: 2}
 	for {
-		page, err := c.List(within(t, patience), req)
+		page, err := c.List(withTimeout(t, testutil.Timeout), req)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -136,7 +137,7 @@ func TestStatusNeedsNoLeader(t *testing.T) {
 		}
 		return &sema.NotLeaderError{}
 	})
-	st, err := dial(t, refusingAddr(t), node.addr).Status(within(t, patience))
+	st, err := dial(t, refusingAddr(t), node.addr).Status(withTimeout(t, testutil.Timeout))
 	if err != nil || len(st.Nodes) != 1 {
 		t.Errorf("got %+v, %v", st, err)
 	}
@@ -162,7 +163,7 @@ func TestTLS(t *testing.T) {
 	addr, roots := startTLS(t)
 	secure := dialWith(t, client.Config{Endpoints: []string{addr}, TLS: &tls.Config{RootCAs: roots}})
 	mustAcquire(t, secure, "a")
-	if _, err := dial(t, addr).Get(within(t, 300*time.Millisecond), "a"); !errors.Is(err, sema.ErrNoLeader) {
+	if _, err := dial(t, addr).Get(withTimeout(t, 300*time.Millisecond), "a"); !errors.Is(err, sema.ErrNoLeader) {
 		t.Errorf("without TLS: %v", err)
 	}
 }
@@ -171,32 +172,32 @@ func TestTLS(t *testing.T) {
 func TestTLSNames(t *testing.T) {
 	addr, roots := startTLS(t)
 	for _, endpoint := range []string{"example.com:7362", "Example.COM:7362", "example.com.:7362", "[::1]:7362", "[0:0::1]:7362", "[::1%eth0]:7362", "127.0.0.1:7362"} {
-		dialled := make(chan string, 100)
+		dialed := make(chan string, 100)
 		c := dialWith(t, client.Config{Endpoints: []string{endpoint}, TLS: &tls.Config{RootCAs: roots},
-			LookupHost: func(context.Context, string) ([]string, error) { return nil, errors.New("nobody is asked") },
+			LookupHost: func(context.Context, string) ([]string, error) { return nil, errors.New("no name service") },
 			DialOptions: []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) {
-				dialled <- to
+				dialed <- to
 				return new(net.Dialer).DialContext(ctx, "tcp", addr)
 			})}})
 		mustAcquire(t, c, endpoint)
-		if got := <-dialled; got != endpoint {
-			t.Errorf("%s: %s was dialled", endpoint, got)
+		if got := <-dialed; got != endpoint {
+			t.Errorf("%s: dialed %s", endpoint, got)
 		}
 	}
 }
 
-func TestConfigReportsEveryFault(t *testing.T) {
+func TestConfigValidateReportsAllErrors(t *testing.T) {
 	for _, tc := range []struct {
 		what string
 		cfg  client.Config
 		want []string
 	}{
-		{"nothing", client.Config{}, []string{"Endpoints"}},
-		{"good ones", client.Config{Endpoints: []string{"n1:7400", "10.0.0.1:1", "[::1]:65535", "[fe80::1%eth0]:7362"}}, nil},
-		{"bad ones", client.Config{Endpoints: []string{"n1", ":7400", "n1:0", "n1:65536", "n1:http", "", "::1:1"}},
+		{"no endpoints", client.Config{}, []string{"Endpoints"}},
+		{"valid endpoints", client.Config{Endpoints: []string{"n1:7400", "10.0.0.1:1", "[::1]:65535", "[fe80::1%eth0]:7362"}}, nil},
+		{"invalid endpoints", client.Config{Endpoints: []string{"n1", ":7400", "n1:0", "n1:65536", "n1:http", "", "::1:1"}},
 			[]string{"Endpoints[0]", "Endpoints[1]", "Endpoints[2]", "Endpoints[3]", "Endpoints[4]", "Endpoints[5]", "Endpoints[6]"}},
-		{"the same twice", client.Config{Endpoints: []string{"n1:7400", "n2:7400", "n1:7400"}}, []string{"Endpoints[2]"}},
-		{"times", client.Config{Endpoints: []string{"n1:7400"}, TryTimeout: -1, BackoffBase: -1, BackoffMax: -2},
+		{"duplicate endpoint", client.Config{Endpoints: []string{"n1:7400", "n2:7400", "n1:7400"}}, []string{"Endpoints[2]"}},
+		{"negative durations", client.Config{Endpoints: []string{"n1:7400"}, TryTimeout: -1, BackoffBase: -1, BackoffMax: -2},
 			[]string{"TryTimeout", "BackoffBase", "BackoffMax"}},
 		{"a maximum below the base", client.Config{Endpoints: []string{"n1:7400"}, BackoffBase: 2 * time.Second, BackoffMax: time.Second},
 			[]string{"BackoffMax"}},
@@ -213,10 +214,10 @@ func TestConfigReportsEveryFault(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, tc.want) {
-			t.Errorf("%s: faults in %q, want %q", tc.what, got, tc.want)
+			t.Errorf("%s: errors for fields %q, want %q", tc.what, got, tc.want)
 		}
 		if c, newErr := client.New(tc.cfg); (newErr != nil) != (err != nil) {
-			t.Errorf("%s: New says %v", tc.what, newErr)
+			t.Errorf("%s: New returned %v", tc.what, newErr)
 		} else if c != nil {
 			_ = c.Close()
 		}
@@ -224,7 +225,7 @@ func TestConfigReportsEveryFault(t *testing.T) {
 }
 
 func TestClose(t *testing.T) {
-	t.Run("is idempotent and ends the client", func(t *testing.T) {
+	t.Run("is idempotent and fails later calls", func(t *testing.T) {
 		c := dial(t, serve(t, nil).addr)
 		mustAcquire(t, c, "a")
 		for range 3 {
@@ -239,9 +240,9 @@ func TestClose(t *testing.T) {
 			t.Errorf("acquire: %v", err)
 		}
 	})
-	t.Run("ends calls under way", func(t *testing.T) {
+	t.Run("fails pending calls", func(t *testing.T) {
 		node := serve(t, nil)
-		asked := node.hang()
+		received := node.hang()
 		c := dial(t, node.addr)
 		acquired, got := make(chan error, 1), make(chan error, 1)
 		go func() {
@@ -252,8 +253,8 @@ func TestClose(t *testing.T) {
 			_, err := c.Get(t.Context(), "a")
 			got <- err
 		}()
-		<-asked
-		<-asked
+		<-received
+		<-received
 		_ = c.Close()
 		if err := <-acquired; !errors.Is(err, sema.ErrOutcomeUnknown) || !errors.Is(err, sema.ErrClosed) {
 			t.Errorf("acquire: %v, want ErrOutcomeUnknown because of ErrClosed", err)
@@ -262,11 +263,11 @@ func TestClose(t *testing.T) {
 			t.Errorf("get: %v, want ErrClosed", err)
 		}
 	})
-	t.Run("ends a pause", func(t *testing.T) {
+	t.Run("interrupts a backoff", func(t *testing.T) {
 		node := serve(t, nil)
-		asked := make(chan struct{}, 100)
+		received := make(chan struct{}, 100)
 		node.Intercept(func(context.Context, any, func() error) error {
-			asked <- struct{}{}
+			received <- struct{}{}
 			return sema.ErrOverloaded
 		})
 		c := dialWith(t, client.Config{Endpoints: []string{node.addr}, BackoffBase: time.Hour})
@@ -275,7 +276,7 @@ func TestClose(t *testing.T) {
 			_, err := c.Get(t.Context(), "a")
 			got <- err
 		}()
-		<-asked
+		<-received
 		_ = c.Close()
 		if err := <-got; err != sema.ErrClosed {
 			t.Errorf("get: %v, want ErrClosed", err)
@@ -291,7 +292,7 @@ func TestPingsAreNotTooFrequent(t *testing.T) {
 		c := dialWith(t, client.Config{Endpoints: []string{node.addr}, DialOptions: []grpc.DialOption{
 			grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 				connections.Add(1)
-				return dialMember(ctx, addr)
+				return dialNode(ctx, addr)
 			})}})
 		for range 5 {
 			mustAcquire(t, c, "a")
@@ -301,7 +302,7 @@ func TestPingsAreNotTooFrequent(t *testing.T) {
 			time.Sleep(10 * time.Minute)
 		}
 		if n := connections.Load(); n != 1 {
-			t.Errorf("it connected %d times", n)
+			t.Errorf("connected %d times, want 1", n)
 		}
 	})(t)
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -40,16 +41,16 @@ func allCalls(c *client.Client) map[string]func(ctx context.Context) error {
 			_, err := sema.Isolate(ctx, c, "held", "me", idle, sema.IsolateOptions{})
 			return err
 		},
-		"isolate without a line": func(ctx context.Context) error {
+		"isolate by polling": func(ctx context.Context) error {
 			_, err := sema.Isolate(ctx, struct{ sema.Service }{c}, "held", "me", idle, sema.IsolateOptions{})
 			return err
 		},
-		"touch":        func(ctx context.Context) error { _, err := c.TouchToken(ctx, "held", 1); return err },
-		"release":      func(ctx context.Context) error { return c.Release(ctx, "release") },
-		"release hold": func(ctx context.Context) error { _, err := c.ReleaseToken(ctx, "other", 1); return err },
-		"force":        func(ctx context.Context) error { _, err := c.ForceRelease(ctx, "other", 1); return err },
-		"get":          func(ctx context.Context) error { _, err := c.Get(ctx, "held"); return err },
-		"get stale":    func(ctx context.Context) error { _, err := c.GetStale(ctx, "held"); return err },
+		"touch":            func(ctx context.Context) error { _, err := c.TouchToken(ctx, "held", 1); return err },
+		"release":          func(ctx context.Context) error { return c.Release(ctx, "release") },
+		"release by token": func(ctx context.Context) error { _, err := c.ReleaseToken(ctx, "other", 1); return err },
+		"force":            func(ctx context.Context) error { _, err := c.ForceRelease(ctx, "other", 1); return err },
+		"get":              func(ctx context.Context) error { _, err := c.Get(ctx, "held"); return err },
+		"get stale":        func(ctx context.Context) error { _, err := c.GetStale(ctx, "held"); return err },
 		"line": func(ctx context.Context) error {
 			_, err := c.Line(ctx, transport.GetRequest{Name: "held", Line: 10})
 			return err
@@ -63,22 +64,22 @@ func allCalls(c *client.Client) map[string]func(ctx context.Context) error {
 }
 
 // readOnly lists the entries of allCalls that change nothing.
-var reads = map[string]bool{"get": true, "get stale": true, "line": true, "list": true, "status": true, "save": true}
+var readOnly = map[string]bool{"get": true, "get stale": true, "line": true, "list": true, "status": true, "save": true}
 
 // failure is a scenario in which calls fail.
 type failure struct {
 	what string
 	// ctxErr is the error with which the calls' context ends, or nil if it never ends.
-	ends error
+	ctxErr error
 	// failsEarly is true if calls may fail with sema.ErrNoLeader before their context is done.
-	itself bool
+	failsEarly bool
 	// inject causes the failure and returns the client to test. Another client already holds the
 	// semaphore "held".
-	begin func(t *testing.T, node *member, p *proxy, c *client.Client) *client.Client
+	begin func(t *testing.T, node *testNode, p *proxy, c *client.Client) *client.Client
 }
 
 // isUndo reports whether req undoes an acquire with an unknown outcome.
-func releasesUnknown(req any) bool {
+func isUndo(req any) bool {
 	r, ok := req.(transport.ReleaseRequest)
 	return ok && r.Token == 0 && r.Attempt.Seq != 0
 }
@@ -86,11 +87,11 @@ func releasesUnknown(req any) bool {
 // errCallerGone is the cause with which some scenarios cancel the context.
 var errCallerGone = errors.New("no longer wanted")
 
-func troubles() []failure {
-	says := func(err error) func(*testing.T, *member, *proxy, *client.Client) *client.Client {
-		return func(_ *testing.T, node *member, _ *proxy, c *client.Client) *client.Client {
+func failures() []failure {
+	returns := func(err error) func(*testing.T, *testNode, *proxy, *client.Client) *client.Client {
+		return func(_ *testing.T, node *testNode, _ *proxy, c *client.Client) *client.Client {
 			node.Intercept(func(_ context.Context, req any, apply func() error) error {
-				if releasesUnknown(req) {
+				if isUndo(req) {
 					return apply()
 				}
 				return err
@@ -98,9 +99,9 @@ func troubles() []failure {
 			return c
 		}
 	}
-	hangs := func(_ *testing.T, node *member, _ *proxy, c *client.Client) *client.Client {
+	hangs := func(_ *testing.T, node *testNode, _ *proxy, c *client.Client) *client.Client {
 		node.Intercept(func(ctx context.Context, req any, apply func() error) error {
-			if releasesUnknown(req) {
+			if isUndo(req) {
 				return apply()
 			}
 			<-ctx.Done()
@@ -108,64 +109,64 @@ func troubles() []failure {
 		})
 		return c
 	}
-	elsewhere := func(change func(t *testing.T, cfg *client.Config)) func(*testing.T, *member, *proxy, *client.Client) *client.Client {
-		return func(t *testing.T, node *member, _ *proxy, _ *client.Client) *client.Client {
+	withConfig := func(change func(t *testing.T, cfg *client.Config)) func(*testing.T, *testNode, *proxy, *client.Client) *client.Client {
+		return func(t *testing.T, node *testNode, _ *proxy, _ *client.Client) *client.Client {
 			cfg := client.Config{Endpoints: []string{node.addr}, TryTimeout: 100 * time.Millisecond}
 			change(t, &cfg)
 			return dialWith(t, cfg)
 		}
 	}
-	garbled := func(by func([]byte) []byte) func(*testing.T, *member, *proxy, *client.Client) *client.Client {
-		return func(_ *testing.T, _ *member, p *proxy, c *client.Client) *client.Client {
-			p.garbles.Store(&by)
+	corrupted := func(by func([]byte) []byte) func(*testing.T, *testNode, *proxy, *client.Client) *client.Client {
+		return func(_ *testing.T, _ *testNode, p *proxy, c *client.Client) *client.Client {
+			p.corrupt.Store(&by)
 			return c
 		}
 	}
-	asIs := func(_ *testing.T, _ *member, _ *proxy, c *client.Client) *client.Client { return c }
+	unchanged := func(_ *testing.T, _ *testNode, _ *proxy, c *client.Client) *client.Client { return c }
 	all := []failure{
-		{"somebody holds", context.DeadlineExceeded, false, asIs},
-		{"somebody holds, and the caller leaves", context.Canceled, false, asIs},
-		{"no answer", context.DeadlineExceeded, false, hangs},
-		{"no answer, and the caller leaves", context.Canceled, false, hangs},
-		{"nobody there", context.DeadlineExceeded, false, elsewhere(func(t *testing.T, cfg *client.Config) { cfg.Endpoints[0] = refusingAddr(t) })},
-		{"no name", context.DeadlineExceeded, false, elsewhere(func(t *testing.T, cfg *client.Config) { cfg.Endpoints[0] = silentAddr(t) })},
-		{"a node without TLS", context.DeadlineExceeded, false, elsewhere(func(t *testing.T, cfg *client.Config) { cfg.TLS = new(tls.Config) })},
-		{"a certificate of somebody else", context.DeadlineExceeded, false, elsewhere(func(t *testing.T, cfg *client.Config) {
+		{"held", context.DeadlineExceeded, false, unchanged},
+		{"held, caller cancels", context.Canceled, false, unchanged},
+		{"node hangs", context.DeadlineExceeded, false, hangs},
+		{"node hangs, caller cancels", context.Canceled, false, hangs},
+		{"connection refused", context.DeadlineExceeded, false, withConfig(func(t *testing.T, cfg *client.Config) { cfg.Endpoints[0] = refusingAddr(t) })},
+		{"silent address", context.DeadlineExceeded, false, withConfig(func(t *testing.T, cfg *client.Config) { cfg.Endpoints[0] = silentAddr(t) })},
+		{"node without TLS", context.DeadlineExceeded, false, withConfig(func(t *testing.T, cfg *client.Config) { cfg.TLS = new(tls.Config) })},
+		{"untrusted certificate", context.DeadlineExceeded, false, withConfig(func(t *testing.T, cfg *client.Config) {
 			other := httptest.NewUnstartedServer(nil)
 			other.EnableHTTP2, other.Config.ErrorLog = true, log.New(io.Discard, "", 0)
 			other.StartTLS()
 			t.Cleanup(other.Close)
 			cfg.Endpoints[0], cfg.TLS = other.Listener.Addr().String(), new(tls.Config)
 		})},
-		{"no token", nil, false, elsewhere(func(t *testing.T, cfg *client.Config) { cfg.TokenSource = client.TokenFile("no such file") })},
-		{"a closed client", nil, false, func(_ *testing.T, _ *member, _ *proxy, c *client.Client) *client.Client {
+		{"no token", nil, false, withConfig(func(t *testing.T, cfg *client.Config) { cfg.TokenSource = client.TokenFile("no such file") })},
+		{"client already closed", nil, false, func(_ *testing.T, _ *testNode, _ *proxy, c *client.Client) *client.Client {
 			_ = c.Close()
 			return c
 		}},
-		{"a client that is closed", nil, false, func(t *testing.T, node *member, p *proxy, c *client.Client) *client.Client {
-			asked := node.hang()
-			go func() { <-asked; _ = c.Close() }()
+		{"client closed during the call", nil, false, func(t *testing.T, node *testNode, p *proxy, c *client.Client) *client.Client {
+			received := node.hang()
+			go func() { <-received; _ = c.Close() }()
 			return c
 		}},
-		{"answers without sense", context.DeadlineExceeded, false, garbled(func([]byte) []byte { return []byte("\xff\xff\xff") })},
-		{"empty answers", context.DeadlineExceeded, true, garbled(func([]byte) []byte { return nil })},
-		{"an error of a later version", nil, false, func(t *testing.T, _ *member, p *proxy, _ *client.Client) *client.Client {
-			st, err := status.New(codes.FailedPrecondition, "of later").WithDetails(&semav1.ErrorDetail{Code: 999})
+		{"corrupt responses", context.DeadlineExceeded, false, corrupted(func([]byte) []byte { return []byte("\xff\xff\xff") })},
+		{"empty responses", context.DeadlineExceeded, true, corrupted(func([]byte) []byte { return nil })},
+		{"error from a newer version", nil, false, func(t *testing.T, _ *testNode, p *proxy, _ *client.Client) *client.Client {
+			st, err := status.New(codes.FailedPrecondition, "new error").WithDetails(&semav1.ErrorDetail{Code: 999})
 			if err != nil {
 				t.Fatal(err)
 			}
 			later := st.Err()
-			p.refuses.Store(&later)
+			p.reject.Store(&later)
 			return dial(t, p.addr) // a new client, because the proxy does not reject open streams
 		}},
-		{"a lost answer", context.DeadlineExceeded, false, says(fakenode.ErrLost)},
-		{"a fault of the node", context.DeadlineExceeded, false, says(errors.New("disk on fire"))},
+		{"lost response", context.DeadlineExceeded, false, returns(fakenode.ErrLost)},
+		{"internal error", context.DeadlineExceeded, false, returns(errors.New("disk on fire"))},
 	}
 	for _, err := range apierror.All() {
-		all = append(all, failure{err.Error(), context.DeadlineExceeded, false, says(err)})
+		all = append(all, failure{err.Error(), context.DeadlineExceeded, false, returns(err)})
 	}
 	for code := codes.Canceled; code <= codes.Unauthenticated; code++ {
-		all = append(all, failure{code.String(), context.DeadlineExceeded, false, says(status.Error(code, "no"))})
+		all = append(all, failure{code.String(), context.DeadlineExceeded, false, returns(status.Error(code, "no"))})
 	}
 	return all
 }
@@ -176,21 +177,21 @@ func TestEveryErrorIsDocumented(t *testing.T) {
 	t.Parallel()
 	var begin []func()
 	var all sync.WaitGroup
-	for _, tr := range troubles() {
+	for _, f := range failures() {
 		for _, unary := range []bool{false, true} {
 			node := serve(t, nil)
 			mustAcquire(t, dial(t, node.addr), "held")
 			p := startProxy(t, node.addr)
 			c := dialWith(t, client.Config{Endpoints: []string{p.addr}, Unary: unary, BackoffMax: 50 * time.Millisecond})
-			l, err := c.Lock(within(t, patience), "mine", client.LockOptions{})
+			l, err := c.Lock(withTimeout(t, testutil.Timeout), "mine", client.LockOptions{})
 			if err != nil {
 				t.Fatal(err)
 			}
 			begin = append(begin, func() {
-				calls := allCalls(tr.begin(t, node, p, c))
+				calls := allCalls(f.begin(t, node, p, c))
 				calls["unlock"] = l.Unlock
 				for what, call := range calls {
-					all.Go(func() { expectDocumentedError(t, tr, fmt.Sprintf("%s, %s, unary %v", tr.what, what, unary), call) })
+					all.Go(func() { expectDocumentedError(t, f, fmt.Sprintf("%s, %s, unary %v", f.what, what, unary), call) })
 				}
 			})
 		}
@@ -202,10 +203,10 @@ func TestEveryErrorIsDocumented(t *testing.T) {
 }
 
 // expectDocumentedError makes one call and checks its error.
-func expectDocumentedError(t *testing.T, tr failure, what string, call func(context.Context) error) {
+func expectDocumentedError(t *testing.T, f failure, what string, call func(context.Context) error) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
-	switch tr.ends {
+	switch f.ctxErr {
 	case context.Canceled:
 		time.AfterFunc(200*time.Millisecond, func() { cancel(errCallerGone) })
 	case context.DeadlineExceeded:
@@ -217,11 +218,11 @@ func expectDocumentedError(t *testing.T, tr failure, what string, call func(cont
 	switch {
 	case err == nil:
 	case !apierror.Documented(err):
-		t.Errorf("%s: %v is no documented error", what, err)
-	case errors.Is(err, sema.ErrNoLeader) && tr.ends != nil && !tr.itself && ctx.Err() != nil && !errors.Is(err, ctx.Err()) && !transport.Refuses(status.Code(err)):
+		t.Errorf("%s: %v is not a documented error", what, err)
+	case errors.Is(err, sema.ErrNoLeader) && f.ctxErr != nil && !f.failsEarly && ctx.Err() != nil && !errors.Is(err, ctx.Err()) && !transport.Refuses(status.Code(err)):
 		t.Errorf("%s: %v does not match %v", what, err, ctx.Err())
 	case errors.Is(err, sema.ErrNoLeader) && errors.Is(err, context.Canceled) && !errors.Is(err, errCallerGone):
-		t.Errorf("%s: %v does not tell the cause", what, err)
+		t.Errorf("%s: %v does not match the cancellation cause", what, err)
 	}
 }
 
@@ -234,13 +235,13 @@ func (f writerFunc) Write(p []byte) (int, error) {
 
 // Servers close a real TCP connection at various points without responding. gRPC reports each case
 // differently, but the caller always gets the same advice.
-func TestNodeHangsUp(t *testing.T) {
+func TestClosedConnectionErrorHasAdvice(t *testing.T) {
 	t.Parallel()
 	for name, hangUp := range map[string]func(net.Conn) error{
-		"at once":         func(net.Conn) error { return nil },
-		"without reading": func(c net.Conn) error { return c.(*net.TCPConn).SetLinger(0) },
-		"after a byte":    func(c net.Conn) error { _, err := c.Read(make([]byte, 1)); return err },
-		"after all of it": func(c net.Conn) error { _, err := c.Read(make([]byte, 1<<10)); return err },
+		"immediately":       func(net.Conn) error { return nil },
+		"with a reset":      func(c net.Conn) error { return c.(*net.TCPConn).SetLinger(0) },
+		"after a byte":      func(c net.Conn) error { _, err := c.Read(make([]byte, 1)); return err },
+		"after the preface": func(c net.Conn) error { _, err := c.Read(make([]byte, 1<<10)); return err },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -262,10 +263,10 @@ func TestNodeHangsUp(t *testing.T) {
 				}
 			}()
 			defer func() { _ = l.Close(); <-served }()
-			ctx, cancel := context.WithCancel(within(t, patience))
+			ctx, cancel := context.WithCancel(withTimeout(t, testutil.Timeout))
 			defer cancel()
 			c := dialWith(t, client.Config{
-				Endpoints: []string{l.Addr().String()}, TryTimeout: patience,
+				Endpoints: []string{l.Addr().String()}, TryTimeout: testutil.Timeout,
 				Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: writerFunc(func(line []byte) {
 					if bytes.Contains(line, []byte("try failed")) {
 						cancel() // one failed try is enough

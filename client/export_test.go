@@ -11,7 +11,7 @@ func (c *Client) Heartbeat() (ok bool) { return c.keepAlive.heartbeat(context.Ba
 
 // StopRenewing performs the first step of Close: it stops renewing locks, but leaves the connections
 // open.
-func (c *Client) StopKeeping() { c.keepAlive.close() }
+func (c *Client) StopRenewing() { c.keepAlive.close() }
 
 // SimulateSuspension makes the lock behave as if the machine had been suspended for longer than its
 // TTL. It wakes no goroutine.

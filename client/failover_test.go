@@ -9,9 +9,10 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 )
 
-func TestOneLivingEndpointIsEnough(t *testing.T) {
+func TestOneWorkingEndpointIsEnough(t *testing.T) {
 	virtual(func(t *testing.T) {
 		node := serve(t, nil)
 		var failed []string
@@ -28,16 +29,16 @@ func TestOneLivingEndpointIsEnough(t *testing.T) {
 			}
 		}
 		if len(failed) != 2 {
-			t.Errorf("tries at the two dead ones, want one each:\n%s", strings.Join(failed, ""))
+			t.Errorf("want one failed try for each dead endpoint, got:\n%s", strings.Join(failed, ""))
 		}
 	})(t)
 }
 
-func TestAHangingNodeIsLeftForAnother(t *testing.T) {
+func TestFailoverFromHangingNode(t *testing.T) {
 	virtual(func(t *testing.T) {
 		hanging, node := serve(t, nil), serve(t, nil)
 		c := dialWith(t, client.Config{Endpoints: []string{hanging.addr, node.addr}, TryTimeout: 400 * time.Millisecond})
-		if _, err := c.Status(within(t, patience)); err != nil { // waits for the connection
+		if _, err := c.Status(withTimeout(t, testutil.Timeout)); err != nil { // waits for the connection
 			t.Error(err)
 		}
 		before := len(hanging.Requests())
@@ -49,24 +50,24 @@ func TestAHangingNodeIsLeftForAnother(t *testing.T) {
 			}
 		}
 		if n := len(hanging.Requests()) - before; n != 1 {
-			t.Errorf("the hanging node was asked %d times", n)
+			t.Errorf("the hanging node got %d requests, want 1", n)
 		}
 	})(t)
 }
 
 // A hanging node must not use up the whole of a short deadline.
-func TestTryLeavesTimeForAnother(t *testing.T) {
+func TestTryLeavesTimeForAnotherNode(t *testing.T) {
 	virtual(func(t *testing.T) {
 		hanging, node := serve(t, nil), serve(t, nil)
 		hanging.hang()
 		c := dialWith(t, client.Config{Endpoints: []string{hanging.addr, node.addr}, TryTimeout: time.Hour})
-		if _, err := c.Acquire(within(t, time.Second), "a", "me", timeout); err != nil {
+		if _, err := c.Acquire(withTimeout(t, time.Second), "a", "me", timeout); err != nil {
 			t.Error(err)
 		}
 	})(t)
 }
 
-func TestAHintIsFollowedAndRemembered(t *testing.T) {
+func TestRedirectIsFollowedAndRemembered(t *testing.T) {
 	virtual(func(t *testing.T) {
 		follower, leader := serve(t, nil), serve(t, nil)
 		follower.follow(leader.addr, leader.addr)
@@ -74,20 +75,20 @@ func TestAHintIsFollowedAndRemembered(t *testing.T) {
 		c := dialWith(t, client.Config{Endpoints: []string{follower.addr}, BackoffBase: time.Hour})
 		mustAcquire(t, c, "a")
 		for range 10 {
-			if _, err := c.Get(within(t, patience), "a"); err != nil {
+			if _, err := c.Get(withTimeout(t, testutil.Timeout), "a"); err != nil {
 				t.Error(err)
 			}
 		}
 		if n := len(follower.Requests()); n != 1 {
-			t.Errorf("the follower was asked %d times", n)
+			t.Errorf("the follower got %d requests, want 1", n)
 		}
 		if retry := leader.acquires()[0].Retry; retry {
-			t.Error("a call that was refused counts as one that may have taken effect")
+			t.Error("a redirected call was marked as a retry")
 		}
 	})(t)
 }
 
-func TestHintedLeaderThatStopsLeading(t *testing.T) {
+func TestFailoverFromRedirectedLeader(t *testing.T) {
 	virtual(func(t *testing.T) {
 		first, second := serve(t, nil), serve(t, nil)
 		second.follow(first.addr, first.addr)
@@ -100,18 +101,18 @@ func TestHintedLeaderThatStopsLeading(t *testing.T) {
 }
 
 // Two nodes each report the other as the leader. The client backs off, but does not give up.
-func TestCircularHints(t *testing.T) {
+func TestCircularRedirectsBackOff(t *testing.T) {
 	virtual(func(t *testing.T) {
 		one, two := serve(t, nil), serve(t, nil)
 		one.follow(two.addr, two.addr)
 		two.follow(one.addr, one.addr)
 		c := dialWith(t, client.Config{Endpoints: []string{one.addr, two.addr}, BackoffBase: 50 * time.Millisecond})
-		_, err := c.Acquire(within(t, 500*time.Millisecond), "a", "me", timeout)
+		_, err := c.Acquire(withTimeout(t, 500*time.Millisecond), "a", "me", timeout)
 		if !errors.Is(err, sema.ErrNoLeader) {
 			t.Errorf("got %v", err)
 		}
 		if n := len(one.Requests()) + len(two.Requests()); n > 100 {
-			t.Errorf("asked %d times in half a second", n)
+			t.Errorf("got %d requests in 500 ms, want at most 100", n)
 		}
 		two.Intercept(nil)
 		mustAcquire(t, c, "a")
@@ -119,12 +120,12 @@ func TestCircularHints(t *testing.T) {
 }
 
 // A forwarding node reports the leader's address, and the client then calls the leader directly.
-func TestKnownLeaderIsAskedDirectly(t *testing.T) {
-	follower, leader := serve(t, passing(t)), serve(t, nil)
+func TestClientSwitchesFromFollowerToLeader(t *testing.T) {
+	follower, leader := serve(t, newPeers(t)), serve(t, nil)
 	follower.follow(leader.addr, leader.addr)
 	c := dial(t, follower.addr)
 	mustAcquire(t, c, "a")
-	limit := time.Now().Add(patience)
+	limit := time.Now().Add(testutil.Timeout)
 	for inARow := 0; inARow < 10; inARow++ {
 		before := len(follower.Requests())
 		if _, err := c.Get(t.Context(), "a"); err != nil {
@@ -134,7 +135,7 @@ func TestKnownLeaderIsAskedDirectly(t *testing.T) {
 			inARow = 0
 		}
 		if time.Now().After(limit) {
-			t.Fatalf("waited %v for the client to ask the leader directly", patience)
+			t.Fatalf("waited %v for the client to ask the leader directly", testutil.Timeout)
 		}
 	}
 	leader.kill()
@@ -144,21 +145,21 @@ func TestKnownLeaderIsAskedDirectly(t *testing.T) {
 
 // The client knows the leader but cannot reach it. Calls keep going through the follower, and never
 // wait for a connection to the leader.
-func TestUnreachableLeaderCostsNothing(t *testing.T) {
+func TestClientStaysWithFollowerIfLeaderIsUnreachable(t *testing.T) {
 	for what, unreachable := range map[string]string{"refused": refusingAddr(t), "silent": silentAddr(t), "no address": "leader.invalid"} {
 		t.Run(what, virtual(func(t *testing.T) {
-			follower, leader := serve(t, passing(t)), serve(t, nil)
+			follower, leader := serve(t, newPeers(t)), serve(t, nil)
 			follower.follow(leader.addr, unreachable)
 			// A backoff would last up to an hour, so no try may fail.
 			c := dialWith(t, client.Config{Endpoints: []string{follower.addr}, BackoffBase: time.Hour})
 			mustAcquire(t, c, "a")
 			for range 200 {
-				if _, err := c.Get(within(t, 10*time.Second), "a"); err != nil {
+				if _, err := c.Get(withTimeout(t, 10*time.Second), "a"); err != nil {
 					t.Fatal(err)
 				}
 			}
 			if got, want := len(follower.Requests()), len(leader.Requests()); got != want {
-				t.Errorf("the follower was asked %d times, and passed on %d", got, want)
+				t.Errorf("the follower got %d requests but forwarded %d", got, want)
 			}
 		}))
 	}
@@ -166,69 +167,69 @@ func TestUnreachableLeaderCostsNothing(t *testing.T) {
 
 // A node that does not forward calls redirects to an unreachable leader, while another endpoint can
 // respond.
-func TestFailedHintIsNotFollowedAgain(t *testing.T) {
+func TestFailedRedirectIsNotFollowedAgain(t *testing.T) {
 	virtual(func(t *testing.T) {
-		misled, node := serve(t, nil), serve(t, nil)
-		nowhere := silentAddr(t)
-		misled.follow(nowhere, nowhere)
+		redirecting, node := serve(t, nil), serve(t, nil)
+		unreachable := silentAddr(t)
+		redirecting.follow(unreachable, unreachable)
 		followed := 0
-		c := dialWith(t, client.Config{Endpoints: []string{misled.addr, node.addr}, TryTimeout: 400 * time.Millisecond, BackoffMax: 30 * time.Millisecond,
+		c := dialWith(t, client.Config{Endpoints: []string{redirecting.addr, node.addr}, TryTimeout: 400 * time.Millisecond, BackoffMax: 30 * time.Millisecond,
 			Logger: onFailure(func(line string) {
-				if strings.Contains(line, "endpoint="+nowhere) {
+				if strings.Contains(line, "endpoint="+unreachable) {
 					followed++
 				}
 			})})
 		mustAcquire(t, c, "a")
-		node.answerNext(sema.ErrClosed, sema.ErrClosed, sema.ErrClosed) // sends the client back to the other node three times
-		if _, err := c.Get(within(t, patience), "a"); err != nil {
+		node.failNext(sema.ErrClosed, sema.ErrClosed, sema.ErrClosed) // sends the client back to the other node three times
+		if _, err := c.Get(withTimeout(t, testutil.Timeout), "a"); err != nil {
 			t.Error(err)
 		}
-		if n := len(misled.Requests()); n < 3 {
-			t.Errorf("the node that is misled was asked %d times, want 3 or more: the test does not show what it should", n)
+		if n := len(redirecting.Requests()); n < 3 {
+			t.Errorf("the redirecting node got %d requests, want at least 3 for a meaningful test", n)
 		}
 		if followed != 1 {
-			t.Errorf("the hint was followed %d times", followed)
+			t.Errorf("followed the redirect %d times, want 1", followed)
 		}
 	})(t)
 }
 
-func TestOverloadedIsAskedLater(t *testing.T) {
+func TestOverloadIsRetriedOnSameNode(t *testing.T) {
 	virtual(func(t *testing.T) {
 		node, other := serve(t, nil), serve(t, nil)
-		node.answerNext(sema.ErrOverloaded, sema.ErrOverloaded, sema.ErrOverloaded)
+		node.failNext(sema.ErrOverloaded, sema.ErrOverloaded, sema.ErrOverloaded)
 		c := dial(t, node.addr, other.addr)
 		mustAcquire(t, c, "a")
 		requests := node.acquires()
 		if len(requests) != 4 {
-			t.Errorf("asked %d times, want 4", len(requests))
+			t.Errorf("got %d requests, want 4", len(requests))
 		}
 		for _, req := range requests {
 			if req.Attempt != requests[0].Attempt || req.Retry {
-				t.Errorf("asked %+v after %+v, want the same attempt, which had no effect yet", req, requests[0])
+				t.Errorf("got %+v after %+v, want the same attempt without Retry", req, requests[0])
 			}
 		}
 		if n := len(other.Requests()); n != 0 {
-			t.Errorf("the other node was asked %d times: it would only pass it on", n)
+			t.Errorf("the other node got %d requests, want 0", n)
 		}
 	})(t)
 }
 
-func TestOverloadedIsNotAskedAllTheTime(t *testing.T) {
+func TestOverloadRetriesBackOff(t *testing.T) {
 	virtual(func(t *testing.T) {
 		node := serve(t, nil)
 		node.Intercept(func(_ context.Context, _ any, _ func() error) error { return sema.ErrOverloaded })
 		c := dialWith(t, client.Config{Endpoints: []string{node.addr}, BackoffBase: 50 * time.Millisecond})
-		_, err := c.Acquire(within(t, 600*time.Millisecond), "a", "me", timeout)
+		_, err := c.Acquire(withTimeout(t, 600*time.Millisecond), "a", "me", timeout)
 		if !errors.Is(err, sema.ErrNoLeader) {
 			t.Errorf("got %v", err)
 		}
 		if n := len(node.Requests()); n > 40 {
-			t.Errorf("asked %d times in 600 ms with pauses of 25 ms and more on average", n)
+			t.Errorf("got %d requests in 600 ms, want at most 40", n)
 		}
 	})(t)
 }
 
-func TestANodeThatStopsIsLeft(t *testing.T) {
+func TestFailoverFromStoppingNode(t *testing.T) {
 	virtual(func(t *testing.T) {
 		stopping, node := serve(t, nil), serve(t, nil)
 		stopping.Intercept(func(_ context.Context, _ any, _ func() error) error { return sema.ErrClosed })
@@ -236,7 +237,7 @@ func TestANodeThatStopsIsLeft(t *testing.T) {
 		mustAcquire(t, c, "a")
 		mustAcquire(t, c, "b")
 		if n := len(stopping.Requests()); n != 1 {
-			t.Errorf("the stopping node was asked %d times", n)
+			t.Errorf("the stopping node got %d requests, want 1", n)
 		}
 	})(t)
 }
@@ -249,17 +250,17 @@ func TestAvoidedAddressIsUsedAgain(t *testing.T) {
 		c := dial(t, follower.addr)
 		mustAcquire(t, c, "a")
 		leader.kill()
-		if _, err := c.Get(within(t, 300*time.Millisecond), "a"); !errors.Is(err, sema.ErrNoLeader) {
+		if _, err := c.Get(withTimeout(t, 300*time.Millisecond), "a"); !errors.Is(err, sema.ErrNoLeader) {
 			t.Errorf("without a leader: %v", err)
 		}
 		back := serveAt(t, leader.addr, nil)
 		start := time.Now()
 		mustAcquire(t, c, "b")
 		if took := time.Since(start); took > 5*time.Second {
-			t.Errorf("it took %v to come back", took)
+			t.Errorf("reconnected after %v, want at most 5s", took)
 		}
 		if len(back.Requests()) == 0 {
-			t.Error("somebody else answered")
+			t.Error("the restarted leader got no request")
 		}
 	})(t)
 }

@@ -66,11 +66,11 @@ func lockMany(b *testing.B, c *client.Client, n int) []*client.Lock {
 // forEach calls do for all values, a few hundred at a time.
 func forEach[T any](all []T, do func(T)) {
 	var wg sync.WaitGroup
-	room := make(chan struct{}, 256)
+	slots := make(chan struct{}, 256)
 	for _, one := range all {
-		room <- struct{}{}
+		slots <- struct{}{}
 		wg.Go(func() {
-			defer func() { <-room }()
+			defer func() { <-slots }()
 			do(one)
 		})
 	}

@@ -13,13 +13,12 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
-const aMinute = time.Minute
-
 // withLocalClient runs a test in virtual time, with a real client of an in-process fake node.
-func inVirtualTime(t *testing.T, test func(t *testing.T, node *fakenode.Node, c *client.Client)) {
+func withLocalClient(t *testing.T, test func(t *testing.T, node *fakenode.Node, c *client.Client)) {
 	synctest.Test(t, func(t *testing.T) {
 		node := new(fakenode.Node)
 		local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: node})
@@ -47,15 +46,15 @@ func unlock(t *testing.T, l *client.Lock) {
 }
 
 // renewalLog records the size and timing of renewal requests.
-type touches struct {
+type renewalLog struct {
 	mu    sync.Mutex
 	sizes []int
 	last  map[uint64]time.Time
 	gaps  map[uint64]time.Duration // longest interval between two renewals, by token
 }
 
-func watchTouches(node *fakenode.Node) *touches {
-	ts := &touches{last: map[uint64]time.Time{}, gaps: map[uint64]time.Duration{}}
+func logRenewals(node *fakenode.Node) *renewalLog {
+	ts := &renewalLog{last: map[uint64]time.Time{}, gaps: map[uint64]time.Duration{}}
 	node.Intercept(func(_ context.Context, req any, apply func() error) error {
 		if all, ok := req.(transport.TouchAllRequest); ok {
 			ts.mu.Lock()
@@ -73,14 +72,14 @@ func watchTouches(node *fakenode.Node) *touches {
 	return ts
 }
 
-func TestOneMessageKeepsAllLocksAlive(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
-		ts := watchTouches(node)
+func TestOneRequestRenewsAllLocks(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		ts := logRenewals(node)
 		var locks []*client.Lock
 		for i := range 100 {
 			locks = append(locks, lock(t, c, fmt.Sprint("lock ", i), client.LockOptions{Timeout: 30 * time.Second}))
 		}
-		time.Sleep(10 * aMinute)
+		time.Sleep(10 * time.Minute)
 		for _, l := range locks {
 			if err := l.Context().Err(); err != nil {
 				t.Fatalf("%s: %v", l.Name(), context.Cause(l.Context()))
@@ -90,11 +89,11 @@ func TestOneMessageKeepsAllLocksAlive(t *testing.T) {
 		ts.mu.Lock()
 		defer ts.mu.Unlock()
 		if n := len(ts.sizes); n < 60 || n > 67 { // every 10 s, minus up to 10% jitter
-			t.Errorf("%d messages in 10 minutes", n)
+			t.Errorf("got %d renewal requests in 10 minutes, want 60 to 67", n)
 		}
 		for _, size := range ts.sizes {
 			if size != len(locks) {
-				t.Errorf("a message for %d locks", size)
+				t.Errorf("got a renewal request of unexpected size %d", size)
 			}
 		}
 	})
@@ -102,9 +101,9 @@ func TestOneMessageKeepsAllLocksAlive(t *testing.T) {
 
 // A lock with a short TTL causes more requests, but no extra renewals of locks with long TTLs. No
 // renewal is late.
-func TestLocksOfLongTimeoutsAreTouchedSeldom(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
-		ts := watchTouches(node)
+func TestRenewalFrequencyFollowsEachTTL(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		ts := logRenewals(node)
 		timeouts := map[uint64]time.Duration{}
 		var locks []*client.Lock
 		for i, timeout := range []time.Duration{sema.MinTimeout, time.Second, 30 * time.Second, 30 * time.Second, time.Hour} {
@@ -112,7 +111,7 @@ func TestLocksOfLongTimeoutsAreTouchedSeldom(t *testing.T) {
 			locks, timeouts[l.Token()] = append(locks, l), timeout
 		}
 		began := time.Now()
-		time.Sleep(20 * aMinute)
+		time.Sleep(20 * time.Minute)
 		ts.mu.Lock()
 		touched := 0
 		for _, size := range ts.sizes {
@@ -121,13 +120,13 @@ func TestLocksOfLongTimeoutsAreTouchedSeldom(t *testing.T) {
 		want := 0
 		for token, timeout := range timeouts {
 			if gap := ts.gaps[token]; gap > timeout/3 {
-				t.Errorf("timeout %v: %v between two touches", timeout, gap)
+				t.Errorf("TTL %v: %v between two renewals, want at most a third", timeout, gap)
 			}
 			want += int(time.Since(began) / (timeout / 3))
 		}
 		ts.mu.Unlock()
 		if touched < want || touched > want*115/100 {
-			t.Errorf("%d touches, want %d or up to a tenth more", touched, want)
+			t.Errorf("got %d renewals, want %d plus at most 15%%", touched, want)
 		}
 		for _, l := range locks {
 			unlock(t, l)
@@ -136,12 +135,12 @@ func TestLocksOfLongTimeoutsAreTouchedSeldom(t *testing.T) {
 }
 
 // A new lock with a shorter TTL does not wait for the heartbeat that is already scheduled.
-func TestShorterTimeoutIsTouchedInTime(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
+func TestNewLockWithShorterTTLIsRenewedInTime(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
 		long := lock(t, c, "long", client.LockOptions{Timeout: time.Hour})
-		time.Sleep(aMinute)
+		time.Sleep(time.Minute)
 		short := lock(t, c, "short", client.LockOptions{Timeout: sema.MinTimeout})
-		time.Sleep(aMinute)
+		time.Sleep(time.Minute)
 		if err := short.Context().Err(); err != nil {
 			t.Error(context.Cause(short.Context()))
 		}
@@ -156,9 +155,9 @@ func TestShorterTimeoutIsTouchedInTime(t *testing.T) {
 
 // If renewals fail, a lock is lost one TTL, minus the drift margin, after its last successful request
 // was sent.
-func TestLockEndsInTimeIfNobodyAnswers(t *testing.T) {
+func TestLockIsLostInTimeWithoutResponses(t *testing.T) {
 	for _, windDown := range []time.Duration{0, 10 * time.Second} {
-		inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 			const slow = 3 * time.Second
 			node.Intercept(func(_ context.Context, _ any, apply func() error) error {
 				err := apply()
@@ -174,10 +173,10 @@ func TestLockEndsInTimeIfNobodyAnswers(t *testing.T) {
 			}
 			<-l.Context().Done()
 			if d := time.Until(good.Add(-windDown)); d < -2*time.Millisecond || d > 2*time.Millisecond {
-				t.Errorf("wind-down %v: ended %v before its time", windDown, d)
+				t.Errorf("wind-down %v: the context was canceled %v early", windDown, d)
 			}
 			if cause := context.Cause(l.Context()); !errors.Is(cause, sema.ErrLost) {
-				t.Errorf("ended with %v", cause)
+				t.Errorf("context cause = %v, want ErrLost", cause)
 			}
 			node.Intercept(nil)
 			unlock(t, l) // no other client has acquired it
@@ -186,8 +185,8 @@ func TestLockEndsInTimeIfNobodyAnswers(t *testing.T) {
 }
 
 // The lease counts from when a renewal was sent, not from when its response arrived.
-func TestTouchCountsFromBeforeItWasSent(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestLeaseCountsFromSendingTheRenewal(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		const timeout, slow = 30 * time.Second, 1500 * time.Millisecond
 		l := lock(t, c, "a", client.LockOptions{Timeout: timeout})
 		var touched time.Time
@@ -206,15 +205,15 @@ func TestTouchCountsFromBeforeItWasSent(t *testing.T) {
 		<-l.Context().Done()
 		want := touched.Add(timeout - sema.DriftMargin(timeout))
 		if d := time.Until(want); d < -2*time.Millisecond || d > 2*time.Millisecond {
-			t.Errorf("ended %v before its time", d)
+			t.Errorf("the context was canceled %v early", d)
 		}
 		node.Intercept(nil)
 		unlock(t, l)
 	})
 }
 
-func TestLateAnswerDoesNotReviveALock(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestLateResponseDoesNotReviveLock(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: 3 * time.Second})
 		answers := make(chan struct{})
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
@@ -227,16 +226,16 @@ func TestLateAnswerDoesNotReviveALock(t *testing.T) {
 		})
 		<-l.Context().Done()
 		close(answers)
-		time.Sleep(aMinute)
+		time.Sleep(time.Minute)
 		if !errors.Is(context.Cause(l.Context()), sema.ErrLost) {
-			t.Errorf("ended with %v", context.Cause(l.Context()))
+			t.Errorf("context cause = %v, want ErrLost", context.Cause(l.Context()))
 		}
 		unlock(t, l)
 	})
 }
 
-func TestLockThatWasTakenAwayEndsWithTheNextTouch(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestRevokedLockIsLostAtNextRenewal(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: 30 * time.Second})
 		other := lock(t, c, "b", client.LockOptions{Timeout: 30 * time.Second})
 		node.End("a")
@@ -250,14 +249,14 @@ func TestLockThatWasTakenAwayEndsWithTheNextTouch(t *testing.T) {
 		}
 		first := l.Unlock(t.Context())
 		if again := l.Unlock(t.Context()); !errors.Is(first, sema.ErrLost) || again != first {
-			t.Errorf("unlock says %v, then %v", first, again)
+			t.Errorf("Unlock returned %v, then %v; want ErrLost twice", first, again)
 		}
 		unlock(t, other)
 	})
 }
 
 func TestUnlockIsIdempotent(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{})
 		var wg sync.WaitGroup
 		for range 10 {
@@ -265,20 +264,20 @@ func TestUnlockIsIdempotent(t *testing.T) {
 		}
 		wg.Wait()
 		if !errors.Is(l.Context().Err(), context.Canceled) || errors.Is(context.Cause(l.Context()), sema.ErrLost) {
-			t.Errorf("the context ended with %v", context.Cause(l.Context()))
+			t.Errorf("context cause = %v, want Canceled", context.Cause(l.Context()))
 		}
 		next := lock(t, c, "a", client.LockOptions{})
 		unlock(t, l) // must not release the new lock
 		if node.Holder("a").Token != next.Token() {
-			t.Error("a second unlock ended somebody else's hold")
+			t.Error("a repeated Unlock released the next holder's lock")
 		}
 		unlock(t, next)
 	})
 }
 
 // If the response to Unlock is lost, a second Unlock succeeds.
-func TestUnlockWhoseAnswerWasLost(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestUnlockSucceedsAfterLostResponse(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{})
 		node.Intercept(func(_ context.Context, _ any, apply func() error) error {
 			_ = apply()
@@ -295,8 +294,8 @@ func TestUnlockWhoseAnswerWasLost(t *testing.T) {
 }
 
 // Unlock stops trying after one TTL, because the lock has expired by then.
-func TestUnlockGivesUpAfterTheTimeout(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestUnlockGivesUpAfterTTL(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: 10 * time.Second})
 		node.Intercept(func(context.Context, any, func() error) error { return fakenode.ErrLost })
 		began := time.Now()
@@ -310,30 +309,30 @@ func TestUnlockGivesUpAfterTheTimeout(t *testing.T) {
 
 // Unlock releases the lock even if its context is done, so that other clients need not wait for the TTL
 // just because a caller went away.
-func TestUnlockWhoseContextEnds(t *testing.T) {
+func TestUnlockReleasesDespiteDoneContext(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		ctx  func(parent context.Context) (context.Context, context.CancelFunc)
 	}{
-		{"cancelled before", func(ctx context.Context) (context.Context, context.CancelFunc) {
+		{"already canceled", func(ctx context.Context) (context.Context, context.CancelFunc) {
 			ctx, cancel := context.WithCancel(ctx)
 			cancel()
 			return ctx, cancel
 		}},
-		{"late before", func(ctx context.Context) (context.Context, context.CancelFunc) {
+		{"already expired", func(ctx context.Context) (context.Context, context.CancelFunc) {
 			return context.WithDeadline(ctx, time.Now().Add(-time.Second))
 		}},
-		{"cancelled meanwhile", func(ctx context.Context) (context.Context, context.CancelFunc) {
+		{"canceled during the call", func(ctx context.Context) (context.Context, context.CancelFunc) {
 			ctx, cancel := context.WithCancel(ctx)
 			time.AfterFunc(100*time.Millisecond, cancel)
 			return ctx, cancel
 		}},
-		{"late meanwhile", func(ctx context.Context) (context.Context, context.CancelFunc) {
+		{"expires during the call", func(ctx context.Context) (context.Context, context.CancelFunc) {
 			return context.WithTimeout(ctx, 100*time.Millisecond)
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+			withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 				l := lock(t, c, "a", client.LockOptions{})
 				slowDown(node, time.Second)
 				ctx, cancel := tt.ctx(t.Context())
@@ -343,7 +342,7 @@ func TestUnlockWhoseContextEnds(t *testing.T) {
 					t.Errorf("unlock: %v", err)
 				}
 				if held := node.Holder("a"); held.Token != 0 || time.Since(began) > 5*time.Second {
-					t.Errorf("after %v it is held by %q", time.Since(began), held.Owner)
+					t.Errorf("after %v the holder is %q, want a free semaphore within 5s", time.Since(began), held.Owner)
 				}
 			})
 		})
@@ -351,9 +350,9 @@ func TestUnlockWhoseContextEnds(t *testing.T) {
 }
 
 // If its context is done and there is no leader, Unlock gives up quickly and renewal stops.
-func TestUnlockAfterItsContextWithoutANode(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
-		ts := watchTouches(node)
+func TestUnlockWithDoneContextGivesUpWithoutLeader(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		ts := logRenewals(node)
 		l := lock(t, c, "a", client.LockOptions{})
 		short := lock(t, c, "b", client.LockOptions{Timeout: time.Second})
 		node.Intercept(func(context.Context, any, func() error) error { return &sema.NotLeaderError{} })
@@ -363,17 +362,17 @@ func TestUnlockAfterItsContextWithoutANode(t *testing.T) {
 			began := time.Now()
 			err := l.Unlock(ended)
 			if !errors.Is(err, context.Canceled) || !errors.Is(err, sema.ErrNoLeader) || l.Context().Err() == nil {
-				t.Errorf("unlock: %v, and the context: %v", err, l.Context().Err())
+				t.Errorf("Unlock = %v and context error = %v, want both canceled", err, l.Context().Err())
 			}
 			if d := time.Since(began); d > most+time.Second {
-				t.Errorf("it took %v, want %v at most", d, most)
+				t.Errorf("Unlock took %v, want at most %v", d, most)
 			}
 		}
-		time.Sleep(aMinute)
+		time.Sleep(time.Minute)
 		ts.mu.Lock()
 		defer ts.mu.Unlock()
 		if len(ts.sizes) != 0 {
-			t.Errorf("%d messages kept them alive", len(ts.sizes))
+			t.Errorf("got %d renewal requests after Unlock, want 0", len(ts.sizes))
 		}
 		node.Intercept(nil)
 		unlock(t, l)
@@ -381,14 +380,14 @@ func TestUnlockAfterItsContextWithoutANode(t *testing.T) {
 }
 
 // A lock that was granted after a long wait is renewed in time, even with a long WindDown.
-func TestSlowLockIsTouchedInTime(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
+func TestLockIsRenewedInTimeAfterLongWait(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
 		first := lock(t, c, "a", client.LockOptions{})
 		time.AfterFunc(9*time.Second, func() { unlock(t, first) })
 		second := lock(t, c, "a", client.LockOptions{Timeout: 30 * time.Second, WindDown: 15 * time.Second})
-		time.Sleep(aMinute)
+		time.Sleep(time.Minute)
 		if err := second.Context().Err(); err != nil {
-			t.Errorf("in a healthy cluster: %v", context.Cause(second.Context()))
+			t.Errorf("lost the lock in a healthy cluster: %v", context.Cause(second.Context()))
 		}
 		unlock(t, second)
 	})
@@ -396,8 +395,8 @@ func TestSlowLockIsTouchedInTime(t *testing.T) {
 
 // A lock with a short TTL is acquired while a renewal request for a long TTL hangs. The new lock is
 // still renewed in time.
-func TestSlowMessageDoesNotStarveAShortTimeout(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestHangingRenewalDoesNotStarveShortTTL(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		hung := make(chan struct{}, 1)
 		long := lock(t, c, "long", client.LockOptions{Timeout: 3 * time.Minute})
 		node.Intercept(func(ctx context.Context, req any, apply func() error) error {
@@ -415,7 +414,7 @@ func TestSlowMessageDoesNotStarveAShortTimeout(t *testing.T) {
 		short := lock(t, c, "short", client.LockOptions{Timeout: time.Second})
 		time.Sleep(30 * time.Second)
 		if err := short.Context().Err(); err != nil {
-			t.Errorf("the short one: %v", context.Cause(short.Context()))
+			t.Errorf("lost the lock with the short TTL: %v", context.Cause(short.Context()))
 		}
 		node.Intercept(nil)
 		unlock(t, short)
@@ -437,11 +436,11 @@ func slowDown(node *fakenode.Node, d time.Duration) {
 
 // A constant stream of short-lived locks with a shorter TTL must not keep canceling the renewal of a
 // long-lived lock.
-func TestLocksThatComeAndGoDoNotStarveALongOne(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestLockChurnDoesNotStarveRenewal(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		slowDown(node, 50*time.Millisecond)
 		long := lock(t, c, "long", client.LockOptions{Timeout: 30 * time.Second})
-		ctx, cancel := context.WithTimeout(t.Context(), 5*aMinute)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		var workers sync.WaitGroup
 		for i := range 20 {
@@ -457,28 +456,28 @@ func TestLocksThatComeAndGoDoNotStarveALongOne(t *testing.T) {
 		}
 		workers.Wait()
 		if err := long.Context().Err(); err != nil {
-			t.Errorf("in a healthy cluster: %v", context.Cause(long.Context()))
+			t.Errorf("lost the lock in a healthy cluster: %v", context.Cause(long.Context()))
 		}
 		unlock(t, long)
 	})
 }
 
 // Slow responses are accepted if the TTL leaves time for them.
-func TestSlowAnswersAreWaitedFor(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestRenewalToleratesSlowResponses(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		slowDown(node, 200*time.Millisecond)
 		l := lock(t, c, "a", client.LockOptions{Timeout: time.Second})
-		time.Sleep(aMinute)
+		time.Sleep(time.Minute)
 		if err := l.Context().Err(); err != nil {
-			t.Errorf("in a healthy cluster: %v", context.Cause(l.Context()))
+			t.Errorf("lost the lock in a healthy cluster: %v", context.Cause(l.Context()))
 		}
 		unlock(t, l)
 	})
 }
 
 // One renewal is slow, as during an election. The next one must still arrive before the lease expires.
-func TestOneSlowAnswerLeavesTimeForTheNextTouch(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestSlowRenewalLeavesTimeForTheNext(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: time.Second})
 		touches := 0
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
@@ -492,43 +491,43 @@ func TestOneSlowAnswerLeavesTimeForTheNextTouch(t *testing.T) {
 		})
 		time.Sleep(10 * time.Second)
 		if err := l.Context().Err(); err != nil {
-			t.Errorf("after %d touches: %v", touches, context.Cause(l.Context()))
+			t.Errorf("lost the lock after %d renewals: %v", touches, context.Cause(l.Context()))
 		}
 		unlock(t, l)
 	})
 }
 
-func TestLockWaitsItsTurnAndNoLonger(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestLockWaitsUntilGrantOrTimeout(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		first := lock(t, c, "a", client.LockOptions{Owner: "first"})
 		var held *sema.HeldError
 		if _, err := c.TryLock(t.Context(), "a", client.LockOptions{}); !errors.As(err, &held) || held.Info.Owner != "first" {
-			t.Errorf("without waiting: %v", err)
+			t.Errorf("TryLock = %v, want a HeldError", err)
 		}
 		began := time.Now()
 		_, err := c.Lock(t.Context(), "a", client.LockOptions{Wait: 5 * time.Second})
 		if !errors.As(err, &held) || held.Info.Owner != "first" || !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("waiting for 5 s: %v", err)
+			t.Errorf("Lock with Wait = %v, want a HeldError with DeadlineExceeded", err)
 		}
 		if d := time.Since(began); d != 5*time.Second || len(node.Line("a")) != 0 {
-			t.Errorf("waited for %v, and in line are %v", d, node.Line("a"))
+			t.Errorf("waited %v and left queue %v, want 5s and an empty queue", d, node.Line("a"))
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		if _, err = c.Lock(ctx, "a", client.LockOptions{}); !errors.Is(err, context.Canceled) || errors.Is(err, sema.ErrHeld) {
-			t.Errorf("cancelled: %v", err)
+			t.Errorf("canceled Lock = %v, want Canceled", err)
 		}
-		time.AfterFunc(aMinute, func() { unlock(t, first) })
+		time.AfterFunc(time.Minute, func() { unlock(t, first) })
 		second := lock(t, c, "a", client.LockOptions{Owner: "second", Wait: time.Hour})
 		if d := time.Until(second.Deadline()); d < 29*time.Second {
-			t.Errorf("it is good for %v, after a long wait", d)
+			t.Errorf("the lock is valid for %v after a long wait, want at least 29s", d)
 		}
 		unlock(t, second)
 	})
 }
 
 // The error at the deadline names the holder, and does not claim that the node failed to respond.
-func TestADeadlineNamesTheHolder(t *testing.T) {
+func TestDeadlineErrorNamesHolder(t *testing.T) {
 	for what, call := range map[string]func(context.Context, *client.Client) error{
 		"lock": func(ctx context.Context, c *client.Client) error {
 			_, err := c.Lock(ctx, "a", client.LockOptions{})
@@ -560,7 +559,7 @@ func TestADeadlineNamesTheHolder(t *testing.T) {
 
 // A node that reported a queue position has responded, even if the client then fails to leave the
 // queue.
-func TestPlaceInLineCountsAsAnAnswer(t *testing.T) {
+func TestQueuePositionCountsAsResponse(t *testing.T) {
 	for _, unary := range []bool{false, true} {
 		virtual(func(t *testing.T) {
 			node := serve(t, nil)
@@ -582,8 +581,8 @@ func TestPlaceInLineCountsAsAnAnswer(t *testing.T) {
 
 // Canceling the context passed to Lock cancels the lock's context, but the lock stays held until
 // Unlock.
-func TestContextOfTheCallDoesNotEndTheHold(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestCanceledContextDoesNotReleaseLock(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		ctx, cancel := context.WithCancel(t.Context())
 		l, err := c.Lock(ctx, "a", client.LockOptions{})
 		if err != nil {
@@ -591,18 +590,18 @@ func TestContextOfTheCallDoesNotEndTheHold(t *testing.T) {
 		}
 		cancel()
 		if err := l.Context().Err(); !errors.Is(err, context.Canceled) {
-			t.Errorf("the work's context: %v", err)
+			t.Errorf("context error = %v, want Canceled", err)
 		}
-		time.Sleep(10 * aMinute)
+		time.Sleep(10 * time.Minute)
 		if node.Holder("a").UpdatedAt.Before(time.Now().Add(-11 * time.Second)) {
-			t.Error("the hold is not kept any more")
+			t.Error("the lock is no longer renewed")
 		}
 		unlock(t, l)
 	})
 }
 
-func TestClosedClientTellsItsLocksInTime(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
+func TestLocksAreLostInTimeAfterClose(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: 30 * time.Second})
 		time.Sleep(20 * time.Second) // long enough for two renewals
 		c.Close()
@@ -622,8 +621,8 @@ func TestClosedClientTellsItsLocksInTime(t *testing.T) {
 
 // After Close, the client no longer watches for suspensions, so the leases must detect them on their
 // own.
-func TestLocksNoticeASuspensionAfterClose(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
+func TestLocksDetectSuspensionAfterClose(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: time.Hour})
 		over := l.Context().Done() // calling Done again would check the clocks
 		c.Close()
@@ -631,13 +630,13 @@ func TestLocksNoticeASuspensionAfterClose(t *testing.T) {
 		began := time.Now()
 		<-over
 		if d := time.Since(began); d > 2*time.Second {
-			t.Errorf("it is told after %v", d)
+			t.Errorf("the context was canceled after %v, want at most 2s", d)
 		}
 	})
 }
 
-func TestLockOptionsAreChecked(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestLockRejectsInvalidOptions(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		for _, opts := range []client.LockOptions{
 			{Timeout: time.Millisecond},
 			{Timeout: 8 * 24 * time.Hour},
@@ -657,15 +656,15 @@ func TestLockOptionsAreChecked(t *testing.T) {
 			t.Errorf("no name: %v", err)
 		}
 		if n := len(node.Requests()); n != 0 {
-			t.Errorf("%d requests were sent", n)
+			t.Errorf("sent %d requests, want 0", n)
 		}
 	})
 }
 
 // Many locks are renewed in few requests, none of which exceeds the message size limit.
-func TestManyLocksGoInFewMessages(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
-		ts := watchTouches(node)
+func TestRenewalRequestsRespectMessageSize(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		ts := logRenewals(node)
 		long := make([]byte, sema.MaxNameBytes-3)
 		for i := range long {
 			long[i] = 'x'
@@ -681,11 +680,11 @@ func TestManyLocksGoInFewMessages(t *testing.T) {
 		total := 0
 		for _, size := range sizes {
 			if total += size; size*(sema.MaxNameBytes+24) > transport.MaxMessageBytes {
-				t.Errorf("a message for %d locks", size)
+				t.Errorf("got a renewal request of unexpected size %d", size)
 			}
 		}
 		if total != len(locks) || len(sizes) > 4 {
-			t.Errorf("%d messages with %d locks", len(sizes), total)
+			t.Errorf("got %d requests with %d locks, want at most 4 with all locks", len(sizes), total)
 		}
 		for _, l := range locks {
 			unlock(t, l)
@@ -694,8 +693,8 @@ func TestManyLocksGoInFewMessages(t *testing.T) {
 }
 
 // If a node has no capacity for another waiter, Lock fails immediately and leaves nothing behind.
-func TestLockWithoutRoomFailsAtOnce(t *testing.T) {
-	node := new(member)
+func TestLockFailsImmediatelyAtWaiterCapacity(t *testing.T) {
+	node := new(testNode)
 	addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "n1", Backend: node, Waits: transport.NewWaits("n1", 1)})
 	if err != nil {
 		t.Fatal(err)
@@ -703,18 +702,18 @@ func TestLockWithoutRoomFailsAtOnce(t *testing.T) {
 	t.Cleanup(kill)
 	mustAcquire(t, dial(t, addr), "a")
 	c, before := dial(t, addr), len(node.Requests())
-	_, locked := c.Lock(within(t, patience), "a", client.LockOptions{})
-	_, waited := c.AcquireWait(within(t, patience), "a", "me", timeout, nil)
+	_, locked := c.Lock(withTimeout(t, testutil.Timeout), "a", client.LockOptions{})
+	_, waited := c.AcquireWait(withTimeout(t, testutil.Timeout), "a", "me", timeout, nil)
 	for what, err := range map[string]error{"Lock": locked, "AcquireWait": waited} {
 		var full *sema.FullError
 		if !errors.As(err, &full) || !errors.Is(err, sema.ErrLimit) || errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if asked := node.Requests()[before:]; len(asked) != 0 {
-		t.Errorf("the node was asked %+v", asked)
+	if received := node.Requests()[before:]; len(received) != 0 {
+		t.Errorf("the backend got %+v, want no requests", received)
 	}
-	if _, err := c.TryLock(within(t, patience), "b", client.LockOptions{}); err != nil {
-		t.Errorf("one that does not wait: %v", err)
+	if _, err := c.TryLock(withTimeout(t, testutil.Timeout), "b", client.LockOptions{}); err != nil {
+		t.Errorf("TryLock: %v", err)
 	}
 }

@@ -10,34 +10,35 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
 // RemoveNode looks up the member name once, and sends that name in every retry.
-func TestRepeatedRemovalNamesTheSameMember(t *testing.T) {
-	lost := &sema.OutcomeUnknownError{Cause: errors.New("the answer was lost")}
+func TestRemoveNodeRetriesWithSameMember(t *testing.T) {
+	lost := &sema.OutcomeUnknownError{Cause: errors.New("the response was lost")}
 	notFound := sema.ErrNotFound
 	first := transport.RemoveRequest{ID: "n1", Member: "n1@1"}
 	for _, tc := range []struct {
 		what    string
 		names   []string // the result of each lookup; "" if the node does not support lookups
-		answers []error  // the result of each removal
+		results []error  // the result of each removal
 		want    error
 		sent    []transport.RemoveRequest
 	}{
-		{"at once", []string{"n1@1"}, []error{nil}, nil, []transport.RemoveRequest{first}},
-		{"its answer is lost", []string{"n1@1", "n1@2"}, []error{lost, lost, nil}, nil, []transport.RemoveRequest{first, first, first}},
-		{"its answer is lost, and it is another one by then", []string{"n1@1", "n1@2"}, []error{lost, notFound}, nil, []transport.RemoveRequest{first, first}},
-		{"it was removed by somebody else", []string{"n1@1", "n1@1"}, []error{notFound}, sema.ErrNotFound, []transport.RemoveRequest{first}},
-		{"it has joined with another disk", []string{"n1@1", "n1@2"}, []error{notFound}, sema.ErrMembership, []transport.RemoveRequest{first}},
-		{"by a node of a version before", []string{""}, []error{nil}, nil, []transport.RemoveRequest{{ID: "n1"}}},
-		{"no member, by a node of a version before", []string{""}, []error{notFound}, sema.ErrNotFound, []transport.RemoveRequest{{ID: "n1"}}},
+		{"first try succeeds", []string{"n1@1"}, []error{nil}, nil, []transport.RemoveRequest{first}},
+		{"response lost", []string{"n1@1", "n1@2"}, []error{lost, lost, nil}, nil, []transport.RemoveRequest{first, first, first}},
+		{"response lost, then node rejoins", []string{"n1@1", "n1@2"}, []error{lost, notFound}, nil, []transport.RemoveRequest{first, first}},
+		{"removed by another client", []string{"n1@1", "n1@1"}, []error{notFound}, sema.ErrNotFound, []transport.RemoveRequest{first}},
+		{"rejoined with a new disk", []string{"n1@1", "n1@2"}, []error{notFound}, sema.ErrMembership, []transport.RemoveRequest{first}},
+		{"older version", []string{""}, []error{nil}, nil, []transport.RemoveRequest{{ID: "n1"}}},
+		{"older version, not a member", []string{""}, []error{notFound}, sema.ErrNotFound, []transport.RemoveRequest{{ID: "n1"}}},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			t.Parallel()
 			node := serve(t, nil)
 			node.names = tc.names
-			answers := slices.Clone(tc.answers)
+			results := slices.Clone(tc.results)
 			var sent []transport.RemoveRequest
 			node.Intercept(func(_ context.Context, req any, apply func() error) error {
 				removal, ok := req.(transport.RemoveRequest)
@@ -45,22 +46,22 @@ func TestRepeatedRemovalNamesTheSameMember(t *testing.T) {
 					return apply()
 				}
 				sent = append(sent, removal)
-				err := answers[0]
-				answers = answers[1:]
+				err := results[0]
+				results = results[1:]
 				return err
 			})
-			if err := dial(t, node.addr).RemoveNode(within(t, patience), "n1", false); !errors.Is(err, tc.want) {
-				t.Errorf("it came to %v, want %v", err, tc.want)
+			if err := dial(t, node.addr).RemoveNode(withTimeout(t, testutil.Timeout), "n1", false); !errors.Is(err, tc.want) {
+				t.Errorf("RemoveNode = %v, want %v", err, tc.want)
 			}
 			if !slices.Equal(sent, tc.sent) {
-				t.Errorf("it sent %+v, want %+v", sent, tc.sent)
+				t.Errorf("sent %+v, want %+v", sent, tc.sent)
 			}
 		})
 	}
 }
 
 // Member implements [transport.Membership].
-func (m *member) Member(ctx context.Context, id string) (name string, err error) {
+func (m *testNode) Member(ctx context.Context, id string) (name string, err error) {
 	if len(m.names) == 0 {
 		return m.Node.Member(ctx, id)
 	}

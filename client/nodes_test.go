@@ -9,7 +9,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-func prepare(t *testing.T, endpoints ...string) *nodes {
+func newTestNodes(t *testing.T, endpoints ...string) *nodes {
 	t.Helper()
 	ns, err := newNodes(Config{Endpoints: endpoints})
 	if err != nil {
@@ -28,49 +28,49 @@ func next(t *testing.T, ns *nodes) *node {
 	return n
 }
 
-func TestEndpointsAreAskedInTurn(t *testing.T) {
-	ns := prepare(t, "n1:1", "n2:1", "n3:1")
+func TestPickRotatesThroughEndpoints(t *testing.T) {
+	ns := newTestNodes(t, "n1:1", "n2:1", "n3:1")
 	for round := range 3 {
 		for _, want := range []string{"n1:1", "n2:1", "n3:1"} {
 			n := next(t, ns)
 			if n.addr != want {
-				t.Fatalf("round %d: asked %s, want %s", round, n.addr, want)
+				t.Fatalf("round %d: picked %s, want %s", round, n.addr, want)
 			}
 			ns.failed(n, round > 0, 0) // if all endpoints are avoided, they are used anyway
 		}
 	}
-	ns = prepare(t, "n1:1", "n2:1", "n3:1")
+	ns = newTestNodes(t, "n1:1", "n2:1", "n3:1")
 	ns.failed(next(t, ns), true, 0)  // n1 is avoided
 	ns.failed(next(t, ns), false, 0) // n2 is not
 	ns.failed(next(t, ns), false, 0) // nor is n3
 	if n := next(t, ns); n.addr != "n2:1" {
-		t.Errorf("asked %s, want n2:1: n1 is avoided", n.addr)
+		t.Errorf("picked %s, want n2:1: n1 is avoided", n.addr)
 	}
 }
 
 // Failures of concurrent calls must not make a call skip an endpoint.
-func TestEachCallAsksEveryEndpoint(t *testing.T) {
-	ns := prepare(t, "n1:1", "n2:1", "n3:1")
+func TestEachCallTriesEveryEndpoint(t *testing.T) {
+	ns := newTestNodes(t, "n1:1", "n2:1", "n3:1")
 	for round := range 3 {
-		var spent []*node
+		var tried []*node
 		for range 3 {
-			n, newRound, err := ns.pick(spent)
-			if err != nil || newRound || slices.Contains(spent, n) {
-				t.Fatalf("round %d: asked %s again (new round: %v, %v)", round, n.addr, newRound, err)
+			n, newRound, err := ns.pick(tried)
+			if err != nil || newRound || slices.Contains(tried, n) {
+				t.Fatalf("round %d: picked %s again (new round: %v, %v)", round, n.addr, newRound, err)
 			}
-			spent = append(spent, n)
+			tried = append(tried, n)
 			ns.failed(n, true, 0)
 			ns.failed(ns.endpoints[2], true, 0) // by another call, which makes n1 the next endpoint again
 		}
-		if _, newRound, _ := ns.pick(spent); !newRound {
+		if _, newRound, _ := ns.pick(tried); !newRound {
 			t.Errorf("round %d does not end", round)
 		}
 	}
 }
 
 // Leader addresses come from the network, so they may be invalid and their number is unbounded.
-func TestHintsAreCheckedAndBounded(t *testing.T) {
-	ns := prepare(t, "n1:1")
+func TestLeaderAddressesAreValidatedAndBounded(t *testing.T) {
+	ns := newTestNodes(t, "n1:1")
 	first := next(t, ns)
 	for _, hint := range []string{"", "nonsense", ":7400", "n2:0", "n2:99999", "unix:/etc", first.addr} {
 		if ns.redirected(first, hint) {
@@ -79,7 +79,7 @@ func TestHintsAreCheckedAndBounded(t *testing.T) {
 	}
 	ns.succeeded(first, "nonsense")
 	if len(ns.hinted) != 0 {
-		t.Errorf("remembered: %d addresses", len(ns.hinted))
+		t.Errorf("stored %d addresses, want 0", len(ns.hinted))
 	}
 	for i := range 100 {
 		hint := fmt.Sprintf("n%d:7400", i)
@@ -88,12 +88,12 @@ func TestHintsAreCheckedAndBounded(t *testing.T) {
 		}
 	}
 	if len(ns.hinted) != maxHinted {
-		t.Errorf("remembered: %d addresses, want %d", len(ns.hinted), maxHinted)
+		t.Errorf("stored %d addresses, want %d", len(ns.hinted), maxHinted)
 	}
 }
 
-func TestAClosedClientHasNoNodes(t *testing.T) {
-	ns := prepare(t, "n1:1")
+func TestPickFailsAfterClose(t *testing.T) {
+	ns := newTestNodes(t, "n1:1")
 	n := next(t, ns)
 	if err := ns.close(); err != nil {
 		t.Error(err)

@@ -19,30 +19,31 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/apierror"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
-func TestDeadLeaderIsRetriedElsewhereAsTheSameAttempt(t *testing.T) {
+func TestFailoverRetriesSameAttempt(t *testing.T) {
 	virtual(aLeaderThatDiesIsTheSameAttemptElsewhere)(t)
 }
 
 func aLeaderThatDiesIsTheSameAttemptElsewhere(t *testing.T) {
 	first, second := serve(t, nil), serve(t, nil)
-	asked := first.hang()
+	received := first.hang()
 	c := dialWith(t, client.Config{Endpoints: []string{first.addr, second.addr}, TryTimeout: time.Minute})
 	acquired := make(chan error, 1)
 	go func() {
 		_, err := c.Acquire(t.Context(), "a", "me", timeout)
 		acquired <- err
 	}()
-	before := (<-asked).(transport.AcquireRequest)
+	before := (<-received).(transport.AcquireRequest)
 	first.kill()
 	if err := <-acquired; err != nil {
 		t.Fatal(err)
 	}
 	after := second.acquires()
 	if len(after) != 1 || after[0].Attempt != before.Attempt || before.Retry || !after[0].Retry {
-		t.Errorf("asked %+v and then %+v, want the same attempt, the second time as a retry", before, after)
+		t.Errorf("sent %+v and then %+v, want the same attempt, the second time as a retry", before, after)
 	}
 	mustAcquire(t, c, "b")
 	if last := second.acquires()[1]; last.Retry || last.Attempt.Seq != before.Attempt.Seq+1 {
@@ -50,7 +51,7 @@ func aLeaderThatDiesIsTheSameAttemptElsewhere(t *testing.T) {
 	}
 }
 
-func TestNobodyThere(t *testing.T) {
+func TestUnreachableClusterReturnsNoLeaderError(t *testing.T) {
 	virtual(func(t *testing.T) {
 		endpoints := []string{refusingAddr(t), refusingAddr(t), silentAddr(t)}
 		c := dialWith(t, client.Config{Endpoints: endpoints, BackoffMax: 30 * time.Millisecond, TryTimeout: 100 * time.Millisecond})
@@ -63,7 +64,7 @@ func TestNobodyThere(t *testing.T) {
 			"list":    func(ctx context.Context) error { _, err := c.List(ctx, transport.ListRequest{}); return err },
 			"status":  func(ctx context.Context) error { _, err := c.Status(ctx); return err },
 		}
-		ctx := within(t, time.Second)
+		ctx := withTimeout(t, time.Second)
 		var all sync.WaitGroup
 		for what, call := range calls {
 			all.Go(func() {
@@ -81,7 +82,7 @@ func TestNobodyThere(t *testing.T) {
 				}
 				if text := err.Error(); !strings.HasPrefix(text, "no leader found: context deadline exceeded; tried ") ||
 					!strings.Contains(text, "connection refused") {
-					t.Errorf("%s: %q does not tell what happened", what, text)
+					t.Errorf("%s: %q lacks the cause or the connection error", what, text)
 				}
 			})
 		}
@@ -89,7 +90,7 @@ func TestNobodyThere(t *testing.T) {
 	})(t)
 }
 
-func TestAContextThatHasEndedAsksNobody(t *testing.T) {
+func TestCanceledContextSendsNothing(t *testing.T) {
 	node := serve(t, nil)
 	why := errors.New("no longer wanted")
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -99,18 +100,18 @@ func TestAContextThatHasEndedAsksNobody(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if n := len(node.Requests()); n != 0 {
-		t.Errorf("asked %d times", n)
+		t.Errorf("got %d requests, want 0", n)
 	}
 }
 
-var errHang = errors.New("no answer at all")
+var errHang = errors.New("no response")
 
 // Whether a call that runs out of time has an unknown outcome depends on the results of all its tries.
-func TestUnknownAndFailedAreKeptApart(t *testing.T) {
+func TestUnknownOutcomeIsDistinctFromFailure(t *testing.T) {
 	calls := []struct {
-		what  string
-		reads bool
-		make  func(ctx context.Context, c *client.Client) error
+		what     string
+		readOnly bool
+		make     func(ctx context.Context, c *client.Client) error
 	}{
 		{"acquire", false, func(ctx context.Context, c *client.Client) error {
 			_, err := c.Acquire(ctx, "a", "me", timeout)
@@ -122,25 +123,25 @@ func TestUnknownAndFailedAreKeptApart(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		what    string
-		answers []error // the context is canceled after the last one
+		errs    []error // the context is canceled after the last one
 		unknown bool
 	}{
-		{"no answer", []error{errHang}, true},
+		{"no response", []error{errHang}, true},
 		{"not the leader", []error{&sema.NotLeaderError{}}, false},
 		{"overloaded", []error{sema.ErrOverloaded}, false},
 		{"closed", []error{sema.ErrClosed}, false},
-		{"the node does not know", []error{fakenode.ErrLost}, true},
-		{"no answer, then refused", []error{errHang, &sema.NotLeaderError{}}, true},
-		{"the node does not know, then overloaded twice", []error{fakenode.ErrLost, sema.ErrOverloaded, sema.ErrOverloaded}, true},
-		{"refused, then no answer", []error{&sema.NotLeaderError{}, sema.ErrClosed, errHang}, true},
-		{"a fault without a name", []error{status.Error(codes.Internal, "no idea")}, true},
+		{"unknown outcome", []error{fakenode.ErrLost}, true},
+		{"no response, then rejected", []error{errHang, &sema.NotLeaderError{}}, true},
+		{"unknown outcome, then overloaded twice", []error{fakenode.ErrLost, sema.ErrOverloaded, sema.ErrOverloaded}, true},
+		{"rejected, then no response", []error{&sema.NotLeaderError{}, sema.ErrClosed, errHang}, true},
+		{"internal error", []error{status.Error(codes.Internal, "no idea")}, true},
 	} {
 		t.Run(tc.what, virtual(func(t *testing.T) {
 			var all sync.WaitGroup
 			for _, call := range calls {
 				all.Go(func() {
-					addr, err := afterAnswers(t, tc.answers, call.make)
-					unknown := tc.unknown && !call.reads
+					addr, err := callWithErrors(t, tc.errs, call.make)
+					unknown := tc.unknown && !call.readOnly
 					if got := errors.Is(err, sema.ErrOutcomeUnknown); got != unknown {
 						t.Errorf("%s: got %v, want unknown: %v", call.what, err, unknown)
 					}
@@ -148,7 +149,7 @@ func TestUnknownAndFailedAreKeptApart(t *testing.T) {
 						t.Errorf("%s: %v matches ErrNoLeader: %v", call.what, err, got)
 					}
 					if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), addr) {
-						t.Errorf("%s: %v does not tell why, or whom it asked", call.what, err)
+						t.Errorf("%s: %v lacks the cause or the node's address", call.what, err)
 					}
 				})
 			}
@@ -159,22 +160,22 @@ func TestUnknownAndFailedAreKeptApart(t *testing.T) {
 
 // callWithErrors makes a call to a node that fails successive tries with errs, and then cancels the
 // call's context. It returns the node's address and the call's error.
-func afterAnswers(t *testing.T, answers []error, call func(context.Context, *client.Client) error) (addr string, err error) {
+func callWithErrors(t *testing.T, errs []error, call func(context.Context, *client.Client) error) (addr string, err error) {
 	node := serve(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var asked, failed atomic.Int64
+	var received, failed atomic.Int64
 	c := dialWith(t, client.Config{Endpoints: []string{node.addr}, TryTimeout: 400 * time.Millisecond, BackoffMax: 25 * time.Millisecond,
 		Logger: onFailure(func(string) {
-			if asked.Load() > 0 && failed.Add(1) == int64(len(answers)) {
+			if received.Load() > 0 && failed.Add(1) == int64(len(errs)) {
 				cancel()
 			}
 		})})
-	if _, err := c.Status(within(t, patience)); err != nil { // waits for the connection
+	if _, err := c.Status(withTimeout(t, testutil.Timeout)); err != nil { // waits for the connection
 		t.Error(err)
 	}
 	node.Intercept(func(ctx context.Context, _ any, _ func() error) error {
-		if err := answers[asked.Add(1)-1]; err != errHang {
+		if err := errs[received.Add(1)-1]; err != errHang {
 			return err
 		}
 		<-ctx.Done()
@@ -184,10 +185,10 @@ func afterAnswers(t *testing.T, answers []error, call func(context.Context, *cli
 }
 
 // onFailure returns a logger that calls notify for each failed try.
-func onFailure(tell func(line string)) hclog.Logger {
+func onFailure(notify func(line string)) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: lines(func(line string) {
 		if strings.Contains(line, "try failed") {
-			tell(line)
+			notify(line)
 		}
 	})})
 }
@@ -199,7 +200,7 @@ func (l lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestALostAnswerIsFoundAgain(t *testing.T) { virtual(aLostAnswerIsFoundAgain)(t) }
+func TestRetryRecoversLostGrant(t *testing.T) { virtual(aLostAnswerIsFoundAgain)(t) }
 
 func aLostAnswerIsFoundAgain(t *testing.T) {
 	node := serve(t, nil)
@@ -216,7 +217,7 @@ func aLostAnswerIsFoundAgain(t *testing.T) {
 	}
 	requests := node.acquires()
 	if len(requests) != 2 || requests[0].Attempt != requests[1].Attempt || requests[0].Retry || !requests[1].Retry {
-		t.Errorf("asked %+v", requests)
+		t.Errorf("sent %+v, want one attempt and its retry", requests)
 	}
 }
 
@@ -281,13 +282,13 @@ func TestRepeatedReleaseSucceeds(t *testing.T) {
 				t.Errorf("got %v, want %v", err, tc.want)
 			}
 			if holder := node.Holder("a"); holder.Token != token+1 {
-				t.Errorf("held by %+v, want the other's hold", holder)
+				t.Errorf("held by %+v, want the other client's lock", holder)
 			}
 		})
 	}
 }
 
-func TestRefusalsAreNotRepeated(t *testing.T) { virtual(refusalsAreNotRepeated)(t) }
+func TestRejectionsAreNotRetried(t *testing.T) { virtual(refusalsAreNotRepeated)(t) }
 
 func refusalsAreNotRepeated(t *testing.T) {
 	for _, answer := range []error{
@@ -301,19 +302,19 @@ func refusalsAreNotRepeated(t *testing.T) {
 			t.Errorf("%v: got %v", answer, err)
 		}
 		if n := len(node.Requests()); n != 1 {
-			t.Errorf("%v: asked %d times", answer, n)
+			t.Errorf("%v: got %d requests, want 1", answer, n)
 		}
 	}
 }
 
-func TestRefusalAfterALostAnswerIsUnknown(t *testing.T) {
+func TestRejectionAfterLostResponseIsUnknown(t *testing.T) {
 	virtual(aRefusalDoesNotMakeAnEarlierTryKnown)(t)
 }
 
 func aRefusalDoesNotMakeAnEarlierTryKnown(t *testing.T) {
 	node := serve(t, nil)
 	refused := &sema.InvalidError{Field: "name", Value: "x", Limit: "something else"}
-	node.answerNext(fakenode.ErrLost, refused)
+	node.failNext(fakenode.ErrLost, refused)
 	_, err := dial(t, node.addr).Acquire(t.Context(), "a", "me", timeout)
 	if !errors.Is(err, sema.ErrOutcomeUnknown) || !errors.Is(err, sema.ErrInvalid) {
 		t.Errorf("got %v", err)
@@ -322,7 +323,7 @@ func aRefusalDoesNotMakeAnEarlierTryKnown(t *testing.T) {
 
 // A proxy cuts off each wait after 15 s. That does not count as a rejection, so the client keeps
 // waiting until it gets the lock.
-func TestWaitBehindAProxyThatEndsStreams(t *testing.T) {
+func TestWaitSurvivesProxyStreamTimeouts(t *testing.T) {
 	for _, unary := range []bool{false, true} {
 		virtual(func(t *testing.T) {
 			node := serve(t, nil)
@@ -353,7 +354,7 @@ func TestWaitBehindAProxyThatEndsStreams(t *testing.T) {
 }
 
 // The endpoint is a gRPC server without Sema's services.
-func TestServerOfAnotherService(t *testing.T) {
+func TestUnrelatedGRPCServerReturnsUnimplemented(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -374,7 +375,7 @@ func TestServerOfAnotherService(t *testing.T) {
 }
 
 // The response to a release is lost, and the retry finds the semaphore free. That counts as success.
-func TestReleaseRetryFindsItFree(t *testing.T) {
+func TestRetriedReleaseOfFreeSemaphoreSucceeds(t *testing.T) {
 	virtual(releaseRetryFindsItFree)(t)
 }
 

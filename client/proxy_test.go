@@ -30,16 +30,16 @@ type proxy struct {
 	addr string
 	node *grpc.ClientConn
 
-	refuses      atomic.Pointer[error]               // if set, fails every call without forwarding it
-	garbles      atomic.Pointer[func([]byte) []byte] // if set, modifies every response
+	reject       atomic.Pointer[error]               // if set, fails every call without forwarding it
+	corrupt      atomic.Pointer[func([]byte) []byte] // if set, modifies every response
 	mu           sync.Mutex
 	replacements []error // errors that replace the node's next responses
 }
 
 // startProxy starts a proxy for the node at target.
-func startProxy(t testing.TB, before string) *proxy {
+func startProxy(t testing.TB, target string) *proxy {
 	t.Helper()
-	conn, err := grpc.NewClient("passthrough:///"+before, grpc.WithTransportCredentials(insecure.NewCredentials()),
+	conn, err := grpc.NewClient("passthrough:///"+target, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(rawBytes{})))
 	if err != nil {
 		t.Fatal(err)
@@ -49,7 +49,7 @@ func startProxy(t testing.TB, before string) *proxy {
 		t.Fatal(err)
 	}
 	p := &proxy{addr: lis.Addr().String(), node: conn}
-	server := grpc.NewServer(grpc.ForceServerCodecV2(rawBytes{}), grpc.UnknownServiceHandler(p.pass),
+	server := grpc.NewServer(grpc.ForceServerCodecV2(rawBytes{}), grpc.UnknownServiceHandler(p.forward),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}))
 	done := make(chan struct{})
 	go func() {
@@ -61,7 +61,7 @@ func startProxy(t testing.TB, before string) *proxy {
 }
 
 // replaceResponses replaces the node's next responses with errors.
-func (p *proxy) replaceAnswers(by ...error) {
+func (p *proxy) replaceResponses(by ...error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.replacements = by
@@ -79,8 +79,8 @@ func (p *proxy) nextReplacement() error {
 	return err
 }
 
-func (p *proxy) pass(_ any, from grpc.ServerStream) error {
-	if err := p.refuses.Load(); err != nil {
+func (p *proxy) forward(_ any, from grpc.ServerStream) error {
+	if err := p.reject.Load(); err != nil {
 		return *err
 	}
 	method, _ := grpc.MethodFromServerStream(from)
@@ -112,7 +112,7 @@ func (p *proxy) pass(_ any, from grpc.ServerStream) error {
 		if err := p.nextReplacement(); err != nil {
 			return err
 		}
-		if garble := p.garbles.Load(); garble != nil {
+		if garble := p.corrupt.Load(); garble != nil {
 			m = (*garble)(m)
 		}
 		if err := from.SendMsg(&m); err != nil {
@@ -137,7 +137,7 @@ func (rawBytes) Unmarshal(data mem.BufferSlice, v any) error {
 
 // withStreamAndUnary runs a test through a proxy in virtual time, once with a multiplexed stream and
 // once with unary calls.
-func withStreamAndUnary(t *testing.T, test func(t *testing.T, unary bool, node *member, p *proxy, c *client.Client)) {
+func withStreamAndUnary(t *testing.T, test func(t *testing.T, unary bool, node *testNode, p *proxy, c *client.Client)) {
 	for _, unary := range []bool{false, true} {
 		t.Run(fmt.Sprint("unary ", unary), func(t *testing.T) {
 			t.Parallel()
@@ -150,16 +150,16 @@ func withStreamAndUnary(t *testing.T, test func(t *testing.T, unary bool, node *
 
 // The node grants the lock, but the proxy returns an error. The client retries the same attempt until
 // it gets the node's response.
-func TestRefusalByAProxyIsNoAnswer(t *testing.T) {
-	withStreamAndUnary(t, func(t *testing.T, _ bool, node *member, p *proxy, c *client.Client) {
+func TestProxyErrorIsRetried(t *testing.T) {
+	withStreamAndUnary(t, func(t *testing.T, _ bool, node *testNode, p *proxy, c *client.Client) {
 		for code := codes.Canceled; code <= codes.Unauthenticated; code++ {
 			name, before := code.String(), len(node.acquires())
-			said := status.Error(code, "no")
-			p.replaceAnswers(said, said)
+			rejection := status.Error(code, "no")
+			p.replaceResponses(rejection, rejection)
 			info := mustAcquire(t, c, name)
 			tries := node.acquires()[before:]
 			if holder := node.Holder(name); holder.Token != info.Token || len(tries) != 3 {
-				t.Fatalf("%v: token %d after %d tries, and %d stands", code, info.Token, len(tries), holder.Token)
+				t.Fatalf("%v: got token %d after %d tries, want token %d after 3", code, info.Token, len(tries), holder.Token)
 			}
 			for i, try := range tries {
 				if try.Attempt != tries[0].Attempt || try.Retry != (i > 0) {
@@ -172,73 +172,73 @@ func TestRefusalByAProxyIsNoAnswer(t *testing.T) {
 
 // The node grants the lock, but the proxy replaces every response with an error until the call gives
 // up. The next call finds the lock.
-func TestHoldIsFoundAfterRefusalsByAProxy(t *testing.T) {
-	withStreamAndUnary(t, func(t *testing.T, _ bool, node *member, p *proxy, c *client.Client) {
+func TestLockIsRecoveredAfterProxyErrors(t *testing.T) {
+	withStreamAndUnary(t, func(t *testing.T, _ bool, node *testNode, p *proxy, c *client.Client) {
 		always := slices.Repeat([]error{status.Error(codes.PermissionDenied, "no")}, 100)
 		for name, next := range map[string]func() error{
 			"acquired": func() error { _, err := c.Acquire(t.Context(), "acquired", "me", timeout); return err },
 			"released": func() error { return c.Release(t.Context(), "released") },
 		} {
-			p.replaceAnswers(always...)
+			p.replaceResponses(always...)
 			if _, err := c.Acquire(t.Context(), name, "me", timeout); !errors.Is(err, sema.ErrOutcomeUnknown) {
-				t.Fatalf("got %v, want an outcome that is unknown", err)
+				t.Fatalf("got %v, want ErrOutcomeUnknown", err)
 			}
-			p.replaceAnswers()
+			p.replaceResponses()
 			granted := node.Holder(name).Token
 			if err := next(); err != nil || granted == 0 {
 				t.Errorf("%s: token %d, then %v", name, granted, err)
 			}
 			if holder := node.Holder(name).Token; name == "acquired" && holder != granted || name == "released" && holder != 0 {
-				t.Errorf("%s: token %d was granted, and %d stands", name, granted, holder)
+				t.Errorf("%s: token %d was granted, but the holder has token %d", name, granted, holder)
 			}
 		}
-		p.replaceAnswers(always[:6]...) // few enough that the undo succeeds
+		p.replaceResponses(always[:6]...) // few enough that the undo succeeds
 		if _, err := c.TryLock(t.Context(), "a", client.LockOptions{}); err == nil || errors.Is(err, sema.ErrOutcomeUnknown) || node.Holder("a").Token != 0 {
-			t.Errorf("a lock that nobody has: %v, and held by %+v", err, node.Holder("a"))
+			t.Errorf("TryLock = %v with holder %+v, want a definite failure and a free semaphore", err, node.Holder("a"))
 		}
 	})
 }
 
 // If a proxy rejects every call, each call gives up on its own, and its error has the proxy's address
 // and message.
-func TestProxyRefusesEverything(t *testing.T) {
+func TestCallsGiveUpIfProxyRejectsEverything(t *testing.T) {
 	t.Parallel()
 	for code := codes.OK; code <= codes.Unauthenticated; code++ {
 		if transport.Refuses(code) {
 			t.Run(code.String(), func(t *testing.T) {
 				t.Parallel()
-				withStreamAndUnary(t, func(t *testing.T, unary bool, node *member, p *proxy, c *client.Client) {
-					refuseEverything(t, code, unary, node, p, c)
+				withStreamAndUnary(t, func(t *testing.T, unary bool, node *testNode, p *proxy, c *client.Client) {
+					testRejectEverything(t, code, unary, node, p, c)
 				})
 			})
 		}
 	}
 }
 
-func refuseEverything(t *testing.T, code codes.Code, unary bool, node *member, p *proxy, c *client.Client) {
-	said := status.Error(code, "RBAC: access denied")
-	p.refuses.Store(&said)
+func testRejectEverything(t *testing.T, code codes.Code, unary bool, node *testNode, p *proxy, c *client.Client) {
+	rejection := status.Error(code, "RBAC: access denied")
+	p.reject.Store(&rejection)
 	var all sync.WaitGroup
 	for what, call := range allCalls(c) {
 		all.Go(func() {
 			err := call(t.Context()) // no deadline
 			unknown := errors.Is(err, sema.ErrOutcomeUnknown)
-			if unknown == errors.Is(err, sema.ErrNoLeader) || unknown && reads[what] {
+			if unknown == errors.Is(err, sema.ErrNoLeader) || unknown && readOnly[what] {
 				t.Errorf("%s: %v", what, err)
 			}
-			if !unknown && unary && !reads[what] && what != "remove" { // RemoveNode starts with a read
-				t.Errorf("%s: %v, though it was sent", what, err)
+			if !unknown && unary && !readOnly[what] && what != "remove" { // RemoveNode starts with a read
+				t.Errorf("%s: got %v, want ErrOutcomeUnknown because the request was sent", what, err)
 			}
 			if err == nil || status.Code(err) != code || !strings.Contains(err.Error(), p.addr+" ("+code.String()+": RBAC: access denied)") {
-				t.Errorf("%s: %v does not tell who said what", what, err)
+				t.Errorf("%s: %v lacks the proxy's address or message", what, err)
 			}
 		})
 	}
 	all.Wait()
 	if n := len(node.Requests()); n != 0 {
-		t.Errorf("the node was asked %d times", n)
+		t.Errorf("the node got %d requests, want 0", n)
 	}
-	p.refuses.Store(nil)
+	p.reject.Store(nil)
 	mustAcquire(t, c, "a")
 }
 
@@ -258,6 +258,6 @@ func TestUnsentCallHasAKnownOutcome(t *testing.T) {
 		t.Errorf("a message that is too large to send: %v", err)
 	}
 	if n := len(node.Requests()); n != 0 {
-		t.Errorf("the node was asked %d times", n)
+		t.Errorf("the node got %d requests, want 0", n)
 	}
 }

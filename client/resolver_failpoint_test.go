@@ -9,12 +9,12 @@ import (
 )
 
 // TestNodesBehindOneNameAreReplaced must fail if the client uses only one address of a name.
-func TestFailpointOfNames(t *testing.T) {
+func TestFailpointOneAddress(t *testing.T) {
 	virtual(func(t *testing.T) {
 		failpoint.Set(failpoint.OneAddress)
 		defer failpoint.Set(failpoint.Nothing)
 		if replaceNodes(t) == nil {
-			t.Error("nobody notices")
+			t.Error("the test passed despite the failpoint")
 		}
 	})(t)
 }

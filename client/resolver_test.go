@@ -22,12 +22,12 @@ import (
 
 // nameService resolves one name.
 type nameService struct {
-	addrs atomic.Pointer[[]string] // nil while the service is down
-	asked atomic.Int64
+	addrs   atomic.Pointer[[]string] // nil while the service is down
+	lookups atomic.Int64
 }
 
 func (s *nameService) lookup(_ context.Context, host string) ([]string, error) {
-	s.asked.Add(1)
+	s.lookups.Add(1)
 	if addrs := s.addrs.Load(); addrs != nil && host == "example.com" {
 		return *addrs, nil
 	}
@@ -67,8 +67,8 @@ func replaceNodes(t *testing.T) error {
 	if err := acquire("without a name service"); err != nil {
 		return err
 	}
-	if most := int64(time.Since(began)/time.Second) + 1; service.asked.Load() > most {
-		return fmt.Errorf("the name was looked up %d times, want %d at the most", service.asked.Load(), most)
+	if most := int64(time.Since(began)/time.Second) + 1; service.lookups.Load() > most {
+		return fmt.Errorf("the name was looked up %d times, want at most %d", service.lookups.Load(), most)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func TestNodesBehindOneNameAreReplaced(t *testing.T) {
 }
 
 // All nodes share one name. Their certificate is valid for that name but not for their addresses.
-func TestOneNameForAllNodes(t *testing.T) {
+func TestTLSVerifiesSharedNameAtEveryAddress(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("127.0.0.2 is an address of this machine on Linux only")
 	}

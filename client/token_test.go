@@ -24,39 +24,39 @@ func TestTokenFile(t *testing.T) {
 		first, second := access.NewToken(), access.NewToken()
 		source := client.TokenFile(file)
 		if _, err := source(); err == nil {
-			t.Error("no file, and a token")
+			t.Error("got a token without a file")
 		}
 		write(" " + string(first) + "\r\n")
-		shows := func(want access.Token) {
+		wantToken := func(want access.Token) {
 			t.Helper()
 			if got, err := source(); err != nil || got != string(want) {
-				t.Errorf("shows %q, %v, want %q", got, err, want)
+				t.Errorf("got %q, %v, want %q", got, err, want)
 			}
 		}
-		shows(first)
+		wantToken(first)
 		write(string(second))
-		shows(first)
+		wantToken(first)
 		time.Sleep(time.Second)
-		shows(second)
+		wantToken(second)
 		for _, part := range []string{string(second)[:40], ""} { // the file is being written
 			write(part)
 			time.Sleep(time.Second)
-			shows(second)
+			wantToken(second)
 		}
 		write(string(first) + "\n")
 		time.Sleep(time.Second)
-		shows(first)
+		wantToken(first)
 		write(string(second)[:40])
 		time.Sleep(9 * time.Second)
-		shows(first)
+		wantToken(first)
 		time.Sleep(time.Second)
 		if got, err := source(); err == nil {
-			t.Errorf("shows %q of a file that was cut off", got)
+			t.Errorf("got %q from a truncated file, want an error", got)
 		}
 	})
 }
 
-func TestTokenConfig(t *testing.T) {
+func TestConfigRejectsInvalidToken(t *testing.T) {
 	base := client.Config{Endpoints: []string{"127.0.0.1:1"}}
 	for _, change := range []func(*client.Config){
 		func(c *client.Config) { c.Token = "secret" },

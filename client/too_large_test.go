@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -54,7 +55,7 @@ func TestOversizedResponsesOfOlderNodes(t *testing.T) {
 		semav1.RegisterWatcherServer(server, unboundedNode{})
 		go func() { _ = server.Serve(lis) }()
 		t.Cleanup(server.Stop)
-		c, ctx := dial(t, addr), within(t, patience)
+		c, ctx := dial(t, addr), withTimeout(t, testutil.Timeout)
 
 		if page, err := c.List(ctx, transport.ListRequest{}); err != nil || len(page.Infos) == 0 || page.Next == "" {
 			t.Errorf("List returned %d names and %v, want a smaller page", len(page.Infos), err)

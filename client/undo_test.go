@@ -29,7 +29,7 @@ func TestFirstOfUnlockAndUndoDecides(t *testing.T) {
 		{"failed unlock, undo", unlock, undo, true, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+			withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 				l := lock(t, c, "a", forAnHour)
 				if tt.firstFails {
 					node.Intercept(func(context.Context, any, func() error) error { return &sema.NotLeaderError{} })
@@ -52,7 +52,7 @@ func TestFirstOfUnlockAndUndoDecides(t *testing.T) {
 }
 
 func TestUndoLeavesNextHolderAlone(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", forAnHour)
 		node.Lose("a")
 		next := lock(t, c, "a", forAnHour)
@@ -66,11 +66,11 @@ func TestUndoLeavesNextHolderAlone(t *testing.T) {
 func TestLockUndoesGrantThatItDoesNotReturn(t *testing.T) {
 	for name, afterGrant := range map[string]func(c *client.Client, cancel func()){
 		"context canceled":    func(_ *client.Client, cancel func()) { cancel() },
-		"client closing":      func(c *client.Client, _ func()) { c.StopKeeping() },
+		"client closing":      func(c *client.Client, _ func()) { c.StopRenewing() },
 		"first renewal fails": func(*client.Client, func()) { time.Sleep(time.Second) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+			withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				node.Intercept(func(_ context.Context, req any, apply func() error) error {
@@ -106,11 +106,11 @@ func TestRetriedUnlockReportsLapsedLease(t *testing.T) {
 		{"lapsed lease, two calls", true, 2, sema.ErrLost},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+			withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 				l := lock(t, c, "a", client.LockOptions{})
 				node.Intercept(func(context.Context, any, func() error) error { return fakenode.ErrLost })
 				if tt.lapsed {
-					time.Sleep(aMinute)
+					time.Sleep(time.Minute)
 				}
 				if tt.calls == 2 {
 					if err := l.Unlock(t.Context()); !errors.Is(err, sema.ErrOutcomeUnknown) {

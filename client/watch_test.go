@@ -20,7 +20,7 @@ import (
 )
 
 // watcher runs a loop over Watch, and lets the test receive its changes one at a time.
-type follower struct {
+type watcher struct {
 	t        *testing.T
 	view     client.View
 	steps    chan step
@@ -32,8 +32,8 @@ type step struct {
 	err error
 }
 
-func follow(ctx context.Context, t *testing.T, c *client.Client, prefix string) *follower {
-	f := &follower{t: t, steps: make(chan step)}
+func startWatch(ctx context.Context, t *testing.T, c *client.Client, prefix string) *watcher {
+	f := &watcher{t: t, steps: make(chan step)}
 	go func() {
 		defer close(f.steps)
 		for change, err := range c.Watch(ctx, prefix) {
@@ -48,7 +48,7 @@ func follow(ctx context.Context, t *testing.T, c *client.Client, prefix string) 
 }
 
 // next returns the next change that leaves the view up to date.
-func (f *follower) next() sema.Change {
+func (f *watcher) next() sema.Change {
 	f.t.Helper()
 	for s := range f.steps {
 		if s.err != nil {
@@ -66,7 +66,7 @@ func (f *follower) next() sema.Change {
 }
 
 // until receives changes until name has the given numbers of holders and waiters.
-func (f *follower) until(name string, holding, waiting int) sema.Semaphore {
+func (f *watcher) until(name string, holding, waiting int) sema.Semaphore {
 	f.t.Helper()
 	for {
 		if s := f.view.Get(name); s.Holding == holding && s.Waiting == waiting {
@@ -77,7 +77,7 @@ func (f *follower) until(name string, holding, waiting int) sema.Semaphore {
 }
 
 // end returns the error that ended the loop.
-func (f *follower) end() error {
+func (f *watcher) end() error {
 	f.t.Helper()
 	var err error
 	for s := range f.steps {
@@ -89,88 +89,88 @@ func (f *follower) end() error {
 	return err
 }
 
-func TestWatchTellsWhatThereIsAndWhatChanges(t *testing.T) {
+func TestWatchYieldsStateThenChanges(t *testing.T) {
 	virtual(func(t *testing.T) {
 		node := serve(t, nil)
 		c, other := dial(t, node.addr), dial(t, node.addr)
 		token := mustAcquire(t, c, "job/a").Token
 		mustAcquire(t, c, "else")
-		f := follow(within(t, time.Hour), t, c, "job/")
+		f := startWatch(withTimeout(t, time.Hour), t, c, "job/")
 		if first := f.next(); !first.Synced || len(first.Semaphores) != 1 || first.Semaphores[0].Holders[0].Token != token {
-			t.Errorf("at first it told %+v", first)
+			t.Errorf("first change = %+v, want the full state", first)
 		}
 		waited := make(chan error, 1)
 		go func() {
-			_, err := other.AcquireWait(within(t, time.Hour), "job/a", "second", timeout, nil)
+			_, err := other.AcquireWait(withTimeout(t, time.Hour), "job/a", "second", timeout, nil)
 			waited <- err
 		}()
 		if s := f.until("job/a", 1, 1); s.Line[0].Owner != "second" {
-			t.Errorf("in line is %+v", s.Line)
+			t.Errorf("queue = %+v, want the second client", s.Line)
 		}
 		if err := c.Release(t.Context(), "job/a"); err != nil {
 			t.Error(err)
 		}
 		s := f.until("job/a", 1, 0)
 		if err := <-waited; err != nil || s.Holders[0].Owner != "second" {
-			t.Errorf("then %+v held it, %v", s.Holders, err)
+			t.Errorf("holders = %+v, error = %v; want the second client", s.Holders, err)
 		}
 		if _, err := c.ForceRelease(t.Context(), "job/a", s.Holders[0].Token); err != nil {
 			t.Error(err)
 		}
 		last := f.next()
 		if len(last.Ended) != 1 || !last.Ended[0].Forced || last.Ended[0].Owner != "second" {
-			t.Errorf("of a forced release it told %+v", last)
+			t.Errorf("change after a forced release = %+v", last)
 		}
 		if all := slices.Collect(f.view.All()); len(all) != 0 {
-			t.Errorf("in the end there are %+v", all)
+			t.Errorf("final view = %+v, want it empty", all)
 		}
 	})(t)
 }
 
 // After a restart, the view no longer has locks that were released while the watch was disconnected.
-func TestWatchStartsOver(t *testing.T) {
+func TestWatchRestartDiscardsOldState(t *testing.T) {
 	virtual(func(t *testing.T) {
 		node := serve(t, nil)
 		c := dial(t, node.addr)
 		mustAcquire(t, c, "a")
-		f := follow(within(t, time.Hour), t, c, "")
+		f := startWatch(withTimeout(t, time.Hour), t, c, "")
 		f.next()
 		node.kill()
 		again := serveAt(t, node.addr, nil) // with empty state
 		mustAcquire(t, c, "b")
 		f.until("b", 1, 0)
 		if f.view.Get("a").Holding != 0 || f.restarts != 1 {
-			t.Errorf("after %d restarts it believes of what is gone: %+v", f.restarts, f.view.Get("a"))
+			t.Errorf("after %d restarts the view has stale state: %+v", f.restarts, f.view.Get("a"))
 		}
 		mustAcquire(t, c, "c")
 		f.until("c", 1, 0)
 		again.RestartWatches()
 		if change := f.next(); !change.Restart || len(change.Semaphores) != 2 {
-			t.Errorf("as the node starts over, it told %+v", change)
+			t.Errorf("change after a restart = %+v, want the full state", change)
 		}
 	})(t)
 }
 
 // vanishingConn drops all writes once its machine has vanished.
-type wire struct {
+type vanishingConn struct {
 	net.Conn
 	vanished *atomic.Bool
 }
 
-func (w wire) Write(b []byte) (int, error) {
+func (w vanishingConn) Write(b []byte) (int, error) {
 	if w.vanished.Load() {
 		return len(b), nil
 	}
 	return w.Conn.Write(b)
 }
 
-func TestWatchGoesOnAtAnotherNode(t *testing.T) {
-	for what, fail := range map[string]func(m *member, vanished *atomic.Bool){
-		"the node fails":       func(m *member, _ *atomic.Bool) { m.kill() },
-		"its machine vanishes": func(_ *member, vanished *atomic.Bool) { vanished.Store(true) },
+func TestWatchFailsOverToAnotherNode(t *testing.T) {
+	for what, fail := range map[string]func(m *testNode, vanished *atomic.Bool){
+		"node crashes":     func(m *testNode, _ *atomic.Bool) { m.kill() },
+		"machine vanishes": func(_ *testNode, vanished *atomic.Bool) { vanished.Store(true) },
 	} {
 		t.Run(what, virtual(func(t *testing.T) {
-			nodes := map[string]*member{}
+			nodes := map[string]*testNode{}
 			vanished := map[string]*atomic.Bool{}
 			var endpoints []string
 			for range 3 {
@@ -185,37 +185,37 @@ func TestWatchGoesOnAtAnotherNode(t *testing.T) {
 						<-ctx.Done()
 						return nil, ctx.Err()
 					}
-					conn, err := dialMember(ctx, addr)
-					return wire{conn, vanished[addr]}, err
+					conn, err := dialNode(ctx, addr)
+					return vanishingConn{conn, vanished[addr]}, err
 				})}})
-			f := follow(within(t, time.Hour), t, c, "")
+			f := startWatch(withTimeout(t, time.Hour), t, c, "")
 			at := strings.TrimPrefix(f.next().Semaphores[0].Name, "at ")
 			time.Sleep(time.Minute)
 			if f.restarts != 0 {
-				t.Errorf("a node at which nothing happened was left %d times", f.restarts)
+				t.Errorf("got %d restarts on an idle node, want 0", f.restarts)
 			}
 			began := time.Now()
 			fail(nodes[at], vanished[at])
 			if now := f.next().Semaphores[0].Name; now == "at "+at || f.restarts != 1 || time.Since(began) > 3*time.Second {
-				t.Errorf("it went on %s after %v, with %d restarts", now, time.Since(began), f.restarts)
+				t.Errorf("resumed %s after %v, with %d restarts", now, time.Since(began), f.restarts)
 			}
 		}))
 	}
 }
 
-func TestWatchLeavesAHangingNode(t *testing.T) {
+func TestWatchSkipsHangingNode(t *testing.T) {
 	virtual(func(t *testing.T) {
 		hanging, node := serve(t, nil), serve(t, nil)
-		asked := hanging.hang()
-		for len(asked) == 0 { // the client picks the first node at random
+		received := hanging.hang()
+		for len(received) == 0 { // the client picks the first node at random
 			c := dialWith(t, client.Config{Endpoints: []string{hanging.addr, node.addr}})
-			follow(within(t, time.Minute), t, c, "").next()
+			startWatch(withTimeout(t, time.Minute), t, c, "").next()
 		}
 	})(t)
 }
 
 // A watch uses a follower if one is available.
-func TestWatchSparesTheLeader(t *testing.T) {
+func TestWatchPrefersFollowers(t *testing.T) {
 	virtual(func(t *testing.T) {
 		leader, follower := serve(t, nil), serve(t, nil)
 		for range 10 {
@@ -224,55 +224,55 @@ func TestWatchSparesTheLeader(t *testing.T) {
 			if err := c.Release(t.Context(), "a"); err != nil {
 				t.Fatal(err)
 			}
-			follow(within(t, time.Minute), t, c, "").next()
+			startWatch(withTimeout(t, time.Minute), t, c, "").next()
 		}
 		if n := leader.Watching(); n != 0 {
-			t.Errorf("%d of 10 watch at the leader", n)
+			t.Errorf("%d of 10 watches use the leader, want 0", n)
 		}
 		follower.kill()
 		c := dial(t, leader.addr, follower.addr)
-		follow(within(t, time.Minute), t, c, "").next() // falls back to the leader
+		startWatch(withTimeout(t, time.Minute), t, c, "").next() // falls back to the leader
 	})(t)
 }
 
-func TestWatchEnds(t *testing.T) {
+func TestWatchFinalErrors(t *testing.T) {
 	denied := &sema.DeniedError{Identity: "ci", Right: "read", Name: "a"}
 	for what, tc := range map[string]struct {
 		prefix string
 		answer error
 		want   error
 	}{
-		"the prefix is no name":      {"\n", nil, sema.ErrInvalid},
-		"it is not allowed":          {"a", denied, sema.ErrDenied},
-		"nobody knows who asks":      {"a", sema.ErrUnauthenticated, sema.ErrUnauthenticated},
-		"there are too many of them": {"a", &sema.LimitError{Of: "watches", Most: 3}, sema.ErrLimit},
+		"invalid prefix":    {"\n", nil, sema.ErrInvalid},
+		"permission denied": {"a", denied, sema.ErrDenied},
+		"unauthenticated":   {"a", sema.ErrUnauthenticated, sema.ErrUnauthenticated},
+		"too many watches":  {"a", &sema.LimitError{Of: "watches", Most: 3}, sema.ErrLimit},
 	} {
 		t.Run(what, virtual(func(t *testing.T) {
 			node := serve(t, nil)
 			if tc.answer != nil {
-				node.answerNext(tc.answer)
+				node.failNext(tc.answer)
 			}
-			if err := follow(within(t, time.Minute), t, dial(t, node.addr), tc.prefix).end(); !errors.Is(err, tc.want) {
+			if err := startWatch(withTimeout(t, time.Minute), t, dial(t, node.addr), tc.prefix).end(); !errors.Is(err, tc.want) {
 				t.Errorf("got %v, want %v", err, tc.want)
 			}
 		}))
 	}
-	t.Run("its context ends", virtual(func(t *testing.T) {
-		f := follow(within(t, time.Minute), t, dial(t, serve(t, nil).addr), "")
+	t.Run("context expires", virtual(func(t *testing.T) {
+		f := startWatch(withTimeout(t, time.Minute), t, dial(t, serve(t, nil).addr), "")
 		f.next()
 		if err := f.end(); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, sema.ErrNoLeader) {
 			t.Errorf("got %v", err)
 		}
 	}))
-	t.Run("no node answers", virtual(func(t *testing.T) {
-		err := follow(within(t, time.Minute), t, dial(t, refusingAddr(t)), "").end()
+	t.Run("no node responds", virtual(func(t *testing.T) {
+		err := startWatch(withTimeout(t, time.Minute), t, dial(t, refusingAddr(t)), "").end()
 		if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, sema.ErrNoLeader) || !strings.Contains(err.Error(), "refused") {
 			t.Errorf("got %v", err)
 		}
 	}))
 	t.Run("the client is closed", virtual(func(t *testing.T) {
 		c := dial(t, serve(t, nil).addr)
-		f := follow(within(t, time.Minute), t, c, "")
+		f := startWatch(withTimeout(t, time.Minute), t, c, "")
 		f.next()
 		go c.Close()
 		if err := f.end(); !errors.Is(err, sema.ErrClosed) {
@@ -285,53 +285,53 @@ func TestWatchEnds(t *testing.T) {
 func TestWatchWaitsForARateLimit(t *testing.T) {
 	virtual(func(t *testing.T) {
 		node := serve(t, nil)
-		f := follow(within(t, time.Hour), t, dial(t, node.addr), "")
+		f := startWatch(withTimeout(t, time.Hour), t, dial(t, node.addr), "")
 		f.next()
 		node.kill()
 		again := serveAt(t, node.addr, nil)
-		again.answerNext(&sema.LimitError{Of: "requests", Most: 10, RetryAfter: time.Second})
+		again.failNext(&sema.LimitError{Of: "requests", Most: 10, RetryAfter: time.Second})
 		f.next()
 	})(t)
 }
 
 // A node at capacity is retried, because it or another node may have capacity later.
-func TestWatchLeavesAFullNode(t *testing.T) {
+func TestWatchRetriesFullNode(t *testing.T) {
 	virtual(func(t *testing.T) {
 		node := serve(t, nil)
-		node.answerNext(&sema.FullError{Of: "too many watch"})
-		follow(within(t, time.Minute), t, dial(t, node.addr), "").next()
+		node.failNext(&sema.FullError{Of: "watches"})
+		startWatch(withTimeout(t, time.Minute), t, dial(t, node.addr), "").next()
 	})(t)
 }
 
 // noWatchBackend hides the Watch method of a backend.
-type old struct{ transport.Backend }
+type noWatchBackend struct{ transport.Backend }
 
 func TestWatchSkipsOldNodes(t *testing.T) {
 	virtual(func(t *testing.T) {
 		var endpoints []string
 		for range 7 { // more than the client's limit on rejections by an intermediary
-			addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "old", Backend: old{new(fakenode.Node)}})
+			addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "old", Backend: noWatchBackend{new(fakenode.Node)}})
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(kill)
 			endpoints = append(endpoints, addr)
 		}
-		if err := follow(within(t, time.Minute), t, dial(t, endpoints...), "").end(); !errors.Is(err, sema.ErrUpgrading) {
+		if err := startWatch(withTimeout(t, time.Minute), t, dial(t, endpoints...), "").end(); !errors.Is(err, sema.ErrUpgrading) {
 			t.Errorf("all nodes are old: got %v", err)
 		}
-		follow(within(t, time.Minute), t, dial(t, append(endpoints, serve(t, nil).addr)...), "").next()
+		startWatch(withTimeout(t, time.Minute), t, dial(t, append(endpoints, serve(t, nil).addr)...), "").next()
 	})(t)
 }
 
-func TestNothingIsLeftOfAWatch(t *testing.T) {
+func TestBreakCancelsWatch(t *testing.T) {
 	virtual(func(t *testing.T) {
 		node := serve(t, nil)
 		local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: node})
 		t.Cleanup(local.Stop)
-		within := client.NewLocal(local, nil)
-		defer within.Close()
-		for _, c := range []*client.Client{dial(t, node.addr), within} {
+		inProcess := client.NewLocal(local, nil)
+		defer inProcess.Close()
+		for _, c := range []*client.Client{dial(t, node.addr), inProcess} {
 			for change, err := range c.Watch(t.Context(), "") {
 				if err != nil || !change.Synced {
 					t.Errorf("got %+v, %v", change, err)
@@ -341,17 +341,17 @@ func TestNothingIsLeftOfAWatch(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := node.Watching(); n != 0 {
-			t.Errorf("%d calls still watch", n)
+			t.Errorf("%d watches are still active, want 0", n)
 		}
 	})(t)
 }
 
-func TestWatchWithinTheProcessEndsWithTheNode(t *testing.T) {
+func TestLocalWatchEndsWhenNodeStops(t *testing.T) {
 	virtual(func(t *testing.T) {
 		local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node)})
 		c := client.NewLocal(local, nil)
 		defer c.Close()
-		f := follow(within(t, time.Minute), t, c, "")
+		f := startWatch(withTimeout(t, time.Minute), t, c, "")
 		f.next()
 		local.Stop()
 		if err := f.end(); !errors.Is(err, sema.ErrClosed) {
@@ -361,10 +361,10 @@ func TestWatchWithinTheProcessEndsWithTheNode(t *testing.T) {
 }
 
 // The backoff is reset after a stable watch, however long the previous outage was.
-func TestPausesOfAWatchStartAnew(t *testing.T) {
+func TestWatchResetsBackoffAfterSuccess(t *testing.T) {
 	virtual(func(t *testing.T) {
 		addr := refusingAddr(t)
-		f := follow(within(t, time.Hour), t, dialWith(t, client.Config{Endpoints: []string{addr}, BackoffMax: 5 * time.Minute}), "")
+		f := startWatch(withTimeout(t, time.Hour), t, dialWith(t, client.Config{Endpoints: []string{addr}, BackoffMax: 5 * time.Minute}), "")
 		time.Sleep(10 * time.Minute)
 		node := serveAt(t, addr, nil)
 		f.next()
@@ -373,7 +373,7 @@ func TestPausesOfAWatchStartAnew(t *testing.T) {
 		serveAt(t, addr, nil)
 		began := time.Now()
 		if f.next(); time.Since(began) > 5*time.Second {
-			t.Errorf("it went on after %v", time.Since(began))
+			t.Errorf("resumed after %v, want at most 5s", time.Since(began))
 		}
 	})(t)
 }
@@ -384,11 +384,11 @@ func TestAwaitFree(t *testing.T) {
 		c, other := dial(t, node.addr), dial(t, node.addr)
 		await := func() <-chan error {
 			done := make(chan error, 1)
-			go func() { done <- other.AwaitFree(within(t, time.Hour), "a") }()
+			go func() { done <- other.AwaitFree(withTimeout(t, time.Hour), "a") }()
 			return done
 		}
 		if err := <-await(); err != nil {
-			t.Errorf("of what is free: %v", err)
+			t.Errorf("AwaitFree of a free semaphore: %v", err)
 		}
 		mustAcquire(t, c, "ab") // a different semaphore with the same prefix
 		lock, err := c.Lock(t.Context(), "a", client.LockOptions{Timeout: timeout})
@@ -399,7 +399,7 @@ func TestAwaitFree(t *testing.T) {
 		time.Sleep(4 * timeout)
 		select {
 		case err := <-free:
-			t.Errorf("while it is held: %v", err)
+			t.Errorf("AwaitFree returned %v while the lock was held", err)
 		default:
 		}
 		released := time.Now()

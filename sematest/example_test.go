@@ -23,13 +23,13 @@ func nightly(ctx context.Context, locks *client.Client, write func(ctx context.C
 	return errors.Join(write(lock.Context(), lock.Token()), lock.Unlock(ctx))
 }
 
-func TestNightlyLeavesItToAnother(t *testing.T) {
+func TestNightlySkipsWhenLockIsHeld(t *testing.T) {
 	locks := sematest.New(t)
 	if _, err := locks.NewClient().Lock(t.Context(), "nightly-report", client.LockOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	err := nightly(t.Context(), locks.Client, func(context.Context, uint64) error {
-		return errors.New("both write the report")
+		return errors.New("wrote the report without the lock")
 	})
 	if err != nil {
 		t.Error(err)

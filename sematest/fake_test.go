@@ -89,12 +89,12 @@ func TestAdvance(t *testing.T) {
 			l, err := f.TryLock(t.Context(), "a", client.LockOptions{})
 			if work == nil {
 				if err != nil {
-					t.Fatalf("it ran out, and: %v", err)
+					t.Fatalf("TryLock after the TTL: %v", err)
 				}
 				return
 			}
 			if !errors.Is(err, sema.ErrHeld) || work.Err() != nil {
-				t.Fatalf("it is kept alive, and another gets %v, %v; the work's context: %v", l, err, work.Err())
+				t.Fatalf("TryLock of a renewed lock = %v, %v, want ErrHeld; holder's context: %v", l, err, work.Err())
 			}
 			if what == "isolate" {
 				return
@@ -102,13 +102,13 @@ func TestAdvance(t *testing.T) {
 			_ = holder.Close() // simulates a crash
 			f.Advance(31 * time.Second)
 			if _, err := f.TryLock(t.Context(), "a", client.LockOptions{}); err != nil {
-				t.Errorf("its holder died, and: %v", err)
+				t.Errorf("TryLock after the holder crashed: %v", err)
 			}
 		})
 	}
 }
 
-func TestAdvanceServesTheLine(t *testing.T) {
+func TestAdvanceGrantsToWaiter(t *testing.T) {
 	f := sematest.New(t)
 	holders["acquire"](t, f.NewClient())
 	placed := make(chan sema.Place, 10)
@@ -124,7 +124,7 @@ func TestAdvanceServesTheLine(t *testing.T) {
 	}
 }
 
-func TestAdvanceAfterSomebodyGaveUp(t *testing.T) {
+func TestAdvanceAfterWaiterTimedOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := sematest.New(t)
 		holders["acquire"](t, f.NewClient())
@@ -133,7 +133,7 @@ func TestAdvanceAfterSomebodyGaveUp(t *testing.T) {
 		}
 		f.Advance(time.Minute)
 		if info, err := f.Acquire(t.Context(), "a", "next", time.Minute); err != nil || info.Status != sema.ForcedReleased {
-			t.Errorf("%+v, %v, want what a cluster says of a hold whose time is up", info, err)
+			t.Errorf("Acquire = %+v, %v; want ForcedReleased", info, err)
 		}
 	})
 }
@@ -148,7 +148,7 @@ func TestLose(t *testing.T) {
 				t.Errorf("the work's context ended with %v, want ErrLost", context.Cause(work))
 			}
 			if _, err := f.TryLock(t.Context(), "a", client.LockOptions{}); err != nil {
-				t.Errorf("it is lost, and: %v", err)
+				t.Errorf("TryLock after Lose: %v", err)
 			}
 		})
 	}
@@ -172,19 +172,19 @@ func TestVirtualTime(t *testing.T) {
 }
 
 // errorCounter counts the errors that a Fake reports to its test.
-type complaints struct {
+type errorCounter struct {
 	testing.TB
 	n int
 }
 
-func (c *complaints) Errorf(string, ...any) { c.n++ }
+func (c *errorCounter) Errorf(string, ...any) { c.n++ }
 
-func TestWrongUse(t *testing.T) {
-	c := &complaints{TB: t}
+func TestMisuseFailsTheTest(t *testing.T) {
+	c := &errorCounter{TB: t}
 	f := sematest.New(c)
-	f.Lose("nobody's")
+	f.Lose("free")
 	f.Advance(-time.Second)
 	if c.n != 2 {
-		t.Errorf("%d complaints, want 2", c.n)
+		t.Errorf("got %d errors, want 2", c.n)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // The fake supports several holders, and Advance also applies to minimum hold times.
-func TestSeveralHold(t *testing.T) {
+func TestCountingSemaphore(t *testing.T) {
 	f := sematest.New(t)
 	two := client.LockOptions{Permits: 2}
 	lock := func(opts client.LockOptions) *client.Lock {
@@ -25,26 +25,26 @@ func TestSeveralHold(t *testing.T) {
 	}
 	first, second := lock(two), lock(two)
 	if _, err := f.TryLock(t.Context(), "exports", two); !errors.Is(err, sema.ErrHeld) {
-		t.Errorf("a third of two: %v", err)
+		t.Errorf("third TryLock with two permits = %v, want ErrHeld", err)
 	}
 	f.Advance(time.Hour)
 	f.Lose("exports")
 	if first.Context().Err() == nil || second.Context().Err() != nil {
-		t.Errorf("who is lost is the older: %v, %v", first.Context().Err(), second.Context().Err())
+		t.Errorf("context errors = %v, %v; want only the older lock lost", first.Context().Err(), second.Context().Err())
 	}
 	third := lock(client.LockOptions{Permits: 2, AtLeast: time.Minute})
 	if err := errors.Join(second.Unlock(t.Context()), third.Unlock(t.Context())); err != nil {
 		t.Error(err)
 	}
 	if _, err := f.TryLock(t.Context(), "exports", client.LockOptions{}); !errors.Is(err, sema.ErrHeld) {
-		t.Errorf("while the third lasts: %v", err)
+		t.Errorf("TryLock during the minimum hold time = %v, want ErrHeld", err)
 	}
 	f.Advance(time.Minute)
 	lock(client.LockOptions{})
 }
 
 // A waiter is granted a released lock once its minimum hold time has passed.
-func TestWaitForAFinishedHold(t *testing.T) {
+func TestWaiterIsGrantedAfterMinimumHoldTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := sematest.New(t)
 		began := time.Now()
@@ -58,7 +58,7 @@ func TestWaitForAFinishedHold(t *testing.T) {
 			}
 		}
 		if took := time.Since(began); took != time.Minute {
-			t.Errorf("the second began after %v", took)
+			t.Errorf("the second lock was granted after %v, want 1m", took)
 		}
 	})
 }

@@ -30,7 +30,7 @@ func TestExportedErrorsAreDocumented(t *testing.T) {
 		}
 	}
 	if got := len(apierror.All()); got != len(exported) {
-		t.Errorf("%d errors are in the contract, and %d exported: %v", got, len(exported), exported)
+		t.Errorf("%d errors are registered, but %d are exported: %v", got, len(exported), exported)
 	}
 	page, err := os.ReadFile("../../docs/go.md")
 	if err != nil {
@@ -47,7 +47,7 @@ func TestExportedErrorsAreDocumented(t *testing.T) {
 	}
 }
 
-func TestOfAContext(t *testing.T) {
+func TestFromContextMatchesErrorAndCause(t *testing.T) {
 	why := errors.New("no longer wanted")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(why)
@@ -56,6 +56,6 @@ func TestOfAContext(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if !apierror.Documented(err) || apierror.Documented(why) {
-		t.Error("documented is not what it should be")
+		t.Error("Documented must match the wrapped error but not the bare cause")
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 var errLost = errors.New("lost")
 
-func TestEndsByItself(t *testing.T) {
+func TestLeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := lease.New(t.Context(), boottime.Now(), time.Second, errLost)
 		time.Sleep(900 * time.Millisecond)
@@ -34,14 +34,14 @@ func TestExtend(t *testing.T) {
 		time.Sleep(900 * time.Millisecond)
 		early := boottime.Now()
 		if !l.Extend(early) {
-			t.Fatal("extended too late")
+			t.Fatal("Extend = false before expiry")
 		}
 		<-l.Context().Done()
 		if d := time.Since(began); d < 1890*time.Millisecond || d > 1910*time.Millisecond {
 			t.Fatalf("ended after %v, want 1.9 s", d)
 		}
 		if l.Extend(boottime.Now()) || l.Context().Err() == nil {
-			t.Fatal("a late answer revived it")
+			t.Fatal("Extend revived an expired lease")
 		}
 	})
 }
@@ -52,7 +52,7 @@ func TestExtendNeverShortens(t *testing.T) {
 		time.Sleep(500 * time.Millisecond)
 		l := lease.New(t.Context(), boottime.Now(), time.Second, errLost)
 		if !l.Extend(first) {
-			t.Fatal("ended")
+			t.Fatal("Extend = false before expiry")
 		}
 		time.Sleep(900 * time.Millisecond)
 		if err := l.Context().Err(); err != nil {
@@ -68,7 +68,7 @@ func TestEndIsSeenBeforeTheTimerFires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sent := boottime.Now()
 		time.Sleep(time.Hour)
-		ask := map[string]func(ctx context.Context) bool{
+		checks := map[string]func(ctx context.Context) bool{
 			"Err": func(ctx context.Context) bool { return ctx.Err() != nil },
 			"Done": func(ctx context.Context) bool {
 				select {
@@ -84,10 +84,10 @@ func TestEndIsSeenBeforeTheTimerFires(t *testing.T) {
 				return child.Err() != nil && context.Cause(child) == errLost
 			},
 		}
-		for name, ended := range ask {
+		for name, ended := range checks {
 			l := lease.New(t.Context(), sent, time.Second, errLost) // its timer has not fired yet
 			if !ended(l.Context()) {
-				t.Errorf("%s does not say that it is over", name)
+				t.Errorf("%s does not report the expiry", name)
 			}
 			l.Drop()
 		}
@@ -98,11 +98,11 @@ func TestDropIsNotALoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := lease.New(t.Context(), boottime.Now(), time.Second, errLost)
 		if l.Drop() || context.Cause(l.Context()) != context.Canceled {
-			t.Fatalf("dropped in time: %v", context.Cause(l.Context()))
+			t.Fatalf("cause after Drop = %v, want Canceled and no loss", context.Cause(l.Context()))
 		}
 		l.Lose()
 		if l.Lost() {
-			t.Fatal("lost after it was dropped")
+			t.Fatal("Lost = true after Drop")
 		}
 	})
 }
@@ -131,14 +131,14 @@ func TestEndsWithItsParent(t *testing.T) {
 
 // A watched lease expires through its timer or through Check. Extend does not reset the timer, which
 // instead fires and is then set again.
-func TestWatched(t *testing.T) {
+func TestWatchedLeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		l := lease.NewWatched(t.Context(), boottime.Now(), time.Hour, errLost)
 		time.Sleep(30 * time.Minute)
 		l.Check()
 		if l.Ended() || !l.Extend(boottime.Now()) {
-			t.Fatal("it ended at half of its time")
+			t.Fatal("the lease ended halfway through its duration")
 		}
 		<-l.Context().Done()
 		if d := time.Since(began); d < 89*time.Minute || d > 91*time.Minute || !l.Lost() {
@@ -147,7 +147,7 @@ func TestWatched(t *testing.T) {
 		late := lease.NewWatched(t.Context(), boottime.Time{}, time.Hour, errLost) // its timer has not fired yet
 		late.Check()
 		if !late.Ended() || !late.Lost() {
-			t.Fatal("its time is up, and it has not ended")
+			t.Fatal("Check did not end an expired lease")
 		}
 	})
 }
@@ -165,7 +165,7 @@ func TestEndsInTimeWithSlowClock(t *testing.T) {
 				began := boottime.Now()
 				<-start(t.Context(), began, validFor, errLost).Context().Done()
 				if late := began.Elapsed() - validFor; late < 0 || late > 2*time.Millisecond {
-					t.Errorf("%s: a hold of %v is over %v after its end", name, validFor, late)
+					t.Errorf("%s: a lease of %v ended %v late", name, validFor, late)
 				}
 			})
 		}
@@ -181,12 +181,12 @@ func BenchmarkErr(b *testing.B) {
 }
 
 // If the lease has already expired, its timer may fire before New returns.
-func TestEndInThePast(t *testing.T) {
+func TestNewWithExpiredDeadline(t *testing.T) {
 	for range 1000 {
 		l := lease.New(t.Context(), boottime.Time{}, time.Second, errLost)
 		<-l.Context().Done()
 		if !l.Drop() {
-			t.Fatal("it was not lost")
+			t.Fatal("Drop = false, want a lost lease")
 		}
 	}
 }

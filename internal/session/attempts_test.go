@@ -18,7 +18,7 @@ func TestClientIDsDiffer(t *testing.T) {
 	for range 1000 {
 		id := session.NewClientID()
 		if seen[id] {
-			t.Fatalf("%x twice", id)
+			t.Fatalf("duplicate client ID %x", id)
 		}
 		seen[id] = true
 	}
@@ -29,7 +29,7 @@ func TestClientIDsDiffer(t *testing.T) {
 func TestFullWindowStartsANewIdentity(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
-	answerNext(node, fakenode.ErrLost)
+	failNext(node, fakenode.ErrLost)
 	_, _ = s.Acquire(t.Context(), "stuck", "me", timeout) // stays open
 	for i := range 2*sema.MaxOpenAttempts + 10 {
 		name := fmt.Sprint("n", i)
@@ -69,7 +69,7 @@ func TestFullWindowStartsANewIdentity(t *testing.T) {
 		case transport.ReleaseRequest:
 			attempt = req.Attempt
 			if attempt.LowestOpen != sema.MaxOpenAttempts+1 {
-				t.Errorf("after the last open one: lowest open %d", attempt.LowestOpen)
+				t.Errorf("LowestOpen = %d after the last attempt was closed", attempt.LowestOpen)
 			}
 		}
 		if attempt.Client != id {
@@ -80,9 +80,9 @@ func TestFullWindowStartsANewIdentity(t *testing.T) {
 
 // The cluster remembers every client ID for hours, so the session reuses an idle identity instead of
 // creating another.
-func TestIdentitiesAreUsedAgain(t *testing.T) {
-	line := &shortLine{long: make(chan string), clients: map[sema.ClientID]bool{}}
-	s := session.New(line, id)
+func TestIdleIdentitiesAreReused(t *testing.T) {
+	backend := &blockingBackend{long: make(chan string), clients: map[sema.ClientID]bool{}}
+	s := session.New(backend, id)
 	wait := func(name string) {
 		req := transport.AcquireRequest{Name: name, Owner: "me", Timeout: timeout}
 		if _, err := s.Obtain(t.Context(), session.ObtainRequest{Wait: true, AcquireRequest: req}); err != nil {
@@ -92,27 +92,27 @@ func TestIdentitiesAreUsedAgain(t *testing.T) {
 	for range 5 {
 		var long sync.WaitGroup
 		long.Go(func() { wait("long") })
-		<-line.long // the wait has started
+		<-backend.long // the wait has started
 		for range 2 * sema.MaxOpenAttempts {
 			wait("short")
 		}
-		<-line.long // let it finish
+		<-backend.long // let it finish
 		long.Wait()
 	}
-	if len(line.clients) != 2 {
-		t.Errorf("%d clients, want 2", len(line.clients))
+	if len(backend.clients) != 2 {
+		t.Errorf("%d clients, want 2", len(backend.clients))
 	}
 }
 
 // blockingBackend grants every wait immediately, except that waits for "long" block on a channel.
-type shortLine struct {
+type blockingBackend struct {
 	session.Backend
 	long    chan string
 	mu      sync.Mutex
 	clients map[sema.ClientID]bool
 }
 
-func (l *shortLine) Wait(_ context.Context, req transport.AcquireRequest, _ func(sema.Place)) (sema.Info, error) {
+func (l *blockingBackend) Wait(_ context.Context, req transport.AcquireRequest, _ func(sema.Place)) (sema.Info, error) {
 	l.mu.Lock()
 	l.clients[req.Attempt.Client] = true
 	l.mu.Unlock()
@@ -148,7 +148,7 @@ func TestConcurrentUse(t *testing.T) {
 		}
 		for seq := range open[a.Client] {
 			if seq < a.LowestOpen {
-				t.Errorf("seq %d is unanswered, and lowest open is %d", seq, a.LowestOpen)
+				t.Errorf("seq %d has no response, but LowestOpen is %d", seq, a.LowestOpen)
 			}
 		}
 		switch count % 4 {

@@ -10,24 +10,24 @@ import (
 	"github.com/semanode/sema/internal/session"
 )
 
-func TestForksShareAttemptsAndNothingElse(t *testing.T) {
+func TestForksShareAttemptsButNotLocks(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	fork := s.Fork()
 	mustAcquire(t, s, "a")
 	mustAcquire(t, fork, "b")
 	if _, err := fork.Touch(t.Context(), "a"); !errors.Is(err, sema.ErrNotHeld) {
-		t.Errorf("a fork touched a hold that is not its own: %v", err)
+		t.Errorf("a fork's Touch of its parent's lock = %v, want ErrNotHeld", err)
 	}
 	if err := s.Release(t.Context(), "b"); !errors.Is(err, sema.ErrNotHeld) {
-		t.Errorf("a fork's hold was released: %v", err)
+		t.Errorf("Release of a fork's lock = %v, want ErrNotHeld", err)
 	}
 	expect(t, node, "acquire a seq 1 open 1", "acquire b seq 2 open 2", "release b token 0 seq 0 open 3")
 }
 
 // Two Isolate calls share one Service. The first loses its lock and returns while the second is
 // running. Its release must not free the second call's lock.
-func TestIsolatedWorkLeavesItsSuccessorsHoldAlone(t *testing.T) {
+func TestIsolateDoesNotReleaseSuccessorsLock(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	secondAtWork, firstDone := make(chan sema.Info), make(chan struct{})
@@ -46,20 +46,20 @@ func TestIsolatedWorkLeavesItsSuccessorsHoldAlone(t *testing.T) {
 		return 0, nil
 	}, sema.IsolateOptions{})
 	if !errors.Is(err, sema.ErrLost) {
-		t.Errorf("the first one: %v, want ErrLost", err)
+		t.Errorf("first Isolate: %v, want ErrLost", err)
 	}
 	if node.Holder("a").Owner != "second" {
-		t.Errorf("held by %+v, want the second one", node.Holder("a"))
+		t.Errorf("held by %+v, want the second Isolate", node.Holder("a"))
 	}
 	close(firstDone)
 	if err := <-second; err != nil {
-		t.Errorf("the second one: %v", err)
+		t.Errorf("second Isolate: %v", err)
 	}
 }
 
 // The lock is revoked, and another client acquires and releases the semaphore before the work returns.
 // The semaphore is then free, but Isolate must still report the loss.
-func TestIsolatedWorkLearnsOfASuccessorThatHasLeft(t *testing.T) {
+func TestIsolateReportsLossAfterSuccessorReleased(t *testing.T) {
 	node := new(fakenode.Node)
 	_, err := sema.Isolate(t.Context(), session.New(node, id), "a", "first", func(context.Context, sema.Info) (int, error) {
 		node.End("a")

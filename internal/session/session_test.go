@@ -61,7 +61,7 @@ func mustAcquire(t *testing.T, svc sema.Service, name string) sema.Info {
 
 // failNext makes the node fail the next requests with errs, without applying them. A nil error lets its
 // request through.
-func answerNext(node *fakenode.Node, errs ...error) {
+func failNext(node *fakenode.Node, errs ...error) {
 	node.Intercept(func(_ context.Context, _ any, apply func() error) error {
 		if len(errs) == 0 {
 			return apply()
@@ -76,7 +76,7 @@ func answerNext(node *fakenode.Node, errs ...error) {
 }
 
 // loseResponses makes the node apply the next n requests but lose their responses.
-func loseAnswers(node *fakenode.Node, n int) {
+func loseResponses(node *fakenode.Node, n int) {
 	node.Intercept(func(_ context.Context, _ any, apply func() error) error {
 		err := apply()
 		if n > 0 {
@@ -87,7 +87,7 @@ func loseAnswers(node *fakenode.Node, n int) {
 	})
 }
 
-func TestAHoldIsRememberedUntilItIsReleased(t *testing.T) {
+func TestLockIsTrackedUntilReleased(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	mustAcquire(t, s, "a")
@@ -116,7 +116,7 @@ func TestAHoldIsRememberedUntilItIsReleased(t *testing.T) {
 		"release a token 1 seq 0 open 3", "release a token 0 seq 0 open 3")
 }
 
-func TestNobodyElsesHoldIsTouched(t *testing.T) {
+func TestOtherClientsLocksAreNotAffected(t *testing.T) {
 	node := new(fakenode.Node)
 	mine, other := session.New(node, id), session.New(node, sema.ClientID{})
 	mustAcquire(t, other, "a")
@@ -136,11 +136,11 @@ func TestNobodyElsesHoldIsTouched(t *testing.T) {
 		t.Errorf("get by the holder: %v, %v", info.Status, err)
 	}
 	if _, err := mine.GetStale(t.Context(), "b"); !errors.Is(err, sema.ErrNotFound) {
-		t.Errorf("get of what is free: %v", err)
+		t.Errorf("get of a free semaphore: %v", err)
 	}
 }
 
-func TestNothingInvalidIsSent(t *testing.T) {
+func TestInvalidRequestsAreNotSent(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	_, acquire := s.Acquire(t.Context(), "a", "me", 0)
@@ -154,7 +154,7 @@ func TestNothingInvalidIsSent(t *testing.T) {
 	expect(t, node)
 }
 
-func TestALostHoldIsForgotten(t *testing.T) {
+func TestLostLockIsForgotten(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	mustAcquire(t, s, "a")
@@ -169,7 +169,7 @@ func TestALostHoldIsForgotten(t *testing.T) {
 
 // The name is acquired again while a renewal of the old lock is failing. The session must keep the new
 // lock.
-func TestANewerHoldIsNotForgottenForAnOlder(t *testing.T) {
+func TestFailedRenewalKeepsNewerLock(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	mustAcquire(t, s, "a")
@@ -183,15 +183,15 @@ func TestANewerHoldIsNotForgottenForAnOlder(t *testing.T) {
 		return err
 	})
 	if _, err := s.Touch(t.Context(), "a"); !errors.Is(err, sema.ErrNotHeld) {
-		t.Errorf("touch of the old hold: %v", err)
+		t.Errorf("touch of the old lock: %v", err)
 	}
 	if info, err := s.Touch(t.Context(), "a"); err != nil || info.Token != 2 {
-		t.Errorf("touch of the new hold: %v, %v", info, err)
+		t.Errorf("touch of the new lock: %v, %v", info, err)
 	}
 }
 
 // The responses to two acquires arrive out of order. The session must keep the newer lock.
-func TestAnOlderHoldDoesNotReplaceANewer(t *testing.T) {
+func TestLateGrantDoesNotReplaceNewerLock(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	node.Intercept(func(_ context.Context, _ any, apply func() error) error {
@@ -205,14 +205,14 @@ func TestAnOlderHoldDoesNotReplaceANewer(t *testing.T) {
 		t.Fatalf("token %d", info.Token)
 	}
 	if info, err := s.Touch(t.Context(), "a"); err != nil || info.Token != 2 {
-		t.Errorf("touched %v, %v, want the newer hold", info.Token, err)
+		t.Errorf("Touch = token %v, %v; want the newer lock", info.Token, err)
 	}
 }
 
-func TestAnsweredAndFailedAttemptsAreClosed(t *testing.T) {
+func TestDefiniteFailureClosesAttempt(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
-	answerNext(node, sema.ErrOverloaded, &sema.NotLeaderError{}, sema.ErrNoLeader, sema.ErrClosed, context.Canceled)
+	failNext(node, sema.ErrOverloaded, &sema.NotLeaderError{}, sema.ErrNoLeader, sema.ErrClosed, context.Canceled)
 	for range 5 {
 		if _, err := s.Acquire(t.Context(), "a", "me", timeout); err == nil || errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Errorf("got %v, want a definite failure", err)
@@ -223,10 +223,10 @@ func TestAnsweredAndFailedAttemptsAreClosed(t *testing.T) {
 		"acquire a seq 4 open 4", "acquire a seq 5 open 5", "acquire a seq 6 open 6")
 }
 
-func TestAnUnknownAcquireIsContinued(t *testing.T) {
+func TestUnknownAcquireIsResumed(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
-	loseAnswers(node, 1)
+	loseResponses(node, 1)
 	if _, err := s.Acquire(t.Context(), "a", "me", timeout); !errors.Is(err, sema.ErrOutcomeUnknown) {
 		t.Fatalf("got %v, want ErrOutcomeUnknown", err)
 	}
@@ -243,10 +243,10 @@ func TestAnUnknownAcquireIsContinued(t *testing.T) {
 }
 
 // Only a response from the log resolves an unknown outcome. A node's local rejection does not.
-func TestAnUnknownAcquireStaysUnknown(t *testing.T) {
+func TestUnknownAcquireStaysUnknownAfterRejections(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
-	answerNext(node, fakenode.ErrLost, sema.ErrNoLeader, sema.ErrOverloaded, nil, sema.ErrNoLeader)
+	failNext(node, fakenode.ErrLost, sema.ErrNoLeader, sema.ErrOverloaded, nil, sema.ErrNoLeader)
 	for _, also := range []error{nil, sema.ErrNoLeader, sema.ErrOverloaded, sema.ErrNoLeader} {
 		_, err := s.Acquire(t.Context(), "a", "me", timeout)
 		if !errors.Is(err, sema.ErrOutcomeUnknown) || also != nil && !errors.Is(err, also) {
@@ -259,10 +259,10 @@ func TestAnUnknownAcquireStaysUnknown(t *testing.T) {
 		"acquire a seq 1 open 1 again", "touch a token 1 open 1")
 }
 
-func TestAnUnknownAcquireOfSomethingElseIsUndoneFirst(t *testing.T) {
+func TestUnknownAcquireIsUndoneIfRequestDiffers(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
-	loseAnswers(node, 1)
+	loseResponses(node, 1)
 	_, _ = s.Acquire(t.Context(), "a", "me", timeout)
 	if info, err := s.Acquire(t.Context(), "a", "me", 2*timeout); err != nil || info.Token != 2 || info.Timeout != 2*timeout {
 		t.Errorf("got %+v, %v", info, err)
@@ -270,13 +270,13 @@ func TestAnUnknownAcquireOfSomethingElseIsUndoneFirst(t *testing.T) {
 	expect(t, node, "acquire a seq 1 open 1", "release a token 0 seq 1 open 1", "acquire a seq 2 open 2")
 }
 
-func TestNothingIsAcquiredIfTheOldCannotBeUndone(t *testing.T) {
+func TestAcquireFailsIfEarlierUndoFails(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
-	answerNext(node, fakenode.ErrLost, sema.ErrNoLeader)
+	failNext(node, fakenode.ErrLost, sema.ErrNoLeader)
 	_, _ = s.Acquire(t.Context(), "a", "me", timeout)
 	if _, err := s.Acquire(t.Context(), "a", "you", timeout); !errors.Is(err, sema.ErrNoLeader) || !strings.Contains(err.Error(), `"me"`) {
-		t.Errorf("got %v, want ErrNoLeader and whose acquire is in the way", err)
+		t.Errorf("got %v, want ErrNoLeader and the owner of the earlier acquire", err)
 	}
 	mustAcquire(t, s, "a") // resumes the first attempt
 	expect(t, node, "acquire a seq 1 open 1", "release a token 0 seq 1 open 1", "acquire a seq 1 open 1 again", "touch a token 1 open 1")
@@ -287,10 +287,10 @@ func TestReleaseUndoesAnUnknownAcquire(t *testing.T) {
 		what    string
 		prepare func(node *fakenode.Node)
 	}{
-		{"that was granted", func(node *fakenode.Node) { loseAnswers(node, 1) }},
-		{"that never came", func(node *fakenode.Node) { answerNext(node, fakenode.ErrLost) }},
-		{"that is finished for the cluster", func(node *fakenode.Node) { answerNext(node, fakenode.ErrLost, sema.ErrAttemptFinished) }},
-		{"beside somebody else's hold", func(node *fakenode.Node) { answerNext(node, fakenode.ErrLost, sema.ErrNotHeld) }},
+		{"granted", func(node *fakenode.Node) { loseResponses(node, 1) }},
+		{"never received", func(node *fakenode.Node) { failNext(node, fakenode.ErrLost) }},
+		{"already finished", func(node *fakenode.Node) { failNext(node, fakenode.ErrLost, sema.ErrAttemptFinished) }},
+		{"held by another client", func(node *fakenode.Node) { failNext(node, fakenode.ErrLost, sema.ErrNotHeld) }},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			node := new(fakenode.Node)
@@ -309,10 +309,10 @@ func TestReleaseUndoesAnUnknownAcquire(t *testing.T) {
 	}
 }
 
-func TestAFailedUndoIsTriedAgain(t *testing.T) {
+func TestReleaseRetriesFailedUndo(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
-	answerNext(node, fakenode.ErrLost, sema.ErrNoLeader)
+	failNext(node, fakenode.ErrLost, sema.ErrNoLeader)
 	_, _ = s.Acquire(t.Context(), "a", "me", timeout)
 	if err := s.Release(t.Context(), "a"); !errors.Is(err, sema.ErrNoLeader) {
 		t.Errorf("got %v, want ErrNoLeader", err)
@@ -324,12 +324,12 @@ func TestAFailedUndoIsTriedAgain(t *testing.T) {
 }
 
 // Release frees the known lock, and also any lock from an acquire with an unknown outcome.
-func TestReleaseEndsEverythingUnderTheName(t *testing.T) {
+func TestReleaseCoversLockAndUnknownAcquires(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	mustAcquire(t, s, "a")
 	node.End("a") // the session does not notice
-	loseAnswers(node, 1)
+	loseResponses(node, 1)
 	_, _ = s.Acquire(t.Context(), "a", "me", timeout)
 	if err := s.Release(t.Context(), "a"); err != nil {
 		t.Error(err)
@@ -339,12 +339,12 @@ func TestReleaseEndsEverythingUnderTheName(t *testing.T) {
 
 // If Release frees the lock but cannot undo an acquire, its outcome is unknown, and a second Release
 // finishes the job.
-func TestReleaseSucceedsOnceTheHoldIsFree(t *testing.T) {
+func TestPartialReleaseIsOutcomeUnknown(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	mustAcquire(t, s, "a")
 	node.End("a") // the session does not notice
-	answerNext(node, fakenode.ErrLost, sema.ErrNoLeader)
+	failNext(node, fakenode.ErrLost, sema.ErrNoLeader)
 	_, _ = s.Acquire(t.Context(), "a", "me", timeout)
 	if err := s.Release(t.Context(), "a"); !errors.Is(err, sema.ErrOutcomeUnknown) || !errors.Is(err, sema.ErrNoLeader) {
 		t.Errorf("got %v, want an unknown outcome because of ErrNoLeader", err)
@@ -354,34 +354,34 @@ func TestReleaseSucceedsOnceTheHoldIsFree(t *testing.T) {
 	}
 }
 
-func TestAFinishedAttemptGivesWayToANewOne(t *testing.T) {
-	t.Run("of this call", func(t *testing.T) {
+func TestFinishedAttemptIsReplaced(t *testing.T) {
+	t.Run("in this call", func(t *testing.T) {
 		node := new(fakenode.Node)
 		s := session.New(node, id)
-		answerNext(node, sema.ErrAttemptFinished)
+		failNext(node, sema.ErrAttemptFinished)
 		mustAcquire(t, s, "a")
 		expect(t, node, "acquire a seq 1 open 1", "acquire a seq 2 open 2")
 	})
-	t.Run("of an earlier call", func(t *testing.T) {
+	t.Run("in an earlier call", func(t *testing.T) {
 		node := new(fakenode.Node)
 		s := session.New(node, id)
-		loseAnswers(node, 1)
+		loseResponses(node, 1)
 		_, _ = s.Acquire(t.Context(), "a", "me", timeout)
 		node.End("a")
 		mustAcquire(t, s, "a")
 		expect(t, node, "acquire a seq 1 open 1", "acquire a seq 1 open 1 again", "acquire a seq 2 open 2")
 	})
-	t.Run("that ended while it was answered", func(t *testing.T) {
+	t.Run("lock lost before the renewal", func(t *testing.T) {
 		node := new(fakenode.Node)
 		s := session.New(node, id)
-		answerNext(node, fakenode.ErrLost, nil, sema.ErrNotHeld)
+		failNext(node, fakenode.ErrLost, nil, sema.ErrNotHeld)
 		_, _ = s.Acquire(t.Context(), "a", "me", timeout)
 		if _, err := s.Acquire(t.Context(), "a", "me", timeout); err != nil {
 			t.Error(err)
 		}
 		expect(t, node, "acquire a seq 1 open 1", "acquire a seq 1 open 1 again", "touch a token 1 open 1", "acquire a seq 2 open 2")
 	})
-	t.Run("but not for ever", func(t *testing.T) {
+	t.Run("gives up after three", func(t *testing.T) {
 		node := new(fakenode.Node)
 		s := session.New(node, id)
 		node.Intercept(func(context.Context, any, func() error) error { return sema.ErrAttemptFinished })
@@ -397,23 +397,23 @@ func TestRepeatedReleaseSucceeds(t *testing.T) {
 		node := new(fakenode.Node)
 		s, other := session.New(node, id), session.New(node, sema.ClientID{})
 		mustAcquire(t, s, "a")
-		loseAnswers(node, 1)
+		loseResponses(node, 1)
 		if err := s.Release(t.Context(), "a"); !errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Fatalf("got %v, want ErrOutcomeUnknown", err)
 		}
 		mustAcquire(t, other, "a")
 		if err := s.Release(t.Context(), "a"); err != nil {
-			t.Errorf("the repeat: %v", err)
+			t.Errorf("second Release: %v", err)
 		}
 		if err := s.Release(t.Context(), "a"); !errors.Is(err, sema.ErrNotHeld) {
-			t.Errorf("a release after that: %v, want ErrNotHeld: somebody else holds", err)
+			t.Errorf("third Release = %v, want ErrNotHeld", err)
 		}
 	})
-	t.Run("unless a touch found the hold lost", func(t *testing.T) {
+	t.Run("not after a renewal found the lock lost", func(t *testing.T) {
 		node := new(fakenode.Node)
 		s, other := session.New(node, id), session.New(node, sema.ClientID{})
 		mustAcquire(t, s, "a")
-		answerNext(node, fakenode.ErrLost)
+		failNext(node, fakenode.ErrLost)
 		_ = s.Release(t.Context(), "a")
 		node.End("a")
 		mustAcquire(t, other, "a")
@@ -424,11 +424,11 @@ func TestRepeatedReleaseSucceeds(t *testing.T) {
 			t.Errorf("release: %v, want ErrNotHeld", err)
 		}
 	})
-	t.Run("and a first release that fails is no release", func(t *testing.T) {
+	t.Run("not after a definite failure", func(t *testing.T) {
 		node := new(fakenode.Node)
 		s, other := session.New(node, id), session.New(node, sema.ClientID{})
 		mustAcquire(t, s, "a")
-		answerNext(node, sema.ErrNoLeader)
+		failNext(node, sema.ErrNoLeader)
 		_ = s.Release(t.Context(), "a")
 		node.End("a")
 		mustAcquire(t, other, "a")
@@ -438,9 +438,9 @@ func TestRepeatedReleaseSucceeds(t *testing.T) {
 	})
 }
 
-func TestOwnOverdueHoldEndedByOwnAcquire(t *testing.T) {
+func TestReclaimingOwnExpiredLockForgetsIt(t *testing.T) {
 	node := new(fakenode.Node)
-	s := session.New(overdueNode{node}, id)
+	s := session.New(expiringNode{node}, id)
 	mustAcquire(t, s, "a")
 	if info, err := s.Acquire(t.Context(), "a", "me", timeout); err != nil || info.Status != sema.ForcedReleased {
 		t.Fatalf("got %v, %v", info.Status, err)
@@ -452,9 +452,9 @@ func TestOwnOverdueHoldEndedByOwnAcquire(t *testing.T) {
 }
 
 // expiringNode treats every existing lock as expired.
-type overdueNode struct{ *fakenode.Node }
+type expiringNode struct{ *fakenode.Node }
 
-func (f overdueNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
+func (f expiringNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
 	info, err := f.Node.Acquire(ctx, req)
 	if info.Status == sema.OwnedBySomeoneElse {
 		f.End(req.Name)

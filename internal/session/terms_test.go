@@ -35,11 +35,11 @@ func termsSent(node *fakenode.Node) (all []sema.Terms) {
 	return all
 }
 
-func TestEveryAcquireHasTheTerms(t *testing.T) {
+func TestEveryAcquireCarriesLockOptions(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	four := s.WithTerms(sema.Terms{Permits: 4, Weight: 1})
-	loseAnswers(node, 1)
+	loseResponses(node, 1)
 	if _, err := four.Acquire(t.Context(), "a", "me", timeout); !errors.Is(err, sema.ErrOutcomeUnknown) {
 		t.Fatal(err)
 	}
@@ -79,11 +79,11 @@ func TestInvalidTermsAreNotSent(t *testing.T) {
 
 // Undo releases by attempt, because a lock with a minimum hold time would survive a release by token.
 // It must not affect other open attempts.
-func TestUndoEndsTheHoldByItsAttempt(t *testing.T) {
+func TestUndoReleasesByAttempt(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	mustAcquire(t, s, "a")
-	loseAnswers(node, 1)
+	loseResponses(node, 1)
 	if _, err := s.Acquire(t.Context(), "b", "me", timeout); !errors.Is(err, sema.ErrOutcomeUnknown) { // stays open
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func TestReleaseAfterALostUndo(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	mustAcquire(t, s, "a")
-	loseAnswers(node, 1)
+	loseResponses(node, 1)
 	if err := s.Undo(t.Context(), "a"); !errors.Is(err, sema.ErrOutcomeUnknown) {
 		t.Errorf("undo: %v", err)
 	}
@@ -116,27 +116,27 @@ func TestReleaseAfterALostUndo(t *testing.T) {
 }
 
 // There may be several holders, so Get sends the token of the session's own lock.
-func TestGetAsksForTheOwnHold(t *testing.T) {
+func TestGetSendsOwnToken(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	own := mustAcquire(t, s, "a").Token
-	var asked []uint64
+	var received []uint64
 	node.Intercept(func(_ context.Context, req any, apply func() error) error {
 		if get, ok := req.(transport.GetRequest); ok {
-			asked = append(asked, get.Token)
+			received = append(received, get.Token)
 		}
 		return apply()
 	})
 	_, _ = s.Get(t.Context(), "a")
 	_, _ = s.GetStale(t.Context(), "a")
 	_, _ = s.Get(t.Context(), "b")
-	if len(asked) != 3 || asked[0] != own || asked[1] != own || asked[2] != 0 {
-		t.Errorf("asked for the holds %d, want %d twice and none", asked, own)
+	if len(received) != 3 || received[0] != own || received[1] != own || received[2] != 0 {
+		t.Errorf("sent tokens %d, want %d twice and then 0", received, own)
 	}
 }
 
 // The session remembers a released lock until its minimum hold time has passed, and no longer.
-func TestFinishedHoldsAreForgotten(t *testing.T) {
+func TestReleasedLockIsForgottenAfterMinimumHoldTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := session.New(new(fakenode.Node), id).WithTerms(sema.Terms{AtLeast: time.Minute}).(*session.Session)
 		mustAcquire(t, svc, "a")
@@ -146,12 +146,12 @@ func TestFinishedHoldsAreForgotten(t *testing.T) {
 			}
 		}
 		if svc.Token("a") == 0 {
-			t.Error("it was forgotten while it lasted")
+			t.Error("the lock was forgotten during its minimum hold time")
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if token := svc.Token("a"); token != 0 {
-			t.Errorf("token %d is remembered for ever", token)
+			t.Errorf("token %d is still remembered after the minimum hold time", token)
 		}
 	})
 }

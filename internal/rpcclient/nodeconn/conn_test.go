@@ -43,7 +43,7 @@ func (n *slowNode) Check(ctx context.Context, m *healthv1.HealthCheckRequest) (*
 	}
 }
 
-// cutConn is a connection that can drop all data silently.
+// cutConn is a connection that can silently drop all writes.
 type cutConn struct {
 	net.Conn
 	cut *atomic.Bool
@@ -57,7 +57,7 @@ func (w cutConn) Write(b []byte) (int, error) {
 }
 
 // A call to a live node may take arbitrarily long. A call to a partitioned node fails quickly.
-func TestSilentConnections(t *testing.T) {
+func TestUnresponsiveNodeIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, lis, server := &slowNode{proceed: make(chan struct{})}, bufconn.Listen(1<<16), grpc.NewServer()
 		healthv1.RegisterHealthServer(server, node)
@@ -90,37 +90,37 @@ func TestSilentConnections(t *testing.T) {
 
 		time.AfterFunc(time.Minute, func() { node.proceed <- struct{}{} })
 		if err := call("slow"); err != nil {
-			t.Errorf("a node that thinks for a minute: %v", err)
+			t.Errorf("slow call to a live node: %v", err)
 		}
 		if n := node.probes.Load(); n < 30 || n > 61 {
-			t.Errorf("it was asked %d times in a minute whether it lives, want once a second at the most", n)
+			t.Errorf("got %d probes in a minute, want 30 to 61", n)
 		}
 		time.Sleep(10 * time.Minute)
 		if n := node.probes.Load(); n > 61 {
-			t.Errorf("it was asked while nobody waited")
+			t.Errorf("the node was probed without pending calls")
 		}
 
 		cut.Store(true)
 		began := time.Now()
 		if err := call("slow"); status.Code(err) != codes.Unavailable || time.Since(began) > time.Second {
-			t.Errorf("a node that is cut off: %v after %v", err, time.Since(began))
+			t.Errorf("partitioned node: got %v after %v, want Unavailable within 1s", err, time.Since(began))
 		}
 		if !conn.Silent() || conn.Ready() {
-			t.Error("it does not count as silent")
+			t.Error("the connection is not marked as silent")
 		}
 		time.Sleep(time.Minute)
 		cut.Store(false)
 		time.Sleep(5 * time.Second)
 		if conn.Silent() || !conn.Ready() {
-			t.Error("it is back, and was not connected to by itself")
+			t.Error("the connection did not recover after the partition")
 		}
 		if err := call(""); err != nil {
-			t.Errorf("once it is back: %v", err)
+			t.Errorf("call after the partition: %v", err)
 		}
 	})
 }
 
-// delayedConn is a connection on which all that is written takes its time.
+// delayedConn delays every write.
 type delayedConn struct {
 	net.Conn
 	delay time.Duration
@@ -133,12 +133,12 @@ func (w delayedConn) Write(b []byte) (int, error) {
 
 // The probe timeout depends on the node's distance. A nearby node whose handshake was slow, as during
 // startup, gets the minimum timeout even if it is never silent.
-func TestTimeoutsGrowWithTheDistance(t *testing.T) {
+func TestProbeTimeoutGrowsWithDistance(t *testing.T) {
 	if probeTimeout := probeTimeoutAfterSlowHandshake(t, 150*time.Millisecond); probeTimeout < time.Second {
-		t.Errorf("a node that is far away has %v to answer", probeTimeout)
+		t.Errorf("probe timeout of a distant node = %v, want at least 1s", probeTimeout)
 	}
 	if probeTimeout := probeTimeoutAfterSlowHandshake(t, 0); probeTimeout != minProbeTimeout {
-		t.Errorf("a node that is near has %v to answer, want %v", probeTimeout, minProbeTimeout)
+		t.Errorf("probe timeout of a nearby node = %v, want %v", probeTimeout, minProbeTimeout)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -22,7 +23,7 @@ const timeout = 30 * time.Second
 
 // testNode is a gRPC server with a fake backend. Nodes share no state, so these tests cannot show that
 // a retry takes effect only once; the state machine's tests do.
-type member struct {
+type testNode struct {
 	fakenode.Node
 	addr string
 	kill func() // stops the node and closes its connections immediately
@@ -31,14 +32,14 @@ type member struct {
 }
 
 // serve starts a node. If peers is not nil, the node forwards calls to the leader.
-func serve(t testing.TB, peers *transport.Peers) *member {
+func serve(t testing.TB, peers *transport.Peers) *testNode {
 	t.Helper()
 	return serveAt(t, "127.0.0.1:0", peers)
 }
 
-func serveAt(t testing.TB, addr string, peers *transport.Peers) *member {
+func serveAt(t testing.TB, addr string, peers *transport.Peers) *testNode {
 	t.Helper()
-	m := new(member)
+	m := new(testNode)
 	var err error
 	if m.addr, m.kill, err = start(addr, transport.ServerConfig{NodeID: "test", Backend: m, Peers: peers}); err != nil {
 		t.Fatal(err)
@@ -69,14 +70,14 @@ func start(addr string, cfg transport.ServerConfig) (at string, kill func(), err
 
 // newPeers returns Peers for nodes that forward calls. In these tests, a node's Raft address is its
 // gRPC address.
-func passing(t testing.TB) *transport.Peers {
-	peers := transport.NewPeers(dialMember)
+func newPeers(t testing.TB) *transport.Peers {
+	peers := transport.NewPeers(dialNode)
 	t.Cleanup(func() { _ = peers.Close() })
 	return peers
 }
 
 // follow makes m a follower of the leader at raftAddr. It redirects clients to grpcAddr.
-func (m *member) follow(raftAddr, grpcAddr string) {
+func (m *testNode) follow(raftAddr, grpcAddr string) {
 	m.Intercept(func(context.Context, any, func() error) error {
 		return &sema.NotLeaderError{Leader: sema.Leader{ID: "leader", RaftAddr: raftAddr, GRPCAddr: grpcAddr}}
 	})
@@ -84,7 +85,7 @@ func (m *member) follow(raftAddr, grpcAddr string) {
 
 // failNext makes m fail the next requests with errs, without applying them. A nil error lets its
 // request through. All later requests succeed.
-func (m *member) answerNext(errs ...error) {
+func (m *testNode) failNext(errs ...error) {
 	var mu sync.Mutex
 	m.Intercept(func(_ context.Context, _ any, apply func() error) error {
 		mu.Lock()
@@ -102,7 +103,7 @@ func (m *member) answerNext(errs ...error) {
 }
 
 // hang makes m accept requests without responding. It returns a channel of those requests.
-func (m *member) hang() (asked <-chan any) {
+func (m *testNode) hang() (requested <-chan any) {
 	requests := make(chan any, 1000)
 	m.Intercept(func(ctx context.Context, req any, _ func() error) error {
 		requests <- req
@@ -142,9 +143,9 @@ func dial(t testing.TB, endpoints ...string) *client.Client {
 
 func dialWith(t testing.TB, cfg client.Config) *client.Client {
 	t.Helper()
-	cfg.DialOptions = append([]grpc.DialOption{grpc.WithContextDialer(dialMember)}, cfg.DialOptions...)
+	cfg.DialOptions = append([]grpc.DialOption{grpc.WithContextDialer(dialNode)}, cfg.DialOptions...)
 	if cfg.LookupHost == nil {
-		cfg.LookupHost = func(context.Context, string) ([]string, error) { return nil, errors.New("there are no names here") }
+		cfg.LookupHost = func(context.Context, string) ([]string, error) { return nil, errors.New("no name service") }
 	}
 	c, err := client.New(cfg)
 	if err != nil {
@@ -158,10 +159,8 @@ func dialWith(t testing.TB, cfg client.Config) *client.Client {
 	return c
 }
 
-const patience = 2 * time.Minute
-
 // withTimeout returns a context that expires after d.
-func within(t testing.TB, d time.Duration) context.Context {
+func withTimeout(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
@@ -169,7 +168,7 @@ func within(t testing.TB, d time.Duration) context.Context {
 
 func mustAcquire(t *testing.T, svc sema.Service, name string) sema.Info {
 	t.Helper()
-	info, err := svc.Acquire(within(t, patience), name, "me", timeout)
+	info, err := svc.Acquire(withTimeout(t, testutil.Timeout), name, "me", timeout)
 	if err != nil || info.Status != sema.Acquired {
 		t.Fatalf("acquire %s: %v, %v", name, info.Status, err)
 	}
@@ -177,7 +176,7 @@ func mustAcquire(t *testing.T, svc sema.Service, name string) sema.Info {
 }
 
 // acquires returns the acquire requests that m has received.
-func (m *member) acquires() (all []transport.AcquireRequest) {
+func (m *testNode) acquires() (all []transport.AcquireRequest) {
 	for _, req := range m.Requests() {
 		if req, ok := req.(transport.AcquireRequest); ok {
 			all = append(all, req)

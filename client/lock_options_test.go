@@ -15,6 +15,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 	"github.com/semanode/sema/transport/semav1"
 )
@@ -29,7 +30,7 @@ type oldNode struct {
 // rawClient returns a plain gRPC client, like those generated for other languages.
 func rawClient(t *testing.T, addr string) semav1.SemaClient {
 	t.Helper()
-	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithContextDialer(dialMember), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithContextDialer(dialNode), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,14 +38,14 @@ func rawClient(t *testing.T, addr string) semav1.SemaClient {
 	return semav1.NewSemaClient(conn)
 }
 
-func serveOld(t *testing.T, before *member) (addr string) {
+func serveOld(t *testing.T, target *testNode) (addr string) {
 	t.Helper()
 	lis, addr, err := listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	server := grpc.NewServer()
-	semav1.RegisterSemaServer(server, &oldNode{node: rawClient(t, before.addr)})
+	semav1.RegisterSemaServer(server, &oldNode{node: rawClient(t, target.addr)})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -63,13 +64,13 @@ func (o *oldNode) Release(ctx context.Context, m *semav1.ReleaseRequest) (*semav
 	return o.node.Release(ctx, m)
 }
 
-func (o *oldNode) Wait(m *semav1.WaitRequest, answers grpc.ServerStreamingServer[semav1.WaitResponse]) error {
+func (o *oldNode) Wait(m *semav1.WaitRequest, stream grpc.ServerStreamingServer[semav1.WaitResponse]) error {
 	m.Terms = nil
-	from, err := o.node.Wait(answers.Context(), m)
+	from, err := o.node.Wait(stream.Context(), m)
 	for err == nil {
-		var answer *semav1.WaitResponse
-		if answer, err = from.Recv(); err == nil {
-			err = answers.Send(answer)
+		var resp *semav1.WaitResponse
+		if resp, err = from.Recv(); err == nil {
+			err = stream.Send(resp)
 		}
 	}
 	return ignoreEOF(err)
@@ -120,70 +121,70 @@ func ignoreEOF(err error) error {
 
 // A node that does not support lock options must not grant an exclusive lock instead. Callers get
 // ErrUpgrading, whether the endpoint or the leader is the old node.
-func TestOldNodesRefuseTerms(t *testing.T) {
-	for _, old := range []string{"the node", "the leader behind it"} {
+func TestOldNodesRejectLockOptions(t *testing.T) {
+	for _, old := range []string{"endpoint", "leader"} {
 		leader := serve(t, nil)
 		endpoint := serveOld(t, leader)
-		if old == "the leader behind it" {
-			follower := serve(t, passing(t))
+		if old == "leader" {
+			follower := serve(t, newPeers(t))
 			follower.follow(endpoint, "")
 			endpoint = follower.addr
 		}
 		c := dial(t, endpoint)
-		reads := client.LockOptions{Shared: true}
+		shared := client.LockOptions{Shared: true}
 		for way, lock := range map[string]func() (*client.Lock, error){
-			"Lock":    func() (*client.Lock, error) { return c.Lock(within(t, patience), "doc", reads) },
-			"TryLock": func() (*client.Lock, error) { return c.TryLock(within(t, patience), "doc", reads) },
+			"Lock":    func() (*client.Lock, error) { return c.Lock(withTimeout(t, testutil.Timeout), "doc", shared) },
+			"TryLock": func() (*client.Lock, error) { return c.TryLock(withTimeout(t, testutil.Timeout), "doc", shared) },
 		} {
 			_, err := lock()
 			if !errors.Is(err, sema.ErrUpgrading) || errors.Is(err, sema.ErrOutcomeUnknown) || errors.Is(err, sema.ErrInvalid) {
-				t.Errorf("%s with terms, where %s is old: %v", way, old, err)
+				t.Errorf("%s with lock options and an old %s: got %v, want ErrUpgrading", way, old, err)
 			}
 		}
-		if old == "the leader behind it" { // plain gRPC clients depend on the follower to translate the error
-			_, err := rawClient(t, endpoint).Acquire(within(t, patience), &semav1.AcquireRequest{Name: "doc", Owner: "me",
+		if old == "leader" { // plain gRPC clients depend on the follower to translate the error
+			_, err := rawClient(t, endpoint).Acquire(withTimeout(t, testutil.Timeout), &semav1.AcquireRequest{Name: "doc", Owner: "me",
 				Terms: &semav1.Terms{Timeout: durationpb.New(timeout), Shared: true}})
 			if err = transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrUpgrading) {
-				t.Errorf("by hand: %v", err)
+				t.Errorf("plain gRPC call: got %v, want ErrUpgrading", err)
 			}
 		}
 		if held := leader.Holder("doc"); held.Token != 0 {
-			t.Errorf("where %s is old, there is a hold: %+v", old, held)
+			t.Errorf("an old %s granted %+v", old, held)
 		}
-		l, err := c.TryLock(within(t, patience), "doc", client.LockOptions{})
+		l, err := c.TryLock(withTimeout(t, testutil.Timeout), "doc", client.LockOptions{})
 		if err != nil {
-			t.Fatalf("without terms, where %s is old: %v", old, err)
+			t.Fatalf("TryLock without lock options and an old %s: %v", old, err)
 		}
 		unlock(t, l)
 	}
 }
 
 // sharedNode reports an older lock of another client in addition to each real one.
-type crowded struct{ *fakenode.Node }
+type sharedNode struct{ *fakenode.Node }
 
-func besides(own sema.Info) []sema.Info {
+func withOlderHolder(own sema.Info) []sema.Info {
 	other := own
-	other.Token, other.Owner = 1, "somebody"
+	other.Token, other.Owner = 1, "other"
 	return []sema.Info{other, own}
 }
 
-func (n crowded) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
+func (n sharedNode) Get(ctx context.Context, req transport.GetRequest) (transport.GetResult, error) {
 	got, err := n.Node.Get(ctx, req)
 	if err != nil {
 		return got, err
 	}
-	got.Holders = besides(got.Info)
+	got.Holders = withOlderHolder(got.Info)
 	if req.Token != got.Info.Token {
 		got.Info = got.Holders[0]
 	}
 	return got, nil
 }
 
-func (n crowded) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
+func (n sharedNode) List(ctx context.Context, req transport.ListRequest) (transport.ListResult, error) {
 	page, err := n.Node.List(ctx, req)
 	page.Holders = map[string][]sema.Info{}
 	for i, info := range page.Infos {
-		page.Holders[info.Name] = besides(info)
+		page.Holders[info.Name] = withOlderHolder(info)
 		page.Infos[i] = page.Holders[info.Name][0]
 	}
 	return page, err
@@ -191,8 +192,8 @@ func (n crowded) List(ctx context.Context, req transport.ListRequest) (transport
 
 // If there are several holders, Line and List return the client's own lock and mark it among the
 // holders.
-func TestOwnHoldAmongOthers(t *testing.T) {
-	local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: crowded{new(fakenode.Node)}})
+func TestReadsSelectOwnLockAmongHolders(t *testing.T) {
+	local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: sharedNode{new(fakenode.Node)}})
 	defer local.Stop()
 	c := client.NewLocal(local, nil)
 	defer c.Close()
@@ -201,7 +202,7 @@ func TestOwnHoldAmongOthers(t *testing.T) {
 	check := func(what string, info sema.Info, holders []sema.Info) {
 		t.Helper()
 		if info.Token != own.Token || info.Status != sema.Acquired {
-			t.Errorf("%s: %v under token %d, want the own hold, %d", what, info.Status, info.Token, own.Token)
+			t.Errorf("%s: %v under token %d, want the client's own token %d", what, info.Status, info.Token, own.Token)
 		}
 		if len(holders) != 2 || holders[0].Status != sema.OwnedBySomeoneElse || holders[1].Status != sema.Acquired {
 			t.Errorf("%s: the holders are %+v", what, holders)
@@ -221,23 +222,23 @@ func TestOwnHoldAmongOthers(t *testing.T) {
 
 // A lock that is granted while its client is closing is undone immediately, despite its minimum hold
 // time.
-func TestLockThatNobodyKeepsIsGivenBack(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
-		c.StopKeeping()
+func TestLockGrantedDuringCloseIsUndone(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+		c.StopRenewing()
 		_, err := c.Lock(t.Context(), "report", client.LockOptions{AtLeast: time.Hour})
 		if !errors.Is(err, sema.ErrClosed) || errors.Is(err, sema.ErrOutcomeUnknown) || node.Holder("report").Token != 0 {
-			t.Errorf("%v, and it is held by %+v", err, node.Holder("report"))
+			t.Errorf("Lock = %v with holder %+v, want ErrClosed and a free semaphore", err, node.Holder("report"))
 		}
 		requests := node.Requests()
 		if last, ok := requests[len(requests)-1].(transport.ReleaseRequest); !ok || last.Token != 0 || last.Attempt.Seq != 1 {
-			t.Errorf("it was released by %+v, want the attempt", requests[len(requests)-1])
+			t.Errorf("last request = %+v, want a release by attempt", requests[len(requests)-1])
 		}
 	})
 }
 
 // For the race detector: a renewal modifies the state that Fence and Slots read.
-func TestFenceWhileTheLockIsTouched(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
+func TestFenceDuringRenewal(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, _ *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "exports", client.LockOptions{Permits: 4})
 		var touches sync.WaitGroup
 		touches.Go(func() { c.Heartbeat() })
@@ -251,16 +252,16 @@ func TestFenceWhileTheLockIsTouched(t *testing.T) {
 
 // Releasing a lock during its minimum hold time succeeds, also repeatedly, and other clients stay
 // blocked until that time has passed.
-func TestUnlockBeforeTheLeastDurationIsOver(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
+func TestUnlockDuringMinimumHoldTime(t *testing.T) {
+	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "report", client.LockOptions{AtLeast: time.Hour})
 		unlock(t, l)
 		unlock(t, l)
 		if released, err := c.ReleaseToken(t.Context(), "report", l.Token()); !released || err != nil {
-			t.Errorf("released again by its token: %v, %v", released, err)
+			t.Errorf("ReleaseToken = %v, %v; want true, nil", released, err)
 		}
 		if _, err := c.TouchToken(t.Context(), "report", l.Token()); !errors.Is(err, sema.ErrNotHeld) {
-			t.Errorf("touched after that: %v", err)
+			t.Errorf("TouchToken = %v, want ErrNotHeld", err)
 		}
 		time.Sleep(time.Hour - time.Second)
 		var held *sema.HeldError

@@ -13,7 +13,7 @@ import (
 
 // memNetwork is an in-memory network. It lets tests run in virtual time, where a busy machine cannot
 // cause timeouts.
-type memory struct {
+type memNetwork struct {
 	mu        sync.Mutex
 	listeners map[string]*bufconn.Listener
 	last      int
@@ -24,30 +24,30 @@ type memory struct {
 func virtual(test func(t *testing.T)) func(t *testing.T) {
 	return func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			inMemory = &memory{listeners: map[string]*bufconn.Listener{}}
-			t.Cleanup(func() { inMemory = nil })
+			network = &memNetwork{listeners: map[string]*bufconn.Listener{}}
+			t.Cleanup(func() { network = nil })
 			test(t)
 		})
 	}
 }
 
 // network is the current test's in-memory network. If it is nil, nodes listen on loopback.
-var inMemory *memory
+var network *memNetwork
 
 func listen(addr string) (net.Listener, string, error) {
-	if inMemory == nil {
+	if network == nil {
 		lis, err := net.Listen("tcp", addr)
 		if err != nil {
 			return nil, "", err
 		}
 		return lis, lis.Addr().String(), nil
 	}
-	lis, at := inMemory.listen(addr)
+	lis, at := network.listen(addr)
 	return lis, at, nil
 }
 
 // listen listens on addr, or on an unused address if the port is 0.
-func (m *memory) listen(addr string) (*bufconn.Listener, string) {
+func (m *memNetwork) listen(addr string) (*bufconn.Listener, string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if host, port, _ := net.SplitHostPort(addr); port == "0" {
@@ -60,13 +60,13 @@ func (m *memory) listen(addr string) (*bufconn.Listener, string) {
 
 // dialNode connects to a test node. On the in-memory network, it fails immediately if nothing is
 // listening.
-func dialMember(ctx context.Context, addr string) (net.Conn, error) {
-	if inMemory == nil {
+func dialNode(ctx context.Context, addr string) (net.Conn, error) {
+	if network == nil {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	}
-	inMemory.mu.Lock()
-	lis := inMemory.listeners[addr]
-	inMemory.mu.Unlock()
+	network.mu.Lock()
+	lis := network.listeners[addr]
+	network.mu.Unlock()
 	if lis != nil {
 		if conn, err := lis.DialContext(ctx); err == nil || ctx.Err() != nil {
 			return conn, err

@@ -19,34 +19,34 @@ import (
 
 // These tests check that a failed wait leaves neither a waiter nor a lock behind.
 
-func TestCancelledWaitLeavesTheLine(t *testing.T) {
+func TestCanceledWaitLeavesQueue(t *testing.T) {
 	why := errors.New("no longer wanted")
 	for _, tc := range []struct {
-		what  string
-		leave func(ctx context.Context) (context.Context, func())
-		want  error
-		asks  []string // further requests after the undo
+		what     string
+		giveUp   func(ctx context.Context) (context.Context, func())
+		want     error
+		requests []string // further requests after the undo
 	}{
-		{"by cancelling", func(ctx context.Context) (context.Context, func()) {
+		{"canceled", func(ctx context.Context) (context.Context, func()) {
 			ctx, cancel := context.WithCancelCause(ctx)
 			return ctx, func() { cancel(why) }
 		}, why, nil},
-		{"at its deadline", func(ctx context.Context) (context.Context, func()) {
+		{"deadline exceeded", func(ctx context.Context) (context.Context, func()) {
 			ctx, cancel := context.WithTimeout(ctx, time.Minute)
 			return ctx, func() { <-ctx.Done(); cancel() }
 		}, context.DeadlineExceeded, []string{"get a"}},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+			withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 				acquireForAnother(t, node)
-				ctx, leave := tc.leave(t.Context())
+				ctx, giveUp := tc.giveUp(t.Context())
 				done := obtain(ctx, s, waitRequest)
-				leave()
+				giveUp()
 				if got := <-done; !errors.Is(got.err, tc.want) || errors.Is(got.err, sema.ErrOutcomeUnknown) {
-					t.Errorf("got %+v, want %v and nothing unknown", got, tc.want)
+					t.Errorf("got %+v, want %v and a known outcome", got, tc.want)
 				}
-				expectHolder(t, node, "somebody")
-				expectSince(t, node, 1, append([]string{"wait a seq 1 open 1", "release a token 0 seq 1 open 1"}, tc.asks...)...)
+				expectHolder(t, node, "other")
+				expectSince(t, node, 1, append([]string{"wait a seq 1 open 1", "release a token 0 seq 1 open 1"}, tc.requests...)...)
 				expectNoOpenAttempts(t, node, s)
 			})
 		})
@@ -79,21 +79,21 @@ func TestDeadlineErrorNamesTheHolder(t *testing.T) {
 		by              fakenode.Intercept
 		handOver        bool // the semaphore passes to another client during the wait
 		free            bool // the semaphore is free
-		cancelled       bool // the context is canceled before its deadline
+		wasCanceled     bool // the context is canceled before its deadline
 		want            string
 	}{
-		{what: "who waits", wait: true, want: "somebody"},
-		{what: "who waits and is told the places", wait: true, positions: true, want: "somebody"},
-		{what: "who waits while others take turns", wait: true, handOver: true, want: "next"},
-		{what: "who is told the places while others take turns", wait: true, positions: true, handOver: true, want: "next"},
-		{what: "who may not look", wait: true, by: refuse(isGet, func(context.Context) error { return sema.ErrDenied }), want: "somebody"},
-		{what: "who was told nothing in time", wait: true, by: refuse(isAcquire, silent), want: "somebody"},
-		{what: "who does not wait, and was told nothing in time", by: refuse(isAcquire, silent), want: "somebody"},
-		{what: "nobody holds, and there was no answer in time", wait: true, free: true, by: refuse(isAcquire, silent)},
-		{what: "who leaves", wait: true, cancelled: true, want: "somebody"},
+		{what: "waiter", wait: true, want: "other"},
+		{what: "waiter with positions", wait: true, positions: true, want: "other"},
+		{what: "holder changes", wait: true, handOver: true, want: "next"},
+		{what: "holder changes, with positions", wait: true, positions: true, handOver: true, want: "next"},
+		{what: "read denied", wait: true, by: refuse(isGet, func(context.Context) error { return sema.ErrDenied }), want: "other"},
+		{what: "no response to the wait", wait: true, by: refuse(isAcquire, silent), want: "other"},
+		{what: "no response to the acquire", by: refuse(isAcquire, silent), want: "other"},
+		{what: "no response, semaphore free", wait: true, free: true, by: refuse(isAcquire, silent)},
+		{what: "canceled", wait: true, wasCanceled: true, want: "other"},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+			withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 				release := func() {}
 				if !tc.free {
 					release = acquireForAnother(t, node)
@@ -107,7 +107,7 @@ func TestDeadlineErrorNamesTheHolder(t *testing.T) {
 				node.Intercept(tc.by)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				if tc.cancelled {
+				if tc.wasCanceled {
 					time.AfterFunc(time.Second, cancel)
 				}
 				want := waitRequest
@@ -117,7 +117,7 @@ func TestDeadlineErrorNamesTheHolder(t *testing.T) {
 				switch named := errors.As(err, &held); {
 				case !errors.Is(err, ctx.Err()) || errors.Is(err, sema.ErrOutcomeUnknown):
 					t.Errorf("%v does not match %v, or is unknown", err, ctx.Err())
-				case named != (tc.want != "" && !tc.cancelled), named && (held.Info.Owner != tc.want || held.Info.Name != "a"):
+				case named != (tc.want != "" && !tc.wasCanceled), named && (held.Info.Owner != tc.want || held.Info.Name != "a"):
 					t.Errorf("%v: want it held by %q", err, tc.want)
 				case tc.want != "" && !strings.Contains(err.Error(), `"a" is held by `+tc.want):
 					t.Errorf("%v does not name %s", err, tc.want)
@@ -130,12 +130,12 @@ func TestDeadlineErrorNamesTheHolder(t *testing.T) {
 // lossyNode loses the response to every wait.
 type lossyNode struct{ *fakenode.Node }
 
-func (n lossyNode) Wait(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
-	_, err := n.Node.Wait(ctx, req, told)
+func (n lossyNode) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
+	_, err := n.Node.Wait(ctx, req, onPosition)
 	return sema.Info{}, errors.Join(fakenode.ErrLost, err)
 }
 
-func TestLostAnswerIsUndone(t *testing.T) {
+func TestWaitIsUndoneAfterLostResponse(t *testing.T) {
 	loseOne := func(apply bool) fakenode.Intercept {
 		return func(_ context.Context, req any, do func() error) error {
 			if _, wait := req.(fakenode.Wait); !wait {
@@ -153,20 +153,20 @@ func TestLostAnswerIsUndone(t *testing.T) {
 		by     fakenode.Intercept
 		holder string
 	}{
-		{"before anything was decided", false, loseOne(false), ""},
-		{"before a place was taken", true, loseOne(false), "somebody"},
-		{"after a place was taken", true, loseOne(true), "somebody"},
-		{"after it was granted", false, loseOne(true), ""},
+		{"request lost, semaphore free", false, loseOne(false), ""},
+		{"request lost, semaphore held", true, loseOne(false), "other"},
+		{"after queuing", true, loseOne(true), "other"},
+		{"after the grant", false, loseOne(true), ""},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+			withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 				if tc.held {
 					acquireForAnother(t, node)
 				}
 				from := len(node.Requests())
 				node.Intercept(tc.by)
 				if got := <-obtain(t.Context(), s, waitRequest); got.err == nil || errors.Is(got.err, sema.ErrOutcomeUnknown) {
-					t.Errorf("got %+v, want an error that knows", got)
+					t.Errorf("got %+v, want a definite failure", got)
 				}
 				expectHolder(t, node, tc.holder)
 				expectSince(t, node, from, "wait a seq 1 open 1", "release a token 0 seq 1 open 1")
@@ -174,15 +174,15 @@ func TestLostAnswerIsUndone(t *testing.T) {
 			})
 		})
 	}
-	t.Run("after a long time in line", func(t *testing.T) {
-		inVirtualTime(t, func(t *testing.T, node *fakenode.Node, _ *session.Session) {
+	t.Run("after a long wait", func(t *testing.T) {
+		withSession(t, func(t *testing.T, node *fakenode.Node, _ *session.Session) {
 			s := session.New(lossyNode{node}, id)
 			release := acquireForAnother(t, node)
 			done := obtain(t.Context(), s, waitRequest)
 			time.Sleep(time.Hour)
 			release()
 			if got := <-done; got.err == nil || errors.Is(got.err, sema.ErrOutcomeUnknown) {
-				t.Errorf("got %+v, want an error that knows", got)
+				t.Errorf("got %+v, want a definite failure", got)
 			}
 			expectHolder(t, node, "")
 			expectNoOpenAttempts(t, node, s)
@@ -198,14 +198,14 @@ func TestFailedUndoIsOutcomeUnknown(t *testing.T) {
 		unknown bool
 		took    time.Duration
 	}{
-		{"nobody leads", func(context.Context) error { return sema.ErrNoLeader }, true, 0},
-		{"that answer is lost too", func(context.Context) error { return fakenode.ErrLost }, true, 0},
-		{"nobody answers", func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, true, 5 * time.Second},
-		{"it is not held any more", func(context.Context) error { return sema.ErrNotHeld }, false, 0},
-		{"it was undone before", func(context.Context) error { return sema.ErrAttemptFinished }, false, 0},
+		{"no leader", func(context.Context) error { return sema.ErrNoLeader }, true, 0},
+		{"undo response lost", func(context.Context) error { return fakenode.ErrLost }, true, 0},
+		{"undo times out", func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, true, 5 * time.Second},
+		{"no longer held", func(context.Context) error { return sema.ErrNotHeld }, false, 0},
+		{"already undone", func(context.Context) error { return sema.ErrAttemptFinished }, false, 0},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+			withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 				acquireForAnother(t, node)
 				ctx, cancel := context.WithCancel(t.Context())
 				done := obtain(ctx, s, waitRequest)
@@ -222,7 +222,7 @@ func TestFailedUndoIsOutcomeUnknown(t *testing.T) {
 					t.Errorf("got %+v, want Canceled, unknown %v", got, tc.unknown)
 				}
 				if took := time.Since(left); took != tc.took {
-					t.Errorf("it took %v, want %v", took, tc.took)
+					t.Errorf("took %v, want %v", took, tc.took)
 				}
 				expectNoOpenAttempts(t, node, s)
 			})
@@ -232,11 +232,11 @@ func TestFailedUndoIsOutcomeUnknown(t *testing.T) {
 
 // If an undo returns ErrAttemptFinished, an earlier try has already undone the attempt. Obtain must not
 // start a new one.
-func TestLostAnswerThatWasUndoneBefore(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
-		answerNext(node, fakenode.ErrLost, sema.ErrAttemptFinished)
+func TestAlreadyUndoneAttemptIsNotRetried(t *testing.T) {
+	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+		failNext(node, fakenode.ErrLost, sema.ErrAttemptFinished)
 		if got := <-obtain(t.Context(), s, waitRequest); got.err == nil || errors.Is(got.err, sema.ErrOutcomeUnknown) {
-			t.Errorf("got %+v, want an error that knows", got)
+			t.Errorf("got %+v, want a definite failure", got)
 		}
 		expect(t, node, "wait a seq 1 open 1", "release a token 0 seq 1 open 1")
 		expectNoOpenAttempts(t, node, s)
@@ -246,25 +246,25 @@ func TestLostAnswerThatWasUndoneBefore(t *testing.T) {
 // scriptedNode responds to the first acquires with the given statuses, without applying them.
 type scriptedNode struct {
 	*fakenode.Node
-	answers []sema.Status
-	asked   []sema.Attempt
+	statuses []sema.Status
+	received []sema.Attempt
 }
 
-func (n *scriptedNode) next(req transport.AcquireRequest) (info sema.Info, told bool) {
-	n.asked = append(n.asked, req.Attempt)
-	if len(n.answers) == 0 {
+func (n *scriptedNode) next(req transport.AcquireRequest) (info sema.Info, scripted bool) {
+	n.received = append(n.received, req.Attempt)
+	if len(n.statuses) == 0 {
 		return sema.Info{}, false
 	}
-	info = sema.Info{Status: n.answers[0], Name: req.Name, Owner: "somebody"}
-	n.answers = n.answers[1:]
+	info = sema.Info{Status: n.statuses[0], Name: req.Name, Owner: "other"}
+	n.statuses = n.statuses[1:]
 	return info, true
 }
 
-func (n *scriptedNode) Wait(ctx context.Context, req transport.AcquireRequest, told func(sema.Place)) (sema.Info, error) {
+func (n *scriptedNode) Wait(ctx context.Context, req transport.AcquireRequest, onPosition func(sema.Place)) (sema.Info, error) {
 	if info, ok := n.next(req); ok {
 		return info, nil
 	}
-	return n.Node.Wait(ctx, req, told)
+	return n.Node.Wait(ctx, req, onPosition)
 }
 
 func (n *scriptedNode) Acquire(ctx context.Context, req transport.AcquireRequest) (sema.Info, error) {
@@ -278,10 +278,10 @@ func (n *scriptedNode) Acquire(ctx context.Context, req transport.AcquireRequest
 // new attempt.
 func TestStatusesThatAreRetried(t *testing.T) {
 	for _, wait := range []bool{true, false} {
-		inVirtualTime(t, func(t *testing.T, node *fakenode.Node, _ *session.Session) {
+		withSession(t, func(t *testing.T, node *fakenode.Node, _ *session.Session) {
 			n := &scriptedNode{Node: node}
 			for range 20 { // there is no limit on these retries
-				n.answers = append(n.answers, sema.ReleasedInTheMeanTime, sema.ForcedReleased)
+				n.statuses = append(n.statuses, sema.ReleasedInTheMeanTime, sema.ForcedReleased)
 			}
 			s, began := session.New(n, id), time.Now()
 			want := waitRequest
@@ -290,9 +290,9 @@ func TestStatusesThatAreRetried(t *testing.T) {
 				t.Errorf("got %+v", got)
 			}
 			if took := time.Since(began); took != 0 {
-				t.Errorf("it took %v", took)
+				t.Errorf("took %v, want no delay", took)
 			}
-			for i, a := range n.asked {
+			for i, a := range n.received {
 				if a.Seq != uint64(i+1) || a.LowestOpen != a.Seq {
 					t.Errorf("try %d was attempt %+v", i, a)
 				}
@@ -303,31 +303,31 @@ func TestStatusesThatAreRetried(t *testing.T) {
 }
 
 func TestRetriesEndWithTheContext(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, _ *session.Session) {
-		n := &scriptedNode{Node: node, answers: []sema.Status{sema.ForcedReleased, sema.ForcedReleased}}
+	withSession(t, func(t *testing.T, node *fakenode.Node, _ *session.Session) {
+		n := &scriptedNode{Node: node, statuses: []sema.Status{sema.ForcedReleased, sema.ForcedReleased}}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if got := <-obtain(ctx, session.New(n, id), waitRequest); !isCancelled(got.err) || len(n.asked) != 1 {
-			t.Errorf("got %+v after %d tries", got, len(n.asked))
+		if got := <-obtain(ctx, session.New(n, id), waitRequest); !isCanceled(got.err) || len(n.received) != 1 {
+			t.Errorf("got %+v after %d tries", got, len(n.received))
 		}
 	})
 }
 
-func TestUnknownStatusIsNoGrant(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, _ *session.Session) {
-		n := &scriptedNode{Node: node, answers: []sema.Status{9}}
-		if got := <-obtain(t.Context(), session.New(n, id), waitRequest); got.err == nil || len(n.asked) != 1 {
-			t.Errorf("got %+v after %d tries", got, len(n.asked))
+func TestUnrecognizedStatusIsAnError(t *testing.T) {
+	withSession(t, func(t *testing.T, node *fakenode.Node, _ *session.Session) {
+		n := &scriptedNode{Node: node, statuses: []sema.Status{9}}
+		if got := <-obtain(t.Context(), session.New(n, id), waitRequest); got.err == nil || len(n.received) != 1 {
+			t.Errorf("got %+v after %d tries", got, len(n.received))
 		}
 	})
 }
 
-func TestAFinishedWaitGivesWayToANewOne(t *testing.T) {
+func TestFinishedWaitIsReplaced(t *testing.T) {
 	for finished, want := range map[int]error{2: nil, 3: sema.ErrAttemptFinished} {
-		inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
-			answerNext(node, []error{sema.ErrAttemptFinished, sema.ErrAttemptFinished, sema.ErrAttemptFinished}[:finished]...)
+		withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+			failNext(node, []error{sema.ErrAttemptFinished, sema.ErrAttemptFinished, sema.ErrAttemptFinished}[:finished]...)
 			if got := <-obtain(t.Context(), s, waitRequest); !errors.Is(got.err, want) {
-				t.Errorf("after %d that were finished: %+v, want %v", finished, got, want)
+				t.Errorf("after %d finished attempts: %+v, want %v", finished, got, want)
 			}
 			expect(t, node, "wait a seq 1 open 1", "wait a seq 2 open 2", "wait a seq 3 open 3")
 			expectNoOpenAttempts(t, node, s)
@@ -337,15 +337,15 @@ func TestAFinishedWaitGivesWayToANewOne(t *testing.T) {
 
 // Waits can stay open for a long time and must not block other calls, so they use as many separate
 // identities as they need.
-func TestWaitsHaveIdentitiesOfTheirOwn(t *testing.T) {
+func TestWaitsUseSeparateIdentities(t *testing.T) {
 	const waits = 2*sema.MaxOpenAttempts + 6
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		acquireForAnother(t, node)
-		ctx, leave := context.WithCancel(t.Context())
+		ctx, giveUp := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		for range waits {
 			all.Go(func() {
-				if _, err := s.Obtain(ctx, waitRequest); !isCancelled(err) {
+				if _, err := s.Obtain(ctx, waitRequest); !isCanceled(err) {
 					t.Errorf("got %v, want Canceled", err)
 				}
 			})
@@ -362,26 +362,26 @@ func TestWaitsHaveIdentitiesOfTheirOwn(t *testing.T) {
 				}
 			case transport.AcquireRequest:
 				if req.Attempt != (sema.Attempt{Client: id, Seq: 1, LowestOpen: 1}) {
-					t.Errorf("beside the waits: attempt %+v", req.Attempt)
+					t.Errorf("non-waiting acquire has attempt %+v, want the first of the main identity", req.Attempt)
 				}
 			}
 		}
 		if len(per) != 3 || len(node.Line("a")) != waits {
-			t.Errorf("%d are in line, under %d identities, want %d under 3", len(node.Line("a")), len(per), waits)
+			t.Errorf("got %d waiters under %d identities, want %d under 3", len(node.Line("a")), len(per), waits)
 		}
-		leave()
+		giveUp()
 		all.Wait()
-		expectHolder(t, node, "somebody")
+		expectHolder(t, node, "other")
 		expectNoOpenAttempts(t, node, s)
 	})
 }
 
 // With random lost responses and deadlines, a caller that gets an error holds nothing, and a caller
 // that succeeds holds the current lock.
-func TestNothingIsLeftBehind(t *testing.T) {
+func TestRandomFailuresLeaveNothingBehind(t *testing.T) {
 	for seed := range uint64(100) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+			withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 				var mu sync.Mutex // guards random
 				random := rand.New(rand.NewPCG(seed, 0))
 				draw := func(n int) int {
@@ -391,10 +391,10 @@ func TestNothingIsLeftBehind(t *testing.T) {
 				}
 				node.Intercept(func(_ context.Context, req any, apply func() error) error {
 					_, undo := req.(transport.ReleaseRequest)
-					switch luck := draw(6); {
-					case luck == 0 && !undo:
+					switch roll := draw(6); {
+					case roll == 0 && !undo:
 						return fakenode.ErrLost
-					case luck == 1 && !undo:
+					case roll == 1 && !undo:
 						_ = apply()
 						return fakenode.ErrLost
 					}
@@ -408,11 +408,11 @@ func TestNothingIsLeftBehind(t *testing.T) {
 							granted, err := s.Obtain(ctx, waitRequest)
 							switch {
 							case errors.Is(err, sema.ErrOutcomeUnknown):
-								t.Errorf("every undo worked, and it ended with %v", err)
+								t.Errorf("got %v although every undo succeeded", err)
 							case err == nil:
 								time.Sleep(time.Duration(draw(20_000)) * time.Millisecond) // the caller's work
 								if token := node.Holder("a").Token; token != granted.Info.Token {
-									t.Errorf("token %d was granted, and %d stands", granted.Info.Token, token)
+									t.Errorf("token %d was granted, but the holder has token %d", granted.Info.Token, token)
 								}
 								node.End("a")
 							}

@@ -39,7 +39,7 @@ func obtain(ctx context.Context, s *session.Session, want session.ObtainRequest)
 func acquireForAnother(t *testing.T, node *fakenode.Node) (release func()) {
 	t.Helper()
 	other := session.New(node, sema.ClientID{})
-	if _, err := other.Acquire(t.Context(), "a", "somebody", timeout); err != nil {
+	if _, err := other.Acquire(t.Context(), "a", "other", timeout); err != nil {
 		t.Fatal(err)
 	}
 	return func() {
@@ -62,8 +62,8 @@ func expectSince(t *testing.T, node *fakenode.Node, from int, want ...string) {
 // empty.
 func expectHolder(t *testing.T, node *fakenode.Node, owner string) {
 	t.Helper()
-	if got, line := node.Holder("a").Owner, node.Line("a"); got != owner || len(line) != 0 {
-		t.Errorf("held by %q with %q in line, want %q and nobody", got, line, owner)
+	if got, queue := node.Holder("a").Owner, node.Line("a"); got != owner || len(queue) != 0 {
+		t.Errorf("holder = %q and queue = %q, want %q and an empty queue", got, queue, owner)
 	}
 }
 
@@ -82,18 +82,18 @@ func expectNoOpenAttempts(t *testing.T, node *fakenode.Node, s *session.Session)
 		}
 	}
 	node.Intercept(nil)
-	_ = s.Release(t.Context(), "nobody's")
+	_ = s.Release(t.Context(), "unused")
 	requests := node.Requests()
 	plain := requests[len(requests)-1].(transport.ReleaseRequest).Attempt
 	for what, a := range map[string]sema.Attempt{"waits": s.Ack(), "does not wait": plain} {
 		if want := max(1, next[a.Client]); a.LowestOpen != want {
-			t.Errorf("an attempt that %s is open: the lowest is %d, want %d", what, a.LowestOpen, want)
+			t.Errorf("identity that %s: LowestOpen = %d, want %d", what, a.LowestOpen, want)
 		}
 	}
 }
 
 // isCanceled reports whether err is the error of a canceled call that left nothing behind.
-func isCancelled(err error) bool {
+func isCanceled(err error) bool {
 	return errors.Is(err, context.Canceled) && errors.Is(err, sema.ErrNoLeader) && !errors.Is(err, sema.ErrOutcomeUnknown)
 }
 
@@ -101,17 +101,17 @@ func isCancelled(err error) bool {
 func nearly(d, want time.Duration) bool { return (d - want).Abs() < 10*time.Millisecond }
 
 // withSession runs a test in virtual time with one node and one session.
-func inVirtualTime(t *testing.T, tell func(t *testing.T, node *fakenode.Node, s *session.Session)) {
+func withSession(t *testing.T, test func(t *testing.T, node *fakenode.Node, s *session.Session)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		node := new(fakenode.Node)
-		tell(t, node, session.New(node, id))
+		test(t, node, session.New(node, id))
 	})
 }
 
 func TestObtainFreeSemaphore(t *testing.T) {
 	for wait, sent := range map[bool]string{true: "wait a seq 1 open 1", false: "acquire a seq 1 open 1"} {
-		inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+		withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 			want := waitRequest
 			want.Wait = wait
 			got := <-obtain(t.Context(), s, want)
@@ -119,7 +119,7 @@ func TestObtainFreeSemaphore(t *testing.T) {
 				t.Errorf("got %+v", got)
 			}
 			if _, err := s.Touch(t.Context(), "a"); err != sema.ErrNotHeld {
-				t.Errorf("the session remembers the hold: %v", err)
+				t.Errorf("Touch = %v, want ErrNotHeld because the session does not track the lock", err)
 			}
 			expect(t, node, sent)
 			expectNoOpenAttempts(t, node, s)
@@ -127,24 +127,24 @@ func TestObtainFreeSemaphore(t *testing.T) {
 	}
 }
 
-func TestObtainWaitsItsTurn(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+func TestObtainWaitsInQueue(t *testing.T) {
+	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		release := acquireForAnother(t, node)
 		var places []sema.Place
 		want := waitRequest
 		want.OnPosition = func(p sema.Place) { places = append(places, p) }
 		done := obtain(t.Context(), s, want)
-		if line := node.Line("a"); !slices.Equal(line, []string{"me"}) {
-			t.Fatalf("in line: %q", line)
+		if queue := node.Line("a"); !slices.Equal(queue, []string{"me"}) {
+			t.Fatalf("queue = %q, want this client", queue)
 		}
 		time.Sleep(5 * time.Second)
 		release()
 		got := <-done
 		if got.err != nil || got.Info.Token != 2 || !nearly(got.Sent.Elapsed(), 5*time.Second) {
-			t.Errorf("got %+v, sent %v ago; want token 2, and its time to count from the request", got, got.Sent.Elapsed())
+			t.Errorf("got %+v, sent %v ago; want token 2, sent 5s ago", got, got.Sent.Elapsed())
 		}
-		if len(places) != 1 || places[0].Position != 1 || places[0].Holder.Owner != "somebody" {
-			t.Errorf("told %+v", places)
+		if len(places) != 1 || places[0].Position != 1 || places[0].Holder.Owner != "other" {
+			t.Errorf("got positions %+v, want position 1 once", places)
 		}
 		expectHolder(t, node, "me")
 		expectSince(t, node, 1, "wait a seq 1 open 1", "release a token 1 seq 0 open 2")
@@ -154,8 +154,8 @@ func TestObtainWaitsItsTurn(t *testing.T) {
 
 // A lock may have been granted at any time since the request was sent. After a long wait, the session
 // therefore renews it and counts the TTL from just before the renewal.
-func TestSlowGrantIsTouched(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+func TestSlowGrantIsRenewed(t *testing.T) {
+	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		release := acquireForAnother(t, node)
 		done := obtain(t.Context(), s, waitRequest)
 		time.Sleep(time.Hour)
@@ -171,7 +171,7 @@ func TestSlowGrantIsTouched(t *testing.T) {
 			t.Errorf("got %+v, sent %v ago, want 3s", got, got.Sent.Elapsed())
 		}
 		if got.Info.UpdatedAt != time.Now().UTC() {
-			t.Errorf("it tells of the hold as of %v", got.Info.UpdatedAt)
+			t.Errorf("UpdatedAt = %v, want the time of the renewal", got.Info.UpdatedAt)
 		}
 		expectSince(t, node, 1, "wait a seq 1 open 1", "release a token 1 seq 0 open 2", "touch a token 2 open 2")
 		expectNoOpenAttempts(t, node, s)
@@ -181,7 +181,7 @@ func TestSlowGrantIsTouched(t *testing.T) {
 // The first lock is lost before it can be renewed, so the session waits again and is granted a second
 // one immediately.
 func TestObtainWaitsAgainAfterALostGrant(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		release := acquireForAnother(t, node)
 		done := obtain(t.Context(), s, waitRequest)
 		time.Sleep(time.Hour)
@@ -202,7 +202,7 @@ func TestObtainWaitsAgainAfterALostGrant(t *testing.T) {
 
 // If the renewal after a long wait fails, the remaining TTL is unknown, so the session releases the
 // lock.
-func TestGrantThatCannotBeTouchedIsReleased(t *testing.T) {
+func TestSlowGrantIsReleasedIfRenewalFails(t *testing.T) {
 	for _, tc := range []struct {
 		what    string
 		touch   error
@@ -210,14 +210,14 @@ func TestGrantThatCannotBeTouchedIsReleased(t *testing.T) {
 		want    []error
 		unknown bool
 	}{
-		{"because the node is busy", sema.ErrOverloaded, nil, []error{sema.ErrOverloaded}, false},
-		{"because the answer was lost", fakenode.ErrLost, nil, nil, false},
-		{"and is gone by then", sema.ErrNoLeader, sema.ErrNotHeld, []error{sema.ErrNoLeader}, false},
-		{"or may not be", sema.ErrNoLeader, sema.ErrOverloaded, []error{sema.ErrNoLeader, sema.ErrOverloaded}, true},
-		{"or may be", sema.ErrNoLeader, fakenode.ErrLost, []error{sema.ErrNoLeader}, true},
+		{"node overloaded", sema.ErrOverloaded, nil, []error{sema.ErrOverloaded}, false},
+		{"renewal response lost", fakenode.ErrLost, nil, nil, false},
+		{"lock already gone", sema.ErrNoLeader, sema.ErrNotHeld, []error{sema.ErrNoLeader}, false},
+		{"undo rejected", sema.ErrNoLeader, sema.ErrOverloaded, []error{sema.ErrNoLeader, sema.ErrOverloaded}, true},
+		{"undo response lost", sema.ErrNoLeader, fakenode.ErrLost, []error{sema.ErrNoLeader}, true},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+			withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 				release := acquireForAnother(t, node)
 				done := obtain(t.Context(), s, waitRequest)
 				time.Sleep(time.Hour)
@@ -252,15 +252,15 @@ func TestGrantThatCannotBeTouchedIsReleased(t *testing.T) {
 	}
 }
 
-func TestCancelWhileTheGrantIsTouched(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+func TestCancelDuringRenewalReleasesGrant(t *testing.T) {
+	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		release := acquireForAnother(t, node)
-		ctx, leave := context.WithCancel(t.Context())
+		ctx, giveUp := context.WithCancel(t.Context())
 		done := obtain(ctx, s, waitRequest)
 		time.Sleep(time.Hour)
 		node.Intercept(func(ctx context.Context, req any, apply func() error) error {
 			if _, touch := req.(transport.TouchRequest); touch {
-				leave()
+				giveUp()
 				<-ctx.Done()
 			}
 			if ctx.Err() != nil { // the undo must not use the canceled context
@@ -270,7 +270,7 @@ func TestCancelWhileTheGrantIsTouched(t *testing.T) {
 		})
 		release()
 		if got := <-done; !errors.Is(got.err, context.Canceled) || errors.Is(got.err, sema.ErrOutcomeUnknown) {
-			t.Errorf("got %+v, want Canceled and nothing unknown", got)
+			t.Errorf("got %+v, want Canceled and a known outcome", got)
 		}
 		expectHolder(t, node, "")
 		expectNoOpenAttempts(t, node, s)
@@ -279,20 +279,20 @@ func TestCancelWhileTheGrantIsTouched(t *testing.T) {
 
 // The caller cancels after the lock was lost. The session neither releases nor waits again.
 func TestCancelAfterTheGrantWasLost(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		release := acquireForAnother(t, node)
-		ctx, leave := context.WithCancel(t.Context())
+		ctx, giveUp := context.WithCancel(t.Context())
 		done := obtain(ctx, s, waitRequest)
 		time.Sleep(time.Hour)
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
 			if _, touch := req.(transport.TouchRequest); touch {
 				node.End("a")
-				leave()
+				giveUp()
 			}
 			return apply()
 		})
 		release()
-		if got := <-done; !isCancelled(got.err) {
+		if got := <-done; !isCanceled(got.err) {
 			t.Errorf("got %+v, want Canceled", got)
 		}
 		expectHolder(t, node, "")
@@ -301,23 +301,23 @@ func TestCancelAfterTheGrantWasLost(t *testing.T) {
 	})
 }
 
-func TestObtainThatDoesNotWait(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+func TestObtainWithoutWaitReturnsHeldError(t *testing.T) {
+	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		acquireForAnother(t, node)
 		want := waitRequest
 		want.Wait = false
 		got := <-obtain(t.Context(), s, want)
 		var held *sema.HeldError
-		if !errors.As(got.err, &held) || held.Info.Owner != "somebody" || held.Info.Token != 1 || held.Cause != nil {
-			t.Errorf("got %+v, want a HeldError that tells who", got)
+		if !errors.As(got.err, &held) || held.Info.Owner != "other" || held.Info.Token != 1 || held.Cause != nil {
+			t.Errorf("got %+v, want a HeldError with the holder", got)
 		}
-		expectHolder(t, node, "somebody")
+		expectHolder(t, node, "other")
 		expectSince(t, node, 1, "acquire a seq 1 open 1")
 		expectNoOpenAttempts(t, node, s)
 	})
 }
 
-func TestNothingInvalidWaits(t *testing.T) {
+func TestInvalidWaitsAreNotSent(t *testing.T) {
 	node := new(fakenode.Node)
 	s := session.New(node, id)
 	_, obtained := s.Obtain(t.Context(), session.ObtainRequest{AcquireRequest: transport.AcquireRequest{Name: "\n"}, Wait: true})
@@ -330,8 +330,8 @@ func TestNothingInvalidWaits(t *testing.T) {
 	expect(t, node)
 }
 
-func TestAcquireWaitRemembersItsHold(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+func TestAcquireWaitTracksItsLock(t *testing.T) {
+	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		release := acquireForAnother(t, node)
 		fork := s.Fork()
 		var info sema.Info
@@ -345,10 +345,10 @@ func TestAcquireWaitRemembersItsHold(t *testing.T) {
 			t.Fatalf("got %+v, %v", info, err)
 		}
 		if _, err := fork.Touch(t.Context(), "a"); err != sema.ErrNotHeld {
-			t.Errorf("a fork touched it: %v", err)
+			t.Errorf("a fork's Touch = %v, want ErrNotHeld", err)
 		}
 		if err := fork.Release(t.Context(), "a"); !errors.Is(err, sema.ErrNotHeld) {
-			t.Errorf("a fork released it: %v", err)
+			t.Errorf("a fork's Release = %v, want ErrNotHeld", err)
 		}
 		if touched, err := s.Touch(t.Context(), "a"); err != nil || touched.Token != 2 {
 			t.Errorf("touch: %+v, %v", touched, err)
@@ -368,7 +368,7 @@ func TestAcquireWaitRemembersItsHold(t *testing.T) {
 
 // A fork waits under the same identity as its parent.
 func TestForksWaitUnderOneIdentity(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		for i, svc := range []sema.Service{s, s.Fork(), s.Fork()} {
 			if _, err := svc.(sema.Waiter).AcquireWait(t.Context(), fmt.Sprint("n", i), "me", timeout, nil); err != nil {
 				t.Fatal(err)
@@ -384,44 +384,44 @@ func TestForksWaitUnderOneIdentity(t *testing.T) {
 // An acquire with an unknown outcome may have succeeded. A wait for the same semaphore would then wait
 // for its own client.
 func TestAcquireWaitUndoesAnAcquireOfUnknownOutcomeFirst(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
-		loseAnswers(node, 1)
+	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+		loseResponses(node, 1)
 		if _, err := s.Acquire(t.Context(), "a", "me", timeout); !errors.Is(err, sema.ErrOutcomeUnknown) {
 			t.Fatal(err)
 		}
-		answerNext(node, sema.ErrNoLeader)
+		failNext(node, sema.ErrNoLeader)
 		if _, err := s.AcquireWait(t.Context(), "a", "me", timeout, nil); !errors.Is(err, sema.ErrNoLeader) {
-			t.Errorf("it could not be undone: %v", err)
+			t.Errorf("AcquireWait with a failing undo = %v, want ErrNoLeader", err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		if info, err := s.AcquireWait(ctx, "a", "me", timeout, nil); err != nil || info.Token != 2 {
-			t.Errorf("got %+v, %v, want a hold of its own", info, err)
+			t.Errorf("got %+v, %v, want a new lock", info, err)
 		}
 		expect(t, node, "acquire a seq 1 open 1", "release a token 0 seq 1 open 1", "release a token 0 seq 1 open 1", "wait a seq 1 open 1")
 		expectNoOpenAttempts(t, node, s)
 	})
 }
 
-func TestAcquireWaitAsksForPositionsIfSomebodyListens(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
+func TestAcquireWaitRequestsPositionsOnlyWithCallback(t *testing.T) {
+	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		release := acquireForAnother(t, node)
-		var told []int
-		for i, listen := range []func(sema.Place){nil, func(p sema.Place) { told = append(told, p.Position) }} {
+		var positions []int
+		for i, listen := range []func(sema.Place){nil, func(p sema.Place) { positions = append(positions, p.Position) }} {
 			go func() {
 				_, _ = s.Fork().(sema.Waiter).AcquireWait(t.Context(), "a", fmt.Sprint("waiter ", i), timeout, listen)
 			}()
 			synctest.Wait()
-			if asked := node.Requests()[1+i].(fakenode.Wait).Positions; asked != (listen != nil) {
-				t.Errorf("waiter %d asked for positions: %v", i, asked)
+			if received := node.Requests()[1+i].(fakenode.Wait).Positions; received != (listen != nil) {
+				t.Errorf("waiter %d has Positions = %v", i, received)
 			}
 		}
 		release()
 		synctest.Wait()
 		node.End("a")
 		synctest.Wait()
-		if !slices.Equal(told, []int{2, 1}) || node.Holder("a").Owner != "waiter 1" {
-			t.Errorf("told %v, and held by %+v", told, node.Holder("a"))
+		if !slices.Equal(positions, []int{2, 1}) || node.Holder("a").Owner != "waiter 1" {
+			t.Errorf("got positions %v and holder %+v, want [2 1] and waiter 1", positions, node.Holder("a"))
 		}
 	})
 }
