@@ -9,8 +9,52 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
+
+func TestAwaitFree(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		node := serve(t, nil)
+		c, other := dial(t, node.addr), dial(t, node.addr)
+		await := func() <-chan error {
+			done := make(chan error, 1)
+			go func() { done <- other.AwaitFree(withTimeout(t, time.Hour), "a") }()
+			return done
+		}
+		if err := <-await(); err != nil {
+			t.Errorf("AwaitFree of a free semaphore: %v", err)
+		}
+		mustAcquire(t, c, "ab") // a different semaphore with the same prefix
+		lock, err := c.Lock(t.Context(), "a", client.LockOptions{Timeout: timeout})
+		if err != nil {
+			t.Fatal(err)
+		}
+		free := await()
+		time.Sleep(4 * timeout)
+		select {
+		case err := <-free:
+			t.Errorf("AwaitFree returned %v while the lock was held", err)
+		default:
+		}
+		released := time.Now()
+		if err := lock.Unlock(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if err := <-free; err != nil || time.Since(released) > time.Second {
+			t.Errorf("%v after its release: %v", time.Since(released), err)
+		}
+
+		mustAcquire(t, c, "a") // never renewed, as if the holder had crashed
+		acquired := time.Now()
+		if err := <-await(); err != nil || time.Since(acquired) < timeout || time.Since(acquired) > 2*timeout {
+			t.Errorf("%v after its holder died: %v", time.Since(acquired), err)
+		}
+		if err := other.AwaitFree(t.Context(), "\n"); !errors.Is(err, sema.ErrInvalid) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
 
 func holdWith(t *testing.T, c *client.Client, ttl time.Duration, terms sema.Terms) sema.Service {
 	t.Helper()
@@ -63,6 +107,7 @@ var awaitFreeCases = []struct {
 }
 
 func TestAwaitFreeAgreesWithAcquire(t *testing.T) {
+	testutil.Slow(t)
 	for _, test := range awaitFreeCases {
 		for _, reportsExpiry := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s/reportsExpiry=%v", test.name, reportsExpiry), virtual(func(t *testing.T) {
@@ -105,7 +150,7 @@ func (n queuedBehindExpired) Get(_ context.Context, req transport.GetRequest) (t
 }
 
 func TestAwaitFreeYieldsToWaiters(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		for _, expiresIn := range []*time.Duration{new(time.Duration), nil} {
 			addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "test", Backend: queuedBehindExpired{expiresIn: expiresIn}})
 			if err != nil {
@@ -116,5 +161,5 @@ func TestAwaitFreeYieldsToWaiters(t *testing.T) {
 				t.Errorf("got %v, want a timeout", err)
 			}
 		}
-	})(t)
+	})
 }

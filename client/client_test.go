@@ -3,11 +3,9 @@ package client_test
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -18,172 +16,167 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
 func TestClientImplementsService(t *testing.T) {
-	node := serve(t, nil)
-	c, other := dial(t, node.addr), dial(t, node.addr)
-	ctx := withTimeout(t, testutil.Timeout)
+	runVirtual(t, func(t *testing.T) {
+		node := serve(t, nil)
+		c, other := dial(t, node.addr), dial(t, node.addr)
+		ctx := withTimeout(t, testutil.Timeout)
 
-	info := mustAcquire(t, c, "a")
-	if info.Owner != "me" || info.Timeout != timeout || info.Token == 0 || info.ExpiresAt.Location() != time.UTC {
-		t.Errorf("acquired %+v", info)
-	}
-	if info, err := other.Acquire(ctx, "a", "you", timeout); err != nil || info.Status != sema.OwnedBySomeoneElse || info.Owner != "me" {
-		t.Errorf("acquire by another client: %+v, %v", info, err)
-	}
-	if touched, err := c.Touch(ctx, "a"); err != nil || touched.Token != info.Token || touched.UpdatedAt.Before(info.UpdatedAt) {
-		t.Errorf("Touch = %+v, %v", touched, err)
-	}
-	for what, get := range map[string]func(context.Context, string) (sema.Info, error){"get": c.Get, "stale get": c.GetStale} {
-		if got, err := get(ctx, "a"); err != nil || got.Status != sema.Acquired || got.Token != info.Token {
-			t.Errorf("%s: %+v, %v", what, got, err)
+		info := mustAcquire(t, c, "a")
+		if info.Owner != "me" || info.Timeout != timeout || info.Token == 0 || info.ExpiresAt.Location() != time.UTC {
+			t.Errorf("acquired %+v", info)
 		}
-		if _, err := get(ctx, "nothing"); !errors.Is(err, sema.ErrNotFound) {
-			t.Errorf("%s of a free semaphore: got %v, want ErrNotFound", what, err)
+		if info, err := other.Acquire(ctx, "a", "you", timeout); err != nil || info.Status != sema.OwnedBySomeoneElse || info.Owner != "me" {
+			t.Errorf("acquire by another client: %+v, %v", info, err)
 		}
-	}
-	if got, err := c.Fork().Get(ctx, "a"); err != nil || got.Status != sema.OwnedBySomeoneElse {
-		t.Errorf("get by a fork: %+v, %v", got, err)
-	}
-	if err := c.Release(ctx, "a"); err != nil {
-		t.Errorf("release: %v", err)
-	}
-	if err := c.Release(ctx, "a"); err != nil {
-		t.Errorf("release of a free semaphore: %v", err)
-	}
+		if touched, err := c.Touch(ctx, "a"); err != nil || touched.Token != info.Token || touched.UpdatedAt.Before(info.UpdatedAt) {
+			t.Errorf("Touch = %+v, %v", touched, err)
+		}
+		for what, get := range map[string]func(context.Context, string) (sema.Info, error){"get": c.Get, "stale get": c.GetStale} {
+			if got, err := get(ctx, "a"); err != nil || got.Status != sema.Acquired || got.Token != info.Token {
+				t.Errorf("%s: %+v, %v", what, got, err)
+			}
+			if _, err := get(ctx, "nothing"); !errors.Is(err, sema.ErrNotFound) {
+				t.Errorf("%s of a free semaphore: got %v, want ErrNotFound", what, err)
+			}
+		}
+		if got, err := c.Fork().Get(ctx, "a"); err != nil || got.Status != sema.OwnedBySomeoneElse {
+			t.Errorf("get by a fork: %+v, %v", got, err)
+		}
+		if err := c.Release(ctx, "a"); err != nil {
+			t.Errorf("release: %v", err)
+		}
+		if err := c.Release(ctx, "a"); err != nil {
+			t.Errorf("release of a free semaphore: %v", err)
+		}
+	})
 }
 
 func TestOperationsByToken(t *testing.T) {
-	node := serve(t, nil)
-	holder, admin := dial(t, node.addr), dial(t, node.addr)
-	ctx := withTimeout(t, testutil.Timeout)
-	token := mustAcquire(t, holder, "a").Token
+	runVirtual(t, func(t *testing.T) {
+		node := serve(t, nil)
+		holder, admin := dial(t, node.addr), dial(t, node.addr)
+		ctx := withTimeout(t, testutil.Timeout)
+		token := mustAcquire(t, holder, "a").Token
 
-	if info, err := admin.TouchToken(ctx, "a", token); err != nil || info.Token != token {
-		t.Errorf("touch: %+v, %v", info, err)
-	}
-	if _, err := admin.TouchToken(ctx, "a", token+1); !errors.Is(err, sema.ErrNotHeld) {
-		t.Errorf("touch of another token: %v", err)
-	}
-	if _, err := admin.ReleaseToken(ctx, "a", token+1); !errors.Is(err, sema.ErrNotHeld) {
-		t.Errorf("release of another token: %v", err)
-	}
-	for _, want := range []bool{true, false} {
-		if released, err := admin.ReleaseToken(ctx, "a", token); err != nil || released != want {
-			t.Errorf("release: %v, %v, want %v", released, err, want)
+		if info, err := admin.TouchToken(ctx, "a", token); err != nil || info.Token != token {
+			t.Errorf("touch: %+v, %v", info, err)
 		}
-	}
-	if _, err := admin.ForceRelease(ctx, "a", token); !errors.Is(err, sema.ErrNotFound) {
-		t.Errorf("forced release of a free semaphore: %v", err)
-	}
-	token = mustAcquire(t, holder, "a").Token
-	if _, err := admin.ForceRelease(ctx, "a", token-1); !errors.Is(err, sema.ErrNotHeld) {
-		t.Errorf("forced release of another token: %v", err)
-	}
-	if info, err := admin.ForceRelease(ctx, "a", token); err != nil || info.Owner != "me" || info.Status != sema.ForcedReleased {
-		t.Errorf("forced release: %+v, %v", info, err)
-	}
-	before := len(node.Requests())
-	_, touch := admin.TouchToken(ctx, "a", 0)
-	_, release := admin.ReleaseToken(ctx, "", 0)
-	_, force := admin.ForceRelease(ctx, "\n", 0)
-	_, list := admin.List(ctx, transport.ListRequest{Limit: -1})
-	for _, err := range []error{touch, release, force, list} {
-		if !errors.Is(err, sema.ErrInvalid) {
-			t.Errorf("got %v, want ErrInvalid", err)
+		if _, err := admin.TouchToken(ctx, "a", token+1); !errors.Is(err, sema.ErrNotHeld) {
+			t.Errorf("touch of another token: %v", err)
 		}
-	}
-	if len(node.Requests()) != before {
-		t.Error("an invalid request was sent")
-	}
+		if _, err := admin.ReleaseToken(ctx, "a", token+1); !errors.Is(err, sema.ErrNotHeld) {
+			t.Errorf("release of another token: %v", err)
+		}
+		for _, want := range []bool{true, false} {
+			if released, err := admin.ReleaseToken(ctx, "a", token); err != nil || released != want {
+				t.Errorf("release: %v, %v, want %v", released, err, want)
+			}
+		}
+		if _, err := admin.ForceRelease(ctx, "a", token); !errors.Is(err, sema.ErrNotFound) {
+			t.Errorf("forced release of a free semaphore: %v", err)
+		}
+		token = mustAcquire(t, holder, "a").Token
+		if _, err := admin.ForceRelease(ctx, "a", token-1); !errors.Is(err, sema.ErrNotHeld) {
+			t.Errorf("forced release of another token: %v", err)
+		}
+		if info, err := admin.ForceRelease(ctx, "a", token); err != nil || info.Owner != "me" || info.Status != sema.ForcedReleased {
+			t.Errorf("forced release: %+v, %v", info, err)
+		}
+		before := len(node.Requests())
+		_, touch := admin.TouchToken(ctx, "a", 0)
+		_, release := admin.ReleaseToken(ctx, "", 0)
+		_, force := admin.ForceRelease(ctx, "\n", 0)
+		_, list := admin.List(ctx, transport.ListRequest{Limit: -1})
+		for _, err := range []error{touch, release, force, list} {
+			if !errors.Is(err, sema.ErrInvalid) {
+				t.Errorf("got %v, want ErrInvalid", err)
+			}
+		}
+		if len(node.Requests()) != before {
+			t.Error("an invalid request was sent")
+		}
+	})
 }
 
 func TestListMarksOwnLocks(t *testing.T) {
-	node := serve(t, nil)
-	c, other := dial(t, node.addr), dial(t, node.addr)
-	for i := range 5 {
-		mustAcquire(t, []*client.Client{c, other}[i%2], fmt.Sprint("job/", i))
-	}
-	mustAcquire(t, other, "else")
-	var got []string
-	req := transport.ListRequest{Prefix: "job/", Limit: 2}
-	for {
-		page, err := c.List(withTimeout(t, testutil.Timeout), req)
-		if err != nil {
-			t.Fatal(err)
+	runVirtual(t, func(t *testing.T) {
+		node := serve(t, nil)
+		c, other := dial(t, node.addr), dial(t, node.addr)
+		for i := range 5 {
+			mustAcquire(t, []*client.Client{c, other}[i%2], fmt.Sprint("job/", i))
 		}
-		for _, info := range page.Infos {
-			got = append(got, fmt.Sprint(info.Name, " ", uint8(info.Status)))
+		mustAcquire(t, other, "else")
+		var got []string
+		req := transport.ListRequest{Prefix: "job/", Limit: 2}
+		for {
+			page, err := c.List(withTimeout(t, testutil.Timeout), req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, info := range page.Infos {
+				got = append(got, fmt.Sprint(info.Name, " ", uint8(info.Status)))
+			}
+			if page.Next == "" {
+				break
+			}
+			req.After = page.Next
 		}
-		if page.Next == "" {
-			break
+		if want := []string{"job/0 1", "job/1 3", "job/2 1", "job/3 3", "job/4 1"}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
 		}
-		req.After = page.Next
-	}
-	if want := []string{"job/0 1", "job/1 3", "job/2 1", "job/3 3", "job/4 1"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	})
 }
 
 func TestStatusNeedsNoLeader(t *testing.T) {
-	node := serve(t, nil)
-	node.Intercept(func(_ context.Context, req any, apply func() error) error {
-		if _, ok := req.(transport.StatusRequest); ok {
-			return apply()
+	runVirtual(t, func(t *testing.T) {
+		node := serve(t, nil)
+		node.Intercept(func(_ context.Context, req any, apply func() error) error {
+			if _, ok := req.(transport.StatusRequest); ok {
+				return apply()
+			}
+			return &sema.NotLeaderError{}
+		})
+		st, err := dial(t, refusingAddr(t), node.addr).Status(withTimeout(t, testutil.Timeout))
+		if err != nil || len(st.Nodes) != 1 {
+			t.Errorf("got %+v, %v", st, err)
 		}
-		return &sema.NotLeaderError{}
 	})
-	st, err := dial(t, refusingAddr(t), node.addr).Status(withTimeout(t, testutil.Timeout))
-	if err != nil || len(st.Nodes) != 1 {
-		t.Errorf("got %+v, %v", st, err)
-	}
-}
-
-// startTLS starts a node with a certificate for example.com, 127.0.0.1 and ::1.
-func startTLS(t *testing.T) (addr string, roots *x509.CertPool) {
-	t.Helper()
-	authority := httptest.NewTLSServer(nil) // only for its certificate
-	t.Cleanup(authority.Close)
-	addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node),
-		TLS: &tls.Config{Certificates: authority.TLS.Certificates}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(kill)
-	roots = x509.NewCertPool()
-	roots.AddCert(authority.Certificate())
-	return addr, roots
 }
 
 func TestTLS(t *testing.T) {
-	addr, roots := startTLS(t)
-	secure := dialWith(t, client.Config{Endpoints: []string{addr}, TLS: &tls.Config{RootCAs: roots}})
-	mustAcquire(t, secure, "a")
-	if _, err := dial(t, addr).Get(withTimeout(t, 300*time.Millisecond), "a"); !errors.Is(err, sema.ErrNoLeader) {
-		t.Errorf("without TLS: %v", err)
-	}
+	runVirtual(t, func(t *testing.T) {
+		addr, roots, _ := serveTLS(t, "127.0.0.1:0")
+		secure := dialWith(t, client.Config{Endpoints: []string{addr}, TLS: &tls.Config{RootCAs: roots}})
+		mustAcquire(t, secure, "a")
+		if _, err := dial(t, addr).Get(withTimeout(t, 300*time.Millisecond), "a"); !errors.Is(err, sema.ErrNoLeader) {
+			t.Errorf("without TLS: %v", err)
+		}
+	})
 }
 
 // Certificate verification accepts every spelling of the endpoint's name or address.
 func TestTLSNames(t *testing.T) {
-	addr, roots := startTLS(t)
-	for _, endpoint := range []string{"example.com:7362", "Example.COM:7362", "example.com.:7362", "[::1]:7362", "[0:0::1]:7362", "[::1%eth0]:7362", "127.0.0.1:7362"} {
-		dialed := make(chan string, 100)
-		c := dialWith(t, client.Config{Endpoints: []string{endpoint}, TLS: &tls.Config{RootCAs: roots},
-			LookupHost: func(context.Context, string) ([]string, error) { return nil, errors.New("no name service") },
-			DialOptions: []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) {
-				dialed <- to
-				return new(net.Dialer).DialContext(ctx, "tcp", addr)
-			})}})
-		mustAcquire(t, c, endpoint)
-		if got := <-dialed; got != endpoint {
-			t.Errorf("%s: dialed %s", endpoint, got)
+	runVirtual(t, func(t *testing.T) {
+		addr, roots, _ := serveTLS(t, "127.0.0.1:0")
+		for _, endpoint := range []string{"example.com:7362", "Example.COM:7362", "example.com.:7362", "[::1]:7362", "[0:0::1]:7362", "[::1%eth0]:7362", "127.0.0.1:7362"} {
+			dialed := make(chan string, 100)
+			c := dialWith(t, client.Config{Endpoints: []string{endpoint}, TLS: &tls.Config{RootCAs: roots},
+				LookupHost: func(context.Context, string) ([]string, error) { return nil, errors.New("no name service") },
+				DialOptions: []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) {
+					dialed <- to
+					return dialNode(ctx, addr)
+				})}})
+			mustAcquire(t, c, endpoint)
+			if got := <-dialed; got != endpoint {
+				t.Errorf("%s: dialed %s", endpoint, got)
+			}
 		}
-	}
+	})
 }
 
 func TestConfigValidateReportsAllErrors(t *testing.T) {
@@ -225,7 +218,7 @@ func TestConfigValidateReportsAllErrors(t *testing.T) {
 }
 
 func TestClose(t *testing.T) {
-	t.Run("is idempotent and fails later calls", func(t *testing.T) {
+	t.Run("is idempotent and fails later calls", virtual(func(t *testing.T) {
 		c := dial(t, serve(t, nil).addr)
 		mustAcquire(t, c, "a")
 		for range 3 {
@@ -239,8 +232,8 @@ func TestClose(t *testing.T) {
 		if _, err := c.Acquire(t.Context(), "a", "me", timeout); err != sema.ErrClosed {
 			t.Errorf("acquire: %v", err)
 		}
-	})
-	t.Run("fails pending calls", func(t *testing.T) {
+	}))
+	t.Run("fails pending calls", virtual(func(t *testing.T) {
 		node := serve(t, nil)
 		received := node.hang()
 		c := dial(t, node.addr)
@@ -262,8 +255,8 @@ func TestClose(t *testing.T) {
 		if err := <-got; err != sema.ErrClosed {
 			t.Errorf("get: %v, want ErrClosed", err)
 		}
-	})
-	t.Run("interrupts a backoff", func(t *testing.T) {
+	}))
+	t.Run("interrupts a backoff", virtual(func(t *testing.T) {
 		node := serve(t, nil)
 		received := make(chan struct{}, 100)
 		node.Intercept(func(context.Context, any, func() error) error {
@@ -281,12 +274,12 @@ func TestClose(t *testing.T) {
 		if err := <-got; err != sema.ErrClosed {
 			t.Errorf("get: %v, want ErrClosed", err)
 		}
-	})
+	}))
 }
 
 // An idle client sends keepalive pings, but not so often that the node closes the connection.
 func TestPingsAreNotTooFrequent(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
 		var connections atomic.Int32
 		c := dialWith(t, client.Config{Endpoints: []string{node.addr}, DialOptions: []grpc.DialOption{
@@ -304,5 +297,5 @@ func TestPingsAreNotTooFrequent(t *testing.T) {
 		if n := connections.Load(); n != 1 {
 			t.Errorf("connected %d times, want 1", n)
 		}
-	})(t)
+	})
 }

@@ -1,21 +1,18 @@
 package client_test
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
-	"log"
 	"net"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -75,7 +72,7 @@ type failure struct {
 	failsEarly bool
 	// inject causes the failure and returns the client to test. Another client already holds the
 	// semaphore "held".
-	begin func(t *testing.T, node *testNode, p *proxy, c *client.Client) *client.Client
+	inject func(t *testing.T, node *testNode, p *proxy, c *client.Client) *client.Client
 }
 
 // isUndo reports whether req undoes an acquire with an unknown outcome.
@@ -132,11 +129,8 @@ func failures() []failure {
 		{"silent address", context.DeadlineExceeded, false, withConfig(func(t *testing.T, cfg *client.Config) { cfg.Endpoints[0] = silentAddr(t) })},
 		{"node without TLS", context.DeadlineExceeded, false, withConfig(func(t *testing.T, cfg *client.Config) { cfg.TLS = new(tls.Config) })},
 		{"untrusted certificate", context.DeadlineExceeded, false, withConfig(func(t *testing.T, cfg *client.Config) {
-			other := httptest.NewUnstartedServer(nil)
-			other.EnableHTTP2, other.Config.ErrorLog = true, log.New(io.Discard, "", 0)
-			other.StartTLS()
-			t.Cleanup(other.Close)
-			cfg.Endpoints[0], cfg.TLS = other.Listener.Addr().String(), new(tls.Config)
+			cfg.Endpoints[0], _, _ = serveTLS(t, "127.0.0.1:0")
+			cfg.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
 		})},
 		{"no token", nil, false, withConfig(func(t *testing.T, cfg *client.Config) { cfg.TokenSource = client.TokenFile("no such file") })},
 		{"client already closed", nil, false, func(_ *testing.T, _ *testNode, _ *proxy, c *client.Client) *client.Client {
@@ -174,32 +168,25 @@ func failures() []failure {
 // In every failure scenario, every call returns a documented error. If the context is done, the error
 // also matches the context's error.
 func TestEveryErrorIsDocumented(t *testing.T) {
-	t.Parallel()
-	var begin []func()
-	var all sync.WaitGroup
+	testutil.Slow(t)
 	for _, f := range failures() {
 		for _, unary := range []bool{false, true} {
-			node := serve(t, nil)
-			mustAcquire(t, dial(t, node.addr), "held")
-			p := startProxy(t, node.addr)
-			c := dialWith(t, client.Config{Endpoints: []string{p.addr}, Unary: unary, BackoffMax: 50 * time.Millisecond})
-			l, err := c.Lock(withTimeout(t, testutil.Timeout), "mine", client.LockOptions{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			begin = append(begin, func() {
-				calls := allCalls(f.begin(t, node, p, c))
+			t.Run(fmt.Sprintf("%s/unary=%v", f.what, unary), virtual(func(t *testing.T) {
+				node := serve(t, nil)
+				mustAcquire(t, dial(t, node.addr), "held")
+				p := startProxy(t, node.addr)
+				c := dialWith(t, client.Config{Endpoints: []string{p.addr}, Unary: unary})
+				l := lock(t, c, "mine", client.LockOptions{})
+				calls := allCalls(f.inject(t, node, p, c))
 				calls["unlock"] = l.Unlock
+				var all sync.WaitGroup
 				for what, call := range calls {
-					all.Go(func() { expectDocumentedError(t, f, fmt.Sprintf("%s, %s, unary %v", f.what, what, unary), call) })
+					all.Go(func() { expectDocumentedError(t, f, what, call) })
 				}
-			})
+				all.Wait()
+			}))
 		}
 	}
-	for _, b := range begin {
-		b()
-	}
-	all.Wait()
 }
 
 // expectDocumentedError makes one call and checks its error.
@@ -226,17 +213,9 @@ func expectDocumentedError(t *testing.T, f failure, what string, call func(conte
 	}
 }
 
-type writerFunc func([]byte)
-
-func (f writerFunc) Write(p []byte) (int, error) {
-	f(p)
-	return len(p), nil
-}
-
 // Servers close a real TCP connection at various points without responding. gRPC reports each case
 // differently, but the caller always gets the same advice.
 func TestClosedConnectionErrorHasAdvice(t *testing.T) {
-	t.Parallel()
 	for name, hangUp := range map[string]func(net.Conn) error{
 		"immediately":       func(net.Conn) error { return nil },
 		"with a reset":      func(c net.Conn) error { return c.(*net.TCPConn).SetLinger(0) },
@@ -244,7 +223,6 @@ func TestClosedConnectionErrorHasAdvice(t *testing.T) {
 		"after the preface": func(c net.Conn) error { _, err := c.Read(make([]byte, 1<<10)); return err },
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
 				t.Fatal(err)
@@ -267,11 +245,7 @@ func TestClosedConnectionErrorHasAdvice(t *testing.T) {
 			defer cancel()
 			c := dialWith(t, client.Config{
 				Endpoints: []string{l.Addr().String()}, TryTimeout: testutil.Timeout,
-				Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: writerFunc(func(line []byte) {
-					if bytes.Contains(line, []byte("try failed")) {
-						cancel() // one failed try is enough
-					}
-				})}),
+				Logger: onFailure(func(string) { cancel() }), // one failed try is enough
 			})
 			_, err = c.Get(ctx, "a")
 			if err == nil || !strings.Contains(err.Error(), "the node closed the connection: if it requires TLS, set --tls-ca") {

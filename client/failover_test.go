@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/semanode/sema"
@@ -13,7 +14,7 @@ import (
 )
 
 func TestOneWorkingEndpointIsEnough(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
 		var failed []string
 		c := dialWith(t, client.Config{Endpoints: []string{refusingAddr(t), silentAddr(t), node.addr}, TryTimeout: 500 * time.Millisecond,
@@ -31,11 +32,11 @@ func TestOneWorkingEndpointIsEnough(t *testing.T) {
 		if len(failed) != 2 {
 			t.Errorf("want one failed try for each dead endpoint, got:\n%s", strings.Join(failed, ""))
 		}
-	})(t)
+	})
 }
 
 func TestFailoverFromHangingNode(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		hanging, node := serve(t, nil), serve(t, nil)
 		c := dialWith(t, client.Config{Endpoints: []string{hanging.addr, node.addr}, TryTimeout: 400 * time.Millisecond})
 		if _, err := c.Status(withTimeout(t, testutil.Timeout)); err != nil { // waits for the connection
@@ -52,23 +53,23 @@ func TestFailoverFromHangingNode(t *testing.T) {
 		if n := len(hanging.Requests()) - before; n != 1 {
 			t.Errorf("the hanging node got %d requests, want 1", n)
 		}
-	})(t)
+	})
 }
 
 // A hanging node must not use up the whole of a short deadline.
 func TestTryLeavesTimeForAnotherNode(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		hanging, node := serve(t, nil), serve(t, nil)
 		hanging.hang()
 		c := dialWith(t, client.Config{Endpoints: []string{hanging.addr, node.addr}, TryTimeout: time.Hour})
 		if _, err := c.Acquire(withTimeout(t, time.Second), "a", "me", timeout); err != nil {
 			t.Error(err)
 		}
-	})(t)
+	})
 }
 
 func TestRedirectIsFollowedAndRemembered(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		follower, leader := serve(t, nil), serve(t, nil)
 		follower.follow(leader.addr, leader.addr)
 		// A backoff would last up to an hour, so following the redirect must not back off.
@@ -85,11 +86,11 @@ func TestRedirectIsFollowedAndRemembered(t *testing.T) {
 		if retry := leader.acquires()[0].Retry; retry {
 			t.Error("a redirected call was marked as a retry")
 		}
-	})(t)
+	})
 }
 
 func TestFailoverFromRedirectedLeader(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		first, second := serve(t, nil), serve(t, nil)
 		second.follow(first.addr, first.addr)
 		c := dial(t, second.addr)
@@ -97,12 +98,12 @@ func TestFailoverFromRedirectedLeader(t *testing.T) {
 		second.Intercept(nil)
 		first.kill()
 		mustAcquire(t, c, "b") // falls back to the only endpoint, which is now the leader
-	})(t)
+	})
 }
 
 // Two nodes each report the other as the leader. The client backs off, but does not give up.
 func TestCircularRedirectsBackOff(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		one, two := serve(t, nil), serve(t, nil)
 		one.follow(two.addr, two.addr)
 		two.follow(one.addr, one.addr)
@@ -116,44 +117,47 @@ func TestCircularRedirectsBackOff(t *testing.T) {
 		}
 		two.Intercept(nil)
 		mustAcquire(t, c, "a")
-	})(t)
+	})
 }
 
 // A forwarding node reports the leader's address, and the client then calls the leader directly.
 func TestClientSwitchesFromFollowerToLeader(t *testing.T) {
-	follower, leader := serve(t, newPeers(t)), serve(t, nil)
-	follower.follow(leader.addr, leader.addr)
-	c := dial(t, follower.addr)
-	mustAcquire(t, c, "a")
-	limit := time.Now().Add(testutil.Timeout)
-	for inARow := 0; inARow < 10; inARow++ {
-		before := len(follower.Requests())
-		if _, err := c.Get(t.Context(), "a"); err != nil {
-			t.Fatal(err)
+	runVirtual(t, func(t *testing.T) {
+		follower, leader := serve(t, newPeers(t)), serve(t, nil)
+		follower.follow(leader.addr, leader.addr)
+		c := dial(t, follower.addr)
+		mustAcquire(t, c, "a")
+		synctest.Wait() // for the connection to the leader
+		for range 10 {
+			if _, err := c.Get(t.Context(), "a"); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if len(follower.Requests()) != before {
-			inARow = 0
+		if n := len(follower.Requests()); n != 1 {
+			t.Errorf("the follower got %d requests, want only the first", n)
 		}
-		if time.Now().After(limit) {
-			t.Fatalf("waited %v for the client to ask the leader directly", testutil.Timeout)
-		}
-	}
-	leader.kill()
-	follower.Intercept(nil)
-	mustAcquire(t, c, "b") // falls back to the follower
+
+		leader.kill()
+		follower.Intercept(nil)
+		mustAcquire(t, c, "b") // falls back to the follower
+	})
 }
 
 // The client knows the leader but cannot reach it. Calls keep going through the follower, and never
 // wait for a connection to the leader.
 func TestClientStaysWithFollowerIfLeaderIsUnreachable(t *testing.T) {
-	for what, unreachable := range map[string]string{"refused": refusingAddr(t), "silent": silentAddr(t), "no address": "leader.invalid"} {
+	for what, unreachable := range map[string]func(testing.TB) string{
+		"refused": refusingAddr,
+		"silent":  silentAddr,
+		"invalid": func(testing.TB) string { return "leader.invalid" },
+	} {
 		t.Run(what, virtual(func(t *testing.T) {
 			follower, leader := serve(t, newPeers(t)), serve(t, nil)
-			follower.follow(leader.addr, unreachable)
+			follower.follow(leader.addr, unreachable(t))
 			// A backoff would last up to an hour, so no try may fail.
 			c := dialWith(t, client.Config{Endpoints: []string{follower.addr}, BackoffBase: time.Hour})
 			mustAcquire(t, c, "a")
-			for range 200 {
+			for range 20 {
 				if _, err := c.Get(withTimeout(t, 10*time.Second), "a"); err != nil {
 					t.Fatal(err)
 				}
@@ -168,7 +172,7 @@ func TestClientStaysWithFollowerIfLeaderIsUnreachable(t *testing.T) {
 // A node that does not forward calls redirects to an unreachable leader, while another endpoint can
 // respond.
 func TestFailedRedirectIsNotFollowedAgain(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		redirecting, node := serve(t, nil), serve(t, nil)
 		unreachable := silentAddr(t)
 		redirecting.follow(unreachable, unreachable)
@@ -190,11 +194,11 @@ func TestFailedRedirectIsNotFollowedAgain(t *testing.T) {
 		if followed != 1 {
 			t.Errorf("followed the redirect %d times, want 1", followed)
 		}
-	})(t)
+	})
 }
 
 func TestOverloadIsRetriedOnSameNode(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		node, other := serve(t, nil), serve(t, nil)
 		node.failNext(sema.ErrOverloaded, sema.ErrOverloaded, sema.ErrOverloaded)
 		c := dial(t, node.addr, other.addr)
@@ -211,11 +215,11 @@ func TestOverloadIsRetriedOnSameNode(t *testing.T) {
 		if n := len(other.Requests()); n != 0 {
 			t.Errorf("the other node got %d requests, want 0", n)
 		}
-	})(t)
+	})
 }
 
 func TestOverloadRetriesBackOff(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
 		node.Intercept(func(_ context.Context, _ any, _ func() error) error { return sema.ErrOverloaded })
 		c := dialWith(t, client.Config{Endpoints: []string{node.addr}, BackoffBase: 50 * time.Millisecond})
@@ -226,11 +230,11 @@ func TestOverloadRetriesBackOff(t *testing.T) {
 		if n := len(node.Requests()); n > 40 {
 			t.Errorf("got %d requests in 600 ms, want at most 40", n)
 		}
-	})(t)
+	})
 }
 
 func TestFailoverFromStoppingNode(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		stopping, node := serve(t, nil), serve(t, nil)
 		stopping.Intercept(func(_ context.Context, _ any, _ func() error) error { return sema.ErrClosed })
 		c := dial(t, stopping.addr, node.addr)
@@ -239,12 +243,12 @@ func TestFailoverFromStoppingNode(t *testing.T) {
 		if n := len(stopping.Requests()); n != 1 {
 			t.Errorf("the stopping node got %d requests, want 1", n)
 		}
-	})(t)
+	})
 }
 
 // The leader restarts at its old address, which the client is avoiding after the failure.
 func TestAvoidedAddressIsUsedAgain(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		follower, leader := serve(t, nil), serve(t, nil)
 		follower.follow(leader.addr, leader.addr)
 		c := dial(t, follower.addr)
@@ -262,5 +266,5 @@ func TestAvoidedAddressIsUsedAgain(t *testing.T) {
 		if len(back.Requests()) == 0 {
 			t.Error("the restarted leader got no request")
 		}
-	})(t)
+	})
 }

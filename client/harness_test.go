@@ -2,7 +2,10 @@ package client_test
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
+	"net/http/httptest"
 	"sync"
 	"testing"
 	"time"
@@ -184,3 +187,42 @@ func (m *testNode) acquires() (all []transport.AcquireRequest) {
 	}
 	return all
 }
+
+// serveGRPC runs a plain gRPC server until the test ends, and returns its address.
+func serveGRPC(t testing.TB, server *grpc.Server) string {
+	t.Helper()
+	lis, addr, err := listen("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(lis) })
+	t.Cleanup(func() {
+		server.Stop()
+		serving.Wait()
+	})
+	return addr
+}
+
+// serveTLS starts a node with a certificate for example.com, 127.0.0.1 and ::1. It returns the
+// node's address, and the roots that trust the certificate.
+func serveTLS(t testing.TB, addr string) (at string, roots *x509.CertPool, kill func()) {
+	t.Helper()
+	at, kill, err := start(addr, transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node),
+		TLS: &tls.Config{Certificates: []tls.Certificate{certificate}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(kill)
+	roots = x509.NewCertPool()
+	roots.AddCert(certificate.Leaf)
+	return at, roots, kill
+}
+
+// certificate is the self-signed certificate of package httptest. Its validity includes the date at
+// which virtual time starts.
+var certificate = func() tls.Certificate {
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	return server.TLS.Certificates[0]
+}()

@@ -40,19 +40,9 @@ func rawClient(t *testing.T, addr string) semav1.SemaClient {
 
 func serveOld(t *testing.T, target *testNode) (addr string) {
 	t.Helper()
-	lis, addr, err := listen("127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	server := grpc.NewServer()
 	semav1.RegisterSemaServer(server, &oldNode{node: rawClient(t, target.addr)})
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = server.Serve(lis)
-	}()
-	t.Cleanup(func() { server.Stop(); <-done })
-	return addr
+	return serveGRPC(t, server)
 }
 
 func (o *oldNode) Acquire(ctx context.Context, m *semav1.AcquireRequest) (*semav1.AcquireResponse, error) {
@@ -122,41 +112,43 @@ func ignoreEOF(err error) error {
 // A node that does not support lock options must not grant an exclusive lock instead. Callers get
 // ErrUpgrading, whether the endpoint or the leader is the old node.
 func TestOldNodesRejectLockOptions(t *testing.T) {
-	for _, old := range []string{"endpoint", "leader"} {
-		leader := serve(t, nil)
-		endpoint := serveOld(t, leader)
-		if old == "leader" {
-			follower := serve(t, newPeers(t))
-			follower.follow(endpoint, "")
-			endpoint = follower.addr
-		}
-		c := dial(t, endpoint)
-		shared := client.LockOptions{Shared: true}
-		for way, lock := range map[string]func() (*client.Lock, error){
-			"Lock":    func() (*client.Lock, error) { return c.Lock(withTimeout(t, testutil.Timeout), "doc", shared) },
-			"TryLock": func() (*client.Lock, error) { return c.TryLock(withTimeout(t, testutil.Timeout), "doc", shared) },
-		} {
-			_, err := lock()
-			if !errors.Is(err, sema.ErrUpgrading) || errors.Is(err, sema.ErrOutcomeUnknown) || errors.Is(err, sema.ErrInvalid) {
-				t.Errorf("%s with lock options and an old %s: got %v, want ErrUpgrading", way, old, err)
+	runVirtual(t, func(t *testing.T) {
+		for _, old := range []string{"endpoint", "leader"} {
+			leader := serve(t, nil)
+			endpoint := serveOld(t, leader)
+			if old == "leader" {
+				follower := serve(t, newPeers(t))
+				follower.follow(endpoint, "")
+				endpoint = follower.addr
 			}
-		}
-		if old == "leader" { // plain gRPC clients depend on the follower to translate the error
-			_, err := rawClient(t, endpoint).Acquire(withTimeout(t, testutil.Timeout), &semav1.AcquireRequest{Name: "doc", Owner: "me",
-				Terms: &semav1.Terms{Timeout: durationpb.New(timeout), Shared: true}})
-			if err = transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrUpgrading) {
-				t.Errorf("plain gRPC call: got %v, want ErrUpgrading", err)
+			c := dial(t, endpoint)
+			shared := client.LockOptions{Shared: true}
+			for way, lock := range map[string]func() (*client.Lock, error){
+				"Lock":    func() (*client.Lock, error) { return c.Lock(withTimeout(t, testutil.Timeout), "doc", shared) },
+				"TryLock": func() (*client.Lock, error) { return c.TryLock(withTimeout(t, testutil.Timeout), "doc", shared) },
+			} {
+				_, err := lock()
+				if !errors.Is(err, sema.ErrUpgrading) || errors.Is(err, sema.ErrOutcomeUnknown) || errors.Is(err, sema.ErrInvalid) {
+					t.Errorf("%s with lock options and an old %s: got %v, want ErrUpgrading", way, old, err)
+				}
 			}
+			if old == "leader" { // plain gRPC clients depend on the follower to translate the error
+				_, err := rawClient(t, endpoint).Acquire(withTimeout(t, testutil.Timeout), &semav1.AcquireRequest{Name: "doc", Owner: "me",
+					Terms: &semav1.Terms{Timeout: durationpb.New(timeout), Shared: true}})
+				if err = transport.ErrorFromStatus(err); !errors.Is(err, sema.ErrUpgrading) {
+					t.Errorf("plain gRPC call: got %v, want ErrUpgrading", err)
+				}
+			}
+			if held := leader.Holder("doc"); held.Token != 0 {
+				t.Errorf("an old %s granted %+v", old, held)
+			}
+			l, err := c.TryLock(withTimeout(t, testutil.Timeout), "doc", client.LockOptions{})
+			if err != nil {
+				t.Fatalf("TryLock without lock options and an old %s: %v", old, err)
+			}
+			unlock(t, l)
 		}
-		if held := leader.Holder("doc"); held.Token != 0 {
-			t.Errorf("an old %s granted %+v", old, held)
-		}
-		l, err := c.TryLock(withTimeout(t, testutil.Timeout), "doc", client.LockOptions{})
-		if err != nil {
-			t.Fatalf("TryLock without lock options and an old %s: %v", old, err)
-		}
-		unlock(t, l)
-	}
+	})
 }
 
 // sharedNode reports an older lock of another client in addition to each real one.
@@ -193,31 +185,33 @@ func (n sharedNode) List(ctx context.Context, req transport.ListRequest) (transp
 // If there are several holders, Line and List return the client's own lock and mark it among the
 // holders.
 func TestReadsSelectOwnLockAmongHolders(t *testing.T) {
-	local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: sharedNode{new(fakenode.Node)}})
-	defer local.Stop()
-	c := client.NewLocal(local, nil)
-	defer c.Close()
-	mustAcquire(t, c, "another")
-	own := mustAcquire(t, c, "exports")
-	check := func(what string, info sema.Info, holders []sema.Info) {
-		t.Helper()
-		if info.Token != own.Token || info.Status != sema.Acquired {
-			t.Errorf("%s: %v under token %d, want the client's own token %d", what, info.Status, info.Token, own.Token)
+	runVirtual(t, func(t *testing.T) {
+		local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: sharedNode{new(fakenode.Node)}})
+		defer local.Stop()
+		c := client.NewLocal(local, nil)
+		defer c.Close()
+		mustAcquire(t, c, "another")
+		own := mustAcquire(t, c, "exports")
+		check := func(what string, info sema.Info, holders []sema.Info) {
+			t.Helper()
+			if info.Token != own.Token || info.Status != sema.Acquired {
+				t.Errorf("%s: %v under token %d, want the client's own token %d", what, info.Status, info.Token, own.Token)
+			}
+			if len(holders) != 2 || holders[0].Status != sema.OwnedBySomeoneElse || holders[1].Status != sema.Acquired {
+				t.Errorf("%s: the holders are %+v", what, holders)
+			}
 		}
-		if len(holders) != 2 || holders[0].Status != sema.OwnedBySomeoneElse || holders[1].Status != sema.Acquired {
-			t.Errorf("%s: the holders are %+v", what, holders)
+		got, err := c.Line(t.Context(), transport.GetRequest{Name: "exports", Holders: 10})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	got, err := c.Line(t.Context(), transport.GetRequest{Name: "exports", Holders: 10})
-	if err != nil {
-		t.Fatal(err)
-	}
-	check("Line", got.Info, got.Holders)
-	page, err := c.List(t.Context(), transport.ListRequest{Prefix: "exports", Holders: 10})
-	if err != nil || len(page.Infos) != 1 {
-		t.Fatalf("%+v, %v", page, err)
-	}
-	check("List", page.Infos[0], page.Holders["exports"])
+		check("Line", got.Info, got.Holders)
+		page, err := c.List(t.Context(), transport.ListRequest{Prefix: "exports", Holders: 10})
+		if err != nil || len(page.Infos) != 1 {
+			t.Fatalf("%+v, %v", page, err)
+		}
+		check("List", page.Infos[0], page.Holders["exports"])
+	})
 }
 
 // A lock that is granted while its client is closing is undone immediately, despite its minimum hold

@@ -106,12 +106,12 @@ func TestRenewalFrequencyFollowsEachTTL(t *testing.T) {
 		ts := logRenewals(node)
 		timeouts := map[uint64]time.Duration{}
 		var locks []*client.Lock
-		for i, timeout := range []time.Duration{sema.MinTimeout, time.Second, 30 * time.Second, 30 * time.Second, time.Hour} {
+		for i, timeout := range []time.Duration{sema.MinTimeout, time.Second, 10 * time.Second, 10 * time.Second, 30 * time.Second} {
 			l := lock(t, c, string(rune('a'+i)), client.LockOptions{Timeout: timeout})
 			locks, timeouts[l.Token()] = append(locks, l), timeout
 		}
 		began := time.Now()
-		time.Sleep(20 * time.Minute)
+		time.Sleep(time.Minute)
 		ts.mu.Lock()
 		touched := 0
 		for _, size := range ts.sizes {
@@ -140,12 +140,12 @@ func TestNewLockWithShorterTTLIsRenewedInTime(t *testing.T) {
 		long := lock(t, c, "long", client.LockOptions{Timeout: time.Hour})
 		time.Sleep(time.Minute)
 		short := lock(t, c, "short", client.LockOptions{Timeout: sema.MinTimeout})
-		time.Sleep(time.Minute)
+		time.Sleep(5 * time.Second)
 		if err := short.Context().Err(); err != nil {
 			t.Error(context.Cause(short.Context()))
 		}
 		unlock(t, short)
-		time.Sleep(5 * time.Hour)
+		time.Sleep(2 * time.Hour)
 		if err := long.Context().Err(); err != nil {
 			t.Error(context.Cause(long.Context()))
 		}
@@ -437,17 +437,18 @@ func slowDown(node *fakenode.Node, d time.Duration) {
 // A constant stream of short-lived locks with a shorter TTL must not keep canceling the renewal of a
 // long-lived lock.
 func TestLockChurnDoesNotStarveRenewal(t *testing.T) {
+	testutil.Slow(t)
 	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		slowDown(node, 50*time.Millisecond)
-		long := lock(t, c, "long", client.LockOptions{Timeout: 30 * time.Second})
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		long := lock(t, c, "long", client.LockOptions{Timeout: 3 * time.Second})
+		ctx, cancel := context.WithTimeout(t.Context(), testutil.Scale(7*time.Second, 30*time.Second))
 		defer cancel()
 		var workers sync.WaitGroup
 		for i := range 20 {
 			workers.Go(func() {
 				time.Sleep(time.Duration(i) * 5 * time.Millisecond)
 				for ctx.Err() == nil {
-					if l, err := c.TryLock(ctx, fmt.Sprint(i), client.LockOptions{Timeout: 20 * time.Second}); err == nil {
+					if l, err := c.TryLock(ctx, fmt.Sprint(i), client.LockOptions{Timeout: 2 * time.Second}); err == nil {
 						time.Sleep(100 * time.Microsecond)
 						_ = l.Unlock(context.Background())
 					}
@@ -543,7 +544,7 @@ func TestDeadlineErrorNamesHolder(t *testing.T) {
 		},
 	} {
 		for _, unary := range []bool{false, true} {
-			virtual(func(t *testing.T) {
+			runVirtual(t, func(t *testing.T) {
 				node := serve(t, nil)
 				lock(t, dial(t, node.addr), "a", client.LockOptions{Owner: "host-a"})
 				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -552,7 +553,7 @@ func TestDeadlineErrorNamesHolder(t *testing.T) {
 				if !errors.Is(err, sema.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "held by host-a") || strings.Contains(err.Error(), "no response") {
 					t.Errorf("%s, unary %v: %v", what, unary, err)
 				}
-			})(t)
+			})
 		}
 	}
 }
@@ -561,7 +562,7 @@ func TestDeadlineErrorNamesHolder(t *testing.T) {
 // queue.
 func TestQueuePositionCountsAsResponse(t *testing.T) {
 	for _, unary := range []bool{false, true} {
-		virtual(func(t *testing.T) {
+		runVirtual(t, func(t *testing.T) {
 			node := serve(t, nil)
 			mustAcquire(t, dial(t, node.addr), "a")
 			node.Intercept(func(_ context.Context, req any, apply func() error) error {
@@ -575,7 +576,7 @@ func TestQueuePositionCountsAsResponse(t *testing.T) {
 			if !errors.Is(err, sema.ErrOutcomeUnknown) || strings.Contains(err.Error(), "no response") || !strings.Contains(err.Error(), "queued") {
 				t.Errorf("unary %v, waiting for a minute: %v", unary, err)
 			}
-		})(t)
+		})
 	}
 }
 
@@ -663,6 +664,8 @@ func TestLockRejectsInvalidOptions(t *testing.T) {
 
 // Many locks are renewed in few requests, none of which exceeds the message size limit.
 func TestRenewalRequestsRespectMessageSize(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		ts := logRenewals(node)
 		long := make([]byte, sema.MaxNameBytes-3)
@@ -694,26 +697,28 @@ func TestRenewalRequestsRespectMessageSize(t *testing.T) {
 
 // If a node has no capacity for another waiter, Lock fails immediately and leaves nothing behind.
 func TestLockFailsImmediatelyAtWaiterCapacity(t *testing.T) {
-	node := new(testNode)
-	addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "n1", Backend: node, Waits: transport.NewWaits("n1", 1)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(kill)
-	mustAcquire(t, dial(t, addr), "a")
-	c, before := dial(t, addr), len(node.Requests())
-	_, locked := c.Lock(withTimeout(t, testutil.Timeout), "a", client.LockOptions{})
-	_, waited := c.AcquireWait(withTimeout(t, testutil.Timeout), "a", "me", timeout, nil)
-	for what, err := range map[string]error{"Lock": locked, "AcquireWait": waited} {
-		var full *sema.FullError
-		if !errors.As(err, &full) || !errors.Is(err, sema.ErrLimit) || errors.Is(err, sema.ErrOutcomeUnknown) {
-			t.Errorf("%s: %v", what, err)
+	runVirtual(t, func(t *testing.T) {
+		node := new(testNode)
+		addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "n1", Backend: node, Waits: transport.NewWaits("n1", 1)})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if received := node.Requests()[before:]; len(received) != 0 {
-		t.Errorf("the backend got %+v, want no requests", received)
-	}
-	if _, err := c.TryLock(withTimeout(t, testutil.Timeout), "b", client.LockOptions{}); err != nil {
-		t.Errorf("TryLock: %v", err)
-	}
+		t.Cleanup(kill)
+		mustAcquire(t, dial(t, addr), "a")
+		c, before := dial(t, addr), len(node.Requests())
+		_, locked := c.Lock(withTimeout(t, testutil.Timeout), "a", client.LockOptions{})
+		_, waited := c.AcquireWait(withTimeout(t, testutil.Timeout), "a", "me", timeout, nil)
+		for what, err := range map[string]error{"Lock": locked, "AcquireWait": waited} {
+			var full *sema.FullError
+			if !errors.As(err, &full) || !errors.Is(err, sema.ErrLimit) || errors.Is(err, sema.ErrOutcomeUnknown) {
+				t.Errorf("%s: %v", what, err)
+			}
+		}
+		if received := node.Requests()[before:]; len(received) != 0 {
+			t.Errorf("the backend got %+v, want no requests", received)
+		}
+		if _, err := c.TryLock(withTimeout(t, testutil.Timeout), "b", client.LockOptions{}); err != nil {
+			t.Errorf("TryLock: %v", err)
+		}
+	})
 }

@@ -34,8 +34,7 @@ func TestRemoveNodeRetriesWithSameMember(t *testing.T) {
 		{"older version", []string{""}, []error{nil}, nil, []transport.RemoveRequest{{ID: "n1"}}},
 		{"older version, not a member", []string{""}, []error{notFound}, sema.ErrNotFound, []transport.RemoveRequest{{ID: "n1"}}},
 	} {
-		t.Run(tc.what, func(t *testing.T) {
-			t.Parallel()
+		t.Run(tc.what, virtual(func(t *testing.T) {
 			node := serve(t, nil)
 			node.names = tc.names
 			results := slices.Clone(tc.results)
@@ -56,7 +55,7 @@ func TestRemoveNodeRetriesWithSameMember(t *testing.T) {
 			if !slices.Equal(sent, tc.sent) {
 				t.Errorf("sent %+v, want %+v", sent, tc.sent)
 			}
-		})
+		}))
 	}
 }
 

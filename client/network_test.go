@@ -22,13 +22,16 @@ type memNetwork struct {
 // virtual wraps a test so that it runs in virtual time on an in-memory network. Such tests must not be
 // parallel, because they share the variable network.
 func virtual(test func(t *testing.T)) func(t *testing.T) {
-	return func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			network = &memNetwork{listeners: map[string]*bufconn.Listener{}}
-			t.Cleanup(func() { network = nil })
-			test(t)
-		})
-	}
+	return func(t *testing.T) { runVirtual(t, test) }
+}
+
+// runVirtual runs a test in virtual time on an in-memory network.
+func runVirtual(t *testing.T, test func(t *testing.T)) {
+	synctest.Test(t, func(t *testing.T) {
+		network = &memNetwork{listeners: map[string]*bufconn.Listener{}}
+		t.Cleanup(func() { network = nil })
+		test(t)
+	})
 }
 
 // network is the current test's in-memory network. If it is nil, nodes listen on loopback.

@@ -3,7 +3,6 @@ package client_test
 import (
 	"context"
 	"errors"
-	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,35 +23,33 @@ import (
 )
 
 func TestFailoverRetriesSameAttempt(t *testing.T) {
-	virtual(aLeaderThatDiesIsTheSameAttemptElsewhere)(t)
-}
-
-func aLeaderThatDiesIsTheSameAttemptElsewhere(t *testing.T) {
-	first, second := serve(t, nil), serve(t, nil)
-	received := first.hang()
-	c := dialWith(t, client.Config{Endpoints: []string{first.addr, second.addr}, TryTimeout: time.Minute})
-	acquired := make(chan error, 1)
-	go func() {
-		_, err := c.Acquire(t.Context(), "a", "me", timeout)
-		acquired <- err
-	}()
-	before := (<-received).(transport.AcquireRequest)
-	first.kill()
-	if err := <-acquired; err != nil {
-		t.Fatal(err)
-	}
-	after := second.acquires()
-	if len(after) != 1 || after[0].Attempt != before.Attempt || before.Retry || !after[0].Retry {
-		t.Errorf("sent %+v and then %+v, want the same attempt, the second time as a retry", before, after)
-	}
-	mustAcquire(t, c, "b")
-	if last := second.acquires()[1]; last.Retry || last.Attempt.Seq != before.Attempt.Seq+1 {
-		t.Errorf("the next acquire was %+v", last)
-	}
+	runVirtual(t, func(t *testing.T) {
+		first, second := serve(t, nil), serve(t, nil)
+		received := first.hang()
+		c := dialWith(t, client.Config{Endpoints: []string{first.addr, second.addr}, TryTimeout: time.Minute})
+		acquired := make(chan error, 1)
+		go func() {
+			_, err := c.Acquire(t.Context(), "a", "me", timeout)
+			acquired <- err
+		}()
+		before := (<-received).(transport.AcquireRequest)
+		first.kill()
+		if err := <-acquired; err != nil {
+			t.Fatal(err)
+		}
+		after := second.acquires()
+		if len(after) != 1 || after[0].Attempt != before.Attempt || before.Retry || !after[0].Retry {
+			t.Errorf("sent %+v and then %+v, want the same attempt, the second time as a retry", before, after)
+		}
+		mustAcquire(t, c, "b")
+		if last := second.acquires()[1]; last.Retry || last.Attempt.Seq != before.Attempt.Seq+1 {
+			t.Errorf("the next acquire was %+v", last)
+		}
+	})
 }
 
 func TestUnreachableClusterReturnsNoLeaderError(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		endpoints := []string{refusingAddr(t), refusingAddr(t), silentAddr(t)}
 		c := dialWith(t, client.Config{Endpoints: endpoints, BackoffMax: 30 * time.Millisecond, TryTimeout: 100 * time.Millisecond})
 		calls := map[string]func(ctx context.Context) error{
@@ -87,21 +84,23 @@ func TestUnreachableClusterReturnsNoLeaderError(t *testing.T) {
 			})
 		}
 		all.Wait()
-	})(t)
+	})
 }
 
 func TestCanceledContextSendsNothing(t *testing.T) {
-	node := serve(t, nil)
-	why := errors.New("no longer wanted")
-	ctx, cancel := context.WithCancelCause(t.Context())
-	cancel(why)
-	_, err := dial(t, node.addr).Acquire(ctx, "a", "me", timeout)
-	if !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, context.Canceled) || !errors.Is(err, why) {
-		t.Errorf("got %v", err)
-	}
-	if n := len(node.Requests()); n != 0 {
-		t.Errorf("got %d requests, want 0", n)
-	}
+	runVirtual(t, func(t *testing.T) {
+		node := serve(t, nil)
+		why := errors.New("no longer wanted")
+		ctx, cancel := context.WithCancelCause(t.Context())
+		cancel(why)
+		_, err := dial(t, node.addr).Acquire(ctx, "a", "me", timeout)
+		if !errors.Is(err, sema.ErrNoLeader) || !errors.Is(err, context.Canceled) || !errors.Is(err, why) {
+			t.Errorf("got %v", err)
+		}
+		if n := len(node.Requests()); n != 0 {
+			t.Errorf("got %d requests, want 0", n)
+		}
+	})
 }
 
 var errHang = errors.New("no response")
@@ -200,74 +199,72 @@ func (l lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestRetryRecoversLostGrant(t *testing.T) { virtual(aLostAnswerIsFoundAgain)(t) }
-
-func aLostAnswerIsFoundAgain(t *testing.T) {
-	node := serve(t, nil)
-	var count atomic.Int64
-	node.Intercept(func(_ context.Context, _ any, apply func() error) error {
-		if err := apply(); err != nil || count.Add(1) > 1 {
-			return err
+func TestRetryRecoversLostGrant(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		node := serve(t, nil)
+		var count atomic.Int64
+		node.Intercept(func(_ context.Context, _ any, apply func() error) error {
+			if err := apply(); err != nil || count.Add(1) > 1 {
+				return err
+			}
+			return fakenode.ErrLost
+		})
+		c := dial(t, node.addr)
+		if info := mustAcquire(t, c, "a"); info.Token != 1 {
+			t.Errorf("token %d: acquired twice", info.Token)
 		}
-		return fakenode.ErrLost
+		requests := node.acquires()
+		if len(requests) != 2 || requests[0].Attempt != requests[1].Attempt || requests[0].Retry || !requests[1].Retry {
+			t.Errorf("sent %+v, want one attempt and its retry", requests)
+		}
 	})
-	c := dial(t, node.addr)
-	if info := mustAcquire(t, c, "a"); info.Token != 1 {
-		t.Errorf("token %d: acquired twice", info.Token)
-	}
-	requests := node.acquires()
-	if len(requests) != 2 || requests[0].Attempt != requests[1].Attempt || requests[0].Retry || !requests[1].Retry {
-		t.Errorf("sent %+v, want one attempt and its retry", requests)
-	}
 }
 
 // The lock is gone before the response to its acquire arrives. The retry reports a finished attempt, so
 // the client starts a new one.
 func TestFinishedAttemptIsReplaced(t *testing.T) {
-	virtual(finishedAttemptIsReplaced)(t)
-}
-
-func finishedAttemptIsReplaced(t *testing.T) {
-	node := serve(t, nil)
-	var count atomic.Int64
-	node.Intercept(func(_ context.Context, _ any, apply func() error) error {
-		err := apply()
-		if count.Add(1) == 1 {
-			node.End("a")
-			return fakenode.ErrLost
+	runVirtual(t, func(t *testing.T) {
+		node := serve(t, nil)
+		var count atomic.Int64
+		node.Intercept(func(_ context.Context, _ any, apply func() error) error {
+			err := apply()
+			if count.Add(1) == 1 {
+				node.End("a")
+				return fakenode.ErrLost
+			}
+			return err
+		})
+		if info := mustAcquire(t, dial(t, node.addr), "a"); info.Token != 2 {
+			t.Errorf("token %d, want that of the second attempt", info.Token)
 		}
-		return err
 	})
-	if info := mustAcquire(t, dial(t, node.addr), "a"); info.Token != 2 {
-		t.Errorf("token %d, want that of the second attempt", info.Token)
-	}
 }
 
 // By the time a release is retried, another client may hold the semaphore.
 func TestRepeatedReleaseSucceeds(t *testing.T) {
 	for _, tc := range []struct {
 		what    string
-		release func(c *client.Client, token uint64) error
+		release func(ctx context.Context, c *client.Client, token uint64) error
 		want    error
 	}{
-		{"release", func(c *client.Client, _ uint64) error { return c.Release(t.Context(), "a") }, nil},
-		{"release by token", func(c *client.Client, token uint64) error {
-			released, err := c.ReleaseToken(t.Context(), "a", token)
+		{"release", func(ctx context.Context, c *client.Client, _ uint64) error { return c.Release(ctx, "a") }, nil},
+		{"release by token", func(ctx context.Context, c *client.Client, token uint64) error {
+			released, err := c.ReleaseToken(ctx, "a", token)
 			if !released {
 				err = errors.Join(err, errors.New("released is false"))
 			}
 			return err
 		}, nil},
-		{"forced release", func(c *client.Client, token uint64) error {
-			info, err := c.ForceRelease(t.Context(), "a", token)
+		{"forced release", func(ctx context.Context, c *client.Client, token uint64) error {
+			info, err := c.ForceRelease(ctx, "a", token)
 			if info.Token != token || info.Status != sema.ForcedReleased {
 				err = errors.Join(err, errors.New("wrong Info"))
 			}
 			return err
 		}, nil},
-		{"touch", func(c *client.Client, _ uint64) error { _, err := c.Touch(t.Context(), "a"); return err }, sema.ErrNotHeld},
+		{"touch", func(ctx context.Context, c *client.Client, _ uint64) error { _, err := c.Touch(ctx, "a"); return err }, sema.ErrNotHeld},
 	} {
-		t.Run(tc.what, func(t *testing.T) {
+		t.Run(tc.what, virtual(func(t *testing.T) {
 			node := serve(t, nil)
 			c, other := dial(t, node.addr), dial(t, node.addr)
 			token := mustAcquire(t, c, "a").Token
@@ -278,54 +275,52 @@ func TestRepeatedReleaseSucceeds(t *testing.T) {
 				mustAcquire(t, other, "a")
 				return fakenode.ErrLost
 			})
-			if err := tc.release(c, token); !errors.Is(err, tc.want) {
+			if err := tc.release(t.Context(), c, token); !errors.Is(err, tc.want) {
 				t.Errorf("got %v, want %v", err, tc.want)
 			}
 			if holder := node.Holder("a"); holder.Token != token+1 {
 				t.Errorf("held by %+v, want the other client's lock", holder)
 			}
-		})
+		}))
 	}
 }
 
-func TestRejectionsAreNotRetried(t *testing.T) { virtual(refusalsAreNotRepeated)(t) }
-
-func refusalsAreNotRepeated(t *testing.T) {
-	for _, answer := range []error{
-		&sema.InvalidError{Field: "name", Value: "x", Limit: "something else"},
-		sema.ErrNotHeld, sema.ErrDenied, sema.ErrUnauthenticated, sema.ErrLimit, sema.ErrMembership, sema.ErrUpgrading,
-	} {
-		node := serve(t, nil)
-		node.Intercept(func(context.Context, any, func() error) error { return answer })
-		_, err := dial(t, node.addr).Acquire(t.Context(), "a", "me", timeout) // no deadline, so the call must give up on its own
-		if !apierror.Documented(err) || errors.Is(err, sema.ErrOutcomeUnknown) || err.Error() != answer.Error() {
-			t.Errorf("%v: got %v", answer, err)
+func TestRejectionsAreNotRetried(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		for _, answer := range []error{
+			&sema.InvalidError{Field: "name", Value: "x", Limit: "something else"},
+			sema.ErrNotHeld, sema.ErrDenied, sema.ErrUnauthenticated, sema.ErrLimit, sema.ErrMembership, sema.ErrUpgrading,
+		} {
+			node := serve(t, nil)
+			node.Intercept(func(context.Context, any, func() error) error { return answer })
+			_, err := dial(t, node.addr).Acquire(t.Context(), "a", "me", timeout) // no deadline, so the call must give up on its own
+			if !apierror.Documented(err) || errors.Is(err, sema.ErrOutcomeUnknown) || err.Error() != answer.Error() {
+				t.Errorf("%v: got %v", answer, err)
+			}
+			if n := len(node.Requests()); n != 1 {
+				t.Errorf("%v: got %d requests, want 1", answer, n)
+			}
 		}
-		if n := len(node.Requests()); n != 1 {
-			t.Errorf("%v: got %d requests, want 1", answer, n)
-		}
-	}
+	})
 }
 
 func TestRejectionAfterLostResponseIsUnknown(t *testing.T) {
-	virtual(aRefusalDoesNotMakeAnEarlierTryKnown)(t)
-}
-
-func aRefusalDoesNotMakeAnEarlierTryKnown(t *testing.T) {
-	node := serve(t, nil)
-	refused := &sema.InvalidError{Field: "name", Value: "x", Limit: "something else"}
-	node.failNext(fakenode.ErrLost, refused)
-	_, err := dial(t, node.addr).Acquire(t.Context(), "a", "me", timeout)
-	if !errors.Is(err, sema.ErrOutcomeUnknown) || !errors.Is(err, sema.ErrInvalid) {
-		t.Errorf("got %v", err)
-	}
+	runVirtual(t, func(t *testing.T) {
+		node := serve(t, nil)
+		refused := &sema.InvalidError{Field: "name", Value: "x", Limit: "something else"}
+		node.failNext(fakenode.ErrLost, refused)
+		_, err := dial(t, node.addr).Acquire(t.Context(), "a", "me", timeout)
+		if !errors.Is(err, sema.ErrOutcomeUnknown) || !errors.Is(err, sema.ErrInvalid) {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 // A proxy cuts off each wait after 15 s. That does not count as a rejection, so the client keeps
 // waiting until it gets the lock.
 func TestWaitSurvivesProxyStreamTimeouts(t *testing.T) {
 	for _, unary := range []bool{false, true} {
-		virtual(func(t *testing.T) {
+		runVirtual(t, func(t *testing.T) {
 			node := serve(t, nil)
 			mustAcquire(t, dial(t, node.addr), "a")
 			waits := 0
@@ -349,57 +344,43 @@ func TestWaitSurvivesProxyStreamTimeouts(t *testing.T) {
 			} else if err := l.Unlock(t.Context()); err != nil {
 				t.Error(err)
 			}
-		})(t)
+		})
 	}
 }
 
 // The endpoint is a gRPC server without Sema's services.
 func TestUnrelatedGRPCServerReturnsUnimplemented(t *testing.T) {
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := grpc.NewServer()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = server.Serve(lis)
-	}()
-	defer func() {
-		server.Stop()
-		<-done
-	}()
-	if _, err := dial(t, lis.Addr().String()).Get(t.Context(), "a"); status.Code(err) != codes.Unimplemented {
-		t.Errorf("got %v, want Unimplemented", err)
-	}
+	runVirtual(t, func(t *testing.T) {
+		if _, err := dial(t, serveGRPC(t, grpc.NewServer())).Get(t.Context(), "a"); status.Code(err) != codes.Unimplemented {
+			t.Errorf("got %v, want Unimplemented", err)
+		}
+	})
 }
 
 // The response to a release is lost, and the retry finds the semaphore free. That counts as success.
 func TestRetriedReleaseOfFreeSemaphoreSucceeds(t *testing.T) {
-	virtual(releaseRetryFindsItFree)(t)
-}
-
-func releaseRetryFindsItFree(t *testing.T) {
-	node := serve(t, nil)
-	c := dial(t, node.addr)
-	loseOne := func() {
-		node.Intercept(func(_ context.Context, _ any, apply func() error) error {
-			node.Intercept(nil)
-			_ = apply()
-			return fakenode.ErrLost
-		})
-	}
-	l, err := c.Lock(t.Context(), "a", client.LockOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	loseOne()
-	if err := l.Unlock(t.Context()); err != nil {
-		t.Errorf("unlock: %v", err)
-	}
-	token := mustAcquire(t, c, "a").Token
-	loseOne()
-	if released, err := c.ReleaseToken(t.Context(), "a", token); !released || err != nil {
-		t.Errorf("release by token: %v, %v", released, err)
-	}
+	runVirtual(t, func(t *testing.T) {
+		node := serve(t, nil)
+		c := dial(t, node.addr)
+		loseOne := func() {
+			node.Intercept(func(_ context.Context, _ any, apply func() error) error {
+				node.Intercept(nil)
+				_ = apply()
+				return fakenode.ErrLost
+			})
+		}
+		l, err := c.Lock(t.Context(), "a", client.LockOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		loseOne()
+		if err := l.Unlock(t.Context()); err != nil {
+			t.Errorf("unlock: %v", err)
+		}
+		token := mustAcquire(t, c, "a").Token
+		loseOne()
+		if released, err := c.ReleaseToken(t.Context(), "a", token); !released || err != nil {
+			t.Errorf("release by token: %v, %v", released, err)
+		}
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -40,23 +40,15 @@ type proxy struct {
 func startProxy(t testing.TB, target string) *proxy {
 	t.Helper()
 	conn, err := grpc.NewClient("passthrough:///"+target, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(rawBytes{})))
+		grpc.WithContextDialer(dialNode), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(rawBytes{})))
 	if err != nil {
 		t.Fatal(err)
 	}
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &proxy{addr: lis.Addr().String(), node: conn}
+	t.Cleanup(func() { _ = conn.Close() })
+	p := &proxy{node: conn}
 	server := grpc.NewServer(grpc.ForceServerCodecV2(rawBytes{}), grpc.UnknownServiceHandler(p.forward),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}))
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = server.Serve(lis)
-	}()
-	t.Cleanup(func() { server.Stop(); <-done; _ = conn.Close() })
+	p.addr = serveGRPC(t, server)
 	return p
 }
 
@@ -139,12 +131,11 @@ func (rawBytes) Unmarshal(data mem.BufferSlice, v any) error {
 // once with unary calls.
 func withStreamAndUnary(t *testing.T, test func(t *testing.T, unary bool, node *testNode, p *proxy, c *client.Client)) {
 	for _, unary := range []bool{false, true} {
-		t.Run(fmt.Sprint("unary ", unary), func(t *testing.T) {
-			t.Parallel()
+		t.Run(fmt.Sprint("unary ", unary), virtual(func(t *testing.T) {
 			node := serve(t, nil)
 			p := startProxy(t, node.addr)
 			test(t, unary, node, p, dialWith(t, client.Config{Endpoints: []string{p.addr}, Unary: unary, TryTimeout: time.Minute}))
-		})
+		}))
 	}
 }
 
@@ -202,11 +193,10 @@ func TestLockIsRecoveredAfterProxyErrors(t *testing.T) {
 // If a proxy rejects every call, each call gives up on its own, and its error has the proxy's address
 // and message.
 func TestCallsGiveUpIfProxyRejectsEverything(t *testing.T) {
-	t.Parallel()
+	testutil.Slow(t)
 	for code := codes.OK; code <= codes.Unauthenticated; code++ {
 		if transport.Refuses(code) {
 			t.Run(code.String(), func(t *testing.T) {
-				t.Parallel()
 				withStreamAndUnary(t, func(t *testing.T, unary bool, node *testNode, p *proxy, c *client.Client) {
 					testRejectEverything(t, code, unary, node, p, c)
 				})
@@ -244,20 +234,22 @@ func testRejectEverything(t *testing.T, code codes.Code, unary bool, node *testN
 
 // A call that was never sent had no effect, so its outcome must not be reported as unknown.
 func TestUnsentCallHasAKnownOutcome(t *testing.T) {
-	node := serve(t, nil)
-	for _, unary := range []bool{false, true} {
-		c := dialWith(t, client.Config{Endpoints: []string{node.addr}, Unary: unary, TokenSource: client.TokenFile("no such file")})
-		_, err := c.Acquire(t.Context(), "a", "me", timeout)
-		if !errors.Is(err, sema.ErrUnauthenticated) || errors.Is(err, sema.ErrOutcomeUnknown) || !strings.Contains(err.Error(), "no such file") {
-			t.Errorf("without a token, unary %v: %v", unary, err)
+	runVirtual(t, func(t *testing.T) {
+		node := serve(t, nil)
+		for _, unary := range []bool{false, true} {
+			c := dialWith(t, client.Config{Endpoints: []string{node.addr}, Unary: unary, TokenSource: client.TokenFile("no such file")})
+			_, err := c.Acquire(t.Context(), "a", "me", timeout)
+			if !errors.Is(err, sema.ErrUnauthenticated) || errors.Is(err, sema.ErrOutcomeUnknown) || !strings.Contains(err.Error(), "no such file") {
+				t.Errorf("without a token, unary %v: %v", unary, err)
+			}
 		}
-	}
-	c := dialWith(t, client.Config{Endpoints: []string{node.addr}, Unary: true,
-		DialOptions: []grpc.DialOption{grpc.WithDefaultCallOptions(grpc.MaxCallSendMsgSize(10))}})
-	if _, err := c.Acquire(t.Context(), "a", "me", timeout); !errors.Is(err, sema.ErrNoLeader) || status.Code(err) != codes.ResourceExhausted {
-		t.Errorf("a message that is too large to send: %v", err)
-	}
-	if n := len(node.Requests()); n != 0 {
-		t.Errorf("the node got %d requests, want 0", n)
-	}
+		c := dialWith(t, client.Config{Endpoints: []string{node.addr}, Unary: true,
+			DialOptions: []grpc.DialOption{grpc.WithDefaultCallOptions(grpc.MaxCallSendMsgSize(10))}})
+		if _, err := c.Acquire(t.Context(), "a", "me", timeout); !errors.Is(err, sema.ErrNoLeader) || status.Code(err) != codes.ResourceExhausted {
+			t.Errorf("a message that is too large to send: %v", err)
+		}
+		if n := len(node.Requests()); n != 0 {
+			t.Errorf("the node got %d requests, want 0", n)
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -91,6 +92,8 @@ func wantHeld(t *testing.T, locks []*client.Lock, atLeast int) {
 }
 
 func TestRenewalSplitsRequestsThatWouldTimeOut(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	withSlowLeader(t, 300*time.Millisecond, func(t *testing.T, _ *slowLeader, c *client.Client) {
 		locks := lockEntries(t, c, "a", 10, client.LockOptions{})
 		time.Sleep(time.Minute)
@@ -99,6 +102,8 @@ func TestRenewalSplitsRequestsThatWouldTimeOut(t *testing.T) {
 }
 
 func TestRenewalShrinksRequestsWhenLatencyRises(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	withSlowLeader(t, time.Millisecond, func(t *testing.T, leader *slowLeader, c *client.Client) {
 		locks := lockEntries(t, c, "a", 12, client.LockOptions{Timeout: 24 * time.Second})
 		time.Sleep(20 * time.Second)
@@ -109,6 +114,8 @@ func TestRenewalShrinksRequestsWhenLatencyRises(t *testing.T) {
 }
 
 func TestRenewalGrowsRequestsOnFastNetwork(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	withSlowLeader(t, time.Millisecond, func(t *testing.T, leader *slowLeader, c *client.Client) {
 		locks := lockEntries(t, c, "a", 8, client.LockOptions{})
 		time.Sleep(35 * time.Second)
@@ -120,6 +127,8 @@ func TestRenewalGrowsRequestsOnFastNetwork(t *testing.T) {
 
 // Two thirds of the TTL suffice for 7 entries. The margin for skipping locks may cost one of them.
 func TestRenewalLosesOnlyExcessLocks(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	withSlowLeader(t, 800*time.Millisecond, func(t *testing.T, _ *slowLeader, c *client.Client) {
 		locks := lockEntries(t, c, "a", 12, client.LockOptions{Timeout: 9 * time.Second})
 		time.Sleep(time.Minute)
@@ -129,6 +138,8 @@ func TestRenewalLosesOnlyExcessLocks(t *testing.T) {
 
 // The leases end faster than the leader renews, so the most urgent lock is always beyond saving.
 func TestRenewalSkipsLocksThatCannotBeSaved(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	withSlowLeader(t, time.Hour, func(t *testing.T, leader *slowLeader, c *client.Client) {
 		var locks []*client.Lock
 		for i := range 16 {
@@ -143,6 +154,7 @@ func TestRenewalSkipsLocksThatCannotBeSaved(t *testing.T) {
 }
 
 func TestRenewalOfManyLocksDoesNotStarveShortTTL(t *testing.T) {
+	testutil.Slow(t)
 	for _, windDown := range []time.Duration{0, 750 * time.Millisecond} {
 		withSlowLeader(t, 100*time.Millisecond, func(t *testing.T, _ *slowLeader, c *client.Client) {
 			locks := lockEntries(t, c, "a", 14, client.LockOptions{Timeout: 12 * time.Second})
@@ -157,6 +169,7 @@ func TestRenewalOfManyLocksDoesNotStarveShortTTL(t *testing.T) {
 }
 
 func TestRenewalResumesAfterPartialResult(t *testing.T) {
+	testutil.Slow(t)
 	withSlowLeader(t, time.Millisecond, func(t *testing.T, leader *slowLeader, c *client.Client) {
 		locks := lockEntries(t, c, "a", 8, client.LockOptions{})
 		leader.maxEntries.Store(1)

@@ -10,11 +10,11 @@ import (
 
 // TestNodesBehindOneNameAreReplaced must fail if the client uses only one address of a name.
 func TestFailpointOneAddress(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		failpoint.Set(failpoint.OneAddress)
 		defer failpoint.Set(failpoint.Nothing)
 		if replaceNodes(t) == nil {
 			t.Error("the test passed despite the failpoint")
 		}
-	})(t)
+	})
 }

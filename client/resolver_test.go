@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http/httptest"
-	"runtime"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,8 +14,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/transport"
 )
 
 // nameService resolves one name.
@@ -74,66 +70,38 @@ func replaceNodes(t *testing.T) error {
 }
 
 func TestNodesBehindOneNameAreReplaced(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		if err := replaceNodes(t); err != nil {
 			t.Error(err)
 		}
-	})(t)
+	})
 }
 
 // All nodes share one name. Their certificate is valid for that name but not for their addresses.
 func TestTLSVerifiesSharedNameAtEveryAddress(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("127.0.0.2 is an address of this machine on Linux only")
-	}
-	authority := httptest.NewTLSServer(nil) // for its certificate, which is for example.com and 127.0.0.1
-	defer authority.Close()
-	roots := x509.NewCertPool()
-	roots.AddCert(authority.Certificate())
-	hosts := []string{"127.0.0.2", "127.0.0.3", "127.0.0.4"}
-	kills, port := onePort(t, hosts, &tls.Config{Certificates: authority.TLS.Certificates})
-	service := new(nameService)
-	service.addrs.Store(&hosts)
-	c := dialWith(t, client.Config{Endpoints: []string{"example.com:" + port}, LookupHost: service.lookup, TLS: &tls.Config{RootCAs: roots},
-		// Like the system's dialer, use the first address of a name.
-		DialOptions: []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-			if addr == "example.com:"+port {
-				addr = net.JoinHostPort(hosts[0], port)
+	runVirtual(t, func(t *testing.T) {
+		hosts := []string{"127.0.0.2", "127.0.0.3", "127.0.0.4"}
+		const port = "7400"
+		var roots *x509.CertPool
+		kills := make([]func(), len(hosts))
+		for i, host := range hosts {
+			_, roots, kills[i] = serveTLS(t, net.JoinHostPort(host, port))
+		}
+		service := new(nameService)
+		service.addrs.Store(&hosts)
+		c := dialWith(t, client.Config{Endpoints: []string{"example.com:" + port}, LookupHost: service.lookup, TLS: &tls.Config{RootCAs: roots},
+			// Like the system's dialer, use the first address of a name.
+			DialOptions: []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+				if addr == "example.com:"+port {
+					addr = net.JoinHostPort(hosts[0], port)
+				}
+				return dialNode(ctx, addr)
+			})}})
+		for i, kill := range kills {
+			mustAcquire(t, c, fmt.Sprint("lock ", i))
+			if i < len(kills)-1 {
+				kill()
 			}
-			return new(net.Dialer).DialContext(ctx, "tcp", addr)
-		})}})
-	for i, kill := range kills {
-		mustAcquire(t, c, fmt.Sprint("lock ", i))
-		if i < len(kills)-1 {
-			kill()
 		}
-	}
-}
-
-// onePort starts a server on each host, all on the same port.
-func onePort(t *testing.T, hosts []string, config *tls.Config) (kills []func(), port string) {
-	t.Helper()
-	for range 100 {
-		port = "0"
-		var err error
-		for _, host := range hosts {
-			var at string
-			var kill func()
-			if at, kill, err = start(net.JoinHostPort(host, port), transport.ServerConfig{NodeID: host, Backend: new(fakenode.Node), TLS: config}); err != nil {
-				break // the port is in use on this host
-			}
-			t.Cleanup(kill)
-			_, port, _ = net.SplitHostPort(at)
-			kills = append(kills, kill)
-		}
-		if err == nil {
-			return kills, port
-		}
-		for _, kill := range kills {
-			kill()
-		}
-		kills = nil
-	}
-	t.Fatal("no port is free at all addresses")
-	return nil, ""
+	})
 }

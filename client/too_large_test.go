@@ -45,17 +45,11 @@ func (unboundedNode) Watch(_ *semav1.WatchRequest, stream grpc.ServerStreamingSe
 }
 
 func TestOversizedResponsesOfOlderNodes(t *testing.T) {
-	virtual(func(t *testing.T) {
-		lis, addr, err := listen("127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+	runVirtual(t, func(t *testing.T) {
 		server := grpc.NewServer()
 		semav1.RegisterSemaServer(server, unboundedNode{})
 		semav1.RegisterWatcherServer(server, unboundedNode{})
-		go func() { _ = server.Serve(lis) }()
-		t.Cleanup(server.Stop)
-		c, ctx := dial(t, addr), withTimeout(t, testutil.Timeout)
+		c, ctx := dial(t, serveGRPC(t, server)), withTimeout(t, testutil.Timeout)
 
 		if page, err := c.List(ctx, transport.ListRequest{}); err != nil || len(page.Infos) == 0 || page.Next == "" {
 			t.Errorf("List returned %d names and %v, want a smaller page", len(page.Infos), err)
@@ -65,10 +59,10 @@ func TestOversizedResponsesOfOlderNodes(t *testing.T) {
 				t.Errorf("%s: got %v, want an error about the message size", method, err)
 			}
 		}
-		_, err = c.Line(ctx, transport.GetRequest{Name: "a", Holders: transport.MaxPageSize})
+		_, err := c.Line(ctx, transport.GetRequest{Name: "a", Holders: transport.MaxPageSize})
 		check("Line", err)
 		for _, err = range c.Watch(ctx, "") {
 		}
 		check("Watch", err)
-	})(t)
+	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -90,7 +91,7 @@ func (f *watcher) end() error {
 }
 
 func TestWatchYieldsStateThenChanges(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
 		c, other := dial(t, node.addr), dial(t, node.addr)
 		token := mustAcquire(t, c, "job/a").Token
@@ -124,12 +125,12 @@ func TestWatchYieldsStateThenChanges(t *testing.T) {
 		if all := slices.Collect(f.view.All()); len(all) != 0 {
 			t.Errorf("final view = %+v, want it empty", all)
 		}
-	})(t)
+	})
 }
 
 // After a restart, the view no longer has locks that were released while the watch was disconnected.
 func TestWatchRestartDiscardsOldState(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
 		c := dial(t, node.addr)
 		mustAcquire(t, c, "a")
@@ -148,7 +149,7 @@ func TestWatchRestartDiscardsOldState(t *testing.T) {
 		if change := f.next(); !change.Restart || len(change.Semaphores) != 2 {
 			t.Errorf("change after a restart = %+v, want the full state", change)
 		}
-	})(t)
+	})
 }
 
 // vanishingConn drops all writes once its machine has vanished.
@@ -204,19 +205,19 @@ func TestWatchFailsOverToAnotherNode(t *testing.T) {
 }
 
 func TestWatchSkipsHangingNode(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		hanging, node := serve(t, nil), serve(t, nil)
 		received := hanging.hang()
 		for len(received) == 0 { // the client picks the first node at random
 			c := dialWith(t, client.Config{Endpoints: []string{hanging.addr, node.addr}})
 			startWatch(withTimeout(t, time.Minute), t, c, "").next()
 		}
-	})(t)
+	})
 }
 
 // A watch uses a follower if one is available.
 func TestWatchPrefersFollowers(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		leader, follower := serve(t, nil), serve(t, nil)
 		for range 10 {
 			c := dial(t, leader.addr, follower.addr)
@@ -232,7 +233,7 @@ func TestWatchPrefersFollowers(t *testing.T) {
 		follower.kill()
 		c := dial(t, leader.addr, follower.addr)
 		startWatch(withTimeout(t, time.Minute), t, c, "").next() // falls back to the leader
-	})(t)
+	})
 }
 
 func TestWatchFinalErrors(t *testing.T) {
@@ -265,7 +266,7 @@ func TestWatchFinalErrors(t *testing.T) {
 		}
 	}))
 	t.Run("no node responds", virtual(func(t *testing.T) {
-		err := startWatch(withTimeout(t, time.Minute), t, dial(t, refusingAddr(t)), "").end()
+		err := startWatch(withTimeout(t, time.Second), t, dial(t, refusingAddr(t)), "").end()
 		if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, sema.ErrNoLeader) || !strings.Contains(err.Error(), "refused") {
 			t.Errorf("got %v", err)
 		}
@@ -283,7 +284,7 @@ func TestWatchFinalErrors(t *testing.T) {
 
 // A rate limit does not end a watch that has already been established once.
 func TestWatchWaitsForARateLimit(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
 		f := startWatch(withTimeout(t, time.Hour), t, dial(t, node.addr), "")
 		f.next()
@@ -291,23 +292,23 @@ func TestWatchWaitsForARateLimit(t *testing.T) {
 		again := serveAt(t, node.addr, nil)
 		again.failNext(&sema.LimitError{Of: "requests", Most: 10, RetryAfter: time.Second})
 		f.next()
-	})(t)
+	})
 }
 
 // A node at capacity is retried, because it or another node may have capacity later.
 func TestWatchRetriesFullNode(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
 		node.failNext(&sema.FullError{Of: "watches"})
 		startWatch(withTimeout(t, time.Minute), t, dial(t, node.addr), "").next()
-	})(t)
+	})
 }
 
 // noWatchBackend hides the Watch method of a backend.
 type noWatchBackend struct{ transport.Backend }
 
 func TestWatchSkipsOldNodes(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		var endpoints []string
 		for range 7 { // more than the client's limit on rejections by an intermediary
 			addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "old", Backend: noWatchBackend{new(fakenode.Node)}})
@@ -321,11 +322,11 @@ func TestWatchSkipsOldNodes(t *testing.T) {
 			t.Errorf("all nodes are old: got %v", err)
 		}
 		startWatch(withTimeout(t, time.Minute), t, dial(t, append(endpoints, serve(t, nil).addr)...), "").next()
-	})(t)
+	})
 }
 
 func TestBreakCancelsWatch(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
 		local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: node})
 		t.Cleanup(local.Stop)
@@ -343,11 +344,11 @@ func TestBreakCancelsWatch(t *testing.T) {
 		if n := node.Watching(); n != 0 {
 			t.Errorf("%d watches are still active, want 0", n)
 		}
-	})(t)
+	})
 }
 
 func TestLocalWatchEndsWhenNodeStops(t *testing.T) {
-	virtual(func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		local := transport.NewLocal(transport.ServerConfig{NodeID: "n1", Backend: new(fakenode.Node)})
 		c := client.NewLocal(local, nil)
 		defer c.Close()
@@ -357,12 +358,13 @@ func TestLocalWatchEndsWhenNodeStops(t *testing.T) {
 		if err := f.end(); !errors.Is(err, sema.ErrClosed) {
 			t.Errorf("got %v", err)
 		}
-	})(t)
+	})
 }
 
 // The backoff is reset after a stable watch, however long the previous outage was.
 func TestWatchResetsBackoffAfterSuccess(t *testing.T) {
-	virtual(func(t *testing.T) {
+	testutil.Slow(t)
+	runVirtual(t, func(t *testing.T) {
 		addr := refusingAddr(t)
 		f := startWatch(withTimeout(t, time.Hour), t, dialWith(t, client.Config{Endpoints: []string{addr}, BackoffMax: 5 * time.Minute}), "")
 		time.Sleep(10 * time.Minute)
@@ -375,48 +377,5 @@ func TestWatchResetsBackoffAfterSuccess(t *testing.T) {
 		if f.next(); time.Since(began) > 5*time.Second {
 			t.Errorf("resumed after %v, want at most 5s", time.Since(began))
 		}
-	})(t)
-}
-
-func TestAwaitFree(t *testing.T) {
-	virtual(func(t *testing.T) {
-		node := serve(t, nil)
-		c, other := dial(t, node.addr), dial(t, node.addr)
-		await := func() <-chan error {
-			done := make(chan error, 1)
-			go func() { done <- other.AwaitFree(withTimeout(t, time.Hour), "a") }()
-			return done
-		}
-		if err := <-await(); err != nil {
-			t.Errorf("AwaitFree of a free semaphore: %v", err)
-		}
-		mustAcquire(t, c, "ab") // a different semaphore with the same prefix
-		lock, err := c.Lock(t.Context(), "a", client.LockOptions{Timeout: timeout})
-		if err != nil {
-			t.Fatal(err)
-		}
-		free := await()
-		time.Sleep(4 * timeout)
-		select {
-		case err := <-free:
-			t.Errorf("AwaitFree returned %v while the lock was held", err)
-		default:
-		}
-		released := time.Now()
-		if err := lock.Unlock(t.Context()); err != nil {
-			t.Error(err)
-		}
-		if err := <-free; err != nil || time.Since(released) > time.Second {
-			t.Errorf("%v after its release: %v", time.Since(released), err)
-		}
-
-		mustAcquire(t, c, "a") // never renewed, as if the holder had crashed
-		acquired := time.Now()
-		if err := <-await(); err != nil || time.Since(acquired) < timeout || time.Since(acquired) > 2*timeout {
-			t.Errorf("%v after its holder died: %v", time.Since(acquired), err)
-		}
-		if err := other.AwaitFree(t.Context(), "\n"); !errors.Is(err, sema.ErrInvalid) {
-			t.Errorf("got %v", err)
-		}
-	})(t)
+	})
 }

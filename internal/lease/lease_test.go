@@ -9,6 +9,7 @@ import (
 
 	"github.com/semanode/sema/internal/host/boottime"
 	"github.com/semanode/sema/internal/lease"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 var errLost = errors.New("lost")
@@ -160,7 +161,7 @@ func TestEndsInTimeWithSlowClock(t *testing.T) {
 	for name, start := range map[string]func(context.Context, boottime.Time, time.Duration, error) *lease.Lease{
 		"New": lease.New, "NewWatched": lease.NewWatched,
 	} {
-		for _, validFor := range []time.Duration{89 * time.Millisecond, 10 * time.Second, 7 * 24 * time.Hour} {
+		for _, validFor := range []time.Duration{89 * time.Millisecond, 10 * time.Second, testutil.Scale(time.Hour, 7*24*time.Hour)} {
 			synctest.Test(t, func(t *testing.T) {
 				began := boottime.Now()
 				<-start(t.Context(), began, validFor, errLost).Context().Done()

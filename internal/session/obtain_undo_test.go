@@ -14,6 +14,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/session"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -338,6 +339,7 @@ func TestFinishedWaitIsReplaced(t *testing.T) {
 // Waits can stay open for a long time and must not block other calls, so they use as many separate
 // identities as they need.
 func TestWaitsUseSeparateIdentities(t *testing.T) {
+	testutil.Slow(t)
 	const waits = 2*sema.MaxOpenAttempts + 6
 	withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 		acquireForAnother(t, node)
@@ -379,7 +381,8 @@ func TestWaitsUseSeparateIdentities(t *testing.T) {
 // With random lost responses and deadlines, a caller that gets an error holds nothing, and a caller
 // that succeeds holds the current lock.
 func TestRandomFailuresLeaveNothingBehind(t *testing.T) {
-	for seed := range uint64(100) {
+	testutil.Slow(t)
+	for seed := range testutil.Scale[uint64](15, 100) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			withSession(t, func(t *testing.T, node *fakenode.Node, s *session.Session) {
 				var mu sync.Mutex // guards random
