@@ -14,6 +14,7 @@ import (
 )
 
 func TestAwaitFree(t *testing.T) {
+	testutil.Slow(t)
 	runVirtual(t, func(t *testing.T) {
 		node := serve(t, nil)
 		c, other := dial(t, node.addr), dial(t, node.addr)
@@ -99,7 +100,7 @@ var awaitFreeCases = []struct {
 		time.AfterFunc(10*time.Second, func() { _ = live.Release(t.Context(), "a") })
 	}},
 	{"more holders than a page", 6 * time.Second, 6 * time.Second, func(t *testing.T, c *client.Client) {
-		for range transport.MaxPageSize + 1 {
+		for range testutil.Scale(client.LegacyPageSize, transport.MaxPageSize) + 1 {
 			holdWith(t, c, time.Second, sema.Terms{Shared: true})
 		}
 		holdWith(t, c, 6*time.Second, sema.Terms{Shared: true})
@@ -150,6 +151,7 @@ func (n queuedBehindExpired) Get(_ context.Context, req transport.GetRequest) (t
 }
 
 func TestAwaitFreeYieldsToWaiters(t *testing.T) {
+	testutil.Slow(t)
 	runVirtual(t, func(t *testing.T) {
 		for _, expiresIn := range []*time.Duration{new(time.Duration), nil} {
 			addr, kill, err := start("127.0.0.1:0", transport.ServerConfig{NodeID: "test", Backend: queuedBehindExpired{expiresIn: expiresIn}})

@@ -161,6 +161,7 @@ func TestTLS(t *testing.T) {
 
 // Certificate verification accepts every spelling of the endpoint's name or address.
 func TestTLSNames(t *testing.T) {
+	testutil.Slow(t)
 	runVirtual(t, func(t *testing.T) {
 		addr, roots, _ := serveTLS(t, "127.0.0.1:0")
 		for _, endpoint := range []string{"example.com:7362", "Example.COM:7362", "example.com.:7362", "[::1]:7362", "[0:0::1]:7362", "[::1%eth0]:7362", "127.0.0.1:7362"} {

@@ -84,7 +84,8 @@ func isUndo(req any) bool {
 // errCallerGone is the cause with which some scenarios cancel the context.
 var errCallerGone = errors.New("no longer wanted")
 
-func failures() []failure {
+// failures returns the general scenarios, and one for each error that a node can return.
+func failures() (scenarios, errs []failure) {
 	returns := func(err error) func(*testing.T, *testNode, *proxy, *client.Client) *client.Client {
 		return func(_ *testing.T, node *testNode, _ *proxy, c *client.Client) *client.Client {
 			node.Intercept(func(_ context.Context, req any, apply func() error) error {
@@ -120,7 +121,7 @@ func failures() []failure {
 		}
 	}
 	unchanged := func(_ *testing.T, _ *testNode, _ *proxy, c *client.Client) *client.Client { return c }
-	all := []failure{
+	scenarios = []failure{
 		{"held", context.DeadlineExceeded, false, unchanged},
 		{"held, caller cancels", context.Canceled, false, unchanged},
 		{"node hangs", context.DeadlineExceeded, false, hangs},
@@ -157,20 +158,25 @@ func failures() []failure {
 		{"internal error", context.DeadlineExceeded, false, returns(errors.New("disk on fire"))},
 	}
 	for _, err := range apierror.All() {
-		all = append(all, failure{err.Error(), context.DeadlineExceeded, false, returns(err)})
+		errs = append(errs, failure{err.Error(), context.DeadlineExceeded, false, returns(err)})
 	}
 	for code := codes.Canceled; code <= codes.Unauthenticated; code++ {
-		all = append(all, failure{code.String(), context.DeadlineExceeded, false, returns(status.Error(code, "no"))})
+		errs = append(errs, failure{code.String(), context.DeadlineExceeded, false, returns(status.Error(code, "no"))})
 	}
-	return all
+	return scenarios, errs
 }
 
 // In every failure scenario, every call returns a documented error. If the context is done, the error
 // also matches the context's error.
 func TestEveryErrorIsDocumented(t *testing.T) {
 	testutil.Slow(t)
-	for _, f := range failures() {
-		for _, unary := range []bool{false, true} {
+	scenarios, errs := failures()
+	for i, f := range append(scenarios, errs...) {
+		modes := []bool{false, true}
+		if i >= len(scenarios) { // there are many errors, so they alternate between the modes by default
+			modes = testutil.Scale([]bool{i%2 == 0}, modes)
+		}
+		for _, unary := range modes {
 			t.Run(fmt.Sprintf("%s/unary=%v", f.what, unary), virtual(func(t *testing.T) {
 				node := serve(t, nil)
 				mustAcquire(t, dial(t, node.addr), "held")

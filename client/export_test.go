@@ -6,6 +6,9 @@ import (
 	"unsafe"
 )
 
+// LegacyPageSize is the number of holders that AwaitFree reads at once from an older node.
+const LegacyPageSize = legacyPageSize
+
 // Heartbeat renews the client's locks now.
 func (c *Client) Heartbeat() (ok bool) { return c.keepAlive.heartbeat(context.Background()) }
 

@@ -319,6 +319,7 @@ func TestRejectionAfterLostResponseIsUnknown(t *testing.T) {
 // A proxy cuts off each wait after 15 s. That does not count as a rejection, so the client keeps
 // waiting until it gets the lock.
 func TestWaitSurvivesProxyStreamTimeouts(t *testing.T) {
+	testutil.Slow(t)
 	for _, unary := range []bool{false, true} {
 		runVirtual(t, func(t *testing.T) {
 			node := serve(t, nil)

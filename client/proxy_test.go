@@ -142,6 +142,7 @@ func withStreamAndUnary(t *testing.T, test func(t *testing.T, unary bool, node *
 // The node grants the lock, but the proxy returns an error. The client retries the same attempt until
 // it gets the node's response.
 func TestProxyErrorIsRetried(t *testing.T) {
+	testutil.Slow(t)
 	withStreamAndUnary(t, func(t *testing.T, _ bool, node *testNode, p *proxy, c *client.Client) {
 		for code := codes.Canceled; code <= codes.Unauthenticated; code++ {
 			name, before := code.String(), len(node.acquires())

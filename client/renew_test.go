@@ -179,6 +179,7 @@ func TestRenewalResumesAfterPartialResult(t *testing.T) {
 }
 
 func TestDeniedRenewalsDoNotBlockOthers(t *testing.T) {
+	testutil.Slow(t)
 	withSlowLeader(t, time.Millisecond, func(t *testing.T, _ *slowLeader, c *client.Client) {
 		lockEntries(t, c, "denied", 2, client.LockOptions{})
 		locks := lockEntries(t, c, "a", 1, client.LockOptions{})

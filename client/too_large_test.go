@@ -45,6 +45,7 @@ func (unboundedNode) Watch(_ *semav1.WatchRequest, stream grpc.ServerStreamingSe
 }
 
 func TestOversizedResponsesOfOlderNodes(t *testing.T) {
+	testutil.Slow(t)
 	runVirtual(t, func(t *testing.T) {
 		server := grpc.NewServer()
 		semav1.RegisterSemaServer(server, unboundedNode{})
