@@ -33,8 +33,8 @@ func TestClientImplementsService(t *testing.T) {
 		if info, err := other.Acquire(ctx, "a", "you", timeout); err != nil || info.Status != sema.OwnedBySomeoneElse || info.Owner != "me" {
 			t.Errorf("acquire by another client: %+v, %v", info, err)
 		}
-		if touched, err := c.Touch(ctx, "a"); err != nil || touched.Token != info.Token || touched.UpdatedAt.Before(info.UpdatedAt) {
-			t.Errorf("Touch = %+v, %v", touched, err)
+		if renewed, err := c.Touch(ctx, "a"); err != nil || renewed.Token != info.Token || renewed.UpdatedAt.Before(info.UpdatedAt) {
+			t.Errorf("Touch = %+v, %v", renewed, err)
 		}
 		for what, get := range map[string]func(context.Context, string) (sema.Info, error){"get": c.Get, "stale get": c.GetStale} {
 			if got, err := get(ctx, "a"); err != nil || got.Status != sema.Acquired || got.Token != info.Token {

@@ -113,9 +113,9 @@ func TestRenewalFrequencyFollowsEachTTL(t *testing.T) {
 		began := time.Now()
 		time.Sleep(time.Minute)
 		ts.mu.Lock()
-		touched := 0
+		renewed := 0
 		for _, size := range ts.sizes {
-			touched += size
+			renewed += size
 		}
 		want := 0
 		for token, timeout := range timeouts {
@@ -125,8 +125,8 @@ func TestRenewalFrequencyFollowsEachTTL(t *testing.T) {
 			want += int(time.Since(began) / (timeout / 3))
 		}
 		ts.mu.Unlock()
-		if touched < want || touched > want*115/100 {
-			t.Errorf("got %d renewals, want %d plus at most 15%%", touched, want)
+		if renewed < want || renewed > want*115/100 {
+			t.Errorf("got %d renewals, want %d plus at most 15%%", renewed, want)
 		}
 		for _, l := range locks {
 			unlock(t, l)
@@ -189,21 +189,21 @@ func TestLeaseCountsFromSendingTheRenewal(t *testing.T) {
 	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		const timeout, slow = 30 * time.Second, 1500 * time.Millisecond
 		l := lock(t, c, "a", client.LockOptions{Timeout: timeout})
-		var touched time.Time
+		var renewed time.Time
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
 			if _, ok := req.(transport.TouchAllRequest); !ok {
 				return apply()
 			}
-			if !touched.IsZero() {
+			if !renewed.IsZero() {
 				return fakenode.ErrLost // all later responses are lost
 			}
-			touched = time.Now()
+			renewed = time.Now()
 			err := apply()
 			time.Sleep(slow)
 			return err
 		})
 		<-l.Context().Done()
-		want := touched.Add(timeout - sema.DriftMargin(timeout))
+		want := renewed.Add(timeout - sema.DriftMargin(timeout))
 		if d := time.Until(want); d < -2*time.Millisecond || d > 2*time.Millisecond {
 			t.Errorf("the context was canceled %v early", d)
 		}
@@ -215,17 +215,17 @@ func TestLeaseCountsFromSendingTheRenewal(t *testing.T) {
 func TestLateResponseDoesNotReviveLock(t *testing.T) {
 	withLocalClient(t, func(t *testing.T, node *fakenode.Node, c *client.Client) {
 		l := lock(t, c, "a", client.LockOptions{Timeout: 3 * time.Second})
-		answers := make(chan struct{})
+		respond := make(chan struct{})
 		node.Intercept(func(_ context.Context, req any, apply func() error) error {
 			if _, ok := req.(transport.TouchAllRequest); ok {
 				err := apply() // the renewal arrives in time
-				<-answers      // but its response is too late
+				<-respond      // but its response is too late
 				return err
 			}
 			return apply()
 		})
 		<-l.Context().Done()
-		close(answers)
+		close(respond)
 		time.Sleep(time.Minute)
 		if !errors.Is(context.Cause(l.Context()), sema.ErrLost) {
 			t.Errorf("context cause = %v, want ErrLost", context.Cause(l.Context()))

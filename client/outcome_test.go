@@ -287,18 +287,18 @@ func TestRepeatedReleaseSucceeds(t *testing.T) {
 
 func TestRejectionsAreNotRetried(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		for _, answer := range []error{
+		for _, nodeErr := range []error{
 			&sema.InvalidError{Field: "name", Value: "x", Limit: "something else"},
 			sema.ErrNotHeld, sema.ErrDenied, sema.ErrUnauthenticated, sema.ErrLimit, sema.ErrMembership, sema.ErrUpgrading,
 		} {
 			node := serve(t, nil)
-			node.Intercept(func(context.Context, any, func() error) error { return answer })
+			node.Intercept(func(context.Context, any, func() error) error { return nodeErr })
 			_, err := dial(t, node.addr).Acquire(t.Context(), "a", "me", timeout) // no deadline, so the call must give up on its own
-			if !apierror.Documented(err) || errors.Is(err, sema.ErrOutcomeUnknown) || err.Error() != answer.Error() {
-				t.Errorf("%v: got %v", answer, err)
+			if !apierror.Documented(err) || errors.Is(err, sema.ErrOutcomeUnknown) || err.Error() != nodeErr.Error() {
+				t.Errorf("%v: got %v", nodeErr, err)
 			}
 			if n := len(node.Requests()); n != 1 {
-				t.Errorf("%v: got %d requests, want 1", answer, n)
+				t.Errorf("%v: got %d requests, want 1", nodeErr, n)
 			}
 		}
 	})

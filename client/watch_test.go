@@ -239,9 +239,9 @@ func TestWatchPrefersFollowers(t *testing.T) {
 func TestWatchFinalErrors(t *testing.T) {
 	denied := &sema.DeniedError{Identity: "ci", Right: "read", Name: "a"}
 	for what, tc := range map[string]struct {
-		prefix string
-		answer error
-		want   error
+		prefix  string
+		nodeErr error
+		want    error
 	}{
 		"invalid prefix":    {"\n", nil, sema.ErrInvalid},
 		"permission denied": {"a", denied, sema.ErrDenied},
@@ -250,8 +250,8 @@ func TestWatchFinalErrors(t *testing.T) {
 	} {
 		t.Run(what, virtual(func(t *testing.T) {
 			node := serve(t, nil)
-			if tc.answer != nil {
-				node.failNext(tc.answer)
+			if tc.nodeErr != nil {
+				node.failNext(tc.nodeErr)
 			}
 			if err := startWatch(withTimeout(t, time.Minute), t, dial(t, node.addr), tc.prefix).end(); !errors.Is(err, tc.want) {
 				t.Errorf("got %v, want %v", err, tc.want)

@@ -92,7 +92,7 @@ type clientStream struct {
 	lastID      uint64
 	loneID      uint64 // ID of the only call in the last message, or 0 if it had none or several
 	flushed     bool   // the node has responded to loneID, so gRPC has written all messages
-	answered    bool   // the node has sent at least one message
+	responded   bool   // the node has sent at least one message
 	draining    bool   // the node accepts no more calls on this stream
 	sweeper     *time.Timer
 	sweepAt     time.Time

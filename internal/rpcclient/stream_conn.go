@@ -190,7 +190,7 @@ func (cs *clientStream) deliver(answers []wire.AnswerMessage, draining bool, wok
 func (cs *clientStream) assign(answers []wire.AnswerMessage, draining bool, woken []*pendingCall) []*pendingCall {
 	cs.stream.mu.Lock()
 	defer cs.stream.mu.Unlock()
-	cs.answered = true
+	cs.responded = true
 	for i := range answers {
 		m := &answers[i]
 		p := cs.open[m.ID]
@@ -243,7 +243,7 @@ func (cs *clientStream) fail(err error) {
 	defer cs.stream.mu.Unlock()
 	switch code := status.Code(err); {
 	case code == codes.Unavailable, code == codes.Canceled:
-	case wire.Refuses(code) && !cs.answered:
+	case wire.Refuses(code) && !cs.responded:
 	default: // includes io.EOF, if the node closed the stream
 		err = status.Error(codes.Unavailable, fmt.Sprintf("multiplexed stream closed: %v", err))
 	}

@@ -66,11 +66,11 @@ func (s *Session) try(ctx context.Context, a acquire, resumed bool) (sema.Info, 
 	if err != nil || !resumed || info.Status != sema.Acquired {
 		return info, err
 	}
-	touched, err := s.backend.Touch(ctx, transport.TouchRequest{Name: req.Name, Token: info.Token, Attempt: s.attempts.ack(a.from)})
+	renewed, err := s.backend.Touch(ctx, transport.TouchRequest{Name: req.Name, Token: info.Token, Attempt: s.attempts.ack(a.from)})
 	if errors.Is(err, sema.ErrNotHeld) {
 		return sema.Info{}, sema.ErrAttemptFinished
 	}
-	return touched, err
+	return renewed, err
 }
 
 // checkResponse rejects a response that this version does not understand, such as one from a newer

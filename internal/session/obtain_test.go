@@ -350,8 +350,8 @@ func TestAcquireWaitTracksItsLock(t *testing.T) {
 		if err := fork.Release(t.Context(), "a"); !errors.Is(err, sema.ErrNotHeld) {
 			t.Errorf("a fork's Release = %v, want ErrNotHeld", err)
 		}
-		if touched, err := s.Touch(t.Context(), "a"); err != nil || touched.Token != 2 {
-			t.Errorf("touch: %+v, %v", touched, err)
+		if renewed, err := s.Touch(t.Context(), "a"); err != nil || renewed.Token != 2 {
+			t.Errorf("touch: %+v, %v", renewed, err)
 		}
 		if got, err := s.Get(t.Context(), "a"); err != nil || got.Status != sema.Acquired {
 			t.Errorf("get: %+v, %v", got, err)
