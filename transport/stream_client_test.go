@@ -93,7 +93,7 @@ func TestStreamBatchesConcurrentCalls(t *testing.T) {
 // Many calls of the maximum size are split into several messages, none of which is too large.
 func TestStreamSplitsLargeBatches(t *testing.T) {
 	testutil.Slow(t)
-	const calls = 1500 // more than MaxMessageBytes in total
+	const calls = 2500 // the limit on calls per message alone would give fewer than four messages
 	virtual(t, func(t *testing.T) {
 		node, count := serve(t, "n1", nil), new(messageCounter)
 		conn, open := delayedConn(t, node.addr, grpc.WithStatsHandler(count))
@@ -111,8 +111,8 @@ func TestStreamSplitsLargeBatches(t *testing.T) {
 		testutil.Until(t, "all calls are open", func() bool { return rpcclient.Inspect(s).Open == calls })
 		open()
 		wg.Wait()
-		if n := count.sent.Load(); n < 2 || n > 6 {
-			t.Errorf("the calls took %d messages, want 2 to 6", n)
+		if n := count.sent.Load(); n < 4 || n > 10 {
+			t.Errorf("the calls took %d messages, want 4 to 10", n)
 		}
 	})
 }
