@@ -31,6 +31,7 @@ func main() {
 	os.Exit(cli.Run(context.Background(), os.Args, os.Stdin, os.Stdout, os.Stderr, os.Getenv))
 }
 
-// The version of a release that is built from sources without their Git history:
-// go build -ldflags "-X main.buildVersion=v1.2.3 -X main.buildCommit=… -X main.buildDate=…".
+// The linker sets these for a release that is built without Git history:
+//
+//	go build -ldflags "-X main.buildVersion=v1.2.3 -X main.buildCommit=... -X main.buildDate=..."
 var buildVersion, buildCommit, buildDate string

@@ -73,20 +73,20 @@ func NewBench() *cobra.Command {
 // maxBenchClients limits the connections of one command.
 const maxBenchClients = 1000
 
-// bench is one run of the command.
+// benchCmd holds the flags of bench.
 type bench struct {
 	request *connect.Flags
 	config  load.Config
 	mode    settings.Choice
 	clients int
-	hold    time.Duration // timeout of the holds
+	hold    time.Duration
 	terms   *settings.TermsFlags
 	quiet   bool
 
-	processors int // processors for the load; 0: half of them
+	processors int // 0 means half of the CPUs
 }
 
-// validate returns all faults, joined.
+// validate returns all errors in the flags, joined.
 func (b *bench) validate() error {
 	var clients, patience, refuses error
 	if b.clients < 1 || b.clients > min(max(b.config.Workers, 1), maxBenchClients) {
@@ -101,7 +101,7 @@ func (b *bench) validate() error {
 	return errors.Join(b.config.Validate(), clients, settings.ValidateProcessors(b.processors), sema.ValidateTimeout(b.hold), b.terms.Validate(), refuses, patience)
 }
 
-// run measures and prints the result, even if ctx has ended before the measurement was complete.
+// run runs the benchmark and prints the result, even if it was interrupted.
 func (b *bench) run(cmd *cobra.Command) (err error) {
 	b.config.Mode, b.config.Prefix = load.Mode(b.mode.Value), load.NewPrefix()
 	if err := b.validate(); err != nil {
@@ -135,8 +135,8 @@ func (b *bench) run(cmd *cobra.Command) (err error) {
 	return errors.Join(err, printed, b.verdict(cmd.Context(), result))
 }
 
-// connectAll returns the clients after their connections are established. After an error, it
-// returns those that were created so far.
+// connectAll creates the clients and waits until each is connected. On error it also returns the
+// clients created so far, which the caller must close.
 func (b *bench) connectAll(cmd *cobra.Command) (clients []*connect.Conn, err error) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), b.request.Timeout)
 	defer cancel()
@@ -155,7 +155,7 @@ func (b *bench) connectAll(cmd *cobra.Command) (clients []*connect.Conn, err err
 	return clients, nil
 }
 
-// verdict returns an error if the result is not the requested measurement.
+// checkResult returns an error if the run was interrupted or measured nothing.
 func (b *bench) verdict(ctx context.Context, r load.Result) error {
 	switch {
 	case ctx.Err() != nil:

@@ -11,9 +11,9 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// benchLocker is one worker's access to the cluster. Workers share clients, as the goroutines of a
-// program do. Single acquires go through a fork, so that workers that want the same name keep their
-// holds apart. Waits go through locks.
+// benchLocker implements [load.Locker] for one worker. Workers share clients, as the goroutines of a
+// program do. Non-waiting acquires use a fork of the client, so that workers that contend for a name
+// are separate holders. Waiting acquires use [client.Client.Lock].
 type benchLocker struct {
 	client  *client.Client
 	service sema.Service
@@ -21,10 +21,10 @@ type benchLocker struct {
 	timeout time.Duration
 	terms   sema.Terms
 
-	held   map[string]bool // names that the fork holds
-	waited string          // last name that Lock was called with
-	lock   *client.Lock    // its lock; nil if it got none
-	unkeep func()          // ends the context of the lock
+	held   map[string]bool // names held through service
+	waited string          // name in the last call to Lock
+	lock   *client.Lock    // result of that call, or nil
+	unkeep func()          // cancels the context of lock
 }
 
 var _ load.Locker = (*benchLocker)(nil)
@@ -45,7 +45,7 @@ func (l *benchLocker) TryAcquire(ctx context.Context, name string) (bool, error)
 		case info.Status == sema.OwnedBySomeoneElse:
 			return false, nil
 		}
-		// An overdue hold has ended: try again at once.
+		// The attempt removed an expired holder. Retry at once.
 	}
 }
 
@@ -54,8 +54,8 @@ func (l *benchLocker) Touch(ctx context.Context, name string) error {
 	return err
 }
 
-// Release ends whatever this worker has under the name. If somebody else holds it, that is an error
-// only if this worker should have a hold.
+// Release releases the worker's lock on name. If another client holds it, that is an error only if this
+// worker was supposed to.
 func (l *benchLocker) Release(ctx context.Context, name string) error {
 	if name == l.waited && !l.held[name] {
 		return l.unlock(ctx)
@@ -70,7 +70,8 @@ func (l *benchLocker) Release(ctx context.Context, name string) error {
 	return err
 }
 
-// Lock waits in line until ctx ends. The lock itself stands until Release.
+// Lock waits in the queue until ctx is done. Once acquired, the lock stays held until Release,
+// regardless of ctx.
 func (l *benchLocker) Lock(ctx context.Context, name string) error {
 	keep, unkeep := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { unkeep(context.Cause(ctx)) })
@@ -79,7 +80,7 @@ func (l *benchLocker) Lock(ctx context.Context, name string) error {
 	l.waited = name
 	if err != nil {
 		unkeep(nil)
-		return err // no hold is left
+		return err
 	}
 	l.lock, l.unkeep = lock, func() { unkeep(nil) }
 	return nil
@@ -104,7 +105,8 @@ func (l *benchLocker) Get(ctx context.Context, name string) error {
 	return nil
 }
 
-// Close ends a lock that is left. The clients belong to the command.
+// Close gives up a lock that is still held, and reports it as an error. It does not close the shared
+// client.
 func (l *benchLocker) Close() error {
 	if l.lock != nil {
 		l.unkeep()

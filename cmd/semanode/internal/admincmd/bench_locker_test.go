@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// The lockers keep the contract of package load, also after a hold was lost.
+// benchLocker keeps the contract of [load.Locker], even after a lock is lost.
 func TestBenchLocker(t *testing.T) {
 	t.Parallel()
 	local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: new(fakenode.Node)})
@@ -35,7 +35,7 @@ func TestBenchLocker(t *testing.T) {
 	try(one, true)
 	try(two, false)
 	must(one.Touch(ctx, "a"), one.Get(ctx, "a"), one.Get(ctx, "free"))
-	must(two.Release(ctx, "a")) // holds nothing, and must not end the other's hold
+	must(two.Release(ctx, "a")) // holds nothing, and must not release the other worker's lock
 	try(two, false)
 	must(one.Release(ctx, "a"), one.Release(ctx, "a"))
 
@@ -65,7 +65,7 @@ func TestBenchLocker(t *testing.T) {
 		if err := one.Release(ctx, "a"); err == nil {
 			t.Error("released what was lost")
 		}
-		must(one.Release(ctx, "a")) // the loss is known by now
+		must(one.Release(ctx, "a")) // the loss was already reported
 		try(one, false)
 		must(two.Release(ctx, "a"))
 	}

@@ -10,16 +10,15 @@ import (
 	"github.com/semanode/sema/internal/load"
 )
 
-// benchJSON is a result as JSON. Its first fields are the same as those of benchmarks of other lock
-// services, for scripts that compare them.
+// benchJSON is the JSON form of a result. Its first fields match those of the benchmarks of other lock
+// services, so that scripts can compare them.
 type benchJSON struct {
 	load.Result
 	Clients int  `json:"clients"`
-	Permits int  `json:"permits,omitempty"` // how many hold at once, if not one
+	Permits int  `json:"permits,omitempty"` // omitted for exclusive locks
 	Shared  bool `json:"shared,omitempty"`
 }
 
-// bench prints a measurement.
 func printBench(p output.Printer, r benchJSON) error {
 	if p.JSON {
 		return p.Encode(r)
@@ -52,10 +51,10 @@ func printBench(p output.Printer, r benchJSON) error {
 	return t.Flush()
 }
 
-// number formats a number with as many decimal places as it needs, and without an exponent.
+// formatFloat formats f with as many decimal places as it needs, and without an exponent.
 func number(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
 
-// progressLine returns the progress as a line for people.
+// progressLine formats a progress report.
 func (b *bench) progressLine(p load.Progress) string {
 	line := fmt.Sprintf("%5.1fs  %.0f cycles/s, %s", p.Elapsed.Seconds(), p.PerSecond, output.Count(int(p.Errors), "error"))
 	if p.Backlog > int64(b.config.Workers) {

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-// logStores are the values of flags that name a log store.
+// logStores are the values of the flags that select a log store.
 var logStores = []string{string(cluster.WAL), string(cluster.BoltDB)}
 
 func NewLogStore() *cobra.Command {
@@ -53,7 +53,7 @@ With either store, raft.db holds the node's votes and does not shrink.` + output
 		}
 		err := cluster.ConvertLog(cmd.Context(), *dir, cluster.LogStore(to.Value), output.NewProgress(cmd.ErrOrStderr()))
 		if err != nil {
-			return err // also after an interruption, as the conversion is not complete then
+			return err // includes an interrupt, which leaves the conversion incomplete
 		}
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "the log in %s now uses %s\n", *dir, to.Value)
 		return err

@@ -97,8 +97,7 @@ Requests are delayed by a few milliseconds during the transfer.` + output.DocsLi
 	return cmd
 }
 
-// noMember returns an error that says that the node is no member, if err means that, and otherwise
-// err.
+// notMemberError explains [sema.ErrNotFound] for a node ID, and returns other errors unchanged.
 func noMember(id string, err error) error {
 	if errors.Is(err, sema.ErrNotFound) {
 		return fmt.Errorf("%q is not a member of the cluster: run \"semanode members\" to list the members", id)

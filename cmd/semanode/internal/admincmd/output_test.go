@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// The output for answers that are rare.
+// These results are hard to produce with a real cluster.
 func TestOutput(t *testing.T) {
 	t.Parallel()
 	noLeader := transport.ClusterStatus{ClusterID: "c1", Nodes: []transport.NodeStatus{

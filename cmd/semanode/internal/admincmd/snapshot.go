@@ -35,7 +35,7 @@ how to recover from the loss of a quorum.` + output.DocsLink + "docs/backup.md",
 	return cmd
 }
 
-// backupJSON is a backup as JSON.
+// backupJSON is the JSON form of a backup's summary.
 type backupJSON struct {
 	File        string             `json:"file"`
 	Bytes       int64              `json:"bytes"`
@@ -48,12 +48,12 @@ type backupJSON struct {
 	Index       uint64             `json:"index"`
 	Term        uint64             `json:"term"`
 	ClusterTime string             `json:"clusterTime"`
-	LastToken   string             `json:"lastToken"` // a string, as in infoJSON
+	LastToken   string             `json:"lastToken"` // a string, because a uint64 does not fit a JavaScript number
 	Holds       int                `json:"holds"`
 	Waiting     int                `json:"waiting"`
 	Clients     int                `json:"clients"`
 	Members     []backupMemberJSON `json:"members"`
-	// The values with which a restored cluster would begin.
+	// The values that a restored cluster would start with.
 	Generation uint64 `json:"nextGeneration"`
 	FirstToken string `json:"nextToken"`
 
@@ -66,19 +66,19 @@ type backupMemberJSON struct {
 	Voter    bool   `json:"voter"`
 }
 
-// savedHold is a hold in a backup.
+// savedHold is a lock in a backup.
 type savedHold struct {
 	Name    string `json:"name"`
 	Owner   string `json:"owner"`
 	Token   string `json:"token"`
 	Timeout string `json:"timeout"`
-	Left    string `json:"left"` // time from the backup until the hold is overdue; negative if it was overdue
+	Left    string `json:"left"` // remaining TTL at the time of the backup; negative if it had expired
 	Waiting int    `json:"waiting"`
 
-	Holders []savedHolder `json:"holders,omitempty"` // all who hold, unless it is an exclusive lock
+	Holders []savedHolder `json:"holders,omitempty"` // all holders; omitted for an exclusive lock
 }
 
-// savedHolder is one of those who hold a semaphore in a backup.
+// savedHolder is one holder of a lock in a backup.
 type savedHolder struct {
 	Owner   string `json:"owner"`
 	Token   string `json:"token"`
@@ -120,7 +120,7 @@ func backupToJSON(file string, s backup.Summary) backupJSON {
 	return out
 }
 
-// backup prints the description of a backup.
+// printBackup prints the summary of a backup, and its locks if b has them.
 func printBackup(p output.Printer, b backupJSON) error {
 	if p.JSON {
 		return p.Encode(b)
@@ -147,9 +147,9 @@ func printBackup(p output.Printer, b backupJSON) error {
 	if err := t.Flush(); err != nil || b.Semaphores == nil {
 		return err
 	}
-	fmt.Fprintln(p.W) // Flush returns any error
+	fmt.Fprintln(p.W) // a write error also fails the Flush below
 	t = p.Table()
-	full := slices.ContainsFunc(*b.Semaphores, func(h savedHold) bool { return h.Holders != nil }) // as in a list of a cluster
+	full := slices.ContainsFunc(*b.Semaphores, func(h savedHold) bool { return h.Holders != nil }) // optional columns, as in the list command
 	row := func(terms, slots string, cells ...string) {
 		if full {
 			cells = append(cells, terms, slots)

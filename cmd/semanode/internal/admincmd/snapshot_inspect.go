@@ -47,24 +47,24 @@ needs as much memory as a node that stores the same locks.` + output.DocsLink + 
 	return cmd
 }
 
-// readBackup reads a whole file into a machine.
+// readBackup verifies a backup file and loads it into machine.
 func readBackup(path string, machine *fsm.Machine) (summary backup.Summary, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return summary, err
 	}
-	defer f.Close() // cannot lose data: the file was only read
+	defer f.Close()
 	if summary, err = cluster.ReadBackup(f, machine); err != nil {
 		return summary, fmt.Errorf("%s: %w", path, err)
 	}
 	return summary, nil
 }
 
-// savedHolds returns all holds in a machine that was restored from a backup.
+// savedHolds returns all locks in a state machine that was loaded from a backup.
 func savedHolds(machine *fsm.Machine) []savedHold {
 	all, after := []savedHold{}, ""
 	left := func(info sema.Info) string {
-		deadline, _ := machine.DeadlineOf(info.Name, info.Token) // found, since nothing changes the machine
+		deadline, _ := machine.DeadlineOf(info.Name, info.Token) // always found, because nothing modifies the machine
 		return time.Duration(deadline.At - machine.Clock()).Round(time.Millisecond).String()
 	}
 	for {
@@ -87,7 +87,7 @@ func savedHolds(machine *fsm.Machine) []savedHold {
 	}
 }
 
-// savedHolders returns all who hold a semaphore, or none if it is an exclusive lock.
+// savedHolders returns all holders of a lock, or nil for an exclusive lock.
 func savedHolders(machine *fsm.Machine, of sema.Info, left func(sema.Info) string) (all []savedHolder) {
 	if of.Sharing() == (sema.Sharing{}) {
 		return nil

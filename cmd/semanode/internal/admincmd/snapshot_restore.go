@@ -67,7 +67,7 @@ func newSnapshotRestoreCmd() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		defer f.Close() // cannot lose data: the file was only read
+		defer f.Close()
 		restored, err := cluster.Restore(cmd.Context(), cfg, f)
 		if err != nil {
 			return fmt.Errorf("cannot restore %s: %w", args[0], err)
@@ -77,14 +77,13 @@ func newSnapshotRestoreCmd() *cobra.Command {
 	return cmd
 }
 
-// askGeneration is a question that only the operator can answer.
+// generationWarning describes a risk that only the operator can rule out.
 const askGeneration = `
 If you have restored before, this generation is safe only if the backup is from
 the most recently restored cluster. Otherwise tokens will repeat: do not start
 this node, and restore again with a --generation higher than every earlier one.
 `
 
-// restored prints the result of a restore.
 func printRestored(p output.Printer, cfg cluster.RestoreConfig, r cluster.Restored) error {
 	first := strconv.FormatUint(r.LastToken+1, 10)
 	if p.JSON {

@@ -56,7 +56,7 @@ both.` + output.DocsLink + "docs/backup.md",
 	return cmd
 }
 
-// saving is one run of the command.
+// saveCmd holds the flags of snapshot save.
 type saving struct {
 	request      *connect.Flags
 	force, stale bool
@@ -89,7 +89,8 @@ func (s *saving) save(cmd *cobra.Command, path string) error {
 	return printBackup(printer, backupToJSON(path, summary))
 }
 
-// fromCluster takes the backup from the cluster. The time limit only applies until it begins.
+// fromCluster writes a backup of the running cluster. --rpc-timeout applies only until the first byte
+// arrives.
 func (s *saving) fromCluster(cmd *cobra.Command, to io.Writer) error {
 	c, err := s.request.Open()
 	if err != nil {
@@ -120,13 +121,13 @@ type writerFunc func([]byte) (int, error)
 // Write implements [io.Writer].
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// verified reads a backup while it is being written, and checks it.
+// writeVerified calls write, and verifies the backup while it is being written.
 func verified(to io.Writer, write func(io.Writer) error) (backup.Summary, error) {
 	read, written := io.Pipe()
 	var summary backup.Summary
 	var bad error
 	done := make(chan struct{})
-	go func() { // ends when written is closed
+	go func() { // exits when written is closed
 		defer close(done)
 		summary, bad = backup.Read(read, nil)
 		read.CloseWithError(bad)
@@ -140,8 +141,8 @@ func verified(to io.Writer, write func(io.Writer) error) (backup.Summary, error)
 	return summary, bad
 }
 
-// intoFile writes to a temporary file, which gets its name when it is complete and synced. After an error or a signal
-// no file is left behind.
+// writeBackupFile writes to a temporary file, and names it path once it is complete and synced. An
+// error or interrupt leaves no file behind.
 func intoFile(path string, force bool, write func(io.Writer) (backup.Summary, error)) (summary backup.Summary, err error) {
 	if _, err := os.Lstat(path); err == nil && !force {
 		return summary, exit.Usagef("%s already exists: choose another name, or use --force to overwrite it", path)
@@ -167,7 +168,7 @@ func intoFile(path string, force bool, write func(io.Writer) (backup.Summary, er
 	return summary, publish(f.Name(), path, force)
 }
 
-// publish gives the file its name. It replaces an existing file only with --force.
+// publish gives the temporary file its final name. It replaces an existing file only if force is set.
 func publish(temporary, path string, force bool) error {
 	linked := false
 	if !force {
@@ -175,7 +176,7 @@ func publish(temporary, path string, force bool) error {
 		if errors.Is(err, fs.ErrExist) {
 			return exit.Usagef("%s already exists (created during the backup): choose another name, or use --force to overwrite it", path)
 		}
-		linked = err == nil // not every file system has links
+		linked = err == nil // not every file system supports hard links
 	}
 	if !linked {
 		if err := os.Rename(temporary, path); err != nil {
@@ -189,7 +190,7 @@ func publish(temporary, path string, force bool) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// tellingWriter reports once a second how much was written.
+// progressWriter reports the number of bytes written, once per second.
 type tellingWriter struct {
 	to    io.Writer
 	tell  io.Writer
@@ -203,7 +204,7 @@ func (w *tellingWriter) Write(p []byte) (int, error) {
 	w.bytes += int64(n)
 	if time.Since(w.told) >= time.Second {
 		w.told = time.Now()
-		fmt.Fprintf(w.tell, "%.1f MiB saved\n", float64(w.bytes)/(1<<20)) // errors do not matter here
+		fmt.Fprintf(w.tell, "%.1f MiB saved\n", float64(w.bytes)/(1<<20))
 	}
 	return n, err
 }

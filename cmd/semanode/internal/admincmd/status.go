@@ -55,7 +55,7 @@ $SEMANODE_ENDPOINTS, so that no other node can respond instead.` + output.DocsLi
 	return cmd
 }
 
-// statusCmd has the flags of status.
+// statusCmd holds the flags of status.
 type statusCmd struct {
 	*connect.Flags
 	dataDir string
@@ -71,8 +71,8 @@ func (s *statusCmd) run(cmd *cobra.Command) error {
 		return exit.Usagef("--ready checks the local node: it requires --data-dir and cannot be combined with --endpoints")
 	case s.dataDir != "" && (own == settings.FromFlag || endpoints == settings.FromDefault || s.ready):
 		err := s.askOwn(cmd)
-		// The variable may be meant for a node that does not run now, as in a container with "semanode dev".
-		// Then the default endpoint is asked, which is on this machine.
+		// The variable may be meant for a node that is not running, as in a container with "semanode
+		// dev". In that case, fall back to the default endpoint, which is also on this machine.
 		if none := (*ownNodeError)(nil); own == settings.FromFlag || endpoints != settings.FromDefault || !errors.As(err, &none) {
 			return err
 		}
@@ -86,7 +86,7 @@ func (s *statusCmd) run(cmd *cobra.Command) error {
 	})
 }
 
-// askOwn asks the node that runs in --data-dir.
+// queryLocal queries the node that runs in --data-dir.
 func (s *statusCmd) askOwn(cmd *cobra.Command) error {
 	if s.Timeout <= 0 {
 		return settings.Invalid("rpc-timeout", s.Timeout, "more than 0")
@@ -104,7 +104,7 @@ func (s *statusCmd) askOwn(cmd *cobra.Command) error {
 	return err
 }
 
-// show prints a status that somebody has told.
+// show prints st, and returns an error if it has no leader. source names the node that was queried.
 func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, asked string) error {
 	p := s.Printer()
 	if err := printStatus(p, st); err != nil {
@@ -121,8 +121,8 @@ func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, asked s
 	return nil
 }
 
-// leaderOf returns the leader's status, nil if there is none. If a deposed node still believes that
-// it leads, its term is lower.
+// leaderOf returns the leader's status, or nil. A deposed leader may still claim the role, but its term
+// is lower.
 func leaderOf(st transport.ClusterStatus) *transport.NodeStatus {
 	var leader *transport.NodeStatus
 	for i, n := range st.Nodes {
@@ -133,7 +133,7 @@ func leaderOf(st transport.ClusterStatus) *transport.NodeStatus {
 	return leader
 }
 
-// reachable returns how many nodes have answered the one that was asked.
+// reachable returns how many nodes the queried node could reach.
 func reachable(st transport.ClusterStatus) (n int) {
 	for _, node := range st.Nodes {
 		if node.Err == "" {

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// status prints the status of the cluster, one node per line.
+// printStatus prints the status of the cluster, one node per row.
 func printStatus(p output.Printer, st transport.ClusterStatus) error {
 	differ := len(st.AccessWarnings()) > 0 // access control is shown only if it differs between nodes
 	if p.JSON {
@@ -43,7 +43,7 @@ func printStatus(p output.Printer, st transport.ClusterStatus) error {
 	return t.Flush()
 }
 
-// percent returns how much of the limit is used, "" if there is none.
+// percent formats used as a share of limit. It returns "" if there is no limit.
 func percent(used, most uint64) string {
 	if most == 0 {
 		return ""
@@ -51,7 +51,7 @@ func percent(used, most uint64) string {
 	return fmt.Sprintf("%.0f%%", 100*float64(used)/float64(most))
 }
 
-// disk returns how much of a node's disk is free.
+// freeDisk formats a node's free disk space.
 func disk(r transport.Room) string {
 	switch {
 	case r.DiskNeeded == 0:
@@ -62,7 +62,8 @@ func disk(r transport.Room) string {
 	return fmt.Sprintf("%.1fGB", float64(r.DiskFree)/1e9)
 }
 
-// reason returns the last part of the text of an error, which is its cause. A table has no room for all of it.
+// shortCause returns the last part of an error text, which is its cause. The whole text would not fit
+// in a table.
 func reason(text string) string {
 	text = strings.TrimRight(strings.TrimSpace(text), `"`)
 	if i := strings.LastIndex(text, ": "); i >= 0 {

@@ -21,7 +21,7 @@ import (
 // maxOwnAnswer limits the size of a response on the status socket.
 const maxOwnAnswer = 16 << 20
 
-// ownNodeError says why nobody was asked.
+// A socketError reports a failure to connect to the status socket.
 type ownNodeError struct {
 	dir   string
 	cause error
@@ -39,8 +39,8 @@ func (e *ownNodeError) Error() string {
 
 func (e *ownNodeError) Unwrap() error { return e.cause }
 
-// askOwnNode sends a request to the node that runs in a directory. If there is none, the error is an
-// [ownNodeError]. An answer other than 200 is an error with its text.
+// querySocket sends a request to the status socket of the node that runs in dir. If it cannot connect,
+// the error is a [socketError]. A status other than 200 is an error that contains the response's text.
 func askOwnNode(ctx context.Context, dir, path string) ([]byte, error) {
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := nodesocket.Dial(ctx, dir)
@@ -68,7 +68,7 @@ func askOwnNode(ctx context.Context, dir, path string) ([]byte, error) {
 	return text, err
 }
 
-// ownNodeStatus returns the status of the cluster as the node in a directory sees it.
+// socketStatus returns the cluster's status as the node in dir sees it.
 func ownNodeStatus(ctx context.Context, dir string) (transport.ClusterStatus, error) {
 	text, err := askOwnNode(ctx, dir, "/status")
 	if err != nil {

@@ -42,7 +42,7 @@ func TestStatusColumnsStayAligned(t *testing.T) {
 			}
 			for part := range strings.SplitSeq(strings.TrimSpace(b.String()), "\n\n") {
 				lines := strings.Split(part, "\n")
-				if len(lines) == 1 { // lines above the table
+				if len(lines) == 1 { // the heading above the table
 					continue
 				}
 				if len(lines) != 4 {

@@ -70,7 +70,8 @@ To use it from another machine, choose a port and forward it with ssh:
 	return cmd
 }
 
-// canAnswer returns an error if no node can be asked. Whoever may not see the nodes may still see what is held.
+// checkReachable returns an error if no node responds. It accepts a denied request, because a client
+// that may not see the nodes may still see locks.
 func canAnswer(ctx context.Context, c *client.Client) error {
 	if _, err := c.Status(ctx); !errors.Is(err, sema.ErrDenied) {
 		return err
@@ -78,14 +79,14 @@ func canAnswer(ctx context.Context, c *client.Client) error {
 	return nil
 }
 
-// ui is one run of the command.
+// uiCmd holds the flags of ui.
 type ui struct {
 	port   int
-	opener []string // the command that opens an address, without it; nil: none
+	opener []string // command that opens a URL, or nil
 	out    io.Writer
 }
 
-// run serves the page until ctx ends.
+// run serves the web UI until ctx is done.
 func (u *ui) run(ctx context.Context, c *client.Client) error {
 	lis, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(u.port)))
 	if err != nil {
@@ -110,29 +111,29 @@ func (u *ui) run(ctx context.Context, c *client.Client) error {
 			return err
 		}
 	}
-	stop() // ends the streams of changes
+	stop() // ends the watch streams
 	within, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	if server.Shutdown(within) != nil { // a browser keeps connections that it has not used yet
+	if server.Shutdown(within) != nil { // browsers keep unused connections open
 		_ = server.Close() // the connections are closed even if this returns an error
 	}
 	<-served
 	return err
 }
 
-// open opens an address in the browser. If that fails, people have the printed one.
+// open opens a URL in the browser. It ignores failures, because the URL is also printed.
 func (u *ui) open(address string) {
 	if u.opener == nil {
 		return
 	}
 	cmd := exec.Command(u.opener[0], append(u.opener[1:], address)...)
-	ownGroup(cmd) // Ctrl-C in this terminal must not end a browser that was started here
+	ownGroup(cmd) // Ctrl-C in this terminal must not terminate the browser
 	if cmd.Start() == nil {
-		_ = cmd.Process.Release() // it may be the browser itself, which goes on
+		_ = cmd.Process.Release() // it may be the browser itself, which keeps running
 	}
 }
 
-// browserOpener returns the command that opens an address in the browser of whoever sits here, or nil if there is no
+// browserOpener returns the command that opens a URL in the user's browser, or nil if there is no
 // desktop.
 func browserOpener(system string, env func(string) string) []string {
 	switch {
@@ -140,7 +141,7 @@ func browserOpener(system string, env func(string) string) []string {
 		return []string{"rundll32", "url.dll,FileProtocolHandler"}
 	case system == "darwin" && env("SSH_CONNECTION") == "":
 		return []string{"open"}
-	case system != "darwin" && env("DISPLAY")+env("WAYLAND_DISPLAY")+env("BROWSER") != "": // editors set the last one for terminals on other machines
+	case system != "darwin" && env("DISPLAY")+env("WAYLAND_DISPLAY")+env("BROWSER") != "": // editors set $BROWSER in remote terminals
 		return []string{"xdg-open"}
 	}
 	return nil

@@ -9,20 +9,20 @@ import (
 	"sync"
 )
 
-// uiDoor lets only those use the cluster through "semanode ui" who know its secret. All users of this machine can
-// connect to it, and would have the rights of the one who runs it.
+// uiAuth requires a secret for the API of "semanode ui". Any user of this machine can connect to the
+// port, and would otherwise act with the permissions of the user who runs the command.
 //
-// The secret must not be in a command line either, which all users can read. So the browser is started with a code that
-// the page exchanges for the secret, and that works once.
+// The secret must not appear in a command line, which all users can read. So the browser is started
+// with a one-time code, which the web UI exchanges for the secret.
 type uiDoor struct {
 	next   http.Handler
 	secret string
 
 	mu   sync.Mutex
-	code string // "" once it was used
+	code string // empty once it has been used
 }
 
-// uiCodePrefix tells the page that it has a code, and not the secret.
+// uiCodePrefix lets the web UI distinguish a code from the secret.
 const uiCodePrefix = "once-"
 
 func newUIDoor(next http.Handler) *uiDoor {
@@ -46,7 +46,7 @@ func (d *uiDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// takeCode reports whether this is the code, which is void then.
+// redeemCode reports whether code is the one-time code, and if so invalidates it.
 func (d *uiDoor) takeCode(shown string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -61,5 +61,5 @@ func answerUI(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(body) // the browser has gone
+	_ = json.NewEncoder(w).Encode(body) // fails only if the browser has disconnected
 }

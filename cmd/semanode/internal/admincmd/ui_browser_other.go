@@ -4,5 +4,5 @@ package admincmd
 
 import "os/exec"
 
-// ownGroup does nothing: on this system a browser does not get the signals of the terminal.
+// detach does nothing: on this system, a browser does not receive the terminal's signals.
 func ownGroup(*exec.Cmd) {}

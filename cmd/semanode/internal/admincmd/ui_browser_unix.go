@@ -7,5 +7,5 @@ import (
 	"syscall"
 )
 
-// ownGroup keeps the signals of the terminal from a command.
+// detach starts cmd in its own process group, so that it does not receive the terminal's signals.
 func ownGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }

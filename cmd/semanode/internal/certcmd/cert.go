@@ -51,7 +51,7 @@ key is enough to add a node to the cluster, so do not store it on the nodes.` + 
 	return cmd
 }
 
-// certFlags are the flags that all commands for creating certificates have.
+// certFlags are the flags shared by the commands that create certificates.
 type certFlags struct {
 	dir       string
 	ca, caKey string
@@ -166,7 +166,7 @@ from --dir unless you set --ca and --ca-key.` + output.DocsLink + "docs/security
 	return cmd
 }
 
-// issue creates a certificate. Its name is also that of the files.
+// issue creates a certificate and its key, in files named after r.Name.
 func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 	if err := f.validate(); err != nil {
 		return err
@@ -213,8 +213,8 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 	return nil
 }
 
-// dnsName reports whether a name is valid in a certificate: labels of letters, digits, - and _. The
-// first label may be a *.
+// isDNSName reports whether name is valid in a certificate: labels of letters, digits, - and _. The
+// first label may be *.
 func dnsName(name string) bool {
 	ok := len(name) <= 253
 	for i, label := range strings.Split(name, ".") {
@@ -229,7 +229,7 @@ func dnsName(name string) bool {
 	return ok
 }
 
-// fileName reports whether a name is valid both for a file and as the subject of a certificate.
+// isFileName reports whether name is valid both as a file name and as the subject of a certificate.
 func fileName(name string) bool {
 	ok := len(name) >= 1 && len(name) <= 64 && name[0] != '.' && name[0] != '-'
 	for _, r := range name {

@@ -33,8 +33,8 @@ func readAuthority(cert, key string) (*pki.Authority, error) {
 	return authority, nil
 }
 
-// keeps reports whether a certificate and its key are there already and stay as they are. It returns
-// an error if they are in the way.
+// keepExisting reports whether the certificate and its key exist and --keep applies to them. It returns
+// an error if either exists and may be neither kept nor overwritten.
 func (f *certFlags) keeps(name string) (bool, error) {
 	cert, key := f.paths(name)
 	if f.force {
@@ -57,9 +57,10 @@ func (f *certFlags) keeps(name string) (bool, error) {
 	return false, exit.Usagef("%s already exists: use --force to overwrite it", there[0])
 }
 
-// isGood reports whether a certificate can be kept, or is to be renewed because it lacks a host, or the last
-// third of its life has begun. One of another authority is an error. If the authority is kept elsewhere,
-// nothing can be renewed here, and a certificate is good until its end.
+// isCurrent reports whether an existing certificate can be kept. It must be renewed if it lacks a host
+// or is in the last third of its lifetime. A certificate from another CA is an error. Without the CA's
+// key renewal is impossible, so a certificate that has all hosts is kept, with a warning, until it
+// expires.
 func (f *certFlags) isGood(cmd *cobra.Command, r pki.Request) (bool, error) {
 	path, key := f.paths(r.Name)
 	pair, err := tls.LoadX509KeyPair(path, key)
@@ -104,8 +105,8 @@ func (f *certFlags) paths(name string) (cert, key string) {
 	return filepath.Join(f.dir, name+".pem"), filepath.Join(f.dir, name+"-key.pem")
 }
 
-// copyCA puts the certificate of the authority beside those that it signs. Without --force it does not
-// replace another one, such as a bundle of two authorities.
+// copyCA copies the CA certificate into the output directory. Without --force it does not replace a
+// different file, such as a bundle of two CAs.
 func (f *certFlags) copyCA(cmd *cobra.Command) error {
 	path, _ := f.paths(caName)
 	old, err := os.ReadFile(path)
@@ -119,7 +120,7 @@ func (f *certFlags) copyCA(cmd *cobra.Command) error {
 	switch {
 	case readErr != nil:
 		return fmt.Errorf("cannot load the CA (create one with \"semanode cert ca\"): %w", readErr)
-	case err == nil && bytes.Equal(old, ca): // also if it is the same file
+	case err == nil && bytes.Equal(old, ca): // includes the case that both are the same file
 		return printPath(cmd, path)
 	case err == nil && !f.force:
 		return exit.Usagef("%s already exists and differs from the CA in %s: use --force to overwrite it", path, f.ca)
@@ -144,7 +145,7 @@ func (f *certFlags) write(cmd *cobra.Command, name string, pair pki.Pair) error 
 	if err := os.MkdirAll(f.dir, 0o755); err != nil {
 		return err
 	}
-	if err := writeWhole(key, pair.Key, 0o600); err != nil { // first, as the certificate is useless without it
+	if err := writeWhole(key, pair.Key, 0o600); err != nil { // first, because the certificate is useless without it
 		return err
 	}
 	if err := writeWhole(cert, pair.Cert, 0o644); err != nil {
@@ -153,7 +154,7 @@ func (f *certFlags) write(cmd *cobra.Command, name string, pair pki.Pair) error 
 	return f.print(cmd, name)
 }
 
-// writeWhole replaces a file atomically.
+// writeAtomic replaces a file atomically.
 func writeWhole(path string, data []byte, mode fs.FileMode) (err error) {
 	if to, err := filepath.EvalSymlinks(path); err == nil {
 		path = to // replace the file, not the link to it
@@ -174,7 +175,8 @@ func writeWhole(path string, data []byte, mode fs.FileMode) (err error) {
 	return os.Rename(file.Name(), path)
 }
 
-// writeNew writes a file that only its owner can read, and replaces one only if that was asked for.
+// writeNew writes a file that only its owner can read. It overwrites an existing file only if replace
+// is true.
 func writeNew(path string, data []byte, replace bool) error {
 	if !replace {
 		if _, err := os.Lstat(path); err == nil {

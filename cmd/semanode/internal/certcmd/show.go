@@ -66,7 +66,7 @@ func readCertificates(path string) (certs []*x509.Certificate, err error) {
 	return certs, nil
 }
 
-// certJSON is a certificate as JSON.
+// certJSON is the JSON form of a certificate.
 type certJSON struct {
 	Subject     string    `json:"subject"`
 	Issuer      string    `json:"issuer"`
@@ -113,7 +113,7 @@ func describe(c *x509.Certificate) certJSON {
 	return out
 }
 
-// certificates prints certificates. As JSON they are always a list.
+// printCertificates prints certs. The JSON output is a list even for one certificate.
 func printCertificates(p output.Printer, certs []*x509.Certificate) error {
 	all := make([]certJSON, len(certs))
 	for i, c := range certs {

@@ -66,8 +66,8 @@ new token, and then remove the old hash.` + output.DocsLink + "docs/security.md#
 	return cmd
 }
 
-// writeToken writes a token to a file, or to stdout. It warns if stdout is a file that others can
-// read, as shells create them.
+// writeToken writes a token to a file or to stdout. It warns if stdout is a file that others can read,
+// which is how shells create them.
 func writeToken(cmd *cobra.Command, token access.Token, out string, force bool) error {
 	if out != "" {
 		return writeNew(out, []byte(token+"\n"), force)

@@ -8,12 +8,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// forkExited makes a child that exits at once. Until it is reaped it keeps its pid, and the group that it
-// is in.
+// forkZombie creates a child that exits at once. Until it is reaped, it keeps its pid and its process
+// group in existence.
+//
+// It uses a raw clone system call, because Go can only fork together with exec. That would need a
+// program to execute, and setpgid fails on a child that has called exec. The TestTerminal tests in
+// cmd/semanode cover it.
 func forkExited() (int, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	all, was := ^uint64(0), uint64(0) // the child could not handle a signal
+	all, was := ^uint64(0), uint64(0) // the child has no Go runtime to handle signals, so block them all
 	mask := func(set, old *uint64) {
 		_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(set)), uintptr(unsafe.Pointer(old)), 8, 0, 0)
 	}
@@ -26,8 +30,8 @@ func forkExited() (int, error) {
 	return int(pid), nil
 }
 
-// cloneExited runs in both processes. The child has a single thread, so nothing here may need Go's
-// runtime.
+// cloneAndExit returns in the parent and exits in the child. The child has a single thread, so nothing
+// here may call into the Go runtime: no allocation, stack growth or race instrumentation.
 //
 //go:noinline
 //go:norace

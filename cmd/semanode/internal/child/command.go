@@ -17,46 +17,47 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
-// command is a program that may run only while a hold lasts. That it is stopped in time is promised
-// of its whole process group, as its children do its work, too.
+// A Command is a program that may run only while a lock is held. The guarantee that it stops in time
+// covers its whole process group, because its children do the protected work too.
 type Command struct {
-	Path     string   // as lookUp found it
-	Args     []string // args[0] is what it was called by
+	Path     string   // result of LookPath
+	Args     []string // includes the program name as Args[0]
 	Env      []string
-	Files    []uintptr         // its stdin, stdout and stderr
-	WindDown time.Duration     // how long before the deadline it is told to stop
-	Report   func(line string) // tells people
+	Files    []uintptr         // stdin, stdout and stderr
+	WindDown time.Duration     // time reserved for stopping it before the deadline
+	Report   func(line string) // shows a message to the user; must not block
 
-	// started is set by run once the program has been executed.
+	// Started is set by Run once the program has been executed.
 	Started bool
-	// ctrlC is set by run if SIGINT from the terminal ended the command.
+	// CtrlC is set by Run if SIGINT from the terminal ended the command.
 	CtrlC bool
 }
 
-// holdLease says for how long a command may run.
+// A Lease determines how long a command may run.
 type Lease interface {
-	// Context ends when the command must be stopped.
+	// Context is canceled when the command must be stopped.
 	Context() context.Context
-	// Deadline is when somebody else may get the hold: the command must have ended by then.
+	// Deadline is the earliest time at which another client may acquire the lock. The command must have
+	// exited by then.
 	Deadline() time.Time
 }
 
-// outcome is how a command ended.
+// An Outcome describes how a command ended.
 type Outcome struct {
-	Code      int  // as a shell tells it: its own, or 128+n if signal n ended it
-	Lost      bool // the lease ended before the last process of its group did
-	Survivors bool // processes of its group are still there, although they were killed
+	Code      int  // exit code, or 128+n if signal n terminated it, as in a shell
+	Lost      bool // the lease ended before the last process of the group exited
+	Survivors bool // processes of the group still exist after SIGKILL
 }
 
-// killAt is when to send SIGKILL to processes that were sent SIGTERM at began: after three quarters of
-// the wind-down. The last quarter is for the kernel to end them, and for this process to see that they
-// have ended. It has to be over by the deadline, so processes that are told late get less time, or none.
+// KillAt returns when to send SIGKILL to processes that got SIGTERM at began: after three quarters of
+// the wind-down. The last quarter is for the kernel to terminate them and for this process to notice.
+// That must be over by the deadline, so processes that get SIGTERM late have less time, or none.
 func (c *Command) KillAt(began, deadline time.Time) time.Time {
 	return earlier(began.Add(c.WindDown*3/4), deadline.Add(-c.WindDown/4))
 }
 
-// giveUpAt is when to stop waiting for killed processes. SIGKILL takes effect only when a process
-// returns from the kernel, where it may wait for a disk or a network that does not answer.
+// giveUpAt returns when to stop waiting for killed processes. SIGKILL takes effect only when a process
+// returns from the kernel, where it may be stuck on an unresponsive disk or network.
 func (c *Command) giveUpAt(began, deadline time.Time) time.Time {
 	killed := c.KillAt(began, deadline)
 	if killed.Before(began) {
@@ -65,11 +66,11 @@ func (c *Command) giveUpAt(began, deadline time.Time) time.Time {
 	return killed.Add(max(c.WindDown/4, time.Second))
 }
 
-// grace is how long processes that outlive the command may take to end by themselves, before they are
-// sent SIGTERM. One example is the tee at the end of a pipeline, which still writes.
+// grace returns how long processes that outlive the command may keep running before they get SIGTERM.
+// An example is a tee at the end of a pipeline that is still writing.
 func (c *Command) grace() time.Duration { return min(c.WindDown/4, time.Second) }
 
-// lookEvery is how often to check whether a group that is being stopped has ended.
+// pollInterval returns how often to check whether a stopping group has exited.
 func (c *Command) lookEvery() time.Duration {
 	return min(max(c.WindDown/100, time.Millisecond), 20*time.Millisecond)
 }
@@ -81,7 +82,7 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// lookUp finds a program as a shell does. Its error has the shell's exit code.
+// LookPath finds a program as a shell does. Its error carries the exit code that a shell would use.
 func LookPath(name string) (path string, err error) {
 	path, err = exec.LookPath(name)
 	if err != nil {
@@ -90,7 +91,7 @@ func LookPath(name string) (path string, err error) {
 	return path, nil
 }
 
-// notStarted is the error of a program that could not be started.
+// startError returns the error for a program that could not be started.
 func notStarted(name string, err error) error {
 	var lookUp *exec.Error // both types repeat the name in their text
 	if errors.As(err, &lookUp) {
@@ -106,8 +107,8 @@ func notStarted(name string, err error) error {
 	return &exit.Error{Code: exit.NotExecutable, Err: fmt.Errorf("cannot execute %s: %w", name, err)}
 }
 
-// notProgram returns what to append to the error about a missing program, if it is something that only a
-// shell understands, such as a builtin or "a && b".
+// shellHint returns advice to append to the error for a missing program, if name is shell syntax (a
+// builtin, or "a && b") or a mistyped flag.
 func notProgram(name string) string {
 	shells := strings.Fields(". [[ alias bg cd command eval exec export fg function if for set shopt source trap ulimit umask unset until wait while")
 	switch {
@@ -119,8 +120,8 @@ func notProgram(name string) string {
 	return ""
 }
 
-// withEnv returns env with more entries, each "KEY=value". They replace entries of the same key: with
-// two of them, some programs would take the first and others the last.
+// SetEnv returns a copy of env with the given "KEY=value" entries. They replace entries with the same
+// key, because with duplicates some programs use the first and others the last.
 func SetEnv(env []string, more ...string) []string {
 	env = slices.DeleteFunc(slices.Clone(env), func(old string) bool {
 		return slices.ContainsFunc(more, func(entry string) bool {

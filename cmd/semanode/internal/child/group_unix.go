@@ -14,44 +14,44 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 )
 
-// supported is nil where commands can be run under a hold.
+// Supported returns an error if this system cannot run commands under a lock.
 func Supported() error { return nil }
 
-// group is the process group of a command that was started. One goroutine starts, signals and reaps
-// it. So no signal can go to another process that got the same number after the command was reaped.
+// group is the process group of a running command. One goroutine starts, signals and reaps it, so a
+// signal cannot reach an unrelated process that reused the pid after the command was reaped.
 type group struct {
 	*Command
-	pid      int // of the command
-	shared   int // the process group that it shares with others; 0 if it has its own, whose number is pid
+	pid      int
+	shared   int // ID of the group that it shares with other processes; 0 if it has its own, whose ID is pid
 	hold     Lease
 	terminal terminal
 
-	reaped  bool // the command has ended
-	gone    bool // and so has every other process of its group
+	reaped  bool // the command has exited
+	gone    bool // all other processes of the group have exited too
 	outcome Outcome
 
-	gotInterrupt   bool      // this process was sent SIGINT, and has passed it on
-	stopBegan      time.Time // when it was sent SIGTERM; zero if it was not
-	leftoversUntil time.Time // until when processes that outlive the command may end by themselves
-	toldLate       bool      // a message said that it does not end
+	gotInterrupt   bool      // this process received SIGINT and forwarded it
+	stopBegan      time.Time // when the group was sent SIGTERM, or zero
+	leftoversUntil time.Time // end of the grace period for processes that outlive the command
+	toldLate       bool      // the user was warned that the command survived SIGKILL
 }
 
-// run starts the command and returns when its whole group has exited. It does not start the command if the
-// lock is already lost or an interrupt is pending. An error means that the command was not started.
+// Run starts the command and returns when its whole group has exited. It does not start the command if
+// the lock is already lost or an interrupt is pending. An error means that the command was not started.
 //
-// Signals are forwarded to the group. If the lock is lost, run stops the group. It also stops processes that the
-// command leaves behind in its group, because they must not work once another client holds the lock.
+// Signals are forwarded to the group. If the lock is lost, Run stops the group. It also stops processes
+// that the command leaves behind in its group, because they must not work once another client holds the
+// lock.
 //
-// The process must have no other children, as run reaps every child that ends.
+// The process must have no other children, because Run reaps every child that exits.
 func (c *Command) Run(hold Lease, signals <-chan os.Signal) (Outcome, error) {
-	// Where the kernel ends a command with its parent, it does so with the thread
-	// that started it.
+	// The kernel ties dieWithParent to the thread that started the command, not to the process.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	children := make(chan os.Signal, 1) // one is enough: it only says that there is something to reap
+	children := make(chan os.Signal, 1) // one pending signal is enough, because reap collects all children
 	signal.Notify(children, syscall.SIGCHLD)
 	defer signal.Stop(children)
-	suspend := make(chan os.Signal, 1) // Ctrl-Z has stopped this process until now
+	suspend := make(chan os.Signal, 1) // until now, Ctrl-Z has suspended this process
 	if !signal.Ignored(syscall.SIGTSTP) {
 		signal.Notify(suspend, syscall.SIGTSTP)
 		defer signal.Stop(suspend)
@@ -69,7 +69,7 @@ func (c *Command) Run(hold Lease, signals <-chan os.Signal) (Outcome, error) {
 	}
 	c.Started = true
 	g.watch(signals, suspend, children)
-	if hold.Context().Err() != nil && !g.outcome.Lost { // both happened while this process was suspended
+	if hold.Context().Err() != nil && !g.outcome.Lost { // the exit and the loss both happened while this process was suspended
 		g.outcome.Lost = true
 		c.Report("lock lost by the time the command exited")
 	}
@@ -103,7 +103,7 @@ func (c *Command) start(hold Lease) (*group, error) {
 	dieWithParent(attr)
 	pid, err := syscall.ForkExec(c.Path, c.Args, &syscall.ProcAttr{Env: c.Env, Files: c.Files, Sys: attr})
 	if err != nil {
-		if attr.Foreground { // it came that far
+		if attr.Foreground { // the child may have taken the terminal before exec failed
 			t.allowChanges()
 			t.set(syscall.Getpgrp())
 		}
@@ -119,7 +119,8 @@ func (c *Command) start(hold Lease) (*group, error) {
 	return &group{Command: c, pid: pid, shared: home, hold: hold, terminal: t}, nil
 }
 
-// watch returns when the command and its group have ended, or when the group has outlasted SIGKILL.
+// supervise returns when the command and its group have exited, or when processes of the group have
+// survived SIGKILL.
 func (g *group) watch(signals, suspend, children <-chan os.Signal) {
 	lost := g.hold.Context().Done()
 	for {
@@ -128,7 +129,7 @@ func (g *group) watch(signals, suspend, children <-chan os.Signal) {
 			return
 		}
 		var again <-chan time.Time
-		if g.reaped || g.stopping() { // otherwise a signal will tell of any change
+		if g.reaped || g.stopping() { // otherwise SIGCHLD announces any change
 			again = time.After(g.lookEvery())
 		}
 		select {
@@ -146,8 +147,7 @@ func (g *group) watch(signals, suspend, children <-chan os.Signal) {
 	}
 }
 
-// reap collects the children that have ended or stopped: the command, and processes of its group that
-// have lost their parent and were adopted.
+// reap collects the children that have exited or were suspended: the command and any adopted orphans.
 func (g *group) reap() {
 	for {
 		var status syscall.WaitStatus
@@ -155,7 +155,7 @@ func (g *group) reap() {
 		switch {
 		case err == syscall.EINTR:
 			continue
-		case err == syscall.ECHILD && g.reaped: // there are no children at all, not even outside its group
+		case err == syscall.ECHILD && g.reaped: // no children are left, inside or outside the group
 			g.gone = true
 			return
 		case err != nil || pid == 0:
@@ -173,8 +173,8 @@ func (g *group) reap() {
 	}
 }
 
-// tellCrash says that a signal ended the command, unless somebody asked it to end. A shell would say so
-// of its own children, but it sees only this process, which exits normally.
+// reportCrash reports that a signal terminated the command, unless that was a request to stop. A shell
+// reports this for its own children, but it sees only this process, which exits normally.
 func (g *group) tellCrash(by syscall.Signal) {
 	switch by {
 	case syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE:
@@ -185,8 +185,8 @@ func (g *group) tellCrash(by syscall.Signal) {
 	}
 }
 
-// over reports whether the watch can end. It never does before the command has ended: callers rely on
-// the command having ended when this process has.
+// done reports whether supervise can return. It is never true before the command has exited, because
+// callers rely on the command being gone when this process exits.
 func (g *group) over() bool {
 	if !g.reaped {
 		return false
@@ -202,10 +202,10 @@ func (g *group) over() bool {
 	return g.outcome.Survivors
 }
 
-// forward passes a signal on to the whole group.
+// forward sends a signal to the whole group.
 func (g *group) forward(sig os.Signal) {
 	g.gotInterrupt = g.gotInterrupt || sig == syscall.SIGINT
-	if sig != syscall.SIGPIPE { // the reader of this process's messages has gone, which is not the command's business
+	if sig != syscall.SIGPIPE { // concerns this process's stderr, not the command
 		g.signal(sig.(syscall.Signal))
 	}
 }
@@ -214,7 +214,7 @@ func (g *group) signal(sig syscall.Signal) {
 	switch {
 	case g.gone:
 	case g.shared == 0:
-		_ = syscall.Kill(-g.pid, sig) // over finds out whether it had an effect
+		_ = syscall.Kill(-g.pid, sig) // done checks whether it had an effect
 	default:
 		for _, one := range g.members() {
 			one.send(sig)
@@ -222,16 +222,17 @@ func (g *group) signal(sig syscall.Signal) {
 	}
 }
 
-// members returns the processes of a command that shares its group. The command may have moved to a
-// group of its own, as shells and timeout do, so they are searched for in both.
+// members returns the processes of a command that shares its group. It also searches the group with the
+// command's pid, because shells and timeout move to a group of their own.
 func (g *group) members() []member { return groupMembers(g.shared, g.pid) }
 
-// empty reports whether every process of the group has ended, once the command has.
+// empty reports whether every process of the group has exited. The command itself must have been
+// reaped.
 func (g *group) empty() bool {
 	if g.shared == 0 {
 		return errors.Is(syscall.Kill(-g.pid, 0), syscall.ESRCH)
 	}
-	for range 2 { // a process that ended during the first search may have left a child that was not seen
+	for range 2 { // a process that exited during the first search may have left a child that the search missed
 		if len(g.members()) != 0 {
 			return false
 		}
@@ -239,7 +240,7 @@ func (g *group) empty() bool {
 	return true
 }
 
-// stopLost stops the group because the hold has ended.
+// stopLost stops the group because the lock was lost.
 func (g *group) stopLost() {
 	if g.outcome.Lost {
 		return
@@ -251,7 +252,7 @@ func (g *group) stopLost() {
 
 func (g *group) stopping() bool { return !g.stopBegan.IsZero() }
 
-// stop sends SIGTERM to the group, unless it is time for SIGKILL already.
+// stop sends SIGTERM to the group, unless it is already time for SIGKILL.
 func (g *group) stop() {
 	if g.stopping() {
 		return
@@ -263,7 +264,8 @@ func (g *group) stop() {
 	}
 }
 
-// enforceStop sends the signals that are due to a group that has to end.
+// enforceStop stops leftover processes after their grace period, and escalates to SIGKILL when it is
+// due.
 func (g *group) enforceStop() {
 	now := time.Now()
 	if !g.stopping() && g.reaped && !now.Before(g.leftoversUntil) {
@@ -275,7 +277,7 @@ func (g *group) enforceStop() {
 	}
 	deadline := g.hold.Deadline()
 	if !now.Before(g.KillAt(g.stopBegan, deadline)) {
-		g.signal(syscall.SIGKILL) // each time: one of them may have forked since the last one
+		g.signal(syscall.SIGKILL) // repeated, because a process may have forked since the last signal
 	}
 	if !g.reaped && !g.toldLate && !now.Before(g.giveUpAt(g.stopBegan, deadline)) {
 		g.toldLate = true

@@ -12,19 +12,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lastSignal is the highest number of a signal.
+// lastSignal is the highest signal number.
 const lastSignal = 64
 
-// ignoredAtStart returns the signals that this process was started to ignore. systemd does that with
-// SIGPIPE, nohup with SIGHUP, and the trap of a shell with any. The command has to inherit it.
+// ignoredAtStart returns the signals that were ignored when this process started. systemd ignores
+// SIGPIPE, nohup ignores SIGHUP, and a shell's trap can ignore any signal. The command must inherit
+// these settings.
 //
-// Go's runtime replaces most of that by its own handlers before the program begins, and tells only about
-// SIGHUP and SIGINT. It keeps the handlers that it found in a table, but a program cannot get at it: the
-// linker refuses its name, and released binaries have no symbols. The kernel does not remember them
-// either. So this function searches the process's own memory for the table, by a mark that it makes the
-// runtime leave there. If it finds none, it returns what the runtime tells.
+// The Go runtime installs its own handlers before main runs, and [signal.Ignored] then reports the
+// original setting only for SIGHUP and SIGINT. The kernel does not remember it either. The only record
+// is the runtime's table of the handlers that it replaced (runtime.fwdSig), which [initialHandlers]
+// locates. If that fails, the result falls back to what signal.Ignored and the kernel report.
 //
-// It must be called before anybody asks for SIGTTIN or SIGTTOU. It changes no handler for good.
+// ignoredAtStart must be called before any signal.Notify for SIGTTIN or SIGTTOU. It restores the
+// handlers that it changes.
 func ignoredAtStart() (ignored []syscall.Signal) {
 	now := ignoredNow()
 	table := initialHandlers()
@@ -36,17 +37,18 @@ func ignoredAtStart() (ignored []syscall.Signal) {
 	return ignored
 }
 
-// ignoredNow has a bit for each signal that this process ignores, the lowest for signal 1.
+// ignoredNow returns a bit mask of the signals that this process currently ignores. The lowest bit is
+// signal 1.
 func ignoredNow() uint64 {
-	status, _ := os.ReadFile("/proc/self/status") // without it, none is known
+	status, _ := os.ReadFile("/proc/self/status") // on error the mask is empty
 	_, rest, _ := strings.Cut(string(status), "\nSigIgn:\t")
 	mask, _, _ := strings.Cut(rest, "\n")
 	n, _ := strconv.ParseUint(mask, 16, 64)
 	return n
 }
 
-// action is a struct sigaction. It is large enough for that of every processor, and is only ever given
-// back to the kernel as it came.
+// action is an opaque struct sigaction, large enough for every architecture. Its first word is the
+// handler, and the zero value is the default action.
 type action [16]uintptr
 
 const sigIgn = 1 // SIG_IGN
@@ -55,9 +57,18 @@ func sigaction(sig syscall.Signal, set, old *action) {
 	_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(set)), uintptr(unsafe.Pointer(old)), 8, 0, 0)
 }
 
-// initialHandlers returns the runtime's table of the handlers that it found at the start, by signal, or nil.
-// The mark is the address of the runtime's own handler, twice in a row. It gets there when two signals
-// that the runtime does not touch by itself have this handler at the moment in which they are asked for.
+// initialHandlers returns a copy of runtime.fwdSig, indexed by signal, or nil if it cannot find the
+// table.
+//
+// This depends on runtime internals. There is no supported access: the linker rejects a go:linkname for
+// the table, and released binaries have no symbols. So the function makes the runtime write a marker
+// into the table, and then searches the program's data segments for it. The runtime saves the current
+// handler of a signal when Notify first enables it, and does not enable SIGTTIN and SIGTTOU by itself.
+// Giving both the runtime's own handler just before Notify therefore stores that address in two
+// adjacent entries.
+//
+// Memory is read through /proc/self/mem, so a wrong address cannot crash the process.
+// TestIgnoredSignalsAreDetected in package lockcmd fails if a new Go version breaks the search.
 func initialHandlers() []uintptr {
 	var own action
 	sigaction(syscall.SIGSEGV, nil, &own)
@@ -69,7 +80,7 @@ func initialHandlers() []uintptr {
 		sigaction(sig, &own, &was)
 		signal.Notify(unwanted, sig)
 		defer func() {
-			signal.Ignore(sig) // the runtime lets go of it
+			signal.Ignore(sig) // makes the runtime remove its handler
 			sigaction(sig, &was, nil)
 		}()
 	}
@@ -80,7 +91,7 @@ func initialHandlers() []uintptr {
 	defer memory.Close()
 
 	const length, word = lastSignal + 1, int(unsafe.Sizeof(own[0]))
-	window := make([]uintptr, 1<<14) // what is not to be missed between two of them is in both
+	window := make([]uintptr, 1<<14) // successive windows overlap by the length of the table
 	raw := unsafe.Slice((*byte)(unsafe.Pointer(&window[0])), len(window)*word)
 	for _, part := range variablesInMemory() {
 		for at := part.from; at < part.to; at += int64((len(window) - length) * word) {
@@ -97,10 +108,10 @@ func initialHandlers() []uintptr {
 
 type memoryPart struct{ from, to int64 }
 
-// variablesInMemory is where the program's variables are.
+// dataSegments returns the address ranges that hold the program's global variables.
 func variablesInMemory() (all []memoryPart) {
-	maps, _ := os.ReadFile("/proc/self/maps") // without it, they are nowhere
-	end := int64(-1)                          // of the last one
+	maps, _ := os.ReadFile("/proc/self/maps") // on error there are no segments
+	end := int64(-1)                          // end of the previous segment
 	for line := range strings.Lines(string(maps)) {
 		fields := strings.Fields(line)
 		var part memoryPart
@@ -108,7 +119,7 @@ func variablesInMemory() (all []memoryPart) {
 			continue
 		}
 		ofProgram := len(fields) > 5 && strings.HasPrefix(fields[5], "/")
-		if strings.HasPrefix(fields[1], "rw") && (ofProgram || part.from == end) { // those that begin as zero follow at once
+		if strings.HasPrefix(fields[1], "rw") && (ofProgram || part.from == end) { // the anonymous BSS mapping directly follows the data
 			all = append(all, part)
 			end = part.to
 		}

@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// dieWithParent does nothing: this system has no such feature.
+// dieWithParent does nothing: only Linux supports it.
 func dieWithParent(*syscall.SysProcAttr) {}
 
-// adoptOrphans does nothing: the first process of the system adopts orphans.
+// adoptOrphans does nothing: init adopts orphans.
 func adoptOrphans() {}
 
-// ignoredAtStart returns the signals that this process was started to ignore, as far as Go's
-// runtime knows them.
+// ignoredAtStart returns the signals that were ignored when this process started, as far as the Go
+// runtime reports them.
 func ignoredAtStart() (ignored []syscall.Signal) {
 	for sig := syscall.Signal(1); sig < 32; sig++ {
 		if signal.Ignored(sig) {
@@ -41,8 +41,8 @@ func groupMembers(...int) []member { return nil }
 
 func wakeAfter(time.Duration) (undo func(), err error) { return nil, errors.ErrUnsupported }
 
-// stopLike suspends this process's group, for a shell to resume it. It does not use SIGTSTP, which
-// this process handles itself.
+// suspendProcess suspends this process's group until a shell resumes it, and reports whether it was
+// suspended. It uses SIGTTIN, because this process handles SIGTSTP itself.
 func stopLike(whom int, _ syscall.Signal) bool {
 	resumed := make(chan os.Signal, 1)
 	signal.Notify(resumed, syscall.SIGCONT)
@@ -51,7 +51,7 @@ func stopLike(whom int, _ syscall.Signal) bool {
 	select {
 	case <-resumed:
 		return true
-	case <-time.After(250 * time.Millisecond): // no shell could resume it, so the signal was ignored
+	case <-time.After(250 * time.Millisecond): // the kernel ignored the signal, because there is no shell to resume the group
 		return false
 	}
 }

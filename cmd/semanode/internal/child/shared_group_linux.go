@@ -13,27 +13,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A script or a pipeline on a terminal is one process group. Its processes share the terminal and get
-// the signals of Ctrl-C and Ctrl-Z together. A command under lock has to stay in that group to be
-// treated like the others. So it takes the place of this process there, which moves to a group of its
-// own. To stop the command, this process then cannot signal the whole group: it looks for the
-// command's descendants in it.
+// A script or pipeline on a terminal is one process group. Its processes share the terminal and all
+// receive Ctrl-C and Ctrl-Z. The command must stay in that group to be treated like the others, so it
+// takes the place of this process, which moves to a group of its own. This process then cannot stop the
+// command by signaling the whole group. It searches the group for its own descendants instead.
 //
-// A command that is alone in the foreground gets a group of its own, as a shell would give it. Some
-// programs, such as timeout, behave differently otherwise.
+// A command that is alone in the foreground gets its own group, as it would from a shell. Some
+// programs, such as timeout, depend on that.
 
-// sharedGroup returns the group in which a command has to stay, 0 if it gets its own.
+// sharedGroup returns the process group that the command must stay in, or 0 if it gets its own.
 func sharedGroup(alone bool) int {
 	pid, group := os.Getpid(), unix.Getpgrp()
 	if session, err := unix.Getsid(0); err != nil || session == pid || group == pid && alone {
-		return 0 // there is no shell above it, or no other process beside it
+		return 0 // there is no parent shell, or no other process in the group
 	}
 	return group
 }
 
 // leaveGroup moves this process to another group, so that Ctrl-C reaches the command and not this
-// process. The old group exists until settled is called, even if it is empty, so that the command can
-// be started in it.
+// process. A zombie child keeps the old group in existence until release is called, so that the command
+// can be started in it.
 func leaveGroup() (settled func(), err error) {
 	keeper, err := forkExited()
 	if err != nil {
@@ -42,7 +41,7 @@ func leaveGroup() (settled func(), err error) {
 	settled = func() { reapOne(keeper) }
 	if pid := os.Getpid(); unix.Getpgrp() != pid {
 		err = unix.Setpgid(0, 0)
-	} else { // this process cannot leave the group that has its own number by founding one: a child founds another
+	} else { // a group leader cannot create a new group, because the ID would be the same, so a child creates one
 		var other int
 		if other, err = forkExited(); err == nil {
 			err = errors.Join(unix.Setpgid(other, other), unix.Setpgid(0, other))
@@ -56,11 +55,11 @@ func leaveGroup() (settled func(), err error) {
 	return settled, nil
 }
 
-// member is a process, as /proc describes it.
+// process describes a process as /proc does.
 type member struct {
 	pid, parent, group int
 	ended              bool
-	began              uint64 // start time: with the pid, it identifies a process for good
+	began              uint64 // start time; together with pid it identifies a process even if the pid is reused
 }
 
 func readMember(pid int) (r member, ok bool) {
@@ -68,7 +67,7 @@ func readMember(pid int) (r member, ok bool) {
 	if err != nil {
 		return r, false
 	}
-	text := string(stat) // PID (NAME) STATE PARENT GROUP …, and the name may have anything in it
+	text := string(stat) // PID (NAME) STATE PARENT GROUP ..., where NAME may contain any character
 	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
 	if len(fields) < 20 {
 		return r, false
@@ -78,9 +77,9 @@ func readMember(pid int) (r member, ok bool) {
 	return r, err == nil
 }
 
-// groupMembers returns the descendants of this process that are in one of the groups. It leaves out those
-// that have ended and that another process has to reap. A process that loses its parent becomes a child
-// of this one, see [adoptOrphans], so it stays a descendant.
+// groupMembers returns the descendants of this process that are in one of the groups. It omits zombies
+// that another process must reap. An orphan becomes a child of this process (see [adoptOrphans]), so it
+// remains a descendant.
 func groupMembers(groups ...int) (all []member) {
 	proc, err := os.Open("/proc")
 	if err != nil {
@@ -119,10 +118,10 @@ func groupMembers(groups ...int) (all []member) {
 	return all
 }
 
-// send signals this very process, and not another one that has got its pid since.
+// send signals the process, unless its pid has been reused since.
 func (r member) send(sig syscall.Signal) {
 	fd, err := unix.PidfdOpen(r.pid, 0)
-	if err != nil { // it is gone, or the kernel is older than 5.3
+	if err != nil { // the process is gone, or the kernel is older than 5.3
 		if err == unix.ENOSYS {
 			_ = unix.Kill(r.pid, sig)
 		}
@@ -134,12 +133,13 @@ func (r member) send(sig syscall.Signal) {
 	}
 }
 
-// wakeAfter resumes this process, should it be suspended, after d and then every second, until undone.
+// wakeAfter arranges for SIGCONT to resume this process after d, and then every second, until undo is
+// called.
 func wakeAfter(d time.Duration) (undo func(), err error) {
 	event := struct { // struct sigevent
 		value          uintptr
 		signal, notify int32
-		_              [56]byte // more than any processor's form has
+		_              [56]byte // padding, enough for every architecture
 	}{signal: int32(unix.SIGCONT)} // SIGEV_SIGNAL is 0
 	var timer int32
 	if _, _, errno := syscall.RawSyscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&timer))); errno != 0 {
@@ -154,9 +154,9 @@ func wakeAfter(d time.Duration) (undo func(), err error) {
 	return undo, nil
 }
 
-// stopLike suspends this process (whom is its pid) or its group (0) by a signal that it handles otherwise.
-// It returns when the process is resumed. It reports false if the process was not suspended: the kernel
-// does not do that if there is no shell to resume it.
+// suspendProcess suspends this process (target is its pid) or its group (target is 0) with the default
+// action of sig, which it otherwise handles. It returns when the process is resumed. It reports false
+// if the kernel ignored the signal, as it does when there is no shell to resume the process.
 func stopLike(whom int, sig syscall.Signal) bool {
 	resumed := make(chan os.Signal, 1)
 	signal.Notify(resumed, syscall.SIGCONT)
@@ -164,7 +164,7 @@ func stopLike(whom int, sig syscall.Signal) bool {
 	var byDefault, was action
 	sigaction(sig, &byDefault, &was)
 	_ = unix.Kill(whom, sig)
-	for range 2 { // the timer went on during the suspension, and may be seen before the signal
+	for range 2 { // the first timer may expire during the suspension and be selected before the signal
 		select {
 		case <-resumed:
 			sigaction(sig, &was, nil)

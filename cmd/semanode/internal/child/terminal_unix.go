@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal is the controlling terminal of this process, if there is one. It belongs to one process
-// group at a time, which may read from it and gets the signals of Ctrl-C and Ctrl-Z.
-type terminal struct{ fd int } // -1: there is none
+// terminal is the controlling terminal of this process, if any. It belongs to one process group at a
+// time, the foreground group, which may read from it and receives Ctrl-C and Ctrl-Z.
+type terminal struct{ fd int } // -1 if there is none
 
 func openTerminal() terminal {
 	fd, err := unix.Open("/dev/tty", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOCTTY, 0)
@@ -37,7 +37,7 @@ func isTerminal(fd uintptr) bool {
 // isOurs reports whether the terminal belongs to this process's group.
 func (t terminal) isOurs() bool { return t.belongsTo(unix.Getpgrp()) }
 
-// inForeground reports whether Ctrl-C reaches this process.
+// InForeground reports whether Ctrl-C reaches this process.
 func InForeground() bool {
 	t := openTerminal()
 	defer t.close()
@@ -52,8 +52,8 @@ func (t terminal) belongsTo(group int) bool {
 	return err == nil && now == group
 }
 
-// give passes the terminal from one group to another. If it belongs to a third group by now, for
-// example because of a shell, it stays there.
+// give passes the terminal from one group to another. It does nothing if a third group, such as a
+// shell's, has taken the terminal in the meantime.
 func (t terminal) give(from, to int) {
 	if t.belongsTo(from) {
 		t.set(to)
@@ -64,33 +64,33 @@ func (t terminal) set(group int) {
 	_ = unix.IoctlSetPointerInt(t.fd, unix.TIOCSPGRP, group) // if it fails, the shell restores the terminal itself
 }
 
-// allowChanges lets this process pass on the terminal while it belongs to another group. It must be
-// called after the command was started, which would inherit the setting.
+// allowChanges lets this process change the foreground group while it is in the background. Call it
+// only after starting the command, which would otherwise inherit the ignored SIGTTOU.
 func (t terminal) allowChanges() {
 	if t.fd >= 0 {
 		signal.Ignore(syscall.SIGTTOU)
 	}
 }
 
-// stopped is called when a signal has suspended the command.
+// handleSuspended is called when a signal has suspended the command.
 func (g *group) stopped(by syscall.Signal) {
 	switch {
 	case g.stopping():
 	case g.shared != 0 && (by == syscall.SIGTSTP || by == syscall.SIGTTIN || by == syscall.SIGTTOU):
 		g.suspendShared(by)
-	case (by == syscall.SIGTTIN || by == syscall.SIGTTOU) && g.terminal.isOurs(): // it was started without the terminal, and needs it now
+	case (by == syscall.SIGTTIN || by == syscall.SIGTTOU) && g.terminal.isOurs(): // the command started in the background and now needs the terminal
 		g.terminal.give(unix.Getpgrp(), g.pid)
 		g.signal(syscall.SIGCONT)
 	case by == syscall.SIGTSTP || by == syscall.SIGTTIN || by == syscall.SIGTTOU:
 		g.suspend(by)
 	}
-	// After a SIGSTOP, wait: whoever has sent it will also resume the command.
+	// SIGSTOP needs no action: its sender is responsible for resuming the command.
 }
 
-// suspend suspends this process and the whole group, for a shell to resume them. If the hold ends
-// meanwhile, the command is never resumed.
+// suspend suspends the command's group and this process until a shell resumes them. If the lock is lost
+// in the meantime, the command is stopped instead of resumed.
 func (g *group) suspend(by syscall.Signal) {
-	g.signal(syscall.SIGSTOP) // also processes of the group that ignored Ctrl-Z
+	g.signal(syscall.SIGSTOP) // includes processes that ignored Ctrl-Z
 	had := g.terminal.belongsTo(g.pid)
 	g.terminal.give(g.pid, unix.Getpgrp())
 	stopLike(0, by) // suspends the whole job, as Ctrl-Z does
@@ -104,21 +104,21 @@ func (g *group) suspend(by syscall.Signal) {
 	g.signal(syscall.SIGCONT)
 }
 
-// overdue reports whether the command should have been told to stop while this process was suspended.
+// mustStop reports whether the lock was lost, or the wind-down began, while this process was suspended.
 func (g *group) overdue() bool {
 	return g.hold.Context().Err() != nil || time.Until(g.hold.Deadline()) < g.WindDown
 }
 
-// suspendShared is suspend for a command that shares its group with others. A shell resumes them all at
-// once, but the command must not go on if its hold has ended. So this process wakes up in time to stop
-// it.
+// suspendShared is suspend for a command that shares its group. A shell resumes the whole group at
+// once, but the command must not continue after the lock is lost. So this process sets a timer that
+// resumes it in time to stop the command.
 func (g *group) suspendShared(by syscall.Signal) {
 	g.signal(syscall.SIGSTOP)
 	undo, err := wakeAfter(time.Until(g.hold.Deadline()) - g.WindDown)
 	if err == nil {
 		defer undo()
 	}
-	if err := unix.Setpgid(0, g.shared); err != nil { // the group has no other process left that could be resumed
+	if err := unix.Setpgid(0, g.shared); err != nil { // the group is empty, so a shell has nothing to resume
 		g.signal(syscall.SIGCONT)
 		return
 	}
@@ -126,7 +126,7 @@ func (g *group) suspendShared(by syscall.Signal) {
 	if g.overdue() {
 		g.stopLost()
 	} else if !resumed {
-		_ = unix.Kill(0, syscall.SIGCONT) // the script that called this process was suspended, too
+		_ = unix.Kill(0, syscall.SIGCONT) // the calling script was suspended too
 	}
 	if settled, err := leaveGroup(); err == nil {
 		settled()

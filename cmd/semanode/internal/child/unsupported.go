@@ -10,7 +10,7 @@ import (
 
 var errUnsupported = errors.New("lock is not supported on this operating system: it requires process groups")
 
-// supported returns an error: this system cannot run commands under a hold.
+// Supported returns an error: this system cannot run commands under a lock.
 func Supported() error { return errUnsupported }
 
 func (c *Command) Run(Lease, <-chan os.Signal) (Outcome, error) { return Outcome{}, errUnsupported }
@@ -19,5 +19,5 @@ func TakeSignals(context.Context) (_ <-chan os.Signal, stop func()) { return nil
 
 func Reraise(error) {}
 
-// inForeground returns false: here, terminals do not belong to process groups.
+// InForeground returns false: this system has no foreground process groups.
 func InForeground() bool { return false }

@@ -6,7 +6,8 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
-// newContainerTopic returns a help topic. It is what "docker run semanode" shows, without a command.
+// newContainerTopic returns the help topic that "docker run semanode" shows when it is given no
+// command.
 func newContainerTopic() *cobra.Command {
 	return &cobra.Command{
 		Use:   "container",

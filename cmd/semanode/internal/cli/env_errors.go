@@ -12,12 +12,12 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-// flagInText finds the flags that an error speaks of.
+// flagInText matches the flags that an error mentions.
 var flagInText = regexp.MustCompile(`--[a-z][a-z-]*[a-z]`)
 
-// nameVariables adds to an error which of the flags that it mentions were set by an environment
-// variable, as the user did not type those. The variable may have been meant for another command:
-// clients and nodes have flags of the same name, and a variable overrides a node's config file.
+// nameVariables adds to err the variables that set the flags it mentions, because the user did not type
+// those. A variable may have been meant for another command: clients and nodes have flags with the same
+// names, and a variable overrides a node's config file.
 func nameVariables(cmd *cobra.Command, err error) error {
 	text, s := err.Error(), settings.Of(cmd)
 	client := &cobra.Command{}

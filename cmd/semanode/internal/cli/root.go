@@ -20,10 +20,10 @@ import (
 )
 
 func init() {
-	cobra.EnableCommandSorting = false // they are listed in the order in which users need them
+	cobra.EnableCommandSorting = false // list commands in the order in which they are added
 }
 
-// newRootCmd returns all commands. name is the name of the program.
+// NewRoot returns the tree of all commands. name is the name by which the program was run.
 func NewRoot(name string) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "semanode",
@@ -42,7 +42,7 @@ $SEMANODE_RPC_TIMEOUT for --rpc-timeout. Flags that must be explicit, such as
 Exit codes: 0 success, 1 failure, 2 usage error, 3 lock busy, not held or not
 found. "semanode lock" exits with the code of the command that it runs, or with
 one listed in its help.` + output.DocsLink + "docs/cli.md",
-		Version:            version.Current().Version, // also adds the flag --version
+		Version:            version.Current().Version, // also adds --version
 		SilenceErrors:      true,
 		SilenceUsage:       true,
 		DisableSuggestions: true, // see suggestion
@@ -79,7 +79,7 @@ one listed in its help.` + output.DocsLink + "docs/cli.md",
 	return root
 }
 
-// refuseUnknownTopics makes help for an unknown command an error.
+// rejectUnknownTopics makes help for an unknown command an error.
 func refuseUnknownTopics(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	for _, help := range root.Commands() {

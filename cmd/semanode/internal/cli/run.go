@@ -17,9 +17,11 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
-// run is the program. From the process around it, it only uses arguments and signals; lock also
-// passes on its files and environment to the command, and serve reads the names of all variables
-// and the service manager's socket. args[0] is the name of the program. It returns the exit code.
+// Run runs the command in args, where args[0] is the program name, and returns the exit code.
+//
+// It uses only its parameters and the process's signals, with these exceptions: lock passes the
+// process's files and environment to its command, and some commands read further variables, such as the
+// access token and the service manager's socket.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, env func(string) string) int {
 	var err error
 	defer func() { child.Reraise(err) }()
@@ -30,7 +32,7 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	root.SetArgs(args[1:])
 	root.SetIn(stdin)
 	root.SetOut(stdout)
-	root.SetErr(secret.Writer(escape.Writer(stderr))) // includes the log of a node, and errors about arguments
+	root.SetErr(secret.Writer(escape.Writer(stderr))) // also filters the log of a node, and errors that quote arguments
 	began := false
 	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		began = true
@@ -62,8 +64,8 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	return exit.Code(err)
 }
 
-// tune sets up a process that will run a node or a benchmark. It must be called first, as it may execute the program
-// again.
+// Tune prepares a process that will run a node or a benchmark. Call it first, because it may re-execute
+// the program.
 func Tune(args []string) {
 	cmd, _, err := NewRoot(args[0]).Find(args[1:])
 	if err == nil && (cmd.Name() == "serve" || cmd.Name() == "bench") {

@@ -12,8 +12,9 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
-// flagSynonyms has the same for flags. Only flags that the command has are suggested, so a word
-// can stand for different flags of different commands.
+// FlagSynonyms maps a flag, optionally with a value, to the names that other programs use for it. Only
+// flags that the command has are suggested, so one word can stand for different flags of different
+// commands.
 var FlagSynonyms = map[string]string{
 	"ttl":             "lease lease-ttl expiry expire expires expiration duration t",
 	"wait":            "wait-timeout lock-timeout wait-time max-wait block blocking w",
@@ -54,8 +55,7 @@ var FlagSynonyms = map[string]string{
 	"host":            "san sans dns ip hostname address",
 }
 
-// suggestion returns what to append to an error about an unknown word of the command line: what was
-// probably meant, or "".
+// suggestion returns a hint to append to an error in the command line, or "".
 func suggestion(cmd *cobra.Command, err error) string {
 	var flag *pflag.NotExistError
 	if errors.As(err, &flag) {
@@ -66,7 +66,7 @@ func suggestion(cmd *cobra.Command, err error) string {
 			return "; " + long
 		}
 	}
-	if strings.HasPrefix(err.Error(), "accepts ") { // a wrong number of arguments
+	if strings.HasPrefix(err.Error(), "accepts ") { // cobra's error for a wrong number of arguments
 		return "; usage: " + cmd.UseLine()
 	}
 	var word string
@@ -101,8 +101,8 @@ func similarCommands(cmd *cobra.Command, word string) (found []string) {
 	return found
 }
 
-// flagSuggestion is [suggestion] for an unknown flag. A long flag with a single dash, as Go's own tools
-// take it, is reported as a group of short ones.
+// flagSuggestion is [suggestion] for an unknown flag. pflag reports a long flag with a single dash, as
+// Go's tools accept it, as a group of short flags.
 func flagSuggestion(cmd *cobra.Command, unknown *pflag.NotExistError) string {
 	word := unknown.GetSpecifiedName()
 	if group := unknown.GetSpecifiedShortnames(); group != "" {
@@ -123,7 +123,7 @@ func flagSuggestion(cmd *cobra.Command, unknown *pflag.NotExistError) string {
 		}
 	}
 	slices.Sort(found)
-	for _, name := range names { // other programs take the beginning of a flag for it
+	for _, name := range names { // other programs accept a prefix of a flag
 		if found == nil && len(word) > 2 && strings.HasPrefix(name, word) {
 			found = []string{"--" + name}
 		}
@@ -137,7 +137,6 @@ func flagSuggestion(cmd *cobra.Command, unknown *pflag.NotExistError) string {
 	return fmt.Sprintf("; did you mean %s?", strings.Join(found, " or "))
 }
 
-// flagNames are the flags of a command.
 func flagNames(cmd *cobra.Command) (names []string) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	return names

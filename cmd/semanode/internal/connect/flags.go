@@ -17,8 +17,8 @@ import (
 
 const DefaultEndpoint = "127.0.0.1:7362"
 
-// request has the flags that all commands share which call a cluster: where to connect, for how
-// long to try, and how to print the answer.
+// Flags holds the flags shared by the commands that call a cluster: where to connect, how long to
+// retry, and how to print the result.
 type Flags struct {
 	Endpoints string
 	tls       requestTLS
@@ -28,7 +28,7 @@ type Flags struct {
 	Printer   func() output.Printer // nil unless the command has --output
 }
 
-// addRequest adds the flags of a request to a command.
+// AddFlags adds the connection flags, --rpc-timeout and --output to cmd.
 func AddFlags(cmd *cobra.Command) *Flags {
 	r := &Flags{}
 	r.AddEndpoints(cmd)
@@ -37,7 +37,8 @@ func AddFlags(cmd *cobra.Command) *Flags {
 	return r
 }
 
-// addEndpoints adds the flags for the addresses of nodes and for TLS.
+// AddEndpoints adds only the connection flags: addresses, TLS, access token and proxy. The caller sets
+// Timeout.
 func (r *Flags) AddEndpoints(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&r.Endpoints, "endpoints", DefaultEndpoint,
 		"node addresses, `HOST:PORT,...`; one reachable node is enough")
@@ -46,7 +47,7 @@ func (r *Flags) AddEndpoints(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&r.Proxy, "use-proxy", false, "connect through $HTTPS_PROXY, subject to $NO_PROXY")
 }
 
-// connect returns a client of the cluster. It does not wait for a connection.
+// Open returns a client for the cluster. It does not wait for a connection.
 func (r *Flags) Open() (*Conn, error) {
 	if r.Timeout <= 0 {
 		return nil, settings.Invalid("rpc-timeout", r.Timeout, "more than 0")
@@ -70,18 +71,18 @@ func (r *Flags) Open() (*Conn, error) {
 	return &Conn{c, files}, nil
 }
 
-// identify adds the access token to the configuration, if there is one.
+// addToken adds the access token, if any, to cfg.
 func (r *Flags) identify(cfg *client.Config) error {
 	if r.tokenFile == "" {
 		cfg.Token = settings.Unquote(os.Getenv(settings.AuthTokenEnv))
 		return nil
 	}
 	cfg.TokenSource = client.TokenFile(r.tokenFile)
-	_, err := cfg.TokenSource() // so that a missing file is reported now, and not as the cause of each failed try
+	_, err := cfg.TokenSource() // report a missing file now, rather than as the cause of each failed attempt
 	return err
 }
 
-// ask calls a function with a client, and with a context that ends after --rpc-timeout.
+// Do calls f with a new client and a context that expires after --rpc-timeout.
 func (r *Flags) Do(cmd *cobra.Command, ask func(ctx context.Context, c *client.Client) error) error {
 	c, err := r.Open()
 	if err != nil {

@@ -16,20 +16,20 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-// A client goes on trying when connections are refused, as they are while a node restarts. People
-// who have no cluster yet would look at a silent terminal meanwhile. So commands tell them soon that
-// nothing listens there, and how to start a cluster.
+// The client retries refused connections, because they are normal while a node restarts. A user who has
+// not started a cluster would see nothing until the timeout. So commands probe the endpoints, and soon
+// report that nothing listens there and how to start a cluster.
 
 const (
-	// noListenerAfter is how long all nodes must have refused connections before people are told.
+	// NoListenerAfter is how long all endpoints must refuse connections before that is reported.
 	NoListenerAfter = 1500 * time.Millisecond
 	noListenerEvery = 250 * time.Millisecond
 )
 
-// noListenerError says that no address in --endpoints has a listener.
+// A NoListenerError reports that nothing listens at any address in --endpoints.
 type NoListenerError struct {
 	endpoints string
-	unknown   string // a host among them that does not exist
+	unknown   string // a host name that does not resolve, if any
 }
 
 func (e *NoListenerError) Error() string {
@@ -41,12 +41,11 @@ func (e *NoListenerError) Error() string {
 		at, settings.EnvName("endpoints"))
 }
 
-// watchListeners finds out, beside the request, whether anybody listens at the endpoints. If nobody
-// does, the context that it returns is cancelled, or, for a command that should keep trying (see
-// [failsFast]), a message says what it waits for. The caller passes the error of the request to
-// told, which stops the watch and returns the error to show.
+// WatchListeners probes the endpoints while a request runs. If nothing listens, it cancels the returned
+// context or, for a command that should keep trying (see [FailsFast]), prints a message. The caller
+// must pass the request's error to finish, which stops the probe and returns the error to report.
 func (r *Flags) WatchListeners(ctx context.Context, cmd *cobra.Command) (_ context.Context, told func(error) error) {
-	if cmd.Flags().Changed("rpc-timeout") || r.Proxy { // the user said how long to try; or a proxy connects, and only it knows who listens
+	if cmd.Flags().Changed("rpc-timeout") || r.Proxy { // the user chose how long to try, or only the proxy can reach the endpoints
 		return ctx, func(err error) error { return err }
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -74,16 +73,16 @@ func (r *Flags) WatchListeners(ctx context.Context, cmd *cobra.Command) (_ conte
 	}
 }
 
-// failsFast reports whether the command gives up if nobody listens. It does if the user did not say
-// where the cluster is, or asks just that. Whoever waits for a hold, or has one, wants it to keep
+// FailsFast reports whether cmd gives up if nothing listens. It does if its purpose is to inspect the
+// cluster, or if it uses the default endpoint. A command that waits for a lock or holds one keeps
 // trying.
 func FailsFast(cmd *cobra.Command) bool {
 	return cmd.Name() == "status" || cmd.Name() == "ui" ||
 		!cmd.Flags().Changed("endpoints") && !cmd.Flags().Changed("wait") && !cmd.Flags().Changed("token")
 }
 
-// findNoListener returns an error if for [noListenerAfter] every endpoint has refused connections, or
-// its host did not exist. It returns nil as soon as one endpoint does neither, or ctx ends.
+// FindNoListener returns an error if, for [NoListenerAfter], every endpoint refused connections or did
+// not resolve. It returns nil as soon as one endpoint behaves otherwise, or ctx is done.
 func FindNoListener(ctx context.Context, endpoints string) *NoListenerError {
 	absent := &NoListenerError{endpoints: endpoints}
 	look := time.NewTicker(noListenerEvery)

@@ -11,10 +11,9 @@ import (
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
-// requestTLS has the TLS files with which a command identifies itself and verifies the nodes.
+// tlsFlags name the files with which a client authenticates itself and verifies the nodes.
 type requestTLS struct{ ca, cert, key, serverName string }
 
-// add adds the flags.
 func (t *requestTLS) add(cmd *cobra.Command) {
 	for _, f := range []struct {
 		to          *string
@@ -29,7 +28,7 @@ func (t *requestTLS) add(cmd *cobra.Command) {
 	}
 }
 
-// apply adds the files to the configuration of a client. They are watched until close is called,
+// apply adds the TLS credentials to cfg. The files are reloaded on change until close is called,
 // because a command may run for days.
 func (t *requestTLS) apply(cfg *client.Config) (close func() error, err error) {
 	if t.ca == "" {
@@ -46,7 +45,7 @@ func (t *requestTLS) apply(cfg *client.Config) (close func() error, err error) {
 	return files.Close, nil
 }
 
-// connection is a client that closes the files of its credentials, too.
+// A Conn is a client that also owns the watcher of its TLS files.
 type Conn struct {
 	*client.Client
 	files func() error

@@ -10,26 +10,27 @@ import (
 	"github.com/semanode/sema/cluster"
 )
 
-// The exit codes are part of the contract with scripts, see the package comment.
+// Exit codes. Scripts rely on them, so they must not change. The documentation of package main
+// describes them.
 const (
 	Success  = 0
 	Failure  = 1
 	Usage    = 2
 	Rejected = 3
-	Removed  = 4 // of serve: the node was removed from its cluster
+	Removed  = 4 // serve only: the node was removed from its cluster
 
-	// Those of lock, which takes all others from the command it runs.
+	// These belong to lock, which otherwise exits with the code of its command.
 	NotAcquired   = 75 // not acquired in time
-	Lost          = 76 // the hold was lost while the command ran
-	SelfDeadlock  = 77 // it would wait for itself
+	Lost          = 76 // the lock was lost while the command ran
+	SelfDeadlock  = 77 // an enclosing lock command holds the lock
 	NotExecutable = 126
 	NotFound      = 127
-	Signaled      = 128 // plus the number of the signal
+	Signaled      = 128 // plus the signal number
 )
 
 func Usagef(format string, args ...any) error { return AsUsage(fmt.Errorf(format, args...)) }
 
-// usage turns an error into a usageError.
+// AsUsage gives err the exit code [Usage]. It returns nil if err is nil.
 func AsUsage(err error) error {
 	if err == nil {
 		return nil
@@ -37,11 +38,11 @@ func AsUsage(err error) error {
 	return &Error{Code: Usage, Err: err}
 }
 
-// exitError is an error with its own exit code. Without a cause, nothing more is printed.
+// An Error is an error with a specific exit code. If Err is nil, no message is printed.
 type Error struct {
 	Code   int
 	Err    error
-	Signal syscall.Signal // if not 0, the process ends by this signal, so that a shell stops the script, too
+	Signal syscall.Signal // if not 0, the process terminates by this signal, so that a shell also aborts its script
 }
 
 func (e *Error) Error() string {

@@ -8,17 +8,17 @@ import (
 	"syscall"
 )
 
-// errInterrupted is the cause with which a command's context ends at the first signal.
+// ErrInterrupted is the cause of a command's context after the first signal.
 var ErrInterrupted = errors.New("interrupted")
 
-// interruptible returns a context that ends at the first SIGINT or SIGTERM, so
-// that the command can clean up. The second ends the process at once.
-// yieldSignals ends that early. stop undoes it and waits for the goroutine.
+// WithInterrupt returns a context that is canceled at the first SIGINT or SIGTERM, so that the command
+// can clean up. A second signal exits the process at once. [YieldSignals] disables both. stop restores
+// the default handling and waits for the goroutine.
 func WithInterrupt(parent context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 2)
 	for _, sig := range []os.Signal{os.Interrupt, syscall.SIGTERM} {
-		if !signal.Ignored(sig) { // a shell makes background processes of a script ignore Ctrl-C
+		if !signal.Ignored(sig) { // a shell ignores SIGINT for the background processes of a script
 			signal.Notify(signals, sig)
 		}
 	}
@@ -34,7 +34,7 @@ func WithInterrupt(parent context.Context) (_ context.Context, stop func()) {
 	}()
 	ctx = context.WithValue(ctx, yieldKey{}, func() { signal.Stop(signals) })
 	return ctx, func() {
-		signal.Stop(signals) // no signal comes after this
+		signal.Stop(signals) // guarantees that nothing more is sent on the channel
 		close(signals)
 		<-ended
 		cancel(nil)
@@ -43,19 +43,19 @@ func WithInterrupt(parent context.Context) (_ context.Context, stop func()) {
 
 type yieldKey struct{}
 
-// yieldSignals leaves signals to the command whose context this is: they no longer end ctx or the process. The command
-// must have installed its own handlers by then.
+// YieldSignals stops the signal handling of the [WithInterrupt] call that returned ctx. The caller must
+// already have installed its own handlers.
 func YieldSignals(ctx context.Context) { ctx.Value(yieldKey{}).(func())() }
 
-// outlivePipes makes writes to stdout and stderr return an error when the reader has gone. Otherwise SIGPIPE ends the
-// process. undo restores that.
+// IgnoreBrokenPipe makes writes to a closed stdout or stderr return an error instead of terminating the
+// process with SIGPIPE. undo restores the default.
 func IgnoreBrokenPipe() (undo func()) {
 	broken := make(chan os.Signal, 1) // never read; it only prevents the default action
 	signal.Notify(broken, syscall.SIGPIPE)
 	return func() { signal.Stop(broken) }
 }
 
-// unlessInterrupted returns err, but nil if a signal made the command stop.
+// UnlessInterrupted returns err, or nil if a signal canceled ctx.
 func UnlessInterrupted(ctx context.Context, err error) error {
 	if errors.Is(context.Cause(ctx), ErrInterrupted) {
 		return nil

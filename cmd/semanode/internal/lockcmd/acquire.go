@@ -76,7 +76,7 @@ func NewAcquire() *cobra.Command {
 	return cmd
 }
 
-// acquisition is one run of the command.
+// acquireCmd holds the flags of acquire.
 type acquisition struct {
 	request       *connect.Flags
 	owner         string
@@ -122,7 +122,7 @@ func (a *acquisition) tryOnce(ctx context.Context, service sema.Service, name st
 	return sema.Info{}, fmt.Errorf("no response to the acquire of %q, so it has been undone: %w", name, cause)
 }
 
-// takeBack undoes an acquire whose token could not be printed.
+// undoUnprinted undoes an acquire whose token could not be printed.
 func (a *acquisition) takeBack(ctx context.Context, service sema.Service, info sema.Info, unprinted error) error {
 	unprinted = fmt.Errorf("cannot print the result: %w", unprinted)
 	if info.Status != sema.Acquired {
@@ -146,7 +146,8 @@ func (a *acquisition) undo(ctx context.Context, service sema.Service, name strin
 	return service.(undoer).Undo(ctx, name)
 }
 
-// waitInLine acquires, and waits for that as long as --wait says. It says once what it waits for.
+// acquireWait waits in the queue for at most --wait. It reports the first queue position on stderr. If
+// the wait runs out, it returns the holder's Info and no error.
 func (a *acquisition) waitInLine(ctx context.Context, cmd *cobra.Command, c *client.Client, service sema.Waiter, name string) (sema.Info, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.wait)
 	defer cancel()
@@ -162,17 +163,17 @@ func (a *acquisition) waitInLine(ctx context.Context, cmd *cobra.Command, c *cli
 	})
 	if err != nil && last.Position != 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) &&
 		!errors.Is(err, sema.ErrNoLeader) && !errors.Is(err, sema.ErrOutcomeUnknown) {
-		held := last.Holder // it waited in vain
-		held.Waiting--      // and does no more
+		held := last.Holder // the wait ran out
+		held.Waiting--      // this client has left the queue
 		return held, nil
 	}
-	if held := (*sema.HeldError)(nil); errors.As(err, &held) { // there was no time to tell it a place
+	if held := (*sema.HeldError)(nil); errors.As(err, &held) { // the wait ran out before the first queue position arrived
 		return held.Info, nil
 	}
 	return info, err
 }
 
-// inLine tells people what they wait for.
+// queueMessage describes the holder and the waiter's queue position.
 func inLine(p sema.Place) string {
 	return fmt.Sprintf("%s; waiting in the queue at position %d", heldBy(p.Holder), p.Position)
 }

@@ -14,16 +14,16 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// errSelfDeadlock is the error of a command that would wait for a semaphore under which it runs itself:
-// that is released only when the command has ended.
+// errSelfDeadlock means that a command would wait for a lock that an enclosing lock command holds. That
+// lock is released only after the command exits.
 var errSelfDeadlock = errors.New("waiting would deadlock")
 
-// holdsEnv is the variable in which lock tells a command all holds that it runs under, the outermost
-// first. SEMA_NAME, SEMA_TOKEN and SEMA_OWNER tell the innermost only.
+// holdsEnv is the variable in which lock passes all enclosing locks to its command, outermost first.
+// SEMA_NAME, SEMA_TOKEN and SEMA_OWNER describe only the innermost.
 const holdsEnv = "SEMA_HOLDS"
 
-// enclosingHold is a hold that this process runs under. It has the name and the owner, too, because
-// a token is unique only within its cluster.
+// enclosingHold is a lock that this process runs under. It includes the name and owner, because a token
+// is unique only within its cluster.
 type enclosingHold struct {
 	name  string
 	token uint64
@@ -32,8 +32,8 @@ type enclosingHold struct {
 
 type holds []enclosingHold
 
-// enclosingHolds reads the holds that this process runs under from its environment. It skips what
-// does not look like one: another program may use the same variables.
+// enclosingHolds reads the enclosing locks from the environment. It skips malformed entries, because
+// another program may use the same variables.
 func enclosingHolds(env func(string) string) (all holds) {
 	for entry := range strings.FieldsSeq(env(holdsEnv)) {
 		parts := strings.Split(entry, "/")
@@ -55,7 +55,8 @@ func enclosingHolds(env func(string) string) (all holds) {
 	return all
 }
 
-// tokenOf returns the token of the innermost hold on a semaphore, or 0. If only a token is known, it may be that.
+// tokenOf returns the token of the innermost enclosing lock with the given name, or 0. A token without
+// a name matches any name.
 func (h holds) tokenOf(name string) uint64 {
 	for _, held := range slices.Backward(h) {
 		if held.name == name || held.name == "" {
@@ -65,7 +66,7 @@ func (h holds) tokenOf(name string) uint64 {
 	return 0
 }
 
-// variables returns what lock puts into the environment of a command that runs under mine as well.
+// variables returns the environment entries for a command that runs under h and also under mine.
 func (h holds) variables(mine enclosingHold) []string {
 	entries := []string{}
 	for _, held := range append(h[:len(h):len(h)], mine) {
@@ -75,9 +76,10 @@ func (h holds) variables(mine enclosingHold) []string {
 		holdsEnv + "=" + strings.Join(entries, " ")}
 }
 
-// check returns an [errSelfDeadlock] if an acquire on these terms could not succeed as long as these holds stand: because
-// it does not fit beside them or, if it waits in line, because somebody in front of it does not. It asks the cluster only
-// if the names match. If the cluster cannot tell, check returns nil, and the wait that follows reports why.
+// check returns [errSelfDeadlock] if an acquire with these terms cannot succeed while the enclosing
+// locks are held: either it conflicts with them or, if it waits, an earlier waiter does. It queries the
+// cluster only if a name matches. If that query fails, check returns nil, and the acquire that follows
+// reports the error.
 func (h holds) check(ctx context.Context, c *client.Client, name string, terms sema.Terms, waits bool) error {
 	req := transport.GetRequest{Name: name}
 	if waits {
@@ -92,7 +94,7 @@ func (h holds) check(ctx context.Context, c *client.Client, name string, terms s
 		}
 		req.Token = held.token
 		now, err := c.Line(ctx, req)
-		if errors.Is(err, sema.ErrDenied) { // who may not read may touch a hold of their own, as the enclosing lock does all the time
+		if errors.Is(err, sema.ErrDenied) { // without read permission, verify the lock by renewing it, as the enclosing command does anyway
 			now.Info, err = c.TouchToken(ctx, name, held.token)
 			now.Info.Token, now.Info.Owner = held.token, held.owner
 		}
@@ -114,7 +116,8 @@ func (h holds) check(ctx context.Context, c *client.Client, name string, terms s
 	return nil
 }
 
-// fitsBeside reports whether somebody else can hold beside these, see [sema.Terms].
+// compatible reports whether a holder with the terms other can hold concurrently with holds. See
+// [sema.Terms].
 func fitsBeside(holds []sema.Terms, other sema.Terms) bool {
 	weights, permits := 0, sema.MaxPermits*(len(holds)+1)
 	for _, t := range append(holds[:len(holds):len(holds)], other) {

@@ -51,7 +51,7 @@ leader, but the result may be out of date.` + output.DocsLink + "docs/cli.md",
 			if err != nil {
 				return rejectIfNotHeld(r.Printer(), args[0], err, fmt.Sprintf("%q is not held", args[0]))
 			}
-			if got.Holders == nil && *holders > 0 && *after == 0 { // the node is of an older version, which knows one holder only
+			if got.Holders == nil && *holders > 0 && *after == 0 { // an older node, which supports only one holder
 				got.Holders = []sema.Info{got.Info}
 			}
 			d := description{info: got.Info, holders: got.Holders, line: got.Line, inFull: cmd.Flags().Changed(holdersFlag)}
@@ -81,7 +81,8 @@ func getHolders(ctx context.Context, get func(context.Context, transport.GetRequ
 
 const holdersFlag = "holders"
 
-// addHolders adds a flag. If it is given, exclusive locks are described in the same way as others.
+// addHoldersFlag adds --holders. If it is given, exclusive locks are described in the same detail as
+// others.
 func addHolders(cmd *cobra.Command) *int {
 	return cmd.Flags().Int(holdersFlag, 10, "number of holders to show, at most 1000")
 }

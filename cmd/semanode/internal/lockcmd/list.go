@@ -50,12 +50,13 @@ released while it runs. --rpc-timeout applies to each page.` + output.DocsLink +
 	return cmd
 }
 
-// semaphoresOf returns what there is to print of a list.
+// describeAll converts a list result for printing. Where an enclosing lock command is among the
+// holders, it comes first.
 func semaphoresOf(list transport.ListResult, holders, inFull bool) []description {
 	all, around := make([]description, len(list.Infos)), enclosingHolds(os.Getenv)
 	for i, info := range list.Infos {
 		s := description{info: info, holders: list.Holders[info.Name], line: list.Lines[info.Name], inFull: inFull}
-		if s.holders == nil && holders { // it is the only one
+		if s.holders == nil && holders { // the node omits the holders if there is only one
 			s.holders = []sema.Info{info}
 		}
 		own := around.tokenOf(info.Name)
@@ -67,7 +68,7 @@ func semaphoresOf(list transport.ListResult, holders, inFull bool) []description
 	return all
 }
 
-// list walks all pages.
+// listAll reads all pages. --rpc-timeout applies to each.
 func listAll(r *connect.Flags, cmd *cobra.Command, req transport.ListRequest) (transport.ListResult, error) {
 	all := transport.ListResult{Lines: map[string][]sema.Ticket{}, Holders: map[string][]sema.Info{}}
 	c, err := r.Open()

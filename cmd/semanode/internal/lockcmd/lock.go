@@ -24,13 +24,13 @@ import (
 )
 
 const (
-	// singleTryTimeout is how long the cluster may take to answer with --wait 0.
+	// singleTryTimeout is how long to wait for a response with --wait 0.
 	singleTryTimeout = 10 * time.Second
-	// releaseTimeout is how long to try to release. After that the hold ends by its own timeout.
+	// releaseTimeout is how long to retry a release. After that, the lock is left to expire.
 	releaseTimeout = 10 * time.Second
 	// undoTimeout is how long to try to undo an acquire whose lock was never used.
 	undoTimeout = 5 * time.Second
-	// minWindDown is the shortest time in which a group of processes can be stopped.
+	// minWindDown is the shortest time in which a process group can be stopped.
 	minWindDown = 10 * time.Millisecond
 )
 
@@ -96,19 +96,19 @@ func NewLock() *cobra.Command {
 	return cmd
 }
 
-// lock is one run of the command.
+// lockCmd holds the flags and arguments of lock.
 type lock struct {
 	name     string
 	owner    string
 	timeout  time.Duration
 	wait     time.Duration
-	forever  bool // there is no limit to the wait, and wait means nothing
+	forever  bool // --wait was not given, so wait is ignored
 	windDown time.Duration
 	terms    *settings.TermsFlags
 	quiet    bool
-	args     []string // of the command to run, its name first
+	args     []string // the command to run and its arguments
 	stderr   io.Writer
-	messages output.Notifier // written to stderr
+	messages output.Notifier // writes to stderr
 }
 
 func (l *lock) validate() error {
@@ -138,10 +138,10 @@ func (l *lock) run(ctx context.Context, r *connect.Flags) error {
 	}
 	defer c.Close()
 	signals, stop := child.TakeSignals(ctx)
-	defer stop() // after the last message: a write to a broken pipe would end the process otherwise
+	defer stop() // runs after the last message, because a write to a broken pipe would then terminate the process
 	l.messages = output.NewNotifier(l.stderr)
 	defer l.messages.Flush()
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx)) // also the hold ends with it
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx)) // canceling it also gives up the lock
 	defer cancel(nil)
 	heard := l.watchListeners(ctx, r)
 	hold, err := l.inLine(ctx, cancel, c.Client, signals)
@@ -153,7 +153,7 @@ func (l *lock) run(ctx context.Context, r *connect.Flags) error {
 		Path: path, Args: l.args, WindDown: l.windDown,
 		Report: func(line string) { l.say(fmt.Sprintf("%q: %s", l.name, line)) },
 		Env:    l.environment(hold.Info()),
-		Files:  []uintptr{0, 1, 2}, // os.Stdin.Fd would set the file to blocking mode, for every process that shares it
+		Files:  []uintptr{0, 1, 2}, // os.Stdin.Fd would set the file to blocking mode for every process that shares it
 	}
 	end, err := cmd.Run(hold, signals)
 	if cmd.Started {
@@ -177,9 +177,9 @@ func (l *lock) run(ctx context.Context, r *connect.Flags) error {
 	return nil
 }
 
-// environment returns the variables of the command.
+// environment returns the environment of the command.
 func (l *lock) environment(hold sema.Info) []string {
-	inherited := slices.DeleteFunc(os.Environ(), func(entry string) bool { // a reader has no slots, though a lock around it may
+	inherited := slices.DeleteFunc(os.Environ(), func(entry string) bool { // a shared lock has no slots, and must not inherit those of an enclosing lock
 		return strings.HasPrefix(entry, "SEMA_SLOT=") || strings.HasPrefix(entry, "SEMA_SLOTS=")
 	})
 	own := append(enclosingHolds(os.Getenv).variables(enclosingHold{l.name, hold.Token, l.owner}), "SEMA_FENCE="+hold.Fence())
@@ -190,15 +190,15 @@ func (l *lock) environment(hold sema.Info) []string {
 	return child.SetEnv(inherited, own...)
 }
 
-// release ends the hold and reports whether it was lost before the command ended. Signals do not
-// interrupt it, as it does not take long.
+// release releases the lock and reports whether it was lost before the command exited. It is brief, so
+// signals do not interrupt it.
 func (l *lock) release(ctx context.Context, hold *client.Lock, end child.Outcome) (lost bool) {
 	if end.Survivors {
 		l.say(fmt.Sprintf("the command left processes that survived SIGKILL: not releasing %q, which expires within %v", l.name, l.longest()))
 		return end.Lost
 	}
 	within := min(l.timeout, releaseTimeout)
-	if end.Lost { // the hold has ended, or will soon
+	if end.Lost { // the lock has expired or is about to
 		within = min(within, time.Until(hold.Deadline()))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), within)
@@ -225,14 +225,15 @@ func (l *lock) undo(ctx context.Context, hold *client.Lock) {
 	}
 }
 
-// longest is how long the hold can last if nobody touches or releases it.
+// maxRemaining returns how long the lock can stay held without a renewal or release.
 func (l *lock) longest() time.Duration { return max(l.timeout, l.terms.AtLeast) }
 
-// say writes a message without waiting for a reader.
+// report writes a message to stderr without blocking.
 func (l *lock) say(line string) { l.messages.Println("semanode: " + output.OneLine(errors.New(line))) }
 
-// inLine acquires the lock. The first interrupt gives up the queue position, and the second terminates the
-// process at once. cancel cancels ctx.
+// acquireInterruptibly acquires the lock, and maps failures to exit codes. The first interrupt gives up
+// the queue position by calling cancel, which must cancel ctx. The second terminates the process at
+// once.
 func (l *lock) inLine(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client, signals <-chan os.Signal) (*client.Lock, error) {
 	answered, ended := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -255,7 +256,7 @@ func (l *lock) inLine(ctx context.Context, cancel context.CancelCauseFunc, c *cl
 	case errors.Is(err, errSelfDeadlock):
 		return nil, &exit.Error{Code: exit.SelfDeadlock, Err: err}
 	case errors.Is(err, sema.ErrHeld) && !errors.Is(err, sema.ErrNoLeader) && l.quiet:
-		return nil, &exit.Error{Code: exit.NotAcquired} // with --quiet this is an expected result, and no error
+		return nil, &exit.Error{Code: exit.NotAcquired} // with --quiet, a busy lock is an expected result and prints nothing
 	case errors.Is(err, sema.ErrHeld), errors.Is(err, sema.ErrNoLeader), errors.Is(err, context.DeadlineExceeded):
 		return nil, &exit.Error{Code: exit.NotAcquired, Err: l.notAcquired(err)}
 	}
@@ -271,10 +272,10 @@ func (l *lock) interrupted(by child.Interruption) error {
 	return end
 }
 
-// notAcquired says who has the semaphore or, if that is unknown, why.
+// notAcquired returns an error that names the holder or, if that is unknown, the cause.
 func (l *lock) notAcquired(err error) error {
 	if held := (*sema.HeldError)(nil); errors.As(err, &held) {
-		err = &sema.HeldError{Info: held.Info} // without its text about the deadline: the error below says that
+		err = &sema.HeldError{Info: held.Info} // drop its text about the deadline, which is added below
 	}
 	if l.wait == 0 {
 		return fmt.Errorf("not acquired: %w", err)
@@ -282,7 +283,8 @@ func (l *lock) notAcquired(err error) error {
 	return fmt.Errorf("not acquired within %v: %w", l.wait, err)
 }
 
-// acquire waits in line, or tries once. The hold ends with ctx.
+// acquire waits in the queue, or tries once. Canceling ctx gives up the lock, even after acquire
+// returns.
 func (l *lock) acquire(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client) (*client.Lock, error) {
 	terms, once := l.terms.Terms(), l.wait == 0 && !l.forever
 	opts := client.LockOptions{Owner: l.owner, Timeout: l.timeout, WindDown: l.windDown,
@@ -304,7 +306,7 @@ func (l *lock) acquire(ctx context.Context, cancel context.CancelCauseFunc, c *c
 	return c.Lock(ctx, l.name, opts)
 }
 
-// checkSelfDeadlock returns an error if this process runs under a hold on the same semaphore.
+// checkSelfDeadlock returns an error if an enclosing lock command would block this acquire.
 func (l *lock) checkSelfDeadlock(ctx context.Context, c *client.Client, terms sema.Terms, waits bool) error {
 	limit := singleTryTimeout
 	if l.wait > 0 {
@@ -315,8 +317,8 @@ func (l *lock) checkSelfDeadlock(ctx context.Context, c *client.Client, terms se
 	return enclosingHolds(os.Getenv).check(ctx, c, l.name, terms, waits)
 }
 
-// cancelAtSignal cancels the wait at the first interrupt, and terminates the process at the second. It returns
-// when answered is closed.
+// cancelAtSignal cancels the wait at the first interrupt, and terminates the process at the second. It
+// returns when done is closed.
 func cancelAtSignal(signals <-chan os.Signal, answered <-chan struct{}, cancel context.CancelCauseFunc) {
 	canceled := false
 	for {

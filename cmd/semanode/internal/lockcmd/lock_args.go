@@ -9,14 +9,14 @@ import (
 )
 
 // commandLine is the command line of lock: NAME [flags] [--] CMD ARGS. After the name, the first word
-// that is no flag begins the command, and everything from there on belongs to it: in "lock a df -h" the
-// -h is df's.
+// that is not a flag starts the command, and the rest belongs to it: in "lock a df -h", the -h is for
+// df.
 type commandLine struct {
 	name    string
 	command []string
 }
 
-// of makes cmd take such a command line. It parses the flags behind the name itself.
+// install makes cmd parse its arguments into l, including the flags after the name.
 func (l *commandLine) of(cmd *cobra.Command) {
 	cmd.Flags().SetInterspersed(false)
 	cmd.ValidArgsFunction = completeCommandLine
@@ -32,7 +32,7 @@ func (l *commandLine) of(cmd *cobra.Command) {
 			return err
 		}
 		if help, _ := cmd.Flags().GetBool("help"); help {
-			return pflag.ErrHelp // cobra shows it
+			return pflag.ErrHelp // makes cobra show the help
 		}
 		if l.command = cmd.Flags().Args(); len(l.command) == 0 {
 			return errors.New("missing command after the lock name: want NAME -- CMD ARGS")
@@ -41,7 +41,7 @@ func (l *commandLine) of(cmd *cobra.Command) {
 	}
 }
 
-// completeCommandLine is for shell completion: of flags behind the name, and of files in the command.
+// completeCommandLine completes flags after the name, and file names in the command.
 func completeCommandLine(cmd *cobra.Command, args []string, word string) (flags []string, _ cobra.ShellCompDirective) {
 	if len(args) == 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp

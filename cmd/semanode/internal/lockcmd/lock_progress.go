@@ -10,19 +10,18 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
 )
 
-// noAnswerAfter is how long to wait for a first answer before a message says that there is none.
+// noResponseAfter is how long to wait for the first response before reporting that there is none.
 const noAnswerAfter = 5 * time.Second
 
-// progress writes messages about a wait in line from a goroutine of its own, so that the wait does not
-// depend on whether anybody reads them.
+// progress reports queue positions from its own goroutine, so that the wait never depends on a reader.
 type progress struct {
 	lock    *lock
-	places  chan sema.Place // the latest only
+	places  chan sema.Place // holds only the latest position
 	stop    chan struct{}
 	running sync.WaitGroup
 }
 
-// reportProgress starts the messages. end stops them and waits.
+// reportProgress starts reporting. Call end to stop.
 func (l *lock) reportProgress() *progress {
 	p := &progress{lock: l, places: make(chan sema.Place, 1), stop: make(chan struct{})}
 	p.running.Go(p.run)
@@ -34,10 +33,10 @@ func (p *progress) end() {
 	p.running.Wait()
 }
 
-// moved reports a new place in line. One goroutine at a time may call it.
+// update reports a new queue position. It must not be called concurrently.
 func (p *progress) moved(place sema.Place) {
 	select {
-	case <-p.places: // an older place that was not reported yet
+	case <-p.places: // discard an older position that was not reported yet
 	default:
 	}
 	p.places <- place
@@ -56,7 +55,7 @@ func (p *progress) run() {
 		case place := <-p.places:
 			mute.Stop()
 			line := inLine(place)
-			if line != said { // another node may have reported the same place
+			if line != said { // after a failover, another node may report the same position
 				p.lock.say(line)
 			}
 			said = line
@@ -64,8 +63,8 @@ func (p *progress) run() {
 	}
 }
 
-// watchListeners says once if nobody listens at the endpoints. Lock keeps trying all the same. The
-// caller calls heard when the cluster has answered.
+// watchListeners reports once if nothing listens at the endpoints, while lock keeps trying. Call stop
+// when the cluster has responded.
 func (l *lock) watchListeners(ctx context.Context, r *connect.Flags) (heard func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var looking sync.WaitGroup

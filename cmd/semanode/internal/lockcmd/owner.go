@@ -6,7 +6,7 @@ import (
 	"os/user"
 )
 
-// defaultOwner returns a description of this process for people who look at the hold.
+// defaultOwner returns USER@HOST:PID.
 func defaultOwner() string {
 	who := "unknown"
 	if u, err := user.Current(); err == nil {

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// unreadEvery is how often a command that may have nothing to print for long looks whether somebody still reads.
+// pipePollInterval is how often watch checks whether its output still has a reader.
 const unreadEvery = 200 * time.Millisecond
 
-// whileRead returns a context that ends when the reader of a pipe has gone. Without it, "semanode watch | head -1" would
-// last until there is something more to print.
+// untilPipeClosed returns a context that is canceled when out is a pipe whose reader has gone. Without
+// it, "semanode watch | head -1" would run until the next change.
 func whileRead(ctx context.Context, out io.Writer) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	file, ok := out.(*os.File)

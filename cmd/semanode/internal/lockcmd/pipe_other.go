@@ -4,5 +4,5 @@ package lockcmd
 
 import "os"
 
-// unread returns false: this system tells with the next write.
+// readerGone returns false: on this system, only the next write detects a closed pipe.
 func unread(*os.File) bool { return false }

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unread reports whether file is a pipe whose reader has gone.
+// readerGone reports whether file is a pipe whose reader has gone.
 func unread(file *os.File) bool {
 	state := []unix.PollFd{{Fd: int32(file.Fd())}}
 	n, err := unix.Poll(state, 0)

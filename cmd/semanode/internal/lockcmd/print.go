@@ -11,33 +11,33 @@ import (
 	"github.com/semanode/sema/internal/text/escape"
 )
 
-// infoJSON is a hold as JSON. Unknown times are left out. The name of the field says whose token it
-// has, so that a script that looks for its own never takes somebody else's.
+// infoJSON is the JSON form of a lock. Unknown times are omitted. The caller's token and another
+// holder's have different keys, so that a script cannot mistake one for the other.
 type infoJSON struct {
 	Status      string       `json:"status"`
 	Name        string       `json:"name"`
 	Owner       string       `json:"owner"`
 	Timeout     string       `json:"timeout"`
-	Token       string       `json:"token,omitempty"`       // the caller's; as a string, since a uint64 does not fit into a JavaScript number
-	HolderToken string       `json:"holderToken,omitempty"` // somebody else's, or that of a hold that has ended
+	Token       string       `json:"token,omitempty"`       // the caller's; a string, because a uint64 does not fit a JavaScript number
+	HolderToken string       `json:"holderToken,omitempty"` // another holder's, or that of a lock that has ended
 	Slots       []int        `json:"slots,omitempty"`       // the caller's
 	Fence       string       `json:"fence,omitempty"`       // the caller's
-	Finished    bool         `json:"finished,omitempty"`    // released, and kept until expiresAt
+	Finished    bool         `json:"finished,omitempty"`    // released, but held until expiresAt
 	Expired     bool         `json:"expired,omitempty"`     // past its deadline, but not reclaimed yet
 	ExpiresAt   time.Time    `json:"expiresAt,omitzero"`
 	CreatedAt   time.Time    `json:"createdAt,omitzero"`
 	UpdatedAt   time.Time    `json:"updatedAt,omitzero"`
-	Holding     int          `json:"holding,omitempty"` // how many hold
-	Holders     []holderJSON `json:"holders,omitempty"` // some of them
+	Holding     int          `json:"holding,omitempty"` // number of holders
+	Holders     []holderJSON `json:"holders,omitempty"` // one page of the holders
 	Waiting     int          `json:"waiting"`
-	Line        []waiter     `json:"line,omitempty"` // the first of them
+	Line        []waiter     `json:"line,omitempty"` // the head of the queue
 
 	// See [sema.Info.PermitUsage].
 	PermitsInUse int `json:"permitsInUse,omitempty"`
 	PermitLimit  int `json:"permitLimit,omitempty"`
 }
 
-// holderJSON is one of those who hold.
+// holderJSON is the JSON form of one holder.
 type holderJSON struct {
 	Owner   string `json:"owner"`
 	Token   string `json:"token"`
@@ -51,7 +51,7 @@ type holderJSON struct {
 	UpdatedAt time.Time `json:"updatedAt"`
 }
 
-// waiter is a place in line as JSON.
+// waiterJSON is the JSON form of a waiter.
 type waiter struct {
 	Position int       `json:"position"`
 	Owner    string    `json:"owner"`
@@ -59,15 +59,15 @@ type waiter struct {
 	output.TermsJSON
 }
 
-// description is what there is to print of a semaphore.
+// A description holds what is printed about one lock.
 type description struct {
 	info    sema.Info
-	holders []sema.Info // some of those who hold
+	holders []sema.Info // one page of the holders
 	line    []sema.Ticket
-	// goOnAfter, unless 0, is the last token of a page of holders that others may follow.
+	// nextAfter is the token for --holders-after if more holders may follow, and otherwise 0.
 	goOnAfter uint64
-	// inFull is true if an exclusive lock is described like any other hold. Without it, programs see what they saw
-	// when there was nothing else.
+	// detailed includes permits, slots and holders even for an exclusive lock. By default they are
+	// omitted, so that the output stays as it was before locks could have several holders.
 	inFull bool
 }
 
@@ -76,7 +76,7 @@ func (s description) full() bool {
 		slices.ContainsFunc(s.line, func(t sema.Ticket) bool { return t.Terms != (sema.Terms{}) })
 }
 
-// holding returns how many hold, 0 if the hold has ended.
+// holding returns the number of holders, or 0 if the lock is no longer held.
 func (s description) holding() int {
 	if s.info.Token == 0 || s.info.Status == sema.ForcedReleased {
 		return 0
@@ -140,12 +140,12 @@ func (s description) toJSON() infoJSON {
 	return out
 }
 
-// info prints one hold, or that there is none.
+// printInfo prints the result of an operation on one lock.
 func printInfo(p output.Printer, info sema.Info) error {
 	return printDescription(p, description{info: info})
 }
 
-// describe prints who holds a semaphore, and who waits for it.
+// printDescription prints a lock with its holders and waiters.
 func printDescription(p output.Printer, s description) error {
 	if p.JSON {
 		return p.Encode(s.toJSON())
@@ -159,7 +159,7 @@ func printDescription(p output.Printer, s description) error {
 		t.Row("timeout:", info.Timeout.String())
 	}
 	if info.Token != 0 {
-		label := "holder's token:" // not the caller's, as in infoJSON
+		label := "holder's token:" // distinguishes it from the caller's token, as in infoJSON
 		if info.Status == sema.Acquired {
 			label = "token:"
 		}
@@ -230,10 +230,10 @@ func describeHolder(h sema.Info) string {
 	return text + ", until " + until(h)
 }
 
-// list prints one row for each semaphore, followed by rows for its other holders and its waiters.
+// printList prints one row for each lock, followed by rows for its other holders and its waiters.
 func printList(p output.Printer, semaphores []description) error {
 	if p.JSON {
-		all := make([]infoJSON, len(semaphores)) // [] if there are none, not null
+		all := make([]infoJSON, len(semaphores)) // encodes as [] rather than null when empty
 		for i, s := range semaphores {
 			all[i] = s.toJSON()
 		}
@@ -294,7 +294,7 @@ func holderRow(name string, h sema.Info) listRow {
 	return r
 }
 
-// until says when a hold ends, unless it is touched.
+// expiry describes when a lock expires unless it is renewed.
 func until(info sema.Info) string {
 	if info.Sharing().Finished {
 		return "finished, kept until " + output.Time(info.ExpiresAt)
@@ -302,7 +302,7 @@ func until(info sema.Info) string {
 	return output.Time(info.ExpiresAt)
 }
 
-// heldBy says who holds, and how many others.
+// heldBy describes the holder of a lock, and how many others there are.
 func heldBy(info sema.Info) string {
 	s := info.Sharing()
 	switch {

@@ -37,7 +37,6 @@ func TestListAlignsWideAndLongNames(t *testing.T) {
 	}
 }
 
-// One long name does not push the columns of all other rows to the right.
 func TestALongName(t *testing.T) {
 	t.Parallel()
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)

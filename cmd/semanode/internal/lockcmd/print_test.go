@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
-// The output for answers that are rare.
+// These results are hard to produce with a real cluster.
 func TestOutput(t *testing.T) {
 	t.Parallel()
 	at := time.Date(2026, 1, 2, 4, 4, 5, 6000, time.FixedZone("CET", 3600))
@@ -105,7 +105,6 @@ func TestOutput(t *testing.T) {
 	}
 }
 
-// If an answer cannot be written, the command fails.
 func TestOutputThatFails(t *testing.T) {
 	t.Parallel()
 	info := sema.Info{Status: sema.Acquired, Name: "a", Token: 1}

@@ -86,10 +86,11 @@ func release(r *connect.Flags, cmd *cobra.Command, name string, token uint64) er
 	})
 }
 
-// toldHolders is how many holds an error lists.
+// maxListedHolders is how many holders an error lists.
 const toldHolders = 10
 
-// whichHold asks for the token of one of several holds, and says which there are.
+// chooseHolderText returns a message that lists the holders and asks the user to choose one by its
+// token.
 func whichHold(got transport.GetResult) string {
 	all := got.Info.Sharing().Holders
 	var text strings.Builder
@@ -103,8 +104,8 @@ func whichHold(got transport.GetResult) string {
 	return text.String()
 }
 
-// forceRelease ends one hold, the only one if token is 0. It never ends a later one, which
-// somebody may have acquired on purpose.
+// forceRelease releases the holder with the given token or, if token is 0, the only holder. It always
+// names a token in its request, so it cannot release a later holder.
 func forceRelease(r *connect.Flags, cmd *cobra.Command, name string, token uint64) error {
 	return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 		if token == 0 {
@@ -126,7 +127,6 @@ func forceRelease(r *connect.Flags, cmd *cobra.Command, name string, token uint6
 	})
 }
 
-// released prints the result of a release.
 func printReleased(p output.Printer, name string, token uint64, released bool) error {
 	if p.JSON {
 		return p.Encode(struct {

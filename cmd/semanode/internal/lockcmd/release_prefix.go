@@ -18,11 +18,11 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
-// lastPageTimeout is how long to wait, after Ctrl-C, for the answer to the current page: it says how many holds were
-// ended.
+// lastPageTimeout is how long to wait after Ctrl-C for the response to the current page, which has the
+// count of released locks.
 const lastPageTimeout = 5 * time.Second
 
-// prefixRelease ends the holds on all names that start with a prefix.
+// prefixRelease force-releases all locks whose names start with a prefix.
 type prefixRelease struct {
 	request     *connect.Flags
 	prefix      string
@@ -71,7 +71,7 @@ func (m *prefixRelease) run(cmd *cobra.Command, force bool) error {
 	return m.release(cmd, c.Client, p, holds)
 }
 
-// printNothingEnded prints that nothing was ended, if the output is JSON.
+// printNothingEnded prints a result of zero released locks if the output is JSON.
 func (m *prefixRelease) printNothingEnded(p output.Printer, holds client.Holds) error {
 	if !p.JSON {
 		return nil
@@ -79,7 +79,7 @@ func (m *prefixRelease) printNothingEnded(p output.Printer, holds client.Holds) 
 	return printPrefixRelease(p, holds, client.Ended{}, false)
 }
 
-// ask asks for confirmation on a terminal. Without one it is an error.
+// confirm prompts for confirmation. Without a terminal it returns a usage error.
 func (m *prefixRelease) ask(cmd *cobra.Command, holds client.Holds) error {
 	refused := exit.Usagef("%s: add --yes to release without confirmation", describeHolds(holds))
 	if !output.IsTerminal(cmd.InOrStdin()) || !output.IsTerminal(cmd.ErrOrStderr()) {
@@ -91,7 +91,7 @@ func (m *prefixRelease) ask(cmd *cobra.Command, holds client.Holds) error {
 		err  error
 	}
 	answer := make(chan line, 1)
-	go func() { // ends with the process, if nobody answers
+	go func() { // runs until the process exits if the user never responds
 		text, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
 		answer <- line{text, err}
 	}()
@@ -100,7 +100,7 @@ func (m *prefixRelease) ask(cmd *cobra.Command, holds client.Holds) error {
 		fmt.Fprintln(cmd.ErrOrStderr())
 		return fmt.Errorf("%w: nothing was released", context.Cause(cmd.Context()))
 	case said := <-answer:
-		if errors.Is(said.err, io.EOF) && said.text == "" { // the input has ended without an answer
+		if errors.Is(said.err, io.EOF) && said.text == "" { // stdin was closed without a response
 			fmt.Fprintln(cmd.ErrOrStderr())
 			return refused
 		}
@@ -111,7 +111,7 @@ func (m *prefixRelease) ask(cmd *cobra.Command, holds client.Holds) error {
 	}
 }
 
-// release ends the holds. Even if it fails or is interrupted, it says how many it has ended.
+// release releases the locks. It reports the count even if it fails or is interrupted.
 func (m *prefixRelease) release(cmd *cobra.Command, c *client.Client, p *stallLimit, holds client.Holds) error {
 	tell := func(done, all uint64) {}
 	if output.IsTerminal(cmd.ErrOrStderr()) {
@@ -141,8 +141,8 @@ func (m *prefixRelease) incomplete(cmd *cobra.Command, holds client.Holds, ended
 	return nil
 }
 
-// stallLimit cancels its context when the cluster has made no progress for some time. After Ctrl-C it leaves the
-// current page [lastPageTimeout].
+// A stallLimit cancels its context when the cluster has made no progress for --rpc-timeout. After
+// Ctrl-C, it gives the current page [lastPageTimeout] to finish.
 type stallLimit struct {
 	ctx    context.Context
 	limit  *time.Timer
@@ -174,7 +174,7 @@ func (m *prefixRelease) stallLimit(outer context.Context) *stallLimit {
 func (p *stallLimit) goOn()  { p.limit.Reset(p.within) }
 func (p *stallLimit) pause() { p.limit.Stop() }
 
-// describeHolds says how many holds there are, and of what.
+// describeHolds describes how many locks match the prefix.
 func describeHolds(h client.Holds) string {
 	verb, noun := "are", "locks"
 	if h.Count == 1 {
@@ -194,15 +194,15 @@ func countEnded(e client.Ended) string {
 	return text
 }
 
-// releasedMany prints what became of many holds.
+// printPrefixRelease prints how many locks matched and how many were released.
 func printPrefixRelease(p output.Printer, holds client.Holds, ended client.Ended, done bool) error {
 	if p.JSON {
 		return p.Encode(struct {
 			Prefix  string `json:"prefix"`
-			Holds   uint64 `json:"holds"`   // that there were
-			Ended   uint64 `json:"ended"`   // that are known to have been ended
-			AtLeast bool   `json:"atLeast"` // perhaps more were
-			Done    bool   `json:"done"`    // none of them is left
+			Holds   uint64 `json:"holds"`   // matching locks
+			Ended   uint64 `json:"ended"`   // locks known to be released
+			AtLeast bool   `json:"atLeast"` // more may have been released
+			Done    bool   `json:"done"`    // no matching lock is left
 		}{holds.Prefix, holds.Count, ended.Holds, ended.AtLeast, done})
 	}
 	text := describeHolds(holds)

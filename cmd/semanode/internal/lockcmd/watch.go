@@ -70,9 +70,9 @@ func NewWatch() *cobra.Command {
 	return cmd
 }
 
-// watch prints changes until the user stops it, or whatever reads them.
+// watch prints changes until the command is interrupted or its output is closed.
 func watch(r *connect.Flags, cmd *cobra.Command, prefix string) error {
-	err := r.Do(cmd, func(ctx context.Context, c *client.Client) error { // so that it ends soon if nobody answers
+	err := r.Do(cmd, func(ctx context.Context, c *client.Client) error { // fail early if no node responds
 		_, err := c.List(ctx, transport.ListRequest{Prefix: prefix, Limit: 1, Stale: true})
 		return err
 	})
@@ -85,7 +85,7 @@ func watch(r *connect.Flags, cmd *cobra.Command, prefix string) error {
 	}
 	defer c.Close()
 	say := func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+text) }
-	silent := true // since a moment ago no node answers
+	silent := true // no node has responded since the timer was last started
 	silence := time.AfterFunc(connect.NoListenerAfter, func() { say("no node is responding; still trying") })
 	defer silence.Stop()
 	ctx, stop := whileRead(cmd.Context(), cmd.OutOrStdout())
@@ -109,7 +109,7 @@ func watch(r *connect.Flags, cmd *cobra.Command, prefix string) error {
 			return err
 		}
 	}
-	return nil // not reached: a watch ends with an error
+	return nil // not reached: Watch always ends with an error
 }
 
 // awaitFree waits until an exclusive acquire of the lock would succeed. It checks the lock before and after the
@@ -157,7 +157,7 @@ func waitFree(r *connect.Flags, cmd *cobra.Command, name string, limit time.Dura
 	return c.AwaitFree(ctx, name)
 }
 
-// changes returns a function that prints changes.
+// changePrinter returns a function that prints successive changes.
 func changePrinter(p output.Printer) func(sema.Change) error {
 	if p.JSON {
 		return func(c sema.Change) error { return p.Encode(httpapi.ChangeToJSON(c)) }
@@ -165,7 +165,7 @@ func changePrinter(p output.Printer) func(sema.Change) error {
 	return (&changeText{Printer: p, ended: map[string][]sema.EndedHold{}}).print
 }
 
-// free prints that nobody holds a semaphore.
+// printFree prints that a lock is free.
 func printFree(p output.Printer, name string) error {
 	if p.JSON {
 		return p.Encode(httpapi.SemaphoreToJSON(sema.Semaphore{Name: name}))

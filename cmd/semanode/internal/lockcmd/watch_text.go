@@ -12,26 +12,26 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
-// changeText prints what has changed, a line for each thing that has happened.
+// changeText prints one line for each event that it infers from a change.
 type changeText struct {
 	output.Printer
 	view  client.View
-	begun bool                        // what there was at first is printed
-	ended map[string][]sema.EndedHold // by name, until the state after it is told
+	begun bool                        // the initial state has been printed
+	ended map[string][]sema.EndedHold // by name, until the lock's next state arrives
 }
 
 func (t *changeText) print(change sema.Change) error {
-	before := map[string]sema.Semaphore{} // whatever may have changed
+	before := map[string]sema.Semaphore{} // previous state of each lock that may have changed
 	for _, e := range change.Ended {
 		t.ended[e.Name] = append(t.ended[e.Name], e)
-		if now := t.view.Get(e.Name); !hasToken(now.Holders, e.Token) { // it was short, and no new state need follow
+		if now := t.view.Get(e.Name); !hasToken(now.Holders, e.Token) { // held too briefly to appear in the view, so no new state may follow
 			before[e.Name] = now
 		}
 	}
 	for _, s := range change.Semaphores {
 		before[s.Name] = t.view.Get(s.Name)
 	}
-	if change.Synced { // what is not told is free
+	if change.Synced { // a lock that the full state omits is free
 		for s := range t.view.All() {
 			before[s.Name] = s
 		}
@@ -67,8 +67,9 @@ func hasToken(holders []sema.Info, token uint64) bool {
 	return slices.ContainsFunc(holders, func(h sema.Info) bool { return h.Token == token })
 }
 
-// eventsOf says what must have happened to a semaphore between two moments. ended are its holds that ended otherwise than
-// by their holders' wish. At the beginning there is no news, and it says what there is.
+// diffEvents describes the events that lead from before to after. ended lists the holders that expired
+// or were force-released. If isChange is false, after is the initial state, and holders are described
+// rather than announced.
 func eventsOf(before, after sema.Semaphore, ended []sema.EndedHold, news bool) (events []string) {
 	for _, e := range ended {
 		if e.Forced {
@@ -77,7 +78,7 @@ func eventsOf(before, after sema.Semaphore, ended []sema.EndedHold, news bool) (
 			events = append(events, "expired: was held by "+output.Quote(e.Owner))
 		}
 	}
-	if before.Holding > len(before.Holders) || after.Holding > len(after.Holders) { // only the first are told
+	if before.Holding > len(before.Holders) || after.Holding > len(after.Holders) { // the list of holders is truncated
 		if before.Holding != after.Holding {
 			events = append(events, fmt.Sprintf("held by %d clients", after.Holding))
 		}
@@ -93,12 +94,12 @@ func eventsOf(before, after sema.Semaphore, ended []sema.EndedHold, news bool) (
 	return append(events, lineEvents(before, after)...)
 }
 
-// holderEvents says who has released and who has acquired.
+// holderEvents describes the releases and acquires.
 func holderEvents(before, after []sema.Info, ended []sema.EndedHold, news bool) (events []string) {
 	for _, h := range before {
 		now := slices.IndexFunc(after, func(a sema.Info) bool { return a.Token == h.Token })
 		switch {
-		case h.Sharing().Finished: // it was released before
+		case h.Sharing().Finished: // already reported as released
 		case now >= 0 && after[now].Sharing().Finished:
 			events = append(events, "released by "+output.Quote(h.Owner)+", minimum hold time until "+output.Time(h.ExpiresAt))
 		case now < 0 && !slices.ContainsFunc(ended, func(e sema.EndedHold) bool { return e.Token == h.Token }):
@@ -124,7 +125,7 @@ func holderEvents(before, after []sema.Info, ended []sema.EndedHold, news bool) 
 	return events
 }
 
-// lineEvents says who waits, and who has given up.
+// queueEvents describes the waiters that joined the queue or gave up.
 func lineEvents(before, after sema.Semaphore) (events []string) {
 	contains := func(line []sema.Ticket, t sema.Ticket) bool {
 		return slices.ContainsFunc(line, func(o sema.Ticket) bool { return o.Owner == t.Owner && o.Since.Equal(t.Since) })

@@ -10,7 +10,8 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
-// The state after the end of a hold may come with the next change, or never if the hold was short.
+// After a holder ends, the lock's new state may arrive with the next change, or never if it was held
+// only briefly.
 func TestWatchTellsOnceWhyAHoldEnded(t *testing.T) {
 	hold := sema.Info{Name: "a", Token: 1, Owner: "alice"}
 	held := sema.Semaphore{Name: "a", Holders: []sema.Info{hold}, Holding: 1}
@@ -30,7 +31,6 @@ func TestWatchTellsOnceWhyAHoldEnded(t *testing.T) {
 	}
 }
 
-// What happened is concluded from what there was and what there is.
 func TestEventsOfAWatch(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	hold := func(token uint64, owner string) sema.Info {

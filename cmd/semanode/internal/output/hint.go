@@ -7,7 +7,7 @@ import (
 	"github.com/semanode/sema/internal/text/suggest"
 )
 
-// nearestName returns the name that a misspelt word probably means, "" if it is like none of them.
+// NearestName returns the name that is closest to a misspelled word, or "" if none is close.
 func NearestName(word string, names []string) string {
 	normalized := make([]string, len(names))
 	for i, name := range names {
@@ -19,15 +19,14 @@ func NearestName(word string, names []string) string {
 	return ""
 }
 
-// normalize returns the same text for different spellings of a name: dataDir, data_dir, data-dir,
-// SEMANODE_DATA_DIR.
+// normalize maps all spellings of a name to one: dataDir, data_dir, data-dir and SEMANODE_DATA_DIR.
 func normalize(name string) string {
 	name = strings.ToLower(strings.NewReplacer("-", "", "_", "", ".", "").Replace(name))
 	return strings.TrimPrefix(name, "semanode")
 }
 
-// dashHint explains a flag that was copied from a web page or a mail which turned its hyphens into
-// a longer dash. It is "" for any other word.
+// DashHint explains a flag whose hyphens a web page or mail program has turned into a longer dash. It
+// returns "" for any other word.
 func DashHint(word string) string {
 	name := strings.TrimLeft(word, "–—−")
 	if name == word || name == "" {

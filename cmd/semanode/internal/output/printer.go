@@ -9,22 +9,23 @@ import (
 	"github.com/semanode/sema/internal/text/escape"
 )
 
-// printer prints results, as text for people or as one line of JSON for programs. The JSON is
-// stable: fields may be added, but are never renamed. Anything that includes a name, an owner or
-// other outside text must go through printf, encode or table, which escape it.
+// A Printer prints results as text or as one line of JSON. The JSON is stable: fields may be added but
+// are never renamed. Names, owners and other untrusted text must go through Printf, Encode or Table,
+// which escape them.
 type Printer struct {
 	W     io.Writer
 	JSON  bool
 	Width int // maximum width of tables; 0 means the width of the terminal, or no limit if there is none
 }
 
-// printf prints text with invisible characters escaped.
+// Printf prints text with invisible characters escaped.
 func (p Printer) Printf(format string, args ...any) error {
 	_, err := fmt.Fprintf(escape.Writer(p.W), format, args...)
 	return err
 }
 
-// encode prints one line of JSON. Invisible characters are escaped, which does not change the decoded value.
+// Encode prints v as one line of JSON. It escapes invisible characters, which does not change the
+// decoded value.
 func (p Printer) Encode(v any) error {
 	enc := json.NewEncoder(escape.Writer(p.W))
 	enc.SetEscapeHTML(false)

@@ -21,7 +21,7 @@ func (n Notifier) Println(line string) { fmt.Fprintln(n.w, line) }
 // close waits briefly for the queued lines to be written.
 func (n Notifier) Flush() { n.w.Flush(300 * time.Millisecond) }
 
-// newProgress returns a function that prints the progress once a second.
+// NewProgress returns a function that prints a percentage to w, at most once per second.
 func NewProgress(w io.Writer) func(done, all uint64) {
 	told := time.Now()
 	return func(done, all uint64) {
@@ -29,6 +29,6 @@ func NewProgress(w io.Writer) func(done, all uint64) {
 			return
 		}
 		told = time.Now()
-		fmt.Fprintf(w, "%d%% done\n", done*100/all) // errors do not matter here
+		fmt.Fprintf(w, "%d%% done\n", done*100/all)
 	}
 }

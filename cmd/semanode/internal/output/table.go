@@ -15,11 +15,12 @@ import (
 // gap separates two columns.
 const gap = "  "
 
-// table aligns columns. On a terminal it keeps to the width: columns that do not fit follow below, with the first
-// column repeated, and cells that are too long are cut. Elsewhere each row is one complete line.
+// A Table aligns columns. On a terminal it stays within the width: columns that do not fit continue in
+// another table below, which repeats the first column, and overlong cells are truncated. Elsewhere each
+// row is one complete line.
 type Table struct {
 	w     io.Writer
-	width int // 0: no limit
+	width int // 0 means no limit
 	rows  [][]string
 }
 
@@ -31,10 +32,11 @@ func (p Printer) Table() *Table {
 	return t
 }
 
-// lineBreaks replaces the characters that would break a row, as in the text of an error.
+// lineBreaks replaces the characters that would break a row. Error texts may contain them.
 var lineBreaks = strings.NewReplacer("\n", " ", "\r", " ", "\t", " ")
 
-// row adds a row. Cells with invisible characters are quoted and escaped.
+// Row adds a row. Empty cells are shown as "-", and cells with invisible characters are quoted and
+// escaped.
 func (t *Table) Row(cells ...string) {
 	row := make([]string, len(cells))
 	for i, cell := range cells {
@@ -66,7 +68,7 @@ func (t *Table) Flush() error {
 	return err
 }
 
-// widths returns the widths of the columns, after cutting cells that are too long for the terminal.
+// widths truncates the cells that are too long for the terminal, and returns the widths of the columns.
 func (t *Table) widths() (widths []int) {
 	most := t.firstCell()
 	for i, more := 0, true; more; i++ {
@@ -90,12 +92,12 @@ func (t *Table) widths() (widths []int) {
 	return widths
 }
 
-// leastCell is the width of a time, the least that other columns need beside the first.
+// minCellWidth is the width that the first column must leave for another: enough for a timestamp.
 const leastCell = len("2026-01-02T03:04:05Z")
 
-// firstCell returns the maximum width of the first column on a terminal, so that one long name does not leave the
-// other columns without room. It is what the others leave, if that is at least a third of the width, and half of the
-// width otherwise.
+// maxFirstWidth returns the maximum width of the first column on a terminal, so that one long name
+// cannot crowd out the other columns. It is the space that they leave, if that is at least a third of
+// the width, and otherwise half of the width.
 func (t *Table) firstCell() int {
 	others := map[int]int{}
 	for _, row := range t.rows {
@@ -113,7 +115,7 @@ func (t *Table) firstCell() int {
 	return room
 }
 
-// part writes the first column and the columns from first up to end.
+// writePart writes column 0 and the columns in [first, end).
 func (t *Table) part(b *strings.Builder, widths []int, first, end int) {
 	for _, row := range t.rows {
 		line, pad := row[0], widths[0]-columnsOf(row[0])
@@ -125,7 +127,7 @@ func (t *Table) part(b *strings.Builder, widths []int, first, end int) {
 	}
 }
 
-// cut shortens a text to at most so many columns, and marks that.
+// truncate shortens text to at most limit columns, ending it with an ellipsis.
 func cut(text string, most int) string {
 	if columnsOf(text) <= most {
 		return text
@@ -137,7 +139,7 @@ func cut(text string, most int) string {
 	return string(runes) + "…"
 }
 
-// columnsOf returns how many columns of a terminal a text takes. Some characters take two, and some none.
+// displayWidth returns how many terminal columns text takes. Some characters take two, and some none.
 func columnsOf(text string) (n int) {
 	for _, r := range text {
 		switch kind := width.LookupRune(r).Kind(); {

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/term"
 )
 
-// toTerminal reports whether w is a terminal, or a writer that wraps one.
+// IsTerminal reports whether w is a terminal, or a writer that wraps one.
 func IsTerminal(w any) bool {
 	if wrapper, ok := w.(interface{ Unwrap() io.Writer }); ok {
 		return IsTerminal(wrapper.Unwrap())
@@ -23,10 +23,10 @@ func IsTerminal(w any) bool {
 
 const (
 	defaultWidth = 80
-	leastWidth   = 40 // on narrower terminals, the terminal itself breaks the lines
+	leastWidth   = 40 // on narrower terminals, the terminal wraps the lines
 )
 
-// widthOf returns the width for output: that of $COLUMNS or of the terminal.
+// TerminalWidth returns $COLUMNS, or else the width of the terminal that out writes to, or else 80.
 func TerminalWidth(out io.Writer, env func(string) string) int {
 	width, err := strconv.Atoi(env("COLUMNS"))
 	if file, ok := out.(*os.File); err != nil && ok {

@@ -7,7 +7,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// describeTerms says what a hold takes and tolerates: "exclusive", "3 of 8 permits" or "shared".
+// Terms describes a holder's weight and permit limit: "exclusive", "3 of 8 permits" or "shared".
 func Terms(t sema.Terms) string {
 	switch {
 	case t.Shared && t.Weight > 1:
@@ -20,7 +20,7 @@ func Terms(t sema.Terms) string {
 	return fmt.Sprintf("%d of %d permits", max(1, t.Weight), t.Permits)
 }
 
-// slotsText returns the numbers of a hold, such as "0,3", or "" if it has none.
+// Slots returns a holder's slot numbers, such as "0,3", or "" if it has none.
 func Slots(info sema.Info) string {
 	slots := info.Slots()
 	texts := make([]string, len(slots))
@@ -30,10 +30,10 @@ func Slots(info sema.Info) string {
 	return strings.Join(texts, ",")
 }
 
-// termsJSON says how many permits somebody takes, and how many in all they tolerate.
+// TermsJSON is the JSON form of [sema.Terms].
 type TermsJSON struct {
 	Weight  int    `json:"weight,omitempty"`
-	Permits int    `json:"permits,omitempty"` // none if shared
+	Permits int    `json:"permits,omitempty"` // omitted if shared
 	Shared  bool   `json:"shared,omitempty"`
 	AtLeast string `json:"atLeast,omitempty"`
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/internal/text/escape"
 )
 
-// oneLine returns the text of an error on one line, also if it joins several.
+// OneLine returns the text of err on one line, even if it joins several errors.
 func OneLine(err error) string {
 	var line strings.Builder
 	for part := range strings.FieldsFuncSeq(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }) {
@@ -30,7 +30,7 @@ func Count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// printable is like [escape.Field], but also quotes text that contains quotes or backslashes.
+// Quote is like [escape.Field], but also quotes text that contains quotes or backslashes.
 func Quote(s string) string {
 	if quoted := escape.Quote(s); quoted != `"`+s+`"` {
 		return quoted
@@ -38,7 +38,7 @@ func Quote(s string) string {
 	return s
 }
 
-// clip shortens text from elsewhere, so that an error with it fits on a line.
+// Clip shortens untrusted text, so that an error that quotes it fits on a line.
 func Clip(text string) string {
 	const most = 64
 	if len(text) > most {
@@ -49,5 +49,5 @@ func Clip(text string) string {
 
 func Time(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// docsLink starts the last paragraph of a help text. The path of a page in the repository follows it.
+// DocsLink starts the last paragraph of a help text. Append the path of a page in the repository.
 const DocsLink = "\n\nDocumentation:\nhttps://github.com/semanode/sema/blob/main/"

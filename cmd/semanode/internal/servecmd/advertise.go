@@ -15,8 +15,9 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// advertise makes the node tell clients an address that its certificate is valid for: the host name in --grpc-addr, or
-// else the IP address behind it. If neither fits, it returns a warning that says what to do. lookup resolves a host name.
+// advertise makes the node advertise an address that its certificate covers: the host name in
+// --grpc-addr, or else the IP address that it resolves to. If the certificate covers neither, advertise
+// returns a warning with the fix. lookup resolves a host name.
 func advertise(ctx context.Context, cfg *cluster.Config, leaf *x509.Certificate, lookup func(context.Context, string) ([]string, error)) string {
 	told := cmp.Or(cfg.GRPCAdvertise, cfg.GRPCAddr)
 	host, port, err := net.SplitHostPort(told)
@@ -24,16 +25,16 @@ func advertise(ctx context.Context, cfg *cluster.Config, leaf *x509.Certificate,
 		return ""
 	}
 	ip, notIP := netip.ParseAddr(host)
-	if host == "" || notIP == nil && ip.IsUnspecified() { // the node tells clients no address
+	if host == "" || notIP == nil && ip.IsUnspecified() { // the node advertises no address
 		return ""
 	}
 	if covers(leaf, host) {
-		if notIP != nil && port != "0" { // the name, as the IP address behind it may be another one after the next start
+		if notIP != nil && port != "0" { // prefer the name, because its IP address may change at the next start
 			cfg.GRPCAdvertise = told
 		}
 		return ""
 	}
-	if notIP != nil && cfg.GRPCAdvertise == "" { // the node tells clients the IP address
+	if notIP != nil && cfg.GRPCAdvertise == "" { // the node advertises the resolved IP address
 		behind, err := lookup(ctx, host)
 		if err == nil && !slices.ContainsFunc(behind, func(ip string) bool { return !covers(leaf, ip) }) {
 			return ""
@@ -55,7 +56,7 @@ func covers(leaf *x509.Certificate, host string) bool {
 	return leaf.VerifyHostname(hostport.Host(host)) == nil
 }
 
-// hostsOf returns the hosts of a certificate, without those that are in every node's.
+// hostsOf returns the hosts of a certificate, except those that every node certificate has.
 func hostsOf(leaf *x509.Certificate) (hosts []string) {
 	for _, name := range leaf.DNSNames {
 		if name != transport.NodeName && !hostport.Loopback(name) {
@@ -70,7 +71,7 @@ func hostsOf(leaf *x509.Certificate) (hosts []string) {
 	return hosts
 }
 
-// quoteStar keeps a shell from replacing a wildcard.
+// quoteStar protects a wildcard from shell expansion.
 func quoteStar(name string) string {
 	if strings.Contains(name, "*") {
 		return "'" + name + "'"

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/internal/testutil/pkitest"
 )
 
-// A node advertises an address that its certificate is valid for, or says what to change.
+// A node advertises an address that its certificate covers, or warns with the fix.
 func TestAdvertise(t *testing.T) {
 	ca := pkitest.New(t)
 	for _, tc := range []struct{ hosts, addr, told, want, advertised string }{

@@ -7,15 +7,15 @@ import (
 	"sync"
 )
 
-// connLimit bounds the connections of an HTTP server: idle ones must not keep out a probe that asks
-// whether the node lives. It closes the connection whose state changed least recently, whatever
-// that state is: a client that has begun a request may never finish it.
+// connLimit limits the connections of an HTTP server, so that idle ones cannot lock out a liveness
+// probe. At the limit it closes the connection whose state changed least recently, even an active one,
+// because a client may never finish its request.
 type connLimit struct {
 	most int
 
 	mu       sync.Mutex
-	recent   list.List                  // of net.Conn, the least recently changed first
-	elements map[net.Conn]*list.Element // of recent
+	recent   list.List                  // of net.Conn, least recently changed first
+	elements map[net.Conn]*list.Element // index into recent
 }
 
 func newConnLimit(most int) *connLimit {
@@ -25,11 +25,11 @@ func newConnLimit(most int) *connLimit {
 // connState implements [http.Server.ConnState].
 func (c *connLimit) connState(conn net.Conn, state http.ConnState) {
 	if gone := c.track(conn, state); gone != nil {
-		_ = gone.Close() // the goroutine that serves it gets an error, and ends
+		_ = gone.Close() // the goroutine that serves it gets an error and exits
 	}
 }
 
-// track takes note of a new state, and returns the connection to close, nil if none.
+// track records a state change and returns the connection to close, or nil.
 func (c *connLimit) track(conn net.Conn, state http.ConnState) (gone net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -37,7 +37,7 @@ func (c *connLimit) track(conn net.Conn, state http.ConnState) (gone net.Conn) {
 	switch {
 	case state == http.StateNew:
 		c.elements[conn] = c.recent.PushBack(conn)
-	case place == nil: // it was closed by this limit
+	case place == nil: // already evicted
 	case state == http.StateClosed, state == http.StateHijacked:
 		c.recent.Remove(place)
 		delete(c.elements, conn)

@@ -24,15 +24,14 @@ import (
 )
 
 const (
-	// maxDebugConns bounds the connections to each debug port. One more closes the one that has
-	// been in the same state for the longest time.
+	// maxDebugConns limits the connections to each debug port. See [connLimit].
 	maxDebugConns = 64
 	// profileTimeout is how long a profile may take.
 	profileTimeout = 5 * time.Minute
 )
 
-// debugAddrs are the addresses of the two HTTP ports through which a node can be observed: one
-// for metrics and health, one for profiles. Without an address a port is off.
+// debugAddrs are the addresses of the two optional HTTP ports: one for metrics and health checks, and
+// one for profiles. An empty address disables the port.
 type debugAddrs struct {
 	metricsAddr string
 	pprofAddr   string
@@ -45,7 +44,7 @@ func addDebugFlags(cmd *cobra.Command) *debugAddrs {
 	return &o
 }
 
-// validate reports every fault.
+// validate returns all errors, joined.
 func (o *debugAddrs) validate() error {
 	var errs []error
 	if o.metricsAddr != "" {
@@ -60,7 +59,7 @@ func (o *debugAddrs) validate() error {
 	return errors.Join(errs...)
 }
 
-// onLoopback reports whether only this machine reaches an address.
+// onLoopback reports whether addr is reachable only from this machine.
 func onLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	return err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback())
@@ -68,15 +67,15 @@ func onLoopback(addr string) bool {
 
 // debugServers serve metrics, health and profiles over HTTP.
 type debugServers struct {
-	registry *prometheus.Registry // nil: nobody asks for metrics
+	registry *prometheus.Registry // nil if the metrics port is disabled
 	node     atomic.Pointer[cluster.Node]
 	servers  []*http.Server
 	wg       sync.WaitGroup
-	failed   chan error // has room for all of them
+	failed   chan error // buffered for all servers
 }
 
-// open starts the servers, which Close ends. They run before there is a node, and say then that
-// it is starting. On an error nothing is left behind.
+// open starts the servers. They run before the node is open, and until then report that it is starting.
+// On error, nothing is left running.
 func (o *debugAddrs) open(ctx context.Context, logger hclog.Logger) (_ *debugServers, err error) {
 	s := &debugServers{failed: make(chan error, 2)}
 	defer func() {
@@ -99,7 +98,7 @@ func (o *debugAddrs) open(ctx context.Context, logger hclog.Logger) (_ *debugSer
 	return s, nil
 }
 
-// serve listens, and serves from a goroutine of its own.
+// serve listens on addr and serves h in a new goroutine.
 func (s *debugServers) serve(ctx context.Context, what, addr string, h http.Handler, longest time.Duration, logger hclog.Logger) error {
 	var lc net.ListenConfig
 	lis, err := lc.Listen(ctx, "tcp", addr)
@@ -113,7 +112,7 @@ func (s *debugServers) serve(ctx context.Context, what, addr string, h http.Hand
 		WriteTimeout:      longest,
 		IdleTimeout:       time.Minute,
 		MaxHeaderBytes:    8 << 10,
-		ErrorLog:          log.New(io.Discard, "", 0), // malformed requests are not worth a line of the log
+		ErrorLog:          log.New(io.Discard, "", 0), // do not log malformed requests
 		ConnState:         newConnLimit(maxDebugConns).connState,
 	}
 	s.servers = append(s.servers, server)
@@ -126,7 +125,7 @@ func (s *debugServers) serve(ctx context.Context, what, addr string, h http.Hand
 	return nil
 }
 
-// pprofHandler serves /debug/pprof/. The package net/http/pprof puts it on the default mux only.
+// pprofHandler serves /debug/pprof/, which net/http/pprof registers only on the default mux.
 func pprofHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
@@ -137,7 +136,7 @@ func pprofHandler() http.Handler {
 	return mux
 }
 
-// Close ends the servers and waits for them. It is idempotent.
+// Close stops the servers and waits for them. It is idempotent.
 func (s *debugServers) Close() error {
 	var errs []error
 	for _, server := range s.servers {

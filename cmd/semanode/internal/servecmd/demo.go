@@ -62,8 +62,8 @@ checks apply to each slot.`,
 	return cmd
 }
 
-// The workload. Sections are short and tries are frequent, so that a cluster that lets two in at
-// the same time would soon be noticed.
+// Critical sections are short and retries frequent, so that a violation of mutual exclusion would show
+// quickly.
 const (
 	demoName    = "demo"
 	demoTimeout = 10 * time.Second
@@ -71,7 +71,7 @@ const (
 	maxSection  = 10 * time.Millisecond
 )
 
-// demo is one run of the command.
+// demo holds the flags and state of the demo command.
 type demo struct {
 	duration       time.Duration
 	workers, nodes int
@@ -82,8 +82,7 @@ type demo struct {
 	check *demoCheck
 }
 
-// run runs the demonstration. It returns an error if a check has failed, or if ctx has ended before
-// the end.
+// run runs the demo. It returns an error if a check fails or ctx is canceled first.
 func (d *demo) run(ctx context.Context) (err error) {
 	dir, err := os.MkdirTemp("", "semanode-demo-")
 	if err != nil {
@@ -113,7 +112,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 	return errors.Join(faults, d.check.summary(d.out), context.Cause(ctx))
 }
 
-// firstAnswer waits until the cluster answers.
+// awaitResponse waits until the cluster serves a request.
 func (d *demo) firstAnswer(ctx context.Context) error {
 	c, err := client.New(client.Config{Endpoints: d.local.Endpoints()})
 	if err != nil {
@@ -126,7 +125,7 @@ func (d *demo) firstAnswer(ctx context.Context) error {
 	return nil
 }
 
-// compete runs the workers for the given time, and prints the progress.
+// compete runs the workers for d.duration and prints the progress.
 func (d *demo) compete(ctx context.Context) error {
 	ctx, stop := context.WithTimeout(ctx, d.duration)
 	defer stop()
@@ -140,8 +139,7 @@ func (d *demo) compete(ctx context.Context) error {
 	return errors.Join(faults...)
 }
 
-// work is one worker, with a client of its own. It runs one section after the
-// other until ctx ends.
+// work runs critical sections, with a client of its own, until ctx is done.
 func (d *demo) work(ctx context.Context, owner string) error {
 	c, err := client.New(client.Config{Endpoints: d.local.Endpoints()})
 	if err != nil {
@@ -158,8 +156,8 @@ func (d *demo) work(ctx context.Context, owner string) error {
 	return nil
 }
 
-// section is work that only one may do at a time in each slot: read a number, take some time
-// over it, write it back one higher. d.check finds out if another one does it, too.
+// section is the critical section: it reads its slot's counter, sleeps, and writes the counter back
+// incremented. d.check detects any overlap within a slot.
 func (d *demo) section(ctx context.Context, hold sema.Info) (struct{}, error) {
 	slot := hold.Slots()[0]
 	counter := d.check.enter(slot, hold.Token)
@@ -177,7 +175,7 @@ func (d *demo) section(ctx context.Context, hold sema.Info) (struct{}, error) {
 	}
 }
 
-// narrate prints the progress until ctx ends, and kills the leader half way.
+// narrate prints the progress until ctx is done, and kills the leader halfway through.
 func (d *demo) narrate(ctx context.Context) {
 	second := time.NewTicker(time.Second)
 	defer second.Stop()
@@ -213,7 +211,7 @@ func (d *demo) say(format string, args ...any) {
 	fmt.Fprintf(d.out, "%5.1fs  %s\n", time.Since(d.check.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// short rounds a duration to about three digits.
+// roundDuration rounds d to about three significant digits.
 func short(d time.Duration) time.Duration {
 	if d > time.Second {
 		return d.Round(10 * time.Millisecond)

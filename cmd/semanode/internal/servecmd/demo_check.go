@@ -9,31 +9,31 @@ import (
 	"time"
 )
 
-// demoCheck finds out whether the demo's semaphore kept its promises. Each critical section works
-// on the counter of its slot and reports to it. It does not ask the cluster, so that the cluster cannot
-// hide a fault.
+// demoCheck verifies the lock's guarantees during the demo. Each critical section reports to it and
+// updates the counter of its slot. It never queries the cluster, so the cluster cannot hide a
+// violation.
 type demoCheck struct {
 	began time.Time
 
 	mu          sync.Mutex
-	slots       []demoSlot // one for each that may work at once, so more would have to share one
-	running     int        // sections that are running
-	done        int        // sections that ran to their end
-	overlaps    int        // times that a section began while another ran in the same slot
+	slots       []demoSlot // one per permit, so an excess holder must overlap in some slot
+	running     int        // sections in progress
+	done        int        // completed sections
+	overlaps    int        // sections that began while another ran in the same slot
 	firstToken  uint64
 	lastToken   uint64
-	staleTokens int // tokens that were not above the one before in the same slot
+	staleTokens int // tokens not greater than the previous one in the same slot
 	lastEnd     time.Time
-	pause       time.Duration // the longest without a section
+	pause       time.Duration // longest time without a running section
 	pauseBegan  time.Time
-	died        time.Time // when the leader was killed; zero before that
-	doneBefore  int       // done when the leader was killed
+	died        time.Time // when the leader was killed, or zero
+	doneBefore  int       // value of done at that time
 }
 
-// demoSlot is a place for one section at a time.
+// demoSlot tracks the sections that run under one permit.
 type demoSlot struct {
-	// counter is read, and written back one higher, by every section. Two sections at
-	// once would lose an update.
+	// Each section reads counter and writes it back incremented, so overlapping sections would lose an
+	// update.
 	counter   *atomic.Int64
 	running   int
 	lastToken uint64
@@ -48,7 +48,8 @@ func newDemoCheck(permits int) *demoCheck {
 	return l
 }
 
-// enter notes that a section begins in a slot, under this token. It returns the slot's counter.
+// enter records that a section begins in slot with the given fencing token. It returns the slot's
+// counter.
 func (l *demoCheck) enter(slot int, token uint64) *atomic.Int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,7 +72,7 @@ func (l *demoCheck) enter(slot int, token uint64) *atomic.Int64 {
 	return in.counter
 }
 
-// leave notes that a section ended, and whether it ran to its end.
+// leave records that a section ended, and whether it completed.
 func (l *demoCheck) leave(slot int, done bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -83,7 +84,7 @@ func (l *demoCheck) leave(slot int, done bool) {
 	}
 }
 
-// notePause records the time since the last section, if no pause was longer. The caller holds mu.
+// notePause records the time since the last section if it is the longest so far. The caller holds mu.
 func (l *demoCheck) notePause(now time.Time) {
 	if pause := now.Sub(l.lastEnd); pause > l.pause {
 		l.pause, l.pauseBegan = pause, l.lastEnd
@@ -96,17 +97,17 @@ func (l *demoCheck) sections() int {
 	return l.done
 }
 
-// leaderDied notes that the leader is killed now.
+// leaderDied records that the leader is being killed.
 func (l *demoCheck) leaderDied() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.died, l.doneBefore = time.Now(), l.done
 }
 
-// errDemo is the error if a check failed. The summary says which.
+// errDemo is returned if a check failed. The summary has the details.
 var errDemo = errors.New("a check failed: see FAIL above")
 
-// summary prints what was found, and returns an error if a check failed. All sections have ended.
+// summary prints the results and returns an error if a check failed. No section may be running.
 func (l *demoCheck) summary(out io.Writer) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

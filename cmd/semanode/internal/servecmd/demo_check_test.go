@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// The check finds the faults that semaphores prevent. A real cluster never causes them, so this
-// test does.
+// A real cluster never violates its guarantees, so this test simulates the violations.
 func TestDemoCheck(t *testing.T) {
 	t.Parallel()
 	section := func(l *demoCheck, token uint64) {
@@ -18,7 +17,7 @@ func TestDemoCheck(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		do   func(l *demoCheck)
-		want string // expected line about the fault
+		want string // expected failure line
 	}{
 		{"nothing wrong", func(*demoCheck) {}, ""},
 		{"two at once", func(l *demoCheck) {
@@ -65,11 +64,11 @@ func TestDemoCheckPause(t *testing.T) {
 	}
 }
 
-// With several permits, sections may run side by side, each in a slot of its own.
+// With several permits, sections may run concurrently, each in its own slot.
 func TestDemoCheckSlots(t *testing.T) {
 	t.Parallel()
 	l := newDemoCheck(2)
-	for slot, token := range []uint64{8, 7} { // they need not begin in the order of their tokens
+	for slot, token := range []uint64{8, 7} { // they need not start in token order
 		l.enter(slot, token).Add(1)
 	}
 	for slot := range l.slots {

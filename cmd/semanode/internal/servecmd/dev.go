@@ -55,37 +55,37 @@ resumes from it at the next start.` + output.DocsLink + "docs/getting-started.md
 			return settings.Invalid("listen", *listen, "an IP address, such as 0.0.0.0 for all interfaces")
 		}
 		if !cmd.Flags().Changed("nodes") {
-			d.nodes = 0 // as many as the directory has
+			d.nodes = 0 // use the size of the cluster in the directory
 		}
 		return d.run(cmd.Context())
 	}
 	return cmd
 }
 
-// dev is one run of the command.
+// dev holds the flags and environment of the dev command.
 type dev struct {
-	nodes   int    // 0: as many as dataDir has, or the default
-	dataDir string // empty: a temporary one
+	nodes   int    // 0 means as many as dataDir has, or the default
+	dataDir string // empty means a temporary directory
 	listen  string // an IP address
 	logger  hclog.Logger
 	out     io.Writer
-	name    string // of the program, for commands to copy
+	name    string // program name, for the suggested commands
 	env     func(string) string
 
-	container string // by which Docker knows the container that this runs in; empty: in none
+	container string // name of the enclosing Docker container, or empty
 }
 
-// containerName returns the name by which Docker knows the container of this process, unless
-// somebody gave it another host name, and "" outside of Docker.
+// containerName returns the host name inside Docker, and "" outside. Docker accepts it as the
+// container's name unless the user chose another host name.
 func containerName() string {
 	if _, err := os.Stat("/.dockerenv"); err != nil {
 		return ""
 	}
-	name, _ := os.Hostname() // without one, the text for other machines is shown
+	name, _ := os.Hostname() // on error, dev prints the text for use outside a container
 	return name
 }
 
-// run runs the cluster until ctx ends or one of its nodes does.
+// run runs the cluster until ctx is done or a node stops.
 func (d dev) run(ctx context.Context) (err error) {
 	dir, newAddr := d.dataDir, loopback.KeptAddr
 	if dir == "" {
@@ -115,7 +115,7 @@ func (d dev) run(ctx context.Context) (err error) {
 	}
 }
 
-// welcome returns a text with the addresses and with commands to try.
+// welcome returns the startup message, with the addresses and commands to try.
 func (d dev) welcome(dir string, local *localCluster) string {
 	open := !net.ParseIP(d.listen).IsLoopback()
 	if open && d.container != "" {
@@ -151,7 +151,7 @@ func (d dev) welcome(dir string, local *localCluster) string {
 	return b.String()
 }
 
-// devTries are commands to try.
+// devExamples are the commands that the startup message suggests.
 var devTries = []string{
 	"status",
 	"acquire printer --owner alice --ttl 5m",
@@ -161,8 +161,8 @@ var devTries = []string{
 	"list",
 }
 
-// welcomeToContainer returns the text for a container, whose ports are seen from outside only if
-// they were published. One is enough: its node passes calls on to the leader.
+// welcomeToContainer returns the startup message for a container, whose ports are reachable only if
+// they are published. One port is enough, because its node forwards requests to the leader.
 func (d dev) welcomeToContainer(dir string) string {
 	var b strings.Builder
 	b.WriteString("A cluster is running in this container. Stop it with Ctrl-C or docker stop.\n")
@@ -188,7 +188,7 @@ Try in another terminal:
 	return b.String()
 }
 
-// leadElsewhere returns the variables that are set and would make commands use another cluster.
+// conflictingVariables returns the variables that are set and would direct commands to another cluster.
 func (d dev) leadElsewhere() (names []string) {
 	for _, flag := range []string{"endpoints", "tls-ca", "tls-cert", "tls-key", "tls-server-name", "token-file"} {
 		if name := settings.EnvName(flag); d.env(name) != "" && d.env(name) != connect.DefaultEndpoint {
@@ -198,7 +198,7 @@ func (d dev) leadElsewhere() (names []string) {
 	return names
 }
 
-// calledAs returns how to call the program again: by the same name, unless the Go tool has built it
+// invocation returns the command that runs this program again. That is name, unless "go run" built it
 // in a temporary directory.
 func calledAs(name string) string {
 	if strings.Contains(name, "go-build") {

@@ -26,16 +26,16 @@ const (
 	maxLocalNodes    = 9
 )
 
-// localCluster is a whole cluster in this process, on loopback.
+// localCluster is a cluster whose nodes all run in this process.
 type localCluster struct {
 	nodes []*cluster.Node // n1, n2, …
-	addrs []string        // where clients on this machine reach them
-	ended chan error      // gets the reason for the end of each node, nil for Close and Kill
-	watch sync.WaitGroup  // goroutines that wait for the end of nodes
+	addrs []string        // client addresses, as seen from this machine
+	ended chan error      // receives the reason when a node stops; nil after Close or Kill
+	watch sync.WaitGroup  // goroutines that send to ended
 }
 
-// openLocal starts a node for each peer, with its data in dir/ID, and waits for a leader. Clients
-// reach the nodes at the IP address listen. After an error, or if ctx ends, no node is left running.
+// openLocal starts a node for each peer, with its data in dir/ID, and waits for a leader. The nodes
+// accept clients on the IP address listen. On error or cancellation, no node is left running.
 func openLocal(ctx context.Context, dir, listen string, peers []cluster.Peer, logger hclog.Logger) (_ *localCluster, err error) {
 	l := &localCluster{ended: make(chan error, len(peers))}
 	defer func() {
@@ -50,17 +50,17 @@ func openLocal(ctx context.Context, dir, listen string, peers []cluster.Peer, lo
 			DataDir:     filepath.Join(dir, peer.ID),
 			RaftAddr:    peer.Addr,
 			GRPCAddr:    net.JoinHostPort(listen, strconv.Itoa(firstGRPCPort+i)),
-			Insecure:    true, // for trying things out
+			Insecure:    true, // for development only
 			Peers:       peers,
 			ClusterName: localClusterName,
 			Logger:      logger.Named(peer.ID),
 			MaxMemory:   memory,
 			Page:        true,
 
-			LogSegmentSize: 1 << 20, // enough for trying things out
+			LogSegmentSize: 1 << 20, // enough for development
 		}
 		node, err := cluster.Open(ctx, cfg)
-		if errors.Is(err, syscall.EADDRINUSE) { // perhaps the port for clients
+		if errors.Is(err, syscall.EADDRINUSE) { // the client port may be taken; try a free one
 			cfg.GRPCAddr = withPort(listen, loopback.FreeAddr())
 			node, err = cluster.Open(ctx, cfg)
 		}
@@ -81,14 +81,14 @@ func openLocal(ctx context.Context, dir, listen string, peers []cluster.Peer, lo
 	return l, l.nodes[0].WaitLeader(ctx)
 }
 
-// withPort returns the address of a host with the port of another address.
+// withPort returns host with the port of addr.
 func withPort(host, addr string) string {
-	_, port, _ := net.SplitHostPort(addr) // it is a valid one
+	_, port, _ := net.SplitHostPort(addr) // addr is valid
 	return net.JoinHostPort(host, port)
 }
 
-// localPeers returns the members of the cluster in dir or, if there is none, those of a new one
-// with addresses from newAddr. nodes is the wanted number; 0 means as many as there are, or 3.
+// localPeers returns the members of the cluster in dir or, if there is none, of a new cluster with
+// addresses from newAddr. nodes is the requested size; 0 means the existing size, or 3.
 func localPeers(dir string, nodes int, newAddr func() string) ([]cluster.Peer, error) {
 	if _, err := cluster.ReadFounding(dir); err == nil {
 		return nil, exit.Usagef("%s is the data directory of a single node: choose another directory, or start that node with serve", dir)
@@ -120,7 +120,7 @@ func localID(i int) string { return "n" + strconv.Itoa(i+1) }
 // Endpoints returns the addresses for clients on this machine, in the order of the nodes.
 func (l *localCluster) Endpoints() []string { return l.addrs }
 
-// Leader returns the leader, nil if there is none.
+// Leader returns the leader, or nil.
 func (l *localCluster) Leader() *cluster.Node {
 	for _, node := range l.nodes {
 		if node.IsLeader() {
@@ -130,7 +130,7 @@ func (l *localCluster) Leader() *cluster.Node {
 	return nil
 }
 
-// Close closes all nodes at the same time, and waits for them.
+// Close closes all nodes concurrently and waits for them.
 func (l *localCluster) Close() error {
 	errs := make([]error, len(l.nodes))
 	var closing sync.WaitGroup

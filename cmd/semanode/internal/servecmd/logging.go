@@ -17,11 +17,12 @@ import (
 	"github.com/semanode/sema/internal/telemetry/asynclog"
 )
 
-// redirectLogs sends what the packages log and grpclog write there, too. It is for the whole process.
+// redirectLogs sends the output of the packages log and grpclog to stderr. It affects the whole
+// process.
 func redirectLogs(stderr io.Writer) {
 	log.SetOutput(stderr)
 	info, warning, fault := io.Discard, io.Discard, io.Discard
-	switch os.Getenv("GRPC_GO_LOG_SEVERITY_LEVEL") { // the variables and levels of gRPC's own logger
+	switch os.Getenv("GRPC_GO_LOG_SEVERITY_LEVEL") { // the same variables and levels as gRPC's default logger
 	case "INFO", "info":
 		info = stderr
 	case "WARNING", "warning":
@@ -29,11 +30,11 @@ func redirectLogs(stderr io.Writer) {
 	case "ERROR", "error", "":
 		fault = stderr
 	}
-	verbosity, _ := strconv.Atoi(os.Getenv("GRPC_GO_LOG_VERBOSITY_LEVEL")) // 0 if it is none
+	verbosity, _ := strconv.Atoi(os.Getenv("GRPC_GO_LOG_VERBOSITY_LEVEL")) // 0 if unset or invalid
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2WithVerbosity(info, warning, fault, verbosity))
 }
 
-// logging has the log flags of the commands that run nodes.
+// logFlags are the logging flags of the commands that run nodes.
 type logging struct{ level, format settings.Choice }
 
 func addLogging(cmd *cobra.Command, level string) *logging {
@@ -51,8 +52,8 @@ func (l *logging) logger(w io.Writer) hclog.Logger {
 	return log
 }
 
-// loggers returns the log and the audit log. The log level does not apply to the audit log, which
-// is off only if logging is off altogether.
+// loggers returns the main log and the audit log. The audit log ignores the log level, except for
+// "off".
 func (l *logging) loggers(w io.Writer) (log, audit hclog.Logger) {
 	options := hclog.LoggerOptions{
 		Name:       "semanode",
@@ -69,7 +70,7 @@ func (l *logging) loggers(w io.Writer) (log, audit hclog.Logger) {
 	return log, asynclog.New(options).Named("audit")
 }
 
-// greet logs the version of a starting node, and variables that are not used by any command.
+// logStart logs the version of a starting node, and warns about unknown variables.
 func greet(cmd *cobra.Command, log hclog.Logger) {
 	b := version.Current()
 	log.Info("starting", "version", b.Version, "commit", b.Source(), "date", b.Date, "go", b.Go, "platform", b.Platform)

@@ -8,7 +8,6 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-// The audit log is off only if logging is switched off altogether.
 func TestAuditLevel(t *testing.T) {
 	for level, want := range map[string]bool{"debug": true, "info": true, "warn": true, "error": true, "off": false} {
 		var out bytes.Buffer

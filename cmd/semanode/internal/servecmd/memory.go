@@ -13,7 +13,7 @@ import (
 	"github.com/semanode/sema/internal/host"
 )
 
-// size is a flag that takes a number of bytes, such as 400MB or 2GiB.
+// size is a flag value for a number of bytes, such as 400MB or 2GiB.
 type size uint64
 
 var sizeUnits = []struct {
@@ -44,7 +44,7 @@ func (s *size) Set(value string) error {
 	return errSize
 }
 
-// String implements [pflag.Value]. It uses the largest unit that makes a whole number.
+// String implements [pflag.Value]. It uses the largest unit that gives a whole number.
 func (s *size) String() string {
 	if *s == 0 {
 		return ""
@@ -61,17 +61,17 @@ func (s *size) String() string {
 // Type implements [pflag.Value].
 func (*size) Type() string { return "size" }
 
-// memoryPeriod is how often the limit of the control group is read.
+// memoryPeriod is how often the cgroup limit is read.
 const memoryPeriod = 10 * time.Second
 
-// limitHeap makes Go's collector keep the process within most bytes or, if that is zero, within the
-// limit of the control group, until ctx ends. It changes nothing if there is no limit, or if
-// $GOMEMLIMIT is set.
+// limitHeap sets the garbage collector's memory limit from limit or, if that is zero, from the cgroup
+// limit, which it follows until ctx is done. It does nothing if there is no limit or $GOMEMLIMIT is
+// set.
 func limitHeap(ctx context.Context, most uint64) {
 	allowed := memlimit.FromCgroup
 	if most != 0 {
 		allowed = memlimit.Limit(most)
 	}
-	// An error means that there are no control groups here, or none that can be read.
+	// An error means that there is no readable cgroup.
 	_, _ = memlimit.Set(memlimit.WithRatio(host.GoShare), memlimit.WithProvider(allowed), memlimit.WithRefreshInterval(ctx, memoryPeriod))
 }

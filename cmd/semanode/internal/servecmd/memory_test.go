@@ -6,7 +6,7 @@ func TestSizes(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		text  string
-		bytes uint64 // 0 if the value is refused
+		bytes uint64 // 0 if the value is invalid
 		shown string
 	}{
 		{"400MB", 400e6, "400MB"}, {"2GiB", 2 << 30, "2GiB"}, {"2 GB", 2e9, "2GB"}, {"1000", 1000, "1kB"}, {"1048577", 1048577, "1048577B"},

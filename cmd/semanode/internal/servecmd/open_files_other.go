@@ -2,5 +2,5 @@
 
 package servecmd
 
-// openFileLimit returns false: the limit is not known on this system.
+// openFileLimit reports that the limit is unknown on this system.
 func openFileLimit() (most uint64, known bool) { return 0, false }

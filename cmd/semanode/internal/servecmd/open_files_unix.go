@@ -4,8 +4,8 @@ package servecmd
 
 import "syscall"
 
-// openFileLimit returns how many files and connections the process may have open. Go has raised the soft
-// limit to the hard one at the start.
+// openFileLimit returns how many files and connections the process may have open. The Go runtime has
+// already raised the soft limit to the hard one.
 func openFileLimit() (most uint64, known bool) {
 	var l syscall.Rlimit
 	err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l)

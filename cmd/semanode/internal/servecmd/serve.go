@@ -56,7 +56,8 @@ const serveExample = `  semanode serve --id n1 --data-dir /var/lib/semanode \
 
 const pageLocal = "local"
 
-// leaveTimeout is after how long the process exits, whatever still runs, once its node has ended.
+// exitTimeout is how long the process may clean up after its node has stopped. Then it exits
+// regardless.
 const leaveTimeout = 10 * time.Second
 
 // serveFlags are the flags of serve.
@@ -113,12 +114,12 @@ func addServeFlags(cmd *cobra.Command) *serveFlags {
 	return s
 }
 
-// settle turns the flags into a configuration, and returns all faults. It opens the TLS files,
-// which have to be closed even after an error.
+// configure completes s.cfg from the flags and returns all errors, joined. It opens the TLS files,
+// which the caller must close even after an error. With checkOnly, unreadable files are usage errors.
 func (s *serveFlags) settle(cmd *cobra.Command, checkOnly bool) (err error) {
 	cfg := &s.cfg
 	var unreachable error
-	if cfg.GRPCAddr == "" { // only optional for embedded nodes
+	if cfg.GRPCAddr == "" { // optional only for embedded nodes
 		unreachable = &sema.InvalidError{Field: "grpc-addr", Limit: "HOST:PORT"}
 	}
 	cfg.Version = version.Current().Version
@@ -133,18 +134,18 @@ func (s *serveFlags) settle(cmd *cobra.Command, checkOnly bool) (err error) {
 		settings.Of(cmd).Warn(advertise(cmd.Context(), cfg, s.secure.clients.Leaf(), net.DefaultResolver.LookupHost))
 	}
 	checked := *cfg
-	checked.Insecure = cfg.Insecure || files != nil // TLS is wanted, even if its files have faults
+	checked.Insecure = cfg.Insecure || files != nil // if the TLS files are invalid, do not also report that TLS is missing
 	access := checkAccess(cfg.AccessFile)
-	if checkOnly { // a missing file may exist when serve runs
+	if checkOnly { // config check exits with 2 for every error; for serve, an unreadable file is a failure
 		files, access = exit.AsUsage(files), exit.AsUsage(access)
 	}
 	return errors.Join(err, unreachable, settings.ValidateProcessors(s.processors), files, s.debug.validate(), access, checked.Validate())
 }
 
 func (s *serveFlags) run(cmd *cobra.Command) error {
-	exit.IgnoreBrokenPipe() // never undone, as the reason for the end is written last
+	exit.IgnoreBrokenPipe() // never undone, because the final error is written after run returns
 	output.MakeAsync(cmd)
-	var leave *time.Timer // set when the node has ended
+	var leave *time.Timer // set once the node has stopped
 	defer func() {
 		if leave != nil {
 			leave.Stop()
@@ -176,16 +177,16 @@ func (s *serveFlags) run(cmd *cobra.Command) error {
 	s.cfg.TracerProvider = provider
 	err = serve(cmd.Context(), s.cfg, s.debug, cmd.OutOrStdout())
 	code := exit.Code(err)
-	leave = time.AfterFunc(leaveTimeout, func() { os.Exit(code) }) // closing the TLS files may hang with their disk
+	leave = time.AfterFunc(leaveTimeout, func() { os.Exit(code) }) // closing the TLS files may hang if their disk does
 	return err
 }
 
-// ownFiles is how many files a node may need besides the connections of clients: for its log and
-// snapshots, and for connections of other nodes, of debug ports and of unauthenticated clients.
+// reservedFiles is how many file descriptors a node may need besides its client connections: for the
+// log, snapshots, peers, debug ports and unauthenticated clients.
 const ownFiles = 3000
 
-// checkFiles warns if the process may open fewer files than it may have connections. It would then
-// refuse clients too early, and in the worst case could not open its own files.
+// checkFileLimit warns if the open file limit is too low for the connection limit. The node would
+// reject clients early, and in the worst case fail to open its own files.
 func checkFiles(cfg cluster.Config) {
 	want := uint64(cmp.Or(cfg.MaxConns, cluster.DefaultMaxConns)) + ownFiles
 	if most, known := openFileLimit(); known && most < want {
@@ -194,7 +195,7 @@ func checkFiles(cfg cluster.Config) {
 	}
 }
 
-// addresses splits a list of HOST:PORT,...
+// splitList splits a comma-separated list.
 func addresses(list string) (addrs []string) {
 	if list == "" {
 		return nil
@@ -205,7 +206,7 @@ func addresses(list string) (addrs []string) {
 	return addrs
 }
 
-// checkAccess reads the access file, so that its faults are reported together with all others.
+// checkAccess reads the access file, so that its errors are reported together with all others.
 func checkAccess(file string) error {
 	if file == "" {
 		return nil
@@ -217,7 +218,7 @@ func checkAccess(file string) error {
 	return err
 }
 
-// serve runs a node until ctx ends. It returns an error if the node ends by itself.
+// serve runs a node until ctx is done. It returns an error if the node stops by itself.
 func serve(ctx context.Context, cfg cluster.Config, addrs *debugAddrs, out io.Writer) (err error) {
 	servers, err := addrs.open(ctx, cfg.Logger)
 	if err != nil {

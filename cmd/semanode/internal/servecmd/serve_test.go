@@ -12,7 +12,6 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// SIGHUP does not end a node that is still starting.
 func TestHangupWhileStarting(t *testing.T) {
 	h := catchHangups() // not parallel: the whole process gets the signal
 	defer h.stop()

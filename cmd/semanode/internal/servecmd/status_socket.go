@@ -18,19 +18,19 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// A node answers whoever may use its data directory, through a socket there: with its status, and
-// whether it lives and is ready. So "semanode status" finds the node that runs beside it, as in a
-// container, without its address, its certificates or a right to do anything.
+// A node serves its status, liveness and readiness on a Unix socket in its data directory, to any user
+// who can write to that directory. "semanode status --data-dir" thus reaches a local node, as in a
+// container, without an address, certificates or permissions.
 
 const (
 	maxOwnConns      = 16
 	ownStatusTimeout = 5 * time.Second
-	// ownSocketPeriod is how often a node tries to get its socket while another process, which may
-	// just be ending, has it, or the directory does not exist yet.
+	// statusSocketRetry is how often a node tries to create its socket while the directory does not
+	// exist yet, or while another process, which may be exiting, still owns the socket.
 	ownSocketPeriod = 100 * time.Millisecond
 )
 
-// ownSocket serves the socket in a node's data directory.
+// statusSocket serves the socket in a node's data directory.
 type ownSocket struct {
 	dir    string
 	log    hclog.Logger
@@ -39,11 +39,11 @@ type ownSocket struct {
 	wg     sync.WaitGroup
 
 	mu   sync.Mutex
-	done bool // it is served, or cannot be
+	done bool // no more attempts to listen are needed
 }
 
-// openOwnSocket serves the socket from before the node is open, so that it can say that the node
-// is starting. node returns nil until then.
+// openStatusSocket starts serving before the node is open, so that the socket can report that it is
+// starting. node returns nil until then.
 func openOwnSocket(dir string, node func() *cluster.Node, logger hclog.Logger) *ownSocket {
 	health := cluster.NewHTTPHandler(node, prometheus.NewRegistry())
 	mux := http.NewServeMux()
@@ -69,7 +69,7 @@ func openOwnSocket(dir string, node func() *cluster.Node, logger hclog.Logger) *
 		ErrorLog:          log.New(io.Discard, "", 0),
 		ConnState:         newConnLimit(maxOwnConns).connState,
 	}}
-	_ = s.listen() // opened reports it
+	_ = s.listen() // nodeOpened reports a persistent failure
 	s.wg.Go(func() {
 		again := time.NewTicker(ownSocketPeriod)
 		defer again.Stop()
@@ -87,7 +87,7 @@ func openOwnSocket(dir string, node func() *cluster.Node, logger hclog.Logger) *
 	return s
 }
 
-// ownStatus asks a node for the status of its cluster.
+// encodeStatus returns the cluster's status, as node sees it, in JSON.
 func ownStatus(ctx context.Context, node *cluster.Node) ([]byte, error) {
 	if node == nil {
 		return nil, errors.New("the node is starting")
@@ -103,7 +103,7 @@ func ownStatus(ctx context.Context, node *cluster.Node) ([]byte, error) {
 	return protojson.Marshal(transport.StatusToWire(st))
 }
 
-// listen makes the socket and serves it, unless that is done.
+// listen creates the socket and serves it, unless s.done is set.
 func (s *ownSocket) listen() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,11 +123,12 @@ func (s *ownSocket) listen() error {
 	return nil
 }
 
-// opened is called when the node is open, and has the directory. If there can be no socket, such as
-// on some network disks, it says so, once: the node does not need it.
+// nodeOpened is called once the node is open and owns the directory. If the socket cannot be created,
+// as on some network file systems, it logs one warning and stops trying. The node does not need the
+// socket.
 func (s *ownSocket) opened() {
 	err := s.listen()
-	if err == nil || errors.Is(err, nodesocket.ErrBusy) { // whoever had the directory is about to end
+	if err == nil || errors.Is(err, nodesocket.ErrBusy) { // the previous owner of the directory is about to exit
 		return
 	}
 	s.mu.Lock()
@@ -136,8 +137,8 @@ func (s *ownSocket) opened() {
 	s.log.Warn("cannot create the status socket; semanode status --data-dir cannot reach this node", "error", err)
 }
 
-// close ends the server and removes the socket. A socket that stays does no harm, so it does not count
-// for how the node has ended.
+// close stops the server and removes the socket. A leftover socket is harmless, so a failure is only
+// logged.
 func (s *ownSocket) close() {
 	s.cancel()
 	s.mu.Lock()

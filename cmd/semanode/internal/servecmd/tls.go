@@ -16,13 +16,13 @@ import (
 	"github.com/semanode/sema/transport/tlsfiles"
 )
 
-// serveTLS has the TLS flags of serve, and the files that are watched because of them.
+// serveTLS holds the TLS flags of serve and the watchers of their files.
 type serveTLS struct {
 	cert, key, clientCA       string
 	peerCert, peerKey, peerCA string
 
 	open    []*tlsfiles.Files
-	clients *tlsfiles.Files // those of open that clients are shown; nil: none
+	clients *tlsfiles.Files // the element of open that is presented to clients, or nil
 }
 
 func addServeTLS(cmd *cobra.Command, cfg *cluster.Config) *serveTLS {
@@ -39,7 +39,7 @@ func addServeTLS(cmd *cobra.Command, cfg *cluster.Config) *serveTLS {
 	return t
 }
 
-// apply opens the files in the flags and puts them into the configuration. Call close also after an error.
+// apply opens the files that the flags name and adds them to cfg. Call close even after an error.
 func (t *serveTLS) apply(cfg *cluster.Config, logger hclog.Logger) error {
 	var errs []error
 	open := func(what string, c tlsfiles.Config) *tlsfiles.Files {
@@ -83,8 +83,8 @@ func (t *serveTLS) close() {
 	}
 }
 
-// hangups catches SIGHUP, which makes a node read its TLS files again. It does so from the start of the process, as the
-// signal would end it otherwise.
+// hangups catches SIGHUP, which makes a node reload its TLS files. It is installed before the files are
+// opened, because the signal would otherwise terminate a starting node.
 type hangups struct {
 	came    chan os.Signal
 	reloads sync.WaitGroup
@@ -96,20 +96,20 @@ func catchHangups() *hangups {
 	return h
 }
 
-// reload reads the files again for each signal, including one that came before.
+// reload reloads the files at each signal, including one that arrived earlier.
 func (h *hangups) reload(t *serveTLS) {
 	h.reloads.Go(func() {
 		for range h.came {
 			for _, files := range t.open {
-				_ = files.Reload() // it was logged
+				_ = files.Reload() // Reload logs its errors
 			}
 		}
 	})
 }
 
-// stop stops that, and waits for the goroutine.
+// stop stops catching SIGHUP and waits for the goroutine.
 func (h *hangups) stop() {
-	signal.Stop(h.came) // nothing is sent from here on
+	signal.Stop(h.came) // guarantees that nothing more is sent on the channel
 	close(h.came)
 	h.reloads.Wait()
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// The variables of OpenTelemetry control whether and how spans are sent. Invalid ones do not keep a
-// node from starting.
+// The OpenTelemetry variables control whether and how spans are exported. Invalid values do not prevent
+// a node from starting.
 func TestTracingVariables(t *testing.T) {
 	const over1, over2 = "POST /v1/traces HTTP/1.1", "PRI * HTTP/2.0"
 	for _, tc := range []struct{ variables, want string }{
@@ -57,7 +57,7 @@ func TestTracingVariables(t *testing.T) {
 			}
 			_, span := provider.Tracer("test").Start(t.Context(), "span")
 			span.End()
-			go end() // ends the span, which sends it
+			go end() // flushes the span
 			if got := testutil.Receive(t, "the first request", said); got != tc.want {
 				t.Errorf("request starts with %q, want %q", got, tc.want)
 			}
@@ -65,7 +65,6 @@ func TestTracingVariables(t *testing.T) {
 	}
 }
 
-// An invalid variable is reported without its value.
 func TestTracingHidesPasswords(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)

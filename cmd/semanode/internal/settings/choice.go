@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
-// choice is a flag that accepts one of several words.
+// A Choice is a flag value that accepts one of several words.
 type Choice struct {
 	Value string
 	Words []string
@@ -20,7 +20,7 @@ func (c *Choice) String() string { return c.Value }
 
 func (c *Choice) Type() string { return "string" }
 
-// Set accepts a word in upper and lower case, as LOG_LEVEL=INFO is common.
+// Set implements [pflag.Value]. It ignores case, because values such as LOG_LEVEL=INFO are common.
 func (c *Choice) Set(value string) error {
 	if i := slices.IndexFunc(c.Words, func(word string) bool { return strings.EqualFold(word, value) }); i >= 0 {
 		c.Value = c.Words[i]
@@ -29,10 +29,10 @@ func (c *Choice) Set(value string) error {
 	return fmt.Errorf("want %s", strings.Join(c.Words, " or "))
 }
 
-// addChoice adds the flag to the command and its words to shell completion.
+// AddChoice adds a flag to cmd, and its words to the usage and to shell completion.
 func AddChoice(cmd *cobra.Command, c *Choice, name, short, usage string) {
 	cmd.Flags().VarP(c, name, short, usage+": "+strings.Join(c.Words, ", "))
-	// Fails only if there is no such flag.
+	// This fails only if the flag does not exist.
 	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(c.Words, cobra.ShellCompDirectiveNoFileComp))
 }
 

@@ -17,10 +17,10 @@ import (
 	"github.com/semanode/sema/internal/text/textfile"
 )
 
-// configFlag names the config file, for the commands that read one.
+// ConfigFlag is the name of the flag that selects a config file.
 const ConfigFlag = "config"
 
-// maxConfigBytes is the largest size of a config file. Long ones have some kilobytes.
+// maxConfigBytes limits the size of a config file. Real files have a few kilobytes.
 const maxConfigBytes = 1 << 20
 
 // entry is a setting in a config file.
@@ -29,10 +29,10 @@ type entry struct {
 	line       int
 }
 
-// notInFile are flags that are no settings of a node, and so cannot be keys.
+// notInFile lists the flags that are not settings of a node, and so cannot be keys.
 var notInFile = []string{ConfigFlag, "help", "output"}
 
-// fileKeys returns the keys that a config file may have: the names of the flags.
+// FileKeys returns the keys that a config file may have, which are the names of the flags.
 func FileKeys(flags *pflag.FlagSet) (keys []string) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if !slices.Contains(notInFile, f.Name) {
@@ -59,10 +59,10 @@ func readConfig(path string) ([]byte, error) {
 	return data, nil
 }
 
-// parseConfig parses a config file: YAML with one mapping. Its keys are names of flags, and its
-// values are what the flags accept. A flag for a list also accepts a sequence, and one for pairs a
-// mapping. Anchors, tags and further documents are refused, as nobody needs them here. It returns
-// the valid entries and all faults, joined, each with path and line.
+// parseConfig parses a config file, which is YAML with one mapping. Its keys are flag names, and its
+// values are what the flags accept. A list flag also accepts a sequence, and a flag for pairs a
+// mapping. Aliases, tags and further documents are not needed and are rejected. It returns the valid
+// entries and all errors, joined, each with its path and line.
 func parseConfig(path string, data []byte, flags *pflag.FlagSet) ([]entry, error) {
 	root, err := parseYAML(path, data)
 	if root == nil {
@@ -97,7 +97,7 @@ func parseConfig(path string, data []byte, flags *pflag.FlagSet) ([]entry, error
 	return entries, errors.Join(faults...)
 }
 
-// parseYAML returns the mapping in a file, nil if the file is empty.
+// parseYAML returns the top-level mapping, or nil if the file is empty.
 func parseYAML(path string, data []byte) (*yaml.Node, error) {
 	data = textfile.Plain(data)
 	if fault := (*textfile.Fault)(nil); errors.As(textfile.Check(data), &fault) {
@@ -125,13 +125,13 @@ func parseYAML(path string, data []byte) (*yaml.Node, error) {
 	return root, nil
 }
 
-// syntaxFault returns an error of the YAML library with path and line.
+// syntaxError adds the path and line to an error from the YAML library.
 func syntaxFault(path string, data []byte, err error) error {
 	fault := textfile.Explain(data, err)
 	return fmt.Errorf("%s:%d: %s", path, fault.Line, fault.Why)
 }
 
-// textOf returns a value in the form that its flag accepts.
+// flagText converts a YAML value to the text that its flag accepts.
 func textOf(value *yaml.Node, f *pflag.Flag) (string, error) {
 	list, pairs := shape(f)
 	switch {
@@ -143,15 +143,15 @@ func textOf(value *yaml.Node, f *pflag.Flag) (string, error) {
 	return plainText(value)
 }
 
-// shape reports whether a flag accepts a list, and whether that consists of pairs. It goes by the
-// placeholder in the usage: "HOST:PORT,..." and "ID=HOST:PORT,...".
+// shape reports whether a flag accepts a list, and whether the items are pairs. It uses the placeholder
+// in the flag's usage: "HOST:PORT,..." or "ID=HOST:PORT,...".
 func shape(f *pflag.Flag) (list, pairs bool) {
 	placeholder, _ := pflag.UnquoteUsage(f)
 	list = strings.HasSuffix(placeholder, ",...") || f.Value.Type() == "stringSlice"
 	return list, list && strings.Contains(placeholder, "=")
 }
 
-// joinItems joins the items of a list into one text. Each item consists of a number of nodes.
+// joinItems joins list items with commas. Each item consists of nodesPerItem nodes.
 func joinItems(nodes []*yaml.Node, text func([]*yaml.Node) (string, error), each int) (string, error) {
 	var items []string
 	for item := range slices.Chunk(nodes, each) {
@@ -167,7 +167,7 @@ func joinItems(nodes []*yaml.Node, text func([]*yaml.Node) (string, error), each
 	return strings.Join(items, ","), nil
 }
 
-// pairText returns a key and its value in the form of flags: KEY=VALUE.
+// pairText formats a key and its value as KEY=VALUE.
 func pairText(pair []*yaml.Node) (string, error) {
 	key, keyErr := plainText(pair[0])
 	value, err := plainText(pair[1])
@@ -180,7 +180,7 @@ func pairText(pair []*yaml.Node) (string, error) {
 	return key + "=" + value, nil
 }
 
-// plainText returns a value that is a single word or line.
+// scalarText returns the text of a plain scalar, and rejects any other node.
 func plainText(value *yaml.Node) (string, error) {
 	switch {
 	case value.Kind == yaml.AliasNode:

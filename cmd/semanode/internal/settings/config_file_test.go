@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Valid forms of a config file, and the values that its flags get.
 func TestConfigValues(t *testing.T) {
 	for _, tc := range []struct{ name, text, key, want string }{
 		{"word", "id: n1", "id", "n1"},
@@ -44,7 +43,7 @@ func TestConfigValues(t *testing.T) {
 	}
 }
 
-// All faults of a config file are reported at once, each with its line.
+// All errors in a config file are reported at once, each with its line.
 func TestConfigFaults(t *testing.T) {
 	for _, tc := range []struct {
 		name, text string
@@ -86,8 +85,8 @@ func TestConfigFaults(t *testing.T) {
 	}
 }
 
-// For any content, the parser returns either an error, or entries with known keys and valid lines,
-// each key once. Written to a file again, the entries are the same.
+// For any input, the parser returns either an error, or entries with known, distinct keys and valid
+// line numbers.
 func FuzzConfigFile(f *testing.F) {
 	for _, seed := range []string{"id: n1\npeers:\n  n1: a:1\n  n2: b:2\nelection-timeout: 1s\n", "", "---\n...\n---", "id: [", "? [a]\n: b", "id: &a n1\npeers: *a", "<<: {id: x}", "peers: {n1: a:1}\n",
 		"\ufeffid: n1\r\n", "id: !!binary eA==", "{id: 'n1', id: n2}", "peers:\n- a=b:1\n- c=d:2", "%YAML 1.1\n---\nid: x", "id: |\n  a\n  b\n", "a: &x [*x]", "\xff\xfe", "- - - - -"} {

@@ -14,18 +14,18 @@ import (
 // envPrefix is the prefix of all environment variables of semanode.
 const envPrefix = "SEMANODE_"
 
-// authTokenEnv is the variable with the access token. There is no flag for it, as everybody on the machine can
-// read command lines.
+// AuthTokenEnv is the variable for the access token. There is no flag for it, because all users of a
+// machine can read command lines.
 const AuthTokenEnv = "SEMANODE_AUTH_TOKEN"
 
-// envName returns the variable of a flag, such as SEMANODE_DATA_DIR for data-dir.
+// EnvName returns the variable for a flag, such as SEMANODE_DATA_DIR for data-dir.
 func EnvName(flag string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// flagsOnly are the flags without a variable, each with the reason. A variable stays set after the
-// command that it was meant for, and applies to every later one. So flags that name a single thing,
-// or that do something that cannot be undone, have to be given each time.
+// flagsOnly lists the flags that have no variable, with the reason. A variable stays set and applies to
+// every later command, so flags that identify one object or do something irreversible must be given
+// each time. An empty command matches all commands.
 var flagsOnly = []struct{ command, flag, why string }{
 	{"", "help", "shows the help instead of running the command"},
 	{"", "no-descriptions", "belongs to shell completion"},
@@ -50,7 +50,7 @@ var flagsOnly = []struct{ command, flag, why string }{
 	{"dev", "data-dir", "a real node's directory is not for trying things out"},
 }
 
-// flagOnly returns why the command's flag has no variable, "" if it has one.
+// FlagOnly returns the reason why a flag of cmd has no variable, or "" if it has one.
 func FlagOnly(cmd *cobra.Command, flag string) string {
 	for _, only := range flagsOnly {
 		if only.flag == flag && (only.command == "" || only.command == cmd.Name()) {
@@ -60,8 +60,8 @@ func FlagOnly(cmd *cobra.Command, flag string) string {
 	return ""
 }
 
-// hasSecret reports whether the flag's value must not be shown. It goes by the flag's name, so that
-// it also covers future flags. The name of a file with a secret may be shown.
+// hasSecret reports whether the flag's value must be hidden. It uses the flag's name, so that it also
+// covers future flags. The path of a file that contains a secret may be shown.
 func hasSecret(f *pflag.Flag) bool {
 	placeholder, _ := pflag.UnquoteUsage(f)
 	if f.Value.Type() != "string" || strings.Contains(placeholder, "FILE") || strings.Contains(placeholder, "DIR") {
@@ -75,7 +75,7 @@ func hasSecret(f *pflag.Flag) bool {
 	return false
 }
 
-// variables returns the names of all variables that any command uses, in order.
+// Variables returns the sorted names of the variables of all commands.
 func Variables(root *cobra.Command) []string {
 	var names []string
 	for cmd := range Commands(root) {
@@ -89,7 +89,7 @@ func Variables(root *cobra.Command) []string {
 	return slices.Compact(names)
 }
 
-// commands iterates over the commands that do something, in the order of the help.
+// Commands iterates over the runnable commands, in the order of the help.
 func Commands(root *cobra.Command) func(yield func(*cobra.Command) bool) {
 	return func(yield func(*cobra.Command) bool) { yieldCommands(root, yield) }
 }
@@ -106,10 +106,9 @@ func yieldCommands(cmd *cobra.Command, yield func(*cobra.Command) bool) bool {
 	return true
 }
 
-// unknownVariables returns a warning for each variable that seems to be meant for semanode but is
-// not used by any command. They are no errors, because such variables may have another origin, and
-// would keep every node of a machine from starting: Kubernetes sets SEMANODE_PORT and others for a
-// service with that name.
+// UnknownVariables returns a warning for each SEMANODE_ variable that no command uses. They are not
+// errors, because they may have another origin and would prevent every node from starting: Kubernetes
+// sets SEMANODE_PORT and others for a service with that name.
 func UnknownVariables(root *cobra.Command, environ []string) (warnings []string) {
 	known := append(Variables(root), AuthTokenEnv)
 	for _, entry := range environ {

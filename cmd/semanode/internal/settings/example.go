@@ -15,7 +15,7 @@ const exampleHead = `# Config file for "semanode serve --config FILE". Each key 
 # file. Validate it with "semanode config check FILE".
 `
 
-// writeExample writes a config file with every key, commented out.
+// WriteExample writes a config file that has every key, commented out.
 func WriteExample(w io.Writer, flags *pflag.FlagSet) error {
 	var text strings.Builder
 	text.WriteString(exampleHead)

@@ -14,12 +14,13 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
-// freeText are the flags that take any text. It is not corrected.
+// freeText lists the flags whose values are not normalized.
 var freeText = []string{"owner", "cluster-name", "name", "prefix", "drop-prefix"}
 
-// read corrects the value of a flag. People write values as for a shell, also where no shell reads them: for "docker
-// run --env-file", in unit files, and in lists of arguments in YAML. So this removes quotes and spaces around a value
-// (around a path, quotes are refused), expands ~, and takes the usual ways to write an address.
+// normalize cleans up the value of a flag. Users write shell syntax even where no shell reads it: in
+// "docker run --env-file", unit files and YAML argument lists. So normalize removes surrounding spaces
+// and quotes (but rejects quotes around a path), expands ~, and accepts the common spellings of an
+// address.
 func (s *Sources) read(f *pflag.Flag, value string) (string, error) {
 	if err := refuseSecret(f, value); err != nil {
 		return "", err
@@ -45,7 +46,7 @@ func (s *Sources) read(f *pflag.Flag, value string) (string, error) {
 	return Unquote(value), nil
 }
 
-// unquoted returns a value without spaces and quotes around it.
+// Unquote removes the spaces and quotes around value.
 func Unquote(value string) string {
 	value = strings.TrimSpace(value)
 	for _, quotes := range []string{`""`, "''", "“”", "‘’"} {
@@ -59,8 +60,9 @@ func Unquote(value string) string {
 	return value
 }
 
-// readAddresses corrects an address, or a list of them. It leaves an invalid one as it is, because the components that
-// use the addresses check them and report all faults together. It keeps the reason for [settings.locate].
+// readAddresses normalizes an address or a list of addresses. It leaves an invalid one unchanged,
+// because the components that use addresses validate them and report all errors together. It saves the
+// reason for [Sources.Locate].
 func (s *Sources) readAddresses(f *pflag.Flag, value string, ids bool) (string, error) {
 	if value == "" {
 		return "", nil
@@ -74,7 +76,7 @@ func (s *Sources) readAddresses(f *pflag.Flag, value string, ids bool) (string, 
 	}
 	var items []string
 	for item := range strings.SplitSeq(value, ",") {
-		words := strings.Fields(item) // some people separate them by spaces
+		words := strings.Fields(item) // spaces also separate addresses
 		if len(words) == 0 {
 			words = []string{""}
 		}
@@ -98,7 +100,7 @@ func (s *Sources) readAddresses(f *pflag.Flag, value string, ids bool) (string, 
 			items[i] = id + "=" + addr
 		case err == nil:
 			items[i] = addr
-		case HasPort(text): // the components would accept it
+		case HasPort(text): // the components would accept it, so reject it here
 			return "", fmt.Errorf("invalid %s %q: %w", f.Name, secret.Suspect(output.Clip(text)), err)
 		case s.addressFaults[f.Name] == nil:
 			s.addressFaults[f.Name] = err
@@ -110,7 +112,7 @@ func (s *Sources) readAddresses(f *pflag.Flag, value string, ids bool) (string, 
 	return strings.Join(items, ","), nil
 }
 
-// checkSecure refuses an address with a scheme that means TLS if no flag turns TLS on.
+// checkTLSScheme rejects an address whose scheme implies TLS if no flag enables TLS.
 func (s *Sources) checkSecure(flags *pflag.FlagSet) error {
 	if ca := flags.Lookup("tls-ca"); s.secure == "" || ca == nil || ca.Value.String() != "" {
 		return nil
@@ -118,7 +120,7 @@ func (s *Sources) checkSecure(flags *pflag.FlagSet) error {
 	return fmt.Errorf("invalid endpoints %q: this scheme requires TLS: set --tls-ca", output.Clip(s.secure))
 }
 
-// explain adds the reason to a fault of an address.
+// explain adds the saved reason to an error about an address.
 func (s *Sources) explain(err error, field string) error {
 	if why := s.addressFaults[field]; why != nil && errors.Is(err, sema.ErrInvalid) {
 		return fmt.Errorf("%w (%w)", err, why)

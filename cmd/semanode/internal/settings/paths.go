@@ -19,7 +19,8 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
-// readArgs corrects each argument that is a FILE in the usage of the command, see [settings.readPath].
+// NormalizeArgs rejects secrets among args, and normalizes in place each argument that the command's
+// usage calls FILE.
 func (s *Sources) NormalizeArgs(cmd *cobra.Command, args []string) error {
 	if err := refuseSecretArgs(cmd, args); err != nil {
 		return err
@@ -37,8 +38,8 @@ func (s *Sources) NormalizeArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// readPath returns the path that a text means. If a file or directory has exactly this name, it means that one,
-// however odd the name is: otherwise a node could start without its data.
+// readPath returns the path that text refers to. If a file or directory has exactly that name, however
+// odd, it is used as it is. Otherwise a node could start without its data.
 func (s *Sources) readPath(text string) (string, error) {
 	path, err := s.expandPath(text)
 	if err == nil && path == text {
@@ -54,10 +55,11 @@ func (s *Sources) readPath(text string) (string, error) {
 	return beside(path, s.base), nil
 }
 
-// ofUnitFile matches specifiers such as %h. systemd replaces them in a unit file, but not in an environment file.
+// systemdSpecifier matches specifiers such as %h, which systemd expands in a unit file but not in an
+// environment file.
 var ofUnitFile = regexp.MustCompile(`^%[a-zA-Z](/|$)`)
 
-// expandPath expands ~, and refuses what only a shell could have resolved, such as quotes and variables.
+// expandPath expands ~, and rejects syntax that only a shell can resolve, such as quotes and variables.
 func (s *Sources) expandPath(text string) (string, error) {
 	path := strings.TrimSpace(text)
 	switch {
@@ -65,7 +67,7 @@ func (s *Sources) expandPath(text string) (string, error) {
 		return "", nil
 	case strings.ContainsFunc(path, unicode.IsControl):
 		return "", errors.New("the path contains a newline or another control character")
-	case strings.Trim(path, "\"'“”‘’") != path: // they are not removed silently, as a file name may have them
+	case strings.Trim(path, "\"'“”‘’") != path: // not removed silently, because a file name may contain them
 		return "", errors.New("the path contains literal quotes: remove them")
 	case strings.Contains(path, "://"):
 		return "", errors.New("want a path, not a URL")
@@ -88,7 +90,7 @@ func (s *Sources) expandPath(text string) (string, error) {
 	return filepath.Join(home, rest), nil
 }
 
-// home returns the home directory of a user, "" for who runs this.
+// home returns the home directory of the named user, or of the current user if name is empty.
 func (s *Sources) home(name string) (string, error) {
 	if home := s.env("HOME"); name == "" && filepath.IsAbs(home) {
 		return home, nil
@@ -106,7 +108,8 @@ func (s *Sources) home(name string) (string, error) {
 	return who.HomeDir, nil
 }
 
-// beside returns a relative path joined to base if the file exists there, and not in the working directory.
+// resolveRelative joins a relative path to base if the file exists there and not in the working
+// directory.
 func beside(path, base string) string {
 	if path == "" || base == "" || filepath.IsAbs(path) {
 		return path
@@ -122,11 +125,11 @@ func beside(path, base string) string {
 	return path
 }
 
-// checkLink refuses a symbolic link without a target, as there is when a disk is not mounted.
+// checkLink rejects a dangling symbolic link, which may point to a disk that is not mounted.
 func checkLink(path string) error {
 	to, err := os.Readlink(path)
 	if err != nil {
-		return nil // it is no link
+		return nil // not a link
 	}
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("the path is a symbolic link to %s, which does not exist", to)
@@ -134,8 +137,8 @@ func checkLink(path string) error {
 	return nil
 }
 
-// madeHere returns a warning if a relative directory is about to be made: started from another working directory,
-// the node would not find its data.
+// relativeDirWarning returns a warning if path is relative and does not exist yet. Started from another
+// working directory, the node would not find its data.
 func madeHere(path string) string {
 	if _, err := os.Stat(path); path == "" || filepath.IsAbs(path) || !errors.Is(err, fs.ErrNotExist) {
 		return ""

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// A path has the same meaning as in a shell, even where no shell reads it, or it is refused. "!"
-// begins the reason.
+// A path has the same meaning as in a shell, or is rejected. In want, "!" precedes the expected error.
 func TestPaths(t *testing.T) {
 	home, base := t.TempDir(), t.TempDir()
 	must(t, os.WriteFile(filepath.Join(base, "n1.pem"), nil, 0o600))
@@ -62,7 +61,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// A directory that exists under an odd name is still used, as it has the votes of a node.
+// An existing directory with an odd name is used as it is, because it holds a node's votes.
 func TestExistingPathIsUsedAsItIs(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, odd := range []string{"~/x", `"/volume"`, "$HOME", "x "} {

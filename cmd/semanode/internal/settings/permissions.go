@@ -13,19 +13,19 @@ import (
 	"github.com/semanode/sema/internal/text/shellquote"
 )
 
-// Keys, tokens and access files should not be open to everybody on the machine. Warnings are about
-// what the owner of a file can change, as those of ssh about its keys are. So there is none about
-// secrets that a container platform mounts, which belong to root or are on a read-only disk, and
-// none about groups, which somebody has set up on purpose.
+// Keys, tokens and access files should not be open to other users. Like ssh, semanode warns only about
+// what the file's owner can fix. So it does not warn about secrets that a container platform mounts,
+// which belong to root or are on a read-only file system, or about group permissions, which are
+// deliberate.
 
 const (
 	othersRead  fs.FileMode = 0o004
 	othersWrite fs.FileMode = 0o002
 )
 
-// permissionWarning says what others can do with a file, and which command changes that. It is "" if
-// there is nothing to warn of. Only a secret may not be read by others: an access file is none, as it
-// has hashes of tokens.
+// permissionWarning describes what other users can do with a file and how to fix it, or returns "".
+// Read access matters only for secrets. An access file is not secret, because it has only hashes of
+// tokens.
 func permissionWarning(path string, isSecret bool) string {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
@@ -46,7 +46,7 @@ func permissionWarning(path string, isSecret bool) string {
 	return fmt.Sprintf("other users can %s %s: run chmod %s %s", can, path, mend, shellquote.Quote(path))
 }
 
-// permissionWarnings returns the warnings about all files that the flags of a command name.
+// permissionWarnings returns the warnings for all sensitive files that flags name.
 func permissionWarnings(flags *pflag.FlagSet) (warnings []string) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		placeholder, _ := pflag.UnquoteUsage(f)
@@ -61,8 +61,8 @@ func permissionWarnings(flags *pflag.FlagSet) (warnings []string) {
 	return warnings
 }
 
-// warnOfPermissions shows the warnings. A node puts them into its log. A client writes them to a
-// terminal only: a cron job would send them by mail, each time.
+// WarnOfPermissions warns about sensitive files that other users can access. A node logs the warnings.
+// A client prints them only to a terminal, because cron would mail them after every run.
 func WarnOfPermissions(cmd *cobra.Command) {
 	quiet, _ := cmd.Flags().GetBool("quiet") // false if there is no such flag
 	for _, warning := range permissionWarnings(cmd.Flags()) {

@@ -4,7 +4,7 @@ package settings
 
 import "io/fs"
 
-// ownFile returns false: on this system, the mode of a file says nothing about others.
+// OwnsFile returns false: on this system, file modes do not describe other users' access.
 func OwnsFile(fs.FileInfo) bool { return false }
 
 // onReadOnlyDisk returns true for the same reason.

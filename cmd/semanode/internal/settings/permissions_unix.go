@@ -11,11 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownFile reports whether a file belongs to the current user.
+// OwnsFile reports whether a file belongs to the current user.
 func OwnsFile(info fs.FileInfo) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	return ok && int(stat.Uid) == os.Geteuid()
 }
 
-// onReadOnlyDisk reports whether nobody can write a file here, or change its mode.
+// onReadOnlyDisk reports whether path is on a read-only file system.
 func onReadOnlyDisk(path string) bool { return errors.Is(unix.Access(path, unix.W_OK), unix.EROFS) }

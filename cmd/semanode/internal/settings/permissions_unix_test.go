@@ -37,7 +37,7 @@ func TestExposed(t *testing.T) {
 	if got := permissionWarning(filepath.Join(t.TempDir(), "none"), true) + permissionWarning("", true) + permissionWarning(t.TempDir(), true); got != "" {
 		t.Errorf("of what is no file: %s", got)
 	}
-	// A secret as Kubernetes mounts it: a link to a file of root with mode 0644.
+	// Kubernetes mounts a secret as a link to a file that belongs to root and has mode 0644.
 	path := writeMode(t, "x", 0o644)
 	link := path + ".link"
 	must(t, os.Symlink(path, link))

@@ -9,14 +9,14 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
-// settingJSON is a setting as JSON.
+// settingJSON is the JSON form of a setting.
 type settingJSON struct {
 	Key    string `json:"key"`
 	Value  string `json:"value"`
 	Source string `json:"source"` // "flag", "$VARIABLE", "FILE:LINE" or "default"
 }
 
-// settings prints the settings with which serve would run.
+// Print prints the value and source of each setting, followed by warnings. It hides secrets.
 func Print(p output.Printer, flags *pflag.FlagSet, s *Sources, warnings []string) error {
 	var all []settingJSON
 	for _, key := range FileKeys(flags) {
@@ -46,7 +46,7 @@ func Print(p output.Printer, flags *pflag.FlagSet, s *Sources, warnings []string
 	return err
 }
 
-// shown returns a flag's value for display.
+// displayValue returns the value of a flag with secrets hidden.
 func shown(f *pflag.Flag) string {
 	value := f.Value.String()
 	switch placeholder, _ := pflag.UnquoteUsage(f); {

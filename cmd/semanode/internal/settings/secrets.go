@@ -11,10 +11,10 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
-// Everybody on the machine can read a command line, and everybody who may list holds sees their
-// names. So no flag and no argument may be a secret, such as an access token.
+// All users of a machine can read command lines, and every client that may list locks sees their names.
+// So no flag or argument may be a secret, such as an access token.
 
-// refuseSecret returns an error, without the value in it, if the value of a flag is a secret.
+// rejectSecret returns an error if value looks like a secret. The error does not contain the value.
 func refuseSecret(f *pflag.Flag, value string) error {
 	what := secret.Find(value)
 	if what == "" {
@@ -32,7 +32,7 @@ func refuseSecret(f *pflag.Flag, value string) error {
 	return fmt.Errorf("invalid %s %s: the value is %s: %s; replace the secret, because other users may have seen it", f.Name, secret.Hidden, what, want)
 }
 
-// refuseSecretArgs does the same for arguments. Those of the command that lock runs are not checked.
+// rejectSecretArgs does the same for arguments, except those of the command that lock runs.
 func refuseSecretArgs(cmd *cobra.Command, args []string) error {
 	if cmd.Name() == "lock" {
 		args = args[:min(len(args), 1)]

@@ -21,25 +21,24 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
-// The places that a setting comes from, besides variables and files.
+// Sources of a setting, besides variables and files.
 const (
 	FromFlag    = "flag"
 	FromDefault = "default"
 )
 
-// settings records where the value of each flag of a command comes from. The first of these that has a value
-// counts: the flag on the command line, its environment variable, the config file if the command has one, and
-// the default.
+// Sources records where the value of each flag of a command came from. In order of precedence, that is
+// the command line, an environment variable, the config file if the command has one, or the default.
 type Sources struct {
-	places        map[string]string // by flag, such as "$SEMANODE_ID" or "semanode.yaml:3"; none: the default
-	addressFaults map[string]error  // by flag: what is wrong with an address
-	secure        string            // an address with a scheme that means TLS, such as https
-	Warnings      []string          // warnings
+	places        map[string]string // by flag, such as "$SEMANODE_ID" or "semanode.yaml:3"; absent for defaults
+	addressFaults map[string]error  // by flag: why its address is invalid
+	secure        string            // the first address with a scheme that implies TLS, such as https
+	Warnings      []string          // for nodes to log, and for config check to print
 	env           func(string) string
-	base          string // the directory of the config file, while its paths are read
+	base          string // directory of the config file, while its paths are read
 }
 
-// note adds a warning, unless it is empty.
+// Warn adds a warning, unless it is empty.
 func (s *Sources) Warn(text string) {
 	if text != "" {
 		s.Warnings = append(s.Warnings, text)
@@ -48,7 +47,7 @@ func (s *Sources) Warn(text string) {
 
 type settingsKey struct{}
 
-// settingsOf returns the settings of a command. They are empty before settle.
+// Of returns the sources of the flags of cmd. They are empty before [Load].
 func Of(cmd *cobra.Command) *Sources {
 	if s, ok := cmd.Context().Value(settingsKey{}).(*Sources); ok {
 		return s
@@ -56,9 +55,9 @@ func Of(cmd *cobra.Command) *Sources {
 	return &Sources{}
 }
 
-// settle sets every flag that is not on the command line from its variable, or else from the config file. The
-// flag then counts as given (pflag's Changed). An empty variable counts as unset, so that an inherited one can be
-// overridden. The error is one of usage, and joins all faults.
+// Load sets each flag that is not on the command line from its variable, or else from the config file.
+// The flag then counts as Changed. An empty variable counts as unset, so that an inherited one can be
+// overridden. Load returns all errors, joined, as a usage error.
 func Load(cmd *cobra.Command, env func(string) string) error {
 	s := &Sources{places: map[string]string{}, addressFaults: map[string]error{}, env: env}
 	cmd.SetContext(context.WithValue(cmd.Context(), settingsKey{}, s))
@@ -81,7 +80,7 @@ func Load(cmd *cobra.Command, env func(string) string) error {
 	return exit.AsUsage(errors.Join(faults...))
 }
 
-// load sets the flags that have no value yet from a config file.
+// loadFile sets the flags that have no value yet from a config file.
 func (s *Sources) load(flags *pflag.FlagSet, path string) error {
 	data, err := readConfig(path)
 	if err != nil {
@@ -98,7 +97,7 @@ func (s *Sources) load(flags *pflag.FlagSet, path string) error {
 	return errors.Join(faults...)
 }
 
-// reread corrects a value on the command line as [settings.read] does.
+// normalizeFlag normalizes a value that was given on the command line.
 func (s *Sources) reread(f *pflag.Flag) error {
 	s.places[f.Name] = FromFlag
 	if f.Value.Type() != "string" {
@@ -108,16 +107,16 @@ func (s *Sources) reread(f *pflag.Flag) error {
 	if value == f.Value.String() {
 		return err
 	}
-	return errors.Join(err, f.Value.Set(value)) // after an error the value is empty, so that no wrong file is read
+	return errors.Join(err, f.Value.Set(value)) // after an error the value is empty, so that no unintended file is read
 }
 
-// set sets one flag to the text that was found in a place.
+// set normalizes text, sets the flag to it, and records its source.
 func (s *Sources) set(flags *pflag.FlagSet, f *pflag.Flag, text, place string) error {
 	value, err := s.read(f, text)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", place, err)
-	case value == "" && text != "": // the text was a pair of quotes
+	case value == "" && text != "": // the text was only a pair of quotes
 		return nil
 	}
 	s.places[f.Name] = place
@@ -133,7 +132,7 @@ func (s *Sources) set(flags *pflag.FlagSet, f *pflag.Flag, text, place string) e
 	return fmt.Errorf("%s: invalid %s %q: %w", place, f.Name, secret.Suspect(output.Clip(value)), secret.SuspectError(err))
 }
 
-// place returns where the value of a flag comes from.
+// Source returns where the value of a flag came from.
 func (s *Sources) Source(flag string) string {
 	if place := s.places[flag]; place != "" {
 		return place
@@ -141,13 +140,13 @@ func (s *Sources) Source(flag string) string {
 	return FromDefault
 }
 
-// locate adds to each fault of a setting where its value comes from, unless it is on the command line, where
-// people see it.
+// Locate prefixes each validation error in err with the source of the value, if that is a variable or a
+// file.
 func (s *Sources) Locate(err error) error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		parts := joined.Unwrap()
 		if again := errors.Join(parts...); again == nil || again.Error() != err.Error() {
-			return err // it is no plain join: its own text must not be lost
+			return err // not a plain errors.Join, so splitting it would lose text
 		}
 		located := make([]error, len(parts))
 		for i, part := range parts {
@@ -162,7 +161,7 @@ func (s *Sources) Locate(err error) error {
 	if invalid.Field == timeoutFlag && s.places[ttlFlag] != "" {
 		invalid.Field = ttlFlag // report the name that the user wrote
 	}
-	field, _, _ := strings.Cut(strings.ToLower(invalid.Field), "[") // such as Endpoints[0] of the client's configuration, which is from --endpoints
+	field, _, _ := strings.Cut(strings.ToLower(invalid.Field), "[") // Endpoints[0] in the client's configuration comes from --endpoints
 	err = s.explain(err, field)
 	switch place := s.Source(field); place {
 	case FromFlag, FromDefault:

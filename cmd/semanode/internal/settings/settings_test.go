@@ -26,8 +26,7 @@ func TestNearestName(t *testing.T) {
 	}
 }
 
-// A fault of a setting says where the setting is, also among others, and nothing else
-// about an error changes.
+// Locate adds the source to each validation error in a join, and changes nothing else.
 func TestLocate(t *testing.T) {
 	s := &Sources{places: map[string]string{"id": "f.yaml:1", "peers": "$SEMANODE_PEERS", "raft-addr": FromFlag}}
 	invalid := func(field string) error { return &sema.InvalidError{Field: field, Value: "v", Limit: "l"} }
@@ -42,7 +41,7 @@ func TestLocate(t *testing.T) {
 	}
 }
 
-// Values that are secret by their names are shown nowhere.
+// Flags whose names suggest a secret never have their values shown.
 func TestSecretsAreNotShown(t *testing.T) {
 	cmd := &cobra.Command{Use: "x", Run: func(*cobra.Command, []string) {}}
 	flags := cmd.Flags()
@@ -70,7 +69,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 	if err == nil || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("got %v", err)
 	}
-	// The library's own words about what it takes for an alias.
+	// The YAML library's error for an unknown alias quotes the value.
 	if _, err := parseConfig("f", []byte("api-token: *hunter2\n"), flags); err == nil || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("got %v", err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// termsFlags are the flags of locks that others may hold beside this one, or that outlive their work.
+// TermsFlags holds the flags for [sema.Terms]: concurrent holders and the minimum hold time.
 type TermsFlags struct {
 	permits, weight int
 	shared          bool
@@ -19,7 +19,7 @@ type TermsFlags struct {
 	flags           *pflag.FlagSet
 }
 
-// addTerms adds all of them to a command.
+// AddTerms adds --permits, --shared, --weight and --at-least to cmd.
 func AddTerms(cmd *cobra.Command) *TermsFlags {
 	t := AddPermits(cmd)
 	t.flags.IntVar(&t.weight, "weight", 1, "acquire `N` of the permits")
@@ -27,7 +27,7 @@ func AddTerms(cmd *cobra.Command) *TermsFlags {
 	return t
 }
 
-// addPermits adds those that say how many may hold at once.
+// AddPermits adds only --permits and --shared.
 func AddPermits(cmd *cobra.Command) *TermsFlags {
 	t := &TermsFlags{weight: 1, flags: cmd.Flags()}
 	t.flags.IntVar(&t.permits, "permits", 1, "allow up to `N` concurrent holders")
@@ -35,7 +35,8 @@ func AddPermits(cmd *cobra.Command) *TermsFlags {
 	return t
 }
 
-// given reports whether any of the flags has a value of its own. Answers then have the same fields for any value.
+// Given reports whether any of the flags was set. The output then has the same fields regardless of
+// their values.
 func (t *TermsFlags) Given() bool {
 	return slices.ContainsFunc([]string{"permits", "weight", "shared", "at-least"}, t.flags.Changed)
 }
@@ -48,8 +49,8 @@ func (t *TermsFlags) Terms() sema.Terms {
 	return terms.Canonical()
 }
 
-// validate reports every fault, joined. It refuses a 0, which in [sema.Terms] means 1: a script that has counted to
-// zero does not mean an exclusive lock.
+// Validate returns all errors, joined. It rejects 0, although [sema.Terms] treats it as 1, because a
+// script that computed 0 did not intend an exclusive lock.
 func (t *TermsFlags) Validate() error {
 	var permits, weight, atLeast error
 	switch {

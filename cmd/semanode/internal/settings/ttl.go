@@ -17,7 +17,7 @@ const (
 	timeoutFlag = "timeout"
 )
 
-// addTTL adds --ttl and --timeout to a command. After [settle], *ttl holds the value of whichever was given.
+// AddTTL adds --ttl and --timeout to cmd. After [Load], *ttl holds the value of whichever was given.
 func AddTTL(cmd *cobra.Command, ttl *time.Duration) {
 	cmd.Flags().Duration(ttlFlag, sema.DefaultTimeout, "time until the lock expires unless it is renewed, 100ms to 168h")
 	cmd.Flags().DurationVar(ttl, timeoutFlag, sema.DefaultTimeout, "same as --ttl; if both are set, they must be equal")

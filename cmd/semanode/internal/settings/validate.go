@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// validateProcessors refuses impossible numbers.
+// ValidateProcessors validates --processors.
 func ValidateProcessors(n int) error {
 	if n < 0 {
 		return &sema.InvalidError{Field: "processors", Value: strconv.Itoa(n), Limit: "0 or more"}
@@ -16,13 +16,12 @@ func ValidateProcessors(n int) error {
 	return nil
 }
 
-// invalid returns the error for a value that is outside its limits. [settings.locate] adds where it comes
-// from.
+// Invalid returns the error for a value that is out of range. [Sources.Locate] later adds its source.
 func Invalid(flag string, value any, limit string, args ...any) error {
 	return &sema.InvalidError{Field: flag, Value: fmt.Sprint(value), Limit: fmt.Sprintf(limit, args...)}
 }
 
-// hasPort reports whether an address ends with the number of a port.
+// HasPort reports whether addr ends with a numeric port.
 func HasPort(addr string) bool {
 	_, port, err := net.SplitHostPort(addr)
 	if err != nil {

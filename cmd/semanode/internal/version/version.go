@@ -13,12 +13,12 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-// build describes the version of the program. It is also printed as JSON.
+// Info describes a build of the program. It is also the JSON output of the version command.
 type Info struct {
 	Version  string `json:"version"`
-	Commit   string `json:"commit"`   // "" if the Go tool did not know
+	Commit   string `json:"commit"`   // empty if the Go tool did not record it
 	Modified bool   `json:"modified"` // the sources differed from that commit
-	Date     string `json:"date"`     // date of the commit (RFC 3339), unless the release sets another one
+	Date     string `json:"date"`     // commit date (RFC 3339), unless the release overrides it
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
 }
@@ -26,7 +26,7 @@ type Info struct {
 // Release holds the values that the linker set for a release. Package main sets it before anything else runs.
 var Release Info
 
-// thisBuild returns the version of the running program.
+// Current returns the version of the running program.
 func Current() Info {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -35,8 +35,8 @@ func Current() Info {
 	return FromBuildInfo(info, Release)
 }
 
-// buildOf returns what the Go tool has recorded, unless the release has set other values. The date
-// is that of the commit and not of the build, so that the same sources always give the same binary.
+// FromBuildInfo returns what the Go tool recorded, overridden by the values in release. The date is
+// that of the commit rather than the build, so that builds are reproducible.
 func FromBuildInfo(info *debug.BuildInfo, release Info) Info {
 	vcs := map[string]string{}
 	for _, s := range info.Settings {
@@ -52,7 +52,7 @@ func FromBuildInfo(info *debug.BuildInfo, release Info) Info {
 	}
 }
 
-// source returns the commit, with a mark if the sources were changed.
+// Source returns the commit, marked if the sources were modified.
 func (b Info) Source() string {
 	if b.Modified {
 		return b.Commit + ", modified"
@@ -77,7 +77,6 @@ it was built from. The date is the commit date, unless the build overrode it.`,
 	return cmd
 }
 
-// build prints a version.
 func printInfo(p output.Printer, b Info) error {
 	if p.JSON {
 		return p.Encode(b)
@@ -91,7 +90,7 @@ func printInfo(p output.Printer, b Info) error {
 	return t.Flush()
 }
 
-// versionText returns the output of the version command, for the flag.
+// Text returns the output of the version command, for --version.
 func Text() string {
 	var b strings.Builder
 	_ = printInfo(output.Printer{W: &b}, Current()) // writing to a Builder cannot fail
