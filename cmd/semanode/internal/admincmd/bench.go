@@ -51,7 +51,7 @@ func NewBench() *cobra.Command {
   semanode bench --mode mixed --rate 2000 --workers 256 -o json | jq .p99Ms`,
 		Args: cobra.NoArgs,
 	}
-	b := bench{mode: settings.Choice{Value: string(load.Cycle)}}
+	b := benchCmd{mode: settings.Choice{Value: string(load.Cycle)}}
 	for _, mode := range load.Modes() {
 		b.mode.Words = append(b.mode.Words, string(mode))
 	}
@@ -61,11 +61,11 @@ func NewBench() *cobra.Command {
 	cmd.Flags().DurationVar(&b.config.Warmup, "warmup", 2*time.Second, "how long to run before measuring")
 	cmd.Flags().Float64Var(&b.config.Rate, "rate", 0, "start `N` cycles per second in total (default no limit)")
 	cmd.Flags().IntVar(&b.clients, "clients", 1, fmt.Sprintf("number of clients that the workers share, 1 to %d", maxBenchClients))
-	settings.AddTTL(cmd, &b.hold)
+	settings.AddTTL(cmd, &b.ttl)
 	b.terms = settings.AddPermits(cmd)
 	cmd.Flags().IntVar(&b.processors, "processors", 0, "use `N` CPUs; 0 means half of them, or $GOMAXPROCS if set")
 	cmd.Flags().BoolVarP(&b.quiet, "quiet", "q", false, "do not report progress")
-	b.request = connect.AddFlags(cmd)
+	b.conn = connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return b.run(cmd) }
 	return cmd
 }
@@ -74,12 +74,12 @@ func NewBench() *cobra.Command {
 const maxBenchClients = 1000
 
 // benchCmd holds the flags of bench.
-type bench struct {
-	request *connect.Flags
+type benchCmd struct {
+	conn    *connect.Flags
 	config  load.Config
 	mode    settings.Choice
 	clients int
-	hold    time.Duration
+	ttl     time.Duration
 	terms   *settings.TermsFlags
 	quiet   bool
 
@@ -87,27 +87,27 @@ type bench struct {
 }
 
 // validate returns all errors in the flags, joined.
-func (b *bench) validate() error {
-	var clients, patience, refuses error
+func (b *benchCmd) validate() error {
+	var clients, timeoutErr, modeErr error
 	if b.clients < 1 || b.clients > min(max(b.config.Workers, 1), maxBenchClients) {
 		clients = &sema.InvalidError{Field: "clients", Value: strconv.Itoa(b.clients), Limit: fmt.Sprintf("1 to %d, and at most --workers", maxBenchClients)}
 	}
-	if b.request.Timeout <= 0 || b.request.Timeout > load.MaxDuration {
-		patience = &sema.InvalidError{Field: "rpc-timeout", Value: b.request.Timeout.String(), Limit: fmt.Sprintf("more than 0, at most %v", load.MaxDuration)}
+	if b.conn.Timeout <= 0 || b.conn.Timeout > load.MaxDuration {
+		timeoutErr = &sema.InvalidError{Field: "rpc-timeout", Value: b.conn.Timeout.String(), Limit: fmt.Sprintf("more than 0, at most %v", load.MaxDuration)}
 	}
 	if terms := b.terms.Terms(); !terms.Exclusive() && (b.config.Mode == load.Poll || b.config.Mode == load.Mixed) {
-		refuses = settings.Invalid("mode", b.config.Mode, "cycle, handoff or touch when --permits or --shared is set: the other modes need an exclusive lock")
+		modeErr = settings.Invalid("mode", b.config.Mode, "cycle, handoff or touch when --permits or --shared is set: the other modes need an exclusive lock")
 	}
-	return errors.Join(b.config.Validate(), clients, settings.ValidateProcessors(b.processors), sema.ValidateTimeout(b.hold), b.terms.Validate(), refuses, patience)
+	return errors.Join(b.config.Validate(), clients, settings.ValidateProcessors(b.processors), sema.ValidateTimeout(b.ttl), b.terms.Validate(), modeErr, timeoutErr)
 }
 
 // run runs the benchmark and prints the result, even if it was interrupted.
-func (b *bench) run(cmd *cobra.Command) (err error) {
+func (b *benchCmd) run(cmd *cobra.Command) (err error) {
 	b.config.Mode, b.config.Prefix = load.Mode(b.mode.Value), load.NewPrefix()
 	if err := b.validate(); err != nil {
 		return err
 	}
-	b.config.Patience = b.request.Timeout
+	b.config.Patience = b.conn.Timeout
 	tuning.Processors(b.processors)
 	tuning.HeapFloor()
 	clients, err := b.connectAll(cmd)
@@ -125,25 +125,25 @@ func (b *bench) run(cmd *cobra.Command) (err error) {
 		b.config.Progress = func(p load.Progress) { t.Println(b.progressLine(p)) }
 	}
 	result, err := load.Run(cmd.Context(), b.config, func(worker int) (load.Locker, error) {
-		return newBenchLocker(clients[worker%len(clients)].Client, fmt.Sprintf("%s/%d", b.config.Prefix, worker), b.hold, b.terms.Terms()), nil
+		return newBenchLocker(clients[worker%len(clients)].Client, fmt.Sprintf("%s/%d", b.config.Prefix, worker), b.ttl, b.terms.Terms()), nil
 	})
 	if result.Workers == 0 { // nothing was measured
 		return err
 	}
 	terms := b.terms.Terms()
-	printed := printBench(b.request.Printer(), benchJSON{Result: result, Clients: b.clients, Permits: terms.Permits, Shared: terms.Shared})
-	return errors.Join(err, printed, b.verdict(cmd.Context(), result))
+	printed := printBench(b.conn.Printer(), benchJSON{Result: result, Clients: b.clients, Permits: terms.Permits, Shared: terms.Shared})
+	return errors.Join(err, printed, b.checkResult(cmd.Context(), result))
 }
 
 // connectAll creates the clients and waits until each is connected. On error it also returns the
 // clients created so far, which the caller must close.
-func (b *bench) connectAll(cmd *cobra.Command) (clients []*connect.Conn, err error) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), b.request.Timeout)
+func (b *benchCmd) connectAll(cmd *cobra.Command) (clients []*connect.Conn, err error) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), b.conn.Timeout)
 	defer cancel()
-	ctx, told := b.request.WatchListeners(ctx, cmd)
-	defer func() { err = told(err) }()
+	ctx, finish := b.conn.WatchListeners(ctx, cmd)
+	defer func() { err = finish(err) }()
 	for range b.clients {
-		c, err := b.request.Open()
+		c, err := b.conn.Open()
 		if err != nil {
 			return clients, err
 		}
@@ -156,7 +156,7 @@ func (b *bench) connectAll(cmd *cobra.Command) (clients []*connect.Conn, err err
 }
 
 // checkResult returns an error if the run was interrupted or measured nothing.
-func (b *bench) verdict(ctx context.Context, r load.Result) error {
+func (b *benchCmd) checkResult(ctx context.Context, r load.Result) error {
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("%w after %gs of %v", context.Cause(ctx), r.Seconds, b.config.Duration)

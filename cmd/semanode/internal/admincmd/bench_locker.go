@@ -18,24 +18,24 @@ type benchLocker struct {
 	client  *client.Client
 	service sema.Service
 	owner   string
-	timeout time.Duration
+	ttl     time.Duration
 	terms   sema.Terms
 
-	held   map[string]bool // names held through service
-	waited string          // name in the last call to Lock
-	lock   *client.Lock    // result of that call, or nil
-	unkeep func()          // cancels the context of lock
+	held       map[string]bool // names held through service
+	waited     string          // name in the last call to Lock
+	lock       *client.Lock    // result of that call, or nil
+	cancelLock func()          // cancels the context of lock
 }
 
 var _ load.Locker = (*benchLocker)(nil)
 
-func newBenchLocker(c *client.Client, owner string, timeout time.Duration, terms sema.Terms) *benchLocker {
-	return &benchLocker{client: c, service: c.WithTerms(terms), owner: owner, timeout: timeout, terms: terms, held: map[string]bool{}}
+func newBenchLocker(c *client.Client, owner string, ttl time.Duration, terms sema.Terms) *benchLocker {
+	return &benchLocker{client: c, service: c.WithTerms(terms), owner: owner, ttl: ttl, terms: terms, held: map[string]bool{}}
 }
 
 func (l *benchLocker) TryAcquire(ctx context.Context, name string) (bool, error) {
 	for {
-		info, err := l.service.Acquire(ctx, name, l.owner, l.timeout)
+		info, err := l.service.Acquire(ctx, name, l.owner, l.ttl)
 		switch {
 		case err != nil:
 			return false, err
@@ -73,16 +73,16 @@ func (l *benchLocker) Release(ctx context.Context, name string) error {
 // Lock waits in the queue until ctx is done. Once acquired, the lock stays held until Release,
 // regardless of ctx.
 func (l *benchLocker) Lock(ctx context.Context, name string) error {
-	keep, unkeep := context.WithCancelCause(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() { unkeep(context.Cause(ctx)) })
-	lock, err := l.client.Lock(keep, name, client.LockOptions{Owner: l.owner, Timeout: l.timeout, Permits: l.terms.Permits, Shared: l.terms.Shared})
+	lockCtx, cancelLock := context.WithCancelCause(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { cancelLock(context.Cause(ctx)) })
+	lock, err := l.client.Lock(lockCtx, name, client.LockOptions{Owner: l.owner, Timeout: l.ttl, Permits: l.terms.Permits, Shared: l.terms.Shared})
 	stop()
 	l.waited = name
 	if err != nil {
-		unkeep(nil)
+		cancelLock(nil)
 		return err
 	}
-	l.lock, l.unkeep = lock, func() { unkeep(nil) }
+	l.lock, l.cancelLock = lock, func() { cancelLock(nil) }
 	return nil
 }
 
@@ -92,7 +92,7 @@ func (l *benchLocker) unlock(ctx context.Context) error {
 	}
 	err := l.lock.Unlock(ctx)
 	if err == nil || errors.Is(err, sema.ErrLost) {
-		l.unkeep()
+		l.cancelLock()
 		l.lock = nil
 	}
 	return err
@@ -109,7 +109,7 @@ func (l *benchLocker) Get(ctx context.Context, name string) error {
 // client.
 func (l *benchLocker) Close() error {
 	if l.lock != nil {
-		l.unkeep()
+		l.cancelLock()
 		return fmt.Errorf("%q was not unlocked", l.waited)
 	}
 	return nil

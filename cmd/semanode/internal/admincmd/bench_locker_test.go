@@ -12,7 +12,7 @@ import (
 )
 
 // benchLocker keeps the contract of [load.Locker], even after a lock is lost.
-func TestBenchLocker(t *testing.T) {
+func TestBenchLockerKeepsLockerContract(t *testing.T) {
 	t.Parallel()
 	local := transport.NewLocal(transport.ServerConfig{NodeID: "fake", Backend: new(fakenode.Node)})
 	defer local.Stop()
@@ -40,9 +40,9 @@ func TestBenchLocker(t *testing.T) {
 	must(one.Release(ctx, "a"), one.Release(ctx, "a"))
 
 	must(two.Lock(ctx, "a"))
-	waiting, give := context.WithCancelCause(ctx)
+	waiting, cancel := context.WithCancelCause(ctx)
 	gone := errors.New("gone")
-	give(gone)
+	cancel(gone)
 	if err := one.Lock(waiting, "a"); !errors.Is(err, gone) {
 		t.Errorf("a wait that was given up: %v", err)
 	}

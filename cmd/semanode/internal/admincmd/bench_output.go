@@ -30,14 +30,14 @@ func printBench(p output.Printer, r benchJSON) error {
 		t.Row("each holds:", output.Terms(terms))
 	}
 	if r.Rate > 0 {
-		t.Row("rate:", number(r.Rate)+" scheduled per second")
+		t.Row("rate:", formatFloat(r.Rate)+" scheduled per second")
 	}
-	t.Row("cycles:", fmt.Sprintf("%d in %ss", r.Cycles, number(r.Seconds)))
+	t.Row("cycles:", fmt.Sprintf("%d in %ss", r.Cycles, formatFloat(r.Seconds)))
 	t.Row("cycles/s:", fmt.Sprintf("%.1f", r.CyclesPerSecond))
 	if r.Samples > 0 {
-		t.Row("p50:", number(r.P50Ms)+" ms")
-		t.Row("p99:", number(r.P99Ms)+" ms")
-		t.Row("max:", number(r.MaxMs)+" ms")
+		t.Row("p50:", formatFloat(r.P50Ms)+" ms")
+		t.Row("p99:", formatFloat(r.P99Ms)+" ms")
+		t.Row("max:", formatFloat(r.MaxMs)+" ms")
 	}
 	t.Row("errors:", strconv.FormatInt(r.Errors, 10))
 	for _, text := range r.ErrorTexts {
@@ -45,17 +45,17 @@ func printBench(p output.Printer, r benchJSON) error {
 	}
 	unfinished := strconv.FormatInt(r.Unfinished, 10)
 	if r.Unfinished > 0 {
-		unfinished += fmt.Sprintf(", the oldest overdue by %s ms; not included in the latency", number(r.UnfinishedOldestMs))
+		unfinished += fmt.Sprintf(", the oldest overdue by %s ms; not included in the latency", formatFloat(r.UnfinishedOldestMs))
 	}
 	t.Row("unfinished:", unfinished)
 	return t.Flush()
 }
 
 // formatFloat formats f with as many decimal places as it needs, and without an exponent.
-func number(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
+func formatFloat(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
 
 // progressLine formats a progress report.
-func (b *bench) progressLine(p load.Progress) string {
+func (b *benchCmd) progressLine(p load.Progress) string {
 	line := fmt.Sprintf("%5.1fs  %.0f cycles/s, %s", p.Elapsed.Seconds(), p.PerSecond, output.Count(int(p.Errors), "error"))
 	if p.Backlog > int64(b.config.Workers) {
 		line += fmt.Sprintf(", %d late", p.Backlog)

@@ -59,7 +59,7 @@ a quorum, because it would become unavailable. --force skips this check.` + outp
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 			if err := c.RemoveNode(ctx, args[0], *force); err != nil {
-				return noMember(args[0], err)
+				return notMemberError(args[0], err)
 			}
 			return printRemoved(r.Printer(), args[0])
 		})
@@ -89,7 +89,7 @@ Requests are delayed by a few milliseconds during the transfer.` + output.DocsLi
 		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 			leader, err := c.TransferLeadership(ctx, id)
 			if err != nil {
-				return noMember(id, err)
+				return notMemberError(id, err)
 			}
 			return printLeader(r.Printer(), leader)
 		})
@@ -98,7 +98,7 @@ Requests are delayed by a few milliseconds during the transfer.` + output.DocsLi
 }
 
 // notMemberError explains [sema.ErrNotFound] for a node ID, and returns other errors unchanged.
-func noMember(id string, err error) error {
+func notMemberError(id string, err error) error {
 	if errors.Is(err, sema.ErrNotFound) {
 		return fmt.Errorf("%q is not a member of the cluster: run \"semanode members\" to list the members", id)
 	}
@@ -135,7 +135,7 @@ func printMembers(p output.Printer, st transport.ClusterStatus) error {
 		if m.Voter {
 			vote = "yes"
 		}
-		t.Row(m.ID, m.RaftAddr, m.GRPCAddr, vote, m.State, reason(m.Error))
+		t.Row(m.ID, m.RaftAddr, m.GRPCAddr, vote, m.State, shortCause(m.Error))
 	}
 	return t.Flush()
 }

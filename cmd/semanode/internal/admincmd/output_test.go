@@ -12,7 +12,7 @@ import (
 )
 
 // These results are hard to produce with a real cluster.
-func TestOutput(t *testing.T) {
+func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 	t.Parallel()
 	noLeader := transport.ClusterStatus{ClusterID: "c1", Nodes: []transport.NodeStatus{
 		{ID: "n1", RaftAddr: "h1:1", GRPCAddr: "h1:2", State: "candidate", Term: 7, CommitIndex: 9, AppliedIndex: 8,

@@ -78,7 +78,7 @@ func newSnapshotRestoreCmd() *cobra.Command {
 }
 
 // generationWarning describes a risk that only the operator can rule out.
-const askGeneration = `
+const generationWarning = `
 If you have restored before, this generation is safe only if the backup is from
 the most recently restored cluster. Otherwise tokens will repeat: do not start
 this node, and restore again with a --generation higher than every earlier one.
@@ -113,6 +113,6 @@ func printRestored(p output.Printer, cfg cluster.RestoreConfig, r cluster.Restor
 	if err := t.Flush(); err != nil || cfg.Generation != 0 {
 		return err
 	}
-	_, err := fmt.Fprint(p.W, askGeneration)
+	_, err := fmt.Fprint(p.W, generationWarning)
 	return err
 }

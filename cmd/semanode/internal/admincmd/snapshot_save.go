@@ -41,11 +41,11 @@ both.` + output.DocsLink + "docs/backup.md",
   semanode snapshot save sema.backup --data-dir /var/lib/semanode`,
 		Args: cobra.ExactArgs(1),
 	}
-	var s saving
+	var s saveCmd
 	cmd.Flags().BoolVar(&s.force, "force", false, "overwrite FILE if it exists")
 	cmd.Flags().BoolVar(&s.stale, "stale", false, "back up one node's local state, which needs no leader but may be out of date")
 	cmd.Flags().StringVar(&s.dir, "data-dir", "", "back up the data `DIR` of a stopped node")
-	s.request = connect.AddFlags(cmd)
+	s.conn = connect.AddFlags(cmd)
 	cmd.Flags().Lookup("rpc-timeout").Usage = "how long to wait for the backup to start"
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if s.dir != "" && (s.stale || settings.Of(cmd).Source("endpoints") == settings.FromFlag) {
@@ -57,31 +57,31 @@ both.` + output.DocsLink + "docs/backup.md",
 }
 
 // saveCmd holds the flags of snapshot save.
-type saving struct {
-	request      *connect.Flags
+type saveCmd struct {
+	conn         *connect.Flags
 	force, stale bool
 	dir          string
 }
 
-func (s *saving) save(cmd *cobra.Command, path string) error {
+func (s *saveCmd) save(cmd *cobra.Command, path string) error {
 	from := s.fromCluster
 	if s.dir != "" {
 		from = s.fromDirectory
 	}
 	take := func(to io.Writer) (backup.Summary, error) {
 		if output.IsTerminal(cmd.ErrOrStderr()) {
-			to = &tellingWriter{to: to, tell: cmd.ErrOrStderr(), told: time.Now()}
+			to = &progressWriter{to: to, progress: cmd.ErrOrStderr(), reported: time.Now()}
 		}
-		return verified(to, func(to io.Writer) error { return from(cmd, to) })
+		return writeVerified(to, func(to io.Writer) error { return from(cmd, to) })
 	}
-	printer := s.request.Printer()
+	printer := s.conn.Printer()
 	var summary backup.Summary
 	var err error
 	if path == "-" {
 		printer.W = cmd.ErrOrStderr() // the backup goes to stdout
 		summary, err = take(cmd.OutOrStdout())
 	} else {
-		summary, err = intoFile(path, s.force, take)
+		summary, err = writeBackupFile(path, s.force, take)
 	}
 	if err != nil {
 		return err
@@ -91,29 +91,29 @@ func (s *saving) save(cmd *cobra.Command, path string) error {
 
 // fromCluster writes a backup of the running cluster. --rpc-timeout applies only until the first byte
 // arrives.
-func (s *saving) fromCluster(cmd *cobra.Command, to io.Writer) error {
-	c, err := s.request.Open()
+func (s *saveCmd) fromCluster(cmd *cobra.Command, to io.Writer) error {
+	c, err := s.conn.Open()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	ctx, cancel := context.WithCancelCause(cmd.Context())
 	defer cancel(nil)
-	limit := time.AfterFunc(s.request.Timeout, func() { cancel(context.DeadlineExceeded) })
+	limit := time.AfterFunc(s.conn.Timeout, func() { cancel(context.DeadlineExceeded) })
 	defer limit.Stop()
-	asking, told := s.request.WatchListeners(ctx, cmd)
-	return told(c.Save(asking, transport.SaveRequest{Stale: s.stale}, writerFunc(func(p []byte) (int, error) {
+	saveCtx, finish := s.conn.WatchListeners(ctx, cmd)
+	return finish(c.Save(saveCtx, transport.SaveRequest{Stale: s.stale}, writerFunc(func(p []byte) (int, error) {
 		limit.Stop()
 		return to.Write(p)
 	})))
 }
 
-func (s *saving) fromDirectory(cmd *cobra.Command, to io.Writer) error {
-	var tell func(done, all uint64)
+func (s *saveCmd) fromDirectory(cmd *cobra.Command, to io.Writer) error {
+	var progress func(done, all uint64)
 	if output.IsTerminal(cmd.ErrOrStderr()) {
-		tell = output.NewProgress(cmd.ErrOrStderr())
+		progress = output.NewProgress(cmd.ErrOrStderr())
 	}
-	return cluster.SaveDirectory(cmd.Context(), s.dir, to, tell)
+	return cluster.SaveDirectory(cmd.Context(), s.dir, to, progress)
 }
 
 type writerFunc func([]byte) (int, error)
@@ -122,15 +122,15 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // writeVerified calls write, and verifies the backup while it is being written.
-func verified(to io.Writer, write func(io.Writer) error) (backup.Summary, error) {
+func writeVerified(to io.Writer, write func(io.Writer) error) (backup.Summary, error) {
 	read, written := io.Pipe()
 	var summary backup.Summary
-	var bad error
+	var verifyErr error
 	done := make(chan struct{})
 	go func() { // exits when written is closed
 		defer close(done)
-		summary, bad = backup.Read(read, nil)
-		read.CloseWithError(bad)
+		summary, verifyErr = backup.Read(read, nil)
+		read.CloseWithError(verifyErr)
 	}()
 	err := write(io.MultiWriter(to, written))
 	written.CloseWithError(err)
@@ -138,12 +138,12 @@ func verified(to io.Writer, write func(io.Writer) error) (backup.Summary, error)
 	if err != nil {
 		return summary, err
 	}
-	return summary, bad
+	return summary, verifyErr
 }
 
 // writeBackupFile writes to a temporary file, and names it path once it is complete and synced. An
 // error or interrupt leaves no file behind.
-func intoFile(path string, force bool, write func(io.Writer) (backup.Summary, error)) (summary backup.Summary, err error) {
+func writeBackupFile(path string, force bool, write func(io.Writer) (backup.Summary, error)) (summary backup.Summary, err error) {
 	if _, err := os.Lstat(path); err == nil && !force {
 		return summary, exit.Usagef("%s already exists: choose another name, or use --force to overwrite it", path)
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -191,20 +191,20 @@ func publish(temporary, path string, force bool) error {
 }
 
 // progressWriter reports the number of bytes written, once per second.
-type tellingWriter struct {
-	to    io.Writer
-	tell  io.Writer
-	told  time.Time
-	bytes int64
+type progressWriter struct {
+	to       io.Writer
+	progress io.Writer
+	reported time.Time
+	bytes    int64
 }
 
 // Write implements [io.Writer].
-func (w *tellingWriter) Write(p []byte) (int, error) {
+func (w *progressWriter) Write(p []byte) (int, error) {
 	n, err := w.to.Write(p)
 	w.bytes += int64(n)
-	if time.Since(w.told) >= time.Second {
-		w.told = time.Now()
-		fmt.Fprintf(w.tell, "%.1f MiB saved\n", float64(w.bytes)/(1<<20))
+	if time.Since(w.reported) >= time.Second {
+		w.reported = time.Now()
+		fmt.Fprintf(w.progress, "%.1f MiB saved\n", float64(w.bytes)/(1<<20))
 	}
 	return n, err
 }

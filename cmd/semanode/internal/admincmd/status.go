@@ -63,17 +63,17 @@ type statusCmd struct {
 }
 
 func (s *statusCmd) run(cmd *cobra.Command) error {
-	own, endpoints := settings.Of(cmd).Source("data-dir"), settings.Of(cmd).Source("endpoints")
+	dirSource, endpoints := settings.Of(cmd).Source("data-dir"), settings.Of(cmd).Source("endpoints")
 	switch {
-	case own == settings.FromFlag && endpoints == settings.FromFlag:
+	case dirSource == settings.FromFlag && endpoints == settings.FromFlag:
 		return exit.Usagef("--data-dir and --endpoints cannot be combined")
 	case s.ready && (endpoints == settings.FromFlag || s.dataDir == ""):
 		return exit.Usagef("--ready checks the local node: it requires --data-dir and cannot be combined with --endpoints")
-	case s.dataDir != "" && (own == settings.FromFlag || endpoints == settings.FromDefault || s.ready):
-		err := s.askOwn(cmd)
+	case s.dataDir != "" && (dirSource == settings.FromFlag || endpoints == settings.FromDefault || s.ready):
+		err := s.queryLocal(cmd)
 		// The variable may be meant for a node that is not running, as in a container with "semanode
 		// dev". In that case, fall back to the default endpoint, which is also on this machine.
-		if none := (*ownNodeError)(nil); own == settings.FromFlag || endpoints != settings.FromDefault || !errors.As(err, &none) {
+		if none := (*socketError)(nil); dirSource == settings.FromFlag || endpoints != settings.FromDefault || !errors.As(err, &none) {
 			return err
 		}
 	}
@@ -87,25 +87,25 @@ func (s *statusCmd) run(cmd *cobra.Command) error {
 }
 
 // queryLocal queries the node that runs in --data-dir.
-func (s *statusCmd) askOwn(cmd *cobra.Command) error {
+func (s *statusCmd) queryLocal(cmd *cobra.Command) error {
 	if s.Timeout <= 0 {
 		return settings.Invalid("rpc-timeout", s.Timeout, "more than 0")
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), s.Timeout)
 	defer cancel()
-	st, err := ownNodeStatus(ctx, s.dataDir)
+	st, err := socketStatus(ctx, s.dataDir)
 	if err != nil {
 		return err
 	}
 	if err := s.show(cmd, st, "the node in "+s.dataDir); err != nil || !s.ready {
 		return err
 	}
-	_, err = askOwnNode(ctx, s.dataDir, "/readyz")
+	_, err = querySocket(ctx, s.dataDir, "/readyz")
 	return err
 }
 
 // show prints st, and returns an error if it has no leader. source names the node that was queried.
-func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, asked string) error {
+func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, source string) error {
 	p := s.Printer()
 	if err := printStatus(p, st); err != nil {
 		return err
@@ -116,7 +116,7 @@ func (s *statusCmd) show(cmd *cobra.Command, st transport.ClusterStatus, asked s
 		}
 	}
 	if leaderOf(st) == nil {
-		return fmt.Errorf("no leader: %d of %d nodes are reachable; queried %s", reachable(st), len(st.Nodes), asked)
+		return fmt.Errorf("no leader: %d of %d nodes are reachable; queried %s", reachable(st), len(st.Nodes), source)
 	}
 	return nil
 }

@@ -36,23 +36,23 @@ func printStatus(p output.Printer, st transport.ClusterStatus) error {
 	}
 	row("ACCESS", "ERROR", "ID", "STATE", "TERM", "COMMITTED", "APPLIED", "GRPC", "RAFT", "MEMORY", "WAITING", "DISK")
 	for _, n := range st.Nodes {
-		row(n.Access, reason(n.Err), n.ID, n.State, strconv.FormatUint(n.Term, 10), strconv.FormatUint(n.CommitIndex, 10),
+		row(n.Access, shortCause(n.Err), n.ID, n.State, strconv.FormatUint(n.Term, 10), strconv.FormatUint(n.CommitIndex, 10),
 			strconv.FormatUint(n.AppliedIndex, 10), n.GRPCAddr, n.RaftAddr,
-			percent(n.Room.State, n.Room.StateMost), percent(n.Room.Waits, n.Room.WaitsMost), disk(n.Room))
+			percent(n.Room.State, n.Room.StateMost), percent(n.Room.Waits, n.Room.WaitsMost), freeDisk(n.Room))
 	}
 	return t.Flush()
 }
 
 // percent formats used as a share of limit. It returns "" if there is no limit.
-func percent(used, most uint64) string {
-	if most == 0 {
+func percent(used, limit uint64) string {
+	if limit == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%.0f%%", 100*float64(used)/float64(most))
+	return fmt.Sprintf("%.0f%%", 100*float64(used)/float64(limit))
 }
 
 // freeDisk formats a node's free disk space.
-func disk(r transport.Room) string {
+func freeDisk(r transport.Room) string {
 	switch {
 	case r.DiskNeeded == 0:
 		return ""
@@ -64,7 +64,7 @@ func disk(r transport.Room) string {
 
 // shortCause returns the last part of an error text, which is its cause. The whole text would not fit
 // in a table.
-func reason(text string) string {
+func shortCause(text string) string {
 	text = strings.TrimRight(strings.TrimSpace(text), `"`)
 	if i := strings.LastIndex(text, ": "); i >= 0 {
 		text = text[i+2:]

@@ -18,16 +18,16 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// maxOwnAnswer limits the size of a response on the status socket.
-const maxOwnAnswer = 16 << 20
+// maxSocketResponse limits the size of a response on the status socket.
+const maxSocketResponse = 16 << 20
 
 // A socketError reports a failure to connect to the status socket.
-type ownNodeError struct {
+type socketError struct {
 	dir   string
 	cause error
 }
 
-func (e *ownNodeError) Error() string {
+func (e *socketError) Error() string {
 	switch {
 	case errors.Is(e.cause, fs.ErrNotExist), errors.Is(e.cause, syscall.ECONNREFUSED):
 		return "no node is running in " + e.dir
@@ -37,15 +37,15 @@ func (e *ownNodeError) Error() string {
 	return fmt.Sprintf("cannot query the node in %s: %v", e.dir, e.cause)
 }
 
-func (e *ownNodeError) Unwrap() error { return e.cause }
+func (e *socketError) Unwrap() error { return e.cause }
 
 // querySocket sends a request to the status socket of the node that runs in dir. If it cannot connect,
 // the error is a [socketError]. A status other than 200 is an error that contains the response's text.
-func askOwnNode(ctx context.Context, dir, path string) ([]byte, error) {
+func querySocket(ctx context.Context, dir, path string) ([]byte, error) {
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := nodesocket.Dial(ctx, dir)
 		if err != nil {
-			err = &ownNodeError{dir, err}
+			err = &socketError{dir, err}
 		}
 		return conn, err
 	}}
@@ -61,7 +61,7 @@ func askOwnNode(ctx context.Context, dir, path string) ([]byte, error) {
 		return nil, err
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxOwnAnswer))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxSocketResponse))
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("the node in %s is not ready: %s", dir, strings.TrimSpace(string(text)))
 	}
@@ -69,8 +69,8 @@ func askOwnNode(ctx context.Context, dir, path string) ([]byte, error) {
 }
 
 // socketStatus returns the cluster's status as the node in dir sees it.
-func ownNodeStatus(ctx context.Context, dir string) (transport.ClusterStatus, error) {
-	text, err := askOwnNode(ctx, dir, "/status")
+func socketStatus(ctx context.Context, dir string) (transport.ClusterStatus, error) {
+	text, err := querySocket(ctx, dir, "/status")
 	if err != nil {
 		return transport.ClusterStatus{}, err
 	}

@@ -9,13 +9,13 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-func TestReason(t *testing.T) {
+func TestShortCauseReturnsLastPartOfError(t *testing.T) {
 	for text, want := range map[string]string{
 		"":          "",
 		"no answer": "no answer",
 		`connection error: desc = "transport: authentication handshake failed: x509: certificate has expired"`: "certificate has expired",
 	} {
-		if got := reason(text); got != want {
+		if got := shortCause(text); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

@@ -44,7 +44,7 @@ To use it from another machine, choose a port and forward it with ssh:
   semanode ui --endpoints 10.0.0.1:7362 --tls-ca ca.pem --tls-cert me.pem --tls-key me-key.pem`,
 		Args: cobra.NoArgs,
 	}
-	u := ui{}
+	u := uiCmd{}
 	cmd.Flags().IntVar(&u.port, "port", 0, "listen on port `N` of 127.0.0.1; 0 picks a free port")
 	noBrowser := cmd.Flags().Bool("no-browser", false, "print the URL without opening a browser")
 	r := &connect.Flags{Timeout: 10 * time.Second}
@@ -53,7 +53,7 @@ To use it from another machine, choose a port and forward it with ssh:
 		if u.port < 0 || u.port > 65535 {
 			return settings.Invalid("port", u.port, "0 to 65535")
 		}
-		if err := r.Do(cmd, canAnswer); err != nil {
+		if err := r.Do(cmd, checkReachable); err != nil {
 			return exit.UnlessInterrupted(cmd.Context(), err)
 		}
 		c, err := r.Open()
@@ -72,7 +72,7 @@ To use it from another machine, choose a port and forward it with ssh:
 
 // checkReachable returns an error if no node responds. It accepts a denied request, because a client
 // that may not see the nodes may still see locks.
-func canAnswer(ctx context.Context, c *client.Client) error {
+func checkReachable(ctx context.Context, c *client.Client) error {
 	if _, err := c.Status(ctx); !errors.Is(err, sema.ErrDenied) {
 		return err
 	}
@@ -80,14 +80,14 @@ func canAnswer(ctx context.Context, c *client.Client) error {
 }
 
 // uiCmd holds the flags of ui.
-type ui struct {
+type uiCmd struct {
 	port   int
 	opener []string // command that opens a URL, or nil
 	out    io.Writer
 }
 
 // run serves the web UI until ctx is done.
-func (u *ui) run(ctx context.Context, c *client.Client) error {
+func (u *uiCmd) run(ctx context.Context, c *client.Client) error {
 	lis, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(u.port)))
 	if err != nil {
 		return err
@@ -95,10 +95,10 @@ func (u *ui) run(ctx context.Context, c *client.Client) error {
 	stopping, stop := context.WithCancel(context.Background())
 	defer stop()
 	backend := func(*http.Request) httpapi.Backend { return newUIBackend(c) }
-	door := newUIDoor(httpapi.New(httpapi.Config{Backend: backend, Stopping: stopping, Page: webui.Handler()}))
-	server := http.Server{Handler: door, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10}
+	auth := newUIAuth(httpapi.New(httpapi.Config{Backend: backend, Stopping: stopping, Page: webui.Handler()}))
+	server := http.Server{Handler: auth, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10}
 	at := "http://" + lis.Addr().String() + "/#"
-	printed, opened := at+door.secret, at+door.code
+	printed, opened := at+auth.secret, at+auth.code
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(lis) }()
 
@@ -122,12 +122,12 @@ func (u *ui) run(ctx context.Context, c *client.Client) error {
 }
 
 // open opens a URL in the browser. It ignores failures, because the URL is also printed.
-func (u *ui) open(address string) {
+func (u *uiCmd) open(address string) {
 	if u.opener == nil {
 		return
 	}
 	cmd := exec.Command(u.opener[0], append(u.opener[1:], address)...)
-	ownGroup(cmd) // Ctrl-C in this terminal must not terminate the browser
+	detach(cmd) // Ctrl-C in this terminal must not terminate the browser
 	if cmd.Start() == nil {
 		_ = cmd.Process.Release() // it may be the browser itself, which keeps running
 	}

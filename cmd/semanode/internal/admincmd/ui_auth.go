@@ -14,7 +14,7 @@ import (
 //
 // The secret must not appear in a command line, which all users can read. So the browser is started
 // with a one-time code, which the web UI exchanges for the secret.
-type uiDoor struct {
+type uiAuth struct {
 	next   http.Handler
 	secret string
 
@@ -25,21 +25,21 @@ type uiDoor struct {
 // uiCodePrefix lets the web UI distinguish a code from the secret.
 const uiCodePrefix = "once-"
 
-func newUIDoor(next http.Handler) *uiDoor {
-	return &uiDoor{next: next, secret: rand.Text(), code: uiCodePrefix + rand.Text()}
+func newUIAuth(next http.Handler) *uiAuth {
+	return &uiAuth{next: next, secret: rand.Text(), code: uiCodePrefix + rand.Text()}
 }
 
 // ServeHTTP implements [http.Handler].
-func (d *uiDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	shown := r.Header.Get("Sema-Secret")
+func (d *uiAuth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	presented := r.Header.Get("Sema-Secret")
 	switch {
 	case r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, "/page/"):
 		d.next.ServeHTTP(w, r)
-	case r.URL.Path == "/secret" && d.takeCode(shown):
-		answerUI(w, http.StatusOK, map[string]string{"secret": d.secret})
-	case subtle.ConstantTimeCompare([]byte(shown), []byte(d.secret)) != 1:
+	case r.URL.Path == "/secret" && d.redeemCode(presented):
+		writeJSON(w, http.StatusOK, map[string]string{"secret": d.secret})
+	case subtle.ConstantTimeCompare([]byte(presented), []byte(d.secret)) != 1:
 		w.Header().Set("WWW-Authenticate", "Sema-Secret")
-		answerUI(w, http.StatusUnauthorized, map[string]any{"error": map[string]string{"code": "NO_SECRET",
+		writeJSON(w, http.StatusUnauthorized, map[string]any{"error": map[string]string{"code": "NO_SECRET",
 			"message": "Open the full URL that “semanode ui” printed, including the part after the #."}})
 	default:
 		d.next.ServeHTTP(w, r)
@@ -47,17 +47,17 @@ func (d *uiDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // redeemCode reports whether code is the one-time code, and if so invalidates it.
-func (d *uiDoor) takeCode(shown string) bool {
+func (d *uiAuth) redeemCode(presented string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.code == "" || subtle.ConstantTimeCompare([]byte(shown), []byte(d.code)) != 1 {
+	if d.code == "" || subtle.ConstantTimeCompare([]byte(presented), []byte(d.code)) != 1 {
 		return false
 	}
 	d.code = ""
 	return true
 }
 
-func answerUI(w http.ResponseWriter, status int, body any) {
+func writeJSON(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)

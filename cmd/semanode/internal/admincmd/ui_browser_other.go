@@ -5,4 +5,4 @@ package admincmd
 import "os/exec"
 
 // detach does nothing: on this system, a browser does not receive the terminal's signals.
-func ownGroup(*exec.Cmd) {}
+func detach(*exec.Cmd) {}

@@ -8,4 +8,4 @@ import (
 )
 
 // detach starts cmd in its own process group, so that it does not receive the terminal's signals.
-func ownGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
+func detach(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }

@@ -46,7 +46,7 @@ func TestUIBackendDoesNotGuessTheOutcomeOfARelease(t *testing.T) {
 }
 
 // Nothing is opened where nobody would see it.
-func TestBrowserOpener(t *testing.T) {
+func TestBrowserOpenerRequiresDesktop(t *testing.T) {
 	for _, tc := range []struct{ system, variable, want string }{
 		{"linux", "", ""},
 		{"linux", "SSH_CONNECTION", ""},

@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	caName  = "ca"
-	caYears = 10 * 365 * 24 * time.Hour
-	oneYear = 365 * 24 * time.Hour
+	caName   = "ca"
+	tenYears = 10 * 365 * 24 * time.Hour
+	oneYear  = 365 * 24 * time.Hour
 )
 
 func NewCert() *cobra.Command {
@@ -94,12 +94,12 @@ signing key, ca-key.pem. Use a separate CA for each cluster.` + output.DocsLink 
 		Args:    cobra.NoArgs,
 	}
 	name := cmd.Flags().String("name", "sema", "display `NAME` of the CA")
-	f := addCertFlags(cmd, caYears)
+	f := addCertFlags(cmd, tenYears)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := f.validate(); err != nil {
 			return err
 		}
-		if kept, err := f.keeps(caName); err != nil {
+		if kept, err := f.keepExisting(caName); err != nil {
 			return err
 		} else if kept {
 			return f.print(cmd, caName)
@@ -135,7 +135,7 @@ The certificate always includes localhost and node.sema. The CA is read from
 		names := []string{transport.NodeName}
 		for _, text := range append(*hosts, "localhost", "127.0.0.1", "::1") {
 			host := hostport.Host(settings.Unquote(text)) // certificates have hosts without ports
-			if net.ParseIP(host) == nil && !dnsName(host) {
+			if net.ParseIP(host) == nil && !isDNSName(host) {
 				return &sema.InvalidError{Field: "host", Value: text, Limit: "an IP address or a DNS name"}
 			}
 			if !slices.Contains(names, host) {
@@ -171,7 +171,7 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 	if err := f.validate(); err != nil {
 		return err
 	}
-	if !fileName(r.Name) || r.Name == caName || strings.HasSuffix(r.Name, "-key") {
+	if !isFileName(r.Name) || r.Name == caName || strings.HasSuffix(r.Name, "-key") {
 		return &sema.InvalidError{Field: "name", Value: r.Name, Limit: "1 to 64 of a-z A-Z 0-9 . _ - @, not " + strconv.Quote(caName) + ", and not ending in -key, which is reserved for key files"}
 	}
 	if f.ca == "" {
@@ -185,9 +185,9 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 			return err
 		}
 	}
-	kept, err := f.keeps(r.Name)
+	kept, err := f.keepExisting(r.Name)
 	if err == nil && kept {
-		kept, err = f.isGood(cmd, r)
+		kept, err = f.isCurrent(cmd, r)
 	}
 	if err != nil {
 		return err
@@ -215,7 +215,7 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 
 // isDNSName reports whether name is valid in a certificate: labels of letters, digits, - and _. The
 // first label may be *.
-func dnsName(name string) bool {
+func isDNSName(name string) bool {
 	ok := len(name) <= 253
 	for i, label := range strings.Split(name, ".") {
 		if i == 0 && label == "*" {
@@ -230,7 +230,7 @@ func dnsName(name string) bool {
 }
 
 // isFileName reports whether name is valid both as a file name and as the subject of a certificate.
-func fileName(name string) bool {
+func isFileName(name string) bool {
 	ok := len(name) >= 1 && len(name) <= 64 && name[0] != '.' && name[0] != '-'
 	for _, r := range name {
 		ok = ok && (r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-' || r == '@')

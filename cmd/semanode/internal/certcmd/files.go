@@ -35,33 +35,33 @@ func readAuthority(cert, key string) (*pki.Authority, error) {
 
 // keepExisting reports whether the certificate and its key exist and --keep applies to them. It returns
 // an error if either exists and may be neither kept nor overwritten.
-func (f *certFlags) keeps(name string) (bool, error) {
+func (f *certFlags) keepExisting(name string) (bool, error) {
 	cert, key := f.paths(name)
 	if f.force {
 		return false, nil
 	}
-	var there []string
+	var existing []string
 	for _, path := range []string{cert, key} {
 		if _, err := os.Lstat(path); err == nil {
-			there = append(there, path)
+			existing = append(existing, path)
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return false, err
 		}
 	}
 	switch {
-	case len(there) == 0:
+	case len(existing) == 0:
 		return false, nil
-	case len(there) == 2 && f.keep:
+	case len(existing) == 2 && f.keep:
 		return true, nil
 	}
-	return false, exit.Usagef("%s already exists: use --force to overwrite it", there[0])
+	return false, exit.Usagef("%s already exists: use --force to overwrite it", existing[0])
 }
 
 // isCurrent reports whether an existing certificate can be kept. It must be renewed if it lacks a host
 // or is in the last third of its lifetime. A certificate from another CA is an error. Without the CA's
 // key renewal is impossible, so a certificate that has all hosts is kept, with a warning, until it
 // expires.
-func (f *certFlags) isGood(cmd *cobra.Command, r pki.Request) (bool, error) {
+func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 	path, key := f.paths(r.Name)
 	pair, err := tls.LoadX509KeyPair(path, key)
 	if err != nil {
@@ -128,7 +128,7 @@ func (f *certFlags) copyCA(cmd *cobra.Command) error {
 	if err := os.MkdirAll(f.dir, 0o755); err != nil {
 		return err
 	}
-	if err := writeWhole(path, ca, 0o644); err != nil {
+	if err := writeAtomic(path, ca, 0o644); err != nil {
 		return err
 	}
 	return printPath(cmd, path)
@@ -145,17 +145,17 @@ func (f *certFlags) write(cmd *cobra.Command, name string, pair pki.Pair) error 
 	if err := os.MkdirAll(f.dir, 0o755); err != nil {
 		return err
 	}
-	if err := writeWhole(key, pair.Key, 0o600); err != nil { // first, because the certificate is useless without it
+	if err := writeAtomic(key, pair.Key, 0o600); err != nil { // first, because the certificate is useless without it
 		return err
 	}
-	if err := writeWhole(cert, pair.Cert, 0o644); err != nil {
+	if err := writeAtomic(cert, pair.Cert, 0o644); err != nil {
 		return fmt.Errorf("%w; the new key %s has no matching certificate: run the command again with --force", err, key)
 	}
 	return f.print(cmd, name)
 }
 
 // writeAtomic replaces a file atomically.
-func writeWhole(path string, data []byte, mode fs.FileMode) (err error) {
+func writeAtomic(path string, data []byte, mode fs.FileMode) (err error) {
 	if to, err := filepath.EvalSymlinks(path); err == nil {
 		path = to // replace the file, not the link to it
 	}
@@ -185,5 +185,5 @@ func writeNew(path string, data []byte, replace bool) error {
 			return err
 		}
 	}
-	return writeWhole(path, data, 0o600)
+	return writeAtomic(path, data, 0o600)
 }

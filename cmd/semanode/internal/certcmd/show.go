@@ -79,7 +79,7 @@ type certJSON struct {
 	Node        bool      `json:"node"`
 }
 
-func describe(c *x509.Certificate) certJSON {
+func certToJSON(c *x509.Certificate) certJSON {
 	sum := sha256.Sum256(c.Raw)
 	out := certJSON{
 		Subject:     c.Subject.String(),
@@ -117,7 +117,7 @@ func describe(c *x509.Certificate) certJSON {
 func printCertificates(p output.Printer, certs []*x509.Certificate) error {
 	all := make([]certJSON, len(certs))
 	for i, c := range certs {
-		all[i] = describe(c)
+		all[i] = certToJSON(c)
 	}
 	if p.JSON {
 		return p.Encode(struct {

@@ -56,11 +56,11 @@ new token, and then remove the old hash.` + output.DocsLink + "docs/security.md#
 		if err := writeToken(cmd, token, *out, *force); err != nil {
 			return err
 		}
-		said := fmt.Sprintf("Add this to the access file:\n\nidentities:\n  - name: %q\n    tokens: [%q]\n", args[0], token.Hash())
+		text := fmt.Sprintf("Add this to the access file:\n\nidentities:\n  - name: %q\n    tokens: [%q]\n", args[0], token.Hash())
 		if *out != "" {
-			said += fmt.Sprintf("\nThe token is in %s. Clients use it with --token-file %s\n", *out, shellquote.Quote(*out))
+			text += fmt.Sprintf("\nThe token is in %s. Clients use it with --token-file %s\n", *out, shellquote.Quote(*out))
 		}
-		_, err := fmt.Fprint(cmd.ErrOrStderr(), said)
+		_, err := fmt.Fprint(cmd.ErrOrStderr(), text)
 		return err
 	}
 	return cmd

@@ -14,7 +14,7 @@ import (
 // It uses a raw clone system call, because Go can only fork together with exec. That would need a
 // program to execute, and setpgid fails on a child that has called exec. The TestTerminal tests in
 // cmd/semanode cover it.
-func forkExited() (int, error) {
+func forkZombie() (int, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	all, was := ^uint64(0), uint64(0) // the child has no Go runtime to handle signals, so block them all
@@ -22,7 +22,7 @@ func forkExited() (int, error) {
 		_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(set)), uintptr(unsafe.Pointer(old)), 8, 0, 0)
 	}
 	mask(&all, &was)
-	pid, errno := cloneExited()
+	pid, errno := cloneAndExit()
 	mask(&was, nil)
 	if errno != 0 {
 		return 0, errno
@@ -36,7 +36,7 @@ func forkExited() (int, error) {
 //go:noinline
 //go:norace
 //go:nosplit
-func cloneExited() (pid uintptr, errno syscall.Errno) {
+func cloneAndExit() (pid uintptr, errno syscall.Errno) {
 	if runtime.GOARCH == "s390x" {
 		pid, _, errno = syscall.RawSyscall6(unix.SYS_CLONE, 0, uintptr(unix.SIGCHLD), 0, 0, 0, 0)
 	} else {

@@ -71,7 +71,7 @@ func (c *Command) giveUpAt(began, deadline time.Time) time.Time {
 func (c *Command) grace() time.Duration { return min(c.WindDown/4, time.Second) }
 
 // pollInterval returns how often to check whether a stopping group has exited.
-func (c *Command) lookEvery() time.Duration {
+func (c *Command) pollInterval() time.Duration {
 	return min(max(c.WindDown/100, time.Millisecond), 20*time.Millisecond)
 }
 
@@ -86,30 +86,30 @@ func earlier(a, b time.Time) time.Time {
 func LookPath(name string) (path string, err error) {
 	path, err = exec.LookPath(name)
 	if err != nil {
-		return "", notStarted(name, err)
+		return "", startError(name, err)
 	}
 	return path, nil
 }
 
 // startError returns the error for a program that could not be started.
-func notStarted(name string, err error) error {
-	var lookUp *exec.Error // both types repeat the name in their text
-	if errors.As(err, &lookUp) {
-		err = lookUp.Err
+func startError(name string, err error) error {
+	var execErr *exec.Error // both types repeat the name in their text
+	if errors.As(err, &execErr) {
+		err = execErr.Err
 	}
 	var path *fs.PathError
 	if errors.As(err, &path) {
 		err = path.Err
 	}
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%s: %w%s", name, err, notProgram(name))}
+		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%s: %w%s", name, err, shellHint(name))}
 	}
 	return &exit.Error{Code: exit.NotExecutable, Err: fmt.Errorf("cannot execute %s: %w", name, err)}
 }
 
 // shellHint returns advice to append to the error for a missing program, if name is shell syntax (a
 // builtin, or "a && b") or a mistyped flag.
-func notProgram(name string) string {
+func shellHint(name string) string {
 	shells := strings.Fields(". [[ alias bg cd command eval exec export fg function if for set shopt source trap ulimit umask unset until wait while")
 	switch {
 	case strings.ContainsAny(name, " =;&|<>(){}") || slices.Contains(shells, name):

@@ -23,17 +23,17 @@ type group struct {
 	*Command
 	pid      int
 	shared   int // ID of the group that it shares with other processes; 0 if it has its own, whose ID is pid
-	hold     Lease
+	lease    Lease
 	terminal terminal
 
 	reaped  bool // the command has exited
 	gone    bool // all other processes of the group have exited too
 	outcome Outcome
 
-	gotInterrupt   bool      // this process received SIGINT and forwarded it
-	stopBegan      time.Time // when the group was sent SIGTERM, or zero
-	leftoversUntil time.Time // end of the grace period for processes that outlive the command
-	toldLate       bool      // the user was warned that the command survived SIGKILL
+	gotInterrupt     bool      // this process received SIGINT and forwarded it
+	stopBegan        time.Time // when the group was sent SIGTERM, or zero
+	leftoversUntil   time.Time // end of the grace period for processes that outlive the command
+	warnedUnkillable bool      // the user was warned that the command survived SIGKILL
 }
 
 // Run starts the command and returns when its whole group has exited. It does not start the command if
@@ -44,7 +44,7 @@ type group struct {
 // lock.
 //
 // The process must have no other children, because Run reaps every child that exits.
-func (c *Command) Run(hold Lease, signals <-chan os.Signal) (Outcome, error) {
+func (c *Command) Run(lease Lease, signals <-chan os.Signal) (Outcome, error) {
 	// The kernel ties dieWithParent to the thread that started the command, not to the process.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -56,20 +56,20 @@ func (c *Command) Run(hold Lease, signals <-chan os.Signal) (Outcome, error) {
 		signal.Notify(suspend, syscall.SIGTSTP)
 		defer signal.Stop(suspend)
 	}
-	if hold.Context().Err() != nil {
+	if lease.Context().Err() != nil {
 		c.Report("lock lost before the command started")
 		return Outcome{Lost: true}, nil
 	}
 	if err := pendingInterruption(signals); err != nil {
 		return Outcome{}, err
 	}
-	g, err := c.start(hold)
+	g, err := c.start(lease)
 	if err != nil {
 		return Outcome{}, err
 	}
 	c.Started = true
-	g.watch(signals, suspend, children)
-	if hold.Context().Err() != nil && !g.outcome.Lost { // the exit and the loss both happened while this process was suspended
+	g.supervise(signals, suspend, children)
+	if lease.Context().Err() != nil && !g.outcome.Lost { // the exit and the loss both happened while this process was suspended
 		g.outcome.Lost = true
 		c.Report("lock lost by the time the command exited")
 	}
@@ -80,23 +80,23 @@ func (c *Command) Run(hold Lease, signals <-chan os.Signal) (Outcome, error) {
 	return g.outcome, nil
 }
 
-func (c *Command) start(hold Lease) (*group, error) {
+func (c *Command) start(lease Lease) (*group, error) {
 	adoptOrphans()
 	t := openTerminal()
 	attr := &syscall.SysProcAttr{Setpgid: true}
-	home, alone := 0, isTerminal(c.Files[0]) && isTerminal(c.Files[1])
+	shared, alone := 0, isTerminal(c.Files[0]) && isTerminal(c.Files[1])
 	if t.fd >= 0 {
-		home = sharedGroup(alone)
+		shared = sharedGroup(alone)
 	}
-	settled := func() {}
-	if home != 0 {
+	release := func() {}
+	if shared != 0 {
 		var err error
-		if settled, err = leaveGroup(); err != nil {
-			home, settled = 0, func() {}
+		if release, err = leaveGroup(); err != nil {
+			shared, release = 0, func() {}
 		}
 	}
-	if home != 0 {
-		attr.Pgid = home
+	if shared != 0 {
+		attr.Pgid = shared
 	} else if t.isOurs() && alone {
 		attr.Foreground, attr.Ctty = true, t.fd
 	}
@@ -107,30 +107,30 @@ func (c *Command) start(hold Lease) (*group, error) {
 			t.allowChanges()
 			t.set(syscall.Getpgrp())
 		}
-		if home != 0 {
-			_ = syscall.Setpgid(0, home)
+		if shared != 0 {
+			_ = syscall.Setpgid(0, shared)
 		}
-		settled()
+		release()
 		t.close()
-		return nil, notStarted(c.Args[0], err)
+		return nil, startError(c.Args[0], err)
 	}
-	settled()
+	release()
 	t.allowChanges()
-	return &group{Command: c, pid: pid, shared: home, hold: hold, terminal: t}, nil
+	return &group{Command: c, pid: pid, shared: shared, lease: lease, terminal: t}, nil
 }
 
 // supervise returns when the command and its group have exited, or when processes of the group have
 // survived SIGKILL.
-func (g *group) watch(signals, suspend, children <-chan os.Signal) {
-	lost := g.hold.Context().Done()
+func (g *group) supervise(signals, suspend, children <-chan os.Signal) {
+	lost := g.lease.Context().Done()
 	for {
 		g.reap()
-		if g.over() {
+		if g.done() {
 			return
 		}
-		var again <-chan time.Time
+		var poll <-chan time.Time
 		if g.reaped || g.stopping() { // otherwise SIGCHLD announces any change
-			again = time.After(g.lookEvery())
+			poll = time.After(g.pollInterval())
 		}
 		select {
 		case <-lost:
@@ -141,7 +141,7 @@ func (g *group) watch(signals, suspend, children <-chan os.Signal) {
 		case sig := <-suspend:
 			g.forward(sig)
 		case <-children:
-		case <-again:
+		case <-poll:
 		}
 		g.enforceStop()
 	}
@@ -162,11 +162,11 @@ func (g *group) reap() {
 			return
 		case pid != g.pid:
 		case status.Stopped():
-			g.stopped(status.StopSignal())
+			g.handleSuspended(status.StopSignal())
 		case status.Signaled():
 			g.reaped, g.outcome.Code = true, exit.Signaled+int(status.Signal())
 			g.CtrlC = status.Signal() == syscall.SIGINT && !g.gotInterrupt && g.terminal.fd >= 0
-			g.tellCrash(status.Signal())
+			g.reportCrash(status.Signal())
 		case status.Exited():
 			g.reaped, g.outcome.Code = true, status.ExitStatus()
 		}
@@ -175,7 +175,7 @@ func (g *group) reap() {
 
 // reportCrash reports that a signal terminated the command, unless that was a request to stop. A shell
 // reports this for its own children, but it sees only this process, which exits normally.
-func (g *group) tellCrash(by syscall.Signal) {
+func (g *group) reportCrash(by syscall.Signal) {
 	switch by {
 	case syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE:
 	default:
@@ -187,7 +187,7 @@ func (g *group) tellCrash(by syscall.Signal) {
 
 // done reports whether supervise can return. It is never true before the command has exited, because
 // callers rely on the command being gone when this process exits.
-func (g *group) over() bool {
+func (g *group) done() bool {
 	if !g.reaped {
 		return false
 	}
@@ -198,7 +198,7 @@ func (g *group) over() bool {
 	if g.leftoversUntil.IsZero() {
 		g.leftoversUntil = time.Now().Add(g.grace())
 	}
-	g.outcome.Survivors = g.stopping() && !time.Now().Before(g.giveUpAt(g.stopBegan, g.hold.Deadline()))
+	g.outcome.Survivors = g.stopping() && !time.Now().Before(g.giveUpAt(g.stopBegan, g.lease.Deadline()))
 	return g.outcome.Survivors
 }
 
@@ -224,7 +224,7 @@ func (g *group) signal(sig syscall.Signal) {
 
 // members returns the processes of a command that shares its group. It also searches the group with the
 // command's pid, because shells and timeout move to a group of their own.
-func (g *group) members() []member { return groupMembers(g.shared, g.pid) }
+func (g *group) members() []process { return groupMembers(g.shared, g.pid) }
 
 // empty reports whether every process of the group has exited. The command itself must have been
 // reaped.
@@ -258,7 +258,7 @@ func (g *group) stop() {
 		return
 	}
 	g.stopBegan = time.Now()
-	if g.stopBegan.Before(g.KillAt(g.stopBegan, g.hold.Deadline())) {
+	if g.stopBegan.Before(g.KillAt(g.stopBegan, g.lease.Deadline())) {
 		g.signal(syscall.SIGTERM)
 		g.signal(syscall.SIGCONT) // a suspended process handles no signal until it is resumed
 	}
@@ -275,12 +275,12 @@ func (g *group) enforceStop() {
 	if !g.stopping() {
 		return
 	}
-	deadline := g.hold.Deadline()
+	deadline := g.lease.Deadline()
 	if !now.Before(g.KillAt(g.stopBegan, deadline)) {
 		g.signal(syscall.SIGKILL) // repeated, because a process may have forked since the last signal
 	}
-	if !g.reaped && !g.toldLate && !now.Before(g.giveUpAt(g.stopBegan, deadline)) {
-		g.toldLate = true
+	if !g.reaped && !g.warnedUnkillable && !now.Before(g.giveUpAt(g.stopBegan, deadline)) {
+		g.warnedUnkillable = true
 		g.Report(fmt.Sprintf("process %d is still running after SIGKILL: another client may acquire the lock while it runs", g.pid))
 	}
 }

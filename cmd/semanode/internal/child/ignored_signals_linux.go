@@ -93,7 +93,7 @@ func initialHandlers() []uintptr {
 	const length, word = lastSignal + 1, int(unsafe.Sizeof(own[0]))
 	window := make([]uintptr, 1<<14) // successive windows overlap by the length of the table
 	raw := unsafe.Slice((*byte)(unsafe.Pointer(&window[0])), len(window)*word)
-	for _, part := range variablesInMemory() {
+	for _, part := range dataSegments() {
 		for at := part.from; at < part.to; at += int64((len(window) - length) * word) {
 			n, _ := memory.ReadAt(raw[:min(int64(len(raw)), part.to-at)], at)
 			for i := int(first); i+length-int(first) <= n/word; i++ {
@@ -106,15 +106,15 @@ func initialHandlers() []uintptr {
 	return nil
 }
 
-type memoryPart struct{ from, to int64 }
+type segment struct{ from, to int64 }
 
 // dataSegments returns the address ranges that hold the program's global variables.
-func variablesInMemory() (all []memoryPart) {
+func dataSegments() (all []segment) {
 	maps, _ := os.ReadFile("/proc/self/maps") // on error there are no segments
 	end := int64(-1)                          // end of the previous segment
 	for line := range strings.Lines(string(maps)) {
 		fields := strings.Fields(line)
-		var part memoryPart
+		var part segment
 		if _, err := fmt.Sscanf(fields[0], "%x-%x", &part.from, &part.to); err != nil {
 			continue
 		}

@@ -31,23 +31,23 @@ func ignoredAtStart() (ignored []syscall.Signal) {
 // a shared one.
 func sharedGroup(alone bool) int { return 0 }
 
-func leaveGroup() (settled func(), err error) { return nil, errors.ErrUnsupported }
+func leaveGroup() (release func(), err error) { return nil, errors.ErrUnsupported }
 
-type member struct{}
+type process struct{}
 
-func (member) send(syscall.Signal) {}
+func (process) send(syscall.Signal) {}
 
-func groupMembers(...int) []member { return nil }
+func groupMembers(...int) []process { return nil }
 
 func wakeAfter(time.Duration) (undo func(), err error) { return nil, errors.ErrUnsupported }
 
 // suspendProcess suspends this process's group until a shell resumes it, and reports whether it was
 // suspended. It uses SIGTTIN, because this process handles SIGTSTP itself.
-func stopLike(whom int, _ syscall.Signal) bool {
+func suspendProcess(target int, _ syscall.Signal) bool {
 	resumed := make(chan os.Signal, 1)
 	signal.Notify(resumed, syscall.SIGCONT)
 	defer signal.Stop(resumed)
-	_ = syscall.Kill(whom, syscall.SIGTTIN)
+	_ = syscall.Kill(target, syscall.SIGTTIN)
 	select {
 	case <-resumed:
 		return true

@@ -33,36 +33,36 @@ func sharedGroup(alone bool) int {
 // leaveGroup moves this process to another group, so that Ctrl-C reaches the command and not this
 // process. A zombie child keeps the old group in existence until release is called, so that the command
 // can be started in it.
-func leaveGroup() (settled func(), err error) {
-	keeper, err := forkExited()
+func leaveGroup() (release func(), err error) {
+	zombie, err := forkZombie()
 	if err != nil {
 		return nil, err
 	}
-	settled = func() { reapOne(keeper) }
+	release = func() { reapOne(zombie) }
 	if pid := os.Getpid(); unix.Getpgrp() != pid {
 		err = unix.Setpgid(0, 0)
 	} else { // a group leader cannot create a new group, because the ID would be the same, so a child creates one
 		var other int
-		if other, err = forkExited(); err == nil {
+		if other, err = forkZombie(); err == nil {
 			err = errors.Join(unix.Setpgid(other, other), unix.Setpgid(0, other))
 			reapOne(other)
 		}
 	}
 	if err != nil {
-		settled()
+		release()
 		return nil, err
 	}
-	return settled, nil
+	return release, nil
 }
 
 // process describes a process as /proc does.
-type member struct {
+type process struct {
 	pid, parent, group int
 	ended              bool
 	began              uint64 // start time; together with pid it identifies a process even if the pid is reused
 }
 
-func readMember(pid int) (r member, ok bool) {
+func readProcess(pid int) (r process, ok bool) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return r, false
@@ -72,7 +72,7 @@ func readMember(pid int) (r member, ok bool) {
 	if len(fields) < 20 {
 		return r, false
 	}
-	r = member{pid: pid, ended: strings.Contains("ZXx", fields[0])}
+	r = process{pid: pid, ended: strings.Contains("ZXx", fields[0])}
 	_, err = fmt.Sscan(fields[1]+" "+fields[2]+" "+fields[19], &r.parent, &r.group, &r.began)
 	return r, err == nil
 }
@@ -80,14 +80,14 @@ func readMember(pid int) (r member, ok bool) {
 // groupMembers returns the descendants of this process that are in one of the groups. It omits zombies
 // that another process must reap. An orphan becomes a child of this process (see [adoptOrphans]), so it
 // remains a descendant.
-func groupMembers(groups ...int) (all []member) {
+func groupMembers(groups ...int) (all []process) {
 	proc, err := os.Open("/proc")
 	if err != nil {
 		return nil
 	}
 	defer proc.Close()
 	names, _ := proc.Readdirnames(-1)
-	children := map[int][]member{}
+	children := map[int][]process{}
 	for _, name := range names {
 		pid := 0
 		for _, digit := range []byte(name) {
@@ -100,7 +100,7 @@ func groupMembers(groups ...int) (all []member) {
 		if pid == 0 {
 			continue
 		}
-		if r, ok := readMember(pid); ok {
+		if r, ok := readProcess(pid); ok {
 			children[r.parent] = append(children[r.parent], r)
 		}
 	}
@@ -119,7 +119,7 @@ func groupMembers(groups ...int) (all []member) {
 }
 
 // send signals the process, unless its pid has been reused since.
-func (r member) send(sig syscall.Signal) {
+func (r process) send(sig syscall.Signal) {
 	fd, err := unix.PidfdOpen(r.pid, 0)
 	if err != nil { // the process is gone, or the kernel is older than 5.3
 		if err == unix.ENOSYS {
@@ -128,7 +128,7 @@ func (r member) send(sig syscall.Signal) {
 		return
 	}
 	defer unix.Close(fd)
-	if now, ok := readMember(r.pid); ok && now.began == r.began {
+	if now, ok := readProcess(r.pid); ok && now.began == r.began {
 		_ = unix.PidfdSendSignal(fd, sig, nil, 0)
 	}
 }
@@ -157,13 +157,13 @@ func wakeAfter(d time.Duration) (undo func(), err error) {
 // suspendProcess suspends this process (target is its pid) or its group (target is 0) with the default
 // action of sig, which it otherwise handles. It returns when the process is resumed. It reports false
 // if the kernel ignored the signal, as it does when there is no shell to resume the process.
-func stopLike(whom int, sig syscall.Signal) bool {
+func suspendProcess(target int, sig syscall.Signal) bool {
 	resumed := make(chan os.Signal, 1)
 	signal.Notify(resumed, syscall.SIGCONT)
 	defer signal.Stop(resumed)
 	var byDefault, was action
 	sigaction(sig, &byDefault, &was)
-	_ = unix.Kill(whom, sig)
+	_ = unix.Kill(target, sig)
 	for range 2 { // the first timer may expire during the suspension and be selected before the signal
 		select {
 		case <-resumed:

@@ -73,7 +73,7 @@ func (t terminal) allowChanges() {
 }
 
 // handleSuspended is called when a signal has suspended the command.
-func (g *group) stopped(by syscall.Signal) {
+func (g *group) handleSuspended(by syscall.Signal) {
 	switch {
 	case g.stopping():
 	case g.shared != 0 && (by == syscall.SIGTSTP || by == syscall.SIGTTIN || by == syscall.SIGTTOU):
@@ -93,8 +93,8 @@ func (g *group) suspend(by syscall.Signal) {
 	g.signal(syscall.SIGSTOP) // includes processes that ignored Ctrl-Z
 	had := g.terminal.belongsTo(g.pid)
 	g.terminal.give(g.pid, unix.Getpgrp())
-	stopLike(0, by) // suspends the whole job, as Ctrl-Z does
-	if g.overdue() {
+	suspendProcess(0, by) // suspends the whole job, as Ctrl-Z does
+	if g.mustStop() {
 		g.stopLost()
 		return
 	}
@@ -105,8 +105,8 @@ func (g *group) suspend(by syscall.Signal) {
 }
 
 // mustStop reports whether the lock was lost, or the wind-down began, while this process was suspended.
-func (g *group) overdue() bool {
-	return g.hold.Context().Err() != nil || time.Until(g.hold.Deadline()) < g.WindDown
+func (g *group) mustStop() bool {
+	return g.lease.Context().Err() != nil || time.Until(g.lease.Deadline()) < g.WindDown
 }
 
 // suspendShared is suspend for a command that shares its group. A shell resumes the whole group at
@@ -114,7 +114,7 @@ func (g *group) overdue() bool {
 // resumes it in time to stop the command.
 func (g *group) suspendShared(by syscall.Signal) {
 	g.signal(syscall.SIGSTOP)
-	undo, err := wakeAfter(time.Until(g.hold.Deadline()) - g.WindDown)
+	undo, err := wakeAfter(time.Until(g.lease.Deadline()) - g.WindDown)
 	if err == nil {
 		defer undo()
 	}
@@ -122,13 +122,13 @@ func (g *group) suspendShared(by syscall.Signal) {
 		g.signal(syscall.SIGCONT)
 		return
 	}
-	resumed := stopLike(unix.Getpid(), by)
-	if g.overdue() {
+	resumed := suspendProcess(unix.Getpid(), by)
+	if g.mustStop() {
 		g.stopLost()
 	} else if !resumed {
 		_ = unix.Kill(0, syscall.SIGCONT) // the calling script was suspended too
 	}
-	if settled, err := leaveGroup(); err == nil {
-		settled()
+	if release, err := leaveGroup(); err == nil {
+		release()
 	}
 }

@@ -75,12 +75,12 @@ one listed in its help.` + output.DocsLink + "docs/cli.md",
 	)
 	root.AddCommand(version.NewCommand(), newContainerTopic())
 	formatHelp(root)
-	refuseUnknownTopics(root)
+	rejectUnknownTopics(root)
 	return root
 }
 
 // rejectUnknownTopics makes help for an unknown command an error.
-func refuseUnknownTopics(root *cobra.Command) {
+func rejectUnknownTopics(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	for _, help := range root.Commands() {
 		if help.Name() != "help" {

@@ -33,9 +33,9 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(secret.Writer(escape.Writer(stderr))) // also filters the log of a node, and errors that quote arguments
-	began := false
+	parsed := false
 	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
-		began = true
+		parsed = true
 		err := errors.Join(settings.Load(cmd, env), settings.Of(cmd).NormalizeArgs(cmd, args))
 		if err == nil {
 			settings.WarnOfPermissions(cmd)
@@ -45,16 +45,16 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	var cmd *cobra.Command
 	cmd, err = root.ExecuteContextC(ctx)
 	defer output.Flush(cmd)
-	if err != nil && !began { // an error in flags or arguments
+	if err != nil && !parsed { // an error in flags or arguments
 		err = exit.Usagef("%w%s\nsee %s --help", secret.SuspectError(err), suggestion(cmd, err), cmd.CommandPath())
 	}
 	if exit.IsSilent(err) {
 		return exit.Code(err)
 	}
-	if exit.Code(err) == exit.Usage && began {
+	if exit.Code(err) == exit.Usage && parsed {
 		err = settings.Of(cmd).Locate(err)
 	}
-	if began {
+	if parsed {
 		err = nameVariables(cmd, err)
 	}
 	if exit.Code(err) == exit.Failure && ctx.Err() != nil && !errors.Is(err, exit.ErrInterrupted) {

@@ -21,7 +21,7 @@ const DefaultEndpoint = "127.0.0.1:7362"
 // retry, and how to print the result.
 type Flags struct {
 	Endpoints string
-	tls       requestTLS
+	tls       tlsFlags
 	tokenFile string
 	Proxy     bool
 	Timeout   time.Duration
@@ -61,7 +61,7 @@ func (r *Flags) Open() (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.identify(&cfg); err != nil {
+	if err := r.addToken(&cfg); err != nil {
 		return nil, errors.Join(err, files())
 	}
 	c, err := client.New(cfg)
@@ -72,7 +72,7 @@ func (r *Flags) Open() (*Conn, error) {
 }
 
 // addToken adds the access token, if any, to cfg.
-func (r *Flags) identify(cfg *client.Config) error {
+func (r *Flags) addToken(cfg *client.Config) error {
 	if r.tokenFile == "" {
 		cfg.Token = settings.Unquote(os.Getenv(settings.AuthTokenEnv))
 		return nil
@@ -83,7 +83,7 @@ func (r *Flags) identify(cfg *client.Config) error {
 }
 
 // Do calls f with a new client and a context that expires after --rpc-timeout.
-func (r *Flags) Do(cmd *cobra.Command, ask func(ctx context.Context, c *client.Client) error) error {
+func (r *Flags) Do(cmd *cobra.Command, f func(ctx context.Context, c *client.Client) error) error {
 	c, err := r.Open()
 	if err != nil {
 		return err
@@ -91,6 +91,6 @@ func (r *Flags) Do(cmd *cobra.Command, ask func(ctx context.Context, c *client.C
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(cmd.Context(), r.Timeout)
 	defer cancel()
-	ctx, told := r.WatchListeners(ctx, cmd)
-	return told(ask(ctx, c.Client))
+	ctx, finish := r.WatchListeners(ctx, cmd)
+	return finish(f(ctx, c.Client))
 }

@@ -23,7 +23,7 @@ import (
 const (
 	// NoListenerAfter is how long all endpoints must refuse connections before that is reported.
 	NoListenerAfter = 1500 * time.Millisecond
-	noListenerEvery = 250 * time.Millisecond
+	probeInterval   = 250 * time.Millisecond
 )
 
 // A NoListenerError reports that nothing listens at any address in --endpoints.
@@ -44,14 +44,14 @@ func (e *NoListenerError) Error() string {
 // WatchListeners probes the endpoints while a request runs. If nothing listens, it cancels the returned
 // context or, for a command that should keep trying (see [FailsFast]), prints a message. The caller
 // must pass the request's error to finish, which stops the probe and returns the error to report.
-func (r *Flags) WatchListeners(ctx context.Context, cmd *cobra.Command) (_ context.Context, told func(error) error) {
+func (r *Flags) WatchListeners(ctx context.Context, cmd *cobra.Command) (_ context.Context, finish func(error) error) {
 	if cmd.Flags().Changed("rpc-timeout") || r.Proxy { // the user chose how long to try, or only the proxy can reach the endpoints
 		return ctx, func(err error) error { return err }
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	looked := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
-		defer close(looked)
+		defer close(done)
 		switch absent := FindNoListener(ctx, r.Endpoints); {
 		case absent == nil:
 		case FailsFast(cmd):
@@ -62,7 +62,7 @@ func (r *Flags) WatchListeners(ctx context.Context, cmd *cobra.Command) (_ conte
 	}()
 	return ctx, func(err error) error {
 		cancel(nil)
-		<-looked
+		<-done
 		if absent := (*NoListenerError)(nil); errors.Is(err, sema.ErrNoLeader) && errors.As(context.Cause(ctx), &absent) {
 			if ignored := settings.UnknownVariables(cmd.Root(), os.Environ()); len(ignored) > 0 { // such as $SEMANODE_ENDPOINT
 				return fmt.Errorf("%w\n%s", absent, strings.Join(ignored, "\n"))
@@ -85,13 +85,13 @@ func FailsFast(cmd *cobra.Command) bool {
 // not resolve. It returns nil as soon as one endpoint behaves otherwise, or ctx is done.
 func FindNoListener(ctx context.Context, endpoints string) *NoListenerError {
 	absent := &NoListenerError{endpoints: endpoints}
-	look := time.NewTicker(noListenerEvery)
-	defer look.Stop()
-	for range NoListenerAfter / noListenerEvery {
+	ticker := time.NewTicker(probeInterval)
+	defer ticker.Stop()
+	for range NoListenerAfter / probeInterval {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-look.C:
+		case <-ticker.C:
 		}
 		absent.unknown = ""
 		for endpoint := range strings.SplitSeq(endpoints, ",") {

@@ -12,9 +12,9 @@ import (
 )
 
 // tlsFlags name the files with which a client authenticates itself and verifies the nodes.
-type requestTLS struct{ ca, cert, key, serverName string }
+type tlsFlags struct{ ca, cert, key, serverName string }
 
-func (t *requestTLS) add(cmd *cobra.Command) {
+func (t *tlsFlags) add(cmd *cobra.Command) {
 	for _, f := range []struct {
 		to          *string
 		name, usage string
@@ -30,7 +30,7 @@ func (t *requestTLS) add(cmd *cobra.Command) {
 
 // apply adds the TLS credentials to cfg. The files are reloaded on change until close is called,
 // because a command may run for days.
-func (t *requestTLS) apply(cfg *client.Config) (close func() error, err error) {
+func (t *tlsFlags) apply(cfg *client.Config) (close func() error, err error) {
 	if t.ca == "" {
 		if t.cert != "" || t.key != "" || t.serverName != "" {
 			return nil, exit.Usagef("--tls-cert, --tls-key and --tls-server-name require --tls-ca, which enables TLS")

@@ -51,12 +51,12 @@ func NewAcquire() *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	a := acquisition{}
+	a := acquireCmd{}
 	cmd.Flags().StringVar(&a.owner, "owner", "", "label that identifies the holder (default USER@HOST:PID)")
-	settings.AddTTL(cmd, &a.timeout)
+	settings.AddTTL(cmd, &a.ttl)
 	cmd.Flags().DurationVar(&a.wait, "wait", 0, "how long to wait in the queue; 0 tries once")
 	a.terms = settings.AddTerms(cmd)
-	a.request = connect.AddFlags(cmd)
+	a.conn = connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		defer exit.IgnoreBrokenPipe()()
 		if !cmd.Flags().Changed("owner") {
@@ -65,42 +65,42 @@ func NewAcquire() *cobra.Command {
 		if a.wait < 0 {
 			return settings.Invalid("wait", a.wait, "0 (do not wait) or more")
 		}
-		if err := errors.Join(sema.Validate(args[0], a.owner, a.timeout), a.terms.Validate()); err != nil {
+		if err := errors.Join(sema.Validate(args[0], a.owner, a.ttl), a.terms.Validate()); err != nil {
 			return err
 		}
 		if a.wait > 0 {
-			a.request.Timeout = max(a.request.Timeout, a.wait+time.Second)
+			a.conn.Timeout = max(a.conn.Timeout, a.wait+time.Second)
 		}
-		return a.request.Do(cmd, func(ctx context.Context, c *client.Client) error { return a.run(ctx, cmd, c, args[0]) })
+		return a.conn.Do(cmd, func(ctx context.Context, c *client.Client) error { return a.run(ctx, cmd, c, args[0]) })
 	}
 	return cmd
 }
 
 // acquireCmd holds the flags of acquire.
-type acquisition struct {
-	request       *connect.Flags
-	owner         string
-	timeout, wait time.Duration
-	terms         *settings.TermsFlags
+type acquireCmd struct {
+	conn      *connect.Flags
+	owner     string
+	ttl, wait time.Duration
+	terms     *settings.TermsFlags
 }
 
-func (a *acquisition) run(ctx context.Context, cmd *cobra.Command, c *client.Client, name string) error {
+func (a *acquireCmd) run(ctx context.Context, cmd *cobra.Command, c *client.Client, name string) error {
 	service := c.WithTerms(a.terms.Terms())
 	var info sema.Info
 	var err error
 	if a.wait > 0 {
-		info, err = a.waitInLine(ctx, cmd, c, service.(sema.Waiter), name)
+		info, err = a.acquireWait(ctx, cmd, c, service.(sema.Waiter), name)
 	} else {
 		info, err = a.tryOnce(ctx, service, name)
 	}
 	if errors.Is(err, sema.ErrOutcomeUnknown) {
-		return fmt.Errorf("%w\nrun \"semanode get\" to check whether %q is held; unless renewed, it expires %v after it was acquired", err, name, max(a.timeout, a.terms.AtLeast))
+		return fmt.Errorf("%w\nrun \"semanode get\" to check whether %q is held; unless renewed, it expires %v after it was acquired", err, name, max(a.ttl, a.terms.AtLeast))
 	}
 	if err != nil {
 		return err
 	}
-	if err := printDescription(a.request.Printer(), description{info: info, inFull: a.terms.Given()}); err != nil {
-		return a.takeBack(ctx, service, info, err)
+	if err := printDescription(a.conn.Printer(), description{info: info, detailed: a.terms.Given()}); err != nil {
+		return a.undoUnprinted(ctx, service, info, err)
 	}
 	if info.Status != sema.Acquired {
 		return &exit.Error{Code: exit.Rejected}
@@ -110,8 +110,8 @@ func (a *acquisition) run(ctx context.Context, cmd *cobra.Command, c *client.Cli
 
 // tryOnce acquires without waiting. If the response does not arrive, it undoes the acquire, because the caller
 // could not use a lock without its token.
-func (a *acquisition) tryOnce(ctx context.Context, service sema.Service, name string) (sema.Info, error) {
-	info, err := service.Acquire(ctx, name, a.owner, a.timeout)
+func (a *acquireCmd) tryOnce(ctx context.Context, service sema.Service, name string) (sema.Info, error) {
+	info, err := service.Acquire(ctx, name, a.owner, a.ttl)
 	if !errors.Is(err, sema.ErrOutcomeUnknown) || a.undo(ctx, service, name) != nil {
 		return info, err
 	}
@@ -123,7 +123,7 @@ func (a *acquisition) tryOnce(ctx context.Context, service sema.Service, name st
 }
 
 // undoUnprinted undoes an acquire whose token could not be printed.
-func (a *acquisition) takeBack(ctx context.Context, service sema.Service, info sema.Info, unprinted error) error {
+func (a *acquireCmd) undoUnprinted(ctx context.Context, service sema.Service, info sema.Info, unprinted error) error {
 	unprinted = fmt.Errorf("cannot print the result: %w", unprinted)
 	if info.Status != sema.Acquired {
 		return unprinted
@@ -140,24 +140,24 @@ type undoer interface {
 }
 
 // undo frees whatever the service was granted, regardless of the minimum hold time and even if ctx is done.
-func (a *acquisition) undo(ctx context.Context, service sema.Service, name string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(a.request.Timeout, undoTimeout))
+func (a *acquireCmd) undo(ctx context.Context, service sema.Service, name string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(a.conn.Timeout, undoTimeout))
 	defer cancel()
 	return service.(undoer).Undo(ctx, name)
 }
 
 // acquireWait waits in the queue for at most --wait. It reports the first queue position on stderr. If
 // the wait runs out, it returns the holder's Info and no error.
-func (a *acquisition) waitInLine(ctx context.Context, cmd *cobra.Command, c *client.Client, service sema.Waiter, name string) (sema.Info, error) {
+func (a *acquireCmd) acquireWait(ctx context.Context, cmd *cobra.Command, c *client.Client, service sema.Waiter, name string) (sema.Info, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.wait)
 	defer cancel()
 	if err := enclosingHolds(os.Getenv).check(ctx, c, name, a.terms.Terms(), true); err != nil {
 		return sema.Info{}, &exit.Error{Code: exit.SelfDeadlock, Err: err}
 	}
 	var last sema.Place
-	info, err := service.AcquireWait(ctx, name, a.owner, a.timeout, func(p sema.Place) {
+	info, err := service.AcquireWait(ctx, name, a.owner, a.ttl, func(p sema.Place) {
 		if last.Position == 0 {
-			fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+inLine(p))
+			fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+queueMessage(p))
 		}
 		last = p
 	})
@@ -174,6 +174,6 @@ func (a *acquisition) waitInLine(ctx context.Context, cmd *cobra.Command, c *cli
 }
 
 // queueMessage describes the holder and the waiter's queue position.
-func inLine(p sema.Place) string {
+func queueMessage(p sema.Place) string {
 	return fmt.Sprintf("%s; waiting in the queue at position %d", heldBy(p.Holder), p.Position)
 }

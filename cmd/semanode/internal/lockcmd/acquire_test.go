@@ -10,18 +10,18 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
 )
 
-// unansweredService is a service whose acquires get no response.
-type unansweredService struct {
+// silentService is a service whose acquires get no response.
+type silentService struct {
 	sema.Service
 	undoErr error
 	undone  []string
 }
 
-func (*unansweredService) Acquire(context.Context, string, string, time.Duration) (sema.Info, error) {
+func (*silentService) Acquire(context.Context, string, string, time.Duration) (sema.Info, error) {
 	return sema.Info{}, &sema.OutcomeUnknownError{Cause: context.DeadlineExceeded}
 }
 
-func (s *unansweredService) Undo(ctx context.Context, name string) error {
+func (s *silentService) Undo(ctx context.Context, name string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -29,13 +29,13 @@ func (s *unansweredService) Undo(ctx context.Context, name string) error {
 	return s.undoErr
 }
 
-func TestUnansweredAcquireIsUndone(t *testing.T) {
+func TestAcquireWithoutResponseIsUndone(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, undoErr := range []error{nil, sema.ErrNoLeader} {
-		a := acquisition{request: &connect.Flags{Timeout: time.Minute}}
-		service := &unansweredService{undoErr: undoErr}
+		a := acquireCmd{conn: &connect.Flags{Timeout: time.Minute}}
+		service := &silentService{undoErr: undoErr}
 		_, err := a.tryOnce(ctx, service, "job")
 		if len(service.undone) != 1 || service.undone[0] != "job" {
 			t.Errorf("undone locks are %q, want only job", service.undone)

@@ -85,7 +85,7 @@ func (h holds) check(ctx context.Context, c *client.Client, name string, terms s
 	if waits {
 		req.Line = transport.MaxPageSize
 	}
-	var standing []sema.Terms
+	var active []sema.Terms
 	var line []sema.Ticket
 	var owner string
 	for _, held := range h {
@@ -99,17 +99,17 @@ func (h holds) check(ctx context.Context, c *client.Client, name string, terms s
 			now.Info.Token, now.Info.Owner = held.token, held.owner
 		}
 		if err == nil && now.Info.Token == held.token && now.Info.Owner == held.owner && !now.Info.Sharing().Finished {
-			standing, line, owner = append(standing, now.Info.Sharing().Terms), now.Line, held.owner
+			active, line, owner = append(active, now.Info.Sharing().Terms), now.Line, held.owner
 		}
 	}
 	switch {
-	case len(standing) == 0:
+	case len(active) == 0:
 		return nil
-	case !fitsBeside(standing, terms):
+	case !compatible(active, terms):
 		return fmt.Errorf("%q is held by %s in an enclosing \"semanode lock\": %w", name, owner, errSelfDeadlock)
 	}
 	for _, ticket := range line {
-		if !fitsBeside(standing, ticket.Terms) {
+		if !compatible(active, ticket.Terms) {
 			return fmt.Errorf("%q is held by %s in an enclosing \"semanode lock\", and %s is queued for its release: %w", name, owner, ticket.Owner, errSelfDeadlock)
 		}
 	}
@@ -118,7 +118,7 @@ func (h holds) check(ctx context.Context, c *client.Client, name string, terms s
 
 // compatible reports whether a holder with the terms other can hold concurrently with holds. See
 // [sema.Terms].
-func fitsBeside(holds []sema.Terms, other sema.Terms) bool {
+func compatible(holds []sema.Terms, other sema.Terms) bool {
 	weights, permits := 0, sema.MaxPermits*(len(holds)+1)
 	for _, t := range append(holds[:len(holds):len(holds)], other) {
 		weights += max(1, t.Weight)

@@ -8,7 +8,7 @@ import (
 )
 
 // Only what cannot hold beside a hold has to wait for it.
-func TestFitsBeside(t *testing.T) {
+func TestCompatibleAppliesSmallestPermitLimit(t *testing.T) {
 	t.Parallel()
 	four, reader := sema.Terms{Permits: 4}, sema.Terms{Shared: true}
 	for _, tc := range []struct {
@@ -26,13 +26,13 @@ func TestFitsBeside(t *testing.T) {
 		{"a writer", []sema.Terms{reader}, sema.Terms{}, false},
 		{"heavy readers", []sema.Terms{{Shared: true, Weight: sema.MaxPermits}}, sema.Terms{Shared: true, Weight: sema.MaxPermits}, true},
 	} {
-		if got := fitsBeside(tc.holds, tc.other); got != tc.want {
+		if got := compatible(tc.holds, tc.other); got != tc.want {
 			t.Errorf("%s: %v", tc.name, got)
 		}
 	}
 }
 
-func TestHoldsAround(t *testing.T) {
+func TestEnclosingHoldsAreReadFromEnvironment(t *testing.T) {
 	t.Parallel()
 	env := map[string]string{}
 	first, second := enclosingHold{"a b/ä", 3, "me@host:1"}, enclosingHold{"%2F", 4, ""}

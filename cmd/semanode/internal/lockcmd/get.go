@@ -38,8 +38,8 @@ leader, but the result may be out of date.` + output.DocsLink + "docs/cli.md",
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	stale := cmd.Flags().Bool("stale", false, "read one node's local state, which may be out of date")
-	token := addToken(cmd, "show the holder with this token `number`")
-	line, holders := addLine(cmd), addHolders(cmd)
+	token := addTokenFlag(cmd, "show the holder with this token `number`")
+	line, holders := addLineFlag(cmd), addHoldersFlag(cmd)
 	after := cmd.Flags().Uint64("holders-after", 0, "list the holders after this `token`")
 	r := connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -54,9 +54,9 @@ leader, but the result may be out of date.` + output.DocsLink + "docs/cli.md",
 			if got.Holders == nil && *holders > 0 && *after == 0 { // an older node, which supports only one holder
 				got.Holders = []sema.Info{got.Info}
 			}
-			d := description{info: got.Info, holders: got.Holders, line: got.Line, inFull: cmd.Flags().Changed(holdersFlag)}
+			d := description{info: got.Info, holders: got.Holders, line: got.Line, detailed: cmd.Flags().Changed(holdersFlag)}
 			if n := len(got.Holders); n > 0 && (n == *holders || got.Truncated) && n < d.holding() {
-				d.goOnAfter = got.Holders[n-1].Token
+				d.nextAfter = got.Holders[n-1].Token
 			}
 			return printDescription(r.Printer(), d)
 		})
@@ -83,10 +83,10 @@ const holdersFlag = "holders"
 
 // addHoldersFlag adds --holders. If it is given, exclusive locks are described in the same detail as
 // others.
-func addHolders(cmd *cobra.Command) *int {
+func addHoldersFlag(cmd *cobra.Command) *int {
 	return cmd.Flags().Int(holdersFlag, 10, "number of holders to show, at most 1000")
 }
 
-func addLine(cmd *cobra.Command) *int {
+func addLineFlag(cmd *cobra.Command) *int {
 	return cmd.Flags().Int("line", 10, "number of waiters to show, at most 1000")
 }

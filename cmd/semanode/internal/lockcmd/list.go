@@ -34,7 +34,7 @@ released while it runs. --rpc-timeout applies to each page.` + output.DocsLink +
 	}
 	var req transport.ListRequest
 	cmd.Flags().BoolVar(&req.Stale, "stale", false, "read one node's local state, which may be out of date")
-	line, holders := addLine(cmd), addHolders(cmd)
+	line, holders := addLineFlag(cmd), addHoldersFlag(cmd)
 	r := connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 {
@@ -45,21 +45,21 @@ released while it runs. --rpc-timeout applies to each page.` + output.DocsLink +
 		if err != nil {
 			return err
 		}
-		return printList(r.Printer(), semaphoresOf(all, *holders > 0, cmd.Flags().Changed(holdersFlag)))
+		return printList(r.Printer(), describeAll(all, *holders > 0, cmd.Flags().Changed(holdersFlag)))
 	}
 	return cmd
 }
 
 // describeAll converts a list result for printing. Where an enclosing lock command is among the
 // holders, it comes first.
-func semaphoresOf(list transport.ListResult, holders, inFull bool) []description {
-	all, around := make([]description, len(list.Infos)), enclosingHolds(os.Getenv)
+func describeAll(list transport.ListResult, holders, detailed bool) []description {
+	all, enclosing := make([]description, len(list.Infos)), enclosingHolds(os.Getenv)
 	for i, info := range list.Infos {
-		s := description{info: info, holders: list.Holders[info.Name], line: list.Lines[info.Name], inFull: inFull}
+		s := description{info: info, holders: list.Holders[info.Name], line: list.Lines[info.Name], detailed: detailed}
 		if s.holders == nil && holders { // the node omits the holders if there is only one
 			s.holders = []sema.Info{info}
 		}
-		own := around.tokenOf(info.Name)
+		own := enclosing.tokenOf(info.Name)
 		if at := slices.IndexFunc(s.holders, func(h sema.Info) bool { return h.Token == own }); at >= 0 {
 			s.info = s.holders[at]
 		}
@@ -79,9 +79,9 @@ func listAll(r *connect.Flags, cmd *cobra.Command, req transport.ListRequest) (t
 	page := func() (transport.ListResult, error) {
 		ctx, cancel := context.WithTimeout(cmd.Context(), r.Timeout)
 		defer cancel()
-		ctx, told := r.WatchListeners(ctx, cmd)
+		ctx, finish := r.WatchListeners(ctx, cmd)
 		page, err := c.List(ctx, req)
-		return page, told(err)
+		return page, finish(err)
 	}
 	req.Limit = transport.MaxPageSize
 	for {

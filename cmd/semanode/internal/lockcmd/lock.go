@@ -71,8 +71,8 @@ func NewLock() *cobra.Command {
   # a cron job on one of many hosts
   semanode lock report --wait 0 --at-least 30s -- ./report.sh`,
 	}
-	l := lock{}
-	settings.AddTTL(cmd, &l.timeout)
+	l := lockCmd{}
+	settings.AddTTL(cmd, &l.ttl)
 	cmd.Flags().DurationVar(&l.wait, "wait", 0, "how long to wait in the queue; 0 tries once (default no limit)")
 	cmd.Flags().DurationVar(&l.windDown, "wind-down", 0, "time reserved for stopping the command before the lock expires, 10ms to half the TTL (default a third of the TTL)")
 	cmd.Flags().StringVar(&l.owner, "owner", "", "label that identifies the holder (default USER@HOST:PID)")
@@ -81,15 +81,15 @@ func NewLock() *cobra.Command {
 	r := connect.Flags{Timeout: singleTryTimeout}
 	r.AddEndpoints(cmd)
 	line := commandLine{}
-	line.of(cmd)
+	line.install(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		l.name, l.args, l.stderr = line.name, line.command, cmd.ErrOrStderr()
 		if !cmd.Flags().Changed("owner") {
 			l.owner = defaultOwner()
 		}
-		l.forever = !cmd.Flags().Changed("wait")
+		l.waitForever = !cmd.Flags().Changed("wait")
 		if !cmd.Flags().Changed("wind-down") {
-			l.windDown = l.timeout / 3
+			l.windDown = l.ttl / 3
 		}
 		return l.run(cmd.Context(), &r)
 	}
@@ -97,34 +97,34 @@ func NewLock() *cobra.Command {
 }
 
 // lockCmd holds the flags and arguments of lock.
-type lock struct {
-	name     string
-	owner    string
-	timeout  time.Duration
-	wait     time.Duration
-	forever  bool // --wait was not given, so wait is ignored
-	windDown time.Duration
-	terms    *settings.TermsFlags
-	quiet    bool
-	args     []string // the command to run and its arguments
-	stderr   io.Writer
-	messages output.Notifier // writes to stderr
+type lockCmd struct {
+	name        string
+	owner       string
+	ttl         time.Duration
+	wait        time.Duration
+	waitForever bool // --wait was not given, so wait is ignored
+	windDown    time.Duration
+	terms       *settings.TermsFlags
+	quiet       bool
+	args        []string // the command to run and its arguments
+	stderr      io.Writer
+	messages    output.Notifier // writes to stderr
 }
 
-func (l *lock) validate() error {
-	err := sema.Validate(l.name, l.owner, l.timeout)
+func (l *lockCmd) validate() error {
+	err := sema.Validate(l.name, l.owner, l.ttl)
 	if l.wait < 0 {
 		err = errors.Join(err, settings.Invalid("wait", l.wait, "0 or more"))
 	}
-	if l.windDown < minWindDown || l.windDown > l.timeout/2 {
-		err = errors.Join(err, settings.Invalid("wind-down", l.windDown, "%v to half the TTL of %v", minWindDown, l.timeout))
+	if l.windDown < minWindDown || l.windDown > l.ttl/2 {
+		err = errors.Join(err, settings.Invalid("wind-down", l.windDown, "%v to half the TTL of %v", minWindDown, l.ttl))
 	}
 	return errors.Join(err, l.terms.Validate())
 }
 
 // run looks up the command before it acquires the lock, so that a misspelled name fails at once and not after
 // hours in the queue.
-func (l *lock) run(ctx context.Context, r *connect.Flags) error {
+func (l *lockCmd) run(ctx context.Context, r *connect.Flags) error {
 	if err := errors.Join(l.validate(), child.Supported()); err != nil {
 		return err
 	}
@@ -143,15 +143,15 @@ func (l *lock) run(ctx context.Context, r *connect.Flags) error {
 	defer l.messages.Flush()
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx)) // canceling it also gives up the lock
 	defer cancel(nil)
-	heard := l.watchListeners(ctx, r)
-	hold, err := l.inLine(ctx, cancel, c.Client, signals)
-	heard()
+	stopProbe := l.watchListeners(ctx, r)
+	hold, err := l.acquireInterruptibly(ctx, cancel, c.Client, signals)
+	stopProbe()
 	if err != nil {
 		return err
 	}
 	cmd := child.Command{
 		Path: path, Args: l.args, WindDown: l.windDown,
-		Report: func(line string) { l.say(fmt.Sprintf("%q: %s", l.name, line)) },
+		Report: func(line string) { l.report(fmt.Sprintf("%q: %s", l.name, line)) },
 		Env:    l.environment(hold.Info()),
 		Files:  []uintptr{0, 1, 2}, // os.Stdin.Fd would set the file to blocking mode for every process that shares it
 	}
@@ -178,7 +178,7 @@ func (l *lock) run(ctx context.Context, r *connect.Flags) error {
 }
 
 // environment returns the environment of the command.
-func (l *lock) environment(hold sema.Info) []string {
+func (l *lockCmd) environment(hold sema.Info) []string {
 	inherited := slices.DeleteFunc(os.Environ(), func(entry string) bool { // a shared lock has no slots, and must not inherit those of an enclosing lock
 		return strings.HasPrefix(entry, "SEMA_SLOT=") || strings.HasPrefix(entry, "SEMA_SLOTS=")
 	})
@@ -192,12 +192,12 @@ func (l *lock) environment(hold sema.Info) []string {
 
 // release releases the lock and reports whether it was lost before the command exited. It is brief, so
 // signals do not interrupt it.
-func (l *lock) release(ctx context.Context, hold *client.Lock, end child.Outcome) (lost bool) {
+func (l *lockCmd) release(ctx context.Context, hold *client.Lock, end child.Outcome) (lost bool) {
 	if end.Survivors {
-		l.say(fmt.Sprintf("the command left processes that survived SIGKILL: not releasing %q, which expires within %v", l.name, l.longest()))
+		l.report(fmt.Sprintf("the command left processes that survived SIGKILL: not releasing %q, which expires within %v", l.name, l.maxRemaining()))
 		return end.Lost
 	}
-	within := min(l.timeout, releaseTimeout)
+	within := min(l.ttl, releaseTimeout)
 	if end.Lost { // the lock has expired or is about to
 		within = min(within, time.Until(hold.Deadline()))
 	}
@@ -208,40 +208,42 @@ func (l *lock) release(ctx context.Context, hold *client.Lock, end child.Outcome
 	case end.Lost:
 	case errors.Is(err, sema.ErrLost):
 		end.Lost = true
-		l.say(fmt.Sprintf("%q: lock lost while the command ran; the loss was detected at release", l.name))
+		l.report(fmt.Sprintf("%q: lock lost while the command ran; the loss was detected at release", l.name))
 	case err != nil:
-		l.say(fmt.Sprintf("cannot release %q, which expires within %v: %v", l.name, l.longest(), err))
+		l.report(fmt.Sprintf("cannot release %q, which expires within %v: %v", l.name, l.maxRemaining(), err))
 	}
 	return end.Lost
 }
 
 // undo frees a lock whose command never started. A release would keep it for the minimum hold time, and the
 // other hosts would skip work that was not done.
-func (l *lock) undo(ctx context.Context, hold *client.Lock) {
+func (l *lockCmd) undo(ctx context.Context, hold *client.Lock) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
 	if err := hold.Undo(ctx); err != nil {
-		l.say(fmt.Sprintf("cannot release %q, which expires within %v: %v", l.name, l.longest(), err))
+		l.report(fmt.Sprintf("cannot release %q, which expires within %v: %v", l.name, l.maxRemaining(), err))
 	}
 }
 
 // maxRemaining returns how long the lock can stay held without a renewal or release.
-func (l *lock) longest() time.Duration { return max(l.timeout, l.terms.AtLeast) }
+func (l *lockCmd) maxRemaining() time.Duration { return max(l.ttl, l.terms.AtLeast) }
 
 // report writes a message to stderr without blocking.
-func (l *lock) say(line string) { l.messages.Println("semanode: " + output.OneLine(errors.New(line))) }
+func (l *lockCmd) report(line string) {
+	l.messages.Println("semanode: " + output.OneLine(errors.New(line)))
+}
 
 // acquireInterruptibly acquires the lock, and maps failures to exit codes. The first interrupt gives up
 // the queue position by calling cancel, which must cancel ctx. The second terminates the process at
 // once.
-func (l *lock) inLine(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client, signals <-chan os.Signal) (*client.Lock, error) {
-	answered, ended := make(chan struct{}), make(chan struct{})
+func (l *lockCmd) acquireInterruptibly(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client, signals <-chan os.Signal) (*client.Lock, error) {
+	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
-		cancelAtSignal(signals, answered, cancel)
+		cancelAtSignal(signals, done, cancel)
 	}()
 	hold, err := l.acquire(ctx, cancel, c)
-	close(answered)
+	close(done)
 	<-ended
 	if cause := context.Cause(ctx); cause != nil && err == nil { // the signal arrived together with the grant
 		l.undo(ctx, hold)
@@ -264,7 +266,7 @@ func (l *lock) inLine(ctx context.Context, cancel context.CancelCauseFunc, c *cl
 }
 
 // interrupted returns the error for a signal that arrived before the command started.
-func (l *lock) interrupted(by child.Interruption) error {
+func (l *lockCmd) interrupted(by child.Interruption) error {
 	end := &exit.Error{Code: exit.Signaled + int(by.Signal), Err: fmt.Errorf("%w while waiting for %q (signal %d, %v)", by, l.name, by.Signal, by.Signal)}
 	if by.Signal == syscall.SIGINT && child.InForeground() {
 		end.Signal = by.Signal
@@ -273,7 +275,7 @@ func (l *lock) interrupted(by child.Interruption) error {
 }
 
 // notAcquired returns an error that names the holder or, if that is unknown, the cause.
-func (l *lock) notAcquired(err error) error {
+func (l *lockCmd) notAcquired(err error) error {
 	if held := (*sema.HeldError)(nil); errors.As(err, &held) {
 		err = &sema.HeldError{Info: held.Info} // drop its text about the deadline, which is added below
 	}
@@ -285,29 +287,29 @@ func (l *lock) notAcquired(err error) error {
 
 // acquire waits in the queue, or tries once. Canceling ctx gives up the lock, even after acquire
 // returns.
-func (l *lock) acquire(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client) (*client.Lock, error) {
-	terms, once := l.terms.Terms(), l.wait == 0 && !l.forever
-	opts := client.LockOptions{Owner: l.owner, Timeout: l.timeout, WindDown: l.windDown,
+func (l *lockCmd) acquire(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client) (*client.Lock, error) {
+	terms, once := l.terms.Terms(), l.wait == 0 && !l.waitForever
+	opts := client.LockOptions{Owner: l.owner, Timeout: l.ttl, WindDown: l.windDown,
 		Permits: terms.Permits, Weight: terms.Weight, Shared: terms.Shared, AtLeast: terms.AtLeast}
 	if err := l.checkSelfDeadlock(ctx, c, terms, !once); err != nil {
 		return nil, err
 	}
 	if once {
-		late := time.AfterFunc(singleTryTimeout, func() { cancel(fmt.Errorf("no response within %v: %w", singleTryTimeout, context.DeadlineExceeded)) })
-		defer late.Stop()
+		timer := time.AfterFunc(singleTryTimeout, func() { cancel(fmt.Errorf("no response within %v: %w", singleTryTimeout, context.DeadlineExceeded)) })
+		defer timer.Stop()
 		return c.TryLock(ctx, l.name, opts)
 	}
 	opts.Wait = l.wait
 	if !l.quiet {
 		p := l.reportProgress()
 		defer p.end()
-		opts.Notify = p.moved
+		opts.Notify = p.update
 	}
 	return c.Lock(ctx, l.name, opts)
 }
 
 // checkSelfDeadlock returns an error if an enclosing lock command would block this acquire.
-func (l *lock) checkSelfDeadlock(ctx context.Context, c *client.Client, terms sema.Terms, waits bool) error {
+func (l *lockCmd) checkSelfDeadlock(ctx context.Context, c *client.Client, terms sema.Terms, waits bool) error {
 	limit := singleTryTimeout
 	if l.wait > 0 {
 		limit = min(limit, l.wait)
@@ -319,11 +321,11 @@ func (l *lock) checkSelfDeadlock(ctx context.Context, c *client.Client, terms se
 
 // cancelAtSignal cancels the wait at the first interrupt, and terminates the process at the second. It
 // returns when done is closed.
-func cancelAtSignal(signals <-chan os.Signal, answered <-chan struct{}, cancel context.CancelCauseFunc) {
+func cancelAtSignal(signals <-chan os.Signal, done <-chan struct{}, cancel context.CancelCauseFunc) {
 	canceled := false
 	for {
 		select {
-		case <-answered:
+		case <-done:
 			return
 		case sig := <-signals:
 			if !child.Interrupts(sig) {

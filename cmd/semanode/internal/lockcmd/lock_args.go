@@ -17,7 +17,7 @@ type commandLine struct {
 }
 
 // install makes cmd parse its arguments into l, including the flags after the name.
-func (l *commandLine) of(cmd *cobra.Command) {
+func (l *commandLine) install(cmd *cobra.Command) {
 	cmd.Flags().SetInterspersed(false)
 	cmd.ValidArgsFunction = completeCommandLine
 	cmd.Args = func(cmd *cobra.Command, args []string) error {

@@ -11,19 +11,19 @@ import (
 )
 
 // noResponseAfter is how long to wait for the first response before reporting that there is none.
-const noAnswerAfter = 5 * time.Second
+const noResponseAfter = 5 * time.Second
 
 // progress reports queue positions from its own goroutine, so that the wait never depends on a reader.
 type progress struct {
-	lock    *lock
+	lockCmd *lockCmd
 	places  chan sema.Place // holds only the latest position
 	stop    chan struct{}
 	running sync.WaitGroup
 }
 
 // reportProgress starts reporting. Call end to stop.
-func (l *lock) reportProgress() *progress {
-	p := &progress{lock: l, places: make(chan sema.Place, 1), stop: make(chan struct{})}
+func (l *lockCmd) reportProgress() *progress {
+	p := &progress{lockCmd: l, places: make(chan sema.Place, 1), stop: make(chan struct{})}
 	p.running.Go(p.run)
 	return p
 }
@@ -34,7 +34,7 @@ func (p *progress) end() {
 }
 
 // update reports a new queue position. It must not be called concurrently.
-func (p *progress) moved(place sema.Place) {
+func (p *progress) update(place sema.Place) {
 	select {
 	case <-p.places: // discard an older position that was not reported yet
 	default:
@@ -43,38 +43,38 @@ func (p *progress) moved(place sema.Place) {
 }
 
 func (p *progress) run() {
-	mute := time.NewTimer(noAnswerAfter)
-	defer mute.Stop()
-	said := ""
+	noResponse := time.NewTimer(noResponseAfter)
+	defer noResponse.Stop()
+	last := ""
 	for {
 		select {
 		case <-p.stop:
 			return
-		case <-mute.C:
-			p.lock.say(fmt.Sprintf("no response for %q yet; still trying", p.lock.name))
+		case <-noResponse.C:
+			p.lockCmd.report(fmt.Sprintf("no response for %q yet; still trying", p.lockCmd.name))
 		case place := <-p.places:
-			mute.Stop()
-			line := inLine(place)
-			if line != said { // after a failover, another node may report the same position
-				p.lock.say(line)
+			noResponse.Stop()
+			line := queueMessage(place)
+			if line != last { // after a failover, another node may report the same position
+				p.lockCmd.report(line)
 			}
-			said = line
+			last = line
 		}
 	}
 }
 
 // watchListeners reports once if nothing listens at the endpoints, while lock keeps trying. Call stop
 // when the cluster has responded.
-func (l *lock) watchListeners(ctx context.Context, r *connect.Flags) (heard func()) {
+func (l *lockCmd) watchListeners(ctx context.Context, r *connect.Flags) (stopProbe func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	var looking sync.WaitGroup
-	looking.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		if l.quiet || r.Proxy {
 			return
 		}
 		if absent := connect.FindNoListener(ctx, r.Endpoints); absent != nil {
-			l.say(absent.Error() + "; still trying")
+			l.report(absent.Error() + "; still trying")
 		}
 	})
-	return func() { cancel(); looking.Wait() }
+	return func() { cancel(); wg.Wait() }
 }

@@ -9,28 +9,28 @@ import (
 )
 
 // pipePollInterval is how often watch checks whether its output still has a reader.
-const unreadEvery = 200 * time.Millisecond
+const pipePollInterval = 200 * time.Millisecond
 
 // untilPipeClosed returns a context that is canceled when out is a pipe whose reader has gone. Without
 // it, "semanode watch | head -1" would run until the next change.
-func whileRead(ctx context.Context, out io.Writer) (_ context.Context, stop func()) {
+func untilPipeClosed(ctx context.Context, out io.Writer) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	file, ok := out.(*os.File)
 	if !ok {
 		return ctx, cancel
 	}
-	var looking sync.WaitGroup
-	looking.Go(func() {
-		look := time.NewTicker(unreadEvery)
-		defer look.Stop()
-		for !unread(file) {
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		ticker := time.NewTicker(pipePollInterval)
+		defer ticker.Stop()
+		for !readerGone(file) {
 			select {
-			case <-look.C:
+			case <-ticker.C:
 			case <-ctx.Done():
 				return
 			}
 		}
 		cancel()
 	})
-	return ctx, func() { cancel(); looking.Wait() }
+	return ctx, func() { cancel(); wg.Wait() }
 }

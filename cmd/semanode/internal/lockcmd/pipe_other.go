@@ -5,4 +5,4 @@ package lockcmd
 import "os"
 
 // readerGone returns false: on this system, only the next write detects a closed pipe.
-func unread(*os.File) bool { return false }
+func readerGone(*os.File) bool { return false }

@@ -9,7 +9,7 @@ import (
 )
 
 // readerGone reports whether file is a pipe whose reader has gone.
-func unread(file *os.File) bool {
+func readerGone(file *os.File) bool {
 	state := []unix.PollFd{{Fd: int32(file.Fd())}}
 	n, err := unix.Poll(state, 0)
 	return err == nil && n > 0 && state[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0

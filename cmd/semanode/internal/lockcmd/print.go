@@ -30,7 +30,7 @@ type infoJSON struct {
 	Holding     int          `json:"holding,omitempty"` // number of holders
 	Holders     []holderJSON `json:"holders,omitempty"` // one page of the holders
 	Waiting     int          `json:"waiting"`
-	Line        []waiter     `json:"line,omitempty"` // the head of the queue
+	Line        []waiterJSON `json:"line,omitempty"` // the head of the queue
 
 	// See [sema.Info.PermitUsage].
 	PermitsInUse int `json:"permitsInUse,omitempty"`
@@ -52,7 +52,7 @@ type holderJSON struct {
 }
 
 // waiterJSON is the JSON form of a waiter.
-type waiter struct {
+type waiterJSON struct {
 	Position int       `json:"position"`
 	Owner    string    `json:"owner"`
 	Since    time.Time `json:"since"`
@@ -65,14 +65,14 @@ type description struct {
 	holders []sema.Info // one page of the holders
 	line    []sema.Ticket
 	// nextAfter is the token for --holders-after if more holders may follow, and otherwise 0.
-	goOnAfter uint64
+	nextAfter uint64
 	// detailed includes permits, slots and holders even for an exclusive lock. By default they are
 	// omitted, so that the output stays as it was before locks could have several holders.
-	inFull bool
+	detailed bool
 }
 
 func (s description) full() bool {
-	return s.inFull || s.info.Sharing() != (sema.Sharing{}) ||
+	return s.detailed || s.info.Sharing() != (sema.Sharing{}) ||
 		slices.ContainsFunc(s.line, func(t sema.Ticket) bool { return t.Terms != (sema.Terms{}) })
 }
 
@@ -131,7 +131,7 @@ func (s description) toJSON() infoJSON {
 		}
 	}
 	for _, t := range s.line {
-		place := waiter{Position: t.Position, Owner: t.Owner, Since: t.Since.UTC()}
+		place := waiterJSON{Position: t.Position, Owner: t.Owner, Since: t.Since.UTC()}
 		if full {
 			place.TermsJSON = output.TermsToJSON(t.Terms)
 		}
@@ -178,7 +178,7 @@ func printDescription(p output.Printer, s description) error {
 		label string
 		time  time.Time
 		text  string
-	}{{"expires:", info.ExpiresAt, until(info)}, {"created:", info.CreatedAt, output.Time(info.CreatedAt)}, {"updated:", info.UpdatedAt, output.Time(info.UpdatedAt)}} {
+	}{{"expires:", info.ExpiresAt, expiry(info)}, {"created:", info.CreatedAt, output.Time(info.CreatedAt)}, {"updated:", info.UpdatedAt, output.Time(info.UpdatedAt)}} {
 		if !at.time.IsZero() {
 			t.Row(at.label, at.text)
 		}
@@ -189,13 +189,13 @@ func printDescription(p output.Printer, s description) error {
 	if usage := s.permitUsage(); usage != "" {
 		t.Row("in use:", usage+" permits")
 	}
-	if full && (s.inFull || s.holding() > 1) {
+	if full && (s.detailed || s.holding() > 1) {
 		t.Row("holding:", strconv.Itoa(s.holding()))
 		for _, h := range s.holders {
 			t.Row("  "+strconv.FormatUint(h.Token, 10), describeHolder(h))
 		}
-		if s.goOnAfter != 0 {
-			t.Row("  more:", fmt.Sprintf("--holders-after %d", s.goOnAfter))
+		if s.nextAfter != 0 {
+			t.Row("  more:", fmt.Sprintf("--holders-after %d", s.nextAfter))
 		}
 	}
 	if info.Waiting > 0 {
@@ -225,9 +225,9 @@ func describeHolder(h sema.Info) string {
 	case h.Expired:
 		return text + ", expired at " + output.Time(h.ExpiresAt)
 	case h.Sharing().Finished:
-		return text + ", " + until(h)
+		return text + ", " + expiry(h)
 	}
-	return text + ", until " + until(h)
+	return text + ", until " + expiry(h)
 }
 
 // printList prints one row for each lock, followed by rows for its other holders and its waiters.
@@ -287,7 +287,7 @@ type listRow struct{ name, owner, token, timeout, expires, waiting, terms, slots
 
 func holderRow(name string, h sema.Info) listRow {
 	r := listRow{name: name, owner: h.Owner, token: strconv.FormatUint(h.Token, 10), timeout: h.Timeout.String(),
-		expires: until(h), terms: output.Terms(h.Sharing().Terms), slots: output.Slots(h)}
+		expires: expiry(h), terms: output.Terms(h.Sharing().Terms), slots: output.Slots(h)}
 	if h.Expired {
 		r.state = "expired"
 	}
@@ -295,7 +295,7 @@ func holderRow(name string, h sema.Info) listRow {
 }
 
 // expiry describes when a lock expires unless it is renewed.
-func until(info sema.Info) string {
+func expiry(info sema.Info) string {
 	if info.Sharing().Finished {
 		return "finished, kept until " + output.Time(info.ExpiresAt)
 	}

@@ -37,7 +37,7 @@ func TestListAlignsWideAndLongNames(t *testing.T) {
 	}
 }
 
-func TestALongName(t *testing.T) {
+func TestListTruncatesLongName(t *testing.T) {
 	t.Parallel()
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	holds := []description{{info: sema.Info{Name: strings.Repeat("long/", 50), Owner: "jobs@host:1234", Token: 1, ExpiresAt: at}}, {info: sema.Info{Name: "short", Owner: "jobs@host:1234", Token: 2, ExpiresAt: at}}}

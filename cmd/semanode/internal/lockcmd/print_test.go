@@ -11,7 +11,7 @@ import (
 )
 
 // These results are hard to produce with a real cluster.
-func TestOutput(t *testing.T) {
+func TestPrintLocksAsTextAndJSON(t *testing.T) {
 	t.Parallel()
 	at := time.Date(2026, 1, 2, 4, 4, 5, 6000, time.FixedZone("CET", 3600))
 	ann := sema.Info{Status: sema.Acquired, Name: "a", Owner: "ann", Timeout: time.Second, Token: 8, Waiting: 1, ExpiresAt: at}
@@ -105,11 +105,11 @@ func TestOutput(t *testing.T) {
 	}
 }
 
-func TestOutputThatFails(t *testing.T) {
+func TestPrintReturnsWriteError(t *testing.T) {
 	t.Parallel()
 	info := sema.Info{Status: sema.Acquired, Name: "a", Token: 1}
 	for _, json := range []bool{false, true} {
-		p := output.Printer{W: broken{}, JSON: json}
+		p := output.Printer{W: failingWriter{}, JSON: json}
 		for name, print := range map[string]func() error{
 			"info":     func() error { return printInfo(p, info) },
 			"list":     func() error { return printList(p, []description{{info: info}}) },
@@ -122,9 +122,9 @@ func TestOutputThatFails(t *testing.T) {
 	}
 }
 
-type broken struct{}
+type failingWriter struct{}
 
-func (broken) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
+func (failingWriter) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 
 func must(t testing.TB, err error) {
 	t.Helper()

@@ -43,17 +43,17 @@ run it again to release the rest.` + output.DocsLink + "docs/cli.md",
 		Args:              releaseArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	token := addToken(cmd, "token `number` that acquire printed")
+	token := addTokenFlag(cmd, "token `number` that acquire printed")
 	force := cmd.Flags().Bool("force", false, "release the lock regardless of its holder")
-	var many prefixRelease
-	many.addFlags(cmd)
+	var byPrefix prefixRelease
+	byPrefix.addFlags(cmd)
 	r := connect.AddFlags(cmd)
-	many.request = r
+	byPrefix.conn = r
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) == 0:
-			return many.run(cmd, *force)
-		case many.yes || many.dryRun:
+			return byPrefix.run(cmd, *force)
+		case byPrefix.yes || byPrefix.dryRun:
 			return exit.Usagef("--yes and --dry-run require --prefix")
 		case *token == 0 && (!*force || cmd.Flags().Changed("token")):
 			return errNoToken
@@ -87,11 +87,11 @@ func release(r *connect.Flags, cmd *cobra.Command, name string, token uint64) er
 }
 
 // maxListedHolders is how many holders an error lists.
-const toldHolders = 10
+const maxListedHolders = 10
 
 // chooseHolderText returns a message that lists the holders and asks the user to choose one by its
 // token.
-func whichHold(got transport.GetResult) string {
+func chooseHolderText(got transport.GetResult) string {
 	all := got.Info.Sharing().Holders
 	var text strings.Builder
 	fmt.Fprintf(&text, "%d clients hold %q: use --token to choose which one to release", all, got.Info.Name)
@@ -109,12 +109,12 @@ func whichHold(got transport.GetResult) string {
 func forceRelease(r *connect.Flags, cmd *cobra.Command, name string, token uint64) error {
 	return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 		if token == 0 {
-			got, err := c.Line(ctx, transport.GetRequest{Name: name, Holders: toldHolders})
+			got, err := c.Line(ctx, transport.GetRequest{Name: name, Holders: maxListedHolders})
 			if err != nil {
 				return rejectIfNotHeld(r.Printer(), name, err, fmt.Sprintf("%q is not held", name))
 			}
 			if got.Info.Sharing().Holders > 1 {
-				return reject(r.Printer(), name, whichHold(got))
+				return reject(r.Printer(), name, chooseHolderText(got))
 			}
 			token = got.Info.Token
 		}

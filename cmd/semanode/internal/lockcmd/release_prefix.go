@@ -24,7 +24,7 @@ const lastPageTimeout = 5 * time.Second
 
 // prefixRelease force-releases all locks whose names start with a prefix.
 type prefixRelease struct {
-	request     *connect.Flags
+	conn        *connect.Flags
 	prefix      string
 	yes, dryRun bool
 }
@@ -42,19 +42,19 @@ func (m *prefixRelease) run(cmd *cobra.Command, force bool) error {
 	case !force && !m.dryRun:
 		return exit.Usagef("--prefix releases locks regardless of their holders: add --force to release them, or --dry-run to count them")
 	}
-	c, err := m.request.Open()
+	c, err := m.conn.Open()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	p := m.stallLimit(cmd.Context())
 	defer p.end()
-	ctx, told := m.request.WatchListeners(p.ctx, cmd)
+	ctx, finish := m.conn.WatchListeners(p.ctx, cmd)
 	holds, err := c.CountHolds(ctx, m.prefix)
-	if err = told(err); err != nil {
+	if err = finish(err); err != nil {
 		return err
 	}
-	printer := m.request.Printer()
+	printer := m.conn.Printer()
 	if m.dryRun || holds.Count == 0 {
 		return printPrefixRelease(printer, holds, client.Ended{}, !m.dryRun)
 	}
@@ -63,10 +63,10 @@ func (m *prefixRelease) run(cmd *cobra.Command, force bool) error {
 	}
 	if !m.yes {
 		p.pause()
-		if err := m.ask(cmd, holds); err != nil {
+		if err := m.confirm(cmd, holds); err != nil {
 			return errors.Join(m.printNothingEnded(printer, holds), err)
 		}
-		p.goOn()
+		p.reset()
 	}
 	return m.release(cmd, c.Client, p, holds)
 }
@@ -80,52 +80,52 @@ func (m *prefixRelease) printNothingEnded(p output.Printer, holds client.Holds) 
 }
 
 // confirm prompts for confirmation. Without a terminal it returns a usage error.
-func (m *prefixRelease) ask(cmd *cobra.Command, holds client.Holds) error {
-	refused := exit.Usagef("%s: add --yes to release without confirmation", describeHolds(holds))
+func (m *prefixRelease) confirm(cmd *cobra.Command, holds client.Holds) error {
+	unconfirmed := exit.Usagef("%s: add --yes to release without confirmation", describeHolds(holds))
 	if !output.IsTerminal(cmd.InOrStdin()) || !output.IsTerminal(cmd.ErrOrStderr()) {
-		return refused
+		return unconfirmed
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s. Force-release them? [y/N] ", describeHolds(holds))
 	type line struct {
 		text string
 		err  error
 	}
-	answer := make(chan line, 1)
+	input := make(chan line, 1)
 	go func() { // runs until the process exits if the user never responds
 		text, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
-		answer <- line{text, err}
+		input <- line{text, err}
 	}()
 	select {
 	case <-cmd.Context().Done():
 		fmt.Fprintln(cmd.ErrOrStderr())
 		return fmt.Errorf("%w: nothing was released", context.Cause(cmd.Context()))
-	case said := <-answer:
-		if errors.Is(said.err, io.EOF) && said.text == "" { // stdin was closed without a response
+	case got := <-input:
+		if errors.Is(got.err, io.EOF) && got.text == "" { // stdin was closed without a response
 			fmt.Fprintln(cmd.ErrOrStderr())
-			return refused
+			return unconfirmed
 		}
-		if text := strings.ToLower(strings.TrimSpace(said.text)); text != "y" && text != "yes" {
+		if text := strings.ToLower(strings.TrimSpace(got.text)); text != "y" && text != "yes" {
 			return errors.New("nothing was released")
 		}
-		return said.err
+		return got.err
 	}
 }
 
 // release releases the locks. It reports the count even if it fails or is interrupted.
 func (m *prefixRelease) release(cmd *cobra.Command, c *client.Client, p *stallLimit, holds client.Holds) error {
-	tell := func(done, all uint64) {}
+	onProgress := func(done, all uint64) {}
 	if output.IsTerminal(cmd.ErrOrStderr()) {
-		tell = output.NewProgress(cmd.ErrOrStderr())
+		onProgress = output.NewProgress(cmd.ErrOrStderr())
 	}
 	stopped := false
 	ended, err := c.ForceReleaseAll(p.ctx, holds, func(e client.Ended) bool {
-		p.goOn()
-		tell(min(e.Holds, holds.Count), holds.Count)
+		p.reset()
+		onProgress(min(e.Holds, holds.Count), holds.Count)
 		stopped = cmd.Context().Err() != nil
 		return !stopped
 	})
 	if err == nil && !stopped {
-		return printPrefixRelease(m.request.Printer(), holds, ended, true)
+		return printPrefixRelease(m.conn.Printer(), holds, ended, true)
 	}
 	why := err
 	if cmd.Context().Err() != nil {
@@ -135,7 +135,7 @@ func (m *prefixRelease) release(cmd *cobra.Command, c *client.Client, p *stallLi
 }
 
 func (m *prefixRelease) incomplete(cmd *cobra.Command, holds client.Holds, ended client.Ended) error {
-	if p := m.request.Printer(); p.JSON {
+	if p := m.conn.Printer(); p.JSON {
 		return printPrefixRelease(p, holds, ended, false)
 	}
 	return nil
@@ -152,7 +152,7 @@ type stallLimit struct {
 
 func (m *prefixRelease) stallLimit(outer context.Context) *stallLimit {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(outer))
-	p := &stallLimit{ctx: ctx, within: m.request.Timeout}
+	p := &stallLimit{ctx: ctx, within: m.conn.Timeout}
 	p.limit = time.AfterFunc(p.within, func() { cancel(context.DeadlineExceeded) })
 	var last *time.Timer
 	interrupted := make(chan struct{})
@@ -171,7 +171,7 @@ func (m *prefixRelease) stallLimit(outer context.Context) *stallLimit {
 	return p
 }
 
-func (p *stallLimit) goOn()  { p.limit.Reset(p.within) }
+func (p *stallLimit) reset() { p.limit.Reset(p.within) }
 func (p *stallLimit) pause() { p.limit.Stop() }
 
 // describeHolds describes how many locks match the prefix.

@@ -27,7 +27,7 @@ that the lock protects.` + output.DocsLink + "docs/cli.md",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	token := addToken(cmd, "token `number` that acquire printed")
+	token := addTokenFlag(cmd, "token `number` that acquire printed")
 	r := connect.AddFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *token == 0 {
@@ -46,6 +46,6 @@ that the lock protects.` + output.DocsLink + "docs/cli.md",
 
 var errNoToken = exit.Usagef("missing token: set --token to the number that acquire printed")
 
-func addToken(cmd *cobra.Command, usage string) *uint64 {
+func addTokenFlag(cmd *cobra.Command, usage string) *uint64 {
 	return cmd.Flags().Uint64("token", 0, usage)
 }

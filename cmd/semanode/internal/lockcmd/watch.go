@@ -84,11 +84,11 @@ func watch(r *connect.Flags, cmd *cobra.Command, prefix string) error {
 		return err
 	}
 	defer c.Close()
-	say := func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+text) }
-	silent := true // no node has responded since the timer was last started
-	silence := time.AfterFunc(connect.NoListenerAfter, func() { say("no node is responding; still trying") })
-	defer silence.Stop()
-	ctx, stop := whileRead(cmd.Context(), cmd.OutOrStdout())
+	report := func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), "semanode: "+text) }
+	disconnected := true // no node has responded since the timer was last started
+	warning := time.AfterFunc(connect.NoListenerAfter, func() { report("no node is responding; still trying") })
+	defer warning.Stop()
+	ctx, stop := untilPipeClosed(cmd.Context(), cmd.OutOrStdout())
 	defer stop()
 	print := changePrinter(r.Printer())
 	for change, err := range c.Watch(ctx, prefix) {
@@ -97,11 +97,11 @@ func watch(r *connect.Flags, cmd *cobra.Command, prefix string) error {
 			return nil
 		case err != nil:
 			return err
-		case silent && !silence.Stop():
-			say("reconnected")
+		case disconnected && !warning.Stop():
+			report("reconnected")
 		}
-		if silent = change.Restart && !change.Synced && len(change.Semaphores) == 0; silent {
-			silence.Reset(connect.NoListenerAfter)
+		if disconnected = change.Restart && !change.Synced && len(change.Semaphores) == 0; disconnected {
+			warning.Reset(connect.NoListenerAfter)
 		}
 		if err := print(change); errors.Is(err, syscall.EPIPE) {
 			return nil

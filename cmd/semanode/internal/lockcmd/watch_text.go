@@ -15,9 +15,9 @@ import (
 // changeText prints one line for each event that it infers from a change.
 type changeText struct {
 	output.Printer
-	view  client.View
-	begun bool                        // the initial state has been printed
-	ended map[string][]sema.EndedHold // by name, until the lock's next state arrives
+	view           client.View
+	printedInitial bool                        // the initial state has been printed
+	ended          map[string][]sema.EndedHold // by name, until the lock's next state arrives
 }
 
 func (t *changeText) print(change sema.Change) error {
@@ -51,15 +51,15 @@ func (t *changeText) print(change sema.Change) error {
 	}
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(before)) {
-		for _, event := range eventsOf(before[name], t.view.Get(name), t.ended[name], t.begun) {
+		for _, event := range diffEvents(before[name], t.view.Get(name), t.ended[name], t.printedInitial) {
 			fmt.Fprintf(&b, "%s  %q %s\n", output.Time(time.Now()), name, event)
 		}
 		delete(t.ended, name)
 	}
-	if !t.begun && b.Len() == 0 {
+	if !t.printedInitial && b.Len() == 0 {
 		fmt.Fprintf(&b, "%s  no locks are held\n", output.Time(time.Now()))
 	}
-	t.begun = true
+	t.printedInitial = true
 	return t.Printf("%s", b.String())
 }
 
@@ -70,7 +70,7 @@ func hasToken(holders []sema.Info, token uint64) bool {
 // diffEvents describes the events that lead from before to after. ended lists the holders that expired
 // or were force-released. If isChange is false, after is the initial state, and holders are described
 // rather than announced.
-func eventsOf(before, after sema.Semaphore, ended []sema.EndedHold, news bool) (events []string) {
+func diffEvents(before, after sema.Semaphore, ended []sema.EndedHold, isChange bool) (events []string) {
 	for _, e := range ended {
 		if e.Forced {
 			events = append(events, "force-released: was held by "+output.Quote(e.Owner))
@@ -83,7 +83,7 @@ func eventsOf(before, after sema.Semaphore, ended []sema.EndedHold, news bool) (
 			events = append(events, fmt.Sprintf("held by %d clients", after.Holding))
 		}
 	} else {
-		events = append(events, holderEvents(before.Holders, after.Holders, ended, news)...)
+		events = append(events, holderEvents(before.Holders, after.Holders, ended, isChange)...)
 	}
 	if before.Waiting > len(before.Line) || after.Waiting > len(after.Line) {
 		if before.Waiting != after.Waiting {
@@ -91,11 +91,11 @@ func eventsOf(before, after sema.Semaphore, ended []sema.EndedHold, news bool) (
 		}
 		return events
 	}
-	return append(events, lineEvents(before, after)...)
+	return append(events, queueEvents(before, after)...)
 }
 
 // holderEvents describes the releases and acquires.
-func holderEvents(before, after []sema.Info, ended []sema.EndedHold, news bool) (events []string) {
+func holderEvents(before, after []sema.Info, ended []sema.EndedHold, isChange bool) (events []string) {
 	for _, h := range before {
 		now := slices.IndexFunc(after, func(a sema.Info) bool { return a.Token == h.Token })
 		switch {
@@ -111,7 +111,7 @@ func holderEvents(before, after []sema.Info, ended []sema.EndedHold, news bool) 
 			continue
 		}
 		event := "acquired by " + output.Quote(h.Owner)
-		if !news {
+		if !isChange {
 			event = "held by " + output.Quote(h.Owner) + " since " + output.Time(h.CreatedAt)
 		}
 		if terms := h.Sharing().Terms; terms != (sema.Terms{}) {
@@ -126,7 +126,7 @@ func holderEvents(before, after []sema.Info, ended []sema.EndedHold, news bool) 
 }
 
 // queueEvents describes the waiters that joined the queue or gave up.
-func lineEvents(before, after sema.Semaphore) (events []string) {
+func queueEvents(before, after sema.Semaphore) (events []string) {
 	contains := func(line []sema.Ticket, t sema.Ticket) bool {
 		return slices.ContainsFunc(line, func(o sema.Ticket) bool { return o.Owner == t.Owner && o.Since.Equal(t.Since) })
 	}

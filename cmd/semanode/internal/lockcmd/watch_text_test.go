@@ -12,7 +12,7 @@ import (
 
 // After a holder ends, the lock's new state may arrive with the next change, or never if it was held
 // only briefly.
-func TestWatchTellsOnceWhyAHoldEnded(t *testing.T) {
+func TestWatchReportsEndedHolderOnce(t *testing.T) {
 	hold := sema.Info{Name: "a", Token: 1, Owner: "alice"}
 	held := sema.Semaphore{Name: "a", Holders: []sema.Info{hold}, Holding: 1}
 	short := sema.EndedHold{Info: sema.Info{Name: "b", Token: 2, Owner: "bob"}, Forced: true}
@@ -31,7 +31,7 @@ func TestWatchTellsOnceWhyAHoldEnded(t *testing.T) {
 	}
 }
 
-func TestEventsOfAWatch(t *testing.T) {
+func TestDiffEventsInfersEventsFromStates(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	hold := func(token uint64, owner string) sema.Info {
 		return sema.Info{Token: token, Owner: owner, CreatedAt: at}
@@ -60,11 +60,11 @@ func TestEventsOfAWatch(t *testing.T) {
 		{free, sema.Semaphore{Holders: []sema.Info{a}, Holding: 200, Line: []sema.Ticket{ticket(1, "b")}, Waiting: 300}, nil, "held by 200 clients; 300 waiting"},
 		{held(nil, a), held(nil, a), nil, ""},
 	} {
-		if got := strings.Join(eventsOf(tc.before, tc.after, tc.ended, true), "; "); got != tc.want {
+		if got := strings.Join(diffEvents(tc.before, tc.after, tc.ended, true), "; "); got != tc.want {
 			t.Errorf("from %+v to %+v: got %q, want %q", tc.before, tc.after, got, tc.want)
 		}
 	}
-	if got := eventsOf(free, held(nil, a), nil, false); !regexp.MustCompile("^held by a since 2026-").MatchString(got[0]) {
+	if got := diffEvents(free, held(nil, a), nil, false); !regexp.MustCompile("^held by a since 2026-").MatchString(got[0]) {
 		t.Errorf("at the beginning: %q", got)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 const (
 	// flushTimeout is how long Flush waits for the last lines to be written.
-	writeTimeout = time.Second
+	flushTimeout = time.Second
 )
 
 // MakeAsync makes writes to the stdout and stderr of cmd return at once. A node must keep running, and
@@ -26,6 +26,6 @@ func MakeAsync(cmd *cobra.Command) {
 // it does nothing.
 func Flush(cmd *cobra.Command) {
 	if w, ok := cmd.ErrOrStderr().(*asynclog.Writer); ok {
-		w.Flush(writeTimeout)
+		w.Flush(flushTimeout)
 	}
 }

@@ -23,12 +23,12 @@ func (n Notifier) Flush() { n.w.Flush(300 * time.Millisecond) }
 
 // NewProgress returns a function that prints a percentage to w, at most once per second.
 func NewProgress(w io.Writer) func(done, all uint64) {
-	told := time.Now()
+	last := time.Now()
 	return func(done, all uint64) {
-		if time.Since(told) < time.Second {
+		if time.Since(last) < time.Second {
 			return
 		}
-		told = time.Now()
+		last = time.Now()
 		fmt.Fprintf(w, "%d%% done\n", done*100/all)
 	}
 }

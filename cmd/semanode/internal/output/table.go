@@ -58,7 +58,7 @@ func (t *Table) Flush() error {
 			used += len(gap) + widths[end]
 			end++
 		}
-		t.part(&b, widths, first, end)
+		t.writePart(&b, widths, first, end)
 		if first = end; first >= len(widths) {
 			break
 		}
@@ -70,7 +70,7 @@ func (t *Table) Flush() error {
 
 // widths truncates the cells that are too long for the terminal, and returns the widths of the columns.
 func (t *Table) widths() (widths []int) {
-	most := t.firstCell()
+	limit := t.maxFirstWidth()
 	for i, more := 0, true; more; i++ {
 		more = false
 		for _, row := range t.rows {
@@ -78,69 +78,69 @@ func (t *Table) widths() (widths []int) {
 				continue
 			}
 			if t.width > 0 && len(row) > 2 {
-				row[i] = cut(row[i], most)
+				row[i] = truncate(row[i], limit)
 			}
 			if !more {
 				widths, more = append(widths, 0), true
 			}
-			widths[i] = max(widths[i], columnsOf(row[i]))
+			widths[i] = max(widths[i], displayWidth(row[i]))
 		}
 		if i == 0 && more {
-			most = t.width - len(gap) - widths[0]
+			limit = t.width - len(gap) - widths[0]
 		}
 	}
 	return widths
 }
 
 // minCellWidth is the width that the first column must leave for another: enough for a timestamp.
-const leastCell = len("2026-01-02T03:04:05Z")
+const minCellWidth = len("2026-01-02T03:04:05Z")
 
 // maxFirstWidth returns the maximum width of the first column on a terminal, so that one long name
 // cannot crowd out the other columns. It is the space that they leave, if that is at least a third of
 // the width, and otherwise half of the width.
-func (t *Table) firstCell() int {
+func (t *Table) maxFirstWidth() int {
 	others := map[int]int{}
 	for _, row := range t.rows {
 		for i, cell := range row[1:] {
-			others[i] = max(others[i], len(gap)+columnsOf(cell))
+			others[i] = max(others[i], len(gap)+displayWidth(cell))
 		}
 	}
-	room := t.width
+	free := t.width
 	for _, width := range others {
-		room -= width
+		free -= width
 	}
-	if room < t.width/3 {
-		room = min(t.width/2, t.width-len(gap)-leastCell)
+	if free < t.width/3 {
+		free = min(t.width/2, t.width-len(gap)-minCellWidth)
 	}
-	return room
+	return free
 }
 
 // writePart writes column 0 and the columns in [first, end).
-func (t *Table) part(b *strings.Builder, widths []int, first, end int) {
+func (t *Table) writePart(b *strings.Builder, widths []int, first, end int) {
 	for _, row := range t.rows {
-		line, pad := row[0], widths[0]-columnsOf(row[0])
+		line, pad := row[0], widths[0]-displayWidth(row[0])
 		for i := first; i < min(end, len(row)); i++ {
 			line += strings.Repeat(" ", pad) + gap + row[i]
-			pad = widths[i] - columnsOf(row[i])
+			pad = widths[i] - displayWidth(row[i])
 		}
 		b.WriteString(line + "\n")
 	}
 }
 
 // truncate shortens text to at most limit columns, ending it with an ellipsis.
-func cut(text string, most int) string {
-	if columnsOf(text) <= most {
+func truncate(text string, limit int) string {
+	if displayWidth(text) <= limit {
 		return text
 	}
 	runes := []rune(text)
-	for columnsOf(string(runes)) >= most {
+	for displayWidth(string(runes)) >= limit {
 		runes = runes[:len(runes)-1]
 	}
 	return string(runes) + "…"
 }
 
 // displayWidth returns how many terminal columns text takes. Some characters take two, and some none.
-func columnsOf(text string) (n int) {
+func displayWidth(text string) (n int) {
 	for _, r := range text {
 		switch kind := width.LookupRune(r).Kind(); {
 		case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):

@@ -23,7 +23,7 @@ func IsTerminal(w any) bool {
 
 const (
 	defaultWidth = 80
-	leastWidth   = 40 // on narrower terminals, the terminal wraps the lines
+	minWidth     = 40 // on narrower terminals, the terminal wraps the lines
 )
 
 // TerminalWidth returns $COLUMNS, or else the width of the terminal that out writes to, or else 80.
@@ -35,5 +35,5 @@ func TerminalWidth(out io.Writer, env func(string) string) int {
 	if err != nil || width <= 0 {
 		return defaultWidth
 	}
-	return max(width, leastWidth)
+	return max(width, minWidth)
 }

@@ -13,9 +13,9 @@ func OneLine(err error) string {
 	var line strings.Builder
 	for part := range strings.FieldsFuncSeq(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }) {
 		part = strings.TrimSpace(part)
-		if so := line.String(); strings.HasSuffix(so, "?") || strings.HasSuffix(so, ":") {
+		if sofar := line.String(); strings.HasSuffix(sofar, "?") || strings.HasSuffix(sofar, ":") {
 			line.WriteString(" ")
-		} else if so != "" && part != "" {
+		} else if sofar != "" && part != "" {
 			line.WriteString("; ")
 		}
 		line.WriteString(part)
@@ -40,9 +40,9 @@ func Quote(s string) string {
 
 // Clip shortens untrusted text, so that an error that quotes it fits on a line.
 func Clip(text string) string {
-	const most = 64
-	if len(text) > most {
-		text = fmt.Sprintf("%s… (%d bytes)", text[:most], len(text))
+	const limit = 64
+	if len(text) > limit {
+		text = fmt.Sprintf("%s… (%d bytes)", text[:limit], len(text))
 	}
 	return strings.ToValidUTF8(text, "\uFFFD")
 }

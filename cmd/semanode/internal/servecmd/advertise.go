@@ -19,8 +19,8 @@ import (
 // --grpc-addr, or else the IP address that it resolves to. If the certificate covers neither, advertise
 // returns a warning with the fix. lookup resolves a host name.
 func advertise(ctx context.Context, cfg *cluster.Config, leaf *x509.Certificate, lookup func(context.Context, string) ([]string, error)) string {
-	told := cmp.Or(cfg.GRPCAdvertise, cfg.GRPCAddr)
-	host, port, err := net.SplitHostPort(told)
+	advertised := cmp.Or(cfg.GRPCAdvertise, cfg.GRPCAddr)
+	host, port, err := net.SplitHostPort(advertised)
 	if err != nil || leaf == nil {
 		return ""
 	}
@@ -30,13 +30,13 @@ func advertise(ctx context.Context, cfg *cluster.Config, leaf *x509.Certificate,
 	}
 	if covers(leaf, host) {
 		if notIP != nil && port != "0" { // prefer the name, because its IP address may change at the next start
-			cfg.GRPCAdvertise = told
+			cfg.GRPCAdvertise = advertised
 		}
 		return ""
 	}
 	if notIP != nil && cfg.GRPCAdvertise == "" { // the node advertises the resolved IP address
-		behind, err := lookup(ctx, host)
-		if err == nil && !slices.ContainsFunc(behind, func(ip string) bool { return !covers(leaf, ip) }) {
+		resolved, err := lookup(ctx, host)
+		if err == nil && !slices.ContainsFunc(resolved, func(ip string) bool { return !covers(leaf, ip) }) {
 			return ""
 		}
 	}
@@ -44,11 +44,11 @@ func advertise(ctx context.Context, cfg *cluster.Config, leaf *x509.Certificate,
 	for _, name := range names {
 		flags += " --host " + quoteStar(name)
 	}
-	mend := fmt.Sprintf("reissue it with \"semanode cert node %s%s --force\"", cfg.ID, flags)
+	fix := fmt.Sprintf("reissue it with \"semanode cert node %s%s --force\"", cfg.ID, flags)
 	if at := slices.IndexFunc(names, func(name string) bool { return !strings.HasPrefix(name, "*") }); at >= 0 {
-		mend = fmt.Sprintf("set --grpc-advertise %s, or %s", net.JoinHostPort(names[at], port), mend)
+		fix = fmt.Sprintf("set --grpc-advertise %s, or %s", net.JoinHostPort(names[at], port), fix)
 	}
-	return fmt.Sprintf("the certificate (--tls-cert) is not valid for the advertised address %s: %s", told, mend)
+	return fmt.Sprintf("the certificate (--tls-cert) is not valid for the advertised address %s: %s", advertised, fix)
 }
 
 // covers reports whether a certificate is valid for a host.

@@ -11,9 +11,9 @@ import (
 )
 
 // A node advertises an address that its certificate covers, or warns with the fix.
-func TestAdvertise(t *testing.T) {
+func TestAdvertiseChoosesAddressInCertificate(t *testing.T) {
 	ca := pkitest.New(t)
-	for _, tc := range []struct{ hosts, addr, told, want, advertised string }{
+	for _, tc := range []struct{ hosts, addr, flag, want, advertised string }{
 		{"10.0.0.1", "10.0.0.1:7362", "", "", ""},
 		{"2001:db8::1", "[2001:DB8::1]:7362", "", "", ""},
 		{"fe80::1", "[fe80::1%eth0]:7362", "", "", ""},
@@ -30,7 +30,7 @@ func TestAdvertise(t *testing.T) {
 		{"10.0.0.2", "10.0.0.1:7362", "n1.example.com:7362", "not valid for the advertised address n1.example.com:7362", "n1.example.com:7362"},
 	} {
 		pair := ca.Cert(func(r *pki.Request) { r.Hosts = append(strings.Fields(tc.hosts), "node.sema", "localhost") })
-		cfg := cluster.Config{ID: "n1", GRPCAddr: tc.addr, GRPCAdvertise: tc.told}
+		cfg := cluster.Config{ID: "n1", GRPCAddr: tc.addr, GRPCAdvertise: tc.flag}
 		got := advertise(t.Context(), &cfg, pair.Leaf, func(context.Context, string) ([]string, error) { return []string{"10.0.0.1"}, nil })
 		if (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) || cfg.GRPCAdvertise != tc.advertised {
 			t.Errorf("%+v: %q, and it tells %q", tc, got, cfg.GRPCAdvertise)

@@ -44,9 +44,9 @@ variables.` + output.DocsLink + "docs/reference.md",
 	}
 	printer := settings.AddOutput(cmd)
 	s := addServeFlags(cmd)
-	refuse := cmd.Args
+	checkArgs := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if err := refuse(cmd, args); err != nil || len(args) == 0 {
+		if err := checkArgs(cmd, args); err != nil || len(args) == 0 {
 			return err
 		}
 		if cmd.Flags().Changed(settings.ConfigFlag) {
@@ -55,8 +55,8 @@ variables.` + output.DocsLink + "docs/reference.md",
 		return cmd.Flags().Set(settings.ConfigFlag, args[0])
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		defer s.secure.close()
-		if err := s.settle(cmd, true); err != nil {
+		defer s.tls.close()
+		if err := s.configure(cmd, true); err != nil {
 			return err
 		}
 		for _, warning := range append(settings.Of(cmd).Warnings, settings.UnknownVariables(cmd.Root(), os.Environ())...) {

@@ -99,7 +99,7 @@ func (o *debugAddrs) open(ctx context.Context, logger hclog.Logger) (_ *debugSer
 }
 
 // serve listens on addr and serves h in a new goroutine.
-func (s *debugServers) serve(ctx context.Context, what, addr string, h http.Handler, longest time.Duration, logger hclog.Logger) error {
+func (s *debugServers) serve(ctx context.Context, what, addr string, h http.Handler, writeTimeout time.Duration, logger hclog.Logger) error {
 	var lc net.ListenConfig
 	lis, err := lc.Listen(ctx, "tcp", addr)
 	if err != nil {
@@ -109,7 +109,7 @@ func (s *debugServers) serve(ctx context.Context, what, addr string, h http.Hand
 		Handler:           h,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       10 * time.Second,
-		WriteTimeout:      longest,
+		WriteTimeout:      writeTimeout,
 		IdleTimeout:       time.Minute,
 		MaxHeaderBytes:    8 << 10,
 		ErrorLog:          log.New(io.Discard, "", 0), // do not log malformed requests

@@ -65,10 +65,10 @@ checks apply to each slot.`,
 // Critical sections are short and retries frequent, so that a violation of mutual exclusion would show
 // quickly.
 const (
-	demoName    = "demo"
-	demoTimeout = 10 * time.Second
-	demoSleep   = 5 * time.Millisecond
-	maxSection  = 10 * time.Millisecond
+	demoName   = "demo"
+	demoTTL    = 10 * time.Second
+	demoSleep  = 5 * time.Millisecond
+	maxSection = 10 * time.Millisecond
 )
 
 // demo holds the flags and state of the demo command.
@@ -98,22 +98,22 @@ func (d *demo) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.local.Close()) }()
-	if err := d.firstAnswer(ctx); err != nil {
+	if err := d.awaitResponse(ctx); err != nil {
 		return err
 	}
 	d.check = newDemoCheck(d.permits)
-	d.say("%d nodes started, %s; first response after %v", d.nodes, d.leading(), short(time.Since(start)))
+	d.printf("%d nodes started, %s; first response after %v", d.nodes, d.leading(), roundDuration(time.Since(start)))
 	limit := ""
 	if d.permits > 1 {
 		limit = fmt.Sprintf(", which has %d permits", d.permits)
 	}
-	d.say("%d workers compete for the lock %q%s", d.workers, demoName, limit)
-	faults := d.compete(ctx)
-	return errors.Join(faults, d.check.summary(d.out), context.Cause(ctx))
+	d.printf("%d workers compete for the lock %q%s", d.workers, demoName, limit)
+	errs := d.compete(ctx)
+	return errors.Join(errs, d.check.summary(d.out), context.Cause(ctx))
 }
 
 // awaitResponse waits until the cluster serves a request.
-func (d *demo) firstAnswer(ctx context.Context) error {
+func (d *demo) awaitResponse(ctx context.Context) error {
 	c, err := client.New(client.Config{Endpoints: d.local.Endpoints()})
 	if err != nil {
 		return err
@@ -129,14 +129,14 @@ func (d *demo) firstAnswer(ctx context.Context) error {
 func (d *demo) compete(ctx context.Context) error {
 	ctx, stop := context.WithTimeout(ctx, d.duration)
 	defer stop()
-	faults := make([]error, d.workers)
+	errs := make([]error, d.workers)
 	var workers sync.WaitGroup
 	for i := range d.workers {
-		workers.Go(func() { faults[i] = d.work(ctx, fmt.Sprintf("worker %d", i+1)) })
+		workers.Go(func() { errs[i] = d.work(ctx, fmt.Sprintf("worker %d", i+1)) })
 	}
 	d.narrate(ctx)
 	workers.Wait()
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // work runs critical sections, with a client of its own, until ctx is done.
@@ -146,7 +146,7 @@ func (d *demo) work(ctx context.Context, owner string) error {
 		return err
 	}
 	defer c.Close()
-	opts := sema.IsolateOptions{Timeout: demoTimeout, SleepBetweenAttempts: demoSleep, Permits: d.permits}
+	opts := sema.IsolateOptions{Timeout: demoTTL, SleepBetweenAttempts: demoSleep, Permits: d.permits}
 	for ctx.Err() == nil {
 		_, err := sema.Isolate(ctx, c, demoName, owner, d.section, opts)
 		if err != nil && ctx.Err() == nil {
@@ -167,10 +167,10 @@ func (d *demo) section(ctx context.Context, hold sema.Info) (struct{}, error) {
 	select {
 	case <-pause.C:
 		counter.Store(seen + 1)
-		d.check.leave(slot, true)
+		d.check.exitTimer(slot, true)
 		return struct{}{}, nil
 	case <-ctx.Done():
-		d.check.leave(slot, false)
+		d.check.exitTimer(slot, false)
 		return struct{}{}, context.Cause(ctx)
 	}
 }
@@ -186,14 +186,14 @@ func (d *demo) narrate(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-second.C:
-			d.say("%d critical sections so far, %s", d.check.sections(), d.leading())
+			d.printf("%d critical sections so far, %s", d.check.sections(), d.leading())
 		case <-half.C:
 			leader := d.local.Leader()
 			if leader == nil {
 				half.Reset(10 * time.Millisecond)
 				continue
 			}
-			d.say("killing the leader %s without a leadership transfer", leader.ID())
+			d.printf("killing the leader %s without a leadership transfer", leader.ID())
 			d.check.leaderDied()
 			leader.Kill()
 		}
@@ -207,12 +207,12 @@ func (d *demo) leading() string {
 	return "no leader"
 }
 
-func (d *demo) say(format string, args ...any) {
+func (d *demo) printf(format string, args ...any) {
 	fmt.Fprintf(d.out, "%5.1fs  %s\n", time.Since(d.check.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
 // roundDuration rounds d to about three significant digits.
-func short(d time.Duration) time.Duration {
+func roundDuration(d time.Duration) time.Duration {
 	if d > time.Second {
 		return d.Round(10 * time.Millisecond)
 	}

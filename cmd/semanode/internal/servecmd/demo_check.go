@@ -72,8 +72,8 @@ func (l *demoCheck) enter(slot int, token uint64) *atomic.Int64 {
 	return in.counter
 }
 
-// leave records that a section ended, and whether it completed.
-func (l *demoCheck) leave(slot int, done bool) {
+// exitTimer records that a section ended, and whether it completed.
+func (l *demoCheck) exitTimer(slot int, done bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.slots[slot].running--
@@ -123,11 +123,11 @@ func (l *demoCheck) summary(out io.Writer) error {
 	}
 	failed := false
 	check := func(ok bool, format string, args ...any) {
-		verdict := "ok  "
+		result := "ok  "
 		if !ok {
-			verdict, failed = "FAIL", true
+			result, failed = "FAIL", true
 		}
-		fmt.Fprintf(out, "  %s  %s\n", verdict, fmt.Sprintf(format, args...))
+		fmt.Fprintf(out, "  %s  %s\n", result, fmt.Sprintf(format, args...))
 	}
 	fmt.Fprintf(out, "\nResults after %.1fs:\n\n", now.Sub(l.began).Seconds())
 	if l.died.IsZero() {
@@ -142,7 +142,7 @@ func (l *demoCheck) summary(out io.Writer) error {
 	}
 	check(number == int64(l.done), "no lost updates: %d increments, counter at %d", l.done, number)
 	check(l.staleTokens == 0, "fencing tokens increased from %d to %d: %d out of order", l.firstToken, l.lastToken, l.staleTokens)
-	fmt.Fprintf(out, "        the longest pause between critical sections was %v, %s\n", short(l.pause), when)
+	fmt.Fprintf(out, "        the longest pause between critical sections was %v, %s\n", roundDuration(l.pause), when)
 	if failed {
 		return errDemo
 	}

@@ -8,11 +8,11 @@ import (
 )
 
 // A real cluster never violates its guarantees, so this test simulates the violations.
-func TestDemoCheck(t *testing.T) {
+func TestDemoCheckDetectsViolations(t *testing.T) {
 	t.Parallel()
 	section := func(l *demoCheck, token uint64) {
 		l.enter(0, token).Add(1)
-		l.leave(0, true)
+		l.exitTimer(0, true)
 	}
 	for _, tc := range []struct {
 		name string
@@ -24,7 +24,7 @@ func TestDemoCheck(t *testing.T) {
 			counter := l.enter(0, 7)
 			section(l, 8)
 			counter.Add(1)
-			l.leave(0, true)
+			l.exitTimer(0, true)
 		}, "FAIL  mutual exclusion: 1 critical sections overlapped"},
 		{"an update lost", func(l *demoCheck) {
 			section(l, 7)
@@ -52,7 +52,7 @@ func TestDemoCheck(t *testing.T) {
 	}
 }
 
-func TestDemoCheckPause(t *testing.T) {
+func TestDemoCheckKeepsLongestPause(t *testing.T) {
 	t.Parallel()
 	start := time.Now()
 	l := &demoCheck{began: start, lastEnd: start.Add(3 * time.Second)}
@@ -65,14 +65,14 @@ func TestDemoCheckPause(t *testing.T) {
 }
 
 // With several permits, sections may run concurrently, each in its own slot.
-func TestDemoCheckSlots(t *testing.T) {
+func TestDemoCheckAllowsOneSectionPerSlot(t *testing.T) {
 	t.Parallel()
 	l := newDemoCheck(2)
 	for slot, token := range []uint64{8, 7} { // they need not start in token order
 		l.enter(slot, token).Add(1)
 	}
 	for slot := range l.slots {
-		l.leave(slot, true)
+		l.exitTimer(slot, true)
 	}
 	var out strings.Builder
 	if err := l.summary(&out); err != nil {

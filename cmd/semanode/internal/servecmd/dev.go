@@ -45,9 +45,9 @@ resumes from it at the next start.` + output.DocsLink + "docs/getting-started.md
 	nodes := cmd.Flags().Int("nodes", 3, "number of nodes, 1 to 9")
 	dataDir := cmd.Flags().String("data-dir", "", "keep the state in `DIR`")
 	listen := cmd.Flags().String("listen", localHost, "`IP` address to listen on for clients; 0.0.0.0 for all")
-	log := addLogging(cmd, "off")
+	log := addLogFlags(cmd, "off")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		d := dev{nodes: *nodes, dataDir: *dataDir, listen: *listen, container: containerName(), logger: log.logger(cmd.ErrOrStderr()), out: cmd.OutOrStdout(), name: calledAs(name), env: os.Getenv}
+		d := dev{nodes: *nodes, dataDir: *dataDir, listen: *listen, container: containerName(), logger: log.logger(cmd.ErrOrStderr()), out: cmd.OutOrStdout(), name: invocation(name), env: os.Getenv}
 		if *nodes < 1 || *nodes > maxLocalNodes {
 			return settings.Invalid("nodes", *nodes, "1 to %d", maxLocalNodes)
 		}
@@ -134,8 +134,8 @@ func (d dev) welcome(dir string, local *localCluster) string {
 	} else {
 		fmt.Fprintf(&b, "\nState is kept in %s.\n", dir)
 	}
-	if elsewhere := d.leadElsewhere(); len(elsewhere) > 0 {
-		fmt.Fprintf(&b, "\nYour environment has settings for another cluster. To use this one, first run:\n\n  unset %s\n", strings.Join(elsewhere, " "))
+	if conflicting := d.conflictingVariables(); len(conflicting) > 0 {
+		fmt.Fprintf(&b, "\nYour environment has settings for another cluster. To use this one, first run:\n\n  unset %s\n", strings.Join(conflicting, " "))
 	}
 	endpoints := ""
 	if all := strings.Join(local.Endpoints(), ","); !slices.Contains(local.Endpoints(), connect.DefaultEndpoint) {
@@ -145,14 +145,14 @@ func (d dev) welcome(dir string, local *localCluster) string {
 	}
 	fmt.Fprintf(&b, "\nWeb UI:\n\n  http://%s/\n", local.addrs[0])
 	b.WriteString("\nTry in another terminal:\n\n")
-	for _, try := range devTries {
+	for _, try := range devExamples {
 		fmt.Fprintf(&b, "  %s %s%s\n", d.name, try, endpoints)
 	}
 	return b.String()
 }
 
 // devExamples are the commands that the startup message suggests.
-var devTries = []string{
+var devExamples = []string{
 	"status",
 	"acquire printer --owner alice --ttl 5m",
 	"acquire printer --owner bob",
@@ -182,14 +182,14 @@ Try in another terminal:
 
   curl -d '{"name": "nightly", "timeout": "1m"}' %[1]s/v1/acquire
 `, connect.DefaultEndpoint, firstGRPCPort)
-	for _, try := range devTries {
+	for _, try := range devExamples {
 		fmt.Fprintf(&b, "  docker exec %s semanode %s\n", d.container, try)
 	}
 	return b.String()
 }
 
 // conflictingVariables returns the variables that are set and would direct commands to another cluster.
-func (d dev) leadElsewhere() (names []string) {
+func (d dev) conflictingVariables() (names []string) {
 	for _, flag := range []string{"endpoints", "tls-ca", "tls-cert", "tls-key", "tls-server-name", "token-file"} {
 		if name := settings.EnvName(flag); d.env(name) != "" && d.env(name) != connect.DefaultEndpoint {
 			names = append(names, name)
@@ -200,7 +200,7 @@ func (d dev) leadElsewhere() (names []string) {
 
 // invocation returns the command that runs this program again. That is name, unless "go run" built it
 // in a temporary directory.
-func calledAs(name string) string {
+func invocation(name string) string {
 	if strings.Contains(name, "go-build") {
 		return "go run ./cmd/semanode"
 	}

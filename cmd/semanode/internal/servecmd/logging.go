@@ -21,24 +21,24 @@ import (
 // process.
 func redirectLogs(stderr io.Writer) {
 	log.SetOutput(stderr)
-	info, warning, fault := io.Discard, io.Discard, io.Discard
+	info, warning, errorLog := io.Discard, io.Discard, io.Discard
 	switch os.Getenv("GRPC_GO_LOG_SEVERITY_LEVEL") { // the same variables and levels as gRPC's default logger
 	case "INFO", "info":
 		info = stderr
 	case "WARNING", "warning":
 		warning = stderr
 	case "ERROR", "error", "":
-		fault = stderr
+		errorLog = stderr
 	}
 	verbosity, _ := strconv.Atoi(os.Getenv("GRPC_GO_LOG_VERBOSITY_LEVEL")) // 0 if unset or invalid
-	grpclog.SetLoggerV2(grpclog.NewLoggerV2WithVerbosity(info, warning, fault, verbosity))
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2WithVerbosity(info, warning, errorLog, verbosity))
 }
 
 // logFlags are the logging flags of the commands that run nodes.
-type logging struct{ level, format settings.Choice }
+type logFlags struct{ level, format settings.Choice }
 
-func addLogging(cmd *cobra.Command, level string) *logging {
-	l := &logging{
+func addLogFlags(cmd *cobra.Command, level string) *logFlags {
+	l := &logFlags{
 		level:  settings.Choice{Value: level, Words: []string{"trace", "debug", "info", "warn", "error", "off"}},
 		format: settings.Choice{Value: "text", Words: []string{"text", "json"}},
 	}
@@ -47,14 +47,14 @@ func addLogging(cmd *cobra.Command, level string) *logging {
 	return l
 }
 
-func (l *logging) logger(w io.Writer) hclog.Logger {
+func (l *logFlags) logger(w io.Writer) hclog.Logger {
 	log, _ := l.loggers(w)
 	return log
 }
 
 // loggers returns the main log and the audit log. The audit log ignores the log level, except for
 // "off".
-func (l *logging) loggers(w io.Writer) (log, audit hclog.Logger) {
+func (l *logFlags) loggers(w io.Writer) (log, audit hclog.Logger) {
 	options := hclog.LoggerOptions{
 		Name:       "semanode",
 		Level:      hclog.LevelFromString(l.level.Value),
@@ -71,7 +71,7 @@ func (l *logging) loggers(w io.Writer) (log, audit hclog.Logger) {
 }
 
 // logStart logs the version of a starting node, and warns about unknown variables.
-func greet(cmd *cobra.Command, log hclog.Logger) {
+func logStart(cmd *cobra.Command, log hclog.Logger) {
 	b := version.Current()
 	log.Info("starting", "version", b.Version, "commit", b.Source(), "date", b.Date, "go", b.Go, "platform", b.Platform)
 	for _, warning := range settings.UnknownVariables(cmd.Root(), os.Environ()) {

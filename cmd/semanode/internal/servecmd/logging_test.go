@@ -8,10 +8,10 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-func TestAuditLevel(t *testing.T) {
+func TestAuditLogIgnoresLevelUnlessOff(t *testing.T) {
 	for level, want := range map[string]bool{"debug": true, "info": true, "warn": true, "error": true, "off": false} {
 		var out bytes.Buffer
-		l := &logging{level: settings.Choice{Value: level}, format: settings.Choice{Value: "text"}}
+		l := &logFlags{level: settings.Choice{Value: level}, format: settings.Choice{Value: "text"}}
 		log, audit := l.loggers(&out)
 		audit.Info("member joined")
 		if got := strings.Contains(out.String(), "semanode.audit: member joined"); got != want {

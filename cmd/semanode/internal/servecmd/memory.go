@@ -67,10 +67,10 @@ const memoryPeriod = 10 * time.Second
 // limitHeap sets the garbage collector's memory limit from limit or, if that is zero, from the cgroup
 // limit, which it follows until ctx is done. It does nothing if there is no limit or $GOMEMLIMIT is
 // set.
-func limitHeap(ctx context.Context, most uint64) {
+func limitHeap(ctx context.Context, limit uint64) {
 	allowed := memlimit.FromCgroup
-	if most != 0 {
-		allowed = memlimit.Limit(most)
+	if limit != 0 {
+		allowed = memlimit.Limit(limit)
 	}
 	// An error means that there is no readable cgroup.
 	_, _ = memlimit.Set(memlimit.WithRatio(host.GoShare), memlimit.WithProvider(allowed), memlimit.WithRefreshInterval(ctx, memoryPeriod))

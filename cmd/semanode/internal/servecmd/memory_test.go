@@ -2,7 +2,7 @@ package servecmd
 
 import "testing"
 
-func TestSizes(t *testing.T) {
+func TestSizeParsesAndFormatsUnits(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		text  string

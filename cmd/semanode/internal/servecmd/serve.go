@@ -58,19 +58,19 @@ const pageLocal = "local"
 
 // exitTimeout is how long the process may clean up after its node has stopped. Then it exits
 // regardless.
-const leaveTimeout = 10 * time.Second
+const exitTimeout = 10 * time.Second
 
 // serveFlags are the flags of serve.
 type serveFlags struct {
 	cfg         cluster.Config
 	peers, join string
 	hosts       string
-	secure      *serveTLS
+	tls         *serveTLS
 	store       settings.Choice
 	page        settings.Choice
 	processors  int
 	debug       *debugAddrs
-	log         *logging
+	log         *logFlags
 }
 
 func NewServe() *cobra.Command {
@@ -103,20 +103,20 @@ func addServeFlags(cmd *cobra.Command) *serveFlags {
 	flags.StringVar(&cfg.ClusterName, "cluster-name", "", "`NAME` that distinguishes clusters with the same peers")
 	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", cluster.ElectionTimeout,
 		"how long the leader may be silent before an election starts")
-	s.secure = addServeTLS(cmd, cfg)
+	s.tls = addServeTLS(cmd, cfg)
 	flags.StringVar(&cfg.AccessFile, "access-file", "", "access control `FILE`, reloaded on change; without it, every client\nhas all permissions")
 	settings.AddChoice(cmd, &s.store, "log-store", "", "log `STORE` for a new --data-dir (default "+string(cluster.DefaultLogStore)+";\nan existing directory keeps its store)")
 	flags.IntVar(&s.processors, "processors", 0, "use `N` CPUs; 0 means $GOMAXPROCS if set, otherwise half of them,\nor all when the heap is large")
 	flags.Var((*size)(&cfg.MaxMemory), "max-memory", "memory limit `SIZE`, such as 400MB or 2GiB (default the smallest of\n$GOMEMLIMIT, the cgroup limit and the machine's memory)")
 	s.debug = addDebugFlags(cmd)
-	s.log = addLogging(cmd, "info")
+	s.log = addLogFlags(cmd, "info")
 	flags.String(settings.ConfigFlag, "", "YAML config `FILE`; flags and environment variables override it")
 	return s
 }
 
 // configure completes s.cfg from the flags and returns all errors, joined. It opens the TLS files,
 // which the caller must close even after an error. With checkOnly, unreadable files are usage errors.
-func (s *serveFlags) settle(cmd *cobra.Command, checkOnly bool) (err error) {
+func (s *serveFlags) configure(cmd *cobra.Command, checkOnly bool) (err error) {
 	cfg := &s.cfg
 	var unreachable error
 	if cfg.GRPCAddr == "" { // optional only for embedded nodes
@@ -126,12 +126,12 @@ func (s *serveFlags) settle(cmd *cobra.Command, checkOnly bool) (err error) {
 	cfg.LogStore = cluster.LogStore(s.store.Value)
 	cfg.Page = s.page.Value == "on" || s.page.Value == pageLocal && onLoopback(cfg.GRPCAddr)
 	cfg.Peers, err = cluster.ParsePeers(s.peers)
-	cfg.Join = addresses(s.join)
-	cfg.AllowedHosts = addresses(s.hosts)
+	cfg.Join = splitList(s.join)
+	cfg.AllowedHosts = splitList(s.hosts)
 	cfg.Logger, cfg.AuditLogger = s.log.loggers(cmd.ErrOrStderr())
-	files := s.secure.apply(cfg, cfg.Logger)
-	if s.secure.clients != nil {
-		settings.Of(cmd).Warn(advertise(cmd.Context(), cfg, s.secure.clients.Leaf(), net.DefaultResolver.LookupHost))
+	files := s.tls.apply(cfg, cfg.Logger)
+	if s.tls.clients != nil {
+		settings.Of(cmd).Warn(advertise(cmd.Context(), cfg, s.tls.clients.Leaf(), net.DefaultResolver.LookupHost))
 	}
 	checked := *cfg
 	checked.Insecure = cfg.Insecure || files != nil // if the TLS files are invalid, do not also report that TLS is missing
@@ -145,25 +145,25 @@ func (s *serveFlags) settle(cmd *cobra.Command, checkOnly bool) (err error) {
 func (s *serveFlags) run(cmd *cobra.Command) error {
 	exit.IgnoreBrokenPipe() // never undone, because the final error is written after run returns
 	output.MakeAsync(cmd)
-	var leave *time.Timer // set once the node has stopped
+	var exitTimer *time.Timer // set once the node has stopped
 	defer func() {
-		if leave != nil {
-			leave.Stop()
+		if exitTimer != nil {
+			exitTimer.Stop()
 		}
 	}()
 	hangups := catchHangups()
 	defer hangups.stop()
-	defer s.secure.close()
-	if err := s.settle(cmd, false); err != nil {
+	defer s.tls.close()
+	if err := s.configure(cmd, false); err != nil {
 		return err
 	}
 	redirectLogs(cmd.ErrOrStderr())
-	greet(cmd, s.cfg.Logger)
+	logStart(cmd, s.cfg.Logger)
 	for _, note := range settings.Of(cmd).Warnings {
 		s.cfg.Logger.Warn(note)
 	}
-	checkFiles(s.cfg)
-	hangups.reload(s.secure)
+	checkFileLimit(s.cfg)
+	hangups.reload(s.tls)
 	tuning.ProcessorsByHeap(cmd.Context(), s.processors, func(n int) {
 		s.cfg.Logger.Info("adjusted GOMAXPROCS for heap size", "processors", n)
 	})
@@ -177,26 +177,26 @@ func (s *serveFlags) run(cmd *cobra.Command) error {
 	s.cfg.TracerProvider = provider
 	err = serve(cmd.Context(), s.cfg, s.debug, cmd.OutOrStdout())
 	code := exit.Code(err)
-	leave = time.AfterFunc(leaveTimeout, func() { os.Exit(code) }) // closing the TLS files may hang if their disk does
+	exitTimer = time.AfterFunc(exitTimeout, func() { os.Exit(code) }) // closing the TLS files may hang if their disk does
 	return err
 }
 
 // reservedFiles is how many file descriptors a node may need besides its client connections: for the
 // log, snapshots, peers, debug ports and unauthenticated clients.
-const ownFiles = 3000
+const reservedFiles = 3000
 
 // checkFileLimit warns if the open file limit is too low for the connection limit. The node would
 // reject clients early, and in the worst case fail to open its own files.
-func checkFiles(cfg cluster.Config) {
-	want := uint64(cmp.Or(cfg.MaxConns, cluster.DefaultMaxConns)) + ownFiles
-	if most, known := openFileLimit(); known && most < want {
+func checkFileLimit(cfg cluster.Config) {
+	want := uint64(cmp.Or(cfg.MaxConns, cluster.DefaultMaxConns)) + reservedFiles
+	if limit, known := openFileLimit(); known && limit < want {
 		cfg.Logger.Warn("open file limit is low; raise it with LimitNOFILE= under systemd or ulimit -Hn in a shell",
-			"limit", most, "recommended", want)
+			"limit", limit, "recommended", want)
 	}
 }
 
 // splitList splits a comma-separated list.
-func addresses(list string) (addrs []string) {
+func splitList(list string) (addrs []string) {
 	if list == "" {
 		return nil
 	}
@@ -225,8 +225,8 @@ func serve(ctx context.Context, cfg cluster.Config, addrs *debugAddrs, out io.Wr
 		return exit.UnlessInterrupted(ctx, err)
 	}
 	defer func() { err = errors.Join(err, servers.Close()) }() // last, so that they can report that the node is stopping
-	own := openOwnSocket(cfg.DataDir, servers.node.Load, cfg.Logger)
-	defer own.close()
+	socket := openStatusSocket(cfg.DataDir, servers.node.Load, cfg.Logger)
+	defer socket.close()
 	if servers.registry != nil {
 		cfg.Metrics = servers.registry
 	}
@@ -236,7 +236,7 @@ func serve(ctx context.Context, cfg cluster.Config, addrs *debugAddrs, out io.Wr
 	}
 	defer node.Close() // idempotent
 	servers.node.Store(node)
-	own.opened()
+	socket.nodeOpened()
 	if err := node.WaitReady(ctx); err == nil {
 		fmt.Fprintf(out, "node %s is ready: clients at %s, nodes at %s\n", node.ID(), cmp.Or(node.GRPCAddr(), cfg.GRPCAddr), node.RaftAdvertise())
 		notifySystemd(cfg.Logger, systemdReady)

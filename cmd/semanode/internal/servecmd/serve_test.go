@@ -12,18 +12,18 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-func TestHangupWhileStarting(t *testing.T) {
+func TestHangupDuringStartupIsDeferred(t *testing.T) {
 	h := catchHangups() // not parallel: the whole process gets the signal
 	defer h.stop()
 	self, err := os.FindProcess(os.Getpid())
 	must(t, err)
 	must(t, self.Signal(syscall.SIGHUP))
-	h.came <- <-h.came // the signal is kept until the files are open
+	h.signals <- <-h.signals // the signal is kept until the files are open
 	h.reload(&serveTLS{})
-	testutil.Until(t, "the reload", func() bool { return len(h.came) == 0 })
+	testutil.Until(t, "the reload", func() bool { return len(h.signals) == 0 })
 }
 
-func TestARemovedNodeHasAnExitCode(t *testing.T) {
+func TestRemovedNodeHasOwnExitCode(t *testing.T) {
 	t.Parallel()
 	if code := exit.Code(fmt.Errorf("node n1 ended: %w", cluster.ErrRemoved)); code != exit.Removed {
 		t.Errorf("it exits with %d", code)

@@ -23,15 +23,15 @@ import (
 // container, without an address, certificates or permissions.
 
 const (
-	maxOwnConns      = 16
-	ownStatusTimeout = 5 * time.Second
+	maxStatusConns = 16
+	statusTimeout  = 5 * time.Second
 	// statusSocketRetry is how often a node tries to create its socket while the directory does not
 	// exist yet, or while another process, which may be exiting, still owns the socket.
-	ownSocketPeriod = 100 * time.Millisecond
+	statusSocketRetry = 100 * time.Millisecond
 )
 
 // statusSocket serves the socket in a node's data directory.
-type ownSocket struct {
+type statusSocket struct {
 	dir    string
 	log    hclog.Logger
 	server *http.Server
@@ -44,13 +44,13 @@ type ownSocket struct {
 
 // openStatusSocket starts serving before the node is open, so that the socket can report that it is
 // starting. node returns nil until then.
-func openOwnSocket(dir string, node func() *cluster.Node, logger hclog.Logger) *ownSocket {
+func openStatusSocket(dir string, node func() *cluster.Node, logger hclog.Logger) *statusSocket {
 	health := cluster.NewHTTPHandler(node, prometheus.NewRegistry())
 	mux := http.NewServeMux()
 	mux.Handle("GET /livez", health)
 	mux.Handle("GET /readyz", health)
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) {
-		text, err := ownStatus(r.Context(), node())
+		text, err := encodeStatus(r.Context(), node())
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
@@ -59,19 +59,19 @@ func openOwnSocket(dir string, node func() *cluster.Node, logger hclog.Logger) *
 		_, _ = w.Write(text) // an error means that the client is gone
 	})
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &ownSocket{dir: dir, log: logger, cancel: cancel, server: &http.Server{
+	s := &statusSocket{dir: dir, log: logger, cancel: cancel, server: &http.Server{
 		Handler:           mux,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       10 * time.Second,
-		WriteTimeout:      2 * ownStatusTimeout,
+		WriteTimeout:      2 * statusTimeout,
 		IdleTimeout:       time.Minute,
 		MaxHeaderBytes:    8 << 10,
 		ErrorLog:          log.New(io.Discard, "", 0),
-		ConnState:         newConnLimit(maxOwnConns).connState,
+		ConnState:         newConnLimit(maxStatusConns).connState,
 	}}
 	_ = s.listen() // nodeOpened reports a persistent failure
 	s.wg.Go(func() {
-		again := time.NewTicker(ownSocketPeriod)
+		again := time.NewTicker(statusSocketRetry)
 		defer again.Stop()
 		for {
 			select {
@@ -88,11 +88,11 @@ func openOwnSocket(dir string, node func() *cluster.Node, logger hclog.Logger) *
 }
 
 // encodeStatus returns the cluster's status, as node sees it, in JSON.
-func ownStatus(ctx context.Context, node *cluster.Node) ([]byte, error) {
+func encodeStatus(ctx context.Context, node *cluster.Node) ([]byte, error) {
 	if node == nil {
 		return nil, errors.New("the node is starting")
 	}
-	ctx, cancel := context.WithTimeout(ctx, ownStatusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	c := node.Client()
 	defer c.Close()
@@ -104,7 +104,7 @@ func ownStatus(ctx context.Context, node *cluster.Node) ([]byte, error) {
 }
 
 // listen creates the socket and serves it, unless s.done is set.
-func (s *ownSocket) listen() error {
+func (s *statusSocket) listen() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.done {
@@ -126,7 +126,7 @@ func (s *ownSocket) listen() error {
 // nodeOpened is called once the node is open and owns the directory. If the socket cannot be created,
 // as on some network file systems, it logs one warning and stops trying. The node does not need the
 // socket.
-func (s *ownSocket) opened() {
+func (s *statusSocket) nodeOpened() {
 	err := s.listen()
 	if err == nil || errors.Is(err, nodesocket.ErrBusy) { // the previous owner of the directory is about to exit
 		return
@@ -139,7 +139,7 @@ func (s *ownSocket) opened() {
 
 // close stops the server and removes the socket. A leftover socket is harmless, so a failure is only
 // logged.
-func (s *ownSocket) close() {
+func (s *statusSocket) close() {
 	s.cancel()
 	s.mu.Lock()
 	s.done = true

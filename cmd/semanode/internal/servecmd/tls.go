@@ -86,20 +86,20 @@ func (t *serveTLS) close() {
 // hangups catches SIGHUP, which makes a node reload its TLS files. It is installed before the files are
 // opened, because the signal would otherwise terminate a starting node.
 type hangups struct {
-	came    chan os.Signal
+	signals chan os.Signal
 	reloads sync.WaitGroup
 }
 
 func catchHangups() *hangups {
-	h := &hangups{came: make(chan os.Signal, 1)}
-	signal.Notify(h.came, syscall.SIGHUP)
+	h := &hangups{signals: make(chan os.Signal, 1)}
+	signal.Notify(h.signals, syscall.SIGHUP)
 	return h
 }
 
 // reload reloads the files at each signal, including one that arrived earlier.
 func (h *hangups) reload(t *serveTLS) {
 	h.reloads.Go(func() {
-		for range h.came {
+		for range h.signals {
 			for _, files := range t.open {
 				_ = files.Reload() // Reload logs its errors
 			}
@@ -109,7 +109,7 @@ func (h *hangups) reload(t *serveTLS) {
 
 // stop stops catching SIGHUP and waits for the goroutine.
 func (h *hangups) stop() {
-	signal.Stop(h.came) // guarantees that nothing more is sent on the channel
-	close(h.came)
+	signal.Stop(h.signals) // guarantees that nothing more is sent on the channel
+	close(h.signals)
 	h.reloads.Wait()
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // spanFlushTimeout is how long a stopping node tries to export its last spans.
-const flushTime = 3 * time.Second
+const spanFlushTimeout = 3 * time.Second
 
 // openTracing returns a provider that is configured by the OpenTelemetry variables, and a function that
 // shuts it down. The provider is nil if they name neither an endpoint nor an exporter. Export failures
@@ -29,8 +29,8 @@ const flushTime = 3 * time.Second
 func openTracing(ctx context.Context, env func(string) string, id string, log hclog.Logger) (_ trace.TracerProvider, end func(), err error) {
 	none := func() {}
 	is := func(name, value string) bool { return strings.EqualFold(settings.Unquote(env(name)), value) }
-	asked := cmp.Or(env("OTEL_EXPORTER_OTLP_ENDPOINT"), env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), env("OTEL_TRACES_EXPORTER"))
-	if asked == "" || is("OTEL_TRACES_EXPORTER", "none") || is("OTEL_SDK_DISABLED", "true") { // the library does not check this variable itself
+	configured := cmp.Or(env("OTEL_EXPORTER_OTLP_ENDPOINT"), env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), env("OTEL_TRACES_EXPORTER"))
+	if configured == "" || is("OTEL_TRACES_EXPORTER", "none") || is("OTEL_SDK_DISABLED", "true") { // the library does not check this variable itself
 		return nil, none, nil
 	}
 	lines := ratelimit.New(time.Minute, 2)
@@ -52,7 +52,7 @@ func openTracing(ctx context.Context, env func(string) string, id string, log hc
 	}
 	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(about))
 	return provider, func() {
-		ctx, cancel := context.WithTimeout(context.Background(), flushTime)
+		ctx, cancel := context.WithTimeout(context.Background(), spanFlushTimeout)
 		defer cancel()
 		_ = provider.Shutdown(ctx) // lost spans are not a failure of the node
 	}, nil

@@ -14,30 +14,30 @@ import (
 
 // The OpenTelemetry variables control whether and how spans are exported. Invalid values do not prevent
 // a node from starting.
-func TestTracingVariables(t *testing.T) {
-	const over1, over2 = "POST /v1/traces HTTP/1.1", "PRI * HTTP/2.0"
+func TestTracingFollowsOTELVariables(t *testing.T) {
+	const http1, http2 = "POST /v1/traces HTTP/1.1", "PRI * HTTP/2.0"
 	for _, tc := range []struct{ variables, want string }{
-		{"", over1},
-		{"OTEL_TRACES_EXPORTER=otlp", over1},
+		{"", http1},
+		{"OTEL_TRACES_EXPORTER=otlp", http1},
 		{"OTEL_TRACES_EXPORTER=none", ""},
 		{"OTEL_TRACES_EXPORTER=None", ""},
 		{"OTEL_TRACES_EXPORTER=pigeon", ""},
 		{"OTEL_SDK_DISABLED=true", ""},
 		{"OTEL_SDK_DISABLED=TRUE", ""},
-		{"OTEL_SDK_DISABLED=False", over1},
-		{"OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf", over1},
-		{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc", over2},
-		{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf", over1},
+		{"OTEL_SDK_DISABLED=False", http1},
+		{"OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf", http1},
+		{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc", http2},
+		{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf", http1},
 	} {
 		t.Run(tc.variables, func(t *testing.T) {
 			lis, err := net.Listen("tcp", "127.0.0.1:0")
 			must(t, err)
 			defer lis.Close()
-			said := make(chan string, 1)
+			requests := make(chan string, 1)
 			go func() {
 				if conn, err := lis.Accept(); err == nil {
 					line, _ := bufio.NewReader(conn).ReadString('\n')
-					said <- strings.TrimSpace(line)
+					requests <- strings.TrimSpace(line)
 					conn.Close()
 					lis.Close()
 				}
@@ -58,7 +58,7 @@ func TestTracingVariables(t *testing.T) {
 			_, span := provider.Tracer("test").Start(t.Context(), "span")
 			span.End()
 			go end() // flushes the span
-			if got := testutil.Receive(t, "the first request", said); got != tc.want {
+			if got := testutil.Receive(t, "the first request", requests); got != tc.want {
 				t.Errorf("request starts with %q, want %q", got, tc.want)
 			}
 		})

@@ -70,50 +70,50 @@ func parseConfig(path string, data []byte, flags *pflag.FlagSet) ([]entry, error
 	}
 	keys, seen := FileKeys(flags), map[string]int{}
 	var entries []entry
-	var faults []error
-	fault := func(line int, format string, args ...any) {
-		faults = append(faults, fmt.Errorf("%s:%d: %w", path, line, fmt.Errorf(format, args...)))
+	var errs []error
+	addError := func(line int, format string, args ...any) {
+		errs = append(errs, fmt.Errorf("%s:%d: %w", path, line, fmt.Errorf(format, args...)))
 	}
 	for i := 0; i+1 < len(root.Content); i += 2 {
 		key, value := root.Content[i], root.Content[i+1]
 		name := key.Value
 		switch {
 		case key.Kind != yaml.ScalarNode:
-			fault(key.Line, "invalid key: want the name of a setting")
+			addError(key.Line, "invalid key: want the name of a setting")
 		case !slices.Contains(keys, name):
-			fault(key.Line, "unknown key %q%s", secret.Suspect(output.Clip(name)), didYouMean(name, keys))
+			addError(key.Line, "unknown key %q%s", secret.Suspect(output.Clip(name)), didYouMean(name, keys))
 		case seen[name] != 0:
-			fault(key.Line, "duplicate key %q, first set on line %d", name, seen[name])
+			addError(key.Line, "duplicate key %q, first set on line %d", name, seen[name])
 		default:
 			seen[name] = key.Line
-			text, err := textOf(value, flags.Lookup(name))
+			text, err := flagText(value, flags.Lookup(name))
 			if err != nil {
-				fault(value.Line, "invalid %s: %w", name, err)
+				addError(value.Line, "invalid %s: %w", name, err)
 				continue
 			}
 			entries = append(entries, entry{name, text, key.Line})
 		}
 	}
-	return entries, errors.Join(faults...)
+	return entries, errors.Join(errs...)
 }
 
 // parseYAML returns the top-level mapping, or nil if the file is empty.
 func parseYAML(path string, data []byte) (*yaml.Node, error) {
 	data = textfile.Plain(data)
-	if fault := (*textfile.Fault)(nil); errors.As(textfile.Check(data), &fault) {
-		return nil, fmt.Errorf("%s:%d: %s", path, fault.Line, fault.Why)
+	if problem := (*textfile.Fault)(nil); errors.As(textfile.Check(data), &problem) {
+		return nil, fmt.Errorf("%s:%d: %s", path, problem.Line, problem.Why)
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	var doc, more yaml.Node
 	if err := decoder.Decode(&doc); err == io.EOF {
 		return nil, nil
 	} else if err != nil {
-		return nil, syntaxFault(path, data, err)
+		return nil, syntaxError(path, data, err)
 	}
 	if err := decoder.Decode(&more); err == nil {
 		return nil, fmt.Errorf("%s:%d: unexpected second YAML document: remove it", path, more.Line)
 	} else if err != io.EOF {
-		return nil, syntaxFault(path, data, err)
+		return nil, syntaxError(path, data, err)
 	}
 	root := doc.Content[0]
 	if root.Kind == yaml.ScalarNode && root.ShortTag() == "!!null" {
@@ -126,21 +126,21 @@ func parseYAML(path string, data []byte) (*yaml.Node, error) {
 }
 
 // syntaxError adds the path and line to an error from the YAML library.
-func syntaxFault(path string, data []byte, err error) error {
-	fault := textfile.Explain(data, err)
-	return fmt.Errorf("%s:%d: %s", path, fault.Line, fault.Why)
+func syntaxError(path string, data []byte, err error) error {
+	problem := textfile.Explain(data, err)
+	return fmt.Errorf("%s:%d: %s", path, problem.Line, problem.Why)
 }
 
 // flagText converts a YAML value to the text that its flag accepts.
-func textOf(value *yaml.Node, f *pflag.Flag) (string, error) {
+func flagText(value *yaml.Node, f *pflag.Flag) (string, error) {
 	list, pairs := shape(f)
 	switch {
 	case value.Kind == yaml.SequenceNode && list:
-		return joinItems(value.Content, func(items []*yaml.Node) (string, error) { return plainText(items[0]) }, 1)
+		return joinItems(value.Content, func(items []*yaml.Node) (string, error) { return scalarText(items[0]) }, 1)
 	case value.Kind == yaml.MappingNode && pairs:
 		return joinItems(value.Content, pairText, 2)
 	}
-	return plainText(value)
+	return scalarText(value)
 }
 
 // shape reports whether a flag accepts a list, and whether the items are pairs. It uses the placeholder
@@ -152,9 +152,9 @@ func shape(f *pflag.Flag) (list, pairs bool) {
 }
 
 // joinItems joins list items with commas. Each item consists of nodesPerItem nodes.
-func joinItems(nodes []*yaml.Node, text func([]*yaml.Node) (string, error), each int) (string, error) {
+func joinItems(nodes []*yaml.Node, text func([]*yaml.Node) (string, error), nodesPerItem int) (string, error) {
 	var items []string
-	for item := range slices.Chunk(nodes, each) {
+	for item := range slices.Chunk(nodes, nodesPerItem) {
 		text, err := text(item)
 		if err == nil && strings.Contains(text, ",") {
 			err = errors.New("a list item must not contain a comma")
@@ -169,8 +169,8 @@ func joinItems(nodes []*yaml.Node, text func([]*yaml.Node) (string, error), each
 
 // pairText formats a key and its value as KEY=VALUE.
 func pairText(pair []*yaml.Node) (string, error) {
-	key, keyErr := plainText(pair[0])
-	value, err := plainText(pair[1])
+	key, keyErr := scalarText(pair[0])
+	value, err := scalarText(pair[1])
 	if err := errors.Join(keyErr, err); err != nil {
 		return "", err
 	}
@@ -181,7 +181,7 @@ func pairText(pair []*yaml.Node) (string, error) {
 }
 
 // scalarText returns the text of a plain scalar, and rejects any other node.
-func plainText(value *yaml.Node) (string, error) {
+func scalarText(value *yaml.Node) (string, error) {
 	switch {
 	case value.Kind == yaml.AliasNode:
 		return "", errors.New("YAML aliases are not supported: write the value, and quote it if it starts with *")

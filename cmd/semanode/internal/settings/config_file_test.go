@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-func TestConfigValues(t *testing.T) {
+func TestParseConfigAcceptsValidForms(t *testing.T) {
 	for _, tc := range []struct{ name, text, key, want string }{
 		{"word", "id: n1", "id", "n1"},
 		{"number", "processors: 3", "processors", "3"},
@@ -44,7 +44,7 @@ func TestConfigValues(t *testing.T) {
 }
 
 // All errors in a config file are reported at once, each with its line.
-func TestConfigFaults(t *testing.T) {
+func TestParseConfigReportsAllErrors(t *testing.T) {
 	for _, tc := range []struct {
 		name, text string
 		want       []string

@@ -19,19 +19,19 @@ const exampleHead = `# Config file for "semanode serve --config FILE". Each key 
 func WriteExample(w io.Writer, flags *pflag.FlagSet) error {
 	var text strings.Builder
 	text.WriteString(exampleHead)
-	var faults []error
+	var errs []error
 	for _, key := range FileKeys(flags) {
 		f := flags.Lookup(key)
 		_, usage := pflag.UnquoteUsage(f)
 		fmt.Fprintf(&text, "\n# %s\n", strings.ReplaceAll(usage, "\n", "\n# "))
 		setting, err := yaml.Marshal(map[string]any{key: exampleValue(f)})
-		faults = append(faults, err)
+		errs = append(errs, err)
 		for line := range strings.Lines(string(setting)) {
 			text.WriteString("#" + line)
 		}
 	}
 	_, err := io.WriteString(w, text.String())
-	return errors.Join(errors.Join(faults...), err)
+	return errors.Join(errors.Join(errs...), err)
 }
 
 // exampleValue returns a flag's default, or its placeholder if there is none.

@@ -21,8 +21,8 @@ var freeText = []string{"owner", "cluster-name", "name", "prefix", "drop-prefix"
 // "docker run --env-file", unit files and YAML argument lists. So normalize removes surrounding spaces
 // and quotes (but rejects quotes around a path), expands ~, and accepts the common spellings of an
 // address.
-func (s *Sources) read(f *pflag.Flag, value string) (string, error) {
-	if err := refuseSecret(f, value); err != nil {
+func (s *Sources) normalize(f *pflag.Flag, value string) (string, error) {
+	if err := rejectSecret(f, value); err != nil {
 		return "", err
 	}
 	if slices.Contains(freeText, f.Name) {
@@ -33,7 +33,7 @@ func (s *Sources) read(f *pflag.Flag, value string) (string, error) {
 		path, err := s.readPath(value)
 		if err == nil && placeholder == "DIR" {
 			err = checkLink(path)
-			s.Warn(madeHere(path))
+			s.Warn(relativeDirWarning(path))
 		}
 		if err != nil {
 			path = ""
@@ -102,27 +102,27 @@ func (s *Sources) readAddresses(f *pflag.Flag, value string, ids bool) (string, 
 			items[i] = addr
 		case HasPort(text): // the components would accept it, so reject it here
 			return "", fmt.Errorf("invalid %s %q: %w", f.Name, secret.Suspect(output.Clip(text)), err)
-		case s.addressFaults[f.Name] == nil:
-			s.addressFaults[f.Name] = err
+		case s.addressErrs[f.Name] == nil:
+			s.addressErrs[f.Name] = err
 		}
-		if hostport.Secure(text) && s.secure == "" {
-			s.secure = text
+		if hostport.Secure(text) && s.tlsAddr == "" {
+			s.tlsAddr = text
 		}
 	}
 	return strings.Join(items, ","), nil
 }
 
 // checkTLSScheme rejects an address whose scheme implies TLS if no flag enables TLS.
-func (s *Sources) checkSecure(flags *pflag.FlagSet) error {
-	if ca := flags.Lookup("tls-ca"); s.secure == "" || ca == nil || ca.Value.String() != "" {
+func (s *Sources) checkTLSScheme(flags *pflag.FlagSet) error {
+	if ca := flags.Lookup("tls-ca"); s.tlsAddr == "" || ca == nil || ca.Value.String() != "" {
 		return nil
 	}
-	return fmt.Errorf("invalid endpoints %q: this scheme requires TLS: set --tls-ca", output.Clip(s.secure))
+	return fmt.Errorf("invalid endpoints %q: this scheme requires TLS: set --tls-ca", output.Clip(s.tlsAddr))
 }
 
 // explain adds the saved reason to an error about an address.
 func (s *Sources) explain(err error, field string) error {
-	if why := s.addressFaults[field]; why != nil && errors.Is(err, sema.ErrInvalid) {
+	if why := s.addressErrs[field]; why != nil && errors.Is(err, sema.ErrInvalid) {
 		return fmt.Errorf("%w (%w)", err, why)
 	}
 	return err

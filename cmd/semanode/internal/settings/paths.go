@@ -22,7 +22,7 @@ import (
 // NormalizeArgs rejects secrets among args, and normalizes in place each argument that the command's
 // usage calls FILE.
 func (s *Sources) NormalizeArgs(cmd *cobra.Command, args []string) error {
-	if err := refuseSecretArgs(cmd, args); err != nil {
+	if err := rejectSecretArgs(cmd, args); err != nil {
 		return err
 	}
 	for i, word := range strings.Fields(cmd.Use)[1:] {
@@ -43,7 +43,7 @@ func (s *Sources) NormalizeArgs(cmd *cobra.Command, args []string) error {
 func (s *Sources) readPath(text string) (string, error) {
 	path, err := s.expandPath(text)
 	if err == nil && path == text {
-		return beside(path, s.base), nil
+		return resolveRelative(path, s.base), nil
 	}
 	if _, statErr := os.Lstat(text); text != "" && statErr == nil {
 		s.Warn(fmt.Sprintf("using the existing file or directory named %q literally: move it if you meant another path (%s)", text, cmp.Or(path, "which needs a different spelling")))
@@ -52,12 +52,12 @@ func (s *Sources) readPath(text string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return beside(path, s.base), nil
+	return resolveRelative(path, s.base), nil
 }
 
 // systemdSpecifier matches specifiers such as %h, which systemd expands in a unit file but not in an
 // environment file.
-var ofUnitFile = regexp.MustCompile(`^%[a-zA-Z](/|$)`)
+var systemdSpecifier = regexp.MustCompile(`^%[a-zA-Z](/|$)`)
 
 // expandPath expands ~, and rejects syntax that only a shell can resolve, such as quotes and variables.
 func (s *Sources) expandPath(text string) (string, error) {
@@ -73,7 +73,7 @@ func (s *Sources) expandPath(text string) (string, error) {
 		return "", errors.New("want a path, not a URL")
 	case secret.IsLogin(path):
 		return "", errors.New("want a path, not a network address")
-	case strings.ContainsAny(path, "$`"), strings.Contains(path, "{{"), ofUnitFile.MatchString(path):
+	case strings.ContainsAny(path, "$`"), strings.Contains(path, "{{"), systemdSpecifier.MatchString(path):
 		return "", errors.New("the path contains an unexpanded variable: write its value instead")
 	case filepath.Separator == '/' && strings.Contains(path, `\`):
 		return "", errors.New(`the path contains a literal \: remove it, or use / to separate directories`)
@@ -110,16 +110,16 @@ func (s *Sources) home(name string) (string, error) {
 
 // resolveRelative joins a relative path to base if the file exists there and not in the working
 // directory.
-func beside(path, base string) string {
+func resolveRelative(path, base string) string {
 	if path == "" || base == "" || filepath.IsAbs(path) {
 		return path
 	}
 	if _, err := os.Lstat(path); err == nil {
 		return path
 	}
-	if there := filepath.Join(base, path); there != path {
-		if _, err := os.Lstat(there); err == nil {
-			return there
+	if joined := filepath.Join(base, path); joined != path {
+		if _, err := os.Lstat(joined); err == nil {
+			return joined
 		}
 	}
 	return path
@@ -139,13 +139,13 @@ func checkLink(path string) error {
 
 // relativeDirWarning returns a warning if path is relative and does not exist yet. Started from another
 // working directory, the node would not find its data.
-func madeHere(path string) string {
+func relativeDirWarning(path string) string {
 	if _, err := os.Stat(path); path == "" || filepath.IsAbs(path) || !errors.Is(err, fs.ErrNotExist) {
 		return ""
 	}
-	whole, err := filepath.Abs(path)
+	abs, err := filepath.Abs(path)
 	if err != nil {
 		return ""
 	}
-	return fmt.Sprintf("%q is a new directory relative to the working directory: use the absolute path %s so that it is found from any directory", path, whole)
+	return fmt.Sprintf("%q is a new directory relative to the working directory: use the absolute path %s so that it is found from any directory", path, abs)
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // A path has the same meaning as in a shell, or is rejected. In want, "!" precedes the expected error.
-func TestPaths(t *testing.T) {
+func TestReadPathExpandsOrRejectsShellSyntax(t *testing.T) {
 	home, base := t.TempDir(), t.TempDir()
 	must(t, os.WriteFile(filepath.Join(base, "n1.pem"), nil, 0o600))
 	t.Chdir(t.TempDir())
@@ -62,7 +62,7 @@ func TestPaths(t *testing.T) {
 }
 
 // An existing directory with an odd name is used as it is, because it holds a node's votes.
-func TestExistingPathIsUsedAsItIs(t *testing.T) {
+func TestReadPathKeepsExistingOddName(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, odd := range []string{"~/x", `"/volume"`, "$HOME", "x "} {
 		must(t, os.MkdirAll(odd, 0o700))

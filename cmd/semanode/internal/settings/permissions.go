@@ -36,14 +36,14 @@ func permissionWarning(path string, isSecret bool) string {
 	if !read && !write || onReadOnlyDisk(path) {
 		return ""
 	}
-	can, mend := "write", "o-w"
+	can, fix := "write", "o-w"
 	switch {
 	case read && write:
-		can, mend = "read and write", "600"
+		can, fix = "read and write", "600"
 	case read:
-		can, mend = "read", "600"
+		can, fix = "read", "600"
 	}
-	return fmt.Sprintf("other users can %s %s: run chmod %s %s", can, path, mend, shellquote.Quote(path))
+	return fmt.Sprintf("other users can %s %s: run chmod %s %s", can, path, fix, shellquote.Quote(path))
 }
 
 // permissionWarnings returns the warnings for all sensitive files that flags name.

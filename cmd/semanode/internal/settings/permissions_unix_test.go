@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestExposed(t *testing.T) {
+func TestPermissionWarningDependsOnModeAndOwner(t *testing.T) {
 	for _, tc := range []struct {
 		mode   fs.FileMode
 		secret string // expected warning for a secret; "" if none

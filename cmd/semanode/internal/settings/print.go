@@ -20,7 +20,7 @@ type settingJSON struct {
 func Print(p output.Printer, flags *pflag.FlagSet, s *Sources, warnings []string) error {
 	var all []settingJSON
 	for _, key := range FileKeys(flags) {
-		all = append(all, settingJSON{key, shown(flags.Lookup(key)), s.Source(key)})
+		all = append(all, settingJSON{key, displayValue(flags.Lookup(key)), s.Source(key)})
 	}
 	if p.JSON {
 		return p.Encode(struct {
@@ -47,7 +47,7 @@ func Print(p output.Printer, flags *pflag.FlagSet, s *Sources, warnings []string
 }
 
 // displayValue returns the value of a flag with secrets hidden.
-func shown(f *pflag.Flag) string {
+func displayValue(f *pflag.Flag) string {
 	value := f.Value.String()
 	switch placeholder, _ := pflag.UnquoteUsage(f); {
 	case value != "" && hasSecret(f):

@@ -15,7 +15,7 @@ import (
 // So no flag or argument may be a secret, such as an access token.
 
 // rejectSecret returns an error if value looks like a secret. The error does not contain the value.
-func refuseSecret(f *pflag.Flag, value string) error {
+func rejectSecret(f *pflag.Flag, value string) error {
 	what := secret.Find(value)
 	if what == "" {
 		return nil
@@ -33,7 +33,7 @@ func refuseSecret(f *pflag.Flag, value string) error {
 }
 
 // rejectSecretArgs does the same for arguments, except those of the command that lock runs.
-func refuseSecretArgs(cmd *cobra.Command, args []string) error {
+func rejectSecretArgs(cmd *cobra.Command, args []string) error {
 	if cmd.Name() == "lock" {
 		args = args[:min(len(args), 1)]
 	}

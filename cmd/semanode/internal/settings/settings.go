@@ -30,12 +30,12 @@ const (
 // Sources records where the value of each flag of a command came from. In order of precedence, that is
 // the command line, an environment variable, the config file if the command has one, or the default.
 type Sources struct {
-	places        map[string]string // by flag, such as "$SEMANODE_ID" or "semanode.yaml:3"; absent for defaults
-	addressFaults map[string]error  // by flag: why its address is invalid
-	secure        string            // the first address with a scheme that implies TLS, such as https
-	Warnings      []string          // for nodes to log, and for config check to print
-	env           func(string) string
-	base          string // directory of the config file, while its paths are read
+	byFlag      map[string]string // by flag, such as "$SEMANODE_ID" or "semanode.yaml:3"; absent for defaults
+	addressErrs map[string]error  // by flag: why its address is invalid
+	tlsAddr     string            // the first address with a scheme that implies TLS, such as https
+	Warnings    []string          // for nodes to log, and for config check to print
+	env         func(string) string
+	base        string // directory of the config file, while its paths are read
 }
 
 // Warn adds a warning, unless it is empty.
@@ -59,51 +59,51 @@ func Of(cmd *cobra.Command) *Sources {
 // The flag then counts as Changed. An empty variable counts as unset, so that an inherited one can be
 // overridden. Load returns all errors, joined, as a usage error.
 func Load(cmd *cobra.Command, env func(string) string) error {
-	s := &Sources{places: map[string]string{}, addressFaults: map[string]error{}, env: env}
+	s := &Sources{byFlag: map[string]string{}, addressErrs: map[string]error{}, env: env}
 	cmd.SetContext(context.WithValue(cmd.Context(), settingsKey{}, s))
 	flags := cmd.Flags()
-	var faults []error
+	var errs []error
 	hasTTL := ttlGiven(flags)
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Changed {
-			faults = append(faults, s.reread(f))
+			errs = append(errs, s.normalizeFlag(f))
 		} else if hasTTL && (f.Name == ttlFlag || f.Name == timeoutFlag) {
 			return // the other name is on the command line, which overrides this one's variable too
 		} else if name := EnvName(f.Name); FlagOnly(cmd, f.Name) == "" && env(name) != "" {
-			faults = append(faults, s.set(flags, f, env(name), "$"+name))
+			errs = append(errs, s.set(flags, f, env(name), "$"+name))
 		}
 	})
 	if config := flags.Lookup(ConfigFlag); config != nil && config.Value.String() != "" {
-		faults = append(faults, s.load(flags, config.Value.String()))
+		errs = append(errs, s.loadFile(flags, config.Value.String()))
 	}
-	faults = append(faults, s.checkSecure(flags), mergeTTL(flags))
-	return exit.AsUsage(errors.Join(faults...))
+	errs = append(errs, s.checkTLSScheme(flags), mergeTTL(flags))
+	return exit.AsUsage(errors.Join(errs...))
 }
 
 // loadFile sets the flags that have no value yet from a config file.
-func (s *Sources) load(flags *pflag.FlagSet, path string) error {
+func (s *Sources) loadFile(flags *pflag.FlagSet, path string) error {
 	data, err := readConfig(path)
 	if err != nil {
 		return err
 	}
 	entries, err := parseConfig(path, data, flags)
-	faults := []error{err}
+	errs := []error{err}
 	s.base = filepath.Dir(path)
 	for _, e := range entries {
-		if s.places[e.key] == "" {
-			faults = append(faults, s.set(flags, flags.Lookup(e.key), e.value, fmt.Sprintf("%s:%d", path, e.line)))
+		if s.byFlag[e.key] == "" {
+			errs = append(errs, s.set(flags, flags.Lookup(e.key), e.value, fmt.Sprintf("%s:%d", path, e.line)))
 		}
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // normalizeFlag normalizes a value that was given on the command line.
-func (s *Sources) reread(f *pflag.Flag) error {
-	s.places[f.Name] = FromFlag
+func (s *Sources) normalizeFlag(f *pflag.Flag) error {
+	s.byFlag[f.Name] = FromFlag
 	if f.Value.Type() != "string" {
 		return nil
 	}
-	value, err := s.read(f, f.Value.String())
+	value, err := s.normalize(f, f.Value.String())
 	if value == f.Value.String() {
 		return err
 	}
@@ -111,31 +111,31 @@ func (s *Sources) reread(f *pflag.Flag) error {
 }
 
 // set normalizes text, sets the flag to it, and records its source.
-func (s *Sources) set(flags *pflag.FlagSet, f *pflag.Flag, text, place string) error {
-	value, err := s.read(f, text)
+func (s *Sources) set(flags *pflag.FlagSet, f *pflag.Flag, text, source string) error {
+	value, err := s.normalize(f, text)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s: %w", place, err)
+		return fmt.Errorf("%s: %w", source, err)
 	case value == "" && text != "": // the text was only a pair of quotes
 		return nil
 	}
-	s.places[f.Name] = place
+	s.byFlag[f.Name] = source
 	if err = flags.Set(f.Name, value); err == nil {
 		return nil
 	}
 	if hasSecret(f) { // the error contains the value
-		return fmt.Errorf("%s: invalid %s (value hidden)", place, f.Name)
+		return fmt.Errorf("%s: invalid %s (value hidden)", source, f.Name)
 	}
 	if invalid := (*pflag.InvalidValueError)(nil); errors.As(err, &invalid) {
 		err = invalid.Unwrap()
 	}
-	return fmt.Errorf("%s: invalid %s %q: %w", place, f.Name, secret.Suspect(output.Clip(value)), secret.SuspectError(err))
+	return fmt.Errorf("%s: invalid %s %q: %w", source, f.Name, secret.Suspect(output.Clip(value)), secret.SuspectError(err))
 }
 
 // Source returns where the value of a flag came from.
 func (s *Sources) Source(flag string) string {
-	if place := s.places[flag]; place != "" {
-		return place
+	if source := s.byFlag[flag]; source != "" {
+		return source
 	}
 	return FromDefault
 }
@@ -158,15 +158,15 @@ func (s *Sources) Locate(err error) error {
 	if !errors.As(err, &invalid) {
 		return err
 	}
-	if invalid.Field == timeoutFlag && s.places[ttlFlag] != "" {
+	if invalid.Field == timeoutFlag && s.byFlag[ttlFlag] != "" {
 		invalid.Field = ttlFlag // report the name that the user wrote
 	}
 	field, _, _ := strings.Cut(strings.ToLower(invalid.Field), "[") // Endpoints[0] in the client's configuration comes from --endpoints
 	err = s.explain(err, field)
-	switch place := s.Source(field); place {
+	switch source := s.Source(field); source {
 	case FromFlag, FromDefault:
 		return err
 	default:
-		return fmt.Errorf("%s: %w", place, err)
+		return fmt.Errorf("%s: %w", source, err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
-func TestNearestName(t *testing.T) {
+func TestNearestNameCorrectsMisspellings(t *testing.T) {
 	names := []string{"id", "data-dir", "raft-addr", "grpc-addr", "election-timeout", "log-level", "log-store"}
 	for word, want := range map[string]string{
 		"electon-timeout": "election-timeout", "ELECTION_TIMEOUT": "election-timeout", "datadir": "data-dir", "raft-adr": "raft-addr",
@@ -27,8 +27,8 @@ func TestNearestName(t *testing.T) {
 }
 
 // Locate adds the source to each validation error in a join, and changes nothing else.
-func TestLocate(t *testing.T) {
-	s := &Sources{places: map[string]string{"id": "f.yaml:1", "peers": "$SEMANODE_PEERS", "raft-addr": FromFlag}}
+func TestLocateAddsSourceToErrors(t *testing.T) {
+	s := &Sources{byFlag: map[string]string{"id": "f.yaml:1", "peers": "$SEMANODE_PEERS", "raft-addr": FromFlag}}
 	invalid := func(field string) error { return &sema.InvalidError{Field: field, Value: "v", Limit: "l"} }
 	joined := errors.Join(invalid("id"), nil, errors.Join(invalid("peers"), invalid("raft-addr")), io.EOF)
 	got := s.Locate(joined)
@@ -65,7 +65,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 	}
 	picky := &Choice{Words: []string{"a"}}
 	flags.Var(picky, "admin-token", "a `TOKEN`")
-	err := (&Sources{places: map[string]string{}}).set(flags, flags.Lookup("admin-token"), "hunter2", "$X")
+	err := (&Sources{byFlag: map[string]string{}}).set(flags, flags.Lookup("admin-token"), "hunter2", "$X")
 	if err == nil || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("got %v", err)
 	}
@@ -76,7 +76,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 }
 
 // The words that a flag accepts may be written in any case.
-func TestChoice(t *testing.T) {
+func TestChoiceIgnoresCase(t *testing.T) {
 	t.Parallel()
 	c := Choice{Value: "text", Words: []string{"text", "json"}}
 	if err := c.Set("JSON"); err != nil || c.Value != "json" {
