@@ -39,6 +39,7 @@ start with "bench/", and the locks are released at the end. --rpc-timeout limits
 the first request, the requests in flight at the end, and that release. Progress
 goes to stderr. Ctrl-C prints the result so far and exits with 1.` + output.DocsLink + "docs/benchmarks.md"
 
+// NewBench returns the bench command.
 func NewBench() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "bench",

@@ -23,7 +23,7 @@ func TestBenchLockerKeepsLockerContract(t *testing.T) {
 	try := func(l *benchLocker, want bool) {
 		t.Helper()
 		if ok, err := l.TryAcquire(ctx, "a"); err != nil || ok != want {
-			t.Errorf("%s acquires: %v, %v", l.owner, ok, err)
+			t.Errorf("TryAcquire by %s: got %v, %v, want %v", l.owner, ok, err, want)
 		}
 	}
 	must := func(errs ...error) {
@@ -44,11 +44,11 @@ func TestBenchLockerKeepsLockerContract(t *testing.T) {
 	gone := errors.New("gone")
 	cancel(gone)
 	if err := one.Lock(waiting, "a"); !errors.Is(err, gone) {
-		t.Errorf("a wait that was given up: %v", err)
+		t.Errorf("canceled Lock: got %v, want %v", err, gone)
 	}
 	must(one.Release(ctx, "a"), one.Close())
 	if err := two.Close(); err == nil {
-		t.Error("closed with a lock")
+		t.Error("Close succeeded while a lock was held")
 	}
 	must(two.Release(ctx, "a"), two.Release(ctx, "a"))
 
@@ -63,7 +63,7 @@ func TestBenchLockerKeepsLockerContract(t *testing.T) {
 		must(err)
 		try(two, true)
 		if err := one.Release(ctx, "a"); err == nil {
-			t.Error("released what was lost")
+			t.Error("Release of a lost lock succeeded")
 		}
 		must(one.Release(ctx, "a")) // the loss was already reported
 		try(one, false)

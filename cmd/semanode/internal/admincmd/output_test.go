@@ -32,7 +32,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 		text, json string
 	}{
 		{
-			"one node checks who calls and one does not",
+			"access control differs between nodes",
 			func(p output.Printer) error { return printStatus(p, mixed) },
 			"cluster c1\n\n" +
 				"ID  STATE        TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ACCESS            ERROR\n" +
@@ -46,7 +46,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 				`"warnings":["access control can be bypassed: clients of n2 have full access to the cluster, because --access-file is set only on n1"]}` + "\n",
 		},
 		{
-			"a measurement with all that can go wrong",
+			"benchmark with errors and unfinished cycles",
 			func(p output.Printer) error {
 				return printBench(p, benchJSON{load.Result{Mode: load.Handoff, Workers: 3, Rate: 0.5, Seconds: 1.5, Cycles: 3, CyclesPerSecond: 2, Samples: 1,
 					P50Ms: 1.25, P99Ms: 2, MaxMs: 1234567, Errors: 2, ErrorTexts: []string{"x\ny"}, Unfinished: 4, UnfinishedOldestMs: 0.001}, 1, 0, false})
@@ -69,7 +69,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 				`{"id":"n2","raftAddr":"h2:1","grpcAddr":"","leader":false,"state":"unreachable","term":0,"commitIndex":0,"appliedIndex":0,"error":"connection refused"}]}` + "\n",
 		},
 		{
-			"being founded",
+			"bootstrapping",
 			func(p output.Printer) error { return printStatus(p, transport.ClusterStatus{}) },
 			"cluster -\n\n" +
 				"ID  STATE  TERM  COMMITTED  APPLIED  GRPC  RAFT  MEMORY  WAITING  DISK  ERROR\n",
@@ -95,7 +95,7 @@ func TestPrintStatusAndBenchAsTextAndJSON(t *testing.T) {
 				var out strings.Builder
 				must(t, tc.print(output.Printer{W: &out, JSON: format.json}))
 				if out.String() != format.want {
-					t.Errorf("printed\n%s, want\n%s", out.String(), format.want)
+					t.Errorf("got\n%s, want\n%s", out.String(), format.want)
 				}
 			}
 		})

@@ -18,6 +18,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
+// NewStatus returns the status command.
 func NewStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "status",

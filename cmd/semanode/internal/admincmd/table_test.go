@@ -16,7 +16,7 @@ func TestShortCauseReturnsLastPartOfError(t *testing.T) {
 		`connection error: desc = "transport: authentication handshake failed: x509: certificate has expired"`: "certificate has expired",
 	} {
 		if got := shortCause(text); got != want {
-			t.Errorf("%q, want %q", got, want)
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func TestStatusColumnsStayAligned(t *testing.T) {
 						t.Errorf("%s with %d columns: a line of %d: %s", name, width, utf8.RuneCountInString(line), line)
 					}
 					if before := string([]rune(line)[:last+2]); !strings.HasSuffix(before, "  ") {
-						t.Errorf("%s with %d columns: its last column begins elsewhere in %q", name, width, line)
+						t.Errorf("%s with %d columns: the last column is misaligned in %q", name, width, line)
 					}
 				}
 			}

@@ -25,6 +25,7 @@ import (
 	"github.com/semanode/sema/internal/webui"
 )
 
+// NewUI returns the ui command.
 func NewUI() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "ui",

@@ -15,6 +15,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
+// DefaultEndpoint is the default of --endpoints, and the address of the first node of "semanode dev".
 const DefaultEndpoint = "127.0.0.1:7362"
 
 // Flags holds the flags shared by the commands that call a cluster: where to connect, how long to

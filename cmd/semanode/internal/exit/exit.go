@@ -16,7 +16,7 @@ const (
 	Success  = 0
 	Failure  = 1
 	Usage    = 2
-	Rejected = 3
+	Rejected = 3 // the lock is busy, not held or not found
 	Removed  = 4 // serve only: the node was removed from its cluster
 
 	// These belong to lock, which otherwise exits with the code of its command.
@@ -28,6 +28,7 @@ const (
 	Signaled      = 128 // plus the signal number
 )
 
+// Usagef formats an error with the exit code [Usage].
 func Usagef(format string, args ...any) error { return AsUsage(fmt.Errorf(format, args...)) }
 
 // AsUsage gives err the exit code [Usage]. It returns nil if err is nil.
@@ -54,13 +55,13 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// silent reports whether err ends the process without a message.
+// IsSilent reports whether err ends the process without a message.
 func IsSilent(err error) bool {
 	var e *Error
 	return err == nil || errors.As(err, &e) && e.Err == nil
 }
 
-// exitCode returns the exit code for err.
+// Code returns the exit code for err.
 func Code(err error) int {
 	var e *Error
 	switch {

@@ -21,13 +21,13 @@ func TestCompatibleAppliesSmallestPermitLimit(t *testing.T) {
 		{"two of four", []sema.Terms{four}, four, true},
 		{"the last of four", []sema.Terms{four, four, four}, four, true},
 		{"the fifth of four", []sema.Terms{four, four, four, four}, four, false},
-		{"the strictest counts", []sema.Terms{four, four}, sema.Terms{Permits: 2}, false},
+		{"the smallest limit applies", []sema.Terms{four, four}, sema.Terms{Permits: 2}, false},
 		{"readers", []sema.Terms{reader, reader}, reader, true},
 		{"a writer", []sema.Terms{reader}, sema.Terms{}, false},
 		{"heavy readers", []sema.Terms{{Shared: true, Weight: sema.MaxPermits}}, sema.Terms{Shared: true, Weight: sema.MaxPermits}, true},
 	} {
 		if got := compatible(tc.holds, tc.other); got != tc.want {
-			t.Errorf("%s: %v", tc.name, got)
+			t.Errorf("%s: got %v, want %v", tc.name, got, tc.want)
 		}
 	}
 }
@@ -49,8 +49,8 @@ func TestEnclosingHoldsAreReadFromEnvironment(t *testing.T) {
 	}{
 		{"none", nil, nil},
 		{"two", env, holds{first, second}},
-		{"by somebody who tells one", map[string]string{"SEMA_NAME": "a", "SEMA_TOKEN": "7", "SEMA_OWNER": "me"}, holds{{"a", 7, "me"}}},
-		{"something else", map[string]string{holdsEnv: "a a/b/c a/1/%zz a/1", "SEMA_TOKEN": "mine"}, nil},
+		{"only the innermost is given", map[string]string{"SEMA_NAME": "a", "SEMA_TOKEN": "7", "SEMA_OWNER": "me"}, holds{{"a", 7, "me"}}},
+		{"malformed entries", map[string]string{holdsEnv: "a a/b/c a/1/%zz a/1", "SEMA_TOKEN": "mine"}, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			got := enclosingHolds(func(key string) string { return tc.env[key] })

@@ -15,6 +15,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
+// NewList returns the list command.
 func NewList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "list [PREFIX]",

@@ -58,6 +58,7 @@ Exit codes: CMD's exit code (128+n if signal n terminated it), or one of these
   2      usage error
   1      any other failure` + output.DocsLink + "docs/cli.md"
 
+// NewLock returns the lock command.
 func NewLock() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "lock NAME [flags] [--] CMD ARGS...",

@@ -24,7 +24,7 @@ func TestPrintLocksAsTextAndJSON(t *testing.T) {
 		text, json string
 	}{
 		{
-			"no hold",
+			"not held",
 			func(p output.Printer) error {
 				return printInfo(p, sema.Info{Status: sema.ReleasedInTheMeanTime, Name: "a"})
 			},
@@ -32,7 +32,7 @@ func TestPrintLocksAsTextAndJSON(t *testing.T) {
 			`{"status":"RELEASED_IN_THE_MEAN_TIME","name":"a","owner":"","timeout":"0s","waiting":0}` + "\n",
 		},
 		{
-			"another time zone, and a name that HTML would not like",
+			"other time zone and HTML characters",
 			func(p output.Printer) error {
 				return printInfo(p, sema.Info{Status: sema.Acquired, Name: "<a&b>", Owner: "ö", Timeout: 90 * time.Second, Token: 1<<63 + 1, CreatedAt: at})
 			},
@@ -40,7 +40,7 @@ func TestPrintLocksAsTextAndJSON(t *testing.T) {
 			`{"status":"ACQUIRED","name":"<a&b>","owner":"ö","timeout":"1m30s","token":"9223372036854775809","createdAt":"2026-01-02T03:04:05.000006Z","waiting":0}` + "\n",
 		},
 		{
-			"a hold with a line",
+			"lock with waiters",
 			func(p output.Printer) error {
 				return printDescription(p, description{info: sema.Info{Status: sema.OwnedBySomeoneElse, Name: "a", Owner: "x", Timeout: time.Second, Token: 7, Waiting: 12},
 					line: []sema.Ticket{{Position: 1, Owner: "bob", Since: at}, {Position: 2, Owner: "carol", Since: at}}})
@@ -51,7 +51,7 @@ func TestPrintLocksAsTextAndJSON(t *testing.T) {
 				`{"position":1,"owner":"bob","since":"2026-01-02T03:04:05.000006Z"},{"position":2,"owner":"carol","since":"2026-01-02T03:04:05.000006Z"}]}` + "\n",
 		},
 		{
-			"a list with a line",
+			"list with waiters",
 			func(p output.Printer) error {
 				return printList(p, []description{{info: sema.Info{Status: sema.OwnedBySomeoneElse, Name: "a", Owner: "x", Timeout: time.Second, Token: 7, Waiting: 1, ExpiresAt: at},
 					line: []sema.Ticket{{Position: 1, Owner: "bob", Since: at}}}})
@@ -63,7 +63,7 @@ func TestPrintLocksAsTextAndJSON(t *testing.T) {
 				`{"position":1,"owner":"bob","since":"2026-01-02T03:04:05.000006Z"}]}]}` + "\n",
 		},
 		{
-			"several hold",
+			"several holders",
 			func(p output.Printer) error {
 				return printDescription(p, description{info: ann, holders: []sema.Info{ann, cleo}, line: []sema.Ticket{{Position: 1, Owner: "bob", Since: at, Terms: sema.Terms{Shared: true}}}})
 			},
@@ -76,7 +76,7 @@ func TestPrintLocksAsTextAndJSON(t *testing.T) {
 				`"waiting":1,"line":[{"position":1,"owner":"bob","since":"2026-01-02T03:04:05.000006Z","weight":1,"shared":true}]}` + "\n",
 		},
 		{
-			"a list with several that hold one",
+			"list with several holders",
 			func(p output.Printer) error {
 				return printList(p, []description{{info: sema.Info{Name: "b", Owner: "x", Timeout: time.Second, Token: 9, ExpiresAt: at}}, {info: ann, holders: []sema.Info{ann}}})
 			},
@@ -98,7 +98,7 @@ func TestPrintLocksAsTextAndJSON(t *testing.T) {
 				var out strings.Builder
 				must(t, tc.print(output.Printer{W: &out, JSON: format.json}))
 				if out.String() != format.want {
-					t.Errorf("printed\n%s, want\n%s", out.String(), format.want)
+					t.Errorf("got\n%s, want\n%s", out.String(), format.want)
 				}
 			}
 		})
@@ -116,7 +116,7 @@ func TestPrintReturnsWriteError(t *testing.T) {
 			"released": func() error { return printReleased(p, "a", 1, true) },
 		} {
 			if err := print(); err == nil {
-				t.Errorf("%s with json %v does not say that it failed", name, json)
+				t.Errorf("%s with JSON %v: got no error, want the write error", name, json)
 			}
 		}
 	}

@@ -65,6 +65,6 @@ func TestDiffEventsInfersEventsFromStates(t *testing.T) {
 		}
 	}
 	if got := diffEvents(free, held(nil, a), nil, false); !regexp.MustCompile("^held by a since 2026-").MatchString(got[0]) {
-		t.Errorf("at the beginning: %q", got)
+		t.Errorf("initial state: got %q, want the holder and the time", got)
 	}
 }

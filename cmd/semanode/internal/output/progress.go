@@ -8,17 +8,17 @@ import (
 	"github.com/semanode/sema/internal/telemetry/asynclog"
 )
 
-// A notifier writes progress messages without blocking. A direct write blocks while a pipe is full, or after Ctrl-S in
+// A Notifier writes progress messages without blocking. A direct write blocks while a pipe is full, or after Ctrl-S in
 // a terminal, and must not delay a process that has to stop a command before its lock expires.
 type Notifier struct{ w *asynclog.Writer }
 
-// newNotifier returns a notifier that writes to w.
+// NewNotifier returns a Notifier that writes to w.
 func NewNotifier(w io.Writer) Notifier { return Notifier{asynclog.NewWriter(w)} }
 
-// say queues a line. It never blocks.
+// Println queues a line. It never blocks.
 func (n Notifier) Println(line string) { fmt.Fprintln(n.w, line) }
 
-// close waits briefly for the queued lines to be written.
+// Flush waits briefly for the queued lines to be written.
 func (n Notifier) Flush() { n.w.Flush(300 * time.Millisecond) }
 
 // NewProgress returns a function that prints a percentage to w, at most once per second.

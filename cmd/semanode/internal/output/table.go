@@ -24,6 +24,7 @@ type Table struct {
 	rows  [][]string
 }
 
+// Table returns an empty table. Call Flush to print it.
 func (p Printer) Table() *Table {
 	t := &Table{w: p.W, width: p.Width}
 	if t.width == 0 && IsTerminal(p.W) {

@@ -38,6 +38,7 @@ type TermsJSON struct {
 	AtLeast string `json:"atLeast,omitempty"`
 }
 
+// TermsToJSON converts t, and spells out a weight or permit limit of 1.
 func TermsToJSON(t sema.Terms) TermsJSON {
 	out := TermsJSON{Weight: max(1, t.Weight), Shared: t.Shared}
 	if !t.Shared {

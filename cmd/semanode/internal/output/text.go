@@ -23,6 +23,7 @@ func OneLine(err error) string {
 	return line.String()
 }
 
+// Count formats n with a noun in the singular or plural.
 func Count(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
@@ -47,6 +48,7 @@ func Clip(text string) string {
 	return strings.ToValidUTF8(text, "\uFFFD")
 }
 
+// Time formats t in UTC, as RFC 3339.
 func Time(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // DocsLink starts the last paragraph of a help text. Append the path of a page in the repository.

@@ -33,7 +33,7 @@ func TestAdvertiseChoosesAddressInCertificate(t *testing.T) {
 		cfg := cluster.Config{ID: "n1", GRPCAddr: tc.addr, GRPCAdvertise: tc.flag}
 		got := advertise(t.Context(), &cfg, pair.Leaf, func(context.Context, string) ([]string, error) { return []string{"10.0.0.1"}, nil })
 		if (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) || cfg.GRPCAdvertise != tc.advertised {
-			t.Errorf("%+v: %q, and it tells %q", tc, got, cfg.GRPCAdvertise)
+			t.Errorf("%+v: got warning %q and advertised address %q", tc, got, cfg.GRPCAdvertise)
 		}
 	}
 }

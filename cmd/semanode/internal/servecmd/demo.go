@@ -20,6 +20,7 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
+// NewDemo returns the demo command.
 func NewDemo() *cobra.Command {
 	var d demo
 	cmd := &cobra.Command{

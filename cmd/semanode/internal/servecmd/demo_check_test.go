@@ -19,20 +19,20 @@ func TestDemoCheckDetectsViolations(t *testing.T) {
 		do   func(l *demoCheck)
 		want string // expected failure line
 	}{
-		{"nothing wrong", func(*demoCheck) {}, ""},
-		{"two at once", func(l *demoCheck) {
+		{"no violation", func(*demoCheck) {}, ""},
+		{"overlap", func(l *demoCheck) {
 			counter := l.enter(0, 7)
 			section(l, 8)
 			counter.Add(1)
 			l.exitTimer(0, true)
 		}, "FAIL  mutual exclusion: 1 critical sections overlapped"},
-		{"an update lost", func(l *demoCheck) {
+		{"lost update", func(l *demoCheck) {
 			section(l, 7)
 			l.slots[0].counter.Add(-1)
 		}, "FAIL  no lost updates: 3 increments, counter at 2"},
-		{"a token falls", func(l *demoCheck) { section(l, 1) }, "FAIL  fencing tokens increased from 5 to 1: 1 out of order"},
-		{"a token repeats", func(l *demoCheck) { section(l, 6) }, "FAIL  fencing tokens increased from 5 to 6: 1 out of order"},
-		{"nothing ran after the death of the leader", func(l *demoCheck) { l.leaderDied() }, "FAIL  2 critical sections ran, 0 of them after the leader was killed"},
+		{"decreasing token", func(l *demoCheck) { section(l, 1) }, "FAIL  fencing tokens increased from 5 to 1: 1 out of order"},
+		{"repeated token", func(l *demoCheck) { section(l, 6) }, "FAIL  fencing tokens increased from 5 to 6: 1 out of order"},
+		{"no progress after the failover", func(l *demoCheck) { l.leaderDied() }, "FAIL  2 critical sections ran, 0 of them after the leader was killed"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := newDemoCheck(1)
@@ -42,11 +42,11 @@ func TestDemoCheckDetectsViolations(t *testing.T) {
 			var out strings.Builder
 			err := l.summary(&out)
 			if failed := tc.want != ""; errors.Is(err, errDemo) != failed {
-				t.Errorf("summary returns %v", err)
+				t.Errorf("summary: got %v, want failure %v", err, failed)
 			}
 			expectContains(t, out.String(), tc.want)
 			if strings.Count(out.String(), "FAIL") > 1 {
-				t.Errorf("it finds more than one fault:\n%s", out.String())
+				t.Errorf("got more than one failure:\n%s", out.String())
 			}
 		})
 	}
@@ -60,7 +60,7 @@ func TestDemoCheckKeepsLongestPause(t *testing.T) {
 	l.lastEnd = start.Add(6 * time.Second)
 	l.notePause(start.Add(7 * time.Second)) // a shorter pause
 	if l.pause != 2*time.Second || !l.pauseBegan.Equal(start.Add(3*time.Second)) {
-		t.Errorf("the longest pause is %v from %v", l.pause, l.pauseBegan.Sub(start))
+		t.Errorf("got a longest pause of %v at %v, want 2s at 3s", l.pause, l.pauseBegan.Sub(start))
 	}
 }
 
@@ -81,7 +81,7 @@ func TestDemoCheckAllowsOneSectionPerSlot(t *testing.T) {
 	l.enter(1, 9)
 	l.enter(1, 10)
 	if err := l.summary(&out); !errors.Is(err, errDemo) {
-		t.Errorf("two in a slot: %v", err)
+		t.Errorf("overlap in a slot: got %v, want errDemo", err)
 	}
 	expectContains(t, out.String(), "FAIL  at most 2 concurrent holders: 1 critical sections overlapped in a slot")
 }

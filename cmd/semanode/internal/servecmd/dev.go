@@ -20,6 +20,7 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
+// NewDev returns the dev command.
 func NewDev(name string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "dev",

@@ -73,6 +73,7 @@ type serveFlags struct {
 	log         *logFlags
 }
 
+// NewServe returns the serve command.
 func NewServe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "serve --id ID --data-dir DIR --raft-addr HOST:PORT --grpc-addr HOST:PORT --peers LIST",

@@ -26,7 +26,7 @@ func TestHangupDuringStartupIsDeferred(t *testing.T) {
 func TestRemovedNodeHasOwnExitCode(t *testing.T) {
 	t.Parallel()
 	if code := exit.Code(fmt.Errorf("node n1 ended: %w", cluster.ErrRemoved)); code != exit.Removed {
-		t.Errorf("it exits with %d", code)
+		t.Errorf("got exit code %d, want %d", code, exit.Removed)
 	}
 }
 

@@ -69,12 +69,8 @@ func (l tracingLog) Error(err error, msg string, _ ...any) {
 	l.log.Error("invalid OpenTelemetry variable ($OTEL_...)", "at", msg, "error", err)
 }
 
-func (l tracingLog) Init(logr.RuntimeInfo) {}
-
-func (l tracingLog) Enabled(int) bool { return false }
-
-func (l tracingLog) Info(int, string, ...any) {}
-
+func (l tracingLog) Init(logr.RuntimeInfo)          {}
+func (l tracingLog) Enabled(int) bool               { return false }
+func (l tracingLog) Info(int, string, ...any)       {}
 func (l tracingLog) WithValues(...any) logr.LogSink { return l }
-
-func (l tracingLog) WithName(string) logr.LogSink { return l }
+func (l tracingLog) WithName(string) logr.LogSink   { return l }

@@ -50,7 +50,7 @@ func TestTracingFollowsOTELVariables(t *testing.T) {
 			provider, end, err := openTracing(t.Context(), os.Getenv, "n1", hclog.NewNullLogger())
 			must(t, err)
 			if (provider != nil) != (tc.want != "") {
-				t.Fatalf("there are traces: %v", provider != nil)
+				t.Fatalf("tracing enabled: got %v, want %v", provider != nil, tc.want != "")
 			}
 			if provider == nil {
 				return
@@ -77,6 +77,6 @@ func TestTracingHidesPasswords(t *testing.T) {
 	must(t, err)
 	end()
 	if got := log.String(); !strings.Contains(got, "parse headers") || strings.Contains(got, "horse") {
-		t.Errorf("the log has %q", got)
+		t.Errorf("got log %q, want the error without the value", got)
 	}
 }

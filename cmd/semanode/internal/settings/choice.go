@@ -36,7 +36,7 @@ func AddChoice(cmd *cobra.Command, c *Choice, name, short, usage string) {
 	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(c.Words, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// addOutput adds --output to cmd. Once the flags are parsed, the returned function returns a printer for that format.
+// AddOutput adds --output to cmd. Once the flags are parsed, the returned function returns a printer for that format.
 func AddOutput(cmd *cobra.Command) func() output.Printer {
 	format := Choice{Value: "text", Words: []string{"text", "json"}}
 	AddChoice(cmd, &format, "output", "o", "output `FORMAT`")

@@ -52,33 +52,33 @@ func TestParseConfigReportsAllErrors(t *testing.T) {
 		{"unknown key", "id: n1\nelecton-timeout: 1s", []string{`f:2: unknown key "electon-timeout": did you mean "election-timeout"?`}},
 		{"another spelling", "dataDir: d\nraft_addr: a:1", []string{`f:1: unknown key "dataDir": did you mean "data-dir"?`, `f:2: unknown key "raft_addr": did you mean "raft-addr"?`}},
 		{"a variable", "SEMANODE_ID: n1", []string{`unknown key "SEMANODE_ID": did you mean "id"?`}},
-		{"nothing like it", "colour: red", []string{`f:1: unknown key "colour"`}},
-		{"no setting", "config: g\nhelp: true", []string{`f:1: unknown key "config"`, `f:2: unknown key "help"`}},
+		{"no similar key", "colour: red", []string{`f:1: unknown key "colour"`}},
+		{"flag that is not a setting", "config: g\nhelp: true", []string{`f:1: unknown key "config"`, `f:2: unknown key "help"`}},
 		{"a long key", strings.Repeat("x", 1000) + ": 1", []string{"(1000 bytes)"}},
 		{"twice", "id: n1\npeers: x\nid: n2", []string{`f:3: duplicate key "id", first set on line 1`}},
 		{"several", "id: n1\nid: n2\nx: 1\nlog-level:\nlog-format: [a]", []string{"f:2: ", `f:3: unknown key "x"`, "f:4: invalid log-level: missing value", "f:5: invalid log-format: want a single value"}},
 		{"a list in a list", "peers: [[a]]", []string{"f:1: invalid peers: line 1: want a single value"}},
 		{"a comma", "peers:\n  - n1=a:1\n  - n2=b:2,n3=c:3", []string{"f:2: invalid peers: line 3: a list item must not contain a comma"}},
 		{"an = in an id", "peers: {a=b: c:1}", []string{"f:1: invalid peers: line 1: a key must not contain ="}},
-		{"key of keys", "? {a: b}\n: c", []string{"f:1: invalid key"}},
+		{"mapping as key", "? {a: b}\n: c", []string{"f:1: invalid key"}},
 		{"an alias", "id: &x n1\ncluster-name: *x", []string{"f:2: invalid cluster-name: YAML aliases are not supported"}},
 		{"an unknown alias", "id: *x", []string{"f:1: a value that begins with *"}},
 		{"a tag", "id: !!str n1", []string{"f:1: invalid id: YAML tags are not supported"}},
 		{"a merge", "<<: {id: n1}", []string{`f:1: unknown key "<<"`}},
-		{"a list of all", "- id", []string{"f:1: want one setting per line"}},
+		{"top-level list", "- id", []string{"f:1: want one setting per line"}},
 		{"a word", "id", []string{"f:1: want one setting per line"}},
 		{"two documents", "id: n1\n---\nid: n2", []string{"unexpected second YAML document"}},
-		{"no YAML", "id: n1\n\tpeers: x", []string{"f:2: the line is indented with a tab"}},
+		{"tab", "id: n1\n\tpeers: x", []string{"f:2: the line is indented with a tab"}},
 		{"an open bracket", "peers: [", []string{"f:"}},
-		{"no text", "id: \x00", []string{"f:1: the file contains control characters"}},
-		{"no UTF-8", "id: n1\npeers: \xff", []string{"f:2: byte 0xFF"}},
+		{"control character", "id: \x00", []string{"f:1: the file contains control characters"}},
+		{"invalid UTF-8", "id: n1\npeers: \xff", []string{"f:2: byte 0xFF"}},
 		{"depth", "peers: " + strings.Repeat("[", 20000), []string{"f:"}},
-		{"billions", "id: &a [x,x]\npeers: &b [*a,*a]\ncluster-name: [*b,*b]", []string{"f:1: invalid id", "f:2: invalid peers", "YAML aliases are not supported"}},
+		{"alias expansion", "id: &a [x,x]\npeers: &b [*a,*a]\ncluster-name: [*b,*b]", []string{"f:1: invalid id", "f:2: invalid peers", "YAML aliases are not supported"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := parseConfig("f", []byte(tc.text), nodeFlags())
 			if err == nil {
-				t.Fatal("no fault")
+				t.Fatal("got no error")
 			}
 			expectContains(t, err.Error(), tc.want...)
 		})
@@ -100,7 +100,7 @@ func FuzzConfigFile(f *testing.F) {
 		entries, err := parseConfig("f", data, flags)
 		if err != nil {
 			if err.Error() == "" || errors.Unwrap(err) == err {
-				t.Errorf("an error without a word")
+				t.Errorf("got an empty or self-wrapping error")
 			}
 			return
 		}

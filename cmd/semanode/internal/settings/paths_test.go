@@ -2,6 +2,7 @@ package settings
 
 import (
 	"os"
+	"os/user"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,6 +12,8 @@ import (
 func TestReadPathExpandsOrRejectsShellSyntax(t *testing.T) {
 	home, base := t.TempDir(), t.TempDir()
 	must(t, os.WriteFile(filepath.Join(base, "n1.pem"), nil, 0o600))
+	root, err := user.Lookup("root")
+	must(t, err)
 	t.Chdir(t.TempDir())
 	must(t, os.Mkdir("here", 0o700))
 	for _, tc := range []struct{ text, want string }{
@@ -21,7 +24,7 @@ func TestReadPathExpandsOrRejectsShellSyntax(t *testing.T) {
 		{"n1.pem", filepath.Join(base, "n1.pem")}, // relative to the config file
 		{"~", home},
 		{"~/x", home + "/x"},
-		{"~root/x", "/root/x"},
+		{"~" + root.Username + "/x", filepath.Join(root.HomeDir, "x")},
 		{"~nobody-of-this-name/x", "!cannot expand ~nobody-of-this-name"},
 		{"x~", "x~"},
 		{`"/volume"`, "!quotes"},

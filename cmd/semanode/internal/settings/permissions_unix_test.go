@@ -35,19 +35,19 @@ func TestPermissionWarningDependsOnModeAndOwner(t *testing.T) {
 		}
 	}
 	if got := permissionWarning(filepath.Join(t.TempDir(), "none"), true) + permissionWarning("", true) + permissionWarning(t.TempDir(), true); got != "" {
-		t.Errorf("of what is no file: %s", got)
+		t.Errorf("not a regular file: got %q, want no warning", got)
 	}
 	// Kubernetes mounts a secret as a link to a file that belongs to root and has mode 0644.
 	path := writeMode(t, "x", 0o644)
 	link := path + ".link"
 	must(t, os.Symlink(path, link))
 	if permissionWarning(link, true) == "" {
-		t.Error("nothing is said of a link to a file of one's own")
+		t.Error("got no warning for a link to the user's own file")
 	}
 	if os.Geteuid() == 0 {
 		must(t, os.Chown(path, 12345, 12345))
 		if got := permissionWarning(link, true); got != "" {
-			t.Errorf("of a file that somebody else has to mend: %s", got)
+			t.Errorf("another user's file: got %q, want no warning", got)
 		}
 	}
 }

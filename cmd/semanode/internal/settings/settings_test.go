@@ -60,7 +60,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 		must(t, Print(output.Printer{W: &out, JSON: json}, flags, &Sources{}, nil))
 		expectContains(t, out.String(), "(secret)", "/etc/key.pem")
 		if strings.Contains(out.String(), "hunter2") {
-			t.Errorf("shows %s", out.String())
+			t.Errorf("output contains the secret: %s", out.String())
 		}
 	}
 	picky := &Choice{Words: []string{"a"}}

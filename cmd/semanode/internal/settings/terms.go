@@ -41,6 +41,7 @@ func (t *TermsFlags) Given() bool {
 	return slices.ContainsFunc([]string{"permits", "weight", "shared", "at-least"}, t.flags.Changed)
 }
 
+// Terms returns the values of the flags in canonical form.
 func (t *TermsFlags) Terms() sema.Terms {
 	terms := sema.Terms{Permits: t.permits, Weight: t.weight, Shared: t.shared, AtLeast: t.AtLeast}
 	if t.shared {
