@@ -91,15 +91,19 @@ type benchCmd struct {
 func (b *benchCmd) validate() error {
 	var clients, timeoutErr, modeErr error
 	if b.clients < 1 || b.clients > min(max(b.config.Workers, 1), maxBenchClients) {
-		clients = &sema.InvalidError{Field: "clients", Value: strconv.Itoa(b.clients), Limit: fmt.Sprintf("1 to %d, and at most --workers", maxBenchClients)}
+		clients = &sema.InvalidError{Field: "clients", Value: strconv.Itoa(b.clients),
+			Limit: fmt.Sprintf("1 to %d, and at most --workers", maxBenchClients)}
 	}
 	if b.conn.Timeout <= 0 || b.conn.Timeout > load.MaxDuration {
-		timeoutErr = &sema.InvalidError{Field: "rpc-timeout", Value: b.conn.Timeout.String(), Limit: fmt.Sprintf("more than 0, at most %v", load.MaxDuration)}
+		timeoutErr = &sema.InvalidError{Field: "rpc-timeout", Value: b.conn.Timeout.String(),
+			Limit: fmt.Sprintf("more than 0, at most %v", load.MaxDuration)}
 	}
 	if terms := b.terms.Terms(); !terms.Exclusive() && (b.config.Mode == load.Poll || b.config.Mode == load.Mixed) {
-		modeErr = settings.Invalid("mode", b.config.Mode, "cycle, handoff or touch when --permits or --shared is set: the other modes need an exclusive lock")
+		modeErr = settings.Invalid("mode", b.config.Mode,
+			"cycle, handoff or touch when --permits or --shared is set: the other modes need an exclusive lock")
 	}
-	return errors.Join(b.config.Validate(), clients, settings.ValidateProcessors(b.processors), sema.ValidateTimeout(b.ttl), b.terms.Validate(), modeErr, timeoutErr)
+	return errors.Join(b.config.Validate(), clients, settings.ValidateProcessors(b.processors),
+		sema.ValidateTimeout(b.ttl), b.terms.Validate(), modeErr, timeoutErr)
 }
 
 // run runs the benchmark and prints the result, even if it was interrupted.
@@ -126,7 +130,8 @@ func (b *benchCmd) run(cmd *cobra.Command) (err error) {
 		b.config.Progress = func(p load.Progress) { t.Println(b.progressLine(p)) }
 	}
 	result, err := load.Run(cmd.Context(), b.config, func(worker int) (load.Locker, error) {
-		return newBenchLocker(clients[worker%len(clients)].Client, fmt.Sprintf("%s/%d", b.config.Prefix, worker), b.ttl, b.terms.Terms()), nil
+		return newBenchLocker(clients[worker%len(clients)].Client,
+			fmt.Sprintf("%s/%d", b.config.Prefix, worker), b.ttl, b.terms.Terms()), nil
 	})
 	if result.Workers == 0 { // nothing was measured
 		return err

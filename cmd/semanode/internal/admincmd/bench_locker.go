@@ -75,7 +75,8 @@ func (l *benchLocker) Release(ctx context.Context, name string) error {
 func (l *benchLocker) Lock(ctx context.Context, name string) error {
 	lockCtx, cancelLock := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { cancelLock(context.Cause(ctx)) })
-	lock, err := l.client.Lock(lockCtx, name, client.LockOptions{Owner: l.owner, Timeout: l.ttl, Permits: l.terms.Permits, Shared: l.terms.Shared})
+	lock, err := l.client.Lock(lockCtx, name,
+		client.LockOptions{Owner: l.owner, Timeout: l.ttl, Permits: l.terms.Permits, Shared: l.terms.Shared})
 	stop()
 	l.waited = name
 	if err != nil {

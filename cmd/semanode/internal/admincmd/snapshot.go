@@ -150,7 +150,8 @@ func printBackup(p output.Printer, b backupJSON) error {
 	}
 	fmt.Fprintln(p.W) // a write error also fails the Flush below
 	t = p.Table()
-	full := slices.ContainsFunc(*b.Semaphores, func(h savedHold) bool { return h.Holders != nil }) // optional columns, as in the list command
+	// Optional columns, as in the list command.
+	full := slices.ContainsFunc(*b.Semaphores, func(h savedHold) bool { return h.Holders != nil })
 	row := func(terms, slots string, cells ...string) {
 		if full {
 			cells = append(cells, terms, slots)
@@ -160,14 +161,16 @@ func printBackup(p output.Printer, b backupJSON) error {
 	row("TERMS", "SLOTS", "NAME", "OWNER", "TOKEN", "TIMEOUT", "LEFT", "WAITING")
 	for _, s := range *b.Semaphores {
 		if s.Holders == nil {
-			row(output.Terms(sema.Terms{}), "0", output.Quote(s.Name), output.Quote(s.Owner), s.Token, s.Timeout, s.Left, strconv.Itoa(s.Waiting))
+			row(output.Terms(sema.Terms{}), "0", output.Quote(s.Name), output.Quote(s.Owner),
+				s.Token, s.Timeout, s.Left, strconv.Itoa(s.Waiting))
 		}
 		first, waiting := output.Quote(s.Name), strconv.Itoa(s.Waiting)
 		for _, h := range s.Holders {
 			if h.Finished {
 				h.Left = "finished, kept for " + h.Left
 			}
-			row(output.Terms(h.info.Sharing().Terms), output.Slots(h.info), first, output.Quote(h.Owner), h.Token, h.Timeout, h.Left, waiting)
+			row(output.Terms(h.info.Sharing().Terms), output.Slots(h.info), first,
+				output.Quote(h.Owner), h.Token, h.Timeout, h.Left, waiting)
 			first, waiting = "  and", ""
 		}
 	}

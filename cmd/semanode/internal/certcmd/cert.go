@@ -67,7 +67,8 @@ func addCertFlags(cmd *cobra.Command, validity time.Duration) *certFlags {
 	cmd.Flags().StringVar(&f.dir, "dir", ".", "output `DIR`, created if missing")
 	cmd.Flags().DurationVar(&f.validity, "validity", validity, "certificate lifetime, 1m or more")
 	cmd.Flags().BoolVar(&f.force, "force", false, "overwrite existing files")
-	cmd.Flags().BoolVar(&f.keep, "keep", false, "keep existing files, but renew a certificate that lacks a --host or is in the last third of its lifetime")
+	cmd.Flags().BoolVar(&f.keep, "keep", false,
+		"keep existing files, but renew a certificate that lacks a --host or is in the last third of its lifetime")
 	return f
 }
 
@@ -173,7 +174,9 @@ func (f *certFlags) issue(cmd *cobra.Command, r pki.Request) error {
 		return err
 	}
 	if !isFileName(r.Name) || r.Name == caName || strings.HasSuffix(r.Name, "-key") {
-		return &sema.InvalidError{Field: "name", Value: r.Name, Limit: "1 to 64 of a-z A-Z 0-9 . _ - @, not " + strconv.Quote(caName) + ", and not ending in -key, which is reserved for key files"}
+		return &sema.InvalidError{Field: "name", Value: r.Name,
+			Limit: "1 to 64 of a-z A-Z 0-9 . _ - @, not " + strconv.Quote(caName) +
+				", and not ending in -key, which is reserved for key files"}
 	}
 	if f.ca == "" {
 		f.ca = filepath.Join(f.dir, caName+".pem")

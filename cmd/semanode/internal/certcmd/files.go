@@ -72,7 +72,8 @@ func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 	if err == nil {
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM(textfile.Plain(ca))
-		_, err = cert.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: cert.NotAfter, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+		_, err = cert.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: cert.NotAfter,
+			KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 		if err != nil {
 			return false, exit.Usagef("%s was not issued by the CA in %s: use --force to overwrite it", path, f.ca)
 		}
@@ -88,7 +89,8 @@ func (f *certFlags) isCurrent(cmd *cobra.Command, r pki.Request) (bool, error) {
 		return true, nil
 	}
 	if _, err := readAuthority(f.ca, f.caKey); err != nil && left > 0 && !lacks {
-		cmd.PrintErrf("semanode: %s expires at %s and cannot be renewed without the CA: %v\n", path, cert.NotAfter.UTC().Format(time.RFC3339), err)
+		cmd.PrintErrf("semanode: %s expires at %s and cannot be renewed without the CA: %v\n",
+			path, cert.NotAfter.UTC().Format(time.RFC3339), err)
 		return true, nil
 	}
 	return false, nil

@@ -85,7 +85,8 @@ func writeToken(cmd *cobra.Command, token access.Token, out string, force bool) 
 		if to, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", file.Fd())); err == nil {
 			path = shellquote.Quote(to)
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "semanode: other users can read the token file: run chmod 600 %s, or use --out to create a private file\n\n", path)
+		fmt.Fprintf(cmd.ErrOrStderr(),
+			"semanode: other users can read the token file: run chmod 600 %s, or use --out to create a private file\n\n", path)
 	}
 	return nil
 }

@@ -19,7 +19,8 @@ func forkZombie() (int, error) {
 	defer runtime.UnlockOSThread()
 	all, was := ^uint64(0), uint64(0) // the child has no Go runtime to handle signals, so block them all
 	mask := func(set, old *uint64) {
-		_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(set)), uintptr(unsafe.Pointer(old)), 8, 0, 0)
+		_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK,
+			uintptr(unsafe.Pointer(set)), uintptr(unsafe.Pointer(old)), 8, 0, 0)
 	}
 	mask(&all, &was)
 	pid, errno := cloneAndExit()

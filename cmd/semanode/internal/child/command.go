@@ -110,7 +110,8 @@ func startError(name string, err error) error {
 // shellHint returns advice to append to the error for a missing program, if name is shell syntax (a
 // builtin, or "a && b") or a mistyped flag.
 func shellHint(name string) string {
-	shells := strings.Fields(". [[ alias bg cd command eval exec export fg function if for set shopt source trap ulimit umask unset until wait while")
+	shells := strings.Fields(". [[ alias bg cd command eval exec export fg function if for " +
+		"set shopt source trap ulimit umask unset until wait while")
 	switch {
 	case strings.ContainsAny(name, " =;&|<>(){}") || slices.Contains(shells, name):
 		return "; to use shell syntax or builtins, run sh -c 'COMMANDS'"

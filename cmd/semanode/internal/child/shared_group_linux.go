@@ -142,7 +142,8 @@ func wakeAfter(d time.Duration) (undo func(), err error) {
 		_              [56]byte // padding, enough for every architecture
 	}{signal: int32(unix.SIGCONT)} // SIGEV_SIGNAL is 0
 	var timer int32
-	if _, _, errno := syscall.RawSyscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&timer))); errno != 0 {
+	if _, _, errno := syscall.RawSyscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME,
+		uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&timer))); errno != 0 {
 		return nil, errno
 	}
 	undo = func() { _, _, _ = syscall.RawSyscall(unix.SYS_TIMER_DELETE, uintptr(timer), 0, 0) }

@@ -28,7 +28,8 @@ func TakeSignals(ctx context.Context) (_ <-chan os.Signal, stop func()) {
 	var take []os.Signal
 	// SIGPIPE is included because a closed stderr would otherwise terminate this process while the
 	// command runs.
-	for _, sig := range []os.Signal{syscall.SIGPIPE, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH} {
+	for _, sig := range []os.Signal{syscall.SIGPIPE, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP,
+		syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH} {
 		if !signal.Ignored(sig) {
 			take = append(take, sig)
 		}

@@ -78,7 +78,8 @@ func (g *group) handleSuspended(by syscall.Signal) {
 	case g.stopping():
 	case g.shared != 0 && (by == syscall.SIGTSTP || by == syscall.SIGTTIN || by == syscall.SIGTTOU):
 		g.suspendShared(by)
-	case (by == syscall.SIGTTIN || by == syscall.SIGTTOU) && g.terminal.isOurs(): // the command started in the background and now needs the terminal
+	// The command started in the background and now needs the terminal.
+	case (by == syscall.SIGTTIN || by == syscall.SIGTTOU) && g.terminal.isOurs():
 		g.terminal.give(unix.Getpgrp(), g.pid)
 		g.signal(syscall.SIGCONT)
 	case by == syscall.SIGTSTP || by == syscall.SIGTTIN || by == syscall.SIGTTOU:

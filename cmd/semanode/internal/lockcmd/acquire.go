@@ -95,7 +95,8 @@ func (a *acquireCmd) run(ctx context.Context, cmd *cobra.Command, c *client.Clie
 		info, err = a.tryOnce(ctx, service, name)
 	}
 	if errors.Is(err, sema.ErrOutcomeUnknown) {
-		return fmt.Errorf("%w\nrun \"semanode get\" to check whether %q is held; unless renewed, it expires %v after it was acquired", err, name, max(a.ttl, a.terms.AtLeast))
+		return fmt.Errorf("%w\nrun \"semanode get\" to check whether %q is held; unless renewed, it expires %v after it was acquired",
+			err, name, max(a.ttl, a.terms.AtLeast))
 	}
 	if err != nil {
 		return err
@@ -149,7 +150,8 @@ func (a *acquireCmd) undo(ctx context.Context, service sema.Service, name string
 
 // acquireWait waits in the queue for at most --wait. It reports the first queue position on stderr. If
 // the wait runs out, it returns the holder's Info and no error.
-func (a *acquireCmd) acquireWait(ctx context.Context, cmd *cobra.Command, c *client.Client, service sema.Waiter, name string) (sema.Info, error) {
+func (a *acquireCmd) acquireWait(ctx context.Context, cmd *cobra.Command,
+	c *client.Client, service sema.Waiter, name string) (sema.Info, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.wait)
 	defer cancel()
 	if err := enclosingHolds(os.Getenv).check(ctx, c, name, a.terms.Terms(), true); err != nil {

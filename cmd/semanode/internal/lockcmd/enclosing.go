@@ -110,7 +110,8 @@ func (h holds) check(ctx context.Context, c *client.Client, name string, terms s
 	}
 	for _, ticket := range line {
 		if !compatible(active, ticket.Terms) {
-			return fmt.Errorf("%q is held by %s in an enclosing \"semanode lock\", and %s is queued for its release: %w", name, owner, ticket.Owner, errSelfDeadlock)
+			return fmt.Errorf("%q is held by %s in an enclosing \"semanode lock\", and %s is queued for its release: %w",
+				name, owner, ticket.Owner, errSelfDeadlock)
 		}
 	}
 	return nil

@@ -48,7 +48,8 @@ leader, but the result may be out of date.` + output.DocsLink + "docs/cli.md",
 			if *token == 0 {
 				*token = enclosingHolds(os.Getenv).tokenOf(args[0])
 			}
-			got, err := getHolders(ctx, c.Line, transport.GetRequest{Name: args[0], Stale: *stale, Line: *line, Token: *token, Holders: *holders, HoldersAfter: *after})
+			got, err := getHolders(ctx, c.Line,
+				transport.GetRequest{Name: args[0], Stale: *stale, Line: *line, Token: *token, Holders: *holders, HoldersAfter: *after})
 			if err != nil {
 				return rejectIfNotHeld(r.Printer(), args[0], err, fmt.Sprintf("%q is not held", args[0]))
 			}

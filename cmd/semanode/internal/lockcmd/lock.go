@@ -75,7 +75,8 @@ func NewLock() *cobra.Command {
 	l := lockCmd{}
 	settings.AddTTL(cmd, &l.ttl)
 	cmd.Flags().DurationVar(&l.wait, "wait", 0, "how long to wait in the queue; 0 tries once (default no limit)")
-	cmd.Flags().DurationVar(&l.windDown, "wind-down", 0, "time reserved for stopping the command before the lock expires, 10ms to half the TTL (default a third of the TTL)")
+	cmd.Flags().DurationVar(&l.windDown, "wind-down", 0,
+		"time reserved for stopping the command before the lock expires, 10ms to half the TTL (default a third of the TTL)")
 	cmd.Flags().StringVar(&l.owner, "owner", "", "label that identifies the holder (default USER@HOST:PID)")
 	cmd.Flags().BoolVarP(&l.quiet, "quiet", "q", false, "do not report waiting or a busy lock")
 	l.terms = settings.AddTerms(cmd)
@@ -180,7 +181,8 @@ func (l *lockCmd) run(ctx context.Context, r *connect.Flags) error {
 
 // environment returns the environment of the command.
 func (l *lockCmd) environment(hold sema.Info) []string {
-	inherited := slices.DeleteFunc(os.Environ(), func(entry string) bool { // a shared lock has no slots, and must not inherit those of an enclosing lock
+	// A shared lock has no slots, and must not inherit those of an enclosing lock.
+	inherited := slices.DeleteFunc(os.Environ(), func(entry string) bool {
 		return strings.HasPrefix(entry, "SEMA_SLOT=") || strings.HasPrefix(entry, "SEMA_SLOTS=")
 	})
 	own := append(enclosingHolds(os.Getenv).variables(enclosingHold{l.name, hold.Token, l.owner}), "SEMA_FENCE="+hold.Fence())
@@ -195,7 +197,8 @@ func (l *lockCmd) environment(hold sema.Info) []string {
 // signals do not interrupt it.
 func (l *lockCmd) release(ctx context.Context, hold *client.Lock, end child.Outcome) (lost bool) {
 	if end.Survivors {
-		l.report(fmt.Sprintf("the command left processes that survived SIGKILL: not releasing %q, which expires within %v", l.name, l.maxRemaining()))
+		l.report(fmt.Sprintf("the command left processes that survived SIGKILL: not releasing %q, which expires within %v",
+			l.name, l.maxRemaining()))
 		return end.Lost
 	}
 	within := min(l.ttl, releaseTimeout)
@@ -237,7 +240,8 @@ func (l *lockCmd) report(line string) {
 // acquireInterruptibly acquires the lock, and maps failures to exit codes. The first interrupt gives up
 // the queue position by calling cancel, which must cancel ctx. The second terminates the process at
 // once.
-func (l *lockCmd) acquireInterruptibly(ctx context.Context, cancel context.CancelCauseFunc, c *client.Client, signals <-chan os.Signal) (*client.Lock, error) {
+func (l *lockCmd) acquireInterruptibly(ctx context.Context, cancel context.CancelCauseFunc,
+	c *client.Client, signals <-chan os.Signal) (*client.Lock, error) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -268,7 +272,8 @@ func (l *lockCmd) acquireInterruptibly(ctx context.Context, cancel context.Cance
 
 // interrupted returns the error for a signal that arrived before the command started.
 func (l *lockCmd) interrupted(by child.Interruption) error {
-	end := &exit.Error{Code: exit.Signaled + int(by.Signal), Err: fmt.Errorf("%w while waiting for %q (signal %d, %v)", by, l.name, by.Signal, by.Signal)}
+	end := &exit.Error{Code: exit.Signaled + int(by.Signal),
+		Err: fmt.Errorf("%w while waiting for %q (signal %d, %v)", by, l.name, by.Signal, by.Signal)}
 	if by.Signal == syscall.SIGINT && child.InForeground() {
 		end.Signal = by.Signal
 	}
@@ -296,7 +301,8 @@ func (l *lockCmd) acquire(ctx context.Context, cancel context.CancelCauseFunc, c
 		return nil, err
 	}
 	if once {
-		timer := time.AfterFunc(singleTryTimeout, func() { cancel(fmt.Errorf("no response within %v: %w", singleTryTimeout, context.DeadlineExceeded)) })
+		timer := time.AfterFunc(singleTryTimeout,
+			func() { cancel(fmt.Errorf("no response within %v: %w", singleTryTimeout, context.DeadlineExceeded)) })
 		defer timer.Stop()
 		return c.TryLock(ctx, l.name, opts)
 	}

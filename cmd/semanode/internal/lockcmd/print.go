@@ -126,8 +126,9 @@ func (s description) toJSON() infoJSON {
 			out.PermitsInUse, out.PermitLimit = info.PermitUsage()
 		}
 		for _, h := range s.holders {
-			out.Holders = append(out.Holders, holderJSON{h.Owner, strconv.FormatUint(h.Token, 10), h.Timeout.String(), output.TermsToJSON(h.Sharing().Terms),
-				h.Slots(), h.Sharing().Finished, h.Expired, h.ExpiresAt.UTC(), h.CreatedAt.UTC(), h.UpdatedAt.UTC()})
+			out.Holders = append(out.Holders,
+				holderJSON{h.Owner, strconv.FormatUint(h.Token, 10), h.Timeout.String(), output.TermsToJSON(h.Sharing().Terms),
+					h.Slots(), h.Sharing().Finished, h.Expired, h.ExpiresAt.UTC(), h.CreatedAt.UTC(), h.UpdatedAt.UTC()})
 		}
 	}
 	for _, t := range s.line {
@@ -178,7 +179,11 @@ func printDescription(p output.Printer, s description) error {
 		label string
 		time  time.Time
 		text  string
-	}{{"expires:", info.ExpiresAt, expiry(info)}, {"created:", info.CreatedAt, output.Time(info.CreatedAt)}, {"updated:", info.UpdatedAt, output.Time(info.UpdatedAt)}} {
+	}{
+		{"expires:", info.ExpiresAt, expiry(info)},
+		{"created:", info.CreatedAt, output.Time(info.CreatedAt)},
+		{"updated:", info.UpdatedAt, output.Time(info.UpdatedAt)},
+	} {
 		if !at.time.IsZero() {
 			t.Row(at.label, at.text)
 		}
@@ -307,9 +312,11 @@ func heldBy(info sema.Info) string {
 	s := info.Sharing()
 	switch {
 	case s.Finished:
-		return fmt.Sprintf("%q was released by %s, but its minimum hold time lasts until %s", info.Name, escape.Field(info.Owner), output.Time(info.ExpiresAt))
+		return fmt.Sprintf("%q was released by %s, but its minimum hold time lasts until %s",
+			info.Name, escape.Field(info.Owner), output.Time(info.ExpiresAt))
 	case s.Holders > 1:
-		return fmt.Sprintf("%q is held by %s since %s, and by %d more", info.Name, escape.Field(info.Owner), output.Time(info.CreatedAt), s.Holders-1)
+		return fmt.Sprintf("%q is held by %s since %s, and by %d more", info.Name,
+			escape.Field(info.Owner), output.Time(info.CreatedAt), s.Holders-1)
 	}
 	return fmt.Sprintf("%q is held by %s since %s", info.Name, escape.Field(info.Owner), output.Time(info.CreatedAt))
 }

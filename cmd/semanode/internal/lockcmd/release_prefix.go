@@ -131,7 +131,8 @@ func (m *prefixRelease) release(cmd *cobra.Command, c *client.Client, p *stallLi
 	if cmd.Context().Err() != nil {
 		why = context.Cause(cmd.Context())
 	}
-	return errors.Join(m.incomplete(cmd, holds, ended), fmt.Errorf("released %s of %d locks; run the command again to release the rest: %w", countEnded(ended), holds.Count, why))
+	return errors.Join(m.incomplete(cmd, holds, ended),
+		fmt.Errorf("released %s of %d locks; run the command again to release the rest: %w", countEnded(ended), holds.Count, why))
 }
 
 func (m *prefixRelease) incomplete(cmd *cobra.Command, holds client.Holds, ended client.Ended) error {

@@ -37,7 +37,8 @@ that the lock protects.` + output.DocsLink + "docs/cli.md",
 		return r.Do(cmd, func(ctx context.Context, c *client.Client) error {
 			info, err := c.TouchToken(ctx, args[0], *token)
 			if err != nil {
-				return rejectIfNotHeld(r.Printer(), args[0], err, fmt.Sprintf("token %d no longer holds %q: stop the work that the lock protects", *token, args[0]))
+				return rejectIfNotHeld(r.Printer(), args[0], err,
+					fmt.Sprintf("token %d no longer holds %q: stop the work that the lock protects", *token, args[0]))
 			}
 			return printInfo(r.Printer(), info)
 		})

@@ -24,7 +24,8 @@ func (t *changeText) print(change sema.Change) error {
 	before := map[string]sema.Semaphore{} // previous state of each lock that may have changed
 	for _, e := range change.Ended {
 		t.ended[e.Name] = append(t.ended[e.Name], e)
-		if now := t.view.Get(e.Name); !hasToken(now.Holders, e.Token) { // held too briefly to appear in the view, so no new state may follow
+		// Held too briefly to appear in the view, so no new state may follow.
+		if now := t.view.Get(e.Name); !hasToken(now.Holders, e.Token) {
 			before[e.Name] = now
 		}
 	}

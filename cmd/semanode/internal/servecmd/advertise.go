@@ -18,7 +18,8 @@ import (
 // advertise makes the node advertise an address that its certificate covers: the host name in
 // --grpc-addr, or else the IP address that it resolves to. If the certificate covers neither, advertise
 // returns a warning with the fix. lookup resolves a host name.
-func advertise(ctx context.Context, cfg *cluster.Config, leaf *x509.Certificate, lookup func(context.Context, string) ([]string, error)) string {
+func advertise(ctx context.Context, cfg *cluster.Config, leaf *x509.Certificate,
+	lookup func(context.Context, string) ([]string, error)) string {
 	advertised := cmp.Or(cfg.GRPCAdvertise, cfg.GRPCAddr)
 	host, port, err := net.SplitHostPort(advertised)
 	if err != nil || leaf == nil {

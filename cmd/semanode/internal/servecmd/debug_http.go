@@ -39,7 +39,8 @@ type debugAddrs struct {
 
 func addDebugFlags(cmd *cobra.Command) *debugAddrs {
 	var o debugAddrs
-	cmd.Flags().StringVar(&o.metricsAddr, "metrics-addr", "", "`HOST:PORT` for /metrics, /livez and /readyz, such as\n127.0.0.1:7390 (default off)")
+	cmd.Flags().StringVar(&o.metricsAddr, "metrics-addr", "",
+		"`HOST:PORT` for /metrics, /livez and /readyz, such as\n127.0.0.1:7390 (default off)")
 	cmd.Flags().StringVar(&o.pprofAddr, "pprof-addr", "", "loopback `HOST:PORT` for /debug/pprof/, such as 127.0.0.1:7391\n(default off)")
 	return &o
 }
@@ -54,7 +55,8 @@ func (o *debugAddrs) validate() error {
 	}
 	if o.pprofAddr != "" && (!settings.HasPort(o.pprofAddr) || !onLoopback(o.pprofAddr)) {
 		errs = append(errs, &sema.InvalidError{Field: "pprof-addr", Value: o.pprofAddr,
-			Limit: "a loopback HOST:PORT, such as 127.0.0.1:7391, because profiles expose memory contents; use port forwarding for remote access"})
+			Limit: "a loopback HOST:PORT, such as 127.0.0.1:7391, because profiles expose memory contents; " +
+				"use port forwarding for remote access"})
 	}
 	return errors.Join(errs...)
 }
@@ -86,7 +88,8 @@ func (o *debugAddrs) open(ctx context.Context, logger hclog.Logger) (_ *debugSer
 	if o.metricsAddr != "" {
 		s.registry = prometheus.NewRegistry()
 		s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-		if err := s.serve(ctx, "metrics", o.metricsAddr, cluster.NewHTTPHandler(s.node.Load, s.registry), 30*time.Second, logger); err != nil {
+		if err := s.serve(ctx, "metrics", o.metricsAddr, cluster.NewHTTPHandler(s.node.Load, s.registry),
+			30*time.Second, logger); err != nil {
 			return nil, err
 		}
 	}
@@ -99,7 +102,8 @@ func (o *debugAddrs) open(ctx context.Context, logger hclog.Logger) (_ *debugSer
 }
 
 // serve listens on addr and serves h in a new goroutine.
-func (s *debugServers) serve(ctx context.Context, what, addr string, h http.Handler, writeTimeout time.Duration, logger hclog.Logger) error {
+func (s *debugServers) serve(ctx context.Context, what, addr string, h http.Handler,
+	writeTimeout time.Duration, logger hclog.Logger) error {
 	var lc net.ListenConfig
 	lis, err := lc.Listen(ctx, "tcp", addr)
 	if err != nil {

@@ -48,7 +48,8 @@ resumes from it at the next start.` + output.DocsLink + "docs/getting-started.md
 	listen := cmd.Flags().String("listen", localHost, "`IP` address to listen on for clients; 0.0.0.0 for all")
 	log := addLogFlags(cmd, "off")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		d := dev{nodes: *nodes, dataDir: *dataDir, listen: *listen, container: containerName(), logger: log.logger(cmd.ErrOrStderr()), out: cmd.OutOrStdout(), name: invocation(name), env: os.Getenv}
+		d := dev{nodes: *nodes, dataDir: *dataDir, listen: *listen, container: containerName(),
+			logger: log.logger(cmd.ErrOrStderr()), out: cmd.OutOrStdout(), name: invocation(name), env: os.Getenv}
 		if *nodes < 1 || *nodes > maxLocalNodes {
 			return settings.Invalid("nodes", *nodes, "1 to %d", maxLocalNodes)
 		}
@@ -136,12 +137,14 @@ func (d dev) welcome(dir string, local *localCluster) string {
 		fmt.Fprintf(&b, "\nState is kept in %s.\n", dir)
 	}
 	if conflicting := d.conflictingVariables(); len(conflicting) > 0 {
-		fmt.Fprintf(&b, "\nYour environment has settings for another cluster. To use this one, first run:\n\n  unset %s\n", strings.Join(conflicting, " "))
+		fmt.Fprintf(&b, "\nYour environment has settings for another cluster. To use this one, first run:\n\n  unset %s\n",
+			strings.Join(conflicting, " "))
 	}
 	endpoints := ""
 	if all := strings.Join(local.Endpoints(), ","); !slices.Contains(local.Endpoints(), connect.DefaultEndpoint) {
 		endpoints = " --endpoints " + all
-		fmt.Fprintf(&b, "\nThe default endpoint %s is in use, possibly by another cluster.\nTo reach this cluster, pass --endpoints as shown below, or run:\n\n  export %s=%s\n",
+		fmt.Fprintf(&b, "\nThe default endpoint %s is in use, possibly by another cluster.\n"+
+			"To reach this cluster, pass --endpoints as shown below, or run:\n\n  export %s=%s\n",
 			connect.DefaultEndpoint, settings.EnvName("endpoints"), all)
 	}
 	fmt.Fprintf(&b, "\nWeb UI:\n\n  http://%s/\n", local.addrs[0])
@@ -168,7 +171,8 @@ func (d dev) welcomeToContainer(dir string) string {
 	var b strings.Builder
 	b.WriteString("A cluster is running in this container. Stop it with Ctrl-C or docker stop.\n")
 	if d.dataDir == "" {
-		fmt.Fprintf(&b, "\nState is deleted on exit. To keep it in a volume:\n\n  docker run --rm -p %s:%d -v sema-dev:/data semanode dev --data-dir /data\n", connect.DefaultEndpoint, firstGRPCPort)
+		fmt.Fprintf(&b, "\nState is deleted on exit. To keep it in a volume:\n\n"+
+			"  docker run --rm -p %s:%d -v sema-dev:/data semanode dev --data-dir /data\n", connect.DefaultEndpoint, firstGRPCPort)
 	} else {
 		fmt.Fprintf(&b, "\nState is kept in %s.\n", dir)
 	}

@@ -101,7 +101,8 @@ func localPeers(dir string, nodes int, newAddr func() string) ([]cluster.Peer, e
 		case err != nil:
 			return nil, err
 		case nodes != 0 && nodes != len(founding.Peers):
-			return nil, exit.Usagef("%s contains a cluster of %d nodes, not %d: omit --nodes, or choose another directory", dir, len(founding.Peers), nodes)
+			return nil, exit.Usagef("%s contains a cluster of %d nodes, not %d: omit --nodes, or choose another directory",
+				dir, len(founding.Peers), nodes)
 		}
 		return founding.Peers, nil
 	}

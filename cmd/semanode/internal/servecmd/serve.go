@@ -89,7 +89,10 @@ func NewServe() *cobra.Command {
 }
 
 func addServeFlags(cmd *cobra.Command) *serveFlags {
-	s := &serveFlags{store: settings.Choice{Words: []string{string(cluster.WAL), string(cluster.BoltDB)}}, page: settings.Choice{Value: pageLocal, Words: []string{pageLocal, "on", "off"}}}
+	s := &serveFlags{
+		store: settings.Choice{Words: []string{string(cluster.WAL), string(cluster.BoltDB)}},
+		page:  settings.Choice{Value: pageLocal, Words: []string{pageLocal, "on", "off"}},
+	}
 	cfg, flags := &s.cfg, cmd.Flags()
 	flags.StringVar(&cfg.ID, "id", "", "permanent node `ID`: 1 to 64 of a-z A-Z 0-9 . _ -")
 	flags.StringVar(&cfg.DataDir, "data-dir", "", "`DIR` for the node's log, votes and snapshots")
@@ -97,18 +100,24 @@ func addServeFlags(cmd *cobra.Command) *serveFlags {
 	flags.StringVar(&cfg.GRPCAddr, "grpc-addr", "", "`HOST:PORT` to listen on for clients")
 	flags.StringVar(&cfg.GRPCAdvertise, "grpc-advertise", "", "`HOST:PORT` that clients connect to, if it differs from --grpc-addr")
 	flags.StringVar(&s.hosts, "allowed-hosts", "", "extra host names for HTTP without TLS, `NAME,...`; *.DOMAIN matches\nsubdomains")
-	settings.AddChoice(cmd, &s.page, "page", "", "`WHEN` to serve the web UI at --grpc-addr;\n"+pageLocal+" means only on a loopback address")
+	settings.AddChoice(cmd, &s.page, "page", "",
+		"`WHEN` to serve the web UI at --grpc-addr;\n"+pageLocal+" means only on a loopback address")
 	flags.StringVar(&s.peers, "peers", "", "initial members and their Raft addresses, `ID=HOST:PORT,...`")
 	flags.StringVar(&s.join, "join", "", "Raft addresses of a cluster to join, `HOST:PORT,...`; one reachable\nnode is enough")
-	flags.StringVar(&cfg.RaftAdvertise, "raft-advertise", "", "`HOST:PORT` that other nodes connect to, if it differs from the\naddress in --peers")
+	flags.StringVar(&cfg.RaftAdvertise, "raft-advertise", "",
+		"`HOST:PORT` that other nodes connect to, if it differs from the\naddress in --peers")
 	flags.StringVar(&cfg.ClusterName, "cluster-name", "", "`NAME` that distinguishes clusters with the same peers")
 	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", cluster.ElectionTimeout,
 		"how long the leader may be silent before an election starts")
 	s.tls = addServeTLS(cmd, cfg)
-	flags.StringVar(&cfg.AccessFile, "access-file", "", "access control `FILE`, reloaded on change; without it, every client\nhas all permissions")
-	settings.AddChoice(cmd, &s.store, "log-store", "", "log `STORE` for a new --data-dir (default "+string(cluster.DefaultLogStore)+";\nan existing directory keeps its store)")
-	flags.IntVar(&s.processors, "processors", 0, "use `N` CPUs; 0 means $GOMAXPROCS if set, otherwise half of them,\nor all when the heap is large")
-	flags.Var((*size)(&cfg.MaxMemory), "max-memory", "memory limit `SIZE`, such as 400MB or 2GiB (default the smallest of\n$GOMEMLIMIT, the cgroup limit and the machine's memory)")
+	flags.StringVar(&cfg.AccessFile, "access-file", "",
+		"access control `FILE`, reloaded on change; without it, every client\nhas all permissions")
+	settings.AddChoice(cmd, &s.store, "log-store", "",
+		"log `STORE` for a new --data-dir (default "+string(cluster.DefaultLogStore)+";\nan existing directory keeps its store)")
+	flags.IntVar(&s.processors, "processors", 0,
+		"use `N` CPUs; 0 means $GOMAXPROCS if set, otherwise half of them,\nor all when the heap is large")
+	flags.Var((*size)(&cfg.MaxMemory), "max-memory",
+		"memory limit `SIZE`, such as 400MB or 2GiB (default the smallest of\n$GOMEMLIMIT, the cgroup limit and the machine's memory)")
 	s.debug = addDebugFlags(cmd)
 	s.log = addLogFlags(cmd, "info")
 	flags.String(settings.ConfigFlag, "", "YAML config `FILE`; flags and environment variables override it")
@@ -239,7 +248,8 @@ func serve(ctx context.Context, cfg cluster.Config, addrs *debugAddrs, out io.Wr
 	servers.node.Store(node)
 	socket.nodeOpened()
 	if err := node.WaitReady(ctx); err == nil {
-		fmt.Fprintf(out, "node %s is ready: clients at %s, nodes at %s\n", node.ID(), cmp.Or(node.GRPCAddr(), cfg.GRPCAddr), node.RaftAdvertise())
+		fmt.Fprintf(out, "node %s is ready: clients at %s, nodes at %s\n", node.ID(),
+			cmp.Or(node.GRPCAddr(), cfg.GRPCAddr), node.RaftAdvertise())
 		notifySystemd(cfg.Logger, systemdReady)
 	}
 	select {

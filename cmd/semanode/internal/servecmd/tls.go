@@ -30,12 +30,15 @@ func addServeTLS(cmd *cobra.Command, cfg *cluster.Config) *serveTLS {
 	t := &serveTLS{}
 	flags.StringVar(&t.cert, "tls-cert", "", "enable TLS for clients with this certificate `FILE`")
 	flags.StringVar(&t.key, "tls-key", "", "key `FILE` for --tls-cert")
-	flags.StringVar(&t.clientCA, "tls-client-ca", "", "require client certificates signed by this CA `FILE`; with\n--access-file, a client may present an access token instead")
+	flags.StringVar(&t.clientCA, "tls-client-ca", "",
+		"require client certificates signed by this CA `FILE`; with\n--access-file, a client may present an access token instead")
 	flags.StringVar(&t.peerCA, "peer-tls-ca", "", "enable mutual TLS between nodes and verify them against this CA `FILE`")
-	flags.StringVar(&t.peerCert, "peer-tls-cert", "", "certificate `FILE` presented to other nodes; must include the name\nnode.sema (default --tls-cert)")
+	flags.StringVar(&t.peerCert, "peer-tls-cert", "",
+		"certificate `FILE` presented to other nodes; must include the name\nnode.sema (default --tls-cert)")
 	flags.StringVar(&t.peerKey, "peer-tls-key", "", "key `FILE` for --peer-tls-cert (default --tls-key)")
 	flags.BoolVar(&cfg.Insecure, "insecure", false, "allow remote connections without TLS; anyone who can reach the ports\nhas full access")
-	flags.BoolVar(&cfg.InsecureTokens, "insecure-tokens", false, "accept access tokens from remote clients without TLS, which exposes\nthem to eavesdropping; not implied by --insecure")
+	flags.BoolVar(&cfg.InsecureTokens, "insecure-tokens", false,
+		"accept access tokens from remote clients without TLS, which exposes\nthem to eavesdropping; not implied by --insecure")
 	return t
 }
 
@@ -54,8 +57,8 @@ func (t *serveTLS) apply(cfg *cluster.Config, logger hclog.Logger) error {
 	}
 	switch {
 	case t.cert != "" || t.key != "":
-		if files := open("TLS for clients (--tls-cert, --tls-key, --tls-client-ca)", tlsfiles.Config{Cert: t.cert, Key: t.key, CA: t.clientCA, Use: tlsfiles.Server,
-			Optional: cfg.AccessFile != ""}); files != nil {
+		server := tlsfiles.Config{Cert: t.cert, Key: t.key, CA: t.clientCA, Use: tlsfiles.Server, Optional: cfg.AccessFile != ""}
+		if files := open("TLS for clients (--tls-cert, --tls-key, --tls-client-ca)", server); files != nil {
 			cfg.TLS, t.clients = files.Server(), files
 		}
 	case t.clientCA != "":

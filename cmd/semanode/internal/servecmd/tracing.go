@@ -26,11 +26,13 @@ const spanFlushTimeout = 3 * time.Second
 // openTracing returns a provider that is configured by the OpenTelemetry variables, and a function that
 // shuts it down. The provider is nil if they name neither an endpoint nor an exporter. Export failures
 // are logged at a limited rate.
-func openTracing(ctx context.Context, env func(string) string, id string, log hclog.Logger) (_ trace.TracerProvider, end func(), err error) {
+func openTracing(ctx context.Context, env func(string) string, id string,
+	log hclog.Logger) (_ trace.TracerProvider, end func(), err error) {
 	none := func() {}
 	is := func(name, value string) bool { return strings.EqualFold(settings.Unquote(env(name)), value) }
 	configured := cmp.Or(env("OTEL_EXPORTER_OTLP_ENDPOINT"), env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), env("OTEL_TRACES_EXPORTER"))
-	if configured == "" || is("OTEL_TRACES_EXPORTER", "none") || is("OTEL_SDK_DISABLED", "true") { // the library does not check this variable itself
+	// The library does not check OTEL_SDK_DISABLED itself.
+	if configured == "" || is("OTEL_TRACES_EXPORTER", "none") || is("OTEL_SDK_DISABLED", "true") {
 		return nil, none, nil
 	}
 	lines := ratelimit.New(time.Minute, 2)

@@ -92,7 +92,8 @@ func (s *Sources) readAddresses(f *pflag.Flag, value string, ids bool) (string, 
 			continue
 		}
 		if strings.Contains(text, "@") {
-			return "", fmt.Errorf("invalid %s %q: want an address without a user name or password", f.Name, secret.Hidden+text[strings.LastIndex(text, "@"):])
+			return "", fmt.Errorf("invalid %s %q: want an address without a user name or password",
+				f.Name, secret.Hidden+text[strings.LastIndex(text, "@"):])
 		}
 		addr, err := as(text)
 		switch {

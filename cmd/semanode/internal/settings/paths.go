@@ -46,7 +46,8 @@ func (s *Sources) readPath(text string) (string, error) {
 		return resolveRelative(path, s.base), nil
 	}
 	if _, statErr := os.Lstat(text); text != "" && statErr == nil {
-		s.Warn(fmt.Sprintf("using the existing file or directory named %q literally: move it if you meant another path (%s)", text, cmp.Or(path, "which needs a different spelling")))
+		s.Warn(fmt.Sprintf("using the existing file or directory named %q literally: move it if you meant another path (%s)",
+			text, cmp.Or(path, "which needs a different spelling")))
 		return text, nil
 	}
 	if err != nil {
@@ -147,5 +148,6 @@ func relativeDirWarning(path string) string {
 	if err != nil {
 		return ""
 	}
-	return fmt.Sprintf("%q is a new directory relative to the working directory: use the absolute path %s so that it is found from any directory", path, abs)
+	return fmt.Sprintf("%q is a new directory relative to the working directory: "+
+		"use the absolute path %s so that it is found from any directory", path, abs)
 }

@@ -29,7 +29,8 @@ func rejectSecret(f *pflag.Flag, value string) error {
 	case placeholder == "DIR":
 		want = "pass a DIR"
 	}
-	return fmt.Errorf("invalid %s %s: the value is %s: %s; replace the secret, because other users may have seen it", f.Name, secret.Hidden, what, want)
+	return fmt.Errorf("invalid %s %s: the value is %s: %s; replace the secret, because other users may have seen it",
+		f.Name, secret.Hidden, what, want)
 }
 
 // rejectSecretArgs does the same for arguments, except those of the command that lock runs.
@@ -41,5 +42,6 @@ func rejectSecretArgs(cmd *cobra.Command, args []string) error {
 	if at < 0 {
 		return nil
 	}
-	return exit.Usagef("invalid argument %s: the value is %s: authenticate with --token-file or $%s; replace the secret, because other users may have seen it", secret.Hidden, secret.Find(args[at]), AuthTokenEnv)
+	return exit.Usagef("invalid argument %s: the value is %s: authenticate with --token-file or $%s; replace the secret, "+
+		"because other users may have seen it", secret.Hidden, secret.Find(args[at]), AuthTokenEnv)
 }
