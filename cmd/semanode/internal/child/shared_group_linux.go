@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -62,19 +64,19 @@ type process struct {
 	began              uint64 // start time; together with pid it identifies a process even if the pid is reused
 }
 
-func readProcess(pid int) (r process, ok bool) {
+func readProcess(pid int) (p process, ok bool) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
-		return r, false
+		return p, false
 	}
 	text := string(stat) // PID (NAME) STATE PARENT GROUP ..., where NAME may contain any character
 	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
 	if len(fields) < 20 {
-		return r, false
+		return p, false
 	}
-	r = process{pid: pid, ended: strings.Contains("ZXx", fields[0])}
-	_, err = fmt.Sscan(fields[1]+" "+fields[2]+" "+fields[19], &r.parent, &r.group, &r.began)
-	return r, err == nil
+	p = process{pid: pid, ended: strings.Contains("ZXx", fields[0])}
+	_, err = fmt.Sscan(fields[1]+" "+fields[2]+" "+fields[19], &p.parent, &p.group, &p.began)
+	return p, err == nil
 }
 
 // groupMembers returns the descendants of this process that are in one of the groups. It omits zombies
@@ -89,46 +91,34 @@ func groupMembers(groups ...int) (all []process) {
 	names, _ := proc.Readdirnames(-1)
 	children := map[int][]process{}
 	for _, name := range names {
-		pid := 0
-		for _, digit := range []byte(name) {
-			if digit < '0' || digit > '9' {
-				pid = 0
-				break
+		if pid, err := strconv.Atoi(name); err == nil {
+			if p, ok := readProcess(pid); ok {
+				children[p.parent] = append(children[p.parent], p)
 			}
-			pid = pid*10 + int(digit-'0')
-		}
-		if pid == 0 {
-			continue
-		}
-		if r, ok := readProcess(pid); ok {
-			children[r.parent] = append(children[r.parent], r)
 		}
 	}
 	next := children[os.Getpid()]
 	for len(next) > 0 {
-		r := next[0]
-		next = append(next[1:], children[r.pid]...)
-		for _, group := range groups {
-			if r.group == group && (!r.ended || r.parent == os.Getpid()) { // this process reaps it
-				all = append(all, r)
-				break
-			}
+		p := next[0]
+		next = append(next[1:], children[p.pid]...)
+		if slices.Contains(groups, p.group) && (!p.ended || p.parent == os.Getpid()) {
+			all = append(all, p)
 		}
 	}
 	return all
 }
 
 // send signals the process, unless its pid has been reused since.
-func (r process) send(sig syscall.Signal) {
-	fd, err := unix.PidfdOpen(r.pid, 0)
+func (p process) send(sig syscall.Signal) {
+	fd, err := unix.PidfdOpen(p.pid, 0)
 	if err != nil { // the process is gone, or the kernel is older than 5.3
 		if err == unix.ENOSYS {
-			_ = unix.Kill(r.pid, sig)
+			_ = unix.Kill(p.pid, sig)
 		}
 		return
 	}
 	defer unix.Close(fd)
-	if now, ok := readProcess(r.pid); ok && now.began == r.began {
+	if now, ok := readProcess(p.pid); ok && now.began == p.began {
 		_ = unix.PidfdSendSignal(fd, sig, nil, 0)
 	}
 }

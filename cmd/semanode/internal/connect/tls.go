@@ -15,17 +15,11 @@ import (
 type tlsFlags struct{ ca, cert, key, serverName string }
 
 func (t *tlsFlags) add(cmd *cobra.Command) {
-	for _, f := range []struct {
-		to          *string
-		name, usage string
-	}{
-		{&t.ca, "tls-ca", "enable TLS and verify the nodes against this CA `FILE`"},
-		{&t.cert, "tls-cert", "client certificate `FILE`, if the nodes require one"},
-		{&t.key, "tls-key", "client key `FILE`"},
-		{&t.serverName, "tls-server-name", "`NAME` to verify instead of the host; every node certificate includes node.sema"},
-	} {
-		cmd.Flags().StringVar(f.to, f.name, "", f.usage)
-	}
+	flags := cmd.Flags()
+	flags.StringVar(&t.ca, "tls-ca", "", "enable TLS and verify the nodes against this CA `FILE`")
+	flags.StringVar(&t.cert, "tls-cert", "", "client certificate `FILE`, if the nodes require one")
+	flags.StringVar(&t.key, "tls-key", "", "client key `FILE`")
+	flags.StringVar(&t.serverName, "tls-server-name", "", "`NAME` to verify instead of the host; every node certificate includes node.sema")
 }
 
 // apply adds the TLS credentials to cfg. The files are reloaded on change until close is called,

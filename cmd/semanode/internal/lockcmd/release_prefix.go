@@ -54,9 +54,8 @@ func (m *prefixRelease) run(cmd *cobra.Command, force bool) error {
 	if err = finish(err); err != nil {
 		return err
 	}
-	printer := m.conn.Printer()
 	if m.dryRun || holds.Count == 0 {
-		return printPrefixRelease(printer, holds, client.Ended{}, !m.dryRun)
+		return printPrefixRelease(m.conn.Printer(), holds, client.Ended{}, !m.dryRun)
 	}
 	if m.yes && m.prefix == "" {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s: releasing them\n", describeHolds(holds))
@@ -64,19 +63,11 @@ func (m *prefixRelease) run(cmd *cobra.Command, force bool) error {
 	if !m.yes {
 		p.pause()
 		if err := m.confirm(cmd, holds); err != nil {
-			return errors.Join(m.printNothingEnded(printer, holds), err)
+			return errors.Join(m.printIncomplete(holds, client.Ended{}), err)
 		}
 		p.reset()
 	}
 	return m.release(cmd, c.Client, p, holds)
-}
-
-// printNothingEnded prints a result of zero released locks if the output is JSON.
-func (m *prefixRelease) printNothingEnded(p output.Printer, holds client.Holds) error {
-	if !p.JSON {
-		return nil
-	}
-	return printPrefixRelease(p, holds, client.Ended{}, false)
 }
 
 // confirm prompts for confirmation. Without a terminal it returns a usage error.
@@ -131,11 +122,12 @@ func (m *prefixRelease) release(cmd *cobra.Command, c *client.Client, p *stallLi
 	if cmd.Context().Err() != nil {
 		why = context.Cause(cmd.Context())
 	}
-	return errors.Join(m.incomplete(cmd, holds, ended),
+	return errors.Join(m.printIncomplete(holds, ended),
 		fmt.Errorf("released %s of %d locks; run the command again to release the rest: %w", countEnded(ended), holds.Count, why))
 }
 
-func (m *prefixRelease) incomplete(cmd *cobra.Command, holds client.Holds, ended client.Ended) error {
+// printIncomplete prints a partial result if the output is JSON. In text, the error has the count.
+func (m *prefixRelease) printIncomplete(holds client.Holds, ended client.Ended) error {
 	if p := m.conn.Printer(); p.JSON {
 		return printPrefixRelease(p, holds, ended, false)
 	}

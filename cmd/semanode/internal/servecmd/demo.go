@@ -115,7 +115,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 
 // awaitResponse waits until the cluster serves a request.
 func (d *demo) awaitResponse(ctx context.Context) error {
-	c, err := client.New(client.Config{Endpoints: d.local.Endpoints()})
+	c, err := client.New(client.Config{Endpoints: d.local.addrs})
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (d *demo) compete(ctx context.Context) error {
 
 // work runs critical sections, with a client of its own, until ctx is done.
 func (d *demo) work(ctx context.Context, owner string) error {
-	c, err := client.New(client.Config{Endpoints: d.local.Endpoints()})
+	c, err := client.New(client.Config{Endpoints: d.local.addrs})
 	if err != nil {
 		return err
 	}

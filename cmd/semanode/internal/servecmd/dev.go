@@ -48,8 +48,9 @@ resumes from it at the next start.` + output.DocsLink + "docs/getting-started.md
 	listen := cmd.Flags().String("listen", localHost, "`IP` address to listen on for clients; 0.0.0.0 for all")
 	log := addLogFlags(cmd, "off")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		logger, _ := log.loggers(cmd.ErrOrStderr())
 		d := dev{nodes: *nodes, dataDir: *dataDir, listen: *listen, container: containerName(),
-			logger: log.logger(cmd.ErrOrStderr()), out: cmd.OutOrStdout(), name: invocation(name), env: os.Getenv}
+			logger: logger, out: cmd.OutOrStdout(), name: invocation(name), env: os.Getenv}
 		if *nodes < 1 || *nodes > maxLocalNodes {
 			return settings.Invalid("nodes", *nodes, "1 to %d", maxLocalNodes)
 		}
@@ -141,7 +142,7 @@ func (d dev) welcome(dir string, local *localCluster) string {
 			strings.Join(conflicting, " "))
 	}
 	endpoints := ""
-	if all := strings.Join(local.Endpoints(), ","); !slices.Contains(local.Endpoints(), connect.DefaultEndpoint) {
+	if all := strings.Join(local.addrs, ","); !slices.Contains(local.addrs, connect.DefaultEndpoint) {
 		endpoints = " --endpoints " + all
 		fmt.Fprintf(&b, "\nThe default endpoint %s is in use, possibly by another cluster.\n"+
 			"To reach this cluster, pass --endpoints as shown below, or run:\n\n  export %s=%s\n",

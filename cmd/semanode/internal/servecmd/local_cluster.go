@@ -118,9 +118,6 @@ func localPeers(dir string, nodes int, newAddr func() string) ([]cluster.Peer, e
 
 func localID(i int) string { return "n" + strconv.Itoa(i+1) }
 
-// Endpoints returns the addresses for clients on this machine, in the order of the nodes.
-func (l *localCluster) Endpoints() []string { return l.addrs }
-
 // Leader returns the leader, or nil.
 func (l *localCluster) Leader() *cluster.Node {
 	for _, node := range l.nodes {

@@ -47,11 +47,6 @@ func addLogFlags(cmd *cobra.Command, level string) *logFlags {
 	return l
 }
 
-func (l *logFlags) logger(w io.Writer) hclog.Logger {
-	log, _ := l.loggers(w)
-	return log
-}
-
 // loggers returns the main log and the audit log. The audit log ignores the log level, except for
 // "off".
 func (l *logFlags) loggers(w io.Writer) (log, audit hclog.Logger) {
