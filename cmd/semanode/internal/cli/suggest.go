@@ -95,7 +95,7 @@ func similarCommands(cmd *cobra.Command, word string) (found []string) {
 			found = append(found, sub.Name()+" "+name)
 		}
 	}
-	if near := output.NearestName(word, names); found == nil && near != "" {
+	if near := output.NearestName(word, names); found == nil && len(word) > 2 && near != "" {
 		found = []string{near}
 	}
 	return found
