@@ -15,41 +15,42 @@ import (
 // before it has written them itself. It bounds what the leader has to keep in memory, and then to write at once.
 const maxDeferredEntries = 4096
 
-// asyncLogStore lets a leader write its log while its followers write theirs, instead of before (Ongaro, Consensus:
-// Bridging Theory and Practice, 2014, section 10.2.1).
+// asyncLogStore lets a leader write its log in parallel with its followers, instead of before them
+// (Ongaro, Consensus: Bridging Theory and Practice, 2014, section 10.2.1).
 //
-// Raft believes that an entry is written as soon as StoreLogs returns, and then counts the leader among those that
-// have it. Three rules keep this safe:
+// Raft assumes that an entry is durable when StoreLogs returns, and counts the leader toward its quorum
+// from then on. Three rules keep this safe:
 //
-//   - Raft is told that a follower has an entry only when the leader has written it, too, or when enough followers
-//     have it to be a quorum without the leader, see await. So an entry that raft takes for committed was always
+//   - A follower's acknowledgement reaches raft only once the leader has written the entry too, or once
+//     the followers alone form a quorum; see await. Every entry that raft commits has therefore been
 //     written by a quorum.
-//   - If no quorum needs a follower, as in a cluster of one, the leader writes first. It does the same with changes
-//     of the membership, which may lead to such a cluster.
-//   - A node that ceases to lead writes everything before it does anything else, because a follower must have what it
-//     has acknowledged.
+//   - If a quorum is possible without any follower, as in a single-node cluster, the leader writes
+//     synchronously. It also writes membership changes synchronously, because they may produce such a
+//     cluster.
+//   - A leader that steps down flushes all pending entries before it does anything else, because a
+//     follower must have every entry that it acknowledges.
 //
-// After a write has failed nothing more is written, and the node ends. Until then raft can still read the entries
-// that were not written, because it panics if it cannot read an entry that is committed.
+// After a failed write, nothing more is written and the node shuts down. Until then, committed entries
+// must stay readable, because raft panics if it cannot read one.
 type asyncLogStore struct {
 	inner   raft.LogStore
 	reading func(index uint64) // called before an entry is read; may be nil
-	// membersIfDeferrable returns the members if these entries may be written later, and otherwise nil. Until it is
-	// set, all entries are written at once.
+	// membersIfDeferrable returns the members if the write of the given entries may be deferred, and
+	// nil otherwise. Until it is set, all writes are synchronous.
 	membersIfDeferrable atomic.Pointer[func([]*raft.Log) []raft.Server]
 	wg                  sync.WaitGroup
-	// deposed holds one token when this node has ceased to lead. Raft's own notification can come much later, because
-	// it waits for the disk.
+	// deposed receives a signal when this node loses leadership. Raft's own notification can come much
+	// later, because it waits for the disk.
 	deposed chan struct{}
 
 	mu           sync.Mutex
-	work         sync.Cond   // signals that there is something to write, or that the log is closed
-	written      sync.Cond   // signals those who wait in flush and await
-	pending      []*raft.Log // entries that StoreLogs has taken and that are not written yet, in order
-	err          error       // the write that failed
+	work         sync.Cond   // signaled when entries are pending or the log is closed
+	written      sync.Cond   // wakes flush and await
+	pending      []*raft.Log // accepted by StoreLogs but not yet written, in order
+	err          error       // the error of the failed write
 	acks         followerAcks
-	givenUp      bool   // nobody waits for acknowledgements any more
-	ackDrops     uint64 // how often dropAcks was called
+	givenUp      bool   // set by abortAwaits
+	ackDrops     uint64 // number of calls to dropAcks
 	snapshotTail uint64 // see withSnapshotTail; 0: none
 	closed       bool
 }
@@ -59,7 +60,7 @@ var (
 	_ raft.MonotonicLogStore = (*asyncLogStore)(nil)
 )
 
-// newAsyncLogStore starts the goroutine that writes. close ends it.
+// newAsyncLogStore returns a store and starts its writer goroutine, which close stops.
 func newAsyncLogStore(inner raft.LogStore) *asyncLogStore {
 	l := &asyncLogStore{inner: inner, deposed: make(chan struct{}, 1)}
 	l.work.L, l.written.L = &l.mu, &l.mu
@@ -67,9 +68,9 @@ func newAsyncLogStore(inner raft.LogStore) *asyncLogStore {
 	return l
 }
 
-// attach connects the log to the raft that uses it. Before that all entries are written at once.
+// attach connects the log to the raft instance that uses it. Until then, all writes are synchronous.
 func (l *asyncLogStore) attach(r *raft.Raft) {
-	// Raft calls filters in the goroutine that changes the state, before that goes on.
+	// Raft calls observer filters synchronously, in the goroutine that changes its state.
 	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if state, ok := o.Data.(raft.RaftState); ok && (state == raft.Follower || state == raft.Candidate) {
 			select {
@@ -77,7 +78,7 @@ func (l *asyncLogStore) attach(r *raft.Raft) {
 			default:
 			}
 			if l.flush() != nil {
-				runtime.Goexit() // ends raft's goroutine, which would go on with entries that are not on disk. The node is ending
+				runtime.Goexit() // the node is shutting down, and raft must not continue with entries that are not on disk
 			}
 		}
 		return false
@@ -98,7 +99,7 @@ func (l *asyncLogStore) write() {
 			return
 		}
 		l.mu.Unlock()
-		runtime.Gosched() // lets the goroutines that send the entries go first: writing keeps a processor busy for a while
+		runtime.Gosched() // let the replication goroutines run first, because the write occupies a CPU for a while
 		l.mu.Lock()
 		batch := l.pending
 		l.mu.Unlock()
@@ -111,8 +112,8 @@ func (l *asyncLogStore) write() {
 	}
 }
 
-// membersIfFollowerNeeded returns the members if this node leads them, and no quorum for these entries is possible
-// without one of its followers. Otherwise it returns nil.
+// membersIfFollowerNeeded returns the members if this node is the leader and every quorum for the
+// entries includes a follower. Otherwise it returns nil.
 func membersIfFollowerNeeded(r *raft.Raft, entries []*raft.Log) []raft.Server {
 	if r.State() != raft.Leader {
 		return nil
@@ -160,14 +161,14 @@ func (l *asyncLogStore) StoreLogs(entries []*raft.Log) error {
 	if l.closed {
 		return errLogClosed
 	}
-	l.pending, l.acks.members = append(l.pending, entries...), members // the members stay the same while entries are pending: a change of them is written at once
+	l.pending, l.acks.members = append(l.pending, entries...), members // membership cannot change while entries are pending, because changes are written synchronously
 	l.work.Signal()
 	return nil
 }
 
 var errLogClosed = errors.New("the log is closed")
 
-// flush waits until all entries that were taken before are written.
+// flush waits until all previously accepted entries are written.
 func (l *asyncLogStore) flush() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -179,15 +180,15 @@ func (l *asyncLogStore) flush() error {
 	return l.err
 }
 
-// isWritten reports whether an entry that StoreLogs has taken is on disk. mu is held.
+// isWritten reports whether an entry that StoreLogs accepted is on disk. The caller must hold mu.
 func (l *asyncLogStore) isWritten(index uint64) bool {
 	return l.err == nil && (len(l.pending) == 0 || l.pending[0].Index > index)
 }
 
-// await is called when a follower has acknowledged an entry to this node, the leader of the term. It returns true as
-// soon as raft may be told: raft will count this node as well, so this node or enough followers must have written the
-// entry. It returns false if the acknowledgement must be dropped, because writing has failed, the node ends, or
-// dropAcks was called.
+// await delays a follower's acknowledgement until it is safe to pass to raft. Raft also counts the
+// leader, so either this node or a quorum of followers must have written the entry. await returns false
+// if the acknowledgement must be dropped because a write failed, the node is shutting down, or dropAcks
+// was called.
 func (l *asyncLogStore) await(follower raft.ServerID, term, index uint64) bool {
 	if failpoint.On(failpoint.EarlyAcks) {
 		return true
@@ -205,14 +206,14 @@ func (l *asyncLogStore) await(follower raft.ServerID, term, index uint64) bool {
 	return l.isWritten(index) || l.isWrittenByFollowers(term, index)
 }
 
-// isWrittenByFollowers reports whether a quorum has written an entry without this node, which is about to write it.
-// mu is held.
+// isWrittenByFollowers reports whether a quorum of followers has written an entry that is still pending
+// here. The caller must hold mu.
 func (l *asyncLogStore) isWrittenByFollowers(term, index uint64) bool {
 	return l.err == nil && len(l.pending) > 0 && index < l.pending[0].Index+maxDeferredEntries && l.acks.isQuorum(term, index)
 }
 
-// firstLagging returns the first entry that a quorum has written without this node, and this node has not. If there
-// is none, it returns 0.
+// firstLagging returns the first entry that a quorum of followers has written but this node has not, or
+// 0.
 func (l *asyncLogStore) firstLagging() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -222,8 +223,8 @@ func (l *asyncLogStore) firstLagging() uint64 {
 	return l.pending[0].Index
 }
 
-// giveUp ends all calls of await, now and later. It is called before raft stops, because raft waits for the
-// goroutines in them.
+// abortAwaits makes all current and future calls to await return. It must be called before raft stops,
+// because raft waits for the goroutines that are blocked in await.
 func (l *asyncLogStore) giveUp() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -231,8 +232,8 @@ func (l *asyncLogStore) giveUp() {
 	l.written.Broadcast()
 }
 
-// dropAcks ends the present calls of await as if the acknowledgements had been lost. Raft then sends the follower
-// again what it may lack, together with the entries that have come since.
+// dropAcks makes the current calls to await return as if their acknowledgements were lost. Raft then
+// resends the unacknowledged entries together with any newer ones.
 func (l *asyncLogStore) dropAcks() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -240,7 +241,7 @@ func (l *asyncLogStore) dropAcks() {
 	l.written.Broadcast()
 }
 
-// close writes the pending entries and ends the goroutine. Nothing may be stored after that.
+// close writes the pending entries and stops the writer. No entries may be stored afterwards.
 func (l *asyncLogStore) close() {
 	l.mu.Lock()
 	l.closed = true
@@ -269,9 +270,9 @@ func (l *asyncLogStore) GetLog(index uint64, entry *raft.Log) error {
 	return l.inner.GetLog(index, entry)
 }
 
-// withSnapshotTail calls send, which sends raft the last entry of a snapshot that has replaced the log. While send
-// runs, the log pretends to have a different entry at this index. So raft removes that entry and all after it, and
-// learns that its log ends there. The entry itself is not written.
+// withSnapshotTail calls send, which must send raft the last entry of a snapshot that has replaced the
+// log. While send runs, the log reports a conflicting entry at that index. Raft therefore truncates the
+// log there and updates its cached last index. The entry itself is not written.
 func (l *asyncLogStore) withSnapshotTail(index uint64, send func()) {
 	set := func(index uint64) {
 		l.mu.Lock()

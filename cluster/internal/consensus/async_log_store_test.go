@@ -47,7 +47,6 @@ func took(do func()) time.Duration {
 	return time.Since(began)
 }
 
-// An entry can be read as soon as it was stored. It is acknowledged when it is written.
 func TestLeaderWritesLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := &slowLog{InmemStore: raft.NewInmemStore()}
@@ -150,7 +149,7 @@ func TestNothingIsWrittenAfterAFailedWrite(t *testing.T) {
 	})
 }
 
-// When a node ends, nobody waits for acknowledgements any more, but all stored entries are written.
+// abortAwaits unblocks await, and close still writes all stored entries.
 func TestGiveUpEndsAwait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := &slowLog{InmemStore: raft.NewInmemStore()}
@@ -176,8 +175,8 @@ func TestGiveUpEndsAwait(t *testing.T) {
 	})
 }
 
-// A leader's write has failed, and before its node has ended, another node is elected. The old leader must not follow
-// that one: its log seems to have entries that were never written.
+// A leader's write fails, and another node is elected before the old leader shuts down. The old leader
+// must not follow the new one, because its log appears to have entries that were never written.
 func TestDeposedLeaderWithFailedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conf := raft.DefaultConfig()

@@ -9,39 +9,40 @@ import (
 )
 
 const (
-	// unreachableAfter is how many attempts to send entries must have failed in a row for a member to count as
+	// unreachableAfter is the number of consecutive failed sends after which a member counts as
 	// unreachable. By then raft pauses for 40 ms between attempts.
 	unreachableAfter = 4
-	// maxBackoff is how long an attempt waits at most for a member to be reachable. Raft notices only after an
-	// attempt that the term is over, so this also bounds how long it goes on trying. After six attempts that have
-	// failed, raft itself pauses for 5 s in between.
+	// maxBackoff limits how long a send waits for a member to become reachable. Raft notices the end of
+	// its term only after a send returns, so this also bounds how long it keeps trying. After six
+	// failures, raft itself pauses for 5 s between attempts.
 	maxBackoff = time.Minute
 )
 
-// backoff has raft send entries to a member as soon as the member can be reached again.
+// backoff resumes replication to a member as soon as the member is reachable again.
 //
-// After each failed attempt raft pauses twice as long as before, up to 10 s, and nothing shortens the pause. So a
-// member that was away for ten seconds could be sent nothing for up to ten more, during which the cluster could not
-// bear the loss of another one. Between heartbeats, however, raft never pauses for more than half an election
-// timeout. So when a few attempts to send entries have failed, the next one waits here until a heartbeat is answered.
+// Raft doubles its pause after each failed send, up to 10 s, and nothing interrupts the pause. A member
+// that was down for ten seconds could receive no entries for another ten, and the cluster could not
+// tolerate a second failure meanwhile. Heartbeats, however, are never more than half an election
+// timeout apart. So after a few failed sends, the next one blocks here until the member responds to a
+// heartbeat.
 type backoff struct {
-	ended chan struct{} // closed when the node ends
+	ended chan struct{} // closed when the node shuts down
 
 	mu          sync.Mutex
 	unreachable map[raft.ServerID]*failures
 }
 
-// failures counts the attempts to send to a member that have failed since its last answer.
+// failures counts the failed sends to a member since its last response.
 type failures struct {
 	attempts int
-	answered chan struct{} // closed when the member answers, or was removed
+	answered chan struct{} // closed when the member responds or is removed
 }
 
 func newBackoff() *backoff {
 	return &backoff{ended: make(chan struct{}), unreachable: map[raft.ServerID]*failures{}}
 }
 
-// wait returns when something may be sent to a member.
+// wait blocks until entries may be sent to a member.
 func (b *backoff) wait(id raft.ServerID) {
 	answered := b.untilAnswer(id)
 	if answered == nil {
@@ -56,8 +57,8 @@ func (b *backoff) wait(id raft.ServerID) {
 	}
 }
 
-// untilAnswer returns nil if the member is reachable. Otherwise it returns a channel that is closed when the member
-// answers.
+// reachableSignal returns a channel that is closed when an unreachable member responds. It returns nil
+// if the member is reachable.
 func (b *backoff) untilAnswer(id raft.ServerID) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -77,7 +78,7 @@ func (b *backoff) failed(id raft.ServerID) {
 	b.unreachable[id].attempts++
 }
 
-// answered records that a member has answered a request of any kind.
+// answered records that a member responded to a request of any kind.
 func (b *backoff) answered(id raft.ServerID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,8 +88,9 @@ func (b *backoff) answered(id raft.ServerID) {
 	}
 }
 
-// keep forgets everybody but the members of the cluster. What waits for one that was removed goes on, and fails: only
-// then does raft notice, and stop sending heartbeats to whoever has the address by now.
+// retainMembers discards the state of servers that are no longer members. A send that is blocked on one
+// of them proceeds and fails. Only then does raft notice the removal and stop sending heartbeats to the
+// address, which another node may have taken over.
 func (b *backoff) keep(members raft.Configuration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -100,7 +102,7 @@ func (b *backoff) keep(members raft.Configuration) {
 	}
 }
 
-// isHeartbeat reports whether a request is a heartbeat, which has no entries and says nothing about the log.
+// isHeartbeat reports whether a request is a heartbeat: it has no entries and no log position.
 func isHeartbeat(args *raft.AppendEntriesRequest) bool {
 	return args.PrevLogEntry == 0 && len(args.Entries) == 0 && args.LeaderCommitIndex == 0
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// An attempt to send waits only if the member cannot be reached. It ends when the member answers, when the member is removed,
-// when the node ends, or after a minute.
+// A send blocks only while the member is unreachable, and at most until the member responds or is
+// removed, the node shuts down, or maxBackoff passes.
 func TestBackoff(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -19,7 +19,7 @@ type contacts struct {
 
 	mu   sync.Mutex
 	term uint64
-	sent map[raft.ServerID]time.Duration // in that term; bounded by the membership
+	sent map[raft.ServerID]time.Duration // when each member's latest acknowledged request of that term was sent
 	// received holds the time of each member's latest response in any term, by node ID.
 	received map[string]time.Duration
 }
@@ -65,8 +65,9 @@ func (r *Raft) Silence(nodeID string) time.Duration {
 	return c.now() - at
 }
 
-// quorum returns when the leader of this term sent the latest message that a majority has answered. The leader counts
-// as one that answers at once. Without a majority it returns the lowest possible time.
+// quorum returns the send time of the latest request of the given term that a majority has
+// acknowledged. The leader counts as acknowledging immediately. Without a majority, quorum returns the
+// minimum duration.
 func (c *contacts) quorum(term uint64, members []raft.Server, self raft.ServerID) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()

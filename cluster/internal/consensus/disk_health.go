@@ -8,21 +8,21 @@ import (
 	"github.com/semanode/sema/internal/telemetry/histogram"
 )
 
-// quickProbes is how many test writes in a row have to be quick before a disk that was slow is good enough for a
-// leader again. There is one test write for each StoreConfig.SlowWrite.
+// quickProbes is the number of consecutive fast probe writes after which a slow disk is fit for a
+// leader again. Probes are StoreConfig.SlowWrite apart.
 const quickProbes = 25
 
-// probeKey is the key that test writes use, beside the votes. Its value means nothing.
+// probeKey is the stable store key that probes write. Its value is unused.
 var probeKey = []byte("SemaProbe")
 
-// diskHealth tells whether this node's disk is quick enough for a leader.
+// diskHealth tracks whether this node's disk is fast enough for a leader.
 type diskHealth struct {
 	slow   atomic.Bool
-	slowed chan struct{} // holds one token: a write has taken too long
+	slowed chan struct{} // signaled when a write takes too long
 }
 
-// TooSlowToLead reports whether the disk was slow lately. Such a node stands for election only if nobody else is
-// elected.
+// TooSlowToLead reports whether the disk was slow recently. Such a node campaigns only if no other node
+// is elected.
 func (s *Store) TooSlowToLead() bool { return s.health.slow.Load() }
 
 // timed measures how long a write takes, and marks the disk as slow if that is too long for a leader.
@@ -34,7 +34,7 @@ func (s *Store) timed(h *histogram.Histogram, write func() error) error {
 		h.Observe(int64(took))
 	}
 	if took > s.cfg.SlowWrite {
-		s.health.slow.Store(true) // before the caller can do anything else
+		s.health.slow.Store(true) // set here so that it is visible before the write returns
 		select {
 		case s.health.slowed <- struct{}{}:
 		default:
@@ -43,7 +43,8 @@ func (s *Store) timed(h *histogram.Histogram, write func() error) error {
 	return err
 }
 
-// WatchHealth tests a disk that was too slow for a leader until it is quick again. It runs until ctx ends.
+// WatchHealth probes a slow disk until it is fast enough for a leader again. It runs until ctx is
+// canceled.
 func (s *Store) WatchHealth(ctx context.Context) {
 	log, limit := s.cfg.Logger, s.cfg.SlowWrite
 	for {
@@ -69,7 +70,8 @@ func (s *Store) WatchHealth(ctx context.Context) {
 	}
 }
 
-// probe does one test write. When ctx has ended the disk may be closed, so an error means nothing then.
+// probe does one test write. It ignores errors after ctx is canceled, because the disk may be closed by
+// then.
 func (s *Store) probe(ctx context.Context) {
 	const what = "probing disk latency"
 	defer s.watch(what).stop()
@@ -77,6 +79,6 @@ func (s *Store) probe(ctx context.Context) {
 		return
 	}
 	if err := s.timed(nil, func() error { return s.cfg.Disk.Set(probeKey, nil) }); ctx.Err() == nil {
-		_ = s.check(what, err) // it ends the node
+		_ = s.check(what, err) // check stops the node on an error
 	}
 }

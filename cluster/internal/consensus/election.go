@@ -9,35 +9,36 @@ import (
 	"github.com/semanode/sema/cluster/internal/member"
 )
 
-// turnsPerTimeout is how many candidates may stand in an election timeout. They stand one after the other, because they
-// would split the votes otherwise: they have heard the leader last at different moments, and it takes a while to write a
-// vote.
+// turnsPerTimeout is the number of candidates that may campaign within one election timeout. They take
+// turns to avoid split votes: they last heard from the leader at different times, and persisting a vote
+// takes a while.
 const turnsPerTimeout = 5
 
-// slowDiskTimeouts is for how many election timeouts nobody must have led before a node stands whose disk is slow. A slow
-// leader is better than none.
+// slowDiskTimeouts is the number of election timeouts without a leader after which a node with a slow
+// disk campaigns. A slow leader is better than none.
 const slowDiskTimeouts = 3
 
-// mayStand reports whether this node may ask the others if they would vote for it. It votes in any case.
+// mayCampaign reports whether this node may request pre-votes. It can vote regardless.
 func (t *Transport) mayStand() bool {
-	r := t.raft.Load() // nil when raft asks at once, before it is noted here
+	r := t.raft.Load() // nil if raft campaigns before New has stored it
 	return r == nil || !t.store.TooSlowToLead() || time.Since(r.LastContact()) > slowDiskTimeouts*t.cfg.ElectionTimeout
 }
 
-// StandForElection stands for election whenever the leader is gone, or there is none, until ctx or the node ends.
+// StandForElection campaigns whenever the leader has failed or there is none. It runs until ctx is
+// canceled or ending is closed.
 func (r *Raft) StandForElection(ctx context.Context, ending <-chan struct{}) {
 	r.noteLeaderChanges()
 	shortest := r.electionTimeout() / silencesPerTimeout
 	failed, stale := false, false
 	for pause := shortest; ctx.Err() == nil; {
 		before, _ := r.LeaderWithID()
-		look := pause // whoever would not vote for this node may soon see that the leader is gone
+		look := pause // a node that denied its pre-vote may soon detect the leader's failure too
 		if before != "" && !failed {
 			pause = shortest
 			look = max(pause, time.Until(r.lastHeard().Add(r.electionTimeout())))
 		}
 		timer := time.NewTimer(look)
-		without := false // a leader, for as long as it takes to elect one
+		without := false // true if there was no leader for long enough to elect one
 		select {
 		case <-ctx.Done():
 		case <-ending:
@@ -52,16 +53,16 @@ func (r *Raft) StandForElection(ctx context.Context, ending <-chan struct{}) {
 			stale = now
 			r.trans.cfg.OnLeader()
 		}
-		leader, id := r.LeaderWithID() // there may be another by now, and gone as well
+		leader, id := r.LeaderWithID() // the leader may have changed, and the new one may have failed too
 		failed = (leader != "" || without) && r.State() == raft.Follower && r.trans.mayStand() && r.isGone(ctx, leader) && !r.stand(ctx, leader, id)
 		if failed {
-			pause = min(2*pause, r.electionTimeout()) // nobody may be there for long
+			pause = min(2*pause, r.electionTimeout()) // the other nodes may be down for a long time
 		}
 	}
 }
 
-// stand waits for this node's turn, and has raft hold an election if the others want that. It reports whether they do, or
-// there is a leader again.
+// campaign waits for this node's turn and starts an election if a pre-vote succeeds. It returns false
+// if the attempt failed and should be retried, and true if it started an election or none is needed.
 func (r *Raft) stand(ctx context.Context, leader raft.ServerAddress, id raft.ServerID) bool {
 	c, term := r.candidacy(id), r.CurrentTerm()
 	turn := r.electionTimeout() / turnsPerTimeout
@@ -72,9 +73,10 @@ func (r *Raft) stand(ctx context.Context, leader raft.ServerAddress, id raft.Ser
 	if !r.isWanted(ctx, c) || c.ahead > 0 && r.trans.filter.hasSupported(turn) {
 		return false
 	}
-	// Raft stands for election whoever leads by then, so nothing may come in between that takes time.
+	// Raft starts the election even if there is a leader by then, so nothing slow may follow this
+	// check.
 	if now, _ := r.LeaderWithID(); now != leader || r.State() != raft.Follower || !r.lastHeard().Equal(last) {
-		return true // another has stood meanwhile, or the leader is back
+		return true // another node has campaigned, or the leader is back
 	}
 	if !r.trans.filter.tellDuringTerm(ctx, term, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: r.header()}}) {
 		return false
@@ -85,11 +87,11 @@ func (r *Raft) stand(ctx context.Context, leader raft.ServerAddress, id raft.Ser
 	return true
 }
 
-// candidacy is what a node needs to be elected.
+// candidacy describes the votes that this node needs, and its turn to campaign.
 type candidacy struct {
-	ahead  int           // how many of the others stand first; -1: this node has no vote
-	others []raft.Server // who may vote for it
-	voters int           // of whom it needs a majority: the leader that is gone has a vote, too
+	ahead  int           // number of nodes that campaign first, or -1 if this node is not a voter
+	others []raft.Server // the other voters, without the failed leader
+	voters int           // number of voters, including the failed leader
 }
 
 func (r *Raft) candidacy(leader raft.ServerID) candidacy {
@@ -116,18 +118,19 @@ func (r *Raft) candidacy(leader raft.ServerID) candidacy {
 	return c
 }
 
-// isWanted asks the others whether they would vote for this node, as raft does before an election.
+// winsPreVote runs a pre-vote, as raft does before an election, and reports whether a majority granted
+// it.
 func (r *Raft) isWanted(ctx context.Context, c candidacy) bool {
 	index := r.LastIndex()
 	var last raft.Log
 	if err := r.log.GetLog(index, &last); err != nil {
-		return false // there is nothing but a snapshot: raft knows its term, and stands when its time has come
+		return false // there is only a snapshot; raft knows its term and campaigns after its own timeout
 	}
 	req := &raft.RequestPreVoteRequest{RPCHeader: r.header(), Term: r.CurrentTerm() + 1, LastLogIndex: index, LastLogTerm: last.Term}
 	granted := r.trans.requestPreVotes(c.others, req)
 	ctx, cancel := context.WithTimeout(ctx, r.electionTimeout())
 	defer cancel()
-	votes := 1 // its own
+	votes := 1 // this node's own vote
 	for range c.others {
 		if votes > c.voters/2 {
 			break
@@ -144,8 +147,8 @@ func (r *Raft) isWanted(ctx context.Context, c candidacy) bool {
 	return votes > c.voters/2
 }
 
-// requestPreVotes asks members whether they would vote for this one. The channel has room for all answers. The goroutines
-// end with the connections.
+// requestPreVotes sends req to the members and returns a channel that buffers all results. Its
+// goroutines exit when the connections close, at the latest.
 func (t *Transport) requestPreVotes(members []raft.Server, req *raft.RequestPreVoteRequest) (granted <-chan bool) {
 	answers := make(chan bool, len(members))
 	t.mu.Lock()
@@ -164,7 +167,7 @@ func (t *Transport) requestPreVotes(members []raft.Server, req *raft.RequestPreV
 	return answers
 }
 
-// header is that of what this node sends as a member.
+// header returns the header for this node's requests.
 func (r *Raft) header() raft.RPCHeader {
 	self := r.cfg.Member
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: r.trans.EncodePeer(self, r.trans.LocalAddr())}

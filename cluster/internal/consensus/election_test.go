@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A node stands for election in the same term as the one that is elected, which falls silent at once.
+// A node campaigns in the same term as the winner, which then goes silent.
 func TestCandidateWhoseLeaderIsGone(t *testing.T) {
 	for name, then := range map[string]func(t *testing.T, f *follower, r *Raft){
 		"others get its vote": func(t *testing.T, f *follower, _ *Raft) {

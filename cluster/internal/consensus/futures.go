@@ -7,9 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Await waits for raft's answer to a future, until ctx ends. When raft is stopped, it leaves some futures without an
-// answer, such as those of entries that are committed and on their way to the state machine. So Await also returns
-// when the node no longer waits for raft, with [raft.ErrRaftShutdown].
+// Await waits until a raft future completes or ctx is canceled. A stopped raft leaves some futures
+// incomplete, such as those of committed entries that have not reached the state machine. Await
+// therefore returns [raft.ErrRaftShutdown] when [Config.Aborted] is closed.
 func (r *Raft) Await(ctx context.Context, f raft.Future) error {
 	EndWith(f, r.cfg.Aborted)
 	answered := make(chan error, 1)
@@ -24,12 +24,18 @@ func (r *Raft) Await(ctx context.Context, f raft.Future) error {
 	}
 }
 
-// EndWith makes sure that nobody waits for a future for ever: if it has no answer when closed is closed, it ends with
-// an error. All of raft's futures have a field for such a channel, but raft sets it only in some.
+// EndWith makes f.Error return [raft.ErrRaftShutdown] if closed is closed before f completes. It must
+// be called before f.Error, by the goroutine that owns f. Without it, a goroutine that waits for a
+// future that raft abandoned at shutdown would block forever.
+//
+// This is the only place where Sema uses reflection on raft's internals. Every asynchronous future
+// embeds the unexported type deferError, whose Error method also selects on the field ShutdownCh. Raft
+// sets that field on only a few futures and has no API for it. If an upgrade changes the field, EndWith
+// silently does nothing, and TestEndWithUnblocksAbandonedFutures fails.
 func EndWith(f raft.Future, closed chan struct{}) {
 	v := reflect.ValueOf(f)
 	if v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
-		return // raft has answered this future already
+		return // an errorFuture, which is already complete
 	}
 	if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() && field.IsNil() && field.Type() == reflect.TypeOf(closed) {
 		field.Set(reflect.ValueOf(closed))

@@ -11,31 +11,31 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// By itself, raft checks at random moments, one to two election timeouts apart, whether it has heard the leader
-// since. And it votes for nobody as long as it has the name of a leader. Here a node checks more often, and stands
-// for election as soon as the leader is gone: when it has heard nothing for the election timeout, or earlier if the
-// leader's process has died. Three signs together tell that:
+// Raft checks for a silent leader at random intervals of one to two election timeouts, and grants no
+// votes while it knows a leader. This file detects failures sooner. A leader counts as failed after a
+// full election timeout of silence, or earlier if its process has died. A dead process is recognized by
+// three signs together:
 //
-//   - A connection from another node was closed: the system does that at once when a process ends.
-//   - Nothing was heard for longer than a leader leaves between two messages.
+//   - An incoming connection was closed, which the kernel does as soon as a process exits.
+//   - The leader has been silent for longer than its interval between messages.
 //   - The leader's port refuses connections.
 //
-// One of them is not enough: links are reset, machines are busy, and firewalls reject new connections while the old
-// ones go on. Each node that is asked for its vote has to see the same signs for itself. Who is elected is still
-// decided by terms and logs. So if a leader is deposed by mistake, that costs an election, but no hold.
+// No single sign is enough: connections get reset, machines get busy, and firewalls reject new
+// connections while established ones keep working. Every voter must observe the signs itself. Terms and
+// logs still decide the election, so a false positive costs an election but never a lock.
 
-// The parts into which an election timeout is divided.
+// Divisors of the election timeout.
 const (
-	// A leader can only count as dead after a silence of this part. One that lives sends something after one or two
-	// pauses.
+	// A leader can count as dead only after a silence of 1/silencesPerTimeout. A live leader sends a
+	// message every one or two pauses of 1/pausesPerTimeout.
 	silencesPerTimeout = 8
 	pausesPerTimeout   = 25
-	// A lease is a little shorter than a silence, so that it is over before another node may be elected.
+	// A lease is slightly shorter than that silence, so it expires before another node can be elected.
 	leasesPerTimeout = silencesPerTimeout + 2
 )
 
-// LeaseDuration is how long a leader may answer from its memory after it has sent something that a quorum has
-// answered.
+// LeaseDuration returns how long a leader may serve requests from its local state after sending a
+// message that a quorum acknowledged.
 func LeaseDuration(electionTimeout time.Duration) time.Duration {
 	return electionTimeout / leasesPerTimeout
 }
@@ -44,8 +44,8 @@ func LeaseDuration(electionTimeout time.Duration) time.Duration {
 // timeout is longer, and so is this limit.
 const maxRefusal = 100 * time.Millisecond
 
-// lastHeard returns when this node last heard its leader. Raft's own value is late: it is set only when the entries
-// that came are written. So the moment when the leader became known counts, too.
+// lastHeard returns when this node last heard from its leader. Raft updates its own value late, after
+// writing the received entries, so the time at which the leader became known also counts.
 func (r *Raft) lastHeard() time.Time {
 	last := r.LastContact()
 	if known, ok := r.leaderChanged.get(); ok && known.After(last) {
@@ -64,15 +64,16 @@ func (r *Raft) noteLeaderChanges() {
 	}))
 }
 
-// LeaderWasSilent reports whether the last check has found the leader silent for nearly the election timeout. It
-// returns true only once for each check.
+// LeaderWasSilent reports whether the last check found the leader silent for nearly the election
+// timeout. It resets the flag.
 func (r *Raft) LeaderWasSilent() bool { return r.silent.Swap(false) }
 
-// isGone reports whether the leader is gone, or there is none. If that cannot be told yet but soon will, it waits.
+// isLeaderGone reports whether the leader has failed or there is none. If the result is about to become
+// clear, it waits.
 func (r *Raft) isGone(ctx context.Context, leader raft.ServerAddress) bool {
 	timeout := r.electionTimeout()
 	silence := timeout / silencesPerTimeout
-	almost := timeout - 2*silence // other nodes may have heard the leader a little earlier, and ask for a vote before this one is sure
+	almost := timeout - 2*silence // a candidate may have last heard from the leader slightly earlier than this node
 	for ctx.Err() == nil {
 		now, _ := r.LeaderWithID()
 		if state := r.State(); now != leader || state != raft.Follower && (state != raft.Candidate || leader == "") {
@@ -103,7 +104,7 @@ func (r *Raft) isGone(ctx context.Context, leader raft.ServerAddress) bool {
 	return false
 }
 
-// refusesConnections reports whether nobody listens at a node's address.
+// refusesConnections reports whether connections to a node's address are refused.
 func (r *Raft) refusesConnections(ctx context.Context, addr raft.ServerAddress) bool {
 	ctx, cancel := context.WithTimeout(ctx, max(maxRefusal, r.electionTimeout()/silencesPerTimeout))
 	defer cancel()
@@ -134,7 +135,7 @@ func (r *Raft) lostLeader(ctx context.Context, candidate raft.ServerID) []byte {
 	return r.trans.EncodePeer(id, addr)
 }
 
-// wait waits for that time, and returns false if ctx ends before.
+// wait sleeps for d. It returns false if ctx is canceled first.
 func wait(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -146,7 +147,7 @@ func wait(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// atomicTime is a time that several goroutines may read and set. It begins without one.
+// atomicTime is a time that is safe for concurrent use. The zero value is unset.
 type atomicTime struct{ p atomic.Pointer[time.Time] }
 
 func (a *atomicTime) setNow() {

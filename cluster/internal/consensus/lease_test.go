@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A node that restarts may have answered a leader just before, which may refuse from memory as long as its lease
-// lasts. So the node votes for nobody until the lease is over.
+// A node may have acknowledged a leader just before it restarted. That leader may reject requests from
+// its local state until its lease expires, so the node must not vote before then.
 func TestNobodyIsElectedWithinALease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()

@@ -16,14 +16,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// repeatAfter is how long a repeated line is left out before it is logged again.
+// repeatAfter is how long a repeated message is suppressed.
 const repeatAfter = time.Minute
 
-// levels has the levels of lines that raft logs as warnings and errors although they belong to any restart of a node
-// and to any election. When somebody has to do something, this module says so once: a node does not answer, no leader
-// is known.
+// levels lowers the level of messages that raft logs as warnings or errors during every restart and
+// election. Sema logs its own warning, once, when an operator has to act: when a node stops responding
+// or there is no leader.
 var levels = map[string]hclog.Level{
-	// Another node is away. The line has the reason.
+	// Another node is unreachable. The message includes the reason.
 	"failed to heartbeat to":                  hclog.Info,
 	"failed to appendEntries to":              hclog.Info,
 	"failed to pipeline appendEntries":        hclog.Info,
@@ -46,17 +46,17 @@ var levels = map[string]hclog.Level{
 	"no known peers, aborting election":                                                                              hclog.Info,
 	"not part of stable configuration, aborting election":                                                            hclog.Info,
 	"heartbeat timeout reached, not part of a stable configuration or a non-voter, not triggering a leader election": hclog.Info,
-	// A follower that was away catches up.
+	// A follower is catching up.
 	"failed to get previous log":                 hclog.Info,
 	"previous log term mis-match":                hclog.Info,
 	"clearing log suffix":                        hclog.Info,
 	"appendEntries rejected, sending older logs": hclog.Info,
 }
 
-// fromConnections has the lines that are no errors if only the connection has ended.
+// connectionMessages lists the messages that are harmless if their cause is a closed connection.
 var fromConnections = []string{"failed to accept connection", "failed to decode incoming command", "failed to flush response"}
 
-// levelOf returns the level of a line that raft logs at another one.
+// levelOf returns the level at which to log a message that raft logs at the given level.
 func levelOf(given hclog.Level, msg string, args []any) hclog.Level {
 	if level, known := levels[msg]; known {
 		return level
@@ -72,8 +72,8 @@ func levelOf(given hclog.Level, msg string, args []any) hclog.Level {
 	return given
 }
 
-// hasEnded reports whether an error only says that the other side of a connection is gone, or that this node is
-// stopping. The decoder of messages keeps no more than the text of an error.
+// isConnectionLost reports whether err only means that the peer is gone or that this node is stopping.
+// It also compares text, because the msgpack decoder does not wrap errors.
 func hasEnded(err error) bool {
 	if errors.Is(err, raft.ErrTransportShutdown) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) {
 		return true
@@ -84,35 +84,35 @@ func hasEnded(err error) bool {
 	})
 }
 
-// dedupLogger gives raft's lines the levels that they deserve, see [levels]. It leaves out those that raft repeats
-// several times a second while other nodes are away. Otherwise they could fill the disk. At the level debug all lines
-// are logged.
+// dedupLogger adjusts the levels of raft's messages; see [levels]. It also suppresses the messages that
+// raft repeats several times per second while other nodes are down, which could fill the disk. At debug
+// level, nothing is suppressed.
 type dedupLogger struct {
 	hclog.Logger
-	inCluster func() bool // before the node is in a cluster, raft's vain attempts to hold elections are not logged
+	inCluster func() bool // until it returns true, raft's futile elections are not logged
 
 	mu     sync.Mutex
-	logged map[string]time.Time // by line and node
+	logged map[string]time.Time // by message and node
 }
 
-// repeatedLines has the beginnings of the lines that raft repeats.
+// repeatedLines lists the prefixes of the messages that raft repeats.
 var repeatedLines = []string{
 	"failed to heartbeat to", "failed to appendEntries to", "failed to pipeline appendEntries", "failed to start pipeline replication to",
 	"failed to make requestVote RPC", "heartbeat timeout reached, starting election", "Election timeout reached, restarting election",
 	"entering candidate state", "pre-vote campaign failed", "rejecting pre-vote request", "rejecting vote request",
 }
 
-// nodeKeys has the keys under which a line names the node that it is about.
+// nodeKeys lists the fields that identify the node that a message is about.
 var nodeKeys = []string{"peer", "target", "candidate", "from"}
 
-// passes reports whether a line is to be logged.
+// shouldLog reports whether a message is logged or suppressed.
 func (l *dedupLogger) passes(msg string, args []any) bool {
 	if l.IsDebug() {
 		return true
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if msg == "entering leader state" || msg == "entering follower state" { // whatever follows is news, even if the same was logged before
+	if msg == "entering leader state" || msg == "entering follower state" { // after a state change, repeated messages are informative again
 		clear(l.logged)
 	}
 	if !slices.ContainsFunc(repeatedLines, func(begin string) bool { return strings.HasPrefix(msg, begin) }) {

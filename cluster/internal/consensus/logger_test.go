@@ -15,8 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// While other nodes are away, raft's vain attempts are logged once a minute for each node. Before the node is in a
-// cluster, they are not logged at all.
+// Failed elections are logged once per minute and node, and not at all before the node is in a cluster.
 func TestRaftLogDoesNotRepeatItself(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -61,7 +60,7 @@ func TestRaftLogDoesNotRepeatItself(t *testing.T) {
 	})
 }
 
-// What belongs to any restart of another node is no warning and no error. What is wrong here is.
+// Messages caused by another node's restart are downgraded. Local failures remain errors.
 func TestRaftLogLevels(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer

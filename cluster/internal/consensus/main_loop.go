@@ -8,23 +8,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft's main loop does everything that a node decides: elections, entries, answers to others. If it waits for
-// something that never comes, a leader still sends heartbeats. So nobody else is elected, and nobody is served. The
-// waits that are known have limits of their own, such as that for the disk. The watchdog here is for all others.
+// Raft's main loop handles elections, entries and requests. If it blocks forever, a leader keeps
+// sending heartbeats, so no other node is elected and no client is served. Known waits, such as for the
+// disk, have their own timeouts. The watchdog in this file covers all others.
 
 var errMainLoopStuck = errors.New("raft's main loop is stuck: restart the node, and report this as a bug with the node's log")
 
-// excusedTimeouts is how many timeouts the main loop may take if it has a reason, see mainLoopIsExcused.
+// excusedTimeouts is the number of timeouts for which the main loop may block for a known reason; see
+// mainLoopIsExcused.
 const excusedTimeouts = 60
 
-// WatchMainLoop sends requests to the main loop, and ends the node when one is not answered within the timeout. It
-// runs until ctx ends. The time is counted in ticks: while the process is stopped nothing ticks, so a pause is not
-// taken for a loop that hangs.
+// WatchMainLoop probes raft's main loop and stops the node if a probe gets no response within the
+// timeout. It runs until ctx is canceled. It counts ticks instead of reading the clock, so that a
+// suspended process is not mistaken for a stuck loop.
 func (r *Raft) WatchMainLoop(ctx context.Context, timeout time.Duration) {
 	tick := time.NewTicker(timeout / ticksPerTimeout)
 	defer tick.Stop()
 	answers := make(chan raft.RPCResponse, 1)
-	// In term 0 there is no leader. So raft refuses this request in every state, and does nothing else with it.
+	// Term 0 has no leader, so raft rejects this request in every state, without side effects.
 	question := raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}, RespChan: answers}
 	loop := r.trans.filter.toRaft
 	ask, answered := chan<- raft.RPC(nil), true
@@ -37,7 +38,7 @@ func (r *Raft) WatchMainLoop(ctx context.Context, timeout time.Duration) {
 		case <-answers:
 			answered = true
 		case <-tick.C:
-			r.trans.cfg.Clock.Monotonic() // a simulated machine that is stopped makes whoever reads its clock wait
+			r.trans.cfg.Clock.Monotonic() // blocks while a simulated machine is paused
 			switch now := r.machine.applied.Load(); {
 			case answered || now != applied:
 				silent, excused, applied = 0, 0, now
@@ -47,7 +48,7 @@ func (r *Raft) WatchMainLoop(ctx context.Context, timeout time.Duration) {
 			default:
 				silent++
 			}
-			if answered && r.CurrentTerm() > 0 { // otherwise there is no older term
+			if answered && r.CurrentTerm() > 0 { // in term 0, the probe would not be rejected
 				ask, answered = loop, false
 			}
 		}
@@ -55,8 +56,8 @@ func (r *Raft) WatchMainLoop(ctx context.Context, timeout time.Duration) {
 	r.trans.cfg.Fail(errMainLoopStuck)
 }
 
-// mainLoopIsExcused reports whether the main loop has a reason not to answer: it installs a snapshot, it waits for a
-// slow disk, which has a watchdog of its own, or it has ended.
+// mainLoopIsExcused reports whether the main loop has a known reason not to respond: it is installing a
+// snapshot, is waiting for a slow disk (which has its own watchdog), or has shut down.
 func (r *Raft) mainLoopIsExcused() bool {
 	return r.trans.filter.ownSnapshots.areSuspended() || r.trans.store.SlowOperations() > 0 || r.State() == raft.Shutdown
 }

@@ -7,17 +7,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ownSnapshots stops raft from taking a snapshot of the node's own state while it installs one from the leader. The
-// own one would be older. But raft goes by the snapshot that was written last: it would take the node's log to end
-// there, and could vote for a candidate that lacks entries which this node has acknowledged (hashicorp/raft issue
-// 248). The zero value is ready for use.
+// ownSnapshots prevents raft from taking a local snapshot while it installs one from the leader. The
+// local snapshot would be older, but raft trusts whichever was written last. It would assume that the
+// log ends there, and could vote for a candidate that lacks entries this node has acknowledged
+// (hashicorp/raft issue 248). The zero value is ready to use.
 type ownSnapshots struct {
 	mu        sync.Mutex
 	suspended bool
-	current   *ownSnapshot // the snapshot that is being taken; nil: none
+	current   *ownSnapshot // the snapshot in progress, or nil
 }
 
-// ownSnapshot is a snapshot of the node's own state, from when raft begins to take it until raft releases it.
+// ownSnapshot is a local snapshot, from its start until raft releases it.
 type ownSnapshot struct {
 	raft.FSMSnapshot
 	all      *ownSnapshots
@@ -26,7 +26,7 @@ type ownSnapshot struct {
 	released chan struct{}
 }
 
-// ErrSuperseded is the error of an own snapshot that was given up because the leader has sent a newer one.
+// ErrSuperseded is the error of a local snapshot that was canceled because the leader sent a newer one.
 var ErrSuperseded = errors.New("superseded by a newer snapshot from the leader")
 
 // begin is called for each snapshot that raft begins to take.
@@ -41,7 +41,7 @@ func (o *ownSnapshots) begin(s raft.FSMSnapshot) (raft.FSMSnapshot, error) {
 	return o.current, nil
 }
 
-// suspend keeps raft from taking snapshots until resume is called, and returns when none is being taken any more.
+// suspend cancels the snapshot in progress, waits for it, and prevents new ones until resume is called.
 // Only one goroutine may call it.
 func (o *ownSnapshots) suspend(stop <-chan struct{}) (resume func()) {
 	o.mu.Lock()
@@ -55,8 +55,8 @@ func (o *ownSnapshots) suspend(stop <-chan struct{}) (resume func()) {
 	}
 }
 
-// cancel gives up the snapshot that is being taken, if there is one, and waits until raft has released it. That may
-// take as long as the disk does.
+// cancel cancels the snapshot in progress, if any, and waits until raft releases it. That can be slow
+// on a slow disk.
 func (o *ownSnapshots) cancel(stop <-chan struct{}) {
 	o.mu.Lock()
 	current := o.current

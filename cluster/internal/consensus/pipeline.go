@@ -8,31 +8,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pipeline sends entries to one follower without waiting for its answers. It holds each answer back until raft may
-// act on it, see [asyncLogStore.await].
+// pipeline sends entries to one follower without waiting for responses. It delays each response until
+// raft may act on it; see [asyncLogStore.await].
 //
-// If the follower accepts nothing for a while, the pipeline closes its connection. Raft then sends one request at a
-// time until it opens another pipeline. Without this, raft could hang: when a follower refuses an entry, raft's
-// goroutine that reads the answers ends. If raft's sender is just handing over the next entry, nobody reads the
-// answers to those before, so the sender blocks until the pipeline is closed. But to close it is the sender's own
-// task. The follower would get heartbeats and no entries for the rest of the term, and raft could not be shut down
-// (hashicorp/raft issue 612).
+// If a send blocks for too long, the pipeline closes its connection, and raft falls back to one request
+// at a time until it opens a new pipeline. This prevents a deadlock (hashicorp/raft issue 612). When a
+// follower rejects an entry, raft's response reader exits. If raft's sender is submitting the next
+// entry at that moment, it blocks until the pipeline is closed, but only the sender closes the
+// pipeline. The follower would get heartbeats but no entries for the rest of the term, and raft could
+// not shut down.
 type pipeline struct {
-	raft.AppendPipeline // the one of raft's network transport
+	raft.AppendPipeline // from raft's network transport
 	trans               *Transport
 	member              raft.ServerID
-	answers             chan raft.AppendFuture // answers that raft may act on
+	answers             chan raft.AppendFuture // responses that raft may act on
 	once                sync.Once
-	broken              chan struct{} // closed when the connection is given up
+	broken              chan struct{} // closed by disconnect
 	closed              chan struct{} // closed when raft has closed the pipeline
 }
 
-// A pipeline is not for catching up: raft then sends 64 entries for each new one and, if there are no new ones, 64
-// every CommitTimeout. A follower that lacks 15,000 would need a minute. Without a pipeline, raft sends the next
-// entries as soon as the last were answered. So a pipeline is refused until the follower has nearly all.
+// AppendEntriesPipeline implements [raft.Transport]. It refuses to open a pipeline until the follower
+// has nearly caught up.
+//
+// In a pipeline, raft sends one batch of 64 entries per new entry or, when idle, per CommitTimeout. A
+// follower that lacks 15,000 entries would need a minute. Without a pipeline, raft sends the next batch
+// as soon as the previous one is acknowledged.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	if t.isBehind(id) {
-		return nil, raft.ErrPipelineReplicationNotSupported // raft asks again after a while
+		return nil, raft.ErrPipelineReplicationNotSupported // raft tries again later
 	}
 	inner, err := t.NetworkTransport.AppendEntriesPipeline(id, memberAddress(id, target))
 	if err != nil {
@@ -46,12 +49,12 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	}
 	t.pipelines[p] = struct{}{}
 	delete(t.progress, id)
-	go p.forward() // until the pipeline is closed, which raft does
+	go p.forward() // exits after raft closes the pipeline
 	return p, nil
 }
 
-// isBehind reports whether a member lacks more entries than fit into one request. It asks raft where the log ends,
-// because the log itself might wait for the disk.
+// isBehind reports whether a member lacks more entries than fit in one request. It uses raft's cached
+// last index, because the log store might block on the disk.
 func (t *Transport) isBehind(id raft.ServerID) bool {
 	r := t.raft.Load()
 	t.mu.Lock()
@@ -76,7 +79,7 @@ func (t *Transport) closePipelines() {
 	}
 }
 
-// forward passes the follower's answers on to raft, in order.
+// forward relays the follower's responses to raft, in order.
 func (p *pipeline) forward() {
 	defer p.dismissReader()
 	for {
@@ -105,9 +108,9 @@ func (p *pipeline) forward() {
 	}
 }
 
-// dismissReader ends raft's goroutine that reads the answers, if nobody else does. Usually that has ended already,
-// and raft's sender then closes the pipeline. But if the sender itself was ended because it could not read the log,
-// see [Store], raft would wait for the reader for ever.
+// stopResponseReader makes raft's response reader exit after a disk failure. Normally the reader exits
+// first, and the sender then closes the pipeline. But if [Store] terminated the sender because the log
+// was unreadable, raft would wait for the reader forever.
 func (p *pipeline) dismissReader() {
 	select {
 	case <-p.closed:
@@ -122,7 +125,7 @@ func (p *pipeline) dismissReader() {
 	}
 }
 
-// refusal is an answer that says no, and comes from no follower. It makes raft's reader of answers end.
+// rejectedAppend is a synthetic failure response that makes raft's response reader exit.
 type refusal struct{}
 
 func (refusal) Error() error                          { return nil }
@@ -146,7 +149,7 @@ func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
 // disconnect breaks the connection. Raft then sends one request at a time.
 func (p *pipeline) disconnect() {
 	p.once.Do(func() { close(p.broken) })
-	_ = p.AppendPipeline.Close() // has no errors
+	_ = p.AppendPipeline.Close() // never fails
 }
 
 // Close implements [raft.AppendPipeline]. Raft calls it once.

@@ -20,8 +20,7 @@ func (plainStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Con
 	return net.DialTimeout("tcp", hostPort, timeout)
 }
 
-// TestPipelineBeginsWhenAFollowerHasNearlyAll: a pipeline would send a follower the missing entries only as fast as
-// new ones come.
+// A pipeline would send a lagging follower its missing entries only as fast as new ones arrive.
 func TestPipelineBeginsWhenAFollowerHasNearlyAll(t *testing.T) {
 	t.Parallel()
 	listen := func() *raft.NetworkTransport {
@@ -33,7 +32,7 @@ func TestPipelineBeginsWhenAFollowerHasNearlyAll(t *testing.T) {
 	}
 	follower := listen()
 	done := make(chan struct{})
-	go func() { // until there is nothing to consume
+	go func() {
 		defer close(done)
 		for {
 			select {
@@ -84,8 +83,8 @@ func TestPipelineBeginsWhenAFollowerHasNearlyAll(t *testing.T) {
 	}
 }
 
-// TestReaderOfAnswersEnds: when the log cannot be read, raft's sender ends without closing the pipeline's reader.
-// Raft could not stop as long as that waits for answers.
+// If the log is unreadable, raft's sender exits without stopping the response reader, which would block
+// raft's shutdown.
 func TestReaderOfAnswersEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -102,7 +101,7 @@ func TestReaderOfAnswersEnds(t *testing.T) {
 		}
 		left := make(chan *raft.AppendEntriesResponse, 1)
 		go func() { left <- (<-p.Consumer()).Response() }()
-		synctest.Wait() // until it waits for an answer
+		synctest.Wait() // until the reader blocks
 		if err := p.Close(); err != nil {
 			t.Error(err)
 		}

@@ -6,13 +6,13 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// followerAcks records which entries each follower has written in the leader's term. With enough followers, there is
-// a quorum without the leader. So one slow disk delays nothing, even if it is the leader's. The mutex of
-// [asyncLogStore] guards it.
+// followerAcks records the entries that each follower has written in the leader's term. Enough
+// followers form a quorum without the leader, so a single slow disk delays nothing, even if it is the
+// leader's. It is guarded by the mutex of [asyncLogStore].
 type followerAcks struct {
-	members []raft.Server // with the leader; they stay the same while the leader has entries to write
+	members []raft.Server // including the leader; constant while entries are pending
 	term    uint64
-	last    map[raft.ServerID]uint64 // the index of the latest entry that each has written
+	last    map[raft.ServerID]uint64 // the last index that each follower has written
 }
 
 func (f *followerAcks) acknowledged(id raft.ServerID, term, index uint64) {

@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Whether the followers that have written an entry are a quorum without the leader.
 func TestQuorumWithoutTheLeader(t *testing.T) {
 	t.Parallel()
 	members := func(voters, others int) (all []raft.Server) {
@@ -57,7 +56,7 @@ func TestQuorumWithoutTheLeader(t *testing.T) {
 	}
 }
 
-// A leader whose disk is slow goes on with entries that a quorum of followers has written, up to a limit.
+// A leader with a slow disk commits entries that a quorum of followers has written, up to a limit.
 func TestFollowersAreAQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLeaderLog(&slowLog{InmemStore: raft.NewInmemStore()})

@@ -15,7 +15,7 @@ const logCacheSize = 512
 // raft.
 const MinElectionTimeout = 10 * time.Millisecond
 
-// Raft is the raft of a running node, with what this package adds.
+// Raft is a running raft instance together with this package's extensions.
 type Raft struct {
 	*raft.Raft
 	cfg     Config
@@ -23,13 +23,13 @@ type Raft struct {
 	log     *asyncLogStore
 	machine *machine
 
-	leaderChanged atomicTime  // when a leader became known, or that there is none
+	leaderChanged atomicTime  // when the leader last changed or was lost
 	silent        atomic.Bool // see LeaderWasSilent
 }
 
-// Config is what [New] needs.
+// Config configures [New].
 type Config struct {
-	Member raft.ServerID // this node, in raft's configuration
+	Member raft.ServerID // this node's ID in raft's configuration
 
 	Store     *Store
 	Snapshots raft.SnapshotStore
@@ -37,16 +37,16 @@ type Config struct {
 	Transport *Transport
 	// WrapTransport, if set, returns the transport that raft uses instead.
 	WrapTransport func(raft.Transport) raft.Transport
-	// OnRead, if set, is called before an entry is read from the log. It may wait.
+	// OnRead, if set, is called before an entry is read from the log. It may block.
 	OnRead func(index uint64)
 
 	SnapshotInterval  time.Duration
 	SnapshotThreshold uint64
 	TrailingLogs      uint64
-	// InCluster reports whether this node takes part in a cluster yet. Before that, raft's vain attempts to hold
+	// InCluster reports whether this node belongs to a cluster yet. Until it does, raft's futile
 	// elections are not logged.
 	InCluster func() bool
-	// Aborted is closed when nobody waits for raft any more.
+	// Aborted is closed when the node stops waiting for raft; see [Raft.Await].
 	Aborted chan struct{}
 }
 
@@ -54,14 +54,15 @@ func (c Config) options() *raft.Config {
 	electionTimeout := c.Transport.cfg.ElectionTimeout
 	o := raft.DefaultConfig()
 	o.LocalID = c.Member
-	// [Raft.StandForElection] finds out that the leader is gone. Raft would as well, with a longer timeout, so that
-	// the two do not stand for election against each other.
+	// [Raft.StandForElection] detects leader failures. Raft's own detection gets a longer timeout, so
+	// that the two do not start competing elections.
 	o.HeartbeatTimeout = electionTimeout * 5 / 4
 	o.ElectionTimeout = o.HeartbeatTimeout
-	// A leader that was stopped for less than this may go on leading: the others have not replaced it yet.
+	// A leader that was paused for less than this may keep leading, because it cannot have been
+	// replaced yet.
 	o.LeaderLeaseTimeout = electionTimeout
 	o.MaxAppendEntries = MaxAppendEntries
-	// If no new entries come, a follower is told after this time what is committed. Raft refuses less than a
+	// An idle leader sends its commit index to the followers after this time. Raft requires at least a
 	// millisecond.
 	o.CommitTimeout = max(electionTimeout/pausesPerTimeout, time.Millisecond)
 	o.SnapshotInterval = c.SnapshotInterval
@@ -77,7 +78,7 @@ func (c Config) HasState() (bool, error) {
 	return raft.HasExistingState(c.Store, c.Store, c.Snapshots)
 }
 
-// Bootstrap writes the founding members into an empty store.
+// Bootstrap writes the initial membership to an empty store.
 func (c Config) Bootstrap(members raft.Configuration) error {
 	return raft.BootstrapCluster(c.options(), c.Store, c.Store, c.Snapshots, c.Transport, members)
 }
@@ -90,7 +91,7 @@ func New(c Config) (*Raft, error) {
 	}
 	log, runs := newAsyncLogStore(cache), false
 	defer func() {
-		if !runs { // NewRaft has failed, or has panicked because of a damaged file
+		if !runs { // NewRaft failed, or panicked on a damaged file
 			log.close()
 		}
 	}()
@@ -115,19 +116,19 @@ func New(c Config) (*Raft, error) {
 
 func (r *Raft) electionTimeout() time.Duration { return r.trans.cfg.ElectionTimeout }
 
-// Deposed returns a channel that holds one token when this node has ceased to lead. Raft's own notification can come
-// much later, because it waits for the disk.
+// Deposed returns a channel that receives a signal when this node loses leadership. Raft's own
+// notification can come much later, because it waits for the disk.
 func (r *Raft) Deposed() <-chan struct{} { return r.log.deposed }
 
 // FirstIndex returns the index of the first entry that is still in the log.
 func (r *Raft) FirstIndex() (uint64, error) { return r.log.FirstIndex() }
 
-// LaggingEntry returns the first entry that this node, the leader, has not written although a quorum of its followers
-// has. If there is none, it returns 0.
+// LaggingEntry returns the first entry that a quorum of followers has written but this node, the
+// leader, has not. It returns 0 if there is none.
 func (r *Raft) LaggingEntry() uint64 { return r.log.firstLagging() }
 
-// QuorumContact returns when this node, as the leader of a term, sent the latest message that a quorum has answered.
-// The time is that of the host's monotonic clock.
+// QuorumContact returns when this node, as the leader of the given term, sent the latest request that a
+// quorum has acknowledged. The time is a reading of the host's monotonic clock.
 func (r *Raft) QuorumContact(term uint64) time.Duration {
 	return r.trans.contacts.quorum(term, r.GetConfiguration().Configuration().Servers, r.cfg.Member)
 }
@@ -135,8 +136,9 @@ func (r *Raft) QuorumContact(term uint64) time.Duration {
 // stopTimeout is how long raft may take to stop before its connections are closed.
 const stopTimeout = 200 * time.Millisecond
 
-// Stop stops raft and waits until all its goroutines have ended. Two kinds of them need help: those that wait in a
-// pipeline, which Stop closes, and those that wait for a node that does not answer, whose connections hangUp closes.
+// Stop shuts raft down and waits for its goroutines. It unblocks those that wait in a pipeline by
+// closing the pipelines, and those that wait for an unresponsive node by calling hangUp, which must
+// close the connections.
 func (r *Raft) Stop(hangUp func() error) error {
 	stopping := r.Shutdown()
 	defer close(r.trans.stopped)
@@ -147,10 +149,10 @@ func (r *Raft) Stop(hangUp func() error) error {
 	case err := <-stopped:
 		return err
 	case <-time.After(stopTimeout):
-		_ = hangUp() // an error is of no interest: the calls end in any case
+		_ = hangUp() // the calls return even if this fails
 		return <-stopped
 	}
 }
 
-// CloseLog writes what is left of the log. It is called when raft has stopped, before the disk is closed.
+// CloseLog writes the pending log entries. Call it after raft has stopped and before closing the disk.
 func (r *Raft) CloseLog() { r.log.close() }

@@ -12,45 +12,44 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// rpcFilter stands between the network and raft's main loop, which takes the requests of other nodes one at a time.
-// Four kinds of requests could do harm there, and are changed, delayed or answered here:
+// rpcFilter sits between the network and raft's main loop, which handles requests from other nodes one
+// at a time. It modifies, delays or responds to four kinds of requests that raft would mishandle:
 //
-//   - Heartbeats, see handleHeartbeat.
-//   - Entries, see laterThanSender and amend.
-//   - Requests for a vote, see judgeCandidate.
-//   - Snapshots, see receiveSnapshot.
+//   - Heartbeats; see handleHeartbeat.
+//   - Entries; see termBeyondSender and amendAppend.
+//   - Vote requests; see filterVoteRequest.
+//   - Snapshots; see receiveSnapshot.
 type rpcFilter struct {
 	cfg      filterConfig
-	requests <-chan raft.RPC // as they come from the network
+	requests <-chan raft.RPC // from the network
 	toRaft   chan raft.RPC
-	received chan receivedSnapshot // complete, and to be installed
+	received chan receivedSnapshot // complete snapshots to install
 	ctx      context.Context
-	cancel   context.CancelFunc // tells the goroutines to end, and does not wait for them
+	cancel   context.CancelFunc // stops the goroutines without waiting for them
 	wg       sync.WaitGroup
 	node     atomic.Pointer[runningRaft] // nil until raft runs
 
-	newLeader    atomic.Pointer[leaderOfTerm] // a leader that raft does not know of yet; nil: none
-	supported    atomicTime                   // when this node last agreed to the election of another, whose log is as long as its own
+	newLeader    atomic.Pointer[leaderOfTerm] // a leader that raft has not seen yet, or nil
+	supported    atomicTime                   // when this node last supported a candidate whose log is at least as long as its own
 	ownSnapshots ownSnapshots
-	receiving    atomic.Int64 // how many snapshots are being taken in
+	receiving    atomic.Int64 // number of snapshots being received
 }
 
 type filterConfig struct {
-	fail     func(error) // ends the node
+	fail     func(error) // stops the node
 	onLeader func()      // called when newLeader changes; must not block
-	// votesFrom is when the node may vote for the first time. Before it was restarted, it may have answered a leader
-	// whose lease lasts until then.
+	// votesFrom is the earliest time at which the node may vote. Before a restart, it may have
+	// acknowledged a leader whose lease lasts until then.
 	votesFrom time.Time
 }
 
-// runningRaft is what the filter needs of raft, once that runs.
+// runningRaft holds the parts of a running raft that the filter uses.
 type runningRaft struct {
 	*raft.Raft
 	log       *asyncLogStore
 	stable    *stableStore
 	snapshots *snapshotStore
-	// lostLeader returns the leader, as raft encodes it, if it is gone and another member stands for election. May be
-	// nil.
+	// lostLeader is [Raft.lostLeader]. It may be nil.
 	lostLeader func(ctx context.Context, candidate raft.ServerID) []byte
 }
 
@@ -61,7 +60,7 @@ func newRPCFilter(requests <-chan raft.RPC, cfg filterConfig) *rpcFilter {
 	return f
 }
 
-// close ends the goroutines and waits for them. The connections must be closed before.
+// close stops the goroutines and waits for them. The connections must be closed first.
 func (f *rpcFilter) close() {
 	f.cancel()
 	f.wg.Wait()
@@ -80,7 +79,8 @@ func (f *rpcFilter) run() {
 	}
 }
 
-// pass hands a request to raft, or answers it. It may change the request, or delay it, in a goroutine of its own.
+// dispatch hands a request to raft or responds to it. It may modify the request, or delay it in a
+// separate goroutine.
 func (f *rpcFilter) pass(rpc raft.RPC) {
 	switch req := rpc.Command.(type) {
 	case *raft.InstallSnapshotRequest:
@@ -90,7 +90,7 @@ func (f *rpcFilter) pass(rpc raft.RPC) {
 		}
 		f.wg.Go(func() { f.receiveSnapshot(rpc, req) })
 	case *raft.AppendEntriesRequest:
-		if newer := laterThanSender(req); newer != 0 { // the sender was deposed, and stops sending when it hears of that term
+		if newer := laterThanSender(req); newer != 0 { // the sender was deposed, and stops when it sees the newer term
 			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: req.RPCHeader, Term: newer}, nil)
 			return
 		}
@@ -120,7 +120,7 @@ func (f *rpcFilter) queue(rpc raft.RPC) {
 	}
 }
 
-// ask hands a request to raft's main loop and waits for the answer.
+// roundTrip hands a request to raft's main loop and waits for the response.
 func (f *rpcFilter) ask(rpc raft.RPC) raft.RPCResponse {
 	answer := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = answer
@@ -138,18 +138,21 @@ var (
 	errStarting = errors.New("the node is starting")
 )
 
-// handleHeartbeat handles a heartbeat at once, unless that could change the node's state. It reports whether it did.
+// handleHeartbeat handles a heartbeat immediately, unless that could change the node's state. It
+// reports whether it did.
 //
-// Raft handles heartbeats in the goroutine of their connection, so that a slow disk does not look like a dead leader.
-// But a heartbeat of a newer term makes the node a follower of that term. At that moment its main loop may be about
-// to write entries as the leader of the old term, and would write them under the new one. Then two different entries
-// would have the same index and term, which must never happen in raft (hashicorp/raft issue 695).
+// Raft handles heartbeats on the connection's goroutine, so that a slow disk does not look like a dead
+// leader. But a heartbeat from a newer term makes the node a follower in that term. The main loop may
+// be about to append entries as the leader of the old term, and would write them with the new one. Two
+// different entries would then have the same index and term, which violates Raft's log matching
+// property (hashicorp/raft issue 695).
 //
-// So only two kinds of heartbeats are handled at once: those of the node's own term, if it is a follower, which only
-// show that the leader lives, and those of an older term, which are refused. All others go through the main loop.
+// Only two kinds of heartbeats therefore take the fast path: those of a follower's current term, which
+// merely show that the leader is alive, and those of an older term, which are rejected. All others go
+// through the main loop.
 //
-// The term must not change while a heartbeat is handled. If the follower became a candidate of the next term, handle
-// would set the term back, and the node could vote twice in a term.
+// The term must not change during the call to handle. If the follower became a candidate in the next
+// term, handle would set the term back, and the node could vote twice in one term.
 func (f *rpcFilter) handleHeartbeat(rpc raft.RPC, handle func(raft.RPC)) (handled bool) {
 	node := f.node.Load()
 	heartbeat, ok := rpc.Command.(*raft.AppendEntriesRequest)
@@ -168,16 +171,18 @@ func (f *rpcFilter) handleHeartbeat(rpc raft.RPC, handle func(raft.RPC)) (handle
 	return handled
 }
 
-// amend changes a request with entries in two cases in which raft does not do what Figure 2 of the Raft paper says.
+// amendAppend rewrites an AppendEntries request in two cases where raft deviates from Figure 2 of the
+// Raft paper.
 //
-// First, the leader may have committed more than it sends. Raft would then also treat entries of its own log as
-// committed that come after those it was sent. These may come from an earlier leader and may never have been
-// committed, so it would apply the wrong ones. So raft is told of no more committed entries than it is sent.
+// First, the leader's commit index may be beyond the entries that it sends. Raft would then also commit
+// the later entries in its own log, which may be uncommitted entries from an earlier leader, and apply
+// them. The commit index is therefore capped at the last entry of the request.
 //
-// Second, the entry before those that are sent may be the last one of a snapshot, and no longer in the log. Raft only
-// knows it as long as its log is empty. After that it would refuse the request, for ever if the first entry of its
-// log conflicts with the leader's. But this entry was applied here, and every leader has all that was ever applied.
-// So it need not be compared, and is left out of the request.
+// Second, the request's previous entry may be the last entry of a snapshot, and no longer in the log.
+// Raft recognizes that entry only while its log is empty. Otherwise it rejects the request, and does so
+// forever if its first log entry conflicts with the leader's. But the entry was applied here, and every
+// leader has all applied entries. The comparison is therefore unnecessary, and is removed from the
+// request.
 func (f *rpcFilter) amend(req *raft.AppendEntriesRequest) {
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 	node := f.node.Load()
@@ -189,10 +194,10 @@ func (f *rpcFilter) amend(req *raft.AppendEntriesRequest) {
 	}
 }
 
-// judgeCandidate hands a request for this node's vote to raft. As long as raft has the name of a leader, it votes for
-// nobody, with two exceptions: that leader, and a candidate that was told by the leader to stand. So if the leader is
-// gone, pass makes the request look like one of these. All else is decided by raft: whether the candidate may vote,
-// terms and logs.
+// filterVoteRequest hands a vote or pre-vote request to raft. While raft knows a leader, it votes only
+// for that leader or for the target of a leadership transfer. If the leader has failed,
+// filterVoteRequest calls rewrite to disguise the request as one of those. Raft still checks the
+// candidate's suffrage, term and log.
 func (f *rpcFilter) judgeCandidate(rpc raft.RPC, candidate []byte, pass func(lost []byte)) {
 	f.wg.Go(func() {
 		if wait(f.ctx, time.Until(f.cfg.votesFrom)) {
@@ -206,25 +211,26 @@ func (f *rpcFilter) judgeCandidate(rpc raft.RPC, candidate []byte, pass func(los
 	})
 }
 
-// noteSupport records that this node has agreed to the election of a candidate, if that one's log is as long as its
-// own.
+// noteSupport records that this node supported a candidate, if the candidate's log is at least as long
+// as its own.
 func (f *rpcFilter) noteSupport(lastIndex uint64) {
 	if node := f.node.Load(); node != nil && node.LastIndex() <= lastIndex {
 		f.supported.setNow()
 	}
 }
 
-// hasSupported reports whether this node has recently agreed to the election of another, which may be about to stand.
+// hasSupported reports whether this node recently supported another candidate, which may be about to
+// start an election.
 func (f *rpcFilter) hasSupported(within time.Duration) bool {
 	at, ok := f.supported.get()
 	return ok && time.Since(at) < within
 }
 
-// maxLoopWait is how long a request may wait for raft's main loop if it must not come late.
+// maxLoopWait limits how long a time-critical request waits for raft's main loop.
 const maxLoopWait = 5 * time.Millisecond
 
-// tellDuringTerm hands a request to raft's main loop if the term is still this one and the loop is free. It reports
-// whether the loop has taken the request. The answer is ignored.
+// sendDuringTerm hands a request to raft's main loop if the term is unchanged and the loop is idle. It
+// reports whether the loop accepted the request, and ignores the response.
 func (f *rpcFilter) tellDuringTerm(ctx context.Context, term uint64, rpc raft.RPC) (taken bool) {
 	rpc.RespChan = make(chan raft.RPCResponse, 1)
 	f.node.Load().stable.duringTerm(term, func() {

@@ -9,8 +9,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// TestHeartbeatsThatWouldChangeSomething: heartbeats that could change the node's state have to go through raft's
-// main loop. The others do not wait for it.
+// Heartbeats that could change the node's state must go through raft's main loop. The others bypass it.
 func TestHeartbeatsThatWouldChangeSomething(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	_, trans := raft.NewInmemTransport("n1")

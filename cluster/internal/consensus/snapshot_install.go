@@ -9,15 +9,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A snapshot replaces the state and the whole log, and raft installs every snapshot that comes. That is wrong if one
-// comes late, because the leader has given up waiting and sent another. It would take back entries that the node has
-// acknowledged since, and the node would vote as if it had never had them. Also, raft goes on believing that it has
-// the entries that were after the snapshot. It panics when it wants to apply them, or refuses everything that follows
-// for ever (hashicorp/raft issue 697).
+// A snapshot replaces the state and the whole log, and raft installs every snapshot that it receives.
+// That is wrong for a late snapshot, which the leader has timed out on and sent again. Installing it
+// would discard entries that the node has acknowledged since, and the node would vote as if it had
+// never had them. Raft also keeps assuming that it has the entries after the snapshot. It panics when
+// it tries to apply them, or rejects all later entries forever (hashicorp/raft issue 697).
 //
-// So a snapshot is not installed if the node has all of it already, as Figure 13 of the Raft paper says ("retain log
-// entries following it"). And if entries of the log conflicted with the snapshot, raft is told that they are gone,
-// see endLogWith.
+// A snapshot is therefore skipped if the node already has all its entries, as in Figure 13 of the Raft
+// paper ("retain log entries following it"). If the snapshot replaces conflicting entries, resetLogEnd
+// corrects raft's cached last index.
 
 // receivedSnapshot is a complete snapshot that waits to be installed.
 type receivedSnapshot struct {
@@ -25,10 +25,10 @@ type receivedSnapshot struct {
 	answer chan raft.RPCResponse
 }
 
-// receiveSnapshot takes in a snapshot while other requests go on, and then has it installed.
+// receiveSnapshot receives a snapshot concurrently with other requests, and then has it installed.
 func (f *rpcFilter) receiveSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	answer := f.takeSnapshot(req, rpc.Reader)
-	_, _ = io.Copy(io.Discard, rpc.Reader) // reads the rest if the snapshot was refused: the sender sends all of it, and its next request follows on the same connection
+	_, _ = io.Copy(io.Discard, rpc.Reader) // drain a rejected snapshot, because the next request follows it on the same connection
 	rpc.Respond(answer.Response, answer.Error)
 }
 
@@ -44,7 +44,7 @@ func (f *rpcFilter) takeSnapshot(req *raft.InstallSnapshotRequest, from io.Reade
 	if err != nil {
 		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: req.Term}, Error: err}
 	}
-	f.ownSnapshots.cancel(f.ctx.Done()) // done here, outside raft's main loop, so that no vote has to wait for it
+	f.ownSnapshots.cancel(f.ctx.Done()) // outside raft's main loop, so that votes do not wait for it
 	todo := receivedSnapshot{in, make(chan raft.RPCResponse, 1)}
 	select {
 	case f.received <- todo:
@@ -54,14 +54,15 @@ func (f *rpcFilter) takeSnapshot(req *raft.InstallSnapshotRequest, from io.Reade
 	}
 }
 
-// isNeedless reports whether a snapshot need not be installed, and if so, the answer for its sender.
+// canSkipSnapshot reports whether a snapshot need not be installed, and if so returns the response for
+// its sender.
 func (f *rpcFilter) isNeedless(req *raft.InstallSnapshotRequest) (answer raft.RPCResponse, needless bool) {
 	node := f.node.Load()
 	if node == nil {
 		return raft.RPCResponse{Error: errStarting}, true
 	}
-	// Raft is sent a heartbeat in the name of the snapshot's sender. Once that is answered, so is everything that
-	// came before. And either the node follows the sender, or the sender was deposed.
+	// Send raft a heartbeat on behalf of the snapshot's sender. When it returns, all earlier requests
+	// have been handled, and either the node follows the sender or the sender has been deposed.
 	heartbeat := f.ask(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}})
 	followed, _ := heartbeat.Response.(*raft.AppendEntriesResponse)
 	switch {
@@ -75,8 +76,9 @@ func (f *rpcFilter) isNeedless(req *raft.InstallSnapshotRequest) (answer raft.RP
 	return answer, false
 }
 
-// hasAllOf reports whether a node has everything that is in a snapshot. That is so if it knows the snapshot's last
-// entry to be committed, or has an entry of the same index and term: then all entries before are the same, too.
+// containsSnapshot reports whether the node has all entries of a snapshot. It does if the snapshot's
+// last entry is known to be committed, or if the log has an entry with the same index and term, which
+// implies that all earlier entries match.
 func (n *runningRaft) hasAllOf(req *raft.InstallSnapshotRequest) bool {
 	if max(n.CommitIndex(), n.AppliedIndex()) >= req.LastLogIndex {
 		return true
@@ -85,8 +87,8 @@ func (n *runningRaft) hasAllOf(req *raft.InstallSnapshotRequest) bool {
 	return n.log.GetLog(req.LastLogIndex, &e) == nil && e.Term == req.LastLogTerm
 }
 
-// install has raft install a complete snapshot, if the node still lacks something of it. It runs in the goroutine
-// that hands requests to raft, so no other request comes in between.
+// install has raft install a complete snapshot, unless it has become unnecessary. It runs on the
+// goroutine that dispatches requests to raft, so none of them can interleave.
 func (f *rpcFilter) install(in *incomingSnapshot) raft.RPCResponse {
 	if answer, needless := f.isNeedless(in.req); needless {
 		return raft.RPCResponse{Response: answer.Response, Error: errors.Join(answer.Error, in.Cancel())}
@@ -96,7 +98,7 @@ func (f *rpcFilter) install(in *incomingSnapshot) raft.RPCResponse {
 	conflicts := node.LastIndex() > in.req.LastLogIndex
 	node.snapshots.ready.Store(in)
 	answer := f.ask(raft.RPC{Command: in.req, Reader: strings.NewReader("")})
-	if node.snapshots.ready.CompareAndSwap(in, nil) { // raft has refused it, because a newer term has begun
+	if node.snapshots.ready.CompareAndSwap(in, nil) { // raft rejected it because a newer term has begun
 		answer.Error = errors.Join(answer.Error, in.Cancel())
 	}
 	if installed, _ := answer.Response.(*raft.InstallSnapshotResponse); conflicts && installed != nil && installed.Success {
@@ -105,11 +107,11 @@ func (f *rpcFilter) install(in *incomingSnapshot) raft.RPCResponse {
 	return answer
 }
 
-// endLogWith makes raft understand that its log ends with the snapshot that was just installed. Raft only updates its
-// idea of the log's end when it writes entries, and would still believe in those that conflicted with the snapshot
-// and were removed. So it is sent the snapshot's last entry, which the log takes without writing it.
+// resetLogEnd sets raft's cached last index to the end of the snapshot that was just installed. Raft
+// updates that index only when it appends, so it would still count the conflicting entries that were
+// removed. resetLogEnd sends it the snapshot's last entry, which the log accepts without writing it.
 func (f *rpcFilter) endLogWith(node *runningRaft, req *raft.InstallSnapshotRequest) {
-	sentInTerm := uint64(0) // if a newer term has begun, raft has refused the entry, and it is sent again
+	sentInTerm := uint64(0) // raft rejects the entry if a newer term has begun, so it is sent once per term
 	for last := node.LastIndex(); last != req.LastLogIndex; last = node.LastIndex() {
 		term := node.CurrentTerm()
 		if term == sentInTerm {

@@ -59,7 +59,7 @@ type filteredTransport struct {
 
 func (t filteredTransport) Consumer() <-chan raft.RPC { return t.filter.toRaft }
 
-// follower is a raft that never stands for election by itself. The test plays the other nodes.
+// follower is a raft instance that never campaigns by itself. The test acts as the other nodes.
 type follower struct {
 	t        *testing.T
 	requests chan raft.RPC
@@ -103,13 +103,13 @@ func newFollower(t *testing.T) *follower {
 	return f
 }
 
-// ask sends a request as if it came over a connection, and returns the answer.
+// roundTrip delivers a request as if it came from the network, and returns the response.
 func (f *follower) ask(command any) any {
 	f.t.Helper()
 	return f.send(command, nil)
 }
 
-// send is ask for a request that data follows, such as a snapshot.
+// send is like roundTrip for a request that is followed by data, such as a snapshot.
 func (f *follower) send(command any, data io.Reader) any {
 	f.t.Helper()
 	answer := make(chan raft.RPCResponse, 1)
@@ -267,14 +267,14 @@ func TestSnapshotAhead(t *testing.T) {
 	f.awaitState("2.2 7.2 8.2 9.2")
 }
 
-// A follower has entries that were never committed, and a new leader has committed others with the same indexes. It
-// says so before it has sent these. The follower must not apply its own.
+// A follower has uncommitted entries, and a new leader has committed different ones at the same
+// indexes. The leader sends its commit index before those entries. The follower must not apply its own.
 func TestUncommittedEntryIsNotApplied(t *testing.T) {
 	f := newFollower(t)
 	if !f.append(1, 1, 1, 3, 1) {
 		t.Fatal("entries are refused")
 	}
-	if !f.append(2, 1, 1, 1, 3) { // no entries yet, but the leader says that 3 are committed: its own, which n3 has, too
+	if !f.append(2, 1, 1, 1, 3) { // no entries yet, but a commit index of 3, which refers to the new leader's log
 		t.Fatal("a request without entries is refused")
 	}
 	if !f.append(2, 1, 1, 3, 3) {
@@ -350,8 +350,8 @@ func TestOwnSnapshotDuringInstallation(t *testing.T) {
 	}
 }
 
-// A new leader may send its first request while a snapshot of the old one replaces the log. That must not end the
-// node.
+// A new leader's first request may arrive while the old leader's snapshot replaces the log. That must
+// not stop the node.
 func TestNewLeaderDuringInstallation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFollower(t)

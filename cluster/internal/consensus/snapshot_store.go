@@ -9,17 +9,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshotStore takes in a leader's snapshot before raft gets it. Raft by itself reads a snapshot in its main loop.
-// The node could not vote until the last byte has come. If the leader were stopped halfway, and the others needed
-// this node's vote, nobody could be elected.
+// snapshotStore receives a leader's snapshot before raft sees the request. Raft would read the snapshot
+// in its main loop, and could not vote until the last byte arrived. If the leader hung halfway and the
+// others needed this node's vote, no leader could be elected.
 //
-// So a snapshot is written to where raft would write it, but outside the main loop. When it is complete, raft gets
-// the request, and wants to create a snapshot. Then it is given the one that is there, and has nothing left to read.
+// The snapshot is therefore written to a sink outside the main loop. Raft gets the request once it is
+// complete. When raft calls Create, it receives the finished sink and has nothing left to read.
 type snapshotStore struct {
 	raft.SnapshotStore
 	trans raft.Transport
 
-	begun atomic.Uint64                    // how many snapshots have begun to arrive; tells whether there is a newer one
+	begun atomic.Uint64                    // number of snapshots that have started to arrive, to detect a newer one
 	ready atomic.Pointer[incomingSnapshot] // the snapshot for raft's next call of Create
 }
 
@@ -33,8 +33,8 @@ func newSnapshotStore(inner raft.SnapshotStore, trans raft.Transport) *snapshotS
 	return &snapshotStore{SnapshotStore: inner, trans: trans}
 }
 
-// maxReceiving is how many snapshots a node takes in at a time: the newest, and earlier ones that were given up but
-// still wait for the disk.
+// maxReceiving limits the number of snapshots that a node receives at once: the newest one, and
+// abandoned ones that are still blocked on the disk.
 const maxReceiving = 3
 
 var (
@@ -43,8 +43,8 @@ var (
 	errNewerComes = errors.New("superseded by a newer incoming snapshot")
 )
 
-// receive reads a snapshot and writes it to the disk. It gives up when a newer one begins to arrive, because the node
-// then follows the sender of that.
+// receive writes an incoming snapshot to disk. It aborts when a newer one starts to arrive, because the
+// node then follows that snapshot's sender.
 func (s *snapshotStore) receive(req *raft.InstallSnapshotRequest, from io.Reader) (*incomingSnapshot, error) {
 	if req.SnapshotVersion != raft.SnapshotVersionMax {
 		return nil, fmt.Errorf("unsupported snapshot version %d", req.SnapshotVersion)

@@ -129,7 +129,7 @@ func TestSnapshotsThatTheDiskDoesNotTake(t *testing.T) {
 	})
 }
 
-// A connection is closed if a request has begun to arrive and does not go on. Between two requests any time may pass.
+// A connection is closed if it stalls in the middle of a request, but may be idle between requests.
 func TestStalledConnectionIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		other, own := net.Pipe()

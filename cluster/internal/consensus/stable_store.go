@@ -15,19 +15,20 @@ const (
 
 // stableStore stores the term and the vote of a running raft.
 //
-// Raft writes the term of a vote before the candidate. If the node ends in between, the new term stands beside the
-// candidate of the vote before. Raft would vote for that one again, without a look at its log, and might elect a node
-// that lacks committed entries. So here the candidate is written first. Beside the term of an earlier vote it means
-// nothing, because that term is over.
+// Raft writes the term of a vote before the candidate. A crash between the two writes pairs the new
+// term with the previous candidate. Raft would then grant that candidate its vote again without
+// comparing logs, and might elect a node that lacks committed entries. stableStore writes the candidate
+// first. A new candidate paired with the previous term is harmless, because that term is over.
 type stableStore struct {
 	raft.StableStore
-	voteTerm uint64 // of the vote that is being written
+	voteTerm uint64 // term of the vote being written
 
 	termMu sync.Mutex    // held while the current term must not change
-	term   atomic.Uint64 // the current term, set before that is written
+	term   atomic.Uint64 // the current term, updated before it is written
 }
 
-// duringTerm calls do if this is the current term, and keeps raft from changing the term until do returns.
+// duringTerm calls do if term is the current term, and prevents raft from changing the term until do
+// returns.
 func (s *stableStore) duringTerm(term uint64, do func()) bool {
 	s.termMu.Lock()
 	defer s.termMu.Unlock()
@@ -46,7 +47,7 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 		return nil
 	case CurrentTermKey:
 		if value == s.term.Load() {
-			return nil // nothing changes, and the lock may be held: this can be called from within duringTerm
+			return nil // unchanged; termMu may already be held, because duringTerm can lead here
 		}
 		s.termMu.Lock()
 		s.term.Store(value)

@@ -44,8 +44,8 @@ func (d *recordingStore) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(value), nil
 }
 
-// TestInterruptedVote ends a node after each write of a vote. When the node is started again, it must not believe
-// that it has voted for the candidate of the vote before, and vote for that one again although its log is incomplete.
+// The test simulates a crash after each write of a vote. After the restart, the node must not attribute
+// the new term to its previous candidate, whose log is incomplete.
 func TestInterruptedVote(t *testing.T) {
 	t.Parallel()
 	log, members := raft.NewInmemStore(), raft.Configuration{}
@@ -122,8 +122,8 @@ type heartbeatTransport struct {
 
 func (t *heartbeatTransport) SetHeartbeatHandler(handle func(raft.RPC)) { t.handle = handle }
 
-// TestTermChangeDuringHeartbeat has a follower become a candidate and begin the next term, while the goroutine of a
-// connection handles a heartbeat of its leader. The node must not go back to the old term.
+// A follower starts an election while a connection's goroutine is handling a heartbeat from its leader.
+// The node must not return to the old term.
 func TestTermChangeDuringHeartbeat(t *testing.T) {
 	t.Parallel()
 	conf := raft.DefaultConfig()
@@ -148,12 +148,12 @@ func TestTermChangeDuringHeartbeat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Raft calls filters in the goroutine that changes the state, before that goes on.
+	// Raft calls observer filters synchronously, in the goroutine that changes its state.
 	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
-		if o.Data == raft.Follower { // the heartbeat has made it one again
+		if o.Data == raft.Follower { // the heartbeat has made the candidate a follower again
 			fell.Do(func() {
 				close(follower)
-				for range 10 { // until the next term has begun. If it has to wait for the heartbeat, as it should, this gives up
+				for range 10 { // give the next term a chance to begin; it should be blocked by the heartbeat
 					if r.CurrentTerm() > 1 {
 						return
 					}

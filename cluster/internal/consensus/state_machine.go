@@ -6,13 +6,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// machine is the state machine as raft sees it.
+// machine adapts the state machine for raft.
 type machine struct {
 	raft.ConfigurationStore
 	log          *asyncLogStore
 	ownSnapshots *ownSnapshots
 	backoff      *backoff
-	applied      atomic.Uint64 // entries, since the start
+	applied      atomic.Uint64 // number of entries applied since startup
 }
 
 // Apply implements [raft.FSM].
@@ -36,7 +36,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	return m.ownSnapshots.begin(flushedSnapshot{s, m.log})
 }
 
-// flushedSnapshot is written after the log is, so that no snapshot goes further than the log.
+// flushedSnapshot flushes the log before it is persisted, so that a snapshot is never ahead of the log.
 type flushedSnapshot struct {
 	raft.FSMSnapshot
 	log *asyncLogStore

@@ -22,10 +22,10 @@ const (
 	KeyNotFound    = "not found"
 )
 
-// Store is the disk as raft sees it. It ends the node at the first operation that fails or takes longer than the
-// timeout. Raft by itself would go on in ways that are not safe: a follower that has removed entries and could not
-// append the new ones has a wrong idea of where its log ends. Or it would panic, as when a term cannot be written.
-// And a leader whose disk hangs would go on leading, and answer nobody (hashicorp/raft issue 503).
+// Store wraps the disk for raft. It stops the node at the first operation that fails or exceeds the
+// timeout. Raft handles such failures unsafely. A follower that truncates its log and then fails to
+// append keeps a wrong last index. A failure to write the term causes a panic. A leader whose disk
+// hangs keeps its leadership but serves no requests (hashicorp/raft issue 503).
 type Store struct {
 	cfg StoreConfig
 	// failed is the error of the first write that failed. Nothing is written after it: a disk that has failed to sync
@@ -34,23 +34,23 @@ type Store struct {
 	// running is closed once raft runs. From then on operations are called by raft's own goroutines, which
 	// checkOrExit may end.
 	running chan struct{}
-	slow    atomic.Int64 // how many operations under way have taken a tenth of the timeout or more
+	slow    atomic.Int64 // number of operations in progress for a tenth of the timeout or longer
 	idle    sync.Pool    // operations that can be reused
 	health  diskHealth
 }
 
-// StoreConfig is what a [Store] needs.
+// StoreConfig configures a [Store].
 type StoreConfig struct {
 	Disk  host.Disk
 	Clock host.Clock
-	// Timeout is how long an operation may take before the node ends.
+	// Timeout is how long an operation may take before the node is stopped.
 	Timeout time.Duration
-	// SlowWrite is how long a write may take at most if the disk is to be quick enough for a leader.
+	// SlowWrite is the longest write latency that is acceptable for a leader.
 	SlowWrite time.Duration
-	// Fail ends the node. It must not wait, and is called again for later errors.
+	// Fail stops the node. It must not block, and is called again for later errors.
 	Fail func(error)
-	// OnSlow, if set, is called when an operation has taken a tenth of the timeout, and again when that has ended. It
-	// must not block.
+	// OnSlow, if set, is called when an operation has taken a tenth of the timeout, and again when it
+	// returns. It must not block.
 	OnSlow func(operation string, ended bool)
 	Logger hclog.Logger
 	// LogWrites and TermWrites, if set, record how long each write took, in nanoseconds.
@@ -68,30 +68,30 @@ func NewStore(cfg StoreConfig) *Store {
 	return &Store{cfg: cfg, running: make(chan struct{}), health: diskHealth{slowed: make(chan struct{}, 1)}}
 }
 
-// operation is a disk operation under way. Its time is counted in ticks of a tenth of the timeout. While the process
-// or its machine is stopped, nothing ticks, so a pause is not taken for a disk that hangs. Operations are reused
-// together with their timers, because there is one for each entry.
+// operation is a disk operation in progress. Its duration is counted in ticks of a tenth of the
+// timeout. No ticks occur while the process or machine is suspended, so a pause is not mistaken for a
+// hung disk. Operations and their timers are pooled, because every entry needs one.
 type operation struct {
 	store *Store
 	timer *time.Timer
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	name    string
 	left    int // ticks until the timeout
 	stopped bool
 	slow    bool // whether Store.slow counts it
 }
 
-// ticksPerTimeout is how many ticks of a watchdog make its timeout.
+// ticksPerTimeout is the number of watchdog ticks in one timeout.
 const ticksPerTimeout = 10
 
 // SlowAfter is how long an operation has to take to count as slow.
 func (s *Store) SlowAfter() time.Duration { return s.cfg.Timeout / ticksPerTimeout }
 
-// SlowOperations returns how many slow operations are under way.
+// SlowOperations returns the number of slow operations in progress.
 func (s *Store) SlowOperations() int { return int(s.slow.Load()) }
 
-// watch begins to time an operation. The caller has to call stop when the operation has ended.
+// watch starts timing an operation. The caller must call stop when the operation returns.
 func (s *Store) watch(name string) *operation {
 	if op, ok := s.idle.Get().(*operation); ok {
 		op.mu.Lock()
@@ -109,7 +109,7 @@ func (s *Store) watch(name string) *operation {
 
 func (op *operation) tick() {
 	cfg := &op.store.cfg
-	cfg.Clock.Monotonic() // a simulated machine that is stopped makes whoever reads its clock wait
+	cfg.Clock.Monotonic() // blocks while a simulated machine is paused
 	op.mu.Lock()
 	op.left--
 	timedOut := !op.stopped && op.left <= 0
@@ -130,8 +130,8 @@ func (op *operation) tick() {
 	}
 }
 
-// stop ends the timing of an operation. If the timer has just fired, its tick may still come, and would count for the
-// next operation. So the operation is not reused then.
+// stop stops timing an operation. If the timer has just fired, the operation is not reused, because the
+// pending tick would count against the next one.
 func (op *operation) stop() {
 	op.mu.Lock()
 	op.stopped = true
@@ -154,8 +154,9 @@ func (op *operation) stop() {
 // before a gap. Some of them may never have been committed, and the node could send them to others as if they had.
 func (s *Store) IsMonotonic() bool { return true }
 
-// ForgetHalfBootstrap undoes a bootstrap that was interrupted. Raft writes the term before the founding membership,
-// and would conclude from the term that there is a log. Call it only for a node that has never run.
+// ForgetHalfBootstrap undoes an interrupted bootstrap. Raft writes the term before the initial
+// membership, and would conclude from the term that there is a log. Call it only for a node that has
+// never run.
 func (s *Store) ForgetHalfBootstrap() error {
 	last, err := s.LastIndex()
 	if err != nil || last > 0 {
@@ -164,7 +165,7 @@ func (s *Store) ForgetHalfBootstrap() error {
 	return s.SetUint64([]byte(CurrentTermKey), 0)
 }
 
-// Err returns the error after which nothing is written any more, or nil.
+// Err returns the error that disabled writes, or nil.
 func (s *Store) Err() error {
 	if err := s.failed.Load(); err != nil {
 		return *err
@@ -172,7 +173,7 @@ func (s *Store) Err() error {
 	return nil
 }
 
-// check ends the node if an operation failed.
+// check stops the node if an operation failed.
 func (s *Store) check(op string, err error) error {
 	if err == nil {
 		return nil
@@ -185,8 +186,8 @@ func (s *Store) check(op string, err error) error {
 	return err
 }
 
-// checkOrExit is check for operations whose failure would make raft panic. Instead, it ends the goroutine of raft
-// that called it, whose deferred functions run. The node is ending anyway.
+// checkOrExit is like check, for operations whose failure would make raft panic. It terminates the
+// calling raft goroutine instead, which runs its deferred functions. The node is shutting down anyway.
 func (s *Store) checkOrExit(op string, err error) error {
 	err = s.check(op, err)
 	if err != nil {

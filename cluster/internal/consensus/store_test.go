@@ -12,7 +12,6 @@ import (
 	"github.com/semanode/sema/internal/telemetry/histogram"
 )
 
-// TestNothingIsWrittenAfterAFailure: after a write has failed, no other one reaches the disk.
 func TestNothingIsWrittenAfterAFailure(t *testing.T) {
 	t.Parallel()
 	disk := &failingDisk{err: errors.New("no space left")}
@@ -41,8 +40,8 @@ func (d *failingDisk) DeleteRange(_, _ uint64) error      { d.writes++; return d
 func (d *failingDisk) Set(_, _ []byte) error              { d.writes++; return d.err }
 func (d *failingDisk) SetUint64(_ []byte, _ uint64) error { d.writes++; return d.err }
 
-// TestStopOfAnOperationDoesNotWaitForTheFault ends a disk operation after its timeout, while the report of that still
-// hangs in a slow logger.
+// An operation must be able to return after its timeout while the Fail callback is still blocked, for
+// example in a slow logger.
 func TestStopOfAnOperationDoesNotWaitForTheFault(t *testing.T) {
 	t.Parallel()
 	telling, told := make(chan struct{}), make(chan struct{})

@@ -30,11 +30,12 @@ func (s streamLayer) Accept() (net.Conn, error) {
 	return &incomingConn{Conn: conn, timeout: s.patience(), disconnects: s.disconnects}, nil
 }
 
-// patience is how long another node may take for what members do at once.
+// peerTimeout limits the steps that a healthy member completes immediately, such as accepting a
+// connection.
 func (s streamLayer) patience() time.Duration { return max(2*time.Second, 2*s.cfg.ElectionTimeout) }
 
-// Dial implements [raft.StreamLayer]. It gives up long before raft would: a node may be starting at another address,
-// as pods of Kubernetes do, and is found there only by the next attempt.
+// Dial implements [raft.StreamLayer]. It times out much sooner than raft would, because a node may be
+// restarting at a new address, as Kubernetes pods do, and only the next attempt finds it there.
 func (s streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, s.patience()))
 	defer cancel()
@@ -51,17 +52,18 @@ type configuredAddr string
 func (configuredAddr) Network() string  { return "tcp" }
 func (a configuredAddr) String() string { return string(a) }
 
-// incomingConn is a connection that another node has opened. When this node closes it while stopping, raft reads the
-// end of the stream instead of an error, which it would log for each connection.
+// incomingConn is a connection that another node opened. When this node closes it during shutdown, Read
+// returns io.EOF instead of an error that raft would log for each connection.
 //
-// Once a request has begun to arrive, the rest must follow within the timeout, or the connection is closed: the
-// sender may have been stopped. Between an answer and the next request any time may pass.
+// Once a request starts to arrive, each further read must complete within the timeout, or the
+// connection is closed, because the sender may be hung. There is no limit on the idle time between
+// requests.
 type incomingConn struct {
 	net.Conn
 	timeout     time.Duration
 	disconnects *disconnects
-	inRequest   bool // something was read since the last answer
-	hasDeadline bool // for reading
+	inRequest   bool // data was read since the last response
+	hasDeadline bool // a read deadline is set
 }
 
 func (c *incomingConn) Read(b []byte) (int, error) {
@@ -83,7 +85,7 @@ func (c *incomingConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Write sends an answer, after which the next request may take any time.
+// Write sends a response and clears the read deadline.
 func (c *incomingConn) Write(b []byte) (int, error) {
 	if c.inRequest = false; c.hasDeadline {
 		c.hasDeadline = false
@@ -92,10 +94,10 @@ func (c *incomingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// disconnects records when a connection that another node had opened was closed.
+// disconnects records when an incoming connection was last closed by its peer.
 type disconnects struct {
 	last atomicTime
-	news chan struct{} // holds one token when a connection was closed
+	news chan struct{} // signaled when a connection is closed
 }
 
 func newDisconnects() *disconnects { return &disconnects{news: make(chan struct{}, 1)} }

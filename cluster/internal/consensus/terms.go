@@ -8,22 +8,24 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// A leader has a goroutine for each follower. It reads the next entries from the log, one by one, together with the
-// entry before them, and sends them under the term in which this node was elected. When the node is deposed, raft
-// does not stop these goroutines. So one of them may read an entry of its own term, and then one with which the next
-// leader has replaced its own. A follower that has not heard of the new term would accept both as the old leader's
-// log, and the replicas would differ. So nothing is sent under a term that is over.
+// A leader runs one replication goroutine per follower. It reads the next entries and their predecessor
+// from the log, one at a time, and sends them with the term in which the leader was elected. Raft does
+// not stop these goroutines when the leader is deposed. One of them may read an entry from its own
+// term, followed by one that the next leader has overwritten. A follower that has not seen the new term
+// would accept both as the old leader's log, and the replicas would diverge. The transport therefore
+// sends nothing for a term that has ended.
 //
-// It is enough to check the term after the request was made. Raft changes its term before it writes anything from
-// another leader. So if the term is still that of the request, all of its entries were read from this leader's own
-// log. If the node is deposed after the check, the follower gets a correct request late, which raft can deal with.
+// It is enough to check the term after the request is built. Raft updates its term before it writes any
+// entry from another leader. If the term still matches the request, all its entries came from this
+// leader's own log. If the node is deposed after the check, the follower receives a valid request late,
+// which raft handles correctly.
 
 var errDeposed = errors.New("a newer term has begun")
 
-// newerTerm returns the latest term that this node knows, if that is later than the term of a request from its raft,
-// and otherwise 0. Other members may have told of a term that raft does not know yet, because raft first writes it to
-// the disk. If that hangs, raft would go on sending heartbeats of the old term, and keep those who get them from
-// electing a new leader.
+// newerTerm returns the latest term known to this node if it is later than the term of an outgoing
+// request, and 0 otherwise. That includes terms from responses that raft has not adopted yet, because
+// it must first persist them. If that write hung, raft would keep sending heartbeats for the old term
+// and prevent their recipients from electing a new leader.
 func (t *Transport) newerTerm(request uint64) uint64 {
 	r := t.raft.Load()
 	if r == nil || failpoint.On(failpoint.StaleSenders) {
@@ -35,8 +37,9 @@ func (t *Transport) newerTerm(request uint64) uint64 {
 	return 0
 }
 
-// laterThanSender returns the latest term of the entries in a request, if that is later than the term of the sender,
-// and otherwise 0. Such requests come from nodes of older versions, which do not check the term before they send.
+// termBeyondSender returns the highest term of the entries in a request if it is later than the
+// sender's term, and 0 otherwise. Such requests come from older versions, which do not check the term
+// before they send.
 func laterThanSender(req *raft.AppendEntriesRequest) uint64 {
 	latest := req.PrevLogTerm
 	for _, e := range req.Entries {

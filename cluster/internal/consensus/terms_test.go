@@ -39,7 +39,7 @@ func newIdleRaft(t *testing.T, last uint64) (r *raft.Raft, others *raft.InmemTra
 	return r, others
 }
 
-// silentStream connects to a member that reads everything and answers nothing.
+// silentStream connects to a member that reads everything and never responds.
 type silentStream struct {
 	pipeStream
 	read *atomic.Int64 // bytes
@@ -59,8 +59,8 @@ func (s silentStream) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) 
 	return here, nil
 }
 
-// TestNothingIsSentUnderATermThatIsOver: a request may have to wait until a member can be reached, and the node may
-// be deposed in the meantime. Then the request must not be sent.
+// A node may be deposed while a request waits for a member to become reachable. The request must not be
+// sent then.
 func TestNothingIsSentUnderATermThatIsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, others := newIdleRaft(t, 3)
@@ -116,7 +116,7 @@ func TestNothingIsSentUnderATermThatIsOver(t *testing.T) {
 			}},
 		} {
 			term, before := r.CurrentTerm(), read.Load()
-			told, _ := c.send(term) // an error, because the member does not answer
+			told, _ := c.send(term) // fails because the member never responds
 			synctest.Wait()         // until the member has read it
 			if told != 0 || read.Load() == before {
 				t.Errorf("%s of the node's own term: told of term %d, and %d bytes are sent", name, told, read.Load()-before)
@@ -150,8 +150,8 @@ func TestNothingIsSentUnderATermThatIsOver(t *testing.T) {
 	})
 }
 
-// TestAnswersOfATermThatIsOver: an answer that comes after the term is over is ignored, because a newer leader may
-// have replaced the member's entries since.
+// A response that arrives after the term has ended is ignored, because a newer leader may have
+// overwritten the member's entries.
 func TestAnswersOfATermThatIsOver(t *testing.T) {
 	t.Parallel()
 	r, others := newIdleRaft(t, 3)
@@ -213,8 +213,8 @@ func TestAnswersOfATermThatIsOver(t *testing.T) {
 	}
 }
 
-// TestEntriesOfALaterTermThanTheirSender: a leader of an older version may send entries of a later term than its own.
-// It is told of that term, which makes it stop.
+// A leader that runs an older version may send entries from a later term than its own. The response has
+// that term, which deposes it.
 func TestEntriesOfALaterTermThanTheirSender(t *testing.T) {
 	f := newFollower(t)
 	for name, req := range map[string]*raft.AppendEntriesRequest{

@@ -16,19 +16,19 @@ import (
 // transferPollPeriod is how often a transfer of leadership checks its progress.
 const transferPollPeriod = 2 * time.Millisecond
 
-// transfer is one attempt of a leader to make another node lead. Raft has its own way, during which it refuses all
-// entries. If the other node hangs, that takes seconds, and it may still go on when this node is elected again
-// (hashicorp/raft issue 696). So this does without it: the leader stops proposing, waits until another member has all
-// entries, and tells that one to stand for election at once, with the same message that raft would send.
+// transfer is one attempt to transfer leadership. Raft's own transfer rejects all entries while it
+// runs. If the target hangs, that lasts for seconds, and may continue after this node is reelected
+// (hashicorp/raft issue 696). Here the leader instead stops proposing, waits until another member has
+// all entries, and sends it the same TimeoutNow request that raft would.
 //
-// Whether a member is able to take over is seen from its acknowledgement of an entry that is proposed for this
-// purpose. That does not depend on this node's own disk, so a leader whose disk hangs can be replaced.
+// A member proves that it can take over by acknowledging an entry that is proposed for this purpose.
+// That does not involve this node's disk, so a leader whose disk hangs can still be replaced.
 type transfer struct {
 	ended  chan struct{} // closed when the attempt is over
 	paused atomic.Bool   // while set, nothing else is proposed
 
 	mu   sync.Mutex
-	last map[raft.ServerID]uint64 // the latest entry that each member has acknowledged since it began
+	last map[raft.ServerID]uint64 // the last index that each member has acknowledged during the attempt
 }
 
 func (t *transfer) acknowledged(id raft.ServerID, index uint64) {
@@ -37,7 +37,7 @@ func (t *transfer) acknowledged(id raft.ServerID, index uint64) {
 	t.last[id] = max(t.last[id], index)
 }
 
-// ready returns one of these members that has acknowledged this entry, if there is one.
+// ready returns one of the members that has acknowledged index, if any has.
 func (t *transfer) ready(members []raft.Server, index uint64) (raft.Server, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -48,28 +48,28 @@ func (t *transfer) ready(members []raft.Server, index uint64) (raft.Server, bool
 	return members[i], true
 }
 
-// Why another member did not take over.
+// Errors of [Raft.TransferLeadership].
 var (
 	ErrNoSuccessor  = errors.New("no other voter is reachable and caught up; try again")
 	ErrNotTakenOver = errors.New("no other node took over leadership; try again")
 )
 
-// Successors says to whom leadership may be transferred.
+// Successors configures a leadership transfer.
 type Successors struct {
 	// Able returns the members that may take over. It is called twice, because the membership may change.
 	Able func() ([]raft.Server, error)
 	// FinalEntry, if set, returns the data of the last entry that this leader writes, or nil for none. It is called
 	// when other proposals have been paused.
 	FinalEntry func() []byte
-	// BeforeElection is called before a member is told to stand for election.
+	// BeforeElection is called before a member is asked to start an election.
 	BeforeElection func()
 	// Abort ends the attempt when it is closed.
 	Abort <-chan struct{}
 }
 
-// AwaitTransfer waits while leadership is being transferred, and otherwise returns at once. It must be called before
-// any entry is proposed: the others vote only for a node that has all entries that they have, so a new one could
-// prevent the election.
+// AwaitTransfer blocks while a leadership transfer has paused proposals. It must be called before every
+// proposal: nodes vote only for a candidate that has all their entries, so a new entry could make the
+// election fail.
 func (r *Raft) AwaitTransfer(ctx context.Context) {
 	t := r.trans.transfer.Load()
 	if t == nil || !t.paused.Load() {
@@ -81,8 +81,8 @@ func (r *Raft) AwaitTransfer(ctx context.Context) {
 	}
 }
 
-// TransferLeadership makes another member lead, and returns which one. If it fails, this node leads as before. It
-// does not wait for this node's disk.
+// TransferLeadership transfers leadership to another member and returns that member. If it fails, this
+// node remains the leader. It does not wait for this node's disk.
 func (r *Raft) TransferLeadership(ctx context.Context, to Successors) (raft.Server, error) {
 	able, err := to.Able()
 	if err != nil {
@@ -113,7 +113,7 @@ func (r *Raft) TransferLeadership(ctx context.Context, to Successors) (raft.Serv
 
 	t.paused.Store(true)
 	settled, cancel := context.WithTimeout(ctx, r.electionTimeout()/4) // it would take longer only if this node's disk is slow
-	_ = r.Await(settled, r.proposeFinalEntry(to))                      // all entries that were proposed before are answered by then
+	_ = r.Await(settled, r.proposeFinalEntry(to))                      // when this returns, all earlier proposals have completed
 	cancel()
 	if able, err = to.Able(); err != nil {
 		return raft.Server{}, err
@@ -142,13 +142,13 @@ func (r *Raft) proposeFinalEntry(to Successors) raft.Future {
 	return r.Barrier(r.electionTimeout())
 }
 
-// awaitReady waits until one of these members has acknowledged an entry. It gives up early if none of them can be
-// reached.
+// awaitReady waits until one of the members has acknowledged the given index. It returns early if all
+// of them are unreachable.
 func (r *Raft) awaitReady(ctx context.Context, t *transfer, abort <-chan struct{}, members []raft.Server, limit time.Duration, index func() uint64) (next raft.Server, found bool) {
 	dropAcksAt := time.Now().Add(r.electionTimeout() / 8)
 	r.waitUntil(ctx, limit, abort, func() bool {
 		if now := time.Now(); !dropAcksAt.IsZero() && now.After(dropAcksAt) {
-			// An acknowledgement may wait for this node's own disk, and hold up those that come after it.
+			// An acknowledgement may be waiting for this node's disk, and blocking the later ones.
 			dropAcksAt = time.Time{}
 			r.log.dropAcks()
 		}
@@ -158,7 +158,7 @@ func (r *Raft) awaitReady(ctx context.Context, t *transfer, abort <-chan struct{
 	return next, found
 }
 
-// isSucceededBy tells a member to stand for election, and reports whether this node ceases to lead.
+// handOverTo asks a member to start an election, and reports whether this node then lost leadership.
 func (r *Raft) isSucceededBy(ctx context.Context, next raft.Server, abort <-chan struct{}) bool {
 	failed := r.trans.callElection(next, r.header())
 	r.waitUntil(ctx, 2*r.electionTimeout(), abort, func() bool {
@@ -172,8 +172,8 @@ func (r *Raft) isSucceededBy(ctx context.Context, next raft.Server, abort <-chan
 	return r.State() != raft.Leader
 }
 
-// callElection tells a member to stand for election. It does not wait. failed is closed if the member cannot be told.
-// Its goroutine ends at the latest when the connections are closed.
+// sendTimeoutNow asks a member to start an election, without blocking. The returned channel is closed
+// if the request fails. The goroutine exits when the connections close, at the latest.
 func (t *Transport) callElection(next raft.Server, header raft.RPCHeader) (failed <-chan struct{}) {
 	over := make(chan struct{})
 	t.mu.Lock()

@@ -17,20 +17,21 @@ import (
 	"github.com/semanode/sema/internal/host"
 )
 
-// MaxAppendEntries is the most log entries in one request to a follower.
+// MaxAppendEntries is the maximum number of log entries in one request to a follower.
 const MaxAppendEntries = 64
 
 // maxPool is how many idle connections to each member raft keeps.
 const maxPool = 3
 
-// Transport is raft's network transport, with these differences:
+// Transport extends raft's network transport in these ways:
 //
-//   - It says which member a message is for, see [memberAddress].
-//   - It decides what reaches raft's main loop, and when, see [rpcFilter].
-//   - Raft hears that a follower has an entry when a quorum has written that, see [asyncLogStore].
-//   - A member that was away is sent entries as soon as it is back, see [backoff].
-//   - Nothing is sent under a term that is over, see [Transport.newerTerm].
-//   - A pipeline begins when a follower has nearly all entries, and none can block for ever, see [pipeline].
+//   - Each connection names the member that it is intended for; see [memberAddress].
+//   - Incoming requests are filtered before they reach raft's main loop; see [rpcFilter].
+//   - A follower's acknowledgement is delayed until it is safe to count; see [asyncLogStore].
+//   - Replication resumes as soon as an unreachable member is back; see [backoff].
+//   - Nothing is sent for a term that has ended; see [Transport.newerTerm].
+//   - Pipelines open only for followers that have nearly caught up, and never block forever; see
+//     [pipeline].
 type Transport struct {
 	*raft.NetworkTransport
 	cfg         TransportConfig
@@ -42,20 +43,20 @@ type Transport struct {
 	log         *asyncLogStore
 	raft        atomic.Pointer[raft.Raft] // nil until it runs
 	stopped     chan struct{}             // closed when raft has stopped
-	transfer    atomic.Pointer[transfer]  // the transfer of leadership that is under way, or nil
-	newestTerm  atomic.Uint64             // the latest term in any answer
-	calls       sync.WaitGroup            // goroutines that send messages about elections; they end with the connections
+	transfer    atomic.Pointer[transfer]  // the leadership transfer in progress, or nil
+	newestTerm  atomic.Uint64             // the highest term in any response
+	calls       sync.WaitGroup            // goroutines that send election requests; they exit when the connections close
 
 	mu        sync.Mutex
 	pipelines map[*pipeline]struct{}
-	progress  map[raft.ServerID]uint64 // the latest entry that each member without a pipeline has
+	progress  map[raft.ServerID]uint64 // the last acknowledged index of each member that has no pipeline
 	closed    bool
 }
 
-// TransportConfig is what a [Transport] needs.
+// TransportConfig configures a [Transport].
 type TransportConfig struct {
 	Listener net.Listener
-	// Address is where the other nodes reach this one. When this node leads, raft tells them this address.
+	// Address is where the other nodes reach this one. Raft advertises it when this node is the leader.
 	Address string
 	// DialMember connects to raft on a member. If member is "", any node at the address will do.
 	DialMember func(ctx context.Context, address, member string) (net.Conn, error)
@@ -64,9 +65,10 @@ type TransportConfig struct {
 	ElectionTimeout time.Duration
 	Clock           host.Clock
 	Logger          hclog.Logger
-	// OnLeader is called when [Raft.KnownLeader] changes and raft does not say so. It must not block.
+	// OnLeader is called when [Raft.KnownLeader] changes without a notification from raft. It must not
+	// block.
 	OnLeader func()
-	// Fail ends the node. It does not wait.
+	// Fail stops the node. It must not block.
 	Fail func(error)
 }
 
@@ -75,7 +77,7 @@ var (
 	_ raft.WithPreVote = (*Transport)(nil)
 )
 
-// NewTransport begins to accept connections. Requests that come before raft runs have to wait.
+// NewTransport starts accepting connections. Requests that arrive before raft runs are queued.
 func NewTransport(cfg TransportConfig) *Transport {
 	closed := newDisconnects()
 	t := newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -100,8 +102,8 @@ func newTransport(inner *raft.NetworkTransport, cfg TransportConfig) *Transport 
 // sendTimeout is how long a follower may take to accept an entry.
 func (t *Transport) sendTimeout() time.Duration { return max(2*t.cfg.ElectionTimeout, time.Second) }
 
-// memberAddress joins the name of a member and its address, for [Transport.EncodePeer] and the dialer. If another
-// member has the address now, it does not accept the connection.
+// memberAddress joins a member's ID and address, for [Transport.EncodePeer] and the dialer. If a
+// different member now has the address, it rejects the connection.
 func memberAddress(member raft.ServerID, addr raft.ServerAddress) raft.ServerAddress {
 	return raft.ServerAddress(string(member) + "=" + string(addr))
 }
@@ -153,14 +155,14 @@ func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 // RequestPreVote implements [raft.WithPreVote].
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if !t.mayStand() {
-		resp.Term = args.Term // as if the member had refused
+		resp.Term = args.Term // simulate a denied pre-vote
 		return nil
 	}
 	return t.retry(func() error { return t.NetworkTransport.RequestPreVote(id, memberAddress(id, target), args, resp) })
 }
 
-// retry repeats a request that fails at once. A member that was restarted has closed all connections that were kept
-// to it, and without retries each of these would cost an election.
+// retry repeats a request that fails quickly. After a member restarts, all pooled connections to it are
+// broken, and without retries each of them would cost an election.
 func (t *Transport) retry(ask func() error) (err error) {
 	began := time.Now()
 	for range maxPool + 1 {
@@ -219,12 +221,13 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	return err
 }
 
-// send calls attempt, which sends something to a member. Entries and snapshots first wait until the member can be
-// reached.
+// send calls attempt, which sends a request to a member. Entries and snapshots first wait until the
+// member is reachable.
 //
-// If the term is over by then, nothing is sent. If it is over when the answer comes, the answer is ignored, because a
-// newer leader may have replaced the member's entries since. In both cases send returns the newer term. The caller
-// hands that to raft as if the member had answered with it, which makes raft's sender end.
+// If the term has ended by then, nothing is sent. If it has ended when the response arrives, the
+// response is ignored, because a newer leader may have overwritten the member's entries. In both cases
+// send returns the newer term. The caller passes it to raft as the member's response, which stops
+// raft's replication goroutine.
 func (t *Transport) send(id raft.ServerID, term uint64, entries bool, attempt func() error) (newer uint64, err error) {
 	if entries {
 		t.backoff.wait(id)
@@ -242,8 +245,7 @@ func (t *Transport) send(id raft.ServerID, term uint64, entries bool, attempt fu
 	return t.newerTerm(term), err
 }
 
-// answered records the term of an answer. If leadership is being transferred, it also records which entries the
-// member has.
+// answered records the term of a response and, during a leadership transfer, the member's progress.
 func (t *Transport) answered(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	for known := t.newestTerm.Load(); resp.Term > known && !t.newestTerm.CompareAndSwap(known, resp.Term); known = t.newestTerm.Load() {
 	}
@@ -266,17 +268,17 @@ func (t *Transport) noteProgress(id raft.ServerID, args *raft.AppendEntriesReque
 	t.progress[id] = lastEntry(args)
 }
 
-// awaitQuorum waits until raft may be told that a member has written the entries of a request, see
+// awaitQuorum waits until raft may see a member's acknowledgement of the entries in a request; see
 // [asyncLogStore.await].
 func (t *Transport) awaitQuorum(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
 	n := len(args.Entries)
 	return n == 0 || !resp.Success || t.log.await(id, args.Term, args.Entries[n-1].Index)
 }
 
-// errClosing is what raft gets instead of a member's answer when the node ends.
+// errClosing replaces a member's response while the node is shutting down.
 var errClosing = errors.New("the node is shutting down")
 
-// Close implements [raft.WithClose]. It does not wait for the goroutines to end: [Transport.Wait] does.
+// Close implements [raft.WithClose]. Use [Transport.Wait] to wait for the goroutines to exit.
 func (t *Transport) Close() error {
 	err := t.NetworkTransport.Close()
 	t.filter.cancel()

@@ -27,8 +27,8 @@ func TestEncodePeerDistinguishesMembers(t *testing.T) {
 	}
 }
 
-// A member that comes back at another address, as pods of Kubernetes do, is not kept waiting by an attempt to connect to
-// the old one, where nobody answers.
+// A dial to a member's old, unresponsive address must not delay reaching it at a new one, as happens
+// with Kubernetes pods.
 func TestDialGivesUpOnSilentAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		silent := func(ctx context.Context, _, _ string) (net.Conn, error) {
