@@ -33,8 +33,8 @@ const maxDeferredEntries = 4096
 // After a failed write, nothing more is written and the node shuts down. Until then, committed entries
 // must stay readable, because raft panics if it cannot read one.
 type asyncLogStore struct {
-	inner   raft.LogStore
-	reading func(index uint64) // called before an entry is read; may be nil
+	inner  raft.LogStore
+	onRead func(index uint64) // called before an entry is read; may be nil
 	// membersIfDeferrable returns the members if the write of the given entries may be deferred, and
 	// nil otherwise. Until it is set, all writes are synchronous.
 	membersIfDeferrable atomic.Pointer[func([]*raft.Log) []raft.Server]
@@ -43,16 +43,16 @@ type asyncLogStore struct {
 	// later, because it waits for the disk.
 	deposed chan struct{}
 
-	mu           sync.Mutex
-	work         sync.Cond   // signaled when entries are pending or the log is closed
-	written      sync.Cond   // wakes flush and await
-	pending      []*raft.Log // accepted by StoreLogs but not yet written, in order
-	err          error       // the error of the failed write
-	acks         followerAcks
-	givenUp      bool   // set by abortAwaits
-	ackDrops     uint64 // number of calls to dropAcks
-	snapshotTail uint64 // see withSnapshotTail; 0: none
-	closed       bool
+	mu            sync.Mutex
+	work          sync.Cond   // signaled when entries are pending or the log is closed
+	written       sync.Cond   // wakes flush and await
+	pending       []*raft.Log // accepted by StoreLogs but not yet written, in order
+	err           error       // the error of the failed write
+	acks          followerAcks
+	awaitsAborted bool   // set by abortAwaits
+	ackDrops      uint64 // number of calls to dropAcks
+	snapshotTail  uint64 // see withSnapshotTail; 0: none
+	closed        bool
 }
 
 var (
@@ -200,7 +200,7 @@ func (l *asyncLogStore) await(follower raft.ServerID, term, index uint64) bool {
 		return true
 	}
 	l.written.Broadcast() // this acknowledgement may complete the quorum that other calls wait for
-	for drops := l.ackDrops; !l.isWritten(index) && !l.isWrittenByFollowers(term, index) && l.err == nil && !l.givenUp && l.ackDrops == drops; {
+	for drops := l.ackDrops; !l.isWritten(index) && !l.isWrittenByFollowers(term, index) && l.err == nil && !l.awaitsAborted && l.ackDrops == drops; {
 		l.written.Wait()
 	}
 	return l.isWritten(index) || l.isWrittenByFollowers(term, index)
@@ -225,10 +225,10 @@ func (l *asyncLogStore) firstLagging() uint64 {
 
 // abortAwaits makes all current and future calls to await return. It must be called before raft stops,
 // because raft waits for the goroutines that are blocked in await.
-func (l *asyncLogStore) giveUp() {
+func (l *asyncLogStore) abortAwaits() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.givenUp = true
+	l.awaitsAborted = true
 	l.written.Broadcast()
 }
 
@@ -252,8 +252,8 @@ func (l *asyncLogStore) close() {
 
 // GetLog implements [raft.LogStore].
 func (l *asyncLogStore) GetLog(index uint64, entry *raft.Log) error {
-	if l.reading != nil {
-		l.reading(index)
+	if l.onRead != nil {
+		l.onRead(index)
 	}
 	l.mu.Lock()
 	if n := len(l.pending); n > 0 && index >= l.pending[0].Index && index <= l.pending[n-1].Index {

@@ -47,7 +47,7 @@ func took(do func()) time.Duration {
 	return time.Since(began)
 }
 
-func TestLeaderWritesLater(t *testing.T) {
+func TestLeaderDefersWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := &slowLog{InmemStore: raft.NewInmemStore()}
 		l := newLeaderLog(inner)
@@ -150,14 +150,14 @@ func TestNothingIsWrittenAfterAFailedWrite(t *testing.T) {
 }
 
 // abortAwaits unblocks await, and close still writes all stored entries.
-func TestGiveUpEndsAwait(t *testing.T) {
+func TestAbortAwaitsUnblocksAwait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := &slowLog{InmemStore: raft.NewInmemStore()}
 		l := newLeaderLog(inner)
 		if err := l.StoreLogs(entriesFrom(1, 1)); err != nil {
 			t.Error(err)
 		}
-		time.AfterFunc(time.Millisecond, l.giveUp)
+		time.AfterFunc(time.Millisecond, l.abortAwaits)
 		if d := took(func() {
 			if l.await("n2", 1, 1) {
 				t.Error("what is not written is vouched for")
@@ -198,7 +198,7 @@ func TestDeposedLeaderWithFailedWrite(t *testing.T) {
 		}
 		l.attach(r)
 		defer func() {
-			l.giveUp()
+			l.abortAwaits()
 			if err := r.Shutdown().Error(); err != nil {
 				t.Error(err)
 			}
@@ -225,8 +225,8 @@ func TestDeposedLeaderWithFailedWrite(t *testing.T) {
 		}
 		next := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n2"), Addr: []byte("n2")},
 			Term: r.CurrentTerm() + 1, PrevLogEntry: 2, PrevLogTerm: r.CurrentTerm(), LeaderCommitIndex: 2}
-		var answer raft.AppendEntriesResponse
-		if err := other.AppendEntries("n1", "n1", next, &answer); err == nil && answer.Success {
+		var response raft.AppendEntriesResponse
+		if err := other.AppendEntries("n1", "n1", next, &response); err == nil && response.Success {
 			t.Error("it follows another leader with an entry that was never written")
 		}
 	})

@@ -44,7 +44,7 @@ func newBackoff() *backoff {
 
 // wait blocks until entries may be sent to a member.
 func (b *backoff) wait(id raft.ServerID) {
-	answered := b.untilAnswer(id)
+	answered := b.reachableSignal(id)
 	if answered == nil {
 		return
 	}
@@ -59,7 +59,7 @@ func (b *backoff) wait(id raft.ServerID) {
 
 // reachableSignal returns a channel that is closed when an unreachable member responds. It returns nil
 // if the member is reachable.
-func (b *backoff) untilAnswer(id raft.ServerID) <-chan struct{} {
+func (b *backoff) reachableSignal(id raft.ServerID) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if f := b.unreachable[id]; f != nil && f.attempts >= unreachableAfter {
@@ -91,7 +91,7 @@ func (b *backoff) answered(id raft.ServerID) {
 // retainMembers discards the state of servers that are no longer members. A send that is blocked on one
 // of them proceeds and fails. Only then does raft notice the removal and stop sending heartbeats to the
 // address, which another node may have taken over.
-func (b *backoff) keep(members raft.Configuration) {
+func (b *backoff) retainMembers(members raft.Configuration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, f := range b.unreachable {

@@ -10,7 +10,7 @@ import (
 
 // A send blocks only while the member is unreachable, and at most until the member responds or is
 // removed, the node shuts down, or maxBackoff passes.
-func TestBackoff(t *testing.T) {
+func TestBackoffWaitsForUnreachableMember(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name   string
@@ -23,8 +23,8 @@ func TestBackoff(t *testing.T) {
 		{"it is absent", unreachableAfter, nil, maxBackoff},
 		{"it answers", unreachableAfter, func(b *backoff) { b.answered("n2") }, time.Second},
 		{"another answers", unreachableAfter, func(b *backoff) { b.answered("n3") }, maxBackoff},
-		{"it is removed", unreachableAfter, func(b *backoff) { b.keep(raft.Configuration{Servers: []raft.Server{{ID: "n1"}}}) }, time.Second},
-		{"another is removed", unreachableAfter, func(b *backoff) { b.keep(raft.Configuration{Servers: []raft.Server{{ID: "n2"}}}) }, maxBackoff},
+		{"it is removed", unreachableAfter, func(b *backoff) { b.retainMembers(raft.Configuration{Servers: []raft.Server{{ID: "n1"}}}) }, time.Second},
+		{"another is removed", unreachableAfter, func(b *backoff) { b.retainMembers(raft.Configuration{Servers: []raft.Server{{ID: "n2"}}}) }, maxBackoff},
 		{"the node ends", unreachableAfter, func(b *backoff) { close(b.ended) }, time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {

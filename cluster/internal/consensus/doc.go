@@ -31,7 +31,7 @@
 //
 //	rpcFilter.run              delivers requests to raft      until the transport closes
 //	rpcFilter.receiveSnapshot  receives one snapshot          until its connection closes
-//	rpcFilter.judgeCandidate   checks one vote request        until raft has the request
+//	rpcFilter.filterVoteRequest   checks one vote request        until raft has the request
 //	asyncLogStore.write        writes the leader's entries    stops before the disk closes
 //	pipeline.forward           relays a follower's responses  until raft or its pipeline stops
 //

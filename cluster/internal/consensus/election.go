@@ -19,7 +19,7 @@ const turnsPerTimeout = 5
 const slowDiskTimeouts = 3
 
 // mayCampaign reports whether this node may request pre-votes. It can vote regardless.
-func (t *Transport) mayStand() bool {
+func (t *Transport) mayCampaign() bool {
 	r := t.raft.Load() // nil if raft campaigns before New has stored it
 	return r == nil || !t.store.TooSlowToLead() || time.Since(r.LastContact()) > slowDiskTimeouts*t.cfg.ElectionTimeout
 }
@@ -32,21 +32,21 @@ func (r *Raft) StandForElection(ctx context.Context, ending <-chan struct{}) {
 	failed, stale := false, false
 	for pause := shortest; ctx.Err() == nil; {
 		before, _ := r.LeaderWithID()
-		look := pause // a node that denied its pre-vote may soon detect the leader's failure too
+		delay := pause // a node that denied its pre-vote may soon detect the leader's failure too
 		if before != "" && !failed {
 			pause = shortest
-			look = max(pause, time.Until(r.lastHeard().Add(r.electionTimeout())))
+			delay = max(pause, time.Until(r.lastHeard().Add(r.electionTimeout())))
 		}
-		timer := time.NewTimer(look)
-		without := false // true if there was no leader for long enough to elect one
+		timer := time.NewTimer(delay)
+		leaderless := false // true if there was no leader for long enough to elect one
 		select {
 		case <-ctx.Done():
 		case <-ending:
 			timer.Stop()
 			return
-		case <-r.trans.disconnects.news:
+		case <-r.trans.disconnects.signal:
 		case <-timer.C:
-			without = before == ""
+			leaderless = before == ""
 		}
 		timer.Stop()
 		if now := r.hasStaleLeader(); now != stale {
@@ -54,7 +54,7 @@ func (r *Raft) StandForElection(ctx context.Context, ending <-chan struct{}) {
 			r.trans.cfg.OnLeader()
 		}
 		leader, id := r.LeaderWithID() // the leader may have changed, and the new one may have failed too
-		failed = (leader != "" || without) && r.State() == raft.Follower && r.trans.mayStand() && r.isGone(ctx, leader) && !r.stand(ctx, leader, id)
+		failed = (leader != "" || leaderless) && r.State() == raft.Follower && r.trans.mayCampaign() && r.isLeaderGone(ctx, leader) && !r.campaign(ctx, leader, id)
 		if failed {
 			pause = min(2*pause, r.electionTimeout()) // the other nodes may be down for a long time
 		}
@@ -63,14 +63,14 @@ func (r *Raft) StandForElection(ctx context.Context, ending <-chan struct{}) {
 
 // campaign waits for this node's turn and starts an election if a pre-vote succeeds. It returns false
 // if the attempt failed and should be retried, and true if it started an election or none is needed.
-func (r *Raft) stand(ctx context.Context, leader raft.ServerAddress, id raft.ServerID) bool {
+func (r *Raft) campaign(ctx context.Context, leader raft.ServerAddress, id raft.ServerID) bool {
 	c, term := r.candidacy(id), r.CurrentTerm()
 	turn := r.electionTimeout() / turnsPerTimeout
-	if c.ahead < 0 || !wait(ctx, time.Duration(c.ahead)*turn) || r.CurrentTerm() != term || !r.isGone(ctx, leader) {
+	if c.ahead < 0 || !wait(ctx, time.Duration(c.ahead)*turn) || r.CurrentTerm() != term || !r.isLeaderGone(ctx, leader) {
 		return true
 	}
 	last := r.lastHeard()
-	if !r.isWanted(ctx, c) || c.ahead > 0 && r.trans.filter.hasSupported(turn) {
+	if !r.winsPreVote(ctx, c) || c.ahead > 0 && r.trans.filter.hasSupported(turn) {
 		return false
 	}
 	// Raft starts the election even if there is a leader by then, so nothing slow may follow this
@@ -78,7 +78,7 @@ func (r *Raft) stand(ctx context.Context, leader raft.ServerAddress, id raft.Ser
 	if now, _ := r.LeaderWithID(); now != leader || r.State() != raft.Follower || !r.lastHeard().Equal(last) {
 		return true // another node has campaigned, or the leader is back
 	}
-	if !r.trans.filter.tellDuringTerm(ctx, term, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: r.header()}}) {
+	if !r.trans.filter.sendDuringTerm(ctx, term, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: r.header()}}) {
 		return false
 	}
 	if leader != "" {
@@ -120,7 +120,7 @@ func (r *Raft) candidacy(leader raft.ServerID) candidacy {
 
 // winsPreVote runs a pre-vote, as raft does before an election, and reports whether a majority granted
 // it.
-func (r *Raft) isWanted(ctx context.Context, c candidacy) bool {
+func (r *Raft) winsPreVote(ctx context.Context, c candidacy) bool {
 	index := r.LastIndex()
 	var last raft.Log
 	if err := r.log.GetLog(index, &last); err != nil {
@@ -150,21 +150,21 @@ func (r *Raft) isWanted(ctx context.Context, c candidacy) bool {
 // requestPreVotes sends req to the members and returns a channel that buffers all results. Its
 // goroutines exit when the connections close, at the latest.
 func (t *Transport) requestPreVotes(members []raft.Server, req *raft.RequestPreVoteRequest) (granted <-chan bool) {
-	answers := make(chan bool, len(members))
+	responses := make(chan bool, len(members))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, s := range members {
 		if t.closed {
-			answers <- false
+			responses <- false
 			continue
 		}
 		t.calls.Go(func() {
 			var resp raft.RequestPreVoteResponse
 			err := t.RequestPreVote(s.ID, s.Address, req, &resp)
-			answers <- err == nil && resp.Granted
+			responses <- err == nil && resp.Granted
 		})
 	}
-	return answers
+	return responses
 }
 
 // header returns the header for this node's requests.

@@ -12,15 +12,15 @@ import (
 )
 
 // A node campaigns in the same term as the winner, which then goes silent.
-func TestCandidateWhoseLeaderIsGone(t *testing.T) {
+func TestCandidateForgetsFailedLeader(t *testing.T) {
 	for name, then := range map[string]func(t *testing.T, f *follower, r *Raft){
 		"others get its vote": func(t *testing.T, f *follower, _ *Raft) {
-			ask := &raft.RequestPreVoteRequest{RPCHeader: leaderHeader(3), Term: 3, LastLogIndex: 1, LastLogTerm: 1}
-			if !f.ask(ask).(*raft.RequestPreVoteResponse).Granted {
+			roundTrip := &raft.RequestPreVoteRequest{RPCHeader: leaderHeader(3), Term: 3, LastLogIndex: 1, LastLogTerm: 1}
+			if !f.roundTrip(roundTrip).(*raft.RequestPreVoteResponse).Granted {
 				t.Error("it would not vote for another")
 			}
 			vote := &raft.RequestVoteRequest{RPCHeader: leaderHeader(3), Term: 3, LastLogIndex: 1, LastLogTerm: 1}
-			if !f.ask(vote).(*raft.RequestVoteResponse).Granted {
+			if !f.roundTrip(vote).(*raft.RequestVoteResponse).Granted {
 				t.Error("it votes for nobody else")
 			}
 		},
@@ -36,9 +36,9 @@ func TestCandidateWhoseLeaderIsGone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFollower(t)
-				var told atomic.Int64
+				var notified atomic.Int64
 				r := &Raft{Raft: f.raft, log: f.log, cfg: Config{Member: "n1"}, trans: &Transport{
-					cfg:    TransportConfig{ElectionTimeout: time.Second, OnLeader: func() { told.Add(1) }},
+					cfg:    TransportConfig{ElectionTimeout: time.Second, OnLeader: func() { notified.Add(1) }},
 					filter: f.filter, disconnects: newDisconnects(), store: NewStore(StoreConfig{})}}
 				node := *f.filter.node.Load()
 				node.lostLeader = func(ctx context.Context, candidate raft.ServerID) []byte {
@@ -49,7 +49,7 @@ func TestCandidateWhoseLeaderIsGone(t *testing.T) {
 				}
 				f.filter.node.Store(&node)
 
-				f.ask(&raft.TimeoutNowRequest{RPCHeader: leaderHeader(1)})
+				f.roundTrip(&raft.TimeoutNowRequest{RPCHeader: leaderHeader(1)})
 				synctest.Wait()
 				if !f.append(2, 1, 1, 1, 1) {
 					t.Fatal("the leader of its term is refused")
@@ -65,8 +65,8 @@ func TestCandidateWhoseLeaderIsGone(t *testing.T) {
 				var standing sync.WaitGroup
 				standing.Go(func() { r.StandForElection(ctx, nil) })
 				time.Sleep(2 * time.Second)
-				if leader, _ := r.KnownLeader(); leader != "" || told.Load() != 1 {
-					t.Errorf("its leader is %q, and it has said %d times that this changed", leader, told.Load())
+				if leader, _ := r.KnownLeader(); leader != "" || notified.Load() != 1 {
+					t.Errorf("its leader is %q, and it has said %d times that this changed", leader, notified.Load())
 				}
 				then(t, f, r)
 				cancel()

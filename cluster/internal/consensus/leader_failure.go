@@ -70,7 +70,7 @@ func (r *Raft) LeaderWasSilent() bool { return r.silent.Swap(false) }
 
 // isLeaderGone reports whether the leader has failed or there is none. If the result is about to become
 // clear, it waits.
-func (r *Raft) isGone(ctx context.Context, leader raft.ServerAddress) bool {
+func (r *Raft) isLeaderGone(ctx context.Context, leader raft.ServerAddress) bool {
 	timeout := r.electionTimeout()
 	silence := timeout / silencesPerTimeout
 	almost := timeout - 2*silence // a candidate may have last heard from the leader slightly earlier than this node
@@ -129,7 +129,7 @@ func isRefusal(err error) bool {
 // member. Otherwise it returns nil.
 func (r *Raft) lostLeader(ctx context.Context, candidate raft.ServerID) []byte {
 	addr, id := r.LeaderWithID()
-	if addr == "" || id == candidate || !r.isGone(ctx, addr) {
+	if addr == "" || id == candidate || !r.isLeaderGone(ctx, addr) {
 		return nil
 	}
 	return r.trans.EncodePeer(id, addr)

@@ -12,7 +12,7 @@ import (
 
 // A node may have acknowledged a leader just before it restarted. That leader may reject requests from
 // its local state until its lease expires, so the node must not vote before then.
-func TestNobodyIsElectedWithinALease(t *testing.T) {
+func TestNoVotesWithinLeaseAfterStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		defer there.Close()
@@ -22,7 +22,7 @@ func TestNobodyIsElectedWithinALease(t *testing.T) {
 		defer trans.Wait()
 		defer trans.Close()
 		for _, candidate := range []any{new(raft.RequestPreVoteRequest), new(raft.RequestVoteRequest)} {
-			trans.filter.pass(raft.RPC{Command: candidate})
+			trans.filter.dispatch(raft.RPC{Command: candidate})
 		}
 		for range 2 {
 			<-trans.Consumer()

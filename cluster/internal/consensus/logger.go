@@ -54,18 +54,18 @@ var levels = map[string]hclog.Level{
 }
 
 // connectionMessages lists the messages that are harmless if their cause is a closed connection.
-var fromConnections = []string{"failed to accept connection", "failed to decode incoming command", "failed to flush response"}
+var connectionMessages = []string{"failed to accept connection", "failed to decode incoming command", "failed to flush response"}
 
 // levelOf returns the level at which to log a message that raft logs at the given level.
 func levelOf(given hclog.Level, msg string, args []any) hclog.Level {
 	if level, known := levels[msg]; known {
 		return level
 	}
-	if !slices.Contains(fromConnections, msg) {
+	if !slices.Contains(connectionMessages, msg) {
 		return given
 	}
 	for i := 1; i < len(args); i += 2 {
-		if err, ok := args[i].(error); ok && hasEnded(err) {
+		if err, ok := args[i].(error); ok && isConnectionLost(err) {
 			return hclog.Debug
 		}
 	}
@@ -74,7 +74,7 @@ func levelOf(given hclog.Level, msg string, args []any) hclog.Level {
 
 // isConnectionLost reports whether err only means that the peer is gone or that this node is stopping.
 // It also compares text, because the msgpack decoder does not wrap errors.
-func hasEnded(err error) bool {
+func isConnectionLost(err error) bool {
 	if errors.Is(err, raft.ErrTransportShutdown) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) {
 		return true
 	}
@@ -106,7 +106,7 @@ var repeatedLines = []string{
 var nodeKeys = []string{"peer", "target", "candidate", "from"}
 
 // shouldLog reports whether a message is logged or suppressed.
-func (l *dedupLogger) passes(msg string, args []any) bool {
+func (l *dedupLogger) shouldLog(msg string, args []any) bool {
 	if l.IsDebug() {
 		return true
 	}
@@ -138,7 +138,7 @@ func (l *dedupLogger) passes(msg string, args []any) bool {
 }
 
 func (l *dedupLogger) log(given hclog.Level, msg string, args []any) {
-	if l.passes(msg, args) {
+	if l.shouldLog(msg, args) {
 		l.Logger.Log(levelOf(given, msg, args), msg, args...)
 	}
 }

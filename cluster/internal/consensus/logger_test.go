@@ -16,7 +16,7 @@ import (
 )
 
 // Failed elections are logged once per minute and node, and not at all before the node is in a cluster.
-func TestRaftLogDoesNotRepeatItself(t *testing.T) {
+func TestLoggerSuppressesRepeats(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer

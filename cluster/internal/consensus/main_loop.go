@@ -24,18 +24,18 @@ const excusedTimeouts = 60
 func (r *Raft) WatchMainLoop(ctx context.Context, timeout time.Duration) {
 	tick := time.NewTicker(timeout / ticksPerTimeout)
 	defer tick.Stop()
-	answers := make(chan raft.RPCResponse, 1)
+	responses := make(chan raft.RPCResponse, 1)
 	// Term 0 has no leader, so raft rejects this request in every state, without side effects.
-	question := raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}, RespChan: answers}
+	probe := raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}, RespChan: responses}
 	loop := r.trans.filter.toRaft
-	ask, answered := chan<- raft.RPC(nil), true
+	probeTo, answered := chan<- raft.RPC(nil), true
 	for silent, excused, applied := 0, 0, uint64(0); silent < ticksPerTimeout && excused < excusedTimeouts*ticksPerTimeout; {
 		select {
 		case <-ctx.Done():
 			return
-		case ask <- question:
-			ask = nil
-		case <-answers:
+		case probeTo <- probe:
+			probeTo = nil
+		case <-responses:
 			answered = true
 		case <-tick.C:
 			r.trans.cfg.Clock.Monotonic() // blocks while a simulated machine is paused
@@ -49,7 +49,7 @@ func (r *Raft) WatchMainLoop(ctx context.Context, timeout time.Duration) {
 				silent++
 			}
 			if answered && r.CurrentTerm() > 0 { // in term 0, the probe would not be rejected
-				ask, answered = loop, false
+				probeTo, answered = loop, false
 			}
 		}
 	}

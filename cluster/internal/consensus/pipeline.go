@@ -21,7 +21,7 @@ type pipeline struct {
 	raft.AppendPipeline // from raft's network transport
 	trans               *Transport
 	member              raft.ServerID
-	answers             chan raft.AppendFuture // responses that raft may act on
+	responses           chan raft.AppendFuture // responses that raft may act on
 	once                sync.Once
 	broken              chan struct{} // closed by disconnect
 	closed              chan struct{} // closed when raft has closed the pipeline
@@ -41,7 +41,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	if err != nil {
 		return nil, err
 	}
-	p := &pipeline{AppendPipeline: inner, trans: t, member: id, answers: make(chan raft.AppendFuture), broken: make(chan struct{}), closed: make(chan struct{})}
+	p := &pipeline{AppendPipeline: inner, trans: t, member: id, responses: make(chan raft.AppendFuture), broken: make(chan struct{}), closed: make(chan struct{})}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -73,7 +73,7 @@ func (t *Transport) closePipelines() {
 	open := t.pipelines
 	t.pipelines = map[*pipeline]struct{}{}
 	t.mu.Unlock()
-	t.log.giveUp()
+	t.log.abortAwaits()
 	for p := range open {
 		p.disconnect()
 	}
@@ -81,7 +81,7 @@ func (t *Transport) closePipelines() {
 
 // forward relays the follower's responses to raft, in order.
 func (p *pipeline) forward() {
-	defer p.dismissReader()
+	defer p.stopResponseReader()
 	for {
 		select {
 		case f := <-p.AppendPipeline.Consumer():
@@ -98,7 +98,7 @@ func (p *pipeline) forward() {
 				return
 			}
 			select {
-			case p.answers <- f:
+			case p.responses <- f:
 			case <-p.broken:
 				return
 			}
@@ -111,7 +111,7 @@ func (p *pipeline) forward() {
 // stopResponseReader makes raft's response reader exit after a disk failure. Normally the reader exits
 // first, and the sender then closes the pipeline. But if [Store] terminated the sender because the log
 // was unreadable, raft would wait for the reader forever.
-func (p *pipeline) dismissReader() {
+func (p *pipeline) stopResponseReader() {
 	select {
 	case <-p.closed:
 	case <-p.trans.stopped:
@@ -120,18 +120,18 @@ func (p *pipeline) dismissReader() {
 		return
 	}
 	select {
-	case p.answers <- refusal{}:
+	case p.responses <- rejectedAppend{}:
 	case <-p.trans.stopped:
 	}
 }
 
 // rejectedAppend is a synthetic failure response that makes raft's response reader exit.
-type refusal struct{}
+type rejectedAppend struct{}
 
-func (refusal) Error() error                          { return nil }
-func (refusal) Start() time.Time                      { return time.Now() }
-func (refusal) Request() *raft.AppendEntriesRequest   { return new(raft.AppendEntriesRequest) }
-func (refusal) Response() *raft.AppendEntriesResponse { return new(raft.AppendEntriesResponse) }
+func (rejectedAppend) Error() error                          { return nil }
+func (rejectedAppend) Start() time.Time                      { return time.Now() }
+func (rejectedAppend) Request() *raft.AppendEntriesRequest   { return new(raft.AppendEntriesRequest) }
+func (rejectedAppend) Response() *raft.AppendEntriesResponse { return new(raft.AppendEntriesResponse) }
 
 // AppendEntries implements [raft.AppendPipeline].
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
@@ -144,7 +144,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 }
 
 // Consumer implements [raft.AppendPipeline].
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
 // disconnect breaks the connection. Raft then sends one request at a time.
 func (p *pipeline) disconnect() {

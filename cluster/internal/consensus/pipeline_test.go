@@ -21,7 +21,7 @@ func (plainStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Con
 }
 
 // A pipeline would send a lagging follower its missing entries only as fast as new ones arrive.
-func TestPipelineBeginsWhenAFollowerHasNearlyAll(t *testing.T) {
+func TestPipelineRefusedUntilFollowerCatchesUp(t *testing.T) {
 	t.Parallel()
 	listen := func() *raft.NetworkTransport {
 		lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -85,7 +85,7 @@ func TestPipelineBeginsWhenAFollowerHasNearlyAll(t *testing.T) {
 
 // If the log is unreadable, raft's sender exits without stopping the response reader, which would block
 // raft's shutdown.
-func TestReaderOfAnswersEnds(t *testing.T) {
+func TestResponseReaderExitsAfterDiskFailure(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
@@ -105,8 +105,8 @@ func TestReaderOfAnswersEnds(t *testing.T) {
 		if err := p.Close(); err != nil {
 			t.Error(err)
 		}
-		if answer := <-left; answer.Success || answer.Term != 0 {
-			t.Errorf("raft's reader goes on with %+v", answer)
+		if response := <-left; response.Success || response.Term != 0 {
+			t.Errorf("raft's reader goes on with %+v", response)
 		}
 		leader.closePipelines()
 		if err := leader.Close(); err != nil {

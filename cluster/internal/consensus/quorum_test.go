@@ -57,7 +57,7 @@ func TestQuorumWithoutTheLeader(t *testing.T) {
 }
 
 // A leader with a slow disk commits entries that a quorum of followers has written, up to a limit.
-func TestFollowersAreAQuorum(t *testing.T) {
+func TestFollowersCommitWithoutSlowLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLeaderLog(&slowLog{InmemStore: raft.NewInmemStore()})
 		defer l.close()

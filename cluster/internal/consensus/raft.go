@@ -95,7 +95,7 @@ func New(c Config) (*Raft, error) {
 			log.close()
 		}
 	}()
-	log.reading = c.OnRead
+	log.onRead = c.OnRead
 	c.Transport.log, c.Transport.store = log, c.Store
 	var trans raft.Transport = c.Transport
 	if c.WrapTransport != nil {

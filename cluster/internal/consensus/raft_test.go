@@ -9,7 +9,7 @@ import (
 )
 
 // Raft checks the values that are derived from the election timeout, and must accept them all.
-func TestRaftTakesTheShortestElectionTimeout(t *testing.T) {
+func TestRaftAcceptsMinElectionTimeout(t *testing.T) {
 	for _, timeout := range []time.Duration{MinElectionTimeout, 24 * time.Millisecond, 750 * time.Millisecond} {
 		trans := &Transport{cfg: TransportConfig{ElectionTimeout: timeout, Logger: hclog.NewNullLogger()}}
 		c := Config{Member: "n1", Transport: trans, SnapshotInterval: 30 * time.Second, SnapshotThreshold: 16384, TrailingLogs: 10240}

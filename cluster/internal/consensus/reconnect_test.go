@@ -43,14 +43,14 @@ func TestVoteOverBrokenConnections(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	ask := func() error {
+	roundTrip := func() error {
 		return candidate.RequestPreVote("n2", member.LocalAddr(), new(raft.RequestPreVoteRequest), new(raft.RequestPreVoteResponse))
 	}
 	var asking sync.WaitGroup
 	var asked []raft.RPC
 	for range maxPool { // each uses a connection of its own, because none is answered yet
 		asking.Go(func() {
-			if err := ask(); err != nil {
+			if err := roundTrip(); err != nil {
 				t.Error(err)
 			}
 		})
@@ -69,7 +69,7 @@ func TestVoteOverBrokenConnections(t *testing.T) {
 		rpc := <-member.Consumer()
 		rpc.Respond(new(raft.RequestPreVoteResponse), nil)
 	})
-	if err := ask(); err != nil {
+	if err := roundTrip(); err != nil {
 		t.Fatal(err)
 	}
 	asking.Wait()

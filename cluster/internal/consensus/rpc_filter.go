@@ -70,9 +70,9 @@ func (f *rpcFilter) run() {
 	for {
 		select {
 		case rpc := <-f.requests:
-			f.pass(rpc)
+			f.dispatch(rpc)
 		case s := <-f.received:
-			s.answer <- f.install(s.incomingSnapshot)
+			s.response <- f.install(s.incomingSnapshot)
 		case <-f.ctx.Done():
 			return
 		}
@@ -81,7 +81,7 @@ func (f *rpcFilter) run() {
 
 // dispatch hands a request to raft or responds to it. It may modify the request, or delay it in a
 // separate goroutine.
-func (f *rpcFilter) pass(rpc raft.RPC) {
+func (f *rpcFilter) dispatch(rpc raft.RPC) {
 	switch req := rpc.Command.(type) {
 	case *raft.InstallSnapshotRequest:
 		if failpoint.On(failpoint.SnapshotsLate) {
@@ -90,14 +90,14 @@ func (f *rpcFilter) pass(rpc raft.RPC) {
 		}
 		f.wg.Go(func() { f.receiveSnapshot(rpc, req) })
 	case *raft.AppendEntriesRequest:
-		if newer := laterThanSender(req); newer != 0 { // the sender was deposed, and stops when it sees the newer term
+		if newer := termBeyondSender(req); newer != 0 { // the sender was deposed, and stops when it sees the newer term
 			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: req.RPCHeader, Term: newer}, nil)
 			return
 		}
-		f.amend(req)
+		f.amendAppend(req)
 		f.queue(rpc)
 	case *raft.RequestPreVoteRequest:
-		f.judgeCandidate(rpc, req.ID, func(lost []byte) {
+		f.filterVoteRequest(rpc, req.ID, func(lost []byte) {
 			req.Addr = lost
 			f.noteSupport(req.LastLogIndex)
 		})
@@ -106,7 +106,7 @@ func (f *rpcFilter) pass(rpc raft.RPC) {
 			f.queue(rpc)
 			return
 		}
-		f.judgeCandidate(rpc, req.ID, func([]byte) { req.LeadershipTransfer = true })
+		f.filterVoteRequest(rpc, req.ID, func([]byte) { req.LeadershipTransfer = true })
 	default:
 		f.queue(rpc)
 	}
@@ -121,21 +121,21 @@ func (f *rpcFilter) queue(rpc raft.RPC) {
 }
 
 // roundTrip hands a request to raft's main loop and waits for the response.
-func (f *rpcFilter) ask(rpc raft.RPC) raft.RPCResponse {
-	answer := make(chan raft.RPCResponse, 1)
-	rpc.RespChan = answer
+func (f *rpcFilter) roundTrip(rpc raft.RPC) raft.RPCResponse {
+	response := make(chan raft.RPCResponse, 1)
+	rpc.RespChan = response
 	f.queue(rpc)
 	select {
-	case a := <-answer:
+	case a := <-response:
 		return a
 	case <-f.ctx.Done():
-		return raft.RPCResponse{Error: errEnding}
+		return raft.RPCResponse{Error: errShuttingDown}
 	}
 }
 
 var (
-	errEnding   = errors.New("the node is shutting down")
-	errStarting = errors.New("the node is starting")
+	errShuttingDown = errors.New("the node is shutting down")
+	errStarting     = errors.New("the node is starting")
 )
 
 // handleHeartbeat handles a heartbeat immediately, unless that could change the node's state. It
@@ -183,7 +183,7 @@ func (f *rpcFilter) handleHeartbeat(rpc raft.RPC, handle func(raft.RPC)) (handle
 // forever if its first log entry conflicts with the leader's. But the entry was applied here, and every
 // leader has all applied entries. The comparison is therefore unnecessary, and is removed from the
 // request.
-func (f *rpcFilter) amend(req *raft.AppendEntriesRequest) {
+func (f *rpcFilter) amendAppend(req *raft.AppendEntriesRequest) {
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 	node := f.node.Load()
 	if node == nil || req.PrevLogEntry == 0 || req.PrevLogEntry > node.AppliedIndex() {
@@ -198,12 +198,12 @@ func (f *rpcFilter) amend(req *raft.AppendEntriesRequest) {
 // for that leader or for the target of a leadership transfer. If the leader has failed,
 // filterVoteRequest calls rewrite to disguise the request as one of those. Raft still checks the
 // candidate's suffrage, term and log.
-func (f *rpcFilter) judgeCandidate(rpc raft.RPC, candidate []byte, pass func(lost []byte)) {
+func (f *rpcFilter) filterVoteRequest(rpc raft.RPC, candidate []byte, dispatch func(lost []byte)) {
 	f.wg.Go(func() {
 		if wait(f.ctx, time.Until(f.cfg.votesFrom)) {
 			if node := f.node.Load(); node != nil && node.lostLeader != nil {
 				if lost := node.lostLeader(f.ctx, raft.ServerID(candidate)); lost != nil {
-					pass(lost)
+					dispatch(lost)
 				}
 			}
 		}
@@ -231,7 +231,7 @@ const maxLoopWait = 5 * time.Millisecond
 
 // sendDuringTerm hands a request to raft's main loop if the term is unchanged and the loop is idle. It
 // reports whether the loop accepted the request, and ignores the response.
-func (f *rpcFilter) tellDuringTerm(ctx context.Context, term uint64, rpc raft.RPC) (taken bool) {
+func (f *rpcFilter) sendDuringTerm(ctx context.Context, term uint64, rpc raft.RPC) (taken bool) {
 	rpc.RespChan = make(chan raft.RPCResponse, 1)
 	f.node.Load().stable.duringTerm(term, func() {
 		timer := time.NewTimer(maxLoopWait)

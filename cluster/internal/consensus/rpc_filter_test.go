@@ -10,7 +10,7 @@ import (
 )
 
 // Heartbeats that could change the node's state must go through raft's main loop. The others bypass it.
-func TestHeartbeatsThatWouldChangeSomething(t *testing.T) {
+func TestStateChangingHeartbeatsUseMainLoop(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	_, trans := raft.NewInmemTransport("n1")
 	conf := raft.DefaultConfig()
@@ -21,8 +21,8 @@ func TestHeartbeatsThatWouldChangeSomething(t *testing.T) {
 	if err := raft.BootstrapCluster(conf, store, store, raft.NewInmemSnapshotStore(), trans, members); err != nil {
 		t.Fatal(err)
 	}
-	ballot := &stableStore{StableStore: store}
-	r, err := raft.NewRaft(conf, &raft.MockFSM{}, store, ballot, raft.NewInmemSnapshotStore(), trans)
+	stable := &stableStore{StableStore: store}
+	r, err := raft.NewRaft(conf, &raft.MockFSM{}, store, stable, raft.NewInmemSnapshotStore(), trans)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,15 +41,15 @@ func TestHeartbeatsThatWouldChangeSomething(t *testing.T) {
 	beat := func(term uint64) raft.RPC { return raft.RPC{Command: &raft.AppendEntriesRequest{Term: term}} }
 	term := r.CurrentTerm()
 	atOnce := func(rpc raft.RPC) (handled bool) {
-		if told := h.handleHeartbeat(rpc, func(raft.RPC) { handled = true }); told != handled {
-			t.Errorf("handled %v, and said %v", handled, told)
+		if notified := h.handleHeartbeat(rpc, func(raft.RPC) { handled = true }); notified != handled {
+			t.Errorf("handled %v, and said %v", handled, notified)
 		}
 		return handled
 	}
 	if atOnce(beat(term)) {
 		t.Error("nobody knows the term yet, and a heartbeat is handled at once")
 	}
-	h.node.Store(&runningRaft{Raft: r, stable: ballot})
+	h.node.Store(&runningRaft{Raft: r, stable: stable})
 	for name, c := range map[string]struct {
 		rpc    raft.RPC
 		atOnce bool

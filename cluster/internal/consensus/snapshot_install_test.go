@@ -87,11 +87,11 @@ func newFollower(t *testing.T) *follower {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ballot := &stableStore{StableStore: store}
-	if f.raft, err = raft.NewRaft(conf, f.machine, f.log, ballot, snapshots, trans); err != nil {
+	stable := &stableStore{StableStore: store}
+	if f.raft, err = raft.NewRaft(conf, f.machine, f.log, stable, snapshots, trans); err != nil {
 		t.Fatal(err)
 	}
-	in.node.Store(&runningRaft{Raft: f.raft, log: f.log, stable: ballot, snapshots: snapshots})
+	in.node.Store(&runningRaft{Raft: f.raft, log: f.log, stable: stable, snapshots: snapshots})
 	f.log.attach(f.raft)
 	t.Cleanup(func() {
 		if err := f.raft.Shutdown().Error(); err != nil {
@@ -104,7 +104,7 @@ func newFollower(t *testing.T) *follower {
 }
 
 // roundTrip delivers a request as if it came from the network, and returns the response.
-func (f *follower) ask(command any) any {
+func (f *follower) roundTrip(command any) any {
 	f.t.Helper()
 	return f.send(command, nil)
 }
@@ -112,10 +112,10 @@ func (f *follower) ask(command any) any {
 // send is like roundTrip for a request that is followed by data, such as a snapshot.
 func (f *follower) send(command any, data io.Reader) any {
 	f.t.Helper()
-	answer := make(chan raft.RPCResponse, 1)
-	f.requests <- raft.RPC{Command: command, Reader: data, RespChan: answer}
+	response := make(chan raft.RPCResponse, 1)
+	f.requests <- raft.RPC{Command: command, Reader: data, RespChan: response}
 	select {
-	case a := <-answer:
+	case a := <-response:
 		if a.Error != nil {
 			f.t.Fatal(a.Error)
 		}
@@ -140,7 +140,7 @@ func (f *follower) append(term, prev, prevTerm, last, commit uint64) bool {
 	for i := prev + 1; i <= last; i++ {
 		req.Entries = append(req.Entries, &raft.Log{Index: i, Term: term, Data: word(i, term)})
 	}
-	return f.ask(req).(*raft.AppendEntriesResponse).Success
+	return f.roundTrip(req).(*raft.AppendEntriesResponse).Success
 }
 
 func word(index, term uint64) []byte { return fmt.Appendf(nil, "%d.%d", index, term) }
@@ -172,15 +172,15 @@ func (f *follower) hasEntries(from, to, term uint64) bool {
 // awaitState waits until the state is exactly this text.
 func (f *follower) awaitState(text string) {
 	f.t.Helper()
-	late, told := time.NewTimer(10*time.Second), time.NewTicker(time.Millisecond)
+	late, notified := time.NewTimer(10*time.Second), time.NewTicker(time.Millisecond)
 	defer late.Stop()
-	defer told.Stop()
+	defer notified.Stop()
 	for {
 		if f.machine.text() == text {
 			return
 		}
 		select {
-		case <-told.C:
+		case <-notified.C:
 		case <-late.C:
 			f.t.Fatalf("the state is %q, want %q", f.machine.text(), text)
 		}
@@ -189,7 +189,7 @@ func (f *follower) awaitState(text string) {
 
 // A follower keeps the entries that it has acknowledged, even if a snapshot comes late, comes twice, or ends before
 // its log does: the leader counts on these entries. After that it still accepts new ones.
-func TestNeedlessSnapshotsKeepTheLog(t *testing.T) {
+func TestRedundantSnapshotKeepsLog(t *testing.T) {
 	for name, committed := range map[string]uint64{"committed": 5, "not yet known to be committed": 1} {
 		t.Run(name, func(t *testing.T) {
 			f := newFollower(t)
@@ -214,7 +214,7 @@ func TestNeedlessSnapshotsKeepTheLog(t *testing.T) {
 
 // If a snapshot conflicts with the log, it replaces the whole log, also the entries after it. Raft must then know
 // that these are gone.
-func TestSnapshotBeforeTheEndOfAnotherLog(t *testing.T) {
+func TestConflictingSnapshotTruncatesLog(t *testing.T) {
 	f := newFollower(t)
 	if !f.append(1, 1, 1, 9, 2) {
 		t.Fatal("entries are refused")
@@ -239,7 +239,7 @@ func TestSnapshotBeforeTheEndOfAnotherLog(t *testing.T) {
 }
 
 // A snapshot that goes further than the log is installed, but not if it comes from a leader of an earlier term.
-func TestSnapshotAhead(t *testing.T) {
+func TestSnapshotAheadOfLogIsInstalled(t *testing.T) {
 	f := newFollower(t)
 	if !f.append(2, 1, 1, 3, 3) {
 		t.Fatal("entries are refused")
@@ -341,7 +341,7 @@ func TestOwnSnapshotDuringInstallation(t *testing.T) {
 		t.Errorf("its last entry is %d, want 9", last)
 	}
 	vote := &raft.RequestVoteRequest{RPCHeader: leaderHeader(2), Term: 2, LastLogIndex: 5, LastLogTerm: 1, LeadershipTransfer: true}
-	if f.ask(vote).(*raft.RequestVoteResponse).Granted {
+	if f.roundTrip(vote).(*raft.RequestVoteResponse).Granted {
 		t.Error("it votes for one that lacks what it has acknowledged")
 	}
 	f.machine.snapshot = slowSnapshot{make(chan struct{}), own.resume}
@@ -361,7 +361,7 @@ func TestNewLeaderDuringInstallation(t *testing.T) {
 		var heard sync.WaitGroup
 		f.machine.restoring = func() {
 			heard.Go(func() {
-				f.filter.ask(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: leaderHeader(3), Term: 3}})
+				f.filter.roundTrip(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: leaderHeader(3), Term: 3}})
 			})
 			synctest.Wait() // until the request waits for raft's main loop
 		}

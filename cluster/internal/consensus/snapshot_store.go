@@ -38,9 +38,9 @@ func newSnapshotStore(inner raft.SnapshotStore, trans raft.Transport) *snapshotS
 const maxReceiving = 3
 
 var (
-	errDiskBusy   = errors.New("the disk is still busy with earlier snapshots")
-	errIncomplete = errors.New("incomplete snapshot")
-	errNewerComes = errors.New("superseded by a newer incoming snapshot")
+	errDiskBusy      = errors.New("the disk is still busy with earlier snapshots")
+	errIncomplete    = errors.New("incomplete snapshot")
+	errNewerSnapshot = errors.New("superseded by a newer incoming snapshot")
 )
 
 // receive writes an incoming snapshot to disk. It aborts when a newer one starts to arrive, because the
@@ -56,7 +56,7 @@ func (s *snapshotStore) receive(req *raft.InstallSnapshotRequest, from io.Reader
 	}
 	n, err := io.Copy(sink, readerFunc(func(p []byte) (int, error) {
 		if s.begun.Load() != number {
-			return 0, errNewerComes
+			return 0, errNewerSnapshot
 		}
 		return from.Read(p)
 	}))

@@ -23,7 +23,7 @@ func TestElectionWhileASnapshotArrives(t *testing.T) {
 			t.Fatal(err)
 		}
 		vote := &raft.RequestVoteRequest{RPCHeader: leaderHeader(2), Term: 2, LastLogIndex: 9, LastLogTerm: 1, LeadershipTransfer: true}
-		if !f.ask(vote).(*raft.RequestVoteResponse).Granted {
+		if !f.roundTrip(vote).(*raft.RequestVoteResponse).Granted {
 			t.Fatal("it does not vote")
 		}
 		if !f.snapshot(2, 9, 1, "8.1 9.1") {
@@ -80,7 +80,7 @@ func TestElectionWhileASnapshotWaitsForAnother(t *testing.T) {
 }
 
 // A snapshot that does not arrive completely changes nothing.
-func TestSnapshotThatIsCutShort(t *testing.T) {
+func TestTruncatedSnapshotIsDiscarded(t *testing.T) {
 	f := newFollower(t)
 	req := snapshotOf(1, 9, 1, "8.1 9.1")
 	answered := make(chan raft.RPCResponse, 1)
@@ -107,22 +107,22 @@ func (s hungSnapshots) Create(raft.SnapshotVersion, uint64, uint64, raft.Configu
 
 // If a node's disk hangs, the leader sends its snapshot again and again. The node must not keep more than a few of
 // them.
-func TestSnapshotsThatTheDiskDoesNotTake(t *testing.T) {
+func TestHungDiskLimitsIncomingSnapshots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFollower(t)
 		disk := hungSnapshots{resume: make(chan struct{})}
 		f.filter.node.Load().snapshots.SnapshotStore = disk
-		answers := make(chan raft.RPCResponse, 10)
-		for range cap(answers) {
-			f.requests <- raft.RPC{Command: snapshotOf(1, 9, 1, "8.1 9.1"), Reader: strings.NewReader("8.1 9.1"), RespChan: answers}
+		responses := make(chan raft.RPCResponse, 10)
+		for range cap(responses) {
+			f.requests <- raft.RPC{Command: snapshotOf(1, 9, 1, "8.1 9.1"), Reader: strings.NewReader("8.1 9.1"), RespChan: responses}
 		}
 		synctest.Wait()
-		if waiting := cap(answers) - len(answers); waiting != maxReceiving {
+		if waiting := cap(responses) - len(responses); waiting != maxReceiving {
 			t.Errorf("%d are kept, want %d", waiting, maxReceiving)
 		}
 		close(disk.resume)
-		for range cap(answers) {
-			if a := <-answers; a.Error == nil {
+		for range cap(responses) {
+			if a := <-responses; a.Error == nil {
 				t.Errorf("the answer is %+v", a.Response)
 			}
 		}
@@ -135,14 +135,14 @@ func TestStalledConnectionIsClosed(t *testing.T) {
 		other, own := net.Pipe()
 		c := &incomingConn{Conn: own, timeout: 2 * time.Second, disconnects: newDisconnects()}
 		defer other.Close()
-		says := func(after time.Duration) {
+		writeAfter := func(after time.Duration) {
 			time.AfterFunc(after, func() { _, _ = other.Write([]byte("x")) }) // fails if the connection is closed
 		}
-		hears := func() error { _, err := c.Read(make([]byte, 10)); return err }
+		readOnce := func() error { _, err := c.Read(make([]byte, 10)); return err }
 		for range 2 {
 			for _, after := range []time.Duration{time.Hour, time.Second, time.Second, time.Second} {
-				says(after)
-				if err := hears(); err != nil {
+				writeAfter(after)
+				if err := readOnce(); err != nil {
 					t.Fatalf("after %v: %v", after, err)
 				}
 			}
@@ -151,15 +151,15 @@ func TestStalledConnectionIsClosed(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		says(0)
-		if err := hears(); err != nil {
+		writeAfter(0)
+		if err := readOnce(); err != nil {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		if err := hears(); err == nil || time.Since(began) != 2*time.Second {
+		if err := readOnce(); err == nil || time.Since(began) != 2*time.Second {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
-		if hears() == nil {
+		if readOnce() == nil {
 			t.Error("it was not closed")
 		}
 	})

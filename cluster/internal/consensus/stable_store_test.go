@@ -72,11 +72,11 @@ func TestInterruptedVote(t *testing.T) {
 		from.Connect("n1", trans)
 		req := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: []byte(candidate)},
 			Term: term, LastLogIndex: lastEntry, LastLogTerm: min(lastEntry, 1)}
-		var answer raft.RequestVoteResponse
-		if err := from.RequestVote("n1", "n1", req, &answer); err != nil {
+		var response raft.RequestVoteResponse
+		if err := from.RequestVote("n1", "n1", req, &response); err != nil {
 			t.Fatal(err)
 		}
-		return answer.Granted
+		return response.Granted
 	}
 
 	disk := &recordingStore{current: map[string]string{}}
@@ -137,10 +137,10 @@ func TestTermChangeDuringHeartbeat(t *testing.T) {
 	}
 
 	written := make(chan uint64, 100)
-	ballot := &stableStore{StableStore: termObserver{log, func(term uint64) { written <- term }}}
+	stable := &stableStore{StableStore: termObserver{log, func(term uint64) { written <- term }}}
 	candidate, follower := make(chan struct{}), make(chan struct{})
 	var stood, fell sync.Once
-	r, err := raft.NewRaft(conf, &raft.MockFSM{}, log, termObserver{ballot, func(term uint64) {
+	r, err := raft.NewRaft(conf, &raft.MockFSM{}, log, termObserver{stable, func(term uint64) {
 		if term > 1 {
 			stood.Do(func() { close(candidate); <-follower })
 		}
@@ -166,7 +166,7 @@ func TestTermChangeDuringHeartbeat(t *testing.T) {
 
 	in := newRPCFilter(nil, filterConfig{})
 	defer in.close()
-	in.node.Store(&runningRaft{Raft: r, stable: ballot})
+	in.node.Store(&runningRaft{Raft: r, stable: stable})
 	beat := raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n2"), Addr: []byte("n2")}, Term: 1}, RespChan: make(chan raft.RPCResponse, 1)}
 	if !in.handleHeartbeat(beat, func(rpc raft.RPC) {
 		<-candidate

@@ -24,7 +24,7 @@ func (m *machine) Apply(entry *raft.Log) any {
 // StoreConfiguration implements [raft.ConfigurationStore].
 func (m *machine) StoreConfiguration(index uint64, members raft.Configuration) {
 	m.ConfigurationStore.StoreConfiguration(index, members)
-	m.backoff.keep(members)
+	m.backoff.retainMembers(members)
 }
 
 // Snapshot implements [raft.FSM].

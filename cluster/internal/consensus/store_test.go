@@ -15,8 +15,8 @@ import (
 func TestNothingIsWrittenAfterAFailure(t *testing.T) {
 	t.Parallel()
 	disk := &failingDisk{err: errors.New("no space left")}
-	told := 0
-	s := NewStore(StoreConfig{Disk: disk, Clock: host.System().Clock, Timeout: time.Minute, SlowWrite: time.Minute, Fail: func(error) { told++ }})
+	notified := 0
+	s := NewStore(StoreConfig{Disk: disk, Clock: host.System().Clock, Timeout: time.Minute, SlowWrite: time.Minute, Fail: func(error) { notified++ }})
 	first := s.StoreLog(&raft.Log{Index: 1})
 	disk.err = nil
 	for i, err := range []error{first, s.StoreLog(&raft.Log{Index: 1}), s.DeleteRange(1, 1), s.Set([]byte(CurrentTermKey), nil), s.SetUint64([]byte(CurrentTermKey), 1)} {
@@ -24,8 +24,8 @@ func TestNothingIsWrittenAfterAFailure(t *testing.T) {
 			t.Errorf("write %d: %v", i, err)
 		}
 	}
-	if disk.writes != 1 || told == 0 {
-		t.Errorf("%d writes came to the disk, the node was told %d times", disk.writes, told)
+	if disk.writes != 1 || notified == 0 {
+		t.Errorf("%d writes came to the disk, the node was told %d times", disk.writes, notified)
 	}
 }
 
@@ -42,17 +42,17 @@ func (d *failingDisk) SetUint64(_ []byte, _ uint64) error { d.writes++; return d
 
 // An operation must be able to return after its timeout while the Fail callback is still blocked, for
 // example in a slow logger.
-func TestStopOfAnOperationDoesNotWaitForTheFault(t *testing.T) {
+func TestOperationStopDoesNotWaitForFail(t *testing.T) {
 	t.Parallel()
-	telling, told := make(chan struct{}), make(chan struct{})
+	failing, notified := make(chan struct{}), make(chan struct{})
 	s := NewStore(StoreConfig{Clock: host.System().Clock, Timeout: 10 * time.Millisecond, Fail: func(error) {
-		close(telling)
-		<-told
+		close(failing)
+		<-notified
 	}})
 	op := s.watch("a write")
-	<-telling
+	<-failing
 	op.stop()
-	close(told)
+	close(notified)
 }
 
 // It is not parallel, because allocations are counted for the whole process.

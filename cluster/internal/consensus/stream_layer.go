@@ -27,17 +27,17 @@ func (s streamLayer) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &incomingConn{Conn: conn, timeout: s.patience(), disconnects: s.disconnects}, nil
+	return &incomingConn{Conn: conn, timeout: s.peerTimeout(), disconnects: s.disconnects}, nil
 }
 
 // peerTimeout limits the steps that a healthy member completes immediately, such as accepting a
 // connection.
-func (s streamLayer) patience() time.Duration { return max(2*time.Second, 2*s.cfg.ElectionTimeout) }
+func (s streamLayer) peerTimeout() time.Duration { return max(2*time.Second, 2*s.cfg.ElectionTimeout) }
 
 // Dial implements [raft.StreamLayer]. It times out much sooner than raft would, because a node may be
 // restarting at a new address, as Kubernetes pods do, and only the next attempt finds it there.
 func (s streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, s.patience()))
+	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, s.peerTimeout()))
 	defer cancel()
 	member, hostPort := splitMemberAddress(addr)
 	return s.cfg.DialMember(ctx, hostPort, member)
@@ -96,16 +96,16 @@ func (c *incomingConn) Write(b []byte) (int, error) {
 
 // disconnects records when an incoming connection was last closed by its peer.
 type disconnects struct {
-	last atomicTime
-	news chan struct{} // signaled when a connection is closed
+	last   atomicTime
+	signal chan struct{} // signaled when a connection is closed
 }
 
-func newDisconnects() *disconnects { return &disconnects{news: make(chan struct{}, 1)} }
+func newDisconnects() *disconnects { return &disconnects{signal: make(chan struct{}, 1)} }
 
 func (d *disconnects) note() {
 	d.last.setNow()
 	select {
-	case d.news <- struct{}{}:
+	case d.signal <- struct{}{}:
 	default:
 	}
 }

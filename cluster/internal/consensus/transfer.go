@@ -124,7 +124,7 @@ func (r *Raft) TransferLeadership(ctx context.Context, to Successors) (raft.Serv
 			break
 		}
 		to.BeforeElection()
-		if r.isSucceededBy(ctx, next, to.Abort) {
+		if r.handOverTo(ctx, next, to.Abort) {
 			return next, nil
 		}
 		able = slices.DeleteFunc(able, func(s raft.Server) bool { return s.ID == next.ID })
@@ -153,14 +153,14 @@ func (r *Raft) awaitReady(ctx context.Context, t *transfer, abort <-chan struct{
 			r.log.dropAcks()
 		}
 		next, found = t.ready(members, index())
-		return found || !slices.ContainsFunc(members, func(s raft.Server) bool { return r.trans.backoff.untilAnswer(s.ID) == nil })
+		return found || !slices.ContainsFunc(members, func(s raft.Server) bool { return r.trans.backoff.reachableSignal(s.ID) == nil })
 	})
 	return next, found
 }
 
 // handOverTo asks a member to start an election, and reports whether this node then lost leadership.
-func (r *Raft) isSucceededBy(ctx context.Context, next raft.Server, abort <-chan struct{}) bool {
-	failed := r.trans.callElection(next, r.header())
+func (r *Raft) handOverTo(ctx context.Context, next raft.Server, abort <-chan struct{}) bool {
+	failed := r.trans.sendTimeoutNow(next, r.header())
 	r.waitUntil(ctx, 2*r.electionTimeout(), abort, func() bool {
 		select {
 		case <-failed:
@@ -174,7 +174,7 @@ func (r *Raft) isSucceededBy(ctx context.Context, next raft.Server, abort <-chan
 
 // sendTimeoutNow asks a member to start an election, without blocking. The returned channel is closed
 // if the request fails. The goroutine exits when the connections close, at the latest.
-func (t *Transport) callElection(next raft.Server, header raft.RPCHeader) (failed <-chan struct{}) {
+func (t *Transport) sendTimeoutNow(next raft.Server, header raft.RPCHeader) (failed <-chan struct{}) {
 	over := make(chan struct{})
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -154,7 +154,7 @@ func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 
 // RequestPreVote implements [raft.WithPreVote].
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if !t.mayStand() {
+	if !t.mayCampaign() {
 		resp.Term = args.Term // simulate a denied pre-vote
 		return nil
 	}
@@ -163,10 +163,10 @@ func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 
 // retry repeats a request that fails quickly. After a member restarts, all pooled connections to it are
 // broken, and without retries each of them would cost an election.
-func (t *Transport) retry(ask func() error) (err error) {
+func (t *Transport) retry(request func() error) (err error) {
 	began := time.Now()
 	for range maxPool + 1 {
-		if err = ask(); err == nil || time.Since(began) > t.sendTimeout() {
+		if err = request(); err == nil || time.Since(began) > t.sendTimeout() {
 			return err
 		}
 	}

@@ -61,7 +61,7 @@ func (s silentStream) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) 
 
 // A node may be deposed while a request waits for a member to become reachable. The request must not be
 // sent then.
-func TestNothingIsSentUnderATermThatIsOver(t *testing.T) {
+func TestNothingIsSentForEndedTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, others := newIdleRaft(t, 3)
 		here, there := net.Pipe()
@@ -90,22 +90,22 @@ func TestNothingIsSentUnderATermThatIsOver(t *testing.T) {
 		}
 		for name, c := range map[string]struct {
 			waits bool // whether it waits until the member can be reached
-			send  func(term uint64) (told uint64, err error)
+			send  func(term uint64) (notified uint64, err error)
 		}{
 			"entries": {true, func(term uint64) (uint64, error) {
-				var answer raft.AppendEntriesResponse
-				err := trans.AppendEntries("n2", "there:1", entries(term), &answer)
-				return answer.Term, err
+				var response raft.AppendEntriesResponse
+				err := trans.AppendEntries("n2", "there:1", entries(term), &response)
+				return response.Term, err
 			}},
 			"a heartbeat": {false, func(term uint64) (uint64, error) {
-				var answer raft.AppendEntriesResponse
-				err := trans.AppendEntries("n2", "there:1", &raft.AppendEntriesRequest{Term: term}, &answer)
-				return answer.Term, err
+				var response raft.AppendEntriesResponse
+				err := trans.AppendEntries("n2", "there:1", &raft.AppendEntriesRequest{Term: term}, &response)
+				return response.Term, err
 			}},
 			"a snapshot": {true, func(term uint64) (uint64, error) {
-				var answer raft.InstallSnapshotResponse
-				err := trans.InstallSnapshot("n2", "there:1", &raft.InstallSnapshotRequest{Term: term, Size: 1}, &answer, strings.NewReader("x"))
-				return answer.Term, err
+				var response raft.InstallSnapshotResponse
+				err := trans.InstallSnapshot("n2", "there:1", &raft.InstallSnapshotRequest{Term: term, Size: 1}, &response, strings.NewReader("x"))
+				return response.Term, err
 			}},
 			"entries in a pipeline": {false, func(term uint64) (uint64, error) {
 				_, err := pipe.AppendEntries(entries(term), new(raft.AppendEntriesResponse))
@@ -116,10 +116,10 @@ func TestNothingIsSentUnderATermThatIsOver(t *testing.T) {
 			}},
 		} {
 			term, before := r.CurrentTerm(), read.Load()
-			told, _ := c.send(term) // fails because the member never responds
-			synctest.Wait()         // until the member has read it
-			if told != 0 || read.Load() == before {
-				t.Errorf("%s of the node's own term: told of term %d, and %d bytes are sent", name, told, read.Load()-before)
+			notified, _ := c.send(term) // fails because the member never responds
+			synctest.Wait()             // until the member has read it
+			if notified != 0 || read.Load() == before {
+				t.Errorf("%s of the node's own term: told of term %d, and %d bytes are sent", name, notified, read.Load()-before)
 			}
 			for range unreachableAfter {
 				trans.backoff.failed("n2")
@@ -130,8 +130,8 @@ func TestNothingIsSentUnderATermThatIsOver(t *testing.T) {
 			before = read.Load()
 			var sender sync.WaitGroup
 			sender.Go(func() {
-				if told, err := c.send(term); told != term+1 || err != nil {
-					t.Errorf("%s of term %d: told of term %d, %v, and the node is in the next", name, term, told, err)
+				if notified, err := c.send(term); notified != term+1 || err != nil {
+					t.Errorf("%s of term %d: told of term %d, %v, and the node is in the next", name, term, notified, err)
 				}
 			})
 			if synctest.Wait(); c.waits {
@@ -152,7 +152,7 @@ func TestNothingIsSentUnderATermThatIsOver(t *testing.T) {
 
 // A response that arrives after the term has ended is ignored, because a newer leader may have
 // overwritten the member's entries.
-func TestAnswersOfATermThatIsOver(t *testing.T) {
+func TestResponsesForEndedTermAreIgnored(t *testing.T) {
 	t.Parallel()
 	r, others := newIdleRaft(t, 3)
 	listen := func() *raft.NetworkTransport {
@@ -203,10 +203,10 @@ func TestAnswersOfATermThatIsOver(t *testing.T) {
 	if err := pipe.Close(); err != nil {
 		t.Error(err)
 	}
-	var answer raft.AppendEntriesResponse
-	err = trans.AppendEntries("n2", member.LocalAddr(), &raft.AppendEntriesRequest{Term: r.CurrentTerm(), Entries: entriesFrom(1, 3)}, &answer)
-	if err != nil || answer.Success || answer.Term != r.CurrentTerm() {
-		t.Errorf("%+v, %v; the node is in term %d", answer, err, r.CurrentTerm())
+	var response raft.AppendEntriesResponse
+	err = trans.AppendEntries("n2", member.LocalAddr(), &raft.AppendEntriesRequest{Term: r.CurrentTerm(), Entries: entriesFrom(1, 3)}, &response)
+	if err != nil || response.Success || response.Term != r.CurrentTerm() {
+		t.Errorf("%+v, %v; the node is in term %d", response, err, r.CurrentTerm())
 	}
 	if trans.progress["n2"] != 0 {
 		t.Errorf("the member counts as one that has entry %d", trans.progress["n2"])
@@ -215,7 +215,7 @@ func TestAnswersOfATermThatIsOver(t *testing.T) {
 
 // A leader that runs an older version may send entries from a later term than its own. The response has
 // that term, which deposes it.
-func TestEntriesOfALaterTermThanTheirSender(t *testing.T) {
+func TestEntriesBeyondSenderTermAreRejected(t *testing.T) {
 	f := newFollower(t)
 	for name, req := range map[string]*raft.AppendEntriesRequest{
 		"an entry":            {PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 2, Term: 1}, {Index: 3, Term: 4}}},
@@ -223,8 +223,8 @@ func TestEntriesOfALaterTermThanTheirSender(t *testing.T) {
 		"nothing new":         {PrevLogEntry: 1, PrevLogTerm: 4},
 	} {
 		req.RPCHeader, req.Term = leaderHeader(2), 2
-		if answer := f.ask(req).(*raft.AppendEntriesResponse); answer.Success || answer.Term != 4 {
-			t.Errorf("%s of term 4 from the leader of term 2: %+v", name, answer)
+		if response := f.roundTrip(req).(*raft.AppendEntriesResponse); response.Success || response.Term != 4 {
+			t.Errorf("%s of term 4 from the leader of term 2: %+v", name, response)
 		}
 	}
 	if last := f.raft.LastIndex(); last != 1 || f.raft.CurrentTerm() != 1 {

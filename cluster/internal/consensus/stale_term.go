@@ -40,7 +40,7 @@ func (t *Transport) newerTerm(request uint64) uint64 {
 // termBeyondSender returns the highest term of the entries in a request if it is later than the
 // sender's term, and 0 otherwise. Such requests come from older versions, which do not check the term
 // before they send.
-func laterThanSender(req *raft.AppendEntriesRequest) uint64 {
+func termBeyondSender(req *raft.AppendEntriesRequest) uint64 {
 	latest := req.PrevLogTerm
 	for _, e := range req.Entries {
 		latest = max(latest, e.Term)
