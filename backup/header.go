@@ -57,8 +57,8 @@ const (
 	// a decoded message takes many times the memory.
 	maxHeaderBytes = 64 << 10
 	maxMembers     = 100
-	// maxIndex is above every valid index and term. A restored cluster counts on from those of its backup,
-	// and they must not overflow.
+	// maxIndex is greater than every valid index and term. A restored cluster continues from those of
+	// its backup, so they must not overflow.
 	maxIndex = 1 << 62
 )
 
@@ -95,7 +95,7 @@ func decodeHeader(body []byte) (Header, error) {
 	if err := proto.Unmarshal(body, &m); err != nil {
 		return Header{}, errors.New("cannot decode the header")
 	}
-	const most = 1 << 40 // of holds, waiters and clients; it fits an int of 64 bits
+	const most = 1 << 40 // limit for the counts of holds, waiters and clients; fits a 64-bit int
 	switch {
 	case len(m.GetClusterId()) != 16:
 		return Header{}, fmt.Errorf("cluster ID has %d bytes, want 16", len(m.GetClusterId()))

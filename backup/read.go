@@ -42,7 +42,7 @@ func Read(from io.Reader, state func(io.Reader) error) (Summary, error) {
 	s := Summary{Header: header}
 	if state != nil {
 		if err := state(r); err != nil {
-			if !errors.Is(err, r.err) { // state may have left out the cause
+			if !errors.Is(err, r.err) { // state may not have wrapped the cause
 				err = errors.Join(err, r.err)
 			}
 			return Summary{}, err
@@ -73,7 +73,7 @@ type reader struct {
 	from      *bufio.Reader
 	sum       hash.Hash
 	size      int64
-	frameLeft uint32 // of the current frame that are still to be read
+	frameLeft uint32 // unread bytes in the current frame
 	ended     bool   // the last frame was read
 	err       error  // what Read returned, if not io.EOF
 }
@@ -148,7 +148,7 @@ func (r *reader) read(p []byte) (int, error) {
 	return n, nil
 }
 
-// full reads so many bytes, which count.
+// readFull fills b and adds it to the size and checksum.
 func (r *reader) full(b []byte) error {
 	if _, err := io.ReadFull(r.from, b); err != nil {
 		return early(err)
@@ -162,7 +162,8 @@ func (r *reader) count(b []byte) {
 	r.sum.Write(b)
 }
 
-// early tells a file that ends too early from one that cannot be read.
+// checkTruncated converts an unexpected end of file to [ErrDamaged], and returns other errors
+// unchanged.
 func early(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return damaged("unexpected end of file: the backup is incomplete or was truncated")

@@ -9,15 +9,19 @@ import (
 	"io"
 )
 
-// The layout of a file: eight bytes magic; four bytes version; four bytes length, and
-// so many bytes header (sema.v1.BackupHeader); the snapshot in frames of four bytes
-// length and so many bytes; four bytes zero; the SHA-256 of all before it, which ends
-// the file. Numbers are big endian.
+// A backup file consists of these parts. Integers are big endian.
+//
+//	8 bytes   magic
+//	4 bytes   version
+//	4 bytes   header length, followed by the header (sema.v1.BackupHeader)
+//	4 bytes   frame length, followed by a part of the snapshot; repeated
+//	4 bytes   zero
+//	32 bytes  SHA-256 of all preceding bytes
 const (
 	magic         = "SEMABKUP"
 	version       = 1
 	maxFrameBytes = 1 << 20
-	frameBytes    = 64 << 10 // of the frames that are written
+	frameBytes    = 64 << 10 // size of the frames that Write produces
 )
 
 // Write writes a backup with header h, calling state to write the snapshot. The output is a valid
@@ -51,7 +55,7 @@ func Write(to io.Writer, h Header, state func(io.Writer) error) error {
 	return out.Flush()
 }
 
-// frameWriter writes whatever it is given as a frame.
+// frameWriter splits its input into frames.
 type frameWriter struct {
 	to  *bufio.Writer
 	sum hash.Hash

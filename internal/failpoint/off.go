@@ -2,7 +2,7 @@
 
 package failpoint
 
-// On returns false: this build keeps all promises.
+// On always returns false in this build.
 func On(Break) bool { return false }
 
 // TermParity is empty in this build.

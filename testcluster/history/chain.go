@@ -8,27 +8,28 @@ import (
 	"github.com/semanode/sema"
 )
 
-// chain has the grants and ends of a semaphore's holds. The grants must have happened in the order of their tokens. Each
-// hold ends at any time after its grant, and after everything else if nothing says that it ended before.
+// chain holds the grant and end events of a semaphore's locks. Grants happen in token order. A lock
+// ends at any time after its grant, and after all other events unless a constraint requires an earlier
+// end.
 type chain struct {
 	tokens []*grant
 	events []holdEvents // by index of the token
-	// longest has for each token the latest of all earliest ends up to this one, once the chain is tightened.
+	// longest[i] is the maximum of the earliest ends of tokens 0 to i. It is set by tighten.
 	longest []int
 }
 
-// holdEvents are what happens to a hold.
+// holdEvents are the events in the life of a lock.
 type holdEvents struct {
 	grant event
-	// finish is when its client lets go of it, or loses it, and cannot touch it any more. end is when it makes room for
-	// others, which may be later if it has a least duration.
+	// finish is when the client releases or loses the lock and can no longer renew it. end is when its
+	// permits become free, which may be later if it has a minimum hold time.
 	finish, end event
 }
 
-// event is something that happens once, with the places on the timeline between which that must have been.
+// event is an event with the range of timeline positions in which it must have happened.
 type event struct{ earliest, latest bound }
 
-// bound is a place, and why it is one.
+// bound is a timeline position that limits an event, and the reason for the limit.
 type bound struct {
 	at int
 	reason
@@ -71,9 +72,10 @@ func (e *event) notAfter(at int, why reason) {
 	}
 }
 
-// tighten passes the bounds on from one event to others. No hold ends before it is finished, and no grant is later than
-// the next one, or than the end of its own hold. It returns the two reasons that exclude each other if an event has no
-// place left. The earliest places of grants need not be passed on: any conflict with them is found here already.
+// tighten propagates the bounds between events: a lock cannot end before it is finished, and a grant
+// cannot be later than the next grant or the end of its own lock. If an event's range becomes empty,
+// tighten returns the two conflicting reasons. The earliest positions of grants need no propagation,
+// because any conflict with them is already found here.
 func (c *chain) tighten() (conflict []reason) {
 	last := bound{at: never}
 	for i := len(c.events) - 1; i >= 0; i-- {
@@ -97,8 +99,8 @@ func (c *chain) tighten() (conflict []reason) {
 	return nil
 }
 
-// standing returns the indexes of the holds that stand at a place if all are granted as late and end as early as they
-// can, of those before the token with index below.
+// heldAt returns the indexes, below the given one, of the locks that are held at a position if every
+// lock is granted as late and ends as early as possible.
 func (c *chain) standing(at, below int) (holds []int) {
 	for i := below - 1; i >= 0 && c.longest[i] > at; i-- {
 		if c.events[i].end.earliest.at > at {
@@ -108,14 +110,15 @@ func (c *chain) standing(at, below int) (holds []int) {
 	return holds
 }
 
-// crowded returns why a hold cannot have been granted: too much was taken whenever that may have been.
+// overLimit returns the reasons why lock i cannot have been granted because too many permits were taken
+// at every possible time, or nil.
 func (c *chain) crowded(i int) []reason {
 	granted := c.events[i].grant.latest
 	return c.tooMany(c.standing(granted.at, i), c.tokens[i].terms(), granted.reason)
 }
 
-// tooMany returns why these holds leave no room for somebody on these terms, or nil if they do. If one of them is enough
-// for that, the others are left out.
+// tooMany returns the reasons why the given locks block a request with options t, or nil if they do
+// not. If a single lock blocks it, the others are omitted.
 func (c *chain) tooMany(holds []int, t sema.Terms, why reason) (conflict []reason) {
 	all := []sema.Terms{t}
 	for _, i := range holds {
@@ -131,18 +134,18 @@ func (c *chain) tooMany(holds []int, t sema.Terms, why reason) (conflict []reaso
 	return append(conflict, why)
 }
 
-// absence is an answer that says that something did not stand at some time between two places: the hold with a certain
-// token, or so many that there was no room for somebody.
+// absence is a response that claims that, at some point during the call, a specific lock was not held
+// or enough permits were free for a request.
 type absence struct {
 	span
-	token int        // index of the token that it was not held with, -1 if there was room
-	ended bool       // it was not even kept for its least duration
-	terms sema.Terms // of whoever there was room for: an exclusive lock if nobody held
+	token int        // index of the token that was not held, or -1 for a claim about free permits
+	ended bool       // the lock was not even retained for its minimum hold time
+	terms sema.Terms // options of the request that fit; exclusive if the semaphore was free
 }
 
-// excluded returns why an absence cannot be true, or nil if it can, once the chain is tightened. If it can, it is true
-// when every hold ends as early as it can and is granted as late as it can; see the package documentation for why that
-// suits all absences at once.
+// excluded returns the reasons why an absence is impossible, or nil. The chain must be tightened. A
+// possible absence is true when every lock is granted as late and ends as early as possible; the
+// package documentation explains why one order satisfies all absences.
 func (c *chain) excluded(a absence) []reason {
 	if a.token < 0 {
 		return c.noRoom(a)
@@ -158,7 +161,8 @@ func (c *chain) excluded(a absence) []reason {
 	return []reason{e.grant.latest.reason, over.reason, a.says()}
 }
 
-// noRoom looks for a place with room: where the call begins, or later where a hold ends.
+// neverFits looks for a position with enough free permits: at the start of the call, or where a lock
+// ends during it. If there is none, it returns the reasons.
 func (c *chain) noRoom(a absence) []reason {
 	grantedBefore := func(at int) int {
 		return sort.Search(len(c.events), func(i int) bool { return c.events[i].grant.latest.at >= at })
@@ -182,7 +186,7 @@ func (c *chain) noRoom(a absence) []reason {
 	return conflict
 }
 
-// says returns what the answer claims.
+// claim returns what the response claims.
 func (a absence) says() reason {
 	what := "free"
 	switch {
@@ -194,8 +198,8 @@ func (a absence) says() reason {
 	return because([]*Op{a.Op}, "call %d found it %s, between %s and %s", a.ID, what, clock(a.Start), clock(a.End))
 }
 
-// conflict returns nil if there is an order of events in which all absences are true and nobody is granted what is taken,
-// and otherwise reasons that exclude each other.
+// conflict returns nil if some order of events satisfies all absences and permit limits. Otherwise it
+// returns reasons that contradict each other.
 func (c *chain) conflict(absences []absence) []reason {
 	if conflict := c.tighten(); conflict != nil {
 		return conflict

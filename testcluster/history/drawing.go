@@ -15,16 +15,15 @@ import (
 )
 
 const (
-	// around is how many holds a drawing shows before and after those that the violation is about.
+	// around is the number of locks that a drawing shows before and after those in the violation.
 	around = 3
-	// drawingSteps and drawingPatience limit the search for how many calls can be put in order.
+	// drawingSteps and drawingTimeout limit the search for the longest linearizable sequence of calls.
 	drawingSteps    = 200_000
 	drawingPatience = 5 * time.Second
 )
 
-// drawing writes porcupine's drawing of the holds that the ops are about, and of their neighbours,
-// and returns the name of the file. Each call is drawn with its own time. Ends of holds that no
-// client saw are in separate lines.
+// drawing writes Porcupine's visualization of the locks that ops involve, and of their neighbors, and
+// returns the file name. Lock ends that no client observed get separate rows.
 func (p *constraints) drawing(dir string, ops []*Op) (string, error) {
 	steps, first := p.shown(ops)
 	var b budget

@@ -36,7 +36,7 @@ func nothingLost(e *evidence) (f finding) {
 	return f
 }
 
-// missingInLog reports an acknowledged hold that the log does not have under its owner.
+// missingInLog reports an acknowledged lock that the log did not grant to its owner.
 func (e *evidence) missingInLog(s *semaphore, g *grant) (Violation, bool) {
 	if e.log == nil {
 		return Violation{}, false
@@ -48,7 +48,8 @@ func (e *evidence) missingInLog(s *semaphore, g *grant) (Violation, bool) {
 		[]*Op{g.by}, e.log.describe(g.token)...), true
 }
 
-// goneEarly finds the first answer that shows that an acknowledged hold was gone at a time at which it had to stand.
+// goneEarly reports the first response that shows an acknowledged lock to be gone while it had to be
+// held.
 func (e *evidence) goneEarly(s *semaphore, g *grant) (Violation, bool) {
 	for _, op := range s.ops {
 		if op.final() && e.contradicts(s, op, g) && precedes(g.by, op) && (g.stands(op) || endsEarly(op, g)) {
@@ -59,12 +60,12 @@ func (e *evidence) goneEarly(s *semaphore, g *grant) (Violation, bool) {
 	return Violation{}, false
 }
 
-// endsEarly reports whether op ended the hold as overdue before it could be.
+// endsEarly reports whether op reclaimed the lock before it could have expired.
 func endsEarly(op *Op, g *grant) bool {
 	return op.shownToken() == g.token && op.Info.Status == sema.ForcedReleased && op.Kind == Acquire && op.End < g.overdue
 }
 
-// contradicts reports whether, by the answer, the semaphore was not held with this token at some time during the call.
+// contradicts reports whether the response implies that g was not held at some point during the call.
 func (e *evidence) contradicts(s *semaphore, op *Op, g *grant) bool {
 	other := op.shownToken() != 0 && op.shownToken() != g.token && !fit(s.shownTerms(op), g.terms())
 	switch {
@@ -90,7 +91,7 @@ func (e *evidence) contradicts(s *semaphore, op *Op, g *grant) bool {
 	return other
 }
 
-// shownTerms are those of the hold that an answer describes.
+// shownTerms returns the options of the lock that a response describes.
 func (s *semaphore) shownTerms(op *Op) sema.Terms {
 	if g := s.byToken[op.shownToken()]; g != nil {
 		return g.terms()
@@ -98,8 +99,8 @@ func (s *semaphore) shownTerms(op *Op) sema.Terms {
 	return op.Info.Sharing().Terms
 }
 
-// handleLost reports a lock handle that was lost before its deadline although nobody had released the hold. Nothing
-// but an answer of the service ends a handle that early.
+// handleLost reports a lock handle that was lost before its deadline without a release. Only a response
+// from the service cancels a handle that early.
 func (e *evidence) handleLost(s *semaphore, h *Hold) (Violation, bool) {
 	if !h.Lost || h.Deadline == 0 || h.Until >= h.Deadline-h.WindDown {
 		return Violation{}, false

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema"
 )
 
-// evidence is a history, prepared for the verdicts.
+// evidence is a history, indexed for the checks.
 type evidence struct {
 	history    History
 	limits     Limits
@@ -20,9 +20,9 @@ type evidence struct {
 	semaphores []*semaphore     // by name, ascending
 	ops        map[int]*Op      // by ID
 	log        *replayedLog     // nil without a journal, or if it cannot be replayed
-	logErr     error            // why it cannot
-	seen       map[uint64]*Op   // by token: the answer that described the hold first
-	described  map[uint64][]*Op // by token: one answer for each name and owner that the hold was described with
+	logErr     error            // why the journal cannot be replayed
+	seen       map[uint64]*Op   // by token: the first response that described the lock
+	described  map[uint64][]*Op // by token: one response for each name and owner reported for the lock
 
 	overHTTP   []*httpCall             // nil if log is nil
 	leaderless map[string]reachability // Timing.Leaderless, by node
@@ -37,19 +37,19 @@ type semaphore struct {
 	byToken map[uint64]*grant
 }
 
-// grant is what the history says about one hold.
+// grant is what the history shows about one lock.
 type grant struct {
 	token        uint64
 	owner        string
 	by           *Op  // the acquire that was granted it, nil if none was recorded
-	acknowledged bool // by was answered with this token
+	acknowledged bool // by returned this token
 	timeout      time.Duration
-	kept         time.Duration // how long it lasts at the least, even if it is released before; see [grant.setKept]
-	// overdue is when the hold can be overdue at the earliest. extendedBy is the op from whose start that is counted,
-	// nil if it is the deadline of a lock handle.
+	kept         time.Duration // end of the minimum hold time; see [grant.setKept]
+	// expiry is the earliest time at which the lock can expire. extendedBy is the op from whose start
+	// that is counted, or nil if it is the deadline of a lock handle.
 	overdue    time.Duration
 	extendedBy *Op
-	// releases are the calls that were made to end the hold, and did so or may have.
+	// releases are the calls that released the lock, or may have.
 	releases []*Op
 	// unlockedAt is when the client began to unlock its handle, negative if it never did.
 	unlockedAt time.Duration
@@ -96,7 +96,7 @@ func newEvidence(h History, j Journal, l Limits) *evidence {
 	return e
 }
 
-// add adds an op.
+// add indexes an op.
 func (e *evidence) add(op *Op) {
 	if e.ops[op.ID] != nil {
 		e.flaws = append(e.flaws, fmt.Sprintf("two calls have the ID %d", op.ID))
@@ -200,15 +200,16 @@ func (e *evidence) grant(s *semaphore, token uint64, owner string) *grant {
 	return g
 }
 
-// extend records that the hold was acquired or touched at start or later, and so stands for its timeout from then on.
+// extend records that the lock was acquired or renewed no earlier than start, so it is valid for its
+// TTL from then.
 func (g *grant) extend(start time.Duration, op *Op) {
 	if until := start + g.timeout - sema.DriftMargin(g.timeout); g.extendedBy == nil || until > g.overdue {
 		g.overdue, g.extendedBy = until, op
 	}
 }
 
-// stands reports whether the hold must still have stood when op ended, by the contract. Once it is released it cannot be
-// touched any more, however long it is kept.
+// mustBeHeld reports whether the contract requires the lock to be held when op ended. A released lock
+// cannot be renewed, even during its minimum hold time.
 func (g *grant) stands(op *Op) bool {
 	if op.Kind != Touch && op.End < g.kept && !g.forcedBy(op.End) {
 		return true

@@ -12,9 +12,10 @@ import (
 	"github.com/semanode/sema"
 )
 
-// These verdicts are about what clients believed that they held, and until when.
+// The checks in this file cover the periods in which clients believed that they held a lock.
 
-// possession is the time during which a client believes that it holds, or its finished hold must be kept.
+// possession is a period in which a client believes that it holds a lock, or in which a released lock
+// is retained for its minimum hold time.
 type possession struct {
 	*grant
 	from, until time.Duration
@@ -29,7 +30,7 @@ func exclusion(e *evidence) (f finding) {
 			if fit(append(termsOf(grantsOf(beside)), b.terms())...) {
 				continue
 			}
-			together := true // it takes all of them to be too many
+			together := true // no single holder conflicts with b, only all of them together
 			for _, a := range beside {
 				if !fit(a.terms(), b.terms()) {
 					together = false
@@ -44,8 +45,8 @@ func exclusion(e *evidence) (f finding) {
 	return f
 }
 
-// crowds ranges over the possessions of a semaphore, each with those that had begun before and last when it begins. Two
-// periods of which one begins when the other ends do not overlap.
+// overlaps yields each possession of a semaphore with the earlier ones that are still active when it
+// begins. A period that begins exactly when another ends does not overlap it.
 func (e *evidence) crowds(s *semaphore) iter.Seq2[possession, []possession] {
 	return func(yield func(possession, []possession) bool) {
 		var beside []possession
@@ -69,7 +70,8 @@ func grantsOf(all []possession) (grants []*grant) {
 	return grants
 }
 
-// atOnce reports holders who cannot hold at the same time. The last one came last.
+// atOnce reports holders that must not hold the semaphore concurrently. The last argument is the one
+// that began last.
 func (e *evidence) atOnce(s *semaphore, all ...possession) Violation {
 	from, until := all[len(all)-1].from, all[0].until
 	var ops []*Op
@@ -98,7 +100,7 @@ func (e *evidence) possessions(s *semaphore) []possession {
 		handled[h.Token] = true
 		all = append(all, possession{grant: s.byToken[h.Token], from: h.From, until: h.Until, op: e.ops[h.Op], text: h.String()})
 	}
-	good := map[uint64]time.Duration{} // until when, by token, going by the client's own calls
+	good := map[uint64]time.Duration{} // by token: end of validity according to the client's own calls
 	for _, op := range s.ops {
 		token := cmp.Or(op.acquired(), op.touched())
 		if g := s.byToken[token]; g != nil {
@@ -110,7 +112,7 @@ func (e *evidence) possessions(s *semaphore) []possession {
 			all = append(all, possession{grant: g, from: g.by.End, until: good[g.token], op: g.by})
 		}
 	}
-	gone := map[uint64]time.Duration{} // when, by token, the client began to release it, learned that it was gone, or an administrator ended it
+	gone := map[uint64]time.Duration{} // by token: when a release began, or the client learned that the lock was gone
 	note := func(token uint64, at time.Duration) {
 		if first, ok := gone[token]; !ok || at < first {
 			gone[token] = at
@@ -144,8 +146,8 @@ func (e *evidence) possessions(s *semaphore) []possession {
 	return all
 }
 
-// releasedBy reports whether anybody had begun to release the hold at that time. In that case the
-// semaphore may have its next holder before the client learns that its hold is lost.
+// releasedBy reports whether a release of the lock had begun at the given time. If so, the semaphore
+// may get its next holder before the client learns that its lock is lost.
 func (g *grant) releasedBy(at time.Duration) bool {
 	return slices.ContainsFunc(g.releases, func(op *Op) bool { return op.Start <= at })
 }

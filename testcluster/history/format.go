@@ -13,8 +13,8 @@ import (
 // clock formats a time of the history.
 func clock(d time.Duration) string { return fmt.Sprintf("%.3fs", d.Seconds()) }
 
-// newViolation returns a violation whose text says what is wrong, then lists the ops concerned in the order in which
-// they began, and then more.
+// newViolation returns a violation whose text consists of the description, the ops in the order in
+// which they began, and further lines.
 func newViolation(wrong string, ops []*Op, more ...string) Violation {
 	ops = slices.DeleteFunc(slices.Clone(ops), func(op *Op) bool { return op == nil })
 	slices.SortStableFunc(ops, func(a, b *Op) int { return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.ID, b.ID)) })
@@ -38,7 +38,7 @@ func (o *Op) String() string {
 	return fmt.Sprintf("%s: %s, call %d: %s -> %s", when, o.Client, o.ID, o.request(), o.answer())
 }
 
-// request describes what was asked for.
+// request describes the request.
 func (o *Op) request() string {
 	text := fmt.Sprintf("%s %q", o.Kind, o.Name)
 	switch {
@@ -53,7 +53,7 @@ func (o *Op) request() string {
 	return text
 }
 
-// answer describes the answer.
+// response describes the response.
 func (o *Op) answer() string {
 	switch {
 	case o.Outcome == Pending:

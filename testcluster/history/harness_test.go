@@ -11,15 +11,16 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// timeout is that of all holds in hand-written histories. They are valid for 9.89 s.
+// timeout is the TTL of all locks in handwritten histories. With the drift margin, they are valid for
+// 9.89 s.
 const timeout = 10 * time.Second
 
 func seconds(s float64) time.Duration {
 	return time.Duration(s * float64(time.Second)).Round(time.Millisecond)
 }
 
-// The calls of hand-written histories, each by a client, from one second to another, about the
-// semaphore "a". newHistory numbers them from 1 and gives each acquire an owner.
+// call and the functions below build the calls of handwritten histories on the semaphore "a", with
+// times in seconds. newHistory numbers them from 1 and gives each acquire an owner.
 
 func call(client string, kind history.Kind, from, to float64) history.Op {
 	return history.Op{Client: client, Kind: kind, Name: "a", Start: seconds(from), End: seconds(to), Outcome: history.OK}
@@ -80,7 +81,7 @@ func nobody(client string, from, to float64) history.Op {
 	return withError(call(client, history.Get, from, to), history.NotFound)
 }
 
-// withError returns the op with an error instead of its answer.
+// withError returns the op with an error instead of its response.
 func withError(op history.Op, class history.Class) history.Op {
 	op.Outcome, op.Class, op.Info = history.Failed, class, sema.Info{}
 	return op
@@ -96,7 +97,7 @@ func pending(op history.Op) history.Op {
 	return op
 }
 
-// on returns the acquire with these terms, and with slots in its answer.
+// on returns the acquire with the given options, and with slots in its response.
 func on(t sema.Terms, op history.Op, slots ...string) history.Op {
 	op.Terms = t
 	if t != (sema.Terms{}) && op.Info.Status == sema.Acquired {
@@ -105,13 +106,13 @@ func on(t sema.Terms, op history.Op, slots ...string) history.Op {
 	return op
 }
 
-// finished returns the op with an answer that shows a finished hold.
+// finished returns the op with a response that shows a finished lock.
 func finished(op history.Op) history.Op {
 	op.Info.SetSharing(sema.Sharing{Terms: forAnHour, Finished: true})
 	return op
 }
 
-// Terms that hand-written histories use.
+// Lock options for handwritten histories.
 var (
 	reader    = sema.Terms{Shared: true}
 	oneOfTwo  = sema.Terms{Permits: 2}
@@ -119,7 +120,7 @@ var (
 	forAnHour = sema.Terms{AtLeast: time.Hour}
 )
 
-// answerOf changes the op into one whose answer describes the hold of op number n.
+// showing returns the op with a response that describes the lock of op number n.
 func answerOf(n int, op history.Op) history.Op {
 	op.Info.Owner = fmt.Sprint("#", n)
 	return op
@@ -134,7 +135,7 @@ func onName(name string, op history.Op) history.Op {
 	return op
 }
 
-// withPlace adds to a wait that the client was told its place at that time.
+// withPlace records that a wait was notified of its queue position at the given time.
 func withPlace(op history.Op, at float64, position int) history.Op {
 	op.Places = append(slices.Clone(op.Places), history.Told{At: seconds(at), Position: position})
 	return op

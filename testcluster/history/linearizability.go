@@ -22,14 +22,14 @@ func linearizable(e *evidence) (f finding) {
 	return f
 }
 
-// constraints are what the answers about one semaphore say about when its holds were granted and ended.
+// constraints are the bounds that the responses about one semaphore put on its grants and lock ends.
 type constraints struct {
 	semaphore *semaphore
 	timeline  *timeline
 	chain     *chain
 	spans     map[*Op]span
-	forced    map[int]*Op // by index of the token: the acquire that ended the overdue hold
-	steps     []drawn     // what each answer claims, for drawings
+	forced    map[int]*Op // by token index: the acquire that reclaimed the expired lock
+	steps     []drawn     // the claim of each response, for drawings
 	absences  []absence
 	conflict  []reason // found while the constraints were collected
 }
@@ -48,7 +48,7 @@ func newConstraints(e *evidence, s *semaphore) *constraints {
 	return p
 }
 
-// bindGrant adds the constraints that follow from a hold's acquire, its timeout and its releases.
+// bindGrant adds the constraints that follow from a lock's acquire, TTL and releases.
 func (p *constraints) bindGrant(i int) {
 	g := p.chain.tokens[i]
 	if g.by == nil {
@@ -69,8 +69,8 @@ func (p *constraints) bindGrant(i int) {
 	p.chain.events[i].end.notBefore(at, why)
 }
 
-// endsFrom returns the earliest place at which a hold may make room for others, and why: when it is finished or, if it was
-// asked for for a least duration, when that is over or somebody ends it by force.
+// endsFrom returns the earliest position at which a lock may free its permits, and why. That is when it
+// is finished or, with a minimum hold time, when that time has passed or a forced release begins.
 func (p *constraints) endsFrom(g *grant) (int, reason) {
 	at, why := p.finishedFrom(g)
 	kept := p.timeline.from(g.kept)
@@ -85,8 +85,8 @@ func (p *constraints) endsFrom(g *grant) (int, reason) {
 	return at, why
 }
 
-// finishedFrom returns the earliest place at which a client may let go of a hold or lose it, and why. A hold that its
-// client was never told of may be taken back at any time.
+// finishedFrom returns the earliest position at which a client may release or lose a lock, and why. A
+// grant that the client never learned of may be revoked at any time.
 func (p *constraints) finishedFrom(g *grant) (int, reason) {
 	if g.by == nil || !g.acknowledged {
 		return 0, reason{}
@@ -103,7 +103,7 @@ func (p *constraints) finishedFrom(g *grant) (int, reason) {
 	return at, why
 }
 
-// bindAnswer adds the constraints that follow from an answer.
+// bindResponse adds the constraints that follow from a response.
 func (p *constraints) bindAnswer(sp span, spurious bool) {
 	if !sp.final() {
 		return
@@ -148,7 +148,7 @@ func (p *constraints) bindAcquire(sp span, spurious bool) {
 	}
 }
 
-// endedBy adds that the call itself ended the hold because it was overdue.
+// endedBy adds the constraint that the call reclaimed the expired lock.
 func (p *constraints) endedBy(sp span, token uint64) {
 	i, ok := p.chain.find(token)
 	if !ok {
@@ -168,7 +168,7 @@ func (p *constraints) endedBy(sp span, token uint64) {
 	}
 }
 
-// held adds that the hold stood at some time during the call.
+// held adds the constraint that the lock was held at some point during the call.
 func (p *constraints) held(sp span, token uint64) {
 	i, ok := p.chain.find(token)
 	if !ok {
@@ -183,7 +183,7 @@ func (p *constraints) held(sp span, token uint64) {
 	p.draw(sp, step{kind: stepHeld, token: token})
 }
 
-// existed adds that the hold had been granted when the call was answered.
+// existed adds the constraint that the lock was granted before the call returned.
 func (p *constraints) existed(sp span, token uint64) {
 	if i, ok := p.chain.find(token); ok {
 		p.chain.events[i].grant.notAfter(sp.to, because([]*Op{sp.Op}, "token %d was granted by %s, when call %d returned and reported it", token, clock(sp.End), sp.ID))
@@ -191,19 +191,19 @@ func (p *constraints) existed(sp span, token uint64) {
 	}
 }
 
-// room adds that there was room for somebody on these terms at some time during the call. For an exclusive lock that means
-// that nobody held the semaphore.
+// fits adds the constraint that a request with options t fit at some point during the call. For an
+// exclusive request, that means that the semaphore was free.
 func (p *constraints) room(sp span, t sema.Terms) {
 	p.absences = append(p.absences, absence{span: sp, token: -1, terms: t})
 	p.draw(sp, step{kind: stepRoom, terms: t})
 }
 
-// notHeld adds that the hold was finished at some time during the call or, with ended, that it was not even kept for its
-// least duration. For a release that is right after its effect.
+// notHeld adds the constraint that the lock was finished at some point during the call or, if ended is
+// set, that it had also freed its permits. For a release, that point is right after it takes effect.
 func (p *constraints) notHeld(sp span, token uint64, ended bool) {
 	if i, ok := p.chain.find(token); ok {
 		p.absences = append(p.absences, absence{span: sp, token: i, ended: ended})
-		if ended || p.chain.tokens[i].kept == 0 { // a drawing does not tell finished holds from others
+		if ended || p.chain.tokens[i].kept == 0 { // drawings do not distinguish finished locks from held ones
 			p.draw(sp, step{kind: stepNotHeld, token: token})
 		}
 	}
@@ -250,7 +250,7 @@ func (p *constraints) violation(e *evidence, conflict []reason) Violation {
 	return v
 }
 
-// about returns the tokens that a call names or was answered with.
+// tokensOf returns the tokens in a call's request and response.
 func about(op *Op) []uint64 {
 	if op == nil {
 		return nil

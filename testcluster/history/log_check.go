@@ -10,20 +10,20 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// logCheck finds errors in the log itself, independently of what clients were told. The log is
-// replayed by the state machine, which may be wrong itself. So its answers are not trusted: what it
-// does to holds is compared with what was requested.
+// logCheck finds errors in the log itself, regardless of what clients observed. The state machine that
+// replays the log may have bugs, so its results are not trusted: its effects on locks are compared with
+// the requests.
 type logCheck struct {
 	holds      map[uint64]*loggedHold   // by token
 	standing   map[string][]*loggedHold // by name, in the order of their grants
-	finished   []*loggedHold            // that still stand
+	finished   []*loggedHold            // released, but retained for their minimum hold time
 	terms      map[requester]sema.Terms // as requested
-	queued     map[requester]fsm.Time   // when the latest ticket was given out, in cluster time
-	changed    map[string]fsm.Time      // when a hold on terms last ended, or somebody left the line for such holds
+	queued     map[requester]fsm.Time   // when the requester last joined the queue, in cluster time
+	changed    map[string]fsm.Time      // by name: when a non-exclusive semaphore last lost a holder or a waiter
 	maxOverdue time.Duration            // see Limits.Overstay
 	clock      fsm.Time                 // cluster time at the latest entry
 	storedAt   time.Duration            // when the latest entry with a command was stored
-	pauses     []pause                  // in which no entry was written for longer than patience, ascending
+	pauses     []pause                  // ascending
 	violations []string
 }
 
@@ -34,8 +34,8 @@ type loggedHold struct {
 	terms    sema.Terms // as requested
 	slots    []int
 	deadline fsm.Time
-	kept     fsm.Time // the end of its least duration
-	finished bool     // it was released before that
+	kept     fsm.Time // end of the minimum hold time
+	finished bool     // released before kept
 	ended    bool
 	leases   []lease // one for each change of deadline, in log order
 }
@@ -52,12 +52,11 @@ func (a *logCheck) setDeadline(h *loggedHold, deadline fsm.Time) {
 	h.leases = append(h.leases, lease{a.storedAt, time.Duration(deadline - a.clock)})
 }
 
-// pause is a period of cluster time in which no entry was written, because the leader was paused
-// and no other node could take over. Cluster time continues during a pause, but overdue holds
-// cannot be ended.
+// pause is a period of cluster time without entries, because the leader was paused and no other node
+// could take over. Cluster time continues during a pause, but expired locks cannot be reclaimed.
 type pause struct{ from, to fsm.Time }
 
-// patience is how long a time without entries must be to count as a pause.
+// minPause is how long a gap between entries must be to count as a pause.
 const patience = time.Second
 
 func newLogCheck(overstay time.Duration) logCheck {
@@ -119,8 +118,8 @@ func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 	a.checkFinished(c.Name, accuse)
 }
 
-// checkFinished checks that finished holds end at their time: at once if a command is about their name, and otherwise
-// soon.
+// checkFinished checks that released locks end after their minimum hold time: immediately if a command
+// uses their name, and soon otherwise.
 func (a *logCheck) checkFinished(name string, accuse func(string, ...any)) {
 	a.finished = slices.DeleteFunc(a.finished, func(h *loggedHold) bool {
 		late := a.clock >= h.kept && h.name == name || a.running(h.kept) > a.maxOverdue
@@ -131,10 +130,10 @@ func (a *logCheck) checkFinished(name string, accuse func(string, ...any)) {
 	})
 }
 
-// checkEffects checks what a command ended and granted. Whatever it ended made room for what it granted, except for a hold
-// that it granted itself.
+// checkEffects checks the locks that a command ended and granted. The ends come before the grants,
+// except for a lock that the same command granted.
 func (a *logCheck) checkEffects(c fsm.Command, all []fsm.Effect, accuse func(string, ...any)) {
-	due := a.changed[c.Name] // before that, what it did was impossible
+	due := a.changed[c.Name] // the grants were impossible before this time
 	end := func() {
 		for _, f := range all {
 			if h := a.holds[f.Ended]; h != nil {
@@ -174,7 +173,7 @@ func grantedBy(f fsm.Effect) uint64 {
 	return f.Granted.Info.Token
 }
 
-// grant checks that there is room for a new hold, and that it has slots of its own.
+// grant checks that a new lock fits within the permit limit and shares no slot.
 func (a *logCheck) grant(info sema.Info, deadline fsm.Time, accuse func(string, ...any)) {
 	terms := a.terms[requester{info.Name, info.Owner}]
 	h := &loggedHold{token: info.Token, name: info.Name, terms: terms, slots: info.Slots(), kept: a.clock.Add(terms.AtLeast)}
@@ -200,7 +199,8 @@ func (a *logCheck) checkDeadline(h *loggedHold, timeout time.Duration, accuse fu
 	}
 }
 
-// end checks that a hold has stood for its least duration, unless it was ended by force or nobody was told of it.
+// end checks that a lock lasted for its minimum hold time, unless it was force-released or its grant
+// was undone.
 func (a *logCheck) end(h *loggedHold, c fsm.Command, accuse func(string, ...any)) {
 	if h.ended {
 		return
@@ -216,8 +216,8 @@ func (a *logCheck) end(h *loggedHold, c fsm.Command, accuse func(string, ...any)
 	a.finished = slices.DeleteFunc(a.finished, is)
 }
 
-// leaves notes that somebody is gone, so that others may fit who did not before. An overdue hold on terms is left alone
-// while its end would let in nobody.
+// noteDeparture records that a holder or waiter left, so that a blocked request may now fit. An expired
+// non-exclusive lock is not reclaimed while that would admit no waiter.
 func (a *logCheck) leaves(name string) {
 	if all := a.standing[name]; len(all) > 0 && !all[0].terms.Exclusive() {
 		a.changed[name] = a.clock
@@ -252,8 +252,8 @@ func byTheLog(e *evidence) (f finding) {
 	return f
 }
 
-// unserved describes clients that vanished from a line: they did not leave it, and were granted
-// nothing.
+// unserved describes the waiters that disappeared from a queue without leaving it or being granted the
+// lock.
 func (l *replayedLog) unserved() (texts []string) {
 	for by, q := range l.queues {
 		gone := len(q.tickets) > 0 && !q.left && q.grants == 0
@@ -268,7 +268,7 @@ func (l *replayedLog) unserved() (texts []string) {
 	return texts
 }
 
-// expiredEarly reports an acknowledged hold that the log ended as overdue before its holder's deadline.
+// expiredEarly reports an acknowledged lock that the log reclaimed before its holder's deadline.
 func (e *evidence) expiredEarly(s *semaphore, g *grant) (Violation, bool) {
 	end, ended := e.log.ended[g.token]
 	if !g.acknowledged || !ended || end.finished || end.by != fsm.Expire && end.by != fsm.Acquire || g.unlockedAt >= 0 && g.unlockedAt <= end.entry.At || end.entry.At >= g.overdue {
@@ -278,7 +278,7 @@ func (e *evidence) expiredEarly(s *semaphore, g *grant) (Violation, bool) {
 		g.by.Client, s.name, g.token, clock(g.overdue), clock(end.entry.At)), []*Op{g.by, g.extendedBy}, e.log.describe(g.token)...), true
 }
 
-// denied reports a release that ended its hold, by the log, and was answered that there was nothing to release.
+// denied reports a release that took effect in the log but returned "not held".
 func (e *evidence) denied(s *semaphore, g *grant) (Violation, bool) {
 	end, ended := e.log.ended[g.token]
 	if !ended || end.finished || end.by != fsm.Release || len(g.releases) != 1 {

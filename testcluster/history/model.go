@@ -23,7 +23,7 @@ type standing struct {
 	terms sema.Terms
 }
 
-// step changes the state, or is an answer that claims something about it.
+// step is a state change, or a response that makes a claim about the state.
 type step struct {
 	kind  stepKind
 	token uint64
@@ -95,16 +95,16 @@ func (s state) String() string {
 	return "held with token " + strings.Join(tokens, " and ")
 }
 
-// drawn is a step in a drawing, with the places between which it happens.
+// drawn is a step in a drawing, with its range of timeline positions.
 type drawn struct {
 	from, to     int
 	client, text string
 	step
 }
 
-// budget limits a search to a number of steps. A limit of time would not work in a bubble of
-// testing/synctest, where time stands still while the search runs. Once the budget is used up,
-// every step is impossible, which ends the search.
+// budget limits the number of steps in a search. A time limit would not work in a testing/synctest
+// bubble, where the clock does not advance during the search. Once the budget is exhausted, every step
+// fails, which ends the search.
 type budget struct{ left atomic.Int64 }
 
 // model returns the model for porcupine.

@@ -125,7 +125,7 @@ type Told struct {
 // acquires reports whether the op can be granted a hold.
 func (o *Op) acquires() bool { return o.Kind == Acquire || o.Kind == Wait }
 
-// acquired returns the token that the op's answer grants, or zero.
+// acquired returns the token that the op was granted, or zero.
 func (o *Op) acquired() uint64 {
 	if !o.acquires() || o.Outcome != OK || o.Info.Status != sema.Acquired {
 		return 0
@@ -133,7 +133,7 @@ func (o *Op) acquired() uint64 {
 	return o.Info.Token
 }
 
-// touched returns the token of the hold that the op kept alive, or zero.
+// touched returns the token of the lock that the op renewed, or zero.
 func (o *Op) touched() uint64 {
 	switch {
 	case o.Kind != Touch || o.Outcome != OK:
@@ -144,9 +144,8 @@ func (o *Op) touched() uint64 {
 	return o.Token
 }
 
-// mayEnd reports whether the client asked for the end of this hold, and the op may have ended it. A
-// release that was answered with "not held" counts: an earlier try of the same call may have ended
-// the hold.
+// mayEnd reports whether the op is a release that may have ended this lock. A release that returned
+// "not held" counts, because an earlier try of the same call may have succeeded.
 func (o *Op) mayEnd(g *grant) bool {
 	switch {
 	case o.Kind != Release && o.Kind != Force || o.Outcome == Failed && o.Class != NotHeld && o.Class != NotFound:
@@ -160,8 +159,7 @@ func (o *Op) mayEnd(g *grant) bool {
 // final reports whether the op can have no effect after its end.
 func (o *Op) final() bool { return o.Outcome == OK || o.Outcome == Failed }
 
-// shownToken returns the token of the hold that the answer describes, or zero. The answer may be of
-// any kind.
+// shownToken returns the token of the lock that the response describes, whatever its status, or zero.
 func (o *Op) shownToken() uint64 {
 	if !o.final() {
 		return 0

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// These verdicts are about the tokens in answers, and about the order in which clients are served.
+// The checks in this file cover the tokens in responses, and the order in which clients are served.
 
 // genuine implements [Genuine].
 func genuine(e *evidence) (f finding) {
@@ -30,7 +30,7 @@ func genuine(e *evidence) (f finding) {
 	return f
 }
 
-// invented reports a hold in an answer that nobody had requested, or that the log does not have.
+// invented reports a lock in a response that was never requested, or that is not in the log.
 func (e *evidence) invented(op *Op) (Violation, bool) {
 	token, owner := op.Info.Token, op.Info.Owner
 	asked := e.acquires[requester{op.Name, owner}]
@@ -92,7 +92,7 @@ func tokensRise(e *evidence) (f finding) {
 		return cmp.Or(cmp.Compare(a.StartSeq, b.StartSeq), cmp.Compare(a.Start, b.Start))
 	})
 	slices.SortStableFunc(f.violations, func(a, b Violation) int { return cmp.Compare(a.Text, b.Text) })
-	var highest *Op // the highest token that anybody had seen when this acquire began
+	var highest *Op // the op with the highest token observed before this acquire began
 	for _, op := range acquired {
 		for len(seen) > 0 && precedes(seen[0], op) {
 			if highest == nil || seen[0].Info.Token > highest.Info.Token {
@@ -127,7 +127,7 @@ func firstComeFirstServed(e *evidence) (f finding) {
 		slices.SortStableFunc(placed, func(a, b *Op) int {
 			return cmp.Or(cmp.Compare(a.Places[0].Seq, b.Places[0].Seq), cmp.Compare(a.Places[0].At, b.Places[0].At))
 		})
-		var last *Op // the wait with the highest token among those that were told their place before this one began
+		var last *Op // the wait with the highest token among those that were queued before op began
 		for _, op := range served {
 			for len(placed) > 0 && before(placed[0].Places[0].At, placed[0].Places[0].Seq, op.Start, op.StartSeq) {
 				if last == nil || placed[0].Info.Token > last.Info.Token {
@@ -144,7 +144,7 @@ func firstComeFirstServed(e *evidence) (f finding) {
 	return f
 }
 
-// stayed reports whether a wait was in line without interruption, as far as is known.
+// stayed reports whether a wait remained in the queue without interruption, as far as is known.
 func (e *evidence) stayed(op *Op) bool {
 	if e.log != nil {
 		q := e.log.queues[requester{op.Name, op.Owner}]

@@ -24,7 +24,7 @@ func withoutOrder(h history.History) history.History {
 // larger number includes those of a smaller one.
 var histories = flag.Uint64("histories", 500, "how many random histories each test checks")
 
-// No verdict accuses a service that keeps its promises, whatever calls and answers were lost.
+// No check reports a violation for a correct service, whichever requests and responses are lost.
 func TestCorrectServicePasses(t *testing.T) {
 	answered := 0
 	for seed := range *histories {
@@ -42,7 +42,7 @@ func TestCorrectServicePasses(t *testing.T) {
 	t.Logf("%d answers in %d histories", answered, *histories)
 }
 
-// Every broken promise is found.
+// Each simulated bug is detected by the expected check.
 func TestBrokenServiceIsFound(t *testing.T) {
 	for f, by := range map[fault]string{
 		earlyExpiry:  "linearizable",

@@ -12,11 +12,11 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// The model of the package documentation, as porcupine would check it literally: every answer is a
-// step, and every hold has an end that may come at any time after its earliest end. With more than
-// a few calls this takes for ever.
+// This file implements the model from the package documentation literally, for Porcupine: every
+// response is a step, and every lock has an end that may come at any time after its earliest end. It is
+// too slow for more than a few calls.
 
-// refState has a bit for each token: whether the hold stands, and whether it is not finished.
+// refState has two bit sets of tokens: the locks that are held, and those that are not yet finished.
 type refState struct{ held, working, highest uint64 }
 
 func bit(token uint64) uint64 { return 1 << token }
@@ -56,7 +56,7 @@ func (r *reference) grant(token uint64, t sema.Terms) refStep {
 	}
 }
 
-// room reports whether there is room for somebody on these terms.
+// fits reports whether a request with options t fits.
 func (r *reference) room(s refState, t sema.Terms) bool {
 	var holders []*simHold
 	for token, terms := range r.terms {
@@ -131,12 +131,12 @@ func (r *reference) addHold(token uint64, owner string) {
 	}
 	r.add(from, endBy, refFinish(token))
 	r.add(max(from, kept), endBy, refEnd(token))
-	if endBy != forever { // the hold has ended by then, whoever ended it
+	if endBy != forever { // the lock must have ended by then
 		r.add(by.Start, endBy, refWhile(func(s refState) bool { return !s.holds(token) && s.highest >= token }))
 	}
 }
 
-// kept returns the end of the hold's least duration, unless somebody ended it by force before.
+// kept returns the end of the lock's minimum hold time, or the start of an earlier forced release.
 func (r *reference) kept(token uint64, by history.Op) time.Duration {
 	if by.Terms.AtLeast == 0 {
 		return 0
@@ -150,7 +150,7 @@ func (r *reference) kept(token uint64, by history.Op) time.Duration {
 	return at
 }
 
-// overdue returns the earliest time at which a hold can be overdue.
+// expiry returns the earliest time at which a lock can expire.
 func (r *reference) overdue(token uint64, by history.Op) time.Duration {
 	good := by.Timeout - sema.DriftMargin(by.Timeout)
 	at := by.Start + max(good, by.Terms.AtLeast-sema.DriftMargin(by.Terms.AtLeast))
@@ -203,7 +203,7 @@ func (r *reference) addAnswer(op history.Op) {
 	}
 }
 
-// The fast encoding agrees with the model, for services that keep their promises and for others.
+// The fast algorithm agrees with the reference model, for both correct and faulty services.
 func TestEncodingAgreesWithTheModel(t *testing.T) {
 	runs := 2 * *histories
 	faults := []fault{"", earlyExpiry, twoHolders, staleGet, tokenReset, ghost, forgotten, wrongRelease, deafTouch, shortLeast, overtaking}
@@ -215,7 +215,7 @@ func TestEncodingAgreesWithTheModel(t *testing.T) {
 		if seed%4 != 0 {
 			h = shuffled(h, seed)
 		}
-		if twoGrantsOfOneToken(h) { // the model takes them for two answers about one grant
+		if twoGrantsOfOneToken(h) { // the model would treat them as two responses about one grant
 			continue
 		}
 		judged++
@@ -237,7 +237,7 @@ func TestEncodingAgreesWithTheModel(t *testing.T) {
 	}
 }
 
-// shuffled changes the times of some calls, and swaps some answers.
+// shuffled changes the times of some calls, and some responses.
 func shuffled(h history.History, seed uint64) history.History {
 	rng := newWorld(seed, "", 0, 0, 0).rng
 	ms := func(n int) time.Duration { return time.Duration(rng.IntN(n)) * time.Millisecond }

@@ -35,7 +35,7 @@ type replayedLog struct {
 	refused  map[requester]time.Duration // when the first acquire that the leader ordered the log to reject was stored
 	queues   map[requester]*lineHistory
 	asked    map[sema.Attempt]requester // Client and Seq only
-	waiting  map[uint64]bool            // numbers of the tickets that are still in a line at the end
+	waiting  map[uint64]bool            // the tickets that are still queued at the end
 	// optionsAt is when the first entry was stored that needs the feature level of lock options, or 0.
 	optionsAt time.Duration
 	logCheck
@@ -51,12 +51,12 @@ type granted struct {
 // ending is the command that ended a hold.
 type ending struct {
 	by        fsm.Kind
-	finished  bool // it had been released before, and was kept for its least duration
+	finished  bool // it had been released earlier, and was retained for its minimum hold time
 	byAttempt bool // the command was a release that named the attempt instead of the token
 	entry     Entry
 }
 
-// String says what ended the hold.
+// String describes what ended the lock.
 func (e ending) String() string {
 	if e.finished && e.by != fsm.ForceRelease {
 		return "the end of its minimum hold time"
@@ -64,14 +64,15 @@ func (e ending) String() string {
 	return commandTexts[e.by]
 }
 
-// requester is an owner and the semaphore that it asked for. Each acquire of a history has a requester of its own.
+// requester is an owner and the semaphore that it requested. It is unique for each acquire in a
+// history.
 type requester struct{ name, owner string }
 
-// lineHistory is what happened to a requester that may have waited in line.
+// queueHistory records a requester's time in the queue, if any.
 type lineHistory struct {
 	tickets map[uint64]bool // by number
-	left    bool            // it gave up a ticket, or the leader cancelled one
-	grants  int             // may be several: if the leader takes back a hold, the client acquires again
+	left    bool            // it left the queue, or the leader canceled its ticket
+	grants  int             // may exceed one: if the leader revokes a grant, the client acquires again
 }
 
 var commandTexts = map[fsm.Kind]string{fsm.Acquire: "an acquire that reclaimed it", fsm.Release: "a release",
@@ -149,7 +150,7 @@ func (l *replayedLog) lose(token uint64, end ending) {
 	}
 }
 
-// effects returns all that a command did to holds. The first is what it was about.
+// effects returns all effects of a command on locks, starting with the primary one.
 func effects(r fsm.Result) []fsm.Effect {
 	return append([]fsm.Effect{{Ended: r.Ended, Held: r.Held, Finished: r.Finished, Granted: r.Granted}}, r.More.All()...)
 }

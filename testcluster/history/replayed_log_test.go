@@ -106,7 +106,7 @@ func TestJournalThatCannotBeCarriedOut(t *testing.T) {
 }
 
 func TestFIFOWithJournal(t *testing.T) {
-	// 1 holds. 2 is told its place, then 3 begins to wait, and is served before 2.
+	// Op 1 holds the lock. Op 2 is queued, then op 3 starts waiting and is served before op 2.
 	overtaken := newHistory(acquired("x", 0, 1, 1), withPlace(waited("y", 2, 20, 3), 3, 1), waited("z", 4, 10, 2))
 	inOrder := newHistory(acquired("x", 0, 1, 1), withPlace(waited("y", 2, 20, 2), 3, 1), waited("z", 4, 10, 3))
 	for name, test := range map[string]struct {
@@ -135,8 +135,8 @@ func TestFIFOWithJournal(t *testing.T) {
 	}
 }
 
-// An overdue hold must be ended if somebody waits. Time in which nothing at all was written does
-// not count, because the leader was stopped and could not be replaced.
+// An expired lock must be reclaimed if a client is waiting. Periods without any entries do not count,
+// because the leader was paused and could not be replaced.
 func TestOverdueHoldsInTheJournal(t *testing.T) {
 	at := func(j history.Journal, seconds fsm.Time, c fsm.Command) history.Journal {
 		e := newJournal(c)[0]

@@ -69,7 +69,7 @@ func (r Report) String() string {
 	return b.String()
 }
 
-// verdict is the check of one promise.
+// verdict is the check of one guarantee.
 type verdict struct {
 	name  string
 	judge func(*evidence) finding

@@ -12,7 +12,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// brokenHistory returns a history in which every promise is broken.
+// brokenHistory returns a history that violates most guarantees.
 func brokenHistory() (history.History, history.Journal) {
 	h := newHistory(
 		acquired("worker-1", 0, 0.2, 1),

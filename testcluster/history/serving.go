@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A history does not show whether a cluster was available, because a call without an answer breaks
-// no promise. These functions need a client that requests something all the time, and the periods
+// A history does not show whether a cluster was available, because a call without a response violates
+// no guarantee. The check in this file needs a client that makes requests continuously, and the periods
 // in which the nodes were healthy.
 
 // Period is a time interval in a history.

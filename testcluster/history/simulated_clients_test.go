@@ -22,7 +22,7 @@ func (w *world) begin(client string, kind history.Kind, name string, token uint6
 	return op.ID - 1
 }
 
-// end records the answer, unless the call has ended already.
+// end records the response, unless the call has already ended.
 func (w *world) end(i int, info sema.Info, err error) bool {
 	op := &w.ops[i]
 	if op.Outcome != history.Pending {
@@ -34,11 +34,11 @@ func (w *world) end(i int, info sema.Info, err error) bool {
 	return true
 }
 
-// send delivers a call, which is decided and answered. It runs then when the client has the answer,
-// or has given up.
+// send delivers a call and its response. It runs then when the client has the response or has timed
+// out.
 func (w *world) send(i int, decide func() (sema.Info, error), then func()) {
 	travel, back := w.upTo(15), w.upTo(15)
-	if w.chance(w.unknown) { // the answer is lost, and perhaps the request
+	if w.chance(w.unknown) { // the response is lost, and perhaps the request too
 		if w.chance(70) {
 			w.at(w.upTo(150), func() { _, _ = decide() })
 		}
@@ -96,7 +96,7 @@ func (w *world) runClient(client string) {
 	}
 }
 
-// wait is a call that waits in line. It may give up.
+// wait simulates an acquire that waits in the queue and may time out.
 func (w *world) wait(client, name string, next func()) {
 	s := w.sems[name]
 	i := w.begin(client, history.Wait, name, 0)
@@ -128,7 +128,7 @@ func (w *world) wait(client, name string, next func()) {
 	w.at(100*time.Millisecond+w.upTo(400), func() { w.giveUp(s, me, over) })
 }
 
-// giveUp removes a wait from the line, or releases what it was granted.
+// cancelWait removes a waiter from the queue, or releases the lock that it was granted.
 func (w *world) giveUp(s *simulated, me *waiter, over func()) {
 	if w.ops[me.op].Outcome != history.Pending {
 		return
@@ -158,7 +158,7 @@ func (w *world) giveUp(s *simulated, me *waiter, over func()) {
 	})
 }
 
-// use simulates what a client does after an answer.
+// use simulates what a client does after a response.
 func (w *world) use(client string, i int, next func()) {
 	op := w.ops[i]
 	if op.Outcome != history.OK || op.Info.Status != sema.Acquired {
@@ -226,8 +226,8 @@ func (w *world) touch(acquired history.Op) func() (sema.Info, error) {
 	}
 }
 
-// keepLocked simulates a lock handle. Its touches are not recorded. It ends when the client is
-// done, or when the hold is lost.
+// keepLocked simulates a lock handle, whose renewals are not recorded. It ends when the client unlocks
+// or loses the lock.
 func (w *world) keepLocked(client string, op history.Op, sent time.Duration, next func()) {
 	hold := history.Hold{Op: op.ID, Client: client, Name: op.Name, Owner: op.Owner, Token: op.Info.Token, From: w.now}
 	good := simTimeout - sema.DriftMargin(simTimeout)
@@ -260,7 +260,7 @@ func (w *world) keepLocked(client string, op history.Op, sent time.Duration, nex
 			_, err := w.touch(op)()
 			w.at(w.upTo(15), func() {
 				switch {
-				case over || w.chance(50): // the answer to the touch is lost
+				case over || w.chance(50): // the response to the renewal is lost
 				case err != nil:
 					end(true)
 					next()

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-// fault is a promise that the simulated service breaks.
+// fault is a bug in the simulated service.
 type fault string
 
 const (
@@ -27,14 +27,14 @@ const (
 	lateTelling  fault = "a handle is told late"
 	deafTouch    fault = "a touch is answered and forgotten"
 
-	// These need terms.
+	// These require lock options.
 	overtaking fault = "who fits passes the line"
 	sameSlot   fault = "all have the same slots"
 	shortLeast fault = "a least duration ends with the release"
 )
 
-// world is a small lock service with its clients, in simulated time. Each call takes some time to
-// arrive, is decided at one moment, and is answered or not.
+// world simulates a small lock service and its clients in virtual time. Each call takes some time to
+// arrive and executes atomically. Its response may be lost.
 type world struct {
 	rng     *rand.Rand
 	fault   fault
@@ -47,11 +47,11 @@ type world struct {
 	sems    map[string]*simulated
 	ops     []history.Op
 	holds   []history.Hold
-	unknown int  // percentage of calls whose answer is lost
-	mixed   bool // acquires have all kinds of terms
+	unknown int  // percentage of calls whose response is lost
+	mixed   bool // acquires use all kinds of lock options
 }
 
-// simTerms are the terms of acquires in a mixed world.
+// simTerms lists the lock options of a mixed world.
 var simTerms = []sema.Terms{{}, {Shared: true}, {Shared: true, Weight: 2}, {Permits: 2}, {Permits: 3}, {Permits: 4, Weight: 3}, {AtLeast: 200 * time.Millisecond},
 	{Permits: 3, AtLeast: 500 * time.Millisecond}}
 
@@ -65,7 +65,7 @@ func (w *world) terms() sema.Terms {
 // simulated is a semaphore of the service.
 type simulated struct {
 	held   []*simHold // in the order of their grants
-	before *simHold   // an earlier hold, for outdated answers
+	before *simHold   // an earlier lock, for stale responses
 	line   []*waiter
 }
 
@@ -75,8 +75,8 @@ type simHold struct {
 	timeout  time.Duration
 	deadline time.Duration
 	terms    sema.Terms
-	kept     time.Duration // the end of its least duration
-	finished bool          // it was released before that
+	kept     time.Duration // end of the minimum hold time
+	finished bool          // released before kept
 	slots    []int
 }
 
@@ -87,7 +87,7 @@ func (s *simulated) find(token uint64) *simHold {
 	return nil
 }
 
-// first returns the oldest hold, a finished one only if all are, nil if nobody holds.
+// first returns the oldest lock, preferring one that is not finished, or nil.
 func (s *simulated) first() *simHold {
 	for _, h := range s.held {
 		if !h.finished {
@@ -100,7 +100,7 @@ func (s *simulated) first() *simHold {
 	return nil
 }
 
-// simFit is the rule for those who hold at the same time.
+// simFit reports whether a request with options t fits next to the holders.
 func simFit(t sema.Terms, holders []*simHold) bool {
 	sum, most := max(1, t.Weight), 1<<30
 	if !t.Shared {
@@ -114,7 +114,7 @@ func simFit(t sema.Terms, holders []*simHold) bool {
 	return sum <= most
 }
 
-// waiter is an acquire in line.
+// waiter is a queued acquire.
 type waiter struct {
 	op     int
 	gone   bool // its client has given up
@@ -164,7 +164,8 @@ func describe(status sema.Status, name string, h *simHold) sema.Info {
 	return info
 }
 
-// acquire decides one try. As in the real service, it ends overdue holds only if that makes room, and grants nothing then.
+// acquire executes one try. Like the real service, it reclaims expired locks only if that lets the
+// request fit, and grants nothing in that case.
 func (w *world) acquire(s *simulated, i int) func() (sema.Info, error) {
 	return func() (sema.Info, error) {
 		op := w.ops[i]
@@ -190,7 +191,8 @@ func (w *world) acquire(s *simulated, i int) func() (sema.Info, error) {
 	}
 }
 
-// inTheWay returns the overdue holds that keep out the head of the line or, if there is none, somebody on these terms.
+// blockers returns the expired locks that block the first waiter or, if there is none, a request with
+// options t.
 func (w *world) inTheWay(s *simulated, t sema.Terms) (out []*simHold) {
 	if len(s.line) > 0 {
 		t = w.ops[s.line[0].op].Terms
@@ -229,7 +231,7 @@ func (w *world) grant(s *simulated, op history.Op) *simHold {
 	return h
 }
 
-// watch ends a hold at its deadline if that lets in somebody who waits.
+// watch reclaims a lock at its deadline if that admits a waiter.
 func (w *world) watch(s *simulated, h *simHold) {
 	w.at(h.deadline-w.now, func() { w.endOverdue(s) })
 	if w.broken(forgotten, 10) {
@@ -245,7 +247,7 @@ func (w *world) endOverdue(s *simulated) {
 	}
 }
 
-// free ends a hold, unless it has ended, and serves the line.
+// free ends a lock, unless it has already ended, and serves the queue.
 func (w *world) free(s *simulated, h *simHold) {
 	if i := slices.Index(s.held, h); i >= 0 {
 		s.before = h
@@ -254,7 +256,7 @@ func (w *world) free(s *simulated, h *simHold) {
 	}
 }
 
-// serve grants to the head of the line, and to those behind it as far as there is room.
+// serve grants locks to waiters in queue order while they fit.
 func (w *world) serve(s *simulated) {
 	for len(s.line) > 0 {
 		at := 0

@@ -16,7 +16,7 @@ func slotsUnique(e *evidence) (f finding) {
 				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s holds %q, token %d, and %s", b.by.Client, s.name, b.token, wrong), []*Op{b.by}))
 			}
 			for _, a := range beside {
-				if intersect(a.slots(), b.slots()) && fit(a.terms(), b.terms()) { // otherwise it is another verdict's
+				if intersect(a.slots(), b.slots()) && fit(a.terms(), b.terms()) { // otherwise the exclusion check reports it
 					f.violations = append(f.violations, newViolation(fmt.Sprintf("two clients held the same slot of %q at once: token %d has %v, and token %d has %v",
 						s.name, a.token, a.slots(), b.token, b.slots()), []*Op{a.by, b.by}, a.text, b.text))
 				}
@@ -36,7 +36,7 @@ func intersect(a, b []int) bool {
 	})
 }
 
-// slots are the numbers that the client was told.
+// slots returns the slots that were reported to the client.
 func (g *grant) slots() []int {
 	if !g.acknowledged {
 		return nil
@@ -44,7 +44,7 @@ func (g *grant) slots() []int {
 	return g.by.Info.Slots()
 }
 
-// wrongSlots says what is wrong with the slots of a hold by themselves, if anything is.
+// wrongSlots describes an error in a lock's own slots, or returns "".
 func (g *grant) wrongSlots() string {
 	t, slots := g.terms(), g.slots()
 	want := max(1, t.Weight)

@@ -8,8 +8,9 @@ import (
 	"github.com/semanode/sema"
 )
 
-// fit is the rule for those who hold one semaphore at the same time: together they weigh at most the lowest number of
-// permits that any of them tolerates. It is written down again here, so that no verdict depends on the service's own.
+// fit reports whether the holders may hold a semaphore concurrently: their total weight must not exceed
+// the smallest of their permit limits. The rule is duplicated here so that no check depends on the
+// service's implementation.
 func fit(holders ...sema.Terms) bool {
 	weights, permits := 0, math.MaxInt
 	for _, t := range holders {
@@ -21,7 +22,8 @@ func fit(holders ...sema.Terms) bool {
 	return weights <= permits
 }
 
-// terms are those that the hold was asked for with. A hold that nobody asked for is an exclusive lock.
+// terms returns the options that the lock was requested with. A lock without a recorded request counts
+// as exclusive.
 func (g *grant) terms() sema.Terms {
 	if g.by == nil {
 		return sema.Terms{}
@@ -36,16 +38,17 @@ func termsOf(grants []*grant) (all []sema.Terms) {
 	return all
 }
 
-// setKept notes how long the hold lasts at the least, whenever it is released: its least duration is counted from the
-// grant, which was not before the acquire began. Nobody has worked under a hold that its client was never told of, so
-// that one may end sooner.
+// setKept sets the earliest end of the lock's minimum hold time. That time counts from the grant, which
+// cannot precede the start of the acquire. An unacknowledged lock may end sooner, because no work was
+// done under it.
 func (g *grant) setKept() {
 	if t := g.terms(); t.AtLeast > 0 && g.acknowledged {
 		g.kept = g.by.Start + t.AtLeast - sema.DriftMargin(t.AtLeast)
 	}
 }
 
-// forcedBy reports whether anybody had begun to end the hold by force at that time, which ends its least duration, too.
+// forcedBy reports whether a forced release, which overrides the minimum hold time, had begun at the
+// given time.
 func (g *grant) forcedBy(at time.Duration) bool {
 	return slices.ContainsFunc(g.releases, func(op *Op) bool { return op.Kind == Force && op.Start <= at })
 }

@@ -8,22 +8,22 @@ import (
 	"time"
 )
 
-// timeline numbers the beginnings and ends of a semaphore's ops in the order in which they happened. Where that order
-// is not known, because they have the same time and no sequence numbers, beginnings come first. So ops of which one
-// begins when the other ends count as concurrent.
+// timeline assigns positions to the starts and ends of a semaphore's ops, in order. If events have the
+// same time and no sequence numbers, starts come first, so an op that starts when another ends counts
+// as concurrent with it.
 type timeline struct {
-	times []time.Duration // of place 1, 3, 5, ...
+	times []time.Duration // of positions 1, 3, 5, ...
 	ops   []span
 }
 
-// span is an op with the places of its beginning and its end. These are odd; to is never if the op may have an effect
-// after its end.
+// span is an op with the positions of its start and end, which are odd. to is never if the op may take
+// effect after it returned.
 type span struct {
 	*Op
 	from, to int
 }
 
-// never is the place after all places.
+// never is the position after all others.
 const never = math.MaxInt
 
 func newTimeline(ops []*Op) *timeline {
@@ -70,7 +70,7 @@ func newTimeline(ops []*Op) *timeline {
 	return m
 }
 
-// from returns the even place before everything that happened at this time or later.
+// from returns the even position before all events at the given time or later.
 func (m *timeline) from(at time.Duration) int {
 	return 2 * sort.Search(len(m.times), func(i int) bool { return m.times[i] >= at })
 }

@@ -55,14 +55,14 @@ func TestGenuine(t *testing.T) {
 	})
 }
 
-// changedTerms returns an acquire that asked for a shared hold and was given an exclusive one.
+// changedTerms returns an acquire that requested a shared lock and was granted an exclusive one.
 func changedTerms() history.Op {
 	op := acquired("x", 0, 1, 1)
 	op.Terms = reader
 	return op
 }
 
-// answerAboutAnotherName returns an answer about another name than was asked for.
+// responseForAnotherName returns a call whose response is about a different name.
 func answerAboutAnotherName() history.Op {
 	op := answerOf(1, found("y", 4, 5, 1))
 	op.Info.Name = "z"
@@ -183,7 +183,7 @@ func TestNothingLost(t *testing.T) {
 		"finished, and cannot be touched":        {newHistory(on(forAnHour, acquired("x", 0, 1, 1)), released("x", 2, 3, 1), withError(touched("x", 4, 5, 1), history.NotHeld)), true},
 		"finished, and gone too early":           {newHistory(on(forAnHour, acquired("x", 0, 1, 1)), released("x", 2, 3, 1), nobody("y", 4, 5)), false},
 	})
-	// A leader that refuses from memory may know an outdated hold.
+	// A leader that rejects a request from its local state may report an earlier holder.
 	h := newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), acquired("y", 4, 5, 2), refused("z", 6, 7, 1))
 	expect(t, history.NothingLost(h, nil, history.Limits{SpuriousRefusals: true}))
 }

@@ -40,8 +40,8 @@ type file struct {
 	seen     map[uint64]bool
 }
 
-// Check reads all pages that are in use. Nobody may write to the file meanwhile. Keys and values
-// have no checksum, so Check does not detect damage in them.
+// Check verifies the structure of all pages in use. The file must not be written meanwhile. Keys and
+// values have no checksum, so Check does not detect damage in them.
 func Check(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -137,7 +137,7 @@ func (f *file) page(id uint64, kinds uint16) ([]byte, error) {
 	return data, nil
 }
 
-// walk checks a tree, whose keys must be at least from and lower than below.
+// walk checks a subtree whose keys must be in the range [from, below).
 func (f *file) walk(id uint64, from, below []byte, depth int) error {
 	data, err := f.page(id, branchFlag|leafFlag)
 	if err != nil {

@@ -75,8 +75,8 @@ func TestCheckAcceptsBoltFiles(t *testing.T) {
 	}
 }
 
-// TestDamage damages the file at random places. If Check accepts it, bbolt must be able to open it,
-// read all of it, write to it and check it without ending this process.
+// The test damages a file at random offsets. If Check accepts it, bbolt must be able to open, read,
+// write and check it without crashing.
 func TestDamage(t *testing.T) {
 	t.Parallel()
 	seed := uint64(time.Now().UnixNano())

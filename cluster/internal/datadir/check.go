@@ -16,8 +16,8 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// RecoveryAdvice says how to replace a node whose disk is damaged. It may not simply start again under the same id
-// with an empty directory, because its votes are lost with the disk.
+// RecoveryAdvice explains how to replace a node whose disk is damaged. The node must not restart with
+// the same ID and an empty directory, because its votes were lost with the disk.
 const RecoveryAdvice = joinAnew + ", or restore this directory exactly as it was when the node last ran (never an older copy); " + othersGoOn
 
 const (
@@ -25,13 +25,14 @@ const (
 	othersGoOn = "the other nodes keep serving as long as they form a majority"
 )
 
-// errMixedHistory is about a log whose entries are undamaged, but cannot all come from the same history. A leader
-// that was deposed may have sent some of them, in older versions, which do not check for a newer term. The node
-// cannot tell by itself which entries to remove: earlier ones may be wrong as well, although their terms fit.
+// errMixedHistory reports a log whose entries are intact but cannot all belong to one history. A
+// deposed leader running an older version, which does not check for a newer term, may have sent some of
+// them. The node cannot determine which entries to remove, because earlier ones may be wrong even
+// though their terms are consistent.
 var errMixedHistory = errors.New("either a deposed leader running an older version sent the entry, or the files in the directory date from different times")
 
-// unusableError returns the error for a part of the disk that cannot be used, with what to do about it. If a newer
-// version has written the disk, or there is too little memory, the disk is undamaged, and the node need not be
+// unusableError returns the error for an unusable part of the disk, including the fix. If a newer
+// version wrote the data or memory is insufficient, the disk is intact and the node need not be
 // replaced.
 func unusableError(what string, err error) error {
 	if errors.Is(err, fsm.ErrTooNew) {
@@ -46,10 +47,10 @@ func unusableError(what string, err error) error {
 	return fmt.Errorf("%s is damaged: %w; %s", what, err, RecoveryAdvice)
 }
 
-// check reads everything that raft is going to trust. Raft does not report a damaged snapshot, but falls back to an
-// older one, and it panics when it comes to a damaged part of the log, which may be much later. check opens all files
-// for reading only, and takes as long as it takes to read the newest snapshot and the log. level is the highest level
-// of log entries that the node understands, and maxState how many bytes of memory its state may take (0: any).
+// check verifies everything that raft will trust. Raft silently falls back to an older snapshot if the
+// newest is damaged, and panics when it reaches a damaged log entry, possibly much later. check opens
+// files read-only and reads the newest snapshot and the whole log. level is the highest feature level
+// that the node supports, and maxState is the memory limit for its state in bytes, or 0 for none.
 func check(dir string, store LogStore, level int, maxState uint64) error {
 	snapshots, err := snapshotStore(dir, nullLogger)
 	if err != nil {
@@ -80,8 +81,8 @@ func check(dir string, store LogStore, level int, maxState uint64) error {
 	return nil
 }
 
-// checkLog reads the log from its store, and everything else that is in bolt, because bbolt reads all of that when it
-// opens the file for writing.
+// checkLog reads the log and everything else in bolt, because bbolt reads the whole file when it opens
+// it for writing.
 func checkLog(dir string, bolt *raftboltdb.BoltStore, store LogStore, snapshot uint64, level int) error {
 	var err error
 	if store == BoltDB {
@@ -99,8 +100,8 @@ func checkLog(dir string, bolt *raftboltdb.BoltStore, store LogStore, snapshot u
 	return checkEntries(log, bolt, snapshot, level)
 }
 
-// checkNoOtherLog refuses an empty log in BoltDB if there is a WAL with entries. Then the founding record, which
-// says where the log is, is an old copy.
+// checkNoOtherLog rejects an empty BoltDB log if a WAL with entries exists. In that case node.json,
+// which names the log store, is an outdated copy.
 func checkNoOtherLog(dir string, bolt *raftboltdb.BoltStore) error {
 	last, err := bolt.LastIndex()
 	if err != nil || last > 0 {
@@ -119,7 +120,7 @@ func checkNoOtherLog(dir string, bolt *raftboltdb.BoltStore) error {
 	return nil
 }
 
-// readThrough reads the entries that an interrupted conversion has left in bolt, to find damage.
+// checkLeftoverEntries reads the entries that an interrupted conversion left in bolt, to detect damage.
 func readThrough(bolt *raftboltdb.BoltStore) error {
 	first, err := bolt.FirstIndex()
 	if err != nil {
@@ -135,9 +136,9 @@ func readThrough(bolt *raftboltdb.BoltStore) error {
 	return err
 }
 
-// checkEntries reads every entry. After the end of the snapshot there must be no gaps, the terms must not fall, and
-// none may be later than the node's own. Before that there may be gaps: raft leaves old entries there if the node
-// ends while a snapshot from another node replaces them.
+// checkEntries reads every entry. Terms must not decrease or exceed the node's current term, and there
+// must be no gaps after the snapshot. Earlier gaps are allowed: raft leaves old entries behind if the
+// node crashes while it installs a snapshot from the leader.
 func checkEntries(log storedLog, votes raft.StableStore, snapshot uint64, level int) error {
 	first, err := log.FirstIndex()
 	if err != nil {
@@ -199,7 +200,7 @@ func checkEntry(entry *raft.Log, level int) error {
 	return fmt.Errorf("unexpected entry type %v", entry.Type)
 }
 
-// decodeMembership decodes a membership. For a damaged one it returns an error, where raft's own function panics.
+// decodeMembership is like [raft.DecodeConfiguration], but returns an error instead of panicking.
 func decodeMembership(entry *raft.Log) (members raft.Configuration, err error) {
 	err = boltfile.CatchFault(func() error {
 		members = raft.DecodeConfiguration(entry.Data)

@@ -38,8 +38,9 @@ func checkSnapshots(dir string, snapshots raft.SnapshotStore, level int, maxStat
 	return newest.Index, nil
 }
 
-// checkDescriptions compares the description of each snapshot with the name of its directory. Descriptions have no
-// checksum. Raft skips a snapshot without a word if it cannot read the description, and otherwise believes it.
+// checkAllMetadata compares each snapshot's metadata, which has no checksum, with the name of its
+// directory. Raft silently skips a snapshot whose metadata is unreadable, and otherwise trusts the
+// metadata.
 func checkDescriptions(dir string) error {
 	entries, err := os.ReadDir(filepath.Join(dir, snapshotDir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -59,7 +60,7 @@ func checkDescriptions(dir string) error {
 		path := filepath.Join(dir, snapshotDir, e.Name(), snapshotMeta)
 		err := checkDescription(path, e.Name())
 		if errors.Is(err, fs.ErrNotExist) && complete >= retainedSnapshots {
-			continue // raft was removing it when the node ended
+			continue // raft was removing it when the node stopped
 		}
 		if err != nil {
 			return unusableError("snapshot metadata "+path, err)
@@ -72,7 +73,7 @@ func checkDescriptions(dir string) error {
 // snapshotNumbers returns term, index and time from the name of a snapshot's directory.
 func snapshotNumbers(name string) []uint64 {
 	numbers := make([]uint64, 3)
-	_, _ = fmt.Sscanf(name, "%d-%d-%d", &numbers[0], &numbers[1], &numbers[2]) // a name without them is reported by checkDescription
+	_, _ = fmt.Sscanf(name, "%d-%d-%d", &numbers[0], &numbers[1], &numbers[2]) // checkMetadata reports malformed names
 	return numbers
 }
 

@@ -19,17 +19,18 @@ import (
 type Owner struct {
 	NodeID      string
 	ClusterName string
-	// Peers are the founding members. Join has addresses of members of the cluster that the node is to join. A new
-	// directory needs one of the two. With both, the node is to join if it is not among the peers.
+	// Peers lists the initial members. Join lists addresses of members of an existing cluster to join.
+	// A new directory needs one of the two. With both, the node joins unless it is among the peers.
 	Peers []member.Peer
 	Join  []string
-	// LogStore may be empty. Then a directory keeps the log store that it has, and a new one gets [DefaultLogStore].
+	// LogStore is optional. By default an existing directory keeps its log store, and a new one uses
+	// [DefaultLogStore].
 	LogStore LogStore
 }
 
-// Claim makes sure that a directory belongs to this node, and claims an empty one for it. It overwrites nothing. A
-// node that is to join a cluster does not know yet which one that is. So it gets a founding record without a cluster
-// id, which is not written yet: [Create] does that later.
+// Claim verifies that a directory belongs to owner, or claims it if it is empty. It never overwrites
+// data. A joining node does not know its cluster yet, so Claim returns a record without a cluster ID
+// and does not write it. The node calls [Create] later.
 func Claim(dir string, owner Owner) (f Founding, err error) {
 	defer func() { err = explainPermission(dir, err) }()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -43,18 +44,18 @@ func Claim(dir string, owner Owner) (f Founding, err error) {
 		return f, err
 	}
 	if !f.Bootstrapped && !f.Joined && len(owner.Peers) > 0 && !exists(filepath.Join(dir, boltFile)) {
-		return claimEmpty(dir, owner) // the first start failed before anything was written, such as for a wrong address
+		return claimEmpty(dir, owner) // the first start failed before writing anything, for example because of a wrong address
 	}
 	return f, f.BelongsTo(owner, dir)
 }
 
-// BelongsTo refuses a directory that is another node's.
+// BelongsTo returns an error if the record does not match owner.
 func (f Founding) BelongsTo(owner Owner, dir string) error {
 	if f.NodeID != owner.NodeID {
 		return fmt.Errorf("data directory %s belongs to node %q, not %q: start with --id %s, or use another directory",
 			dir, f.NodeID, owner.NodeID, f.NodeID)
 	}
-	if owner.ClusterName != f.ClusterName && (!f.Joined || owner.ClusterName != "") { // a node that has joined need not be told the name
+	if owner.ClusterName != f.ClusterName && (!f.Joined || owner.ClusterName != "") { // the name is optional for a node that joined
 		return fmt.Errorf("data directory %s belongs to the cluster named %q, not %q: use another directory",
 			dir, f.ClusterName, owner.ClusterName)
 	}
@@ -92,13 +93,13 @@ func claimEmpty(dir string, owner Owner) (Founding, error) {
 	return f, Write(dir, f)
 }
 
-// NewFounding returns the founding record of a node that starts for the first time. It is also for disks that are not
-// in a directory.
+// NewFounding returns the record for a node's first start. It is also used for disks without a
+// directory.
 func NewFounding(owner Owner) (Founding, error) {
 	f := Founding{Format: boltFormat, NodeID: owner.NodeID, ClusterName: owner.ClusterName, Incarnation: member.NewIncarnation(), Peers: member.FormatPeers(owner.Peers)}
 	founds := slices.ContainsFunc(owner.Peers, func(p member.Peer) bool { return p.ID == owner.NodeID })
 	switch {
-	case len(owner.Join) > 0 && founds && len(owner.Peers) == 1: // if its disk were lost and nobody answered, it would found a second cluster
+	case len(owner.Join) > 0 && founds && len(owner.Peers) == 1: // after a disk loss, it would bootstrap a second cluster if no other node responded
 		return Founding{}, member.Invalid("join", strings.Join(owner.Join, ","), "either peers or join, not both, on the first start of a single-node cluster: the node could not detect whether the cluster already exists")
 	case len(owner.Join) > 0 && !founds:
 		f.Format, f.Joined = joinedFormat, true
@@ -109,21 +110,20 @@ func NewFounding(owner Owner) (Founding, error) {
 	return f.WithClusterID(), nil
 }
 
-// Rejoining returns the record for a founding member that is to join, because the cluster was founded with a disk that
-// it has lost. As for every node that joins, the cluster's id is not known yet.
+// Rejoining returns the record for an initial member that lost the disk it was bootstrapped with, and
+// must join as a new node. As for any joining node, the cluster ID is not known yet.
 func (f Founding) Rejoining() Founding {
 	joining := Founding{NodeID: f.NodeID, ClusterName: f.ClusterName, Incarnation: member.NewIncarnation(), Peers: f.Peers, Joined: true}
 	return joining.withStore(f.Store())
 }
 
-// Write replaces the founding record in one step, so that a power cut leaves the old one
-// or the new one.
+// Write replaces node.json atomically and durably.
 func Write(dir string, f Founding) error { return publish(dir, f, os.Rename) }
 
-// Create writes the founding record of a directory, and fails if there is one already.
+// Create is like [Write], but fails if node.json already exists.
 func Create(dir string, f Founding) error {
 	return publish(dir, f, func(from, to string) error {
-		if err := os.Link(from, to); err != nil { // fails if it is there
+		if err := os.Link(from, to); err != nil { // fails if the target exists
 			return err
 		}
 		return os.Remove(from)

@@ -21,13 +21,13 @@ import (
 // convertBatch is how many entries are copied at a time.
 const convertBatch = 512
 
-// Convert moves the log of a directory to another log store. The node must be stopped. The new log is written beside
-// the old one, read again, and compared entry by entry. Then the founding record is replaced. That is the step that
-// makes the new log count, and the old one is removed after it. If a conversion is interrupted, the next conversion
-// removes what is left of it, or the node does when it starts.
+// Convert moves the log of a stopped node to another log store. It writes the new log next to the old
+// one, reads it back, and compares every entry. Replacing node.json then commits the conversion, and
+// the old log is removed. If a conversion is interrupted, the next conversion or node start removes its
+// remains.
 //
-// progress, if it is not nil, is called now and then with how many entries were written or read, and how many there
-// are to do.
+// If progress is not nil, it is called periodically with the number of entries written or verified so
+// far, and the total.
 func Convert(ctx context.Context, dir string, to LogStore, progress func(done, all uint64)) (err error) {
 	c := conversion{dir: dir, to: to, progress: progress}
 	if c.founding, err = c.open(); err != nil {
@@ -42,7 +42,7 @@ func Convert(ctx context.Context, dir string, to LogStore, progress func(done, a
 	return removeLog(dir, c.bolt, otherStore(to))
 }
 
-// conversion is a conversion under way. It holds the lock on the directory.
+// conversion is a conversion in progress. It holds the lock on the directory.
 type conversion struct {
 	dir      string
 	to       LogStore
@@ -75,9 +75,9 @@ func (c *conversion) open() (Founding, error) {
 	return f, nil
 }
 
-// move writes the new log, compares it with the old one and makes it the log.
+// move writes and verifies the new log, and then switches to it.
 func (c *conversion) move(ctx context.Context, store LogStore) error {
-	if err := removeLog(c.dir, c.bolt, c.to); err != nil { // what is left of a conversion that was interrupted
+	if err := removeLog(c.dir, c.bolt, c.to); err != nil { // remains of an interrupted conversion
 		return err
 	}
 	from, closeFrom, err := c.openLog(store)
@@ -204,10 +204,10 @@ func otherStore(s LogStore) LogStore {
 	return WAL
 }
 
-// removeLog removes what is left of the log in a store that it is not kept in any more.
+// removeLog removes the log from a store that is not in use.
 func removeLog(dir string, bolt *raftboltdb.BoltStore, store LogStore) error {
 	if store == WAL {
-		if err := bolt.Set(disklog.TableKey, nil); err != nil { // first the list of segments: without it the files mean nothing
+		if err := bolt.Set(disklog.TableKey, nil); err != nil { // the segment table goes first, because segments are ignored without it
 			return err
 		}
 		if err := os.RemoveAll(filepath.Join(dir, walDir)); err != nil {
@@ -226,8 +226,8 @@ func removeLog(dir string, bolt *raftboltdb.BoltStore, store LogStore) error {
 	}
 }
 
-// finishConversion removes the second log that an interrupted conversion has left behind. store is the one that
-// counts.
+// finishConversion removes the second log that an interrupted conversion left behind. store is the one
+// in use.
 func finishConversion(dir string, bolt *raftboltdb.BoltStore, store LogStore, log hclog.Logger) error {
 	left := false
 	if store == WAL {

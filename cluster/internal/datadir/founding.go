@@ -16,47 +16,47 @@ import (
 	"github.com/semanode/sema/cluster/internal/member"
 )
 
-// FoundingFile is the name of the founding record.
+// FoundingFile is the name of the file that stores a [Founding].
 const FoundingFile = "node.json"
 
-// The formats of a founding record.
+// Format versions of node.json.
 const (
 	boltFormat   = 1 // the log is in BoltDB
-	storesFormat = 2 // LogStore says where it is
-	joinedFormat = 3 // as in storesFormat, for a node with Joined
+	storesFormat = 2 // LogStore names the log store
+	joinedFormat = 3 // like storesFormat, with Joined set
 )
 
-// Founding is the founding record of a node, node.json: which node and which cluster the directory belongs to. It is
-// written on the node's first start and decides on every later one.
+// Founding is the content of node.json, which records the node and cluster that a directory belongs to.
+// It is written on the node's first start and is authoritative on every later one.
 type Founding struct {
 	Format      int    `json:"format"`
 	NodeID      string `json:"nodeId"`
 	ClusterName string `json:"clusterName,omitempty"`
-	// ClusterID follows from the name, the peers and what was restored, see [Founding.Cluster].
+	// ClusterID is derived from ClusterName, Peers and Restored; see [Founding.Cluster].
 	ClusterID string `json:"clusterId"`
-	Peers     string `json:"peers"` // the founding members, as [member.FormatPeers] has them
-	// LogStore is empty for BoltDB. With another log store the format differs, too. So a build that only knows BoltDB
-	// refuses the directory, instead of finding an empty log there.
+	Peers     string `json:"peers"` // the initial members, formatted by [member.FormatPeers]
+	// LogStore is empty for BoltDB. Any other store also changes Format, so that a build that supports
+	// only BoltDB rejects the directory instead of finding an empty log.
 	LogStore LogStore `json:"logStore,omitempty"`
 	// Incarnation identifies this disk. It is zero if the disk was claimed by a version that had no incarnations.
 	Incarnation member.Incarnation `json:"incarnation,omitzero"`
-	// Founders are the founding members with the incarnations of their disks,
-	// ID=hexadecimal,..., once this node has heard from all of them.
+	// Founders lists the initial members with the incarnations of their disks, as "ID=hex,...". It is
+	// set once this node has heard from all of them.
 	Founders string `json:"founders,omitempty"`
-	// Joined is true for a node that is not a founding member. The log entry with the index Admitted has made it a
-	// member.
+	// Joined is true for a node that is not an initial member. Admitted is the index of the log entry
+	// that made it a member.
 	Joined   bool   `json:"joined,omitempty"`
 	Admitted uint64 `json:"admitted,omitempty"`
-	// Bootstrapped is true once the log holds the founding membership or, for a node that joined, once it was
-	// admitted. If the log is missing after that, it was lost, and with it the node's votes.
+	// Bootstrapped is true once the log holds the initial membership or, for a joining node, once the
+	// node was admitted. If the log is missing after that, it was lost along with the node's votes.
 	Bootstrapped bool `json:"bootstrapped"`
-	// Restored identifies the backup that the cluster was made from, if it was: the file's checksum, the generation
-	// of tokens, and what was left out.
+	// Restored identifies the backup that the cluster was restored from, if any: the file's checksum,
+	// the token generation, and which locks were dropped.
 	Restored string `json:"restored,omitempty"`
 }
 
-// ReadFounding reads the founding record of a directory. If the directory was not used yet, there is none, and the
-// error matches [fs.ErrNotExist].
+// ReadFounding reads a directory's node.json. For an unused directory, the error matches
+// [fs.ErrNotExist].
 func ReadFounding(dir string) (Founding, error) {
 	path := filepath.Join(dir, FoundingFile)
 	data, err := os.ReadFile(path)
@@ -66,10 +66,10 @@ func ReadFounding(dir string) (Founding, error) {
 	return ParseFounding(data, path)
 }
 
-// ParseFounding decodes a founding record and checks it. path is only for errors.
+// ParseFounding decodes and validates the content of node.json. path is used only in errors.
 func ParseFounding(data []byte, path string) (Founding, error) {
 	var f Founding
-	var version struct{ Format int } // first: another format may have other fields
+	var version struct{ Format int } // decoded first, because other formats may have other fields
 	if err := json.Unmarshal(data, &version); err != nil {
 		return f, fmt.Errorf("%s is damaged: %w; %s", path, err, RecoveryAdvice)
 	}
@@ -90,7 +90,7 @@ func ParseFounding(data []byte, path string) (Founding, error) {
 func (f Founding) Check() error {
 	peers, err := member.ParsePeers(f.Peers)
 	if err != nil {
-		return fmt.Errorf("peers %q: %v", f.Peers, err) // not a mistake of whoever starts the node, as an invalid setting is
+		return fmt.Errorf("peers %q: %v", f.Peers, err) // not wrapped, so that it is not mistaken for an invalid setting
 	}
 	if member.ValidatePeers(peers) != nil || !f.Joined && member.ValidateFounder(f.NodeID, peers) != nil {
 		return fmt.Errorf("invalid peers for node %q: %q", f.NodeID, f.Peers)
@@ -110,9 +110,9 @@ func (f Founding) Check() error {
 	return nil
 }
 
-// WithClusterID returns the record with its cluster id, which is calculated from the rest. So all founding members
-// get the same id without asking each other. The backup that the cluster was restored from is part of it. So the new
-// cluster cannot be mixed with the old one, nor with one that was restored from another backup or with other options.
+// WithClusterID returns the record with ClusterID computed from its other fields, so that all initial
+// members get the same ID without coordination. The ID covers Restored. A restored cluster therefore
+// cannot be mixed with the original, or with one restored from another backup or with other options.
 func (f Founding) WithClusterID() Founding {
 	peers, _ := member.ParsePeers(f.Peers) // Check reports the error
 	identity := f.ClusterName + "\n" + member.FormatPeers(peers)
@@ -124,18 +124,18 @@ func (f Founding) WithClusterID() Founding {
 	return f
 }
 
-// Cluster returns the id by which the nodes of a cluster recognize each other. It depends on the incarnations of all
-// founding members. So a founder that has lost its disk cannot found the same cluster again, even if no other node is
-// there to refuse it. founded is false while the cluster is being founded.
+// Cluster returns the ID by which the nodes of a cluster recognize each other. It depends on the
+// incarnations of all initial members, so a member that lost its disk cannot bootstrap the same cluster
+// again, even if no other node is there to reject it. founded is false until bootstrapping is complete.
 func (f Founding) Cluster() (id [16]byte, founded bool) {
 	if f.ClusterID == "" || f.Founders == "" && !f.IsMember() {
 		return id, false
 	}
 	base, err := hex.DecodeString(f.ClusterID)
 	if err != nil || len(base) != len(id) {
-		return id, false // Check has refused it
+		return id, false // Check rejects this
 	}
-	if f.Founders == "" { // the cluster is older than incarnations are
+	if f.Founders == "" { // the cluster predates incarnations
 		return [16]byte(base), true
 	}
 	sum := sha256.Sum256([]byte(f.ClusterID + "\n" + f.Founders))
@@ -148,10 +148,10 @@ func (f Founding) IsMember() bool {
 	if f.Joined {
 		return f.Bootstrapped
 	}
-	return f.Founders != "" || f.Bootstrapped && f.Incarnation == (member.Incarnation{}) // older than incarnations are
+	return f.Founders != "" || f.Bootstrapped && f.Incarnation == (member.Incarnation{}) // predates incarnations
 }
 
-// ServerID is this node's name in raft's configuration.
+// ServerID returns this node's ID in raft's configuration.
 func (f Founding) ServerID() raft.ServerID {
 	if f.Joined {
 		return f.Incarnation.ServerID(f.NodeID)
@@ -159,7 +159,8 @@ func (f Founding) ServerID() raft.ServerID {
 	return raft.ServerID(f.NodeID)
 }
 
-// Membership returns the founding membership, in ascending order of id, so that it has the same bytes on every node.
+// Membership returns the initial membership sorted by ID, so that it is encoded identically on every
+// node.
 func (f Founding) Membership() (members raft.Configuration, err error) {
 	peers, err := member.ParsePeers(f.Peers)
 	for _, p := range peers {
@@ -168,8 +169,8 @@ func (f Founding) Membership() (members raft.Configuration, err error) {
 	return members, err
 }
 
-// Incarnations returns the incarnations of the founding members, by node id. It is empty until the cluster is
-// founded.
+// Incarnations returns the incarnations of the initial members by node ID. It is empty until the
+// cluster is bootstrapped.
 func (f Founding) Incarnations() map[string]member.Incarnation {
 	founders, _ := f.parseFounders() // Check reports the error
 	return founders
@@ -191,7 +192,7 @@ func (f Founding) parseFounders() (map[string]member.Incarnation, error) {
 	return founders, nil
 }
 
-// WithIncarnations returns the record with the incarnations of the founding members.
+// WithIncarnations returns the record with Founders set to the given incarnations.
 func (f Founding) WithIncarnations(founders map[string]member.Incarnation) Founding {
 	var items []string
 	for _, id := range slices.Sorted(maps.Keys(founders)) {

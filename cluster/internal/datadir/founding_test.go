@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/member"
 )
 
-// The founding record is a file that later versions have to read, so its format must not change.
+// Later versions must be able to read node.json, so its format must not change.
 func TestFoundingRecordIsAFormat(t *testing.T) {
 	t.Parallel()
 	const disk = "000102030405060708090a0b0c0d0e0f"
@@ -94,7 +94,7 @@ func TestFoundingOfANewerVersion(t *testing.T) {
 	}
 }
 
-// Whoever reads of a damaged record is told which part of it is wrong, and what should be there.
+// The error for a damaged record names the invalid field and the expected value.
 func TestFoundingThatIsDamaged(t *testing.T) {
 	for _, c := range []struct{ part, want string }{
 		{`"incarnation": "xyz"`, `it is damaged: invalid incarnation "xyz": want 32 hexadecimal digits`},

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// lockFile locks a file until it is closed, and fails if another process has locked it. The system also ends the lock
-// when the process ends.
+// lockFile locks a file until it is closed or the process exits. It fails if another process holds the
+// lock.
 func lockFile(f *os.File) error {
 	for {
 		if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != syscall.EINTR {

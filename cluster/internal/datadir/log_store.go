@@ -17,15 +17,15 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// LogStore says how the log is stored. Term and vote are in BoltDB in any case.
+// LogStore selects how the log is stored. The term and vote are always in BoltDB.
 type LogStore string
 
 // The log stores.
 const (
-	WAL    LogStore = "wal"    // segments, to which is only appended
-	BoltDB LogStore = "boltdb" // a tree, in the file of term and vote
+	WAL    LogStore = "wal"    // append-only segment files
+	BoltDB LogStore = "boltdb" // a B+tree in the same file as the term and vote
 
-	DefaultLogStore = WAL // of new directories
+	DefaultLogStore = WAL // for new directories
 )
 
 const (
@@ -33,9 +33,10 @@ const (
 	walDir   = "wal"
 )
 
-// openBolt opens the file with term and vote, and with the log unless that is in a [WAL]. The file is locked until it
-// is closed, which keeps two processes from using a directory. Before it is opened for writing, it must have been
-// checked read-only: bbolt then reads all pages in a goroutine of its own, where damage would end the process.
+// openBolt opens raft.db, which holds the term, the vote and, unless there is a [WAL], the log. The
+// file stays locked until it is closed, so that only one process uses a directory. It must be checked
+// read-only before it is opened for writing, because bbolt then reads all pages in its own goroutine,
+// where damage would crash the process.
 func openBolt(dir string, readOnly bool) (*raftboltdb.BoltStore, error) {
 	path := filepath.Join(dir, boltFile)
 	var store *raftboltdb.BoltStore
@@ -45,7 +46,7 @@ func openBolt(dir string, readOnly bool) (*raftboltdb.BoltStore, error) {
 			NoSync: failpoint.On(failpoint.UnsyncedLog),
 			BoltOptions: &bbolt.Options{
 				ReadOnly:       readOnly,
-				Timeout:        time.Second,           // for the lock that another process may have
+				Timeout:        time.Second,           // for acquiring the file lock
 				NoFreelistSync: true,                  // otherwise every commit writes the whole freelist
 				FreelistType:   bbolt.FreelistMapType, // finds free pages in O(1) after a long log was cut
 			},
@@ -75,7 +76,7 @@ func openLog(o Options, bolt *raftboltdb.BoltStore, covered uint64) (log raft.Lo
 	return segments, func() error { return errors.Join(segments.Close(), bolt.Close()) }, nil
 }
 
-// storedLog is a log that can only be read.
+// storedLog is a read-only log.
 type storedLog interface {
 	FirstIndex() (uint64, error)
 	LastIndex() (uint64, error)

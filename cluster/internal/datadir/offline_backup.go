@@ -45,11 +45,11 @@ func BackupMembers(c raft.Configuration) []backup.Member {
 	return members
 }
 
-// Backup writes a backup of the directory of a stopped node, and changes nothing in the directory. The backup has
-// everything that is in the node's log, also entries that were never acknowledged.
+// Backup writes a backup of a stopped node's directory, without modifying the directory. The backup
+// includes the node's whole log, even entries that were never acknowledged.
 //
-// progress, if it is not nil, is called now and then with how many entries of the log were applied, and how many
-// there are.
+// If progress is not nil, it is called periodically with the number of log entries applied so far, and
+// the total.
 func Backup(ctx context.Context, dir string, to io.Writer, progress func(done, all uint64)) (err error) {
 	b := offlineBackup{dir: dir, machine: fsm.New(), progress: progress}
 	bolt, err := b.open()
@@ -75,7 +75,7 @@ func Backup(ctx context.Context, dir string, to io.Writer, progress func(done, a
 	return backup.Write(to, h, state.WriteSnapshot)
 }
 
-// offlineBackup is a backup of a stopped node's directory, while it is made.
+// offlineBackup is a backup of a stopped node's directory in progress.
 type offlineBackup struct {
 	dir      string
 	founding Founding
@@ -158,8 +158,8 @@ func (b *offlineBackup) restoreSnapshot() error {
 	return b.machine.Restore(content)
 }
 
-// logContinues reports whether the log goes on where the snapshot ends. It does not if the snapshot came from another
-// node, and this one ended before it could remove the old log, see removeStaleLog.
+// logContinues reports whether the log continues the snapshot. It does not if the node crashed after
+// receiving a snapshot and before removing the old log; see removeStaleLog.
 func (b *offlineBackup) logContinues() (bool, error) {
 	var entry raft.Log
 	first, err := b.log.FirstIndex()

@@ -14,18 +14,18 @@ import (
 	"github.com/semanode/sema/internal/host"
 )
 
-// Options say which directory to open, and how.
+// Options configures [Open].
 type Options struct {
 	Dir      string
 	Founding Founding // as read from Dir
-	// Level is the highest level of log entries that the node understands, see package fsm.
+	// Level is the highest feature level that the node supports; see package fsm.
 	Level int
-	// MaxState is how many bytes of memory the state may take. Zero: any.
+	// MaxState limits the memory of the state, in bytes. Zero means no limit.
 	MaxState uint64
-	// SegmentSize is how many bytes fill a file of a [WAL]. Zero: the default of package disklog.
+	// SegmentSize is the size of a [WAL] segment in bytes. Zero selects [disklog.DefaultSegmentSize].
 	SegmentSize uint32
-	// Short reports whether the disk has too little room for the log. Then snapshots that are not needed are removed
-	// before the log is opened.
+	// Short reports whether the disk has too little free space for the log. If so, Open removes all but
+	// the newest snapshot first.
 	Short  func() bool
 	Logger hclog.Logger
 }
@@ -49,7 +49,7 @@ var _ host.Disk = (*Disk)(nil)
 // Close implements [io.Closer].
 func (d *Disk) Close() error { return d.close() }
 
-// Reusable returns how many bytes of BoltDB's file are free for later entries. The file itself never gets shorter.
+// Reusable returns the number of free bytes inside BoltDB's file. The file itself never shrinks.
 func (d *Disk) Reusable() uint64 {
 	return uint64(max(0, d.bolt.Stats().FreePageN)) * uint64(os.Getpagesize())
 }
@@ -100,8 +100,8 @@ func (d *Disk) open(o Options) error {
 	return nil
 }
 
-// checkFoundingUnchanged makes sure that the founding record is still the one that was read before the directory was
-// locked. A conversion may have changed it in between.
+// checkFoundingUnchanged verifies that node.json has not changed since it was read, which happened
+// before the directory was locked. A conversion may have run in between.
 func checkFoundingUnchanged(dir string, f Founding) error {
 	now, err := ReadFounding(dir)
 	if err == nil && now != f {
@@ -110,9 +110,9 @@ func checkFoundingUnchanged(dir string, f Founding) error {
 	return err
 }
 
-// removeStaleLog removes old entries that raft would have removed if the node had not ended before: when a snapshot
-// from another node is installed, it replaces the log before it. Some of those entries may never have been committed,
-// and the log could not go on after the snapshot without a gap.
+// removeStaleLog removes the entries that an installed snapshot replaced, in case the node crashed
+// before raft removed them. Some of them may never have been committed, and the log could not continue
+// after the snapshot without a gap.
 func removeStaleLog(log raft.LogStore, snapshots raft.SnapshotStore) error {
 	metas, err := snapshots.List()
 	if err != nil || len(metas) == 0 {
@@ -135,7 +135,7 @@ func removeStaleLog(log raft.LogStore, snapshots raft.SnapshotStore) error {
 	case err != nil || entry.Term == snapshot.Term:
 		return err
 	}
-	return log.DeleteRange(first, last) // the log has another history than the snapshot, so all of it goes
+	return log.DeleteRange(first, last) // the log conflicts with the snapshot
 }
 
 // Size returns the size of the files with the log, term and vote, or -1 if it cannot be read.

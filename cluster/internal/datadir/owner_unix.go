@@ -12,8 +12,9 @@ import (
 	"syscall"
 )
 
-// explainPermission adds to an error whose the directory is, or a file in it, if that is why this process may not use
-// it. It happens to those who mount a directory into a container, where nobody sees the users of the host.
+// explainPermission extends a permission error with the owner of the directory or file, if that is
+// another user. This is common when a directory is mounted into a container, where the host's users are
+// not visible.
 func explainPermission(dir string, err error) error {
 	if !errors.Is(err, fs.ErrPermission) {
 		return err
@@ -22,7 +23,7 @@ func explainPermission(dir string, err error) error {
 	if at := (*fs.PathError)(nil); errors.As(err, &at) {
 		path = at.Path
 	}
-	for ; ; path = filepath.Dir(path) { // up to what is there and somebody else's
+	for ; ; path = filepath.Dir(path) { // find the nearest existing path that another user owns
 		info, statErr := os.Stat(path)
 		if statErr == nil && int(info.Sys().(*syscall.Stat_t).Uid) != self {
 			owner := info.Sys().(*syscall.Stat_t).Uid

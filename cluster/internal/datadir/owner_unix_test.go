@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Whoever may not use a directory is told whose it is, and how to mend that.
+// A permission error names the directory's owner and the fix.
 func TestPermissionIsExplained(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

@@ -17,8 +17,8 @@ import (
 	"github.com/semanode/sema/fsm"
 )
 
-// RestoreOptions describe the node that a backup is restored to: one founding member of a new cluster. Everything
-// except NodeID, Dir and LogStore must be the same for all founding members.
+// RestoreOptions describes the node that a backup is restored to, which is an initial member of a new
+// cluster. All fields except NodeID, Dir and LogStore must be the same for all initial members.
 type RestoreOptions struct {
 	NodeID      string
 	Dir         string // must be empty or not exist
@@ -28,8 +28,8 @@ type RestoreOptions struct {
 	// Generation is the first part of all tokens of the new cluster. Zero: [fsm.NextGeneration] after the last token
 	// of the backup.
 	Generation   uint64
-	DropHolds    bool     // leaves out all holds, and the lines for them
-	DropPrefixes []string // leaves out the holds on names that start with any of these
+	DropHolds    bool     // drops all locks and their queues
+	DropPrefixes []string // drops the locks whose names have one of these prefixes
 }
 
 // Restored is the result of [Restore].
@@ -38,14 +38,14 @@ type Restored struct {
 	Founding   Founding
 	Generation uint64
 	LastToken  uint64 // all tokens of the new cluster are higher
-	Holds      int    // how many the new cluster begins with
-	Dropped    int    // how many holds of the backup were left out
+	Holds      int    // number of holds that the new cluster starts with
+	Dropped    int    // number of holds that were dropped
 }
 
-// Restore turns a backup into the directory of one node of a new cluster. While it runs, nobody else can restore into
-// the directory, and no node starts in it. The whole backup is read and verified before anything is written, except
-// for the mark that keeps others out. After an error nothing that this call has made is left behind. If the process
-// is killed, the next call removes what is left.
+// Restore creates the directory of one node of a new cluster from a backup. While it runs, a marker
+// file keeps nodes and other restores out of the directory. Nothing else is written until the whole
+// backup has been verified. On error, Restore removes everything that it created. If the process is
+// killed, the next call cleans up.
 func Restore(ctx context.Context, o RestoreOptions, from io.Reader) (restored Restored, err error) {
 	lock, err := lockForRestore(o.Dir)
 	if err != nil {
@@ -93,7 +93,7 @@ func minimalPrefixes(prefixes []string) (minimal []string) {
 	return minimal
 }
 
-// contextReader is a reader that fails once ctx has ended.
+// contextReader is a reader that fails once ctx is canceled.
 type contextReader struct {
 	ctx  context.Context
 	from io.Reader
@@ -107,7 +107,7 @@ func (r contextReader) Read(p []byte) (int, error) {
 	return r.from.Read(p)
 }
 
-// restoration is a restore under way.
+// restoration is a restore in progress.
 type restoration struct {
 	options  RestoreOptions
 	summary  backup.Summary
@@ -115,8 +115,8 @@ type restoration struct {
 	founding Founding
 }
 
-// newFounding returns the founding record of the new cluster. Everything that decides the cluster's first state
-// becomes part of its identity.
+// newFounding returns the record of the new cluster. Everything that affects the cluster's initial
+// state becomes part of its identity.
 func (r *restoration) newFounding() (Founding, error) {
 	o := r.options
 	f, err := NewFounding(Owner{NodeID: o.NodeID, ClusterName: *o.ClusterName, Peers: o.Peers})
@@ -135,7 +135,7 @@ func (r *restoration) newFounding() (Founding, error) {
 	return f.WithClusterID(), nil
 }
 
-// write fills the directory. The founding record comes last, because without it no node uses the directory.
+// write fills the directory. It writes node.json last, because no node uses the directory without it.
 func (r *restoration) write(ctx context.Context, lock *restoreLock) error {
 	if err := r.writeLog(); err != nil {
 		return err
@@ -188,7 +188,7 @@ func (r *restoration) writeSnapshot() error {
 	if err != nil {
 		return err
 	}
-	_, encodes := raft.NewInmemTransport("") // only used by raft to write addresses in an older form, too
+	_, encodes := raft.NewInmemTransport("") // raft needs a transport only to encode the addresses in a legacy field
 	sink, err := store.Create(raft.SnapshotVersionMax, r.index(), r.term(), members, r.index(), encodes)
 	if err != nil {
 		return err

@@ -12,27 +12,28 @@ import (
 	"github.com/semanode/sema/internal/network/nodesocket"
 )
 
-// restoreMark is a file that marks a directory into which a backup is being restored, and is locked while that goes
-// on. A restore makes this file first, then everything else, the founding record last, and then removes the mark.
+// restoreMark is the marker file of a restore in progress, which keeps it locked. A restore creates the
+// marker first and node.json last, and then removes the marker.
 //
-// A node and a restore that begin at the same time always notice each other: the node claims the directory before it
-// looks for the mark, and the restore makes the mark before it looks for a claim.
+// A node and a restore that start at the same time always detect each other: the node claims the
+// directory before it checks for the marker, and the restore creates the marker before it checks for a
+// claim.
 const restoreMark = "restoring"
 
-// restoreLock is a restore's lock on its directory. As long as it is held, everything in the directory was made by
-// this restore, except perhaps for a founding record of a node that was started there.
+// restoreLock is a restore's lock on its directory. While it is held, this restore created everything
+// in the directory, except possibly the node.json of a node that was started there.
 type restoreLock struct {
 	dir            string
 	file           *os.File
-	madeDirectory  bool               // this restore has made the directory
-	ownIncarnation member.Incarnation // the incarnation in the founding record that this restore wrote, if it has
-	markRemoved    bool               // the mark was removed, so a node may use the directory by now
+	madeDirectory  bool               // this restore created the directory
+	ownIncarnation member.Incarnation // from the node.json that this restore wrote, if any
+	markRemoved    bool               // a node may already be using the directory
 }
 
 // lockForRestore locks a directory that is empty or does not exist. It removes what is left of a restore that was
 // killed.
 func lockForRestore(dir string) (l *restoreLock, err error) {
-	if err := checkEmptyForRestore(dir); err != nil { // before anything is made in it
+	if err := checkEmptyForRestore(dir); err != nil { // before creating anything in it
 		return nil, err
 	}
 	l = &restoreLock{dir: dir, madeDirectory: !exists(dir)}
@@ -59,7 +60,7 @@ func lockForRestore(dir string) (l *restoreLock, err error) {
 	return l, checkHoldsOnly(dir, restoreMark)
 }
 
-// lockMark makes the mark, or finds the one of a restore that was killed, and locks it.
+// lockMark creates the marker, or opens the one that a killed restore left, and locks it.
 func (l *restoreLock) lockMark() (found bool, err error) {
 	path := filepath.Join(l.dir, restoreMark)
 	if l.file, err = os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600); errors.Is(err, fs.ErrExist) {
@@ -69,7 +70,7 @@ func (l *restoreLock) lockMark() (found bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if lockFile(l.file) != nil || !isSameFile(l.file, path) { // the other restore may have ended, and removed the file that was just opened
+	if lockFile(l.file) != nil || !isSameFile(l.file, path) { // the other restore may have just finished and removed the file
 		return false, errors.Join(fmt.Errorf("another backup is being restored into %s", l.dir), l.file.Close())
 	}
 	return found, nil
@@ -84,7 +85,7 @@ func (l *restoreLock) release() error {
 	return errors.Join(syncDirectory(l.dir), l.file.Close())
 }
 
-// abandon removes what the restore has made, and nothing else.
+// abandon removes what the restore created, and nothing else.
 func (l *restoreLock) abandon() error {
 	if l.markRemoved {
 		return nil
@@ -96,7 +97,7 @@ func (l *restoreLock) abandon() error {
 	return errors.Join(append(errs, l.clear(), l.removeMark())...)
 }
 
-// clear removes everything that a restore has written, except for the mark and the founding record.
+// clear removes everything that a restore wrote, except for the marker and node.json.
 func (l *restoreLock) clear() error {
 	var errs []error
 	for _, name := range []string{boltFile, walDir, snapshotDir} {
@@ -104,18 +105,18 @@ func (l *restoreLock) clear() error {
 	}
 	entries, err := os.ReadDir(l.dir)
 	for _, entry := range entries {
-		if strings.HasPrefix(entry.Name(), FoundingFile+".") { // a founding record that was not published
+		if strings.HasPrefix(entry.Name(), FoundingFile+".") { // a temporary file of publish
 			errs = append(errs, os.Remove(filepath.Join(l.dir, entry.Name())))
 		}
 	}
 	return errors.Join(append(errs, err)...)
 }
 
-// removeMark removes the mark, and also the directory if this restore has made it.
+// removeMark removes the marker, and the directory if this restore created it.
 func (l *restoreLock) removeMark() error {
 	err := errors.Join(os.Remove(filepath.Join(l.dir, restoreMark)), syncDirectory(l.dir), l.file.Close())
 	if l.madeDirectory {
-		_ = os.Remove(l.dir) // fails if somebody has put something into it
+		_ = os.Remove(l.dir) // fails if the directory is not empty
 	}
 	return err
 }
@@ -133,8 +134,8 @@ func checkEmptyForRestore(dir string) error {
 	return err
 }
 
-// checkHoldsOnly refuses a directory that has anything but these files, the lost+found of a file system, and the socket
-// of a node that was killed.
+// checkContainsOnly returns an error if a directory contains anything but the given files, lost+found,
+// and the socket of a killed node.
 func checkHoldsOnly(dir string, files ...string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -149,9 +150,9 @@ func checkHoldsOnly(dir string, files ...string) error {
 	return nil
 }
 
-// endRestore is called by the node that has claimed the directory. It refuses a directory into which a backup is
-// being restored, or was restored only in part. If the restore was complete, or the node has run since, the mark is
-// only a leftover, and is removed.
+// endRestore is called by the node that has claimed the directory. It returns an error if a restore is
+// in progress or was interrupted. If the restore completed, or the node has run since, it removes the
+// leftover marker.
 func endRestore(dir string, founding Founding) (err error) {
 	path := filepath.Join(dir, restoreMark)
 	mark, err := os.OpenFile(path, os.O_RDWR, 0)

@@ -29,7 +29,7 @@ func restoreEmpty(t *testing.T) Options {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, nodesocket.Name), nil, 0o600); err != nil { // a node that was killed before it had a cluster leaves that
+	if err := os.WriteFile(filepath.Join(dir, nodesocket.Name), nil, 0o600); err != nil { // left by a node that was killed before it joined a cluster
 		t.Fatal(err)
 	}
 	r, err := Restore(t.Context(), RestoreOptions{NodeID: "n1", Dir: dir, Peers: []member.Peer{{ID: "n1", Addr: "127.0.0.1:7373"}}}, &file)

@@ -14,8 +14,8 @@ import (
 // Where raft keeps snapshots, each in a directory of its own.
 const (
 	snapshotDir      = "snapshots"
-	snapshotMeta     = "meta.json" // the description of a snapshot
-	unfinishedSuffix = ".tmp"      // ends the directory's name while the snapshot is being written
+	snapshotMeta     = "meta.json" // metadata of a snapshot
+	unfinishedSuffix = ".tmp"      // suffix of the directory while the snapshot is being written
 
 	retainedSnapshots = 2
 )
@@ -24,8 +24,8 @@ func snapshotStore(dir string, log hclog.Logger) (*raft.FileSnapshotStore, error
 	return raft.NewFileSnapshotStoreWithLogger(dir, retainedSnapshots, log)
 }
 
-// openSnapshots opens the snapshots. It first removes unfinished ones and, if the disk is short of room, all but the
-// newest. covered is the index up to which the newest one goes.
+// openSnapshots opens the snapshot store and returns the last index that the newest snapshot covers. It
+// first removes unfinished snapshots and, if disk space is short, all but the newest.
 func openSnapshots(o Options) (snapshots *raft.FileSnapshotStore, covered uint64, err error) {
 	snapshots, err = snapshotStore(o.Dir, o.Logger.Named("raft"))
 	if err == nil {
@@ -65,9 +65,9 @@ func KeepNewestSnapshot(dir string, snapshots raft.SnapshotStore) error {
 	return errors.Join(errors.Join(errs...), syncDirectory(filepath.Join(dir, snapshotDir)))
 }
 
-// restrictPermissions makes the data directory and its snapshots readable for their owner only. Raft makes snapshots
-// that everybody may read. A directory that belongs to another user stays as it is: its owner has decided who may
-// read it.
+// restrictPermissions makes the data directory and its snapshots accessible only to their owner,
+// because raft creates world-readable snapshots. A directory that belongs to another user is left
+// unchanged.
 func restrictPermissions(dir string) error {
 	for _, path := range []string{filepath.Join(dir, snapshotDir), dir} {
 		info, err := os.Stat(path)
@@ -83,8 +83,9 @@ func restrictPermissions(dir string) error {
 	return nil
 }
 
-// removeUnfinished removes snapshots that the node was writing or removing when it ended, which raft would ignore and
-// keep for ever. It also syncs the directory. Otherwise a power cut could bring back snapshots that raft has removed.
+// removeUnfinished removes snapshots that were partly written or partly removed, which raft would
+// ignore and keep forever. It also syncs the directory, so that a power failure cannot bring back
+// snapshots that raft removed.
 func removeUnfinished(dir string, snapshots *raft.FileSnapshotStore) error {
 	entries, err := os.ReadDir(filepath.Join(dir, snapshotDir))
 	for _, entry := range entries {

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Reading is a log that was read from disk and cannot be changed.
+// ReadOnlyLog is a verified, read-only view of a log on disk.
 type Reading struct {
 	dir     string
 	table   contents
@@ -16,8 +16,8 @@ type Reading struct {
 	codec   codec
 }
 
-// Check reads the whole log and verifies every checksum. It changes nothing. The remains of a torn
-// append are no error, see [scan.torn]; [Open] removes them. Any other error names the file.
+// Check reads the whole log and verifies every checksum, without modifying anything. A torn append is
+// not an error, and [Open] removes it; see [scan.torn]. Errors about a segment name its file.
 func Check(dir string, store Store) (*Reading, error) {
 	table, err := readTable(store)
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/semanode/sema/cluster/internal/disklog"
 )
 
-// TestDamage changes one byte of a log, or zeros a sector. If the log was closed, opening it fails
-// with an error that names the file; entries never disappear silently. If the process was killed,
-// the last append may be lost to a zeroed sector, which looks like a torn write, and the one before
-// it if its end is in that sector. Nothing else may be lost.
+// The test flips one bit of a log, or zeroes one sector. If the log was closed, opening it must fail
+// with an error that names the file. If the process was killed, a zeroed sector looks like a torn
+// write. It may then cost the last append, and the previous one if that ends in the same sector, but
+// nothing else.
 func TestDamage(t *testing.T) {
 	t.Parallel()
 	const appendSize = 1700 // at most
@@ -67,7 +67,7 @@ func TestDamage(t *testing.T) {
 	expectEntries(t, check(t, killed), want)
 }
 
-// TestMissing removes a segment that the table lists, and the table itself.
+// The test removes or replaces each segment, and damages or removes the table.
 func TestMissing(t *testing.T) {
 	t.Parallel()
 	d := newDisk(t)

@@ -12,8 +12,8 @@ import (
 	"github.com/semanode/sema/internal/failpoint"
 )
 
-// slack is how much longer a file is than the bytes that fill its segment, at most. The append that
-// passes the limit and the index behind it need that room.
+// slack is the maximum by which a file is longer than its segment's size limit. The extra space holds
+// the append that crosses the limit, and the index after it.
 const slack = 1 << 20
 
 // makeZeros creates or replaces a file with zeros, and syncs it. It calls pause between two pieces.
@@ -73,8 +73,8 @@ func (files) ListDir(dir string) ([]string, error) {
 	return names, err
 }
 
-// Create opens a segment that is new to raft-wal. The file exists already, see [table.CommitState].
-// raft-wal also calls this for a missing segment, and then it fails.
+// Create opens a segment that is new to raft-wal. The file already exists; see [table.CommitState].
+// raft-wal also calls Create for a missing segment, which then fails.
 func (fs files) Create(dir, name string, _ uint64) (types.WritableFile, error) {
 	return fs.open(filepath.Join(dir, name))
 }
@@ -102,7 +102,7 @@ func (fs files) OpenWriter(dir, name string) (types.WritableFile, error) {
 type file struct {
 	*os.File
 	length  int64  // of the file; zeros follow the data
-	prepare func() // called when half of it is full; nil if it was called
+	prepare func() // called once, when the file is half full
 }
 
 func (fs files) open(path string) (types.WritableFile, error) {

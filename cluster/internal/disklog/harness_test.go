@@ -21,7 +21,6 @@ import (
 	"github.com/semanode/sema/cluster/internal/disklog"
 )
 
-// runs is how often each random test is repeated, and seed makes it reproducible.
 var (
 	runs = flag.Int("runs", 20, "how often each test that tries at random does so")
 	seed = flag.Uint64("seed", uint64(time.Now().UnixNano()), "of what is random")
@@ -36,12 +35,12 @@ func chance(t testing.TB) *rand.Rand {
 // segmentSize is small: a few appends fill a segment.
 const segmentSize = 64 << 10
 
-// disk is a log's directory, and its keys in raft.db.
+// disk is a log's directory together with an in-memory [disklog.Store].
 type disk struct {
 	dir  string
 	mu   sync.Mutex // guards what follows
 	keys map[string][]byte
-	fail error // of every Set
+	fail error // returned by Set
 }
 
 func newDisk(t testing.TB) *disk {
@@ -67,7 +66,7 @@ func (d *disk) Set(key, value []byte) error {
 	return nil
 }
 
-// image returns a copy of the disk as a power cut would leave it now. Nothing may be being written.
+// image returns a copy of the disk as a power failure would leave it now. No write may be in progress.
 func (d *disk) image(t testing.TB) *disk {
 	t.Helper()
 	to := newDisk(t)

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// TestLibraryAlone shows what hashicorp/raft-wal does without the checks of this package. If a case
-// fails, the library has been improved, and a check may be removed here.
+// The test demonstrates the raft-wal problems that this package works around. If a case fails, the
+// library has been fixed, and the workaround can be removed.
 func TestLibraryAlone(t *testing.T) {
 	t.Parallel()
 	for name, found := range map[string]func(*testing.T){
@@ -75,7 +75,7 @@ func hasLast(t *testing.T, w *wal.WAL, want uint64) {
 	}
 }
 
-// failingMeta stores nothing.
+// failingMeta is a metadata store whose writes fail on demand.
 type failingMeta struct {
 	*metadb.BoltMetaDB
 	deaf bool

@@ -14,16 +14,16 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// DefaultSegmentSize is how many bytes fill a segment. A new node uses one segment of disk space,
-// and after a snapshot there is at most one segment more than the log needs.
+// DefaultSegmentSize is the default size limit of a segment, in bytes. A new node uses one segment of
+// disk space, and after a snapshot there is at most one segment more than the log needs.
 const DefaultSegmentSize = 16 << 20
 
-// Options are the options of [Open].
+// Options configures [Open].
 type Options struct {
 	Dir         string       // only for segments; created if it is missing
 	Store       Store        // has the table of segments; Open creates the table if there is none
 	SegmentSize uint32       // of new segments; DefaultSegmentSize if zero
-	Covered     uint64       // a snapshot has the entries up to this one, so they may be removed if space is short; 0: none
+	Covered     uint64       // last index covered by a snapshot, or 0; entries up to it may be removed if space is short
 	Logger      hclog.Logger // nil: nothing is logged
 }
 
@@ -98,8 +98,8 @@ func makeDir(dir string) error {
 	return syncDir(filepath.Dir(dir))
 }
 
-// filer tells raft-wal the codec and the size of each segment: raft-wal does not store the former,
-// and the latter may differ.
+// filer supplies the codec and size of each segment. raft-wal does not store the codec, and assumes
+// that all segments have the same size.
 type filer struct {
 	*segment.Filer
 	table *table
@@ -182,8 +182,8 @@ func (l *Log) DeleteRange(from, to uint64) error {
 	return l.withCause(l.wal.DeleteRange(from, to))
 }
 
-// withCause returns the reason behind err, if there is one. If raft-wal could not create the next
-// segment, it only says that the last one is full.
+// withCause returns the underlying cause of err, if there is one. When raft-wal cannot create the next
+// segment, it reports only that the last one is sealed.
 func (l *Log) withCause(err error) error {
 	if err == nil {
 		return nil

@@ -15,8 +15,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/disklog"
 )
 
-// TestAgainstModel does at random what raft does with its log, with restarts and kills, and
-// compares the log with a list.
+// The test performs random log operations, restarts and kills, and compares the log with a slice.
 func TestAgainstModel(t *testing.T) {
 	checks := flag.Lookup("rapid.checks").Value
 	defer func(before string) { _ = checks.Set(before) }(checks.String()) // cannot fail: it was the value before
@@ -84,7 +83,7 @@ func TestAgainstModel(t *testing.T) {
 	})
 }
 
-// TestEveryFieldIsStored fails if a new version of raft adds a field to its entries.
+// The test fails if a new version of raft adds a field to its entries.
 func TestEveryFieldIsStored(t *testing.T) {
 	t.Parallel()
 	want := *entry(1, 2, 3)
@@ -104,7 +103,7 @@ func TestEveryFieldIsStored(t *testing.T) {
 	}
 }
 
-// TestReadDuringDelete reads entries while they are removed. Each is read whole or not found.
+// An entry that is read while it is being removed is either complete or not found.
 func TestReadDuringDelete(t *testing.T) {
 	t.Parallel()
 	d := newDisk(t)
@@ -155,7 +154,6 @@ func TestUnsupportedOperations(t *testing.T) {
 	expectEntries(t, l, batch(0, 1, 10, 100))
 }
 
-// A closed log returns an error that says so.
 func TestClosed(t *testing.T) {
 	t.Parallel()
 	d := newDisk(t)
@@ -174,8 +172,8 @@ func TestClosed(t *testing.T) {
 	}
 }
 
-// If the next segment cannot be created, the error has the reason. Once that is gone, the log works
-// again.
+// If the next segment cannot be created, the error includes the cause. The log works again after a
+// restart.
 func TestNextSegmentCannotBeMade(t *testing.T) {
 	t.Parallel()
 	d := newDisk(t)

@@ -15,10 +15,10 @@ const preallocatedName = "next"
 // meanwhile.
 type preallocation struct {
 	path  string
-	limit uint32        // how many bytes are to fill it
-	hurry chan struct{} // closed when somebody waits for the file, so that there are no more pauses
+	limit uint32        // size limit of the segment
+	hurry chan struct{} // closed when the file is needed, to skip the pauses
 	stop  chan struct{} // closed when the file is not needed any more
-	made  chan struct{} // closed at the end; err is set then
+	made  chan struct{} // closed when err is set
 	err   error
 }
 

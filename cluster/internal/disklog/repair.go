@@ -61,9 +61,9 @@ func (t *table) removeCovered(upto uint64) error {
 	return t.removeUnlisted()
 }
 
-// makeDurable overwrites everything behind the last complete append with zeros, so that it can
-// never be taken for a part of the log. It also writes that append again and syncs it, because a
-// process that was killed before its sync may have left it in the machine's memory only.
+// makeDurable zeroes everything after the last complete append, so that it can never be mistaken for
+// log data. It also rewrites and syncs that append, which may exist only in the page cache if the
+// process was killed before its sync.
 func (s *scan) makeDurable() error {
 	f, err := os.OpenFile(s.path, os.O_WRONLY, 0)
 	if err != nil {
@@ -76,8 +76,8 @@ func (s *scan) makeDurable() error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// next returns the table with the last segment marked as full and followed by a new one, as
-// raft-wal would have written it without the crash.
+// sealAndExtend returns the table with the last segment sealed and followed by a new one, as raft-wal
+// would have written it without the crash.
 func next(have contents, full *scan, limit uint32) types.PersistentState {
 	now := time.Now()
 	segments := append([]types.SegmentInfo(nil), have.Segments...)

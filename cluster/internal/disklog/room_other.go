@@ -2,5 +2,5 @@
 
 package disklog
 
-// Room returns 0, as this system has no way to ask.
+// Room returns zeros, because free space cannot be queried on this system.
 func Room(string) (free, size uint64) { return 0, 0 }

@@ -30,10 +30,10 @@ type scan struct {
 	info    types.SegmentInfo
 	data    []byte
 	offsets []uint32 // of the frames of entries, in order
-	index   uint64   // offset of the index behind the last append; 0 if the segment is not full
+	index   uint64   // offset of the index after the last append; 0 if the segment is not full
 	begin   int      // start of the last complete append
 	end     int      // end of that append
-	// stop is where reading the frames behind end had to stop, because of reason.
+	// stop is the offset after end at which reading frames stopped, and reason is why.
 	stop   int
 	reason error
 }
@@ -165,7 +165,7 @@ func (s *scan) checkSealed() error {
 	return nil
 }
 
-// writtenUpTo returns the end of the data behind the last complete append.
+// writtenUpTo returns the end of the nonzero data after the last complete append.
 func (s *scan) writtenUpTo() int {
 	n := len(s.data)
 	for n-len(zeros) > s.end && allZero(s.data[n-len(zeros):n]) {

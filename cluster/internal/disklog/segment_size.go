@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// Segments are smaller on a disk that is small or nearly full. So the log can go on, and there is
-// space for a snapshot, after which the log can be truncated.
+// Segments are smaller on a small or nearly full disk. That lets the log keep growing and leaves space
+// for a snapshot, after which the log can be truncated.
 
-// smallestSegment is the minimum of bytes that fill a segment, unless Options ask for less.
+// smallestSegment is the minimum segment size, unless Options sets a smaller one.
 const smallestSegment = 64 << 10
 
 // fileLength returns the length of the file for a segment of this size.
@@ -52,8 +52,8 @@ func (t *table) diskSpace() (free, size uint64) {
 	return Room(t.dir)
 }
 
-// makeSegment creates the file of a segment, fills it with zeros and syncs it and its name. It
-// returns the segment's size. If others use up the space meanwhile, it tries a smaller one.
+// makeSegment creates a segment's file, fills it with zeros, and syncs it and its directory. It returns
+// the segment's size. If the disk fills up meanwhile, it tries a smaller size.
 func (t *table) makeSegment(name string, limit uint32) (uint32, error) {
 	path := filepath.Join(t.dir, name)
 	made, err := t.next.renameTo(path)
@@ -80,9 +80,8 @@ func (t *table) makeSegment(name string, limit uint32) (uint32, error) {
 	return limit, syncDir(t.dir)
 }
 
-// The reserve is a small segment that is created in advance. A log that ended because its disk was
-// full can use it to open again while the disk is still full. Then holds can be released, for
-// example.
+// The reserve is a small segment that is created in advance. It lets a log that failed on a full disk
+// open again while the disk is still full, so that locks can be released, for example.
 const (
 	reserveName  = "reserve"
 	reserveLimit = 256 << 10
@@ -126,8 +125,8 @@ func isFull(err error) bool {
 	return (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) && !errors.Is(err, errNotSynced)
 }
 
-// limit returns the size of an existing segment, which may be smaller than raft-wal assumes. mu is
-// held.
+// limit returns the size of an existing segment, which may be smaller than raft-wal assumes. The caller
+// must hold mu.
 func (t *table) limit(info types.SegmentInfo) uint32 {
 	for _, have := range t.have.Segments {
 		if have.ID == info.ID {

@@ -10,8 +10,7 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 )
 
-// If there is less room on the disk, new segments are smaller. They keep their size when the log is
-// opened again.
+// New segments are smaller when free space is short, and keep their size when the log is reopened.
 func TestSmallerSegments(t *testing.T) {
 	const size, free = 4 << 20, 2 << 20
 	dir, store := filepath.Join(t.TempDir(), "wal"), keys{}
@@ -72,8 +71,7 @@ func TestSmallerSegments(t *testing.T) {
 	}
 }
 
-// If there is no room for the next segment, entries that a snapshot covers may be removed. Later
-// ones stay.
+// Segments that a snapshot covers can be removed to free space. Later ones remain.
 func TestForgotten(t *testing.T) {
 	dir, store := filepath.Join(t.TempDir(), "wal"), keys{}
 	l, err := Open(Options{Dir: dir, Store: store, SegmentSize: 1 << 20})
@@ -112,7 +110,7 @@ func TestForgotten(t *testing.T) {
 	}
 }
 
-// A log that ended because its disk was full can be opened once, although the disk is still full.
+// A log that failed on a full disk can be reopened once while the disk is still full.
 func TestReserve(t *testing.T) {
 	dir, store := filepath.Join(t.TempDir(), "wal"), keys{}
 	l, err := Open(Options{Dir: dir, Store: store, SegmentSize: 1 << 20})

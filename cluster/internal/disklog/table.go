@@ -33,8 +33,8 @@ var (
 type contents struct {
 	Format        int
 	NextSegmentID uint64
-	// Floor is an index that the log has certainly reached. If the log ends before it, entries were
-	// lost. 0 if none is known.
+	// Floor is an index that the log is known to have reached, or 0. If the log ends before it, entries
+	// were lost.
 	Floor    uint64
 	Segments []types.SegmentInfo
 }
@@ -83,7 +83,7 @@ type table struct {
 
 	opening bool // while the log is opened
 
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	have contents
 	err  error // why the log cannot be used any more
 	next *preallocation
@@ -171,8 +171,8 @@ func (t *table) failure() error {
 	return t.err
 }
 
-// errNotHere is returned for values that raft-wal could store beside its table. Raft's term and
-// vote are stored elsewhere.
+// errNotHere is returned by the stable store methods that raft-wal requires. Raft's term and vote are
+// stored elsewhere.
 var errNotHere = errors.New("term and vote are not stored in the WAL")
 
 // GetStable implements [types.MetaStore].

@@ -48,7 +48,7 @@ func (s *scan) torn() (bool, error) {
 
 func sectorEnd(at int) int { return at - at%sectorLen + sectorLen }
 
-// wholeBehind returns the offset of a complete append that follows an incomplete one, or 0.
+// findLaterAppend returns the offset of a complete append that follows an incomplete one, or 0.
 func (s *scan) wholeBehind(end int) int {
 	for at := s.end; at+frameLen <= end; at += frameLen {
 		if s.data[at] == commitFrame && s.wholeFrom(at+frameLen) {

@@ -15,8 +15,8 @@ import (
 
 const sector = 512
 
-// tornWrite returns a file as a power cut may leave it between two states: of the sectors that differ,
-// some are new.
+// tornWrite returns a file as a power failure during a write may leave it: each sector is either old or
+// new.
 func tornWrite(r *rand.Rand, before, after []byte) []byte {
 	torn := append([]byte(nil), before...)
 	torn = append(torn, after[len(before):]...)
@@ -29,9 +29,8 @@ func tornWrite(r *rand.Rand, before, after []byte) []byte {
 	return torn
 }
 
-// TestPowerCuts cuts the power in the middle of an append, again and again on the same log. What
-// was acknowledged stays, the append is there completely or not at all, and the log can be used
-// afterwards.
+// The test repeatedly simulates a power failure during an append. Acknowledged entries must survive,
+// the append must be atomic, and the log must remain usable.
 func TestPowerCuts(t *testing.T) {
 	t.Parallel()
 	r := chance(t)
@@ -121,9 +120,9 @@ func TestCutBetweenSegments(t *testing.T) {
 	}
 }
 
-// TestTruncatedSegment truncates the last segment of a closed log at every 8th byte. Opening the
-// log must fail, since acknowledged entries are missing. A power cut cannot explain that: the file
-// had its full length before anything was written.
+// The test truncates the last segment of a closed log at many offsets. Opening the log must fail,
+// because acknowledged entries are missing. A power failure cannot cause this, because the file had its
+// full length before anything was written.
 func TestTruncatedSegment(t *testing.T) {
 	t.Parallel()
 	d := newDisk(t)
@@ -145,7 +144,7 @@ func TestTruncatedSegment(t *testing.T) {
 	expectEntries(t, check(t, d), batch(0, 1, 10, 100))
 }
 
-// Data behind the last entry that no append can have written is damage.
+// Data after the last entry that no append can have written is damage.
 func TestGarbageBehind(t *testing.T) {
 	t.Parallel()
 	r := chance(t)
@@ -169,8 +168,8 @@ func TestGarbageBehind(t *testing.T) {
 	}
 }
 
-// expectRefused fails the test unless the log is refused with an error that names the file. It must
-// be the last segment, as opening a log reads no other.
+// expectRefused fails the test unless Check rejects the log with an error that names the file. For the
+// last segment, which is the only one that Open reads, Open must fail too.
 func expectRefused(t *testing.T, d *disk, path, want string) {
 	t.Helper()
 	_, err := disklog.Check(d.dir, d)

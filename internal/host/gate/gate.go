@@ -1,10 +1,10 @@
-// Package gate pauses a simulated machine, as SIGSTOP stops a process: the machine's goroutines run
-// on until they next use the network, the disk, the clock or the log, and wait there.
+// Package gate pauses a simulated machine, as SIGSTOP pauses a process. The machine's goroutines keep
+// running until they next use the network, disk, clock or log, and block there.
 package gate
 
 import "sync/atomic"
 
-// Gate is open or shut. The zero value is open. Safe for use by many goroutines.
+// Gate is either open or shut. The zero value is open. It is safe for concurrent use.
 type Gate struct {
 	shut   atomic.Pointer[chan struct{}]
 	waited atomic.Int64
@@ -16,7 +16,7 @@ func (g *Gate) Shut() {
 	g.shut.CompareAndSwap(nil, &reopened)
 }
 
-// Open lets everyone pass.
+// Open unblocks all calls to Pass.
 func (g *Gate) Open() {
 	if reopened := g.shut.Swap(nil); reopened != nil {
 		close(*reopened)

@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/internal/host/memdisk"
 )
 
-// writes are all operations that write and sync, with what is lost if a cut comes in between.
+// writes lists all operations that write and sync, with what a cut before the sync loses.
 var writes = []struct {
 	name string
 	op   func(host.Disk, raft.SnapshotSink) error
@@ -239,8 +239,8 @@ func operations(d host.Disk, sink raft.SnapshotSink, r io.ReadCloser, id string)
 	}
 }
 
-// When a process ends, its unsynced writes stay in the machine's memory, and a power cut can still
-// take them.
+// A process's unsynced writes remain in the page cache after it exits, where a power failure can still
+// discard them.
 func TestCutAfterClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var disk memdisk.Disk

@@ -14,21 +14,20 @@ import (
 var (
 	// ErrCut is what every operation on a handle returns once the handle was cut.
 	ErrCut = errors.New("disk was cut off")
-	// ErrInUse means that the disk has a live handle: close it, or cut it off.
+	// ErrInUse means that the disk already has a live handle, which must be closed or cut first.
 	ErrInUse = errors.New("disk is in use")
 )
 
-// Disk is what is on a machine's disk, and the faults it has. The zero value is an
-// empty disk without faults. It is safe for concurrent use and must not be copied.
+// Disk holds the content of a simulated disk and its injected faults. The zero value is an empty disk
+// without faults. It is safe for concurrent use and must not be copied.
 //
-// A fault stays in force until it is taken back, also over cuts and new handles. A change applies
-// to the operations that reach that point from then on: an operation that already waits for a
-// latency goes on waiting for the old one.
+// A fault stays active until it is removed, even across cuts and new handles. Changes do not affect a
+// wait that has already begun: an operation that is waiting for a latency keeps the old value.
 type Disk struct {
 	// mu is never held while an operation waits. The hook of OnStore is called under it.
 	mu    sync.Mutex
 	mem   memory
-	live  *handle // nil while nobody has the disk open
+	live  *handle // nil while the disk is not open
 	stats Stats
 
 	write, sync phase
@@ -41,7 +40,7 @@ type Disk struct {
 	writeback   time.Duration
 }
 
-// Lost is what a power cut took: writes that were not synced.
+// Lost counts the unsynced writes that a power failure discarded.
 type Lost struct {
 	Entries   int // log entries, counted by index
 	Keys      int // keys of the stable store
@@ -51,16 +50,14 @@ type Lost struct {
 // armedCut is a cut that happens at the next StoreLogs.
 type armedCut struct {
 	keep bool
-	lost chan Lost // buffered, so that the cut need not wait for a reader
+	lost chan Lost // buffered, so that the cut does not wait for a reader
 }
 
-// Open returns a handle on the disk, with all that is on it. It returns ErrInUse
-// while another handle is live, that is, neither closed nor cut off. A handle is
-// safe for concurrent use; a snapshot's sink or reader is for one goroutine.
+// Open returns a handle to the disk. It returns ErrInUse while another handle is live, that is, neither
+// closed nor cut. A handle is safe for concurrent use, but a snapshot's sink or reader is not.
 //
-// After Close a handle's operations return [fs.ErrClosed], also those under way. What those had
-// written but not synced stays, as after the end of their process, and a later cut may still take
-// it.
+// After Close, a handle's operations return [fs.ErrClosed], including those in progress. Their unsynced
+// writes remain, as after a process exits, and a later cut may still discard them.
 func (d *Disk) Open() (host.Disk, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -71,13 +68,12 @@ func (d *Disk) Open() (host.Disk, error) {
 	return d.live, nil
 }
 
-// Wrap returns a handle that adds the disk's faults to inner, a real disk. A Disk serves either
-// Open or Wrap. If another handle is live, the operations of this one return ErrInUse.
+// Wrap returns a handle that injects the disk's faults into inner, a real disk. Use either Open or Wrap
+// on a Disk, not both. If another handle is live, this one's operations return ErrInUse.
 //
-// Cut and CutAtNextWrite end the handle, but lose nothing: inner finishes the writes that it was
-// asked for, and operations that are inside inner return only when inner does. ForgetSync has no
-// effect. Close of the handle, also of one that was cut off, waits for inner's operations and
-// closes inner, so close the handle before inner's files are opened again.
+// Cut and CutAtNextWrite end the handle but lose nothing: operations that have reached inner run to
+// completion. ForgetSync has no effect. Closing the handle, even after a cut, waits for those
+// operations and closes inner, so do that before reopening inner's files.
 func (d *Disk) Wrap(inner host.Disk) host.Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -90,11 +86,11 @@ func (d *Disk) Wrap(inner host.Disk) host.Disk {
 	return h
 }
 
-// Cut ends the live handle at once, as SIGKILL or a power cut does: every operation on it, also one
-// that is slow, stalled or paused, returns ErrCut. With keepUnsynced, what was written but not
-// synced stays and is durable from now on. Otherwise it is lost, and Cut returns how much that was.
-// Without a live handle, Cut does the same to what earlier handles have written. Afterwards Open
-// works again. An operation that had just synced may still return nil; its write is safe.
+// Cut ends the live handle immediately, as SIGKILL or a power failure does. All its operations return
+// ErrCut, including slow, stalled and paused ones. With keepUnsynced, unsynced writes become durable.
+// Otherwise they are discarded, and Cut returns their counts. Without a live handle, Cut does the same
+// to the writes of earlier handles. The disk can then be opened again. An operation that had just
+// synced may still return nil, and its write is durable.
 func (d *Disk) Cut(keepUnsynced bool) Lost {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -121,8 +117,7 @@ func (d *Disk) cutOff(keep bool) Lost {
 	return lost
 }
 
-// Wipe cuts the handle off and empties the disk, as if a new one had been put in its place. The
-// faults stay.
+// Wipe cuts the handle and empties the disk, as if it had been replaced. Faults remain active.
 func (d *Disk) Wipe() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -142,7 +137,7 @@ func (d *Disk) CutAtNextWrite(keepUnsynced bool) <-chan Lost {
 	return d.armed.lost
 }
 
-// Disarm takes back what CutAtNextWrite armed, and reports whether it was still armed.
+// Disarm cancels CutAtNextWrite and reports whether the cut was still armed.
 func (d *Disk) Disarm() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,38 +1,35 @@
-// Package memdisk is the disk of a simulated machine. A [Disk] outlives the node that uses it; each
-// run of a node works through a handle, which [Disk.Open] returns. Tests inject faults into the
-// disk while the node works.
+// Package memdisk is the disk of a simulated machine. A [Disk] outlives the node that uses it. Each run
+// of a node uses a handle from [Disk.Open]. Tests inject faults into the disk while the node runs.
 //
-// # The model
+// # Model
 //
-// A write goes to volatile memory first, as to the page cache, where every reader sees it at once.
-// A sync then makes everything that was written so far durable. Every operation that writes
-// (StoreLogs, DeleteRange, Set, SetUint64, Close of a snapshot's sink) returns after its sync:
+// A write first goes to volatile memory, like the page cache, where it is immediately visible to
+// readers. A sync then makes all earlier writes durable. Every write operation (StoreLogs, DeleteRange,
+// Set, SetUint64, and Close of a snapshot sink) returns after its sync:
 //
-//	gate → latency of the write → write → latency of the sync → sync → return
-//	       └ stall                        └ stall
+//	gate → write latency → stall → write → sync latency → stall → sync → return
 //
-// Operations that read, and Create and Write of a snapshot, pass the gate and the stall only. If a
-// cut comes between a write and its sync, [Disk.Cut] either keeps all unsynced writes or loses all
-// of them. They are kept when only the process was killed, or when the kernel had written its cache
-// back in time; they are lost when the power fails. What was kept counts as durable.
+// Reads, and Create and Write of a snapshot, pass only the gate and the stall. [Disk.Cut] either keeps
+// all unsynced writes or discards all of them. Keeping them simulates a killed process, or a kernel
+// that wrote its cache back in time, and makes them durable. Discarding them simulates a power failure.
 //
-// An operation is atomic, like a transaction of bbolt: after a cut, either all of it is there or
-// nothing. A snapshot exists once its sink was closed; an unfinished one is gone with its handle.
+// Operations are atomic, like bbolt transactions. A snapshot exists once its sink is closed, and an
+// unfinished one disappears with its handle.
 //
-// # What it does not model
+// # Limits of the model
 //
-// Torn or reordered writes (a cut never keeps just one of two unsynced writes), damaged data, reads
-// that fail or are slow, a full disk, and a queue: operations do not wait for each other, and a
-// sync takes the same time however much was written.
+// The package does not simulate torn or reordered writes (a cut never keeps only one of two unsynced
+// writes), corrupted data, failed or slow reads, limited capacity, or queueing. Operations do not wait
+// for each other, and a sync takes the same time regardless of how much was written.
 //
 // # Time
 //
-// Handles wait on channels and timers only, with no mutex held, and have no goroutines. So a Disk
-// works in the virtual time of testing/synctest as well as outside; for use in a bubble, create it
-// there. Without faults an operation costs a mutex and a copy.
+// Handles block only on channels and timers, with no mutex held, and start no goroutines. A Disk
+// therefore works both in real time and in a testing/synctest bubble, where it must also be created.
+// Without faults, an operation costs a mutex and a copy.
 //
 // # Real disks
 //
-// [Disk.Wrap] puts the same faults in front of a real disk. That one syncs whatever it writes, so a
-// cut ends the handle and loses nothing.
+// [Disk.Wrap] injects the same faults in front of a real disk. A real disk syncs every write, so a cut
+// ends the handle but loses nothing.
 package memdisk

@@ -63,7 +63,7 @@ func (l *entries) put(entry raft.Log) {
 	}
 }
 
-// remove takes out the entries from from to to, both inclusive, and returns them.
+// remove removes and returns the entries in the range [from, to].
 func (l *entries) remove(from, to uint64) []raft.Log {
 	low, _ := l.find(from)
 	high, found := l.find(to)
@@ -101,7 +101,7 @@ func copyLog(entry *raft.Log) raft.Log {
 	return c
 }
 
-// copyLogs is copyLog for many.
+// copyLogs applies copyLog to each entry.
 func copyLogs(list []*raft.Log) []raft.Log {
 	copies := make([]raft.Log, len(list))
 	for i, entry := range list {

@@ -18,7 +18,7 @@ type phase struct {
 	slowed  *int // counts the operations that waited for latency
 }
 
-// Stats counts, since the disk was made, its operations and how often each fault had an effect.
+// Stats counts a disk's operations, and how often each fault had an effect.
 type Stats struct {
 	Writes int // operations that wrote; each is counted once it has written
 	Syncs  int // operations that synced and so succeeded
@@ -31,7 +31,7 @@ type Stats struct {
 	Cuts        int  // cuts, armed ones included
 	ArmedCuts   int  // cuts that CutAtNextWrite had armed
 	Interrupted int  // operations that failed because their handle ended meanwhile
-	Lost        Lost // what all the cuts took
+	Lost        Lost // total of all cuts
 	Forgotten   int  // operations that succeeded without a sync, because of ForgetSync
 }
 
@@ -62,7 +62,7 @@ func (d *Disk) Stall() {
 	}
 }
 
-// Unstall lets the operations that Stall has blocked go on.
+// Unstall resumes the operations that Stall has blocked.
 func (d *Disk) Unstall() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -68,7 +68,7 @@ func TestLaterSyncCoversForgottenOnes(t *testing.T) {
 	j.want(t, "a")
 }
 
-// What a process wrote without a sync is there for the next one, but a power cut can still take it.
+// Unsynced writes are visible to the next process, but a power failure can still discard them.
 func TestForgottenWritesOutliveTheirHandle(t *testing.T) {
 	var disk memdisk.Disk
 	disk.ForgetSync(true)

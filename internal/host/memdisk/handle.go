@@ -196,7 +196,7 @@ func (h *handle) sync() error {
 // real disk works, mu is released.
 func (h *handle) do(op func() error) error {
 	if h.inMemory {
-		h.disk.mem.writeBackDue() // here, because the list of unsynced writes would grow for ever otherwise
+		h.disk.mem.writeBackDue() // otherwise the list of unsynced writes would grow without bound
 		return op()
 	}
 	h.operations.Add(1)

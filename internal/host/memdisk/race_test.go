@@ -13,8 +13,8 @@ import (
 	"github.com/semanode/sema/internal/host/memdisk"
 )
 
-// Many goroutines use a disk in real time while faults are injected. What was acknowledged is there
-// at the end.
+// Many goroutines use a disk in real time while faults are injected. All acknowledged entries must
+// survive.
 func TestConcurrentUse(t *testing.T) {
 	const writers, each = 4, 500
 	var disk memdisk.Disk

@@ -111,8 +111,8 @@ func (n *node) stop() {
 	_ = n.trans.Close()
 }
 
-// A raft node is killed again and again while it works. After each start it has every entry that it
-// has acknowledged.
+// A raft node is killed repeatedly under load. After each restart, it must have every entry that it
+// acknowledged.
 func TestRaftKeepsAcknowledgedEntries(t *testing.T) {
 	acked, stats := killRaft(t, false)
 	t.Logf("%d entries acknowledged; %+v", len(acked), stats)
@@ -124,7 +124,7 @@ func TestRaftKeepsAcknowledgedEntries(t *testing.T) {
 	}
 }
 
-// The same test fails if syncs are left out. So it would notice a raft that does not sync.
+// Without syncs, the same scenario loses entries, which proves that it can detect a missing sync.
 func TestRaftLosesEntriesWithoutSync(t *testing.T) {
 	if acked, stats := killRaft(t, true); stats.missing == 0 || stats.Forgotten == 0 {
 		t.Fatalf("none of %d acknowledged entries is missing: %+v", len(acked), stats.Stats)

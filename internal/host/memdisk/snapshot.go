@@ -88,8 +88,8 @@ func (h *handle) List() (list []*raft.SnapshotMeta, err error) {
 	return list, err
 }
 
-// Open implements [raft.SnapshotStore]. The reader works on after the snapshot was replaced by
-// newer ones, but not after the handle has ended.
+// Open implements [raft.SnapshotStore]. The reader remains valid after newer snapshots replace this
+// one, but not after the handle ends.
 func (h *handle) Open(id string) (meta *raft.SnapshotMeta, _ io.ReadCloser, err error) {
 	var inner io.ReadCloser
 	err = h.read(func() error {
@@ -138,7 +138,7 @@ func (s *sink) Close() error {
 		return s.inner.Close()
 	})
 	if s.err != nil && !tried {
-		_ = s.handle.read(s.inner.Cancel) // does nothing if the handle has ended, just as a killed process tidies up nothing
+		_ = s.handle.read(s.inner.Cancel) // does nothing if the handle has ended, because a killed process cannot clean up
 	}
 	return s.err
 }

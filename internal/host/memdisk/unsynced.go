@@ -35,8 +35,8 @@ func (m *memory) scheduleWriteback(due time.Time) {
 	}
 }
 
-// writeBackDue makes changes durable whose time has come. It stops at the first that is not due,
-// since changes reach the disk in the order in which they were written.
+// writeBackDue makes the changes durable whose writeback time has passed. It stops at the first that is
+// not due, because changes reach the disk in order.
 func (m *memory) writeBackDue() {
 	if len(m.unsynced) == 0 {
 		return

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// conn is one end of a connection. The data under way is in two streams, one for each direction.
+// conn is one end of a connection. The data in flight is in two streams, one for each direction.
 type conn struct {
 	host  *Host
 	peer  *conn
@@ -122,7 +122,7 @@ func (c *conn) Close() error {
 	c.once.Do(func() {
 		close(c.closed)
 		closeArrives := c.peer.in.finish()
-		c.in.abandon(closeArrives) // so that the peer's writes do not block until there is room
+		c.in.abandon(closeArrives) // so that the peer's writes do not block on a full window
 		c.forgetIfOver()
 	})
 	return nil
@@ -144,8 +144,8 @@ func (c *conn) breakBothEnds(err error) {
 	c.forget()
 }
 
-// forgetIfOver forgets the connection when both ends are gone. Each end is marked as
-// gone before it looks at the other, so one of the two sees it.
+// forgetIfOver stops tracking the connection once both ends are gone. Each end marks itself before it
+// checks the other, so at least one of them sees both marks.
 func (c *conn) forgetIfOver() {
 	gone := func(c *conn) bool { return c.isClosed() || c.forgotten.Load() }
 	if gone(c) && gone(c.peer) {

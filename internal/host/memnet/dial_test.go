@@ -64,7 +64,7 @@ func TestDial(t *testing.T) {
 				} else if c.want != nil && !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.text) || !strings.HasPrefix(err.Error(), "dial mem "+c.addr) {
 					t.Errorf("error is %v, want %v %s", err, c.want, c.text)
 				}
-				noError(t, l.Close()) // with a connection that nobody has accepted
+				noError(t, l.Close()) // with a connection in the backlog
 			})
 		})
 	}

@@ -1,6 +1,6 @@
 package memnet
 
-// Window is how many bytes may be under way in one direction.
+// Window is the maximum number of bytes in flight in one direction.
 const Window = window
 
 // Backlog is how many connections wait to be accepted.

@@ -35,10 +35,10 @@ func (Addr) Network() string { return "mem" }
 // String implements [net.Addr].
 func (a Addr) String() string { return string(a) }
 
-// The ports that are used when none is asked for.
+// The range of ephemeral ports.
 const firstPort, lastPort = 40001, 65535
 
-// freePort is called with mu held.
+// freePort returns the next ephemeral port. The caller must hold mu.
 func (h *Host) freePort() int {
 	if h.nextPort++; h.nextPort < firstPort || h.nextPort > lastPort {
 		h.nextPort = firstPort
@@ -52,8 +52,8 @@ func (h *Host) freeAddr() Addr {
 	return Addr(net.JoinHostPort(h.name, strconv.Itoa(h.freePort())))
 }
 
-// Down cuts the machine's power: nothing that was under way leaves or arrives, and the others get
-// no sign that the connections are gone.
+// Down powers the machine off. Data in flight neither leaves nor arrives, and peers get no sign that
+// the connections are gone.
 func (h *Host) Down() {
 	h.down.Store(true)
 	h.closeListeners()

@@ -75,7 +75,7 @@ func TestResetEndsReadsAndWrites(t *testing.T) {
 		}
 		lift()
 		for _, c := range []net.Conn{w.atA, w.atB, other, otherThere} {
-			wantErr(t, readError(t, c), syscall.ECONNRESET) // and stays
+			wantErr(t, readError(t, c), syscall.ECONNRESET) // the error is permanent
 			wantErr(t, writeUntilError(c), syscall.ECONNRESET)
 		}
 	})

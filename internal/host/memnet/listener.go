@@ -51,8 +51,8 @@ func (h *Host) closeListeners() {
 	}
 }
 
-// enqueue puts a new connection into the backlog, and reports whether there is room and the
-// listener is open.
+// enqueue adds a connection to the backlog. It returns false if the backlog is full or the listener is
+// closed.
 func (l *listener) enqueue(c *conn) bool {
 	select {
 	case <-l.closed:
@@ -72,7 +72,7 @@ func (l *listener) enqueue(c *conn) bool {
 	return true
 }
 
-// drain drops the connections that nobody accepted.
+// drain resets the connections that were not accepted.
 func (l *listener) drain() {
 	for {
 		select {
@@ -94,7 +94,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements [net.Listener]. Connections that nobody accepted are broken.
+// Close implements [net.Listener]. It resets the connections that were not accepted.
 func (l *listener) Close() error {
 	l.once.Do(func() {
 		l.host.mu.Lock()

@@ -1,14 +1,13 @@
-// Package memnet is a network in memory into which faults can be injected: machines with names,
-// listeners, and connections that behave as TCP's do. Data arrives in order and complete, or not at
-// all. So packet loss shows as a delay, the time until the packet is sent again; a blocked link
-// shows as silence, and everything arrives when the block is lifted; a broken connection shows as
-// an error at both ends.
+// Package memnet is an in-memory network with fault injection. It has named machines, listeners, and
+// connections that behave like TCP: data arrives complete and in order, or not at all. Packet loss
+// appears as a retransmission delay. A blocked link appears as silence, and its data arrives when the
+// block is lifted. A broken connection appears as an error at both ends.
 //
-// It works inside a bubble of testing/synctest and outside: goroutines wait on channels and timers
-// only, and hold no lock meanwhile. It has no goroutines of its own.
+// The package works both in real time and in a testing/synctest bubble. It blocks only on channels and
+// timers, with no lock held, and starts no goroutines.
 //
-// A write copies its data, consults every rule in force, and wakes the reader. Changing a rule
-// wakes the readers of all connections.
+// A write copies its data, applies every active rule, and wakes the reader. Changing a rule wakes the
+// readers of all connections.
 package memnet
 
 import (
@@ -23,11 +22,11 @@ import (
 	"github.com/semanode/sema/internal/host/gate"
 )
 
-// Network connects machines. Safe for use by many goroutines.
+// Network connects machines. It is safe for concurrent use.
 type Network struct {
 	latency func() time.Duration // of a link without faults
 
-	rules   atomic.Pointer[[]*Rule] // in force; the slice is replaced, never changed
+	rules   atomic.Pointer[[]*Rule] // the active rules; copy on write
 	mu      sync.Mutex
 	rng     *rand.Rand
 	hosts   map[string]*Host
@@ -36,11 +35,10 @@ type Network struct {
 	closed  bool
 }
 
-// Latency is that of a network without faults: each piece of data takes a random time between the
-// two.
+// Latency is the range of random delays for each write on a link without faults.
 type Latency struct{ Min, Max time.Duration }
 
-// New returns a network without machines. The seed determines all that is random in it.
+// New returns a network without machines. The seed determines all its random choices.
 func New(latency Latency, seed uint64) *Network {
 	n := &Network{rng: rand.New(rand.NewPCG(seed, 1)), hosts: map[string]*Host{}, conns: map[*conn]struct{}{}, changed: make(chan struct{})}
 	n.latency = func() time.Duration {
@@ -115,7 +113,7 @@ func (n *Network) connections() []*conn {
 	return all
 }
 
-// wake makes every waiting goroutine look again.
+// wake makes every blocked goroutine recheck its condition.
 func (n *Network) wake() {
 	n.mu.Lock()
 	close(n.changed)

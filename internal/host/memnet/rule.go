@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Rule is a fault of the links between machines.
+// Rule is a fault on the links between machines.
 type Rule struct {
 	// Match selects the links, by sender and receiver.
 	Match func(from, to string) bool
@@ -16,20 +16,19 @@ type Rule struct {
 	// Refuse makes new connections fail with ECONNREFUSED, as a firewall does that rejects them.
 	// Established connections are not affected.
 	Refuse bool
-	// Delay is added to the latency of each piece of data, and a random time of up to Jitter.
+	// Delay and a random duration of up to Jitter are added to the latency of each packet.
 	Delay, Jitter time.Duration
-	// Loss is the probability that a piece of data is lost. Like TCP, the sender sends it again
-	// after 200 ms, then after 400 ms and so on.
+	// Loss is the probability that a packet is lost. As in TCP, it is retransmitted after 200 ms, then
+	// after 400 ms, and so on.
 	Loss float64
 
-	// Hits counts how often the rule had an effect: on pieces of data that were blocked, delayed or
-	// lost, and on dials that were refused. Opening and closing a connection sends a piece, too.
-	// Blocked pieces count once somebody waits for them.
+	// Hits counts the packets that the rule blocked, delayed or lost, and the dials that it refused.
+	// Opening or closing a connection also sends a packet. A blocked packet is counted once a reader
+	// waits for it.
 	Hits atomic.Int64
 }
 
-// Impose puts a rule in force. It returns a function that lifts the rule, and that may be called
-// twice.
+// Impose activates a rule. It returns an idempotent function that lifts the rule.
 func (n *Network) Impose(r *Rule) (lift func()) {
 	n.replace(func(rules []*Rule) []*Rule { return append(rules, r) })
 	return sync.OnceFunc(func() {
@@ -48,13 +47,13 @@ func (n *Network) replace(edit func([]*Rule) []*Rule) {
 }
 
 const (
-	// firstResend is how long a sender waits before it sends a lost piece again for the first time.
+	// firstResend is the delay before the first retransmission.
 	firstResend = 200 * time.Millisecond
-	// maxLosses is how often in a row a piece can be lost.
+	// maxLosses is the maximum number of consecutive losses of one packet.
 	maxLosses = 6
 )
 
-// delay returns how long a piece takes that is sent now.
+// delay returns the transit time of a packet that is sent now.
 func (n *Network) delay(from, to string) time.Duration {
 	d := n.latency()
 	for _, r := range *n.rules.Load() {

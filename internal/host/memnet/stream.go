@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// window is how many bytes may be under way in one direction of a connection.
+// window is the maximum number of bytes in flight in one direction of a connection.
 const window = 256 << 10
 
-// stream is the data under way in one direction of a connection.
+// stream is the data in flight in one direction of a connection.
 type stream struct {
 	from, to           *Host
-	readable, writable chan struct{} // signals to look again, with room for one
+	readable, writable chan struct{} // wake-up signals, with a buffer of one
 
 	mu           sync.Mutex
-	pieces       []piece   // a piece arrives after all those in front of it
-	size         int       // bytes under way
-	abandoned    bool      // the receiver has closed its end,
-	closeArrives time.Time // and the sender learns that at this time
+	pieces       []piece   // delivered in order
+	size         int       // bytes in flight
+	abandoned    bool      // the receiver has closed its end
+	closeArrives time.Time // when the sender learns of that
 	senderReset  bool      // the sender's machine was restarted
 	broken       error     // what both ends return
 }
@@ -35,15 +35,15 @@ func newStream(from, to *Host) *stream {
 	return &stream{from: from, to: to, readable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
 }
 
-// wake makes the reader and the writer look again.
+// wake wakes the reader and the writer.
 func (s *stream) wake() {
 	signal(s.readable)
 	signal(s.writable)
 }
 
-// put sends as much of p as there is room for. After the receiver has closed its end, writes go on
-// to fill the window until the sender learns of that, and then fail with EPIPE. due is the time
-// when it learns of that, if that is known and in the future, else zero.
+// put sends as much of p as fits in the window. After the receiver closes its end, writes keep filling
+// the window until the close reaches the sender, and then fail with EPIPE. due is when the close
+// arrives, if that is known and in the future, and zero otherwise.
 func (s *stream) put(p []byte) (n int, due time.Time, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,15 +70,15 @@ func (s *stream) connected() bool {
 	return !s.from.down.Load() && !s.to.down.Load() && n.blocked(from, to) == nil && n.blocked(to, from) == nil
 }
 
-// send is called with mu held.
+// send queues a packet. The caller must hold mu.
 func (s *stream) send(p piece) {
 	p.due = time.Now().Add(s.from.net.delay(s.from.name, s.to.name))
 	s.pieces = append(s.pieces, p)
 	signal(s.readable)
 }
 
-// take reads what has arrived. If there is nothing, due is the time when the next piece arrives, or
-// zero if none is under way.
+// take reads the data that has arrived. If there is none, due is when the next packet arrives, or zero
+// if none is in flight.
 func (s *stream) take(p []byte) (n int, due time.Time, err error) {
 	rule := s.from.net.blocked(s.from.name, s.to.name)
 	s.mu.Lock()
@@ -115,22 +115,22 @@ func (s *stream) take(p []byte) (n int, due time.Time, err error) {
 	if due = s.pieces[0].due; due.After(now) {
 		return 0, due, nil
 	}
-	return 0, due, io.EOF // only the closing piece is left
+	return 0, due, io.EOF // only the closing packet is left
 }
 
-// countHeld counts the pieces that a rule blocks, each once. It is called with mu held.
+// countHeld counts each packet that a rule blocks, once. The caller must hold mu.
 func (s *stream) countHeld(rule *Rule) {
-	for i := len(s.pieces) - 1; i >= 0 && s.pieces[i].heldBy != rule; i-- { // those further in front were counted before
+	for i := len(s.pieces) - 1; i >= 0 && s.pieces[i].heldBy != rule; i-- { // earlier packets are already counted
 		s.pieces[i].heldBy = rule
 		rule.Hits.Add(1)
 	}
 }
 
-// finish sends the closing piece and returns when it arrives, if no rule blocks it.
+// finish sends the closing packet and returns when it arrives if no rule blocks it.
 func (s *stream) finish() (at time.Time) {
 	s.mu.Lock()
 	s.send(piece{end: true})
-	for _, p := range s.pieces { // no piece overtakes another
+	for _, p := range s.pieces { // packets are delivered in order
 		if p.due.After(at) {
 			at = p.due
 		}
@@ -140,9 +140,9 @@ func (s *stream) finish() (at time.Time) {
 	return at
 }
 
-// abandon is called when the receiver closes its end: data that is sent from now on is dropped. The
-// sender learns of it at closeArrives, when the receiver's own closing piece arrives, so that its
-// reads and its writes notice the end at the same time.
+// abandon is called when the receiver closes its end. Data that is sent afterwards is dropped. The
+// sender learns of the close at closeArrives, when the receiver's closing packet arrives, so that its
+// reads and writes fail at the same time.
 func (s *stream) abandon(closeArrives time.Time) {
 	s.mu.Lock()
 	s.abandoned, s.closeArrives = true, closeArrives
@@ -151,8 +151,8 @@ func (s *stream) abandon(closeArrives time.Time) {
 	s.wake()
 }
 
-// reset is called when the sender's machine was restarted: data under way is gone, and the receiver
-// gets ECONNRESET.
+// reset is called when the sender's machine restarts. Data in flight is lost, and the receiver gets
+// ECONNRESET.
 func (s *stream) reset() {
 	s.mu.Lock()
 	s.senderReset = true

@@ -27,7 +27,7 @@ func TestWhatIsSentArrivesAfterTheLatency(t *testing.T) {
 	})
 }
 
-// Data arrives in order and complete, however long each piece takes.
+// Data arrives complete and in order, regardless of each packet's delay.
 func TestOrderIsKeptUnderJitterAndLoss(t *testing.T) {
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestEOFComesAfterTheData(t *testing.T) {
 		noError(t, w.atA.Close())
 		want(t, "took", expectRead(t, w.atB, "bye"), latency)
 		want(t, "end", readError(t, w.atB), io.EOF)
-		want(t, "end", readError(t, w.atB), io.EOF) // and stays
+		want(t, "end", readError(t, w.atB), io.EOF) // the error is permanent
 	})
 }
 
@@ -203,7 +203,7 @@ func TestUseAfterClose(t *testing.T) {
 		say(t, w.atB, "unread")
 		<-time.After(time.Second)
 		noError(t, w.atA.Close())
-		noError(t, w.atA.Close()) // once more does nothing
+		noError(t, w.atA.Close()) // Close is idempotent
 		wantErr(t, readError(t, w.atA), net.ErrClosed)
 		wantErr(t, writeUntilError(w.atA), net.ErrClosed)
 	})

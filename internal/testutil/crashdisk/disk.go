@@ -15,7 +15,7 @@ const Sector = 512
 
 // media is the content of a disk, with its cache.
 type media struct {
-	mu           sync.Mutex // guards what follows
+	mu           sync.Mutex // guards the fields below
 	content      Image      // with all writes, as readers see it
 	flushed      Image      // with flushed writes only, which survive a power cut
 	pending      []write    // writes that are not in flushed, in order
@@ -96,9 +96,9 @@ func Capture(observe func(), disks ...*Disk) []State {
 	return states
 }
 
-// Image returns what is left after a power cut in this state. Of the sectors that were written and
-// not flushed, a random part survives. pending is the number of those sectors, lost that of the
-// lost ones.
+// Image returns the disk's content after a power failure in this state. A random subset of the
+// unflushed sectors survives. pending is the number of unflushed sectors, and lost is how many of them
+// were lost.
 func (m State) Image(r *rand.Rand) (image Image, pending, lost int) {
 	image = m.flushed.clone()
 	keep := []float64{0, 1, r.Float64()}[r.IntN(3)]

@@ -1,9 +1,9 @@
-// Package crashdisk is a disk for tests that can lose data as in a power cut. It is a file that the
-// kernel reads and writes through FUSE. Mounted over a loop device, with a file system on it, it
-// serves real processes. Like a disk with a write cache, it keeps everything that was flushed; of
-// what was written since the last flush, each sector of 512 bytes is either new or old after a
-// power cut. What that means for files is decided by ext4's own journal and barriers.
+// Package crashdisk provides a test disk that loses data as in a power failure. The disk is a file
+// served through FUSE, with an ext4 file system mounted on it through a loop device, so real processes
+// can use it. Like a disk with a write cache, it keeps everything that was flushed. Each 512-byte
+// sector written since the last flush is either old or new after a power failure. The effect on files
+// follows from ext4's journal and barriers.
 //
-// A simulated power cut does not disturb the processes: it yields an image of what the disk would
-// contain, and they run on until the test kills them.
+// A simulated power failure does not affect running processes. It produces an image of what the disk
+// would contain, and they keep running until the test kills them.
 package crashdisk

@@ -16,14 +16,14 @@ type Disk struct {
 	media
 	dir  string
 	dev  *os.File
-	done sync.WaitGroup // of the goroutines that answer the kernel
+	done sync.WaitGroup // the goroutines that serve the kernel's requests
 	// generation is the name of the file that is the disk. Each Load starts another file, so that
 	// the kernel does not use its cache of the last one.
 	generation uint64
 }
 
-// New mounts a disk of this size, in bytes, on dir, which must be empty. It needs root's rights and
-// a kernel with FUSE.
+// New mounts a disk of the given size in bytes on dir, which must be empty. It requires root and a
+// kernel with FUSE.
 func New(dir string, size int) (*Disk, error) {
 	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -39,7 +39,7 @@ func New(dir string, size int) (*Disk, error) {
 	return d, nil
 }
 
-// Load replaces the content of the disk. Nobody may have it open.
+// Load replaces the content of the disk, which must not be open.
 func (d *Disk) Load(image Image) {
 	d.load(image)
 	d.mu.Lock()
@@ -50,9 +50,9 @@ func (d *Disk) Load(image Image) {
 // Path is the file that is the disk, until the next Load.
 func (d *Disk) Path() string { return filepath.Join(d.dir, fmt.Sprint(d.number())) }
 
-// number returns the generation. Writes to files of earlier generations are dropped. They do
-// happen: a file system that was unmounted here may still be mounted in other mount namespaces,
-// which were made in the meantime, and is written to until those end.
+// currentGeneration returns the generation. Writes to earlier generations are dropped. They do occur: a
+// file system that was unmounted here may still be mounted in a mount namespace that was created in the
+// meantime.
 func (d *Disk) number() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -69,7 +69,7 @@ func (d *Disk) IgnoreFlush() {
 // Close unmounts the disk and waits for its goroutines.
 func (d *Disk) Close() error {
 	err := unix.Unmount(d.dir, unix.MNT_DETACH)
-	d.done.Wait() // the kernel ends the connection once nobody has the disk open
+	d.done.Wait() // the kernel closes the connection once the disk is no longer open
 	return errors.Join(err, d.dev.Close())
 }
 
@@ -89,8 +89,8 @@ const (
 
 var le = binary.LittleEndian
 
-// serve answers the kernel's requests until the file system is unmounted. Only flushes run beside
-// other requests.
+// serve handles the kernel's requests until the file system is unmounted. Only flushes run concurrently
+// with other requests.
 func (d *Disk) serve() {
 	buf := make([]byte, maxWrite+4096)
 	for {
@@ -103,7 +103,7 @@ func (d *Disk) serve() {
 		}
 		op, unique := le.Uint32(buf[4:]), le.Uint64(buf[8:])
 		switch op {
-		case opForget, opBatchForget, opInterrupt: // these expect no answer
+		case opForget, opBatchForget, opInterrupt: // these have no reply
 		case opFsync:
 			d.done.Go(func() {
 				d.flush()

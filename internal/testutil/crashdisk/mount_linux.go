@@ -34,7 +34,7 @@ func (d *Disk) Mount(dir, options string) error {
 	return run("mount", "-t", "ext4", "-o", "loop,"+options, d.Path(), dir)
 }
 
-// Unmount unmounts what Mount mounted on dir. Nobody may have a file open there.
+// Unmount unmounts what Mount mounted on dir. No file may be open there.
 func Unmount(dir string) error { return run("umount", dir) }
 
 func run(name string, args ...string) error {

@@ -1,5 +1,5 @@
-// Package fairness makes many clients wait for one lock, again and again, and checks that they are
-// served in order. It is for tests with nodes in this process or in processes of their own.
+// Package fairness makes many clients contend for one lock and checks that they are served in FIFO
+// order. It works with in-process nodes and with separate processes.
 package fairness
 
 import (
@@ -14,17 +14,17 @@ import (
 	"github.com/semanode/sema/client"
 )
 
-// Turn is one grant of the lock to a waiter: its token, and the waiter's first place in line if
-// that is known.
+// Turn is one grant of the lock to a waiter, with its token and the waiter's initial queue position, if
+// known.
 type Turn struct {
 	Waiter int
 	Token  uint64
 	Place  sema.Place
 }
 
-// TakeTurns makes waiters lock and unlock in a loop until there were so many turns altogether, and
-// returns the turns in the order of their tokens. If during is not nil, the holder calls it with
-// the number of turns so far.
+// TakeTurns makes the waiters lock and unlock in a loop until the given number of turns is reached, and
+// returns the turns in token order. If during is not nil, each holder calls it with the number of turns
+// so far.
 func TakeTurns(t testing.TB, c *client.Client, name string, waiters, turns int, during func(taken int)) []Turn {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute) // each turn syncs the disk, which other tests can saturate
@@ -77,8 +77,8 @@ func TakeTurns(t testing.TB, c *client.Client, name string, waiters, turns int, 
 	return taken
 }
 
-// CheckOrder checks that a waiter that was told place n got the n-th grant after that of the holder
-// at that time.
+// CheckOrder checks that a waiter at queue position n received the nth grant after that of the holder
+// at the time.
 func CheckOrder(t testing.TB, turns []Turn) {
 	t.Helper()
 	rank := map[uint64]int{}
@@ -102,8 +102,8 @@ func CheckOrder(t testing.TB, turns []Turn) {
 	}
 }
 
-// CheckFair checks that no waiter had three more turns than another. That only holds if waiters
-// return to the line quickly, so not across a change of leader, where some may miss turns.
+// CheckFair checks that the waiters' numbers of turns differ by at most two. That requires waiters to
+// rejoin the queue quickly, so it does not hold across a leader change.
 func CheckFair(t testing.TB, turns []Turn) {
 	t.Helper()
 	counts := map[int]int{}
@@ -119,7 +119,7 @@ func CheckFair(t testing.TB, turns []Turn) {
 	}
 }
 
-// waitForLine waits until the line has this length.
+// waitForQueue waits until the queue has the given length.
 func waitForLine(ctx context.Context, t testing.TB, c *client.Client, name string, waiters int) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)

@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/internal/network/pki"
 )
 
-// CA is an authority.
+// CA is a certificate authority.
 type CA struct {
 	t         testing.TB
 	authority *pki.Authority
