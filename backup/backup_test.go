@@ -67,7 +67,7 @@ func TestRoundTrip(t *testing.T) {
 }
 
 // Read notices every truncation and every flipped bit.
-func TestDamage(t *testing.T) {
+func TestReadDetectsTruncationAndBitFlips(t *testing.T) {
 	t.Parallel()
 	file := encode(t, []byte("a state of a few bytes"))
 	for n := range file {
@@ -85,7 +85,7 @@ func TestDamage(t *testing.T) {
 }
 
 // The error says what is wrong with a file. Lengths in a file are checked before they are used.
-func TestRefused(t *testing.T) {
+func TestReadExplainsInvalidFiles(t *testing.T) {
 	t.Parallel()
 	file := encode(t, []byte("state"))
 	length := int(binary.BigEndian.Uint32(file[12:]))
@@ -148,7 +148,7 @@ func encodeFacts(t testing.TB, facts fsm.Facts) []byte {
 
 // Errors of the reader, the writer or the callback are returned as they are, and not reported as
 // damage.
-func TestErrorsArePassedOn(t *testing.T) {
+func TestIOErrorsAreNotReportedAsDamage(t *testing.T) {
 	t.Parallel()
 	broken := errors.New("broken")
 	file := encode(t, bytes.Repeat([]byte{1}, 100_000))

@@ -95,7 +95,7 @@ func decodeHeader(body []byte) (Header, error) {
 	if err := proto.Unmarshal(body, &m); err != nil {
 		return Header{}, errors.New("cannot decode the header")
 	}
-	const most = 1 << 40 // limit for the counts of holds, waiters and clients; fits a 64-bit int
+	const maxCount = 1 << 40 // limit for the counts of holds, waiters and clients; fits a 64-bit int
 	switch {
 	case len(m.GetClusterId()) != 16:
 		return Header{}, fmt.Errorf("cluster ID has %d bytes, want 16", len(m.GetClusterId()))
@@ -105,7 +105,7 @@ func decodeHeader(body []byte) (Header, error) {
 		return Header{}, fmt.Errorf("negative cluster time %d", m.GetClock())
 	case max(m.GetIndex(), m.GetTerm()) >= maxIndex:
 		return Header{}, fmt.Errorf("last entry has index %d and term %d, want both below %d", m.GetIndex(), m.GetTerm(), uint64(maxIndex))
-	case max(m.GetHolds(), m.GetWaiting(), m.GetClients()) > most:
+	case max(m.GetHolds(), m.GetWaiting(), m.GetClients()) > maxCount:
 		return Header{}, fmt.Errorf("header counts out of range: %d locks, %d waiters and %d clients", m.GetHolds(), m.GetWaiting(), m.GetClients())
 	case len(m.GetMembers()) > maxMembers:
 		return Header{}, fmt.Errorf("too many members: %d (limit %d)", len(m.GetMembers()), maxMembers)

@@ -52,7 +52,7 @@ func Read(from io.Reader, state func(io.Reader) error) (Summary, error) {
 		return Summary{}, err
 	}
 	sum := r.sum.Sum(nil)
-	if err := r.full(s.SHA256[:]); err != nil {
+	if err := r.readFull(s.SHA256[:]); err != nil {
 		return Summary{}, err
 	}
 	if !bytes.Equal(sum, s.SHA256[:]) {
@@ -87,7 +87,7 @@ func (r *reader) header() (Header, error) {
 		return Header{}, damaged("the file does not start with %q: it is empty or not a Sema backup", magic)
 	}
 	r.count(start[:len(magic)])
-	if err := r.full(start[len(magic):]); err != nil {
+	if err := r.readFull(start[len(magic):]); err != nil {
 		return Header{}, err
 	}
 	if v := binary.BigEndian.Uint32(start[len(magic):]); v != version {
@@ -99,7 +99,7 @@ func (r *reader) header() (Header, error) {
 	}
 	var body bytes.Buffer
 	if _, err := io.CopyN(&body, r.from, int64(length)); err != nil {
-		return Header{}, early(err)
+		return Header{}, checkTruncated(err)
 	}
 	r.count(body.Bytes())
 	h, err := decodeHeader(body.Bytes())
@@ -128,7 +128,7 @@ func (r *reader) read(p []byte) (int, error) {
 		return 0, nil
 	case r.frameLeft == 0:
 		var length [4]byte
-		if err := r.full(length[:]); err != nil {
+		if err := r.readFull(length[:]); err != nil {
 			return 0, err
 		}
 		switch r.frameLeft = binary.BigEndian.Uint32(length[:]); {
@@ -143,15 +143,15 @@ func (r *reader) read(p []byte) (int, error) {
 	r.frameLeft -= uint32(n)
 	r.count(p[:n])
 	if err != nil {
-		return n, early(err)
+		return n, checkTruncated(err)
 	}
 	return n, nil
 }
 
 // readFull fills b and adds it to the size and checksum.
-func (r *reader) full(b []byte) error {
+func (r *reader) readFull(b []byte) error {
 	if _, err := io.ReadFull(r.from, b); err != nil {
-		return early(err)
+		return checkTruncated(err)
 	}
 	r.count(b)
 	return nil
@@ -164,7 +164,7 @@ func (r *reader) count(b []byte) {
 
 // checkTruncated converts an unexpected end of file to [ErrDamaged], and returns other errors
 // unchanged.
-func early(err error) error {
+func checkTruncated(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return damaged("unexpected end of file: the backup is incomplete or was truncated")
 	}

@@ -101,7 +101,7 @@ func (c *chain) tighten() (conflict []reason) {
 
 // heldAt returns the indexes, below the given one, of the locks that are held at a position if every
 // lock is granted as late and ends as early as possible.
-func (c *chain) standing(at, below int) (holds []int) {
+func (c *chain) heldAt(at, below int) (holds []int) {
 	for i := below - 1; i >= 0 && c.longest[i] > at; i-- {
 		if c.events[i].end.earliest.at > at {
 			holds = append(holds, i)
@@ -112,9 +112,9 @@ func (c *chain) standing(at, below int) (holds []int) {
 
 // overLimit returns the reasons why lock i cannot have been granted because too many permits were taken
 // at every possible time, or nil.
-func (c *chain) crowded(i int) []reason {
+func (c *chain) overLimit(i int) []reason {
 	granted := c.events[i].grant.latest
-	return c.tooMany(c.standing(granted.at, i), c.tokens[i].terms(), granted.reason)
+	return c.tooMany(c.heldAt(granted.at, i), c.tokens[i].terms(), granted.reason)
 }
 
 // tooMany returns the reasons why the given locks block a request with options t, or nil if they do
@@ -148,7 +148,7 @@ type absence struct {
 // package documentation explains why one order satisfies all absences.
 func (c *chain) excluded(a absence) []reason {
 	if a.token < 0 {
-		return c.noRoom(a)
+		return c.neverFits(a)
 	}
 	e := &c.events[a.token]
 	over := e.finish.earliest
@@ -158,26 +158,26 @@ func (c *chain) excluded(a absence) []reason {
 	if over.at <= a.to || e.grant.latest.at >= a.from {
 		return nil
 	}
-	return []reason{e.grant.latest.reason, over.reason, a.says()}
+	return []reason{e.grant.latest.reason, over.reason, a.claim()}
 }
 
 // neverFits looks for a position with enough free permits: at the start of the call, or where a lock
 // ends during it. If there is none, it returns the reasons.
-func (c *chain) noRoom(a absence) []reason {
+func (c *chain) neverFits(a absence) []reason {
 	grantedBefore := func(at int) int {
 		return sort.Search(len(c.events), func(i int) bool { return c.events[i].grant.latest.at >= at })
 	}
-	places := []int{a.from}
-	for _, i := range c.standing(a.from, grantedBefore(a.to)) {
+	positions := []int{a.from}
+	for _, i := range c.heldAt(a.from, grantedBefore(a.to)) {
 		if at := c.events[i].end.earliest.at; at <= a.to {
-			places = append(places, at)
+			positions = append(positions, at)
 		}
 	}
-	slices.Sort(places)
+	slices.Sort(positions)
 	var conflict []reason
-	for _, at := range slices.Compact(places) {
+	for _, at := range slices.Compact(positions) {
 		before := grantedBefore(at)
-		conflict = c.tooMany(c.standing(at, before), a.terms, a.says())
+		conflict = c.tooMany(c.heldAt(at, before), a.terms, a.claim())
 		if conflict == nil {
 			return nil
 		}
@@ -187,7 +187,7 @@ func (c *chain) noRoom(a absence) []reason {
 }
 
 // claim returns what the response claims.
-func (a absence) says() reason {
+func (a absence) claim() reason {
 	what := "free"
 	switch {
 	case a.token >= 0:
@@ -205,7 +205,7 @@ func (c *chain) conflict(absences []absence) []reason {
 		return conflict
 	}
 	for i := range c.tokens {
-		if conflict := c.crowded(i); conflict != nil {
+		if conflict := c.overLimit(i); conflict != nil {
 			return conflict
 		}
 	}

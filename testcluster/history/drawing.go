@@ -18,8 +18,8 @@ const (
 	// around is the number of locks that a drawing shows before and after those in the violation.
 	around = 3
 	// drawingSteps and drawingTimeout limit the search for the longest linearizable sequence of calls.
-	drawingSteps    = 200_000
-	drawingPatience = 5 * time.Second
+	drawingSteps   = 200_000
+	drawingTimeout = 5 * time.Second
 )
 
 // drawing writes Porcupine's visualization of the locks that ops involve, and of their neighbors, and
@@ -29,7 +29,7 @@ func (p *constraints) drawing(dir string, ops []*Op) (string, error) {
 	var b budget
 	b.left.Store(drawingSteps)
 	m := model(first, &b)
-	_, info := porcupine.CheckOperationsVerbose(m, inLanes(steps, 2*len(p.timeline.times)+2), drawingPatience)
+	_, info := porcupine.CheckOperationsVerbose(m, inLanes(steps, 2*len(p.timeline.times)+2), drawingTimeout)
 	b.left.Store(1 << 62) // Visualize repeats the steps that the search found
 	file := filepath.Join(dir, fileName(p.semaphore.name))
 	out, err := os.Create(file)
@@ -48,7 +48,7 @@ func (p *constraints) shown(ops []*Op) (steps []drawn, first state) {
 	concerned := map[*Op]bool{}
 	for _, op := range ops {
 		concerned[op] = true
-		for _, token := range about(op) {
+		for _, token := range tokensOf(op) {
 			if i, ok := p.chain.find(token); ok {
 				from, to = min(from, i), max(to, i)
 			}

@@ -52,9 +52,9 @@ func (e *evidence) missingInLog(s *semaphore, g *grant) (Violation, bool) {
 // held.
 func (e *evidence) goneEarly(s *semaphore, g *grant) (Violation, bool) {
 	for _, op := range s.ops {
-		if op.final() && e.contradicts(s, op, g) && precedes(g.by, op) && (g.stands(op) || endsEarly(op, g)) {
+		if op.final() && e.contradicts(s, op, g) && precedes(g.by, op) && (g.mustBeHeld(op) || endsEarly(op, g)) {
 			return newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; the lock was gone by %s without a release",
-				g.by.Client, s.name, g.token, clock(g.overdue), clock(op.End)), []*Op{g.by, g.extendedBy, op}, e.log.describe(g.token)...), true
+				g.by.Client, s.name, g.token, clock(g.expiry), clock(op.End)), []*Op{g.by, g.extendedBy, op}, e.log.describe(g.token)...), true
 		}
 	}
 	return Violation{}, false
@@ -62,7 +62,7 @@ func (e *evidence) goneEarly(s *semaphore, g *grant) (Violation, bool) {
 
 // endsEarly reports whether op reclaimed the lock before it could have expired.
 func endsEarly(op *Op, g *grant) bool {
-	return op.shownToken() == g.token && op.Info.Status == sema.ForcedReleased && op.Kind == Acquire && op.End < g.overdue
+	return op.shownToken() == g.token && op.Info.Status == sema.ForcedReleased && op.Kind == Acquire && op.End < g.expiry
 }
 
 // contradicts reports whether the response implies that g was not held at some point during the call.

@@ -47,7 +47,7 @@ type grant struct {
 	kept         time.Duration // end of the minimum hold time; see [grant.setKept]
 	// expiry is the earliest time at which the lock can expire. extendedBy is the op from whose start
 	// that is counted, or nil if it is the deadline of a lock handle.
-	overdue    time.Duration
+	expiry     time.Duration
 	extendedBy *Op
 	// releases are the calls that released the lock, or may have.
 	releases []*Op
@@ -151,7 +151,7 @@ func (e *evidence) findGrants(s *semaphore) {
 			g.timeout = cmp.Or(g.by.Timeout, g.by.Info.Timeout)
 			g.extend(g.by.Start, g.by)
 			g.setKept()
-			g.overdue = max(g.overdue, g.kept)
+			g.expiry = max(g.expiry, g.kept)
 		}
 	}
 	for _, op := range s.ops {
@@ -164,8 +164,8 @@ func (e *evidence) findGrants(s *semaphore) {
 	}
 	for _, h := range s.holds {
 		g := s.byToken[h.Token]
-		if h.Deadline > g.overdue {
-			g.overdue, g.extendedBy = h.Deadline, nil
+		if h.Deadline > g.expiry {
+			g.expiry, g.extendedBy = h.Deadline, nil
 		}
 		if !h.Lost && (g.unlockedAt < 0 || h.Until < g.unlockedAt) {
 			g.unlockedAt = h.Until
@@ -203,18 +203,18 @@ func (e *evidence) grant(s *semaphore, token uint64, owner string) *grant {
 // extend records that the lock was acquired or renewed no earlier than start, so it is valid for its
 // TTL from then.
 func (g *grant) extend(start time.Duration, op *Op) {
-	if until := start + g.timeout - sema.DriftMargin(g.timeout); g.extendedBy == nil || until > g.overdue {
-		g.overdue, g.extendedBy = until, op
+	if until := start + g.timeout - sema.DriftMargin(g.timeout); g.extendedBy == nil || until > g.expiry {
+		g.expiry, g.extendedBy = until, op
 	}
 }
 
 // mustBeHeld reports whether the contract requires the lock to be held when op ended. A released lock
 // cannot be renewed, even during its minimum hold time.
-func (g *grant) stands(op *Op) bool {
+func (g *grant) mustBeHeld(op *Op) bool {
 	if op.Kind != Touch && op.End < g.kept && !g.forcedBy(op.End) {
 		return true
 	}
-	if op.End >= g.overdue || g.unlockedAt >= 0 && g.unlockedAt <= op.End {
+	if op.End >= g.expiry || g.unlockedAt >= 0 && g.unlockedAt <= op.End {
 		return false
 	}
 	return !slices.ContainsFunc(g.releases, func(ender *Op) bool { return !precedes(op, ender) })

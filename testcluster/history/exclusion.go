@@ -26,19 +26,19 @@ type possession struct {
 // exclusion implements [Exclusion].
 func exclusion(e *evidence) (f finding) {
 	for _, s := range e.semaphores {
-		for b, beside := range e.crowds(s) {
-			if fit(append(termsOf(grantsOf(beside)), b.terms())...) {
+		for b, concurrent := range e.overlaps(s) {
+			if fit(append(termsOf(grantsOf(concurrent)), b.terms())...) {
 				continue
 			}
 			together := true // no single holder conflicts with b, only all of them together
-			for _, a := range beside {
+			for _, a := range concurrent {
 				if !fit(a.terms(), b.terms()) {
 					together = false
 					f.violations = append(f.violations, e.atOnce(s, a, b))
 				}
 			}
 			if together {
-				f.violations = append(f.violations, e.atOnce(s, append(beside, b)...))
+				f.violations = append(f.violations, e.atOnce(s, append(concurrent, b)...))
 			}
 		}
 	}
@@ -47,18 +47,18 @@ func exclusion(e *evidence) (f finding) {
 
 // overlaps yields each possession of a semaphore with the earlier ones that are still active when it
 // begins. A period that begins exactly when another ends does not overlap it.
-func (e *evidence) crowds(s *semaphore) iter.Seq2[possession, []possession] {
+func (e *evidence) overlaps(s *semaphore) iter.Seq2[possession, []possession] {
 	return func(yield func(possession, []possession) bool) {
-		var beside []possession
+		var concurrent []possession
 		for _, b := range e.possessions(s) {
-			beside = slices.DeleteFunc(beside, func(a possession) bool { return a.until <= b.from })
-			if slices.ContainsFunc(beside, func(a possession) bool { return a.token == b.token }) {
+			concurrent = slices.DeleteFunc(concurrent, func(a possession) bool { return a.until <= b.from })
+			if slices.ContainsFunc(concurrent, func(a possession) bool { return a.token == b.token }) {
 				continue
 			}
-			if !yield(b, slices.Clone(beside)) {
+			if !yield(b, slices.Clone(concurrent)) {
 				return
 			}
-			beside = append(beside, b)
+			concurrent = append(concurrent, b)
 		}
 	}
 }
@@ -100,16 +100,16 @@ func (e *evidence) possessions(s *semaphore) []possession {
 		handled[h.Token] = true
 		all = append(all, possession{grant: s.byToken[h.Token], from: h.From, until: h.Until, op: e.ops[h.Op], text: h.String()})
 	}
-	good := map[uint64]time.Duration{} // by token: end of validity according to the client's own calls
+	valid := map[uint64]time.Duration{} // by token: end of validity according to the client's own calls
 	for _, op := range s.ops {
 		token := cmp.Or(op.acquired(), op.touched())
 		if g := s.byToken[token]; g != nil {
-			good[token] = max(good[token], op.Start+g.timeout-sema.DriftMargin(g.timeout))
+			valid[token] = max(valid[token], op.Start+g.timeout-sema.DriftMargin(g.timeout))
 		}
 	}
 	for _, g := range s.tokens {
 		if g.acknowledged && !handled[g.token] {
-			all = append(all, possession{grant: g, from: g.by.End, until: good[g.token], op: g.by})
+			all = append(all, possession{grant: g, from: g.by.End, until: valid[g.token], op: g.by})
 		}
 	}
 	gone := map[uint64]time.Duration{} // by token: when a release began, or the client learned that the lock was gone

@@ -35,7 +35,7 @@ func (o *Op) String() string {
 	if o.Outcome == Pending {
 		when = clock(o.Start) + " onward"
 	}
-	return fmt.Sprintf("%s: %s, call %d: %s -> %s", when, o.Client, o.ID, o.request(), o.answer())
+	return fmt.Sprintf("%s: %s, call %d: %s -> %s", when, o.Client, o.ID, o.request(), o.response())
 }
 
 // request describes the request.
@@ -54,7 +54,7 @@ func (o *Op) request() string {
 }
 
 // response describes the response.
-func (o *Op) answer() string {
+func (o *Op) response() string {
 	switch {
 	case o.Outcome == Pending:
 		return "no response yet"

@@ -77,7 +77,7 @@ func stale(client string, from, to float64, token uint64) history.Op {
 	return answered(call(client, history.Stale, from, to), sema.OwnedBySomeoneElse, token)
 }
 
-func nobody(client string, from, to float64) history.Op {
+func notFound(client string, from, to float64) history.Op {
 	return withError(call(client, history.Get, from, to), history.NotFound)
 }
 
@@ -121,7 +121,7 @@ var (
 )
 
 // showing returns the op with a response that describes the lock of op number n.
-func answerOf(n int, op history.Op) history.Op {
+func showing(n int, op history.Op) history.Op {
 	op.Info.Owner = fmt.Sprint("#", n)
 	return op
 }

@@ -43,7 +43,7 @@ func newConstraints(e *evidence, s *semaphore) *constraints {
 		p.bindGrant(i)
 	}
 	for _, sp := range p.timeline.ops {
-		p.bindAnswer(sp, e.limits.SpuriousRefusals)
+		p.bindResponse(sp, e.limits.SpuriousRefusals)
 	}
 	return p
 }
@@ -91,7 +91,7 @@ func (p *constraints) finishedFrom(g *grant) (int, reason) {
 	if g.by == nil || !g.acknowledged {
 		return 0, reason{}
 	}
-	at, why := p.timeline.from(g.overdue), because([]*Op{g.by, g.extendedBy}, "token %d was valid until at least %s", g.token, clock(g.overdue))
+	at, why := p.timeline.from(g.expiry), because([]*Op{g.by, g.extendedBy}, "token %d was valid until at least %s", g.token, clock(g.expiry))
 	if g.unlockedAt >= 0 && p.timeline.from(g.unlockedAt) < at {
 		at, why = p.timeline.from(g.unlockedAt), because([]*Op{g.by}, "token %d was in use until %s", g.token, clock(g.unlockedAt))
 	}
@@ -104,7 +104,7 @@ func (p *constraints) finishedFrom(g *grant) (int, reason) {
 }
 
 // bindResponse adds the constraints that follow from a response.
-func (p *constraints) bindAnswer(sp span, spurious bool) {
+func (p *constraints) bindResponse(sp span, spurious bool) {
 	if !sp.final() {
 		return
 	}
@@ -117,7 +117,7 @@ func (p *constraints) bindAnswer(sp span, spurious bool) {
 	case sp.Kind == Get && sp.Outcome == OK:
 		p.held(sp, shown)
 	case (sp.Kind == Get || sp.Kind == Force) && sp.Class == NotFound:
-		p.room(sp, sema.Terms{})
+		p.fits(sp, sema.Terms{})
 	case sp.Kind == Release && sp.Outcome == OK, sp.Kind == Touch && sp.Class == NotHeld:
 		p.notHeld(sp, sp.Token, false)
 	case sp.Kind == Force && sp.Outcome == OK, sp.Kind != Get && sp.Class == NotHeld:
@@ -142,7 +142,7 @@ func (p *constraints) bindAcquire(sp span, spurious bool) {
 			p.held(sp, token)
 		}
 	case sema.ReleasedInTheMeanTime:
-		p.room(sp, sp.Terms)
+		p.fits(sp, sp.Terms)
 	case sema.ForcedReleased:
 		p.endedBy(sp, token)
 	}
@@ -163,8 +163,8 @@ func (p *constraints) endedBy(sp span, token uint64) {
 	p.chain.events[i].end.notBefore(sp.from, why)
 	p.chain.events[i].end.notAfter(sp.to, why)
 	if g.by != nil {
-		p.chain.events[i].end.notBefore(p.timeline.from(g.overdue),
-			because([]*Op{g.by, g.extendedBy}, "token %d could not expire before %s", token, clock(g.overdue)))
+		p.chain.events[i].end.notBefore(p.timeline.from(g.expiry),
+			because([]*Op{g.by, g.extendedBy}, "token %d could not expire before %s", token, clock(g.expiry)))
 	}
 }
 
@@ -193,9 +193,9 @@ func (p *constraints) existed(sp span, token uint64) {
 
 // fits adds the constraint that a request with options t fit at some point during the call. For an
 // exclusive request, that means that the semaphore was free.
-func (p *constraints) room(sp span, t sema.Terms) {
+func (p *constraints) fits(sp span, t sema.Terms) {
 	p.absences = append(p.absences, absence{span: sp, token: -1, terms: t})
-	p.draw(sp, step{kind: stepRoom, terms: t})
+	p.draw(sp, step{kind: stepFits, terms: t})
 }
 
 // notHeld adds the constraint that the lock was finished at some point during the call or, if ended is
@@ -232,7 +232,7 @@ func (p *constraints) violation(e *evidence, conflict []reason) Violation {
 	if e.log != nil {
 		var tokens []uint64
 		for _, op := range ops {
-			tokens = append(tokens, about(op)...)
+			tokens = append(tokens, tokensOf(op)...)
 		}
 		slices.Sort(tokens)
 		for _, token := range slices.Compact(tokens) {
@@ -251,7 +251,7 @@ func (p *constraints) violation(e *evidence, conflict []reason) Violation {
 }
 
 // tokensOf returns the tokens in a call's request and response.
-func about(op *Op) []uint64 {
+func tokensOf(op *Op) []uint64 {
 	if op == nil {
 		return nil
 	}

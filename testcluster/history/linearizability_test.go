@@ -9,7 +9,7 @@ import (
 func TestLinearizable(t *testing.T) {
 	for name, h := range map[string]struct {
 		history.History
-		kept     bool
+		valid    bool
 		spurious bool
 	}{
 		"one after the other":                                        {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), acquired("y", 4, 5, 2)), true, false},
@@ -51,33 +51,33 @@ func TestLinearizable(t *testing.T) {
 		"ended by force twice":              {newHistory(acquired("x", 0, 1, 1), forceReleased("z", 2, 3, 1), forceReleased("z", 4, 5, 1), acquired("y", 6, 7, 2)), true, false},
 		"there after it was ended by force": {newHistory(acquired("x", 0, 1, 1), forceReleased("z", 2, 3, 1), touched("x", 4, 5, 1)), false, false},
 		"force that found nobody":           {newHistory(acquired("x", 0, 1, 1), withError(forceReleased("z", 2, 3, 1), history.NotFound)), true, false},
-		"force of somebody else's hold":     {newHistory(acquired("x", 0, 1, 1), forceReleased("z", 2, 3, 7), nobody("y", 4, 5)), false, false},
+		"force of somebody else's hold":     {newHistory(acquired("x", 0, 1, 1), forceReleased("z", 2, 3, 7), notFound("y", 4, 5)), false, false},
 
 		"free in the meantime":                 {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), meantime("y", 2, 3)), true, false},
 		"free in the meantime, and it was not": {newHistory(acquired("x", 0, 1, 1), meantime("y", 2, 3), found("z", 4, 5, 1)), false, false},
-		"free between two holds":               {newHistory(acquired("x", 0, 1, 1), released("x", 2, 4, 1), waited("y", 1, 4, 2), nobody("z", 3, 4)), true, false},
-		"free before the first hold":           {newHistory(nobody("z", 0, 1), acquired("x", 0, 2, 1), nobody("z", 0, 3)), true, false},
-		"free while held":                      {newHistory(acquired("x", 0, 1, 1), nobody("z", 2, 3)), false, false},
-		"free in one of two gaps":              {newHistory(waited("x", 0, 9, 1), waited("y", 0, 9, 2), unknown(released("x", 1, 2, 1)), unknown(released("y", 1, 2, 2)), nobody("z", 3, 4), nobody("z", 5, 6)), true, false},
-		"free in too many gaps":                {newHistory(waited("x", 0, 9, 1), unknown(released("x", 0, 2, 1)), found("z", 1, 2, 1), nobody("z", 3, 4), found("z", 5, 6, 1)), false, false},
+		"free between two holds":               {newHistory(acquired("x", 0, 1, 1), released("x", 2, 4, 1), waited("y", 1, 4, 2), notFound("z", 3, 4)), true, false},
+		"free before the first hold":           {newHistory(notFound("z", 0, 1), acquired("x", 0, 2, 1), notFound("z", 0, 3)), true, false},
+		"free while held":                      {newHistory(acquired("x", 0, 1, 1), notFound("z", 2, 3)), false, false},
+		"free in one of two gaps":              {newHistory(waited("x", 0, 9, 1), waited("y", 0, 9, 2), unknown(released("x", 1, 2, 1)), unknown(released("y", 1, 2, 2)), notFound("z", 3, 4), notFound("z", 5, 6)), true, false},
+		"free in too many gaps":                {newHistory(waited("x", 0, 9, 1), unknown(released("x", 0, 2, 1)), found("z", 1, 2, 1), notFound("z", 3, 4), found("z", 5, 6, 1)), false, false},
 
-		"an unknown acquire shows up":                 {newHistory(unknown(acquired("x", 0, 1, 0)), answerOf(1, found("y", 5, 6, 1)), nobody("y", 7, 8)), true, false},
-		"an unknown acquire shows up twice":           {newHistory(unknown(acquired("x", 0, 1, 0)), answerOf(1, found("y", 5, 6, 1)), nobody("y", 7, 8), answerOf(1, found("y", 9, 10, 1))), false, false},
-		"an unknown acquire shows up before it began": {newHistory(answerOf(2, found("y", 0, 1, 1)), unknown(acquired("x", 2, 3, 0))), false, false},
-		"a pending wait is granted":                   {newHistory(acquired("x", 0, 1, 1), pending(waited("y", 1, 9, 0)), released("x", 2, 3, 1), answerOf(2, refused("z", 4, 5, 2))), true, false},
-		"a wait that gave up was granted meanwhile":   {newHistory(withError(waited("x", 0, 9, 0), history.Other), answerOf(1, found("y", 5, 6, 1)), acquired("z", 10, 11, 2)), true, false},
-		"a wait that gave up is granted later":        {newHistory(withError(waited("x", 0, 9, 0), history.Other), answerOf(1, found("y", 10, 11, 1))), false, false},
-		"granted twice, and only the second was told": {newHistory(answerOf(2, found("y", 2, 3, 1)), acquired("x", 0, 9, 2)), true, false},
-		"granted once more after the answer":          {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), answerOf(1, found("y", 10, 11, 2))), false, false},
+		"an unknown acquire shows up":                 {newHistory(unknown(acquired("x", 0, 1, 0)), showing(1, found("y", 5, 6, 1)), notFound("y", 7, 8)), true, false},
+		"an unknown acquire shows up twice":           {newHistory(unknown(acquired("x", 0, 1, 0)), showing(1, found("y", 5, 6, 1)), notFound("y", 7, 8), showing(1, found("y", 9, 10, 1))), false, false},
+		"an unknown acquire shows up before it began": {newHistory(showing(2, found("y", 0, 1, 1)), unknown(acquired("x", 2, 3, 0))), false, false},
+		"a pending wait is granted":                   {newHistory(acquired("x", 0, 1, 1), pending(waited("y", 1, 9, 0)), released("x", 2, 3, 1), showing(2, refused("z", 4, 5, 2))), true, false},
+		"a wait that gave up was granted meanwhile":   {newHistory(withError(waited("x", 0, 9, 0), history.Other), showing(1, found("y", 5, 6, 1)), acquired("z", 10, 11, 2)), true, false},
+		"a wait that gave up is granted later":        {newHistory(withError(waited("x", 0, 9, 0), history.Other), showing(1, found("y", 10, 11, 1))), false, false},
+		"granted twice, and only the second was told": {newHistory(showing(2, found("y", 2, 3, 1)), acquired("x", 0, 9, 2)), true, false},
+		"granted once more after the answer":          {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), showing(1, found("y", 10, 11, 2))), false, false},
 
 		"handed over before the next holder was told": {newHistory(acquired("x", 0, 1, 1), waited("y", 1, 9, 2), released("x", 2, 3, 1), refused("z", 4, 5, 2)), true, false},
 		"refused with who comes later":                {newHistory(acquired("x", 0, 1, 1), waited("y", 1, 9, 2), refused("z", 4, 5, 2), released("x", 6, 7, 1)), false, false},
 		"refused with who was before":                 {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), acquired("y", 4, 5, 2), refused("z", 6, 7, 1)), false, false},
 		"refused from memory with who was before":     {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), acquired("y", 4, 5, 2), refused("z", 6, 7, 1)), true, true},
 		"refused from memory with who comes later":    {newHistory(acquired("x", 0, 1, 1), waited("y", 1, 9, 2), refused("z", 4, 5, 2), released("x", 6, 7, 1)), false, true},
-		"refused by a hold that nobody asked for":     {newHistory(answerOf(9, refused("z", 6, 7, 1)), acquired("x", 8, 9, 2)), true, false},
+		"refused by a hold that nobody asked for":     {newHistory(showing(9, refused("z", 6, 7, 1)), acquired("x", 8, 9, 2)), true, false},
 
-		"a stale answer of the past":       {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), stale("y", 8, 9, 1), nobody("y", 9, 10)), true, false},
+		"a stale answer of the past":       {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), stale("y", 8, 9, 1), notFound("y", 9, 10)), true, false},
 		"a stale answer of the future":     {newHistory(acquired("x", 0, 1, 1), stale("y", 2, 3, 2), released("x", 4, 5, 1), acquired("y", 6, 7, 2)), false, false},
 		"a get of the past":                {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), acquired("y", 4, 5, 2), found("z", 8, 9, 1)), false, false},
 		"tokens that fall":                 {newHistory(acquired("x", 0, 1, 2), released("x", 2, 3, 2), acquired("y", 4, 5, 1)), false, false},
@@ -97,7 +97,7 @@ func TestLinearizable(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := history.Linearizable(h.History, nil, history.Limits{SpuriousRefusals: h.spurious})
-			if h.kept {
+			if h.valid {
 				expect(t, r)
 			} else {
 				expect(t, r, "linearizable")

@@ -14,17 +14,17 @@ import (
 // replays the log may have bugs, so its results are not trusted: its effects on locks are compared with
 // the requests.
 type logCheck struct {
-	holds      map[uint64]*loggedHold   // by token
-	standing   map[string][]*loggedHold // by name, in the order of their grants
-	finished   []*loggedHold            // released, but retained for their minimum hold time
-	terms      map[requester]sema.Terms // as requested
-	queued     map[requester]fsm.Time   // when the requester last joined the queue, in cluster time
-	changed    map[string]fsm.Time      // by name: when a non-exclusive semaphore last lost a holder or a waiter
-	maxOverdue time.Duration            // see Limits.Overstay
-	clock      fsm.Time                 // cluster time at the latest entry
-	storedAt   time.Duration            // when the latest entry with a command was stored
-	pauses     []pause                  // ascending
-	violations []string
+	holds       map[uint64]*loggedHold   // by token
+	active      map[string][]*loggedHold // by name, in the order of their grants
+	finished    []*loggedHold            // released, but retained for their minimum hold time
+	terms       map[requester]sema.Terms // as requested
+	queued      map[requester]fsm.Time   // when the requester last joined the queue, in cluster time
+	changed     map[string]fsm.Time      // by name: when a non-exclusive semaphore last lost a holder or a waiter
+	maxOverstay time.Duration            // see Limits.Overstay
+	clock       fsm.Time                 // cluster time at the latest entry
+	storedAt    time.Duration            // when the latest entry with a command was stored
+	pauses      []pause                  // ascending
+	violations  []string
 }
 
 // loggedHold is a hold as the log grants it.
@@ -57,16 +57,16 @@ func (a *logCheck) setDeadline(h *loggedHold, deadline fsm.Time) {
 type pause struct{ from, to fsm.Time }
 
 // minPause is how long a gap between entries must be to count as a pause.
-const patience = time.Second
+const minPause = time.Second
 
 func newLogCheck(overstay time.Duration) logCheck {
-	return logCheck{maxOverdue: overstay, holds: map[uint64]*loggedHold{}, standing: map[string][]*loggedHold{}, terms: map[requester]sema.Terms{},
+	return logCheck{maxOverstay: overstay, holds: map[uint64]*loggedHold{}, active: map[string][]*loggedHold{}, terms: map[requester]sema.Terms{},
 		queued: map[requester]fsm.Time{}, changed: map[string]fsm.Time{}}
 }
 
 // advance is called with the cluster time of each entry.
 func (a *logCheck) advance(to fsm.Time) {
-	if time.Duration(to-a.clock) > patience {
+	if time.Duration(to-a.clock) > minPause {
 		a.pauses = append(a.pauses, pause{a.clock, to})
 	}
 	a.clock = to
@@ -86,20 +86,20 @@ func (a *logCheck) running(since fsm.Time) time.Duration {
 
 // checkCommand checks the result of a command of the latest entry.
 func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
-	accuse := func(format string, args ...any) {
+	report := func(format string, args ...any) {
 		a.violations = append(a.violations, fmt.Sprintf("entry %d (term %d), stored at %s: ", e.Index, e.Term, atText(e.At))+fmt.Sprintf(format, args...))
 	}
 	a.storedAt = e.At
 	if c.Kind == fsm.Acquire && c.Terms != nil {
 		a.terms[requester{c.Name, c.Owner}] = *c.Terms
 	}
-	a.checkEffects(c, effects(r), accuse)
+	a.checkEffects(c, effects(r), report)
 	switch h := a.holds[r.Info.Token]; {
 	case r.Err != nil:
 	case r.Ticket != 0 && c.Kind == fsm.Acquire:
 		a.queued[requester{c.Name, c.Owner}] = a.clock
 	case r.Ticket != 0, c.Kind == fsm.Release && c.Token == 0:
-		a.leaves(c.Name)
+		a.noteDeparture(c.Name)
 	case r.Finished && r.Ended == 0:
 		if h := a.holds[c.Token]; h != nil {
 			h.finished = true
@@ -107,24 +107,24 @@ func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 			a.finished = append(a.finished, h)
 		}
 	case c.Kind == fsm.Acquire && r.Info.Status == sema.Acquired && h == nil:
-		a.grant(r.Info, r.Deadline, accuse)
+		a.grant(r.Info, r.Deadline, report)
 	case c.Kind == fsm.Touch && h != nil:
 		if r.Deadline < h.deadline {
-			accuse("a renewal shortened the deadline of token %d of %q by %v", r.Info.Token, c.Name, time.Duration(h.deadline-r.Deadline))
+			report("a renewal shortened the deadline of token %d of %q by %v", r.Info.Token, c.Name, time.Duration(h.deadline-r.Deadline))
 		}
 		a.setDeadline(h, r.Deadline)
-		a.checkDeadline(h, r.Info.Timeout, accuse)
+		a.checkDeadline(h, r.Info.Timeout, report)
 	}
-	a.checkFinished(c.Name, accuse)
+	a.checkFinished(c.Name, report)
 }
 
 // checkFinished checks that released locks end after their minimum hold time: immediately if a command
 // uses their name, and soon otherwise.
-func (a *logCheck) checkFinished(name string, accuse func(string, ...any)) {
+func (a *logCheck) checkFinished(name string, report func(string, ...any)) {
 	a.finished = slices.DeleteFunc(a.finished, func(h *loggedHold) bool {
-		late := a.clock >= h.kept && h.name == name || a.running(h.kept) > a.maxOverdue
+		late := a.clock >= h.kept && h.name == name || a.running(h.kept) > a.maxOverstay
 		if late {
-			accuse("token %d of %q was released, but was still held %v after its minimum hold time", h.token, h.name, time.Duration(a.clock-h.kept))
+			report("token %d of %q was released, but was still held %v after its minimum hold time", h.token, h.name, time.Duration(a.clock-h.kept))
 		}
 		return late
 	})
@@ -132,12 +132,12 @@ func (a *logCheck) checkFinished(name string, accuse func(string, ...any)) {
 
 // checkEffects checks the locks that a command ended and granted. The ends come before the grants,
 // except for a lock that the same command granted.
-func (a *logCheck) checkEffects(c fsm.Command, all []fsm.Effect, accuse func(string, ...any)) {
+func (a *logCheck) checkEffects(c fsm.Command, all []fsm.Effect, report func(string, ...any)) {
 	due := a.changed[c.Name] // the grants were impossible before this time
 	end := func() {
 		for _, f := range all {
 			if h := a.holds[f.Ended]; h != nil {
-				a.end(h, c, accuse)
+				a.end(h, c, report)
 			}
 		}
 	}
@@ -153,13 +153,13 @@ func (a *logCheck) checkEffects(c fsm.Command, all []fsm.Effect, accuse func(str
 		if g == nil {
 			continue
 		}
-		a.grant(g.Info, g.Deadline, accuse)
+		a.grant(g.Info, g.Deadline, report)
 		if a.holds[f.Ended] == nil {
 			continue
 		}
 		since := max(due, a.queued[requester{g.Info.Name, g.Info.Owner}])
-		if late := a.running(since); late > a.maxOverdue {
-			accuse("token %d of %q stayed expired for %v while %s waited for it", f.Ended, c.Name, late, g.Info.Owner)
+		if late := a.running(since); late > a.maxOverstay {
+			report("token %d of %q stayed expired for %v while %s waited for it", f.Ended, c.Name, late, g.Info.Owner)
 		}
 	}
 	end()
@@ -174,52 +174,52 @@ func grantedBy(f fsm.Effect) uint64 {
 }
 
 // grant checks that a new lock fits within the permit limit and shares no slot.
-func (a *logCheck) grant(info sema.Info, deadline fsm.Time, accuse func(string, ...any)) {
+func (a *logCheck) grant(info sema.Info, deadline fsm.Time, report func(string, ...any)) {
 	terms := a.terms[requester{info.Name, info.Owner}]
 	h := &loggedHold{token: info.Token, name: info.Name, terms: terms, slots: info.Slots(), kept: a.clock.Add(terms.AtLeast)}
 	a.setDeadline(h, deadline)
 	all := []sema.Terms{terms}
-	for _, other := range a.standing[h.name] {
+	for _, other := range a.active[h.name] {
 		all = append(all, other.terms)
 		if intersect(h.slots, other.slots) {
-			accuse("tokens %d and %d of %q have overlapping slots %v and %v", other.token, h.token, h.name, other.slots, h.slots)
+			report("tokens %d and %d of %q have overlapping slots %v and %v", other.token, h.token, h.name, other.slots, h.slots)
 		}
 	}
 	if !fit(all...) {
-		accuse("token %d of %q was granted with %d other holders, which exceeds the permit limit", h.token, h.name, len(all)-1)
+		report("token %d of %q was granted with %d other holders, which exceeds the permit limit", h.token, h.name, len(all)-1)
 	}
 	a.holds[h.token] = h
-	a.standing[h.name] = append(a.standing[h.name], h)
-	a.checkDeadline(h, info.Timeout, accuse)
+	a.active[h.name] = append(a.active[h.name], h)
+	a.checkDeadline(h, info.Timeout, report)
 }
 
-func (a *logCheck) checkDeadline(h *loggedHold, timeout time.Duration, accuse func(string, ...any)) {
-	if good := time.Duration(h.deadline - a.clock); good > max(timeout, time.Duration(h.kept-a.clock)) {
-		accuse("token %d of %q is valid for another %v, but the requested TTL was %v", h.token, h.name, good, timeout)
+func (a *logCheck) checkDeadline(h *loggedHold, timeout time.Duration, report func(string, ...any)) {
+	if valid := time.Duration(h.deadline - a.clock); valid > max(timeout, time.Duration(h.kept-a.clock)) {
+		report("token %d of %q is valid for another %v, but the requested TTL was %v", h.token, h.name, valid, timeout)
 	}
 }
 
 // end checks that a lock lasted for its minimum hold time, unless it was force-released or its grant
 // was undone.
-func (a *logCheck) end(h *loggedHold, c fsm.Command, accuse func(string, ...any)) {
+func (a *logCheck) end(h *loggedHold, c fsm.Command, report func(string, ...any)) {
 	if h.ended {
 		return
 	}
 	undone := c.Kind == fsm.ForceRelease || c.Kind == fsm.Cancel || c.Kind == fsm.Release && c.Token == 0
 	if early := time.Duration(h.kept - a.clock); early > 0 && !undone {
-		accuse("token %d of %q freed its permits %v before its minimum hold time ended", h.token, h.name, early)
+		report("token %d of %q freed its permits %v before its minimum hold time ended", h.token, h.name, early)
 	}
 	h.ended = true
-	a.leaves(h.name)
+	a.noteDeparture(h.name)
 	is := func(other *loggedHold) bool { return other == h }
-	a.standing[h.name] = slices.DeleteFunc(a.standing[h.name], is)
+	a.active[h.name] = slices.DeleteFunc(a.active[h.name], is)
 	a.finished = slices.DeleteFunc(a.finished, is)
 }
 
 // noteDeparture records that a holder or waiter left, so that a blocked request may now fit. An expired
 // non-exclusive lock is not reclaimed while that would admit no waiter.
-func (a *logCheck) leaves(name string) {
-	if all := a.standing[name]; len(all) > 0 && !all[0].terms.Exclusive() {
+func (a *logCheck) noteDeparture(name string) {
+	if all := a.active[name]; len(all) > 0 && !all[0].terms.Exclusive() {
 		a.changed[name] = a.clock
 	}
 }
@@ -271,11 +271,11 @@ func (l *replayedLog) unserved() (texts []string) {
 // expiredEarly reports an acknowledged lock that the log reclaimed before its holder's deadline.
 func (e *evidence) expiredEarly(s *semaphore, g *grant) (Violation, bool) {
 	end, ended := e.log.ended[g.token]
-	if !g.acknowledged || !ended || end.finished || end.by != fsm.Expire && end.by != fsm.Acquire || g.unlockedAt >= 0 && g.unlockedAt <= end.entry.At || end.entry.At >= g.overdue {
+	if !g.acknowledged || !ended || end.finished || end.by != fsm.Expire && end.by != fsm.Acquire || g.unlockedAt >= 0 && g.unlockedAt <= end.entry.At || end.entry.At >= g.expiry {
 		return Violation{}, false
 	}
 	return newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; the lock was reclaimed as expired at %s",
-		g.by.Client, s.name, g.token, clock(g.overdue), clock(end.entry.At)), []*Op{g.by, g.extendedBy}, e.log.describe(g.token)...), true
+		g.by.Client, s.name, g.token, clock(g.expiry), clock(end.entry.At)), []*Op{g.by, g.extendedBy}, e.log.describe(g.token)...), true
 }
 
 // denied reports a release that took effect in the log but returned "not held".

@@ -14,11 +14,11 @@ import (
 
 // state is the state of a semaphore in the model: its holds, and the highest token that was granted.
 type state struct {
-	held    []standing
+	held    []heldLock
 	highest uint64
 }
 
-type standing struct {
+type heldLock struct {
 	token uint64
 	terms sema.Terms
 }
@@ -28,7 +28,7 @@ type step struct {
 	kind  stepKind
 	token uint64
 	after uint64     // stepGrant: the token that was granted before, or zero
-	terms sema.Terms // stepGrant, stepRoom
+	terms sema.Terms // stepGrant, stepFits
 }
 
 type stepKind int
@@ -38,16 +38,16 @@ const (
 	stepEnd
 	stepHeld
 	stepNotHeld
-	stepRoom
+	stepFits
 	stepExisted
 )
 
 // take returns the state after a step, or false if the step is impossible in this state.
 func (s state) take(st step) (state, bool) {
-	at := slices.IndexFunc(s.held, func(h standing) bool { return h.token == st.token })
+	at := slices.IndexFunc(s.held, func(h heldLock) bool { return h.token == st.token })
 	switch st.kind {
 	case stepGrant:
-		return state{append(slices.Clone(s.held), standing{st.token, st.terms}), st.token}, s.room(st.terms) && s.highest == st.after
+		return state{append(slices.Clone(s.held), heldLock{st.token, st.terms}), st.token}, s.fits(st.terms) && s.highest == st.after
 	case stepEnd:
 		if at < 0 {
 			return s, false
@@ -57,13 +57,13 @@ func (s state) take(st step) (state, bool) {
 		return s, at >= 0
 	case stepNotHeld:
 		return s, at < 0
-	case stepRoom:
-		return s, s.room(st.terms)
+	case stepFits:
+		return s, s.fits(st.terms)
 	}
 	return s, s.highest >= st.token
 }
 
-func (s state) room(t sema.Terms) bool {
+func (s state) fits(t sema.Terms) bool {
 	all := []sema.Terms{t}
 	for _, h := range s.held {
 		all = append(all, h.terms)

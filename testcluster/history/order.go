@@ -14,15 +14,15 @@ func genuine(e *evidence) (f finding) {
 		requester
 		token uint64
 	}
-	told := map[shown]bool{}
+	reported := map[shown]bool{}
 	for _, s := range e.semaphores {
 		for _, op := range s.ops {
 			key := shown{requester{s.name, op.Info.Owner}, op.shownToken()}
-			if key.token == 0 || told[key] {
+			if key.token == 0 || reported[key] {
 				continue
 			}
 			if v, wrong := e.invented(op); wrong {
-				told[key] = true
+				reported[key] = true
 				f.violations = append(f.violations, v)
 			}
 		}
@@ -33,30 +33,30 @@ func genuine(e *evidence) (f finding) {
 // invented reports a lock in a response that was never requested, or that is not in the log.
 func (e *evidence) invented(op *Op) (Violation, bool) {
 	token, owner := op.Info.Token, op.Info.Owner
-	asked := e.acquires[requester{op.Name, owner}]
+	requested := e.acquires[requester{op.Name, owner}]
 	switch {
 	case op.Info.Name != "" && op.Info.Name != op.Name:
 		return newViolation(fmt.Sprintf("the request was for %q, but the response was for %q", op.Name, op.Info.Name), []*Op{op}), true
 	case owner == "": // a history written by hand
 		return Violation{}, false
 	case op.acquired() != 0 && owner != op.Owner:
-		return newViolation(fmt.Sprintf("%s received the lock of %s on %q, token %d", op.Owner, owner, op.Name, token), []*Op{op, asked}), true
+		return newViolation(fmt.Sprintf("%s received the lock of %s on %q, token %d", op.Owner, owner, op.Name, token), []*Op{op, requested}), true
 	case op.acquired() != 0 && op.Info.Sharing().Terms != op.Terms.Canonical():
 		return newViolation(fmt.Sprintf("%s requested %q with options %+v, but was granted it with %+v", op.Owner, op.Name, op.Terms.Canonical(), op.Info.Sharing().Terms), []*Op{op}), true
-	case asked == nil:
+	case requested == nil:
 		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, but never requested it", owner, op.Name, token), []*Op{op}), true
-	case precedes(op, asked):
-		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, before it requested it", owner, op.Name, token), []*Op{op, asked}), true
+	case precedes(op, requested):
+		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, before it requested it", owner, op.Name, token), []*Op{op, requested}), true
 	case e.log == nil:
 		return Violation{}, false
 	}
 	switch g, ok := e.log.grants[token]; {
 	case !ok || g.requester != requester{op.Name, owner}:
 		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, but the log has no such grant", owner, op.Name, token),
-			[]*Op{op, asked}, e.log.describe(token)...), true
+			[]*Op{op, requested}, e.log.describe(token)...), true
 	case g.entry.At > op.End:
 		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, before any node had logged the grant", owner, op.Name, token),
-			[]*Op{op, asked}, e.log.describe(token)...), true
+			[]*Op{op, requested}, e.log.describe(token)...), true
 	}
 	return Violation{}, false
 }

@@ -45,38 +45,38 @@ func TestCorrectServicePasses(t *testing.T) {
 // Each simulated bug is detected by the expected check.
 func TestBrokenServiceIsFound(t *testing.T) {
 	for f, by := range map[fault]string{
-		earlyExpiry:  "linearizable",
-		twoHolders:   "linearizable",
-		staleGet:     "linearizable",
-		tokenReset:   "tokens rise",
-		lastFirst:    "first come, first served",
-		ghost:        "linearizable",
-		forgotten:    "nothing lost",
-		wrongRelease: "linearizable",
-		lateTelling:  "told in time",
-		deafTouch:    "nothing lost",
-		overtaking:   "first come, first served",
-		sameSlot:     "slots unique",
-		shortLeast:   "exclusion",
+		earlyExpiry:      "linearizable",
+		twoHolders:       "linearizable",
+		staleGet:         "linearizable",
+		tokenReset:       "tokens rise",
+		lastFirst:        "first come, first served",
+		ghost:            "linearizable",
+		forgotten:        "nothing lost",
+		wrongRelease:     "linearizable",
+		lateNotification: "told in time",
+		lostRenewal:      "nothing lost",
+		overtaking:       "first come, first served",
+		sameSlot:         "slots unique",
+		noMinHoldTime:    "exclusion",
 	} {
 		t.Run(string(f), func(t *testing.T) {
 			const runs = 15
-			accused := map[string]int{}
-			anyone := 0
+			detected := map[string]int{}
+			failed := 0
 			for seed := range uint64(runs) {
 				w := newWorld(seed, f, 6, 2, 400)
-				w.mixed = f == overtaking || f == sameSlot || f == shortLeast || seed%2 == 1
+				w.mixed = f == overtaking || f == sameSlot || f == noMinHoldTime || seed%2 == 1
 				names := failedVerdicts(history.Check(w.history(), nil, history.Limits{}))
 				for _, name := range names {
-					accused[name]++
+					detected[name]++
 				}
 				if len(names) > 0 {
-					anyone++
+					failed++
 				}
 			}
-			t.Logf("of %d histories %d are accused: %v", runs, anyone, accused)
-			if anyone < runs*9/10 || accused[by] < runs/2 {
-				t.Errorf("%d of %d histories are accused, %d of %q", anyone, runs, accused[by], by)
+			t.Logf("of %d histories %d are accused: %v", runs, failed, detected)
+			if failed < runs*9/10 || detected[by] < runs/2 {
+				t.Errorf("%d of %d histories are accused, %d of %q", failed, runs, detected[by], by)
 			}
 		})
 	}

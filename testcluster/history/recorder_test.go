@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-func TestRecorderWritesDownWhatHappens(t *testing.T) {
+func TestRecorderRecordsCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := history.NewRecorder()
 		time.Sleep(time.Second)
@@ -48,7 +48,7 @@ func TestRecorderWritesDownWhatHappens(t *testing.T) {
 	})
 }
 
-func TestRecorderKnowsWhoBelievesWhat(t *testing.T) {
+func TestRecorderRecordsLockHandles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := history.NewRecorder()
 		lost := r.Hold(history.Hold{Op: 1, Client: "x", Name: "a", Token: 1, Until: 9, Lost: true})
@@ -67,7 +67,7 @@ func TestRecorderKnowsWhoBelievesWhat(t *testing.T) {
 	})
 }
 
-func TestRecorderForMany(t *testing.T) {
+func TestRecorderConcurrentUse(t *testing.T) {
 	r := history.NewRecorder()
 	var all sync.WaitGroup
 	for c := range 8 {

@@ -52,12 +52,12 @@ func refEnd(token uint64) refStep {
 
 func (r *reference) grant(token uint64, t sema.Terms) refStep {
 	return func(s refState) (refState, bool) {
-		return refState{s.held | bit(token), s.working | bit(token), token}, token > s.highest && r.room(s, t)
+		return refState{s.held | bit(token), s.working | bit(token), token}, token > s.highest && r.fits(s, t)
 	}
 }
 
 // fits reports whether a request with options t fits.
-func (r *reference) room(s refState, t sema.Terms) bool {
+func (r *reference) fits(s refState, t sema.Terms) bool {
 	var holders []*simHold
 	for token, terms := range r.terms {
 		if s.holds(token) {
@@ -92,7 +92,7 @@ func (r *reference) decide() bool {
 		}
 	}
 	for _, op := range r.h.Ops {
-		r.addAnswer(op)
+		r.addResponse(op)
 	}
 	return porcupine.CheckOperations(refModel, r.steps)
 }
@@ -100,19 +100,19 @@ func (r *reference) decide() bool {
 // addHold adds the steps for the grant of a token and for its end.
 func (r *reference) addHold(token uint64, owner string) {
 	by := r.h.Ops[slices.IndexFunc(r.h.Ops, func(op history.Op) bool { return op.Owner == owner })]
-	told := by.Outcome == history.OK && by.Info.Status == sema.Acquired && by.Info.Token == token
+	reported := by.Outcome == history.OK && by.Info.Status == sema.Acquired && by.Info.Token == token
 	grantBy, endBy := forever, forever
 	switch by.Outcome {
 	case history.OK, history.Failed:
-		if grantBy = by.End; !told {
+		if grantBy = by.End; !reported {
 			endBy = by.End
 		}
 	}
 	r.terms[token] = by.Terms
 	r.add(by.Start, grantBy, r.grant(token, by.Terms))
 	from, kept := by.Start, by.Start
-	if told {
-		from = r.overdue(token, by)
+	if reported {
+		from = r.expiry(token, by)
 		for _, op := range r.h.Ops {
 			ender := op.Kind == history.Release || op.Kind == history.Force
 			if ender && op.Token == token && (op.Outcome != history.Failed || op.Class != history.Other) {
@@ -151,12 +151,12 @@ func (r *reference) kept(token uint64, by history.Op) time.Duration {
 }
 
 // expiry returns the earliest time at which a lock can expire.
-func (r *reference) overdue(token uint64, by history.Op) time.Duration {
-	good := by.Timeout - sema.DriftMargin(by.Timeout)
-	at := by.Start + max(good, by.Terms.AtLeast-sema.DriftMargin(by.Terms.AtLeast))
+func (r *reference) expiry(token uint64, by history.Op) time.Duration {
+	valid := by.Timeout - sema.DriftMargin(by.Timeout)
+	at := by.Start + max(valid, by.Terms.AtLeast-sema.DriftMargin(by.Terms.AtLeast))
 	for _, op := range r.h.Ops {
 		if op.Kind == history.Touch && op.Outcome == history.OK && op.Token == token {
-			at = max(at, op.Start+good)
+			at = max(at, op.Start+valid)
 		}
 	}
 	for _, hold := range r.h.Holds {
@@ -167,10 +167,10 @@ func (r *reference) overdue(token uint64, by history.Op) time.Duration {
 	return at
 }
 
-func (r *reference) addAnswer(op history.Op) {
+func (r *reference) addResponse(op history.Op) {
 	token := op.Info.Token
 	is := refWhile(func(s refState) bool { return s.works(token) || op.Info.Sharing().Finished && s.holds(token) })
-	roomFor := func(t sema.Terms) refStep { return refWhile(func(s refState) bool { return r.room(s, t) }) }
+	roomFor := func(t sema.Terms) refStep { return refWhile(func(s refState) bool { return r.fits(s, t) }) }
 	switch {
 	case op.Outcome == history.Pending || op.Outcome == history.Unknown:
 	case op.Class == history.NotFound && op.Kind != history.Stale:
@@ -192,7 +192,7 @@ func (r *reference) addAnswer(op history.Op) {
 		r.add(op.Start, op.End, roomFor(op.Terms))
 	case op.Info.Status == sema.ForcedReleased:
 		by := r.h.Ops[slices.IndexFunc(r.h.Ops, func(by history.Op) bool { return by.Owner == op.Info.Owner })]
-		from := max(op.Start, r.overdue(token, by))
+		from := max(op.Start, r.expiry(token, by))
 		if from > op.End {
 			r.add(0, 0, refWhile(func(refState) bool { return false }))
 		}
@@ -204,9 +204,9 @@ func (r *reference) addAnswer(op history.Op) {
 }
 
 // The fast algorithm agrees with the reference model, for both correct and faulty services.
-func TestEncodingAgreesWithTheModel(t *testing.T) {
+func TestLinearizableAgreesWithPorcupine(t *testing.T) {
 	runs := 2 * *histories
-	faults := []fault{"", earlyExpiry, twoHolders, staleGet, tokenReset, ghost, forgotten, wrongRelease, deafTouch, shortLeast, overtaking}
+	faults := []fault{"", earlyExpiry, twoHolders, staleGet, tokenReset, ghost, forgotten, wrongRelease, lostRenewal, noMinHoldTime, overtaking}
 	broken, judged := 0, 0
 	for seed := range runs {
 		w := newWorld(seed, faults[seed%uint64(len(faults))], 4, 1, 14)

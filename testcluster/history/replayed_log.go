@@ -30,12 +30,12 @@ type replayedLog struct {
 	ended  map[uint64]ending   // by token
 	// lost has the first command, by token, after which the holder could not use the lock. That precedes
 	// its end if the lock was kept for its minimum hold time.
-	lost     map[uint64]ending
-	released map[uint64][]time.Duration  // by token: when the successful releases with that token were stored
-	refused  map[requester]time.Duration // when the first acquire that the leader ordered the log to reject was stored
-	queues   map[requester]*lineHistory
-	asked    map[sema.Attempt]requester // Client and Seq only
-	waiting  map[uint64]bool            // the tickets that are still queued at the end
+	lost      map[uint64]ending
+	released  map[uint64][]time.Duration  // by token: when the successful releases with that token were stored
+	refused   map[requester]time.Duration // when the first acquire that the leader ordered the log to reject was stored
+	queues    map[requester]*queueHistory
+	requested map[sema.Attempt]requester // Client and Seq only
+	waiting   map[uint64]bool            // the tickets that are still queued at the end
 	// optionsAt is when the first entry was stored that needs the feature level of lock options, or 0.
 	optionsAt time.Duration
 	logCheck
@@ -69,7 +69,7 @@ func (e ending) String() string {
 type requester struct{ name, owner string }
 
 // queueHistory records a requester's time in the queue, if any.
-type lineHistory struct {
+type queueHistory struct {
 	tickets map[uint64]bool // by number
 	left    bool            // it left the queue, or the leader canceled its ticket
 	grants  int             // may exceed one: if the leader revokes a grant, the client acquires again
@@ -80,9 +80,9 @@ var commandTexts = map[fsm.Kind]string{fsm.Acquire: "an acquire that reclaimed i
 
 // replay applies a journal to a new state machine.
 func replay(j Journal, l Limits) (*replayedLog, error) {
-	led := &replayedLog{grants: map[uint64]granted{}, tokens: map[string][]uint64{}, ended: map[uint64]ending{},
+	replayed := &replayedLog{grants: map[uint64]granted{}, tokens: map[string][]uint64{}, ended: map[uint64]ending{},
 		lost: map[uint64]ending{}, released: map[uint64][]time.Duration{}, refused: map[requester]time.Duration{},
-		queues: map[requester]*lineHistory{}, asked: map[sema.Attempt]requester{}, waiting: map[uint64]bool{}, logCheck: newLogCheck(cmp.Or(l.Overstay, 30*time.Second))}
+		queues: map[requester]*queueHistory{}, requested: map[sema.Attempt]requester{}, waiting: map[uint64]bool{}, logCheck: newLogCheck(cmp.Or(l.Overstay, 30*time.Second))}
 	machine := fsm.New()
 	for _, e := range j {
 		data, err := fsm.AppendBatch(nil, e.Batch)
@@ -93,14 +93,14 @@ func replay(j Journal, l Limits) (*replayedLog, error) {
 		if !ok {
 			return nil, fmt.Errorf("journal entry %d halts the state machine: %w", e.Index, machine.Err())
 		}
-		led.logCheck.advance(machine.Clock())
+		replayed.logCheck.advance(machine.Clock())
 		for i, r := range results {
-			led.addCommand(e, e.Batch.Commands[i], r)
-			led.logCheck.checkCommand(e, e.Batch.Commands[i], r)
+			replayed.addCommand(e, e.Batch.Commands[i], r)
+			replayed.logCheck.checkCommand(e, e.Batch.Commands[i], r)
 		}
 	}
-	machine.Tickets(0, math.MaxInt, func(p fsm.Place) { led.waiting[p.Number] = true })
-	return led, nil
+	machine.Tickets(0, math.MaxInt, func(p fsm.Place) { replayed.waiting[p.Number] = true })
+	return replayed, nil
 }
 
 // addCommand records the result of a command.
@@ -113,7 +113,7 @@ func (l *replayedLog) addCommand(e Entry, c fsm.Command, r fsm.Result) {
 	case r.Err != nil:
 	case c.Kind == fsm.Acquire:
 		by := requester{c.Name, c.Owner}
-		l.asked[attempt] = by
+		l.requested[attempt] = by
 		if _, again := l.refused[by]; !again && c.Token == fsm.NoHold && r.Info.Status != sema.Acquired {
 			l.refused[by] = e.At
 		}
@@ -124,7 +124,7 @@ func (l *replayedLog) addCommand(e Entry, c fsm.Command, r fsm.Result) {
 			l.queue(by).tickets[r.Ticket] = true
 		}
 	case c.Kind == fsm.Cancel && r.Ticket != 0, c.Kind == fsm.Release && c.Token == 0:
-		if by, ok := l.asked[attempt]; ok && by.name == c.Name {
+		if by, ok := l.requested[attempt]; ok && by.name == c.Name {
 			l.queue(by).left = true
 		}
 	}
@@ -164,10 +164,10 @@ func (l *replayedLog) grant(e Entry, info sema.Info) {
 	}
 }
 
-func (l *replayedLog) queue(by requester) *lineHistory {
+func (l *replayedLog) queue(by requester) *queueHistory {
 	q := l.queues[by]
 	if q == nil {
-		q = &lineHistory{tickets: map[uint64]bool{}}
+		q = &queueHistory{tickets: map[uint64]bool{}}
 		l.queues[by] = q
 	}
 	return q

@@ -62,7 +62,7 @@ func logTakeBack(n int, token uint64) fsm.Command {
 	return c
 }
 
-func TestJournalShowsWhatWasNeverGranted(t *testing.T) {
+func TestJournalDetectsMissingGrant(t *testing.T) {
 	h := newHistory(acquired("x", 0, 1, 1), released("x", 1, 2, 1), acquired("y", 2, 3, 2))
 	expect(t, history.Check(h, newJournal(logAcquire(1), logRelease(1), logAcquire(3)), history.Limits{}))
 	r := history.Check(h, newJournal(logAcquire(1), logRelease(1)), history.Limits{})
@@ -74,12 +74,12 @@ func TestJournalShowsWhatWasNeverGranted(t *testing.T) {
 	expect(t, history.NothingLost(h, newJournal(logAcquire(3), logRelease(1), logAcquire(1)), history.Limits{}), "nothing lost")
 }
 
-func TestJournalShowsWhatWasShownTooEarly(t *testing.T) {
+func TestJournalDetectsResponseBeforeGrant(t *testing.T) {
 	j := newJournal(logAcquire(1)) // the entry is stored in second 0
 	j[0].At = seconds(4)
-	h := newHistory(unknown(acquired("x", 0, 1, 1)), answerOf(1, found("y", 2, 5, 1)))
+	h := newHistory(unknown(acquired("x", 0, 1, 1)), showing(1, found("y", 2, 5, 1)))
 	expect(t, history.Genuine(h, j, history.Limits{}))
-	h = newHistory(unknown(acquired("x", 0, 1, 1)), answerOf(1, found("y", 2, 3, 1)))
+	h = newHistory(unknown(acquired("x", 0, 1, 1)), showing(1, found("y", 2, 3, 1)))
 	expect(t, history.Genuine(h, j, history.Limits{}), "genuine")
 }
 
@@ -95,7 +95,7 @@ func TestJournalShowsUnseenHolds(t *testing.T) {
 	expect(t, history.Linearizable(early, j, history.Limits{}), "linearizable")
 }
 
-func TestJournalThatCannotBeCarriedOut(t *testing.T) {
+func TestInvalidJournalIsReported(t *testing.T) {
 	j := newJournal(logAcquire(1))
 	j[0].Batch.Commands[0].Kind = 99
 	r := history.Check(newHistory(), j, history.Limits{})
@@ -112,7 +112,7 @@ func TestFIFOWithJournal(t *testing.T) {
 	for name, test := range map[string]struct {
 		history.History
 		history.Journal
-		kept bool
+		valid bool
 	}{
 		"in order":                {inOrder, newJournal(logAcquire(1), logWait(2), logWait(3), logRelease(1), logRelease(2)), true},
 		"out of order":            {overtaken, newJournal(logAcquire(1), logWait(2), logWait(3), logRelease(1), logRelease(2)), false},
@@ -126,7 +126,7 @@ func TestFIFOWithJournal(t *testing.T) {
 		"a cancellation that found nothing to cancel": {overtaken, newJournal(logAcquire(1), logCancel(2), logWait(2), logWait(3), logRelease(1)), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if r := history.FIFO(test.History, test.Journal, history.Limits{}); test.kept {
+			if r := history.FIFO(test.History, test.Journal, history.Limits{}); test.valid {
 				expect(t, r)
 			} else {
 				expect(t, r, "first come, first served")
@@ -137,7 +137,7 @@ func TestFIFOWithJournal(t *testing.T) {
 
 // An expired lock must be reclaimed if a client is waiting. Periods without any entries do not count,
 // because the leader was paused and could not be replaced.
-func TestOverdueHoldsInTheJournal(t *testing.T) {
+func TestJournalDetectsLateReclaim(t *testing.T) {
 	at := func(j history.Journal, seconds fsm.Time, c fsm.Command) history.Journal {
 		e := newJournal(c)[0]
 		e.Index, e.At = uint64(10+len(j)), time.Duration(seconds)*time.Second

@@ -19,7 +19,7 @@ func brokenHistory() (history.History, history.Journal) {
 		withPlace(waited("worker-2", 1, 12, 3), 1.5, 1),
 		waited("worker-3", 2, 11, 2),
 		withError(touched("worker-1", 4, 4.1, 1), history.NotHeld),
-		answerOf(9, found("worker-4", 5, 5.1, 7)),
+		showing(9, found("worker-4", 5, 5.1, 7)),
 		unknown(released("worker-3", 14, 14.5, 2)),
 		pending(released("worker-2", 13, 0, 3)),
 		acquired("worker-5", 13.2, 13.4, 4),
@@ -55,7 +55,7 @@ func golden(t *testing.T, name, got string) {
 }
 
 func TestDrawing(t *testing.T) {
-	h := newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), acquired("y", 4, 5, 2), nobody("z", 6, 7))
+	h := newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), acquired("y", 4, 5, 2), notFound("z", 6, 7))
 	for i := range h.Ops {
 		h.Ops[i].Name, h.Ops[i].Info.Name = "jobs/night ly", ""
 	}
@@ -82,7 +82,7 @@ func TestDrawingOfALongHistory(t *testing.T) {
 	var ops []history.Op
 	for i := range 400 {
 		at, token := float64(i), uint64(i+1)
-		ops = append(ops, acquired("x", at, at+0.1, token), found("y", at+0.2, at+0.3, token), released("x", at+0.5, at+0.6, token), nobody("y", at+0.7, at+0.8))
+		ops = append(ops, acquired("x", at, at+0.1, token), found("y", at+0.2, at+0.3, token), released("x", at+0.5, at+0.6, token), notFound("y", at+0.7, at+0.8))
 	}
 	ops[4*200+3] = found("y", 200.7, 200.8, 150)
 	name := strings.Repeat("long/", 100)
@@ -105,7 +105,7 @@ func TestDrawingOfALongHistory(t *testing.T) {
 }
 
 func TestDrawingThatCannotBeWritten(t *testing.T) {
-	h := newHistory(acquired("x", 0, 1, 1), nobody("z", 2, 3))
+	h := newHistory(acquired("x", 0, 1, 1), notFound("z", 2, 3))
 	r := history.Linearizable(h, nil, history.Limits{Drawings: filepath.Join(t.TempDir(), "nowhere")})
 	expect(t, r, "linearizable")
 	if v := r.Violations[0]; v.File != "" || !strings.Contains(v.Text, "failed to write the drawing") {

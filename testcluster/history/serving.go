@@ -33,17 +33,17 @@ type Serving struct {
 // Serves checks that, while a majority is healthy, the cluster grants a lock at least once in every
 // period of length limit. Elections are not exempt.
 func Serves(s Serving, limit time.Duration) (violations []Violation) {
-	var told []Period
+	var reported []Period
 	for _, gap := range s.gaps() { // the longest first; others that overlap it are the same outage
 		if gap.To-gap.From <= limit {
 			break
 		}
-		if !slices.ContainsFunc(told, gap.overlaps) {
-			told = append(told, gap)
+		if !slices.ContainsFunc(reported, gap.overlaps) {
+			reported = append(reported, gap)
 		}
 	}
-	slices.SortFunc(told, func(a, b Period) int { return cmp.Compare(a.From, b.From) })
-	for _, gap := range told {
+	slices.SortFunc(reported, func(a, b Period) int { return cmp.Compare(a.From, b.From) })
+	for _, gap := range reported {
 		lines := []string{fmt.Sprintf("nothing was granted for %s, from %s to %s, while %s were healthy and connected; the limit is %v",
 			clock(gap.To-gap.From), clock(gap.From), clock(gap.To), gap.What, limit)}
 		for _, f := range s.Faults {

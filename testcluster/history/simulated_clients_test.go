@@ -103,7 +103,7 @@ func (w *world) wait(client, name string, next func()) {
 	op := w.ops[i]
 	over := func() { w.use(client, i, next) }
 	me := &waiter{op: i}
-	me.answer = func(h *simHold) {
+	me.notify = func(h *simHold) {
 		w.at(w.upTo(15), func() {
 			if !me.gone && w.end(i, describe(sema.Acquired, name, h), nil) {
 				over()
@@ -111,13 +111,13 @@ func (w *world) wait(client, name string, next func()) {
 		})
 	}
 	w.at(w.upTo(15), func() {
-		if len(s.line) == 0 && simFit(op.Terms, s.held) {
-			me.answer(w.grant(s, op))
+		if len(s.queue) == 0 && simFit(op.Terms, s.held) {
+			me.notify(w.grant(s, op))
 			return
 		}
-		s.line = append(s.line, me)
-		position := len(s.line)
-		w.endOverdue(s)
+		s.queue = append(s.queue, me)
+		position := len(s.queue)
+		w.reclaimExpired(s)
 		w.at(w.upTo(15), func() {
 			if o := &w.ops[i]; o.Outcome == history.Pending {
 				w.seq++
@@ -125,11 +125,11 @@ func (w *world) wait(client, name string, next func()) {
 			}
 		})
 	})
-	w.at(100*time.Millisecond+w.upTo(400), func() { w.giveUp(s, me, over) })
+	w.at(100*time.Millisecond+w.upTo(400), func() { w.cancelWait(s, me, over) })
 }
 
 // cancelWait removes a waiter from the queue, or releases the lock that it was granted.
-func (w *world) giveUp(s *simulated, me *waiter, over func()) {
+func (w *world) cancelWait(s *simulated, me *waiter, over func()) {
 	if w.ops[me.op].Outcome != history.Pending {
 		return
 	}
@@ -139,7 +139,7 @@ func (w *world) giveUp(s *simulated, me *waiter, over func()) {
 		if lost && w.chance(50) || w.broken(ghost, 50) {
 			return
 		}
-		s.line = slices.DeleteFunc(s.line, func(other *waiter) bool { return other == me })
+		s.queue = slices.DeleteFunc(s.queue, func(other *waiter) bool { return other == me })
 		for _, h := range s.held {
 			if h.owner == w.ops[me.op].Owner {
 				w.free(s, h)
@@ -201,7 +201,7 @@ func (w *world) release(client string, acquired history.Op, next func()) {
 		case h == nil && len(s.held) > 0:
 			return sema.Info{}, sema.ErrNotHeld
 		case h == nil:
-		case h.kept > w.now && w.fault != shortLeast:
+		case h.kept > w.now && w.fault != noMinHoldTime:
 			h.finished, h.deadline = true, h.kept
 			w.at(h.kept-w.now, func() { w.free(s, h) })
 		default:
@@ -218,7 +218,7 @@ func (w *world) touch(acquired history.Op) func() (sema.Info, error) {
 		if h == nil || h.finished {
 			return sema.Info{}, sema.ErrNotHeld
 		}
-		if !w.broken(deafTouch, 50) {
+		if !w.broken(lostRenewal, 50) {
 			h.deadline = max(h.deadline, w.now+h.timeout)
 			w.watch(s, h)
 		}
@@ -230,8 +230,8 @@ func (w *world) touch(acquired history.Op) func() (sema.Info, error) {
 // or loses the lock.
 func (w *world) keepLocked(client string, op history.Op, sent time.Duration, next func()) {
 	hold := history.Hold{Op: op.ID, Client: client, Name: op.Name, Owner: op.Owner, Token: op.Info.Token, From: w.now}
-	good := simTimeout - sema.DriftMargin(simTimeout)
-	deadline := sent + good
+	valid := simTimeout - sema.DriftMargin(simTimeout)
+	deadline := sent + valid
 	over := false
 	end := func(lost bool) {
 		over = true
@@ -249,7 +249,7 @@ func (w *world) keepLocked(client string, op history.Op, sent time.Duration, nex
 			return
 		}
 		late := time.Duration(0)
-		if w.fault == lateTelling {
+		if w.fault == lateNotification {
 			late = 50 * time.Millisecond
 		}
 		w.at(deadline-w.now+late, watch)
@@ -265,7 +265,7 @@ func (w *world) keepLocked(client string, op history.Op, sent time.Duration, nex
 					end(true)
 					next()
 				default:
-					deadline = max(deadline, sent+good)
+					deadline = max(deadline, sent+valid)
 				}
 			})
 		})

@@ -16,21 +16,21 @@ import (
 type fault string
 
 const (
-	earlyExpiry  fault = "early expiry"
-	twoHolders   fault = "two holders"
-	staleGet     fault = "stale get sold as fresh"
-	tokenReset   fault = "token reset"
-	lastFirst    fault = "last come, first served"
-	ghost        fault = "a wait that was given up is granted"
-	forgotten    fault = "an acknowledged hold is forgotten"
-	wrongRelease fault = "a release frees whoever holds"
-	lateTelling  fault = "a handle is told late"
-	deafTouch    fault = "a touch is answered and forgotten"
+	earlyExpiry      fault = "early expiry"
+	twoHolders       fault = "two holders"
+	staleGet         fault = "stale get sold as fresh"
+	tokenReset       fault = "token reset"
+	lastFirst        fault = "last come, first served"
+	ghost            fault = "a wait that was given up is granted"
+	forgotten        fault = "an acknowledged hold is forgotten"
+	wrongRelease     fault = "a release frees whoever holds"
+	lateNotification fault = "a handle is told late"
+	lostRenewal      fault = "a touch is answered and forgotten"
 
 	// These require lock options.
-	overtaking fault = "who fits passes the line"
-	sameSlot   fault = "all have the same slots"
-	shortLeast fault = "a least duration ends with the release"
+	overtaking    fault = "who fits passes the line"
+	sameSlot      fault = "all have the same slots"
+	noMinHoldTime fault = "a least duration ends with the release"
 )
 
 // world simulates a small lock service and its clients in virtual time. Each call takes some time to
@@ -66,7 +66,7 @@ func (w *world) terms() sema.Terms {
 type simulated struct {
 	held   []*simHold // in the order of their grants
 	before *simHold   // an earlier lock, for stale responses
-	line   []*waiter
+	queue  []*waiter
 }
 
 type simHold struct {
@@ -118,7 +118,7 @@ func simFit(t sema.Terms, holders []*simHold) bool {
 type waiter struct {
 	op     int
 	gone   bool // its client has given up
-	answer func(*simHold)
+	notify func(*simHold)
 }
 
 const simTimeout = 300 * time.Millisecond
@@ -169,9 +169,9 @@ func describe(status sema.Status, name string, h *simHold) sema.Info {
 func (w *world) acquire(s *simulated, i int) func() (sema.Info, error) {
 	return func() (sema.Info, error) {
 		op := w.ops[i]
-		inLine := len(s.line) > 0 && !w.broken(overtaking, 50)
+		queued := len(s.queue) > 0 && !w.broken(overtaking, 50)
 		switch {
-		case !inLine && simFit(op.Terms, s.held):
+		case !queued && simFit(op.Terms, s.held):
 			if w.mixed && w.chance(5) { // the leader has seen a hold that is gone
 				return sema.Info{Status: sema.ReleasedInTheMeanTime, Name: op.Name}, nil
 			}
@@ -179,7 +179,7 @@ func (w *world) acquire(s *simulated, i int) func() (sema.Info, error) {
 		case w.broken(twoHolders, 10):
 			return describe(sema.Acquired, op.Name, w.grant(s, op)), nil
 		}
-		out := w.inTheWay(s, op.Terms)
+		out := w.blockers(s, op.Terms)
 		if len(out) == 0 {
 			return describe(sema.OwnedBySomeoneElse, op.Name, s.first()), nil
 		}
@@ -193,9 +193,9 @@ func (w *world) acquire(s *simulated, i int) func() (sema.Info, error) {
 
 // blockers returns the expired locks that block the first waiter or, if there is none, a request with
 // options t.
-func (w *world) inTheWay(s *simulated, t sema.Terms) (out []*simHold) {
-	if len(s.line) > 0 {
-		t = w.ops[s.line[0].op].Terms
+func (w *world) blockers(s *simulated, t sema.Terms) (out []*simHold) {
+	if len(s.queue) > 0 {
+		t = w.ops[s.queue[0].op].Terms
 	}
 	rest := slices.Clone(s.held)
 	for !simFit(t, rest) {
@@ -213,12 +213,12 @@ func (w *world) grant(s *simulated, op history.Op) *simHold {
 	if w.broken(tokenReset, 10) && w.token > 12 {
 		w.token -= 11
 	}
-	good := simTimeout
+	valid := simTimeout
 	if w.fault == earlyExpiry {
-		good /= 3
+		valid /= 3
 	}
 	h := &simHold{token: w.token, owner: op.Owner, timeout: simTimeout, terms: op.Terms, kept: w.now + op.Terms.AtLeast}
-	h.deadline = max(w.now+good, h.kept)
+	h.deadline = max(w.now+valid, h.kept)
 	for slot := 0; !op.Terms.Shared && len(h.slots) < max(1, op.Terms.Weight); slot++ {
 		taken := slices.ContainsFunc(s.held, func(other *simHold) bool { return slices.Contains(other.slots, slot) })
 		if !taken || w.fault == sameSlot {
@@ -233,15 +233,15 @@ func (w *world) grant(s *simulated, op history.Op) *simHold {
 
 // watch reclaims a lock at its deadline if that admits a waiter.
 func (w *world) watch(s *simulated, h *simHold) {
-	w.at(h.deadline-w.now, func() { w.endOverdue(s) })
+	w.at(h.deadline-w.now, func() { w.reclaimExpired(s) })
 	if w.broken(forgotten, 10) {
 		w.at(w.upTo(100), func() { w.free(s, h) })
 	}
 }
 
-func (w *world) endOverdue(s *simulated) {
-	if len(s.line) > 0 {
-		for _, h := range w.inTheWay(s, sema.Terms{}) {
+func (w *world) reclaimExpired(s *simulated) {
+	if len(s.queue) > 0 {
+		for _, h := range w.blockers(s, sema.Terms{}) {
 			w.free(s, h)
 		}
 	}
@@ -258,18 +258,18 @@ func (w *world) free(s *simulated, h *simHold) {
 
 // serve grants locks to waiters in queue order while they fit.
 func (w *world) serve(s *simulated) {
-	for len(s.line) > 0 {
+	for len(s.queue) > 0 {
 		at := 0
 		if w.fault == lastFirst {
-			at = len(s.line) - 1
+			at = len(s.queue) - 1
 		}
-		next := s.line[at]
+		next := s.queue[at]
 		if !simFit(w.ops[next.op].Terms, s.held) {
-			w.at(0, func() { w.endOverdue(s) })
+			w.at(0, func() { w.reclaimExpired(s) })
 			return
 		}
-		s.line = slices.Delete(s.line, at, at+1)
-		next.answer(w.grant(s, w.ops[next.op]))
+		s.queue = slices.Delete(s.queue, at, at+1)
+		next.notify(w.grant(s, w.ops[next.op]))
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 func TestEnough(t *testing.T) {
-	h := newHistory(acquired("x", 0, 1, 1), unknown(released("x", 2, 3, 1)), nobody("y", 4, 5))
+	h := newHistory(acquired("x", 0, 1, 1), unknown(released("x", 2, 3, 1)), notFound("y", 4, 5))
 	expect(t, history.Enough(h, history.Limits{MinOps: 1}))
 	expect(t, history.Enough(h, history.Limits{MinOps: 2}), "enough")
 	expect(t, history.Enough(newHistory(), history.Limits{}))
@@ -20,13 +20,13 @@ func TestEnough(t *testing.T) {
 // verdictTest is a history, and whether a verdict accepts it.
 type verdictTest struct {
 	history.History
-	kept bool
+	valid bool
 }
 
 func runVerdict(t *testing.T, name string, verdict func(history.History, history.Limits) history.Report, tests map[string]verdictTest) {
-	for story, test := range tests {
-		t.Run(story, func(t *testing.T) {
-			if r := verdict(test.History, history.Limits{}); test.kept {
+	for subtest, test := range tests {
+		t.Run(subtest, func(t *testing.T) {
+			if r := verdict(test.History, history.Limits{}); test.valid {
 				expect(t, r)
 			} else {
 				expect(t, r, name)
@@ -39,17 +39,17 @@ func TestGenuine(t *testing.T) {
 	verdict := func(h history.History, l history.Limits) history.Report { return history.Genuine(h, nil, l) }
 	runVerdict(t, "genuine", verdict, map[string]verdictTest{
 		"shown to another":                           {newHistory(acquired("x", 0, 1, 1), refused("y", 2, 3, 1)), true},
-		"shown before its own answer":                {newHistory(unknown(acquired("x", 0, 9, 1)), answerOf(1, refused("y", 2, 3, 1))), true},
-		"shown in the instant in which it asked":     {newHistory(unknown(acquired("x", 3, 9, 1)), answerOf(1, refused("y", 2, 3, 1))), true},
-		"shown before it asked":                      {newHistory(unknown(acquired("x", 4, 9, 1)), answerOf(1, refused("y", 2, 3, 1))), false},
+		"shown before its own answer":                {newHistory(unknown(acquired("x", 0, 9, 1)), showing(1, refused("y", 2, 3, 1))), true},
+		"shown in the instant in which it asked":     {newHistory(unknown(acquired("x", 3, 9, 1)), showing(1, refused("y", 2, 3, 1))), true},
+		"shown before it asked":                      {newHistory(unknown(acquired("x", 4, 9, 1)), showing(1, refused("y", 2, 3, 1))), false},
 		"stale, and long gone":                       {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), stale("y", 20, 21, 1)), true},
-		"stale, and never there":                     {newHistory(acquired("x", 0, 1, 1), answerOf(7, stale("y", 20, 21, 1))), false},
-		"held by nobody who asked":                   {newHistory(answerOf(7, found("y", 2, 3, 1))), false},
-		"of another semaphore":                       {newHistory(onName("b", acquired("x", 0, 1, 1)), answerOf(1, found("y", 2, 3, 1))), false},
-		"an answer about another semaphore":          {newHistory(acquired("x", 0, 1, 1), answerAboutAnotherName()), false},
+		"stale, and never there":                     {newHistory(acquired("x", 0, 1, 1), showing(7, stale("y", 20, 21, 1))), false},
+		"held by nobody who asked":                   {newHistory(showing(7, found("y", 2, 3, 1))), false},
+		"of another semaphore":                       {newHistory(onName("b", acquired("x", 0, 1, 1)), showing(1, found("y", 2, 3, 1))), false},
+		"an answer about another semaphore":          {newHistory(acquired("x", 0, 1, 1), responseForAnotherName()), false},
 		"given on other terms":                       {newHistory(changedTerms()), false},
-		"given somebody else's hold":                 {newHistory(acquired("x", 0, 1, 1), answerOf(1, acquired("y", 2, 3, 1))), false},
-		"an answer that was lost shows nothing":      {newHistory(acquired("x", 0, 1, 1), unknown(answerOf(7, found("y", 2, 3, 1)))), true},
+		"given somebody else's hold":                 {newHistory(acquired("x", 0, 1, 1), showing(1, acquired("y", 2, 3, 1))), false},
+		"an answer that was lost shows nothing":      {newHistory(acquired("x", 0, 1, 1), unknown(showing(7, found("y", 2, 3, 1)))), true},
 		"an ended hold described by who ended it":    {newHistory(acquired("x", 0, 1, 1), forced("y", 11, 12, 1)), true},
 		"a hold that failed, described by its error": {newHistory(acquired("x", 0, 1, 1), heldBy(1, 1)), true},
 	})
@@ -63,15 +63,15 @@ func changedTerms() history.Op {
 }
 
 // responseForAnotherName returns a call whose response is about a different name.
-func answerAboutAnotherName() history.Op {
-	op := answerOf(1, found("y", 4, 5, 1))
+func responseForAnotherName() history.Op {
+	op := showing(1, found("y", 4, 5, 1))
 	op.Info.Name = "z"
 	return op
 }
 
 // heldBy returns a failed lock whose HeldError describes the hold of op number n.
 func heldBy(n int, token uint64) history.Op {
-	op := answerOf(n, refused("y", 2, 3, token))
+	op := showing(n, refused("y", 2, 3, token))
 	op.Outcome, op.Class = history.Failed, history.HeldByOther
 	return op
 }
@@ -85,10 +85,10 @@ func TestTokensRise(t *testing.T) {
 		"falling in one instant":             {newHistory(acquired("x", 0, 1, 2), acquired("y", 1, 3, 1)), true},
 		"falling in one instant, in order":   {history.History{Ops: numbered(newHistory(acquired("x", 0, 1, 2), acquired("y", 1, 3, 1)).Ops...)}, false},
 		"a wait that began long ago":         {newHistory(waited("y", 0, 9, 1), onName("b", acquired("x", 2, 3, 2))), true},
-		"below one that was only seen":       {newHistory(unknown(acquired("x", 0, 1, 0)), answerOf(1, refused("z", 2, 3, 5)), onName("b", acquired("y", 4, 5, 4))), false},
+		"below one that was only seen":       {newHistory(unknown(acquired("x", 0, 1, 0)), showing(1, refused("z", 2, 3, 5)), onName("b", acquired("y", 4, 5, 4))), false},
 		"one token twice":                    {newHistory(acquired("x", 0, 3, 1), acquired("y", 0, 3, 1)), false},
 		"one token on two names":             {newHistory(acquired("x", 0, 3, 1), onName("b", acquired("y", 0, 3, 1))), false},
-		"one token with two owners":          {newHistory(acquired("x", 0, 3, 1), answerOf(3, found("y", 4, 5, 1)), unknown(acquired("z", 0, 3, 0))), false},
+		"one token with two owners":          {newHistory(acquired("x", 0, 3, 1), showing(3, found("y", 4, 5, 1)), unknown(acquired("z", 0, 3, 0))), false},
 		"below one that came and went since": {newHistory(acquired("x", 0, 1, 1), acquired("y", 2, 3, 3), acquired("z", 4, 5, 2)), false},
 	})
 }
@@ -146,25 +146,25 @@ func TestNothingLost(t *testing.T) {
 		"a touch finds it gone":                              {newHistory(acquired("x", 0, 1, 1), withError(touched("x", 5, 6, 1), history.NotHeld)), false},
 		"a touch finds it gone, in time":                     {newHistory(acquired("x", 0, 1, 1), withError(touched("x", 5, 9.89, 1), history.NotHeld)), true},
 		"after a touch it is good for longer":                {newHistory(acquired("x", 0, 1, 1), touched("x", 5, 6, 1), withError(touched("x", 9, 10, 1), history.NotHeld)), false},
-		"as the handle says":                                 {with(newHistory(acquired("x", 0, 1, 1), nobody("y", 15, 16)), lostHandle(1, "x", 1, 1, 20, 20)), false},
+		"as the handle says":                                 {with(newHistory(acquired("x", 0, 1, 1), notFound("y", 15, 16)), lostHandle(1, "x", 1, 1, 20, 20)), false},
 		"somebody else has it":                               {newHistory(acquired("x", 0, 1, 1), acquired("y", 2, 3, 2)), false},
 		"somebody else asked before it was given":            {newHistory(acquired("x", 0, 3, 1), waited("y", 2, 9, 2)), true},
-		"somebody else is shown":                             {newHistory(acquired("x", 0, 1, 1), unknown(waited("y", 0, 1, 2)), answerOf(2, found("z", 2, 3, 2))), false},
-		"nobody is found":                                    {newHistory(acquired("x", 0, 1, 1), nobody("z", 2, 3)), false},
+		"somebody else is shown":                             {newHistory(acquired("x", 0, 1, 1), unknown(waited("y", 0, 1, 2)), showing(2, found("z", 2, 3, 2))), false},
+		"nobody is found":                                    {newHistory(acquired("x", 0, 1, 1), notFound("z", 2, 3)), false},
 		"nobody is found to be ended":                        {newHistory(acquired("x", 0, 1, 1), withError(forceReleased("z", 2, 3, 1), history.NotFound)), true}, // the client's first try may have ended the hold
 		"somebody else's is found to be gone":                {newHistory(acquired("x", 0, 1, 2), withError(forceReleased("z", 2, 3, 1), history.NotFound)), false},
 		"free in the meantime":                               {newHistory(acquired("x", 0, 1, 1), meantime("z", 2, 3)), false},
 		"ended as overdue":                                   {newHistory(acquired("x", 0, 1, 1), forced("z", 2, 3, 1)), false},
 		"ended as overdue while it is released":              {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), forced("z", 2, 3, 1)), false},
 		"ended as overdue in time":                           {newHistory(acquired("x", 0, 1, 1), forced("z", 9, 10, 1)), true},
-		"released":                                           {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), nobody("z", 2, 3)), true},
-		"the client gave up whatever it had":                 {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 0), nobody("z", 2, 3)), true},
-		"another gave up whatever it had":                    {newHistory(acquired("x", 0, 1, 1), released("y", 2, 3, 0), nobody("z", 2, 3)), false},
-		"found gone, and then released":                      {newHistory(acquired("x", 0, 1, 1), nobody("z", 2, 3), released("x", 4, 5, 1)), false},
-		"released by force":                                  {newHistory(acquired("x", 0, 1, 1), unknown(forceReleased("w", 2, 3, 1)), nobody("z", 4, 5)), true},
-		"the handle was done with it":                        {with(newHistory(acquired("x", 0, 1, 1), nobody("z", 4, 5)), handle(1, "x", 1, 1, 5)), true},
-		"the handle was not done with it":                    {with(newHistory(acquired("x", 0, 1, 1), nobody("z", 4, 5)), handle(1, "x", 1, 1, 5.1)), false},
-		"never acknowledged":                                 {newHistory(unknown(acquired("x", 0, 1, 1)), answerOf(1, found("z", 2, 3, 1)), nobody("z", 4, 5)), true},
+		"released":                                           {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), notFound("z", 2, 3)), true},
+		"the client gave up whatever it had":                 {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 0), notFound("z", 2, 3)), true},
+		"another gave up whatever it had":                    {newHistory(acquired("x", 0, 1, 1), released("y", 2, 3, 0), notFound("z", 2, 3)), false},
+		"found gone, and then released":                      {newHistory(acquired("x", 0, 1, 1), notFound("z", 2, 3), released("x", 4, 5, 1)), false},
+		"released by force":                                  {newHistory(acquired("x", 0, 1, 1), unknown(forceReleased("w", 2, 3, 1)), notFound("z", 4, 5)), true},
+		"the handle was done with it":                        {with(newHistory(acquired("x", 0, 1, 1), notFound("z", 4, 5)), handle(1, "x", 1, 1, 5)), true},
+		"the handle was not done with it":                    {with(newHistory(acquired("x", 0, 1, 1), notFound("z", 4, 5)), handle(1, "x", 1, 1, 5.1)), false},
+		"never acknowledged":                                 {newHistory(unknown(acquired("x", 0, 1, 1)), showing(1, found("z", 2, 3, 1)), notFound("z", 4, 5)), true},
 		"refused with who was before":                        {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), acquired("y", 4, 5, 2), refused("z", 6, 7, 1)), false},
 		"a stale answer":                                     {newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), acquired("y", 4, 5, 2), stale("z", 6, 7, 1)), true},
 		"the handle lost it before its time":                 {with(newHistory(acquired("x", 0, 1, 1)), lostHandle(1, "x", 1, 1, 5, 9)), false},
@@ -181,7 +181,7 @@ func TestNothingLost(t *testing.T) {
 		"there was room for a writer":            {newHistory(on(reader, acquired("x", 0, 1, 1)), meantime("y", 2, 3)), false},
 		"another is ended as overdue":            {newHistory(on(reader, acquired("x", 0, 1, 1)), on(reader, acquired("y", 2, 3, 2)), forced("z", 13, 14, 1)), true},
 		"finished, and cannot be touched":        {newHistory(on(forAnHour, acquired("x", 0, 1, 1)), released("x", 2, 3, 1), withError(touched("x", 4, 5, 1), history.NotHeld)), true},
-		"finished, and gone too early":           {newHistory(on(forAnHour, acquired("x", 0, 1, 1)), released("x", 2, 3, 1), nobody("y", 4, 5)), false},
+		"finished, and gone too early":           {newHistory(on(forAnHour, acquired("x", 0, 1, 1)), released("x", 2, 3, 1), notFound("y", 4, 5)), false},
 	})
 	// A leader that rejects a request from its local state may report an earlier holder.
 	h := newHistory(acquired("x", 0, 1, 1), released("x", 2, 3, 1), acquired("y", 4, 5, 2), refused("z", 6, 7, 1))

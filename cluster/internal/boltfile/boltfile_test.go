@@ -77,7 +77,7 @@ func TestCheckAcceptsBoltFiles(t *testing.T) {
 
 // The test damages a file at random offsets. If Check accepts it, bbolt must be able to open, read,
 // write and check it without crashing.
-func TestDamage(t *testing.T) {
+func TestAcceptedFilesAreSafeToOpen(t *testing.T) {
 	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)

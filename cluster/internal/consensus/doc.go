@@ -29,11 +29,11 @@
 //
 // The package starts these itself:
 //
-//	rpcFilter.run              delivers requests to raft      until the transport closes
-//	rpcFilter.receiveSnapshot  receives one snapshot          until its connection closes
-//	rpcFilter.filterVoteRequest   checks one vote request        until raft has the request
-//	asyncLogStore.write        writes the leader's entries    stops before the disk closes
-//	pipeline.forward           relays a follower's responses  until raft or its pipeline stops
+//	rpcFilter.run                delivers requests to raft      until the transport closes
+//	rpcFilter.receiveSnapshot    receives one snapshot          until its connection closes
+//	rpcFilter.filterVoteRequest  checks one vote request        until raft has the request
+//	asyncLogStore.write          writes the leader's entries    stops before the disk closes
+//	pipeline.forward             relays a follower's responses  until raft or its pipeline stops
 //
 // [Raft.Await] starts a goroutine for each raft future. A future that is pending when raft stops
 // may never complete. Its goroutine then outlives the node, but retains only the future.

@@ -198,12 +198,12 @@ func (f *rpcFilter) amendAppend(req *raft.AppendEntriesRequest) {
 // for that leader or for the target of a leadership transfer. If the leader has failed,
 // filterVoteRequest calls rewrite to disguise the request as one of those. Raft still checks the
 // candidate's suffrage, term and log.
-func (f *rpcFilter) filterVoteRequest(rpc raft.RPC, candidate []byte, dispatch func(lost []byte)) {
+func (f *rpcFilter) filterVoteRequest(rpc raft.RPC, candidate []byte, rewrite func(lost []byte)) {
 	f.wg.Go(func() {
 		if wait(f.ctx, time.Until(f.cfg.votesFrom)) {
 			if node := f.node.Load(); node != nil && node.lostLeader != nil {
 				if lost := node.lostLeader(f.ctx, raft.ServerID(candidate)); lost != nil {
-					dispatch(lost)
+					rewrite(lost)
 				}
 			}
 		}

@@ -18,11 +18,11 @@ import (
 
 // RecoveryAdvice explains how to replace a node whose disk is damaged. The node must not restart with
 // the same ID and an empty directory, because its votes were lost with the disk.
-const RecoveryAdvice = joinAnew + ", or restore this directory exactly as it was when the node last ran (never an older copy); " + othersGoOn
+const RecoveryAdvice = rejoinAdvice + ", or restore this directory exactly as it was when the node last ran (never an older copy); " + availabilityNote
 
 const (
-	joinAnew   = "remove this node (semanode remove) and start it with an empty directory and --join"
-	othersGoOn = "the other nodes keep serving as long as they form a majority"
+	rejoinAdvice     = "remove this node (semanode remove) and start it with an empty directory and --join"
+	availabilityNote = "the other nodes keep serving as long as they form a majority"
 )
 
 // errMixedHistory reports a log whose entries are intact but cannot all belong to one history. A
@@ -42,7 +42,7 @@ func unusableError(what string, err error) error {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	if errors.Is(err, errMixedHistory) {
-		return fmt.Errorf("%s is intact but mixes entries from two histories: %w; %s; %s", what, err, joinAnew, othersGoOn)
+		return fmt.Errorf("%s is intact but mixes entries from two histories: %w; %s; %s", what, err, rejoinAdvice, availabilityNote)
 	}
 	return fmt.Errorf("%s is damaged: %w; %s", what, err, RecoveryAdvice)
 }
@@ -88,7 +88,7 @@ func checkLog(dir string, bolt *raftboltdb.BoltStore, store LogStore, snapshot u
 	if store == BoltDB {
 		err = checkNoOtherLog(dir, bolt)
 	} else {
-		err = readThrough(bolt)
+		err = checkLeftoverEntries(bolt)
 	}
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func checkNoOtherLog(dir string, bolt *raftboltdb.BoltStore) error {
 }
 
 // checkLeftoverEntries reads the entries that an interrupted conversion left in bolt, to detect damage.
-func readThrough(bolt *raftboltdb.BoltStore) error {
+func checkLeftoverEntries(bolt *raftboltdb.BoltStore) error {
 	first, err := bolt.FirstIndex()
 	if err != nil {
 		return err

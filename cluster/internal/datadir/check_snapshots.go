@@ -17,7 +17,7 @@ import (
 
 // checkSnapshots checks the newest snapshot and returns its index, or 0 if there is none.
 func checkSnapshots(dir string, snapshots raft.SnapshotStore, level int, maxState uint64) (uint64, error) {
-	if err := checkDescriptions(dir); err != nil {
+	if err := checkAllMetadata(dir); err != nil {
 		return 0, err
 	}
 	metas, err := snapshots.List()
@@ -41,7 +41,7 @@ func checkSnapshots(dir string, snapshots raft.SnapshotStore, level int, maxStat
 // checkAllMetadata compares each snapshot's metadata, which has no checksum, with the name of its
 // directory. Raft silently skips a snapshot whose metadata is unreadable, and otherwise trusts the
 // metadata.
-func checkDescriptions(dir string) error {
+func checkAllMetadata(dir string) error {
 	entries, err := os.ReadDir(filepath.Join(dir, snapshotDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -58,7 +58,7 @@ func checkDescriptions(dir string) error {
 			continue
 		}
 		path := filepath.Join(dir, snapshotDir, e.Name(), snapshotMeta)
-		err := checkDescription(path, e.Name())
+		err := checkMetadata(path, e.Name())
 		if errors.Is(err, fs.ErrNotExist) && complete >= retainedSnapshots {
 			continue // raft was removing it when the node stopped
 		}
@@ -77,7 +77,7 @@ func snapshotNumbers(name string) []uint64 {
 	return numbers
 }
 
-func checkDescription(path, name string) error {
+func checkMetadata(path, name string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return err

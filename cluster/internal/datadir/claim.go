@@ -76,7 +76,7 @@ func claimEmpty(dir string, owner Owner) (Founding, error) {
 	}
 	for _, e := range entries {
 		if e.Name() == restoreMark {
-			return Founding{}, brokenRestore(dir)
+			return Founding{}, incompleteRestoreError(dir)
 		}
 		if name := e.Name(); name != "lost+found" && name != nodesocket.Name && name != snapshotDir && !strings.HasPrefix(name, FoundingFile) {
 			return Founding{}, fmt.Errorf("data directory %s contains %s but no %s, so it does not belong to a node: use an empty directory", dir, name, FoundingFile)
@@ -97,11 +97,11 @@ func claimEmpty(dir string, owner Owner) (Founding, error) {
 // directory.
 func NewFounding(owner Owner) (Founding, error) {
 	f := Founding{Format: boltFormat, NodeID: owner.NodeID, ClusterName: owner.ClusterName, Incarnation: member.NewIncarnation(), Peers: member.FormatPeers(owner.Peers)}
-	founds := slices.ContainsFunc(owner.Peers, func(p member.Peer) bool { return p.ID == owner.NodeID })
+	isInitialMember := slices.ContainsFunc(owner.Peers, func(p member.Peer) bool { return p.ID == owner.NodeID })
 	switch {
-	case len(owner.Join) > 0 && founds && len(owner.Peers) == 1: // after a disk loss, it would bootstrap a second cluster if no other node responded
+	case len(owner.Join) > 0 && isInitialMember && len(owner.Peers) == 1: // after a disk loss, it would bootstrap a second cluster if no other node responded
 		return Founding{}, member.Invalid("join", strings.Join(owner.Join, ","), "either peers or join, not both, on the first start of a single-node cluster: the node could not detect whether the cluster already exists")
-	case len(owner.Join) > 0 && !founds:
+	case len(owner.Join) > 0 && !isInitialMember:
 		f.Format, f.Joined = joinedFormat, true
 		return f, nil
 	case len(owner.Peers) == 0:

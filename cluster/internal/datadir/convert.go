@@ -160,13 +160,13 @@ func (c *conversion) verify(ctx context.Context, from raft.LogStore, first, last
 	if err != nil {
 		return err
 	}
-	begins, err := written.FirstIndex()
-	ends, err2 := written.LastIndex()
+	gotFirst, err := written.FirstIndex()
+	gotLast, err2 := written.LastIndex()
 	if err = errors.Join(err, err2); err != nil {
 		return err
 	}
-	if begins != first || ends != last {
-		return fmt.Errorf("expected entries %d to %d in the new log, found %d to %d", first, last, begins, ends)
+	if gotFirst != first || gotLast != last {
+		return fmt.Errorf("expected entries %d to %d in the new log, found %d to %d", first, last, gotFirst, gotLast)
 	}
 	for i := max(first, 1); i <= last; i++ {
 		if err := ctx.Err(); err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 // Later versions must be able to read node.json, so its format must not change.
-func TestFoundingRecordIsAFormat(t *testing.T) {
+func TestFoundingFormatIsStable(t *testing.T) {
 	t.Parallel()
 	const disk = "000102030405060708090a0b0c0d0e0f"
 	incarnation, err := member.ParseIncarnation(disk)
@@ -87,7 +87,7 @@ func TestFoundingRecordIsAFormat(t *testing.T) {
 }
 
 // A newer version may use the fields differently. Its record must be reported as newer, not as damaged.
-func TestFoundingOfANewerVersion(t *testing.T) {
+func TestNewerFoundingFormatIsRejected(t *testing.T) {
 	_, err := datadir.ParseFounding([]byte(`{"format": 4, "incarnation": "a longer one", "peers": ["n1"]}`), "it")
 	if err == nil || !strings.Contains(err.Error(), "it has format 4 (this build supports 1 to 3): use the semanode version that wrote it") {
 		t.Errorf("got %v", err)
@@ -95,7 +95,7 @@ func TestFoundingOfANewerVersion(t *testing.T) {
 }
 
 // The error for a damaged record names the invalid field and the expected value.
-func TestFoundingThatIsDamaged(t *testing.T) {
+func TestDamagedFoundingNamesField(t *testing.T) {
 	for _, c := range []struct{ part, want string }{
 		{`"incarnation": "xyz"`, `it is damaged: invalid incarnation "xyz": want 32 hexadecimal digits`},
 		{`"incarnation": "00000000000000000000000000000000"`, `it is damaged: invalid incarnation "00000000000000000000000000000000": want`},

@@ -27,11 +27,11 @@ func explainPermission(dir string, err error) error {
 		info, statErr := os.Stat(path)
 		if statErr == nil && int(info.Sys().(*syscall.Stat_t).Uid) != self {
 			owner := info.Sys().(*syscall.Stat_t).Uid
-			mend := fmt.Sprintf(`run "chown -R %d" on %s, or on the directory mounted there`, self, dir)
+			fix := fmt.Sprintf(`run "chown -R %d" on %s, or on the directory mounted there`, self, dir)
 			if owner != 0 {
-				mend += fmt.Sprintf(", or run the node as user %d", owner)
+				fix += fmt.Sprintf(", or run the node as user %d", owner)
 			}
-			return fmt.Errorf("%w: %s belongs to user %d, but this process runs as user %d: %s", err, path, owner, self, mend)
+			return fmt.Errorf("%w: %s belongs to user %d, but this process runs as user %d: %s", err, path, owner, self, fix)
 		}
 		if statErr == nil && !strings.HasPrefix(path, filepath.Clean(dir)+"/") || path == filepath.Dir(path) {
 			return err

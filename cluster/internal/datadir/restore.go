@@ -188,8 +188,8 @@ func (r *restoration) writeSnapshot() error {
 	if err != nil {
 		return err
 	}
-	_, encodes := raft.NewInmemTransport("") // raft needs a transport only to encode the addresses in a legacy field
-	sink, err := store.Create(raft.SnapshotVersionMax, r.index(), r.term(), members, r.index(), encodes)
+	_, encoder := raft.NewInmemTransport("") // raft needs a transport only to encode the addresses in a legacy field
+	sink, err := store.Create(raft.SnapshotVersionMax, r.index(), r.term(), members, r.index(), encoder)
 	if err != nil {
 		return err
 	}

@@ -23,11 +23,11 @@ const restoreMark = "restoring"
 // restoreLock is a restore's lock on its directory. While it is held, this restore created everything
 // in the directory, except possibly the node.json of a node that was started there.
 type restoreLock struct {
-	dir            string
-	file           *os.File
-	madeDirectory  bool               // this restore created the directory
-	ownIncarnation member.Incarnation // from the node.json that this restore wrote, if any
-	markRemoved    bool               // a node may already be using the directory
+	dir              string
+	file             *os.File
+	createdDirectory bool               // this restore created the directory
+	ownIncarnation   member.Incarnation // from the node.json that this restore wrote, if any
+	markRemoved      bool               // a node may already be using the directory
 }
 
 // lockForRestore locks a directory that is empty or does not exist. It removes what is left of a restore that was
@@ -36,7 +36,7 @@ func lockForRestore(dir string) (l *restoreLock, err error) {
 	if err := checkEmptyForRestore(dir); err != nil { // before creating anything in it
 		return nil, err
 	}
-	l = &restoreLock{dir: dir, madeDirectory: !exists(dir)}
+	l = &restoreLock{dir: dir, createdDirectory: !exists(dir)}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func lockForRestore(dir string) (l *restoreLock, err error) {
 			return nil, err
 		}
 	}
-	return l, checkHoldsOnly(dir, restoreMark)
+	return l, checkContainsOnly(dir, restoreMark)
 }
 
 // lockMark creates the marker, or opens the one that a killed restore left, and locks it.
@@ -115,7 +115,7 @@ func (l *restoreLock) clear() error {
 // removeMark removes the marker, and the directory if this restore created it.
 func (l *restoreLock) removeMark() error {
 	err := errors.Join(os.Remove(filepath.Join(l.dir, restoreMark)), syncDirectory(l.dir), l.file.Close())
-	if l.madeDirectory {
+	if l.createdDirectory {
 		_ = os.Remove(l.dir) // fails if the directory is not empty
 	}
 	return err
@@ -127,7 +127,7 @@ func checkEmptyForRestore(dir string) error {
 	if exists(filepath.Join(dir, restoreMark)) && !exists(filepath.Join(dir, FoundingFile)) {
 		return nil
 	}
-	err := checkHoldsOnly(dir)
+	err := checkContainsOnly(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -136,7 +136,7 @@ func checkEmptyForRestore(dir string) error {
 
 // checkContainsOnly returns an error if a directory contains anything but the given files, lost+found,
 // and the socket of a killed node.
-func checkHoldsOnly(dir string, files ...string) error {
+func checkContainsOnly(dir string, files ...string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
@@ -167,14 +167,14 @@ func endRestore(dir string, founding Founding) (err error) {
 	case lockFile(mark) != nil:
 		return fmt.Errorf("a backup is being restored into data directory %s: start the node after the restore has finished", dir)
 	case !founding.Bootstrapped:
-		return brokenRestore(dir)
+		return incompleteRestoreError(dir)
 	case !isSameFile(mark, path):
 		return nil // the restore has just ended and removed the mark
 	}
 	return errors.Join(os.Remove(path), syncDirectory(dir))
 }
 
-func brokenRestore(dir string) error {
+func incompleteRestoreError(dir string) error {
 	return fmt.Errorf("a backup is being restored into data directory %s, or the restore was interrupted: let it finish, or empty the directory and restore again, then start the node", dir)
 }
 

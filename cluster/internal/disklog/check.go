@@ -8,7 +8,7 @@ import (
 )
 
 // ReadOnlyLog is a verified, read-only view of a log on disk.
-type Reading struct {
+type ReadOnlyLog struct {
 	dir     string
 	table   contents
 	last    uint64 // newest entry; 0 without any
@@ -18,7 +18,7 @@ type Reading struct {
 
 // Check reads the whole log and verifies every checksum, without modifying anything. A torn append is
 // not an error, and [Open] removes it; see [scan.torn]. Errors about a segment name its file.
-func Check(dir string, store Store) (*Reading, error) {
+func Check(dir string, store Store) (*ReadOnlyLog, error) {
 	table, err := readTable(store)
 	if err != nil {
 		return nil, err
@@ -26,7 +26,7 @@ func Check(dir string, store Store) (*Reading, error) {
 	if len(table.Segments) == 0 {
 		return nil, fmt.Errorf("%w: the segment table is empty", errDamaged)
 	}
-	r := &Reading{dir: dir, table: table}
+	r := &ReadOnlyLog{dir: dir, table: table}
 	for i, info := range table.Segments {
 		if i > 0 && info.BaseIndex != table.Segments[i-1].MaxIndex+1 {
 			return nil, fmt.Errorf("%w: the segment table jumps from entry %d to entry %d", errDamaged, table.Segments[i-1].MaxIndex, info.BaseIndex)
@@ -60,7 +60,7 @@ func Check(dir string, store Store) (*Reading, error) {
 }
 
 // FirstIndex returns the index of the oldest entry, 0 if there is none.
-func (r *Reading) FirstIndex() (uint64, error) {
+func (r *ReadOnlyLog) FirstIndex() (uint64, error) {
 	if r.last == 0 {
 		return 0, nil
 	}
@@ -68,10 +68,10 @@ func (r *Reading) FirstIndex() (uint64, error) {
 }
 
 // LastIndex returns the index of the newest entry, 0 if there is none.
-func (r *Reading) LastIndex() (uint64, error) { return r.last, nil }
+func (r *ReadOnlyLog) LastIndex() (uint64, error) { return r.last, nil }
 
 // GetLog reads an entry. Read in ascending order, each segment is read only once.
-func (r *Reading) GetLog(index uint64, entry *raft.Log) (err error) {
+func (r *ReadOnlyLog) GetLog(index uint64, entry *raft.Log) (err error) {
 	if first, _ := r.FirstIndex(); index < first || index > r.last { // FirstIndex does not fail
 		return raft.ErrLogNotFound
 	}

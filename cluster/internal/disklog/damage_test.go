@@ -15,7 +15,7 @@ import (
 // with an error that names the file. If the process was killed, a zeroed sector looks like a torn
 // write. It may then cost the last append, and the previous one if that ends in the same sector, but
 // nothing else.
-func TestDamage(t *testing.T) {
+func TestDamagedSegmentIsRejected(t *testing.T) {
 	t.Parallel()
 	const appendSize = 1700 // at most
 	d := newDisk(t)
@@ -33,7 +33,7 @@ func TestDamage(t *testing.T) {
 	if n := len(d.segments(t)); n != 3 {
 		t.Fatalf("%d segments", n)
 	}
-	r := chance(t)
+	r := newRand(t)
 	for i, path := range d.segments(t) {
 		whole := read(t, path)
 		written := len(bytes.TrimRight(whole, "\x00"))
@@ -68,7 +68,7 @@ func TestDamage(t *testing.T) {
 }
 
 // The test removes or replaces each segment, and damages or removes the table.
-func TestMissing(t *testing.T) {
+func TestMissingSegmentOrTableIsRejected(t *testing.T) {
 	t.Parallel()
 	d := newDisk(t)
 	l := d.mustOpen(t)

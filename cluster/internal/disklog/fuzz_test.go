@@ -11,7 +11,7 @@ import (
 	"github.com/semanode/sema/cluster/internal/disklog"
 )
 
-// Reading a segment never panics, whatever is in it. If Check accepts the segment, the log opens
+// ReadOnlyLog a segment never panics, whatever is in it. If Check accepts the segment, the log opens
 // and has the same entries.
 func FuzzSegment(f *testing.F) {
 	d := newDisk(f)

@@ -26,7 +26,7 @@ var (
 	seed = flag.Uint64("seed", uint64(time.Now().UnixNano()), "of what is random")
 )
 
-func chance(t testing.TB) *rand.Rand {
+func newRand(t testing.TB) *rand.Rand {
 	t.Helper()
 	t.Logf("-seed %d", *seed)
 	return rand.New(rand.NewPCG(*seed, 0))
@@ -195,7 +195,7 @@ func differs(l reader, want []*raft.Log) error {
 	return nil
 }
 
-func check(t testing.TB, d *disk) *disklog.Reading {
+func check(t testing.TB, d *disk) *disklog.ReadOnlyLog {
 	t.Helper()
 	r, err := disklog.Check(d.dir, d)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 // The test demonstrates the raft-wal problems that this package works around. If a case fails, the
 // library has been fixed, and the workaround can be removed.
-func TestLibraryAlone(t *testing.T) {
+func TestRaftWALNeedsWorkarounds(t *testing.T) {
 	t.Parallel()
 	for name, found := range map[string]func(*testing.T){
 		"a power cut when a segment is full ends the log":            fullAndCut,
@@ -78,11 +78,11 @@ func hasLast(t *testing.T, w *wal.WAL, want uint64) {
 // failingMeta is a metadata store whose writes fail on demand.
 type failingMeta struct {
 	*metadb.BoltMetaDB
-	deaf bool
+	failing bool
 }
 
 func (m *failingMeta) CommitState(s types.PersistentState) error {
-	if m.deaf {
+	if m.failing {
 		return errors.New("the power is gone")
 	}
 	return m.BoltMetaDB.CommitState(s)
@@ -95,7 +95,7 @@ func fullAndCut(t *testing.T) {
 	if err := w.StoreLog(entry(1, 1, 100)); err != nil {
 		t.Fatal(err)
 	}
-	meta.deaf = true
+	meta.failing = true
 	if err := w.StoreLog(entry(2, 1, segmentSize)); err != nil {
 		t.Fatal(err)
 	}

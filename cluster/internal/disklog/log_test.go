@@ -154,7 +154,7 @@ func TestUnsupportedOperations(t *testing.T) {
 	expectEntries(t, l, batch(0, 1, 10, 100))
 }
 
-func TestClosed(t *testing.T) {
+func TestClosedLogReturnsErrors(t *testing.T) {
 	t.Parallel()
 	d := newDisk(t)
 	l := d.mustOpen(t)
@@ -174,7 +174,7 @@ func TestClosed(t *testing.T) {
 
 // If the next segment cannot be created, the error includes the cause. The log works again after a
 // restart.
-func TestNextSegmentCannotBeMade(t *testing.T) {
+func TestSegmentCreationErrorHasCause(t *testing.T) {
 	t.Parallel()
 	d := newDisk(t)
 	l := d.mustOpen(t)

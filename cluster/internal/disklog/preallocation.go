@@ -36,7 +36,7 @@ func preallocate(dir string, limit uint32) *preallocation {
 	return s
 }
 
-var errSpareUnwanted = errors.New("preallocation of the next segment was canceled")
+var errPreallocationCanceled = errors.New("preallocation of the next segment was canceled")
 
 func (s *preallocation) pause() error {
 	timer := time.NewTimer(preallocationPause)
@@ -45,7 +45,7 @@ func (s *preallocation) pause() error {
 	case <-timer.C:
 	case <-s.hurry:
 	case <-s.stop:
-		return errSpareUnwanted
+		return errPreallocationCanceled
 	}
 	return nil
 }

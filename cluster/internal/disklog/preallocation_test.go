@@ -47,7 +47,7 @@ func mustStat(t *testing.T, path string) os.FileInfo {
 }
 
 // A new segment uses the file that was allocated in advance.
-func TestNextSegmentIsThere(t *testing.T) {
+func TestNextSegmentIsPreallocated(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "wal")
 	l, err := Open(Options{Dir: dir, Store: keys{}, SegmentSize: 4 << 20})
 	if err != nil {

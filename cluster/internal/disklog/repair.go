@@ -39,7 +39,7 @@ func (t *table) repair(o Options) error {
 			return err
 		}
 	}
-	return t.CommitState(next(t.have, s, o.SegmentSize))
+	return t.CommitState(sealAndExtend(t.have, s, o.SegmentSize))
 }
 
 // removeCovered removes the segments that have no entries after this one. It keeps the last
@@ -78,7 +78,7 @@ func (s *scan) makeDurable() error {
 
 // sealAndExtend returns the table with the last segment sealed and followed by a new one, as raft-wal
 // would have written it without the crash.
-func next(have contents, full *scan, limit uint32) types.PersistentState {
+func sealAndExtend(have contents, full *scan, limit uint32) types.PersistentState {
 	now := time.Now()
 	segments := append([]types.SegmentInfo(nil), have.Segments...)
 	tail := &segments[len(segments)-1]

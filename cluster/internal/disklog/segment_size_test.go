@@ -11,7 +11,7 @@ import (
 )
 
 // New segments are smaller when free space is short, and keep their size when the log is reopened.
-func TestSmallerSegments(t *testing.T) {
+func TestSegmentsShrinkWhenSpaceIsShort(t *testing.T) {
 	const size, free = 4 << 20, 2 << 20
 	dir, store := filepath.Join(t.TempDir(), "wal"), keys{}
 	l, err := Open(Options{Dir: dir, Store: store, SegmentSize: size})
@@ -72,7 +72,7 @@ func TestSmallerSegments(t *testing.T) {
 }
 
 // Segments that a snapshot covers can be removed to free space. Later ones remain.
-func TestForgotten(t *testing.T) {
+func TestRemoveCoveredKeepsLaterEntries(t *testing.T) {
 	dir, store := filepath.Join(t.TempDir(), "wal"), keys{}
 	l, err := Open(Options{Dir: dir, Store: store, SegmentSize: 1 << 20})
 	if err != nil {
@@ -111,7 +111,7 @@ func TestForgotten(t *testing.T) {
 }
 
 // A log that failed on a full disk can be reopened once while the disk is still full.
-func TestReserve(t *testing.T) {
+func TestReserveIsUsedOnce(t *testing.T) {
 	dir, store := filepath.Join(t.TempDir(), "wal"), keys{}
 	l, err := Open(Options{Dir: dir, Store: store, SegmentSize: 1 << 20})
 	if err != nil {

@@ -28,7 +28,7 @@ func (s *scan) torn() (bool, error) {
 	if end == s.end {
 		return false, nil // there is no such data
 	}
-	if at := s.wholeBehind(end); at > 0 {
+	if at := s.findLaterAppend(end); at > 0 {
 		return false, fmt.Errorf("segment %s is damaged after byte %d: %w, but a complete append follows at byte %d", s.path, s.end, s.reason, at)
 	}
 	switch s.reason {
@@ -49,17 +49,17 @@ func (s *scan) torn() (bool, error) {
 func sectorEnd(at int) int { return at - at%sectorLen + sectorLen }
 
 // findLaterAppend returns the offset of a complete append that follows an incomplete one, or 0.
-func (s *scan) wholeBehind(end int) int {
+func (s *scan) findLaterAppend(end int) int {
 	for at := s.end; at+frameLen <= end; at += frameLen {
-		if s.data[at] == commitFrame && s.wholeFrom(at+frameLen) {
+		if s.data[at] == commitFrame && s.isCompleteAppend(at+frameLen) {
 			return at + frameLen
 		}
 	}
 	return 0
 }
 
-// wholeFrom reports whether a complete append begins at an offset.
-func (s *scan) wholeFrom(begin int) bool {
+// isCompleteAppend reports whether a complete append begins at an offset.
+func (s *scan) isCompleteAppend(begin int) bool {
 	for at := begin; ; {
 		length, typ, err := s.frame(at)
 		if err != nil {

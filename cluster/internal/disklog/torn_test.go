@@ -33,7 +33,7 @@ func tornWrite(r *rand.Rand, before, after []byte) []byte {
 // the append must be atomic, and the log must remain usable.
 func TestPowerCuts(t *testing.T) {
 	t.Parallel()
-	r := chance(t)
+	r := newRand(t)
 	d := newDisk(t)
 	var want []*raft.Log
 	last, kept, gone := uint64(0), 0, 0
@@ -145,9 +145,9 @@ func TestTruncatedSegment(t *testing.T) {
 }
 
 // Data after the last entry that no append can have written is damage.
-func TestGarbageBehind(t *testing.T) {
+func TestTrailingGarbageIsRejected(t *testing.T) {
 	t.Parallel()
-	r := chance(t)
+	r := newRand(t)
 	d := newDisk(t)
 	l := d.mustOpen(t)
 	want := batch(0, 1, 5, 100)

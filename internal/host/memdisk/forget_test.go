@@ -56,7 +56,7 @@ func TestForgetSync(t *testing.T) {
 func TestLaterSyncCoversForgottenOnes(t *testing.T) {
 	var disk memdisk.Disk
 	var j storeRecorder
-	disk.OnStore(j.told)
+	disk.OnStore(j.record)
 	d := open(t, &disk)
 	disk.ForgetSync(true)
 	noError(t, d.StoreLog(entry(1, "a")))

@@ -20,7 +20,7 @@ type storeRecorder struct {
 	entries []string
 }
 
-func (j *storeRecorder) told(list []*raft.Log) {
+func (j *storeRecorder) record(list []*raft.Log) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if len(list) == 0 {
@@ -47,7 +47,7 @@ func TestOnStore(t *testing.T) {
 		var disk memdisk.Disk
 		var j storeRecorder
 		d := open(t, &disk)
-		disk.OnStore(j.told)
+		disk.OnStore(j.record)
 		mine := []*raft.Log{entry(1, "a"), entry(2, "b")}
 		noError(t, d.StoreLogs(mine))
 		noError(t, d.SetUint64([]byte("term"), 1))

@@ -18,8 +18,8 @@ import (
 func TestConcurrentUse(t *testing.T) {
 	const writers, each = 4, 500
 	var disk memdisk.Disk
-	var told atomic.Int64
-	disk.OnStore(func(list []*raft.Log) { told.Add(int64(len(list))) })
+	var reported atomic.Int64
+	disk.OnStore(func(list []*raft.Log) { reported.Add(int64(len(list))) })
 	disk.SetGate(func(<-chan struct{}) {})
 	var handle atomic.Pointer[host.Disk]
 	reopen := func() {
@@ -55,8 +55,8 @@ func TestConcurrentUse(t *testing.T) {
 	for i := range uint64(writers * each) {
 		noError(t, d.GetLog(i+1, &raft.Log{}))
 	}
-	if told.Load() < writers*each {
-		t.Fatalf("told of %d entries of %d", told.Load(), writers*each)
+	if reported.Load() < writers*each {
+		t.Fatalf("told of %d entries of %d", reported.Load(), writers*each)
 	}
 	stats := disk.Stats()
 	t.Logf("%+v", stats)

@@ -19,7 +19,7 @@ func TestWrapCutLosesNothing(t *testing.T) {
 	dir := t.TempDir()
 	var disk memdisk.Disk
 	var j storeRecorder
-	disk.OnStore(j.told)
+	disk.OnStore(j.record)
 	d := disk.Wrap(openDirectory(t, dir))
 	noError(t, d.StoreLog(entry(1, "a")))
 	cut := disk.CutAtNextWrite(false)
@@ -44,10 +44,10 @@ func TestWrapCutLosesNothing(t *testing.T) {
 	noError(t, d.Close())
 }
 
-func TestWrapHasTheFaults(t *testing.T) {
+func TestWrapInjectsFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var platter, front memdisk.Disk
-		d := front.Wrap(open(t, &platter))
+		var backing, front memdisk.Disk
+		d := front.Wrap(open(t, &backing))
 		front.SetLatency(time.Second, time.Minute)
 		begun := time.Now()
 		noError(t, d.StoreLog(entry(1, "a")))
@@ -62,7 +62,7 @@ func TestWrapHasTheFaults(t *testing.T) {
 		wantErr(t, result(t, stalled), memdisk.ErrCut)
 		front.Unstall()
 		wantErr(t, d.Close(), memdisk.ErrCut)
-		d = front.Wrap(open(t, &platter)) // d.Close has closed the files
+		d = front.Wrap(open(t, &backing)) // d.Close has closed the files
 		expectEntries(t, d, "1a")
 		written := start(func() error { return d.StoreLog(entry(2, "b")) })
 		advance(2 * time.Second)
@@ -70,7 +70,7 @@ func TestWrapHasTheFaults(t *testing.T) {
 		synctest.Wait()
 		wantErr(t, result(t, written), memdisk.ErrCut)
 		wantErr(t, d.Close(), memdisk.ErrCut)
-		expectEntries(t, open(t, &platter), "1a 2b")
+		expectEntries(t, open(t, &backing), "1a 2b")
 		stats := front.Stats()
 		want(t, "faults", [4]int{stats.SlowWrites, stats.SlowSyncs, stats.Stalled, stats.Interrupted}, [4]int{3, 2, 1, 2})
 	})
@@ -117,10 +117,10 @@ func (d *slowDisk) Create(v raft.SnapshotVersion, index, term uint64, c raft.Con
 
 func TestWrapCloseWaitsForTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var platter, front memdisk.Disk
+		var backing, front memdisk.Disk
 		var j storeRecorder
-		front.OnStore(j.told)
-		inner := &slowDisk{Disk: open(t, &platter), entered: make(chan struct{}), leave: make(chan struct{})}
+		front.OnStore(j.record)
+		inner := &slowDisk{Disk: open(t, &backing), entered: make(chan struct{}), leave: make(chan struct{})}
 		d := front.Wrap(inner)
 		writing := start(func() error { return d.StoreLog(entry(1, "a")) })
 		<-inner.entered
@@ -141,7 +141,7 @@ func TestWrapCloseWaitsForTheDisk(t *testing.T) {
 	})
 }
 
-func TestWrapPassesOn(t *testing.T) {
+func TestWrapDelegatesToInnerDisk(t *testing.T) {
 	var front memdisk.Disk
 	inner := &slowDisk{Disk: open(t, new(memdisk.Disk))}
 	d := front.Wrap(inner)

@@ -77,7 +77,7 @@ func TestDeadlines(t *testing.T) {
 		})
 		if c.alsoWithData {
 			inBubble("read although there is data", func(t *testing.T, w *testConn) {
-				say(t, w.atB, "x")
+				write(t, w.atB, "x")
 				<-time.After(time.Second)
 				check(t, w, w.atA.SetDeadline, readOne(w.atA))
 			})
@@ -93,7 +93,7 @@ func TestReadAfterATimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
 		w.impose(&memnet.Rule{Delay: time.Minute})
-		say(t, w.atA, "late")
+		write(t, w.atA, "late")
 		noError(t, w.atB.SetReadDeadline(time.Now().Add(time.Second)))
 		wantErr(t, readError(t, w.atB), os.ErrDeadlineExceeded)
 		noError(t, w.atB.SetReadDeadline(time.Time{}))

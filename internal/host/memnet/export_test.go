@@ -6,5 +6,5 @@ const Window = window
 // Backlog is how many connections wait to be accepted.
 const Backlog = backlog
 
-// Remembered returns how many connections the network still tracks.
-func (n *Network) Remembered() int { return len(n.connections()) }
+// TrackedConns returns how many connections the network still tracks.
+func (n *Network) TrackedConns() int { return len(n.connections()) }

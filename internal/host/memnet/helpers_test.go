@@ -33,7 +33,7 @@ func newTestConn(t *testing.T) *testConn {
 	t.Cleanup(func() {
 		noError(t, w.atA.Close())
 		noError(t, w.atB.Close())
-		want(t, "connections that the network remembers", w.net.Remembered(), 0)
+		want(t, "connections that the network remembers", w.net.TrackedConns(), 0)
 		noError(t, w.net.Close())
 	})
 	return w
@@ -93,7 +93,7 @@ func duration(do func()) time.Duration {
 	return time.Since(began)
 }
 
-func say(t *testing.T, c net.Conn, text string) {
+func write(t *testing.T, c net.Conn, text string) {
 	t.Helper()
 	n, err := io.WriteString(c, text)
 	noError(t, err)

@@ -14,15 +14,15 @@ import (
 func TestBlockDelaysData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
-		say(t, w.atA, "under way, ")
+		write(t, w.atA, "under way, ")
 		lift := w.impose(&memnet.Rule{Block: true})
-		say(t, w.atA, "held, ")
-		say(t, w.atA, "held too")
+		write(t, w.atA, "held, ")
+		write(t, w.atA, "held too")
 		expectSilence(t, w.atB)
 		time.AfterFunc(time.Minute, lift)
 		want(t, "took", expectRead(t, w.atB, "under way, held, held too"), time.Minute)
 		lift() // a second call does nothing
-		say(t, w.atB, "back")
+		write(t, w.atB, "back")
 		expectRead(t, w.atA, "back")
 	})
 }
@@ -31,8 +31,8 @@ func TestOneDirectionIsBlockedAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
 		lift := w.impose(&memnet.Rule{Block: true, Match: oneWay("a", "b")})
-		say(t, w.atA, "question")
-		say(t, w.atB, "answer")
+		write(t, w.atA, "question")
+		write(t, w.atB, "answer")
 		expectRead(t, w.atA, "answer")
 		expectSilence(t, w.atB)
 		lift()
@@ -45,7 +45,7 @@ func TestBlocksAddUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
 		first, second := w.impose(&memnet.Rule{Block: true}), w.impose(&memnet.Rule{Block: true})
-		say(t, w.atA, "x")
+		write(t, w.atA, "x")
 		first()
 		expectSilence(t, w.atB)
 		second()
@@ -86,9 +86,9 @@ func TestResetEndsReadsAndWrites(t *testing.T) {
 func TestDownIsSilentAndUpResets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
-		say(t, w.atB, "under way")
+		write(t, w.atB, "under way")
 		w.b.Down()
-		say(t, w.atA, "to nobody")
+		write(t, w.atA, "to nobody")
 		expectSilence(t, w.atA)
 		done := start(readOne(w.atA))
 		synctest.Wait()
@@ -107,7 +107,7 @@ func TestRestartBehindABlockIsNoticedLater(t *testing.T) {
 		w.b.Down()
 		w.b.Up()
 		expectSilence(t, w.atA)
-		say(t, w.atA, "to nobody")
+		write(t, w.atA, "to nobody")
 		wantErr(t, readError(t, w.atB), syscall.ECONNRESET) // at its own machine, the connection is gone at once
 		done := start(readOne(w.atA))
 		synctest.Wait()
@@ -120,7 +120,7 @@ func TestCloseBehindABlockIsNoticedLater(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		from, to string // the blocked direction
-		heard    bool   // whether the other end reads io.EOF nevertheless
+		received bool   // whether the other end reads io.EOF nevertheless
 	}{
 		{"both directions", "", "", false},
 		{"what it says is not heard", "b", "a", false},
@@ -135,8 +135,8 @@ func TestCloseBehindABlockIsNoticedLater(t *testing.T) {
 				}
 				lift := w.impose(&memnet.Rule{Block: true, Match: match})
 				noError(t, w.atB.Close())
-				say(t, w.atA, "are you there?")
-				if !c.heard {
+				write(t, w.atA, "are you there?")
+				if !c.received {
 					expectSilence(t, w.atA)
 					lift()
 				}
@@ -182,11 +182,11 @@ func TestClosedConnectionsAreForgotten(t *testing.T) {
 			noError(t, w.atA.Close())
 			w.b.Down()
 			w.b.Up()
-			want(t, "connections that the network remembers", w.net.Remembered(), 0)
+			want(t, "connections that the network remembers", w.net.TrackedConns(), 0)
 		}},
 		{"reset", func(t *testing.T, w *testConn) {
 			w.net.Reset(everywhere)
-			want(t, "connections that the network remembers", w.net.Remembered(), 0)
+			want(t, "connections that the network remembers", w.net.TrackedConns(), 0)
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -204,7 +204,7 @@ func TestPausedMachine(t *testing.T) {
 		noError(t, err)
 		defer func() { noError(t, l.Close()) }()
 		w.gateA.Shut()
-		say(t, w.atB, "letter")
+		write(t, w.atB, "letter")
 		ops := map[string]<-chan error{
 			"read":  start(readOne(w.atA)),
 			"write": start(func() error { _, err := w.atA.Write([]byte("x")); return err }),
@@ -234,7 +234,7 @@ func TestPausedMachine(t *testing.T) {
 	})
 }
 
-func TestRulesCountWhatTheyDid(t *testing.T) {
+func TestRulesCountHits(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		rule *memnet.Rule
@@ -253,7 +253,7 @@ func TestRulesCountWhatTheyDid(t *testing.T) {
 				w := newTestConn(t)
 				lift := w.impose(c.rule)
 				for range 3 {
-					say(t, w.atA, "x")
+					write(t, w.atA, "x")
 				}
 				if c.rule.Block && c.want > 0 {
 					expectSilence(t, w.atB)
@@ -262,7 +262,7 @@ func TestRulesCountWhatTheyDid(t *testing.T) {
 				}
 				expectRead(t, w.atB, "xxx")
 				lift()
-				say(t, w.atA, "y")
+				write(t, w.atA, "y")
 				expectRead(t, w.atB, "y")
 				want(t, "hits", c.rule.Hits.Load(), c.want)
 			})

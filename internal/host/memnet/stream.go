@@ -16,7 +16,7 @@ type stream struct {
 	readable, writable chan struct{} // wake-up signals, with a buffer of one
 
 	mu           sync.Mutex
-	pieces       []piece   // delivered in order
+	packets      []packet  // delivered in order
 	size         int       // bytes in flight
 	abandoned    bool      // the receiver has closed its end
 	closeArrives time.Time // when the sender learns of that
@@ -24,7 +24,7 @@ type stream struct {
 	broken       error     // what both ends return
 }
 
-type piece struct {
+type packet struct {
 	data   []byte
 	end    bool // the sender has closed
 	due    time.Time
@@ -58,7 +58,7 @@ func (s *stream) put(p []byte) (n int, due time.Time, err error) {
 		}
 	}
 	if n = min(len(p), window-s.size); n > 0 && !s.abandoned {
-		s.send(piece{data: append([]byte(nil), p[:n]...)})
+		s.send(packet{data: append([]byte(nil), p[:n]...)})
 	}
 	s.size += n
 	return n, due, nil
@@ -71,9 +71,9 @@ func (s *stream) connected() bool {
 }
 
 // send queues a packet. The caller must hold mu.
-func (s *stream) send(p piece) {
+func (s *stream) send(p packet) {
 	p.due = time.Now().Add(s.from.net.delay(s.from.name, s.to.name))
-	s.pieces = append(s.pieces, p)
+	s.packets = append(s.packets, p)
 	signal(s.readable)
 }
 
@@ -95,13 +95,13 @@ func (s *stream) take(p []byte) (n int, due time.Time, err error) {
 		return 0, due, syscall.ECONNRESET
 	}
 	now := time.Now()
-	for n < len(p) && len(s.pieces) > 0 && !s.pieces[0].end && !s.pieces[0].due.After(now) {
-		first := &s.pieces[0]
+	for n < len(p) && len(s.packets) > 0 && !s.packets[0].end && !s.packets[0].due.After(now) {
+		first := &s.packets[0]
 		k := copy(p[n:], first.data)
 		n += k
 		if first.data = first.data[k:]; len(first.data) == 0 {
-			*first = piece{}
-			s.pieces = s.pieces[1:]
+			*first = packet{}
+			s.packets = s.packets[1:]
 		}
 	}
 	if n > 0 {
@@ -109,10 +109,10 @@ func (s *stream) take(p []byte) (n int, due time.Time, err error) {
 		signal(s.writable)
 		return n, due, nil
 	}
-	if len(s.pieces) == 0 {
+	if len(s.packets) == 0 {
 		return 0, due, nil
 	}
-	if due = s.pieces[0].due; due.After(now) {
+	if due = s.packets[0].due; due.After(now) {
 		return 0, due, nil
 	}
 	return 0, due, io.EOF // only the closing packet is left
@@ -120,8 +120,8 @@ func (s *stream) take(p []byte) (n int, due time.Time, err error) {
 
 // countHeld counts each packet that a rule blocks, once. The caller must hold mu.
 func (s *stream) countHeld(rule *Rule) {
-	for i := len(s.pieces) - 1; i >= 0 && s.pieces[i].heldBy != rule; i-- { // earlier packets are already counted
-		s.pieces[i].heldBy = rule
+	for i := len(s.packets) - 1; i >= 0 && s.packets[i].heldBy != rule; i-- { // earlier packets are already counted
+		s.packets[i].heldBy = rule
 		rule.Hits.Add(1)
 	}
 }
@@ -129,8 +129,8 @@ func (s *stream) countHeld(rule *Rule) {
 // finish sends the closing packet and returns when it arrives if no rule blocks it.
 func (s *stream) finish() (at time.Time) {
 	s.mu.Lock()
-	s.send(piece{end: true})
-	for _, p := range s.pieces { // packets are delivered in order
+	s.send(packet{end: true})
+	for _, p := range s.packets { // packets are delivered in order
 		if p.due.After(at) {
 			at = p.due
 		}
@@ -146,7 +146,7 @@ func (s *stream) finish() (at time.Time) {
 func (s *stream) abandon(closeArrives time.Time) {
 	s.mu.Lock()
 	s.abandoned, s.closeArrives = true, closeArrives
-	s.pieces, s.size = nil, 0
+	s.packets, s.size = nil, 0
 	s.mu.Unlock()
 	s.wake()
 }
@@ -156,7 +156,7 @@ func (s *stream) abandon(closeArrives time.Time) {
 func (s *stream) reset() {
 	s.mu.Lock()
 	s.senderReset = true
-	s.pieces, s.size = nil, 0
+	s.packets, s.size = nil, 0
 	s.mu.Unlock()
 	s.wake()
 }
@@ -166,7 +166,7 @@ func (s *stream) fail(err error) {
 	if s.broken == nil {
 		s.broken = err
 	}
-	s.pieces, s.size = nil, 0
+	s.packets, s.size = nil, 0
 	s.mu.Unlock()
 	s.wake()
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/semanode/sema/internal/host/memnet"
 )
 
-func TestWhatIsSentArrivesAfterTheLatency(t *testing.T) {
+func TestDataArrivesAfterLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
-		say(t, w.atA, "there")
+		write(t, w.atA, "there")
 		want(t, "took", expectRead(t, w.atB, "there"), latency)
-		say(t, w.atB, "back")
+		write(t, w.atB, "back")
 		<-time.After(time.Hour)
 		want(t, "took", expectRead(t, w.atA, "ba"), 0) // it had arrived already
 		want(t, "took", expectRead(t, w.atA, "ck"), 0)
@@ -34,14 +34,14 @@ func TestOrderIsKeptUnderJitterAndLoss(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newTestConn(t)
 				w.impose(&memnet.Rule{Jitter: time.Second, Loss: 0.2})
-				chance := rand.New(rand.NewPCG(seed, 1))
+				rng := rand.New(rand.NewPCG(seed, 1))
 				sent := make([]byte, 3*memnet.Window)
 				for i := range sent {
-					sent[i] = byte(chance.Uint32())
+					sent[i] = byte(rng.Uint32())
 				}
 				done := start(func() error {
 					for rest := sent; len(rest) > 0; {
-						n := min(len(rest), 1+chance.IntN(20_000))
+						n := min(len(rest), 1+rng.IntN(20_000))
 						if _, err := w.atA.Write(rest[:n]); err != nil {
 							return err
 						}
@@ -64,28 +64,28 @@ func TestLossIsDelayOnly(t *testing.T) {
 		w := newTestConn(t)
 		rule := &memnet.Rule{Loss: 0.5}
 		w.impose(rule)
-		lates := map[time.Duration]int{}
+		delays := map[time.Duration]int{}
 		late := int64(0)
 		for range 200 {
-			say(t, w.atA, "x")
+			write(t, w.atA, "x")
 			d := expectRead(t, w.atB, "x") - latency
-			if lates[d]++; d > 0 {
+			if delays[d]++; d > 0 {
 				late++
 			}
 		}
 		want(t, "late pieces, as the rule counts them", rule.Hits.Load(), late)
-		for d := range lates {
+		for d := range delays {
 			if times := d/(200*time.Millisecond) + 1; d%(200*time.Millisecond) != 0 || times&(times-1) != 0 {
 				t.Errorf("a piece came %v late", d)
 			}
 		}
-		if lates[0] < 60 || lates[200*time.Millisecond] < 25 || lates[600*time.Millisecond] < 10 {
-			t.Errorf("half of the pieces should be on time, a quarter lost once, an eighth twice: %v", lates)
+		if delays[0] < 60 || delays[200*time.Millisecond] < 25 || delays[600*time.Millisecond] < 10 {
+			t.Errorf("half of the pieces should be on time, a quarter lost once, an eighth twice: %v", delays)
 		}
 	})
 }
 
-func TestAWriterWaitsForRoom(t *testing.T) {
+func TestWriteBlocksOnFullWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
 		fill(t, w.atA)
@@ -128,7 +128,7 @@ func TestLargeWritesDoNotMix(t *testing.T) {
 func TestEOFComesAfterTheData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
-		say(t, w.atA, "bye")
+		write(t, w.atA, "bye")
 		noError(t, w.atA.Close())
 		want(t, "took", expectRead(t, w.atB, "bye"), latency)
 		want(t, "end", readError(t, w.atB), io.EOF)
@@ -150,7 +150,7 @@ func TestWriterNoticesCloseAfterTheLatency(t *testing.T) {
 		w := newTestConn(t)
 		fill(t, w.atB)
 		lift := w.impose(&memnet.Rule{Delay: time.Minute, Match: oneWay("a", "b")})
-		say(t, w.atA, "last word")
+		write(t, w.atA, "last word")
 		lift()
 		noError(t, w.atA.Close()) // io.EOF still comes after all data
 		want(t, "took", duration(func() { wantErr(t, writeUntilError(w.atB), syscall.EPIPE) }), time.Minute+latency)
@@ -162,7 +162,7 @@ func TestWriterNoticesCloseAfterTheLatency(t *testing.T) {
 func TestReadAfterAFailedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
-		say(t, w.atA, "answer")
+		write(t, w.atA, "answer")
 		noError(t, w.atA.Close())
 		<-time.After(time.Second)
 		wantErr(t, writeUntilError(w.atB), syscall.EPIPE)
@@ -200,7 +200,7 @@ func TestCloseEndsReadsAndWrites(t *testing.T) {
 func TestUseAfterClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
-		say(t, w.atB, "unread")
+		write(t, w.atB, "unread")
 		<-time.After(time.Second)
 		noError(t, w.atA.Close())
 		noError(t, w.atA.Close()) // Close is idempotent
@@ -223,7 +223,7 @@ func TestEmptyReadsAndWrites(t *testing.T) {
 }
 
 // The caller may change its buffer after Write.
-func TestAWriteCopies(t *testing.T) {
+func TestWriteCopiesData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestConn(t)
 		buf := []byte("before")

@@ -21,23 +21,23 @@ import (
 // stressTest has many connections in use while faults are injected. Each dialling end sends the
 // numbers 1, 2, 3 and so on, and the accepting end checks that none is missing.
 type stressTest struct {
-	t     *testing.T
-	net   *memnet.Network
-	hosts []*memnet.Host
-	gates []gate.Gate
-	stop  context.Context
-	heard atomic.Int64
-	wg    sync.WaitGroup
+	t        *testing.T
+	net      *memnet.Network
+	hosts    []*memnet.Host
+	gates    []gate.Gate
+	stop     context.Context
+	received atomic.Int64
+	wg       sync.WaitGroup
 }
 
 func TestConnectionsUnderFaults(t *testing.T) {
 	t.Run("in virtual time", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { crowded(t, 2000) })
+		synctest.Test(t, func(t *testing.T) { runStressTest(t, 2000) })
 	})
-	t.Run("in real time", func(t *testing.T) { crowded(t, 200) })
+	t.Run("in real time", func(t *testing.T) { runStressTest(t, 200) })
 }
 
-func crowded(t *testing.T, hurts int) {
+func runStressTest(t *testing.T, faults int) {
 	seed := rand.Uint64()
 	defer func() {
 		if t.Failed() {
@@ -55,29 +55,29 @@ func crowded(t *testing.T, hurts int) {
 			c.wg.Go(func() { c.sendNumbers(h, rand.New(rand.NewPCG(seed, uint64(i)))) })
 		}
 	}
-	c.injectFaults(hurts, rand.New(rand.NewPCG(seed, 99)))
+	c.injectFaults(faults, rand.New(rand.NewPCG(seed, 99)))
 	<-time.After(20 * time.Millisecond) // without faults
-	if c.heard.Load() < int64(hurts) {
-		t.Errorf("only %d numbers were heard", c.heard.Load())
+	if c.received.Load() < int64(faults) {
+		t.Errorf("only %d numbers were heard", c.received.Load())
 	}
 	stop()
 	_ = c.net.Close()
 	c.wg.Wait()
-	want(t, "connections that the network remembers", c.net.Remembered(), 0)
+	want(t, "connections that the network remembers", c.net.TrackedConns(), 0)
 }
 
 // injectFaults injects one fault after the other, and ends them all.
-func (c *stressTest) injectFaults(times int, chance *rand.Rand) {
-	pick := func() int { return chance.IntN(len(c.hosts)) }
+func (c *stressTest) injectFaults(times int, rng *rand.Rand) {
+	pick := func() int { return rng.IntN(len(c.hosts)) }
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	during := func(undo func()) {
-		d := time.Duration(chance.IntN(10_000)) * time.Microsecond
+		d := time.Duration(rng.IntN(10_000)) * time.Microsecond
 		wg.Go(func() { <-time.After(d); undo() })
 	}
 	for range times {
 		i, from, to := pick(), fmt.Sprintf("h%d", pick()), fmt.Sprintf("h%d", pick())
-		switch chance.IntN(6) {
+		switch rng.IntN(6) {
 		case 0:
 			during(c.net.Impose(&memnet.Rule{Block: true, Match: oneWay(from, to)}))
 		case 1:
@@ -128,15 +128,15 @@ func (c *stressTest) expectNumbers(conn net.Conn) {
 			c.t.Errorf("%v heard %d, want %d", conn.LocalAddr(), got, next)
 			return
 		}
-		c.heard.Add(1)
+		c.received.Add(1)
 	}
 }
 
 // sendNumbers connects to one machine after the other and sends numbers.
-func (c *stressTest) sendNumbers(h *memnet.Host, chance *rand.Rand) {
+func (c *stressTest) sendNumbers(h *memnet.Host, rng *rand.Rand) {
 	for c.stop.Err() == nil {
 		ctx, cancel := context.WithTimeout(c.stop, 20*time.Millisecond)
-		conn, err := h.Dial(ctx, fmt.Sprintf("h%d:7", chance.IntN(len(c.hosts))))
+		conn, err := h.Dial(ctx, fmt.Sprintf("h%d:7", rng.IntN(len(c.hosts))))
 		cancel()
 		if err != nil {
 			<-time.After(time.Millisecond)
@@ -145,7 +145,7 @@ func (c *stressTest) sendNumbers(h *memnet.Host, chance *rand.Rand) {
 		for number := uint64(1); number < 100 && err == nil; number++ {
 			_ = conn.SetWriteDeadline(time.Now().Add(20 * time.Millisecond))
 			_, err = conn.Write(binary.BigEndian.AppendUint64(nil, number))
-			<-time.After(time.Duration(chance.IntN(1000)) * time.Microsecond)
+			<-time.After(time.Duration(rng.IntN(1000)) * time.Microsecond)
 		}
 		if err := errors.Join(conn.SetDeadline(time.Time{}), conn.Close()); err != nil {
 			c.t.Error(err)

@@ -49,11 +49,11 @@ func mount(t *testing.T, d *crashdisk.Disk) string {
 // After a power cut, a file that was synced exists, and one that was not does not. If the disk
 // ignores flushes, both are lost.
 func TestPowerCut(t *testing.T) {
-	for name, lies := range map[string]bool{"honest": false, "lies": true} {
+	for name, ignoresFlush := range map[string]bool{"honest": false, "lies": true} {
 		t.Run(name, func(t *testing.T) {
 			d := newDisk(t)
 			dir := mount(t, d)
-			if lies {
+			if ignoresFlush {
 				d.IgnoreFlush()
 			}
 			synced := bytes.Repeat([]byte("synced"), 1000)
@@ -74,13 +74,13 @@ func TestPowerCut(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			moments := crashdisk.Capture(func() {}, d)
-			image, _, lost := moments[0].Image(rand.New(rand.NewPCG(1, 3)))
+			states := crashdisk.Capture(func() {}, d)
+			image, _, lost := states[0].Image(rand.New(rand.NewPCG(1, 3)))
 			again := newDisk(t)
 			again.Load(image)
 			left := mount(t, again)
 			got, err := os.ReadFile(filepath.Join(left, "synced"))
-			if lies == (err == nil && bytes.Equal(got, synced)) {
+			if ignoresFlush == (err == nil && bytes.Equal(got, synced)) {
 				t.Errorf("what was synced: %d bytes, %v; %d sectors were lost", len(got), err, lost)
 			}
 			if got, err := os.ReadFile(filepath.Join(left, "not")); err == nil && bytes.Equal(got, synced) {

@@ -48,12 +48,12 @@ func (d *Disk) Load(image Image) {
 }
 
 // Path is the file that is the disk, until the next Load.
-func (d *Disk) Path() string { return filepath.Join(d.dir, fmt.Sprint(d.number())) }
+func (d *Disk) Path() string { return filepath.Join(d.dir, fmt.Sprint(d.currentGeneration())) }
 
 // currentGeneration returns the generation. Writes to earlier generations are dropped. They do occur: a
 // file system that was unmounted here may still be mounted in a mount namespace that was created in the
 // meantime.
-func (d *Disk) number() uint64 {
+func (d *Disk) currentGeneration() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.generation
@@ -110,7 +110,7 @@ func (d *Disk) serve() {
 				d.reply(unique, nil, 0)
 			})
 		default:
-			body, errno := d.answer(op, le.Uint64(buf[16:]), buf[inHeader:n])
+			body, errno := d.handle(op, le.Uint64(buf[16:]), buf[inHeader:n])
 			d.reply(unique, body, errno)
 		}
 	}
@@ -124,7 +124,7 @@ func (d *Disk) reply(unique uint64, body []byte, errno unix.Errno) {
 	_, _ = unix.Write(int(d.dev.Fd()), append(reply, body...)) // the request may have been interrupted
 }
 
-func (d *Disk) answer(op uint32, node uint64, in []byte) (out []byte, errno unix.Errno) {
+func (d *Disk) handle(op uint32, node uint64, in []byte) (out []byte, errno unix.Errno) {
 	switch op {
 	case opInit:
 		out = make([]byte, 64)
@@ -152,7 +152,7 @@ func (d *Disk) answer(op uint32, node uint64, in []byte) (out []byte, errno unix
 		return d.read(int64(le.Uint64(in[8:])), int(le.Uint32(in[16:]))), 0
 	case opWrite:
 		n := le.Uint32(in[16:])
-		if node == d.number() {
+		if node == d.currentGeneration() {
 			d.write(int64(le.Uint64(in[8:])), in[40:40+n])
 		}
 		return le.AppendUint32(make([]byte, 0, 8), n)[:8], 0

@@ -68,7 +68,7 @@ func TakeTurns(t testing.TB, c *client.Client, name string, waiters, turns int, 
 			}
 		})
 	}
-	waitForLine(ctx, t, c, name, waiters)
+	waitForQueue(ctx, t, c, name, waiters)
 	if err := first.Unlock(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func CheckFair(t testing.TB, turns []Turn) {
 }
 
 // waitForQueue waits until the queue has the given length.
-func waitForLine(ctx context.Context, t testing.TB, c *client.Client, name string, waiters int) {
+func waitForQueue(ctx context.Context, t testing.TB, c *client.Client, name string, waiters int) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
