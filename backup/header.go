@@ -85,7 +85,8 @@ func (h Header) encode() ([]byte, error) {
 		return nil, fmt.Errorf("header: %w", err)
 	}
 	if len(body) > maxHeaderBytes || len(h.Members) > maxMembers {
-		return nil, fmt.Errorf("header too large: %d bytes and %d members (limits: %d and %d)", len(body), len(h.Members), maxHeaderBytes, maxMembers)
+		return nil, fmt.Errorf("header too large: %d bytes and %d members (limits: %d and %d)",
+			len(body), len(h.Members), maxHeaderBytes, maxMembers)
 	}
 	return body, nil
 }
@@ -106,7 +107,8 @@ func decodeHeader(body []byte) (Header, error) {
 	case max(m.GetIndex(), m.GetTerm()) >= maxIndex:
 		return Header{}, fmt.Errorf("last entry has index %d and term %d, want both below %d", m.GetIndex(), m.GetTerm(), uint64(maxIndex))
 	case max(m.GetHolds(), m.GetWaiting(), m.GetClients()) > maxCount:
-		return Header{}, fmt.Errorf("header counts out of range: %d locks, %d waiters and %d clients", m.GetHolds(), m.GetWaiting(), m.GetClients())
+		return Header{}, fmt.Errorf("header counts out of range: %d locks, %d waiters and %d clients",
+			m.GetHolds(), m.GetWaiting(), m.GetClients())
 	case len(m.GetMembers()) > maxMembers:
 		return Header{}, fmt.Errorf("too many members: %d (limit %d)", len(m.GetMembers()), maxMembers)
 	}

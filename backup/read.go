@@ -91,7 +91,8 @@ func (r *reader) header() (Header, error) {
 		return Header{}, err
 	}
 	if v := binary.BigEndian.Uint32(start[len(magic):]); v != version {
-		return Header{}, damaged("unsupported format version %d (this build supports %d): use the semanode version that wrote it", v, version)
+		return Header{}, damaged("unsupported format version %d (this build supports %d): use the semanode version that wrote it",
+			v, version)
 	}
 	length := binary.BigEndian.Uint32(start[len(magic)+4:])
 	if length > maxHeaderBytes {

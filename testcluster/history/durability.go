@@ -54,7 +54,8 @@ func (e *evidence) goneEarly(s *semaphore, g *grant) (Violation, bool) {
 	for _, op := range s.ops {
 		if op.final() && e.contradicts(s, op, g) && precedes(g.by, op) && (g.mustBeHeld(op) || endsEarly(op, g)) {
 			return newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; the lock was gone by %s without a release",
-				g.by.Client, s.name, g.token, clock(g.expiry), clock(op.End)), []*Op{g.by, g.extendedBy, op}, e.log.describe(g.token)...), true
+				g.by.Client, s.name, g.token, clock(g.expiry), clock(op.End)), []*Op{g.by, g.extendedBy, op},
+				e.log.describe(g.token)...), true
 		}
 	}
 	return Violation{}, false
@@ -106,11 +107,13 @@ func (e *evidence) handleLost(s *semaphore, h *Hold) (Violation, bool) {
 		return Violation{}, false
 	}
 	for _, op := range s.byToken[h.Token].releases {
-		if op.Start < h.Until || op.Start == h.Until && op.Client != h.Client { // the client's own release comes after the end of its handle
+		// The client's own release comes after the end of its handle.
+		if op.Start < h.Until || op.Start == h.Until && op.Client != h.Client {
 			return Violation{}, false
 		}
 	}
-	return newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; it learned at %s that the lock was gone without a release",
+	return newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; "+
+		"it learned at %s that the lock was gone without a release",
 		cmp.Or(h.Client, h.Owner), s.name, h.Token, clock(h.Deadline), clock(h.Until)),
 		[]*Op{e.ops[h.Op]}, append([]string{h.String()}, e.log.describe(h.Token)...)...), true
 }

@@ -81,7 +81,10 @@ func newEvidence(h History, j Journal, l Limits) *evidence {
 	}
 	e.semaphores = slices.SortedFunc(maps.Values(byName), func(a, b *semaphore) int { return cmp.Compare(a.name, b.name) })
 	for _, s := range e.semaphores {
-		slices.SortStableFunc(s.ops, func(a, b *Op) int { return cmp.Or(cmp.Compare(a.StartSeq, b.StartSeq), cmp.Compare(a.Start, b.Start)) })
+		slices.SortStableFunc(s.ops, func(a, b *Op) int {
+			return cmp.Or(cmp.Compare(a.StartSeq, b.StartSeq),
+				cmp.Compare(a.Start, b.Start))
+		})
 		e.findGrants(s)
 	}
 	if e.log != nil {
@@ -108,7 +111,8 @@ func (e *evidence) add(op *Op) {
 	if op.acquires() {
 		by := requester{op.Name, op.Owner}
 		if other := e.acquires[by]; other != nil {
-			e.flaws = append(e.flaws, fmt.Sprintf("calls %d and %d acquire %q with the same owner %q, so their locks cannot be distinguished",
+			e.flaws = append(e.flaws, fmt.Sprintf("calls %d and %d acquire %q with the same owner %q, "+
+				"so their locks cannot be distinguished",
 				other.ID, op.ID, op.Name, op.Owner))
 		}
 		e.acquires[by] = op

@@ -161,7 +161,8 @@ func toldInTime(e *evidence) (f finding) {
 			}
 			own := e.ops[h.Op]
 			if h.Deadline != 0 && h.Until > h.Deadline {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s learned at %s that its lock on %q, token %d, was lost; its deadline was %s",
+				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s learned at %s that its lock on %q, "+
+					"token %d, was lost; its deadline was %s",
 					h.Client, clock(h.Until), s.name, h.Token, clock(h.Deadline)), []*Op{own}, h.String()))
 			}
 			next := slices.IndexFunc(s.ops, func(op *Op) bool {
@@ -169,7 +170,8 @@ func toldInTime(e *evidence) (f finding) {
 				return op.acquired() > h.Token && op.End < h.Until && !fit(op.Terms, g.terms()) && !g.releasedBy(op.End)
 			})
 			if next >= 0 {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s learned at %s that its lock on %q, token %d, was lost; another client had already received token %d at %s",
+				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s learned at %s that its lock on %q, "+
+					"token %d, was lost; another client had already received token %d at %s",
 					h.Client, clock(h.Until), s.name, h.Token, s.ops[next].Info.Token, clock(s.ops[next].End)), []*Op{own, s.ops[next]},
 					append([]string{h.String()}, e.log.describe(h.Token)...)...))
 			}

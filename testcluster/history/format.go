@@ -85,7 +85,8 @@ func (h *Hold) String() string {
 	if h.Lost {
 		how = "until it learned that the lock was lost"
 	}
-	text := fmt.Sprintf("%s to %s: %s, from call %d: a handle of %q, token %d, %s", clock(h.From), clock(h.Until), h.Client, h.Op, h.Name, h.Token, how)
+	text := fmt.Sprintf("%s to %s: %s, from call %d: a handle of %q, token %d, %s",
+		clock(h.From), clock(h.Until), h.Client, h.Op, h.Name, h.Token, how)
 	if h.Deadline != 0 {
 		text += ", deadline " + clock(h.Deadline)
 	}

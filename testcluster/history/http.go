@@ -158,7 +158,8 @@ func grantedDespiteRejection(c *httpCall, r *Request) string {
 	}
 	for _, token := range c.tokens {
 		if final && !c.log.lostBy(token, r.End) {
-			return fmt.Sprintf("%s got %d for %q at %s, but held token %d then or later", c.op.Owner, r.Status, c.op.Name, clock(r.End), token)
+			return fmt.Sprintf("%s got %d for %q at %s, but held token %d then or later",
+				c.op.Owner, r.Status, c.op.Name, clock(r.End), token)
 		}
 	}
 	return ""
@@ -186,7 +187,8 @@ func falselyFinished(c *httpCall, r *Request) string {
 			return ""
 		}
 	}
-	return fmt.Sprintf("%s got ATTEMPT_FINISHED for %q at %s, but had no lock that was released or had expired", c.op.Owner, c.op.Name, clock(r.End))
+	return fmt.Sprintf("%s got ATTEMPT_FINISHED for %q at %s, but had no lock that was released or had expired",
+		c.op.Owner, c.op.Name, clock(r.End))
 }
 
 // abandonedBy reports whether the caller had begun to cancel a numbered attempt at that time, or
@@ -204,7 +206,8 @@ func expiredAfterRetry(c *httpCall, r *Request) string {
 		return ""
 	}
 	if until := r.Start + c.op.Timeout - sema.DriftMargin(c.op.Timeout); end.entry.At < until {
-		return fmt.Sprintf("%s got token %d of %q, valid until at least %s, but it expired at %s", c.op.Owner, r.Token, c.op.Name, clock(until), clock(end.entry.At))
+		return fmt.Sprintf("%s got token %d of %q, valid until at least %s, but it expired at %s",
+			c.op.Owner, r.Token, c.op.Name, clock(until), clock(end.entry.At))
 	}
 	return ""
 }

@@ -56,12 +56,15 @@ func (p *constraints) bindGrant(i int) {
 	}
 	by := p.spans[g.by]
 	own := []*Op{g.by}
-	p.chain.events[i].grant.notBefore(by.from, because(own, "token %d cannot have been granted before %s, when call %d began", g.token, clock(g.by.Start), g.by.ID))
+	p.chain.events[i].grant.notBefore(by.from, because(own, "token %d cannot have been granted before %s, when call %d began",
+		g.token, clock(g.by.Start), g.by.ID))
 	switch {
 	case g.acknowledged:
-		p.chain.events[i].grant.notAfter(by.to, because(own, "token %d was granted by %s, when call %d returned", g.token, clock(g.by.End), g.by.ID))
+		p.chain.events[i].grant.notAfter(by.to, because(own, "token %d was granted by %s, when call %d returned",
+			g.token, clock(g.by.End), g.by.ID))
 	case g.by.final():
-		p.chain.events[i].end.notAfter(by.to, because(own, "token %d had ended by %s, when call %d returned without it", g.token, clock(g.by.End), g.by.ID))
+		p.chain.events[i].end.notAfter(by.to, because(own, "token %d had ended by %s, when call %d returned without it",
+			g.token, clock(g.by.End), g.by.ID))
 	}
 	at, why := p.finishedFrom(g)
 	p.chain.events[i].finish.notBefore(at, why)
@@ -91,13 +94,15 @@ func (p *constraints) finishedFrom(g *grant) (int, reason) {
 	if g.by == nil || !g.acknowledged {
 		return 0, reason{}
 	}
-	at, why := p.timeline.from(g.expiry), because([]*Op{g.by, g.extendedBy}, "token %d was valid until at least %s", g.token, clock(g.expiry))
+	at, why := p.timeline.from(g.expiry), because([]*Op{g.by, g.extendedBy}, "token %d was valid until at least %s",
+		g.token, clock(g.expiry))
 	if g.unlockedAt >= 0 && p.timeline.from(g.unlockedAt) < at {
 		at, why = p.timeline.from(g.unlockedAt), because([]*Op{g.by}, "token %d was in use until %s", g.token, clock(g.unlockedAt))
 	}
 	for _, ender := range g.releases {
 		if from := p.spans[ender].from; from < at {
-			at, why = from, because([]*Op{g.by, ender}, "token %d was held until call %d, which released it and began at %s", g.token, ender.ID, clock(ender.Start))
+			at, why = from, because([]*Op{g.by, ender}, "token %d was held until call %d, which released it and began at %s",
+				g.token, ender.ID, clock(ender.Start))
 		}
 	}
 	return at, why
@@ -174,19 +179,22 @@ func (p *constraints) held(sp span, token uint64) {
 	if !ok {
 		return
 	}
-	p.chain.events[i].grant.notAfter(sp.to, because([]*Op{sp.Op}, "token %d was granted by %s, when call %d returned and reported it as held", token, clock(sp.End), sp.ID))
+	p.chain.events[i].grant.notAfter(sp.to, because([]*Op{sp.Op}, "token %d was granted by %s, "+
+		"when call %d returned and reported it as held", token, clock(sp.End), sp.ID))
 	over := &p.chain.events[i].finish
 	if sp.Info.Sharing().Finished {
 		over = &p.chain.events[i].end
 	}
-	over.notBefore(sp.from, because([]*Op{sp.Op}, "token %d was held at %s or later, because call %d began then and reported it as held", token, clock(sp.Start), sp.ID))
+	over.notBefore(sp.from, because([]*Op{sp.Op}, "token %d was held at %s or later, "+
+		"because call %d began then and reported it as held", token, clock(sp.Start), sp.ID))
 	p.draw(sp, step{kind: stepHeld, token: token})
 }
 
 // existed adds the constraint that the lock was granted before the call returned.
 func (p *constraints) existed(sp span, token uint64) {
 	if i, ok := p.chain.find(token); ok {
-		p.chain.events[i].grant.notAfter(sp.to, because([]*Op{sp.Op}, "token %d was granted by %s, when call %d returned and reported it", token, clock(sp.End), sp.ID))
+		p.chain.events[i].grant.notAfter(sp.to, because([]*Op{sp.Op},
+			"token %d was granted by %s, when call %d returned and reported it", token, clock(sp.End), sp.ID))
 		p.draw(sp, step{kind: stepExisted, token: token})
 	}
 }
@@ -220,7 +228,8 @@ func (p *constraints) exclude(reasons ...reason) {
 }
 
 func (p *constraints) violation(e *evidence, conflict []reason) Violation {
-	wrong := fmt.Sprintf("no order of the calls on %q explains all responses. Locks are granted in token order, each only when enough permits are free, so these statements cannot all be true:", p.semaphore.name)
+	wrong := fmt.Sprintf("no order of the calls on %q explains all responses. Locks are granted in token order, "+
+		"each only when enough permits are free, so these statements cannot all be true:", p.semaphore.name)
 	var ops []*Op
 	for _, r := range conflict {
 		if r.text != "" {

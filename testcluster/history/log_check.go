@@ -60,7 +60,8 @@ type pause struct{ from, to fsm.Time }
 const minPause = time.Second
 
 func newLogCheck(overstay time.Duration) logCheck {
-	return logCheck{maxOverstay: overstay, holds: map[uint64]*loggedHold{}, active: map[string][]*loggedHold{}, terms: map[requester]sema.Terms{},
+	return logCheck{maxOverstay: overstay, holds: map[uint64]*loggedHold{}, active: map[string][]*loggedHold{},
+		terms:  map[requester]sema.Terms{},
 		queued: map[requester]fsm.Time{}, changed: map[string]fsm.Time{}}
 }
 
@@ -87,7 +88,8 @@ func (a *logCheck) running(since fsm.Time) time.Duration {
 // checkCommand checks the result of a command of the latest entry.
 func (a *logCheck) checkCommand(e Entry, c fsm.Command, r fsm.Result) {
 	report := func(format string, args ...any) {
-		a.violations = append(a.violations, fmt.Sprintf("entry %d (term %d), stored at %s: ", e.Index, e.Term, atText(e.At))+fmt.Sprintf(format, args...))
+		a.violations = append(a.violations, fmt.Sprintf("entry %d (term %d), stored at %s: ",
+			e.Index, e.Term, atText(e.At))+fmt.Sprintf(format, args...))
 	}
 	a.storedAt = e.At
 	if c.Kind == fsm.Acquire && c.Terms != nil {
@@ -124,7 +126,8 @@ func (a *logCheck) checkFinished(name string, report func(string, ...any)) {
 	a.finished = slices.DeleteFunc(a.finished, func(h *loggedHold) bool {
 		late := a.clock >= h.kept && h.name == name || a.running(h.kept) > a.maxOverstay
 		if late {
-			report("token %d of %q was released, but was still held %v after its minimum hold time", h.token, h.name, time.Duration(a.clock-h.kept))
+			report("token %d of %q was released, but was still held %v after its minimum hold time",
+				h.token, h.name, time.Duration(a.clock-h.kept))
 		}
 		return late
 	})
@@ -261,7 +264,8 @@ func (l *replayedLog) unserved() (texts []string) {
 			gone = gone && !l.waiting[number]
 		}
 		if gone {
-			texts = append(texts, fmt.Sprintf("%s was waiting for %q and disappeared from the queue without leaving or being granted the lock", by.owner, by.name))
+			texts = append(texts, fmt.Sprintf("%s was waiting for %q and disappeared from the queue without leaving "+
+				"or being granted the lock", by.owner, by.name))
 		}
 	}
 	slices.Sort(texts)
@@ -271,7 +275,8 @@ func (l *replayedLog) unserved() (texts []string) {
 // expiredEarly reports an acknowledged lock that the log reclaimed before its holder's deadline.
 func (e *evidence) expiredEarly(s *semaphore, g *grant) (Violation, bool) {
 	end, ended := e.log.ended[g.token]
-	if !g.acknowledged || !ended || end.finished || end.by != fsm.Expire && end.by != fsm.Acquire || g.unlockedAt >= 0 && g.unlockedAt <= end.entry.At || end.entry.At >= g.expiry {
+	if !g.acknowledged || !ended || end.finished || end.by != fsm.Expire && end.by != fsm.Acquire ||
+		g.unlockedAt >= 0 && g.unlockedAt <= end.entry.At || end.entry.At >= g.expiry {
 		return Violation{}, false
 	}
 	return newViolation(fmt.Sprintf("%s held %q, token %d, valid until at least %s; the lock was reclaimed as expired at %s",
@@ -285,7 +290,8 @@ func (e *evidence) denied(s *semaphore, g *grant) (Violation, bool) {
 		return Violation{}, false
 	}
 	op := g.releases[0]
-	if op.Kind != Release || op.Token != g.token || op.Outcome != Failed || op.Class != NotHeld || end.entry.At < op.Start || end.entry.At > op.End {
+	if op.Kind != Release || op.Token != g.token || op.Outcome != Failed || op.Class != NotHeld ||
+		end.entry.At < op.Start || end.entry.At > op.End {
 		return Violation{}, false
 	}
 	return newViolation(fmt.Sprintf("%s released %q, token %d, but the response was \"not held\"", op.Client, s.name, g.token),

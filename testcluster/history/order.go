@@ -40,13 +40,17 @@ func (e *evidence) invented(op *Op) (Violation, bool) {
 	case owner == "": // a history written by hand
 		return Violation{}, false
 	case op.acquired() != 0 && owner != op.Owner:
-		return newViolation(fmt.Sprintf("%s received the lock of %s on %q, token %d", op.Owner, owner, op.Name, token), []*Op{op, requested}), true
+		return newViolation(fmt.Sprintf("%s received the lock of %s on %q, token %d",
+			op.Owner, owner, op.Name, token), []*Op{op, requested}), true
 	case op.acquired() != 0 && op.Info.Sharing().Terms != op.Terms.Canonical():
-		return newViolation(fmt.Sprintf("%s requested %q with options %+v, but was granted it with %+v", op.Owner, op.Name, op.Terms.Canonical(), op.Info.Sharing().Terms), []*Op{op}), true
+		return newViolation(fmt.Sprintf("%s requested %q with options %+v, but was granted it with %+v",
+			op.Owner, op.Name, op.Terms.Canonical(), op.Info.Sharing().Terms), []*Op{op}), true
 	case requested == nil:
-		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, but never requested it", owner, op.Name, token), []*Op{op}), true
+		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, but never requested it",
+			owner, op.Name, token), []*Op{op}), true
 	case precedes(op, requested):
-		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, before it requested it", owner, op.Name, token), []*Op{op, requested}), true
+		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, before it requested it",
+			owner, op.Name, token), []*Op{op, requested}), true
 	case e.log == nil:
 		return Violation{}, false
 	}
@@ -55,7 +59,8 @@ func (e *evidence) invented(op *Op) (Violation, bool) {
 		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, but the log has no such grant", owner, op.Name, token),
 			[]*Op{op, requested}, e.log.describe(token)...), true
 	case g.entry.At > op.End:
-		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, before any node had logged the grant", owner, op.Name, token),
+		return newViolation(fmt.Sprintf("%s was reported to hold %q, token %d, before any node had logged the grant",
+			owner, op.Name, token),
 			[]*Op{op, requested}, e.log.describe(token)...), true
 	}
 	return Violation{}, false
@@ -73,7 +78,8 @@ func tokensRise(e *evidence) (f finding) {
 			}
 			acquired = append(acquired, op)
 			if other := given[token]; other != nil {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("token %d was granted to two acquires", token), []*Op{other, op}))
+				f.violations = append(f.violations, newViolation(fmt.Sprintf("token %d was granted to two acquires",
+					token), []*Op{other, op}))
 			}
 			given[token] = op
 		}
@@ -101,7 +107,8 @@ func tokensRise(e *evidence) (f finding) {
 			seen = seen[1:]
 		}
 		if highest != nil && highest.Info.Token >= op.Info.Token {
-			f.violations = append(f.violations, newViolation(fmt.Sprintf("token %d was granted to an acquire that began after token %d had been seen",
+			f.violations = append(f.violations, newViolation(fmt.Sprintf("token %d was granted to an acquire that "+
+				"began after token %d had been seen",
 				op.Info.Token, highest.Info.Token), []*Op{highest, op}))
 		}
 	}
@@ -111,7 +118,8 @@ func tokensRise(e *evidence) (f finding) {
 // firstComeFirstServed implements [FIFO].
 func firstComeFirstServed(e *evidence) (f finding) {
 	if e.log == nil {
-		f.skipped = append(f.skipped, "a journal is needed to determine which waiters left the queue: waiters whose position ever increased are ignored")
+		f.skipped = append(f.skipped, "a journal is needed to determine which waiters left the queue: "+
+			"waiters whose position ever increased are ignored")
 	}
 	for _, s := range e.semaphores {
 		var placed, served []*Op
@@ -136,7 +144,8 @@ func firstComeFirstServed(e *evidence) (f finding) {
 				placed = placed[1:]
 			}
 			if last != nil && last.Info.Token > op.Info.Token {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s was waiting for %q before %s requested it, but was served later: tokens %d and %d",
+				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s was waiting for %q before %s "+
+					"requested it, but was served later: tokens %d and %d",
 					last.Client, s.name, op.Client, last.Info.Token, op.Info.Token), []*Op{last, op}))
 			}
 		}

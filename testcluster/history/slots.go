@@ -13,11 +13,13 @@ func slotsUnique(e *evidence) (f finding) {
 				continue
 			}
 			if wrong := b.wrongSlots(); wrong != "" {
-				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s holds %q, token %d, and %s", b.by.Client, s.name, b.token, wrong), []*Op{b.by}))
+				f.violations = append(f.violations, newViolation(fmt.Sprintf("%s holds %q, token %d, and %s",
+					b.by.Client, s.name, b.token, wrong), []*Op{b.by}))
 			}
 			for _, a := range concurrent {
 				if intersect(a.slots(), b.slots()) && fit(a.terms(), b.terms()) { // otherwise the exclusion check reports it
-					f.violations = append(f.violations, newViolation(fmt.Sprintf("two clients held the same slot of %q at once: token %d has %v, and token %d has %v",
+					f.violations = append(f.violations, newViolation(fmt.Sprintf("two clients held the same slot of "+
+						"%q at once: token %d has %v, and token %d has %v",
 						s.name, a.token, a.slots(), b.token, b.slots()), []*Op{a.by, b.by}, a.text, b.text))
 				}
 			}

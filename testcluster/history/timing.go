@@ -133,7 +133,8 @@ func expiresInTime(e *evidence) (f finding) {
 			reported[token] = true
 			f.violations = append(f.violations, newViolation(fmt.Sprintf(
 				"token %d of %q was valid for %v from %s, but still blocked %s at %s, after leaders had worked for %v; the slack is %v",
-				token, op.Name, last.length, clock(last.from), op.Client, clock(at), led, timing.Slack), []*Op{op}, e.log.describe(token)...))
+				token, op.Name, last.length, clock(last.from), op.Client, clock(at), led, timing.Slack),
+				[]*Op{op}, e.log.describe(token)...))
 		}
 	}
 	return f
@@ -221,7 +222,8 @@ func renewedInTime(e *evidence) (f finding) {
 			from := h.Until - g.timeout
 			for _, p := range reachable.during(h.Client, from, h.Until) {
 				if g.timeout >= 2*p.Limit && p.From <= from && h.Until <= p.To {
-					f.add(newViolation(fmt.Sprintf("%s lost %q, token %d, with a TTL of %v at %s, although %s could reach a working leader from %s to %s",
+					f.add(newViolation(fmt.Sprintf("%s lost %q, token %d, with a TTL of %v at %s, "+
+						"although %s could reach a working leader from %s to %s",
 						h.Client, h.Name, h.Token, g.timeout, clock(h.Until), p.Machine, clock(p.From), clock(p.To)),
 						[]*Op{e.ops[h.Op]}, timing.faultsNear(from, h.Until)...))
 				}

@@ -122,7 +122,8 @@ func (f *file) page(id uint64, kinds uint16) ([]byte, error) {
 	}
 	flags, overflow := order.Uint16(head[8:]), uint64(order.Uint32(head[12:]))
 	if order.Uint64(head[:]) != id || flags&kinds == 0 || flags&(flags-1) != 0 || id+overflow >= f.limit {
-		return nil, fmt.Errorf("page %d has an invalid header: id %d, flags %x, %d overflow pages", id, order.Uint64(head[:]), flags, overflow)
+		return nil, fmt.Errorf("page %d has an invalid header: id %d, flags %x, %d overflow pages",
+			id, order.Uint64(head[:]), flags, overflow)
 	}
 	for i := id; i <= id+overflow; i++ {
 		if f.seen[i] {

@@ -161,7 +161,8 @@ func (l *asyncLogStore) StoreLogs(entries []*raft.Log) error {
 	if l.closed {
 		return errLogClosed
 	}
-	l.pending, l.acks.members = append(l.pending, entries...), members // membership cannot change while entries are pending, because changes are written synchronously
+	// Membership cannot change while entries are pending, because changes are written synchronously.
+	l.pending, l.acks.members = append(l.pending, entries...), members
 	l.work.Signal()
 	return nil
 }
@@ -200,7 +201,8 @@ func (l *asyncLogStore) await(follower raft.ServerID, term, index uint64) bool {
 		return true
 	}
 	l.written.Broadcast() // this acknowledgement may complete the quorum that other calls wait for
-	for drops := l.ackDrops; !l.isWritten(index) && !l.isWrittenByFollowers(term, index) && l.err == nil && !l.awaitsAborted && l.ackDrops == drops; {
+	for drops := l.ackDrops; !l.isWritten(index) && !l.isWrittenByFollowers(term, index) && l.err == nil &&
+		!l.awaitsAborted && l.ackDrops == drops; {
 		l.written.Wait()
 	}
 	return l.isWritten(index) || l.isWrittenByFollowers(term, index)

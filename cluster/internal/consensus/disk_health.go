@@ -53,7 +53,8 @@ func (s *Store) WatchHealth(ctx context.Context) {
 			return
 		case <-s.health.slowed:
 		}
-		log.Warn("disk is too slow for a leader: this node will be a candidate only if no other node is elected", "writeTookMoreThan", limit.String())
+		log.Warn("disk is too slow for a leader: this node will be a candidate only if no other node is elected",
+			"writeTookMoreThan", limit.String())
 		for quick := 0; quick < quickProbes; quick++ {
 			select {
 			case <-ctx.Done():

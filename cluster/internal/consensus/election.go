@@ -54,7 +54,8 @@ func (r *Raft) StandForElection(ctx context.Context, ending <-chan struct{}) {
 			r.trans.cfg.OnLeader()
 		}
 		leader, id := r.LeaderWithID() // the leader may have changed, and the new one may have failed too
-		failed = (leader != "" || leaderless) && r.State() == raft.Follower && r.trans.mayCampaign() && r.isLeaderGone(ctx, leader) && !r.campaign(ctx, leader, id)
+		failed = (leader != "" || leaderless) && r.State() == raft.Follower && r.trans.mayCampaign() &&
+			r.isLeaderGone(ctx, leader) && !r.campaign(ctx, leader, id)
 		if failed {
 			pause = min(2*pause, r.electionTimeout()) // the other nodes may be down for a long time
 		}
@@ -82,7 +83,8 @@ func (r *Raft) campaign(ctx context.Context, leader raft.ServerAddress, id raft.
 		return false
 	}
 	if leader != "" {
-		r.trans.cfg.Logger.Info("lost the leader, starting an election", "leader", member.NodeID(id), "silentFor", time.Since(last).String())
+		r.trans.cfg.Logger.Info("lost the leader, starting an election", "leader", member.NodeID(id),
+			"silentFor", time.Since(last).String())
 	}
 	return true
 }

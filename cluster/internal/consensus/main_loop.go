@@ -26,7 +26,8 @@ func (r *Raft) WatchMainLoop(ctx context.Context, timeout time.Duration) {
 	defer tick.Stop()
 	responses := make(chan raft.RPCResponse, 1)
 	// Term 0 has no leader, so raft rejects this request in every state, without side effects.
-	probe := raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}, RespChan: responses}
+	probe := raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}},
+		RespChan: responses}
 	loop := r.trans.filter.toRaft
 	probeTo, answered := chan<- raft.RPC(nil), true
 	for silent, excused, applied := 0, 0, uint64(0); silent < ticksPerTimeout && excused < excusedTimeouts*ticksPerTimeout; {

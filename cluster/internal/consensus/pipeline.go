@@ -41,7 +41,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	if err != nil {
 		return nil, err
 	}
-	p := &pipeline{AppendPipeline: inner, trans: t, member: id, responses: make(chan raft.AppendFuture), broken: make(chan struct{}), closed: make(chan struct{})}
+	p := &pipeline{AppendPipeline: inner, trans: t, member: id, responses: make(chan raft.AppendFuture),
+		broken: make(chan struct{}), closed: make(chan struct{})}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {

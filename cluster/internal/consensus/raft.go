@@ -101,7 +101,8 @@ func New(c Config) (*Raft, error) {
 	if c.WrapTransport != nil {
 		trans = c.WrapTransport(trans)
 	}
-	r := &Raft{cfg: c, trans: c.Transport, log: log, machine: &machine{ConfigurationStore: c.Machine, log: log, ownSnapshots: &c.Transport.filter.ownSnapshots, backoff: c.Transport.backoff}}
+	r := &Raft{cfg: c, trans: c.Transport, log: log, machine: &machine{ConfigurationStore: c.Machine,
+		log: log, ownSnapshots: &c.Transport.filter.ownSnapshots, backoff: c.Transport.backoff}}
 	stable, snapshots := &stableStore{StableStore: c.Store}, newSnapshotStore(c.Snapshots, trans)
 	if r.Raft, err = raft.NewRaft(c.options(), r.machine, log, stable, snapshots, trans); err != nil {
 		return nil, err

@@ -115,14 +115,16 @@ func (f *rpcFilter) resetLogEnd(node *runningRaft, req *raft.InstallSnapshotRequ
 	for last := node.LastIndex(); last != req.LastLogIndex; last = node.LastIndex() {
 		term := node.CurrentTerm()
 		if term == sentInTerm {
-			f.cfg.fail(fmt.Errorf("a snapshot up to entry %d replaced the log, but raft still reports entry %d as the last: restart the node", req.LastLogIndex, last))
+			f.cfg.fail(fmt.Errorf("a snapshot up to entry %d replaced the log, "+
+				"but raft still reports entry %d as the last: restart the node", req.LastLogIndex, last))
 			return
 		}
 		sentInTerm = term
 		var response raft.RPCResponse
 		node.log.withSnapshotTail(req.LastLogIndex, func() {
 			last := &raft.Log{Index: req.LastLogIndex, Term: req.LastLogTerm, Type: raft.LogNoop}
-			response = f.roundTrip(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: term, Entries: []*raft.Log{last}}})
+			response = f.roundTrip(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader,
+				Term: term, Entries: []*raft.Log{last}}})
 		})
 		if errors.Is(response.Error, errShuttingDown) {
 			return

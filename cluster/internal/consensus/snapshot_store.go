@@ -50,7 +50,8 @@ func (s *snapshotStore) receive(req *raft.InstallSnapshotRequest, from io.Reader
 		return nil, fmt.Errorf("unsupported snapshot version %d", req.SnapshotVersion)
 	}
 	number := s.begun.Add(1)
-	sink, err := s.SnapshotStore.Create(req.SnapshotVersion, req.LastLogIndex, req.LastLogTerm, raft.DecodeConfiguration(req.Configuration), req.ConfigurationIndex, s.trans)
+	sink, err := s.SnapshotStore.Create(req.SnapshotVersion, req.LastLogIndex, req.LastLogTerm,
+		raft.DecodeConfiguration(req.Configuration), req.ConfigurationIndex, s.trans)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +75,8 @@ type readerFunc func(p []byte) (int, error)
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 // Create implements [raft.SnapshotStore].
-func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
+	membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	if in := s.ready.Load(); in != nil && in.req.LastLogIndex == index && in.req.LastLogTerm == term && s.ready.CompareAndSwap(in, nil) {
 		return in, nil
 	}

@@ -144,7 +144,8 @@ func (r *Raft) proposeFinalEntry(to Successors) raft.Future {
 
 // awaitReady waits until one of the members has acknowledged the given index. It returns early if all
 // of them are unreachable.
-func (r *Raft) awaitReady(ctx context.Context, t *transfer, abort <-chan struct{}, members []raft.Server, limit time.Duration, index func() uint64) (next raft.Server, found bool) {
+func (r *Raft) awaitReady(ctx context.Context, t *transfer, abort <-chan struct{}, members []raft.Server,
+	limit time.Duration, index func() uint64) (next raft.Server, found bool) {
 	dropAcksAt := time.Now().Add(r.electionTimeout() / 8)
 	r.waitUntil(ctx, limit, abort, func() bool {
 		if now := time.Now(); !dropAcksAt.IsZero() && now.After(dropAcksAt) {

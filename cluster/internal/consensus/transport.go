@@ -94,7 +94,8 @@ func NewTransport(cfg TransportConfig) *Transport {
 func newTransport(inner *raft.NetworkTransport, cfg TransportConfig) *Transport {
 	return &Transport{
 		NetworkTransport: inner, cfg: cfg, backoff: newBackoff(), contacts: contacts{clock: cfg.Clock}, stopped: make(chan struct{}),
-		filter:    newRPCFilter(inner.Consumer(), filterConfig{fail: cfg.Fail, onLeader: cfg.OnLeader, votesFrom: time.Now().Add(LeaseDuration(cfg.ElectionTimeout))}),
+		filter: newRPCFilter(inner.Consumer(),
+			filterConfig{fail: cfg.Fail, onLeader: cfg.OnLeader, votesFrom: time.Now().Add(LeaseDuration(cfg.ElectionTimeout))}),
 		pipelines: map[*pipeline]struct{}{}, progress: map[raft.ServerID]uint64{},
 	}
 }
@@ -144,7 +145,8 @@ func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 }
 
 // RequestVote implements [raft.Transport].
-func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest,
+	resp *raft.RequestVoteResponse) error {
 	err := t.retry(func() error { return t.NetworkTransport.RequestVote(id, memberAddress(id, target), args, resp) })
 	if err == nil && !failpoint.On(failpoint.KeepBackoff) {
 		t.backoff.answered(id) // failures from an earlier term must not delay the first entry of this one
@@ -153,7 +155,8 @@ func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 }
 
 // RequestPreVote implements [raft.WithPreVote].
-func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest,
+	resp *raft.RequestPreVoteResponse) error {
 	if !t.mayCampaign() {
 		resp.Term = args.Term // simulate a denied pre-vote
 		return nil
@@ -174,12 +177,14 @@ func (t *Transport) retry(request func() error) (err error) {
 }
 
 // TimeoutNow implements [raft.Transport].
-func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest,
+	resp *raft.TimeoutNowResponse) error {
 	return t.NetworkTransport.TimeoutNow(id, memberAddress(id, target), args, resp)
 }
 
 // InstallSnapshot implements [raft.Transport].
-func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	newer, err := t.send(id, args.Term, true, func() error {
 		return t.NetworkTransport.InstallSnapshot(id, memberAddress(id, target), args, resp, data)
 	})
@@ -191,7 +196,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 }
 
 // AppendEntries implements [raft.Transport].
-func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest,
+	resp *raft.AppendEntriesResponse) error {
 	var sent time.Duration
 	attempt := func() error {
 		sent = t.contacts.now()

@@ -29,14 +29,16 @@ const (
 // deposed leader running an older version, which does not check for a newer term, may have sent some of
 // them. The node cannot determine which entries to remove, because earlier ones may be wrong even
 // though their terms are consistent.
-var errMixedHistory = errors.New("either a deposed leader running an older version sent the entry, or the files in the directory date from different times")
+var errMixedHistory = errors.New("either a deposed leader running an older version sent the entry, " +
+	"or the files in the directory date from different times")
 
 // unusableError returns the error for an unusable part of the disk, including the fix. If a newer
 // version wrote the data or memory is insufficient, the disk is intact and the node need not be
 // replaced.
 func unusableError(what string, err error) error {
 	if errors.Is(err, fsm.ErrTooNew) {
-		return fmt.Errorf("%s: %w; the data on disk is intact: start this node with the semanode version that it last ran, or a newer one", what, err)
+		return fmt.Errorf("%s: %w; the data on disk is intact: "+
+			"start this node with the semanode version that it last ran, or a newer one", what, err)
 	}
 	if errors.As(err, new(*fsm.MemoryLimitError)) {
 		return fmt.Errorf("%s: %w", what, err)
@@ -173,7 +175,8 @@ func checkEntries(log storedLog, votes raft.StableStore, snapshot uint64, level 
 			return fmt.Errorf("entry %d has the wrong index %d", i, entry.Index)
 		}
 		if entry.Term < term || entry.Term > current {
-			return fmt.Errorf("entry %d has term %d, but the previous entry has term %d and the node is in term %d: %w", i, entry.Term, term, current, errMixedHistory)
+			return fmt.Errorf("entry %d has term %d, but the previous entry has term %d and the node is in term %d: %w",
+				i, entry.Term, term, current, errMixedHistory)
 		}
 		term = entry.Term
 		if err := checkEntry(&entry, level); err != nil {

@@ -60,10 +60,12 @@ func (f Founding) BelongsTo(owner Owner, dir string) error {
 			dir, f.ClusterName, owner.ClusterName)
 	}
 	if list := member.FormatPeers(owner.Peers); len(owner.Peers) > 0 && list != f.Peers {
-		return fmt.Errorf("data directory %s belongs to a cluster with the initial members %s, not %s: use another directory, or omit --peers", dir, f.Peers, list)
+		return fmt.Errorf("data directory %s belongs to a cluster with the initial members %s, not %s: "+
+			"use another directory, or omit --peers", dir, f.Peers, list)
 	}
 	if owner.LogStore != "" && owner.LogStore != f.Store() {
-		return fmt.Errorf("data directory %s stores its log in %s, not %s: omit --log-store, or stop the node and run semanode log-store convert --data-dir %s --to %s",
+		return fmt.Errorf("data directory %s stores its log in %s, not %s: omit --log-store, "+
+			"or stop the node and run semanode log-store convert --data-dir %s --to %s",
 			dir, f.Store(), owner.LogStore, dir, owner.LogStore)
 	}
 	return nil
@@ -78,8 +80,10 @@ func claimEmpty(dir string, owner Owner) (Founding, error) {
 		if e.Name() == restoreMark {
 			return Founding{}, incompleteRestoreError(dir)
 		}
-		if name := e.Name(); name != "lost+found" && name != nodesocket.Name && name != snapshotDir && !strings.HasPrefix(name, FoundingFile) {
-			return Founding{}, fmt.Errorf("data directory %s contains %s but no %s, so it does not belong to a node: use an empty directory", dir, name, FoundingFile)
+		if name := e.Name(); name != "lost+found" && name != nodesocket.Name && name != snapshotDir &&
+			!strings.HasPrefix(name, FoundingFile) {
+			return Founding{}, fmt.Errorf("data directory %s contains %s but no %s, so it does not belong to a node: "+
+				"use an empty directory", dir, name, FoundingFile)
 		}
 	}
 	f, err := NewFounding(owner)
@@ -96,11 +100,14 @@ func claimEmpty(dir string, owner Owner) (Founding, error) {
 // NewFounding returns the record for a node's first start. It is also used for disks without a
 // directory.
 func NewFounding(owner Owner) (Founding, error) {
-	f := Founding{Format: boltFormat, NodeID: owner.NodeID, ClusterName: owner.ClusterName, Incarnation: member.NewIncarnation(), Peers: member.FormatPeers(owner.Peers)}
+	f := Founding{Format: boltFormat, NodeID: owner.NodeID, ClusterName: owner.ClusterName,
+		Incarnation: member.NewIncarnation(), Peers: member.FormatPeers(owner.Peers)}
 	isInitialMember := slices.ContainsFunc(owner.Peers, func(p member.Peer) bool { return p.ID == owner.NodeID })
 	switch {
-	case len(owner.Join) > 0 && isInitialMember && len(owner.Peers) == 1: // after a disk loss, it would bootstrap a second cluster if no other node responded
-		return Founding{}, member.Invalid("join", strings.Join(owner.Join, ","), "either peers or join, not both, on the first start of a single-node cluster: the node could not detect whether the cluster already exists")
+	// After a disk loss, it would bootstrap a second cluster if no other node responded.
+	case len(owner.Join) > 0 && isInitialMember && len(owner.Peers) == 1:
+		return Founding{}, member.Invalid("join", strings.Join(owner.Join, ","), "either peers or join, not both, "+
+			"on the first start of a single-node cluster: the node could not detect whether the cluster already exists")
 	case len(owner.Join) > 0 && !isInitialMember:
 		f.Format, f.Joined = joinedFormat, true
 		return f, nil

@@ -74,7 +74,8 @@ func ParseFounding(data []byte, path string) (Founding, error) {
 		return f, fmt.Errorf("%s is damaged: %w; %s", path, err, RecoveryAdvice)
 	}
 	if version.Format < boltFormat || version.Format > joinedFormat {
-		return f, fmt.Errorf("%s has format %d (this build supports %d to %d): use the semanode version that wrote it", path, version.Format, boltFormat, joinedFormat)
+		return f, fmt.Errorf("%s has format %d (this build supports %d to %d): use the semanode version that wrote it",
+			path, version.Format, boltFormat, joinedFormat)
 	}
 	err := json.Unmarshal(data, &f)
 	if err == nil {

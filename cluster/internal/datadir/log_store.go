@@ -69,7 +69,8 @@ func openLog(o Options, bolt *raftboltdb.BoltStore, covered uint64) (log raft.Lo
 		return bolt, bolt.Close, nil
 	}
 	dir := filepath.Join(o.Dir, walDir)
-	segments, err := disklog.Open(disklog.Options{Dir: dir, Store: bolt, SegmentSize: o.SegmentSize, Covered: covered, Logger: o.Logger.Named("disk")})
+	segments, err := disklog.Open(disklog.Options{Dir: dir, Store: bolt, SegmentSize: o.SegmentSize,
+		Covered: covered, Logger: o.Logger.Named("disk")})
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot open the log %s: %w", dir, err)
 	}

@@ -175,7 +175,8 @@ func endRestore(dir string, founding Founding) (err error) {
 }
 
 func incompleteRestoreError(dir string) error {
-	return fmt.Errorf("a backup is being restored into data directory %s, or the restore was interrupted: let it finish, or empty the directory and restore again, then start the node", dir)
+	return fmt.Errorf("a backup is being restored into data directory %s, or the restore was interrupted: "+
+		"let it finish, or empty the directory and restore again, then start the node", dir)
 }
 
 // isSameFile reports whether the open file is still the one at path.

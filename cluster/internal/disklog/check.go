@@ -29,7 +29,8 @@ func Check(dir string, store Store) (*ReadOnlyLog, error) {
 	r := &ReadOnlyLog{dir: dir, table: table}
 	for i, info := range table.Segments {
 		if i > 0 && info.BaseIndex != table.Segments[i-1].MaxIndex+1 {
-			return nil, fmt.Errorf("%w: the segment table jumps from entry %d to entry %d", errDamaged, table.Segments[i-1].MaxIndex, info.BaseIndex)
+			return nil, fmt.Errorf("%w: the segment table jumps from entry %d to entry %d",
+				errDamaged, table.Segments[i-1].MaxIndex, info.BaseIndex)
 		}
 		s, err := readSegment(dir, info)
 		if err != nil {
@@ -54,7 +55,8 @@ func Check(dir string, store Store) (*ReadOnlyLog, error) {
 		r.current = s
 	}
 	if r.last < table.Floor {
-		return nil, fmt.Errorf("segment %s ends at entry %d, but entry %d was written: later entries are lost", r.current.path, r.last, table.Floor)
+		return nil, fmt.Errorf("segment %s ends at entry %d, but entry %d was written: later entries are lost",
+			r.current.path, r.last, table.Floor)
 	}
 	return r, nil
 }

@@ -56,7 +56,8 @@ func readSegment(dir string, info types.SegmentInfo) (*scan, error) {
 		return nil, err
 	}
 	if len(s.data) < int(info.SizeLimit) { // the file had this length before anything was written
-		return nil, fmt.Errorf("segment %s is truncated: it has %d bytes but was created with more than %d", s.path, len(s.data), info.SizeLimit)
+		return nil, fmt.Errorf("segment %s is truncated: it has %d bytes but was created with more than %d",
+			s.path, len(s.data), info.SizeLimit)
 	}
 	s.readFrames()
 	if s.end > 0 {

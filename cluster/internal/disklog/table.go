@@ -57,7 +57,8 @@ func readTable(store Store) (contents, error) {
 		return c, fmt.Errorf("%w: segment table: %w", errDamaged, err)
 	}
 	if c.Format != tableFormat {
-		return c, fmt.Errorf("the segment table has format %d (this build supports %d): use the semanode version that wrote it", c.Format, tableFormat)
+		return c, fmt.Errorf("the segment table has format %d (this build supports %d): use the semanode version that wrote it",
+			c.Format, tableFormat)
 	}
 	return c, nil
 }

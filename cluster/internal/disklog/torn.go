@@ -29,7 +29,8 @@ func (s *scan) torn() (bool, error) {
 		return false, nil // there is no such data
 	}
 	if at := s.findLaterAppend(end); at > 0 {
-		return false, fmt.Errorf("segment %s is damaged after byte %d: %w, but a complete append follows at byte %d", s.path, s.end, s.reason, at)
+		return false, fmt.Errorf("segment %s is damaged after byte %d: %w, but a complete append follows at byte %d",
+			s.path, s.end, s.reason, at)
 	}
 	switch s.reason {
 	case errMismatch: // the sector with the last frame was written, so look at those before it
@@ -43,7 +44,8 @@ func (s *scan) torn() (bool, error) {
 			return true, nil
 		}
 	}
-	return false, fmt.Errorf("segment %s is damaged after byte %d: at byte %d, %w, and no missing sector indicates an interrupted write", s.path, s.end, s.stop, s.reason)
+	return false, fmt.Errorf("segment %s is damaged after byte %d: at byte %d, %w, "+
+		"and no missing sector indicates an interrupted write", s.path, s.end, s.stop, s.reason)
 }
 
 func sectorEnd(at int) int { return at - at%sectorLen + sectorLen }

@@ -18,7 +18,8 @@ func (d *Disk) Format(size, block int) error {
 	if err := f.Truncate(int64(size)); err != nil {
 		return err
 	}
-	if err := run("mkfs.ext4", "-q", "-F", "-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0", "-J", "size=4", "-b", strconv.Itoa(block), f.Name()); err != nil {
+	if err := run("mkfs.ext4", "-q", "-F", "-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0",
+		"-J", "size=4", "-b", strconv.Itoa(block), f.Name()); err != nil {
 		return err
 	}
 	image, err := readImage(f, size)
