@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster/history"
 )
 
@@ -22,10 +23,12 @@ func withoutOrder(h history.History) history.History {
 
 // histories is how many random histories each test checks. Their seeds are 0, 1, 2 and so on, so a
 // larger number includes those of a smaller one.
-var histories = flag.Uint64("histories", 500, "how many random histories each test checks")
+var histories = flag.Uint64("histories", testutil.Scale[uint64](150, 500), "how many random histories each test checks")
 
 // No check reports a violation for a correct service, whichever requests and responses are lost.
 func TestCorrectServicePasses(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	answered := 0
 	for seed := range *histories {
 		w := newWorld(seed, "", 2+int(seed%6), 1+int(seed%3), 60)
@@ -44,6 +47,8 @@ func TestCorrectServicePasses(t *testing.T) {
 
 // Each simulated bug is detected by the expected check.
 func TestBrokenServiceIsFound(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	for f, by := range map[fault]string{
 		earlyExpiry:      "linearizable",
 		twoHolders:       "linearizable",
@@ -60,7 +65,7 @@ func TestBrokenServiceIsFound(t *testing.T) {
 		noMinHoldTime:    "exclusion",
 	} {
 		t.Run(string(f), func(t *testing.T) {
-			const runs = 15
+			runs := testutil.Scale(4, 15)
 			detected := map[string]int{}
 			failed := 0
 			for seed := range uint64(runs) {

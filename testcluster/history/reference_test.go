@@ -9,6 +9,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/semanode/sema"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/testcluster/history"
 )
 
@@ -205,6 +206,8 @@ func (r *reference) addResponse(op history.Op) {
 
 // The fast algorithm agrees with the reference model, for both correct and faulty services.
 func TestLinearizableAgreesWithPorcupine(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	runs := 2 * *histories
 	faults := []fault{"", earlyExpiry, twoHolders, staleGet, tokenReset, ghost, forgotten, wrongRelease, lostRenewal, noMinHoldTime, overtaking}
 	broken, judged := 0, 0

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/semanode/sema/cluster/internal/boltfile"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // newBoltFile returns a file in which a lot was written and removed. It has an inline bucket, which
@@ -25,7 +26,7 @@ func newBoltFile(t testing.TB, freelist bool) string {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	for i := range uint64(40) {
+	for i := range testutil.Scale[uint64](16, 40) {
 		if err := db.Update(func(tx *bbolt.Tx) error {
 			small, err := tx.CreateBucketIfNotExists([]byte("small"))
 			if err != nil {
@@ -61,6 +62,7 @@ func newBoltFile(t testing.TB, freelist bool) string {
 }
 
 func TestCheckAcceptsBoltFiles(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	newBoltFile(t, false)
 	newBoltFile(t, true)
@@ -78,6 +80,8 @@ func TestCheckAcceptsBoltFiles(t *testing.T) {
 // The test damages a file at random offsets. If Check accepts it, bbolt must be able to open, read,
 // write and check it without crashing.
 func TestAcceptedFilesAreSafeToOpen(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
@@ -88,7 +92,7 @@ func TestAcceptedFilesAreSafeToOpen(t *testing.T) {
 	}
 	path := filepath.Join(t.TempDir(), "bolt.db")
 	passed, refused := 0, 0
-	for range 300 {
+	for range testutil.Scale(80, 300) {
 		data := bytes.Clone(whole)
 		switch at := r.IntN(len(data)); r.IntN(5) {
 		case 0:

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // plainStream connects to addresses without a check of which member is there.
@@ -28,7 +30,7 @@ func TestPipelineRefusedUntilFollowerCatchesUp(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return raft.NewNetworkTransport(plainStream{lis}, 1, 10*time.Second, io.Discard)
+		return raft.NewNetworkTransport(plainStream{lis}, 1, testutil.Timeout, io.Discard)
 	}
 	follower := listen()
 	done := make(chan struct{})

@@ -3,74 +3,75 @@ package consensus
 import (
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
-	"go.uber.org/goleak"
 )
 
 // Heartbeats that could change the node's state must go through raft's main loop. The others bypass it.
 func TestStateChangingHeartbeatsUseMainLoop(t *testing.T) {
-	defer goleak.VerifyNone(t)
-	_, trans := raft.NewInmemTransport("n1")
-	conf := raft.DefaultConfig()
-	conf.LocalID, conf.LogOutput = "n1", io.Discard
-	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = 50*time.Millisecond, 50*time.Millisecond, 50*time.Millisecond
-	store := raft.NewInmemStore()
-	members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}}}
-	if err := raft.BootstrapCluster(conf, store, store, raft.NewInmemSnapshotStore(), trans, members); err != nil {
-		t.Fatal(err)
-	}
-	stable := &stableStore{StableStore: store}
-	r, err := raft.NewRaft(conf, &raft.MockFSM{}, store, stable, raft.NewInmemSnapshotStore(), trans)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := r.Shutdown().Error(); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		_, trans := raft.NewInmemTransport("n1")
+		conf := raft.DefaultConfig()
+		conf.LocalID, conf.LogOutput = "n1", io.Discard
+		conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = 50*time.Millisecond, 50*time.Millisecond, 50*time.Millisecond
+		store := raft.NewInmemStore()
+		members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}}}
+		if err := raft.BootstrapCluster(conf, store, store, raft.NewInmemSnapshotStore(), trans, members); err != nil {
+			t.Fatal(err)
 		}
-	}()
-	if !<-r.LeaderCh() {
-		t.Fatal("it does not lead")
-	}
+		stable := &stableStore{StableStore: store}
+		r, err := raft.NewRaft(conf, &raft.MockFSM{}, store, stable, raft.NewInmemSnapshotStore(), trans)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() {
+			if err := r.Shutdown().Error(); err != nil {
+				t.Error(err)
+			}
+		}()
+		if !<-r.LeaderCh() {
+			t.Fatal("it does not lead")
+		}
 
-	requests := make(chan raft.RPC)
-	h := newRPCFilter(requests, filterConfig{})
-	defer h.close()
-	beat := func(term uint64) raft.RPC { return raft.RPC{Command: &raft.AppendEntriesRequest{Term: term}} }
-	term := r.CurrentTerm()
-	atOnce := func(rpc raft.RPC) (handled bool) {
-		if notified := h.handleHeartbeat(rpc, func(raft.RPC) { handled = true }); notified != handled {
-			t.Errorf("handled %v, and said %v", handled, notified)
+		requests := make(chan raft.RPC)
+		h := newRPCFilter(requests, filterConfig{})
+		defer h.close()
+		beat := func(term uint64) raft.RPC { return raft.RPC{Command: &raft.AppendEntriesRequest{Term: term}} }
+		term := r.CurrentTerm()
+		atOnce := func(rpc raft.RPC) (handled bool) {
+			if notified := h.handleHeartbeat(rpc, func(raft.RPC) { handled = true }); notified != handled {
+				t.Errorf("handled %v, and said %v", handled, notified)
+			}
+			return handled
 		}
-		return handled
-	}
-	if atOnce(beat(term)) {
-		t.Error("nobody knows the term yet, and a heartbeat is handled at once")
-	}
-	h.node.Store(&runningRaft{Raft: r, stable: stable})
-	for name, c := range map[string]struct {
-		rpc    raft.RPC
-		atOnce bool
-	}{
-		"of an older term, which is refused": {beat(term - 1), true},
-		"to a leader of its own term":        {beat(term), false},
-		"of a newer term":                    {beat(term + 1), false},
-		"no heartbeat at all":                {raft.RPC{Command: &raft.RequestVoteRequest{Term: term}}, false},
-	} {
-		if got := atOnce(c.rpc); got != c.atOnce {
-			t.Errorf("%s: handled at once %v, want %v", name, got, c.atOnce)
+		if atOnce(beat(term)) {
+			t.Error("nobody knows the term yet, and a heartbeat is handled at once")
 		}
-	}
+		h.node.Store(&runningRaft{Raft: r, stable: stable})
+		for name, c := range map[string]struct {
+			rpc    raft.RPC
+			atOnce bool
+		}{
+			"of an older term, which is refused": {beat(term - 1), true},
+			"to a leader of its own term":        {beat(term), false},
+			"of a newer term":                    {beat(term + 1), false},
+			"no heartbeat at all":                {raft.RPC{Command: &raft.RequestVoteRequest{Term: term}}, false},
+		} {
+			if got := atOnce(c.rpc); got != c.atOnce {
+				t.Errorf("%s: handled at once %v, want %v", name, got, c.atOnce)
+			}
+		}
 
-	go func() { requests <- beat(1) }()
-	go h.queue(beat(2))
-	seen := map[uint64]bool{}
-	for range 2 {
-		seen[(<-h.toRaft).Command.(*raft.AppendEntriesRequest).Term] = true
-	}
-	if !seen[1] || !seen[2] {
-		t.Errorf("the main loop gets the heartbeats of terms %v, want 1 and 2", seen)
-	}
+		go func() { requests <- beat(1) }()
+		go h.queue(beat(2))
+		seen := map[uint64]bool{}
+		for range 2 {
+			seen[(<-h.toRaft).Command.(*raft.AppendEntriesRequest).Term] = true
+		}
+		if !seen[1] || !seen[2] {
+			t.Errorf("the main loop gets the heartbeats of terms %v, want 1 and 2", seen)
+		}
+	})
 }

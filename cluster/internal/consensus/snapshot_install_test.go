@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"go.uber.org/goleak"
 )
 
 // wordMachine is a state machine that keeps the data of all entries as words.
@@ -69,9 +68,8 @@ type follower struct {
 	machine  *wordMachine
 }
 
+// newFollower must be called in a synctest bubble, which also detects leaked goroutines.
 func newFollower(t *testing.T) *follower {
-	before := goleak.IgnoreCurrent()
-	t.Cleanup(func() { goleak.VerifyNone(t, before) })
 	f := &follower{t: t, requests: make(chan raft.RPC), machine: &wordMachine{}}
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.LogOutput = "n1", io.Discard
@@ -169,21 +167,12 @@ func (f *follower) hasEntries(from, to, term uint64) bool {
 	return true
 }
 
-// awaitState waits until the state is exactly this text.
+// awaitState waits until raft is idle and checks that the state is text.
 func (f *follower) awaitState(text string) {
 	f.t.Helper()
-	late, notified := time.NewTimer(10*time.Second), time.NewTicker(time.Millisecond)
-	defer late.Stop()
-	defer notified.Stop()
-	for {
-		if f.machine.text() == text {
-			return
-		}
-		select {
-		case <-notified.C:
-		case <-late.C:
-			f.t.Fatalf("the state is %q, want %q", f.machine.text(), text)
-		}
+	synctest.Wait()
+	if got := f.machine.text(); got != text {
+		f.t.Fatalf("state is %q, want %q", got, text)
 	}
 }
 
@@ -192,22 +181,24 @@ func (f *follower) awaitState(text string) {
 func TestRedundantSnapshotKeepsLog(t *testing.T) {
 	for name, committed := range map[string]uint64{"committed": 5, "not yet known to be committed": 1} {
 		t.Run(name, func(t *testing.T) {
-			f := newFollower(t)
-			if !f.append(1, 1, 1, 5, committed) {
-				t.Fatal("entries are refused")
-			}
-			for range 2 {
-				if !f.snapshot(1, 3, 1, "2.1 3.1") {
-					t.Fatal("the snapshot is refused")
+			synctest.Test(t, func(t *testing.T) {
+				f := newFollower(t)
+				if !f.append(1, 1, 1, 5, committed) {
+					t.Fatal("entries are refused")
 				}
-			}
-			if !f.hasEntries(2, 5, 1) {
-				t.Fatal("what the node has acknowledged is gone")
-			}
-			if !f.append(1, 5, 1, 6, 6) {
-				t.Fatal("the next entry is refused")
-			}
-			f.awaitState("2.1 3.1 4.1 5.1 6.1")
+				for range 2 {
+					if !f.snapshot(1, 3, 1, "2.1 3.1") {
+						t.Fatal("the snapshot is refused")
+					}
+				}
+				if !f.hasEntries(2, 5, 1) {
+					t.Fatal("what the node has acknowledged is gone")
+				}
+				if !f.append(1, 5, 1, 6, 6) {
+					t.Fatal("the next entry is refused")
+				}
+				f.awaitState("2.1 3.1 4.1 5.1 6.1")
+			})
 		})
 	}
 }
@@ -215,85 +206,93 @@ func TestRedundantSnapshotKeepsLog(t *testing.T) {
 // If a snapshot conflicts with the log, it replaces the whole log, also the entries after it. Raft must then know
 // that these are gone.
 func TestConflictingSnapshotTruncatesLog(t *testing.T) {
-	f := newFollower(t)
-	if !f.append(1, 1, 1, 9, 2) {
-		t.Fatal("entries are refused")
-	}
-	if !f.snapshot(2, 4, 2, "2.1 3.2 4.2") {
-		t.Fatal("the snapshot is refused")
-	}
-	f.awaitState("2.1 3.2 4.2")
-	if last := f.raft.LastIndex(); last != 4 {
-		t.Errorf("raft believes that its log ends with entry %d, want 4", last)
-	}
-	if f.hasEntries(4, 4, 0) || f.hasEntries(4, 4, 2) {
-		t.Error("the entry that raft was told of is in the log")
-	}
-	if !f.append(2, 4, 2, 6, 6) {
-		t.Fatal("the entry after it is refused")
-	}
-	f.awaitState("2.1 3.2 4.2 5.2 6.2")
-	if !f.hasEntries(5, 6, 2) || f.hasEntries(7, 7, 1) {
-		t.Error("the log is not what it was sent")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		if !f.append(1, 1, 1, 9, 2) {
+			t.Fatal("entries are refused")
+		}
+		if !f.snapshot(2, 4, 2, "2.1 3.2 4.2") {
+			t.Fatal("the snapshot is refused")
+		}
+		f.awaitState("2.1 3.2 4.2")
+		if last := f.raft.LastIndex(); last != 4 {
+			t.Errorf("raft believes that its log ends with entry %d, want 4", last)
+		}
+		if f.hasEntries(4, 4, 0) || f.hasEntries(4, 4, 2) {
+			t.Error("the entry that raft was told of is in the log")
+		}
+		if !f.append(2, 4, 2, 6, 6) {
+			t.Fatal("the entry after it is refused")
+		}
+		f.awaitState("2.1 3.2 4.2 5.2 6.2")
+		if !f.hasEntries(5, 6, 2) || f.hasEntries(7, 7, 1) {
+			t.Error("the log is not what it was sent")
+		}
+	})
 }
 
 // A snapshot that goes further than the log is installed, but not if it comes from a leader of an earlier term.
 func TestSnapshotAheadOfLogIsInstalled(t *testing.T) {
-	f := newFollower(t)
-	if !f.append(2, 1, 1, 3, 3) {
-		t.Fatal("entries are refused")
-	}
-	if f.snapshot(1, 9, 1, "old") {
-		t.Error("a leader of an older term installs a snapshot")
-	}
-	if !f.snapshot(2, 7, 2, "2.2 7.2") {
-		t.Fatal("the snapshot is refused")
-	}
-	if f.snapshot(1, 5, 1, "old") {
-		t.Error("a leader of an older term is told that its snapshot is installed")
-	}
-	if !f.append(2, 7, 2, 8, 8) {
-		t.Fatal("the entry after it is refused")
-	}
-	for _, late := range []uint64{7, 5} { // snapshots that the leader had sent before
-		if !f.snapshot(2, late, 2, "back") {
-			t.Fatal("a snapshot that comes late is refused")
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		if !f.append(2, 1, 1, 3, 3) {
+			t.Fatal("entries are refused")
 		}
-	}
-	if !f.hasEntries(8, 8, 2) || !f.append(2, 8, 2, 9, 9) {
-		t.Fatal("what the node has acknowledged is gone")
-	}
-	f.awaitState("2.2 7.2 8.2 9.2")
+		if f.snapshot(1, 9, 1, "old") {
+			t.Error("a leader of an older term installs a snapshot")
+		}
+		if !f.snapshot(2, 7, 2, "2.2 7.2") {
+			t.Fatal("the snapshot is refused")
+		}
+		if f.snapshot(1, 5, 1, "old") {
+			t.Error("a leader of an older term is told that its snapshot is installed")
+		}
+		if !f.append(2, 7, 2, 8, 8) {
+			t.Fatal("the entry after it is refused")
+		}
+		for _, late := range []uint64{7, 5} { // snapshots that the leader had sent before
+			if !f.snapshot(2, late, 2, "back") {
+				t.Fatal("a snapshot that comes late is refused")
+			}
+		}
+		if !f.hasEntries(8, 8, 2) || !f.append(2, 8, 2, 9, 9) {
+			t.Fatal("what the node has acknowledged is gone")
+		}
+		f.awaitState("2.2 7.2 8.2 9.2")
+	})
 }
 
 // A follower has uncommitted entries, and a new leader has committed different ones at the same
 // indexes. The leader sends its commit index before those entries. The follower must not apply its own.
 func TestUncommittedEntryIsNotApplied(t *testing.T) {
-	f := newFollower(t)
-	if !f.append(1, 1, 1, 3, 1) {
-		t.Fatal("entries are refused")
-	}
-	if !f.append(2, 1, 1, 1, 3) { // no entries yet, but a commit index of 3, which refers to the new leader's log
-		t.Fatal("a request without entries is refused")
-	}
-	if !f.append(2, 1, 1, 3, 3) {
-		t.Fatal("the entries that were committed are refused")
-	}
-	f.awaitState("2.2 3.2")
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		if !f.append(1, 1, 1, 3, 1) {
+			t.Fatal("entries are refused")
+		}
+		if !f.append(2, 1, 1, 1, 3) { // no entries yet, but a commit index of 3, which refers to the new leader's log
+			t.Fatal("a request without entries is refused")
+		}
+		if !f.append(2, 1, 1, 3, 3) {
+			t.Fatal("the entries that were committed are refused")
+		}
+		f.awaitState("2.2 3.2")
+	})
 }
 
 // The first entry after a snapshot may conflict with that of the next leader. It must be replaced, although the entry
 // before it is no longer in the log.
 func TestConflictRightAfterASnapshot(t *testing.T) {
-	f := newFollower(t)
-	if !f.snapshot(1, 4, 1, "2.1 4.1") || !f.append(1, 4, 1, 6, 4) {
-		t.Fatal("the snapshot, or what follows it, is refused")
-	}
-	if !f.append(2, 4, 1, 5, 5) {
-		t.Fatal("the next leader's entry is refused")
-	}
-	f.awaitState("2.1 4.1 5.2")
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		if !f.snapshot(1, 4, 1, "2.1 4.1") || !f.append(1, 4, 1, 6, 4) {
+			t.Fatal("the snapshot, or what follows it, is refused")
+		}
+		if !f.append(2, 4, 1, 5, 5) {
+			t.Fatal("the next leader's entry is refused")
+		}
+		f.awaitState("2.1 4.1 5.2")
+	})
 }
 
 // slowSnapshot is a snapshot whose writing hangs until resume is closed.
@@ -313,41 +312,43 @@ func (slowSnapshot) Release() {}
 // The leader sends a snapshot while the node takes one of its own, older state. After that the node must not vote as
 // if it had only the entries of the older one.
 func TestOwnSnapshotDuringInstallation(t *testing.T) {
-	f := newFollower(t)
-	if !f.append(1, 1, 1, 3, 3) {
-		t.Fatal("entries are refused")
-	}
-	f.awaitState("2.1 3.1")
-	own := slowSnapshot{make(chan struct{}), make(chan struct{})}
-	f.machine.snapshot = own
-	taken := f.raft.Snapshot()
-	<-own.begun
-	installed := make(chan bool)
-	go func() { installed <- f.snapshot(1, 9, 1, "9.1") }()
-	select {
-	case <-installed:
-		t.Error("a snapshot is installed while another is being taken")
-	case <-f.machine.ownSnapshots.current.canceled:
-	}
-	close(own.resume)
-	if !<-installed {
-		t.Fatal("the snapshot is refused")
-	}
-	if err := taken.Error(); err == nil {
-		t.Error("the older snapshot was written to its end")
-	}
-	f.awaitState("9.1")
-	if last := f.raft.LastIndex(); last != 9 {
-		t.Errorf("its last entry is %d, want 9", last)
-	}
-	vote := &raft.RequestVoteRequest{RPCHeader: leaderHeader(2), Term: 2, LastLogIndex: 5, LastLogTerm: 1, LeadershipTransfer: true}
-	if f.roundTrip(vote).(*raft.RequestVoteResponse).Granted {
-		t.Error("it votes for one that lacks what it has acknowledged")
-	}
-	f.machine.snapshot = slowSnapshot{make(chan struct{}), own.resume}
-	if err := f.raft.Snapshot().Error(); err != nil {
-		t.Errorf("the next snapshot of its own: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		if !f.append(1, 1, 1, 3, 3) {
+			t.Fatal("entries are refused")
+		}
+		f.awaitState("2.1 3.1")
+		own := slowSnapshot{make(chan struct{}), make(chan struct{})}
+		f.machine.snapshot = own
+		taken := f.raft.Snapshot()
+		<-own.begun
+		installed := make(chan bool)
+		go func() { installed <- f.snapshot(1, 9, 1, "9.1") }()
+		select {
+		case <-installed:
+			t.Error("a snapshot is installed while another is being taken")
+		case <-f.machine.ownSnapshots.current.canceled:
+		}
+		close(own.resume)
+		if !<-installed {
+			t.Fatal("the snapshot is refused")
+		}
+		if err := taken.Error(); err == nil {
+			t.Error("the older snapshot was written to its end")
+		}
+		f.awaitState("9.1")
+		if last := f.raft.LastIndex(); last != 9 {
+			t.Errorf("its last entry is %d, want 9", last)
+		}
+		vote := &raft.RequestVoteRequest{RPCHeader: leaderHeader(2), Term: 2, LastLogIndex: 5, LastLogTerm: 1, LeadershipTransfer: true}
+		if f.roundTrip(vote).(*raft.RequestVoteResponse).Granted {
+			t.Error("it votes for one that lacks what it has acknowledged")
+		}
+		f.machine.snapshot = slowSnapshot{make(chan struct{}), own.resume}
+		if err := f.raft.Snapshot().Error(); err != nil {
+			t.Errorf("the next snapshot of its own: %v", err)
+		}
+	})
 }
 
 // A new leader's first request may arrive while the old leader's snapshot replaces the log. That must

@@ -81,17 +81,19 @@ func TestElectionWhileASnapshotWaitsForAnother(t *testing.T) {
 
 // A snapshot that does not arrive completely changes nothing.
 func TestTruncatedSnapshotIsDiscarded(t *testing.T) {
-	f := newFollower(t)
-	req := snapshotOf(1, 9, 1, "8.1 9.1")
-	answered := make(chan raft.RPCResponse, 1)
-	f.requests <- raft.RPC{Command: req, Reader: strings.NewReader("8.1"), RespChan: answered}
-	if a := <-answered; !errors.Is(a.Error, errIncomplete) {
-		t.Errorf("the answer is %+v, error %v", a.Response, a.Error)
-	}
-	if !f.append(1, 1, 1, 2, 2) {
-		t.Fatal("entries are refused")
-	}
-	f.awaitState("2.1")
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		req := snapshotOf(1, 9, 1, "8.1 9.1")
+		answered := make(chan raft.RPCResponse, 1)
+		f.requests <- raft.RPC{Command: req, Reader: strings.NewReader("8.1"), RespChan: answered}
+		if a := <-answered; !errors.Is(a.Error, errIncomplete) {
+			t.Errorf("the answer is %+v, error %v", a.Response, a.Error)
+		}
+		if !f.append(1, 1, 1, 2, 2) {
+			t.Fatal("entries are refused")
+		}
+		f.awaitState("2.1")
+	})
 }
 
 // hungSnapshots is a disk on which the creation of a snapshot hangs until resume is closed.

@@ -7,9 +7,12 @@ import (
 	"maps"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // recordingStore is a stable store that remembers its content after each write.
@@ -48,57 +51,59 @@ func (d *recordingStore) GetUint64(key []byte) (uint64, error) {
 // the new term to its previous candidate, whose log is incomplete.
 func TestInterruptedVote(t *testing.T) {
 	t.Parallel()
-	log, members := raft.NewInmemStore(), raft.Configuration{}
-	for _, id := range []string{"n1", "n2", "n3"} {
-		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
-	}
-	conf := raft.DefaultConfig()
-	conf.LocalID, conf.LogOutput = "n1", io.Discard
-	conf.HeartbeatTimeout, conf.ElectionTimeout = time.Hour, time.Hour // it never stands for election itself
-
-	// votesFor starts the node with this disk, and reports whether it votes for a candidate.
-	votesFor := func(disk *recordingStore, candidate string, term, lastEntry uint64) bool {
-		_, trans := raft.NewInmemTransport("n1")
-		r, err := raft.NewRaft(conf, &raft.MockFSM{}, log, &stableStore{StableStore: disk}, raft.NewInmemSnapshotStore(), trans)
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		log, members := raft.NewInmemStore(), raft.Configuration{}
+		for _, id := range []string{"n1", "n2", "n3"} {
+			members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
 		}
-		defer func() {
-			if err := r.Shutdown().Error(); err != nil {
-				t.Error(err)
+		conf := raft.DefaultConfig()
+		conf.LocalID, conf.LogOutput = "n1", io.Discard
+		conf.HeartbeatTimeout, conf.ElectionTimeout = time.Hour, time.Hour // it never stands for election itself
+
+		// votesFor starts the node with this disk, and reports whether it votes for a candidate.
+		votesFor := func(disk *recordingStore, candidate string, term, lastEntry uint64) bool {
+			_, trans := raft.NewInmemTransport("n1")
+			r, err := raft.NewRaft(conf, &raft.MockFSM{}, log, &stableStore{StableStore: disk}, raft.NewInmemSnapshotStore(), trans)
+			if err != nil {
+				t.Fatal(err)
 			}
-		}()
-		_, from := raft.NewInmemTransport(raft.ServerAddress(candidate))
-		from.Connect("n1", trans)
-		req := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: []byte(candidate)},
-			Term: term, LastLogIndex: lastEntry, LastLogTerm: min(lastEntry, 1)}
-		var response raft.RequestVoteResponse
-		if err := from.RequestVote("n1", "n1", req, &response); err != nil {
+			defer func() {
+				if err := r.Shutdown().Error(); err != nil {
+					t.Error(err)
+				}
+			}()
+			_, from := raft.NewInmemTransport(raft.ServerAddress(candidate))
+			from.Connect("n1", trans)
+			req := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: []byte(candidate)},
+				Term: term, LastLogIndex: lastEntry, LastLogTerm: min(lastEntry, 1)}
+			var response raft.RequestVoteResponse
+			if err := from.RequestVote("n1", "n1", req, &response); err != nil {
+				t.Fatal(err)
+			}
+			return response.Granted
+		}
+
+		disk := &recordingStore{current: map[string]string{}}
+		_, trans := raft.NewInmemTransport("n1")
+		if err := raft.BootstrapCluster(conf, log, disk, raft.NewInmemSnapshotStore(), trans, members); err != nil {
 			t.Fatal(err)
 		}
-		return response.Granted
-	}
-
-	disk := &recordingStore{current: map[string]string{}}
-	_, trans := raft.NewInmemTransport("n1")
-	if err := raft.BootstrapCluster(conf, log, disk, raft.NewInmemSnapshotStore(), trans, members); err != nil {
-		t.Fatal(err)
-	}
-	if !votesFor(disk, "n2", 2, 1) {
-		t.Fatal("no vote for n2")
-	}
-	disk.history = nil
-	if !votesFor(disk, "n3", 3, 1) {
-		t.Fatal("no vote for n3")
-	}
-	for i, now := range disk.history {
-		if votesFor(&recordingStore{current: maps.Clone(now)}, "n2", 3, 0) {
-			t.Errorf("after write %d of %d it votes for n2, which lacks an entry", i+1, len(disk.history))
+		if !votesFor(disk, "n2", 2, 1) {
+			t.Fatal("no vote for n2")
 		}
-	}
-	if !votesFor(disk, "n3", 3, 1) || votesFor(disk, "n2", 3, 1) {
-		t.Error("the whole vote is not remembered")
-	}
+		disk.history = nil
+		if !votesFor(disk, "n3", 3, 1) {
+			t.Fatal("no vote for n3")
+		}
+		for i, now := range disk.history {
+			if votesFor(&recordingStore{current: maps.Clone(now)}, "n2", 3, 0) {
+				t.Errorf("after write %d of %d it votes for n2, which lacks an entry", i+1, len(disk.history))
+			}
+		}
+		if !votesFor(disk, "n3", 3, 1) || votesFor(disk, "n2", 3, 1) {
+			t.Error("the whole vote is not remembered")
+		}
+	})
 }
 
 // termObserver is a stable store that calls begins with each term before that is written.
@@ -125,10 +130,11 @@ func (t *heartbeatTransport) SetHeartbeatHandler(handle func(raft.RPC)) { t.hand
 // A follower starts an election while a connection's goroutine is handling a heartbeat from its leader.
 // The node must not return to the old term.
 func TestTermChangeDuringHeartbeat(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.LogOutput, conf.PreVoteDisabled = "n1", io.Discard, true
-	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = 500*time.Millisecond, 500*time.Millisecond, 500*time.Millisecond
+	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = time.Hour, time.Hour, 10*time.Millisecond
 	log, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	_, inner := raft.NewInmemTransport("n1")
 	trans := &heartbeatTransport{InmemTransport: inner}
@@ -169,7 +175,14 @@ func TestTermChangeDuringHeartbeat(t *testing.T) {
 	in.node.Store(&runningRaft{Raft: r, stable: stable})
 	beat := raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n2"), Addr: []byte("n2")}, Term: 1}, RespChan: make(chan raft.RPCResponse, 1)}
 	if !in.handleHeartbeat(beat, func(rpc raft.RPC) {
-		<-candidate
+		// Shorten the timeouts, so that the election starts exactly now. The test runs in real time
+		// because synctest cannot advance the clock while raft is blocked on a mutex.
+		short := r.ReloadableConfig()
+		short.HeartbeatTimeout, short.ElectionTimeout = conf.LeaderLeaseTimeout, conf.LeaderLeaseTimeout
+		if err := r.ReloadConfig(short); err != nil {
+			t.Fatal(err)
+		}
+		testutil.Receive(t, "the election", candidate)
 		trans.handle(rpc)
 	}) {
 		t.Fatal("a heartbeat to a follower waits for the main loop")

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // newIdleRaft returns a raft without other members, whose log has the entries 1 to last. The test can send it
@@ -21,7 +23,7 @@ func newIdleRaft(t *testing.T, last uint64) (r *raft.Raft, others *raft.InmemTra
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.LogOutput = "n1", io.Discard
 	_, trans := raft.NewInmemTransport("n1")
-	_, others = raft.NewInmemTransport("n2")
+	_, others = raft.NewInmemTransportWithTimeout("n2", testutil.Timeout)
 	others.Connect("n1", trans)
 	store := raft.NewInmemStore()
 	if err := store.StoreLogs(entriesFrom(1, last)); err != nil {
@@ -216,21 +218,23 @@ func TestResponsesForEndedTermAreIgnored(t *testing.T) {
 // A leader that runs an older version may send entries from a later term than its own. The response has
 // that term, which deposes it.
 func TestEntriesBeyondSenderTermAreRejected(t *testing.T) {
-	f := newFollower(t)
-	for name, req := range map[string]*raft.AppendEntriesRequest{
-		"an entry":            {PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 2, Term: 1}, {Index: 3, Term: 4}}},
-		"the one before them": {PrevLogEntry: 1, PrevLogTerm: 4, Entries: []*raft.Log{{Index: 2, Term: 4}}},
-		"nothing new":         {PrevLogEntry: 1, PrevLogTerm: 4},
-	} {
-		req.RPCHeader, req.Term = leaderHeader(2), 2
-		if response := f.roundTrip(req).(*raft.AppendEntriesResponse); response.Success || response.Term != 4 {
-			t.Errorf("%s of term 4 from the leader of term 2: %+v", name, response)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		for name, req := range map[string]*raft.AppendEntriesRequest{
+			"an entry":            {PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 2, Term: 1}, {Index: 3, Term: 4}}},
+			"the one before them": {PrevLogEntry: 1, PrevLogTerm: 4, Entries: []*raft.Log{{Index: 2, Term: 4}}},
+			"nothing new":         {PrevLogEntry: 1, PrevLogTerm: 4},
+		} {
+			req.RPCHeader, req.Term = leaderHeader(2), 2
+			if response := f.roundTrip(req).(*raft.AppendEntriesResponse); response.Success || response.Term != 4 {
+				t.Errorf("%s of term 4 from the leader of term 2: %+v", name, response)
+			}
 		}
-	}
-	if last := f.raft.LastIndex(); last != 1 || f.raft.CurrentTerm() != 1 {
-		t.Errorf("the log ends with entry %d, and the node is in term %d: want entry 1, term 1", last, f.raft.CurrentTerm())
-	}
-	if !f.append(4, 1, 1, 3, 3) {
-		t.Error("the leader of term 4 is refused")
-	}
+		if last := f.raft.LastIndex(); last != 1 || f.raft.CurrentTerm() != 1 {
+			t.Errorf("the log ends with entry %d, and the node is in term %d: want entry 1, term 1", last, f.raft.CurrentTerm())
+		}
+		if !f.append(4, 1, 1, 3, 3) {
+			t.Error("the leader of term 4 is refused")
+		}
+	})
 }

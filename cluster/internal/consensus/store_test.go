@@ -4,12 +4,15 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/internal/host"
+	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/internal/telemetry/histogram"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestNothingIsWrittenAfterAFailure(t *testing.T) {
@@ -64,6 +67,45 @@ func TestTimingAllocatesNothing(t *testing.T) {
 			t.Errorf("%v allocations for a write, counted: %v", n, h != nil)
 		}
 	}
+}
+
+// pausableClock blocks its readers while the gate is shut, like the clock of a simulated machine.
+type pausableClock struct {
+	host.Clock
+	gate gate.Gate
+}
+
+func (c *pausableClock) Monotonic() time.Duration {
+	c.gate.Pass(nil)
+	return 0
+}
+
+// Time during which the machine is paused does not count toward the disk timeout. An operation that
+// really takes that long is reported.
+func TestPauseIsNotAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 10 * time.Second
+		var clock pausableClock
+		failed := make(chan error, 1)
+		s := NewStore(StoreConfig{Clock: &clock, Timeout: timeout, Fail: func(err error) { failed <- err }})
+
+		op := s.watch("a paused write")
+		clock.gate.Shut()
+		time.Sleep(3 * timeout)
+		clock.gate.Open()
+		time.Sleep(timeout / 2)
+		op.stop()
+		if synctest.Wait(); len(failed) > 0 {
+			t.Fatalf("a pause was reported as a stall: %v", <-failed)
+		}
+
+		defer s.watch("a hung write").stop() // reuses the pooled operation
+		began := time.Now()
+		err := testutil.Receive(t, "the stall to be reported", failed)
+		if took := time.Since(began); took != timeout || !strings.Contains(err.Error(), "disk stalled: a hung write") {
+			t.Errorf("got %q after %v, want a stall after %v", err, took, timeout)
+		}
+	})
 }
 
 func BenchmarkWatch(b *testing.B) {

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/disklog"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // The test flips one bit of a log, or zeroes one sector. If the log was closed, opening it must fail
@@ -16,6 +17,7 @@ import (
 // write. It may then cost the last append, and the previous one if that ends in the same sector, but
 // nothing else.
 func TestDamagedSegmentIsRejected(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	const appendSize = 1700 // at most
 	d := newDisk(t)
@@ -69,6 +71,7 @@ func TestDamagedSegmentIsRejected(t *testing.T) {
 
 // The test removes or replaces each segment, and damages or removes the table.
 func TestMissingSegmentOrTableIsRejected(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	d := newDisk(t)
 	l := d.mustOpen(t)

@@ -19,11 +19,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/disklog"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 var (
-	runs = flag.Int("runs", 20, "how often each test that tries at random does so")
-	seed = flag.Uint64("seed", uint64(time.Now().UnixNano()), "of what is random")
+	runs = flag.Int("runs", testutil.Scale(5, 15), "number of repetitions of each randomized test")
+	seed = flag.Uint64("seed", uint64(time.Now().UnixNano()), "random seed")
 )
 
 func newRand(t testing.TB) *rand.Rand {

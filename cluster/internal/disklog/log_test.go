@@ -13,10 +13,13 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/semanode/sema/cluster/internal/disklog"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // The test performs random log operations, restarts and kills, and compares the log with a slice.
 func TestAgainstModel(t *testing.T) {
+	testutil.Slow(t)
+	testutil.SkipRace(t)
 	checks := flag.Lookup("rapid.checks").Value
 	defer func(before string) { _ = checks.Set(before) }(checks.String()) // cannot fail: it was the value before
 	if err := checks.Set(strconv.Itoa(*runs)); err != nil {
@@ -34,7 +37,7 @@ func TestAgainstModel(t *testing.T) {
 				want, last = append(want, entries...), last+uint64(len(entries))
 			},
 			"a long append": func(rt *rapid.T) { // longer than a segment
-				entries := batch(last, term, 3, rapid.IntRange(segmentSize, 1<<20).Draw(rt, "size"))
+				entries := batch(last, term, 3, rapid.IntRange(segmentSize, testutil.Scale(2*segmentSize, 1<<20)).Draw(rt, "size"))
 				store(t, l, entries)
 				want, last = append(want, entries...), last+3
 			},
@@ -105,10 +108,11 @@ func TestEveryFieldIsStored(t *testing.T) {
 
 // An entry that is read while it is being removed is either complete or not found.
 func TestReadDuringDelete(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	d := newDisk(t)
 	l := d.mustOpen(t)
-	const all = 2000
+	all := testutil.Scale[uint64](600, 2000)
 	for last := uint64(0); last < all; last += 20 {
 		store(t, l, batch(last, 1, 20, 1000))
 	}

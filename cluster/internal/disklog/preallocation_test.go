@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // keys is a key-value store in memory.
@@ -48,6 +50,7 @@ func mustStat(t *testing.T, path string) os.FileInfo {
 
 // A new segment uses the file that was allocated in advance.
 func TestNextSegmentIsPreallocated(t *testing.T) {
+	testutil.Slow(t)
 	dir := filepath.Join(t.TempDir(), "wal")
 	l, err := Open(Options{Dir: dir, Store: keys{}, SegmentSize: 4 << 20})
 	if err != nil {

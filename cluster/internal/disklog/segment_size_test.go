@@ -8,10 +8,13 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/segment"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // New segments are smaller when free space is short, and keep their size when the log is reopened.
 func TestSegmentsShrinkWhenSpaceIsShort(t *testing.T) {
+	testutil.Slow(t)
 	const size, free = 4 << 20, 2 << 20
 	dir, store := filepath.Join(t.TempDir(), "wal"), keys{}
 	l, err := Open(Options{Dir: dir, Store: store, SegmentSize: size})
@@ -73,6 +76,7 @@ func TestSegmentsShrinkWhenSpaceIsShort(t *testing.T) {
 
 // Segments that a snapshot covers can be removed to free space. Later ones remain.
 func TestRemoveCoveredKeepsLaterEntries(t *testing.T) {
+	testutil.Slow(t)
 	dir, store := filepath.Join(t.TempDir(), "wal"), keys{}
 	l, err := Open(Options{Dir: dir, Store: store, SegmentSize: 1 << 20})
 	if err != nil {

@@ -11,16 +11,16 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semanode/sema/cluster/internal/disklog"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 const sector = 512
 
-// tornWrite returns a file as a power failure during a write may leave it: each sector is either old or
-// new.
-func tornWrite(r *rand.Rand, before, after []byte) []byte {
+// tornWrite returns a file as a power failure during a write may leave it. Each sector is new with
+// probability keep, and old otherwise.
+func tornWrite(r *rand.Rand, keep float64, before, after []byte) []byte {
 	torn := append([]byte(nil), before...)
 	torn = append(torn, after[len(before):]...)
-	keep := r.Float64()
 	for from := 0; from < len(before); from += sector {
 		if to := min(from+sector, len(before)); r.Float64() < keep {
 			copy(torn[from:to], after[from:to])
@@ -32,12 +32,13 @@ func tornWrite(r *rand.Rand, before, after []byte) []byte {
 // The test repeatedly simulates a power failure during an append. Acknowledged entries must survive,
 // the append must be atomic, and the log must remain usable.
 func TestPowerCuts(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	r := newRand(t)
 	d := newDisk(t)
 	var want []*raft.Log
 	last, kept, gone := uint64(0), 0, 0
-	for range 2 * *runs {
+	for cut := range 10 + 2**runs {
 		l := d.mustOpen(t)
 		expectEntries(t, l, want)
 		for range r.IntN(4) {
@@ -57,7 +58,11 @@ func TestPowerCuts(t *testing.T) {
 		path := d.tail(t)
 		before := read(t, path)
 		store(t, l, entries)
-		write(t, filepath.Join(crashed.dir, filepath.Base(path)), tornWrite(r, before, read(t, path)))
+		keep := r.Float64()
+		if cut < 2 { // both outcomes occur, whatever the seed
+			keep = float64(cut)
+		}
+		write(t, filepath.Join(crashed.dir, filepath.Base(path)), tornWrite(r, keep, before, read(t, path)))
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -71,7 +76,7 @@ func TestPowerCuts(t *testing.T) {
 		}
 		expectEntries(t, reading, want)
 	}
-	if t.Logf("%d appends were cut: %d stayed in whole, %d are gone in whole", kept+gone, kept, gone); gone == 0 || *runs > 1 && kept == 0 {
+	if t.Logf("%d appends were cut: %d stayed in whole, %d are gone in whole", kept+gone, kept, gone); gone == 0 || kept == 0 {
 		t.Error("the cuts were all alike")
 	}
 }
@@ -124,6 +129,7 @@ func TestCutBetweenSegments(t *testing.T) {
 // because acknowledged entries are missing. A power failure cannot cause this, because the file had its
 // full length before anything was written.
 func TestTruncatedSegment(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	d := newDisk(t)
 	l := d.mustOpen(t)
@@ -134,7 +140,7 @@ func TestTruncatedSegment(t *testing.T) {
 	}
 	path := d.tail(t)
 	whole := read(t, path)
-	for n := 0; n < 2000; n += 8 {
+	for n := 0; n < 2000; n += testutil.Scale(56, 8) {
 		for _, garbage := range []string{"", "garbage behind it"} {
 			write(t, path, append(whole[:n:n], garbage...))
 			expectRefused(t, d, path, "is truncated")

@@ -13,6 +13,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/semanode/sema/internal/testutil"
+
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/semanode/sema/internal/host"
@@ -232,6 +235,7 @@ func TestContract(t *testing.T) {
 			return new(memdisk.Disk).Wrap(open(t, new(memdisk.Disk)))
 		}},
 		{"wrapped directory", func(t *testing.T) host.Disk {
+			testutil.Slow(t)
 			return new(memdisk.Disk).Wrap(openDirectory(t, t.TempDir()))
 		}},
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/semanode/sema/internal/host"
 	"github.com/semanode/sema/internal/host/memdisk"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // contents is a simple model of a disk's content.
@@ -119,6 +120,7 @@ func (m *model) check(t *rapid.T) {
 
 // After any sequence of writes, syncs and cuts the disk has the expected content.
 func TestModel(t *testing.T) {
+	testutil.Slow(t)
 	rapid.Check(t, func(t *rapid.T) {
 		empty := contents{map[uint64]string{}, map[string]string{}}
 		m := &model{volatile: empty, durable: empty.clone()}

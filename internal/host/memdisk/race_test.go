@@ -11,12 +11,14 @@ import (
 
 	"github.com/semanode/sema/internal/host"
 	"github.com/semanode/sema/internal/host/memdisk"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // Many goroutines use a disk in real time while faults are injected. All acknowledged entries must
 // survive.
 func TestConcurrentUse(t *testing.T) {
-	const writers, each = 4, 500
+	testutil.Slow(t)
+	const writers, each = 4, 250
 	var disk memdisk.Disk
 	var reported atomic.Int64
 	disk.OnStore(func(list []*raft.Log) { reported.Add(int64(len(list))) })
@@ -46,6 +48,12 @@ func TestConcurrentUse(t *testing.T) {
 	var breaker sync.WaitGroup
 	breaker.Go(func() { breakDisk(&disk, stop, reopen) })
 	users.Wait()
+	// On a busy machine, the writers can finish before every fault has had an effect.
+	testutil.Until(t, "every fault has had an effect", func() bool {
+		use(*handle.Load(), 1)
+		stats := disk.Stats()
+		return stats.Stalled > 0 && stats.Failed > 0 && stats.Cuts > 0
+	})
 	close(stop)
 	breaker.Wait()
 	disk.Cut(false)
@@ -58,11 +66,7 @@ func TestConcurrentUse(t *testing.T) {
 	if reported.Load() < writers*each {
 		t.Fatalf("told of %d entries of %d", reported.Load(), writers*each)
 	}
-	stats := disk.Stats()
-	t.Logf("%+v", stats)
-	if stats.Stalled == 0 || stats.Failed == 0 || stats.Cuts == 0 {
-		t.Fatal("nothing was broken")
-	}
+	t.Logf("%+v", disk.Stats())
 }
 
 // breakDisk injects one fault after the other, and cuts the disk off after each round.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/semanode/sema/internal/host"
 	"github.com/semanode/sema/internal/host/memdisk"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // set is a state machine that records which entries were applied.
@@ -114,6 +115,7 @@ func (n *node) stop() {
 // A raft node is killed repeatedly under load. After each restart, it must have every entry that it
 // acknowledged.
 func TestRaftKeepsAcknowledgedEntries(t *testing.T) {
+	testutil.Slow(t)
 	acked, stats := killRaft(t, false)
 	t.Logf("%d entries acknowledged; %+v", len(acked), stats)
 	if missing := stats.missing; missing > 0 {
@@ -126,6 +128,7 @@ func TestRaftKeepsAcknowledgedEntries(t *testing.T) {
 
 // Without syncs, the same scenario loses entries, which proves that it can detect a missing sync.
 func TestRaftLosesEntriesWithoutSync(t *testing.T) {
+	testutil.Slow(t)
 	if acked, stats := killRaft(t, true); stats.missing == 0 || stats.Forgotten == 0 {
 		t.Fatalf("none of %d acknowledged entries is missing: %+v", len(acked), stats.Stats)
 	}

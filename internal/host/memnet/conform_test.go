@@ -8,10 +8,12 @@ import (
 
 	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // Go's own tests for implementations of net.Conn, in real time.
 func TestNetConnConformance(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	nettest.TestConn(t, func() (c1, c2 net.Conn, stop func(), err error) {
 		n := memnet.New(memnet.Latency{}, 1)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestDataArrivesAfterLatency(t *testing.T) {
@@ -29,7 +30,8 @@ func TestDataArrivesAfterLatency(t *testing.T) {
 
 // Data arrives complete and in order, regardless of each packet's delay.
 func TestOrderIsKeptUnderJitterAndLoss(t *testing.T) {
-	for seed := range uint64(20) {
+	testutil.Slow(t)
+	for seed := range testutil.Scale[uint64](3, 20) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newTestConn(t)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/semanode/sema/internal/host/gate"
 	"github.com/semanode/sema/internal/host/memnet"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // stressTest has many connections in use while faults are injected. Each dialling end sends the
@@ -31,10 +32,11 @@ type stressTest struct {
 }
 
 func TestConnectionsUnderFaults(t *testing.T) {
+	testutil.Slow(t)
 	t.Run("in virtual time", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { runStressTest(t, 2000) })
+		synctest.Test(t, func(t *testing.T) { runStressTest(t, testutil.Scale(400, 2000)) })
 	})
-	t.Run("in real time", func(t *testing.T) { runStressTest(t, 200) })
+	t.Run("in real time", func(t *testing.T) { runStressTest(t, testutil.Scale(60, 200)) })
 }
 
 func runStressTest(t *testing.T, faults int) {
@@ -56,10 +58,8 @@ func runStressTest(t *testing.T, faults int) {
 		}
 	}
 	c.injectFaults(faults, rand.New(rand.NewPCG(seed, 99)))
-	<-time.After(20 * time.Millisecond) // without faults
-	if c.received.Load() < int64(faults) {
-		t.Errorf("only %d numbers were heard", c.received.Load())
-	}
+	before := c.received.Load()
+	testutil.Until(t, "data flows again", func() bool { return c.received.Load() > before+int64(faults) })
 	stop()
 	_ = c.net.Close()
 	c.wg.Wait()
@@ -105,6 +105,8 @@ func (c *stressTest) listen(h *memnet.Host) {
 			c.t.Error(err)
 			return
 		}
+		// The network may have been closed just before Listen.
+		cancel := context.AfterFunc(c.stop, func() { _ = l.Close() })
 		for {
 			conn, err := l.Accept()
 			if err != nil {
@@ -112,6 +114,7 @@ func (c *stressTest) listen(h *memnet.Host) {
 			}
 			c.wg.Go(func() { c.expectNumbers(conn) })
 		}
+		cancel()
 		<-time.After(time.Millisecond)
 	}
 }

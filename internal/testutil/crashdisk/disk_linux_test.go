@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/testutil/crashdisk"
 )
 
@@ -14,12 +16,12 @@ const size = 16 << 20
 
 func newDisk(t *testing.T) *crashdisk.Disk {
 	t.Helper()
+	if _, err := exec.LookPath("mkfs.ext4"); err != nil {
+		testutil.Missing(t, "CRASHDISK", "%v", err)
+	}
 	d, err := crashdisk.New(t.TempDir(), size)
 	if err != nil {
-		if os.Getenv("SEMA_REQUIRE_CRASHDISK") != "" {
-			t.Fatal(err)
-		}
-		t.Skipf("no such disks here: %v", err)
+		testutil.Missing(t, "CRASHDISK", "crashdisk needs root and FUSE: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := d.Close(); err != nil {
@@ -49,6 +51,7 @@ func mount(t *testing.T, d *crashdisk.Disk) string {
 // After a power cut, a file that was synced exists, and one that was not does not. If the disk
 // ignores flushes, both are lost.
 func TestPowerCut(t *testing.T) {
+	testutil.Slow(t)
 	for name, ignoresFlush := range map[string]bool{"honest": false, "lies": true} {
 		t.Run(name, func(t *testing.T) {
 			d := newDisk(t)
