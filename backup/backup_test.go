@@ -78,7 +78,7 @@ func TestReadDetectsTruncationAndBitFlips(t *testing.T) {
 			changed := bytes.Clone(file)
 			changed[n] ^= 1 << bit
 			if _, err := backup.Read(bytes.NewReader(changed), nil); !errors.Is(err, backup.ErrDamaged) {
-				t.Fatalf("bit %d of byte %d turned: %v", bit, n, err)
+				t.Fatalf("bit %d of byte %d flipped: %v", bit, n, err)
 			}
 		}
 	}
@@ -107,7 +107,7 @@ func TestReadExplainsInvalidFiles(t *testing.T) {
 		{"no header", put(12, 0), "cluster ID has 0 bytes"},
 		{"long frame", put(16+length, 1<<20+1), "frame too large: 1048577 bytes"},
 		{"longest frame", put(16+length, 1<<20), "unexpected end of file"},
-		{"more behind", append(bytes.Clone(file), 0), "unexpected data after the checksum"},
+		{"trailing data", append(bytes.Clone(file), 0), "unexpected data after the checksum"},
 		{"half", file[:len(file)/2], "unexpected end of file"},
 		{"without checksum", file[:len(file)-32], "unexpected end of file"},
 	} {
@@ -159,20 +159,20 @@ func TestIOErrorsAreNotReportedAsDamage(t *testing.T) {
 		}
 	}
 	if _, err := backup.Read(bytes.NewReader(file), func(io.Reader) error { return broken }); !errors.Is(err, broken) {
-		t.Errorf("of who reads: %v", err)
+		t.Errorf("error from the read callback: %v", err)
 	}
 	_, err := backup.Read(bytes.NewReader(file[:len(file)/2]), func(r io.Reader) error {
 		_, err := io.Copy(io.Discard, r)
 		return fmt.Errorf("state: %w", err)
 	})
 	if !errors.Is(err, backup.ErrDamaged) || strings.Count(err.Error(), "unexpected end of file") != 1 {
-		t.Errorf("a fault that who reads tells, too, is told as %q", err)
+		t.Errorf("got %q, want the truncation reported once", err)
 	}
 	if err := backup.Write(io.Discard, header, func(io.Writer) error { return broken }); !errors.Is(err, broken) {
-		t.Errorf("of who writes: %v", err)
+		t.Errorf("error from the write callback: %v", err)
 	}
 	if err := backup.Write(failing{broken}, header, func(io.Writer) error { return nil }); !errors.Is(err, broken) {
-		t.Errorf("of the disk: %v", err)
+		t.Errorf("error from the writer: %v", err)
 	}
 }
 
@@ -202,7 +202,7 @@ func FuzzRead(f *testing.F) {
 		})
 		if err != nil {
 			if !errors.Is(err, backup.ErrDamaged) {
-				t.Fatalf("neither read nor damaged: %v", err)
+				t.Fatalf("got %v, want nil or ErrDamaged", err)
 			}
 			return
 		}
@@ -211,7 +211,7 @@ func FuzzRead(f *testing.F) {
 			_, err := w.Write(state)
 			return err
 		}); err != nil {
-			t.Fatalf("what was read cannot be written: %v", err)
+			t.Fatalf("cannot write the backup that was read: %v", err)
 		}
 		back, err := backup.Read(bytes.NewReader(again.Bytes()), nil)
 		if err != nil || !reflect.DeepEqual(back.Header, summary.Header) {

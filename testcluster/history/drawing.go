@@ -67,8 +67,8 @@ func (p *constraints) shown(ops []*Op) (steps []drawn, first state) {
 	before := first.highest
 	for i := from; i <= to; i++ {
 		g := p.chain.tokens[i]
-		grant := drawn{0, never, "service", fmt.Sprintf("token %d is granted to %s",
-			g.token, g.owner), step{stepGrant, g.token, before, g.terms()}}
+		grant := drawn{0, never, "service", fmt.Sprintf("token %d is granted to %s", g.token, g.owner),
+			step{stepGrant, g.token, before, g.terms()}}
 		if by, ok := p.spans[g.by]; ok {
 			grant.from, grant.to, grant.client, grant.text = by.from, by.to, by.Client, by.Op.String()
 		}

@@ -82,8 +82,7 @@ func newEvidence(h History, j Journal, l Limits) *evidence {
 	e.semaphores = slices.SortedFunc(maps.Values(byName), func(a, b *semaphore) int { return cmp.Compare(a.name, b.name) })
 	for _, s := range e.semaphores {
 		slices.SortStableFunc(s.ops, func(a, b *Op) int {
-			return cmp.Or(cmp.Compare(a.StartSeq, b.StartSeq),
-				cmp.Compare(a.Start, b.Start))
+			return cmp.Or(cmp.Compare(a.StartSeq, b.StartSeq), cmp.Compare(a.Start, b.Start))
 		})
 		e.findGrants(s)
 	}

@@ -42,7 +42,7 @@ func TestCorrectServicePasses(t *testing.T) {
 			t.Fatalf("seed %d: %v", seed, r)
 		}
 	}
-	t.Logf("%d answers in %d histories", answered, *histories)
+	t.Logf("%d responses in %d histories", answered, *histories)
 }
 
 // Each simulated bug is detected by the expected check.
@@ -79,9 +79,9 @@ func TestBrokenServiceIsFound(t *testing.T) {
 					failed++
 				}
 			}
-			t.Logf("of %d histories %d are accused: %v", runs, failed, detected)
+			t.Logf("of %d histories, %d have violations: %v", runs, failed, detected)
 			if failed < runs*9/10 || detected[by] < runs/2 {
-				t.Errorf("%d of %d histories are accused, %d of %q", failed, runs, detected[by], by)
+				t.Errorf("only %d of %d histories have violations, %d of them of %q", failed, runs, detected[by], by)
 			}
 		})
 	}
@@ -93,7 +93,7 @@ func BenchmarkLinearizable(b *testing.B) {
 			name    string
 			fault   fault
 			unknown int
-		}{{"kept", "", 8}, {"kept, half unknown", "", 50}, {"two holders", twoHolders, 8}, {"a ghost", ghost, 8}} {
+		}{{"correct", "", 8}, {"correct, half unknown", "", 50}, {"two holders", twoHolders, 8}, {"a ghost", ghost, 8}} {
 			w := newWorld(7, bench.fault, 30, 1, calls)
 			w.unknown = bench.unknown
 			h := w.history()

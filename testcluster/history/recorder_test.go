@@ -40,7 +40,7 @@ func TestRecorderRecordsCalls(t *testing.T) {
 			t.Errorf("got  %v\nwant %v", got, want)
 		}
 		if a, b := h.Ops[0], h.Ops[1]; a.StartSeq != 1 || a.Places[0].Seq != 2 || b.StartSeq != 3 || a.EndSeq != 4 || b.EndSeq != 5 || len(a.Places) != 1 {
-			t.Errorf("moments out of order: %+v, %+v", a, b)
+			t.Errorf("wrong sequence numbers: %+v, %+v", a, b)
 		}
 		if h.Ops[1].Class != history.NotHeld || h.Ops[1].Err != sema.ErrNotHeld.Error() || first.ID() != 1 {
 			t.Errorf("%+v", h.Ops[1])
@@ -87,6 +87,6 @@ func TestRecorderConcurrentUse(t *testing.T) {
 		seen[op.StartSeq], seen[op.EndSeq] = true, true
 	}
 	if len(seen) != 800 {
-		t.Errorf("%d moments have numbers of their own, want 800", len(seen))
+		t.Errorf("got %d distinct sequence numbers, want 800", len(seen))
 	}
 }

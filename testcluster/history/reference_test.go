@@ -231,12 +231,12 @@ func TestLinearizableAgreesWithPorcupine(t *testing.T) {
 			for i := range h.Ops {
 				t.Log(h.Ops[i].String())
 			}
-			t.Fatalf("seed %d: by the model it is linearizable: %v; by the verdict: %v", seed, want, got)
+			t.Fatalf("seed %d: the model reports linearizable = %v, but the check reports: %v", seed, want, got)
 		}
 	}
 	t.Logf("of %d histories %d are not linearizable", judged, broken)
 	if judged < int(runs)*3/4 || broken < judged/5 || broken > judged*4/5 {
-		t.Error("that says little")
+		t.Error("inconclusive: want a mix of linearizable and non-linearizable histories")
 	}
 }
 

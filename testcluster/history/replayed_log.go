@@ -82,7 +82,8 @@ var commandTexts = map[fsm.Kind]string{fsm.Acquire: "an acquire that reclaimed i
 func replay(j Journal, l Limits) (*replayedLog, error) {
 	replayed := &replayedLog{grants: map[uint64]granted{}, tokens: map[string][]uint64{}, ended: map[uint64]ending{},
 		lost: map[uint64]ending{}, released: map[uint64][]time.Duration{}, refused: map[requester]time.Duration{},
-		queues: map[requester]*queueHistory{}, requested: map[sema.Attempt]requester{}, waiting: map[uint64]bool{}, logCheck: newLogCheck(cmp.Or(l.Overstay, 30*time.Second))}
+		queues: map[requester]*queueHistory{}, requested: map[sema.Attempt]requester{}, waiting: map[uint64]bool{},
+		logCheck: newLogCheck(cmp.Or(l.Overstay, 30*time.Second))}
 	machine := fsm.New()
 	for _, e := range j {
 		data, err := fsm.AppendBatch(nil, e.Batch)

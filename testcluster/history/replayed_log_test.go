@@ -68,7 +68,7 @@ func TestJournalDetectsMissingGrant(t *testing.T) {
 	r := history.Check(h, newJournal(logAcquire(1), logRelease(1)), history.Limits{})
 	expect(t, r, "nothing lost", "genuine")
 	if !strings.Contains(r.String(), "token 2 was never granted") {
-		t.Errorf("the report does not say what the log says: %v", r)
+		t.Errorf("the report does not quote the log: %v", r)
 	}
 	// The journal has the same token for another owner.
 	expect(t, history.NothingLost(h, newJournal(logAcquire(3), logRelease(1), logAcquire(1)), history.Limits{}), "nothing lost")
@@ -101,7 +101,7 @@ func TestInvalidJournalIsReported(t *testing.T) {
 	r := history.Check(newHistory(), j, history.Limits{})
 	expect(t, r, "nothing lost")
 	if !strings.Contains(r.String(), "journal entry 10") {
-		t.Errorf("which entry? %v", r)
+		t.Errorf("the report does not name the entry: %v", r)
 	}
 }
 
@@ -114,16 +114,16 @@ func TestFIFOWithJournal(t *testing.T) {
 		history.Journal
 		valid bool
 	}{
-		"in order":                {inOrder, newJournal(logAcquire(1), logWait(2), logWait(3), logRelease(1), logRelease(2)), true},
-		"out of order":            {overtaken, newJournal(logAcquire(1), logWait(2), logWait(3), logRelease(1), logRelease(2)), false},
-		"it left and came back":   {overtaken, newJournal(logAcquire(1), logWait(2), logWait(3), logCancel(2), logWait(2), logRelease(1), logRelease(2)), true},
-		"somebody else left":      {overtaken, newJournal(logAcquire(1), logWait(2), logWait(3), logCancel(3), logWait(3), logRelease(1)), false},
-		"it gave its ticket back": {overtaken, newJournal(logAcquire(1), logWait(2), logWait(3), logUndo(2), logRelease(1)), true},
-		"what it had was taken back": {newHistory(acquired("x", 0, 1, 1), withPlace(waited("y", 2, 20, 4), 3, 1), waited("z", 4, 10, 3)),
+		"in order":                  {inOrder, newJournal(logAcquire(1), logWait(2), logWait(3), logRelease(1), logRelease(2)), true},
+		"out of order":              {overtaken, newJournal(logAcquire(1), logWait(2), logWait(3), logRelease(1), logRelease(2)), false},
+		"waiter left and rejoined":  {overtaken, newJournal(logAcquire(1), logWait(2), logWait(3), logCancel(2), logWait(2), logRelease(1), logRelease(2)), true},
+		"another waiter left":       {overtaken, newJournal(logAcquire(1), logWait(2), logWait(3), logCancel(3), logWait(3), logRelease(1)), false},
+		"waiter gave up its ticket": {overtaken, newJournal(logAcquire(1), logWait(2), logWait(3), logUndo(2), logRelease(1)), true},
+		"grant was revoked": {newHistory(acquired("x", 0, 1, 1), withPlace(waited("y", 2, 20, 4), 3, 1), waited("z", 4, 10, 3)),
 			newJournal(logAcquire(1), logWait(2), logWait(3), logRelease(1), logTakeBack(2, 2), logRelease(3), logAgain(2)), true},
-		"it left, and came back when it was free":     {overtaken, newJournal(logAcquire(1), logWait(2), logWait(3), logCancel(2), logRelease(1), logRelease(2), logWait(2)), true},
-		"it has none in the log":                      {overtaken, newJournal(logAcquire(1), logWait(3), logRelease(1)), true},
-		"a cancellation that found nothing to cancel": {overtaken, newJournal(logAcquire(1), logCancel(2), logWait(2), logWait(3), logRelease(1)), false},
+		"waiter left and returned when the lock was free": {overtaken, newJournal(logAcquire(1), logWait(2), logWait(3), logCancel(2), logRelease(1), logRelease(2), logWait(2)), true},
+		"waiter is not in the log":                        {overtaken, newJournal(logAcquire(1), logWait(3), logRelease(1)), true},
+		"a cancellation that found nothing to cancel":     {overtaken, newJournal(logAcquire(1), logCancel(2), logWait(2), logWait(3), logRelease(1)), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if r := history.FIFO(test.History, test.Journal, history.Limits{}); test.valid {

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/testcluster/history"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "update the golden files")
 
 // brokenHistory returns a history that violates most guarantees.
 func brokenHistory() (history.History, history.Journal) {
@@ -50,7 +50,7 @@ func golden(t *testing.T, name, got string) {
 		t.Fatal(err)
 	}
 	if got != string(want) {
-		t.Errorf("the report is not %s any more (go test -update writes it anew):\n%s", file, got)
+		t.Errorf("the report differs from %s (run go test -update to accept it):\n%s", file, got)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestDrawingOfALongHistory(t *testing.T) {
 		t.Errorf("%d calls are drawn", n)
 	}
 	if !strings.Contains(string(drawing), "200.700s") {
-		t.Error("what is wrong is not drawn")
+		t.Error("the drawing lacks the violating call")
 	}
 }
 

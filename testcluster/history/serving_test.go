@@ -20,14 +20,14 @@ func TestServes(t *testing.T) {
 		longest time.Duration   // also seconds
 		want    []string        // one for each violation
 	}{
-		{name: "nobody was healthy"},
-		{name: "nothing is granted, and nobody was healthy for long enough", healthy: []history.Period{healthy(0, 7), healthy(8, 15)}, longest: 7},
+		{name: "no healthy majority"},
+		{name: "no grants in short healthy periods", healthy: []history.Period{healthy(0, 7), healthy(8, 15)}, longest: 7},
 		{name: "nothing is granted at all", healthy: []history.Period{healthy(0, 8)}, longest: 8, want: []string{"8.000s, from 0.000s to 8.000s, while n1, n2 were healthy"}},
 		{name: "granted in time", healthy: []history.Period{healthy(0, 20)}, granted: []time.Duration{1, 6, 13, 18}, longest: 7},
 		{name: "granted late", healthy: []history.Period{healthy(0, 20)}, granted: []time.Duration{1, 6, 14, 18}, longest: 8, want: []string{"from 6.000s to 14.000s"}},
 		{name: "what was granted before does not count", healthy: []history.Period{healthy(5, 13)}, granted: []time.Duration{4, 13}, longest: 8, want: []string{"from 5.000s to 13.000s"}},
 		{name: "the end", healthy: []history.Period{healthy(0, 20)}, granted: []time.Duration{5, 12}, longest: 8, want: []string{"from 12.000s to 20.000s"}},
-		{name: "several majorities, told once", healthy: []history.Period{healthy(0, 10), healthy(1, 11), healthy(0, 12), healthy(30, 40)}, longest: 12,
+		{name: "several majorities, reported once", healthy: []history.Period{healthy(0, 10), healthy(1, 11), healthy(0, 12), healthy(30, 40)}, longest: 12,
 			want: []string{"from 0.000s to 12.000s", "from 30.000s to 40.000s"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

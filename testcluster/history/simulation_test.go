@@ -18,19 +18,19 @@ type fault string
 const (
 	earlyExpiry      fault = "early expiry"
 	twoHolders       fault = "two holders"
-	staleGet         fault = "stale get sold as fresh"
+	staleGet         fault = "stale read"
 	tokenReset       fault = "token reset"
 	lastFirst        fault = "last come, first served"
-	ghost            fault = "a wait that was given up is granted"
+	ghost            fault = "canceled waiter is granted"
 	forgotten        fault = "an acknowledged hold is forgotten"
-	wrongRelease     fault = "a release frees whoever holds"
-	lateNotification fault = "a handle is told late"
-	lostRenewal      fault = "a touch is answered and forgotten"
+	wrongRelease     fault = "release ignores the token"
+	lateNotification fault = "late notification of a lost lock"
+	lostRenewal      fault = "acknowledged renewal is lost"
 
 	// These require lock options.
-	overtaking    fault = "who fits passes the line"
+	overtaking    fault = "request bypasses the queue"
 	sameSlot      fault = "all have the same slots"
-	noMinHoldTime fault = "a least duration ends with the release"
+	noMinHoldTime fault = "release ignores the minimum hold time"
 )
 
 // world simulates a small lock service and its clients in virtual time. Each call takes some time to

@@ -118,7 +118,7 @@ func TestAcceptedFilesAreSafeToOpen(t *testing.T) {
 	}
 	t.Logf("%d passed, %d refused", passed, refused)
 	if passed == 0 || refused == 0 {
-		t.Error("they were all alike")
+		t.Error("want both accepted and rejected files")
 	}
 }
 

@@ -57,7 +57,7 @@ func TestLeaderDefersWrites(t *testing.T) {
 				t.Error(err)
 			}
 		}); d != 0 {
-			t.Errorf("storing took %v", d)
+			t.Errorf("StoreLogs took %v, want 0", d)
 		}
 		var e raft.Log
 		if err := l.GetLog(3, &e); err != nil || e.Index != 3 {
@@ -74,7 +74,7 @@ func TestLeaderDefersWrites(t *testing.T) {
 				t.Errorf("entry %d was not written", index)
 			}
 			if err := inner.GetLog(index, &e); err != nil {
-				t.Errorf("entry %d is not there: %v", index, err)
+				t.Errorf("entry %d is not on disk: %v", index, err)
 			}
 		}
 		if err := l.GetLog(1, &e); err != nil || e.Index != 1 {
@@ -94,7 +94,7 @@ func TestFlushWaitsForTheDisk(t *testing.T) {
 		},
 		"first": func(l *asyncLogStore) error {
 			if first, err := l.FirstIndex(); first != 1 || err != nil {
-				return errors.Join(errors.New("not the first"), err)
+				return errors.Join(errors.New("wrong first index"), err)
 			}
 			return nil
 		},
@@ -109,7 +109,7 @@ func TestFlushWaitsForTheDisk(t *testing.T) {
 				}
 				var e raft.Log
 				if err := inner.GetLog(2, &e); err != nil {
-					t.Errorf("what was taken before is not on disk: %v", err)
+					t.Errorf("a pending entry was not flushed: %v", err)
 				}
 			})
 		})
@@ -132,12 +132,12 @@ func TestNothingIsWrittenAfterAFailedWrite(t *testing.T) {
 			t.Error(err)
 		}
 		if l.await("n2", 1, 2) {
-			t.Error("an entry that was not written is vouched for")
+			t.Error("await returned true after a failed write")
 		}
 		inner.err = nil
 		var e raft.Log
 		if err := l.GetLog(1, &e); err != nil {
-			t.Errorf("what was written before cannot be read: %v", err)
+			t.Errorf("an earlier entry is unreadable: %v", err)
 		}
 		for name, err := range map[string]error{
 			"StoreLogs": l.StoreLogs(entriesFrom(3, 1)), "GetLog": l.GetLog(2, &e), "flush": l.flush(), "DeleteRange": l.DeleteRange(1, 1),
@@ -160,7 +160,7 @@ func TestAbortAwaitsUnblocksAwait(t *testing.T) {
 		time.AfterFunc(time.Millisecond, l.abortAwaits)
 		if d := took(func() {
 			if l.await("n2", 1, 1) {
-				t.Error("what is not written is vouched for")
+				t.Error("await returned true for an unwritten entry")
 			}
 		}); d != time.Millisecond {
 			t.Errorf("the wait ended after %v", d)
@@ -217,17 +217,17 @@ func TestDeposedLeaderWithFailedWrite(t *testing.T) {
 			}
 		}()
 		if !<-r.LeaderCh() {
-			t.Fatal("it does not lead")
+			t.Fatal("the node did not become leader")
 		}
 		synctest.Wait()
 		if l.await("n2", 1, 2) {
-			t.Fatal("the entry with which it began its term is written")
+			t.Fatal("the first entry of the term was written, want a failed write")
 		}
 		next := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n2"), Addr: []byte("n2")},
 			Term: r.CurrentTerm() + 1, PrevLogEntry: 2, PrevLogTerm: r.CurrentTerm(), LeaderCommitIndex: 2}
 		var response raft.AppendEntriesResponse
 		if err := other.AppendEntries("n1", "n1", next, &response); err == nil && response.Success {
-			t.Error("it follows another leader with an entry that was never written")
+			t.Error("the node acknowledged an entry that it never wrote")
 		}
 	})
 }

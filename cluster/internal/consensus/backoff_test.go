@@ -20,12 +20,12 @@ func TestBackoffWaitsForUnreachableMember(t *testing.T) {
 	}{
 		{"nothing has failed", 0, nil, 0},
 		{"a few attempts have failed", unreachableAfter - 1, nil, 0},
-		{"it is absent", unreachableAfter, nil, maxBackoff},
-		{"it answers", unreachableAfter, func(b *backoff) { b.answered("n2") }, time.Second},
-		{"another answers", unreachableAfter, func(b *backoff) { b.answered("n3") }, maxBackoff},
-		{"it is removed", unreachableAfter, func(b *backoff) { b.retainMembers(raft.Configuration{Servers: []raft.Server{{ID: "n1"}}}) }, time.Second},
-		{"another is removed", unreachableAfter, func(b *backoff) { b.retainMembers(raft.Configuration{Servers: []raft.Server{{ID: "n2"}}}) }, maxBackoff},
-		{"the node ends", unreachableAfter, func(b *backoff) { close(b.ended) }, time.Second},
+		{"member unreachable", unreachableAfter, nil, maxBackoff},
+		{"member responds", unreachableAfter, func(b *backoff) { b.answered("n2") }, time.Second},
+		{"other member responds", unreachableAfter, func(b *backoff) { b.answered("n3") }, maxBackoff},
+		{"member removed", unreachableAfter, func(b *backoff) { b.retainMembers(raft.Configuration{Servers: []raft.Server{{ID: "n1"}}}) }, time.Second},
+		{"other member removed", unreachableAfter, func(b *backoff) { b.retainMembers(raft.Configuration{Servers: []raft.Server{{ID: "n2"}}}) }, maxBackoff},
+		{"node shuts down", unreachableAfter, func(b *backoff) { close(b.ended) }, time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -45,7 +45,7 @@ func TestBackoffWaitsForUnreachableMember(t *testing.T) {
 				b.answered("n2")
 				began = time.Now()
 				if b.wait("n2"); time.Since(began) > 0 {
-					t.Error("waited for one that has answered")
+					t.Error("wait blocked after the member responded")
 				}
 				synctest.Wait()
 			})

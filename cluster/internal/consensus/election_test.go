@@ -14,22 +14,22 @@ import (
 // A node campaigns in the same term as the winner, which then goes silent.
 func TestCandidateForgetsFailedLeader(t *testing.T) {
 	for name, then := range map[string]func(t *testing.T, f *follower, r *Raft){
-		"others get its vote": func(t *testing.T, f *follower, _ *Raft) {
+		"votes for another candidate": func(t *testing.T, f *follower, _ *Raft) {
 			roundTrip := &raft.RequestPreVoteRequest{RPCHeader: leaderHeader(3), Term: 3, LastLogIndex: 1, LastLogTerm: 1}
 			if !f.roundTrip(roundTrip).(*raft.RequestPreVoteResponse).Granted {
-				t.Error("it would not vote for another")
+				t.Error("pre-vote denied, want granted")
 			}
 			vote := &raft.RequestVoteRequest{RPCHeader: leaderHeader(3), Term: 3, LastLogIndex: 1, LastLogTerm: 1}
 			if !f.roundTrip(vote).(*raft.RequestVoteResponse).Granted {
-				t.Error("it votes for nobody else")
+				t.Error("vote denied, want granted")
 			}
 		},
 		"the leader comes back": func(t *testing.T, f *follower, r *Raft) {
 			if !f.append(2, 1, 1, 1, 1) {
-				t.Error("the leader is refused")
+				t.Error("the leader's entries were rejected")
 			}
 			if leader, _ := r.KnownLeader(); leader != "n3" || r.State() != raft.Follower || r.CurrentTerm() != 2 {
-				t.Errorf("it is a %v of term %d, and its leader is %q", r.State(), r.CurrentTerm(), leader)
+				t.Errorf("got %v in term %d with leader %q, want Follower in term 2 with leader n3", r.State(), r.CurrentTerm(), leader)
 			}
 		},
 	} {
@@ -52,21 +52,21 @@ func TestCandidateForgetsFailedLeader(t *testing.T) {
 				f.roundTrip(&raft.TimeoutNowRequest{RPCHeader: leaderHeader(1)})
 				synctest.Wait()
 				if !f.append(2, 1, 1, 1, 1) {
-					t.Fatal("the leader of its term is refused")
+					t.Fatal("the entries of the term's leader were rejected")
 				}
 				if leader, _ := r.KnownLeader(); leader != "n3" {
-					t.Fatalf("it takes %q for its leader", leader)
+					t.Fatalf("leader is %q, want n3", leader)
 				}
 				time.Sleep(3 * time.Hour) // virtual: until it has lost the election, and tries again
 				if leader, _ := r.LeaderWithID(); leader == "" || r.State() != raft.Candidate {
-					t.Fatalf("raft has mended it, and hasStaleLeader can go: it is a %v, and its leader is %q", r.State(), leader)
+					t.Fatalf("state %v, leader %q: raft seems fixed, so hasStaleLeader can be removed", r.State(), leader)
 				}
 				ctx, cancel := context.WithCancel(t.Context())
 				var standing sync.WaitGroup
 				standing.Go(func() { r.StandForElection(ctx, nil) })
 				time.Sleep(2 * time.Second)
 				if leader, _ := r.KnownLeader(); leader != "" || notified.Load() != 1 {
-					t.Errorf("its leader is %q, and it has said %d times that this changed", leader, notified.Load())
+					t.Errorf("got leader %q after %d notifications, want none after 1", leader, notified.Load())
 				}
 				then(t, f, r)
 				cancel()

@@ -27,7 +27,7 @@ func TestNoVotesWithinLeaseAfterStart(t *testing.T) {
 		for range 2 {
 			<-trans.Consumer()
 			if after, lease := time.Since(started), LeaseDuration(electionTimeout); after < lease {
-				t.Errorf("a candidate was judged %v after the start, and a lease lasts %v", after, lease)
+				t.Errorf("a vote request reached raft %v after the start, want at least %v", after, lease)
 			}
 		}
 	})

@@ -37,25 +37,25 @@ func TestLoggerSuppressesRepeats(t *testing.T) {
 			}
 		}
 		if alone(10 * time.Minute); lines() != 0 {
-			t.Error("it tells of elections before there is a cluster")
+			t.Error("elections were logged before the node was in a cluster")
 		}
 		entered = true
 		if alone(30 * time.Second); lines() != 4 {
-			t.Error("it does not tell each once")
+			t.Error("want each message logged once")
 		}
 		if alone(10 * time.Minute); out.Len() == 0 || lines() > 44 {
-			t.Error("it does not tell them now and then")
+			t.Error("want each message logged once per minute")
 		}
 		log.Info("entering follower state")
 		log.Info("entering candidate state")
 		log.Error("failed to take snapshot", "error", errors.New("disk"))
 		log.Error("failed to take snapshot", "error", errors.New("disk"))
 		if lines() != 4 {
-			t.Error("what is new is not told")
+			t.Error("new messages were suppressed")
 		}
 		log.SetLevel(hclog.Debug)
 		if alone(time.Minute); lines() != 240 {
-			t.Error("at the level debug it is not whole")
+			t.Error("messages were suppressed at debug level")
 		}
 	})
 }

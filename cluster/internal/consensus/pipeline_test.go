@@ -108,7 +108,7 @@ func TestResponseReaderExitsAfterDiskFailure(t *testing.T) {
 			t.Error(err)
 		}
 		if response := <-left; response.Success || response.Term != 0 {
-			t.Errorf("raft's reader goes on with %+v", response)
+			t.Errorf("raft's reader got %+v, want a failure in term 0", response)
 		}
 		leader.closePipelines()
 		if err := leader.Close(); err != nil {

@@ -30,21 +30,21 @@ func TestQuorumWithoutTheLeader(t *testing.T) {
 		acks           []ack
 		want           bool // whether they are a quorum for entry 7 of term 2
 	}{
-		{"nobody", 3, 0, nil, false},
+		{"no acknowledgements", 3, 0, nil, false},
 		{"one of two", 3, 0, []ack{{"n2", 2, 7}}, false},
 		{"the same one twice", 3, 0, []ack{{"n2", 2, 7}, {"n2", 2, 8}}, false},
 		{"both", 3, 0, []ack{{"n2", 2, 7}, {"n3", 2, 9}}, true},
 		{"one has less", 3, 0, []ack{{"n2", 2, 7}, {"n3", 2, 6}}, false},
-		{"an older answer came late", 3, 0, []ack{{"n2", 2, 7}, {"n3", 2, 7}, {"n3", 2, 5}}, true},
-		{"one said so in an earlier term", 3, 0, []ack{{"n3", 1, 7}, {"n2", 2, 7}}, false},
-		{"an earlier term is heard of late", 3, 0, []ack{{"n2", 2, 7}, {"n3", 1, 7}}, false},
+		{"late acknowledgement of a lower index", 3, 0, []ack{{"n2", 2, 7}, {"n3", 2, 7}, {"n3", 2, 5}}, true},
+		{"acknowledgement from an earlier term", 3, 0, []ack{{"n3", 1, 7}, {"n2", 2, 7}}, false},
+		{"late acknowledgement from an earlier term", 3, 0, []ack{{"n2", 2, 7}, {"n3", 1, 7}}, false},
 		{"the only other one", 2, 0, []ack{{"n2", 2, 7}}, false},
 		{"two of three others", 4, 0, []ack{{"n2", 2, 7}, {"n3", 2, 7}}, false},
 		{"three of three others", 4, 0, []ack{{"n2", 2, 7}, {"n3", 2, 7}, {"n4", 2, 7}}, true},
 		{"two of four others", 5, 0, []ack{{"n2", 2, 7}, {"n3", 2, 7}}, false},
 		{"three of four others", 5, 0, []ack{{"n2", 2, 7}, {"n3", 2, 7}, {"n4", 2, 7}}, true},
-		{"one without a vote", 3, 1, []ack{{"n2", 2, 7}, {"n4", 2, 7}}, false},
-		{"one who was removed", 3, 0, []ack{{"n2", 2, 7}, {"n4", 2, 7}}, false},
+		{"non-voter", 3, 1, []ack{{"n2", 2, 7}, {"n4", 2, 7}}, false},
+		{"removed member", 3, 0, []ack{{"n2", 2, 7}, {"n4", 2, 7}}, false},
 	} {
 		f := followerAcks{members: members(c.voters, c.others)}
 		for _, a := range c.acks {
@@ -71,7 +71,7 @@ func TestFollowersCommitWithoutSlowLeader(t *testing.T) {
 		}{{1, 20 * time.Millisecond}, {maxDeferredEntries, 20 * time.Millisecond}, {maxDeferredEntries + 1, time.Second}} {
 			began := time.Now()
 			if !l.await("n2", 1, c.index) {
-				t.Errorf("entry %d is not vouched for", c.index)
+				t.Errorf("await returned false for entry %d", c.index)
 			}
 			if d := time.Since(began); d > c.want || c.want == time.Second && d < c.want/2 {
 				t.Errorf("entry %d took %v, want %v", c.index, d, c.want)

@@ -32,7 +32,7 @@ func TestStateChangingHeartbeatsUseMainLoop(t *testing.T) {
 			}
 		}()
 		if !<-r.LeaderCh() {
-			t.Fatal("it does not lead")
+			t.Fatal("the node did not become leader")
 		}
 
 		requests := make(chan raft.RPC)
@@ -42,12 +42,12 @@ func TestStateChangingHeartbeatsUseMainLoop(t *testing.T) {
 		term := r.CurrentTerm()
 		atOnce := func(rpc raft.RPC) (handled bool) {
 			if notified := h.handleHeartbeat(rpc, func(raft.RPC) { handled = true }); notified != handled {
-				t.Errorf("handled %v, and said %v", handled, notified)
+				t.Errorf("handled = %v, but handleHeartbeat returned %v", handled, notified)
 			}
 			return handled
 		}
 		if atOnce(beat(term)) {
-			t.Error("nobody knows the term yet, and a heartbeat is handled at once")
+			t.Error("a heartbeat took the fast path before raft was running")
 		}
 		h.node.Store(&runningRaft{Raft: r, stable: stable})
 		for name, c := range map[string]struct {

@@ -74,7 +74,7 @@ func newFollower(t *testing.T) *follower {
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.LogOutput = "n1", io.Discard
 	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = time.Hour, time.Hour, time.Hour
-	in := newRPCFilter(f.requests, filterConfig{fail: func(err error) { t.Errorf("the node ends: %v", err) }})
+	in := newRPCFilter(f.requests, filterConfig{fail: func(err error) { t.Errorf("the node failed: %v", err) }})
 	f.machine.ownSnapshots, f.filter = &in.ownSnapshots, in
 	_, inner := raft.NewInmemTransport("n1")
 	trans := filteredTransport{inner, in}
@@ -119,7 +119,7 @@ func (f *follower) send(command any, data io.Reader) any {
 		}
 		return a.Response
 	case <-time.After(10 * time.Second):
-		f.t.Fatal("no answer")
+		f.t.Fatal("no response")
 		return nil
 	}
 }
@@ -184,18 +184,18 @@ func TestRedundantSnapshotKeepsLog(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFollower(t)
 				if !f.append(1, 1, 1, 5, committed) {
-					t.Fatal("entries are refused")
+					t.Fatal("entries were rejected")
 				}
 				for range 2 {
 					if !f.snapshot(1, 3, 1, "2.1 3.1") {
-						t.Fatal("the snapshot is refused")
+						t.Fatal("the snapshot was rejected")
 					}
 				}
 				if !f.hasEntries(2, 5, 1) {
-					t.Fatal("what the node has acknowledged is gone")
+					t.Fatal("acknowledged entries were lost")
 				}
 				if !f.append(1, 5, 1, 6, 6) {
-					t.Fatal("the next entry is refused")
+					t.Fatal("the next entry was rejected")
 				}
 				f.awaitState("2.1 3.1 4.1 5.1 6.1")
 			})
@@ -209,24 +209,24 @@ func TestConflictingSnapshotTruncatesLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFollower(t)
 		if !f.append(1, 1, 1, 9, 2) {
-			t.Fatal("entries are refused")
+			t.Fatal("entries were rejected")
 		}
 		if !f.snapshot(2, 4, 2, "2.1 3.2 4.2") {
-			t.Fatal("the snapshot is refused")
+			t.Fatal("the snapshot was rejected")
 		}
 		f.awaitState("2.1 3.2 4.2")
 		if last := f.raft.LastIndex(); last != 4 {
-			t.Errorf("raft believes that its log ends with entry %d, want 4", last)
+			t.Errorf("LastIndex = %d, want 4", last)
 		}
 		if f.hasEntries(4, 4, 0) || f.hasEntries(4, 4, 2) {
-			t.Error("the entry that raft was told of is in the log")
+			t.Error("the snapshot's last entry was written to the log")
 		}
 		if !f.append(2, 4, 2, 6, 6) {
-			t.Fatal("the entry after it is refused")
+			t.Fatal("the entry after the snapshot was rejected")
 		}
 		f.awaitState("2.1 3.2 4.2 5.2 6.2")
 		if !f.hasEntries(5, 6, 2) || f.hasEntries(7, 7, 1) {
-			t.Error("the log is not what it was sent")
+			t.Error("the log differs from the leader's")
 		}
 	})
 }
@@ -236,19 +236,19 @@ func TestSnapshotAheadOfLogIsInstalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFollower(t)
 		if !f.append(2, 1, 1, 3, 3) {
-			t.Fatal("entries are refused")
+			t.Fatal("entries were rejected")
 		}
 		if f.snapshot(1, 9, 1, "old") {
 			t.Error("a leader of an older term installs a snapshot")
 		}
 		if !f.snapshot(2, 7, 2, "2.2 7.2") {
-			t.Fatal("the snapshot is refused")
+			t.Fatal("the snapshot was rejected")
 		}
 		if f.snapshot(1, 5, 1, "old") {
-			t.Error("a leader of an older term is told that its snapshot is installed")
+			t.Error("a snapshot from an older term was acknowledged")
 		}
 		if !f.append(2, 7, 2, 8, 8) {
-			t.Fatal("the entry after it is refused")
+			t.Fatal("the entry after the snapshot was rejected")
 		}
 		for _, late := range []uint64{7, 5} { // snapshots that the leader had sent before
 			if !f.snapshot(2, late, 2, "back") {
@@ -256,7 +256,7 @@ func TestSnapshotAheadOfLogIsInstalled(t *testing.T) {
 			}
 		}
 		if !f.hasEntries(8, 8, 2) || !f.append(2, 8, 2, 9, 9) {
-			t.Fatal("what the node has acknowledged is gone")
+			t.Fatal("acknowledged entries were lost")
 		}
 		f.awaitState("2.2 7.2 8.2 9.2")
 	})
@@ -268,7 +268,7 @@ func TestUncommittedEntryIsNotApplied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFollower(t)
 		if !f.append(1, 1, 1, 3, 1) {
-			t.Fatal("entries are refused")
+			t.Fatal("entries were rejected")
 		}
 		if !f.append(2, 1, 1, 1, 3) { // no entries yet, but a commit index of 3, which refers to the new leader's log
 			t.Fatal("a request without entries is refused")
@@ -315,7 +315,7 @@ func TestOwnSnapshotDuringInstallation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFollower(t)
 		if !f.append(1, 1, 1, 3, 3) {
-			t.Fatal("entries are refused")
+			t.Fatal("entries were rejected")
 		}
 		f.awaitState("2.1 3.1")
 		own := slowSnapshot{make(chan struct{}), make(chan struct{})}
@@ -331,22 +331,22 @@ func TestOwnSnapshotDuringInstallation(t *testing.T) {
 		}
 		close(own.resume)
 		if !<-installed {
-			t.Fatal("the snapshot is refused")
+			t.Fatal("the snapshot was rejected")
 		}
 		if err := taken.Error(); err == nil {
-			t.Error("the older snapshot was written to its end")
+			t.Error("the older snapshot was not canceled")
 		}
 		f.awaitState("9.1")
 		if last := f.raft.LastIndex(); last != 9 {
-			t.Errorf("its last entry is %d, want 9", last)
+			t.Errorf("LastIndex = %d, want 9", last)
 		}
 		vote := &raft.RequestVoteRequest{RPCHeader: leaderHeader(2), Term: 2, LastLogIndex: 5, LastLogTerm: 1, LeadershipTransfer: true}
 		if f.roundTrip(vote).(*raft.RequestVoteResponse).Granted {
-			t.Error("it votes for one that lacks what it has acknowledged")
+			t.Error("the node voted for a candidate that lacks acknowledged entries")
 		}
 		f.machine.snapshot = slowSnapshot{make(chan struct{}), own.resume}
 		if err := f.raft.Snapshot().Error(); err != nil {
-			t.Errorf("the next snapshot of its own: %v", err)
+			t.Errorf("next local snapshot: %v", err)
 		}
 	})
 }
@@ -357,7 +357,7 @@ func TestNewLeaderDuringInstallation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFollower(t)
 		if !f.append(1, 1, 1, 9, 2) {
-			t.Fatal("entries are refused")
+			t.Fatal("entries were rejected")
 		}
 		var heard sync.WaitGroup
 		f.machine.restoring = func() {
@@ -369,7 +369,7 @@ func TestNewLeaderDuringInstallation(t *testing.T) {
 		installed := f.snapshot(2, 4, 2, "2.1 3.2 4.2")
 		heard.Wait()
 		if !installed {
-			t.Fatal("the snapshot is refused")
+			t.Fatal("the snapshot was rejected")
 		}
 		if last, term := f.raft.LastIndex(), f.raft.CurrentTerm(); last != 4 || term != 3 {
 			t.Errorf("the log ends with entry %d, in term %d", last, term)

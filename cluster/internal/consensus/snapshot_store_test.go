@@ -24,7 +24,7 @@ func TestElectionWhileASnapshotArrives(t *testing.T) {
 		}
 		vote := &raft.RequestVoteRequest{RPCHeader: leaderHeader(2), Term: 2, LastLogIndex: 9, LastLogTerm: 1, LeadershipTransfer: true}
 		if !f.roundTrip(vote).(*raft.RequestVoteResponse).Granted {
-			t.Fatal("it does not vote")
+			t.Fatal("the node did not vote")
 		}
 		if !f.snapshot(2, 9, 1, "8.1 9.1") {
 			t.Fatal("the next leader's snapshot is refused")
@@ -37,10 +37,10 @@ func TestElectionWhileASnapshotArrives(t *testing.T) {
 			t.Fatal(err)
 		}
 		if a := <-answered; a.Error == nil {
-			t.Errorf("the first leader is answered %+v", a.Response)
+			t.Errorf("the first leader got %+v, want an error", a.Response)
 		}
 		if !f.append(2, 9, 1, 10, 10) {
-			t.Fatal("the next entry is refused")
+			t.Fatal("the next entry was rejected")
 		}
 		f.awaitState("8.1 9.1 10.2")
 	})
@@ -54,7 +54,7 @@ func TestElectionWhileASnapshotWaitsForAnother(t *testing.T) {
 		own := slowSnapshot{make(chan struct{}), make(chan struct{})}
 		f.machine.snapshot = own
 		if !f.append(1, 1, 1, 3, 3) {
-			t.Fatal("entries are refused")
+			t.Fatal("entries were rejected")
 		}
 		f.awaitState("2.1 3.1")
 		taken := f.raft.Snapshot()
@@ -68,11 +68,11 @@ func TestElectionWhileASnapshotWaitsForAnother(t *testing.T) {
 		go func() { f.requests <- vote }()
 		synctest.Wait()
 		if len(voted) == 0 {
-			t.Error("it does not vote")
+			t.Error("the node did not vote")
 		}
 		close(own.resume)
 		if a := <-voted; !a.Response.(*raft.RequestVoteResponse).Granted {
-			t.Error("it votes against one that has all entries")
+			t.Error("the node denied its vote to an up-to-date candidate")
 		}
 		<-installed
 		_ = taken.Error() // the node's own snapshot was given up
@@ -87,10 +87,10 @@ func TestTruncatedSnapshotIsDiscarded(t *testing.T) {
 		answered := make(chan raft.RPCResponse, 1)
 		f.requests <- raft.RPC{Command: req, Reader: strings.NewReader("8.1"), RespChan: answered}
 		if a := <-answered; !errors.Is(a.Error, errIncomplete) {
-			t.Errorf("the answer is %+v, error %v", a.Response, a.Error)
+			t.Errorf("got %+v, %v, want errIncomplete", a.Response, a.Error)
 		}
 		if !f.append(1, 1, 1, 2, 2) {
-			t.Fatal("entries are refused")
+			t.Fatal("entries were rejected")
 		}
 		f.awaitState("2.1")
 	})
@@ -120,12 +120,12 @@ func TestHungDiskLimitsIncomingSnapshots(t *testing.T) {
 		}
 		synctest.Wait()
 		if waiting := cap(responses) - len(responses); waiting != maxReceiving {
-			t.Errorf("%d are kept, want %d", waiting, maxReceiving)
+			t.Errorf("%d snapshots are pending, want %d", waiting, maxReceiving)
 		}
 		close(disk.resume)
 		for range cap(responses) {
 			if a := <-responses; a.Error == nil {
-				t.Errorf("the answer is %+v", a.Response)
+				t.Errorf("got %+v, want an error", a.Response)
 			}
 		}
 	})
@@ -162,7 +162,7 @@ func TestStalledConnectionIsClosed(t *testing.T) {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 		if readOnce() == nil {
-			t.Error("it was not closed")
+			t.Error("the connection was not closed")
 		}
 	})
 }

@@ -97,11 +97,11 @@ func TestInterruptedVote(t *testing.T) {
 		}
 		for i, now := range disk.history {
 			if votesFor(&recordingStore{current: maps.Clone(now)}, "n2", 3, 0) {
-				t.Errorf("after write %d of %d it votes for n2, which lacks an entry", i+1, len(disk.history))
+				t.Errorf("after write %d of %d, the node voted for n2, which lacks an entry", i+1, len(disk.history))
 			}
 		}
 		if !votesFor(disk, "n3", 3, 1) || votesFor(disk, "n2", 3, 1) {
-			t.Error("the whole vote is not remembered")
+			t.Error("the completed vote was not persisted")
 		}
 	})
 }
@@ -188,7 +188,7 @@ func TestTermChangeDuringHeartbeat(t *testing.T) {
 		t.Fatal("a heartbeat to a follower waits for the main loop")
 	}
 	if !<-r.LeaderCh() {
-		t.Error("it does not lead")
+		t.Error("the node did not become leader")
 	}
 	if err := r.Shutdown().Error(); err != nil {
 		t.Error(err)

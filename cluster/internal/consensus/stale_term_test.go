@@ -121,7 +121,7 @@ func TestNothingIsSentForEndedTerm(t *testing.T) {
 			notified, _ := c.send(term) // fails because the member never responds
 			synctest.Wait()             // until the member has read it
 			if notified != 0 || read.Load() == before {
-				t.Errorf("%s of the node's own term: told of term %d, and %d bytes are sent", name, notified, read.Load()-before)
+				t.Errorf("%s in the current term: got term %d and %d bytes sent, want term 0 and some bytes", name, notified, read.Load()-before)
 			}
 			for range unreachableAfter {
 				trans.backoff.failed("n2")
@@ -133,7 +133,7 @@ func TestNothingIsSentForEndedTerm(t *testing.T) {
 			var sender sync.WaitGroup
 			sender.Go(func() {
 				if notified, err := c.send(term); notified != term+1 || err != nil {
-					t.Errorf("%s of term %d: told of term %d, %v, and the node is in the next", name, term, notified, err)
+					t.Errorf("%s of term %d: got term %d, %v, want the next term", name, term, notified, err)
 				}
 			})
 			if synctest.Wait(); c.waits {
@@ -143,7 +143,7 @@ func TestNothingIsSentForEndedTerm(t *testing.T) {
 			sender.Wait()
 			synctest.Wait()
 			if sent := read.Load() - before; sent != 0 || trans.backoff.unreachable["n2"] != nil {
-				t.Errorf("%s of a term that is over: %d bytes are sent, and the member counts as absent: %v", name, sent, trans.backoff.unreachable["n2"] != nil)
+				t.Errorf("%s of an ended term: %d bytes sent, unreachable = %v, want 0 and false", name, sent, trans.backoff.unreachable["n2"] != nil)
 			}
 		}
 		if err := pipe.Close(); err != nil {
@@ -199,7 +199,7 @@ func TestResponsesForEndedTermAreIgnored(t *testing.T) {
 	}
 	select {
 	case <-pipe.Consumer():
-		t.Error("raft is told what a member had in a term that is over")
+		t.Error("raft received a response for an ended term")
 	case <-pipe.(*pipeline).broken:
 	}
 	if err := pipe.Close(); err != nil {
@@ -211,7 +211,7 @@ func TestResponsesForEndedTermAreIgnored(t *testing.T) {
 		t.Errorf("%+v, %v; the node is in term %d", response, err, r.CurrentTerm())
 	}
 	if trans.progress["n2"] != 0 {
-		t.Errorf("the member counts as one that has entry %d", trans.progress["n2"])
+		t.Errorf("the member's progress is %d, want 0", trans.progress["n2"])
 	}
 }
 

@@ -28,7 +28,7 @@ func TestNothingIsWrittenAfterAFailure(t *testing.T) {
 		}
 	}
 	if disk.writes != 1 || notified == 0 {
-		t.Errorf("%d writes came to the disk, the node was told %d times", disk.writes, notified)
+		t.Errorf("got %d writes and %d calls to Fail, want 1 and at least 1", disk.writes, notified)
 	}
 }
 

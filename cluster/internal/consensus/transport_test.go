@@ -39,7 +39,7 @@ func TestDialGivesUpOnSilentAddress(t *testing.T) {
 			began := time.Now()
 			_, err := streamLayer{cfg: TransportConfig{DialMember: silent, ElectionTimeout: election}}.Dial("n2=b:7373", 10*time.Second)
 			if took := time.Since(began); !errors.Is(err, context.DeadlineExceeded) || took != want {
-				t.Errorf("with an election timeout of %v it gave up after %v, want %v: %v", election, took, want, err)
+				t.Errorf("election timeout %v: Dial failed after %v, want %v: %v", election, took, want, err)
 			}
 		}
 	})

@@ -18,7 +18,8 @@ import (
 
 // RecoveryAdvice explains how to replace a node whose disk is damaged. The node must not restart with
 // the same ID and an empty directory, because its votes were lost with the disk.
-const RecoveryAdvice = rejoinAdvice + ", or restore this directory exactly as it was when the node last ran (never an older copy); " + availabilityNote
+const RecoveryAdvice = rejoinAdvice + ", or restore this directory exactly as it was when the node last ran (never an older copy); " +
+	availabilityNote
 
 const (
 	rejoinAdvice     = "remove this node (semanode remove) and start it with an empty directory and --join"

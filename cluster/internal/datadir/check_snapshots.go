@@ -86,8 +86,8 @@ func checkMetadata(path, name string) error {
 	if err := json.Unmarshal(data, &meta); err != nil {
 		return err
 	}
-	if meta.Version != raft.SnapshotVersionMax || meta.ID != name || !strings.HasPrefix(name, fmt.Sprintf("%d-%d-",
-		meta.Term, meta.Index)) {
+	if meta.Version != raft.SnapshotVersionMax || meta.ID != name ||
+		!strings.HasPrefix(name, fmt.Sprintf("%d-%d-", meta.Term, meta.Index)) {
 		return fmt.Errorf("unexpected version %d, term %d, index %d or id %q", meta.Version, meta.Term, meta.Index, meta.ID)
 	}
 	return nil

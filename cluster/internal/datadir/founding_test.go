@@ -73,14 +73,14 @@ func TestFoundingFormatIsStable(t *testing.T) {
 			t.Errorf("read %+v, %v, of %+v", got, err, c.founding)
 		}
 		if got := string(c.founding.ServerID()); got != c.server {
-			t.Errorf("raft knows it as %s, want %s", got, c.server)
+			t.Errorf("ServerID = %s, want %s", got, c.server)
 		}
 		if err := datadir.Create(dir, c.founding); !errors.Is(err, fs.ErrExist) {
-			t.Errorf("over another record: %v", err)
+			t.Errorf("Create over an existing record: got %v, want ErrExist", err)
 		}
 		for part, damaged := range map[string]string{`"n1=a`: `"n1=c`, `"prod"`: `"test"`, disk + `"`: disk[2:] + `"`, `"format": `: `"format": 9`} {
 			if _, err := datadir.ParseFounding([]byte(strings.Replace(string(text), part, damaged, 1)), "it"); err == nil {
-				t.Errorf("with %s for %s it is not refused", damaged, part)
+				t.Errorf("the record was accepted with %s instead of %s", damaged, part)
 			}
 		}
 	}

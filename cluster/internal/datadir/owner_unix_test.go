@@ -15,7 +15,7 @@ import (
 func TestPermissionIsExplained(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
-		t.Skip("only root can give files away")
+		t.Skip("changing a file's owner requires root")
 	}
 	dir := t.TempDir()
 	file := filepath.Join(dir, FoundingFile)
@@ -32,7 +32,7 @@ func TestPermissionIsExplained(t *testing.T) {
 		}
 	}
 	if err := explainPermission(dir, denied(file)); strings.Contains(err.Error(), "belongs") {
-		t.Errorf("all is this user's: %v", err)
+		t.Errorf("got %v, want no explanation for the user's own files", err)
 	}
 	chown(file, 1000)
 	if err := explainPermission(dir, denied(file)); !strings.Contains(err.Error(), file+" belongs to user 1000, but this process runs as user 0: run \"chown -R 0\" on "+dir) {

@@ -66,6 +66,6 @@ func TestLeftoverRestoreMark(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the mark is still there: %v", err)
+		t.Errorf("the marker was not removed: %v", err)
 	}
 }

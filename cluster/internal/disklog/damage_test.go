@@ -89,7 +89,7 @@ func TestMissingSegmentOrTableIsRejected(t *testing.T) {
 			remove(t, path)
 			expectRefused(t, d, path, "missing")
 		})
-		t.Run(fmt.Sprintf("segment %d is another", i), func(t *testing.T) {
+		t.Run(fmt.Sprintf("segment %d replaced", i), func(t *testing.T) {
 			d := d.image(t)
 			paths := d.segments(t)
 			write(t, paths[i], read(t, paths[(i+1)%3]))
@@ -105,7 +105,7 @@ func TestMissingSegmentOrTableIsRejected(t *testing.T) {
 			t.Error(err)
 		}
 		if _, err := d.open(); err == nil {
-			t.Error("it opened")
+			t.Error("Open succeeded, want an error")
 		}
 	})
 	t.Run("there is no table", func(t *testing.T) {

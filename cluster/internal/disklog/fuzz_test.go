@@ -41,7 +41,7 @@ func FuzzSegment(f *testing.F) {
 		want, _ := reading.LastIndex() // cannot fail
 		l := to.mustOpen(t)
 		if got, err := l.LastIndex(); err != nil || got != want {
-			t.Fatalf("it ends with entry %d, %v; when it was checked with entry %d", got, err, want)
+			t.Fatalf("LastIndex = %d, %v, want %d as reported by Check", got, err, want)
 		}
 		for i := uint64(1); i <= want; i++ {
 			var a, b raft.Log

@@ -171,12 +171,12 @@ func differs(l reader, want []*raft.Log) error {
 	}
 	if len(want) == 0 {
 		if first != 0 || last != 0 {
-			return fmt.Errorf("it has entries %d to %d, want none", first, last)
+			return fmt.Errorf("got entries %d to %d, want none", first, last)
 		}
 		return nil
 	}
 	if first != want[0].Index || last != want[len(want)-1].Index {
-		return fmt.Errorf("it has entries %d to %d, want %d to %d", first, last, want[0].Index, want[len(want)-1].Index)
+		return fmt.Errorf("got entries %d to %d, want %d to %d", first, last, want[0].Index, want[len(want)-1].Index)
 	}
 	for _, w := range want {
 		var got raft.Log
@@ -190,7 +190,7 @@ func differs(l reader, want []*raft.Log) error {
 	for _, none := range []uint64{first - 1, last + 1} {
 		var got raft.Log
 		if err := l.GetLog(none, &got); !errors.Is(err, raft.ErrLogNotFound) {
-			return fmt.Errorf("entry %d, which it has not: %w", none, err)
+			return fmt.Errorf("entry %d: got %w, want ErrLogNotFound", none, err)
 		}
 	}
 	return nil

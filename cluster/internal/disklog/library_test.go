@@ -18,12 +18,12 @@ import (
 func TestRaftWALNeedsWorkarounds(t *testing.T) {
 	t.Parallel()
 	for name, found := range map[string]func(*testing.T){
-		"a power cut when a segment is full ends the log":            fullAndCut,
-		"a missing segment is made anew, empty":                      missingSegment,
-		"one bit at its beginning costs the whole segment":           bitInFrame,
-		"one bit in its last append costs that":                      bitInLast,
-		"one bit in an entry is not noticed":                         bitInEntry,
-		"what two power cuts have torn is taken for a part of a log": twoPowerCuts,
+		"power failure at a full segment makes the log read-only": fullAndCut,
+		"missing segment is recreated empty":                      missingSegment,
+		"bit flip in the first frame loses the segment":           bitInFrame,
+		"bit flip in the last append loses it":                    bitInLast,
+		"bit flip in an entry is not detected":                    bitInEntry,
+		"remains of two torn appends become log entries":          twoPowerCuts,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); found(t) })
 	}
@@ -71,7 +71,7 @@ func onlySegment(t *testing.T, dir string) string {
 func hasLast(t *testing.T, w *wal.WAL, want uint64) {
 	t.Helper()
 	if last, err := w.LastIndex(); err != nil || last != want {
-		t.Fatalf("it ends with entry %d, %v, want %d", last, err, want)
+		t.Fatalf("LastIndex = %d, %v, want %d", last, err, want)
 	}
 }
 
@@ -83,7 +83,7 @@ type failingMeta struct {
 
 func (m *failingMeta) CommitState(s types.PersistentState) error {
 	if m.failing {
-		return errors.New("the power is gone")
+		return errors.New("power failure")
 	}
 	return m.BoltMetaDB.CommitState(s)
 }

@@ -153,7 +153,7 @@ func TestUnsupportedOperations(t *testing.T) {
 		t.Error("the middle was removed")
 	}
 	if err := l.StoreLog(entry(12, 1, 1)); err == nil {
-		t.Error("entry 11 was left out")
+		t.Error("an append with a gap succeeded")
 	}
 	expectEntries(t, l, batch(0, 1, 10, 100))
 }

@@ -24,7 +24,7 @@ func fill(t *testing.T, l *Log, from uint64, done func() bool) (next uint64) {
 	t.Helper()
 	for most := from + 1000; !done(); from++ {
 		if from == most {
-			t.Fatal("it is never enough")
+			t.Fatal("the condition is still false after 1000 entries")
 		}
 		if err := l.StoreLog(&raft.Log{Index: from, Term: 1, Data: make([]byte, entrySize)}); err != nil {
 			t.Fatal(err)
@@ -62,7 +62,7 @@ func TestNextSegmentIsPreallocated(t *testing.T) {
 	<-next.made
 	made := mustStat(t, next.path)
 	if written := int64(index) * entrySize; written < made.Size()/2 || written > made.Size()*6/10 {
-		t.Errorf("it was begun after %d bytes of %d", written, made.Size())
+		t.Errorf("preallocation began after %d of %d bytes, want about half", written, made.Size())
 	}
 	index = fill(t, l, index, func() bool { return l.table.preparing() != next })
 	fill(t, l, index, func() bool { return l.table.preparing() != nil }) // until the log uses that segment and has half filled it
@@ -71,13 +71,13 @@ func TestNextSegmentIsPreallocated(t *testing.T) {
 		t.Fatalf("segments %v, %v", paths, err)
 	}
 	if !os.SameFile(made, mustStat(t, paths[1])) {
-		t.Error("another file was made for the next segment")
+		t.Error("the next segment does not use the preallocated file")
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(next.path); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a segment that nobody needs is left behind: %v", err)
+		t.Errorf("Close did not remove the preallocated file: %v", err)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestPreallocationFails(t *testing.T) {
 	tab := &table{dir: filepath.Join(t.TempDir(), "gone"), store: keys{}, size: 512}
 	tab.prepare()
 	if _, err := tab.makeSegment("a", 512); !errors.Is(err, os.ErrNotExist) {
-		t.Fatalf("where there is no directory a segment was made: %v", err)
+		t.Fatalf("missing directory: got %v, want ErrNotExist", err)
 	}
 	if err := os.Mkdir(tab.dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -96,12 +96,12 @@ func TestPreallocationFails(t *testing.T) {
 	close(failed.made)
 	tab.next = failed
 	if _, err := tab.makeSegment("a", 512); !errors.Is(err, errNotSynced) {
-		t.Errorf("after a sync that failed, the next one is believed: %v", err)
+		t.Errorf("after a failed sync: got %v, want errNotSynced", err)
 	}
 	if _, err := tab.makeSegment("a", 512); err != nil {
 		t.Fatal(err)
 	}
 	if size := mustStat(t, filepath.Join(tab.dir, "a")).Size(); size != 1<<10 {
-		t.Errorf("its file has %d bytes", size)
+		t.Errorf("unexpected file size %d", size)
 	}
 }

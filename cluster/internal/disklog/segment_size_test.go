@@ -49,12 +49,12 @@ func TestSegmentsShrinkWhenSpaceIsShort(t *testing.T) {
 	for i, limit := range sizes(l.table.have) {
 		if want := uint32(size); i > 0 {
 			if want = free / 4; limit != want {
-				t.Errorf("segment %d is filled by %d bytes, not by %d", i, limit, want)
+				t.Errorf("segment %d has size %d, want %d", i, limit, want)
 			}
 		}
 	}
 	if freed := l.Freed(last); freed < size || l.Freed(0) != 0 {
-		t.Errorf("without its entries it takes %d bytes less", freed)
+		t.Errorf("Freed = %d, want at least one segment", freed)
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestSegmentsShrinkWhenSpaceIsShort(t *testing.T) {
 	}
 	fill(t, l, last+1, func() bool { return segments() == 6 })
 	if now := sizes(l.table.have); now[1] != free/4 || now[5] != size {
-		t.Errorf("after it was opened again the sizes are %d", now)
+		t.Errorf("unexpected sizes after reopening: %d", now)
 	}
 }
 
@@ -96,14 +96,14 @@ func TestRemoveCoveredKeepsLaterEntries(t *testing.T) {
 		t.Fatal(err)
 	}
 	if files, err := filepath.Glob(filepath.Join(dir, "*.wal")); err != nil || len(files) != len(have.Segments)-3 {
-		t.Errorf("left are %v, %v", files, err)
+		t.Errorf("unexpected remaining segments: %v, %v", files, err)
 	}
 	r, err := Check(dir, store)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if first, _ := r.FirstIndex(); first != covered+1 || r.last != last {
-		t.Errorf("it has entries %d to %d, and should have %d to %d", first, r.last, covered+1, last)
+		t.Errorf("got entries %d to %d, want %d to %d", first, r.last, covered+1, last)
 	}
 	if l, err = Open(Options{Dir: dir, Store: store, SegmentSize: 1 << 20}); err != nil {
 		t.Fatal(err)
@@ -129,17 +129,17 @@ func TestReserveIsUsedOnce(t *testing.T) {
 		t.Errorf("the reserve is a segment of %d bytes", limit)
 	}
 	if size := mustStat(t, filepath.Join(dir, "a.wal")).Size(); size != fileLength(reserveLimit) {
-		t.Errorf("its file has %d bytes", size)
+		t.Errorf("unexpected file size %d", size)
 	}
 	if limit := tab.useReserve(filepath.Join(dir, "b.wal")); limit != 0 {
-		t.Error("the reserve is there twice")
+		t.Error("the reserve was used twice")
 	}
 	tab.readSpace = func() (free, size uint64) { return 1 << 20, 1 << 30 }
 	if err := tab.keepReserve(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, reserveName)); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("with little room there is a reserve: %v", err)
+		t.Errorf("a reserve was created although space is short: %v", err)
 	}
 	tab.readSpace = nil
 	if err := tab.keepReserve(); err != nil {

@@ -76,8 +76,8 @@ func TestPowerCuts(t *testing.T) {
 		}
 		expectEntries(t, reading, want)
 	}
-	if t.Logf("%d appends were cut: %d stayed in whole, %d are gone in whole", kept+gone, kept, gone); gone == 0 || kept == 0 {
-		t.Error("the cuts were all alike")
+	if t.Logf("%d interrupted appends: %d kept, %d lost", kept+gone, kept, gone); gone == 0 || kept == 0 {
+		t.Error("want both kept and lost appends")
 	}
 }
 
@@ -104,9 +104,9 @@ func TestCutBetweenSegments(t *testing.T) {
 	store(t, l, want[1:])
 	waitForNextSegment(t, l)
 	for name, crash := range map[string]func(*disk){
-		"not there":            func(d *disk) { remove(t, d.tail(t)) },
-		"there and not listed": func(*disk) {},
-		"there in part":        func(d *disk) { write(t, d.tail(t), nil) },
+		"missing":    func(d *disk) { remove(t, d.tail(t)) },
+		"unlisted":   func(*disk) {},
+		"incomplete": func(d *disk) { write(t, d.tail(t), nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := d.image(t)
@@ -188,7 +188,7 @@ func expectRefused(t *testing.T, d *disk, path, want string) {
 	l, err := d.open()
 	if err == nil {
 		_ = l.Close()
-		t.Fatal("it opened")
+		t.Fatal("Open succeeded, want an error")
 	}
 }
 

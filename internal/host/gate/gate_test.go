@@ -70,7 +70,7 @@ func TestPassEndsWithDone(t *testing.T) {
 		}
 		close(done)
 		if !isClosed(hurried) || isClosed(patient) {
-			t.Errorf("who is done passed: %v; who is not: %v", isClosed(hurried), isClosed(patient))
+			t.Errorf("canceled call returned: %v, other call returned: %v; want true, false", isClosed(hurried), isClosed(patient))
 		}
 		g.Pass(done) // at once
 		g.Open()

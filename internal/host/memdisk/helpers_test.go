@@ -162,7 +162,7 @@ func result(t *testing.T, done <-chan error) error {
 	case err := <-done:
 		return err
 	default:
-		t.Fatal("the operation is still under way")
+		t.Fatal("the operation has not returned")
 		return nil
 	}
 }

@@ -38,7 +38,7 @@ func (j *storeRecorder) want(t *testing.T, entries ...string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if !slices.Equal(j.entries, entries) {
-		t.Fatalf("told %q, want %q", j.entries, entries)
+		t.Fatalf("the hook got %q, want %q", j.entries, entries)
 	}
 }
 

@@ -64,7 +64,7 @@ func TestConcurrentUse(t *testing.T) {
 		noError(t, d.GetLog(i+1, &raft.Log{}))
 	}
 	if reported.Load() < writers*each {
-		t.Fatalf("told of %d entries of %d", reported.Load(), writers*each)
+		t.Fatalf("the hook got %d of %d entries", reported.Load(), writers*each)
 	}
 	t.Logf("%+v", disk.Stats())
 }

@@ -122,7 +122,7 @@ func TestRaftKeepsAcknowledgedEntries(t *testing.T) {
 		t.Fatalf("%d of %d acknowledged entries are missing", missing, len(acked))
 	}
 	if stats.ArmedCuts < 5 || stats.Lost.Entries < 5 || stats.snapshots < 3 || len(acked) < 100 {
-		t.Fatal("too little has happened")
+		t.Fatal("too few faults, snapshots or entries for a conclusive run")
 	}
 }
 

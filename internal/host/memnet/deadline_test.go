@@ -15,7 +15,7 @@ func fill(t *testing.T, c net.Conn) {
 	t.Helper()
 	n, err := c.Write(make([]byte, memnet.Window))
 	noError(t, err)
-	want(t, "room", n, memnet.Window)
+	want(t, "bytes written", n, memnet.Window)
 }
 
 func TestDeadlines(t *testing.T) {
@@ -81,7 +81,7 @@ func TestDeadlines(t *testing.T) {
 				<-time.After(time.Second)
 				check(t, w, w.atA.SetDeadline, readOne(w.atA))
 			})
-			inBubble("write although there is room", func(t *testing.T, w *testConn) {
+			inBubble("write although the window is not full", func(t *testing.T, w *testConn) {
 				check(t, w, w.atA.SetDeadline, func() error { return writeUntilError(w.atA) })
 			})
 		}

@@ -24,19 +24,19 @@ func TestDial(t *testing.T) {
 		text   string
 		took   time.Duration
 	}{
-		{name: "is answered", took: 2 * latency},
-		{name: "nobody listens", addr: "b:9", want: syscall.ECONNREFUSED, took: 2 * latency},
+		{name: "success", took: 2 * latency},
+		{name: "no listener", addr: "b:9", want: syscall.ECONNREFUSED, took: 2 * latency},
 		{name: "no such machine", addr: "z:7", text: `unknown machine "z"`},
 		{name: "no address", addr: "b", text: "missing port"},
-		{name: "the link is cut for ever", before: cut("a", "b"), want: context.DeadlineExceeded, took: time.Minute},
-		{name: "the way back is cut for ever", before: cut("b", "a"), want: context.DeadlineExceeded, took: time.Minute},
+		{name: "link blocked", before: cut("a", "b"), want: context.DeadlineExceeded, took: time.Minute},
+		{name: "return link blocked", before: cut("b", "a"), want: context.DeadlineExceeded, took: time.Minute},
 		{name: "the link heals", before: cut("a", "b"), during: healed, took: time.Second + 2*latency},
-		{name: "the link is cut under way", before: slow, during: cut("b", "a"), want: context.DeadlineExceeded, took: time.Minute},
+		{name: "link blocked during the dial", before: slow, during: cut("b", "a"), want: context.DeadlineExceeded, took: time.Minute},
 		{name: "slow beyond its deadline", before: func(w *testConn) { w.impose(&memnet.Rule{Delay: time.Hour}) }, want: context.DeadlineExceeded, took: time.Minute},
-		{name: "the other is down", before: func(w *testConn) { w.b.Down() }, want: context.DeadlineExceeded, took: time.Minute},
-		{name: "the other comes up, and listens no more", before: func(w *testConn) { w.b.Down() }, during: func(w *testConn) { w.b.Up() },
+		{name: "peer down", before: func(w *testConn) { w.b.Down() }, want: context.DeadlineExceeded, took: time.Minute},
+		{name: "peer restarts without its listener", before: func(w *testConn) { w.b.Down() }, during: func(w *testConn) { w.b.Up() },
 			want: syscall.ECONNREFUSED, took: time.Second + 2*latency},
-		{name: "the other goes down under way", before: slow, during: func(w *testConn) { w.b.Down() }, want: context.DeadlineExceeded, took: time.Minute},
+		{name: "peer goes down during the dial", before: slow, during: func(w *testConn) { w.b.Down() }, want: context.DeadlineExceeded, took: time.Minute},
 		{name: "its own machine is down", before: func(w *testConn) { w.a.Down() }, want: syscall.ENETDOWN},
 		{name: "the network is closed", before: func(w *testConn) { _ = w.net.Close() }, want: net.ErrClosed},
 	} {
@@ -117,9 +117,9 @@ func TestAddresses(t *testing.T) {
 		second, there := connect(t, w.a, w.b, "b:1")
 		for _, c := range []struct{ what, got, want string }{
 			{"network", w.atA.LocalAddr().Network(), "mem"},
-			{"whom it dialled", w.atA.RemoteAddr().String(), "b:1"},
-			{"where it was accepted", w.atB.LocalAddr().String(), "b:1"},
-			{"who dialled", w.atB.RemoteAddr().String(), w.atA.LocalAddr().String()},
+			{"dialer's remote address", w.atA.RemoteAddr().String(), "b:1"},
+			{"acceptor's local address", w.atB.LocalAddr().String(), "b:1"},
+			{"acceptor's remote address", w.atB.RemoteAddr().String(), w.atA.LocalAddr().String()},
 			{"an error names both ends", readError(t, closed(t, second)).Error(), "read mem " + second.LocalAddr().String() + "->b:1: use of closed network connection"},
 		} {
 			want(t, c.what, c.got, c.want)

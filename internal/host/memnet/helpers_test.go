@@ -33,7 +33,7 @@ func newTestConn(t *testing.T) *testConn {
 	t.Cleanup(func() {
 		noError(t, w.atA.Close())
 		noError(t, w.atB.Close())
-		want(t, "connections that the network remembers", w.net.TrackedConns(), 0)
+		want(t, "tracked connections", w.net.TrackedConns(), 0)
 		noError(t, w.net.Close())
 	})
 	return w

@@ -123,8 +123,8 @@ func TestCloseBehindABlockIsNoticedLater(t *testing.T) {
 		received bool   // whether the other end reads io.EOF nevertheless
 	}{
 		{"both directions", "", "", false},
-		{"what it says is not heard", "b", "a", false},
-		{"what it should hear is not heard", "a", "b", true},
+		{"blocked from the closer", "b", "a", false},
+		{"blocked toward the closer", "a", "b", true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -172,8 +172,8 @@ func TestClosedConnectionsAreForgotten(t *testing.T) {
 		{"the one that closes first is down", func(_ *testing.T, w *testConn) { w.a.Down() }},
 		{"the one that closes last is down", func(_ *testing.T, w *testConn) { w.b.Down() }},
 		{"both are down", func(_ *testing.T, w *testConn) { w.a.Down(); w.b.Down() }},
-		{"it was up again", func(_ *testing.T, w *testConn) { w.a.Down(); w.a.Up() }},
-		{"it was up again behind a cut", func(_ *testing.T, w *testConn) {
+		{"restarted", func(_ *testing.T, w *testConn) { w.a.Down(); w.a.Up() }},
+		{"restarted behind a blocked link", func(_ *testing.T, w *testConn) {
 			w.impose(&memnet.Rule{Block: true})
 			w.b.Down()
 			w.b.Up()
@@ -182,11 +182,11 @@ func TestClosedConnectionsAreForgotten(t *testing.T) {
 			noError(t, w.atA.Close())
 			w.b.Down()
 			w.b.Up()
-			want(t, "connections that the network remembers", w.net.TrackedConns(), 0)
+			want(t, "tracked connections", w.net.TrackedConns(), 0)
 		}},
 		{"reset", func(t *testing.T, w *testConn) {
 			w.net.Reset(everywhere)
-			want(t, "connections that the network remembers", w.net.TrackedConns(), 0)
+			want(t, "tracked connections", w.net.TrackedConns(), 0)
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -244,9 +244,9 @@ func TestRulesCountHits(t *testing.T) {
 		{"with jitter", &memnet.Rule{Jitter: time.Second}, 3},
 		{"lost", &memnet.Rule{Loss: 1}, 3},
 		{"lost never", &memnet.Rule{Loss: 0}, 0},
-		{"held, each once however often somebody looks", &memnet.Rule{Block: true}, 3},
+		{"blocked packets count once", &memnet.Rule{Block: true}, 3},
 		{"of another direction", &memnet.Rule{Delay: time.Second, Match: oneWay("b", "a")}, 0},
-		{"held in another direction", &memnet.Rule{Block: true, Match: oneWay("b", "a")}, 0},
+		{"blocked in the other direction", &memnet.Rule{Block: true, Match: oneWay("b", "a")}, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

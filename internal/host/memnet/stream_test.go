@@ -75,14 +75,14 @@ func TestLossIsDelayOnly(t *testing.T) {
 				late++
 			}
 		}
-		want(t, "late pieces, as the rule counts them", rule.Hits.Load(), late)
+		want(t, "rule hits", rule.Hits.Load(), late)
 		for d := range delays {
 			if times := d/(200*time.Millisecond) + 1; d%(200*time.Millisecond) != 0 || times&(times-1) != 0 {
-				t.Errorf("a piece came %v late", d)
+				t.Errorf("a packet was %v late", d)
 			}
 		}
 		if delays[0] < 60 || delays[200*time.Millisecond] < 25 || delays[600*time.Millisecond] < 10 {
-			t.Errorf("half of the pieces should be on time, a quarter lost once, an eighth twice: %v", delays)
+			t.Errorf("got delays %v, want half on time, a quarter lost once, an eighth twice", delays)
 		}
 	})
 }
@@ -98,7 +98,7 @@ func TestWriteBlocksOnFullWindow(t *testing.T) {
 		<-time.After(time.Hour)
 		select {
 		case err := <-done:
-			t.Fatalf("there was no room, and the write returned %v", err)
+			t.Fatalf("Write returned %v although the window was full", err)
 		default:
 		}
 		_, err := io.ReadFull(w.atB, make([]byte, memnet.Window))
@@ -180,8 +180,8 @@ func TestCloseEndsReadsAndWrites(t *testing.T) {
 		read   error
 		write  error
 	}{
-		{"its own", func(w *testConn) net.Conn { return w.atA }, net.ErrClosed, net.ErrClosed},
-		{"the other's", func(w *testConn) net.Conn { return w.atB }, io.EOF, syscall.EPIPE},
+		{"local close", func(w *testConn) net.Conn { return w.atA }, net.ErrClosed, net.ErrClosed},
+		{"remote close", func(w *testConn) net.Conn { return w.atB }, io.EOF, syscall.EPIPE},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -63,7 +63,7 @@ func runStressTest(t *testing.T, faults int) {
 	stop()
 	_ = c.net.Close()
 	c.wg.Wait()
-	want(t, "connections that the network remembers", c.net.TrackedConns(), 0)
+	want(t, "tracked connections", c.net.TrackedConns(), 0)
 }
 
 // injectFaults injects one fault after the other, and ends them all.
@@ -128,7 +128,7 @@ func (c *stressTest) expectNumbers(conn net.Conn) {
 			return
 		}
 		if got := binary.BigEndian.Uint64(number[:]); got != next {
-			c.t.Errorf("%v heard %d, want %d", conn.LocalAddr(), got, next)
+			c.t.Errorf("%v received %d, want %d", conn.LocalAddr(), got, next)
 			return
 		}
 		c.received.Add(1)

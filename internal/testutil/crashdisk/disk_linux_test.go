@@ -52,7 +52,7 @@ func mount(t *testing.T, d *crashdisk.Disk) string {
 // ignores flushes, both are lost.
 func TestPowerCut(t *testing.T) {
 	testutil.Slow(t)
-	for name, ignoresFlush := range map[string]bool{"honest": false, "lies": true} {
+	for name, ignoresFlush := range map[string]bool{"honors flushes": false, "ignores flushes": true} {
 		t.Run(name, func(t *testing.T) {
 			d := newDisk(t)
 			dir := mount(t, d)
@@ -84,10 +84,10 @@ func TestPowerCut(t *testing.T) {
 			left := mount(t, again)
 			got, err := os.ReadFile(filepath.Join(left, "synced"))
 			if ignoresFlush == (err == nil && bytes.Equal(got, synced)) {
-				t.Errorf("what was synced: %d bytes, %v; %d sectors were lost", len(got), err, lost)
+				t.Errorf("synced file: %d bytes, %v; %d sectors were lost", len(got), err, lost)
 			}
 			if got, err := os.ReadFile(filepath.Join(left, "not")); err == nil && bytes.Equal(got, synced) {
-				t.Error("what was not synced is there")
+				t.Error("the unsynced file survived")
 			}
 		})
 	}

@@ -98,7 +98,7 @@ func CheckOrder(t testing.TB, turns []Turn) {
 		}
 	}
 	if checked < len(turns)*9/10 {
-		t.Errorf("only %d of %d turns say anything about order", checked, len(turns))
+		t.Errorf("only %d of %d turns have a known queue position", checked, len(turns))
 	}
 }
 
@@ -132,7 +132,7 @@ func waitForQueue(ctx context.Context, t testing.TB, c *client.Client, name stri
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("in line are %d of %d: %v", info.Waiting, waiters, err)
+			t.Fatalf("%d of %d waiters are queued: %v", info.Waiting, waiters, err)
 		}
 	}
 }
