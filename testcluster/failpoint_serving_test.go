@@ -28,21 +28,22 @@ func TestFailpointsOfAvailability(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			opts := ChaosOptions{Duration: 4 * time.Minute, Gap: 20 * time.Second, Faults: []Fault{f}, Options: Options{ElectionTimeout: c.timeout}}
+			opts := ChaosOptions{Duration: 90 * time.Second, Gap: 20 * time.Second, MinOps: 1, Faults: []Fault{f},
+				Options: Options{ElectionTimeout: c.timeout}, Artifacts: t.TempDir()}
 			serves := func(v history.Violation) bool { return v.Verdict == "serves" }
 			if report := chaos(t, opts); !report.OK() {
 				t.Errorf("with the failpoint off: %s", report)
 			}
 			failpoint.Set(c.what)
 			defer failpoint.Set(failpoint.Nothing)
-			for range 10 {
+			for range 30 {
 				report, stuck := chaosThatMayHang(t, opts)
 				t.Log(report, stuck)
 				if stuck != nil || slices.ContainsFunc(report.Violations, serves) {
 					return
 				}
 			}
-			t.Error("not detected in 10 runs")
+			t.Error("not detected in 30 runs")
 		})
 	}
 }

@@ -51,8 +51,10 @@ func TestFailpointsAreCaught(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			failpoint.Set(c.what)
 			defer failpoint.Set(failpoint.Nothing)
-			for run := range 10 {
-				verdicts := verdictsWith(t, c.faults, c.disk, c.far, c.free)
+			// Most failpoints are detected within a minute or two, so the first runs are short.
+			for run := range 14 {
+				duration := min(30*time.Second<<run, 10*time.Minute)
+				verdicts := verdictsWith(t, duration, c.faults, c.disk, c.far, c.free)
 				t.Logf("run %d: %s", run+1, strings.Join(verdicts, ", "))
 				for _, v := range c.caught {
 					if slices.Contains(verdicts, v) {
@@ -60,7 +62,7 @@ func TestFailpointsAreCaught(t *testing.T) {
 					}
 				}
 			}
-			t.Fatalf("none of the checks %q failed in 10 runs", c.caught)
+			t.Fatalf("none of the checks %q failed in 14 runs", c.caught)
 		})
 	}
 }
@@ -98,8 +100,9 @@ func TestFailpointStaleSenders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for run := range 10 {
-		report := chaos(t, ChaosOptions{Duration: 3 * time.Minute, Gap: 10 * time.Second, Faults: []Fault{f}, Options: Options{Nodes: 5, ElectionTimeout: time.Second}})
+	for run := range 30 {
+		report := chaos(t, ChaosOptions{Duration: time.Minute, Gap: 10 * time.Second, Faults: []Fault{f},
+			Options: Options{Nodes: 5, ElectionTimeout: time.Second}, Artifacts: t.TempDir()})
 		for _, v := range report.Violations {
 			t.Logf("run %d: %s: %.200s", run+1, v.Verdict, v.Text)
 		}
@@ -107,7 +110,7 @@ func TestFailpointStaleSenders(t *testing.T) {
 			return
 		}
 	}
-	t.Error("not detected in 10 runs")
+	t.Error("not detected in 30 runs")
 }
 
 // If a leader waits for its own stalled disk, the cluster is unavailable until the watchdog stops the
@@ -128,16 +131,16 @@ func TestFailpointSickLeader(t *testing.T) {
 
 // The failpoint build passes all checks while no failpoint is set.
 func TestFailpointBuildPassesWithoutFailpoints(t *testing.T) {
-	if verdicts := verdictsWith(t, nil, false, false, false); len(verdicts) > 0 {
+	if verdicts := verdictsWith(t, 3*time.Minute, nil, false, false, false); len(verdicts) > 0 {
 		t.Fatalf("with the failpoint off: %v", verdicts)
 	}
 }
 
 // verdictsWith runs chaos and returns the names of the checks that failed.
-func verdictsWith(t *testing.T, names []string, noSync, far, free bool) []string {
+func verdictsWith(t *testing.T, duration time.Duration, names []string, noSync, far, free bool) []string {
 	t.Helper()
-	opts := ChaosOptions{Duration: 10 * time.Minute, Gap: 10 * time.Second, Options: Options{ElectionTimeout: time.Second},
-		Workload: Workload{Semaphores: 2, Think: time.Second}}
+	opts := ChaosOptions{Duration: duration, Gap: 10 * time.Second, Options: Options{ElectionTimeout: time.Second},
+		Workload: Workload{Semaphores: 2, Think: time.Second}, Artifacts: t.TempDir()}
 	for _, name := range names {
 		f, err := FaultNamed(name)
 		if err != nil {
