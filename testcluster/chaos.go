@@ -69,7 +69,8 @@ func (o ChaosOptions) withDefaults() (ChaosOptions, error) {
 		o.Schedule = DrawSchedule(o.Seed, o.Duration, o.Gap, o.Faults)
 	}
 	o.MinOps = cmp.Or(o.MinOps, max(1, int(o.Duration/opInterval)))
-	err = errors.Join(err, o.Workload.validate(), within("Duration", o.Duration, time.Second, maxDuration), within("Gap", o.Gap, time.Millisecond, maxDuration),
+	err = errors.Join(err, o.Workload.validate(), within("Duration", o.Duration, time.Second, maxDuration),
+		within("Gap", o.Gap, time.Millisecond, maxDuration),
 		within("MinOps", o.MinOps, 0, min(1<<40, math.MaxInt)), within("Ballast", o.Ballast, 0, 1<<20))
 	tune := o.Tune
 	o.Tune = func(cfg *cluster.Config) { // snapshot often, so that restarted nodes need one to catch up
@@ -148,7 +149,8 @@ func chaos(t *testing.T, opts ChaosOptions) (report ChaosReport) {
 		return report
 	}
 	// The history is checked outside the bubble, because the checks use real time.
-	limits := history.Limits{MinOps: opts.MinOps, Overstay: 5*time.Second + 2*opts.ElectionTimeout, Drawings: r.artifactsDir(t), Timing: report.timing}
+	limits := history.Limits{MinOps: opts.MinOps, Overstay: 5*time.Second + 2*opts.ElectionTimeout,
+		Drawings: r.artifactsDir(t), Timing: report.timing}
 	after := report.Violations
 	report.Report = history.Check(report.history, report.log, limits)
 	report.Violations = append(report.Violations, after...)

@@ -94,7 +94,8 @@ func (r ExerciseReport) OK() bool { return len(r.Mistakes) == 0 && len(r.Trouble
 // String returns the report as text.
 func (r ExerciseReport) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d: %d sections ran, with %d effects accepted and %d rejected; %d holders were paused, %d lost their lock while working; cluster faults:",
+	fmt.Fprintf(&b, "seed %d: %d sections ran, with %d effects accepted and %d rejected; "+
+		"%d holders were paused, %d lost their lock while working; cluster faults:",
 		r.Seed, r.Sections, r.Accepted, r.Refused, r.Stalls, r.Lost)
 	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
 		if n := r.Faults[name].Proven; n > 0 {
@@ -230,8 +231,8 @@ func (e *exercise) checkConclusive(r ExerciseReport) (trouble []error) {
 			"increase Duration, and do the work in Held.Do", r.Sections, r.Accepted, minSections))
 	}
 	if r.Stalls == 0 || r.Lost == 0 {
-		trouble = append(trouble, fmt.Errorf("inconclusive exercise: %d holders were paused and %d locks were lost during work, want at least 1 of each: "+
-			"increase Duration, or call Held.Do more often", r.Stalls, r.Lost))
+		trouble = append(trouble, fmt.Errorf("inconclusive exercise: %d holders were paused and %d locks were lost during work, "+
+			"want at least 1 of each: increase Duration, or call Held.Do more often", r.Stalls, r.Lost))
 	}
 	return trouble
 }
@@ -290,7 +291,8 @@ func (w *sectionWorker) work(ctx context.Context, held *Held) (err error) {
 			err = fmt.Errorf("the section of %s panicked: %v\n%s", w.name, p, debug.Stack())
 			w.checker.trouble(err)
 		} else if !returned {
-			w.checker.trouble(fmt.Errorf("the section of %s exited its goroutine, probably through t.FailNow or t.Fatal: return an error instead", w.name))
+			w.checker.trouble(fmt.Errorf("the section of %s exited its goroutine, "+
+				"probably through t.FailNow or t.Fatal: return an error instead", w.name))
 		}
 	}()
 	err = w.section(ctx, held)

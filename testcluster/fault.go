@@ -95,11 +95,10 @@ func (c *Cluster) Inject(f Fault, on string) Injury {
 
 // Faults returns all faults of this package, in a fixed order.
 func Faults() []Fault {
-	var all []Fault
-	for _, group := range [][]Fault{networkFaults(), firewallFaults(), linkFaults(), messageFaults(), powerFaults(), processFaults(), senderFaults(), clockFaults(), diskFaults(), leaderDiskFaults(), memberFaults(), clientFaults()} {
-		all = append(all, group...)
-	}
-	return slices.Concat(all, snapshotFaults(), handoverFaults(), fullFaults(), failoverFaults())
+	// Changing the order changes the schedule that each seed produces.
+	return slices.Concat(networkFaults(), firewallFaults(), linkFaults(), messageFaults(), powerFaults(), processFaults(),
+		senderFaults(), clockFaults(), diskFaults(), leaderDiskFaults(), memberFaults(), clientFaults(),
+		snapshotFaults(), handoverFaults(), fullFaults(), failoverFaults())
 }
 
 // checkTarget returns an error if the named machine is not a valid target for the fault.

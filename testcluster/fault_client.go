@@ -18,8 +18,9 @@ func clientFaults() []Fault {
 	}
 	return []Fault{
 		{
-			Name: "lost-answers", About: "for half of a client's calls, the connection is cut after the cluster commits and before the response arrives",
-			On: OnClient, MinFor: 5 * time.Second, MaxFor: 40 * time.Second,
+			Name:  "lost-answers",
+			About: "for half of a client's calls, the connection is cut after the cluster commits and before the response arrives",
+			On:    OnClient, MinFor: 5 * time.Second, MaxFor: 40 * time.Second,
 			Inject: injectCallFault(callfault.DropResponse, "lost responses:", 0.5, 0),
 		},
 		{

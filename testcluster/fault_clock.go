@@ -14,7 +14,10 @@ func clockFaults() []Fault {
 		clock := c.machine(on).clock
 		before := clock.SkewedReads()
 		set(clock, to)
-		return Injury{Undo: undoWith(func() { set(clock, 1) }), Proof: countProof("readings at "+percent(to)+":", func() int64 { return clock.SkewedReads() - before })}
+		return Injury{
+			Undo:  undoWith(func() { set(clock, 1) }),
+			Proof: countProof("readings at "+percent(to)+":", func() int64 { return clock.SkewedReads() - before }),
+		}
 	}
 	rate := func(rate float64) func(*Cluster, string, *rand.Rand) Injury {
 		return func(c *Cluster, on string, _ *rand.Rand) Injury { return skew(c, on, (*simclock.Clock).SetRate, rate) }

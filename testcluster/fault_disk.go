@@ -40,11 +40,13 @@ func diskFaults() []Fault {
 		},
 		{
 			Name: "disk-full", About: "a node's disk is full",
-			MinFor: 5 * time.Second, MaxFor: 20 * time.Second, Applies: leavesMajority, Inject: failing(&fs.PathError{Op: "write", Path: "raft.db", Err: syscall.ENOSPC}),
+			MinFor: 5 * time.Second, MaxFor: 20 * time.Second, Applies: leavesMajority,
+			Inject: failing(&fs.PathError{Op: "write", Path: "raft.db", Err: syscall.ENOSPC}),
 		},
 		{
 			Name: "disk-error", About: "writes to a node's disk fail",
-			MinFor: 5 * time.Second, MaxFor: 20 * time.Second, Applies: leavesMajority, Inject: failing(&fs.PathError{Op: "write", Path: "raft.db", Err: syscall.EIO}),
+			MinFor: 5 * time.Second, MaxFor: 20 * time.Second, Applies: leavesMajority,
+			Inject: failing(&fs.PathError{Op: "write", Path: "raft.db", Err: syscall.EIO}),
 		},
 	}
 }
@@ -53,7 +55,10 @@ func diskFaults() []Fault {
 func (c *Cluster) slowDisk(id string, sync time.Duration) Injury {
 	disk, before := c.machine(id).disk, c.machine(id).disk.Stats()
 	disk.SetLatency(time.Millisecond, sync)
-	return Injury{Undo: undoWith(func() { disk.SetLatency(0, 0) }), Proof: countProof("slow operations:", func() int64 { return int64(disk.Stats().SlowSyncs - before.SlowSyncs) })}
+	return Injury{
+		Undo:  undoWith(func() { disk.SetLatency(0, 0) }),
+		Proof: countProof("slow operations:", func() int64 { return int64(disk.Stats().SlowSyncs - before.SlowSyncs) }),
+	}
 }
 
 // stallDisk makes a node's disk hang.

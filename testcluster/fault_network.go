@@ -63,7 +63,9 @@ func networkFaults() []Fault {
 // directions matter: a leader dials its followers to replicate, and they dial the leader to forward
 // requests.
 func firewallFaults() []Fault {
-	refusing := func(reset func(c *Cluster, on string, chance *rand.Rand) func(machine string) bool) func(*Cluster, string, *rand.Rand) Injury {
+	// A resetFilter selects the machines whose existing connections with the target are reset.
+	type resetFilter func(c *Cluster, on string, chance *rand.Rand) func(machine string) bool
+	refusing := func(reset resetFilter) func(*Cluster, string, *rand.Rand) Injury {
 		return func(c *Cluster, on string, chance *rand.Rand) Injury {
 			which := chance.IntN(3)
 			match := func(from, to string) bool { return which != 0 && from == on || which != 1 && to == on }
@@ -72,7 +74,10 @@ func firewallFaults() []Fault {
 			lift := c.net.Impose(rule)
 			broken := c.net.ResetDialled(func(from, to string) bool { return match(from, to) && (breaks(from) || breaks(to)) })
 			what := []string{"to it", "from it", "to and from it"}[which]
-			return Injury{Undo: undoWith(lift), Proof: countProof("connections "+what+", reset or refused:", func() int64 { return int64(broken) + rule.Hits.Load() })}
+			return Injury{
+				Undo:  undoWith(lift),
+				Proof: countProof("connections "+what+", reset or refused:", func() int64 { return int64(broken) + rule.Hits.Load() }),
+			}
 		}
 	}
 	return []Fault{
@@ -84,7 +89,8 @@ func firewallFaults() []Fault {
 			}),
 		},
 		{
-			Name: "rejects-new", About: "new connections to a node, from it, or both are refused; existing ones survive, except those with one other node",
+			Name:   "rejects-new",
+			About:  "new connections to a node, from it, or both are refused; existing ones survive, except those with one other node",
 			MinFor: 5 * time.Second, MaxFor: time.Minute,
 			Applies: func(c *Cluster, _ string) bool { return len(c.machines) > 1 },
 			Inject: refusing(func(c *Cluster, on string, chance *rand.Rand) func(string) bool {

@@ -18,8 +18,9 @@ import (
 // senderFaults returns the faults that pause a leader's replication goroutines.
 func senderFaults() []Fault {
 	return []Fault{{
-		Name: "sender-stalled", About: "a leader's replication goroutines are paused between two log reads, until the node follows another leader",
-		On: OnCluster, MinFor: time.Second, MaxFor: 10 * time.Second,
+		Name:  "sender-stalled",
+		About: "a leader's replication goroutines are paused between two log reads, until the node follows another leader",
+		On:    OnCluster, MinFor: time.Second, MaxFor: 10 * time.Second,
 		Applies: func(c *Cluster, on string) bool { return len(c.machines) >= 3 && allHealthy(c, on) },
 		Inject: func(c *Cluster, _ string, chance *rand.Rand) Injury {
 			ids := c.IDs()

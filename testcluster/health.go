@@ -48,7 +48,8 @@ type route struct{ client, node string }
 
 func newHealthMonitor(c *Cluster, n *nemesis, rec *history.Recorder) *healthMonitor {
 	rtt := 2 * c.opts.MaxLatency
-	return &healthMonitor{c: c, nemesis: n, rec: rec, disturbed: map[string]time.Time{}, faulted: map[string]time.Time{}, open: map[string]int{},
+	return &healthMonitor{c: c, nemesis: n, rec: rec,
+		disturbed: map[string]time.Time{}, faulted: map[string]time.Time{}, open: map[string]int{},
 		timing: history.Timing{
 			Leaderless: map[string][]history.Reachability{},
 			CrashLoss:  time.Second + healthPeriod + 2*rtt, // the interval of the clock entries, and the time to commit one

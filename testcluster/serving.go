@@ -115,7 +115,8 @@ func (a *servingMonitor) healthy(set uint) (healed time.Time, healthy bool) {
 	ids := a.names(set)
 	for i, id := range ids {
 		disabled, ended := a.nemesis.disabled(id)
-		if disabled || !a.c.machine(id).isVoter() || slices.ContainsFunc(ids[:i], func(other string) bool { return !a.c.net.Connected(id, other) }) {
+		if disabled || !a.c.machine(id).isVoter() ||
+			slices.ContainsFunc(ids[:i], func(other string) bool { return !a.c.net.Connected(id, other) }) {
 			return healed, false
 		}
 		if ended.After(healed) {

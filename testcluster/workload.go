@@ -70,7 +70,8 @@ func (w Workload) validate() error {
 		conflict = errors.New("testcluster: Workload.Idle cannot be combined with Workload.Locks, because renewals write to the log")
 	}
 	if w.Idle && w.HTTPWorkers > 0 {
-		conflict = errors.Join(conflict, errors.New("testcluster: Workload.Idle cannot be combined with Workload.HTTPWorkers, because their calls write to the log"))
+		conflict = errors.Join(conflict,
+			errors.New("testcluster: Workload.Idle cannot be combined with Workload.HTTPWorkers, because their calls write to the log"))
 	}
 	return errors.Join(conflict, within("Workload.HTTPWorkers", w.HTTPWorkers, 0, maxWorkers),
 		within("Workload.Locks", w.Locks, 0, 1<<20), within("Workload.LockTimeout", w.LockTimeout, sema.MinTimeout, sema.MaxTimeout),

@@ -62,7 +62,8 @@ func watchStandstill(name string, beats *atomic.Int64, done <-chan struct{}) {
 		now := beats.Load()
 		if now == before {
 			fmt.Fprintf(os.Stderr, "testcluster: %s: virtual time has not advanced for %v. The test is waiting while it holds a mutex, "+
-				"waiting for real I/O (a socket, a subprocess), or looping forever. Run `kill -QUIT %d` for a stack dump\n", name, standstill, os.Getpid())
+				"waiting for real I/O (a socket, a subprocess), or looping forever. Run `kill -QUIT %d` for a stack dump\n",
+				name, standstill, os.Getpid())
 		}
 		before = now
 	}

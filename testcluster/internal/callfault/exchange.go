@@ -28,7 +28,8 @@ type faultyExchange struct {
 }
 
 func newFaultyExchange(inner grpc.ClientStream, c *Injector, cc grpc.ClientConnInterface) *faultyExchange {
-	return &faultyExchange{ClientStream: inner, calls: c, client: semav1.NewSemaClient(cc), sending: make(chan struct{}, 1), open: map[uint64]*semav1.Call{}}
+	return &faultyExchange{ClientStream: inner, calls: c, client: semav1.NewSemaClient(cc),
+		sending: make(chan struct{}, 1), open: map[uint64]*semav1.Call{}}
 }
 
 // SendMsg implements [grpc.ClientStream].
@@ -158,7 +159,8 @@ func (e *faultyExchange) RecvMsg(m any) error {
 
 // drawCopy randomly decides whether to send a copy of a completed call, and returns the delay.
 func (e *faultyExchange) drawCopy(a *semav1.Answer) (delay time.Duration, yes bool) {
-	if wait := a.GetWait(); wait != nil && wait.GetInfo().GetStatus() != semav1.Status(sema.Acquired) || a.GetAcquire() != nil && isRejection(a.GetAcquire()) {
+	if wait := a.GetWait(); wait != nil && wait.GetInfo().GetStatus() != semav1.Status(sema.Acquired) ||
+		a.GetAcquire() != nil && isRejection(a.GetAcquire()) {
 		return 0, false
 	}
 	return e.calls.Draw(Duplicate)
@@ -166,7 +168,8 @@ func (e *faultyExchange) drawCopy(a *semav1.Answer) (delay time.Duration, yes bo
 
 // modifiedState reports whether a call with this response may have modified the state.
 func modifiedState(call *semav1.Call, a *semav1.Answer) bool {
-	return call.GetAcquire() != nil || call.GetTouch() != nil || call.GetRelease() != nil || a.GetWait().GetInfo().GetStatus() == semav1.Status(sema.Acquired)
+	return call.GetAcquire() != nil || call.GetTouch() != nil || call.GetRelease() != nil ||
+		a.GetWait().GetInfo().GetStatus() == semav1.Status(sema.Acquired)
 }
 
 // repeat sends a copy of a call outside the stream, and discards the response.

@@ -129,7 +129,8 @@ func (c *Injector) lostResponseError() error {
 }
 
 // Unary is a [grpc.UnaryClientInterceptor].
-func (c *Injector) Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+func (c *Injector) Unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn,
+	invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	if ctx.Value(copyKey{}) != nil || method == healthv1.Health_Check_FullMethodName { // faults apply only to the user's own calls
 		return invoke(ctx, method, req, reply, cc, opts...)
 	}
@@ -213,7 +214,8 @@ func (c *Injector) after(ctx context.Context, delay time.Duration, do func()) {
 }
 
 // Stream is a [grpc.StreamClientInterceptor].
-func (c *Injector) Stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c *Injector) Stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string,
+	open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	if ctx.Value(copyKey{}) != nil {
 		return open(ctx, desc, cc, method, opts...)
 	}

@@ -71,7 +71,8 @@ func concurrentIsolates(s *fixture) {
 	done := make(chan error, workers)
 	for i := range workers {
 		s.start(func() {
-			_, err := sema.Isolate(s.ctx, s.alice.Service, s.fullName("a"), fmt.Sprint("worker ", i), func(ctx context.Context, _ sema.Info) (int, error) {
+			owner := fmt.Sprint("worker ", i)
+			_, err := sema.Isolate(s.ctx, s.alice.Service, s.fullName("a"), owner, func(ctx context.Context, _ sema.Info) (int, error) {
 				if n := working.Add(1); n != 1 {
 					s.Errorf("%d workers ran concurrently", n)
 				}

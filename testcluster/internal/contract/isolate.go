@@ -30,7 +30,8 @@ var isolateChecks = []Check{
 	{"it releases when work panics", func(s *fixture) {
 		panicked := func() (value any) {
 			defer func() { value = recover() }()
-			_, _ = sema.Isolate(s.ctx, s.alice.Service, s.fullName("a"), "alice", func(context.Context, sema.Info) (int, error) { panic("of work") }, sema.IsolateOptions{})
+			_, _ = sema.Isolate(s.ctx, s.alice.Service, s.fullName("a"), "alice",
+				func(context.Context, sema.Info) (int, error) { panic("of work") }, sema.IsolateOptions{})
 			return nil
 		}()
 		if panicked != "of work" {
@@ -106,7 +107,8 @@ func (failingRenewals) Touch(context.Context, string) (sema.Info, error) {
 
 func isolateLost(s *fixture) {
 	var next hold
-	_, err := sema.Isolate(s.ctx, failingRenewals{s.alice.Service}, s.fullName("a"), "alice", func(ctx context.Context, h sema.Info) (int, error) {
+	svc := failingRenewals{s.alice.Service}
+	_, err := sema.Isolate(s.ctx, svc, s.fullName("a"), "alice", func(ctx context.Context, h sema.Info) (int, error) {
 		taken := make(chan hold, 1)
 		s.start(func() { taken <- s.bob.pollUntilAcquired("a") })
 		awaitLoss(s, ctx)

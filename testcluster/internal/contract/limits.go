@@ -44,7 +44,8 @@ var limitChecks = []Check{
 	{"timeouts outside the limits are rejected", func(s *fixture) {
 		for what, timeout := range map[string]time.Duration{
 			"none": 0, "a negative value": -time.Second, "a value just below the minimum": sema.MinTimeout - time.Nanosecond,
-			"a value just above the maximum": sema.MaxTimeout + time.Nanosecond, "the largest duration": 1<<63 - 1, "the smallest duration": -1 << 63,
+			"a value just above the maximum": sema.MaxTimeout + time.Nanosecond,
+			"the largest duration":           1<<63 - 1, "the smallest duration": -1 << 63,
 		} {
 			s.checkInvalidAcquire("timeout", what, s.fullName("a"), "alice", timeout)
 		}

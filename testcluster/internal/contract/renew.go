@@ -14,8 +14,10 @@ var touchChecks = []Check{
 		h := s.alice.mustAcquire("a", shortTTL)
 		s.sleep(shortTTL / 2)
 		touched := s.alice.mustRenew("a", h)
-		if moved := touched.ExpiresAt.Sub(h.ExpiresAt); moved < shortTTL/2-tolerance || touched.UpdatedAt.Sub(h.UpdatedAt) < shortTTL/2-tolerance {
-			s.Errorf("a renewal after %v moved the deadline by %v\nfrom %v\nto   %v", shortTTL/2, moved, formatInfo(h.Info), formatInfo(touched.Info))
+		moved := touched.ExpiresAt.Sub(h.ExpiresAt)
+		if moved < shortTTL/2-tolerance || touched.UpdatedAt.Sub(h.UpdatedAt) < shortTTL/2-tolerance {
+			s.Errorf("a renewal after %v moved the deadline by %v\nfrom %v\nto   %v",
+				shortTTL/2, moved, formatInfo(h.Info), formatInfo(touched.Info))
 		}
 		s.checkUnchanged("a", touched)
 		s.bob.mustReclaim("a", touched)

@@ -114,7 +114,8 @@ func fifoOrder(s *fixture) {
 		for _, later := range queue[i+1:] {
 			select {
 			case <-later.done:
-				s.Fatalf("%s is queued behind the holder %s, but its wait returned %v, error %v", later.owner, w.owner, formatInfo(later.h.Info), later.err)
+				s.Fatalf("%s is queued behind the holder %s, but its wait returned %v, error %v",
+					later.owner, w.owner, formatInfo(later.h.Info), later.err)
 			default:
 			}
 		}

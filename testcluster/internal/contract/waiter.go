@@ -72,7 +72,8 @@ func (w *waiter) mustFail(name string, want error) {
 	w.s.Helper()
 	await(w.s, w.owner+" to leave the queue of "+name, w.done)
 	if !errors.Is(w.err, want) || errors.Is(w.err, sema.ErrOutcomeUnknown) {
-		w.s.Errorf("%s: abandoned AcquireWait(%.40q) = %v, error %v; want %v with a known outcome", w.owner, name, formatInfo(w.h.Info), w.err, want)
+		w.s.Errorf("%s: abandoned AcquireWait(%.40q) = %v, error %v; want %v with a known outcome",
+			w.owner, name, formatInfo(w.h.Info), w.err, want)
 	}
 }
 

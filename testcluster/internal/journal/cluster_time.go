@@ -27,7 +27,8 @@ func (j *Journal) CheckClusterTime(log history.Journal) error {
 		clock = max(clock, e.Batch.Clock)
 		led := e.At - terms[term]
 		if passed := time.Duration(clock - base); float64(passed) > float64(led)*maxClockRate+float64(time.Millisecond) {
-			return fmt.Errorf("entry %d records %v of cluster time in term %d, but that term's leader was elected only %v before the entry was stored: "+
+			return fmt.Errorf("entry %d records %v of cluster time in term %d, "+
+				"but that term's leader was elected only %v before the entry was stored: "+
 				"time without a leader was counted against TTLs", e.Index, passed, term, led)
 		}
 	}

@@ -65,7 +65,8 @@ func (j *Journal) Record(node string, entries []*raft.Log) {
 		if !known {
 			j.entries[id] = storedEntry{e.Type, e.Data, time.Since(j.began), node}
 		} else if e.Type != first.kind || !bytes.Equal(e.Data, first.data) {
-			j.mismatches = append(j.mismatches, fmt.Sprintf("entry %d of term %d is a %s of %d bytes on %s, as stored at %s, and a %s of %d bytes on %s, as stored at %s",
+			j.mismatches = append(j.mismatches, fmt.Sprintf("entry %d of term %d is a %s of %d bytes on %s, as stored at %s, "+
+				"and a %s of %d bytes on %s, as stored at %s",
 				e.Index, e.Term, first.kind, len(first.data), first.on, first.at, e.Type, len(e.Data), node, time.Since(j.began)))
 		}
 		j.newest[node] = Newest{e.Term, j.began.Add(j.entries[id].at)}

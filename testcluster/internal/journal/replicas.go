@@ -71,7 +71,8 @@ func (j *Journal) CompareReplicas(log history.Journal, replicas map[string]*fsm.
 			return err
 		}
 		if !bytes.Equal(got.snapshot, want) {
-			return fmt.Errorf("the state of %s differs from a replay of the committed log: its snapshot has %d bytes, the replay's has %d", got.id, len(got.snapshot), len(want))
+			return fmt.Errorf("the state of %s differs from a replay of the committed log: its snapshot has %d bytes, the replay's has %d",
+				got.id, len(got.snapshot), len(want))
 		}
 	}
 	return nil

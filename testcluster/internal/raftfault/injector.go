@@ -92,7 +92,8 @@ func (h *Injector) maybeRepeat(send func()) {
 }
 
 // AppendEntries implements [raft.Transport].
-func (w faultyTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (w faultyTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress,
+	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if h := w.faults.snapshots.Load(); h != nil {
 		h.send(w, id, target, args)
 	}
@@ -102,7 +103,8 @@ func (w faultyTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 }
 
 // RequestVote implements [raft.Transport].
-func (w faultyTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (w faultyTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
+	args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	copied := *args // raft reuses args for the next request
 	w.faults.maybeRepeat(func() { _ = w.raftTransport.RequestVote(id, target, &copied, new(raft.RequestVoteResponse)) })
 	return w.raftTransport.RequestVote(id, target, args, resp)

@@ -45,7 +45,8 @@ func (w Config) Terms() []sema.Terms {
 	if w.Extreme {
 		return extremeTerms(timeout)
 	}
-	all := []sema.Terms{{Shared: true}, {Shared: true}, {Shared: true, Weight: 2}, {Permits: 2}, {Permits: 3}, {Permits: 3, Weight: 2}, {Permits: 8, Weight: 3},
+	all := []sema.Terms{{Shared: true}, {Shared: true}, {Shared: true, Weight: 2},
+		{Permits: 2}, {Permits: 3}, {Permits: 3, Weight: 2}, {Permits: 8, Weight: 3},
 		{AtLeast: timeout}, {Permits: 3, AtLeast: 2 * timeout}, {Shared: true, AtLeast: timeout / 2}}
 	return append(all, make([]sema.Terms, len(all))...)
 }

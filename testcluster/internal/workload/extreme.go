@@ -24,7 +24,8 @@ func Padded(text string, size int) string {
 // extremeTerms returns lock options at the limits of permits and weights.
 func extremeTerms(ttl time.Duration) []sema.Terms {
 	const limit = sema.MaxPermits
-	return []sema.Terms{{}, {Permits: limit}, {Permits: limit, Weight: limit}, {Permits: limit, Weight: limit - 1}, {Permits: limit, Weight: limit / 2},
+	return []sema.Terms{{}, {Permits: limit}, {Permits: limit, Weight: limit},
+		{Permits: limit, Weight: limit - 1}, {Permits: limit, Weight: limit / 2},
 		{Permits: limit, Weight: limit / 3, AtLeast: ttl}, {Shared: true}, {Shared: true, Weight: limit}}
 }
 
@@ -41,7 +42,8 @@ func AddHeavyLocks(cl *client.Client) error {
 	defer cancel()
 	svc := cl.WithTerms(sema.Terms{Permits: sema.MaxPermits, Weight: 8000})
 	for i := range heavyLocks {
-		if _, err := svc.Acquire(ctx, Padded(fmt.Sprint(heavyPrefix, i), sema.MaxNameBytes), Padded("heavy", sema.MaxOwnerBytes), sema.MaxTimeout); err != nil {
+		name := Padded(fmt.Sprint(heavyPrefix, i), sema.MaxNameBytes)
+		if _, err := svc.Acquire(ctx, name, Padded("heavy", sema.MaxOwnerBytes), sema.MaxTimeout); err != nil {
 			return fmt.Errorf("acquiring a heavy lock: %w", err)
 		}
 	}

@@ -175,7 +175,8 @@ func (w *Worker) lock(name string, timeout time.Duration) {
 	ctx, release := context.WithCancel(context.WithoutCancel(ctx)) // the handle must outlive the call's timeout
 	defer release()
 	defer context.AfterFunc(w.stop, release)()
-	opts := client.LockOptions{Owner: op.Owner, Timeout: timeout, Permits: op.Terms.Permits, Weight: op.Terms.Weight, Shared: op.Terms.Shared, AtLeast: op.Terms.AtLeast,
+	opts := client.LockOptions{Owner: op.Owner, Timeout: timeout,
+		Permits: op.Terms.Permits, Weight: op.Terms.Weight, Shared: op.Terms.Shared, AtLeast: op.Terms.AtLeast,
 		Wait: 15 * time.Second, WindDown: time.Duration(w.chance.IntN(2)) * timeout / 5,
 		Notify: func(p sema.Place) { call.Placed(p.Position) }}
 	acquire := w.client.Lock
