@@ -97,7 +97,7 @@ func (u *fakeUser) validate(name, owner string, timeout time.Duration) error {
 	case "names are not validated":
 		return sema.Validate("any", owner, timeout)
 	case "owners are not validated":
-		return sema.Validate(name, "anybody", timeout)
+		return sema.Validate(name, "any", timeout)
 	case "TTLs are not validated":
 		return sema.Validate(name, owner, time.Minute)
 	case "long names are rejected":
@@ -154,7 +154,7 @@ func (u *fakeUser) Touch(ctx context.Context, name string) (sema.Info, error) {
 	now := time.Now().UTC()
 	switch {
 	case u.flaw == "renewal acquires a free lock" && !held:
-		return u.grant(name, name, "nobody", time.Minute), nil
+		return u.grant(name, name, "unknown", time.Minute), nil
 	case u.flaw == "any client can renew" && held:
 	case u.flaw == "renewal never fails" && !mine:
 		return sema.Info{Status: sema.Acquired, Name: name, Token: u.tokens[name]}, nil
@@ -207,7 +207,7 @@ func (u *fakeUser) Get(ctx context.Context, name string) (sema.Info, error) {
 	h, held := u.holds[name]
 	switch {
 	case !held && u.flaw == "get reports a holder of a free lock":
-		return sema.Info{Status: sema.OwnedBySomeoneElse, Name: name, Owner: "nobody"}, nil
+		return sema.Info{Status: sema.OwnedBySomeoneElse, Name: name, Owner: "unknown"}, nil
 	case !held, u.flaw == "get hides expired locks" && time.Now().After(h.ExpiresAt):
 		return sema.Info{}, sema.ErrNotFound
 	case h.Token != u.tokens[name] && u.flaw != "get always reports ACQUIRED":

@@ -98,19 +98,19 @@ func (l flawedSession) pollAcquire(ctx context.Context, name, owner string, time
 
 // abandonCall returns when ctx is done, but leaves the call running.
 func abandonCall(ctx context.Context, wait func(context.Context) (sema.Info, error)) (sema.Info, error) {
-	type answer struct {
+	type result struct {
 		info sema.Info
 		err  error
 	}
-	answers := make(chan answer, 1)
+	results := make(chan result, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxExtraTime)
 		defer cancel()
 		info, err := wait(ctx)
-		answers <- answer{info, err}
+		results <- result{info, err}
 	}()
 	select {
-	case a := <-answers:
+	case a := <-results:
 		return a.info, a.err
 	case <-ctx.Done():
 		return sema.Info{}, ctx.Err()

@@ -41,7 +41,7 @@ func TestFaultsTakeEffectAndAreUndone(t *testing.T) {
 				if proof == "" {
 					t.Error("the fault had no effect")
 				}
-				answered := stop()
+				succeeded := stop()
 				for _, id := range c.IDs() {
 					if c.Node(id) == nil {
 						t.Errorf("%s is not running after Undo", id)
@@ -57,7 +57,7 @@ func TestFaultsTakeEffectAndAreUndone(t *testing.T) {
 				if after := injury.Proof(); after != proof {
 					t.Errorf("the proof changed after Undo, from %q to %q", proof, after)
 				}
-				t.Logf("%s; %d calls succeeded during the fault", proof, answered)
+				t.Logf("%s; %d calls succeeded during the fault", proof, succeeded)
 			})
 		})
 	}
@@ -77,7 +77,7 @@ func target(f testcluster.Fault, cl *testcluster.Client, node string) string {
 // that got a response.
 func load(t *testing.T, cl *testcluster.Client) (stop func() int64) {
 	t.Helper()
-	var answered atomic.Int64
+	var succeeded atomic.Int64
 	var wg sync.WaitGroup
 	over := make(chan struct{})
 	wg.Go(func() {
@@ -85,7 +85,7 @@ func load(t *testing.T, cl *testcluster.Client) (stop func() int64) {
 		for {
 			ctx, cancel := within(2 * time.Second)
 			if _, err := svc.Acquire(ctx, "busy", "load", sema.MinTimeout); err == nil {
-				answered.Add(1)
+				succeeded.Add(1)
 			}
 			_ = svc.Release(ctx, "busy") // may fail during the fault
 			cancel()
@@ -99,7 +99,7 @@ func load(t *testing.T, cl *testcluster.Client) (stop func() int64) {
 	return func() int64 {
 		close(over)
 		wg.Wait()
-		return answered.Load()
+		return succeeded.Load()
 	}
 }
 
