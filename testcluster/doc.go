@@ -4,8 +4,8 @@
 // A test cluster consists of real nodes from package cluster, with real Raft, the real client and
 // gRPC. Only the machines are simulated. They have an in-memory network with partitions, delays and
 // packet loss, clocks that drift, and in-memory disks that lose unsynced data in a power cut (or
-// real files, with [Options.OnDisk]). Inside a [testing/synctest] bubble, time is virtual too: an
-// hour of renewals, elections and partitions takes a second or two.
+// real files, with [Options.OnDisk]). Inside a [testing/synctest] bubble, time is virtual too:
+// five minutes of renewals, elections and partitions take a second or two.
 //
 // # Testing a critical section
 //
