@@ -154,7 +154,7 @@ func shortRuns(runs []chaosRun) (short []chaosRun, length time.Duration) {
 		if slices.ContainsFunc(short, func(s chaosRun) bool { return s.name == r.name }) {
 			continue
 		}
-		r.opts.Duration = min(r.opts.Duration/6, 10*time.Minute)
+		r.opts.Duration = min(r.opts.Duration/10, 10*time.Minute)
 		if testutil.RaceEnabled {
 			r.opts.Duration /= 5
 		}

@@ -15,18 +15,17 @@ import (
 	"github.com/semanode/sema/testcluster"
 )
 
-// exerciseOptions returns options under which holders are paused and lose their locks. Only the long
-// tier adds cluster faults, which need several nodes, whose messages dominate the cost of virtual
-// time. TestTransferKeepsTheTotal covers those in the default tier.
+// exerciseOptions returns options under which holders are paused and lose their locks. It omits
+// cluster faults, because they need several nodes, whose messages dominate the cost of virtual time.
+// The tests in example_test.go cover those.
 func exerciseOptions() testcluster.ExerciseOptions {
-	if testutil.LongEnabled() {
-		return testcluster.ExerciseOptions{Duration: 5 * time.Minute, Options: testcluster.Options{ElectionTimeout: 2 * time.Second}}
-	}
-	return withoutClusterFaults(4 * time.Minute)
+	return testcluster.ExerciseOptions{Duration: 4 * time.Minute, Faults: []testcluster.Fault{}, Options: testcluster.Options{Nodes: 1}}
 }
 
-func withoutClusterFaults(duration time.Duration) testcluster.ExerciseOptions {
-	return testcluster.ExerciseOptions{Duration: duration, Faults: []testcluster.Fault{}, Options: testcluster.Options{Nodes: 1}}
+func exerciseFor(duration time.Duration) testcluster.ExerciseOptions {
+	opts := exerciseOptions()
+	opts.Duration = duration
+	return opts
 }
 
 // ignoreContext simulates work that does not check its context.
@@ -98,10 +97,13 @@ func TestSectionWithContextAndTokenPasses(t *testing.T) {
 	})
 }
 
-// threeAtOnce returns options for a semaphore with three permits.
+// threeAtOnce returns options for a semaphore with three permits. The long tier adds cluster faults.
 func threeAtOnce() testcluster.ExerciseOptions {
 	opts := exerciseOptions()
 	opts.Duration, opts.Terms = 3*time.Minute, sema.Terms{Permits: 3}
+	if testutil.LongEnabled() {
+		opts.Faults, opts.Options = nil, testcluster.Options{ElectionTimeout: 2 * time.Second}
+	}
 	return opts
 }
 
@@ -155,7 +157,7 @@ func TestExerciseWithoutEffectsIsInconclusive(t *testing.T) {
 	testutil.Slow(t)
 	testutil.SkipRace(t)
 	t.Parallel()
-	report := testcluster.Examine(t, withoutClusterFaults(time.Minute), func(context.Context, *testcluster.Held) error { return nil })
+	report := testcluster.Examine(t, exerciseFor(time.Minute), func(context.Context, *testcluster.Held) error { return nil })
 	if report.OK() || len(report.Trouble) == 0 {
 		t.Fatal(report)
 	}
@@ -201,7 +203,7 @@ func TestSectionThatPanicsOrExitsIsReported(t *testing.T) {
 		{"exits its goroutine", func(context.Context, *testcluster.Held) error { runtime.Goexit(); return nil }, "return an error instead"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			report := testcluster.Examine(t, withoutClusterFaults(10*time.Second), c.section)
+			report := testcluster.Examine(t, exerciseFor(10*time.Second), c.section)
 			if len(report.Trouble) == 0 || !strings.Contains(report.Trouble[0].Error(), c.want) {
 				t.Fatalf("want %q, got %v", c.want, report)
 			}
@@ -213,7 +215,7 @@ func TestExerciseWithoutClusterFaultsStillPausesHolders(t *testing.T) {
 	testutil.Slow(t)
 	testutil.SkipRace(t)
 	t.Parallel()
-	report := testcluster.Examine(t, withoutClusterFaults(4*time.Minute), func(_ context.Context, lock *testcluster.Held) error {
+	report := testcluster.Examine(t, exerciseOptions(), func(_ context.Context, lock *testcluster.Held) error {
 		return lock.Do("write", func() error { return nil })
 	})
 	if report.Stalls == 0 || report.Lost == 0 {
