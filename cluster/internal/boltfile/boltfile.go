@@ -1,7 +1,7 @@
-// Package boltfile checks a bbolt file before bbolt opens it for writing. That is needed for two
-// reasons. bbolt then reads all pages in a goroutine of its own, and damage makes that panic, which
-// ends the process. And if the newer of its two meta pages is damaged, bbolt silently uses the
-// older one, without the last transaction.
+// Package boltfile checks a bbolt file before bbolt opens it for writing, for two reasons. On opening,
+// bbolt reads all pages in its own goroutine, where a panic on damaged data crashes the process. And if
+// the newer of its two meta pages is damaged, bbolt silently uses the older one, which loses the last
+// transaction.
 package boltfile
 
 import (

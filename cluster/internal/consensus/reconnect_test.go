@@ -48,7 +48,7 @@ func TestVoteOverBrokenConnections(t *testing.T) {
 	}
 	var asking sync.WaitGroup
 	var asked []raft.RPC
-	for range maxPool { // each uses a connection of its own, because none is answered yet
+	for range maxPool { // each request needs its own connection, because none has completed yet
 		asking.Go(func() {
 			if err := roundTrip(); err != nil {
 				t.Error(err)

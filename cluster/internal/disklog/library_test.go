@@ -144,9 +144,8 @@ func bitInEntry(t *testing.T) {
 	}
 }
 
-// twoPowerCuts loses data in two power cuts. The first tears a long append, of which the end
-// remains in the file behind later appends. The second tears an append that ends exactly where an
-// entry of that remainder begins.
+// twoPowerCuts tears two appends. The first is long, and its tail remains in the file after later
+// appends. The second ends exactly where an entry of that tail begins.
 func twoPowerCuts(t *testing.T) {
 	dir := t.TempDir()
 	w := openLibrary(t, dir, new(metadb.BoltMetaDB))

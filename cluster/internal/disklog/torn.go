@@ -6,23 +6,23 @@ import (
 	"hash/crc32"
 )
 
-// torn reports whether the data after the last complete append can be the remains of an append that
-// a crash interrupted, and that was therefore never acknowledged. If not, the file is damaged, and
-// the error says why.
+// torn reports whether the data after the last complete append could be a torn append: one that a crash
+// interrupted, and that was therefore never acknowledged. Any other data there is damage, which torn
+// returns as an error.
 //
-// An interrupted append is always the last one. Before it, the rest of the file was full of zeros.
-// So each sector of the append has either the new data or zeros, and the following holds:
+// A torn append is always the last one, and it overwrote only zeros. Each of its sectors therefore
+// contains either the new data or zeros, which implies:
 //
-//   - No complete append follows it. Otherwise it would have been synced before that one.
-//   - Each frame is either correct or zeros. So if one follows the frames, they lead to the end of
-//     the append or into a sector of zeros, and nowhere else.
-//   - If they lead to the end of the append, and its checksum does not match, then one of its
-//     sectors is zeros. No entry of Sema has 512 zeros in a row.
+//   - No complete append follows it, because it would have been synced before that one.
+//   - Each frame is either correct or zero. Following the frames leads to the end of the append or into
+//     a sector of zeros.
+//   - If the frames lead to the end of the append and its checksum does not match, one of its sectors
+//     is all zeros. No Sema entry contains 512 consecutive zeros.
 //
-// One kind of damage looks the same: the last append was synced, and one of its sectors was lost
-// later and now reads as zeros. (If that sector had the end of the append before it, both are lost.)
-// This is noticed only if the log had been closed, see [Log.Close]. If a crash can leave a sector
-// half written, an interrupted append may be reported as damage, which is the safe mistake.
+// One kind of damage looks the same: the last append was synced, but one of its sectors was later lost
+// and reads as zeros. (If the previous append ends in that sector, both are lost.) This is detected
+// only if the log was closed; see [Log.Close]. On a disk that can write half a sector, a torn append
+// may be reported as damage, which is the safe error.
 func (s *scan) torn() (bool, error) {
 	end := s.writtenUpTo()
 	if end == s.end {
