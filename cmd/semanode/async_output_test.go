@@ -12,7 +12,7 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// fullPipe returns a pipe that is full.
+// fullPipe returns a pipe whose buffer is full, so that writes block.
 func fullPipe(t testing.TB) (r, w *os.File) {
 	t.Helper()
 	r, w, err := os.Pipe()
@@ -20,7 +20,7 @@ func fullPipe(t testing.TB) (r, w *os.File) {
 	t.Cleanup(func() { r.Close(); w.Close() })
 	raw, err := w.SyscallConn()
 	must(t, err)
-	must(t, raw.Control(func(fd uintptr) { // not in blocking mode yet
+	must(t, raw.Control(func(fd uintptr) { // the pipe is still nonblocking
 		for some := make([]byte, 4096); err == nil; {
 			_, err = syscall.Write(int(fd), some)
 		}
@@ -31,8 +31,8 @@ func fullPipe(t testing.TB) (r, w *os.File) {
 	return r, w
 }
 
-// Somebody has a node's stdout and stderr open and reads neither. The node serves, and stops when
-// it is told to. If the output is read at the end, it is complete.
+// A node serves requests and stops on SIGTERM although its stdout and stderr are blocked. If the reader
+// catches up before the node exits, no output is lost.
 func TestServeWithUnreadOutput(t *testing.T) {
 	t.Parallel()
 	for name, read := range map[string]bool{"never": false, "late": true} {
@@ -50,7 +50,7 @@ func TestServeWithUnreadOutput(t *testing.T) {
 			if read {
 				w.Close()
 				go func() {
-					all, _ := io.ReadAll(r) // missing text fails the test below
+					all, _ := io.ReadAll(r) // incomplete output fails the check below
 					text <- string(all)
 				}()
 			}

@@ -17,7 +17,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// benchFields are the first fields of a result, in this order, and allBenchFields all of them.
+// benchFields are the leading fields of a JSON result, in order. allBenchFields adds the rest.
 var (
 	benchFields    = []string{"cyclesPerSecond", "p50Ms", "p99Ms", "maxMs", "errors", "workers", "mode"}
 	allBenchFields = append(slices.Clone(benchFields), "rate", "seconds", "cycles", "samples", "unfinished", "unfinishedOldestMs", "errorTexts", "clients")
@@ -45,8 +45,7 @@ func parseBenchResult(t testing.TB, stdout string) benchJSON {
 	return result
 }
 
-// Every mode runs against a node, with output for scripts and for people, all at the
-// same time. The speed does not matter here.
+// Every mode produces a result, in JSON and as text, and leaves no locks behind. Speed is not checked.
 func TestBench(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 500*time.Millisecond, 3*time.Second, func(t testing.TB, duration time.Duration) {
@@ -91,8 +90,8 @@ func TestBench(t *testing.T) {
 	})
 }
 
-// The cluster dies during the load. What could not be released is reported together with the
-// result.
+// If the cluster fails during a run, bench reports the locks that it could not release together with
+// the result.
 func TestBenchWhileTheClusterDies(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 500*time.Millisecond, 4*time.Second, func(t testing.TB, timeout time.Duration) {

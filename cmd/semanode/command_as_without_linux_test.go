@@ -10,16 +10,16 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// ask is a command that reads an answer from the terminal, wherever its own input and output go.
+// ask is a command that reads a line from the terminal, even if its stdin and stdout are redirected.
 const ask = `sh -c 'echo ask >/dev/tty; read a </dev/tty; echo got $a; exit 9'`
 
-// A shell script shows the same on a terminal and ends in the same way, with and without semanode
-// lock ("@") in front of its commands.
+// A shell script prints the same to a terminal and exits in the same way, whether or not its commands
+// run under a lock. "@" marks where the runner is inserted.
 func TestTerminalLooksAsWithoutLock(t *testing.T) {
 	t.Parallel()
 	for i, tc := range []struct {
 		name, script string
-		keys         []string // each is typed when the line before it has appeared
+		keys         []string // pairs of a line to wait for and the keys to type then
 	}{
 		{"in the foreground", `@sh -c 'echo ask; read a; echo got $a; exit 9'; echo code $?`, []string{"ask", "one\n"}},
 		{"a password", `@sh -c 'stty -echo; echo ask; read a; stty echo; echo got $a'; echo code $?`, []string{"ask", "one\n"}},
@@ -89,7 +89,7 @@ func TestCommandInherits(t *testing.T) {
 			run := func(runner string) string {
 				cmd := exec.Command("bash", "-c", tc.before+"; "+runner+"sh -c '"+tc.look+"'")
 				cmd.Env = append(os.Environ(), "RUN="+os.Args[0], endpointsEnv+"="+l.endpoints)
-				theirs, ours := pipe(t) // processes of the tests end when their stdin is closed
+				theirs, ours := pipe(t) // child processes exit when their stdin is closed
 				defer ours.Close()
 				cmd.Stdin = theirs
 				out, err := cmd.CombinedOutput()

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// If the runner is killed, so is its command, but not what the command has started.
+// If the runner is killed, the kernel kills its command too. That does not extend to the command's
+// children.
 func TestCommandDiesWithItsRunner(t *testing.T) {
 	t.Parallel()
 	r := startRunner(t, long, "trap '' TERM HUP; echo pid $$; echo ready; exec sleep 100")
@@ -22,8 +23,8 @@ func TestCommandDiesWithItsRunner(t *testing.T) {
 	})
 }
 
-// Processes that the command leaves behind become children of the runner. So the runner notices
-// their end even where the system's first process does not wait for orphans.
+// Orphaned descendants of the command become children of the runner, so the runner sees them exit even
+// if PID 1 does not reap orphans.
 func TestOrphansAreAdopted(t *testing.T) {
 	t.Parallel()
 	r := startRunner(t, long, "(sleep 100 & echo pid $!); echo ready; read line")
@@ -34,8 +35,8 @@ func TestOrphansAreAdopted(t *testing.T) {
 	r.want(1, "ready\n", outcome{code: 1}, leftLine)
 }
 
-// A process group that cannot be ended does not keep the runner for ever, and is reported. Here a
-// process of the group is a zombie: its parent, which has left the group, does not wait for it.
+// The runner reports a process group that survives SIGKILL instead of waiting forever. Here the
+// survivor is a zombie whose parent has left the group and never reaps it.
 func TestProcessGroupThatCannotBeKilled(t *testing.T) {
 	needPrograms(t, "setsid")
 	t.Parallel()

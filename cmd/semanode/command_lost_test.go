@@ -16,16 +16,16 @@ import (
 	"github.com/semanode/sema/client"
 )
 
-// The cluster dies while commands run under holds. Each command continues until its hold is lost,
-// and then learns that.
+// If the cluster fails, each command keeps running until its lock expires.
 func TestLockOutlivesTheCluster(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 1500*time.Millisecond, 8*time.Second, func(t testing.TB, ttl time.Duration) {
 		l := startLocks(t)
-		// A hold that cannot be released does not change the command's exit code.
+		// A failed release does not change the command's exit code.
 		unreleased := l.lock("unreleased", []string{"--timeout", ttl.String(), "--wind-down", "100ms"}, waitForFile+"exit 4")
-		// A command ended while its runner was stopped, so nobody knows when. If the hold has ended by
-		// then, it counts as lost, whether or not the cluster answers.
+		// This command exits while semanode is suspended, so the time of its exit is unknown. If the
+		// lock has expired when semanode resumes, it counts as lost, even if the cluster is
+		// unreachable.
 		stopped := l.lock("stopped", []string{"--timeout", ttl.String()}, "echo pid $$; "+waitForFile+"exit 4")
 		unreleased.waitForStdout("ready\n")
 		stopped.waitForStdout("ready\n")
@@ -40,9 +40,9 @@ func TestLockOutlivesTheCluster(t *testing.T) {
 	})
 }
 
-// The main promise: the command is gone before anybody else can hold. The runner is cut off from a
-// working cluster, somebody waits in line, and the command and its children keep writing to a file
-// and ignore signals.
+// A command has stopped before the next client acquires its lock. The holder is partitioned from a
+// healthy cluster while another client waits. The command and its children ignore SIGTERM and keep
+// writing to a file.
 func TestLockPassesAfterTheCommandIsGone(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, ttl time.Duration) {
@@ -57,7 +57,7 @@ func TestLockPassesAfterTheCommandIsGone(t *testing.T) {
 		wire.cut()
 		type grant struct {
 			hold    sema.Info
-			written os.FileInfo // the file when the next one holds
+			written os.FileInfo // the state of the file when the next client acquires the lock
 			err     error
 		}
 		passed := make(chan grant, 1)
@@ -88,7 +88,7 @@ func TestLockPassesAfterTheCommandIsGone(t *testing.T) {
 	})
 }
 
-// cuttableListener forwards connections to a node, and can be cut.
+// cuttableListener is a TCP proxy for a node that can simulate a partition.
 type cuttableListener struct {
 	net.Listener
 	mu    sync.Mutex

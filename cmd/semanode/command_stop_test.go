@@ -12,14 +12,14 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/child"
 )
 
-// tree returns a script that starts a child and a grandchild. All three set these traps, print
-// their process id and run for ever.
+// tree returns a script that starts a child and a grandchild. All three set the traps, print their PID
+// and loop forever.
 func tree(traps string) string {
 	each := traps + `; echo pid $(exec sh -c 'echo $PPID')`
 	return fmt.Sprintf("((%[1]s; %[2]s) & %[1]s; %[2]s) & %[1]s; %[2]s", each, forEver(":"))
 }
 
-// waitForTree waits until all three processes of a tree run.
+// waitForTree waits until all three processes of a tree are running.
 func (r *runner) waitForTree() {
 	r.t.Helper()
 	eventually(r.t, "a command, its child and its grandchild are ready", func() bool {
@@ -27,7 +27,7 @@ func (r *runner) waitForTree() {
 	})
 }
 
-// A command whose hold is lost gets SIGTERM, and may end in its own way.
+// When the lock is lost, the command receives SIGTERM and can clean up and choose its exit code.
 func TestStopObeyed(t *testing.T) {
 	t.Parallel()
 	r := startRunner(t, long, forEver("trap 'echo tidied; exit 5' TERM"))
@@ -36,8 +36,8 @@ func TestStopObeyed(t *testing.T) {
 	r.want(5, "ready\ntidied\n", outcome{code: 5, lost: true}, lostLine)
 }
 
-// Processes that ignore the signal are killed a quarter of the wind-down before the deadline, with
-// all their children. So all are gone before anybody else can hold.
+// Processes that ignore SIGTERM are killed, with their children, a quarter of the wind-down before the
+// deadline. They are therefore gone before another client can acquire the lock.
 func TestStopKills(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, windDown time.Duration) {
@@ -53,8 +53,7 @@ func TestStopKills(t *testing.T) {
 	})
 }
 
-// After a hold was ended by force, its deadline means nothing. The wind-down begins when the loss
-// is noticed.
+// After a force-release, the deadline is meaningless. The wind-down starts when the loss is detected.
 func TestStopKillsLongBeforeTheDeadline(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 400*time.Millisecond, 8*time.Second, func(t testing.TB, windDown time.Duration) {
@@ -75,7 +74,7 @@ func TestKillAt(t *testing.T) {
 		time.Hour:        9 * time.Second,
 		12 * time.Second: 9 * time.Second,
 		6 * time.Second:  3 * time.Second,
-		2 * time.Second:  -time.Second, // at once
+		2 * time.Second:  -time.Second, // immediately
 	} {
 		if got := c.KillAt(began, began.Add(left)).Sub(began); got != want {
 			t.Errorf("with %v to the deadline it is killed after %v, want %v", left, got, want)
@@ -83,7 +82,7 @@ func TestKillAt(t *testing.T) {
 	}
 }
 
-// Children that ignore the signal are killed, even if their parent has obeyed.
+// Children that ignore SIGTERM are killed even if their parent exits.
 func TestStopKillsLeftoverProcesses(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 1200*time.Millisecond, 16*time.Second, func(t testing.TB, windDown time.Duration) {
@@ -94,7 +93,7 @@ func TestStopKillsLeftoverProcesses(t *testing.T) {
 	})
 }
 
-// If the loss is noticed too late, the command is killed without a signal first.
+// If the loss is detected too late for a wind-down, the command is killed without SIGTERM.
 func TestStopTooLate(t *testing.T) {
 	t.Parallel()
 	for name, left := range map[string]string{"after the deadline": "-1s", "in the last quarter": "14m"} {
@@ -108,7 +107,7 @@ func TestStopTooLate(t *testing.T) {
 	}
 }
 
-// A suspended command is resumed to get the signal, and is killed like others if it ignores it.
+// A suspended command is resumed so that it receives SIGTERM, and is killed if it ignores it.
 func TestStopOfASuspendedCommand(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -132,8 +131,8 @@ func TestStopOfASuspendedCommand(t *testing.T) {
 	}
 }
 
-// Processes that the command leaves in its group still work under the hold. They are stopped before
-// the hold is released. The exit code is the command's.
+// Processes that remain in the command's group still work under the lock, so they are stopped before
+// the release. The exit code is the command's.
 func TestStopOfLeftoverProcesses(t *testing.T) {
 	t.Parallel()
 	check := func(t testing.TB, traps, times, want string) {
@@ -154,15 +153,15 @@ func TestStopOfLeftoverProcesses(t *testing.T) {
 	})
 }
 
-// Leftover processes that end soon are not stopped.
+// Leftover processes that exit within the grace period receive no signal.
 func TestLeftoverProcessesMayEnd(t *testing.T) {
 	t.Parallel()
 	r := startRunner(t, long, "(trap 'echo told' TERM; sleep 0.1; echo flushed) & exit 0")
 	r.want(0, "flushed\n", outcome{})
 }
 
-// If the hold is lost while leftover processes are being stopped, it counts as lost: work was still
-// going on.
+// If the lock expires while leftover processes are being stopped, it counts as lost, because they were
+// still working.
 func TestLossWhileStoppingLeftovers(t *testing.T) {
 	t.Parallel()
 	r := startRunner(t, "1h,-1s", "("+tree("trap 'echo told' TERM")+") & read line; exit 0")
@@ -173,7 +172,7 @@ func TestLossWhileStoppingLeftovers(t *testing.T) {
 	r.want(0, "ready\nready\nready\ntold\ntold\ntold\n", outcome{lost: true}, leftLine, lostLine)
 }
 
-// The command is stopped even if nobody reads the runner's output.
+// The command is stopped even if the reader of the runner's stderr has exited.
 func TestStopWithUnreadOutput(t *testing.T) {
 	t.Parallel()
 	stderr, theirs := pipe(t)

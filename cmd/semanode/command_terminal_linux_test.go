@@ -23,12 +23,11 @@ const (
 	ctrlZ = "\x1a"
 )
 
-// session is a shell script with its own terminal. "$RUN" in it runs a command as semanode lock
-// does.
+// session is a shell script on its own pseudo-terminal. In the script, "$RUN" starts a runner.
 type session struct {
 	*runner
 	keyboard *os.File
-	read     sync.WaitGroup // until all output was read
+	read     sync.WaitGroup // done when all output has been read
 }
 
 func startSession(t testing.TB, times string, line ...string) *session {
@@ -93,8 +92,8 @@ func (s *session) shows(line string) {
 	eventually(s.t, "the screen shows "+line, func() bool { return strings.Contains("\n"+s.stdout.String(), "\n"+line+"\r\n") })
 }
 
-// The command has the terminal: it reads the input, and Ctrl-C reaches it. Afterwards the terminal
-// belongs to the caller again.
+// The command is in the foreground: it reads input and receives Ctrl-C. Afterwards, the caller gets the
+// terminal back.
 func TestTerminal(t *testing.T) {
 	t.Parallel()
 	s := startSession(t, long, "sh", "-c", `trap : INT; "$RUN" sh -c 'read stat </proc/$$/stat; set -- $stat; test $5 = $8 && echo in front; read a; echo got $a; trap "echo interrupted" INT; echo set; read b; exit 9'
@@ -112,7 +111,7 @@ func TestTerminal(t *testing.T) {
 	}
 }
 
-// A program that cannot be started had been given the terminal already. The caller gets it back.
+// The terminal is handed over before exec. If exec fails, the caller gets it back.
 func TestTerminalAfterNoStart(t *testing.T) {
 	t.Parallel()
 	script := filepath.Join(t.TempDir(), "script")
@@ -137,8 +136,8 @@ func TestTerminalSuspend(t *testing.T) {
 	s.shows("code 9")
 }
 
-// Ctrl-Z also suspends processes of the group that ignore it. The runner is suspended, too, and
-// could not stop them when the hold ends.
+// Ctrl-Z also suspends processes of the group that ignore SIGTSTP, because the suspended runner could
+// not stop them when the lock expires.
 func TestTerminalSuspendStopsTheWholeGroup(t *testing.T) {
 	t.Parallel()
 	s := startSession(t, long, "bash", "-c", `set -m; "$RUN" sh -c '(trap "" TSTP; echo pid $(exec sh -c "echo \$PPID") ok; while :; do sleep 0.02; done) & echo ready; read a; exit 9'; echo suspended; read b; fg; echo code $?`)
@@ -152,8 +151,8 @@ func TestTerminalSuspendStopsTheWholeGroup(t *testing.T) {
 	s.shows("suspended")
 	eventually(t, "the one that does not heed Ctrl-Z is stopped", func() bool {
 		stat, err := os.ReadFile("/proc/" + said[1] + "/stat")
-		// D: the shell was just starting a sleep by vfork, and waits for it, while that is
-		// suspended.
+		// State D: the shell is in vfork, waiting for a sleep process that was suspended before its
+		// exec.
 		return err == nil && (strings.Contains(string(stat), ") T ") || strings.Contains(string(stat), ") D "))
 	})
 	s.types("go on\n")
@@ -162,7 +161,7 @@ func TestTerminalSuspendStopsTheWholeGroup(t *testing.T) {
 	s.shows("code 9")
 }
 
-// A command that was suspended until its hold had ended is never resumed.
+// A command whose lock expired while it was suspended is never resumed.
 func TestTerminalSuspendTooLong(t *testing.T) {
 	t.Parallel()
 	s := startSession(t, "1s,1s,-1s", "bash", "-c", `set -m; "$RUN" sh -c 'trap "echo told" TERM; echo ready; read a; echo went on'; echo suspended; read b; fg; echo code $?`)
@@ -190,8 +189,8 @@ func TestTerminalWithoutJobs(t *testing.T) {
 	}
 }
 
-// The shell resumes all processes of a group together. A command in a shared group must not
-// continue if its hold has ended, so it is killed in time, without anybody at the keyboard.
+// The shell resumes a whole process group at once. A suspended command that shares its group is
+// therefore killed before its lock expires, without any user input.
 func TestTerminalSuspendedUntilTheHoldEnds(t *testing.T) {
 	needTerminal(t, "bash")
 	t.Parallel()
@@ -207,8 +206,8 @@ func TestTerminalSuspendedUntilTheHoldEnds(t *testing.T) {
 	})
 }
 
-// If the command shares its group with others and its hold is lost, all processes of the command
-// are stopped, whatever their parent is by then, and no others.
+// If the command shares its process group and loses its lock, all of its descendants are stopped,
+// including orphans, but no other process of the group is.
 func TestTerminalStopInASharedGroup(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct{ traps, times string }{
@@ -231,7 +230,7 @@ func TestTerminalStopInASharedGroup(t *testing.T) {
 	}
 }
 
-// Ctrl-C during the wait in line also ends the shell's loop around the command.
+// Ctrl-C while waiting in the queue also ends the shell loop around the command.
 func TestTerminalInterruptedInLine(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
@@ -246,7 +245,7 @@ func TestTerminalInterruptedInLine(t *testing.T) {
 	}
 }
 
-// In a pipeline the terminal stays with the caller until the command asks for it.
+// In a pipeline, the terminal stays with the caller until the command reads from it.
 func TestTerminalOnDemand(t *testing.T) {
 	t.Parallel()
 	s := startSession(t, long, "bash", "-c", `set -m; "$RUN" sh -c 'echo ready; read a </dev/tty; echo got $a; exit 9' | cat; echo code ${PIPESTATUS[0]}`)

@@ -26,9 +26,10 @@ import (
 	cliout "github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
-// asRunner is a variable that makes the test binary run its arguments as semanode lock runs a
-// command. The hold is lost when file 3 is closed. The value has the wind-down, the time until the
-// deadline at the loss and, if it matters, the time before.
+// asRunner is an environment variable that turns the test binary into a runner: it runs its arguments
+// as semanode lock does, but under a [fakeLease] instead of a real lock. The value is a list of
+// durations: the wind-down, the time left until the deadline when the lock is lost, and optionally the
+// time left at the start.
 const asRunner = "SEMA_TEST_RUNNER"
 
 func init() {
@@ -80,7 +81,7 @@ func mustParse(text string) time.Duration {
 	return d
 }
 
-// fakeLease is lost when the other end of file 3 is closed.
+// fakeLease is lost when the test closes the pipe at file descriptor 3.
 type fakeLease struct {
 	ctx      context.Context
 	mu       sync.Mutex
@@ -109,14 +110,14 @@ func (f *fakeLease) Deadline() time.Time {
 	return f.deadline
 }
 
-// runner is a running process that runs a shell script as a command.
+// runner is a process that supervises a command. See [asRunner].
 type runner struct {
 	*process
 	stdin *os.File // the script's standard input
 	hold  *os.File
 }
 
-// startRunner starts a runner with a script, whose $1 is a directory of the test.
+// startRunner starts a runner for a shell script. The script's $1 is a temporary directory.
 func startRunner(t testing.TB, times, script string) *runner {
 	t.Helper()
 	return startRunnerOf(t, times, "sh", "-c", script, "sh", t.TempDir())
@@ -151,7 +152,7 @@ func startRunnerWith(t testing.TB, stderr *os.File, times string, args ...string
 // begin starts the process. It is killed at the end of the test.
 func (r *runner) begin() {
 	r.t.Helper()
-	r.cmd.WaitDelay = patience // leftover processes keep its stdout open
+	r.cmd.WaitDelay = patience // leftover processes may keep stdout open
 	if err := r.cmd.Start(); err != nil {
 		r.t.Fatal(err)
 	}
@@ -160,7 +161,7 @@ func (r *runner) begin() {
 		_ = r.cmd.Wait()
 	}()
 	r.t.Cleanup(func() {
-		r.hold.Close() // also ends a command that still runs
+		r.hold.Close() // also stops a command that is still running
 		r.end()
 	})
 }
@@ -175,7 +176,7 @@ func pipe(t testing.TB) (theirs, ours *os.File) {
 	return theirs, ours
 }
 
-// endLease makes the hold lost, and returns the time of that.
+// endLease makes the runner lose its lock, and returns the time of the loss.
 func (r *runner) endLease() time.Time {
 	r.t.Helper()
 	now := time.Now()
@@ -185,8 +186,8 @@ func (r *runner) endLease() time.Time {
 	return now
 }
 
-// want checks the end of the runner, and that none of the processes which printed their id ("pid
-// N") is left.
+// want waits for the runner to exit and checks its exit code, output, outcome and messages. It also
+// calls wantGone.
 func (r *runner) want(code int, stdout string, end outcome, said ...string) {
 	r.t.Helper()
 	got := r.result()
@@ -203,7 +204,7 @@ func (r *runner) want(code int, stdout string, end outcome, said ...string) {
 	r.wantGone()
 }
 
-// wantGone checks that none of the processes which printed their id is left.
+// wantGone checks that every process that printed "pid N" has exited.
 func (r *runner) wantGone() {
 	r.t.Helper()
 	for _, pid := range pids(r.stdout.String()) {
@@ -213,7 +214,7 @@ func (r *runner) wantGone() {
 	}
 }
 
-// pids returns the process ids in the output.
+// pids returns the PIDs from the "pid N" lines of stdout.
 func pids(stdout string) (all []int) {
 	for line := range strings.Lines(stdout) {
 		if text, ok := strings.CutPrefix(strings.TrimSpace(line), "pid "); ok {
@@ -225,7 +226,7 @@ func pids(stdout string) (all []int) {
 	return all
 }
 
-// withoutPids returns the output without the process ids.
+// withoutPids removes the "pid N" lines from stdout.
 func withoutPids(stdout string) string {
 	var b strings.Builder
 	for line := range strings.Lines(stdout) {
@@ -269,7 +270,7 @@ func TestCommandExitCode(t *testing.T) {
 	startRunner(t, long, "kill -KILL $$").want(137, "", outcome{code: 137}, "command terminated by signal 9 (killed)") // as a shell would report it
 }
 
-// If the program is missing or cannot be executed, the exit codes are those of a shell.
+// A program that is missing or not executable results in the same exit code as in a shell.
 func TestCommandNotStarted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -305,7 +306,7 @@ func TestCommandNotStarted(t *testing.T) {
 	}
 }
 
-// The command uses the same files as its runner, without a pipe in between.
+// The command inherits the runner's standard files directly, not through pipes.
 func TestCommandFiles(t *testing.T) {
 	t.Parallel()
 	r := startRunner(t, long, "cat; echo to stderr >&2; exit 3")
@@ -319,8 +320,8 @@ func TestCommandFiles(t *testing.T) {
 	}
 }
 
-// Signals are passed on to the whole group, however often they come. The runner does not end before
-// the command.
+// Every signal is forwarded to the whole process group, and the runner does not exit before the
+// command.
 func TestCommandSignals(t *testing.T) {
 	t.Parallel()
 	for name, sig := range map[string]syscall.Signal{"INT": syscall.SIGINT, "TERM": syscall.SIGTERM, "HUP": syscall.SIGHUP,
@@ -352,8 +353,8 @@ func TestCommandSignals(t *testing.T) {
 	})
 }
 
-// forEver returns a script that sets traps, prints "ready" and never ends. It sleeps in short
-// steps, because a shell runs its traps only between commands.
+// forEver returns a script that sets traps, prints "ready" and loops forever. It sleeps in short steps
+// because a shell runs traps only between commands.
 func forEver(traps string) string {
 	return traps + "; echo ready; while :; do sleep 0.05; done"
 }

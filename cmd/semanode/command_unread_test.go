@@ -33,8 +33,7 @@ func fullPipeWriter(t testing.TB) (theirs *os.File) {
 	return theirs
 }
 
-// A command that ignores SIGTERM is killed in time, even if nobody reads the runner's messages
-// about it.
+// A command that ignores SIGTERM is killed in time even if the runner's stderr is blocked.
 func TestCommandIsStoppedWithUnreadOutput(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, windDown time.Duration) {
@@ -55,7 +54,7 @@ func TestCommandIsStoppedWithUnreadOutput(t *testing.T) {
 	})
 }
 
-// A command starts when its hold is granted, even if nobody reads the messages about the wait.
+// A command starts when the lock is granted, even if the progress messages are blocked.
 func TestCommandStartsWithUnreadOutput(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
@@ -78,7 +77,7 @@ func TestCommandStartsWithUnreadOutput(t *testing.T) {
 	eventually(t, "the command has started", func() bool { _, err := os.Stat(file); return err == nil })
 }
 
-// Background processes of a shell script ignore Ctrl-C. So does a command under a lock there.
+// Background processes of a shell script ignore SIGINT. That also holds for a command under a lock.
 func TestIgnoredInterruptStaysIgnored(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)

@@ -42,8 +42,8 @@ func (s shell) run(args ...string) result {
 	return semanode(s.t, append(args, "--endpoints", s.endpoints)...)
 }
 
-// json runs a command with --output json and returns its exit code and its answer, which must be
-// one object on one line.
+// json runs a command with --output json. It returns the exit code and the output, which must be one
+// object on one line.
 func (s shell) json(args ...string) (int, map[string]any) {
 	s.t.Helper()
 	r := s.run(append(args, "--output", "json")...)
@@ -54,8 +54,8 @@ func (s shell) json(args ...string) (int, map[string]any) {
 	return r.code, answer
 }
 
-// want checks the fields of a command's answer; a *regexp.Regexp must match the text. The answer
-// must have exactly these fields.
+// want runs a command and checks its exit code and JSON output, which must have exactly the given
+// fields. A *regexp.Regexp value matches a string field.
 func (s shell) want(code int, answer map[string]any, args ...string) map[string]any {
 	s.t.Helper()
 	gotCode, got := s.json(args...)
@@ -86,7 +86,8 @@ var (
 	anyTime  = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z$`)
 )
 
-// holdAnswer returns the answer that describes a hold. Only the caller's own hold has the field "token".
+// holdAnswer returns the expected JSON fields of a lock. The token is in "token" if the caller holds
+// the lock, and in "holderToken" otherwise.
 func holdAnswer(status sema.Status, name, owner, timeout string, token any) map[string]any {
 	whose := "holderToken"
 	if status == sema.Acquired {
@@ -100,7 +101,7 @@ func refusalOf(name, text string) map[string]any {
 	return map[string]any{"name": name, "error": regexp.MustCompile(regexp.QuoteMeta(text))}
 }
 
-// The commands against a cluster of three, with output for people and for scripts.
+// The client commands work against a three-node cluster, with text and JSON output.
 func TestCommands(t *testing.T) {
 	t.Parallel()
 	_, endpoints := startDev(t)
@@ -125,7 +126,7 @@ func TestCommands(t *testing.T) {
 func testHold(t *testing.T, sh shell) {
 	mine := sh.want(exitDone, holdAnswer(sema.Acquired, "a", "alice", "1m0s", anyToken), "acquire", "a", "--owner", "alice", "--timeout", "1m")
 	token := mine["token"].(string)
-	for _, owner := range []string{"bob", "alice"} { // another run with the same owner is somebody else
+	for _, owner := range []string{"bob", "alice"} { // a second process is another client, even with the same owner
 		sh.want(exitOtherwise, holdAnswer(sema.OwnedBySomeoneElse, "a", "alice", "1m0s", token), "acquire", "a", "--owner", owner)
 	}
 	sh.want(exitDone, holdAnswer(sema.OwnedBySomeoneElse, "a", "alice", "1m0s", token), "get", "a")
@@ -167,7 +168,7 @@ func testOverdue(t *testing.T, sh shell) {
 	if ended["status"] != sema.ForcedReleased.String() || ended["owner"] != "alice" || ended["holderToken"] != gone["token"] {
 		t.Errorf("the acquire after %v answers %v", gone, ended)
 	}
-	sh.want(exitOtherwise, refusalOf("o", "is not held"), "get", "o") // it is free, so bob does not hold it
+	sh.want(exitOtherwise, refusalOf("o", "is not held"), "get", "o") // the acquire only reclaimed the lock
 	sh.want(exitDone, holdAnswer(sema.Acquired, "o", "bob", "30s", anyToken), "acquire", "o", "--owner", "bob")
 }
 
@@ -287,7 +288,7 @@ func testList(t *testing.T, sh shell) {
 	})
 }
 
-// With --wait, acquire waits in line. Other commands show who waits.
+// With --wait, acquire joins the queue, and get and list show the waiters.
 func testInLine(t *testing.T, sh shell) {
 	_, first := sh.json("acquire", "line/q", "--owner", "alice")
 	tryFastFirst(t, 300*time.Millisecond, 4*time.Second, func(t testing.TB, wait time.Duration) {
@@ -330,8 +331,7 @@ func testInLine(t *testing.T, sh shell) {
 	expectContains(t, sh.run("get", "line/q", "--line", "1001").mustFail(t, exitUsage), "line", "1001")
 }
 
-// refusedWait returns the answer of a wait that was not granted, for the hold that another answer
-// describes.
+// refusedWait returns the expected JSON fields of a wait that timed out behind the given lock.
 func refusedWait(held map[string]any, waiting float64) map[string]any {
 	answer := holdAnswer(sema.OwnedBySomeoneElse, held["name"].(string), held["owner"].(string), held["timeout"].(string), held["token"])
 	answer["waiting"] = waiting
@@ -383,16 +383,16 @@ func testEndpoints(t *testing.T, sh shell) {
 	expectTimeout(t, []string{"acquire", "a", "--endpoints", dead}, "no leader", dead)
 }
 
-// Ctrl-C ends a waiting command at once.
+// Ctrl-C ends a command that is waiting for a response.
 func TestInterruptedCommand(t *testing.T) {
 	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never answers
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never responds
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer silent.Close()
 	p := start(t, "get", "a", "--endpoints", silent.Addr().String(), "--rpc-timeout", "1h")
-	conn, err := silent.Accept() // the command is waiting from here on
+	conn, err := silent.Accept() // the command has installed its signal handler by now
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,10 +18,10 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-// Everything that scripts could rely on at commit 787eaa9 still works: every command, flag,
-// variable and key of a config file, the fields of JSON answers, and exit codes. This file has
-// recorded it in testdata/787eaa9 with -record, in a checkout of that commit. New things need not
-// be recorded; deprecated ones must still work.
+// recordedDir describes what scripts could rely on in release 787eaa9: commands, flags, variables,
+// config keys, JSON fields and exit codes. All of it must keep working, even if deprecated. It was
+// written by running these tests with -record in a checkout of that commit. Later additions need not be
+// recorded.
 const recordedDir = "testdata/787eaa9"
 
 var record = flag.Bool("record", false, "write "+recordedDir+" anew, from the code as it is")
@@ -39,9 +39,9 @@ func recordedLines(t *testing.T, name string, now []string) []string {
 	return strings.Split(strings.TrimSpace(string(data)), "\n")
 }
 
-// otherDefaults are the defaults that were changed since, each for a good reason.
+// otherDefaults lists the defaults that were deliberately changed since the release.
 var otherDefaults = []struct{ flag, then, now string }{
-	{"election-timeout", "400ms", "750ms"}, // so that a leader stays leader if it pauses for half a second, as on a busy disk
+	{"election-timeout", "400ms", "750ms"}, // a leader must survive a pause of half a second, as on a busy disk
 }
 
 // Every flag still has the same type, default, short form, variable and key.
@@ -51,7 +51,7 @@ func TestRecordedFlags(t *testing.T) {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	var lines []string
-	flags := map[string]*pflag.Flag{} // flags by their description
+	flags := map[string]*pflag.Flag{} // keyed by flagLine
 	of := map[string]*cobra.Command{}
 	for cmd := range settings.Commands(root) {
 		cmd.InitDefaultHelpFlag()
@@ -129,7 +129,7 @@ func sampleValue(f *pflag.Flag) string {
 	return f.DefValue
 }
 
-// Commands still have the same fields in their answers, and the same exit codes.
+// Commands still have the recorded JSON fields and exit codes.
 func TestRecordedAnswers(t *testing.T) {
 	t.Parallel()
 	_, endpoints := startDev(t)
@@ -140,7 +140,7 @@ func TestRecordedAnswers(t *testing.T) {
 		t.Helper()
 		args := append(append(strings.Fields(line), more...), "-o", "json")
 		r := semanode(t, args...)
-		_ = json.Unmarshal([]byte(r.stdout), &answer) // if it is no JSON, the fields are missing below
+		_ = json.Unmarshal([]byte(r.stdout), &answer) // invalid JSON shows up as missing fields below
 		fields := map[string]bool{}
 		noteFields(fields, "", answer)
 		lines = append(lines, fmt.Sprintf("%s: exits with %d", line, r.code))
@@ -192,7 +192,7 @@ func TestRecordedAnswers(t *testing.T) {
 	}
 }
 
-// noteFields adds the fields of a JSON answer with their types, such as "nodes[].id string".
+// noteFields adds the path and type of each field of a JSON value, such as "nodes[].id string".
 func noteFields(fields map[string]bool, path string, value any) {
 	switch value := value.(type) {
 	case map[string]any:
@@ -228,13 +228,13 @@ func TestRecordedExitCodes(t *testing.T) {
 	}
 }
 
-// A config file of that commit with every setting still has the same meaning. semanode.json has the
-// output of "config check" for it.
+// A config file from the release with every setting still has the same meaning. semanode.json is the
+// release's output of "config check" for it.
 func TestRecordedConfig(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.CopyFS(dir, os.DirFS("../../compat/testdata")))
 	t.Chdir(filepath.Join(dir, "config"))
-	must(t, os.Chmod("n1-key.pem", 0o600)) // Git does not store this mode, and a key must not be readable for others
+	must(t, os.Chmod("n1-key.pem", 0o600)) // Git does not store this mode, and a key must be private
 	text, err := os.ReadFile("semanode.json")
 	must(t, err)
 	var then struct{ Settings []settingJSON }

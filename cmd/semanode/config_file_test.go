@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A file that cannot be a config file is refused without reading all of it.
+// A path that cannot be a config file is rejected without being read in full.
 func TestConfigFileCannotBeRead(t *testing.T) {
 	big := filepath.Join(t.TempDir(), "big.yaml")
 	must(t, os.WriteFile(big, []byte("#"+strings.Repeat("x", maxConfigBytes)), 0o600))

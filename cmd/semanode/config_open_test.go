@@ -9,11 +9,11 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// nobodysRules is a valid access file.
+// nobodysRules is a valid access file that matches no client of these tests.
 const nobodysRules = "identities:\n  - {name: a, certificate: {cn: [a]}}\nrules:\n  - {who: [a], names: [a/], rights: [read]}\n"
 
-// config check warns of insecure settings that serve accepts, and says how to improve them. What
-// scripts use, the exit code and the last line, does not change.
+// config check warns about insecure settings that serve accepts, and suggests a fix. The warnings do
+// not change the exit code or the last line, which scripts use.
 func TestConfigCheckSaysWhatIsOpen(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -73,8 +73,8 @@ func TestServeSaysWhatIsOpen(t *testing.T) {
 	}
 }
 
-// status warns of a new node without an access file, outside of the table that scripts parse. If
-// access control is required, such a node is refused.
+// status warns about a node that joined without an access file. The warning goes to stderr, because
+// scripts parse the table.
 func TestStatusWarnsOfANodeThatBypassesAccessControl(t *testing.T) {
 	t.Parallel()
 	dir, addrs := dataDir(t), []string{loopback.FreeAddr(), loopback.FreeAddr(), loopback.FreeAddr()}

@@ -17,8 +17,8 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// config check prints the settings with which serve would run, and does nothing else: ports may be
-// in use, and the data directory is not created.
+// config check prints the settings that serve would use and has no side effects: it opens no ports and
+// creates no directory.
 func TestConfigCheck(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -35,8 +35,7 @@ func TestConfigCheck(t *testing.T) {
 	}
 }
 
-// config check and serve refuse the same settings with the same message, and serve creates nothing
-// then.
+// config check and serve reject the same settings with the same message, and serve creates nothing.
 func TestConfigCheckIsWhatServeDoes(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "never-made")
 	whole := strings.ReplaceAll(wholeConfig, "/nowhere/semanode", dir)
@@ -69,7 +68,7 @@ func TestConfigCheckIsWhatServeDoes(t *testing.T) {
 	expectContains(t, runInProcess(t, nil, "config").mustFail(t, exitUsage), "check or example")
 }
 
-// A node can start with a config file only, and a variable for what differs on that machine.
+// A config file and one variable for the machine-specific value are enough to start a node.
 func TestServeFromFile(t *testing.T) {
 	t.Parallel()
 	addr := loopback.FreeAddr()
@@ -85,8 +84,7 @@ func TestServeFromFile(t *testing.T) {
 	}
 }
 
-// The example has every key. It sets nothing as it is, and each line that is commented out is
-// valid.
+// The example lists every key, commented out, and is valid when all of them are uncommented.
 func TestConfigExample(t *testing.T) {
 	example := runInProcess(t, nil, "config", "example").mustSucceed(t)
 	flags := servecmd.NewServe().Flags()

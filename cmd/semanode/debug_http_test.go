@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// fetch returns a page of a debug port.
+// fetch sends a GET request and returns the status and the body.
 func fetch(t *testing.T, url string) (code int, body string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(within(t), http.MethodGet, url, nil)
@@ -28,8 +28,8 @@ func fetch(t *testing.T, url string) (code int, body string) {
 	return resp.StatusCode, string(data)
 }
 
-// A node serves metrics, health and profiles on the configured ports, survives clients that misuse
-// them, and stops serving when it stops.
+// A node serves metrics, health checks and profiles on the configured ports, and rejects oversized and
+// incomplete requests.
 func TestServeDebugPorts(t *testing.T) {
 	t.Parallel()
 	metrics, profiles := loopback.FreeAddr(), loopback.FreeAddr()
@@ -61,7 +61,7 @@ func TestServeDebugPorts(t *testing.T) {
 		conn, err := net.Dial("tcp", metrics)
 		must(t, err)
 		defer conn.Close()
-		go func() { // ends with the connection
+		go func() { // returns when the connection is closed
 			_, _ = io.WriteString(conn, "GET /metrics HTTP/1.1\r\nHost: a\r\nX: "+strings.Repeat("x", 1<<16)+"\r\n\r\n")
 		}()
 		line, _ := bufio.NewReader(conn).ReadString('\n')
@@ -76,7 +76,7 @@ func TestServeDebugPorts(t *testing.T) {
 	p.stop()
 }
 
-// If there are too many connections, new ones wait, and those that have a place are served.
+// At the connection limit, the server closes old connections, so a health probe is always served.
 func TestDebugConnsAreBounded(t *testing.T) {
 	t.Parallel()
 	metrics := loopback.FreeAddr()

@@ -25,7 +25,7 @@ func TestDemo(t *testing.T) {
 	})
 }
 
-// Ctrl-C ends the demo with a summary of the results so far.
+// Ctrl-C stops the demo, which prints a summary of the results so far.
 func TestDemoInterrupted(t *testing.T) {
 	t.Parallel()
 	p := start(t, "demo", "--duration", "1h", "--workers", "3", "--permits", "3")

@@ -12,11 +12,11 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/connect"
 )
 
-// The commands that semanode dev suggests work as they are printed, and nothing is left behind.
+// The commands that semanode dev suggests work as printed, and dev removes its state on exit.
 func TestDev(t *testing.T) {
 	t.Parallel()
 	if lis, err := net.Listen("tcp", connect.DefaultEndpoint); err == nil {
-		defer lis.Close() // the default port is taken, here or by somebody else
+		defer lis.Close() // the default port is now in use, either here or by another process
 	}
 	temp := dataDir(t)
 	p := startEnv(t, []string{"TMPDIR=" + temp, "SEMANODE_TLS_CA=ca.pem"}, "dev")
@@ -53,8 +53,7 @@ func TestDev(t *testing.T) {
 	}
 }
 
-// With --data-dir, a cluster continues where it ended, with the number of nodes with which it was
-// founded.
+// With --data-dir, a restarted cluster keeps its locks and its number of nodes.
 func TestDevKeepsItsState(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(dataDir(t), "dev")
@@ -77,7 +76,7 @@ func TestDevKeepsItsState(t *testing.T) {
 	expectContains(t, semanode(t, "dev", "--data-dir", dir).mustFail(t, exitFailed), "node n1: ", "address already in use")
 }
 
-// semanode dev refuses a directory that has nodes of another cluster.
+// semanode dev rejects a directory that contains nodes of another cluster.
 func TestDevInAForeignDirectory(t *testing.T) {
 	t.Parallel()
 	dir := oneNode(t)

@@ -18,8 +18,8 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// ownDisk returns a command that runs another one with a disk of this size mounted on dir. The disk
-// vanishes with the process.
+// ownDisk returns a wrapper command that mounts a private tmpfs of the given size on dir. The mount
+// disappears when the process exits.
 func ownDisk(t *testing.T, dir, size string) []string {
 	t.Helper()
 	testutil.Slow(t)
@@ -30,11 +30,11 @@ func ownDisk(t *testing.T, dir, size string) []string {
 	return disk
 }
 
-// A node with a full disk says so and ends, as it can no longer keep its promises. Holds alone may
-// not fill the disk, since they are refused before; then the test fills it in another way.
+// A node whose disk is full reports the error and exits, because it can no longer persist its state.
+// The node rejects acquires before they fill the disk, so the test uses up the remaining space itself.
 func TestDiskIsFull(t *testing.T) {
 	t.Parallel()
-	for store, size := range map[string]string{"boltdb": "512k", "wal": "18m"} { // enough for one segment
+	for store, size := range map[string]string{"boltdb": "512k", "wal": "18m"} { // 18 MB fits one segment
 		t.Run(store, func(t *testing.T) {
 			if store == "wal" { // has to write a whole segment
 				testutil.Long(t)
@@ -53,7 +53,7 @@ func TestDiskIsFull(t *testing.T) {
 	}
 }
 
-// If the disk is full while a backup is written, no new backup appears, and the old one stays.
+// If the disk fills up during a backup, no partial file remains and the previous backup is kept.
 func TestSnapshotDiskIsFull(t *testing.T) {
 	t.Parallel()
 	endpoint := startEmbeddedNode(t).GRPCAddr()
@@ -75,7 +75,7 @@ func TestSnapshotDiskIsFull(t *testing.T) {
 func fill(t *testing.T, path string) {
 	f, err := os.Create(path)
 	if err != nil {
-		t.Logf("nothing else takes room: %v", err) // the node has ended, and the disk with it
+		t.Logf("nothing else takes room: %v", err) // the node has exited, which removed the mount
 		return
 	}
 	defer f.Close()
@@ -84,8 +84,8 @@ func fill(t *testing.T, path string) {
 	}
 }
 
-// acquireUntil acquires holds with long names until done is closed. When the node refuses them for
-// lack of space, it calls full once, and goes on with touches.
+// acquireUntil acquires locks with long names until done is closed. Once the node rejects them for lack
+// of space, it calls full and continues with renewals.
 func acquireUntil(t *testing.T, endpoint string, done <-chan struct{}, full func()) {
 	t.Helper()
 	cl, err := client.New(client.Config{Endpoints: []string{endpoint}})
@@ -93,7 +93,7 @@ func acquireUntil(t *testing.T, endpoint string, done <-chan struct{}, full func
 	defer cl.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	go func() { // ends all calls with the node
+	go func() { // cancels the calls when the node exits
 		<-done
 		cancel()
 	}()
@@ -110,7 +110,7 @@ func acquireUntil(t *testing.T, endpoint string, done <-chan struct{}, full func
 					held = name
 				case errors.Is(err, sema.ErrFull):
 					once.Do(full)
-					_, _ = cl.Touch(ctx, held) // the result does not matter, only that it is written
+					_, _ = cl.Touch(ctx, held) // only the log write matters
 				}
 			}
 		})
@@ -118,7 +118,7 @@ func acquireUntil(t *testing.T, endpoint string, done <-chan struct{}, full func
 	wg.Wait()
 }
 
-// A node does not start if there is no space for its first segment, and says why.
+// A node without space for its first WAL segment reports that and does not start.
 func TestDiskIsTooSmall(t *testing.T) {
 	t.Parallel()
 	dir, addr := t.TempDir(), loopback.FreeAddr()

@@ -9,8 +9,7 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// A node's config is valid, but the environment has variables that are meant for clients. The error
-// names those variables.
+// If variables meant for clients break a valid node configuration, the error names them.
 func TestClientVariablesInANodesEnvironment(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -20,7 +20,7 @@ import (
 // from outside the Basic Multilingual Plane.
 const hidden = "\u202e\u200b\u3164\U000e0041"
 
-// wantEscaped checks that a command printed the hidden characters, and only as escapes. If it printed JSON, that
+// wantEscaped checks that a command printed the hidden characters only as escape sequences. JSON output
 // must decode to the original text.
 func wantEscaped(t testing.TB, what string, r result) {
 	t.Helper()
@@ -97,7 +97,7 @@ func TestOutputEscapesInvisibleCharacters(t *testing.T) {
 	checkBoth(offline, "cert", "show", filepath.Join(dir, "ca.pem"))
 }
 
-// hiddenStatus is a node whose status has hidden characters in every text.
+// hiddenStatus is a node whose status has hidden characters in every string.
 type hiddenStatus struct{ fakenode.Node }
 
 func (*hiddenStatus) Status(context.Context, transport.StatusRequest) (transport.ClusterStatus, error) {

@@ -16,8 +16,8 @@ import (
 
 var kills = flag.Int("kills", testutil.Scale(1, 3), "how many leaders TestLeaderIsKilled kills")
 
-// The leader is killed again and again while a client acquires and releases without a pause. The
-// client continues by itself, no acknowledged hold is lost, and tokens only rise.
+// The leader is killed while a client acquires and releases in a loop. The client recovers by itself,
+// no acknowledged lock is lost, and tokens keep increasing.
 func TestLeaderIsKilled(t *testing.T) {
 	t.Parallel()
 	began := time.Now()
@@ -44,14 +44,14 @@ func TestLeaderIsKilled(t *testing.T) {
 	load.check(t, admin)
 }
 
-// steadyLoad is a client that acquires and releases without a pause, and records the answers.
+// steadyLoad is a client that acquires and releases in a loop, and records the responses.
 type steadyLoad struct {
 	stop context.CancelFunc
 	done chan struct{}
 
 	mu       sync.Mutex
-	acquired []ack       // in the order of the answers
-	kept     []sema.Info // holds that it did not release
+	acquired []ack       // in the order of the responses
+	kept     []sema.Info // locks that it did not release
 	fault    error
 }
 
@@ -61,7 +61,7 @@ type ack struct {
 	at    time.Time
 }
 
-// startLoad starts the load. It does not release every fifth hold.
+// startLoad starts the load, which keeps every fifth lock.
 func startLoad(t testing.TB, c *client.Client) *steadyLoad {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &steadyLoad{stop: cancel, done: make(chan struct{})}
@@ -81,7 +81,7 @@ func startLoad(t testing.TB, c *client.Client) *steadyLoad {
 	return l
 }
 
-// cycle acquires, and releases unless the hold is to be kept.
+// cycle acquires a lock and, unless it is one to keep, releases it.
 func (l *steadyLoad) cycle(ctx context.Context, c *client.Client, i int) error {
 	keep := i%5 == 0
 	name := "load"
@@ -110,8 +110,8 @@ func (l *steadyLoad) cycle(ctx context.Context, c *client.Client, i int) error {
 	return nil
 }
 
-// since returns how many acquires were acknowledged after a moment, the time of the first of them,
-// and any error.
+// since returns the number of acquires acknowledged after moment, the time of the first one, and the
+// load's error.
 func (l *steadyLoad) since(moment time.Time) (n int, first time.Time, fault error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -134,8 +134,8 @@ func (l *steadyLoad) waitForProgress(t testing.TB, when string) {
 	})
 }
 
-// nextAcquire waits for the first acquire that was sent and acknowledged after the death of a
-// leader, and returns how long after it that was.
+// nextAcquire waits for the first acquire that is acknowledged after a leader died, and returns the
+// delay. It ignores responses that may already have been in flight.
 func (l *steadyLoad) nextAcquire(t testing.TB, died time.Time) (took time.Duration) {
 	t.Helper()
 	eventually(t, "an acquire is acknowledged after the leader's death", func() bool {
@@ -154,7 +154,7 @@ func (l *steadyLoad) end(t testing.TB) {
 	must(t, l.fault)
 }
 
-// check compares the recorded answers with the state of the cluster.
+// check verifies that tokens increased and that every kept lock is still held.
 func (l *steadyLoad) check(t testing.TB, c *client.Client) {
 	t.Helper()
 	last := uint64(0)
@@ -176,8 +176,8 @@ func (l *steadyLoad) check(t testing.TB, c *client.Client) {
 	}
 }
 
-// All nodes are killed at once and started again. All acknowledged holds stand, with the time that
-// they had left: without a leader, cluster time does not advance.
+// After all nodes are killed and restarted, every acknowledged lock is still held with its remaining
+// TTL, because cluster time does not advance without a leader.
 func TestAllAreKilled(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 1500*time.Millisecond, 8*time.Second, func(t testing.TB, timeout time.Duration) {
@@ -216,7 +216,7 @@ func TestAllAreKilled(t *testing.T) {
 	})
 }
 
-// A leader that is told to stop hands over first, so no election is needed.
+// A leader that receives SIGTERM transfers leadership, so clients do not wait for an election timeout.
 func TestLeaderHandsOver(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 1500*time.Millisecond, 8*time.Second, func(t testing.TB, election time.Duration) {
@@ -249,8 +249,8 @@ func (l *steadyLoad) longestGap(since time.Time) (gap time.Duration) {
 	return gap
 }
 
-// With one node of three left, nothing can be decided, and the error names the nodes that were
-// asked. Calls that need no leader are still answered.
+// With one node of three left, commands fail with an error that lists the endpoints tried. Stale reads
+// and status still work.
 func TestNoQuorum(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3)

@@ -7,8 +7,8 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 )
 
-// Commands warn of exposed files only if somebody is at the terminal. Otherwise cron jobs that have
-// worked so far would start to send mail.
+// Client commands warn about exposed files only on a terminal. Otherwise existing cron jobs would start
+// to send mail.
 func TestExposedFilesAreReportedToClients(t *testing.T) {
 	file := writeMode(t, "sema_", 0o644)
 	for _, tc := range []struct {

@@ -36,8 +36,8 @@ func TestExposedFilesAreReportedByNodes(t *testing.T) {
 	}
 }
 
-// --out creates a file that others cannot read, and never replaces a file. There is a warning about
-// a token file that a shell has created.
+// --out creates a private file and replaces one only with --force. If stdout is redirected to a file
+// that others can read, the command warns.
 func TestTokenFileIsOnlyMine(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o022))
 	path := filepath.Join(t.TempDir(), "billing.token")

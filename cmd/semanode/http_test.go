@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// The script that shows the interface over HTTP gets the answers that it expects, from three processes.
+// The example script for the HTTP API succeeds against three nodes.
 func TestCurl(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -37,8 +37,8 @@ func TestCurl(t *testing.T) {
 	}
 }
 
-// keepsStdin is for shells that start nodes in the background, which would have no stdin and end at once. They keep it
-// as file 9.
+// keepsStdin makes semanode read its stdin from file descriptor 9. A node that a shell starts in the
+// background would otherwise read /dev/null and exit at once (see [childMain]).
 func (y *docRunner) keepsStdin() {
 	y.program("semanode", asSemanode+" exec '"+os.Args[0]+`' "$@" <&9`)
 }
@@ -48,7 +48,7 @@ var (
 	typed        = regexp.MustCompile(`(?m)^\$ (.*\n)`)
 )
 
-// Whoever types the commands of docs/http.md one after the other sees what is on the page.
+// The console examples in docs/http.md, run in order, print the documented output.
 func TestTypeHTTPPage(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "bash", "curl")
@@ -81,7 +81,7 @@ func TestTypeHTTPPage(t *testing.T) {
 	}
 }
 
-// A client that is generated from the document at /v1/openapi.json takes and releases a lock.
+// A client generated from /v1/openapi.json can acquire and release a lock.
 func TestGeneratedClient(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -116,6 +116,6 @@ func TestGeneratedClient(t *testing.T) {
 	must(t, os.WriteFile(client, tool("tool", modules, "oapi-codegen", "-generate", "types,client", "-package", "main", filepath.Join(dir, "openapi.json")), 0o600))
 	caller, err := os.ReadFile("../../internal/httpapi/openapi_client.go")
 	must(t, err)
-	must(t, os.WriteFile(filepath.Join(dir, "main.go"), caller, 0o600)) // go run wants all files in one directory
+	must(t, os.WriteFile(filepath.Join(dir, "main.go"), caller, 0o600)) // go run requires all files in one directory
 	expectContains(t, string(tool("run", modules, filepath.Join(dir, "main.go"), client, "http://"+node)), "held and released")
 }

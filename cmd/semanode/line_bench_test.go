@@ -13,9 +13,9 @@ import (
 	"github.com/semanode/sema/client"
 )
 
-// BenchmarkHandOver passes one lock among many waiters of one client, with three processes. An
-// operation is an unlock, the grant to the head of the line, and the return of the last owner to
-// the end of it. It also reports the leader's memory per waiter.
+// BenchmarkHandOver passes one lock among many waiters of one client, on three nodes. One operation is
+// an unlock, the grant to the first waiter, and the previous holder rejoining the queue. It also
+// reports the leader's memory per waiter.
 func BenchmarkHandOver(b *testing.B) {
 	for _, waiters := range []int{10, 1_000, 10_000} {
 		b.Run(fmt.Sprintf("waiters=%d", waiters), func(b *testing.B) { handOver(b, waiters) })
@@ -69,7 +69,7 @@ func handOver(b *testing.B, waiters int) {
 	}
 	began := time.Now()
 	cancel()
-	go func() { // unlocks locks that were granted at the end
+	go func() { // unblocks waiters that were granted the lock at the last moment
 		for range granted {
 		}
 	}()

@@ -19,7 +19,7 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// locks is a cluster to lock in.
+// locks is a single-node cluster and a client, for tests of semanode lock.
 type locks struct {
 	t         testing.TB
 	node      *cluster.Node
@@ -67,8 +67,8 @@ func (p *lockProcess) createFile() {
 // waitForFile is a script that prints "ready" and waits for the file.
 const waitForFile = `echo ready; while [ ! -e "$1" ]; do sleep 0.03; done; `
 
-// want checks how the process ended. stderr must contain these parts, and have as many lines, apart
-// from those of the shell.
+// want waits for the process to exit and checks its exit code and stdout. semanode must have written
+// one line to stderr for each of the given parts. Every process that printed "pid N" must have exited.
 func (p *lockProcess) want(code int, stdout string, stderr ...string) {
 	p.t.Helper()
 	got := p.result()
@@ -113,7 +113,7 @@ func (l *locks) waiting(name string, n int) {
 	eventually(l.t, fmt.Sprintf("%d wait for %q", n, name), func() bool { return l.get(name).Waiting == n })
 }
 
-// acquire acquires a semaphore for somebody else.
+// acquire acquires a lock for another client, with the owner "somebody".
 func (l *locks) acquire(name string) sema.Info {
 	l.t.Helper()
 	info, err := l.Acquire(within(l.t), name, "somebody", time.Hour)
@@ -123,8 +123,8 @@ func (l *locks) acquire(name string) sema.Info {
 	return info
 }
 
-// The command begins with the first word after the name that is no flag. Everything from there on
-// belongs to the command.
+// The command starts at the first word after the lock name that is not a flag. All later words are its
+// arguments.
 func TestLockCommandLine(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
@@ -146,10 +146,10 @@ func TestLockCommandLine(t *testing.T) {
 			t.Errorf("semanode %s: %+v", tc.args, r)
 		}
 	}
-	expectContains(t, semanode(t, "lock", "a", "-h").mustSucceed(t), "semanode lock NAME") // no command has begun, so -h is lock's own
+	expectContains(t, semanode(t, "lock", "a", "-h").mustSucceed(t), "semanode lock NAME") // -h precedes any command, so it belongs to lock
 }
 
-// The command gets the name and the token of its hold, and its exit code is returned.
+// The command receives the lock's name, owner and token, and semanode exits with its exit code.
 func TestLockCommand(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
@@ -170,7 +170,7 @@ func TestLockCommand(t *testing.T) {
 	l.wantFree("command")
 }
 
-// A misspelt command is reported before the wait in line.
+// A misspelled command is reported before semanode joins the queue.
 func TestLockNoCommand(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
@@ -182,7 +182,7 @@ func TestLockNoCommand(t *testing.T) {
 	if now := l.get("no command"); now.Token != held.Token || now.Waiting != 0 {
 		t.Errorf("somebody touched %+v: %+v", held, now)
 	}
-	// If a program turns out to be invalid only when it is started, the hold is released at once.
+	// If exec fails after the grant, the lock is released at once.
 	script := filepath.Join(t.TempDir(), "script")
 	writeProgram(t, script, "#!/no/such/interpreter\n")
 	semanode(t, "lock", "no interpreter", "--endpoints", l.endpoints, "--", script).mustFail(t, exitNotFound)
@@ -196,7 +196,7 @@ func TestLockNotAcquired(t *testing.T) {
 		l.acquire("taken")
 		patient := l.lock("taken", []string{"--wait", wait.String()}, "echo no")
 		l.lock("taken", []string{"--wait", "0"}, "echo no").want(exitNotAcquired, "", `not acquired: `)
-		for _, flags := range []string{"--wait 0 -q", "--wait 0 --quiet", "-q --wait " + wait.String()} { // with -q there is no output, which cron would send
+		for _, flags := range []string{"--wait 0 -q", "--wait 0 --quiet", "-q --wait " + wait.String()} { // -q prints nothing, so cron sends no mail
 			l.lock("taken", strings.Fields(flags), "echo no").want(exitNotAcquired, "")
 		}
 		patient.want(exitNotAcquired, "", `"taken" is held by somebody since `, "not acquired within")
@@ -209,7 +209,7 @@ func TestLockNotAcquired(t *testing.T) {
 	})
 }
 
-// Waiters are told that they wait, and are served in order. If the semaphore is free, there is no
+// Waiters report that they are queued and are served in FIFO order. A lock that is free causes no
 // message.
 func TestLockInLine(t *testing.T) {
 	t.Parallel()
@@ -237,7 +237,7 @@ func TestLockInLine(t *testing.T) {
 	third.want(0, fmt.Sprintf("%d\n", token(third)))
 }
 
-// An interrupted waiter gives up its place in line.
+// An interrupted waiter leaves the queue.
 func TestLockInterruptedInLine(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
@@ -273,8 +273,8 @@ func TestLockRenewsWhileCommandRuns(t *testing.T) {
 	})
 }
 
-// Ctrl-C goes to the command, which may take its time and choose its exit code. The hold is
-// released when the command has ended.
+// SIGINT is forwarded to the command, which decides when and how to exit. The lock is released only
+// after that.
 func TestLockInterruptedAtWork(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
@@ -311,7 +311,7 @@ func TestLockNohup(t *testing.T) {
 	p.want(6, "ready\n")
 }
 
-// If an administrator ends the hold by force, the command is stopped.
+// A force-release stops the command.
 func TestLockForced(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, ttl time.Duration) {
@@ -325,8 +325,8 @@ func TestLockForced(t *testing.T) {
 	})
 }
 
-// If the command ended before anybody noticed that its hold was gone, it may have worked at the
-// same time as the next holder.
+// A force-release that is detected only after the command has exited still counts as a loss, because
+// the command may have overlapped with the next holder.
 func TestLockForcedUnnoticed(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
@@ -339,9 +339,8 @@ func TestLockForcedUnnoticed(t *testing.T) {
 	p.want(exitLost, "ready\n", "detected at release")
 }
 
-// A runner that was stopped for longer than the timeout kills its command as soon as it continues,
-// without a signal first, since somebody else may hold. While the runner is stopped, nothing can
-// end the command.
+// If semanode is suspended for longer than the TTL, it cannot stop its command. When it resumes, it
+// sends SIGKILL without SIGTERM, because another client may hold the lock.
 func TestLockStopped(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, time.Second, 8*time.Second, func(t testing.TB, ttl time.Duration) {
@@ -362,7 +361,7 @@ func TestLockStopped(t *testing.T) {
 	})
 }
 
-// Wrong usage is reported before anything is done.
+// Usage errors are reported before any request is sent.
 func TestLockWrongUsage(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {

@@ -37,7 +37,7 @@ var (
 	shellBlock = regexp.MustCompile("(?ms)^ *```(?:sh|console)\n(.*?)^ *```")
 	inlineCode = regexp.MustCompile("`(semanode [^`]+)`")
 	callInLine = regexp.MustCompile(`(?:^|[ (]|(?:^|\s)\./)semanode (.*)`)
-	notOurs    = regexp.MustCompile(`\binstall |\bsystemctl |\bkubectl .* (scale|create) `) // commands with files and objects of this name
+	notOurs    = regexp.MustCompile(`\binstall |\bsystemctl |\bkubectl .* (scale|create) `) // commands in which "semanode" names a file or an object
 	endOfCall  = regexp.MustCompile(` #| ?[|;&)>]|$`)
 )
 
@@ -141,8 +141,8 @@ func TestDocumentedNames(t *testing.T) {
 	}
 }
 
-// docRunner runs the commands of the documentation in its own directory. It replaces absolute paths
-// by paths in there, and addresses by free ones of this machine.
+// docRunner runs shell commands from the documentation in a temporary directory. It replaces absolute
+// paths with temporary ones, and addresses with free loopback addresses.
 type docRunner struct {
 	t     *testing.T
 	dir   string
@@ -172,7 +172,7 @@ var (
 	hostOnly = regexp.MustCompile(`\b10\.0\.0\.\d\b`)
 )
 
-// localise returns a text with the addresses and directories of this test.
+// localise replaces the addresses and directories in text with those of this test.
 func (y *docRunner) localise(text string) string {
 	text = hostPort.ReplaceAllStringFunc(text, func(addr string) string {
 		if y.addrs[addr] == "" {
@@ -184,7 +184,7 @@ func (y *docRunner) localise(text string) string {
 	return strings.NewReplacer("/var/lib/semanode", y.data, "/backup/", y.dir+"/").Replace(text)
 }
 
-// block returns the only code block of a page that contains a text.
+// block returns the first shell block of a page that contains the given text, localised.
 func (y *docRunner) block(page, with string) string {
 	y.t.Helper()
 	for _, block := range shellBlock.FindAllStringSubmatch(pages(y.t)[page], -1) {
@@ -196,10 +196,10 @@ func (y *docRunner) block(page, with string) string {
 	return ""
 }
 
-// begin starts a shell with a text.
+// begin starts a shell script.
 func (y *docRunner) begin(text string) *process {
 	p := &process{t: y.t, args: text, done: make(chan struct{})}
-	// Programs inherit the shell's stdin, so they live as long as that is open.
+	// Programs inherit the shell's stdin, which keeps them running (see childMain).
 	p.cmd = exec.Command("bash", "-c", `trap 'echo "it fails with $?: $BASH_COMMAND" >&2' ERR`+"\n"+text)
 	p.cmd.Dir = y.dir
 	p.cmd.Env = slices.Concat(os.Environ(), []string{"PATH=" + y.dir + ":" + os.Getenv("PATH"), "TMPDIR=" + filepath.Dir(y.data),
@@ -209,7 +209,7 @@ func (y *docRunner) begin(text string) *process {
 	return p
 }
 
-// run runs a text to its end, and checks that only the expected commands fail.
+// run runs a shell script and returns its stdout. Only commands that contain one of fails may fail.
 func (y *docRunner) run(text string, fails ...string) string {
 	y.t.Helper()
 	r := y.begin(text).result()
@@ -242,12 +242,11 @@ func TestTypeThreeNodes(t *testing.T) {
 	for _, node := range nodes {
 		node.waitForStdout("is ready")
 	}
-	said := y.run(y.block("cli.md", "export SEMANODE_ENDPOINTS"), "--token 42") // it has an example's token, which is stale here
+	said := y.run(y.block("cli.md", "export SEMANODE_ENDPOINTS"), "--token 42") // the example's token is not valid here
 	expectContains(t, said, "leader", "follower", "backed up under token", "exported in slot 0", "status:   ACQUIRED", "nightly-backup  ")
 }
 
-// The quick start of access control ends with a lock for the user who may have it, and an error for
-// others.
+// The access control quick start grants a lock to the permitted identity and denies other requests.
 func TestTypeAccessControl(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "sha256sum")
@@ -260,7 +259,7 @@ func TestTypeAccessControl(t *testing.T) {
 	expectContains(t, y.run("semanode acquire other --token-file billing.token 2>&1", "other"), "acquire")
 }
 
-// Commands of the other pages, for an existing cluster.
+// The examples that assume a running cluster work.
 func TestTypeCommands(t *testing.T) {
 	t.Parallel()
 	endpoints := startEmbeddedNode(t).GRPCAddr()

@@ -9,8 +9,8 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// TestMembersFromOneToThreeAndBack does what an operator does: a node joins, is listed, and becomes
-// leader; another one is removed, and stops with a message that says what to do.
+// A cluster grows from one node to three, transfers leadership and shrinks again. A removed node exits
+// with instructions for rejoining.
 func TestMembersFromOneToThreeAndBack(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1)
@@ -51,7 +51,7 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 	if r.code != exitRemoved || !strings.Contains(r.stderr, "removed from the cluster") || !strings.Contains(r.stderr, "--join") {
 		t.Errorf("a removed node ended with %d and %q", r.code, r.stderr)
 	}
-	// When it is started again, it notices again that it was removed, and does no harm.
+	// A removed node that is restarted detects its removal again.
 	again := start(t, "serve", "--id", "n2", "--data-dir", filepath.Join(c.dir, "n2"), "--raft-addr", loopback.FreeAddr(), "--grpc-addr", loopback.FreeAddr(), "--log-level", "error")
 	if r := again.result(); r.code != exitRemoved || !strings.Contains(r.stderr, "removed from the cluster") {
 		t.Errorf("a removed node that was started again ended with %d and %q", r.code, r.stderr)

@@ -9,17 +9,17 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// If nobody listens at the endpoint, commands fail soon and say how to start a cluster, instead of
-// trying until --rpc-timeout.
+// If no endpoint accepts connections, commands explain early how to start a cluster instead of staying
+// silent until --rpc-timeout.
 func TestNobodyListens(t *testing.T) {
 	t.Parallel()
 	dead := loopback.FreeAddr()
 	var waiting []*process
-	for _, args := range [][]string{{"get", "a"}, {"touch", "a", "--token", "1"}, {"lock", "a", "--", "true"}} { // the endpoints were given, so the cluster may come back
+	for _, args := range [][]string{{"get", "a"}, {"touch", "a", "--token", "1"}, {"lock", "a", "--", "true"}} { // with explicit endpoints, these keep trying
 		waiting = append(waiting, start(t, append([]string{args[0], "--endpoints", dead}, args[1:]...)...))
 	}
 	misspelt := startEnv(t, []string{"SEMANODE_ENDPOINT=" + dead}, "status", "--endpoints", dead) // a common misspelling
-	patient := start(t, "get", "a", "--endpoints", dead, "--rpc-timeout", "2s")                   // the timeout was given, so it is used in full
+	patient := start(t, "get", "a", "--endpoints", dead, "--rpc-timeout", "2s")                   // an explicit timeout is used in full
 	// This name is invalid, so it is never sent to a DNS server.
 	invalid := start(t, "status", "--endpoints", "no..host:7362")
 	expectContains(t, semanode(t, "status", "--endpoints", dead).mustFail(t, exitFailed), "no node is listening at "+dead, `"semanode dev"`, "$SEMANODE_ENDPOINTS")
@@ -35,7 +35,6 @@ func TestNobodyListens(t *testing.T) {
 	}
 }
 
-// Which commands end early if nobody listens.
 func TestFailsFast(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]bool{

@@ -88,7 +88,7 @@ func (c *nodes) client() *client.Client {
 	return newClient(c.t, c.grpc...)
 }
 
-// status returns the status of the cluster, from the first node that answers.
+// status returns the cluster status from the first node that responds.
 func (c *nodes) status(cl *client.Client) transport.ClusterStatus {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
@@ -118,7 +118,7 @@ func (c *nodes) leader(cl *client.Client) (leader int) {
 	return leader
 }
 
-// waitCaughtUp waits until every node has applied what was committed when it asked.
+// waitCaughtUp waits until every node has applied the leader's commit index.
 func (c *nodes) waitCaughtUp(cl *client.Client) {
 	c.t.Helper()
 	eventually(c.t, "all nodes have applied what is committed", func() bool {
@@ -136,7 +136,7 @@ func (c *nodes) waitCaughtUp(cl *client.Client) {
 	})
 }
 
-// killAll kills all nodes at once, and then waits for their end.
+// killAll kills all nodes at the same time and waits for them to exit.
 func (c *nodes) killAll() {
 	c.t.Helper()
 	for _, p := range c.processes {
@@ -147,7 +147,7 @@ func (c *nodes) killAll() {
 	}
 }
 
-// within returns a context for one call that must succeed.
+// within returns a context that keeps a call from hanging the test.
 func within(t testing.TB) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A node warns at its start if it may open fewer files than it may have connections. A low soft
-// limit does not matter, since Go raises it.
+// A node warns at startup if its open file limit is too low for its connection limit. Only the hard
+// limit matters, because Go raises the soft limit.
 func TestFewFilesAreWarnedOf(t *testing.T) {
 	t.Parallel()
 	var limit syscall.Rlimit

@@ -13,9 +13,8 @@ import (
 	"github.com/semanode/sema/internal/network/nodesocket"
 )
 
-// "semanode status --data-dir" finds the node that runs there, although that wants certificates
-// from everybody at its address. It says when the node is starting, stands still, was killed or has
-// ended.
+// "semanode status --data-dir" reaches the local node through its Unix socket, although the client port
+// requires certificates. It distinguishes a node that is starting, unresponsive or not running.
 func TestStatusOfOwnNode(t *testing.T) {
 	t.Parallel()
 	files := t.TempDir()
@@ -32,7 +31,7 @@ func TestStatusOfOwnNode(t *testing.T) {
 	}
 	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
 
-	joining := start(t, append(serve, "--join", other)...) // nobody is there, so it goes on trying
+	joining := start(t, append(serve, "--join", other)...) // nothing listens there, so the node keeps trying
 	eventually(t, "the node says that it is starting", func() bool {
 		r := ask()
 		return r.code == exitFailed && strings.Contains(r.stderr, "the node is starting")
@@ -40,7 +39,7 @@ func TestStatusOfOwnNode(t *testing.T) {
 	joining.kill()
 	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
 
-	p := start(t, append(serve, "--peers", "n1="+addr)...) // the socket of the one that was killed does not disturb it
+	p := start(t, append(serve, "--peers", "n1="+addr)...) // replaces the stale socket of the killed node
 	p.waitForStdout("is ready")
 	expectContains(t, ask("--ready").mustSucceed(t), "n1", "leader", addr)
 	second := semanode(t, append(serve, "--raft-addr", other, "--log-level", "off")...)
@@ -58,7 +57,7 @@ func TestStatusOfOwnNode(t *testing.T) {
 	with(elsewhere, "--data-dir", dir).mustSucceed(t)
 	with(elsewhere, "--ready").mustSucceed(t)
 
-	eventually(t, "a node that is stopped does not answer", func() bool { // other tests may resume their process group
+	eventually(t, "a node that is stopped does not answer", func() bool { // SIGSTOP is repeated because another test may resume the process group
 		p.signal(syscall.SIGSTOP)
 		r := ask("--rpc-timeout", "200ms")
 		return r.code == exitFailed && strings.Contains(r.stderr, "is not responding")
@@ -70,10 +69,10 @@ func TestStatusOfOwnNode(t *testing.T) {
 		t.Errorf("the socket is left: %v", err)
 	}
 	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
-	expectContains(t, with(elsewhere, "--ready").mustFail(t, exitFailed), "no node is running in "+dir) // others do not answer for it
+	expectContains(t, with(elsewhere, "--ready").mustFail(t, exitFailed), "no node is running in "+dir) // no fallback to --endpoints
 }
 
-// A node that cannot have a socket says so once, and runs.
+// A node that cannot create its status socket logs one warning and keeps running.
 func TestNoSocketForOwnNode(t *testing.T) {
 	t.Parallel()
 	dir, addr := dataDir(t), loopback.FreeAddr()

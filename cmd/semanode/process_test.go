@@ -23,11 +23,11 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// asSemanode is a variable that makes the test binary run as semanode. So the tests start real
-// processes with exactly the code under test, and with the race detector if the tests use it.
+// asSemanode is an environment entry that makes the test binary run as semanode. Tests thus start real
+// processes with the code under test, including the race detector, without building anything.
 const asSemanode = "SEMA_TEST_PROCESS=1"
 
-// endpointsEnv is spelled out: scripts rely on it.
+// endpointsEnv is spelled out because scripts rely on the name.
 const endpointsEnv = "SEMANODE_ENDPOINTS"
 
 func TestMain(m *testing.M) {
@@ -90,9 +90,9 @@ func setParallelism() {
 	}
 }
 
-// unignoreSignals makes sure that processes of these tests get signals that this process may have
-// been started to ignore, as background processes of a shell script ignore Ctrl-C. Ignored signals
-// are inherited, handled ones are not. This process still acts as if it ignored them.
+// unignoreSignals keeps child processes from inheriting ignored signals. The test binary ignores
+// SIGINT, for example, if a script starts it in the background. Ignored signals are inherited and
+// handled ones are not, so it installs a handler that does nothing.
 func unignoreSignals() {
 	for _, sig := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT} {
 		if signal.Ignored(sig) {
@@ -107,7 +107,7 @@ type process struct {
 	args           string
 	cmd            *exec.Cmd
 	stdout, stderr output
-	done           chan struct{} // closed when the process has ended
+	done           chan struct{} // closed when the process has exited
 }
 
 // start starts semanode. At the end of the test it is killed if it still runs.
@@ -121,8 +121,8 @@ func startEnv(t testing.TB, env []string, args ...string) *process {
 	return startWith(t, nil, env, args...)
 }
 
-// startWith starts semanode with additional variables, through the command by, which gets semanode
-// and its arguments at the end.
+// startWith starts semanode with additional environment entries. If by is not empty, it is a wrapper
+// command that receives semanode's command line as its last arguments.
 func startWith(t testing.TB, by, env []string, args ...string) *process {
 	t.Helper()
 	p := prepare(t, by, env, args...)
@@ -153,7 +153,7 @@ func (p *process) begin() {
 	}
 	go func() {
 		defer close(p.done)
-		_ = p.cmd.Wait() // the exit code has the result
+		_ = p.cmd.Wait() // the result is in ProcessState
 		stdin.Close()
 	}()
 	p.t.Cleanup(p.end)
@@ -171,7 +171,7 @@ func brokenPipe(t testing.TB) *os.File {
 	return w
 }
 
-// end kills the process and, if the test failed, shows what it wrote.
+// end kills the process and logs its output if the test has failed.
 func (p *process) end() {
 	_ = p.cmd.Process.Kill()
 	<-p.done
@@ -190,7 +190,7 @@ func (p *process) signal(sig os.Signal) {
 	}
 }
 
-// kill kills the process and waits for its end.
+// kill kills the process and waits for it to exit.
 func (p *process) kill() {
 	p.t.Helper()
 	p.signal(syscall.SIGKILL)
@@ -229,7 +229,7 @@ func (p *process) writes(to *output, text string, n int) {
 	})
 }
 
-// result is how a process ended.
+// result is the exit code and output of a command.
 type result struct {
 	code           int
 	stdout, stderr string
@@ -254,9 +254,9 @@ func (p *process) stop() result {
 	return r
 }
 
-// semanode runs a command to its end, in this process if possible. Some need a process of their
-// own, as they would affect the tests: lock waits for any child process, bench changes the number
-// of processors, and nodes take over the logs.
+// semanode runs a command to completion, in the test process if possible. Commands with process-wide
+// effects get their own process: lock reaps any child, bench changes GOMAXPROCS, and nodes redirect
+// global loggers.
 func semanode(t testing.TB, args ...string) result {
 	t.Helper()
 	if len(args) > 0 && slices.Contains([]string{"lock", "bench", "serve", "dev", "demo"}, args[0]) {

@@ -32,7 +32,7 @@ const (
 	dashboardFile = "../../deploy/grafana/sema.json"
 )
 
-// findPrometheusProgram returns the path of a program of Prometheus, or skips the test.
+// findPrometheusProgram returns the path of prometheus or promtool, or skips the test.
 func findPrometheusProgram(t *testing.T, program string) string {
 	t.Helper()
 	testutil.Long(t)
@@ -67,8 +67,8 @@ func TestPrometheusRules(t *testing.T) {
 	}
 }
 
-// A real Prometheus scrapes a real cluster. Every panel of the dashboard has data, no alert fires,
-// and the death of a node is noticed.
+// Prometheus scrapes a real cluster: every dashboard panel has data, no alert fires, and a killed node
+// raises one.
 func TestPrometheusWatchesACluster(t *testing.T) {
 	t.Parallel()
 	binary := findPrometheusProgram(t, "prometheus")
@@ -90,7 +90,7 @@ func TestPrometheusWatchesACluster(t *testing.T) {
 	eventually(t, "the death of a node is noticed", func() bool { return slices.Contains(p.alerts(t), want) })
 }
 
-// startPrometheusLoad makes all kinds of calls that the dashboard shows, until the test ends.
+// startPrometheusLoad makes every kind of call that the dashboard shows, until the test ends.
 func startPrometheusLoad(t *testing.T, cl *client.Client) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
@@ -109,8 +109,8 @@ func startPrometheusLoad(t *testing.T, cl *client.Client) {
 	})
 }
 
-// cycles acquires a lock in line and touches a hold that does not exist, again and again until ctx
-// ends.
+// cycles repeatedly waits for a contended lock and renews a lock that does not exist, until ctx is
+// done.
 func cycles(ctx context.Context, cl *client.Client, s sema.Waiter, owner string) error {
 	pace := time.NewTicker(5 * time.Millisecond)
 	defer pace.Stop()
@@ -132,7 +132,7 @@ func cycles(ctx context.Context, cl *client.Client, s sema.Waiter, owner string)
 	}
 }
 
-// ignoreEnd returns err, or nil if the end of ctx has caused it.
+// ignoreEnd returns err, or nil if ctx is done.
 func ignoreEnd(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
@@ -149,9 +149,8 @@ rule_files: [%q]
 scrape_configs: [{job_name: sema, static_configs: [{targets: [%s]}]}]
 `
 
-// startPrometheus starts a Prometheus that scrapes nodes, and waits until it is ready. A shell has
-// started it, and ends it when its own standard input is closed, so it ends even if the tests are
-// killed.
+// startPrometheus starts a Prometheus that scrapes nodes, and waits until it is ready. A wrapper shell
+// kills it when its stdin closes, even if the test process crashes.
 func startPrometheus(t *testing.T, binary string, nodes []string) *prometheusServer {
 	t.Helper()
 	rules, err := filepath.Abs(alertsFile)
@@ -169,7 +168,7 @@ func startPrometheus(t *testing.T, binary string, nodes []string) *prometheusSer
 	must(t, cmd.Start())
 	t.Cleanup(func() {
 		in.Close()
-		_ = cmd.Wait() // fails, as it was killed
+		_ = cmd.Wait() // fails because Prometheus was killed
 		if t.Failed() {
 			t.Logf("prometheus:\n%s", log.String())
 		}
@@ -208,8 +207,8 @@ func (p *prometheusServer) ask(t *testing.T, path string, query url.Values, data
 	return nil
 }
 
-// shows reports whether there is data for a panel's query, asked as Grafana does, for the last half
-// minute.
+// shows reports whether a panel's query has data for the last 30 seconds. It uses a range query, as
+// Grafana does.
 func (p *prometheusServer) shows(t *testing.T, expr string) (bool, error) {
 	t.Helper()
 	now := time.Now().Unix()
@@ -234,7 +233,7 @@ func (p *prometheusServer) shows(t *testing.T, expr string) (bool, error) {
 	return false, nil
 }
 
-// showsAll checks all queries of the dashboard, with its variables filled in as by Grafana.
+// showsAll checks that every query of the dashboard has data, with variables substituted as in Grafana.
 func (p *prometheusServer) showsAll(t *testing.T) {
 	t.Helper()
 	var d struct {
@@ -315,7 +314,7 @@ func (p *prometheusServer) alerts(t *testing.T) (all []alert) {
 	return all
 }
 
-// raisesNothing waits until all rules were evaluated, and checks that none is true.
+// raisesNothing waits until all rules have been evaluated, and checks that no alert is active.
 func (p *prometheusServer) raisesNothing(t *testing.T) {
 	t.Helper()
 	began := time.Now()

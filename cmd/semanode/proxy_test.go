@@ -159,8 +159,8 @@ func (e httpEndpoint) awaitQueue(name string, owners ...string) {
 	})
 }
 
-// The documented configurations pass on locks, disconnects and watch events, and keep the protection against other
-// web sites intact.
+// The documented proxy configurations forward requests, disconnects and watch events, and preserve the
+// protection against cross-site requests.
 func TestDocumentedProxies(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()

@@ -20,7 +20,7 @@ var update = flag.Bool("update", false, "write the tables of the documentation a
 
 const referenceFile = "../../docs/reference.md"
 
-// The documentation's tables of all settings match the flags.
+// The tables in docs/reference.md match the flags. Run with -update to regenerate them.
 func TestConfigurationReference(t *testing.T) {
 	root := cli.NewRoot("semanode")
 	data, err := os.ReadFile(referenceFile)
@@ -44,7 +44,7 @@ func TestConfigurationReference(t *testing.T) {
 	}
 }
 
-// connectionFlags are the flags that all commands that call a cluster have in common.
+// connectionFlags are the flags shared by all commands that connect to a cluster.
 var connectionFlags = []string{"endpoints", "tls-ca", "tls-cert", "tls-key", "tls-server-name", "token-file", "use-proxy"}
 
 func serveTable() string {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// At a terminal the command asks for confirmation, and only "yes" ends any hold.
+// On a terminal, the command prompts for confirmation and releases nothing unless the reply is yes.
 func TestReleasePrefixAsks(t *testing.T) {
 	n, endpoint := serveMany(t)
 	for _, tc := range []struct {

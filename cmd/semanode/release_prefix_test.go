@@ -14,12 +14,12 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// manyHolds is a node with 100 holds. Each call ends ten of them.
+// manyHolds is a fake node with 100 locks. Each EndHolds call releases ten.
 type manyHolds struct {
 	fakenode.Node
 	mu    sync.Mutex
 	left  uint64
-	onEnd func(left uint64) // called before each answer
+	onEnd func(left uint64) // called before each response
 }
 
 func (n *manyHolds) CountHolds(context.Context, transport.HoldsRequest) (transport.HoldsPage, error) {
@@ -44,7 +44,7 @@ func (n *manyHolds) remain() uint64 {
 	return n.left
 }
 
-// serveMany serves such a node on loopback.
+// serveMany serves a [manyHolds] on loopback.
 func serveMany(t *testing.T) (n *manyHolds, endpoint string) {
 	t.Helper()
 	n = &manyHolds{left: 100}
@@ -52,8 +52,7 @@ func serveMany(t *testing.T) (n *manyHolds, endpoint string) {
 	return n, endpoint
 }
 
-// runHere runs a command in this process. Tests that use it cannot be parallel, as cobra has global
-// settings.
+// runHere runs a command in the test process with the given context, stdin and stderr.
 func runHere(ctx context.Context, stdin io.Reader, stderr io.Writer, args ...string) (r result) {
 	var stdout output
 	r.code = cli.Run(ctx, append([]string{"semanode"}, args...), stdin, &stdout, stderr, func(string) string { return "" })
@@ -64,8 +63,7 @@ func runHere(ctx context.Context, stdin io.Reader, stderr io.Writer, args ...str
 	return r
 }
 
-// In scripts a flag is needed to confirm. Without it, the command prints the number of holds and
-// ends none.
+// Without a terminal, --yes is required. Otherwise the command only prints the number of locks.
 func TestReleasePrefixInScripts(t *testing.T) {
 	n, endpoint := serveMany(t)
 	release := func(more ...string) result {
@@ -91,12 +89,13 @@ func TestReleasePrefixInScripts(t *testing.T) {
 	if got, want := release("--force", "--prefix", "jobs/", "--yes", "-o", "json").mustSucceed(t), `{"prefix":"jobs/","holds":100,"ended":100,"atLeast":false,"done":true}`+"\n"; got != want || n.remain() != 0 {
 		t.Errorf("%d left, %s", n.remain(), got)
 	}
-	if got := release("--force", "--prefix", "jobs/").mustSucceed(t); got != "released 0 of 0 locks\n" { // no confirmation is needed without holds
+	if got := release("--force", "--prefix", "jobs/").mustSucceed(t); got != "released 0 of 0 locks\n" { // nothing to confirm if no lock matches
 		t.Error(got)
 	}
 }
 
-// After an interrupt the command prints how many holds were ended, with those of the last call.
+// After an interrupt, the command reports how many locks it released, including those of the call in
+// flight.
 func TestReleasePrefixIsInterrupted(t *testing.T) {
 	for _, format := range []string{"text", "json"} {
 		n, endpoint := serveMany(t)
@@ -104,7 +103,7 @@ func TestReleasePrefixIsInterrupted(t *testing.T) {
 		n.onEnd = func(left uint64) {
 			if left == 70 {
 				cancel(exit.ErrInterrupted)
-				time.Sleep(50 * time.Millisecond) // time for a client that would give up at once
+				time.Sleep(50 * time.Millisecond) // a client that abandons the call would miss this response
 			}
 		}
 		r := runHere(ctx, strings.NewReader(""), new(output), "release", "--endpoints", endpoint, "--force", "--prefix", "jobs/", "--yes", "-o", format)

@@ -32,10 +32,10 @@ func TestScheduledJobsPage(t *testing.T) {
 		t.Helper()
 		cmd := exec.Command("sh", "-c", line)
 		cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), endpointsEnv+"="+l.endpoints)
-		theirs, ours := pipe(t) // processes of the tests end when their stdin is closed
+		theirs, ours := pipe(t) // child processes exit when their stdin is closed
 		defer ours.Close()
 		cmd.Stdin = theirs
-		out, err := cmd.CombinedOutput() // cron would send this output
+		out, err := cmd.CombinedOutput() // cron would mail this output
 		theirs.Close()
 		var exit *exec.ExitError
 		if err != nil && !errors.As(err, &exit) {

@@ -22,7 +22,7 @@ import (
 // secretsOf returns secrets that must never be shown, by kind.
 func secretsOf(t testing.TB) map[string]string {
 	t.Helper()
-	token := secret.NewToken(sha256.Sum256([]byte("the same in each run"))) // a random token might contain a word
+	token := secret.NewToken(sha256.Sum256([]byte("the same in each run"))) // a random token might happen to contain a word
 	from, to := pki.Valid(time.Hour)
 	_, pair, err := pki.NewAuthority("test", from, to)
 	if err != nil {
@@ -42,7 +42,7 @@ func secretsOf(t testing.TB) map[string]string {
 	}
 }
 
-// mustHide checks that text has no part of the secret that is long enough to be of use.
+// mustHide checks that text contains no 14 consecutive bytes of the secret.
 func mustHide(t testing.TB, where, secret, text string) {
 	t.Helper()
 	for line := range strings.Lines(secret) {
@@ -60,7 +60,8 @@ func mustHide(t testing.TB, where, secret, text string) {
 	}
 }
 
-// A secret in any setting of a node is not shown, wherever the setting comes from.
+// A secret passed as any node setting is never printed, whether it comes from a flag, a variable or a
+// file.
 func TestMisplacedSecretsOfNodes(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
@@ -102,8 +103,7 @@ func TestMisplacedSecretsOfNodes(t *testing.T) {
 	}
 }
 
-// Error messages repeat unknown words of the command line, but no secrets. None of these commands
-// sends anything.
+// Errors quote unknown arguments, unless they are secrets. None of these commands sends a request.
 func TestMisplacedSecretsOnTheCommandLine(t *testing.T) {
 	t.Parallel()
 	for what, secret := range secretsOf(t) {
@@ -122,8 +122,8 @@ func TestMisplacedSecretsOnTheCommandLine(t *testing.T) {
 	}
 }
 
-// A token in place of a name is refused before anything is sent or created, and the message says
-// where tokens belong.
+// A token passed in place of a name is rejected before anything is sent or created, and the error
+// explains where tokens belong.
 func TestMisplacedTokenIsRefused(t *testing.T) {
 	token := secretsOf(t)["token"]
 	for want, args := range map[string][]string{

@@ -8,9 +8,8 @@ import (
 	"testing"
 )
 
-// A command that waits for the lock under which it runs itself is told so, whichever command it is,
-// and however many locks are in between. Locks that were released, or are in another cluster, do
-// not matter.
+// A command that would wait for a lock held by an enclosing semanode lock fails with a deadlock error,
+// at any nesting depth. Other locks, and enclosing locks that are no longer held, do not count.
 func TestLockWithinItself(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)

@@ -9,8 +9,8 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// Every way to write a host results in a certificate that clients accept. The command that a node
-// recommends fixes its complaint.
+// Every supported spelling of a host ends up in the certificate. If the certificate does not match the
+// advertised address, the command that the warning suggests fixes it.
 func TestCertificateMatchesTheAdvertisedAddress(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -18,7 +18,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// A node that cannot start says why, and what to do, in one line. It does not change any files.
+// A node that cannot start reports the cause in one line and changes no files.
 func TestServeCannotStart(t *testing.T) {
 	t.Parallel()
 	dir := oneNode(t)
@@ -92,7 +92,7 @@ func TestServeCannotStart(t *testing.T) {
 		p := start(t, serve(dir)...)
 		p.waitForStdout("is ready")
 		expectContains(t, semanode(t, serve(dir)...).mustFail(t, exitFailed), "in use by another process")
-		p.signal(syscall.SIGTERM) // a killed one would leave its socket, which CopyFS cannot copy
+		p.signal(syscall.SIGTERM) // a killed node would leave its socket, which CopyFS cannot copy
 		p.result()
 	})
 }
@@ -122,7 +122,7 @@ func oneNode(t *testing.T) string {
 	return dir
 }
 
-// damageFiles returns a function that changes files of a node.
+// damageFiles returns a function that rewrites the files that match pattern in a data directory.
 func damageFiles(pattern string, replace func([]byte) []byte) func(t *testing.T, dir string) {
 	return func(t *testing.T, dir string) {
 		t.Helper()
@@ -144,7 +144,7 @@ func flip(data []byte) []byte {
 	return data
 }
 
-// contents returns the content of all files in a directory, with subdirectories.
+// contents returns the contents of all files under dir, by relative path.
 func contents(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
@@ -180,8 +180,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// A single node prints one line, stops on SIGTERM, and remembers its founding list for the next
-// start.
+// A single node prints one line, stops on SIGTERM and SIGINT, and restarts without --peers.
 func TestServeAlone(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1)
@@ -212,12 +211,12 @@ func TestServeAlone(t *testing.T) {
 	expectContains(t, r.stderr, `"@message":"stopping"`)
 }
 
-// A second signal ends the node at once, without waiting for an orderly stop.
+// A second signal exits immediately instead of waiting for a graceful shutdown.
 func TestSecondSignal(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3)
 	leader := c.leader(c.client())
-	for i, p := range c.processes { // so that the stop has something to wait for
+	for i, p := range c.processes { // makes the leadership transfer block
 		if i != leader {
 			p.signal(sigStop)
 		}
@@ -232,7 +231,7 @@ func TestSecondSignal(t *testing.T) {
 	}
 }
 
-// A node is ready only when it has reached the others. It can be stopped while it waits.
+// A node without a quorum is not ready, but it responds to status requests and can be stopped.
 func TestServeWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	c := newNodes(t, 2)
@@ -240,7 +239,7 @@ func TestServeWithoutQuorum(t *testing.T) {
 	cl := c.client()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	if _, err := cl.Status(ctx); err != nil { // it must answer
+	if _, err := cl.Status(ctx); err != nil { // waits until the node responds
 		t.Fatal(err)
 	}
 	r := semanode(t, "status", "--endpoints", c.endpoints())

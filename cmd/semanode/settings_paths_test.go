@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// What is given in a flag, a variable or a file, or as an argument, is read in the same way.
+// Paths and addresses are normalized in the same way in flags, variables, files and arguments.
 func TestPathsAndAddressesOfEverySource(t *testing.T) {
 	home := t.TempDir()
 	env := func(more ...string) map[string]string {
@@ -56,7 +56,7 @@ func TestPathsAndAddressesOfEverySource(t *testing.T) {
 	}
 }
 
-// Who gives a relative directory is told once, before it is made, where that will be.
+// A relative data directory that does not exist yet causes a warning that gives its absolute path.
 func TestANewDirectoryIsRelative(t *testing.T) {
 	t.Chdir(t.TempDir())
 	check := func(dir string) string {

@@ -14,7 +14,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-// runInProcess runs the program in this process, in an environment of its own.
+// runInProcess runs a command in the test process, with env as its environment.
 func runInProcess(t testing.TB, env map[string]string, args ...string) result {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
@@ -30,7 +30,7 @@ func configFile(t testing.TB, text string) string {
 	return path
 }
 
-// checked is what "config check" says of each key.
+// checked runs "config check" and returns its settings by key.
 func checked(t testing.TB, env map[string]string, args ...string) map[string]settingJSON {
 	t.Helper()
 	var answer struct {
@@ -61,8 +61,8 @@ election-timeout: 1s
 log-format: json
 `
 
-// A flag counts more than its variable, that more than the file, and that more than
-// the default; and it can be seen which of them it was.
+// The order of precedence is flag, variable, file, default. config check shows the source of each
+// value.
 func TestPrecedence(t *testing.T) {
 	path := configFile(t, wholeConfig)
 	env := map[string]string{"SEMANODE_CLUSTER_NAME": "from-variable", "SEMANODE_ELECTION_TIMEOUT": "2s", "SEMANODE_LOG_FORMAT": "", "SEMANODE_CONFIG": path}
@@ -70,7 +70,7 @@ func TestPrecedence(t *testing.T) {
 	for _, want := range []settingJSON{
 		{"cluster-name", "from-flag", "flag"},
 		{"election-timeout", "2s", "$SEMANODE_ELECTION_TIMEOUT"},
-		{"log-format", "json", path + ":11"}, // an empty variable is none
+		{"log-format", "json", path + ":11"}, // an empty variable counts as unset
 		{"peers", "n1=127.0.0.1:7373,n2=127.0.0.1:7374", path + ":6"},
 		{"log-level", "info", "default"},
 	} {
@@ -83,15 +83,15 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// Every flag of every command is set by its variable, those that nobody has thought of
-// yet too, unless the table says why not.
+// Every flag of every command, including future ones, can be set by its variable unless it is listed as
+// flag-only.
 func TestEveryFlagHasAVariable(t *testing.T) {
 	seen := 0
 	for cmd := range settings.Commands(cli.NewRoot("semanode")) {
 		cmd.SetContext(t.Context())
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			if f.Name == settings.ConfigFlag {
-				return // is read, see TestPrecedence
+				return // covered by TestPrecedence
 			}
 			seen++
 			value := other(t, f)
@@ -104,7 +104,7 @@ func TestEveryFlagHasAVariable(t *testing.T) {
 			case !set && f.Value.String() != before:
 				t.Errorf("%s --%s went from %q to %q", cmd.CommandPath(), f.Name, before, f.Value)
 			}
-			f.Changed = false // otherwise the next settle treats it as given on the command line
+			f.Changed = false // otherwise the next round treats it as set on the command line
 		})
 	}
 	if seen < 50 {
@@ -112,7 +112,7 @@ func TestEveryFlagHasAVariable(t *testing.T) {
 	}
 }
 
-// other is a value that a flag does not have.
+// other returns a valid value that differs from the flag's current one.
 func other(t *testing.T, f *pflag.Flag) string {
 	if c, ok := f.Value.(*settings.Choice); ok {
 		for _, word := range c.Words {
@@ -138,8 +138,8 @@ func other(t *testing.T, f *pflag.Flag) string {
 	}
 }
 
-// What is wrong with a variable names the variable, all of them at once, and before
-// anything is sent. A flag makes a bad variable harmless.
+// Invalid variables are all reported at once, by name, before any request is sent. A flag overrides an
+// invalid variable.
 func TestBadVariables(t *testing.T) {
 	env := map[string]string{"SEMANODE_RPC_TIMEOUT": "soon", "SEMANODE_OUTPUT": "xml", "SEMANODE_LINE": "many", "SEMANODE_ENDPOINTS": "127.0.0.1:1"}
 	expectContains(t, runInProcess(t, env, "get", "a").mustFail(t, exitUsage),
@@ -149,5 +149,5 @@ func TestBadVariables(t *testing.T) {
 	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_WAIT": "-1s"}, "acquire", "a").mustFail(t, exitUsage), `$SEMANODE_WAIT: invalid wait "-1s"`)
 	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_ENDPOINTS": "nowhere"}, "get", "a").mustFail(t, exitUsage), `$SEMANODE_ENDPOINTS: invalid Endpoints[0] "nowhere"`)
 	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_NODES": "0"}, "dev").mustFail(t, exitUsage), `$SEMANODE_NODES: invalid nodes "0"`)
-	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_FORCE": "true"}, "release", "a").mustFail(t, exitUsage), "--token") // force is not taken from there
+	expectContains(t, runInProcess(t, map[string]string{"SEMANODE_FORCE": "true"}, "release", "a").mustFail(t, exitUsage), "--token") // --force has no variable
 }

@@ -4,7 +4,7 @@ package main
 
 import "syscall"
 
-// This system has no such signals. Tests that use them compile, and fail when they send one.
+// These signals do not exist on this system. Tests that use them compile, but fail when they send one.
 const (
 	sigStop = syscall.Signal(-1 - iota)
 	sigGoOn

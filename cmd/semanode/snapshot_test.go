@@ -31,7 +31,7 @@ func (c *nodes) restore(file string, more ...string) *nodes {
 	return c
 }
 
-// A backup of a cluster of processes is taken, inspected and restored from the command line.
+// A backup can be saved, inspected and restored from the command line.
 func TestSnapshot(t *testing.T) {
 	t.Parallel()
 	_, endpoints := startDev(t)
@@ -74,7 +74,7 @@ func TestSnapshot(t *testing.T) {
 	next := semanode(t, "acquire", "new", "--endpoints", fresh.endpoints(), "-o", "json").mustSucceed(t)
 	expectContains(t, next, `"token":"`+b.FirstToken+`"`)
 
-	second := filepath.Join(t.TempDir(), "second.backup") // a second backup of the same state
+	second := filepath.Join(t.TempDir(), "second.backup") // a backup of the restored cluster
 	semanode(t, "snapshot", "save", second, "--endpoints", fresh.endpoints()).mustSucceed(t)
 	again := newNodes(t, 1, "--cluster-name", "dev").restore(second, "--drop-holds")
 	if out := semanode(t, "list", "--endpoints", again.endpoints(), "-o", "json").mustSucceed(t); !strings.Contains(out, `"semaphores":[]`) {
@@ -83,7 +83,7 @@ func TestSnapshot(t *testing.T) {
 	expectContains(t, semanode(t, "acquire", "job", "--endpoints", again.endpoints(), "-o", "json").mustSucceed(t), fmt.Sprintf(`"token":"%d"`, 2<<44+1))
 }
 
-// onlyFile checks that nothing is left beside a file.
+// onlyFile checks that file is the only entry in its directory.
 func onlyFile(t testing.TB, file string) {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Dir(file))
@@ -92,8 +92,8 @@ func onlyFile(t testing.TB, file string) {
 	}
 }
 
-// Two of three nodes are lost with their disks. The steps of docs/backup.md recover everything that
-// was acknowledged, and tokens still rise.
+// Two of three nodes are lost with their disks. The procedure in docs/backup.md recovers every
+// acknowledged lock, and tokens keep increasing.
 func TestQuorumIsLost(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3)
@@ -108,7 +108,7 @@ func TestQuorumIsLost(t *testing.T) {
 		}
 		held[name], highest = info.Token, info.Token
 	}
-	c.waitCaughtUp(cl) // otherwise the third node might lack what only the two lost ones had
+	c.waitCaughtUp(cl) // otherwise the survivor might lack the latest entries
 	c.killAll()
 	for i := range 2 {
 		if err := os.RemoveAll(filepath.Join(c.dir, localID(i))); err != nil {
@@ -141,7 +141,7 @@ func TestQuorumIsLost(t *testing.T) {
 	}
 }
 
-// Damaged and incomplete backups are refused by inspect and restore, with a reason.
+// inspect and restore reject damaged and incomplete backups, and give the reason.
 func TestSnapshotRefused(t *testing.T) {
 	t.Parallel()
 	endpoint := startEmbeddedNode(t).GRPCAddr()
@@ -182,8 +182,8 @@ func TestSnapshotRefused(t *testing.T) {
 	expectContains(t, semanode(t, "snapshot", "save", filepath.Join(dir, "x"), "--data-dir", dir).mustFail(t, exitFailed), "not a node's data directory")
 }
 
-// An interrupted backup leaves no file: if nobody answers, if the node dies meanwhile, or after
-// Ctrl-C.
+// A failed backup leaves no file, whether the cluster is unreachable, the connection breaks or the user
+// presses Ctrl-C.
 func TestSnapshotBreaksOff(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -223,12 +223,12 @@ func TestSnapshotBreaksOff(t *testing.T) {
 	onlyFile(t, file)
 }
 
-// throttlingProxy is a proxy that forwards a number of bytes at once, and then a single byte now
-// and then, so that clients do not give up on a silent connection.
+// throttlingProxy forwards a given number of response bytes at full speed, and then one byte at a time
+// so that the client does not time out.
 type throttlingProxy struct {
 	addr   string
-	closed chan struct{} // closed after that number of bytes
-	cut    func()        // ends all connections, and refuses new ones
+	closed chan struct{} // closed when throttling starts
+	cut    func()        // closes all connections and the listener
 }
 
 func newThrottlingProxy(t testing.TB, to string, most int64) *throttlingProxy {
@@ -262,7 +262,7 @@ func newThrottlingProxy(t testing.TB, to string, most int64) *throttlingProxy {
 		defer drip.Stop()
 		for {
 			select {
-			case <-asked: // ends when either connection is closed
+			case <-asked: // closed when either connection is
 				return
 			case <-drip.C:
 				_, _ = io.CopyN(down, up, 1)

@@ -22,7 +22,8 @@ import (
 	"github.com/semanode/sema/internal/testutil/fairness"
 )
 
-// Variables that make the test binary a holder, with its mode and the resource to which it writes.
+// holderEnv makes the test binary run [holder] in the given mode. The other variables are its
+// resource's URL and its TTL.
 const (
 	holderEnv    = "SEMA_TEST_HOLDER"
 	resourceEnv  = "SEMA_TEST_RESOURCE"
@@ -32,8 +33,8 @@ const (
 	careless = "careless" // does not check it
 )
 
-// holder is a program that holds a lock, and writes to a resource at each SIGUSR1. It ends when it
-// has lost the lock, or when a write was refused.
+// holder acquires a lock and writes to a resource on each SIGUSR1. It returns when it detects that the
+// lock is lost, or when a write is rejected.
 func holder() int {
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, sigUser)
@@ -112,9 +113,9 @@ func startResource(t testing.TB) *resource {
 	return r
 }
 
-// The process of a holder is stopped for longer than the lock's timeout. If it checks its context
-// afterwards, it learns of the loss before its next write. If not, the resource refuses the write,
-// since the next holder has already written.
+// A holder's process is suspended for longer than the TTL. If it checks its context afterwards, it
+// detects the loss before its next write. Otherwise the resource rejects the write, because it has seen
+// the next holder's token.
 func TestStalledHolder(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, time.Second, 8*time.Second, func(t testing.TB, ttl time.Duration) {
@@ -124,7 +125,7 @@ func TestStalledHolder(t *testing.T) {
 			*process
 			to       *resource
 			end      string
-			requests int // expected number of requests, with the next holder's
+			requests int // expected, including the next holder's
 		}
 		holders := map[string]*stalled{
 			careful:  {end: "stopped: " + sema.ErrLost.Error(), requests: 2},
@@ -148,7 +149,7 @@ func TestStalledHolder(t *testing.T) {
 			if answer, err := write(h.to.URL, next.Token()); answer != "accepted" {
 				t.Fatalf("the next holder's write: %s, %v", answer, err)
 			}
-			h.signal(sigUser) // it writes as soon as it continues
+			h.signal(sigUser) // it writes as soon as it resumes
 			h.signal(sigGoOn)
 			h.waitForStdout(h.end)
 			h.to.mu.Lock()
@@ -163,9 +164,8 @@ func TestStalledHolder(t *testing.T) {
 	})
 }
 
-// The node of some waiters is stopped, but its connections stay open. The waiters continue at
-// another node and keep their places: the next one is granted as soon as the holder releases, long
-// before gRPC would notice that the connection is dead.
+// The leader is suspended, so its connections stay open. Its waiters move to another node and keep
+// their queue positions, long before gRPC would detect that the connection is dead.
 func TestWaitersOutliveAStoppedLeader(t *testing.T) {
 	t.Parallel()
 	nodes := startNodes(t, 3)
@@ -227,7 +227,7 @@ func TestWaitersOutliveAStoppedLeader(t *testing.T) {
 	nodes.processes[leader].signal(sigGoOn)
 }
 
-// Waiters are served in order, although two leaders are killed meanwhile.
+// Waiters are served in FIFO order although the leader is killed twice.
 func TestLineOutlivesTwoKilledLeaders(t *testing.T) {
 	t.Parallel()
 	nodes := startNodes(t, 3)
@@ -235,7 +235,7 @@ func TestLineOutlivesTwoKilledLeaders(t *testing.T) {
 	waiters := testutil.Scale(8, 64)
 	all := waiters * testutil.Scale(9, 20)
 	killed := 0
-	taken := fairness.TakeTurns(t, nodes.client(), "a", waiters, all, func(n int) { // only the holder runs this
+	taken := fairness.TakeTurns(t, nodes.client(), "a", waiters, all, func(n int) { // runs while the lock is held
 		if n == all/3 || n == all*2/3 {
 			leader := nodes.leader(admin)
 			nodes.processes[leader].kill()

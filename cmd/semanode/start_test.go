@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// A node continues after the reader of its log has gone.
+// A node keeps running after the reader of its log has exited.
 func TestServeAfterItsLogReaderHasGone(t *testing.T) {
 	t.Parallel()
 	p := prepare(t, nil, nil, serveArgs(t)...)
@@ -20,7 +20,7 @@ func TestServeAfterItsLogReaderHasGone(t *testing.T) {
 	p.stop()
 }
 
-// A group of commands without a command is wrong usage, and not a request for help.
+// A command group without a subcommand is a usage error, not a request for help.
 func TestGroupsNeedACommand(t *testing.T) {
 	t.Parallel()
 	for _, cmd := range cli.NewRoot("semanode").Commands() {
@@ -32,7 +32,7 @@ func TestGroupsNeedACommand(t *testing.T) {
 	}
 }
 
-// Faults of files, ports and variables are found before a node starts.
+// config check detects missing files, invalid ports and misspelled variables.
 func TestConfigCheckFindsMore(t *testing.T) {
 	base := []string{"config", "check", "--id", "n1", "--data-dir", "d", "--raft-addr", "127.0.0.1:1", "--grpc-addr", "127.0.0.1:2", "--peers", "n1=127.0.0.1:1"}
 	for _, more := range [][]string{{"--tls-cert", "/nowhere.pem", "--tls-key", "/nowhere-key.pem"}, {"--access-file", "/nowhere.yaml"},
@@ -54,7 +54,7 @@ func TestVariablesLeaveBackupsAlone(t *testing.T) {
 	if text := r.mustFail(t, exitFailed); strings.Contains(text, "--data-dir cannot be combined") {
 		t.Error(text)
 	}
-	lis, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never answers
+	lis, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never responds
 	must(t, err)
 	defer lis.Close()
 	r = runInProcess(t, map[string]string{"SEMANODE_DATA_DIR": filepath.Join(dir, "n")}, "snapshot", "save", file, "--rpc-timeout", "100ms", "--endpoints", lis.Addr().String())
@@ -64,10 +64,11 @@ func TestVariablesLeaveBackupsAlone(t *testing.T) {
 	expectContains(t, runInProcess(t, nil, "snapshot", "save", file, "--data-dir", dir, "--endpoints", "a:1").mustFail(t, exitUsage), "--data-dir cannot be combined")
 }
 
-// Until the others run, the first node of three says what it waits for, and little else.
+// Until its peers are running, the first node logs which ones it is waiting for, without noise from
+// Raft.
 func TestTheFirstNodeWaits(t *testing.T) {
 	t.Parallel()
-	c := newNodes(t, 3, "--log-level", "info", "--election-timeout", "100ms") // it stands for election several times per second
+	c := newNodes(t, 3, "--log-level", "info", "--election-timeout", "100ms") // several election attempts per second
 	c.start(0)
 	first := c.processes[0]
 	first.waitForStderr("waiting to join the cluster")

@@ -8,7 +8,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-// Words that other programs use lead to suggestions of this one's.
+// Commands and flags from similar tools, and common misspellings, result in a suggestion.
 func TestUsualSpellings(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{

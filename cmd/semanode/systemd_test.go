@@ -38,8 +38,7 @@ func (m serviceManager) nextMessage(within time.Duration) string {
 	return string(buf[:n])
 }
 
-// A node notifies the service manager when it has caught up, not when it was started, and again
-// before it hands over to stop.
+// A node sends READY only when it has caught up with a leader, and STOPPING when it receives SIGTERM.
 func TestServeNotifies(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "sema") // t.TempDir() may be too long for a socket's path
@@ -75,7 +74,7 @@ func TestServeNotifies(t *testing.T) {
 	}
 }
 
-// If nobody listens on the socket, the node logs that and serves.
+// If the notification socket does not exist, the node logs an error and keeps serving.
 func TestServeCannotNotify(t *testing.T) {
 	t.Parallel()
 	p := startEnv(t, []string{"NOTIFY_SOCKET=/nowhere/notify"}, serveArgs(t, "--log-level", "error")...)

@@ -74,8 +74,8 @@ func TestLockEnvironment(t *testing.T) {
 	l.lock("env", nil, self+`"$S" lock env/read --shared -- sh -c '`+tell+`' </dev/stdin`).want(exitDone, "none none alone\n")
 }
 
-// The job is done before the next machine asks, whose clock is a little behind. It is refused for as long as the first
-// one said.
+// The job finishes before a host with a slower clock starts it. The minimum hold time keeps that host
+// from running it again.
 func TestAtLeast(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
@@ -164,7 +164,7 @@ func TestAtLeastWithoutCommand(t *testing.T) {
 	}
 }
 
-// A signal that arrives between the grant and the start keeps the command from starting.
+// A signal that arrives between the grant and exec keeps the command from starting.
 func TestCommandDoesNotStartAfterInterrupt(t *testing.T) {
 	t.Parallel()
 	signals := make(chan os.Signal, 2)
@@ -177,7 +177,8 @@ func TestCommandDoesNotStartAfterInterrupt(t *testing.T) {
 	}
 }
 
-// A command that asks for what it holds may have it a second time, if nobody else waits for the first.
+// A nested semanode lock can share the enclosing lock, unless there are too few permits or a writer is
+// queued in between.
 func TestSharedWithinItself(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)

@@ -45,8 +45,8 @@ func (s *tlsCluster) tlsFlags() []string {
 	return []string{"--endpoints", s.endpoints(), "--tls-ca", s.path("ca.pem"), "--tls-cert", s.path("client.pem"), "--tls-key", s.path("client-key.pem")}
 }
 
-// renew changes the files, tells all nodes and the client to read them, and waits until they are in
-// use. A node may have noticed the change by itself.
+// renew calls change, makes all nodes and the client reload their files, and waits until the nodes have
+// done so. A node may detect the change before it receives SIGHUP.
 func (s *tlsCluster) renew(files *tlsfiles.Files, change func()) {
 	s.t.Helper()
 	used := func(p *process) int { return strings.Count(p.stderr.String(), "loaded certificate") }
@@ -76,21 +76,21 @@ func (s *tlsCluster) open() (*tlsfiles.Files, func() *client.Client) {
 	}
 }
 
-// TestRotation replaces first the certificates and then the authority of three nodes under load,
-// without a restart and without a failed request.
+// The certificates and then the CA of three nodes are replaced under load, without a restart or a
+// failed request.
 func TestRotation(t *testing.T) {
 	t.Parallel()
 	s := startSecured(t, 3)
 	files, dial := s.open()
 	progress, stop := s.work(dial)
-	before := t.TempDir() // certificates of the first authority
+	before := t.TempDir() // certificates of the first CA
 	for _, name := range []string{"client.pem", "client-key.pem"} {
 		data, err := os.ReadFile(s.path(name))
 		must(t, err)
 		must(t, writeWhole(filepath.Join(before, name), data, 0o600))
 	}
 
-	s.renew(files, func() { s.issue(s.dir) }) // new certificates of the same authority
+	s.renew(files, func() { s.issue(s.dir) }) // same CA
 	s.connectNewClients(dial)
 	progress()
 
@@ -100,31 +100,31 @@ func TestRotation(t *testing.T) {
 	must(t, err)
 	renewed, err := os.ReadFile(filepath.Join(next, "ca.pem"))
 	must(t, err)
-	s.renew(files, func() { must(t, writeWhole(s.path("ca.pem"), append(old, renewed...), 0o600)) }) // all trust both authorities
+	s.renew(files, func() { must(t, writeWhole(s.path("ca.pem"), append(old, renewed...), 0o600)) }) // trust both CAs
 	s.connectNewClients(dial)
 	progress()
-	s.renew(files, func() { s.issue(next) }) // certificates of the new authority
+	s.renew(files, func() { s.issue(next) }) // new CA
 	s.connectNewClients(dial)
 	progress()
-	s.renew(files, func() { must(t, writeWhole(s.path("ca.pem"), renewed, 0o600)) }) // the old authority is no longer trusted
+	s.renew(files, func() { must(t, writeWhole(s.path("ca.pem"), renewed, 0o600)) }) // drop the old CA
 	s.connectNewClients(dial)
 	progress()
 
 	cl := dial()
 	defer cl.Close()
-	s.processes[s.leader(cl)].kill() // so that the others have to connect again
+	s.processes[s.leader(cl)].kill() // forces new connections between the nodes
 	s.connectNewClients(dial)
 	progress()
 	requests, longest := stop()
 	t.Logf("%d requests, none failed; the longest, over the death of a leader, took %v", requests, longest)
 
-	// Certificates of the first authority are refused now.
+	// Certificates of the first CA are now rejected.
 	expectTimeout(t, []string{"get", "a", "--endpoints", s.endpoints(), "--tls-ca", s.path("ca.pem"),
 		"--tls-cert", filepath.Join(before, "client.pem"), "--tls-key", filepath.Join(before, "client-key.pem")},
 		"the node does not trust the CA that signed --tls-cert")
 }
 
-// issue creates new certificates for the nodes and the client, by the authority in dir.
+// issue creates new certificates for the nodes and the client, signed by the CA in dir.
 func (s *tlsCluster) issue(dir string) {
 	s.t.Helper()
 	by := []string{"--force", "--dir", s.dir, "--ca", filepath.Join(dir, "ca.pem"), "--ca-key", filepath.Join(dir, "ca-key.pem")}
@@ -195,8 +195,7 @@ func (s *tlsCluster) work(dial func() *client.Client) (progress func(), stop fun
 	}, stop
 }
 
-// TestCommandsOverTLS runs commands with correct and with wrong TLS settings, from flags and from
-// variables.
+// Commands accept TLS settings from flags and variables, and explain each kind of mismatch.
 func TestCommandsOverTLS(t *testing.T) {
 	t.Parallel()
 	s := startSecured(t, 1)
@@ -220,7 +219,8 @@ func TestCommandsOverTLS(t *testing.T) {
 	expectContains(t, semanode(t, append([]string{"get", "a", "--tls-server-name", "node.sema"}, s.tlsFlags()...)...).mustSucceed(t), "OWNED_BY_SOMEONE_ELSE")
 }
 
-// A client with TLS calls nodes without it.
+// A client that uses TLS for a plaintext node, or that connects to the Raft port, gets an error that
+// names the mistake.
 func TestTLSToPlainText(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -231,7 +231,8 @@ func TestTLSToPlainText(t *testing.T) {
 	expectTimeout(t, []string{"get", "a", "--endpoints", node.RaftAddr()}, "check that this is not its Raft port")
 }
 
-// A container makes its certificates at each start, and keeps those that are there.
+// With --keep, a container can run cert at every start: valid files are kept, and expiring certificates
+// are renewed.
 func TestCertKeepsWhatIsThere(t *testing.T) {
 	t.Parallel()
 	ca, dir := t.TempDir(), filepath.Join(t.TempDir(), "nodes")
@@ -245,14 +246,14 @@ func TestCertKeepsWhatIsThere(t *testing.T) {
 	if again := runInProcess(t, nil, authority...).mustSucceed(t) + runInProcess(t, nil, node...).mustSucceed(t); again != made {
 		t.Errorf("the second time it prints\n%snot\n%s", again, made)
 	}
-	must(t, os.Rename(ca, ca+"-elsewhere")) // nobody needs the authority
+	must(t, os.Rename(ca, ca+"-elsewhere")) // keeping a certificate needs no CA
 	runInProcess(t, nil, node...).mustSucceed(t)
 	must(t, os.Rename(ca+"-elsewhere", ca))
 	if after := [2]map[string]string{contents(t, ca), contents(t, dir)}; !reflect.DeepEqual(after, before) {
 		t.Error("files have changed")
 	}
 
-	short := append(slices.Clone(node), "--force", "--validity", "1m") // it is in its last third at once, as it began some time ago
+	short := append(slices.Clone(node), "--force", "--validity", "1m") // backdating puts it in the last third of its lifetime
 	runInProcess(t, nil, short...).mustSucceed(t)
 	ending := contents(t, dir)["n1.pem"]
 	must(t, os.Rename(ca, ca+"-elsewhere"))
@@ -278,7 +279,6 @@ func TestCertKeepsWhatIsThere(t *testing.T) {
 	expectContains(t, runInProcess(t, nil, without...).mustFail(t, exitUsage), "ca.pem already exists and differs from the CA in ")
 }
 
-// TestCert creates certificates and prints them.
 func TestCert(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "made", "by cert")
@@ -306,7 +306,7 @@ func TestCert(t *testing.T) {
 		expectContains(t, semanode(t, args...).mustFail(t, exitUsage), "already exists: use --force to overwrite it")
 	}
 	for what, args := range map[string][]string{
-		"not ending in -key": in("client", "ca-key", "--force"), // its key would replace that of the authority
+		"not ending in -key": in("client", "ca-key", "--force"), // would overwrite the CA's key
 		"a DNS name":         in("node", "n2", "--host", "https://n2/a"),
 	} {
 		expectContains(t, semanode(t, args...).mustFail(t, exitUsage), what)

@@ -9,8 +9,8 @@ import (
 	"github.com/semanode/sema/access"
 )
 
-// TestTokens creates a token, adds the printed hash to an access file, and uses the token from a
-// file and from a variable. Without it, access is denied.
+// A new token grants access once its printed hash is in the access file. Requests without it, or
+// outside its rules, are denied.
 func TestTokens(t *testing.T) {
 	t.Parallel()
 	made := semanode(t, "token", "new", "worker")
@@ -52,8 +52,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// config check reports the faults of an access file together with those of other settings, before
-// anything is opened.
+// config check reports errors in the access file.
 func TestConfigCheckReadsTheAccessFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "access.yaml")
 	if err := os.WriteFile(file, []byte("identities: []\nrulse: []\n"), 0o600); err != nil {

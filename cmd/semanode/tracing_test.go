@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// With these variables, a node sends spans for the traced calls of its clients.
+// With an OTLP endpoint in the environment, a node exports spans for traced calls.
 func TestServeSendsSpans(t *testing.T) {
 	t.Parallel()
 	came := make(chan string, 100)
@@ -43,7 +43,7 @@ func TestServeSendsSpans(t *testing.T) {
 	p.stop()
 }
 
-// If the collector refuses spans, the node logs that in its own format, and not too often.
+// If the collector rejects spans, the node logs rate-limited errors in its own format.
 func TestServeTellsThatTracingFails(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int64

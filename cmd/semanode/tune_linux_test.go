@@ -9,8 +9,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// A node uses late timers, which saves it and its disk much work. Other commands keep the timers
-// with which they were started.
+// serve raises its timer slack, which saves CPU time and disk syncs.
 func TestServeHasLateTimers(t *testing.T) {
 	t.Parallel()
 	p := startEnv(t, []string{skipTuningEnv + "="}, serveArgs(t)...)

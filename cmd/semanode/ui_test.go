@@ -15,13 +15,13 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// uiPage is what a browser has of "semanode ui".
+// uiPage sends requests to the web UI as a browser would.
 type uiPage struct {
 	t       *testing.T
 	address string // without the secret
 }
 
-// call returns the status of an answer, and its JSON.
+// call sends a request and returns the status and the decoded JSON body.
 func (p uiPage) call(method, path, secret string) (int, map[string]any) {
 	p.t.Helper()
 	req, err := http.NewRequestWithContext(p.t.Context(), method, p.address+path, nil)
@@ -31,11 +31,11 @@ func (p uiPage) call(method, path, secret string) (int, map[string]any) {
 	must(p.t, err)
 	defer resp.Body.Close()
 	var body map[string]any
-	_ = json.NewDecoder(resp.Body).Decode(&body) // the page itself is no JSON
+	_ = json.NewDecoder(resp.Body).Decode(&body) // static files are not JSON
 	return resp.StatusCode, body
 }
 
-// want checks the status of an answer.
+// want sends a request and checks the status.
 func (p uiPage) want(status int, method, path, secret string) {
 	p.t.Helper()
 	if got, body := p.call(method, path, secret); got != status {
@@ -45,7 +45,9 @@ func (p uiPage) want(status int, method, path, secret string) {
 
 var uiAddress = regexp.MustCompile(`(http://127\.0\.0\.1:\d+/)#(\S+)`)
 
-// "semanode ui" shows a cluster that asks for certificates, to those who have the address.
+// "semanode ui" proxies a cluster that requires client certificates, only for requests with the secret
+// from the printed URL. The browser is started with a one-time code instead, because other users can
+// read command lines.
 func TestUI(t *testing.T) {
 	t.Parallel()
 	s := startSecured(t, 1)
@@ -95,7 +97,7 @@ func TestUI(t *testing.T) {
 	expectContains(t, start(t, "ui", "--no-browser", "--endpoints", free).result().mustFail(t, exitFailed), "no node is listening at "+free)
 }
 
-// A node that only this machine can reach has the page, unless told otherwise.
+// A node on loopback serves the web UI unless --page is off.
 func TestPageOfANode(t *testing.T) {
 	t.Parallel()
 	for setting, status := range map[string]int{"local": http.StatusOK, "on": http.StatusOK, "off": http.StatusNotFound} {

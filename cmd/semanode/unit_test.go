@@ -46,8 +46,8 @@ func TestUnitMatchesTheProgram(t *testing.T) {
 	if u["Type"] != "notify" {
 		t.Errorf("Type=%s, but it tells when it is ready", u["Type"])
 	}
-	// Go ends a panic with exit code 2, which is also that of wrong usage. Without
-	// GOTRACEBACK=crash, systemd would not restart the node then.
+	// A Go panic exits with 2, like a usage error. Without GOTRACEBACK=crash, systemd would not restart
+	// the node after it.
 	if u["RestartPreventExitStatus"] != fmt.Sprint(exitUsage, exitRemoved) || u["Restart"] != "on-failure" || !strings.Contains(u["Environment"], "GOTRACEBACK=crash") {
 		t.Error("it does not start again after a panic, or does after wrong usage")
 	}
@@ -62,8 +62,8 @@ func TestUnitMatchesTheProgram(t *testing.T) {
 	}
 }
 
-// After a panic or SIGQUIT, Go exits with the code of wrong usage. In the unit's environment it
-// ends by a signal instead, so systemd starts the node again.
+// After a panic or SIGQUIT, Go exits with the same code as for a usage error. With the unit's
+// environment it dies from a signal instead, so systemd restarts the node.
 func TestCrashIsNotWrongUsage(t *testing.T) {
 	t.Parallel()
 	must(t, syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{})) // no core dumps from this process and its children
@@ -77,8 +77,7 @@ func TestCrashIsNotWrongUsage(t *testing.T) {
 	}
 }
 
-// systemd accepts the unit, and its security analysis finds little that the node may do without
-// need.
+// systemd-analyze accepts the unit and gives it a low exposure score.
 func TestUnitBySystemd(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()

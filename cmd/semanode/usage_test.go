@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Wrong usage is reported in one line, with exit code 2, before anything is sent or created.
+// A usage error is reported in one line with exit code 2, before anything is sent or created.
 func TestWrongUsage(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", 513)
@@ -14,7 +14,7 @@ func TestWrongUsage(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		args []string
-		want []string // texts in that line
+		want []string // parts of the error
 	}{
 		{"unknown command", []string{"acquir", "a"}, []string{`unknown command "acquir"`, "Did you mean this? acquire", "see semanode --help"}},
 		{"join", []string{"join", "10.0.0.1:7373"}, []string{"Did you mean this? serve"}},

@@ -15,9 +15,9 @@ import (
 	"github.com/semanode/sema/transport/semav1"
 )
 
-// BenchmarkWatched measures cycles of acquire and release with three nodes, so many a second, while nobody watches and
-// while 1,000 clients watch everything at the leader. Both take turns, so that both see the same of a busy machine. It
-// reports the medians of their p50, and how many times as long a cycle takes beside watchers.
+// BenchmarkWatched measures acquire and release cycles at a fixed rate on three nodes, without watchers
+// and with 1,000 clients that watch all names on the leader. The two cases alternate so that background
+// load affects both equally. It reports the median p50 of each, and the median of their ratio.
 func BenchmarkWatched(b *testing.B) {
 	for _, rate := range []int{1000, 5000} {
 		b.Run(fmt.Sprint("rate=", rate), func(b *testing.B) {
@@ -40,7 +40,7 @@ func BenchmarkWatched(b *testing.B) {
 	}
 }
 
-// cyclesP50 returns the median of so many cycles a second, in milliseconds.
+// cyclesP50 returns the median cycle latency in milliseconds at the given rate.
 func cyclesP50(b *testing.B, nodes *nodes, rate int) float64 {
 	b.Helper()
 	r := semanode(b, "bench", "-q", "-o", "json", "--rate", fmt.Sprint(rate), "--warmup", "1s", "--duration", "3s", "--endpoints", nodes.endpoints())
@@ -54,7 +54,8 @@ func cyclesP50(b *testing.B, nodes *nodes, rate int) float64 {
 	return got.P50Ms
 }
 
-// watchAll has so many clients watch everything at a node, each over a connection of its own, until stop.
+// watchAll starts clients that watch all names on a node until stop is called. Each has its own
+// connection.
 func watchAll(b *testing.B, node string, clients int) (stop func()) {
 	b.Helper()
 	ctx, cancel := context.WithCancel(b.Context())

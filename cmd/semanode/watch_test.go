@@ -15,7 +15,7 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// serveFake serves a node in memory on loopback, and returns a client of it.
+// serveFake serves a fake node at addr and returns a client for it.
 func serveFake(t *testing.T, addr string) (node *fakenode.Node, c *client.Client, endpoint string, stop func()) {
 	t.Helper()
 	node = new(fakenode.Node)
@@ -64,7 +64,7 @@ func TestWatchForPeople(t *testing.T) {
 	p.waitForStdout(`"job/b" acquired by bob`)
 	stop()
 	p.waitForStderr("no node is responding; still trying")
-	serveFake(t, endpoint) // without the hold
+	serveFake(t, endpoint) // a new node without the lock
 	p.waitForStdout(`"job/b" released by bob`)
 	p.waitForStderr("reconnected")
 	p.signal(syscall.SIGINT)
@@ -132,7 +132,7 @@ func TestWatchRefusesWrongUsage(t *testing.T) {
 	}
 }
 
-// It ends with whatever reads its output, also if there is nothing more to print.
+// watch exits when the reader of its output does, even if there is nothing to print.
 func TestWatchEndsWithItsReader(t *testing.T) {
 	t.Parallel()
 	_, _, endpoint, _ := serveFake(t, "127.0.0.1:0")
