@@ -43,7 +43,7 @@ func TestServeWithUnreadOutput(t *testing.T) {
 			r, w := fullPipe(t)
 			p.cmd.Stdout, p.cmd.Stderr = w, w
 			p.begin()
-			eventually(t, "it grants", func() bool {
+			eventually(t, "the node grants a lock", func() bool {
 				return semanode(t, "acquire", "a", "--endpoints", client, "--rpc-timeout", "5s").code == exitDone
 			})
 			text := make(chan string, 1)

@@ -29,7 +29,7 @@ func parseBenchResult(t testing.TB, stdout string) benchJSON {
 	var fields map[string]json.RawMessage
 	var result benchJSON
 	if err := errors.Join(json.Unmarshal([]byte(stdout), &fields), json.Unmarshal([]byte(stdout), &result)); err != nil || strings.Count(stdout, "\n") != 1 {
-		t.Fatalf("printed no result: %q, %v", stdout, err)
+		t.Fatalf("stdout is not one JSON result: %q, %v", stdout, err)
 	}
 	if got, want := slices.Sorted(maps.Keys(fields)), slices.Sorted(slices.Values(allBenchFields)); !slices.Equal(got, want) {
 		t.Errorf("the fields are %v, want %v", got, want)
@@ -38,7 +38,7 @@ func parseBenchResult(t testing.TB, stdout string) benchJSON {
 	for _, field := range benchFields {
 		_, after, ok := strings.Cut(rest, `"`+field+`":`)
 		if !ok {
-			t.Errorf("%q is not where it should be in %s", field, stdout)
+			t.Errorf("field %q is out of order in %s", field, stdout)
 		}
 		rest = after
 	}
@@ -75,17 +75,17 @@ func TestBench(t *testing.T) {
 			got := parseBenchResult(t, stdout)
 			if got.Mode != mode || got.Workers != 3 || got.Clients != 1 || got.Errors != 0 || len(got.ErrorTexts) != 0 || got.Seconds != duration.Seconds() ||
 				got.Cycles == 0 || got.CyclesPerSecond <= 0 || got.P50Ms <= 0 || got.P99Ms < got.P50Ms || got.MaxMs < got.P99Ms {
-				t.Errorf("%s", stdout)
+				t.Errorf("unexpected result for mode %s: %s", mode, stdout)
 			}
 		}
 		r = people.result()
 		expectContains(t, r.stdout, "mode:        cycle\n", "workers:     30, sharing 2 clients\n", "rate:        20 scheduled per second\n", fmt.Sprintf(" in %gs\n", duration.Seconds()),
 			"cycles/s:    ", "p50:         ", " ms\n", "errors:      0\n", "unfinished:  ")
 		if r.code != exitDone {
-			t.Errorf("for people: %+v", r)
+			t.Errorf("text output: %+v", r)
 		}
 		if left := (shell{t, endpoints}).run("list", "bench/", "-o", "json").mustSucceed(t); left != `{"semaphores":[]}`+"\n" {
-			t.Errorf("left behind: %s", left)
+			t.Errorf("bench left locks behind: %s", left)
 		}
 	})
 }
@@ -103,7 +103,7 @@ func TestBenchWhileTheClusterDies(t *testing.T) {
 		p.signal(syscall.SIGINT)
 		r := p.result()
 		if got := parseBenchResult(t, r.stdout); r.code != exitFailed || got.Cycles == 0 {
-			t.Errorf("%+v", r)
+			t.Errorf("unexpected result: %+v", r)
 		}
 		expectContains(t, r.stderr, "locks remain until their TTL expires: \"bench/", "(and 2 more)", "; interrupted after")
 	})

@@ -23,21 +23,21 @@ func TestTerminalLooksAsWithoutLock(t *testing.T) {
 	}{
 		{"in the foreground", `@sh -c 'echo ask; read a; echo got $a; exit 9'; echo code $?`, []string{"ask", "one\n"}},
 		{"a password", `@sh -c 'stty -echo; echo ask; read a; stty echo; echo got $a'; echo code $?`, []string{"ask", "one\n"}},
-		{"substituted", `x=$(@` + ask + `); echo code $? $x; read b; echo then $b`, []string{"ask", "one\n", "code 9 got one", "two\n"}},
+		{"command substitution", `x=$(@` + ask + `); echo code $? $x; read b; echo then $b`, []string{"ask", "one\n", "code 9 got one", "two\n"}},
 		{"before a pipe", `@` + ask + ` | cat; echo code $?`, []string{"ask", "one\n"}},
-		{"behind a pipe", `echo x | @` + ask + `; echo code $?`, []string{"ask", "one\n"}},
+		{"after a pipe", `echo x | @` + ask + `; echo code $?`, []string{"ask", "one\n"}},
 		{"between pipes", `echo x | @` + ask + ` | cat`, []string{"ask", "one\n"}},
-		{"beside one that asks, too", `@` + ask + ` | sh -c 'cat; echo more >/dev/tty; read b </dev/tty; echo and $b'`, []string{"ask", "one\n", "more", "two\n"}},
+		{"two readers in a pipeline", `@` + ask + ` | sh -c 'cat; echo more >/dev/tty; read b </dev/tty; echo and $b'`, []string{"ask", "one\n", "more", "two\n"}},
 		{"redirected", `@` + ask + ` >/dev/null; echo code $?`, []string{"ask", "one\n"}},
-		{"a group of its own", `@timeout 100 sh -c 'echo ready; exit 3'; echo code $?`, nil},
+		{"command creates a process group", `@timeout 100 sh -c 'echo ready; exit 3'; echo code $?`, nil},
 
 		{"Ctrl-C", `@sh -c 'echo ready; exec sleep 100'; echo next`, []string{"ready", ctrlC}},
 		{"Ctrl-C in a loop", `for i in 1 2 3; do @sh -c 'echo ready; exec sleep 100'; done; echo next`, []string{"ready", ctrlC}},
 		{"Ctrl-C that is handled", `trap : INT; @sh -c 'trap "echo caught; exit 4" INT; echo ready; while :; do sleep 0.01; done'; echo code $?`, []string{"ready", ctrlC}},
-		{"Ctrl-C, substituted", `x=$(@sh -c 'echo ready >/dev/tty; exec sleep 100'); echo next`, []string{"ready", ctrlC}},
+		{"Ctrl-C in a command substitution", `x=$(@sh -c 'echo ready >/dev/tty; exec sleep 100'); echo next`, []string{"ready", ctrlC}},
 		{"Ctrl-C before a pipe", `@sh -c 'echo ready; exec sleep 100' | cat; echo next`, []string{"ready", ctrlC}},
-		{"Ctrl-C behind a pipe", `sleep 100 | @sh -c 'echo ready; exec sleep 100'; echo next`, []string{"ready", ctrlC}},
-		{"Ctrl-Z without a shell that resumes", `@sh -c 'echo ready; read a; echo got $a'; echo code $?`, []string{"ready", ctrlZ + "one\n"}},
+		{"Ctrl-C after a pipe", `sleep 100 | @sh -c 'echo ready; exec sleep 100'; echo next`, []string{"ready", ctrlC}},
+		{"Ctrl-Z without job control", `@sh -c 'echo ready; read a; echo got $a'; echo code $?`, []string{"ready", ctrlZ + "one\n"}},
 	} {
 		// The default tier alternates between shells with and without job control.
 		for _, shell := range testutil.Scale([]string{"bash -m", "bash"}[i%2:][:1], []string{"bash", "bash -m", "dash", "zsh -f"}) {
@@ -59,14 +59,14 @@ func TestTerminalLooksAsWithoutLock(t *testing.T) {
 					return ofRunnerLine.ReplaceAllString(s.stdout.String(), "") + s.cmd.ProcessState.String()
 				}
 				if without, with := play(""), play(`"$RUN" `); with != without {
-					t.Errorf("shows\n%s\nand without a runner\n%s", with, without)
+					t.Errorf("with a runner, the terminal shows\n%s\nwant, as without one,\n%s", with, without)
 				}
 			})
 		}
 	}
 }
 
-var ofRunnerLine = regexp.MustCompile(`(ended|say): .*\r\n`)
+var ofRunnerLine = regexp.MustCompile(`(ended|report): .*\r\n`)
 
 // The command inherits everything that a child process normally inherits.
 func TestCommandInherits(t *testing.T) {
@@ -100,7 +100,7 @@ func TestCommandInherits(t *testing.T) {
 				return string(out)
 			}
 			if without, with := run(""), run(asSemanode+` "$RUN" lock "`+tc.name+`" `); with != without || without == "" {
-				t.Errorf("is\n%s\nand without lock\n%s", with, without)
+				t.Errorf("got\n%s\nwant, as without a lock,\n%s", with, without)
 			}
 		})
 	}

@@ -17,7 +17,7 @@ func TestCommandDiesWithItsRunner(t *testing.T) {
 	r.waitForStdout("ready\n")
 	pid := pids(r.stdout.String())[0]
 	r.kill()
-	eventually(t, "the command of a runner that was killed is gone", func() bool {
+	eventually(t, "the command has exited", func() bool {
 		state := fields(pid)[0]
 		return state == "gone" || state == "Z" // a zombie: its parent has not waited for it yet
 	})
@@ -51,8 +51,8 @@ func TestProcessGroupThatCannotBeKilled(t *testing.T) {
 	})
 	t.Cleanup(func() { _ = syscall.Kill(pids(r.stdout.String())[0], syscall.SIGKILL) })
 	r.stdin.Close()
-	eventually(t, "the runner has given up", func() bool { return strings.Contains(r.stderr.String(), "ended: ") })
-	if got, want := runnerOutput(r.stderr.String()), "say: "+leftLine+"\nended: {code:3 lost:false left:true}\n"; got != want {
+	eventually(t, "the runner stops waiting", func() bool { return strings.Contains(r.stderr.String(), "ended: ") })
+	if got, want := runnerOutput(r.stderr.String()), "report: "+leftLine+"\nended: {code:3 lost:false left:true}\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -75,15 +75,15 @@ func TestLockPassesAfterTheCommandIsGone(t *testing.T) {
 		must(t, next.err)
 		p.want(exitLost, "ready\nready\nready\n", `"a": `+lostLine)
 		ahead := next.hold.CreatedAt.Sub(next.written.ModTime())
-		t.Logf("the last line was written %v before the hold passed", ahead)
+		t.Logf("the last write was %v before the next grant", ahead)
 		if ahead <= 0 {
-			t.Errorf("the command wrote until %v, and the hold passed at %v", next.written.ModTime(), next.hold.CreatedAt)
+			t.Errorf("the command wrote at %v, after the next grant at %v", next.written.ModTime(), next.hold.CreatedAt)
 		}
 		if later, err := os.Stat(p.file); err != nil || later.Size() != next.written.Size() {
-			t.Errorf("the command went on to write after the hold had passed: %d bytes, then %v, %v", next.written.Size(), later.Size(), err)
+			t.Errorf("the command wrote after the next grant: %d bytes, then %v, %v", next.written.Size(), later.Size(), err)
 		}
 		if next.hold.Token <= token {
-			t.Errorf("token %d came after %d", next.hold.Token, token)
+			t.Errorf("got token %d, want more than %d", next.hold.Token, token)
 		}
 	})
 }

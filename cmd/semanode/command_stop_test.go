@@ -77,7 +77,7 @@ func TestKillAt(t *testing.T) {
 		2 * time.Second:  -time.Second, // immediately
 	} {
 		if got := c.KillAt(began, began.Add(left)).Sub(began); got != want {
-			t.Errorf("with %v to the deadline it is killed after %v, want %v", left, got, want)
+			t.Errorf("with %v until the deadline, SIGKILL is due after %v, want %v", left, got, want)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func TestStopTooLate(t *testing.T) {
 	for name, left := range map[string]string{"after the deadline": "-1s", "in the last quarter": "14m"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := startRunner(t, "1h,"+left, tree("trap 'echo told' TERM"))
+			r := startRunner(t, "1h,"+left, tree("trap 'echo terminated' TERM"))
 			r.waitForTree()
 			r.endLease()
 			r.want(137, "ready\nready\nready\n", outcome{code: 137, lost: true}, lostLine)
@@ -143,7 +143,7 @@ func TestStopOfLeftoverProcesses(t *testing.T) {
 	}
 	t.Run("SIGTERM handled", func(t *testing.T) {
 		t.Parallel()
-		check(t, "trap 'echo told; exit' TERM", long, "ready\nready\nready\ntold\ntold\ntold\n")
+		check(t, "trap 'echo terminated; exit' TERM", long, "ready\nready\nready\nterminated\nterminated\nterminated\n")
 	})
 	t.Run("SIGTERM ignored", func(t *testing.T) {
 		t.Parallel()
@@ -156,7 +156,7 @@ func TestStopOfLeftoverProcesses(t *testing.T) {
 // Leftover processes that exit within the grace period receive no signal.
 func TestLeftoverProcessesMayEnd(t *testing.T) {
 	t.Parallel()
-	r := startRunner(t, long, "(trap 'echo told' TERM; sleep 0.1; echo flushed) & exit 0")
+	r := startRunner(t, long, "(trap 'echo terminated' TERM; sleep 0.1; echo flushed) & exit 0")
 	r.want(0, "flushed\n", outcome{})
 }
 
@@ -164,12 +164,12 @@ func TestLeftoverProcessesMayEnd(t *testing.T) {
 // still working.
 func TestLossWhileStoppingLeftovers(t *testing.T) {
 	t.Parallel()
-	r := startRunner(t, "1h,-1s", "("+tree("trap 'echo told' TERM")+") & read line; exit 0")
+	r := startRunner(t, "1h,-1s", "("+tree("trap 'echo terminated' TERM")+") & read line; exit 0")
 	r.waitForTree()
 	r.stdin.Close()
-	eventually(t, "those left behind were told", func() bool { return strings.Count(r.stdout.String(), "told\n") == 3 })
+	eventually(t, "the leftover processes have received SIGTERM", func() bool { return strings.Count(r.stdout.String(), "terminated\n") == 3 })
 	r.endLease()
-	r.want(0, "ready\nready\nready\ntold\ntold\ntold\n", outcome{lost: true}, leftLine, lostLine)
+	r.want(0, "ready\nready\nready\nterminated\nterminated\nterminated\n", outcome{lost: true}, leftLine, lostLine)
 }
 
 // The command is stopped even if the reader of the runner's stderr has exited.
@@ -182,7 +182,7 @@ func TestStopWithUnreadOutput(t *testing.T) {
 	r.waitForTree()
 	r.endLease()
 	if got := r.result(); got.code != 137 {
-		t.Errorf("exits with %d", got.code)
+		t.Errorf("exit code is %d, want 137", got.code)
 	}
 	r.wantGone()
 }

@@ -143,13 +143,13 @@ func TestTerminalSuspendStopsTheWholeGroup(t *testing.T) {
 	s := startSession(t, long, "bash", "-c", `set -m; "$RUN" sh -c '(trap "" TSTP; echo pid $(exec sh -c "echo \$PPID") ok; while :; do sleep 0.02; done) & echo ready; read a; exit 9'; echo suspended; read b; fg; echo code $?`)
 	s.shows("ready")
 	var said []string
-	eventually(t, "the one in the background has said its number", func() bool {
+	eventually(t, "the background process has printed its PID", func() bool {
 		said = regexp.MustCompile(`pid (\d+) ok`).FindStringSubmatch(s.stdout.String())
 		return said != nil
 	})
 	s.types(ctrlZ)
 	s.shows("suspended")
-	eventually(t, "the one that does not heed Ctrl-Z is stopped", func() bool {
+	eventually(t, "the process that ignores SIGTSTP is stopped", func() bool {
 		stat, err := os.ReadFile("/proc/" + said[1] + "/stat")
 		// State D: the shell is in vfork, waiting for a sleep process that was suspended before its
 		// exec.
@@ -164,15 +164,15 @@ func TestTerminalSuspendStopsTheWholeGroup(t *testing.T) {
 // A command whose lock expired while it was suspended is never resumed.
 func TestTerminalSuspendTooLong(t *testing.T) {
 	t.Parallel()
-	s := startSession(t, "1s,1s,-1s", "bash", "-c", `set -m; "$RUN" sh -c 'trap "echo told" TERM; echo ready; read a; echo went on'; echo suspended; read b; fg; echo code $?`)
+	s := startSession(t, "1s,1s,-1s", "bash", "-c", `set -m; "$RUN" sh -c 'trap "echo terminated" TERM; echo ready; read a; echo went on'; echo suspended; read b; fg; echo code $?`)
 	s.shows("ready")
 	s.types(ctrlZ)
 	s.shows("suspended")
 	s.types("go on\n")
 	s.shows("code 137")
-	s.shows("say: " + lostLine)
-	if screen := s.stdout.String(); strings.Contains(screen, "\ntold\r") || strings.Contains(screen, "\nwent on\r") {
-		t.Error("the command did something after its hold had ended")
+	s.shows("report: " + lostLine)
+	if screen := s.stdout.String(); strings.Contains(screen, "\nterminated\r") || strings.Contains(screen, "\nwent on\r") {
+		t.Error("the command ran after its lock had expired")
 	}
 }
 
@@ -185,7 +185,7 @@ func TestTerminalWithoutJobs(t *testing.T) {
 	s.types("one\n")
 	s.shows("got one")
 	if got := s.result(); got.code != 9 {
-		t.Errorf("exits with %d, want 9", got.code)
+		t.Errorf("exit code is %d, want 9", got.code)
 	}
 }
 
@@ -198,10 +198,10 @@ func TestTerminalSuspendedUntilTheHoldEnds(t *testing.T) {
 		s := startSession(t, "1s,1s,"+ttl.String(), "bash", "-c", `set -m; "$RUN" sh -c 'echo ready >/dev/tty; read a </dev/tty; echo went on' | cat; echo suspended; read b`)
 		s.shows("ready")
 		s.types(ctrlZ)
-		s.shows("say: " + lostLine)
+		s.shows("report: " + lostLine)
 		s.types("go on\n")
 		if s.result(); strings.Contains(s.stdout.String(), "\nwent on\r") {
-			t.Error("the command did something after its hold had ended")
+			t.Error("the command ran after its lock had expired")
 		}
 	})
 }
@@ -236,12 +236,12 @@ func TestTerminalInterruptedInLine(t *testing.T) {
 	l := startLocks(t)
 	l.acquire("busy")
 	s := startSession(t, long, "bash", "-c", `for i in 1 2 3; do env -u `+asRunner+` `+asSemanode+` "$RUN" lock busy --endpoints `+l.endpoints+` true; done; echo next`)
-	eventually(t, "it waits", func() bool { return strings.Contains(s.stdout.String(), "waiting in the queue") })
+	eventually(t, "semanode is queued", func() bool { return strings.Contains(s.stdout.String(), "waiting in the queue") })
 	s.types(ctrlC)
 	s.result()
 	s.read.Wait()
 	if screen := s.stdout.String(); strings.Count(screen, "interrupted while waiting") != 1 || strings.Contains(screen, "\nnext\r") {
-		t.Errorf("shows %s", screen)
+		t.Errorf("the loop continued after Ctrl-C: %s", screen)
 	}
 }
 

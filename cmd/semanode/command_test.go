@@ -57,7 +57,7 @@ func runnerMain(times string) int {
 	path, err := child.LookPath(os.Args[1])
 	if err == nil {
 		c := child.Command{Path: path, Args: os.Args[1:], Env: os.Environ(), Files: []uintptr{0, 1, 2}, WindDown: windDown,
-			Report: func(line string) { people.Println("say: " + line) }}
+			Report: func(line string) { people.Println("report: " + line) }}
 		c.Env = slices.DeleteFunc(c.Env, func(entry string) bool { return strings.HasPrefix(entry, asRunner) })
 		var end child.Outcome
 		if end, err = c.Run(hold, signals); err == nil {
@@ -196,7 +196,7 @@ func (r *runner) want(code int, stdout string, end outcome, said ...string) {
 	}
 	lines := fmt.Sprintf("ended: %+v\n", end)
 	for _, line := range slices.Backward(said) {
-		lines = "say: " + line + "\n" + lines
+		lines = "report: " + line + "\n" + lines
 	}
 	if stderr := runnerOutput(got.stderr); stderr != lines {
 		r.t.Errorf("want %q on stderr, got %q", lines, stderr)
@@ -209,7 +209,7 @@ func (r *runner) wantGone() {
 	r.t.Helper()
 	for _, pid := range pids(r.stdout.String()) {
 		if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
-			r.t.Errorf("process %d is still there: %v", pid, err)
+			r.t.Errorf("process %d still exists: %v", pid, err)
 		}
 	}
 }
@@ -241,7 +241,7 @@ func withoutPids(stdout string) string {
 func runnerOutput(stderr string) string {
 	var b strings.Builder
 	for line := range strings.Lines(stderr) {
-		if strings.HasPrefix(line, "say: ") || strings.HasPrefix(line, "ended: ") || strings.HasPrefix(line, "error: ") {
+		if strings.HasPrefix(line, "report: ") || strings.HasPrefix(line, "ended: ") || strings.HasPrefix(line, "error: ") {
 			b.WriteString(line)
 		}
 	}
@@ -289,17 +289,17 @@ func TestCommandNotStarted(t *testing.T) {
 		{"a variable", "A=1", exitNotFound, "sh -c"},
 		{"several commands", "cd /; ls", exitNotFound, "sh -c"},
 		{"a builtin", "cd", exitNotFound, "sh -c"},
-		{"a flag from a web page", "–wait", exitNotFound, "write --wait"},
+		{"flag with a typographic dash", "–wait", exitNotFound, "write --wait"},
 		{"no such file", dir + "/none", exitNotFound, "error: " + dir + "/none: no such file"},
 		{"no such interpreter", write("script", "#!"+dir+"/none\n", 0o755), exitNotFound, "no such file"},
 		{"a directory", dir, exitNotExecutable, "cannot execute " + dir + ": is a directory"},
-		{"not to be executed", write("plain", "#!/bin/sh\n", 0o644), exitNotExecutable, "cannot execute " + dir + "/plain: permission denied"},
-		{"no program", write("text", "some text", 0o755), exitNotExecutable, "cannot execute " + dir + "/text: exec format error"},
+		{"not executable", write("plain", "#!/bin/sh\n", 0o644), exitNotExecutable, "cannot execute " + dir + "/plain: permission denied"},
+		{"unknown format", write("text", "some text", 0o755), exitNotExecutable, "cannot execute " + dir + "/text: exec format error"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			r := startRunnerOf(t, long, tc.path).result()
 			if r.code != tc.code {
-				t.Errorf("exits with %d, want %d", r.code, tc.code)
+				t.Errorf("exit code is %d, want %d", r.code, tc.code)
 			}
 			expectContains(t, r.stderr, tc.want)
 		})

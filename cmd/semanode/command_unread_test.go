@@ -41,7 +41,7 @@ func TestCommandIsStoppedWithUnreadOutput(t *testing.T) {
 		dir := t.TempDir()
 		r := startRunnerWith(t, theirs, fmt.Sprintf("%v,%v", windDown, windDown/2), "sh", "-c", `trap '' TERM; while :; do echo x >>"$1/f"; sleep 0.02; done`, "sh", dir)
 		theirs.Close()
-		eventually(t, "it works", func() bool { _, err := os.Stat(filepath.Join(dir, "f")); return err == nil })
+		eventually(t, "the command is writing", func() bool { _, err := os.Stat(filepath.Join(dir, "f")); return err == nil })
 		lost := r.endLease()
 		r.result()
 		last, err := os.Stat(filepath.Join(dir, "f"))
@@ -86,6 +86,6 @@ func TestIgnoredInterruptStaysIgnored(t *testing.T) {
 	p.signal(syscall.SIGINT)
 	p.createFile()
 	if got := p.result(); got.code != 4 {
-		t.Errorf("exits with %d: %q %q", got.code, got.stdout, got.stderr)
+		t.Errorf("exit code is %d, want 4; output: %q %q", got.code, got.stdout, got.stderr)
 	}
 }

@@ -61,16 +61,16 @@ func (s shell) want(code int, answer map[string]any, args ...string) map[string]
 	gotCode, got := s.json(args...)
 	command := "semanode " + strings.Join(args, " ")
 	if gotCode != code {
-		s.t.Errorf("%s exits with %d, want %d: %v", command, gotCode, code, got)
+		s.t.Errorf("%s exited with %d, want %d: %v", command, gotCode, code, got)
 	}
 	if gotKeys, keys := slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(answer)); !slices.Equal(gotKeys, keys) {
-		s.t.Errorf("%s answers with the fields %v, want %v", command, gotKeys, keys)
+		s.t.Errorf("%s printed the fields %v, want %v", command, gotKeys, keys)
 	}
 	for key, want := range answer {
 		switch want := want.(type) {
 		case *regexp.Regexp:
 			if text, ok := got[key].(string); !ok || !want.MatchString(text) {
-				s.t.Errorf("%s: %s is %v, want a text like %s", command, key, got[key], want)
+				s.t.Errorf("%s: %s is %v, want a match of %s", command, key, got[key], want)
 			}
 		default:
 			if got[key] != want {
@@ -109,15 +109,15 @@ func TestCommands(t *testing.T) {
 		name string
 		run  func(t *testing.T, sh shell)
 	}{
-		{"a hold and its end", testHold},
-		{"an overdue hold", testOverdue},
-		{"an answer that cannot be printed", testUnprinted},
-		{"by force", testForce},
-		{"texts for people", testTexts},
+		{"acquire, touch and release", testHold},
+		{"expired lock", testOverdue},
+		{"result cannot be printed", testUnprinted},
+		{"force-release", testForce},
+		{"text output", testTexts},
 		{"list", testList},
-		{"in line", testInLine},
+		{"queue", testInLine},
 		{"status", testStatus},
-		{"where the endpoints are", testEndpoints},
+		{"endpoints", testEndpoints},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, shell{t, endpoints}) })
 	}
@@ -130,7 +130,7 @@ func testHold(t *testing.T, sh shell) {
 		sh.want(exitOtherwise, holdAnswer(sema.OwnedBySomeoneElse, "a", "alice", "1m0s", token), "acquire", "a", "--owner", owner)
 	}
 	sh.want(exitDone, holdAnswer(sema.OwnedBySomeoneElse, "a", "alice", "1m0s", token), "get", "a")
-	eventually(t, "the node that is asked first has caught up", func() bool {
+	eventually(t, "the first endpoint has caught up", func() bool {
 		code, _ := sh.json("get", "a", "--stale")
 		return code == exitDone
 	})
@@ -140,7 +140,7 @@ func testHold(t *testing.T, sh shell) {
 		t.Errorf("a touch moved the deadline from %v to %v", before, after)
 	}
 	if mine["createdAt"] != touched["createdAt"] || mine["updatedAt"] == touched["updatedAt"] {
-		t.Errorf("a touch made %v of %v", touched, mine)
+		t.Errorf("after touch the lock is %v, want only updatedAt to differ from %v", touched, mine)
 	}
 	sh.want(exitOtherwise, refusalOf("a", `token 999999 no longer holds "a": stop the work`), "touch", "a", "--token", "999999")
 	sh.want(exitOtherwise, refusalOf("a", `token 999999 no longer holds "a": another client holds it`), "release", "a", "--token", "999999")
@@ -152,7 +152,7 @@ func testHold(t *testing.T, sh shell) {
 
 	other := sh.want(exitDone, holdAnswer(sema.Acquired, "a", "bob", "30s", anyToken), "acquire", "a", "--owner", "bob")
 	if parseToken(t, other) <= parseToken(t, mine) {
-		t.Errorf("token %v came after token %v", other["token"], mine["token"])
+		t.Errorf("got token %v, want more than %v", other["token"], mine["token"])
 	}
 	sh.want(exitOtherwise, refusalOf("a", "another client"), "release", "a", "--token", token)
 }
@@ -160,13 +160,13 @@ func testHold(t *testing.T, sh shell) {
 func testOverdue(t *testing.T, sh shell) {
 	_, gone := sh.json("acquire", "o", "--owner", "alice", "--timeout", "100ms")
 	var ended map[string]any
-	eventually(t, "the hold is overdue and an acquire ends it", func() bool {
+	eventually(t, "an acquire reclaims the expired lock", func() bool {
 		var code int
 		code, ended = sh.json("acquire", "o", "--owner", "bob")
 		return code != exitOtherwise || ended["status"] != sema.OwnedBySomeoneElse.String()
 	})
 	if ended["status"] != sema.ForcedReleased.String() || ended["owner"] != "alice" || ended["holderToken"] != gone["token"] {
-		t.Errorf("the acquire after %v answers %v", gone, ended)
+		t.Errorf("acquire of the expired lock %v printed %v", gone, ended)
 	}
 	sh.want(exitOtherwise, refusalOf("o", "is not held"), "get", "o") // the acquire only reclaimed the lock
 	sh.want(exitDone, holdAnswer(sema.Acquired, "o", "bob", "30s", anyToken), "acquire", "o", "--owner", "bob")
@@ -220,7 +220,7 @@ $`).FindStringSubmatch(text)
 	refused := sh.run("acquire", "t t", "--owner", "bob")
 	if refused.code != exitOtherwise || refused.stderr != "" || !strings.HasPrefix(refused.stdout, "status:          OWNED_BY_SOMEONE_ELSE\n") ||
 		strings.Contains(refused.stdout, "\ntoken:") {
-		t.Errorf("acquire of what is held: %+v", refused)
+		t.Errorf("acquire of a held lock: %+v", refused)
 	}
 	expectContains(t, sh.run("get", "t t").mustSucceed(t), "\nholder's token:  "+token+"\n")
 	expectContains(t, sh.run("touch", "t t", "--token", token).mustSucceed(t), "status:   ACQUIRED\n")
@@ -242,14 +242,14 @@ $`).FindStringSubmatch(text)
 		t.Errorf("release again printed %q", got)
 	}
 	if got := sh.run("list", "t").mustSucceed(t); got != "NAME  OWNER  TOKEN  TIMEOUT  EXPIRES  WAITING\n" {
-		t.Errorf("list of nothing printed %q", got)
+		t.Errorf("empty list printed %q", got)
 	}
 	expectContains(t, sh.run("release", "nothing", "--force").mustFail(t, exitOtherwise), `"nothing" is not held`)
 }
 
 func testList(t *testing.T, sh shell) {
 	if r := sh.run("list", "page/", "-o", "json"); r.mustSucceed(t) != `{"semaphores":[]}`+"\n" {
-		t.Errorf("list of nothing printed %q", r.stdout)
+		t.Errorf("empty list printed %q", r.stdout)
 	}
 	c, err := client.New(client.Config{Endpoints: strings.Split(sh.endpoints, ",")})
 	if err != nil {
@@ -282,7 +282,7 @@ func testList(t *testing.T, sh shell) {
 	if lines := strings.Count(sh.run("list", "page/1").mustSucceed(t), "\n"); lines != 1+holds-pageSize {
 		t.Errorf("listed %d lines below the heading, want %d", lines-1, holds-pageSize)
 	}
-	eventually(t, "the node that is asked first has caught up", func() bool {
+	eventually(t, "the first endpoint has caught up", func() bool {
 		_, answer := sh.json("list", "page/1099", "--stale")
 		return len(answer["semaphores"].([]any)) == 1
 	})
@@ -304,7 +304,7 @@ func testInLine(t *testing.T, sh shell) {
 	for _, command := range []string{"get", "list"} {
 		expectContains(t, sh.run(command, "line/q").mustSucceed(t), "alice", "\n  1.  ", "carol", "since 20")
 		if text := sh.run(command, "line/q", "--line", "0").mustSucceed(t); strings.Contains(text, "carol") {
-			t.Errorf("%s --line 0 shows the line:\n%s", command, text)
+			t.Errorf("%s --line 0 shows the queue:\n%s", command, text)
 		}
 	}
 	_, shown := sh.json("get", "line/q")
@@ -315,14 +315,14 @@ func testInLine(t *testing.T, sh shell) {
 	sh.run("release", "line/q", "--token", first["token"].(string)).mustSucceed(t)
 	granted := p.result()
 	if expectContains(t, granted.stdout, `"status":"ACQUIRED"`, `"owner":"carol"`); granted.code != exitDone {
-		t.Errorf("in its turn: %+v", granted)
+		t.Errorf("waiter after the release: %+v", granted)
 	}
 
 	ctrlC := start(t, "acquire", "line/q", "--owner", "dave", "--wait", "1h", "--endpoints", sh.endpoints)
 	ctrlC.waitForStderr("waiting in the queue")
 	ctrlC.signal(syscall.SIGINT)
 	if got := ctrlC.result(); got.code != exitFailed {
-		t.Errorf("interrupted in line: %+v", got)
+		t.Errorf("interrupted waiter: %+v", got)
 	}
 	if _, shown := sh.json("get", "line/q"); shown["waiting"] != 0.0 {
 		t.Errorf("after Ctrl-C get shows %v", shown)
@@ -345,7 +345,7 @@ func testStatus(t *testing.T, sh shell) {
 		return r.code == exitDone && !strings.Contains(r.stdout, `"error"`) && json.Unmarshal([]byte(r.stdout), &answer) == nil
 	})
 	if keys := slices.Sorted(maps.Keys(answer)); !slices.Equal(keys, []string{"clusterId", "commitIndex", "nodes", "term"}) {
-		t.Errorf("status answers with the fields %v", keys)
+		t.Errorf("status printed the fields %v", keys)
 	}
 	leaders := 0
 	for i, item := range answer["nodes"].([]any) {
@@ -378,7 +378,7 @@ func testEndpoints(t *testing.T, sh shell) {
 	dead := loopback.FreeAddr()
 	// A flag overrides the environment, and one working node is enough.
 	if got := runInProcess(t, map[string]string{endpointsEnv: dead}, "get", "nothing", "--endpoints", dead+", "+first); got.code != exitOtherwise {
-		t.Errorf("with a dead endpoint beside a live one: %+v", got)
+		t.Errorf("with one dead and one live endpoint: %+v", got)
 	}
 	expectTimeout(t, []string{"acquire", "a", "--endpoints", dead}, "no leader", dead)
 }

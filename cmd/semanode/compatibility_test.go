@@ -24,7 +24,7 @@ import (
 // recorded.
 const recordedDir = "testdata/787eaa9"
 
-var record = flag.Bool("record", false, "write "+recordedDir+" anew, from the code as it is")
+var record = flag.Bool("record", false, "regenerate "+recordedDir+" from the current code")
 
 // recordedLines returns the lines of a recorded file. With -record it writes them first.
 func recordedLines(t *testing.T, name string, now []string) []string {
@@ -64,7 +64,7 @@ func TestRecordedFlags(t *testing.T) {
 	for _, line := range recordedLines(t, "flags.txt", lines) {
 		f := flags[line]
 		if f == nil {
-			t.Errorf("this is no more: %s", line)
+			t.Errorf("recorded behavior is missing: %s", line)
 			continue
 		}
 		variable := ""
@@ -90,7 +90,7 @@ func checkFlagIsAccepted(t *testing.T, cmd *cobra.Command, f *pflag.Flag, variab
 		t.Errorf("%s --%s: $%s=%s does not set it: %v", cmd.CommandPath(), f.Name, variable, value, err)
 	}
 	if err := cmd.Flags().Set(f.Name, value); err != nil {
-		t.Errorf("%s --%s: it does not take %q: %v", cmd.CommandPath(), f.Name, value, err)
+		t.Errorf("%s --%s rejects %q: %v", cmd.CommandPath(), f.Name, value, err)
 	}
 }
 
@@ -187,7 +187,7 @@ func TestRecordedAnswers(t *testing.T) {
 
 	for _, line := range recordedLines(t, "answers.txt", lines) {
 		if !slices.Contains(lines, line) {
-			t.Errorf("this is no more: %s", line)
+			t.Errorf("recorded behavior is missing: %s", line)
 		}
 	}
 }
@@ -241,7 +241,7 @@ func TestRecordedConfig(t *testing.T) {
 	must(t, json.Unmarshal(text, &then))
 	now := checked(t, nil, "semanode.yaml")
 	if len(then.Settings) == 0 {
-		t.Fatal("nothing is recorded")
+		t.Fatal("semanode.json has no settings")
 	}
 	for _, want := range then.Settings {
 		if got := now[want.Key]; got != want {

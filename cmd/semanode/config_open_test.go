@@ -29,13 +29,13 @@ func TestConfigCheckSaysWhatIsOpen(t *testing.T) {
 		flags      [][]string
 		want       []string // texts of the expected warnings
 	}{
-		{"nothing, here", here, nil, nil},
+		{"loopback without TLS", here, nil, nil},
 		{"as recommended", reached, [][]string{tls, peers, clients}, nil},
 		{"with rules", reached, [][]string{tls, peers, rules}, nil},
-		{"with rules, here", here, [][]string{tls, peers, rules}, nil},
+		{"with rules on loopback", here, [][]string{tls, peers, rules}, nil},
 		{"TLS alone", reached, [][]string{tls, peers}, []string{"warning: grpc-addr 10.0.0.1:7362: TLS without client authentication"}},
-		{"rules and a bare raft port, here", here, [][]string{rules}, []string{"warning: raft-addr 127.0.0.1:7373: listening without TLS: any process on this machine"}},
-		{"on purpose", reached, [][]string{{"--insecure"}}, []string{"warning: raft-addr 10.0.0.1:7373", "warning: grpc-addr 10.0.0.1:7362"}},
+		{"rules without peer TLS on loopback", here, [][]string{rules}, []string{"warning: raft-addr 127.0.0.1:7373: listening without TLS: any process on this machine"}},
+		{"insecure", reached, [][]string{{"--insecure"}}, []string{"warning: raft-addr 10.0.0.1:7373", "warning: grpc-addr 10.0.0.1:7362"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			args := []string{"config", "check", "--id", "n1", "--data-dir", path("d"), "--raft-addr", tc.host + ":7373", "--grpc-addr", tc.host + ":7362", "--peers", "n1=" + tc.host + ":7373"}
@@ -46,7 +46,7 @@ func TestConfigCheckSaysWhatIsOpen(t *testing.T) {
 			out := r.stdout
 			expectContains(t, out, tc.want...)
 			if r.code != exitDone || strings.Count(out, "warning: ") != len(tc.want) || !strings.HasSuffix(out, "\nok\n") {
-				t.Errorf("it ended with %d and says\n%s%s", r.code, out, r.stderr)
+				t.Errorf("unexpected result: exit code %d, output\n%s%s", r.code, out, r.stderr)
 			}
 			var answer struct {
 				OK       bool
@@ -69,7 +69,7 @@ func TestServeSaysWhatIsOpen(t *testing.T) {
 	p := start(t, serveArgs(t, "--access-file", file)...)
 	p.waitForStdout("node n1 is ready")
 	if log := p.stop().stderr; strings.Count(log, "[WARN]  semanode: listening without TLS: any process on this machine has full access") != 1 || !strings.Contains(log, "--peer-tls-ca") {
-		t.Errorf("it says\n%s", log)
+		t.Errorf("want one warning that mentions --peer-tls-ca, got\n%s", log)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestStatusWarnsOfANodeThatBypassesAccessControl(t *testing.T) {
 	expectContains(t, r.stdout, "ACCESS", "open")
 	expectContains(t, r.stderr, "semanode: warning: access control can be bypassed: clients of n2 have full access to the cluster, because --access-file is set only on n1")
 	if r.code != exitDone || strings.Contains(r.stdout, "warning") {
-		t.Errorf("it ended with %d and printed\n%s", r.code, r.stdout)
+		t.Errorf("want exit code 0 and no warning on stdout, got %d and\n%s", r.code, r.stdout)
 	}
 }
 
@@ -99,6 +99,6 @@ func TestARequiredAccessFile(t *testing.T) {
 	start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "n1"), "--raft-addr", addrs[0], "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addrs[0], "--access-file", file).waitForStdout("node n1 is ready")
 	r := semanode(t, "serve", "--id", "n2", "--data-dir", filepath.Join(dir, "n2"), "--raft-addr", addrs[1], "--grpc-addr", "127.0.0.1:0", "--join", addrs[0])
 	if r.code != exitFailed || !strings.Contains(r.stderr, "Start it with --access-file") {
-		t.Errorf("a new node without an access file ended with %d: %s", r.code, r.stderr)
+		t.Errorf("a new node without an access file exited with %d: %s", r.code, r.stderr)
 	}
 }

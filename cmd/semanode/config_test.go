@@ -28,10 +28,10 @@ func TestConfigCheck(t *testing.T) {
 	out := runInProcess(t, nil, "config", "check", path).mustSucceed(t)
 	expectContains(t, out, "KEY", "VALUE", "SOURCE", "\nok\n", dir, path+":3", "default")
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
-		t.Errorf("the data directory: %v", err)
+		t.Errorf("the data directory was created: Stat returned %v", err)
 	}
 	if again := runInProcess(t, map[string]string{"SEMANODE_CONFIG": path}, "config", "check").mustSucceed(t); again != out {
-		t.Errorf("with the file in a variable it says %q", again)
+		t.Errorf("with $SEMANODE_CONFIG, the output differs: %q", again)
 	}
 }
 
@@ -57,12 +57,12 @@ func TestConfigCheckIsWhatServeDoes(t *testing.T) {
 			check := runInProcess(t, nil, "config", "check", path).mustFail(t, exitUsage)
 			expectContains(t, check, tc.want...)
 			if serve := runInProcess(t, nil, "serve", "--config", path).mustFail(t, exitUsage); serve != check {
-				t.Errorf("serve says %q, check %q", serve, check)
+				t.Errorf("serve reported %q, but config check reported %q", serve, check)
 			}
 		})
 	}
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
-		t.Errorf("the data directory: %v", err)
+		t.Errorf("the data directory was created: Stat returned %v", err)
 	}
 	expectContains(t, runInProcess(t, nil, "config", "check", "a", "--config", "b").mustFail(t, exitUsage), "not both")
 	expectContains(t, runInProcess(t, nil, "config").mustFail(t, exitUsage), "check or example")
@@ -80,7 +80,7 @@ func TestServeFromFile(t *testing.T) {
 	expectContains(t, first, "starting", "version=", "commit=", "go=go1.")
 	expectContains(t, log, "[WARN]", "ignoring unknown variable $SEMANODE_ELECTON_TIMEOUT: did you mean $SEMANODE_ELECTION_TIMEOUT?", "$SEMANODE_PORT")
 	if strings.Contains(log, "$SEMANODE_ID") || strings.Contains(log, "$SEMANODE_ENDPOINTS") {
-		t.Errorf("warns of what it knows: %s", log)
+		t.Errorf("the log warns about a valid variable: %s", log)
 	}
 }
 
@@ -104,6 +104,6 @@ func TestConfigExample(t *testing.T) {
 		}
 	}
 	if bytes.Contains(whole, []byte("\t")) {
-		t.Error("a tab")
+		t.Error("the example contains a tab")
 	}
 }

@@ -55,9 +55,9 @@ func TestServeDebugPorts(t *testing.T) {
 	_, body := fetch(t, "http://"+metrics+"/metrics")
 	expectContains(t, body, "go_goroutines", "process_cpu_seconds_total", "sema_build_info{")
 	if code, _ := fetch(t, "http://"+metrics+"/debug/pprof/"); code != http.StatusNotFound {
-		t.Errorf("the port of the metrics serves profiles: %d", code)
+		t.Errorf("the metrics port returned %d for profiles, want 404", code)
 	}
-	t.Run("a head that is too large", func(t *testing.T) {
+	t.Run("oversized header", func(t *testing.T) {
 		conn, err := net.Dial("tcp", metrics)
 		must(t, err)
 		defer conn.Close()
@@ -66,12 +66,12 @@ func TestServeDebugPorts(t *testing.T) {
 		}()
 		line, _ := bufio.NewReader(conn).ReadString('\n')
 		if !strings.Contains(line, "431") {
-			t.Errorf("the answer is %q", line)
+			t.Errorf("got status line %q, want 431", line)
 		}
 	})
 	must(t, endless.SetReadDeadline(time.Now().Add(time.Minute)))
 	if _, err := io.ReadAll(endless); err != nil {
-		t.Errorf("a head that never ends: the connection is not closed: %v", err)
+		t.Errorf("a connection with an incomplete header was not closed: %v", err)
 	}
 	p.stop()
 }

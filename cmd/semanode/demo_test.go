@@ -16,11 +16,11 @@ func TestDemo(t *testing.T) {
 		text := p.result().mustSucceed(t)
 		expectContains(t, text, "3 nodes started", "killing the leader", "  ok    ", "sections ran", "mutual exclusion", "no lost updates", "fencing tokens increased from 1 to ", "the longest pause between critical sections was ")
 		if strings.Contains(text, "FAIL") || strings.Count(text, "\n  ok    ") != 4 {
-			t.Errorf("it printed\n%s", text)
+			t.Errorf("unexpected output:\n%s", text)
 		}
 		t.Log(text[strings.Index(text, "\n\n"):])
 		if left := contents(t, temp); len(left) != 0 {
-			t.Errorf("it left %d files", len(left))
+			t.Errorf("demo left %d files behind", len(left))
 		}
 	})
 }
@@ -34,7 +34,7 @@ func TestDemoInterrupted(t *testing.T) {
 	p.signal(syscall.SIGINT)
 	r := p.result()
 	if line := r.mustFail(t, exitFailed); line != "interrupted" {
-		t.Errorf("it says %q", line)
+		t.Errorf("unexpected output %q", line)
 	}
 	expectContains(t, r.stdout, "the demo stopped before the leader was killed", "at most 3 concurrent holders")
 }

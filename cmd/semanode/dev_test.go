@@ -23,7 +23,7 @@ func TestDev(t *testing.T) {
 	p.waitForStdout("semanode list")
 	text := p.stdout.String()
 	if len(contents(t, temp)) == 0 {
-		t.Error("its state is somewhere else")
+		t.Error("dev does not store its state in $TMPDIR")
 	}
 	expectContains(t, text, "\n  unset SEMANODE_TLS_CA\n")
 	if !strings.Contains(text, "  "+connect.DefaultEndpoint+"\n") {
@@ -33,7 +33,7 @@ func TestDev(t *testing.T) {
 	codes := map[string]int{"acquire printer --owner bob": exitOtherwise}
 	for _, try := range tries {
 		if strings.Contains(text, "  "+connect.DefaultEndpoint+"\n") == strings.Contains(try[1], "--endpoints") {
-			t.Errorf("the wrong endpoints in %s", try[0])
+			t.Errorf("wrong endpoints in %s", try[0])
 		}
 		args := strings.Fields(try[1])
 		command, _, _ := strings.Cut(try[1], " --endpoints")
@@ -42,14 +42,14 @@ func TestDev(t *testing.T) {
 		}
 	}
 	if len(tries) < 5 {
-		t.Errorf("too little to try in\n%s", text)
+		t.Errorf("want at least 5 suggested commands in\n%s", text)
 	}
 	p.signal(syscall.SIGINT)
 	if r := p.result(); r.code != exitDone || r.stderr != "" {
 		t.Errorf("after Ctrl-C: %+v", r)
 	}
 	if left, err := os.ReadDir(temp); err != nil || len(left) != 0 {
-		t.Errorf("it left %v, %v", left, err)
+		t.Errorf("dev left %v behind, %v", left, err)
 	}
 }
 
@@ -68,10 +68,10 @@ func TestDevKeepsItsState(t *testing.T) {
 
 	_, endpoints = startDev(t, "--data-dir", dir)
 	if n := strings.Count(endpoints, ","); n != 1 {
-		t.Errorf("%d nodes came back of 2", n+1)
+		t.Errorf("%d nodes restarted, want 2", n+1)
 	}
 	if _, held := (shell{t, endpoints}).json("get", "a"); held["holderToken"] != mine["token"] {
-		t.Errorf("%v came back as %v", mine, held)
+		t.Errorf("lock %v is %v after the restart", mine, held)
 	}
 	expectContains(t, semanode(t, "dev", "--data-dir", dir).mustFail(t, exitFailed), "node n1: ", "address already in use")
 }

@@ -67,7 +67,7 @@ func TestSnapshotDiskIsFull(t *testing.T) {
 	r := startWith(t, by, nil, "snapshot", "save", dir+"/kept", "--force", "--endpoints", endpoint).result()
 	expectContains(t, r.mustFail(t, exitFailed), "no space left on device")
 	if r.stdout != "kept\nthe old one\n" {
-		t.Errorf("left is %q", r.stdout)
+		t.Errorf("the directory and the old backup are %q, want them unchanged", r.stdout)
 	}
 }
 
@@ -75,7 +75,7 @@ func TestSnapshotDiskIsFull(t *testing.T) {
 func fill(t *testing.T, path string) {
 	f, err := os.Create(path)
 	if err != nil {
-		t.Logf("nothing else takes room: %v", err) // the node has exited, which removed the mount
+		t.Logf("cannot fill the disk: %v", err) // the node has exited, which removed the mount
 		return
 	}
 	defer f.Close()

@@ -21,7 +21,7 @@ func TestClientVariablesInANodesEnvironment(t *testing.T) {
 	file := configFile(t, "id: n1\ndata-dir: "+path("n1")+"\nraft-addr: "+raft+"\ngrpc-addr: 127.0.0.1:0\npeers: n1="+raft+
 		"\ntls-cert: "+path("n1.pem")+"\ntls-key: "+path("n1-key.pem")+"\ntls-client-ca: "+path("ca.pem")+"\npeer-tls-ca: "+path("ca.pem")+"\n")
 	if r := runInProcess(t, map[string]string{"SEMANODE_TLS_CA": path("ca.pem")}, "config", "check", file); r.code != exitDone { // ignored, as a node has no such setting
-		t.Errorf("%+v", r)
+		t.Errorf("unexpected result: %+v", r)
 	}
 	for _, env := range []map[string]string{
 		{"SEMANODE_TLS_CERT": path("jobs.pem")},
@@ -35,17 +35,17 @@ func TestClientVariablesInANodesEnvironment(t *testing.T) {
 				expectContains(t, r.stderr, "$"+name, "unset variables that are meant for clients")
 			}
 			if r.code == exitDone {
-				t.Errorf("%s passes with %v", command, env)
+				t.Errorf("%s succeeded with %v", command, env)
 			}
 		}
 	}
 	file = configFile(t, "id: n1\ndata-dir: "+path("n1")+"\nraft-addr: "+raft+"\ngrpc-addr: 10.0.0.1:7362\npeers: n1="+raft+"\ninsecure: true\n")
 	open := runInProcess(t, map[string]string{"SEMANODE_INSECURE": "false"}, "config", "check", file).mustFail(t, exitUsage)
 	if expectContains(t, open, "overrides a config file: $SEMANODE_INSECURE"); strings.Contains(open, "meant for clients") {
-		t.Errorf("only nodes have this setting: %s", open)
+		t.Errorf("the error calls a node setting a client variable: %s", open)
 	}
 	if _, err := os.Stat(path("n1")); err == nil {
-		t.Error("a node was made")
+		t.Error("the data directory was created")
 	}
 	text := runInProcess(t, map[string]string{"SEMANODE_TLS_CERT": path("jobs.pem")}, "get", "a").mustFail(t, exitUsage)
 	expectContains(t, text, "require --tls-ca", "from the environment: $SEMANODE_TLS_CERT")

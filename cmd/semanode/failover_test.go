@@ -22,7 +22,7 @@ func TestLeaderIsKilled(t *testing.T) {
 	t.Parallel()
 	began := time.Now()
 	c := startNodes(t, 3)
-	t.Logf("start to leader known by all: %v", time.Since(began))
+	t.Logf("start until all nodes are ready: %v", time.Since(began))
 	admin := c.client()
 	load := startLoad(t, c.client())
 
@@ -127,7 +127,7 @@ func (l *steadyLoad) since(moment time.Time) (n int, first time.Time, fault erro
 func (l *steadyLoad) waitForProgress(t testing.TB, when string) {
 	t.Helper()
 	now := time.Now()
-	eventually(t, "the load goes on "+when, func() bool {
+	eventually(t, "the load makes progress "+when, func() bool {
 		n, _, fault := l.since(now)
 		must(t, fault)
 		return n >= testutil.Scale(25, 100)
@@ -167,12 +167,12 @@ func (l *steadyLoad) check(t testing.TB, c *client.Client) {
 	for _, kept := range l.kept {
 		held, err := c.Get(within(t), kept.Name)
 		if err != nil || held.Token != kept.Token || held.Owner != kept.Owner {
-			t.Errorf("acknowledged %+v, and now it is %+v, %v", kept, held, err)
+			t.Errorf("acknowledged lock %+v is now %+v, %v", kept, held, err)
 		}
 	}
-	t.Logf("%d acquires were acknowledged, %d holds kept", len(l.acquired), len(l.kept))
+	t.Logf("%d acquires were acknowledged, %d locks kept", len(l.acquired), len(l.kept))
 	if len(l.kept) < 5 {
-		t.Error("too few to say anything")
+		t.Error("fewer than 5 locks were kept")
 	}
 }
 
@@ -196,22 +196,22 @@ func TestAllAreKilled(t *testing.T) {
 		other := c.client()
 		seen, err := other.Acquire(within(t), "short", "bob", timeout)
 		must(t, err)
-		t.Logf("start to first answer: %v", time.Since(began))
+		t.Logf("restart until the first response: %v", time.Since(began))
 		if seen.Status != sema.OwnedBySomeoneElse || seen.Token != short.Token {
-			t.Errorf("%v was held for %v of its time and is now %v", short, timeout, seen)
+			t.Errorf("lock %v with TTL %v did not survive the restart: %v", short, timeout, seen)
 		}
 		load.check(t, other)
-		eventually(t, "the time that the hold had left has passed", func() bool {
+		eventually(t, "the remaining TTL has passed", func() bool {
 			seen, err = other.Acquire(within(t), "short", "bob", timeout)
 			must(t, err)
 			return seen.Status != sema.OwnedBySomeoneElse
 		})
 		if seen.Status != sema.ForcedReleased || seen.Token != short.Token || seen.Owner != "alice" {
-			t.Errorf("the hold %v ended as %v", short, seen)
+			t.Errorf("lock %v was reclaimed as %v", short, seen)
 		}
 		mine, err := other.Acquire(within(t), "short", "bob", time.Hour)
 		if err != nil || mine.Status != sema.Acquired || mine.Token <= load.acquired[len(load.acquired)-1].token {
-			t.Errorf("after it: %v, %v", mine, err)
+			t.Errorf("acquire after the expiry: %v, %v", mine, err)
 		}
 	})
 }
@@ -274,7 +274,7 @@ func TestNoQuorum(t *testing.T) {
 		expectTimeout(t, append(args, "--endpoints", c.endpoints()), c.grpc...)
 	}
 	if _, held := sh.json("get", "a", "--stale"); held["holderToken"] != mine["token"] {
-		t.Errorf("the node that is left knows %v, not %v", held, mine)
+		t.Errorf("stale read from the survivor returned %v, want %v", held, mine)
 	}
 	eventually(t, "the leader has stepped down", func() bool { return semanode(t, "status", "--endpoints", c.endpoints()).code == exitFailed })
 	r := sh.run("status")

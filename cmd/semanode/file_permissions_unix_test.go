@@ -28,11 +28,11 @@ func TestExposedFilesAreReportedByNodes(t *testing.T) {
 	args := []string{"config", "check", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:1", "--grpc-addr", "127.0.0.1:2",
 		"--peers", "n1=127.0.0.1:1", "--access-file", file}
 	if got := runInProcess(t, nil, args...); got.code != exitDone || strings.Count(got.stderr, "can write") != 1 {
-		t.Errorf("%+v", got)
+		t.Errorf("unexpected result: %+v", got)
 	}
 	must(t, os.Chmod(file, 0o644))
 	if got := runInProcess(t, nil, args...); got.code != exitDone || strings.Contains(got.stderr, "other users") {
-		t.Errorf("%+v", got)
+		t.Errorf("unexpected result: %+v", got)
 	}
 }
 
@@ -51,10 +51,10 @@ func TestTokenFileIsOnlyMine(t *testing.T) {
 		t.Errorf("%+v, mode %v, with %d bytes", made, info.Mode(), len(first))
 	}
 	if got := runInProcess(t, nil, "token", "new", "billing", "--out", path); got.code != exitUsage || !strings.Contains(got.stderr, "use --force to overwrite it") {
-		t.Errorf("a second time: %+v", got)
+		t.Errorf("with an existing file: %+v", got)
 	}
 	if now, _ := os.ReadFile(path); string(now) != string(first) {
-		t.Error("it was replaced")
+		t.Error("the token file was replaced without --force")
 	}
 	if got := runInProcess(t, nil, "token", "new", "billing", "--out", path, "--force"); got.code != exitDone {
 		t.Errorf("with --force: %+v", got)
@@ -66,7 +66,7 @@ func TestTokenFileIsOnlyMine(t *testing.T) {
 		var stderr strings.Builder
 		code := cli.Run(t.Context(), []string{"semanode", "token", "new", "billing"}, strings.NewReader(""), file, &stderr, func(string) string { return "" })
 		if code != exitDone || strings.Contains(stderr.String(), "chmod 600") != warned {
-			t.Errorf("to a file of mode %o: %d, %s", mode, code, stderr.String())
+			t.Errorf("stdout with mode %o: exit code %d, %s", mode, code, stderr.String())
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestCurl(t *testing.T) {
 	y.env = []string{"PORTS=" + strings.Join(ports, " ")}
 	r := y.begin("exec 9<&0; exec '" + script + "'").result()
 	if r.code != exitDone {
-		t.Errorf("%s ended with %d", script, r.code)
+		t.Errorf("%s exited with %d", script, r.code)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestTypeHTTPPage(t *testing.T) {
 	_, endpoints := startDev(t)
 	y := newDocRunner(t)
 	y.addrs["127.0.0.1:7362"], _, _ = strings.Cut(endpoints, ",")
-	const mark = "=== what the page says next ==="
+	const mark = "=== next command ==="
 	var text, wants []string
 	for _, block := range consoleBlock.FindAllStringSubmatch(pages(t)["http.md"], -1) {
 		lines := regexp.MustCompile("(?m)^"+block[1]).ReplaceAllString(block[2], "")
@@ -76,7 +76,7 @@ func TestTypeHTTPPage(t *testing.T) {
 	for i, want := range wants {
 		like := regexp.MustCompile(`(?s)^` + strings.ReplaceAll(regexp.QuoteMeta(want), "…", ".*") + `$`)
 		if !like.MatchString(said[i]) {
-			t.Errorf("%s\nanswers\n%s\nand the page says\n%s", text[i], said[i], want)
+			t.Errorf("%s\nprinted\n%s\nwant\n%s", text[i], said[i], want)
 		}
 	}
 }

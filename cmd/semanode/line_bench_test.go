@@ -54,7 +54,7 @@ func handOver(b *testing.B, waiters int) {
 			return err == nil && info.Waiting >= n
 		}
 	}
-	eventually(b, "all are in line", full(waiters))
+	eventually(b, "all waiters are queued", full(waiters))
 	each := float64(resident(b, leader)-before) / float64(waiters)
 
 	for b.Loop() {
@@ -77,7 +77,7 @@ func handOver(b *testing.B, waiters int) {
 	close(granted)
 	b.ReportMetric(time.Since(began).Seconds(), "s-to-cancel-all")
 	if info, err := c.Get(within(b), "a"); err != nil || info.Waiting != 0 {
-		b.Errorf("in the end: %+v, %v", info, err)
+		b.Errorf("waiters remain after cancellation: %+v, %v", info, err)
 	}
 }
 

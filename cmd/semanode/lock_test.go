@@ -87,7 +87,7 @@ func (p *lockProcess) want(code int, stdout string, stderr ...string) {
 	expectContains(p.t, lines, stderr...)
 	for _, pid := range pids(got.stdout) {
 		if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
-			p.t.Errorf("process %d is still there: %v", pid, err)
+			p.t.Errorf("process %d still exists: %v", pid, err)
 		}
 	}
 }
@@ -110,7 +110,7 @@ func (l *locks) wantFree(name string) {
 
 func (l *locks) waiting(name string, n int) {
 	l.t.Helper()
-	eventually(l.t, fmt.Sprintf("%d wait for %q", n, name), func() bool { return l.get(name).Waiting == n })
+	eventually(l.t, fmt.Sprintf("%d waiters are queued for %q", n, name), func() bool { return l.get(name).Waiting == n })
 }
 
 // acquire acquires a lock for another client, with the owner "somebody".
@@ -163,7 +163,7 @@ func TestLockCommand(t *testing.T) {
 	l.wantFree("command")
 	env := startEnv(t, []string{"SEMA_TOKEN=old"}, "lock", "command", "--endpoints", l.endpoints, "--", "env").result() // without a shell, which would hide a duplicate variable
 	if strings.Count(env.stdout, "SEMA_TOKEN=") != 1 || strings.Contains(env.stdout, "SEMA_TOKEN=old\n") {
-		t.Errorf("an older token is left: %s", env.stdout)
+		t.Errorf("the inherited SEMA_TOKEN was not replaced: %s", env.stdout)
 	}
 	l.lock("command", nil, "kill -KILL $$").want(137, "", `"command": command terminated by signal 9 (killed)`)
 	l.lock("command", nil, "kill -TERM $$").want(143, "")
@@ -180,7 +180,7 @@ func TestLockNoCommand(t *testing.T) {
 		expectContains(t, r.mustFail(t, code), command)
 	}
 	if now := l.get("no command"); now.Token != held.Token || now.Waiting != 0 {
-		t.Errorf("somebody touched %+v: %+v", held, now)
+		t.Errorf("lock %+v changed to %+v", held, now)
 	}
 	// If exec fails after the grant, the lock is released at once.
 	script := filepath.Join(t.TempDir(), "script")
@@ -201,7 +201,7 @@ func TestLockNotAcquired(t *testing.T) {
 		}
 		patient.want(exitNotAcquired, "", `"taken" is held by somebody since `, "not acquired within")
 		if n := l.get("taken").Waiting; n != 0 {
-			t.Errorf("%d still wait", n)
+			t.Errorf("%d waiters remain, want 0", n)
 		}
 		l.endpoints = loopback.FreeAddr()
 		l.lock("taken", []string{"--wait", "300ms"}, "echo no").want(exitNotAcquired, "", "not acquired within 300ms: lock \"taken\": no leader found: ")
@@ -230,7 +230,7 @@ func TestLockInLine(t *testing.T) {
 		return n
 	}
 	if a, b, c := token(first), token(second), token(third); a >= b || b >= c {
-		t.Errorf("served with the tokens %d, %d, %d", a, b, c)
+		t.Errorf("tokens in queue order are %d, %d, %d; want them to increase", a, b, c)
 	}
 	first.want(3, fmt.Sprintf("%d\nready\n", token(first)))
 	second.want(0, fmt.Sprintf("%d\n", token(second)), `"line" is held by the first since`)
@@ -250,7 +250,7 @@ func TestLockInterruptedInLine(t *testing.T) {
 		p.signal(sig)
 		p.want(128+int(sig), "", fmt.Sprintf("interrupted while waiting for %q", name))
 		if n := l.get(name).Waiting; n != 0 {
-			t.Errorf("after signal %d, %d still wait", sig, n)
+			t.Errorf("after signal %d, %d waiters remain", sig, n)
 		}
 	}
 }
@@ -285,7 +285,7 @@ func TestLockInterruptedAtWork(t *testing.T) {
 		p.waitForStdout("interrupted " + n + "\n")
 	}
 	if l.get("work").Token == 0 {
-		t.Error("released while the command runs")
+		t.Error("the lock was released while the command ran")
 	}
 	p.createFile()
 	p.want(5, "ready\ninterrupted 1\ninterrupted 2\ninterrupted 3\n")
@@ -316,12 +316,12 @@ func TestLockForced(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, ttl time.Duration) {
 		l := startLocks(t)
-		p := l.lock("forced", []string{"--timeout", ttl.String(), "--wind-down", (ttl / 2).String()}, "trap 'echo told; exit 0' TERM; "+waitForFile)
+		p := l.lock("forced", []string{"--timeout", ttl.String(), "--wind-down", (ttl / 2).String()}, "trap 'echo terminated; exit 0' TERM; "+waitForFile)
 		p.waitForStdout("ready\n")
 		if _, err := l.ForceRelease(within(t), "forced", l.get("forced").Token); err != nil {
 			t.Fatal(err)
 		}
-		p.want(exitLost, "ready\ntold\n", `"forced": `+lostLine)
+		p.want(exitLost, "ready\nterminated\n", `"forced": `+lostLine)
 	})
 }
 
@@ -345,14 +345,14 @@ func TestLockStopped(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, time.Second, 8*time.Second, func(t testing.TB, ttl time.Duration) {
 		l := startLocks(t)
-		p := l.lock("stopped", []string{"--timeout", ttl.String()}, tree("trap 'echo told' TERM"))
+		p := l.lock("stopped", []string{"--timeout", ttl.String()}, tree("trap 'echo terminated' TERM"))
 		p.waitForStdoutCount("ready\n", 3)
 		token := l.get("stopped").Token
 		p.signal(syscall.SIGSTOP)
 		next := l.lock("stopped", []string{"--quiet"}, waitForFile)
 		next.waitForStdout("ready\n")
 		if now := l.get("stopped").Token; now <= token {
-			t.Errorf("token %d came after %d", now, token)
+			t.Errorf("got token %d, want more than %d", now, token)
 		}
 		p.signal(syscall.SIGCONT)
 		p.want(exitLost, "ready\nready\nready\n", `"stopped": `+lostLine)
@@ -399,7 +399,7 @@ func TestLockHelp(t *testing.T) {
 	text, _, _ := strings.Cut(help, "\nFlags:")
 	for line := range strings.Lines(text) {
 		if len(line) > 81 && !strings.HasPrefix(line, "  semanode ") {
-			t.Errorf("a line of %d: %q", len(line)-1, line)
+			t.Errorf("help has a line of %d columns: %q", len(line)-1, line)
 		}
 	}
 	expectContains(t, semanode(t, "--help").mustSucceed(t), "  lock ")

@@ -200,7 +200,7 @@ func (y *docRunner) block(page, with string) string {
 func (y *docRunner) begin(text string) *process {
 	p := &process{t: y.t, args: text, done: make(chan struct{})}
 	// Programs inherit the shell's stdin, which keeps them running (see childMain).
-	p.cmd = exec.Command("bash", "-c", `trap 'echo "it fails with $?: $BASH_COMMAND" >&2' ERR`+"\n"+text)
+	p.cmd = exec.Command("bash", "-c", `trap 'echo "command failed with $?: $BASH_COMMAND" >&2' ERR`+"\n"+text)
 	p.cmd.Dir = y.dir
 	p.cmd.Env = slices.Concat(os.Environ(), []string{"PATH=" + y.dir + ":" + os.Getenv("PATH"), "TMPDIR=" + filepath.Dir(y.data),
 		endpointsEnv + "=" + y.localise("127.0.0.1:7362")}, y.env)
@@ -214,7 +214,7 @@ func (y *docRunner) run(text string, fails ...string) string {
 	y.t.Helper()
 	r := y.begin(text).result()
 	for line := range strings.Lines(r.stderr) {
-		if strings.HasPrefix(line, "it fails") && !slices.ContainsFunc(fails, func(f string) bool { return f != "" && strings.Contains(line, f) }) {
+		if strings.HasPrefix(line, "command failed") && !slices.ContainsFunc(fails, func(f string) bool { return f != "" && strings.Contains(line, f) }) {
 			y.t.Errorf("%s\nstdout:\n%sstderr:\n%s", text, r.stdout, r.stderr)
 			break
 		}

@@ -31,7 +31,7 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 		}
 		return all
 	}
-	eventually(t, "all three have a vote", func() bool {
+	eventually(t, "all three nodes are voters", func() bool {
 		all := members().Members
 		return len(all) == 3 && all[0].Voter && all[1].Voter && all[2].Voter
 	})
@@ -49,17 +49,17 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 	expectContains(t, semanode(t, append([]string{"remove", "n2"}, ask...)...).mustSucceed(t), "node n2 was removed")
 	r := n2.result()
 	if r.code != exitRemoved || !strings.Contains(r.stderr, "removed from the cluster") || !strings.Contains(r.stderr, "--join") {
-		t.Errorf("a removed node ended with %d and %q", r.code, r.stderr)
+		t.Errorf("the removed node exited with %d and %q", r.code, r.stderr)
 	}
 	// A removed node that is restarted detects its removal again.
 	again := start(t, "serve", "--id", "n2", "--data-dir", filepath.Join(c.dir, "n2"), "--raft-addr", loopback.FreeAddr(), "--grpc-addr", loopback.FreeAddr(), "--log-level", "error")
 	if r := again.result(); r.code != exitRemoved || !strings.Contains(r.stderr, "removed from the cluster") {
-		t.Errorf("a removed node that was started again ended with %d and %q", r.code, r.stderr)
+		t.Errorf("the restarted removed node exited with %d and %q", r.code, r.stderr)
 	}
 
 	expectContains(t, semanode(t, append([]string{"remove", "n3"}, ask...)...).mustSucceed(t), "node n3 was removed")
 	if r := n3.result(); r.code != exitRemoved {
-		t.Errorf("a removed node ended with %d", r.code)
+		t.Errorf("the removed node exited with %d, want 4", r.code)
 	}
 	expectContains(t, semanode(t, append([]string{"remove", "n1"}, ask...)...).mustFail(t, exitFailed), "the only voter")
 	semanode(t, append([]string{"acquire", "a"}, ask...)...).mustSucceed(t)

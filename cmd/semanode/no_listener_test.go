@@ -31,7 +31,7 @@ func TestNobodyListens(t *testing.T) {
 		p.kill()
 	}
 	if text := patient.result().mustFail(t, exitFailed); !strings.Contains(text, "no leader found") {
-		t.Error(text)
+		t.Errorf("unexpected output: %s", text)
 	}
 }
 
@@ -52,7 +52,7 @@ func TestFailsFast(t *testing.T) {
 		must(t, err)
 		must(t, cmd.ParseFlags(rest))
 		if connect.FailsFast(cmd) != want {
-			t.Errorf("%s: %v", line, !want)
+			t.Errorf("%s: fails fast is %v, want %v", line, !want, want)
 		}
 	}
 }

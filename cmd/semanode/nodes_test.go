@@ -103,7 +103,7 @@ func (c *nodes) status(cl *client.Client) transport.ClusterStatus {
 // leader waits for a leader and returns its index.
 func (c *nodes) leader(cl *client.Client) (leader int) {
 	c.t.Helper()
-	eventually(c.t, "a node leads", func() bool {
+	eventually(c.t, "there is a leader", func() bool {
 		n := leaderOf(c.status(cl))
 		if n == nil {
 			return false

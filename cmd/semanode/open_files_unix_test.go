@@ -14,7 +14,7 @@ func TestFewFilesAreWarnedOf(t *testing.T) {
 	t.Parallel()
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Cur < 12_000 {
-		t.Skipf("this process may itself open %d files only", limit.Cur)
+		t.Skipf("the open file limit of the test process is only %d", limit.Cur)
 	}
 	const warning = "open file limit is low"
 	for limit, warned := range map[string]bool{"ulimit -n 500": true, "ulimit -S -n 500": false} {
@@ -24,7 +24,7 @@ func TestFewFilesAreWarnedOf(t *testing.T) {
 			if said := p.stop().stderr; strings.Contains(said, warning) != warned {
 				t.Errorf("warned: %v, want %v", !warned, warned)
 			} else if warned && !strings.Contains(said, "limit=500 recommended=13000") {
-				t.Errorf("it does not say how many:\n%s", said)
+				t.Errorf("the warning lacks the limits:\n%s", said)
 			}
 		})
 	}

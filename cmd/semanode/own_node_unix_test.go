@@ -32,7 +32,7 @@ func TestStatusOfOwnNode(t *testing.T) {
 	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
 
 	joining := start(t, append(serve, "--join", other)...) // nothing listens there, so the node keeps trying
-	eventually(t, "the node says that it is starting", func() bool {
+	eventually(t, "status reports that the node is starting", func() bool {
 		r := ask()
 		return r.code == exitFailed && strings.Contains(r.stderr, "the node is starting")
 	})
@@ -57,16 +57,16 @@ func TestStatusOfOwnNode(t *testing.T) {
 	with(elsewhere, "--data-dir", dir).mustSucceed(t)
 	with(elsewhere, "--ready").mustSucceed(t)
 
-	eventually(t, "a node that is stopped does not answer", func() bool { // SIGSTOP is repeated because another test may resume the process group
+	eventually(t, "status reports that the node is not responding", func() bool { // SIGSTOP is repeated because another test may resume the process group
 		p.signal(syscall.SIGSTOP)
 		r := ask("--rpc-timeout", "200ms")
 		return r.code == exitFailed && strings.Contains(r.stderr, "is not responding")
 	})
 	p.signal(syscall.SIGCONT)
-	eventually(t, "it answers again", func() bool { return ask().code == exitDone })
+	eventually(t, "the node responds again", func() bool { return ask().code == exitDone })
 	p.stop()
 	if _, err := os.Lstat(filepath.Join(dir, nodesocket.Name)); !os.IsNotExist(err) {
-		t.Errorf("the socket is left: %v", err)
+		t.Errorf("the socket was not removed: %v", err)
 	}
 	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
 	expectContains(t, with(elsewhere, "--ready").mustFail(t, exitFailed), "no node is running in "+dir) // no fallback to --endpoints
@@ -85,9 +85,9 @@ func TestNoSocketForOwnNode(t *testing.T) {
 	p.waitForStdout("is ready")
 	p.signal(syscall.SIGTERM)
 	if r := p.result(); r.code != exitDone || strings.Count(r.stderr, "cannot create the status socket") != 1 {
-		t.Errorf("%+v", r)
+		t.Errorf("unexpected result: %+v", r)
 	}
 	if text, err := os.ReadFile(filepath.Join(dir, nodesocket.Name)); string(text) != "mine" {
-		t.Errorf("the file is gone: %v", err)
+		t.Errorf("the file in the socket's place was replaced: %v", err)
 	}
 }

@@ -62,7 +62,7 @@ func TestPrometheusRules(t *testing.T) {
 			continue
 		}
 		if !strings.Contains(string(tests), "- alertname: "+name+"\n") || !strings.Contains(string(tests), "{alertname: "+name+",") {
-			t.Errorf("%s has no test in %s that raises it, or none that does not", name, alertsTests)
+			t.Errorf("%s needs both a firing and a non-firing test in %s", name, alertsTests)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestPrometheusWatchesACluster(t *testing.T) {
 	victim := (leader + 1) % len(c.processes)
 	c.processes[victim].kill()
 	want := alert{Name: "SemaNodeDown", Instance: c.metrics[victim], State: "pending"}
-	eventually(t, "the death of a node is noticed", func() bool { return slices.Contains(p.alerts(t), want) })
+	eventually(t, "SemaNodeDown is pending", func() bool { return slices.Contains(p.alerts(t), want) })
 }
 
 // startPrometheusLoad makes every kind of call that the dashboard shows, until the test ends.
@@ -103,7 +103,7 @@ func startPrometheusLoad(t *testing.T, cl *client.Client) {
 		cancel()
 		for range workers {
 			if err := <-done; err != nil {
-				t.Errorf("at work: %v", err)
+				t.Errorf("load: %v", err)
 			}
 		}
 	})
@@ -126,8 +126,8 @@ func cycles(ctx context.Context, cl *client.Client, s sema.Waiter, owner string)
 		if err := s.Release(ctx, "turn"); err != nil {
 			return err
 		}
-		if _, err := cl.TouchToken(ctx, "nobody has it", 1); !errors.Is(err, sema.ErrNotHeld) {
-			return fmt.Errorf("a touch of nothing: %w", err)
+		if _, err := cl.TouchToken(ctx, "free", 1); !errors.Is(err, sema.ErrNotHeld) {
+			return fmt.Errorf("touch of a free lock: %w", err)
 		}
 	}
 }
@@ -261,9 +261,9 @@ func (p *prometheusServer) showsAll(t *testing.T) {
 			queries++
 			expr := strings.NewReplacer(fill...).Replace(target.Expr)
 			if strings.Contains(expr, "$") {
-				t.Errorf("%q has a variable that nobody defines: %s", panel.Title, expr)
+				t.Errorf("%q uses an undefined variable: %s", panel.Title, expr)
 			}
-			eventually(t, fmt.Sprintf("%q shows something: %s", panel.Title, expr), func() bool {
+			eventually(t, fmt.Sprintf("%q has data: %s", panel.Title, expr), func() bool {
 				ok, err := p.shows(t, expr)
 				if err != nil {
 					t.Fatalf("%q: %v: %s", panel.Title, err, expr)
@@ -273,7 +273,7 @@ func (p *prometheusServer) showsAll(t *testing.T) {
 		}
 	}
 	if queries == 0 {
-		t.Error("the dashboard asks for nothing")
+		t.Error("the dashboard has no queries")
 	}
 }
 
@@ -283,7 +283,7 @@ func (p *prometheusServer) choice(t *testing.T, definition string) (value string
 	inner, ok := strings.CutPrefix(definition, "label_values(")
 	metric, label, two := strings.Cut(strings.TrimSuffix(inner, ")"), ", ")
 	if !ok || !two {
-		t.Fatalf("a variable that is defined as %q", definition)
+		t.Fatalf("unsupported variable definition %q", definition)
 	}
 	eventually(t, definition+" has one value", func() bool {
 		var values []string
@@ -318,7 +318,7 @@ func (p *prometheusServer) alerts(t *testing.T) (all []alert) {
 func (p *prometheusServer) raisesNothing(t *testing.T) {
 	t.Helper()
 	began := time.Now()
-	eventually(t, "all rules are looked at", func() bool {
+	eventually(t, "all rules have been evaluated", func() bool {
 		var found struct {
 			Groups []struct {
 				Rules []struct {

@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
 )
 
-var update = flag.Bool("update", false, "write the tables of the documentation anew")
+var update = flag.Bool("update", false, "regenerate the tables in docs/reference.md")
 
 const referenceFile = "../../docs/reference.md"
 
@@ -31,7 +31,7 @@ func TestConfigurationReference(t *testing.T) {
 		before, rest, found := strings.Cut(text, begin)
 		_, after, ended := strings.Cut(rest, end)
 		if !found || !ended {
-			t.Fatalf("%s has no place for %s", referenceFile, name)
+			t.Fatalf("%s has no marker for the table %s", referenceFile, name)
 		}
 		text = before + begin + table + end + after
 	}
@@ -40,7 +40,7 @@ func TestConfigurationReference(t *testing.T) {
 	case *update:
 		must(t, os.WriteFile(referenceFile, []byte(text), 0o644))
 	default:
-		t.Errorf("%s is not as the flags are: go test ./cmd/semanode -run TestConfigurationReference -update", referenceFile)
+		t.Errorf("%s is out of date: run go test ./cmd/semanode -run TestConfigurationReference -update", referenceFile)
 	}
 }
 

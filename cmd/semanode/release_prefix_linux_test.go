@@ -29,7 +29,7 @@ func TestReleasePrefixAsks(t *testing.T) {
 			t.Error(err)
 		}
 		if r := <-ended; r.code != tc.code || n.remain() != tc.left {
-			t.Errorf("after %q: code %d, %d holds are left", tc.typed, r.code, n.remain())
+			t.Errorf("after %q: exit code %d, %d locks remain", tc.typed, r.code, n.remain())
 		}
 		keyboard.Close()
 	}

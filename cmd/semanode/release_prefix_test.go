@@ -81,16 +81,16 @@ func TestReleasePrefixInScripts(t *testing.T) {
 		t.Errorf("code %d, %s", asked.code, asked.stdout)
 	}
 	if got := release("--force", "--prefix", "jobs/", "--dry-run").mustSucceed(t); got != "there are 100 locks with prefix \"jobs/\"\n" {
-		t.Error(got)
+		t.Errorf("unexpected output: %s", got)
 	}
 	if left := n.remain(); left != 100 {
-		t.Fatalf("%d holds are left", left)
+		t.Fatalf("%d locks remain, want 100", left)
 	}
 	if got, want := release("--force", "--prefix", "jobs/", "--yes", "-o", "json").mustSucceed(t), `{"prefix":"jobs/","holds":100,"ended":100,"atLeast":false,"done":true}`+"\n"; got != want || n.remain() != 0 {
 		t.Errorf("%d left, %s", n.remain(), got)
 	}
 	if got := release("--force", "--prefix", "jobs/").mustSucceed(t); got != "released 0 of 0 locks\n" { // nothing to confirm if no lock matches
-		t.Error(got)
+		t.Errorf("unexpected output: %s", got)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestReleasePrefixIsInterrupted(t *testing.T) {
 		r := runHere(ctx, strings.NewReader(""), new(output), "release", "--endpoints", endpoint, "--force", "--prefix", "jobs/", "--yes", "-o", format)
 		expectContains(t, r.mustFail(t, exitFailed), "30 of 100 locks", "run the command again to release the rest", "interrupted")
 		if want := `{"prefix":"jobs/","holds":100,"ended":30,"atLeast":false,"done":false}` + "\n"; format == "json" && r.stdout != want {
-			t.Error(r.stdout)
+			t.Errorf("unexpected output: %s", r.stdout)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func TestScheduledJobsPage(t *testing.T) {
 	for i, job := range jobs {
 		line := strings.ReplaceAll(job[1], `\%`, "%")
 		if got := thrice(line); got != want[i] {
-			t.Errorf("%s\nshows and exits with %q, want %q", line, got, want[i])
+			t.Errorf("%s\noutput and exit codes are %q, want %q", line, got, want[i])
 		}
 	}
 	units := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindAllStringSubmatch(page, -1)
@@ -71,11 +71,11 @@ func TestScheduledJobsPage(t *testing.T) {
 	for i, unit := range units {
 		line := strings.ReplaceAll(unit[1], "/usr/local/bin/", "")
 		if got := thrice(line); got != want[i] {
-			t.Errorf("%s\nshows and exits with %q, want %q", line, got, want[i])
+			t.Errorf("%s\noutput and exit codes are %q, want %q", line, got, want[i])
 		}
 	}
 	l.acquire("sync")
 	if out, code := run("semanode lock sync --wait 0 -q -- sync.sh"); out != "" || code != exitNotAcquired {
-		t.Errorf("a run that is left out shows %q and exits with %d", out, code)
+		t.Errorf("a skipped run printed %q and exited with %d", out, code)
 	}
 }

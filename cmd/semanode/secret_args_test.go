@@ -34,7 +34,7 @@ func secretsOf(t testing.TB) map[string]string {
 		"token in quotes":      `"` + token + `"`,
 		"token with a space":   " " + token[:26] + " " + token[26:],
 		"token without prefix": strings.TrimPrefix(token, "sema_"),
-		"token that is cut":    token[:45],
+		"truncated token":    token[:45],
 		"private key":          key,
 		"private key's body":   strings.SplitN(key, "\n", 2)[1],
 		"password in a URL":    "https://bob:correct-horse-battery@10.0.0.1:7362",
@@ -116,7 +116,7 @@ func TestMisplacedSecretsOnTheCommandLine(t *testing.T) {
 			got := runInProcess(t, nil, args...)
 			mustHide(t, what+" in "+args[0], secret, got.stdout+got.stderr)
 			if got.code == exitDone {
-				t.Errorf("%s in %s is taken", what, strings.Join(args[:len(args)-1], " "))
+				t.Errorf("%s in %s was accepted", what, strings.Join(args[:len(args)-1], " "))
 			}
 		}
 	}

@@ -18,13 +18,13 @@ func TestLockWithinItself(t *testing.T) {
 		name, script string
 		code         int
 	}{
-		{"at once", `"$S" lock at-once true`, exitSelfDeadlock},
-		{"with a limit", `"$S" lock with-a-limit --wait 1h true`, exitSelfDeadlock},
-		{"tried once", `"$S" lock tried-once --wait 0 -q true`, exitSelfDeadlock},
-		{"two locks away", `"$S" lock another -- "$S" lock 'and/a third' -- "$S" lock two-locks-away true`, exitSelfDeadlock},
-		{"acquired", `"$S" acquire acquired --wait 1h`, exitSelfDeadlock},
-		{"acquired without a wait", `"$S" acquire acquired-without-a-wait`, exitOtherwise},
-		{"another one", `"$S" lock yet-another -- sh -c 'exit 5'`, 5},
+		{"direct", `"$S" lock direct true`, exitSelfDeadlock},
+		{"with a wait limit", `"$S" lock with-a-wait-limit --wait 1h true`, exitSelfDeadlock},
+		{"without waiting", `"$S" lock without-waiting --wait 0 -q true`, exitSelfDeadlock},
+		{"nested three deep", `"$S" lock another -- "$S" lock 'and/a third' -- "$S" lock nested-three-deep true`, exitSelfDeadlock},
+		{"acquire with a wait", `"$S" acquire acquire-with-a-wait --wait 1h`, exitSelfDeadlock},
+		{"acquire without a wait", `"$S" acquire acquire-without-a-wait`, exitOtherwise},
+		{"different lock", `"$S" lock yet-another -- sh -c 'exit 5'`, 5},
 		{"no longer held", `"$S" release --force no-longer-held >/dev/null; "$S" lock no-longer-held -- sh -c 'exit 6'`, exitLost},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -34,7 +34,7 @@ func TestLockWithinItself(t *testing.T) {
 			name := strings.ReplaceAll(tc.name, " ", "-")
 			got := mine.lock(name, []string{"--timeout", "1h", "--owner", "a b/c"}, self+tc.script+" </dev/stdin").result()
 			if got.code != tc.code {
-				t.Errorf("exits with %d, want %d: %s%s", got.code, tc.code, got.stdout, got.stderr)
+				t.Errorf("exit code is %d, want %d: %s%s", got.code, tc.code, got.stdout, got.stderr)
 			}
 			if tc.code == exitSelfDeadlock {
 				expectContains(t, got.stderr, `"`+name+`" is held by a b/c in an enclosing "semanode lock": waiting would deadlock`)

@@ -24,18 +24,18 @@ func TestCertificateMatchesTheAdvertisedAddress(t *testing.T) {
 		r := semanode(t, "config", "check", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.2:7362", "--peers", "n1="+addr,
 			"--tls-cert", filepath.Join(dir, "n1.pem"), "--tls-key", filepath.Join(dir, "n1-key.pem"))
 		if r.code != exitDone {
-			t.Fatalf("it ended with %d: %s", r.code, r.stderr)
+			t.Fatalf("exit code is %d, want 0: %s", r.code, r.stderr)
 		}
 		return r.stderr
 	}
 	_, command, found := strings.Cut(check(), `"semanode `)
 	command, _, ended := strings.Cut(command, `"`)
 	if !found || !ended {
-		t.Fatal("no command is recommended")
+		t.Fatal("the warning suggests no command")
 	}
 	semanode(t, append(strings.Fields(strings.ReplaceAll(command, "'", "")), "--dir", dir)...).mustSucceed(t)
 	if said := check(); strings.Contains(said, "not valid for the advertised address") {
-		t.Errorf("it still says %s", said)
+		t.Errorf("the warning remains: %s", said)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "n1.pem")); err != nil {
 		t.Error(err)

@@ -43,27 +43,27 @@ func TestServeCannotStart(t *testing.T) {
 		{"another node's directory", nil, []string{"--id", "n2", "--peers", "n2=127.0.0.1:7001"}, []string{`belongs to node "n1"`, `"n2"`}},
 		{"another cluster's name", nil, []string{"--cluster-name", "other"}, []string{"belongs to the cluster", `"other"`}},
 		{"another cluster's peers", nil, []string{"--peers", peers + ",n2=127.0.0.1:7002"}, []string{"with the initial members " + peers, "use another directory"}},
-		{"something else's directory", func(t *testing.T, dir string) {
+		{"directory without node.json", func(t *testing.T, dir string) {
 			must(t, os.Remove(filepath.Join(dir, "node.json")))
 		}, nil, []string{"does not belong to a node"}},
-		{"corrupt founding record", damageFiles("node.json", func(data []byte) []byte { return data[:len(data)/2] }), nil, []string{"node.json is damaged"}},
+		{"corrupt node.json", damageFiles("node.json", func(data []byte) []byte { return data[:len(data)/2] }), nil, []string{"node.json is damaged"}},
 		{"corrupt snapshot", damageFiles("snapshots/*/state.bin", flip), nil, []string{"snapshot ", "damaged"}},
 		{"short snapshot", damageFiles("snapshots/*/state.bin", func(data []byte) []byte { return data[:len(data)-1] }), nil, []string{"snapshot ", "damaged"}},
-		{"corrupt snapshot description", damageFiles("snapshots/*/meta.json", func([]byte) []byte { return []byte("{") }), nil, []string{"snapshot ", "meta.json is damaged"}},
+		{"corrupt snapshot metadata", damageFiles("snapshots/*/meta.json", func([]byte) []byte { return []byte("{") }), nil, []string{"snapshot ", "meta.json is damaged"}},
 		{"corrupt log", damageFiles("wal/*.wal", func(data []byte) []byte {
 			data[300] ^= 1
 			return data
 		}), nil, []string{"the log", ".wal is damaged after byte"}},
-		{"cut log", damageFiles("wal/*.wal", func(data []byte) []byte { return data[:4096] }), nil, []string{"the log", ".wal is truncated"}},
+		{"truncated log", damageFiles("wal/*.wal", func(data []byte) []byte { return data[:4096] }), nil, []string{"the log", ".wal is truncated"}},
 		{"lost segment", func(t *testing.T, dir string) {
 			must(t, os.RemoveAll(filepath.Join(dir, "wal")))
 		}, nil, []string{"the log", ".wal is missing"}},
-		{"corrupt votes", damageFiles("raft.db", func(data []byte) []byte {
+		{"corrupt raft.db", damageFiles("raft.db", func(data []byte) []byte {
 			copy(data[2*os.Getpagesize():], bytes.Repeat([]byte{0xff}, len(data)))
 			return data
 		}), nil, []string{"log", "raft.db"}},
-		{"no votes", damageFiles("raft.db", func(data []byte) []byte { return bytes.Repeat([]byte("sema"), len(data)/4) }), nil, []string{"cannot open the log", "raft.db: "}},
-		{"cut votes", damageFiles("raft.db", func(data []byte) []byte { return data[:3*os.Getpagesize()] }), nil, []string{"log", "raft.db"}},
+		{"raft.db is not a database", damageFiles("raft.db", func(data []byte) []byte { return bytes.Repeat([]byte("sema"), len(data)/4) }), nil, []string{"cannot open the log", "raft.db: "}},
+		{"truncated raft.db", damageFiles("raft.db", func(data []byte) []byte { return data[:3*os.Getpagesize()] }), nil, []string{"log", "raft.db"}},
 		{"lost log", func(t *testing.T, dir string) {
 			must(t, os.Remove(filepath.Join(dir, "raft.db")))
 			must(t, os.RemoveAll(filepath.Join(dir, "snapshots")))
@@ -168,7 +168,7 @@ func unchanged(t *testing.T, before, after map[string]string) {
 	}
 	for path := range maps.Keys(after) {
 		if _, ok := before[path]; !ok {
-			t.Errorf("%s was made", path)
+			t.Errorf("%s was created", path)
 		}
 	}
 }
@@ -185,7 +185,7 @@ func TestServeAlone(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1)
 	if out := c.processes[0].stdout.String(); out != "node n1 is ready: clients at "+c.grpc[0]+", nodes at "+c.raft[0]+"\n" {
-		t.Errorf("it says %q", out)
+		t.Errorf("unexpected output %q", out)
 	}
 	sh := shell{t, c.endpoints()}
 	_, mine := sh.json("acquire", "a", "--timeout", "1h")
@@ -198,7 +198,7 @@ func TestServeAlone(t *testing.T) {
 		"--log-format", "json", "--log-level", "info")
 	again.waitForStdout("is ready")
 	if _, held := sh.json("get", "a"); held["holderToken"] != mine["token"] {
-		t.Errorf("%v came back as %v", mine, held)
+		t.Errorf("lock %v is %v after the restart", mine, held)
 	}
 	again.signal(syscall.SIGINT)
 	r := again.result()

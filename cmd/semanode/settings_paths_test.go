@@ -62,7 +62,7 @@ func TestANewDirectoryIsRelative(t *testing.T) {
 	check := func(dir string) string {
 		r := runInProcess(t, nil, "config", "check", "--id", "n1", "--raft-addr", "127.0.0.1:1", "--grpc-addr", "127.0.0.1:2", "--peers", "n1=127.0.0.1:1", "--data-dir", dir)
 		if r.code != exitDone {
-			t.Fatalf("it ended with %d: %s", r.code, r.stderr)
+			t.Fatalf("exit code is %d, want 0: %s", r.code, r.stderr)
 		}
 		return r.stderr
 	}
@@ -70,7 +70,7 @@ func TestANewDirectoryIsRelative(t *testing.T) {
 	must(t, os.Mkdir("data", 0o700))
 	for _, dir := range []string{"data", filepath.Join(t.TempDir(), "data")} {
 		if said := check(dir); strings.Contains(said, "new directory") {
-			t.Errorf("%s: it says %q", dir, said)
+			t.Errorf("%s: unexpected warning %q", dir, said)
 		}
 	}
 }

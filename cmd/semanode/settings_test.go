@@ -39,7 +39,7 @@ func checked(t testing.TB, env map[string]string, args ...string) map[string]set
 	}
 	must(t, json.Unmarshal([]byte(runInProcess(t, env, append([]string{"config", "check", "-o", "json"}, args...)...).mustSucceed(t)), &answer))
 	if !answer.OK {
-		t.Error("it is not ok")
+		t.Error("config check did not report ok")
 	}
 	settings := map[string]settingJSON{}
 	for _, s := range answer.Settings {
@@ -133,7 +133,7 @@ func other(t *testing.T, f *pflag.Flag) string {
 	case "string", "stringSlice", "stringArray":
 		return "127.0.0.1:7"
 	default:
-		t.Fatalf("--%s is of a type that this test does not know: %s", f.Name, kind)
+		t.Fatalf("--%s has the type %s, which this test does not support yet", f.Name, kind)
 		return ""
 	}
 }

@@ -78,7 +78,7 @@ func TestSnapshot(t *testing.T) {
 	semanode(t, "snapshot", "save", second, "--endpoints", fresh.endpoints()).mustSucceed(t)
 	again := newNodes(t, 1, "--cluster-name", "dev").restore(second, "--drop-holds")
 	if out := semanode(t, "list", "--endpoints", again.endpoints(), "-o", "json").mustSucceed(t); !strings.Contains(out, `"semaphores":[]`) {
-		t.Errorf("without holds there are %s", out)
+		t.Errorf("after --drop-holds, list printed %s", out)
 	}
 	expectContains(t, semanode(t, "acquire", "job", "--endpoints", again.endpoints(), "-o", "json").mustSucceed(t), fmt.Sprintf(`"token":"%d"`, 2<<44+1))
 }
@@ -88,7 +88,7 @@ func onlyFile(t testing.TB, file string) {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Dir(file))
 	if err != nil || len(entries) != 1 {
-		t.Errorf("beside %s: %v, %v", file, entries, err)
+		t.Errorf("the directory of %s contains %v, %v", file, entries, err)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestQuorumIsLost(t *testing.T) {
 	fc := fresh.client()
 	page, err := fc.List(within(t), transport.ListRequest{Limit: transport.MaxPageSize})
 	if err != nil || len(page.Infos) != len(held) {
-		t.Fatalf("%d of %d holds are there: %v", len(page.Infos), len(held), err)
+		t.Fatalf("%d of %d locks were restored: %v", len(page.Infos), len(held), err)
 	}
 	for _, info := range page.Infos {
 		if held[info.Name] != info.Token {
@@ -164,7 +164,7 @@ func TestSnapshotRefused(t *testing.T) {
 		{"flipped", "", flipped},
 		{"longer", "unexpected data after the checksum", append(bytes.Clone(data), 'x')},
 		{"next version", "format version 9", next},
-		{"something else", "empty or not a Sema backup", []byte("#!/bin/sh\nexit 0\n")},
+		{"not a backup", "empty or not a Sema backup", []byte("#!/bin/sh\nexit 0\n")},
 	} {
 		path := filepath.Join(dir, strings.ReplaceAll(tc.name, " ", "-"))
 		if err := os.WriteFile(path, tc.data, 0o600); err != nil {
@@ -175,7 +175,7 @@ func TestSnapshotRefused(t *testing.T) {
 		line := semanode(t, "snapshot", "restore", path, "--id", "n1", "--data-dir", target, "--peers", "n1=127.0.0.1:7373").mustFail(t, exitFailed)
 		expectContains(t, line, "cannot restore "+path, tc.want)
 		if _, err := os.Stat(target); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s: %s was made: %v", tc.name, target, err)
+			t.Errorf("%s: %s was created: %v", tc.name, target, err)
 		}
 	}
 	expectContains(t, semanode(t, "snapshot", "inspect", filepath.Join(dir, "none")).mustFail(t, exitFailed), "no such file")
@@ -197,10 +197,10 @@ func TestSnapshotBreaksOff(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, how := range []string{"the node dies", "Ctrl-C"} {
+	for _, how := range []string{"connection lost", "Ctrl-C"} {
 		stops := newThrottlingProxy(t, endpoint, 100<<10)
 		p := start(t, "snapshot", "save", file, "--endpoints", stops.addr)
-		eventually(t, "a part of the backup is there", func() bool {
+		eventually(t, "part of the backup has been written", func() bool {
 			parts, err := filepath.Glob(file + ".tmp-*")
 			if err != nil || len(parts) != 1 || !stops.full() {
 				return false
@@ -216,7 +216,7 @@ func TestSnapshotBreaksOff(t *testing.T) {
 			expectContains(t, p.result().mustFail(t, exitFailed), "backup incomplete after", "try again")
 		}
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-			t.Errorf("%s: left are %v, %v", how, left, err)
+			t.Errorf("%s: files left behind: %v, %v", how, left, err)
 		}
 	}
 	semanode(t, "snapshot", "save", file, "--endpoints", endpoint).mustSucceed(t)

@@ -158,7 +158,7 @@ func TestStalledHolder(t *testing.T) {
 				t.Errorf("%s holder: got %d requests, want %d", how, h.to.requests, h.requests)
 			}
 			if len(h.to.tokens) != 2 || !slices.IsSorted(h.to.tokens) || h.to.tokens[1] != next.Token() {
-				t.Errorf("accepted were the tokens %v, the last holder has %d", h.to.tokens, next.Token())
+				t.Errorf("the resource accepted the tokens %v, want one older token and then %d", h.to.tokens, next.Token())
 			}
 		}
 	})
@@ -245,7 +245,7 @@ func TestLineOutlivesTwoKilledLeaders(t *testing.T) {
 		}
 	})
 	if killed != 2 {
-		t.Errorf("%d leaders were killed", killed)
+		t.Errorf("%d leaders were killed, want 2", killed)
 	}
 	fairness.CheckOrder(t, taken)
 }

@@ -41,7 +41,7 @@ func TestConfigCheckFindsMore(t *testing.T) {
 	}
 	t.Setenv("SEMANODE_ELECTON_TIMEOUT", "1s")
 	if r := runInProcess(t, nil, base...); r.code != exitDone || !strings.Contains(r.stderr, "SEMANODE_ELECTION_TIMEOUT") {
-		t.Errorf("a misspelt variable: %+v", r)
+		t.Errorf("with a misspelled variable: %+v", r)
 	}
 }
 
@@ -52,14 +52,14 @@ func TestVariablesLeaveBackupsAlone(t *testing.T) {
 	file := filepath.Join(dir, "x")
 	r := runInProcess(t, map[string]string{"SEMANODE_ENDPOINTS": loopback.FreeAddr()}, "snapshot", "save", file, "--data-dir", filepath.Join(dir, "n"))
 	if text := r.mustFail(t, exitFailed); strings.Contains(text, "--data-dir cannot be combined") {
-		t.Error(text)
+		t.Errorf("unexpected output: %s", text)
 	}
 	lis, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never responds
 	must(t, err)
 	defer lis.Close()
 	r = runInProcess(t, map[string]string{"SEMANODE_DATA_DIR": filepath.Join(dir, "n")}, "snapshot", "save", file, "--rpc-timeout", "100ms", "--endpoints", lis.Addr().String())
 	if text := r.mustFail(t, exitFailed); strings.Contains(text, dir+"/n") {
-		t.Error(text)
+		t.Errorf("unexpected output: %s", text)
 	}
 	expectContains(t, runInProcess(t, nil, "snapshot", "save", file, "--data-dir", dir, "--endpoints", "a:1").mustFail(t, exitUsage), "--data-dir cannot be combined")
 }
@@ -76,7 +76,7 @@ func TestTheFirstNodeWaits(t *testing.T) {
 	c.start(1)
 	first.waitForStderr("the node at " + c.raft[2] + " is unreachable")
 	if text := first.stderr.String(); strings.Contains(text, "[ERROR]") || strings.Contains(text, "starting election") {
-		t.Errorf("it logs\n%s", text)
+		t.Errorf("unexpected errors or elections in the log:\n%s", text)
 	}
 	c.start(2)
 	first.waitForStdout("is ready")

@@ -67,7 +67,7 @@ func TestUsualSpellings(t *testing.T) {
 	}
 	for _, line := range []string{"xyzzy", "get a --color"} {
 		if text := runInProcess(t, nil, strings.Fields(line)...).mustFail(t, exitUsage); strings.Contains(strings.ToLower(text), "did you mean") {
-			t.Errorf("%s: it guesses: %s", line, text)
+			t.Errorf("%s: unexpected suggestion: %s", line, text)
 		}
 	}
 }

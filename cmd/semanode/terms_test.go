@@ -26,10 +26,10 @@ func TestPermits(t *testing.T) {
 	_, bob := acquire("bob", "--permits", "4", "--weight", "2")
 	first, second := ann["token"].(string), bob["token"].(string)
 	if text := describeJSON(ann["slots"], bob["slots"], ann["fence"], bob["fence"], bob["holding"]); text != "[0] [1 2] "+first+" "+second+","+first+" 2" {
-		t.Errorf("two of them have %s", text)
+		t.Errorf("slots, fences and holder count are %s", text)
 	}
 	if code, _ := acquire("cleo", "--permits", "4", "--weight", "2"); code != exitOtherwise {
-		t.Errorf("the fifth of four was answered with %d", code)
+		t.Errorf("acquire beyond the permit limit exited with %d, want 3", code)
 	}
 	if _, alone := sh.json("acquire", "alone", "--permits", "1"); describeJSON(alone["slots"], alone["fence"]) != "[0] "+alone["token"].(string) {
 		t.Errorf("with one permit: %v", alone)
@@ -37,7 +37,7 @@ func TestPermits(t *testing.T) {
 
 	_, got := sh.json("get", "gpu", "--token", second)
 	if holders := got["holders"].([]any); got["owner"] != "bob" || got["holding"] != 2.0 || len(holders) != 2 || holders[0].(map[string]any)["owner"] != "ann" {
-		t.Errorf("get tells %v", got)
+		t.Errorf("get printed %v", got)
 	}
 	_, page := sh.json("get", "gpu", "--holders", "1", "--holders-after", first)
 	if holders := page["holders"].([]any); page["owner"] != "ann" || len(holders) != 1 || holders[0].(map[string]any)["owner"] != "bob" {

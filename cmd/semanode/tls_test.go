@@ -58,7 +58,7 @@ func (s *tlsCluster) renew(files *tlsfiles.Files, change func()) {
 	must(s.t, files.Reload())
 	for i, p := range s.processes {
 		p.signal(syscall.SIGHUP)
-		eventually(s.t, "a node uses what was renewed, on both ports", func() bool { return used(p) >= before[i]+2 })
+		eventually(s.t, "the node has reloaded the certificates of both ports", func() bool { return used(p) >= before[i]+2 })
 	}
 }
 
@@ -116,7 +116,7 @@ func TestRotation(t *testing.T) {
 	s.connectNewClients(dial)
 	progress()
 	requests, longest := stop()
-	t.Logf("%d requests, none failed; the longest, over the death of a leader, took %v", requests, longest)
+	t.Logf("%d requests, none failed; the longest took %v, including a failover", requests, longest)
 
 	// Certificates of the first CA are now rejected.
 	expectTimeout(t, []string{"get", "a", "--endpoints", s.endpoints(), "--tls-ca", s.path("ca.pem"),
@@ -160,7 +160,7 @@ func (s *tlsCluster) work(dial func() *client.Client) (progress func(), stop fun
 					func(ctx context.Context) error {
 						info, err := c.Acquire(ctx, name, "me", time.Minute)
 						if err == nil && info.Status != sema.Acquired {
-							err = fmt.Errorf("it is %v", info.Status)
+							err = fmt.Errorf("acquire returned %v", info.Status)
 						}
 						return err
 					},
@@ -241,16 +241,16 @@ func TestCertKeepsWhatIsThere(t *testing.T) {
 	made := runInProcess(t, nil, authority...).mustSucceed(t) + runInProcess(t, nil, node...).mustSucceed(t)
 	before := [2]map[string]string{contents(t, ca), contents(t, dir)}
 	if before[1]["ca.pem"] != before[0]["ca.pem"] || len(before[1]) != 3 {
-		t.Errorf("beside the node's certificate there is %v", slices.Sorted(maps.Keys(before[1])))
+		t.Errorf("the directory contains %v, want the certificate, its key and the CA", slices.Sorted(maps.Keys(before[1])))
 	}
 	if again := runInProcess(t, nil, authority...).mustSucceed(t) + runInProcess(t, nil, node...).mustSucceed(t); again != made {
-		t.Errorf("the second time it prints\n%snot\n%s", again, made)
+		t.Errorf("the second run printed\n%swant\n%s", again, made)
 	}
 	must(t, os.Rename(ca, ca+"-elsewhere")) // keeping a certificate needs no CA
 	runInProcess(t, nil, node...).mustSucceed(t)
 	must(t, os.Rename(ca+"-elsewhere", ca))
 	if after := [2]map[string]string{contents(t, ca), contents(t, dir)}; !reflect.DeepEqual(after, before) {
-		t.Error("files have changed")
+		t.Error("--keep changed valid files")
 	}
 
 	short := append(slices.Clone(node), "--force", "--validity", "1m") // backdating puts it in the last third of its lifetime
@@ -259,14 +259,14 @@ func TestCertKeepsWhatIsThere(t *testing.T) {
 	must(t, os.Rename(ca, ca+"-elsewhere"))
 	expectContains(t, runInProcess(t, nil, node...).stderr, "n1.pem expires at ", "cannot be renewed without the CA")
 	if contents(t, dir)["n1.pem"] != ending || ending == before[1]["n1.pem"] {
-		t.Error("--force does not renew, or --keep does without the authority")
+		t.Error("want --force to replace the certificate, and --keep to leave it without a CA")
 	}
 	must(t, os.Rename(ca+"-elsewhere", ca))
 	runInProcess(t, nil, node...).mustSucceed(t)
 	renewed := contents(t, dir)["n1.pem"]
 	runInProcess(t, nil, node...).mustSucceed(t)
 	if renewed == ending || contents(t, dir)["n1.pem"] != renewed {
-		t.Error("a certificate that ends soon is not renewed, or again and again")
+		t.Error("want an expiring certificate to be renewed exactly once")
 	}
 	runInProcess(t, nil, append(node, "--host", "10.0.0.1", "--host", "n1")...).mustSucceed(t)
 	expectContains(t, runInProcess(t, nil, "cert", "show", filepath.Join(dir, "n1.pem")).mustSucceed(t), "n1, localhost, 10.0.0.1")

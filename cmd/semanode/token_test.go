@@ -20,7 +20,7 @@ func TestTokens(t *testing.T) {
 	}
 	_, line, found := strings.Cut(made.stderr, "identities:\n")
 	if !found || !strings.Contains(line, token.Hash().String()) || strings.Contains(made.stderr, string(token)) {
-		t.Fatalf("says\n%s", made.stderr)
+		t.Fatalf("want the hash but not the token on stderr, got\n%s", made.stderr)
 	}
 	dir := t.TempDir()
 	file, tokenFile := filepath.Join(dir, "access.yaml"), filepath.Join(dir, "token")
@@ -44,11 +44,11 @@ func TestTokens(t *testing.T) {
 		{[]string{"members", "--token-file", filepath.Join(dir, "none")}, "no such file"},
 	} {
 		if r := sh.run(tc.args...); r.code == 0 || !strings.Contains(r.stderr, tc.want) {
-			t.Errorf("%q ended with %d and %q, want %q", tc.args, r.code, r.stderr, tc.want)
+			t.Errorf("%q exited with %d and %q, want %q", tc.args, r.code, r.stderr, tc.want)
 		}
 	}
 	if r := semanode(t, "token", "new", "a b"); r.code != exitUsage {
-		t.Errorf("a bad name: %+v", r)
+		t.Errorf("with an invalid name: %+v", r)
 	}
 }
 

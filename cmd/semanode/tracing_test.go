@@ -70,7 +70,7 @@ func TestServeTellsThatTracingFails(t *testing.T) {
 	for line := range strings.Lines(p.stderr.String()) {
 		var entry map[string]any
 		if err := json.Unmarshal([]byte(line), &entry); err != nil {
-			t.Errorf("not a line of the log: %q", line)
+			t.Errorf("log line is not JSON: %q", line)
 		}
 		if entry["@message"] == "tracing failed" {
 			told++
@@ -78,6 +78,6 @@ func TestServeTellsThatTracingFails(t *testing.T) {
 		}
 	}
 	if told < 1 || told > 2 {
-		t.Errorf("it was told %d times, the collector asked %d times", told, asked.Load())
+		t.Errorf("got %d log entries for %d rejected exports, want 1 or 2", told, asked.Load())
 	}
 }

@@ -15,7 +15,7 @@ func TestServeHasLateTimers(t *testing.T) {
 	p := startEnv(t, []string{skipTuningEnv + "="}, serveArgs(t)...)
 	p.waitForStdout("is ready")
 	if own, err := os.ReadFile("/proc/self/timerslack_ns"); err != nil || strings.TrimSpace(string(own)) != "50000" {
-		t.Skipf("this process has a slack of its own: %s%v", own, err)
+		t.Skipf("the test process does not have the default timer slack: %s%v", own, err)
 	}
 	slack, err := os.ReadFile(fmt.Sprintf("/proc/%d/timerslack_ns", p.cmd.Process.Pid))
 	if err != nil {

@@ -80,11 +80,11 @@ func TestUI(t *testing.T) {
 		return err == nil
 	})
 	if strings.Contains(code, secret) {
-		t.Errorf("all users of this machine can read the secret: %s", code)
+		t.Errorf("the browser's command line contains the secret: %s", code)
 	}
 	page.want(http.StatusUnauthorized, "GET", "v1/list", code)
 	if _, body := page.call("POST", "secret", code); body["secret"] != secret {
-		t.Errorf("the code is exchanged for %v", body)
+		t.Errorf("exchanging the code returned %v, want the secret", body)
 	}
 	page.want(http.StatusUnauthorized, "POST", "secret", code)
 

@@ -44,21 +44,21 @@ func TestUnitMatchesTheProgram(t *testing.T) {
 	}
 	must(t, cmd.ParseFlags(rest))
 	if u["Type"] != "notify" {
-		t.Errorf("Type=%s, but it tells when it is ready", u["Type"])
+		t.Errorf("Type=%s, want notify", u["Type"])
 	}
 	// A Go panic exits with 2, like a usage error. Without GOTRACEBACK=crash, systemd would not restart
 	// the node after it.
 	if u["RestartPreventExitStatus"] != fmt.Sprint(exitUsage, exitRemoved) || u["Restart"] != "on-failure" || !strings.Contains(u["Environment"], "GOTRACEBACK=crash") {
-		t.Error("it does not start again after a panic, or does after wrong usage")
+		t.Error("the unit must restart the node after a panic, but not after a usage error or its removal")
 	}
 	if stop, err := time.ParseDuration(u["TimeoutStopSec"]); err != nil || stop < 15*time.Second {
-		t.Errorf("TimeoutStopSec=%s: no time to hand over", u["TimeoutStopSec"])
+		t.Errorf("TimeoutStopSec=%s, want at least 15s for the leadership transfer", u["TimeoutStopSec"])
 	}
 	if u["TimeoutStartSec"] != "infinity" {
-		t.Error("a founding node would be killed while it waits for the others")
+		t.Error("TimeoutStartSec must be infinity: an initial member waits for the others")
 	}
 	if families := strings.Fields(u["RestrictAddressFamilies"]); !slices.Contains(families, "AF_UNIX") {
-		t.Error("it cannot say that it is ready")
+		t.Error("RestrictAddressFamilies lacks AF_UNIX, which the readiness notification needs")
 	}
 }
 
@@ -72,7 +72,7 @@ func TestCrashIsNotWrongUsage(t *testing.T) {
 		p.waitForStdout("is ready")
 		p.signal(syscall.SIGQUIT)
 		if r := p.result(); r.code != want {
-			t.Errorf("with %q in the environment it ended with %d, want %d", env, r.code, want)
+			t.Errorf("with %q in the environment, the exit code is %d, want %d", env, r.code, want)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestUnitBySystemd(t *testing.T) {
 		t.Errorf("verify: %v\n%s", err, out)
 	}
 	if help, _ := exec.Command(analyze, "--help").Output(); !strings.Contains(string(help), "--offline") {
-		t.Log("this systemd-analyze cannot judge the exposure of what is not installed")
+		t.Log("this systemd-analyze has no --offline; skipping the security analysis")
 		return
 	}
 	if out, err := exec.Command(analyze, "security", "--no-pager", "--offline=yes", "--threshold=15", path).CombinedOutput(); err != nil {

@@ -31,72 +31,72 @@ func TestWrongUsage(t *testing.T) {
 		{"empty owner", []string{"acquire", "a", "--owner", ""}, []string{`invalid owner ""`, "1 to 256 bytes"}},
 		{"short timeout", []string{"acquire", "a", "--timeout", "99ms"}, []string{`invalid timeout "99ms"`, "100ms to 168h"}},
 		{"long timeout", []string{"acquire", "a", "--timeout", "169h"}, []string{`invalid timeout "169h0m0s"`}},
-		{"all of these", []string{"acquire", "", "--owner", "", "--timeout", "0"}, []string{"invalid name", "; invalid owner", "; invalid timeout"}},
-		{"more than there are", []string{"acquire", "a", "--permits", "2", "--weight", "3"}, []string{`invalid weight "3"`, "at most --permits, which is 2"}},
+		{"several invalid arguments", []string{"acquire", "", "--owner", "", "--timeout", "0"}, []string{"invalid name", "; invalid owner", "; invalid timeout"}},
+		{"weight above the permit limit", []string{"acquire", "a", "--permits", "2", "--weight", "3"}, []string{`invalid weight "3"`, "at most --permits, which is 2"}},
 		{"too many permits", []string{"acquire", "a", "--permits", "10001"}, []string{`invalid permits "10001": want 1 to 10000`}},
-		{"readers are not refused", []string{"bench", "--mode", "poll", "--shared"}, []string{`invalid mode "poll"`}},
-		{"no duration", []string{"acquire", "a", "--timeout", "soon"}, []string{`"soon"`, "--timeout"}},
+		{"poll mode with shared locks", []string{"bench", "--mode", "poll", "--shared"}, []string{`invalid mode "poll"`}},
+		{"invalid duration", []string{"acquire", "a", "--timeout", "soon"}, []string{`"soon"`, "--timeout"}},
 		{"touch without token", []string{"touch", "a"}, []string{"--token"}},
 		{"release without token", []string{"release", "a"}, []string{"--token"}},
 		{"token 0", []string{"release", "a", "--force", "--token", "0"}, []string{"--token"}},
-		{"no number", []string{"touch", "a", "--token", "-1"}, []string{`"-1"`, "--token"}},
+		{"invalid token", []string{"touch", "a", "--token", "-1"}, []string{`"-1"`, "--token"}},
 		{"unknown output", []string{"get", "a", "-o", "xml"}, []string{`"xml"`, "want text or json"}},
-		{"no time", []string{"get", "a", "--rpc-timeout", "0s"}, []string{`invalid rpc-timeout "0s"`}},
+		{"zero rpc-timeout", []string{"get", "a", "--rpc-timeout", "0s"}, []string{`invalid rpc-timeout "0s"`}},
 		{"no endpoints", []string{"get", "a", "--endpoints", ""}, []string{"Endpoints["}},
 		{"empty endpoint", []string{"get", "a", "--endpoints", "127.0.0.1:1,"}, []string{"Endpoints["}},
 		{"no port", []string{"get", "a", "--endpoints", "127.0.0.1"}, []string{"Endpoints[", "127.0.0.1"}},
 		{"no such port", []string{"ui", "--port", "65536"}, []string{`invalid port "65536": want 0 to 65535`}},
 		{"unknown mode", []string{"bench", "--mode", "spin"}, []string{`"spin"`, "want cycle or handoff or poll"}},
-		{"no load", []string{"bench", "--workers", "0", "--duration", "0s", "--warmup", "-1s", "--rate", "-1", "--clients", "0", "--timeout", "0s", "--rpc-timeout", "0s"},
+		{"bench values too low", []string{"bench", "--workers", "0", "--duration", "0s", "--warmup", "-1s", "--rate", "-1", "--clients", "0", "--timeout", "0s", "--rpc-timeout", "0s"},
 			[]string{`invalid workers "0": want 1 to 100000`, "; invalid duration", "; invalid warmup", "; invalid rate", "; invalid clients", "; invalid timeout", "; invalid rpc-timeout"}},
-		{"too much load", []string{"bench", "--workers", "100001", "--duration", "25h", "--rate", "1e7"}, []string{`invalid workers "100001"`, "; invalid duration", "; invalid rate"}},
-		{"no rate", []string{"bench", "--rate", "NaN"}, []string{`invalid rate "NaN"`}},
+		{"bench values too high", []string{"bench", "--workers", "100001", "--duration", "25h", "--rate", "1e7"}, []string{`invalid workers "100001"`, "; invalid duration", "; invalid rate"}},
+		{"rate is NaN", []string{"bench", "--rate", "NaN"}, []string{`invalid rate "NaN"`}},
 		{"more clients than workers", []string{"bench", "--workers", "2", "--clients", "3"}, []string{`invalid clients "3"`}},
-		{"bench where", []string{"bench", "--endpoints", ""}, []string{"Endpoints["}},
+		{"bench without endpoints", []string{"bench", "--endpoints", ""}, []string{"Endpoints["}},
 
 		{"serve without flags", []string{"serve"}, []string{"invalid grpc-addr", "; invalid id", "; invalid raft-addr", "; invalid data-dir"}},
-		{"fewer processors than none", with("--processors", "-1"), []string{`invalid processors "-1": want 0 or more`}},
-		{"two faults", with("--id", "n/1", "--peers", "n1"), []string{`invalid peers "n1"`, `; invalid id "n/1"`}},
+		{"negative processors", with("--processors", "-1"), []string{`invalid processors "-1": want 0 or more`}},
+		{"two errors", with("--id", "n/1", "--peers", "n1"), []string{`invalid peers "n1"`, `; invalid id "n/1"`}},
 		{"no port to listen on", with("--raft-addr", "localhost"), []string{`invalid raft-addr "localhost"`, "HOST:PORT"}},
 		{"empty peer", with("--peers", "n1=127.0.0.1:1,,n2=127.0.0.1:2"), []string{`invalid peers ""`, "ID=HOST:PORT"}},
 		{"repeated peer", with("--peers", "n1=127.0.0.1:1,n1=127.0.0.1:2"), []string{`invalid peers "n1"`, "unique IDs"}},
 		{"repeated address", with("--peers", "n1=127.0.0.1:1,n2=127.0.0.1:1"), []string{`invalid peers "127.0.0.1:1"`, "unique addresses"}},
 		{"not among the peers", with("--peers", "n2=127.0.0.1:1,n3=127.0.0.1:2"), []string{"invalid peers", `includes this node ("n1")`}},
 		{"peer without id", with("--peers", "127.0.0.1:1"), []string{`invalid peers "127.0.0.1:1"`}},
-		{"no peers to found with", with(), []string{"peers"}},
+		{"bootstrap without peers", with(), []string{"peers"}},
 		{"short election", with("--peers", "n1=127.0.0.1:1", "--election-timeout", "1ms"), []string{`invalid election-timeout "1ms"`}},
 		{"unknown level", with("--log-level", "loud"), []string{`"loud"`, "want trace or debug or info"}},
 
-		{"a port for everybody", with("--raft-addr", "0.0.0.0:0", "--grpc-addr", ":0", "--peers", "n1=127.0.0.1:1"), []string{`invalid raft-addr "0.0.0.0:0"`, "--peer-tls-ca", `invalid grpc-addr ":0"`, "--tls-cert", "--insecure"}},
-		{"an authority alone", with("--tls-client-ca", "ca.pem"), []string{"--tls-client-ca requires --tls-cert"}},
-		{"a peer's certificate alone", with("--peer-tls-cert", "n1.pem"), []string{"require --peer-tls-ca"}},
-		{"a client's certificate alone", []string{"get", "a", "--tls-cert", "c.pem"}, []string{"require --tls-ca"}},
+		{"public ports without TLS", with("--raft-addr", "0.0.0.0:0", "--grpc-addr", ":0", "--peers", "n1=127.0.0.1:1"), []string{`invalid raft-addr "0.0.0.0:0"`, "--peer-tls-ca", `invalid grpc-addr ":0"`, "--tls-cert", "--insecure"}},
+		{"client CA without a certificate", with("--tls-client-ca", "ca.pem"), []string{"--tls-client-ca requires --tls-cert"}},
+		{"peer certificate without a CA", with("--peer-tls-cert", "n1.pem"), []string{"require --peer-tls-ca"}},
+		{"client certificate without a CA", []string{"get", "a", "--tls-cert", "c.pem"}, []string{"require --tls-ca"}},
 		{"cert alone", []string{"cert"}, []string{"ca, node, client or show"}},
 		{"a node without name", []string{"cert", "node"}, []string{"accepts 1 arg(s), received 0"}},
 		{"a node called ca", []string{"cert", "node", "ca"}, []string{`invalid name "ca"`}},
 		{"a client that is a path", []string{"cert", "client", "../a"}, []string{`invalid name "../a"`}},
-		{"a moment's certificate", []string{"cert", "ca", "--validity", "1s"}, []string{`invalid validity "1s"`}},
+		{"short validity", []string{"cert", "ca", "--validity", "1s"}, []string{`invalid validity "1s"`}},
 
 		{"unknown log store", with("--log-store", "tape"), []string{`"tape"`, "want wal or boltdb"}},
 		{"no log to convert", []string{"log-store", "convert", "--to", "wal"}, []string{"--data-dir"}},
 		{"no store to convert to", []string{"log-store", "convert", "--data-dir", "d"}, []string{"--to"}},
 		{"snapshot alone", []string{"snapshot"}, []string{"save, inspect or restore"}},
 		{"no file to save to", []string{"snapshot", "save"}, []string{"accepts 1 arg(s), received 0"}},
-		{"whom to ask, and nobody", []string{"snapshot", "save", "f", "--data-dir", "d", "--stale"}, []string{"--data-dir cannot be combined"}},
+		{"data-dir with stale", []string{"snapshot", "save", "f", "--data-dir", "d", "--stale"}, []string{"--data-dir cannot be combined"}},
 		{"restore without flags", []string{"snapshot", "restore", "f"}, []string{"invalid id", "; invalid data-dir", "; invalid peers"}},
-		{"restore as nobody", []string{"snapshot", "restore", "f", "--id", "n9", "--data-dir", "d", "--peers", "n1=127.0.0.1:1"}, []string{`includes this node ("n9")`}},
-		{"restore a generation too far", []string{"snapshot", "restore", "f", "--id", "n1", "--data-dir", "d", "--peers", "n1=127.0.0.1:1", "--generation", "524288"}, []string{`invalid generation "524288"`}},
+		{"restore with an ID that is not a peer", []string{"snapshot", "restore", "f", "--id", "n9", "--data-dir", "d", "--peers", "n1=127.0.0.1:1"}, []string{`includes this node ("n9")`}},
+		{"restore with too high a generation", []string{"snapshot", "restore", "f", "--id", "n1", "--data-dir", "d", "--peers", "n1=127.0.0.1:1", "--generation", "524288"}, []string{`invalid generation "524288"`}},
 		{"log-store alone", []string{"log-store"}, []string{"convert"}},
 
 		{"no nodes", []string{"dev", "--nodes", "0"}, []string{`invalid nodes "0"`, "1 to 9"}},
 		{"ten nodes", []string{"dev", "--nodes", "10"}, []string{`invalid nodes "10"`}},
-		{"two nodes cannot lose one", []string{"demo", "--nodes", "2"}, []string{`invalid nodes "2"`, "3 to 9"}},
+		{"demo with two nodes", []string{"demo", "--nodes", "2"}, []string{`invalid nodes "2"`, "3 to 9"}},
 		{"short demo", []string{"demo", "--duration", "1ms"}, []string{"invalid duration", "1s or more"}},
 		{"no workers", []string{"demo", "--workers", "0"}, []string{`invalid workers "0"`}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var r result
-			if tc.name == "no peers to found with" || tc.name == "bench where" { // detected after the command has changed global settings
+			if tc.name == "bootstrap without peers" || tc.name == "bench without endpoints" { // detected after the command has changed global settings
 				r = semanode(t, tc.args...)
 			} else {
 				r = runInProcess(t, nil, tc.args...)
@@ -114,7 +114,7 @@ func TestHelp(t *testing.T) {
 	help := semanode(t, "--help").mustSucceed(t)
 	expectContains(t, help, "Use a cluster:", "acquire", "Run a cluster:", "demo", "Exit codes: 0 success")
 	if alone := semanode(t).mustSucceed(t); alone != help {
-		t.Errorf("without arguments it prints %q, not its help", alone)
+		t.Errorf("without arguments, got %q, want the help", alone)
 	}
 	for _, cmd := range []string{"acquire", "touch", "release", "get", "list", "status", "bench", "serve", "dev", "demo", "version", "config check", "config example",
 		"snapshot", "snapshot save", "snapshot inspect", "snapshot restore", "members", "remove", "transfer-leadership", "cert"} {
@@ -123,7 +123,7 @@ func TestHelp(t *testing.T) {
 		text, _, _ := strings.Cut(help, "\nFlags:")
 		for line := range strings.Lines(text) {
 			if len(line) > 81 && !strings.HasPrefix(line, "  semanode ") { // examples are not wrapped, so that they can be copied
-				t.Errorf("a line of %d: %q", len(line)-1, line)
+				t.Errorf("help has a line of %d columns: %q", len(line)-1, line)
 			}
 		}
 	}

@@ -49,7 +49,7 @@ func cyclesP50(b *testing.B, nodes *nodes, rate int) float64 {
 		b.Fatalf("%v: %+v", err, r)
 	}
 	if got.CyclesPerSecond < 0.98*float64(rate) {
-		b.Logf("only %.0f cycles a second", got.CyclesPerSecond)
+		b.Logf("reached only %.0f cycles per second", got.CyclesPerSecond)
 	}
 	return got.P50Ms
 }

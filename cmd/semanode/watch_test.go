@@ -70,7 +70,7 @@ func TestWatchForPeople(t *testing.T) {
 	p.signal(syscall.SIGINT)
 	r := p.result()
 	if r.code != exitDone || strings.Count(r.stdout, "\n") != 4 || strings.Contains(r.stdout, "else") {
-		t.Errorf("it ended with %d and this output:\n%s%s", r.code, r.stdout, r.stderr)
+		t.Errorf("want exit code 0 and four events, got %d and\n%s%s", r.code, r.stdout, r.stderr)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestWatchForPrograms(t *testing.T) {
 	must(t, json.Unmarshal([]byte(second), &change))
 	if !all.Synced || len(all.Semaphores) != 1 || all.Semaphores[0].Holders[0].HolderToken == "" ||
 		len(change.Ended) != 1 || change.Ended[0].Owner != "alice" || change.Semaphores[0].Holders == nil || len(change.Semaphores[0].Holders) != 0 {
-		t.Errorf("it printed\n%s", r.stdout)
+		t.Errorf("unexpected output:\n%s", r.stdout)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestWatchUntilFree(t *testing.T) {
 	t.Parallel()
 	_, c, endpoint, _ := serveFake(t, "127.0.0.1:0")
 	if r := semanode(t, "watch", "a", "--until-free", "--endpoints", endpoint); r.code != exitDone || r.stdout != "\"a\" is free\n" {
-		t.Errorf("of what is free: %+v", r)
+		t.Errorf("watch of a free lock: %+v", r)
 	}
 	_, err := c.Acquire(t.Context(), "a", "alice", time.Hour)
 	must(t, err)
@@ -121,7 +121,7 @@ func TestWatchUntilFree(t *testing.T) {
 	p.waitForStderr("waiting until it is free")
 	must(t, c.Release(t.Context(), "a"))
 	if r := p.result(); r.code != exitDone || r.stdout != "\"a\" is free\n" {
-		t.Errorf("once it is released: %+v", r)
+		t.Errorf("after the release: %+v", r)
 	}
 }
 
@@ -146,6 +146,6 @@ func TestWatchEndsWithItsReader(t *testing.T) {
 	must(t, err)
 	must(t, reader.Close())
 	if r := p.result(); r.code != exitDone || r.stderr != "" {
-		t.Errorf("it ended with %d: %s", r.code, r.stderr)
+		t.Errorf("exit code is %d, want 0: %s", r.code, r.stderr)
 	}
 }
