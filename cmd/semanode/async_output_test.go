@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // fullPipe returns a pipe whose buffer is full, so that writes block.
@@ -43,7 +44,7 @@ func TestServeWithUnreadOutput(t *testing.T) {
 			r, w := fullPipe(t)
 			p.cmd.Stdout, p.cmd.Stderr = w, w
 			p.begin()
-			eventually(t, "the node grants a lock", func() bool {
+			testutil.Until(t, "the node grants a lock", func() bool {
 				return semanode(t, "acquire", "a", "--endpoints", client, "--rpc-timeout", "5s").code == exitDone
 			})
 			text := make(chan string, 1)

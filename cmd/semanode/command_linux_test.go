@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // If the runner is killed, the kernel kills its command too. That does not extend to the command's
@@ -17,7 +19,7 @@ func TestCommandDiesWithItsRunner(t *testing.T) {
 	r.waitForStdout("ready\n")
 	pid := pids(r.stdout.String())[0]
 	r.kill()
-	eventually(t, "the command has exited", func() bool {
+	testutil.Until(t, "the command has exited", func() bool {
 		state := fields(pid)[0]
 		return state == "gone" || state == "Z" // a zombie: its parent has not waited for it yet
 	})
@@ -30,7 +32,7 @@ func TestOrphansAreAdopted(t *testing.T) {
 	r := startRunner(t, long, "(sleep 100 & echo pid $!); echo ready; read line")
 	r.waitForStdout("ready\n")
 	orphan := pids(r.stdout.String())[0]
-	eventually(t, "the runner is the parent of the orphan", func() bool { return fields(orphan)[1] == strconv.Itoa(r.cmd.Process.Pid) })
+	testutil.Until(t, "the runner is the parent of the orphan", func() bool { return fields(orphan)[1] == strconv.Itoa(r.cmd.Process.Pid) })
 	r.stdin.Close()
 	r.want(1, "ready\n", outcome{code: 1}, leftLine)
 }
@@ -41,7 +43,7 @@ func TestProcessGroupThatCannotBeKilled(t *testing.T) {
 	needPrograms(t, "setsid")
 	t.Parallel()
 	r := startRunner(t, "100ms,1h", "(sleep 100 & echo pid $(exec sh -c 'echo $PPID'); exec setsid sleep 100) & read line; exit 3")
-	eventually(t, "the parent has left the group", func() bool {
+	testutil.Until(t, "the parent has left the group", func() bool {
 		all := pids(r.stdout.String())
 		if len(all) == 0 {
 			return false
@@ -51,7 +53,7 @@ func TestProcessGroupThatCannotBeKilled(t *testing.T) {
 	})
 	t.Cleanup(func() { _ = syscall.Kill(pids(r.stdout.String())[0], syscall.SIGKILL) })
 	r.stdin.Close()
-	eventually(t, "the runner stops waiting", func() bool { return strings.Contains(r.stderr.String(), "ended: ") })
+	testutil.Until(t, "the runner stops waiting", func() bool { return strings.Contains(r.stderr.String(), "ended: ") })
 	if got, want := runnerOutput(r.stderr.String()), "report: "+leftLine+"\nended: {code:3 lost:false left:true}\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/cmd/semanode/internal/child"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // tree returns a script that starts a child and a grandchild. All three set the traps, print their PID
@@ -22,7 +23,7 @@ func tree(traps string) string {
 // waitForTree waits until all three processes of a tree are running.
 func (r *runner) waitForTree() {
 	r.t.Helper()
-	eventually(r.t, "a command, its child and its grandchild are ready", func() bool {
+	testutil.Until(r.t, "a command, its child and its grandchild are ready", func() bool {
 		return strings.Count(r.stdout.String(), "ready\n") == 3 && len(pids(r.stdout.String())) == 3
 	})
 }
@@ -167,7 +168,7 @@ func TestLossWhileStoppingLeftovers(t *testing.T) {
 	r := startRunner(t, "1h,-1s", "("+tree("trap 'echo terminated' TERM")+") & read line; exit 0")
 	r.waitForTree()
 	r.stdin.Close()
-	eventually(t, "the leftover processes have received SIGTERM", func() bool { return strings.Count(r.stdout.String(), "terminated\n") == 3 })
+	testutil.Until(t, "the leftover processes have received SIGTERM", func() bool { return strings.Count(r.stdout.String(), "terminated\n") == 3 })
 	r.endLease()
 	r.want(0, "ready\nready\nready\nterminated\nterminated\nterminated\n", outcome{lost: true}, leftLine, lostLine)
 }

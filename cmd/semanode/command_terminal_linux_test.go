@@ -89,7 +89,7 @@ func (s *session) types(keys string) {
 // shows waits until the terminal shows a line.
 func (s *session) shows(line string) {
 	s.t.Helper()
-	eventually(s.t, "the screen shows "+line, func() bool { return strings.Contains("\n"+s.stdout.String(), "\n"+line+"\r\n") })
+	testutil.Until(s.t, "the screen shows "+line, func() bool { return strings.Contains("\n"+s.stdout.String(), "\n"+line+"\r\n") })
 }
 
 // The command is in the foreground: it reads input and receives Ctrl-C. Afterwards, the caller gets the
@@ -143,13 +143,13 @@ func TestTerminalSuspendStopsTheWholeGroup(t *testing.T) {
 	s := startSession(t, long, "bash", "-c", `set -m; "$RUN" sh -c '(trap "" TSTP; echo pid $(exec sh -c "echo \$PPID") ok; while :; do sleep 0.02; done) & echo ready; read a; exit 9'; echo suspended; read b; fg; echo code $?`)
 	s.shows("ready")
 	var said []string
-	eventually(t, "the background process has printed its PID", func() bool {
+	testutil.Until(t, "the background process has printed its PID", func() bool {
 		said = regexp.MustCompile(`pid (\d+) ok`).FindStringSubmatch(s.stdout.String())
 		return said != nil
 	})
 	s.types(ctrlZ)
 	s.shows("suspended")
-	eventually(t, "the process that ignores SIGTSTP is stopped", func() bool {
+	testutil.Until(t, "the process that ignores SIGTSTP is stopped", func() bool {
 		stat, err := os.ReadFile("/proc/" + said[1] + "/stat")
 		// State D: the shell is in vfork, waiting for a sleep process that was suspended before its
 		// exec.
@@ -218,7 +218,7 @@ func TestTerminalStopInASharedGroup(t *testing.T) {
 			t.Parallel()
 			script := "(" + tree(tc.traps) + ") & " + tree(tc.traps)
 			s := startSession(t, tc.times, "bash", "-c", `sleep 0.01; "$RUN" sh -c "$0" | (cat; echo the other end lives); echo so does the script`, script)
-			eventually(t, "two commands, their children and grandchildren are ready", func() bool {
+			testutil.Until(t, "two commands, their children and grandchildren are ready", func() bool {
 				return strings.Count(s.stdout.String(), "ready\r\n") == 6 && len(pids(s.stdout.String())) == 6
 			})
 			s.endLease()
@@ -236,7 +236,7 @@ func TestTerminalInterruptedInLine(t *testing.T) {
 	l := startLocks(t)
 	l.acquire("busy")
 	s := startSession(t, long, "bash", "-c", `for i in 1 2 3; do env -u `+asRunner+` `+asSemanode+` "$RUN" lock busy --endpoints `+l.endpoints+` true; done; echo next`)
-	eventually(t, "semanode is queued", func() bool { return strings.Contains(s.stdout.String(), "waiting in the queue") })
+	testutil.Until(t, "semanode is queued", func() bool { return strings.Contains(s.stdout.String(), "waiting in the queue") })
 	s.types(ctrlC)
 	s.result()
 	s.read.Wait()

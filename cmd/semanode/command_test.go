@@ -21,9 +21,8 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/cmd/semanode/internal/child"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
+	"github.com/semanode/sema/cmd/semanode/internal/output"
 	"github.com/semanode/sema/internal/testutil"
-
-	cliout "github.com/semanode/sema/cmd/semanode/internal/output"
 )
 
 // asRunner is an environment variable that turns the test binary into a runner: it runs its arguments
@@ -52,7 +51,7 @@ func runnerMain(times string) int {
 	hold := newFakeLease(before, left)
 	signals, release := child.TakeSignals(ctx)
 	defer release()
-	people := cliout.NewNotifier(os.Stderr)
+	people := output.NewNotifier(os.Stderr)
 	defer people.Flush()
 	path, err := child.LookPath(os.Args[1])
 	if err == nil {
@@ -152,7 +151,7 @@ func startRunnerWith(t testing.TB, stderr *os.File, times string, args ...string
 // begin starts the process. It is killed at the end of the test.
 func (r *runner) begin() {
 	r.t.Helper()
-	r.cmd.WaitDelay = patience // leftover processes may keep stdout open
+	r.cmd.WaitDelay = testutil.Timeout // leftover processes may keep stdout open
 	if err := r.cmd.Start(); err != nil {
 		r.t.Fatal(err)
 	}

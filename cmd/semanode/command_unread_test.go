@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // fullPipeWriter returns the writing end of a full pipe. Its reader exists but does not read, like
@@ -41,7 +43,7 @@ func TestCommandIsStoppedWithUnreadOutput(t *testing.T) {
 		dir := t.TempDir()
 		r := startRunnerWith(t, theirs, fmt.Sprintf("%v,%v", windDown, windDown/2), "sh", "-c", `trap '' TERM; while :; do echo x >>"$1/f"; sleep 0.02; done`, "sh", dir)
 		theirs.Close()
-		eventually(t, "the command is writing", func() bool { _, err := os.Stat(filepath.Join(dir, "f")); return err == nil })
+		testutil.Until(t, "the command is writing", func() bool { _, err := os.Stat(filepath.Join(dir, "f")); return err == nil })
 		lost := r.endLease()
 		r.result()
 		last, err := os.Stat(filepath.Join(dir, "f"))
@@ -74,7 +76,7 @@ func TestCommandStartsWithUnreadOutput(t *testing.T) {
 	if _, err := l.ReleaseToken(within(t), "a", held.Token); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the command has started", func() bool { _, err := os.Stat(file); return err == nil })
+	testutil.Until(t, "the command has started", func() bool { _, err := os.Stat(file); return err == nil })
 }
 
 // Background processes of a shell script ignore SIGINT. That also holds for a command under a lock.

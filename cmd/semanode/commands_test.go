@@ -17,6 +17,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // startDev starts semanode dev and returns the value for --endpoints.
@@ -130,7 +131,7 @@ func testHold(t *testing.T, sh shell) {
 		sh.want(exitOtherwise, holdAnswer(sema.OwnedBySomeoneElse, "a", "alice", "1m0s", token), "acquire", "a", "--owner", owner)
 	}
 	sh.want(exitDone, holdAnswer(sema.OwnedBySomeoneElse, "a", "alice", "1m0s", token), "get", "a")
-	eventually(t, "the first endpoint has caught up", func() bool {
+	testutil.Until(t, "the first endpoint has caught up", func() bool {
 		code, _ := sh.json("get", "a", "--stale")
 		return code == exitDone
 	})
@@ -160,7 +161,7 @@ func testHold(t *testing.T, sh shell) {
 func testOverdue(t *testing.T, sh shell) {
 	_, gone := sh.json("acquire", "o", "--owner", "alice", "--timeout", "100ms")
 	var ended map[string]any
-	eventually(t, "an acquire reclaims the expired lock", func() bool {
+	testutil.Until(t, "an acquire reclaims the expired lock", func() bool {
 		var code int
 		code, ended = sh.json("acquire", "o", "--owner", "bob")
 		return code != exitOtherwise || ended["status"] != sema.OwnedBySomeoneElse.String()
@@ -282,7 +283,7 @@ func testList(t *testing.T, sh shell) {
 	if lines := strings.Count(sh.run("list", "page/1").mustSucceed(t), "\n"); lines != 1+holds-pageSize {
 		t.Errorf("listed %d lines below the heading, want %d", lines-1, holds-pageSize)
 	}
-	eventually(t, "the first endpoint has caught up", func() bool {
+	testutil.Until(t, "the first endpoint has caught up", func() bool {
 		_, answer := sh.json("list", "page/1099", "--stale")
 		return len(answer["semaphores"].([]any)) == 1
 	})
@@ -340,7 +341,7 @@ func refusedWait(held map[string]any, waiting float64) map[string]any {
 
 func testStatus(t *testing.T, sh shell) {
 	var answer map[string]any
-	eventually(t, "all nodes respond and one is the leader", func() bool {
+	testutil.Until(t, "all nodes respond and one is the leader", func() bool {
 		r := sh.run("status", "-o", "json")
 		return r.code == exitDone && !strings.Contains(r.stdout, `"error"`) && json.Unmarshal([]byte(r.stdout), &answer) == nil
 	})

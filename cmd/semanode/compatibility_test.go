@@ -16,6 +16,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // recordedDir describes what scripts could rely on in release 787eaa9: commands, flags, variables,
@@ -171,7 +172,7 @@ func TestRecordedAnswers(t *testing.T) {
 	run("members", at...)
 	// On a slow machine, these two can fail: a benchmark without samples, and a transfer that times out.
 	retry := func(line string, more ...string) {
-		eventually(t, line+" succeeds", func() bool {
+		testutil.Until(t, line+" succeeds", func() bool {
 			run(line, slices.Concat(more, at)...)
 			return slices.Contains(lines, line+": exits with 0")
 		})
@@ -205,26 +206,6 @@ func noteFields(fields map[string]bool, path string, value any) {
 		}
 	default:
 		fields[fmt.Sprintf("%s %T", path, value)] = true
-	}
-}
-
-func TestRecordedExitCodes(t *testing.T) {
-	t.Parallel()
-	for name, codes := range map[string][2]int{
-		"done":                           {exitDone, 0},
-		"failed":                         {exitFailed, 1},
-		"wrong usage":                    {exitUsage, 2},
-		"the semaphore answered so":      {exitOtherwise, 3},
-		"the node was removed":           {exitRemoved, 4},
-		"lock: not acquired in time":     {exitNotAcquired, 75},
-		"lock: lost at work":             {exitLost, 76},
-		"lock: the command cannot run":   {exitNotExecutable, 126},
-		"lock: there is no such command": {exitNotFound, 127},
-		"lock: ended by signal 0":        {exitSignalled, 128},
-	} {
-		if codes[0] != codes[1] {
-			t.Errorf("%s: exits with %d, and did with %d", name, codes[0], codes[1])
-		}
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestDemo(t *testing.T) {
@@ -30,7 +32,7 @@ func TestDemoInterrupted(t *testing.T) {
 	t.Parallel()
 	p := start(t, "demo", "--duration", "1h", "--workers", "3", "--permits", "3")
 	some := regexp.MustCompile(`s  [1-9]\d* critical sections so far`) // at least one section must have finished
-	eventually(t, "sections have run", func() bool { return some.MatchString(p.stdout.String()) })
+	testutil.Until(t, "sections have run", func() bool { return some.MatchString(p.stdout.String()) })
 	p.signal(syscall.SIGINT)
 	r := p.result()
 	if line := r.mustFail(t, exitFailed); line != "interrupted" {

@@ -127,7 +127,7 @@ func (l *steadyLoad) since(moment time.Time) (n int, first time.Time, fault erro
 func (l *steadyLoad) waitForProgress(t testing.TB, when string) {
 	t.Helper()
 	now := time.Now()
-	eventually(t, "the load makes progress "+when, func() bool {
+	testutil.Until(t, "the load makes progress "+when, func() bool {
 		n, _, fault := l.since(now)
 		must(t, fault)
 		return n >= testutil.Scale(25, 100)
@@ -138,7 +138,7 @@ func (l *steadyLoad) waitForProgress(t testing.TB, when string) {
 // delay. It ignores responses that may already have been in flight.
 func (l *steadyLoad) nextAcquire(t testing.TB, died time.Time) (took time.Duration) {
 	t.Helper()
-	eventually(t, "an acquire is acknowledged after the leader's death", func() bool {
+	testutil.Until(t, "an acquire is acknowledged after the leader's death", func() bool {
 		n, first, fault := l.since(died.Add(20 * time.Millisecond))
 		must(t, fault)
 		took = first.Sub(died)
@@ -201,7 +201,7 @@ func TestAllAreKilled(t *testing.T) {
 			t.Errorf("lock %v with TTL %v did not survive the restart: %v", short, timeout, seen)
 		}
 		load.check(t, other)
-		eventually(t, "the remaining TTL has passed", func() bool {
+		testutil.Until(t, "the remaining TTL has passed", func() bool {
 			seen, err = other.Acquire(within(t), "short", "bob", timeout)
 			must(t, err)
 			return seen.Status != sema.OwnedBySomeoneElse
@@ -276,7 +276,7 @@ func TestNoQuorum(t *testing.T) {
 	if _, held := sh.json("get", "a", "--stale"); held["holderToken"] != mine["token"] {
 		t.Errorf("stale read from the survivor returned %v, want %v", held, mine)
 	}
-	eventually(t, "the leader has stepped down", func() bool { return semanode(t, "status", "--endpoints", c.endpoints()).code == exitFailed })
+	testutil.Until(t, "the leader has stepped down", func() bool { return semanode(t, "status", "--endpoints", c.endpoints()).code == exitFailed })
 	r := sh.run("status")
 	expectContains(t, r.mustFail(t, exitFailed), "no leader", c.grpc[leader])
 	expectContains(t, r.stdout, "unreachable", "\n"+localID(leader)+"  ")

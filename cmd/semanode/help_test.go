@@ -11,10 +11,12 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // The descriptions of flags are wrapped to the width of the terminal, without losing text.
 func TestHelpFitsTheTerminal(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	help := func(cmd *cobra.Command, width int) string {
 		args := append(strings.Fields(cmd.CommandPath())[1:], "--help")

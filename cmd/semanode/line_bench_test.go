@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semanode/sema/client"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // BenchmarkHandOver passes one lock among many waiters of one client, on three nodes. One operation is
@@ -54,7 +55,7 @@ func handOver(b *testing.B, waiters int) {
 			return err == nil && info.Waiting >= n
 		}
 	}
-	eventually(b, "all waiters are queued", full(waiters))
+	testutil.Until(b, "all waiters are queued", full(waiters))
 	each := float64(resident(b, leader)-before) / float64(waiters)
 
 	for b.Loop() {

@@ -17,6 +17,7 @@ import (
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // locks is a single-node cluster and a client, for tests of semanode lock.
@@ -110,7 +111,7 @@ func (l *locks) wantFree(name string) {
 
 func (l *locks) waiting(name string, n int) {
 	l.t.Helper()
-	eventually(l.t, fmt.Sprintf("%d waiters are queued for %q", n, name), func() bool { return l.get(name).Waiting == n })
+	testutil.Until(l.t, fmt.Sprintf("%d waiters are queued for %q", n, name), func() bool { return l.get(name).Waiting == n })
 }
 
 // acquire acquires a lock for another client, with the owner "somebody".
@@ -248,7 +249,7 @@ func TestLockInterruptedInLine(t *testing.T) {
 		l.waiting(name, 1)
 		p.signal(syscall.SIGWINCH) // has no effect while waiting
 		p.signal(sig)
-		p.want(128+int(sig), "", fmt.Sprintf("interrupted while waiting for %q", name))
+		p.want(exitSignalled+int(sig), "", fmt.Sprintf("interrupted while waiting for %q", name))
 		if n := l.get(name).Waiting; n != 0 {
 			t.Errorf("after signal %d, %d waiters remain", sig, n)
 		}
@@ -261,7 +262,7 @@ func TestLockRenewsWhileCommandRuns(t *testing.T) {
 		l := startLocks(t)
 		p := l.lock("job", []string{"--timeout", ttl.String(), "--wind-down", "100ms"}, waitForFile+"exit 4")
 		p.waitForStdout("ready\n")
-		eventually(t, "the lock has outlived its TTL", func() bool {
+		testutil.Until(t, "the lock has outlived its TTL", func() bool {
 			info := l.get("job")
 			if info.Token == 0 {
 				t.Fatal("the lock was released while the command ran")
@@ -295,7 +296,7 @@ func TestLockInterruptedAtWork(t *testing.T) {
 		p := l.lock("work", nil, "echo ready; exec sleep 100")
 		p.waitForStdout("ready\n")
 		p.signal(sig)
-		p.want(128+int(sig), "ready\n")
+		p.want(exitSignalled+int(sig), "ready\n")
 		l.wantFree("work")
 	}
 }

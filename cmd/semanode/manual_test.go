@@ -43,6 +43,7 @@ var (
 
 // Every command line in the documentation uses existing commands and flags.
 func TestDocumentedCommandLines(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	n := 0
 	for page, text := range pages(t) {
@@ -87,6 +88,7 @@ var (
 
 // Flags, variables, make targets and tests that the documentation mentions exist.
 func TestDocumentedNames(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	root := cli.NewRoot("semanode")
 	known := append(settings.Variables(root), settings.AuthTokenEnv, "SEMANODE_PORT") // set by Kubernetes

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A cluster grows from one node to three, transfers leadership and shrinks again. A removed node exits
@@ -31,13 +32,13 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 		}
 		return all
 	}
-	eventually(t, "all three nodes are voters", func() bool {
+	testutil.Until(t, "all three nodes are voters", func() bool {
 		all := members().Members
 		return len(all) == 3 && all[0].Voter && all[1].Voter && all[2].Voter
 	})
 	expectContains(t, semanode(t, append([]string{"members"}, ask...)...).mustSucceed(t), "ID  ", "VOTE", "n1  ", "n2  ", "n3  ", "yes")
 
-	eventually(t, "the transfer succeeds", func() bool { // it times out if the machine stalls
+	testutil.Until(t, "the transfer succeeds", func() bool { // it times out if the machine stalls
 		return strings.Contains(semanode(t, append([]string{"transfer-leadership", "n2"}, ask...)...).stdout, "node n2 is the leader")
 	})
 	if text := semanode(t, append([]string{"transfer-leadership", "n2", "-o", "json"}, ask...)...).mustSucceed(t); text != `{"leader":"n2"}`+"\n" {

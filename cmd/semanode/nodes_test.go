@@ -91,7 +91,7 @@ func (c *nodes) client() *client.Client {
 // status returns the cluster status from the first node that responds.
 func (c *nodes) status(cl *client.Client) transport.ClusterStatus {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), testutil.Timeout)
 	defer cancel()
 	st, err := cl.Status(ctx)
 	if err != nil {
@@ -103,7 +103,7 @@ func (c *nodes) status(cl *client.Client) transport.ClusterStatus {
 // leader waits for a leader and returns its index.
 func (c *nodes) leader(cl *client.Client) (leader int) {
 	c.t.Helper()
-	eventually(c.t, "there is a leader", func() bool {
+	testutil.Until(c.t, "there is a leader", func() bool {
 		n := leaderOf(c.status(cl))
 		if n == nil {
 			return false
@@ -121,7 +121,7 @@ func (c *nodes) leader(cl *client.Client) (leader int) {
 // waitCaughtUp waits until every node has applied the leader's commit index.
 func (c *nodes) waitCaughtUp(cl *client.Client) {
 	c.t.Helper()
-	eventually(c.t, "all nodes have applied what is committed", func() bool {
+	testutil.Until(c.t, "all nodes have applied what is committed", func() bool {
 		st := c.status(cl)
 		leader := leaderOf(st)
 		if leader == nil {
@@ -150,7 +150,7 @@ func (c *nodes) killAll() {
 // within returns a context that keeps a call from hanging the test.
 func within(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/network/nodesocket"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // "semanode status --data-dir" reaches the local node through its Unix socket, although the client port
@@ -32,7 +33,7 @@ func TestStatusOfOwnNode(t *testing.T) {
 	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
 
 	joining := start(t, append(serve, "--join", other)...) // nothing listens there, so the node keeps trying
-	eventually(t, "status reports that the node is starting", func() bool {
+	testutil.Until(t, "status reports that the node is starting", func() bool {
 		r := ask()
 		return r.code == exitFailed && strings.Contains(r.stderr, "the node is starting")
 	})
@@ -57,13 +58,13 @@ func TestStatusOfOwnNode(t *testing.T) {
 	with(elsewhere, "--data-dir", dir).mustSucceed(t)
 	with(elsewhere, "--ready").mustSucceed(t)
 
-	eventually(t, "status reports that the node is not responding", func() bool { // SIGSTOP is repeated because another test may resume the process group
+	testutil.Until(t, "status reports that the node is not responding", func() bool { // SIGSTOP is repeated because another test may resume the process group
 		p.signal(syscall.SIGSTOP)
 		r := ask("--rpc-timeout", "200ms")
 		return r.code == exitFailed && strings.Contains(r.stderr, "is not responding")
 	})
 	p.signal(syscall.SIGCONT)
-	eventually(t, "the node responds again", func() bool { return ask().code == exitDone })
+	testutil.Until(t, "the node responds again", func() bool { return ask().code == exitDone })
 	p.stop()
 	if _, err := os.Lstat(filepath.Join(dir, nodesocket.Name)); !os.IsNotExist(err) {
 		t.Errorf("the socket was not removed: %v", err)

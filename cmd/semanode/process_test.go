@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -15,7 +14,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
@@ -106,7 +104,7 @@ type process struct {
 	t              testing.TB
 	args           string
 	cmd            *exec.Cmd
-	stdout, stderr output
+	stdout, stderr testutil.Buffer
 	done           chan struct{} // closed when the process has exited
 }
 
@@ -136,7 +134,7 @@ func prepare(t testing.TB, by, env []string, args ...string) *process {
 	p := &process{t: t, args: strings.Join(args, " "), done: make(chan struct{})}
 	line := slices.Concat(by, []string{os.Args[0]}, args)
 	p.cmd = exec.Command(line[0], line[1:]...)
-	p.cmd.Env = append(os.Environ(), asSemanode, endpointsEnv+"=", "TMPDIR="+dataDir(t))
+	p.cmd.Env = append(os.Environ(), asSemanode, "TMPDIR="+dataDir(t))
 	p.cmd.Env = append(p.cmd.Env, env...)
 	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
 	return p
@@ -215,9 +213,9 @@ func (p *process) waitForStdoutCount(text string, n int) {
 	p.writes(&p.stdout, text, n)
 }
 
-func (p *process) writes(to *output, text string, n int) {
+func (p *process) writes(to *testutil.Buffer, text string, n int) {
 	p.t.Helper()
-	eventually(p.t, "semanode "+p.args+" prints "+text, func() bool {
+	testutil.Until(p.t, "semanode "+p.args+" prints "+text, func() bool {
 		select {
 		case <-p.done:
 			if strings.Count(to.String(), text) < n {
@@ -294,35 +292,6 @@ func expectContains(t testing.TB, text string, parts ...string) {
 			t.Errorf("want %q in %q", part, text)
 		}
 	}
-}
-
-// patience is how long to wait before a test fails: far longer than anything takes on a busy
-// machine.
-const patience = testutil.Timeout
-
-// eventually waits until a condition holds, and fails the test with the condition's name if it does
-// not. It polls less and less often, as many conditions send requests to a cluster.
-func eventually(t testing.TB, condition string, holds func() bool) {
-	t.Helper()
-	testutil.Until(t, condition, holds)
-}
-
-// output is a buffer that can be read while a process writes to it.
-type output struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.Write(p)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.String()
 }
 
 // needPrograms skips the test if one of the programs is not installed.

@@ -87,7 +87,7 @@ func TestPrometheusWatchesACluster(t *testing.T) {
 	victim := (leader + 1) % len(c.processes)
 	c.processes[victim].kill()
 	want := alert{Name: "SemaNodeDown", Instance: c.metrics[victim], State: "pending"}
-	eventually(t, "SemaNodeDown is pending", func() bool { return slices.Contains(p.alerts(t), want) })
+	testutil.Until(t, "SemaNodeDown is pending", func() bool { return slices.Contains(p.alerts(t), want) })
 }
 
 // startPrometheusLoad makes every kind of call that the dashboard shows, until the test ends.
@@ -159,7 +159,7 @@ func startPrometheus(t *testing.T, binary string, nodes []string) *prometheusSer
 	config := filepath.Join(dir, "prometheus.yml")
 	must(t, os.WriteFile(config, fmt.Appendf(nil, scrapeConfig, rules, strings.Join(nodes, ", ")), 0o600))
 	p := &prometheusServer{addr: loopback.FreeAddr()}
-	var log output
+	var log testutil.Buffer
 	cmd := exec.Command("sh", "-c", `"$@" & pid=$!; read -r _; kill -9 $pid; wait $pid`, "sh", binary,
 		"--config.file="+config, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+p.addr)
 	cmd.Stdout, cmd.Stderr = &log, &log
@@ -173,7 +173,7 @@ func startPrometheus(t *testing.T, binary string, nodes []string) *prometheusSer
 			t.Logf("prometheus:\n%s", log.String())
 		}
 	})
-	eventually(t, "Prometheus is ready", func() bool {
+	testutil.Until(t, "Prometheus is ready", func() bool {
 		resp, err := http.Get("http://" + p.addr + "/-/ready")
 		if err != nil {
 			return false
@@ -263,7 +263,7 @@ func (p *prometheusServer) showsAll(t *testing.T) {
 			if strings.Contains(expr, "$") {
 				t.Errorf("%q uses an undefined variable: %s", panel.Title, expr)
 			}
-			eventually(t, fmt.Sprintf("%q has data: %s", panel.Title, expr), func() bool {
+			testutil.Until(t, fmt.Sprintf("%q has data: %s", panel.Title, expr), func() bool {
 				ok, err := p.shows(t, expr)
 				if err != nil {
 					t.Fatalf("%q: %v: %s", panel.Title, err, expr)
@@ -285,7 +285,7 @@ func (p *prometheusServer) choice(t *testing.T, definition string) (value string
 	if !ok || !two {
 		t.Fatalf("unsupported variable definition %q", definition)
 	}
-	eventually(t, definition+" has one value", func() bool {
+	testutil.Until(t, definition+" has one value", func() bool {
 		var values []string
 		must(t, p.ask(t, "label/"+label+"/values", url.Values{"match[]": {metric}}, &values))
 		if len(values) == 1 {
@@ -318,7 +318,7 @@ func (p *prometheusServer) alerts(t *testing.T) (all []alert) {
 func (p *prometheusServer) raisesNothing(t *testing.T) {
 	t.Helper()
 	began := time.Now()
-	eventually(t, "all rules have been evaluated", func() bool {
+	testutil.Until(t, "all rules have been evaluated", func() bool {
 		var found struct {
 			Groups []struct {
 				Rules []struct {
@@ -341,7 +341,7 @@ func (p *prometheusServer) raisesNothing(t *testing.T) {
 		return len(found.Groups) > 0
 	})
 	// On a busy machine, a scrape can time out, which makes SemaNodeDown pending until the next one.
-	eventually(t, "every node is scraped", func() bool {
+	testutil.Until(t, "every node is scraped", func() bool {
 		scraped := true
 		for _, a := range p.alerts(t) {
 			switch {

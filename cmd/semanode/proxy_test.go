@@ -66,7 +66,7 @@ func startProxy(t *testing.T, program, node string, omit ...string) httpEndpoint
 
 	// The shell kills the proxy when its stdin closes, even if the test process crashes.
 	cmd := exec.Command("sh", append([]string{"-c", `"$@" & pid=$!; read -r _; kill -9 $pid; wait $pid`, "sh", binary}, args...)...)
-	var log output
+	var log testutil.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
 	stdin, err := cmd.StdinPipe()
 	must(t, err)
@@ -78,7 +78,7 @@ func startProxy(t *testing.T, program, node string, omit ...string) httpEndpoint
 			t.Logf("%s:\n%s", program, log.String())
 		}
 	})
-	eventually(t, program+" is listening", func() bool {
+	testutil.Until(t, program+" is listening", func() bool {
 		conn, err := net.Dial("tcp", addr)
 		return err == nil && conn.Close() == nil
 	})
@@ -112,7 +112,7 @@ func (e httpEndpoint) do(ctx context.Context, path, body string, headers ...stri
 // expect sends a request, checks the status, and returns the response body.
 func (e httpEndpoint) expect(status int, path, body string, headers ...string) string {
 	e.t.Helper()
-	ctx, cancel := context.WithTimeout(e.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(e.t.Context(), testutil.Timeout)
 	defer cancel()
 	resp, err := e.do(ctx, path, body, headers...)
 	must(e.t, err)
@@ -152,7 +152,7 @@ func (e httpEndpoint) wait(fields string) (disconnect func()) {
 func (e httpEndpoint) awaitQueue(name string, owners ...string) {
 	e.t.Helper()
 	type waiter struct{ Owner string }
-	eventually(e.t, fmt.Sprintf("the queue of %s is %q", name, owners), func() bool {
+	testutil.Until(e.t, fmt.Sprintf("the queue of %s is %q", name, owners), func() bool {
 		var lock struct{ Line []waiter }
 		must(e.t, json.Unmarshal([]byte(e.expect(200, "/v1/get?line=10&name="+name, "")), &lock))
 		return slices.EqualFunc(lock.Line, owners, func(w waiter, owner string) bool { return w.Owner == owner })
@@ -176,7 +176,7 @@ func TestDocumentedProxies(t *testing.T) {
 			disconnect()
 			proxy.awaitQueue("job")
 
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 			defer cancel()
 			watch, err := proxy.do(ctx, "/v1/watch", "")
 			must(t, err)

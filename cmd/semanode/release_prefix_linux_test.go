@@ -8,6 +8,7 @@ import (
 
 // On a terminal, the command prompts for confirmation and releases nothing unless the reply is yes.
 func TestReleasePrefixAsks(t *testing.T) {
+	t.Parallel()
 	n, endpoint := serveMany(t)
 	for _, tc := range []struct {
 		typed string

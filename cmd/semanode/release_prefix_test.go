@@ -11,6 +11,7 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/internal/fakenode"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -54,10 +55,10 @@ func serveMany(t *testing.T) (n *manyHolds, endpoint string) {
 
 // runHere runs a command in the test process with the given context, stdin and stderr.
 func runHere(ctx context.Context, stdin io.Reader, stderr io.Writer, args ...string) (r result) {
-	var stdout output
+	var stdout testutil.Buffer
 	r.code = cli.Run(ctx, append([]string{"semanode"}, args...), stdin, &stdout, stderr, func(string) string { return "" })
 	r.stdout = stdout.String()
-	if text, ok := stderr.(*output); ok {
+	if text, ok := stderr.(*testutil.Buffer); ok {
 		r.stderr = text.String()
 	}
 	return r
@@ -65,9 +66,10 @@ func runHere(ctx context.Context, stdin io.Reader, stderr io.Writer, args ...str
 
 // Without a terminal, --yes is required. Otherwise the command only prints the number of locks.
 func TestReleasePrefixInScripts(t *testing.T) {
+	t.Parallel()
 	n, endpoint := serveMany(t)
 	release := func(more ...string) result {
-		return runHere(t.Context(), strings.NewReader("y\n"), new(output), append([]string{"release", "--endpoints", endpoint}, more...)...)
+		return runHere(t.Context(), strings.NewReader("y\n"), new(testutil.Buffer), append([]string{"release", "--endpoints", endpoint}, more...)...)
 	}
 	expectContains(t, release("--force", "--prefix", "jobs/").mustFail(t, exitUsage), `there are 100 locks with prefix "jobs/"`, "--yes")
 	expectContains(t, release("--force", "--prefix", "").mustFail(t, exitUsage), `100 locks in the cluster, and an empty prefix matches every name`, "--yes")
@@ -97,6 +99,8 @@ func TestReleasePrefixInScripts(t *testing.T) {
 // After an interrupt, the command reports how many locks it released, including those of the call in
 // flight.
 func TestReleasePrefixIsInterrupted(t *testing.T) {
+	t.Parallel()
+	testutil.Slow(t)
 	for _, format := range []string{"text", "json"} {
 		n, endpoint := serveMany(t)
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -106,7 +110,7 @@ func TestReleasePrefixIsInterrupted(t *testing.T) {
 				time.Sleep(50 * time.Millisecond) // a client that abandons the call would miss this response
 			}
 		}
-		r := runHere(ctx, strings.NewReader(""), new(output), "release", "--endpoints", endpoint, "--force", "--prefix", "jobs/", "--yes", "-o", format)
+		r := runHere(ctx, strings.NewReader(""), new(testutil.Buffer), "release", "--endpoints", endpoint, "--force", "--prefix", "jobs/", "--yes", "-o", format)
 		expectContains(t, r.mustFail(t, exitFailed), "30 of 100 locks", "run the command again to release the rest", "interrupted")
 		if want := `{"prefix":"jobs/","holds":100,"ended":30,"atLeast":false,"done":false}` + "\n"; format == "json" && r.stdout != want {
 			t.Errorf("unexpected output: %s", r.stdout)

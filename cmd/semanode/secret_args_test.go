@@ -14,6 +14,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/servecmd"
 	"github.com/semanode/sema/cmd/semanode/internal/settings"
+	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/network/pki"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/internal/text/secret"
@@ -34,7 +35,7 @@ func secretsOf(t testing.TB) map[string]string {
 		"token in quotes":      `"` + token + `"`,
 		"token with a space":   " " + token[:26] + " " + token[26:],
 		"token without prefix": strings.TrimPrefix(token, "sema_"),
-		"truncated token":    token[:45],
+		"truncated token":      token[:45],
 		"private key":          key,
 		"private key's body":   strings.SplitN(key, "\n", 2)[1],
 		"password in a URL":    "https://bob:correct-horse-battery@10.0.0.1:7362",
@@ -105,7 +106,9 @@ func TestMisplacedSecretsOfNodes(t *testing.T) {
 
 // Errors quote unknown arguments, unless they are secrets. None of these commands sends a request.
 func TestMisplacedSecretsOnTheCommandLine(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
+	env := map[string]string{endpointsEnv: loopback.FreeAddr()}
 	for what, secret := range secretsOf(t) {
 		for _, args := range [][]string{
 			{secret}, {"help", secret}, {"status", secret}, {"--" + secret}, {"get", "x", "--" + secret + "=1"}, {"get", "x", "-Z" + secret},
@@ -113,7 +116,7 @@ func TestMisplacedSecretsOnTheCommandLine(t *testing.T) {
 			{"get", "x", "--output", secret}, {"get", "x", "y", secret}, {"token", secret}, {"config", secret}, {"snapshot", secret},
 			{"snapshot", "inspect", secret}, {"cert", "show", secret}, {"config", "check", secret}, {"cert", "node", "n1", "--host", secret, "--dir", t.TempDir()},
 		} {
-			got := runInProcess(t, nil, args...)
+			got := runInProcess(t, env, args...)
 			mustHide(t, what+" in "+args[0], secret, got.stdout+got.stderr)
 			if got.code == exitDone {
 				t.Errorf("%s in %s was accepted", what, strings.Join(args[:len(args)-1], " "))
@@ -136,7 +139,7 @@ func TestMisplacedTokenIsRefused(t *testing.T) {
 		"invalid argument (not shown): the value is an":                         {"token", "new", token},
 		"(not shown): the value is an access token":                             {"cert", "client", token, "--dir", t.TempDir()},
 	} {
-		if got := runInProcess(t, nil, args...); got.code != exitUsage || !strings.Contains(got.stderr, want) {
+		if got := runInProcess(t, map[string]string{endpointsEnv: loopback.FreeAddr()}, args...); got.code != exitUsage || !strings.Contains(got.stderr, want) {
 			t.Errorf("%s: code %d, %s; want %s", args[:len(args)-1], got.code, got.stderr, want)
 		}
 	}

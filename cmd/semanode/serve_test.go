@@ -108,7 +108,7 @@ func oneNode(t *testing.T) string {
 	must(t, err)
 	must(t, node.WaitLeader(ctx))
 	owner := strings.Repeat("o", sema.MaxOwnerBytes)
-	eventually(t, "a snapshot is written", func() bool {
+	testutil.Until(t, "a snapshot is written", func() bool {
 		_, err := node.Acquire(ctx, "a", owner, time.Hour)
 		must(t, err)
 		must(t, node.Release(ctx, "a"))
@@ -237,7 +237,7 @@ func TestServeWithoutQuorum(t *testing.T) {
 	c := newNodes(t, 2)
 	c.start(0)
 	cl := c.client()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	if _, err := cl.Status(ctx); err != nil { // waits until the node responds
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
 )
 
@@ -200,7 +201,7 @@ func TestSnapshotBreaksOff(t *testing.T) {
 	for _, how := range []string{"connection lost", "Ctrl-C"} {
 		stops := newThrottlingProxy(t, endpoint, 100<<10)
 		p := start(t, "snapshot", "save", file, "--endpoints", stops.addr)
-		eventually(t, "part of the backup has been written", func() bool {
+		testutil.Until(t, "part of the backup has been written", func() bool {
 			parts, err := filepath.Glob(file + ".tmp-*")
 			if err != nil || len(parts) != 1 || !stops.full() {
 				return false

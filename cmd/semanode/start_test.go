@@ -8,6 +8,7 @@ import (
 
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // A node keeps running after the reader of its log has exited.
@@ -47,6 +48,7 @@ func TestConfigCheckFindsMore(t *testing.T) {
 
 // Variables for other commands neither prevent a backup nor change its source.
 func TestVariablesLeaveBackupsAlone(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "x")

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // serviceManager is the service manager's end of the notification socket.
@@ -55,16 +57,16 @@ func TestServeNotifies(t *testing.T) {
 			c := newNodes(t, 2)
 			first := startEnv(t, []string{"NOTIFY_SOCKET=" + path}, c.args(0)...)
 			cl := c.client()
-			eventually(t, "the node responds", func() bool { _, err := cl.Status(t.Context()); return err == nil })
+			testutil.Until(t, "the node responds", func() bool { _, err := cl.Status(t.Context()); return err == nil })
 			if early := m.nextMessage(100 * time.Millisecond); early != "" {
 				t.Fatalf("got %q before there was a leader", early)
 			}
 			c.start(1)
-			if ready := m.nextMessage(patience); !strings.HasPrefix(ready, "READY=1\n") {
+			if ready := m.nextMessage(testutil.Timeout); !strings.HasPrefix(ready, "READY=1\n") {
 				t.Fatalf("got %q, want READY=1", ready)
 			}
 			first.signal(syscall.SIGTERM)
-			if stopping := m.nextMessage(patience); !strings.HasPrefix(stopping, "STOPPING=1\n") {
+			if stopping := m.nextMessage(testutil.Timeout); !strings.HasPrefix(stopping, "STOPPING=1\n") {
 				t.Fatalf("got %q after SIGTERM, want STOPPING=1", stopping)
 			}
 			if r := first.result(); r.code != exitDone {

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/cmd/semanode/internal/child"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 func TestPermits(t *testing.T) {
@@ -98,7 +99,7 @@ func TestExpiredAndUsage(t *testing.T) {
 	sh.run("acquire", "old/pool", "--owner", "alive", "--ttl", "1h", "--permits", "4", "--weight", "2").mustSucceed(t)
 	sh.run("acquire", "old/pool", "--owner", "dead", "--ttl", "100ms", "--permits", "4").mustSucceed(t)
 	var pool map[string]any
-	eventually(t, "the second holder is marked as expired", func() bool {
+	testutil.Until(t, "the second holder is marked as expired", func() bool {
 		_, pool = sh.json("get", "old/pool")
 		return pool["holders"].([]any)[1].(map[string]any)["expired"] == true
 	})

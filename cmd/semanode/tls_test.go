@@ -58,7 +58,7 @@ func (s *tlsCluster) renew(files *tlsfiles.Files, change func()) {
 	must(s.t, files.Reload())
 	for i, p := range s.processes {
 		p.signal(syscall.SIGHUP)
-		eventually(s.t, "the node has reloaded the certificates of both ports", func() bool { return used(p) >= before[i]+2 })
+		testutil.Until(s.t, "the node has reloaded the certificates of both ports", func() bool { return used(p) >= before[i]+2 })
 	}
 }
 
@@ -167,7 +167,7 @@ func (s *tlsCluster) work(dial func() *client.Client) (progress func(), stop fun
 					func(ctx context.Context) error { return c.Release(ctx, name) },
 				} {
 					start := time.Now()
-					one, done := context.WithTimeout(context.Background(), patience)
+					one, done := context.WithTimeout(context.Background(), testutil.Timeout)
 					err := call(one)
 					done()
 					if err != nil {
@@ -191,7 +191,7 @@ func (s *tlsCluster) work(dial func() *client.Client) (progress func(), stop fun
 	s.t.Cleanup(func() { stop() })
 	return func() {
 		want := requests.Load() + 20
-		eventually(s.t, "the clients make progress", func() bool { return requests.Load() >= want || s.t.Failed() })
+		testutil.Until(s.t, "the clients make progress", func() bool { return requests.Load() >= want || s.t.Failed() })
 	}, stop
 }
 
@@ -234,6 +234,7 @@ func TestTLSToPlainText(t *testing.T) {
 // With --keep, a container can run cert at every start: valid files are kept, and expiring certificates
 // are renewed.
 func TestCertKeepsWhatIsThere(t *testing.T) {
+	testutil.Slow(t)
 	t.Parallel()
 	ca, dir := t.TempDir(), filepath.Join(t.TempDir(), "nodes")
 	authority := []string{"cert", "ca", "--keep", "--dir", ca}

@@ -59,7 +59,7 @@ func TestServeTellsThatTracingFails(t *testing.T) {
 	c, err := client.New(client.Config{Endpoints: []string{grpcAddr}, TracerProvider: sdktrace.NewTracerProvider()})
 	must(t, err)
 	defer c.Close()
-	eventually(t, "the collector has rejected five batches", func() bool {
+	testutil.Until(t, "the collector has rejected five batches", func() bool {
 		_, err := c.Acquire(within(t), "a", "owner", time.Minute)
 		must(t, err)
 		return asked.Load() >= 5

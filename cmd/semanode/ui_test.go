@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/semanode/sema/internal/network/loopback"
+	"github.com/semanode/sema/internal/testutil"
 )
 
 // uiPage sends requests to the web UI as a browser would.
@@ -74,7 +75,7 @@ func TestUI(t *testing.T) {
 	}
 
 	var code string
-	eventually(t, "the browser is started", func() bool {
+	testutil.Until(t, "the browser is started", func() bool {
 		data, err := os.ReadFile(opened)
 		code = strings.TrimSpace(strings.TrimPrefix(string(data), page.address+"#"))
 		return err == nil
