@@ -34,7 +34,7 @@ func fullPipe(t testing.TB) (r, w *os.File) {
 
 // A node serves requests and stops on SIGTERM although its stdout and stderr are blocked. If the reader
 // catches up before the node exits, no output is lost.
-func TestServeWithUnreadOutput(t *testing.T) {
+func TestServeRunsWithBlockedOutput(t *testing.T) {
 	t.Parallel()
 	for name, read := range map[string]bool{"never": false, "late": true} {
 		t.Run(name, func(t *testing.T) {
@@ -45,7 +45,7 @@ func TestServeWithUnreadOutput(t *testing.T) {
 			p.cmd.Stdout, p.cmd.Stderr = w, w
 			p.begin()
 			testutil.Until(t, "the node grants a lock", func() bool {
-				return semanode(t, "acquire", "a", "--endpoints", client, "--rpc-timeout", "5s").code == exitDone
+				return semanode(t, "acquire", "a", "--endpoints", client, "--rpc-timeout", "5s").code == exitOK
 			})
 			text := make(chan string, 1)
 			if read {

@@ -46,7 +46,7 @@ func parseBenchResult(t testing.TB, stdout string) benchJSON {
 }
 
 // Every mode produces a result, in JSON and as text, and leaves no locks behind. Speed is not checked.
-func TestBench(t *testing.T) {
+func TestBenchRunsEveryMode(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 500*time.Millisecond, 3*time.Second, func(t testing.TB, duration time.Duration) {
 		endpoints := startEmbeddedNode(t).GRPCAddr()
@@ -58,7 +58,7 @@ func TestBench(t *testing.T) {
 			modes[mode] = bench("--mode", string(mode), "--workers", "3", "--duration", duration.String(),
 				"--rate", testutil.Scale("100", "0"), "--quiet", "-o", "json")
 		}
-		people := bench("--rate", "20", "--workers", "30", "--clients", "2", "--duration", duration.String())
+		text := bench("--rate", "20", "--workers", "30", "--clients", "2", "--duration", duration.String())
 		ctrlC := bench("--mode", "mixed", "--workers", "2", "--rate", "20", "--duration", "1h", "-o", "json")
 		ctrlC.waitForStderr(" cycles/s, ")
 		ctrlC.signal(syscall.SIGINT)
@@ -78,10 +78,10 @@ func TestBench(t *testing.T) {
 				t.Errorf("unexpected result for mode %s: %s", mode, stdout)
 			}
 		}
-		r = people.result()
+		r = text.result()
 		expectContains(t, r.stdout, "mode:        cycle\n", "workers:     30, sharing 2 clients\n", "rate:        20 scheduled per second\n", fmt.Sprintf(" in %gs\n", duration.Seconds()),
 			"cycles/s:    ", "p50:         ", " ms\n", "errors:      0\n", "unfinished:  ")
-		if r.code != exitDone {
+		if r.code != exitOK {
 			t.Errorf("text output: %+v", r)
 		}
 		if left := (shell{t, endpoints}).run("list", "bench/", "-o", "json").mustSucceed(t); left != `{"semaphores":[]}`+"\n" {
@@ -92,7 +92,7 @@ func TestBench(t *testing.T) {
 
 // If the cluster fails during a run, bench reports the locks that it could not release together with
 // the result.
-func TestBenchWhileTheClusterDies(t *testing.T) {
+func TestBenchReportsUnreleasedLocksAfterClusterFailure(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 500*time.Millisecond, 4*time.Second, func(t testing.TB, timeout time.Duration) {
 		node := startEmbeddedNode(t)
@@ -109,7 +109,7 @@ func TestBenchWhileTheClusterDies(t *testing.T) {
 	})
 }
 
-func TestBenchWithoutACluster(t *testing.T) {
+func TestBenchFailsWithoutCluster(t *testing.T) {
 	t.Parallel()
 	dead := loopback.FreeAddr()
 	expectTimeout(t, []string{"bench", "--endpoints", dead}, "no leader found", dead, "nothing is listening at this address")

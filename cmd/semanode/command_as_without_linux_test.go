@@ -10,12 +10,12 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// ask is a command that reads a line from the terminal, even if its stdin and stdout are redirected.
-const ask = `sh -c 'echo ask >/dev/tty; read a </dev/tty; echo got $a; exit 9'`
+// readTerminal is a command that reads a line from the terminal, even if its stdin and stdout are redirected.
+const readTerminal = `sh -c 'echo ask >/dev/tty; read a </dev/tty; echo got $a; exit 9'`
 
 // A shell script prints the same to a terminal and exits in the same way, whether or not its commands
 // run under a lock. "@" marks where the runner is inserted.
-func TestTerminalLooksAsWithoutLock(t *testing.T) {
+func TestTerminalBehavesAsWithoutLock(t *testing.T) {
 	t.Parallel()
 	for i, tc := range []struct {
 		name, script string
@@ -23,12 +23,12 @@ func TestTerminalLooksAsWithoutLock(t *testing.T) {
 	}{
 		{"in the foreground", `@sh -c 'echo ask; read a; echo got $a; exit 9'; echo code $?`, []string{"ask", "one\n"}},
 		{"a password", `@sh -c 'stty -echo; echo ask; read a; stty echo; echo got $a'; echo code $?`, []string{"ask", "one\n"}},
-		{"command substitution", `x=$(@` + ask + `); echo code $? $x; read b; echo then $b`, []string{"ask", "one\n", "code 9 got one", "two\n"}},
-		{"before a pipe", `@` + ask + ` | cat; echo code $?`, []string{"ask", "one\n"}},
-		{"after a pipe", `echo x | @` + ask + `; echo code $?`, []string{"ask", "one\n"}},
-		{"between pipes", `echo x | @` + ask + ` | cat`, []string{"ask", "one\n"}},
-		{"two readers in a pipeline", `@` + ask + ` | sh -c 'cat; echo more >/dev/tty; read b </dev/tty; echo and $b'`, []string{"ask", "one\n", "more", "two\n"}},
-		{"redirected", `@` + ask + ` >/dev/null; echo code $?`, []string{"ask", "one\n"}},
+		{"command substitution", `x=$(@` + readTerminal + `); echo code $? $x; read b; echo then $b`, []string{"ask", "one\n", "code 9 got one", "two\n"}},
+		{"before a pipe", `@` + readTerminal + ` | cat; echo code $?`, []string{"ask", "one\n"}},
+		{"after a pipe", `echo x | @` + readTerminal + `; echo code $?`, []string{"ask", "one\n"}},
+		{"between pipes", `echo x | @` + readTerminal + ` | cat`, []string{"ask", "one\n"}},
+		{"two readers in a pipeline", `@` + readTerminal + ` | sh -c 'cat; echo more >/dev/tty; read b </dev/tty; echo and $b'`, []string{"ask", "one\n", "more", "two\n"}},
+		{"redirected", `@` + readTerminal + ` >/dev/null; echo code $?`, []string{"ask", "one\n"}},
 		{"command creates a process group", `@timeout 100 sh -c 'echo ready; exit 3'; echo code $?`, nil},
 
 		{"Ctrl-C", `@sh -c 'echo ready; exec sleep 100'; echo next`, []string{"ready", ctrlC}},
@@ -51,12 +51,12 @@ func TestTerminalLooksAsWithoutLock(t *testing.T) {
 				play := func(runner string) string {
 					s := startSession(t, long, append(line, strings.ReplaceAll(tc.script, "@", runner))...)
 					for i := 0; i < len(tc.keys); i += 2 {
-						s.shows(tc.keys[i])
+						s.waitForLine(tc.keys[i])
 						s.types(tc.keys[i+1])
 					}
 					s.result()
 					s.read.Wait()
-					return ofRunnerLine.ReplaceAllString(s.stdout.String(), "") + s.cmd.ProcessState.String()
+					return runnerMessage.ReplaceAllString(s.stdout.String(), "") + s.cmd.ProcessState.String()
 				}
 				if without, with := play(""), play(`"$RUN" `); with != without {
 					t.Errorf("with a runner, the terminal shows\n%s\nwant, as without one,\n%s", with, without)
@@ -66,10 +66,10 @@ func TestTerminalLooksAsWithoutLock(t *testing.T) {
 	}
 }
 
-var ofRunnerLine = regexp.MustCompile(`(ended|report): .*\r\n`)
+var runnerMessage = regexp.MustCompile(`(ended|report): .*\r\n`)
 
 // The command inherits everything that a child process normally inherits.
-func TestCommandInherits(t *testing.T) {
+func TestCommandInheritsProcessAttributes(t *testing.T) {
 	needPrograms(t, "bash", "renice")
 	t.Parallel()
 	l := startLocks(t)

@@ -20,26 +20,26 @@ func TestCommandDiesWithItsRunner(t *testing.T) {
 	pid := pids(r.stdout.String())[0]
 	r.kill()
 	testutil.Until(t, "the command has exited", func() bool {
-		state := fields(pid)[0]
+		state := procStat(pid)[0]
 		return state == "gone" || state == "Z" // a zombie: its parent has not waited for it yet
 	})
 }
 
 // Orphaned descendants of the command become children of the runner, so the runner sees them exit even
 // if PID 1 does not reap orphans.
-func TestOrphansAreAdopted(t *testing.T) {
+func TestRunnerAdoptsOrphans(t *testing.T) {
 	t.Parallel()
 	r := startRunner(t, long, "(sleep 100 & echo pid $!); echo ready; read line")
 	r.waitForStdout("ready\n")
 	orphan := pids(r.stdout.String())[0]
-	testutil.Until(t, "the runner is the parent of the orphan", func() bool { return fields(orphan)[1] == strconv.Itoa(r.cmd.Process.Pid) })
+	testutil.Until(t, "the runner is the parent of the orphan", func() bool { return procStat(orphan)[1] == strconv.Itoa(r.cmd.Process.Pid) })
 	r.stdin.Close()
-	r.want(1, "ready\n", outcome{code: 1}, leftLine)
+	r.want(1, "ready\n", outcome{code: 1}, leftoversLine)
 }
 
 // The runner reports a process group that survives SIGKILL instead of waiting forever. Here the
 // survivor is a zombie whose parent has left the group and never reaps it.
-func TestProcessGroupThatCannotBeKilled(t *testing.T) {
+func TestRunnerReportsUnkillableProcessGroup(t *testing.T) {
 	needPrograms(t, "setsid")
 	t.Parallel()
 	r := startRunner(t, "100ms,1h", "(sleep 100 & echo pid $(exec sh -c 'echo $PPID'); exec setsid sleep 100) & read line; exit 3")
@@ -54,14 +54,14 @@ func TestProcessGroupThatCannotBeKilled(t *testing.T) {
 	t.Cleanup(func() { _ = syscall.Kill(pids(r.stdout.String())[0], syscall.SIGKILL) })
 	r.stdin.Close()
 	testutil.Until(t, "the runner stops waiting", func() bool { return strings.Contains(r.stderr.String(), "ended: ") })
-	if got, want := runnerOutput(r.stderr.String()), "report: "+leftLine+"\nended: {code:3 lost:false left:true}\n"; got != want {
+	if got, want := runnerOutput(r.stderr.String()), "report: "+leftoversLine+"\nended: {code:3 lost:false left:true}\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-// fields returns the fields of /proc/PID/stat from the state on. The state is "gone" if there is no
+// procStat returns the fields of /proc/PID/stat from the state on. The state is "gone" if there is no
 // such process.
-func fields(pid int) []string {
+func procStat(pid int) []string {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return []string{"gone", ""}

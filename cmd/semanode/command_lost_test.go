@@ -17,7 +17,7 @@ import (
 )
 
 // If the cluster fails, each command keeps running until its lock expires.
-func TestLockOutlivesTheCluster(t *testing.T) {
+func TestLockExitCodesAfterClusterFailure(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 1500*time.Millisecond, 8*time.Second, func(t testing.TB, ttl time.Duration) {
 		l := startLocks(t)
@@ -43,25 +43,25 @@ func TestLockOutlivesTheCluster(t *testing.T) {
 // A command has stopped before the next client acquires its lock. The holder is partitioned from a
 // healthy cluster while another client waits. The command and its children ignore SIGTERM and keep
 // writing to a file.
-func TestLockPassesAfterTheCommandIsGone(t *testing.T) {
+func TestPartitionedCommandStopsBeforeNextGrant(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, ttl time.Duration) {
 		l := startLocks(t)
-		wire := startWire(t, l.endpoints)
-		near := *l
-		near.endpoints = wire.addr()
+		proxy := startCuttableListener(t, l.endpoints)
+		proxied := *l
+		proxied.endpoints = proxy.addr()
 		each := `trap '' TERM; echo ready; while :; do echo x >>"$1"; sleep 0.02; done`
-		p := near.lock("a", []string{"--timeout", ttl.String(), "--wind-down", (ttl / 2).String()}, fmt.Sprintf("((%[1]s) & %[1]s) & %[1]s", each))
+		p := proxied.lock("a", []string{"--timeout", ttl.String(), "--wind-down", (ttl / 2).String()}, fmt.Sprintf("((%[1]s) & %[1]s) & %[1]s", each))
 		p.waitForStdoutCount("ready\n", 3)
 		token := l.get("a").Token
-		wire.cut()
+		proxy.cut()
 		type grant struct {
 			hold    sema.Info
 			written os.FileInfo // the state of the file when the next client acquires the lock
 			err     error
 		}
 		passed := make(chan grant, 1)
-		ctx := within(t)
+		ctx := testContext(t)
 		go func() {
 			next, err := l.Lock(ctx, "a", client.LockOptions{Owner: "next"})
 			if err != nil {
@@ -97,7 +97,7 @@ type cuttableListener struct {
 	tasks sync.WaitGroup
 }
 
-func startWire(t testing.TB, to string) *cuttableListener {
+func startCuttableListener(t testing.TB, to string) *cuttableListener {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -13,11 +13,11 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// tree returns a script that starts a child and a grandchild. All three set the traps, print their PID
+// processTree returns a script that starts a child and a grandchild. All three set the traps, print their PID
 // and loop forever.
-func tree(traps string) string {
+func processTree(traps string) string {
 	each := traps + `; echo pid $(exec sh -c 'echo $PPID')`
-	return fmt.Sprintf("((%[1]s; %[2]s) & %[1]s; %[2]s) & %[1]s; %[2]s", each, forEver(":"))
+	return fmt.Sprintf("((%[1]s; %[2]s) & %[1]s; %[2]s) & %[1]s; %[2]s", each, loopForever(":"))
 }
 
 // waitForTree waits until all three processes of a tree are running.
@@ -29,22 +29,22 @@ func (r *runner) waitForTree() {
 }
 
 // When the lock is lost, the command receives SIGTERM and can clean up and choose its exit code.
-func TestStopObeyed(t *testing.T) {
+func TestLockLossSendsSIGTERM(t *testing.T) {
 	t.Parallel()
-	r := startRunner(t, long, forEver("trap 'echo tidied; exit 5' TERM"))
+	r := startRunner(t, long, loopForever("trap 'echo tidied; exit 5' TERM"))
 	r.waitForStdout("ready\n")
-	r.endLease()
+	r.loseLock()
 	r.want(5, "ready\ntidied\n", outcome{code: 5, lost: true}, lostLine)
 }
 
 // Processes that ignore SIGTERM are killed, with their children, a quarter of the wind-down before the
 // deadline. They are therefore gone before another client can acquire the lock.
-func TestStopKills(t *testing.T) {
+func TestLockLossKillsCommandBeforeDeadline(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, windDown time.Duration) {
-		r := startRunner(t, fmt.Sprintf("%v,%v", windDown, windDown/2), tree("trap 'echo no' TERM"))
+		r := startRunner(t, fmt.Sprintf("%v,%v", windDown, windDown/2), processTree("trap 'echo no' TERM"))
 		r.waitForTree()
-		lost := r.endLease()
+		lost := r.loseLock()
 		r.result()
 		took := time.Since(lost)
 		r.want(137, "ready\nready\nready\nno\nno\nno\n", outcome{code: 137, lost: true}, lostLine)
@@ -55,12 +55,12 @@ func TestStopKills(t *testing.T) {
 }
 
 // After a force-release, the deadline is meaningless. The wind-down starts when the loss is detected.
-func TestStopKillsLongBeforeTheDeadline(t *testing.T) {
+func TestLockLossKillsAfterWindDownIfDeadlineIsFar(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 400*time.Millisecond, 8*time.Second, func(t testing.TB, windDown time.Duration) {
-		r := startRunner(t, windDown.String()+",1h", tree("trap '' TERM"))
+		r := startRunner(t, windDown.String()+",1h", processTree("trap '' TERM"))
 		r.waitForTree()
-		lost := r.endLease()
+		lost := r.loseLock()
 		r.want(137, "ready\nready\nready\n", outcome{code: 137, lost: true}, lostLine)
 		if took := time.Since(lost); took < windDown*3/4 {
 			t.Errorf("killed %v after lock lost, want at least %v", took, windDown*3/4)
@@ -68,7 +68,7 @@ func TestStopKillsLongBeforeTheDeadline(t *testing.T) {
 	})
 }
 
-func TestKillAt(t *testing.T) {
+func TestKillTimeLeavesQuarterOfWindDown(t *testing.T) {
 	t.Parallel()
 	c, began := child.Command{WindDown: 12 * time.Second}, time.Now()
 	for left, want := range map[time.Duration]time.Duration{
@@ -84,32 +84,32 @@ func TestKillAt(t *testing.T) {
 }
 
 // Children that ignore SIGTERM are killed even if their parent exits.
-func TestStopKillsLeftoverProcesses(t *testing.T) {
+func TestLockLossKillsChildrenOfExitedCommand(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 1200*time.Millisecond, 16*time.Second, func(t testing.TB, windDown time.Duration) {
-		r := startRunner(t, fmt.Sprintf("%v,%v", windDown, windDown/2), tree("trap '' TERM")+"& trap 'exit 6' TERM; wait; wait")
+		r := startRunner(t, fmt.Sprintf("%v,%v", windDown, windDown/2), processTree("trap '' TERM")+"& trap 'exit 6' TERM; wait; wait")
 		r.waitForTree()
-		r.endLease()
+		r.loseLock()
 		r.want(6, "ready\nready\nready\n", outcome{code: 6, lost: true}, lostLine)
 	})
 }
 
 // If the loss is detected too late for a wind-down, the command is killed without SIGTERM.
-func TestStopTooLate(t *testing.T) {
+func TestLateLockLossSkipsSIGTERM(t *testing.T) {
 	t.Parallel()
 	for name, left := range map[string]string{"after the deadline": "-1s", "in the last quarter": "14m"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := startRunner(t, "1h,"+left, tree("trap 'echo terminated' TERM"))
+			r := startRunner(t, "1h,"+left, processTree("trap 'echo terminated' TERM"))
 			r.waitForTree()
-			r.endLease()
+			r.loseLock()
 			r.want(137, "ready\nready\nready\n", outcome{code: 137, lost: true}, lostLine)
 		})
 	}
 }
 
 // A suspended command is resumed so that it receives SIGTERM, and is killed if it ignores it.
-func TestStopOfASuspendedCommand(t *testing.T) {
+func TestLockLossStopsSuspendedCommand(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		traps, times string
@@ -120,13 +120,13 @@ func TestStopOfASuspendedCommand(t *testing.T) {
 	} {
 		t.Run(tc.traps, func(t *testing.T) {
 			t.Parallel()
-			r := startRunner(t, tc.times, "echo pid $$; "+forEver(tc.traps))
+			r := startRunner(t, tc.times, "echo pid $$; "+loopForever(tc.traps))
 			r.waitForStdout("ready\n")
 			pid := pids(r.stdout.String())[0]
 			if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 				t.Fatal(err)
 			}
-			r.endLease()
+			r.loseLock()
 			r.want(tc.code, "ready\n", outcome{code: tc.code, lost: true}, lostLine)
 		})
 	}
@@ -134,13 +134,13 @@ func TestStopOfASuspendedCommand(t *testing.T) {
 
 // Processes that remain in the command's group still work under the lock, so they are stopped before
 // the release. The exit code is the command's.
-func TestStopOfLeftoverProcesses(t *testing.T) {
+func TestLeftoverProcessesAreStoppedBeforeRelease(t *testing.T) {
 	t.Parallel()
 	check := func(t testing.TB, traps, times, want string) {
-		r := startRunner(t, times, "("+tree(traps)+") & read line; exit 3")
+		r := startRunner(t, times, "("+processTree(traps)+") & read line; exit 3")
 		r.waitForTree()
 		r.stdin.Close()
-		r.want(3, want, outcome{code: 3}, leftLine)
+		r.want(3, want, outcome{code: 3}, leftoversLine)
 	}
 	t.Run("SIGTERM handled", func(t *testing.T) {
 		t.Parallel()
@@ -155,7 +155,7 @@ func TestStopOfLeftoverProcesses(t *testing.T) {
 }
 
 // Leftover processes that exit within the grace period receive no signal.
-func TestLeftoverProcessesMayEnd(t *testing.T) {
+func TestLeftoverProcessesGetGracePeriod(t *testing.T) {
 	t.Parallel()
 	r := startRunner(t, long, "(trap 'echo terminated' TERM; sleep 0.1; echo flushed) & exit 0")
 	r.want(0, "flushed\n", outcome{})
@@ -163,25 +163,25 @@ func TestLeftoverProcessesMayEnd(t *testing.T) {
 
 // If the lock expires while leftover processes are being stopped, it counts as lost, because they were
 // still working.
-func TestLossWhileStoppingLeftovers(t *testing.T) {
+func TestLockLossWhileStoppingLeftoversIsReported(t *testing.T) {
 	t.Parallel()
-	r := startRunner(t, "1h,-1s", "("+tree("trap 'echo terminated' TERM")+") & read line; exit 0")
+	r := startRunner(t, "1h,-1s", "("+processTree("trap 'echo terminated' TERM")+") & read line; exit 0")
 	r.waitForTree()
 	r.stdin.Close()
 	testutil.Until(t, "the leftover processes have received SIGTERM", func() bool { return strings.Count(r.stdout.String(), "terminated\n") == 3 })
-	r.endLease()
-	r.want(0, "ready\nready\nready\nterminated\nterminated\nterminated\n", outcome{lost: true}, leftLine, lostLine)
+	r.loseLock()
+	r.want(0, "ready\nready\nready\nterminated\nterminated\nterminated\n", outcome{lost: true}, leftoversLine, lostLine)
 }
 
 // The command is stopped even if the reader of the runner's stderr has exited.
-func TestStopWithUnreadOutput(t *testing.T) {
+func TestLockLossStopsCommandWithBrokenStderr(t *testing.T) {
 	t.Parallel()
 	stderr, theirs := pipe(t)
 	stderr.Close()
-	r := startRunnerWith(t, theirs, killSoon, "sh", "-c", tree("trap '' TERM"))
+	r := startRunnerWith(t, theirs, killSoon, "sh", "-c", processTree("trap '' TERM"))
 	theirs.Close()
 	r.waitForTree()
-	r.endLease()
+	r.loseLock()
 	if got := r.result(); got.code != 137 {
 		t.Errorf("exit code is %d, want 137", got.code)
 	}

@@ -36,17 +36,17 @@ func startSession(t testing.TB, times string, line ...string) *session {
 	needPrograms(t, line[0])
 	keyboard, screen := openTerminalPair(t)
 	s := &session{runner: &runner{process: &process{t: t, args: strings.Join(line, " "), done: make(chan struct{})}}, keyboard: keyboard}
-	theirHold, hold := pipe(t)
+	childLease, hold := pipe(t)
 	s.hold = hold
 	s.cmd = exec.Command(line[0], line[1:]...)
 	s.cmd.Env = append(os.Environ(), "RUN="+os.Args[0], asRunner+"="+times)
 	s.cmd.Stdin, s.cmd.Stdout, s.cmd.Stderr = screen, screen, screen
-	s.cmd.ExtraFiles = []*os.File{theirHold}
+	s.cmd.ExtraFiles = []*os.File{childLease}
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	s.read.Go(func() { _, _ = io.Copy(&s.stdout, keyboard) }) // until the last process closes the terminal
 	t.Cleanup(s.read.Wait)
 	s.begin()
-	theirHold.Close()
+	childLease.Close()
 	screen.Close()
 	return s
 }
@@ -86,54 +86,54 @@ func (s *session) types(keys string) {
 	}
 }
 
-// shows waits until the terminal shows a line.
-func (s *session) shows(line string) {
+// waitForLine waits until the terminal shows a line.
+func (s *session) waitForLine(line string) {
 	s.t.Helper()
 	testutil.Until(s.t, "the screen shows "+line, func() bool { return strings.Contains("\n"+s.stdout.String(), "\n"+line+"\r\n") })
 }
 
 // The command is in the foreground: it reads input and receives Ctrl-C. Afterwards, the caller gets the
 // terminal back.
-func TestTerminal(t *testing.T) {
+func TestTerminalIsHandedToCommandAndBack(t *testing.T) {
 	t.Parallel()
 	s := startSession(t, long, "sh", "-c", `trap : INT; "$RUN" sh -c 'read stat </proc/$$/stat; set -- $stat; test $5 = $8 && echo in front; read a; echo got $a; trap "echo interrupted" INT; echo set; read b; exit 9'
 		echo code $?; read c; echo then $c`)
-	s.shows("in front")
+	s.waitForLine("in front")
 	s.types("one\n")
-	s.shows("got one")
-	s.shows("set")
+	s.waitForLine("got one")
+	s.waitForLine("set")
 	s.types(ctrlC)
-	s.shows("code 9")
+	s.waitForLine("code 9")
 	s.types("two\n")
-	s.shows("then two")
+	s.waitForLine("then two")
 	if !strings.Contains(s.stdout.String(), "interrupted") {
 		t.Error("Ctrl-C did not reach the command")
 	}
 }
 
 // The terminal is handed over before exec. If exec fails, the caller gets it back.
-func TestTerminalAfterNoStart(t *testing.T) {
+func TestTerminalIsRestoredAfterFailedExec(t *testing.T) {
 	t.Parallel()
 	script := filepath.Join(t.TempDir(), "script")
 	writeProgram(t, script, "#!/no/such/interpreter\n")
 	s := startSession(t, long, "sh", "-c", `"$RUN" "$0"; echo code $?; read a; echo then $a`, script)
-	s.shows("code 127")
+	s.waitForLine("code 127")
 	s.types("one\n")
-	s.shows("then one")
+	s.waitForLine("then one")
 }
 
 // Ctrl-Z suspends the command and its runner, so that the shell can resume both.
-func TestTerminalSuspend(t *testing.T) {
+func TestTerminalSuspendsAndResumesCommand(t *testing.T) {
 	t.Parallel()
 	s := startSession(t, long, "bash", "-c", `set -m; "$RUN" sh -c 'echo ready; read a; echo got $a; exit 9'; echo suspended; read b; fg; echo code $?`)
-	s.shows("ready")
+	s.waitForLine("ready")
 	s.types(ctrlZ)
-	s.shows("suspended")
+	s.waitForLine("suspended")
 	s.types("go on\n")
-	s.shows("go on") // the terminal echoes it, and the shell reads it
+	s.waitForLine("go on") // the terminal echoes it, and the shell reads it
 	s.types("one\n")
-	s.shows("got one")
-	s.shows("code 9")
+	s.waitForLine("got one")
+	s.waitForLine("code 9")
 }
 
 // Ctrl-Z also suspends processes of the group that ignore SIGTSTP, because the suspended runner could
@@ -141,49 +141,49 @@ func TestTerminalSuspend(t *testing.T) {
 func TestTerminalSuspendStopsTheWholeGroup(t *testing.T) {
 	t.Parallel()
 	s := startSession(t, long, "bash", "-c", `set -m; "$RUN" sh -c '(trap "" TSTP; echo pid $(exec sh -c "echo \$PPID") ok; while :; do sleep 0.02; done) & echo ready; read a; exit 9'; echo suspended; read b; fg; echo code $?`)
-	s.shows("ready")
-	var said []string
+	s.waitForLine("ready")
+	var match []string
 	testutil.Until(t, "the background process has printed its PID", func() bool {
-		said = regexp.MustCompile(`pid (\d+) ok`).FindStringSubmatch(s.stdout.String())
-		return said != nil
+		match = regexp.MustCompile(`pid (\d+) ok`).FindStringSubmatch(s.stdout.String())
+		return match != nil
 	})
 	s.types(ctrlZ)
-	s.shows("suspended")
+	s.waitForLine("suspended")
 	testutil.Until(t, "the process that ignores SIGTSTP is stopped", func() bool {
-		stat, err := os.ReadFile("/proc/" + said[1] + "/stat")
+		stat, err := os.ReadFile("/proc/" + match[1] + "/stat")
 		// State D: the shell is in vfork, waiting for a sleep process that was suspended before its
 		// exec.
 		return err == nil && (strings.Contains(string(stat), ") T ") || strings.Contains(string(stat), ") D "))
 	})
 	s.types("go on\n")
-	s.shows("go on")
+	s.waitForLine("go on")
 	s.types("one\n")
-	s.shows("code 9")
+	s.waitForLine("code 9")
 }
 
 // A command whose lock expired while it was suspended is never resumed.
-func TestTerminalSuspendTooLong(t *testing.T) {
+func TestTerminalDoesNotResumeCommandAfterExpiry(t *testing.T) {
 	t.Parallel()
 	s := startSession(t, "1s,1s,-1s", "bash", "-c", `set -m; "$RUN" sh -c 'trap "echo terminated" TERM; echo ready; read a; echo went on'; echo suspended; read b; fg; echo code $?`)
-	s.shows("ready")
+	s.waitForLine("ready")
 	s.types(ctrlZ)
-	s.shows("suspended")
+	s.waitForLine("suspended")
 	s.types("go on\n")
-	s.shows("code 137")
-	s.shows("report: " + lostLine)
+	s.waitForLine("code 137")
+	s.waitForLine("report: " + lostLine)
 	if screen := s.stdout.String(); strings.Contains(screen, "\nterminated\r") || strings.Contains(screen, "\nwent on\r") {
 		t.Error("the command ran after its lock had expired")
 	}
 }
 
 // If there is no shell that could resume the command, Ctrl-Z has no effect.
-func TestTerminalWithoutJobs(t *testing.T) {
+func TestTerminalIgnoresCtrlZWithoutJobControl(t *testing.T) {
 	t.Parallel()
 	s := startSession(t, long, os.Args[0], "sh", "-c", "echo ready; read a; echo got $a; exit 9")
-	s.shows("ready")
+	s.waitForLine("ready")
 	s.types(ctrlZ)
 	s.types("one\n")
-	s.shows("got one")
+	s.waitForLine("got one")
 	if got := s.result(); got.code != 9 {
 		t.Errorf("exit code is %d, want 9", got.code)
 	}
@@ -191,14 +191,14 @@ func TestTerminalWithoutJobs(t *testing.T) {
 
 // The shell resumes a whole process group at once. A suspended command that shares its group is
 // therefore killed before its lock expires, without any user input.
-func TestTerminalSuspendedUntilTheHoldEnds(t *testing.T) {
+func TestTerminalKillsSuspendedPipelineBeforeExpiry(t *testing.T) {
 	needTerminal(t, "bash")
 	t.Parallel()
 	tryFastFirst(t, 2*time.Second, 12*time.Second, func(t testing.TB, ttl time.Duration) {
 		s := startSession(t, "1s,1s,"+ttl.String(), "bash", "-c", `set -m; "$RUN" sh -c 'echo ready >/dev/tty; read a </dev/tty; echo went on' | cat; echo suspended; read b`)
-		s.shows("ready")
+		s.waitForLine("ready")
 		s.types(ctrlZ)
-		s.shows("report: " + lostLine)
+		s.waitForLine("report: " + lostLine)
 		s.types("go on\n")
 		if s.result(); strings.Contains(s.stdout.String(), "\nwent on\r") {
 			t.Error("the command ran after its lock had expired")
@@ -208,7 +208,7 @@ func TestTerminalSuspendedUntilTheHoldEnds(t *testing.T) {
 
 // If the command shares its process group and loses its lock, all of its descendants are stopped,
 // including orphans, but no other process of the group is.
-func TestTerminalStopInASharedGroup(t *testing.T) {
+func TestLockLossSparesRestOfPipeline(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct{ traps, times string }{
 		"SIGTERM handled": {"trap 'exit 5' TERM", long},
@@ -216,14 +216,14 @@ func TestTerminalStopInASharedGroup(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			script := "(" + tree(tc.traps) + ") & " + tree(tc.traps)
+			script := "(" + processTree(tc.traps) + ") & " + processTree(tc.traps)
 			s := startSession(t, tc.times, "bash", "-c", `sleep 0.01; "$RUN" sh -c "$0" | (cat; echo the other end lives); echo so does the script`, script)
 			testutil.Until(t, "two commands, their children and grandchildren are ready", func() bool {
 				return strings.Count(s.stdout.String(), "ready\r\n") == 6 && len(pids(s.stdout.String())) == 6
 			})
-			s.endLease()
-			s.shows("the other end lives")
-			s.shows("so does the script")
+			s.loseLock()
+			s.waitForLine("the other end lives")
+			s.waitForLine("so does the script")
 			s.result()
 			s.wantGone()
 		})
@@ -231,7 +231,7 @@ func TestTerminalStopInASharedGroup(t *testing.T) {
 }
 
 // Ctrl-C while waiting in the queue also ends the shell loop around the command.
-func TestTerminalInterruptedInLine(t *testing.T) {
+func TestTerminalCtrlCInQueueEndsShellLoop(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	l.acquire("busy")
@@ -246,13 +246,13 @@ func TestTerminalInterruptedInLine(t *testing.T) {
 }
 
 // In a pipeline, the terminal stays with the caller until the command reads from it.
-func TestTerminalOnDemand(t *testing.T) {
+func TestTerminalIsHandedToPipelineOnRead(t *testing.T) {
 	t.Parallel()
 	s := startSession(t, long, "bash", "-c", `set -m; "$RUN" sh -c 'echo ready; read a </dev/tty; echo got $a; exit 9' | cat; echo code ${PIPESTATUS[0]}`)
-	s.shows("ready")
+	s.waitForLine("ready")
 	s.types("one\n")
-	s.shows("got one")
-	s.shows("code 9")
+	s.waitForLine("got one")
+	s.waitForLine("code 9")
 }
 
 // needTerminal skips the test unless it can run this shell on a terminal.

@@ -51,24 +51,24 @@ func runnerMain(times string) int {
 	hold := newFakeLease(before, left)
 	signals, release := child.TakeSignals(ctx)
 	defer release()
-	people := output.NewNotifier(os.Stderr)
-	defer people.Flush()
+	messages := output.NewNotifier(os.Stderr)
+	defer messages.Flush()
 	path, err := child.LookPath(os.Args[1])
 	if err == nil {
 		c := child.Command{Path: path, Args: os.Args[1:], Env: os.Environ(), Files: []uintptr{0, 1, 2}, WindDown: windDown,
-			Report: func(line string) { people.Println("report: " + line) }}
+			Report: func(line string) { messages.Println("report: " + line) }}
 		c.Env = slices.DeleteFunc(c.Env, func(entry string) bool { return strings.HasPrefix(entry, asRunner) })
 		var end child.Outcome
 		if end, err = c.Run(hold, signals); err == nil {
-			people.Println(fmt.Sprintf("ended: %+v", outcome{end.Code, end.Lost, end.Survivors}))
+			messages.Println(fmt.Sprintf("ended: %+v", outcome{end.Code, end.Lost, end.Survivors}))
 			if c.CtrlC {
-				people.Flush()
+				messages.Flush()
 				child.Reraise(&exit.Error{Signal: syscall.SIGINT})
 			}
 			return end.Code
 		}
 	}
-	people.Println(fmt.Sprint("error: ", err))
+	messages.Println(fmt.Sprint("error: ", err))
 	return exit.Code(err)
 }
 
@@ -132,19 +132,19 @@ func startRunnerWith(t testing.TB, stderr *os.File, times string, args ...string
 	t.Helper()
 	testutil.Slow(t)
 	r := &runner{process: &process{t: t, args: strings.Join(args, " "), done: make(chan struct{})}}
-	theirHold, hold := pipe(t)
-	theirStdin, stdin := pipe(t)
+	childLease, hold := pipe(t)
+	childStdin, stdin := pipe(t)
 	r.stdin, r.hold = stdin, hold
 	r.cmd = exec.Command(os.Args[0], args...)
 	r.cmd.Env = append(os.Environ(), asRunner+"="+times)
-	r.cmd.Stdin, r.cmd.Stdout, r.cmd.Stderr = theirStdin, &r.stdout, &r.stderr
+	r.cmd.Stdin, r.cmd.Stdout, r.cmd.Stderr = childStdin, &r.stdout, &r.stderr
 	if stderr != nil {
 		r.cmd.Stderr = stderr
 	}
-	r.cmd.ExtraFiles = []*os.File{theirHold}
+	r.cmd.ExtraFiles = []*os.File{childLease}
 	r.begin()
-	theirHold.Close()
-	theirStdin.Close()
+	childLease.Close()
+	childStdin.Close()
 	return r
 }
 
@@ -175,8 +175,8 @@ func pipe(t testing.TB) (theirs, ours *os.File) {
 	return theirs, ours
 }
 
-// endLease makes the runner lose its lock, and returns the time of the loss.
-func (r *runner) endLease() time.Time {
+// loseLock makes the runner lose its lock, and returns the time of the loss.
+func (r *runner) loseLock() time.Time {
 	r.t.Helper()
 	now := time.Now()
 	if err := r.hold.Close(); err != nil {
@@ -187,14 +187,14 @@ func (r *runner) endLease() time.Time {
 
 // want waits for the runner to exit and checks its exit code, output, outcome and messages. It also
 // calls wantGone.
-func (r *runner) want(code int, stdout string, end outcome, said ...string) {
+func (r *runner) want(code int, stdout string, end outcome, messages ...string) {
 	r.t.Helper()
 	got := r.result()
 	if got.code != code || withoutPids(got.stdout) != stdout {
 		r.t.Errorf("want code %d and %q, got code %d and %q", code, stdout, got.code, withoutPids(got.stdout))
 	}
 	lines := fmt.Sprintf("ended: %+v\n", end)
-	for _, line := range slices.Backward(said) {
+	for _, line := range slices.Backward(messages) {
 		lines = "report: " + line + "\n" + lines
 	}
 	if stderr := runnerOutput(got.stderr); stderr != lines {
@@ -248,8 +248,8 @@ func runnerOutput(stderr string) string {
 }
 
 const (
-	lostLine = "lock lost: stopping the command"
-	leftLine = "command exited but left processes running: stopping them before releasing the lock"
+	lostLine      = "lock lost: stopping the command"
+	leftoversLine = "command exited but left processes running: stopping them before releasing the lock"
 	// long is a wind-down that is longer than any test, so SIGKILL never follows SIGTERM.
 	long = "1h,1h,24h"
 	// killSoon makes the runner send SIGKILL 200 ms after the loss, and wait for the processes without a limit.
@@ -257,7 +257,7 @@ const (
 )
 
 // The exit code is that of the command, as a shell reports it.
-func TestCommandExitCode(t *testing.T) {
+func TestCommandExitCodeIsPassedThrough(t *testing.T) {
 	t.Parallel()
 	for script, code := range map[string]int{"true": 0, "exit 1": 1, "exit 75": 75, "exit 255": 255,
 		"kill -TERM $$": 143} {
@@ -270,7 +270,7 @@ func TestCommandExitCode(t *testing.T) {
 }
 
 // A program that is missing or not executable results in the same exit code as in a shell.
-func TestCommandNotStarted(t *testing.T) {
+func TestCommandThatCannotStartHasShellExitCode(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	write := func(name, text string, mode os.FileMode) string {
@@ -306,7 +306,7 @@ func TestCommandNotStarted(t *testing.T) {
 }
 
 // The command inherits the runner's standard files directly, not through pipes.
-func TestCommandFiles(t *testing.T) {
+func TestCommandInheritsStandardFiles(t *testing.T) {
 	t.Parallel()
 	r := startRunner(t, long, "cat; echo to stderr >&2; exit 3")
 	if _, err := r.stdin.WriteString("to stdout\n"); err != nil {
@@ -321,13 +321,13 @@ func TestCommandFiles(t *testing.T) {
 
 // Every signal is forwarded to the whole process group, and the runner does not exit before the
 // command.
-func TestCommandSignals(t *testing.T) {
+func TestSignalsAreForwardedToCommand(t *testing.T) {
 	t.Parallel()
 	for name, sig := range map[string]syscall.Signal{"INT": syscall.SIGINT, "TERM": syscall.SIGTERM, "HUP": syscall.SIGHUP,
 		"QUIT": syscall.SIGQUIT, "USR1": syscall.SIGUSR1, "USR2": syscall.SIGUSR2, "WINCH": syscall.SIGWINCH} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := startRunner(t, long, forEver("trap 'n=$((n+1)); echo "+name+" $n; test $n -lt 3 || exit 9' "+name))
+			r := startRunner(t, long, loopForever("trap 'n=$((n+1)); echo "+name+" $n; test $n -lt 3 || exit 9' "+name))
 			r.waitForStdout("ready\n")
 			for _, n := range []string{"1", "2", "3"} {
 				r.signal(sig)
@@ -338,7 +338,7 @@ func TestCommandSignals(t *testing.T) {
 	}
 	t.Run("to children", func(t *testing.T) {
 		t.Parallel()
-		r := startRunner(t, long, "trap : USR1; ("+forEver("trap 'echo child; exit' USR1")+") & wait $!; wait $!; exit 4")
+		r := startRunner(t, long, "trap : USR1; ("+loopForever("trap 'echo child; exit' USR1")+") & wait $!; wait $!; exit 4")
 		r.waitForStdout("ready\n")
 		r.signal(syscall.SIGUSR1)
 		r.want(4, "ready\nchild\n", outcome{code: 4})
@@ -352,8 +352,8 @@ func TestCommandSignals(t *testing.T) {
 	})
 }
 
-// forEver returns a script that sets traps, prints "ready" and loops forever. It sleeps in short steps
+// loopForever returns a script that sets traps, prints "ready" and loops forever. It sleeps in short steps
 // because a shell runs traps only between commands.
-func forEver(traps string) string {
+func loopForever(traps string) string {
 	return traps + "; echo ready; while :; do sleep 0.05; done"
 }

@@ -36,7 +36,7 @@ func fullPipeWriter(t testing.TB) (theirs *os.File) {
 }
 
 // A command that ignores SIGTERM is killed in time even if the runner's stderr is blocked.
-func TestCommandIsStoppedWithUnreadOutput(t *testing.T) {
+func TestCommandIsKilledWithBlockedStderr(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, windDown time.Duration) {
 		theirs := fullPipeWriter(t)
@@ -44,7 +44,7 @@ func TestCommandIsStoppedWithUnreadOutput(t *testing.T) {
 		r := startRunnerWith(t, theirs, fmt.Sprintf("%v,%v", windDown, windDown/2), "sh", "-c", `trap '' TERM; while :; do echo x >>"$1/f"; sleep 0.02; done`, "sh", dir)
 		theirs.Close()
 		testutil.Until(t, "the command is writing", func() bool { _, err := os.Stat(filepath.Join(dir, "f")); return err == nil })
-		lost := r.endLease()
+		lost := r.loseLock()
 		r.result()
 		last, err := os.Stat(filepath.Join(dir, "f"))
 		if err != nil {
@@ -57,23 +57,23 @@ func TestCommandIsStoppedWithUnreadOutput(t *testing.T) {
 }
 
 // A command starts when the lock is granted, even if the progress messages are blocked.
-func TestCommandStartsWithUnreadOutput(t *testing.T) {
+func TestCommandStartsWithBlockedStderr(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	theirs := fullPipeWriter(t)
-	theirStdin, stdin := pipe(t)
+	childStdin, stdin := pipe(t)
 	defer stdin.Close()
 	held := l.acquire("a")
 	file := filepath.Join(t.TempDir(), "file")
 	p, err := os.StartProcess(os.Args[0], []string{os.Args[0], "lock", "a", "--endpoints", l.endpoints, "--", "sh", "-c", `echo x >"$1"`, "sh", file},
-		&os.ProcAttr{Env: append(os.Environ(), asSemanode), Files: []*os.File{theirStdin, os.Stdout, theirs}})
+		&os.ProcAttr{Env: append(os.Environ(), asSemanode), Files: []*os.File{childStdin, os.Stdout, theirs}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = p.Kill(); _, _ = p.Wait() }()
 	theirs.Close()
 	l.waiting("a", 1)
-	if _, err := l.ReleaseToken(within(t), "a", held.Token); err != nil {
+	if _, err := l.ReleaseToken(testContext(t), "a", held.Token); err != nil {
 		t.Fatal(err)
 	}
 	testutil.Until(t, "the command has started", func() bool { _, err := os.Stat(file); return err == nil })
@@ -83,7 +83,7 @@ func TestCommandStartsWithUnreadOutput(t *testing.T) {
 func TestIgnoredInterruptStaysIgnored(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
-	p := l.lockBy([]string{"sh", "-c", `trap "" INT; exec "$@"`, "sh"}, "a", nil, waitForFile+"exit 4")
+	p := l.lockVia([]string{"sh", "-c", `trap "" INT; exec "$@"`, "sh"}, "a", nil, waitForFile+"exit 4")
 	p.waitForStdout("ready\n")
 	p.signal(syscall.SIGINT)
 	p.createFile()

@@ -48,26 +48,26 @@ func (s shell) run(args ...string) result {
 func (s shell) json(args ...string) (int, map[string]any) {
 	s.t.Helper()
 	r := s.run(append(args, "--output", "json")...)
-	var answer map[string]any
-	if err := json.Unmarshal([]byte(r.stdout), &answer); err != nil || strings.Count(r.stdout, "\n") != 1 {
+	var response map[string]any
+	if err := json.Unmarshal([]byte(r.stdout), &response); err != nil || strings.Count(r.stdout, "\n") != 1 {
 		s.t.Fatalf("semanode %s printed no JSON on one line: %q, %q", strings.Join(args, " "), r.stdout, r.stderr)
 	}
-	return r.code, answer
+	return r.code, response
 }
 
 // want runs a command and checks its exit code and JSON output, which must have exactly the given
 // fields. A *regexp.Regexp value matches a string field.
-func (s shell) want(code int, answer map[string]any, args ...string) map[string]any {
+func (s shell) want(code int, response map[string]any, args ...string) map[string]any {
 	s.t.Helper()
 	gotCode, got := s.json(args...)
 	command := "semanode " + strings.Join(args, " ")
 	if gotCode != code {
 		s.t.Errorf("%s exited with %d, want %d: %v", command, gotCode, code, got)
 	}
-	if gotKeys, keys := slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(answer)); !slices.Equal(gotKeys, keys) {
+	if gotKeys, keys := slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(response)); !slices.Equal(gotKeys, keys) {
 		s.t.Errorf("%s printed the fields %v, want %v", command, gotKeys, keys)
 	}
-	for key, want := range answer {
+	for key, want := range response {
 		switch want := want.(type) {
 		case *regexp.Regexp:
 			if text, ok := got[key].(string); !ok || !want.MatchString(text) {
@@ -87,36 +87,36 @@ var (
 	anyTime  = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z$`)
 )
 
-// holdAnswer returns the expected JSON fields of a lock. The token is in "token" if the caller holds
+// lockFields returns the expected JSON fields of a lock. The token is in "token" if the caller holds
 // the lock, and in "holderToken" otherwise.
-func holdAnswer(status sema.Status, name, owner, timeout string, token any) map[string]any {
-	whose := "holderToken"
+func lockFields(status sema.Status, name, owner, timeout string, token any) map[string]any {
+	tokenField := "holderToken"
 	if status == sema.Acquired {
-		whose = "token"
+		tokenField = "token"
 	}
-	return map[string]any{"status": status.String(), "name": name, "owner": owner, "timeout": timeout, whose: token,
+	return map[string]any{"status": status.String(), "name": name, "owner": owner, "timeout": timeout, tokenField: token,
 		"expiresAt": anyTime, "createdAt": anyTime, "updatedAt": anyTime, "waiting": 0.0}
 }
 
-func refusalOf(name, text string) map[string]any {
+func errorFields(name, text string) map[string]any {
 	return map[string]any{"name": name, "error": regexp.MustCompile(regexp.QuoteMeta(text))}
 }
 
 // The client commands work against a three-node cluster, with text and JSON output.
-func TestCommands(t *testing.T) {
+func TestClientCommands(t *testing.T) {
 	t.Parallel()
 	_, endpoints := startDev(t)
 	for _, test := range []struct {
 		name string
 		run  func(t *testing.T, sh shell)
 	}{
-		{"acquire, touch and release", testHold},
-		{"expired lock", testOverdue},
-		{"result cannot be printed", testUnprinted},
-		{"force-release", testForce},
-		{"text output", testTexts},
+		{"acquire, touch and release", testAcquireTouchRelease},
+		{"expired lock", testExpiredLock},
+		{"result cannot be printed", testUnprintableResult},
+		{"force-release", testForceRelease},
+		{"text output", testTextOutput},
 		{"list", testList},
-		{"queue", testInLine},
+		{"queue", testQueue},
 		{"status", testStatus},
 		{"endpoints", testEndpoints},
 	} {
@@ -124,86 +124,86 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-func testHold(t *testing.T, sh shell) {
-	mine := sh.want(exitDone, holdAnswer(sema.Acquired, "a", "alice", "1m0s", anyToken), "acquire", "a", "--owner", "alice", "--timeout", "1m")
+func testAcquireTouchRelease(t *testing.T, sh shell) {
+	mine := sh.want(exitOK, lockFields(sema.Acquired, "a", "alice", "1m0s", anyToken), "acquire", "a", "--owner", "alice", "--timeout", "1m")
 	token := mine["token"].(string)
 	for _, owner := range []string{"bob", "alice"} { // a second process is another client, even with the same owner
-		sh.want(exitOtherwise, holdAnswer(sema.OwnedBySomeoneElse, "a", "alice", "1m0s", token), "acquire", "a", "--owner", owner)
+		sh.want(exitBusy, lockFields(sema.OwnedBySomeoneElse, "a", "alice", "1m0s", token), "acquire", "a", "--owner", owner)
 	}
-	sh.want(exitDone, holdAnswer(sema.OwnedBySomeoneElse, "a", "alice", "1m0s", token), "get", "a")
+	sh.want(exitOK, lockFields(sema.OwnedBySomeoneElse, "a", "alice", "1m0s", token), "get", "a")
 	testutil.Until(t, "the first endpoint has caught up", func() bool {
 		code, _ := sh.json("get", "a", "--stale")
-		return code == exitDone
+		return code == exitOK
 	})
 
-	touched := sh.want(exitDone, holdAnswer(sema.Acquired, "a", "alice", "1m0s", token), "touch", "a", "--token", token)
+	touched := sh.want(exitOK, lockFields(sema.Acquired, "a", "alice", "1m0s", token), "touch", "a", "--token", token)
 	if before, after := parseTime(t, mine["expiresAt"]), parseTime(t, touched["expiresAt"]); !after.After(before) {
 		t.Errorf("a touch moved the deadline from %v to %v", before, after)
 	}
 	if mine["createdAt"] != touched["createdAt"] || mine["updatedAt"] == touched["updatedAt"] {
 		t.Errorf("after touch the lock is %v, want only updatedAt to differ from %v", touched, mine)
 	}
-	sh.want(exitOtherwise, refusalOf("a", `token 999999 no longer holds "a": stop the work`), "touch", "a", "--token", "999999")
-	sh.want(exitOtherwise, refusalOf("a", `token 999999 no longer holds "a": another client holds it`), "release", "a", "--token", "999999")
+	sh.want(exitBusy, errorFields("a", `token 999999 no longer holds "a": stop the work`), "touch", "a", "--token", "999999")
+	sh.want(exitBusy, errorFields("a", `token 999999 no longer holds "a": another client holds it`), "release", "a", "--token", "999999")
 
-	sh.want(exitDone, map[string]any{"name": "a", "token": token, "released": true}, "release", "a", "--token", token)
-	sh.want(exitDone, map[string]any{"name": "a", "token": token, "released": false}, "release", "a", "--token", token)
-	sh.want(exitOtherwise, refusalOf("a", `"a" is not held`), "get", "a")
-	sh.want(exitOtherwise, refusalOf("a", `token `+token), "touch", "a", "--token", token)
+	sh.want(exitOK, map[string]any{"name": "a", "token": token, "released": true}, "release", "a", "--token", token)
+	sh.want(exitOK, map[string]any{"name": "a", "token": token, "released": false}, "release", "a", "--token", token)
+	sh.want(exitBusy, errorFields("a", `"a" is not held`), "get", "a")
+	sh.want(exitBusy, errorFields("a", `token `+token), "touch", "a", "--token", token)
 
-	other := sh.want(exitDone, holdAnswer(sema.Acquired, "a", "bob", "30s", anyToken), "acquire", "a", "--owner", "bob")
+	other := sh.want(exitOK, lockFields(sema.Acquired, "a", "bob", "30s", anyToken), "acquire", "a", "--owner", "bob")
 	if parseToken(t, other) <= parseToken(t, mine) {
 		t.Errorf("got token %v, want more than %v", other["token"], mine["token"])
 	}
-	sh.want(exitOtherwise, refusalOf("a", "another client"), "release", "a", "--token", token)
+	sh.want(exitBusy, errorFields("a", "another client"), "release", "a", "--token", token)
 }
 
-func testOverdue(t *testing.T, sh shell) {
+func testExpiredLock(t *testing.T, sh shell) {
 	_, gone := sh.json("acquire", "o", "--owner", "alice", "--timeout", "100ms")
 	var ended map[string]any
 	testutil.Until(t, "an acquire reclaims the expired lock", func() bool {
 		var code int
 		code, ended = sh.json("acquire", "o", "--owner", "bob")
-		return code != exitOtherwise || ended["status"] != sema.OwnedBySomeoneElse.String()
+		return code != exitBusy || ended["status"] != sema.OwnedBySomeoneElse.String()
 	})
 	if ended["status"] != sema.ForcedReleased.String() || ended["owner"] != "alice" || ended["holderToken"] != gone["token"] {
 		t.Errorf("acquire of the expired lock %v printed %v", gone, ended)
 	}
-	sh.want(exitOtherwise, refusalOf("o", "is not held"), "get", "o") // the acquire only reclaimed the lock
-	sh.want(exitDone, holdAnswer(sema.Acquired, "o", "bob", "30s", anyToken), "acquire", "o", "--owner", "bob")
+	sh.want(exitBusy, errorFields("o", "is not held"), "get", "o") // the acquire only reclaimed the lock
+	sh.want(exitOK, lockFields(sema.Acquired, "o", "bob", "30s", anyToken), "acquire", "o", "--owner", "bob")
 }
 
 // If the token of a new hold cannot be printed, because the disk is full or the reader of the pipe
 // has gone, the lock is freed regardless of its minimum hold time.
-func testUnprinted(t *testing.T, sh shell) {
+func testUnprintableResult(t *testing.T, sh shell) {
 	p := prepare(t, nil, nil, "acquire", "u", "--at-least", "1h", "--endpoints", sh.endpoints)
 	p.cmd.Stdout = brokenPipe(t)
 	p.begin()
 	expectContains(t, p.result().mustFail(t, exitFailed), "cannot print the result", `"u" was acquired and has been released again`)
-	sh.want(exitOtherwise, refusalOf("u", "is not held"), "get", "u")
+	sh.want(exitBusy, errorFields("u", "is not held"), "get", "u")
 
-	held := sh.want(exitDone, holdAnswer(sema.Acquired, "u", "alice", "30s", anyToken), "acquire", "u", "--owner", "alice")
+	held := sh.want(exitOK, lockFields(sema.Acquired, "u", "alice", "30s", anyToken), "acquire", "u", "--owner", "alice")
 	p = prepare(t, nil, nil, "acquire", "u", "--endpoints", sh.endpoints)
 	p.cmd.Stdout = brokenPipe(t)
 	p.begin()
 	expectContains(t, p.result().mustFail(t, exitFailed), "cannot print the result")
-	sh.want(exitDone, holdAnswer(sema.OwnedBySomeoneElse, "u", "alice", "30s", held["token"]), "get", "u")
+	sh.want(exitOK, lockFields(sema.OwnedBySomeoneElse, "u", "alice", "30s", held["token"]), "get", "u")
 }
 
-func testForce(t *testing.T, sh shell) {
-	sh.want(exitOtherwise, refusalOf("f", `"f" is not held`), "release", "f", "--force")
+func testForceRelease(t *testing.T, sh shell) {
+	sh.want(exitBusy, errorFields("f", `"f" is not held`), "release", "f", "--force")
 	_, first := sh.json("acquire", "f", "--owner", "alice")
 	token := first["token"].(string)
-	sh.want(exitOtherwise, refusalOf("f", "nothing was changed"), "release", "f", "--force", "--token", "999999")
-	sh.want(exitDone, holdAnswer(sema.ForcedReleased, "f", "alice", "30s", token), "release", "f", "--force")
-	sh.want(exitOtherwise, refusalOf("f", "stop the work"), "touch", "f", "--token", token)
+	sh.want(exitBusy, errorFields("f", "nothing was changed"), "release", "f", "--force", "--token", "999999")
+	sh.want(exitOK, lockFields(sema.ForcedReleased, "f", "alice", "30s", token), "release", "f", "--force")
+	sh.want(exitBusy, errorFields("f", "stop the work"), "touch", "f", "--token", token)
 
 	_, second := sh.json("acquire", "f", "--owner", "bob")
-	sh.want(exitOtherwise, refusalOf("f", "nothing was changed"), "release", "f", "--force", "--token", token)
-	sh.want(exitDone, holdAnswer(sema.ForcedReleased, "f", "bob", "30s", second["token"]), "release", "f", "--force", "--token", second["token"].(string))
+	sh.want(exitBusy, errorFields("f", "nothing was changed"), "release", "f", "--force", "--token", token)
+	sh.want(exitOK, lockFields(sema.ForcedReleased, "f", "bob", "30s", second["token"]), "release", "f", "--force", "--token", second["token"].(string))
 }
 
-func testTexts(t *testing.T, sh shell) {
+func testTextOutput(t *testing.T, sh shell) {
 	text := sh.run("acquire", "t t", "--timeout", "1m").mustSucceed(t)
 	match := regexp.MustCompile(`^status:   ACQUIRED
 name:     t t
@@ -219,7 +219,7 @@ $`).FindStringSubmatch(text)
 	}
 	token := match[1]
 	refused := sh.run("acquire", "t t", "--owner", "bob")
-	if refused.code != exitOtherwise || refused.stderr != "" || !strings.HasPrefix(refused.stdout, "status:          OWNED_BY_SOMEONE_ELSE\n") ||
+	if refused.code != exitBusy || refused.stderr != "" || !strings.HasPrefix(refused.stdout, "status:          OWNED_BY_SOMEONE_ELSE\n") ||
 		strings.Contains(refused.stdout, "\ntoken:") {
 		t.Errorf("acquire of a held lock: %+v", refused)
 	}
@@ -231,7 +231,7 @@ $`).FindStringSubmatch(text)
 		`"nothing" is not held`: {"get", "nothing"},
 	} {
 		r := sh.run(args...)
-		if line := r.mustFail(t, exitOtherwise); line != want || r.stdout != "" {
+		if line := r.mustFail(t, exitBusy); line != want || r.stdout != "" {
 			t.Errorf("semanode %v: %q on stderr, %q on stdout", args, line, r.stdout)
 		}
 	}
@@ -245,7 +245,7 @@ $`).FindStringSubmatch(text)
 	if got := sh.run("list", "t").mustSucceed(t); got != "NAME  OWNER  TOKEN  TIMEOUT  EXPIRES  WAITING\n" {
 		t.Errorf("empty list printed %q", got)
 	}
-	expectContains(t, sh.run("release", "nothing", "--force").mustFail(t, exitOtherwise), `"nothing" is not held`)
+	expectContains(t, sh.run("release", "nothing", "--force").mustFail(t, exitBusy), `"nothing" is not held`)
 }
 
 func testList(t *testing.T, sh shell) {
@@ -262,7 +262,7 @@ func testList(t *testing.T, sh shell) {
 	for w := range workers {
 		wg.Go(func() {
 			for i := w; i < holds; i += workers {
-				info, err := c.Acquire(within(t), fmt.Sprintf("page/%04d", i), "alice", time.Hour)
+				info, err := c.Acquire(testContext(t), fmt.Sprintf("page/%04d", i), "alice", time.Hour)
 				if err != nil || info.Status != sema.Acquired {
 					t.Errorf("acquire: %v, %v", info, err)
 				}
@@ -270,8 +270,8 @@ func testList(t *testing.T, sh shell) {
 		})
 	}
 	wg.Wait()
-	_, answer := sh.json("list", "page/")
-	all := answer["semaphores"].([]any)
+	_, response := sh.json("list", "page/")
+	all := response["semaphores"].([]any)
 	for i, item := range all {
 		if name := item.(map[string]any)["name"]; name != fmt.Sprintf("page/%04d", i) {
 			t.Fatalf("the name at %d is %v", i, name)
@@ -284,17 +284,17 @@ func testList(t *testing.T, sh shell) {
 		t.Errorf("listed %d lines below the heading, want %d", lines-1, holds-pageSize)
 	}
 	testutil.Until(t, "the first endpoint has caught up", func() bool {
-		_, answer := sh.json("list", "page/1099", "--stale")
-		return len(answer["semaphores"].([]any)) == 1
+		_, response := sh.json("list", "page/1099", "--stale")
+		return len(response["semaphores"].([]any)) == 1
 	})
 }
 
 // With --wait, acquire joins the queue, and get and list show the waiters.
-func testInLine(t *testing.T, sh shell) {
+func testQueue(t *testing.T, sh shell) {
 	_, first := sh.json("acquire", "line/q", "--owner", "alice")
 	tryFastFirst(t, 300*time.Millisecond, 4*time.Second, func(t testing.TB, wait time.Duration) {
 		began := time.Now()
-		shell{t, sh.endpoints}.want(exitOtherwise, refusedWait(first, 0), "acquire", "line/q", "--owner", "bob", "--wait", wait.String())
+		shell{t, sh.endpoints}.want(exitBusy, timedOutFields(first, 0), "acquire", "line/q", "--owner", "bob", "--wait", wait.String())
 		if took := time.Since(began); took < wait {
 			t.Errorf("acquire gave up after %v, want at least %v", took, wait)
 		}
@@ -315,7 +315,7 @@ func testInLine(t *testing.T, sh shell) {
 	}
 	sh.run("release", "line/q", "--token", first["token"].(string)).mustSucceed(t)
 	granted := p.result()
-	if expectContains(t, granted.stdout, `"status":"ACQUIRED"`, `"owner":"carol"`); granted.code != exitDone {
+	if expectContains(t, granted.stdout, `"status":"ACQUIRED"`, `"owner":"carol"`); granted.code != exitOK {
 		t.Errorf("waiter after the release: %+v", granted)
 	}
 
@@ -332,24 +332,24 @@ func testInLine(t *testing.T, sh shell) {
 	expectContains(t, sh.run("get", "line/q", "--line", "1001").mustFail(t, exitUsage), "line", "1001")
 }
 
-// refusedWait returns the expected JSON fields of a wait that timed out behind the given lock.
-func refusedWait(held map[string]any, waiting float64) map[string]any {
-	answer := holdAnswer(sema.OwnedBySomeoneElse, held["name"].(string), held["owner"].(string), held["timeout"].(string), held["token"])
-	answer["waiting"] = waiting
-	return answer
+// timedOutFields returns the expected JSON fields of a wait that timed out behind the given lock.
+func timedOutFields(held map[string]any, waiting float64) map[string]any {
+	response := lockFields(sema.OwnedBySomeoneElse, held["name"].(string), held["owner"].(string), held["timeout"].(string), held["token"])
+	response["waiting"] = waiting
+	return response
 }
 
 func testStatus(t *testing.T, sh shell) {
-	var answer map[string]any
+	var response map[string]any
 	testutil.Until(t, "all nodes respond and one is the leader", func() bool {
 		r := sh.run("status", "-o", "json")
-		return r.code == exitDone && !strings.Contains(r.stdout, `"error"`) && json.Unmarshal([]byte(r.stdout), &answer) == nil
+		return r.code == exitOK && !strings.Contains(r.stdout, `"error"`) && json.Unmarshal([]byte(r.stdout), &response) == nil
 	})
-	if keys := slices.Sorted(maps.Keys(answer)); !slices.Equal(keys, []string{"clusterId", "commitIndex", "nodes", "term"}) {
+	if keys := slices.Sorted(maps.Keys(response)); !slices.Equal(keys, []string{"clusterId", "commitIndex", "nodes", "term"}) {
 		t.Errorf("status printed the fields %v", keys)
 	}
 	leaders := 0
-	for i, item := range answer["nodes"].([]any) {
+	for i, item := range response["nodes"].([]any) {
 		node := item.(map[string]any)
 		if keys := slices.Sorted(maps.Keys(node)); !slices.Equal(keys, []string{"appliedIndex", "commitIndex", "grpcAddr", "id", "leader", "raftAddr", "room", "state", "term"}) {
 			t.Errorf("a node has the fields %v", keys)
@@ -359,33 +359,33 @@ func testStatus(t *testing.T, sh shell) {
 		}
 		if node["leader"] == true {
 			leaders++
-			if node["state"] != "leader" || node["term"] != answer["term"] || answer["term"].(float64) < 1 || answer["commitIndex"].(float64) < 1 {
-				t.Errorf("the leader is %v in %v", node, answer)
+			if node["state"] != "leader" || node["term"] != response["term"] || response["term"].(float64) < 1 || response["commitIndex"].(float64) < 1 {
+				t.Errorf("the leader is %v in %v", node, response)
 			}
 		}
 	}
-	if len(answer["nodes"].([]any)) != 3 || leaders != 1 {
-		t.Errorf("%d leaders among %v", leaders, answer["nodes"])
+	if len(response["nodes"].([]any)) != 3 || leaders != 1 {
+		t.Errorf("%d leaders among %v", leaders, response["nodes"])
 	}
-	expectContains(t, sh.run("status").mustSucceed(t), "cluster "+answer["clusterId"].(string)+"\n\n", "ID  STATE  ", "  TERM  COMMITTED", "\nn3  ", "leader  ", "follower  ")
+	expectContains(t, sh.run("status").mustSucceed(t), "cluster "+response["clusterId"].(string)+"\n\n", "ID  STATE  ", "  TERM  COMMITTED", "\nn3  ", "leader  ", "follower  ")
 }
 
 func testEndpoints(t *testing.T, sh shell) {
 	first, _, _ := strings.Cut(sh.endpoints, ",")
 	env := map[string]string{endpointsEnv: first}
-	if got := runInProcess(t, env, "get", "nothing"); got.code != exitOtherwise {
+	if got := runInProcess(t, env, "get", "nothing"); got.code != exitBusy {
 		t.Errorf("with the endpoint in the environment: %+v", got)
 	}
 	dead := loopback.FreeAddr()
 	// A flag overrides the environment, and one working node is enough.
-	if got := runInProcess(t, map[string]string{endpointsEnv: dead}, "get", "nothing", "--endpoints", dead+", "+first); got.code != exitOtherwise {
+	if got := runInProcess(t, map[string]string{endpointsEnv: dead}, "get", "nothing", "--endpoints", dead+", "+first); got.code != exitBusy {
 		t.Errorf("with one dead and one live endpoint: %+v", got)
 	}
 	expectTimeout(t, []string{"acquire", "a", "--endpoints", dead}, "no leader", dead)
 }
 
 // Ctrl-C ends a command that is waiting for a response.
-func TestInterruptedCommand(t *testing.T) {
+func TestInterruptEndsPendingRequest(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never responds
 	if err != nil {
@@ -411,9 +411,9 @@ func parseTime(t testing.TB, v any) time.Time {
 	return at
 }
 
-func parseToken(t testing.TB, answer map[string]any) uint64 {
+func parseToken(t testing.TB, response map[string]any) uint64 {
 	t.Helper()
-	token, err := strconv.ParseUint(answer["token"].(string), 10, 64)
+	token, err := strconv.ParseUint(response["token"].(string), 10, 64)
 	if err != nil {
 		t.Error(err)
 	}

@@ -40,13 +40,13 @@ func recordedLines(t *testing.T, name string, now []string) []string {
 	return strings.Split(strings.TrimSpace(string(data)), "\n")
 }
 
-// otherDefaults lists the defaults that were deliberately changed since the release.
-var otherDefaults = []struct{ flag, then, now string }{
+// changedDefaults lists the defaults that were deliberately changed since the release.
+var changedDefaults = []struct{ flag, then, now string }{
 	{"election-timeout", "400ms", "750ms"}, // a leader must survive a pause of half a second, as on a busy disk
 }
 
 // Every flag still has the same type, default, short form, variable and key.
-func TestRecordedFlags(t *testing.T) {
+func TestReleasedFlagsStillWork(t *testing.T) {
 	t.Parallel()
 	root := cli.NewRoot("semanode")
 	root.InitDefaultHelpCmd()
@@ -102,7 +102,7 @@ func flagLine(cmd *cobra.Command, f *pflag.Flag) string {
 		line += " -" + f.Shorthand
 	}
 	value := f.DefValue
-	for _, other := range otherDefaults {
+	for _, other := range changedDefaults {
 		if f.Name == other.flag && value == other.now {
 			value = other.then
 		}
@@ -131,24 +131,24 @@ func sampleValue(f *pflag.Flag) string {
 }
 
 // Commands still have the recorded JSON fields and exit codes.
-func TestRecordedAnswers(t *testing.T) {
+func TestReleasedOutputFieldsStillExist(t *testing.T) {
 	t.Parallel()
 	_, endpoints := startDev(t)
 	dir := dataDir(t)
 	backup := filepath.Join(dir, "backup")
 	var lines []string
-	run := func(line string, more ...string) (answer map[string]any) {
+	run := func(line string, more ...string) (response map[string]any) {
 		t.Helper()
 		args := append(append(strings.Fields(line), more...), "-o", "json")
 		r := semanode(t, args...)
-		_ = json.Unmarshal([]byte(r.stdout), &answer) // invalid JSON shows up as missing fields below
+		_ = json.Unmarshal([]byte(r.stdout), &response) // invalid JSON shows up as missing fields below
 		fields := map[string]bool{}
-		noteFields(fields, "", answer)
+		collectFields(fields, "", response)
 		lines = append(lines, fmt.Sprintf("%s: exits with %d", line, r.code))
 		for _, field := range slices.Sorted(maps.Keys(fields)) {
 			lines = append(lines, line+": "+field)
 		}
-		return answer
+		return response
 	}
 	at := []string{"--endpoints", endpoints}
 	mine := run("acquire a --owner alice", at...)
@@ -193,16 +193,16 @@ func TestRecordedAnswers(t *testing.T) {
 	}
 }
 
-// noteFields adds the path and type of each field of a JSON value, such as "nodes[].id string".
-func noteFields(fields map[string]bool, path string, value any) {
+// collectFields adds the path and type of each field of a JSON value, such as "nodes[].id string".
+func collectFields(fields map[string]bool, path string, value any) {
 	switch value := value.(type) {
 	case map[string]any:
 		for key, field := range value {
-			noteFields(fields, strings.TrimPrefix(path+"."+key, "."), field)
+			collectFields(fields, strings.TrimPrefix(path+"."+key, "."), field)
 		}
 	case []any:
 		for _, element := range value {
-			noteFields(fields, path+"[]", element)
+			collectFields(fields, path+"[]", element)
 		}
 	default:
 		fields[fmt.Sprintf("%s %T", path, value)] = true
@@ -211,7 +211,7 @@ func noteFields(fields map[string]bool, path string, value any) {
 
 // A config file from the release with every setting still has the same meaning. semanode.json is the
 // release's output of "config check" for it.
-func TestRecordedConfig(t *testing.T) {
+func TestReleasedConfigFileStillWorks(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.CopyFS(dir, os.DirFS("../../compat/testdata")))
 	t.Chdir(filepath.Join(dir, "config"))
@@ -220,7 +220,7 @@ func TestRecordedConfig(t *testing.T) {
 	must(t, err)
 	var then struct{ Settings []settingJSON }
 	must(t, json.Unmarshal(text, &then))
-	now := checked(t, nil, "semanode.yaml")
+	now := checkedSettings(t, nil, "semanode.yaml")
 	if len(then.Settings) == 0 {
 		t.Fatal("semanode.json has no settings")
 	}

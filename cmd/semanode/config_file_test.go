@@ -8,7 +8,7 @@ import (
 )
 
 // A path that cannot be a config file is rejected without being read in full.
-func TestConfigFileCannotBeRead(t *testing.T) {
+func TestServeRejectsUnreadableConfigFile(t *testing.T) {
 	big := filepath.Join(t.TempDir(), "big.yaml")
 	must(t, os.WriteFile(big, []byte("#"+strings.Repeat("x", maxConfigBytes)), 0o600))
 	for path, want := range map[string]string{

@@ -9,18 +9,18 @@ import (
 	"github.com/semanode/sema/internal/network/loopback"
 )
 
-// nobodysRules is a valid access file that matches no client of these tests.
-const nobodysRules = "identities:\n  - {name: a, certificate: {cn: [a]}}\nrules:\n  - {who: [a], names: [a/], rights: [read]}\n"
+// accessRules is a valid access file that matches no client of these tests.
+const accessRules = "identities:\n  - {name: a, certificate: {cn: [a]}}\nrules:\n  - {who: [a], names: [a/], rights: [read]}\n"
 
 // config check warns about insecure settings that serve accepts, and suggests a fix. The warnings do
 // not change the exit code or the last line, which scripts use.
-func TestConfigCheckSaysWhatIsOpen(t *testing.T) {
+func TestConfigCheckWarnsAboutInsecureSettings(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := func(name string) string { return filepath.Join(dir, name) }
 	runInProcess(t, nil, "cert", "ca", "--dir", dir).mustSucceed(t)
 	runInProcess(t, nil, "cert", "node", "n1", "--dir", dir, "--host", "10.0.0.1").mustSucceed(t)
-	must(t, writeWhole(path("access.yaml"), []byte(nobodysRules), 0o600))
+	must(t, writeWhole(path("access.yaml"), []byte(accessRules), 0o600))
 	const here, reached = "127.0.0.1", "10.0.0.1"
 	tls := []string{"--tls-cert", path("n1.pem"), "--tls-key", path("n1-key.pem")}
 	peers, clients, rules := []string{"--peer-tls-ca", path("ca.pem")}, []string{"--tls-client-ca", path("ca.pem")}, []string{"--access-file", path("access.yaml")}
@@ -45,27 +45,27 @@ func TestConfigCheckSaysWhatIsOpen(t *testing.T) {
 			r := runInProcess(t, nil, args...)
 			out := r.stdout
 			expectContains(t, out, tc.want...)
-			if r.code != exitDone || strings.Count(out, "warning: ") != len(tc.want) || !strings.HasSuffix(out, "\nok\n") {
+			if r.code != exitOK || strings.Count(out, "warning: ") != len(tc.want) || !strings.HasSuffix(out, "\nok\n") {
 				t.Errorf("unexpected result: exit code %d, output\n%s%s", r.code, out, r.stderr)
 			}
-			var answer struct {
+			var response struct {
 				OK       bool
 				Warnings []string
 			}
-			must(t, json.Unmarshal([]byte(runInProcess(t, nil, append(args, "-o", "json")...).stdout), &answer))
-			if !answer.OK || len(answer.Warnings) != len(tc.want) {
-				t.Errorf("as JSON: %+v", answer)
+			must(t, json.Unmarshal([]byte(runInProcess(t, nil, append(args, "-o", "json")...).stdout), &response))
+			if !response.OK || len(response.Warnings) != len(tc.want) {
+				t.Errorf("as JSON: %+v", response)
 			}
 		})
 	}
 }
 
 // A node logs the same warnings once, when it starts.
-func TestServeSaysWhatIsOpen(t *testing.T) {
+func TestServeWarnsAboutInsecureSettings(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "access.yaml")
-	must(t, writeWhole(file, []byte(nobodysRules), 0o600))
+	must(t, writeWhole(file, []byte(accessRules), 0o600))
 	p := start(t, serveArgs(t, "--access-file", file)...)
 	p.waitForStdout("node n1 is ready")
 	if log := p.stop().stderr; strings.Count(log, "[WARN]  semanode: listening without TLS: any process on this machine has full access") != 1 || !strings.Contains(log, "--peer-tls-ca") {
@@ -75,27 +75,27 @@ func TestServeSaysWhatIsOpen(t *testing.T) {
 
 // status warns about a node that joined without an access file. The warning goes to stderr, because
 // scripts parse the table.
-func TestStatusWarnsOfANodeThatBypassesAccessControl(t *testing.T) {
+func TestStatusWarnsAboutNodeWithoutAccessControl(t *testing.T) {
 	t.Parallel()
 	dir, addrs := dataDir(t), []string{loopback.FreeAddr(), loopback.FreeAddr(), loopback.FreeAddr()}
 	file := filepath.Join(dir, "access.yaml")
-	must(t, writeWhole(file, []byte(nobodysRules), 0o600))
+	must(t, writeWhole(file, []byte(accessRules), 0o600))
 	start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "n1"), "--raft-addr", addrs[0], "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addrs[0], "--access-file", file).waitForStdout("node n1 is ready")
 	second := []string{"serve", "--id", "n2", "--data-dir", filepath.Join(dir, "n2"), "--raft-addr", addrs[1], "--grpc-addr", addrs[2], "--join", addrs[0]}
 	start(t, second...).waitForStdout("node n2 is ready")
 	r := semanode(t, "status", "--endpoints", addrs[2])
 	expectContains(t, r.stdout, "ACCESS", "open")
 	expectContains(t, r.stderr, "semanode: warning: access control can be bypassed: clients of n2 have full access to the cluster, because --access-file is set only on n1")
-	if r.code != exitDone || strings.Contains(r.stdout, "warning") {
+	if r.code != exitOK || strings.Contains(r.stdout, "warning") {
 		t.Errorf("want exit code 0 and no warning on stdout, got %d and\n%s", r.code, r.stdout)
 	}
 }
 
-func TestARequiredAccessFile(t *testing.T) {
+func TestJoinFailsWithoutRequiredAccessFile(t *testing.T) {
 	t.Parallel()
 	dir, addrs := dataDir(t), []string{loopback.FreeAddr(), loopback.FreeAddr()}
 	file := filepath.Join(dir, "access.yaml")
-	must(t, writeWhole(file, []byte(nobodysRules+"required: true\n"), 0o600))
+	must(t, writeWhole(file, []byte(accessRules+"required: true\n"), 0o600))
 	start(t, "serve", "--id", "n1", "--data-dir", filepath.Join(dir, "n1"), "--raft-addr", addrs[0], "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addrs[0], "--access-file", file).waitForStdout("node n1 is ready")
 	r := semanode(t, "serve", "--id", "n2", "--data-dir", filepath.Join(dir, "n2"), "--raft-addr", addrs[1], "--grpc-addr", "127.0.0.1:0", "--join", addrs[0])
 	if r.code != exitFailed || !strings.Contains(r.stderr, "Start it with --access-file") {

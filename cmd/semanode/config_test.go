@@ -19,12 +19,12 @@ import (
 
 // config check prints the settings that serve would use and has no side effects: it opens no ports and
 // creates no directory.
-func TestConfigCheck(t *testing.T) {
+func TestConfigCheckHasNoSideEffects(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	t.Cleanup(func() { taken.Close() })
 	dir := filepath.Join(t.TempDir(), "never-made")
-	path := configFile(t, strings.NewReplacer("/nowhere/semanode", dir, "127.0.0.1:7362", taken.Addr().String()).Replace(wholeConfig))
+	path := configFile(t, strings.NewReplacer("/nowhere/semanode", dir, "127.0.0.1:7362", taken.Addr().String()).Replace(sampleConfig))
 	out := runInProcess(t, nil, "config", "check", path).mustSucceed(t)
 	expectContains(t, out, "KEY", "VALUE", "SOURCE", "\nok\n", dir, path+":3", "default")
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
@@ -36,9 +36,9 @@ func TestConfigCheck(t *testing.T) {
 }
 
 // config check and serve reject the same settings with the same message, and serve creates nothing.
-func TestConfigCheckIsWhatServeDoes(t *testing.T) {
+func TestConfigCheckAndServeReportSameErrors(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "never-made")
-	whole := strings.ReplaceAll(wholeConfig, "/nowhere/semanode", dir)
+	whole := strings.ReplaceAll(sampleConfig, "/nowhere/semanode", dir)
 	for _, tc := range []struct {
 		name, from, to string
 		want           []string
@@ -69,7 +69,7 @@ func TestConfigCheckIsWhatServeDoes(t *testing.T) {
 }
 
 // A config file and one variable for the machine-specific value are enough to start a node.
-func TestServeFromFile(t *testing.T) {
+func TestServeReadsConfigFile(t *testing.T) {
 	t.Parallel()
 	addr := loopback.FreeAddr()
 	path := configFile(t, "data-dir: "+dataDir(t)+"\nraft-addr: "+addr+"\ngrpc-addr: 127.0.0.1:0\npeers:\n  n1: "+addr+"\n")
@@ -85,7 +85,7 @@ func TestServeFromFile(t *testing.T) {
 }
 
 // The example lists every key, commented out, and is valid when all of them are uncommented.
-func TestConfigExample(t *testing.T) {
+func TestConfigExampleIsCompleteAndValid(t *testing.T) {
 	example := runInProcess(t, nil, "config", "example").mustSucceed(t)
 	flags := servecmd.NewServe().Flags()
 	var values map[string]any

@@ -16,10 +16,10 @@ import (
 // The tests spell out the exit codes, limits and JSON fields that scripts rely on, so that a change in the program
 // cannot silently change the expectation.
 const (
-	exitDone          = 0
+	exitOK            = 0
 	exitFailed        = 1
 	exitUsage         = 2
-	exitOtherwise     = 3
+	exitBusy          = 3
 	exitRemoved       = 4
 	exitNotAcquired   = 75
 	exitLost          = 76

@@ -18,7 +18,7 @@ import (
 // fetch sends a GET request and returns the status and the body.
 func fetch(t *testing.T, url string) (code int, body string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(within(t), http.MethodGet, url, nil)
+	req, err := http.NewRequestWithContext(testContext(t), http.MethodGet, url, nil)
 	must(t, err)
 	resp, err := http.DefaultTransport.RoundTrip(req)
 	must(t, err)
@@ -119,7 +119,7 @@ func TestDebugConnsAreBounded(t *testing.T) {
 	}
 }
 
-func TestServeRefusesDebugAddrs(t *testing.T) {
+func TestServeRejectsInvalidDebugAddrs(t *testing.T) {
 	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)

@@ -10,7 +10,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-func TestDemo(t *testing.T) {
+func TestDemoPassesItsChecks(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 4*time.Second, 16*time.Second, func(t testing.TB, duration time.Duration) {
 		temp := dataDir(t)
@@ -28,7 +28,7 @@ func TestDemo(t *testing.T) {
 }
 
 // Ctrl-C stops the demo, which prints a summary of the results so far.
-func TestDemoInterrupted(t *testing.T) {
+func TestDemoPrintsSummaryAfterInterrupt(t *testing.T) {
 	t.Parallel()
 	p := start(t, "demo", "--duration", "1h", "--workers", "3", "--permits", "3")
 	some := regexp.MustCompile(`s  [1-9]\d* critical sections so far`) // at least one section must have finished

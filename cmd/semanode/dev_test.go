@@ -13,7 +13,7 @@ import (
 )
 
 // The commands that semanode dev suggests work as printed, and dev removes its state on exit.
-func TestDev(t *testing.T) {
+func TestDevSuggestsWorkingCommands(t *testing.T) {
 	t.Parallel()
 	if lis, err := net.Listen("tcp", connect.DefaultEndpoint); err == nil {
 		defer lis.Close() // the default port is now in use, either here or by another process
@@ -30,7 +30,7 @@ func TestDev(t *testing.T) {
 		expectContains(t, text, "The default endpoint "+connect.DefaultEndpoint, "\n  export SEMANODE_ENDPOINTS=127.0.0.1:")
 	}
 	tries := regexp.MustCompile(`(?m)^  semanode (.+)$`).FindAllStringSubmatch(text, -1)
-	codes := map[string]int{"acquire printer --owner bob": exitOtherwise}
+	codes := map[string]int{"acquire printer --owner bob": exitBusy}
 	for _, try := range tries {
 		if strings.Contains(text, "  "+connect.DefaultEndpoint+"\n") == strings.Contains(try[1], "--endpoints") {
 			t.Errorf("wrong endpoints in %s", try[0])
@@ -45,7 +45,7 @@ func TestDev(t *testing.T) {
 		t.Errorf("want at least 5 suggested commands in\n%s", text)
 	}
 	p.signal(syscall.SIGINT)
-	if r := p.result(); r.code != exitDone || r.stderr != "" {
+	if r := p.result(); r.code != exitOK || r.stderr != "" {
 		t.Errorf("after Ctrl-C: %+v", r)
 	}
 	if left, err := os.ReadDir(temp); err != nil || len(left) != 0 {
@@ -64,7 +64,7 @@ func TestDevKeepsItsState(t *testing.T) {
 	before := contents(t, dir)
 	expectContains(t, semanode(t, "dev", "--nodes", "3", "--data-dir", dir).mustFail(t, exitUsage), dir+" contains a cluster of 2 nodes, not 3", "omit --nodes")
 	expectContains(t, semanode(t, "dev", "--data-dir", filepath.Join(dir, "n1")).mustFail(t, exitUsage), "is the data directory of a single node")
-	unchanged(t, before, contents(t, dir))
+	expectUnchanged(t, before, contents(t, dir))
 
 	_, endpoints = startDev(t, "--data-dir", dir)
 	if n := strings.Count(endpoints, ","); n != 1 {
@@ -77,10 +77,10 @@ func TestDevKeepsItsState(t *testing.T) {
 }
 
 // semanode dev rejects a directory that contains nodes of another cluster.
-func TestDevInAForeignDirectory(t *testing.T) {
+func TestDevRejectsAnotherClustersDirectory(t *testing.T) {
 	t.Parallel()
-	dir := oneNode(t)
+	dir := stoppedNodeDir(t)
 	before := contents(t, dir)
 	expectContains(t, semanode(t, "dev", "--data-dir", filepath.Dir(dir)).mustFail(t, exitFailed), "node n1: ", "belongs to the cluster")
-	unchanged(t, before, contents(t, dir))
+	expectUnchanged(t, before, contents(t, dir))
 }

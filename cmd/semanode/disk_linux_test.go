@@ -18,9 +18,9 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// ownDisk returns a wrapper command that mounts a private tmpfs of the given size on dir. The mount
+// privateDisk returns a wrapper command that mounts a private tmpfs of the given size on dir. The mount
 // disappears when the process exits.
-func ownDisk(t *testing.T, dir, size string) []string {
+func privateDisk(t *testing.T, dir, size string) []string {
 	t.Helper()
 	testutil.Slow(t)
 	disk := []string{"unshare", "--mount", "--map-root-user", "sh", "-c", `mount -t tmpfs -o size=` + size + ` none "$0" && exec "$@"`, dir}
@@ -32,7 +32,7 @@ func ownDisk(t *testing.T, dir, size string) []string {
 
 // A node whose disk is full reports the error and exits, because it can no longer persist its state.
 // The node rejects acquires before they fill the disk, so the test uses up the remaining space itself.
-func TestDiskIsFull(t *testing.T) {
+func TestServeExitsWhenDiskIsFull(t *testing.T) {
 	t.Parallel()
 	for store, size := range map[string]string{"boltdb": "512k", "wal": "18m"} { // 18 MB fits one segment
 		t.Run(store, func(t *testing.T) {
@@ -41,7 +41,7 @@ func TestDiskIsFull(t *testing.T) {
 			}
 			t.Parallel()
 			dir, addr := t.TempDir(), loopback.FreeAddr()
-			p := startWith(t, ownDisk(t, dir, size), nil, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--peers", "n1="+addr,
+			p := startWith(t, privateDisk(t, dir, size), nil, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--peers", "n1="+addr,
 				"--grpc-addr", "127.0.0.1:0", "--log-level", "off", "--log-store", store)
 			p.waitForStdout("is ready")
 			_, rest, _ := strings.Cut(p.stdout.String(), "clients at ")
@@ -54,16 +54,16 @@ func TestDiskIsFull(t *testing.T) {
 }
 
 // If the disk fills up during a backup, no partial file remains and the previous backup is kept.
-func TestSnapshotDiskIsFull(t *testing.T) {
+func TestSnapshotSaveKeepsOldBackupWhenDiskIsFull(t *testing.T) {
 	t.Parallel()
 	endpoint := startEmbeddedNode(t).GRPCAddr()
 	cl := newClient(t, endpoint)
 	for i := range 300 {
-		_, err := cl.Acquire(within(t), fmt.Sprintf("job/%d", i), strings.Repeat("o", 256), time.Hour)
+		_, err := cl.Acquire(testContext(t), fmt.Sprintf("job/%d", i), strings.Repeat("o", 256), time.Hour)
 		must(t, err)
 	}
 	dir := t.TempDir()
-	by := append(ownDisk(t, dir, "64k"), "sh", "-c", `echo the old one >"$0/kept"; "$@"; code=$?; ls -A "$0"; cat "$0/kept"; exit $code`, dir)
+	by := append(privateDisk(t, dir, "64k"), "sh", "-c", `echo the old one >"$0/kept"; "$@"; code=$?; ls -A "$0"; cat "$0/kept"; exit $code`, dir)
 	r := startWith(t, by, nil, "snapshot", "save", dir+"/kept", "--force", "--endpoints", endpoint).result()
 	expectContains(t, r.mustFail(t, exitFailed), "no space left on device")
 	if r.stdout != "kept\nthe old one\n" {
@@ -119,10 +119,10 @@ func acquireUntil(t *testing.T, endpoint string, done <-chan struct{}, full func
 }
 
 // A node without space for its first WAL segment reports that and does not start.
-func TestDiskIsTooSmall(t *testing.T) {
+func TestServeFailsOnTooSmallDisk(t *testing.T) {
 	t.Parallel()
 	dir, addr := t.TempDir(), loopback.FreeAddr()
-	p := startWith(t, ownDisk(t, dir, "96k"), nil, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--peers", "n1="+addr,
+	p := startWith(t, privateDisk(t, dir, "96k"), nil, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--peers", "n1="+addr,
 		"--grpc-addr", "127.0.0.1:0", "--log-level", "off")
 	expectContains(t, p.result().mustFail(t, exitFailed), "cannot open the log "+dir+"/wal", "no space left on device")
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // If variables meant for clients break a valid node configuration, the error names them.
-func TestClientVariablesInANodesEnvironment(t *testing.T) {
+func TestServeErrorsNameClientVariables(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := func(name string) string { return filepath.Join(dir, name) }
@@ -20,7 +20,7 @@ func TestClientVariablesInANodesEnvironment(t *testing.T) {
 	raft := loopback.FreeAddr()
 	file := configFile(t, "id: n1\ndata-dir: "+path("n1")+"\nraft-addr: "+raft+"\ngrpc-addr: 127.0.0.1:0\npeers: n1="+raft+
 		"\ntls-cert: "+path("n1.pem")+"\ntls-key: "+path("n1-key.pem")+"\ntls-client-ca: "+path("ca.pem")+"\npeer-tls-ca: "+path("ca.pem")+"\n")
-	if r := runInProcess(t, map[string]string{"SEMANODE_TLS_CA": path("ca.pem")}, "config", "check", file); r.code != exitDone { // ignored, as a node has no such setting
+	if r := runInProcess(t, map[string]string{"SEMANODE_TLS_CA": path("ca.pem")}, "config", "check", file); r.code != exitOK { // ignored, as a node has no such setting
 		t.Errorf("unexpected result: %+v", r)
 	}
 	for _, env := range []map[string]string{
@@ -34,7 +34,7 @@ func TestClientVariablesInANodesEnvironment(t *testing.T) {
 			for name := range env {
 				expectContains(t, r.stderr, "$"+name, "unset variables that are meant for clients")
 			}
-			if r.code == exitDone {
+			if r.code == exitOK {
 				t.Errorf("%s succeeded with %v", command, env)
 			}
 		}

@@ -14,11 +14,11 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-var kills = flag.Int("kills", testutil.Scale(1, 3), "how many leaders TestLeaderIsKilled kills")
+var kills = flag.Int("kills", testutil.Scale(1, 3), "how many leaders TestLocksSurviveKilledLeader kills")
 
 // The leader is killed while a client acquires and releases in a loop. The client recovers by itself,
 // no acknowledged lock is lost, and tokens keep increasing.
-func TestLeaderIsKilled(t *testing.T) {
+func TestLocksSurviveKilledLeader(t *testing.T) {
 	t.Parallel()
 	began := time.Now()
 	c := startNodes(t, 3)
@@ -52,7 +52,7 @@ type steadyLoad struct {
 	mu       sync.Mutex
 	acquired []ack       // in the order of the responses
 	kept     []sema.Info // locks that it did not release
-	fault    error
+	loadErr  error
 }
 
 // ack is an acknowledged acquire.
@@ -70,7 +70,7 @@ func startLoad(t testing.TB, c *client.Client) *steadyLoad {
 		for i := 0; ctx.Err() == nil; i++ {
 			if err := l.cycle(ctx, c, i); err != nil && ctx.Err() == nil {
 				l.mu.Lock()
-				l.fault = err
+				l.loadErr = err
 				l.mu.Unlock()
 				return
 			}
@@ -112,7 +112,7 @@ func (l *steadyLoad) cycle(ctx context.Context, c *client.Client, i int) error {
 
 // since returns the number of acquires acknowledged after moment, the time of the first one, and the
 // load's error.
-func (l *steadyLoad) since(moment time.Time) (n int, first time.Time, fault error) {
+func (l *steadyLoad) since(moment time.Time) (n int, first time.Time, loadErr error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := len(l.acquired)
@@ -120,7 +120,7 @@ func (l *steadyLoad) since(moment time.Time) (n int, first time.Time, fault erro
 		i--
 		first = l.acquired[i].at
 	}
-	return len(l.acquired) - i, first, l.fault
+	return len(l.acquired) - i, first, l.loadErr
 }
 
 // waitForProgress waits until enough further acquires were acknowledged to include five kept locks.
@@ -128,8 +128,8 @@ func (l *steadyLoad) waitForProgress(t testing.TB, when string) {
 	t.Helper()
 	now := time.Now()
 	testutil.Until(t, "the load makes progress "+when, func() bool {
-		n, _, fault := l.since(now)
-		must(t, fault)
+		n, _, loadErr := l.since(now)
+		must(t, loadErr)
 		return n >= testutil.Scale(25, 100)
 	})
 }
@@ -139,8 +139,8 @@ func (l *steadyLoad) waitForProgress(t testing.TB, when string) {
 func (l *steadyLoad) nextAcquire(t testing.TB, died time.Time) (took time.Duration) {
 	t.Helper()
 	testutil.Until(t, "an acquire is acknowledged after the leader's death", func() bool {
-		n, first, fault := l.since(died.Add(20 * time.Millisecond))
-		must(t, fault)
+		n, first, loadErr := l.since(died.Add(20 * time.Millisecond))
+		must(t, loadErr)
 		took = first.Sub(died)
 		return n > 0
 	})
@@ -151,7 +151,7 @@ func (l *steadyLoad) end(t testing.TB) {
 	t.Helper()
 	l.stop()
 	<-l.done
-	must(t, l.fault)
+	must(t, l.loadErr)
 }
 
 // check verifies that tokens increased and that every kept lock is still held.
@@ -165,7 +165,7 @@ func (l *steadyLoad) check(t testing.TB, c *client.Client) {
 		last = a.token
 	}
 	for _, kept := range l.kept {
-		held, err := c.Get(within(t), kept.Name)
+		held, err := c.Get(testContext(t), kept.Name)
 		if err != nil || held.Token != kept.Token || held.Owner != kept.Owner {
 			t.Errorf("acknowledged lock %+v is now %+v, %v", kept, held, err)
 		}
@@ -178,14 +178,14 @@ func (l *steadyLoad) check(t testing.TB, c *client.Client) {
 
 // After all nodes are killed and restarted, every acknowledged lock is still held with its remaining
 // TTL, because cluster time does not advance without a leader.
-func TestAllAreKilled(t *testing.T) {
+func TestLocksSurviveKillingAllNodes(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 1500*time.Millisecond, 8*time.Second, func(t testing.TB, timeout time.Duration) {
 		c := startNodes(t, 3)
 		cl := c.client()
 		load := startLoad(t, c.client())
 		load.waitForProgress(t, "before all are killed")
-		short, err := cl.Acquire(within(t), "short", "alice", timeout)
+		short, err := cl.Acquire(testContext(t), "short", "alice", timeout)
 		must(t, err)
 		c.killAll()
 		load.stop()
@@ -194,7 +194,7 @@ func TestAllAreKilled(t *testing.T) {
 		began := time.Now()
 		c.startAll()
 		other := c.client()
-		seen, err := other.Acquire(within(t), "short", "bob", timeout)
+		seen, err := other.Acquire(testContext(t), "short", "bob", timeout)
 		must(t, err)
 		t.Logf("restart until the first response: %v", time.Since(began))
 		if seen.Status != sema.OwnedBySomeoneElse || seen.Token != short.Token {
@@ -202,14 +202,14 @@ func TestAllAreKilled(t *testing.T) {
 		}
 		load.check(t, other)
 		testutil.Until(t, "the remaining TTL has passed", func() bool {
-			seen, err = other.Acquire(within(t), "short", "bob", timeout)
+			seen, err = other.Acquire(testContext(t), "short", "bob", timeout)
 			must(t, err)
 			return seen.Status != sema.OwnedBySomeoneElse
 		})
 		if seen.Status != sema.ForcedReleased || seen.Token != short.Token || seen.Owner != "alice" {
 			t.Errorf("lock %v was reclaimed as %v", short, seen)
 		}
-		mine, err := other.Acquire(within(t), "short", "bob", time.Hour)
+		mine, err := other.Acquire(testContext(t), "short", "bob", time.Hour)
 		if err != nil || mine.Status != sema.Acquired || mine.Token <= load.acquired[len(load.acquired)-1].token {
 			t.Errorf("acquire after the expiry: %v, %v", mine, err)
 		}
@@ -217,7 +217,7 @@ func TestAllAreKilled(t *testing.T) {
 }
 
 // A leader that receives SIGTERM transfers leadership, so clients do not wait for an election timeout.
-func TestLeaderHandsOver(t *testing.T) {
+func TestLeaderTransfersLeadershipOnSIGTERM(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 1500*time.Millisecond, 8*time.Second, func(t testing.TB, election time.Duration) {
 		c := startNodes(t, 3, "--election-timeout", election.String())
@@ -251,7 +251,7 @@ func (l *steadyLoad) longestGap(since time.Time) (gap time.Duration) {
 
 // With one node of three left, commands fail with an error that lists the endpoints tried. Stale reads
 // and status still work.
-func TestNoQuorum(t *testing.T) {
+func TestCommandsFailWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3)
 	sh := shell{t, c.endpoints()}

@@ -9,12 +9,12 @@ import (
 
 // Client commands warn about exposed files only on a terminal. Otherwise existing cron jobs would start
 // to send mail.
-func TestExposedFilesAreReportedToClients(t *testing.T) {
+func TestClientsWarnAboutExposedFilesOnTerminal(t *testing.T) {
 	file := writeMode(t, "sema_", 0o644)
 	for _, tc := range []struct {
 		terminal bool
 		args     []string
-		told     bool
+		warned   bool
 	}{
 		{true, []string{"get", "x", "--rpc-timeout", "0s"}, true}, // fails without sending anything
 		{false, []string{"get", "x", "--rpc-timeout", "0s"}, false},
@@ -36,7 +36,7 @@ func TestExposedFilesAreReportedToClients(t *testing.T) {
 			}
 			got += string(text[:n])
 		}
-		if code != exitUsage || strings.Contains(got, "other users can read") != tc.told {
+		if code != exitUsage || strings.Contains(got, "other users can read") != tc.warned {
 			t.Errorf("%v, at a terminal: %v: code %d, %s", tc.args, tc.terminal, code, got)
 		}
 	}

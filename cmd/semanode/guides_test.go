@@ -18,13 +18,13 @@ func TestTutorialSessions(t *testing.T) {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
 			_, endpoints := startDev(t)
-			y := newDocRunner(t)
-			y.addrs["127.0.0.1:7362"], _, _ = strings.Cut(endpoints, ",")
+			doc := newDocRunner(t)
+			doc.addrs["127.0.0.1:7362"], _, _ = strings.Cut(endpoints, ",")
 			n := 0
 			for _, block := range consoleBlock.FindAllStringSubmatch(pages(t)[page], -1) {
-				outputs := typed.Split(block[2], -1)[1:]
-				for i, command := range typed.FindAllStringSubmatch(block[2], -1) {
-					got := y.begin("trap - ERR; exec 2>&1\n" + y.localise(command[1])).result().stdout
+				outputs := promptedCommand.Split(block[2], -1)[1:]
+				for i, command := range promptedCommand.FindAllStringSubmatch(block[2], -1) {
+					got := doc.begin("trap - ERR; exec 2>&1\n" + doc.localize(command[1])).result().stdout
 					want := "^" + strings.ReplaceAll(regexp.QuoteMeta(outputs[i]), "…", ".*") + "$"
 					if !regexp.MustCompile(want).MatchString(got) {
 						t.Fatalf("%sprinted\n%swant\n%s", command[0], got, outputs[i])

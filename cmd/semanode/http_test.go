@@ -17,66 +17,66 @@ import (
 )
 
 // The example script for the HTTP API succeeds against three nodes.
-func TestCurl(t *testing.T) {
+func TestCurlExampleScript(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	needPrograms(t, "bash", "curl")
 	script, err := filepath.Abs("../../examples/http/curl.sh")
 	must(t, err)
-	y := newDocRunner(t)
-	y.keepsStdin()
+	doc := newDocRunner(t)
+	doc.keepStdin()
 	var ports []string
 	for range 6 {
-		_, port, _ := strings.Cut(y.localise("127.0.0.1:"+strconv.Itoa(7460+len(ports))), ":")
+		_, port, _ := strings.Cut(doc.localize("127.0.0.1:"+strconv.Itoa(7460+len(ports))), ":")
 		ports = append(ports, port)
 	}
-	y.env = []string{"PORTS=" + strings.Join(ports, " ")}
-	r := y.begin("exec 9<&0; exec '" + script + "'").result()
-	if r.code != exitDone {
+	doc.env = []string{"PORTS=" + strings.Join(ports, " ")}
+	r := doc.begin("exec 9<&0; exec '" + script + "'").result()
+	if r.code != exitOK {
 		t.Errorf("%s exited with %d", script, r.code)
 	}
 }
 
-// keepsStdin makes semanode read its stdin from file descriptor 9. A node that a shell starts in the
+// keepStdin makes semanode read its stdin from file descriptor 9. A node that a shell starts in the
 // background would otherwise read /dev/null and exit at once (see [childMain]).
-func (y *docRunner) keepsStdin() {
-	y.program("semanode", asSemanode+" exec '"+os.Args[0]+`' "$@" <&9`)
+func (doc *docRunner) keepStdin() {
+	doc.program("semanode", asSemanode+" exec '"+os.Args[0]+`' "$@" <&9`)
 }
 
 var (
-	consoleBlock = regexp.MustCompile("(?ms)^( *)```console\n(.*?)^ *```")
-	typed        = regexp.MustCompile(`(?m)^\$ (.*\n)`)
+	consoleBlock    = regexp.MustCompile("(?ms)^( *)```console\n(.*?)^ *```")
+	promptedCommand = regexp.MustCompile(`(?m)^\$ (.*\n)`)
 )
 
 // The console examples in docs/http.md, run in order, print the documented output.
-func TestTypeHTTPPage(t *testing.T) {
+func TestHTTPDocExamples(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "bash", "curl")
 	_, endpoints := startDev(t)
-	y := newDocRunner(t)
-	y.addrs["127.0.0.1:7362"], _, _ = strings.Cut(endpoints, ",")
+	doc := newDocRunner(t)
+	doc.addrs["127.0.0.1:7362"], _, _ = strings.Cut(endpoints, ",")
 	const mark = "=== next command ==="
 	var text, wants []string
 	for _, block := range consoleBlock.FindAllStringSubmatch(pages(t)["http.md"], -1) {
 		lines := regexp.MustCompile("(?m)^"+block[1]).ReplaceAllString(block[2], "")
-		starts := typed.FindAllStringSubmatchIndex(lines, -1)
+		starts := promptedCommand.FindAllStringSubmatchIndex(lines, -1)
 		for i, at := range starts {
 			end := len(lines)
 			if i+1 < len(starts) {
 				end = starts[i+1][0]
 			}
-			text = append(text, y.localise(lines[at[2]:at[3]])+"echo '"+mark+"'\n")
+			text = append(text, doc.localize(lines[at[2]:at[3]])+"echo '"+mark+"'\n")
 			wants = append(wants, lines[at[1]:end])
 		}
 	}
 	if len(wants) < 8 {
 		t.Fatalf("only %d commands were found", len(wants))
 	}
-	said := strings.Split(y.run(strings.Join(text, ""), "--max-time"), mark+"\n")
+	printed := strings.Split(doc.run(strings.Join(text, ""), "--max-time"), mark+"\n")
 	for i, want := range wants {
 		like := regexp.MustCompile(`(?s)^` + strings.ReplaceAll(regexp.QuoteMeta(want), "…", ".*") + `$`)
-		if !like.MatchString(said[i]) {
-			t.Errorf("%s\nprinted\n%s\nwant\n%s", text[i], said[i], want)
+		if !like.MatchString(printed[i]) {
+			t.Errorf("%s\nprinted\n%s\nwant\n%s", text[i], printed[i], want)
 		}
 	}
 }

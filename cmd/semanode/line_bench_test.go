@@ -51,7 +51,7 @@ func handOver(b *testing.B, waiters int) {
 	}
 	full := func(n int) func() bool {
 		return func() bool {
-			info, err := c.Get(within(b), "a")
+			info, err := c.Get(testContext(b), "a")
 			return err == nil && info.Waiting >= n
 		}
 	}
@@ -77,7 +77,7 @@ func handOver(b *testing.B, waiters int) {
 	wg.Wait()
 	close(granted)
 	b.ReportMetric(time.Since(began).Seconds(), "s-to-cancel-all")
-	if info, err := c.Get(within(b), "a"); err != nil || info.Waiting != 0 {
+	if info, err := c.Get(testContext(b), "a"); err != nil || info.Waiting != 0 {
 		b.Errorf("waiters remain after cancellation: %+v, %v", info, err)
 	}
 }

@@ -38,10 +38,10 @@ func startLocks(t testing.TB) *locks {
 // not exist yet.
 func (l *locks) lock(name string, flags []string, script string) *lockProcess {
 	l.t.Helper()
-	return l.lockBy(nil, name, flags, script)
+	return l.lockVia(nil, name, flags, script)
 }
 
-func (l *locks) lockBy(by []string, name string, flags []string, script string) *lockProcess {
+func (l *locks) lockVia(by []string, name string, flags []string, script string) *lockProcess {
 	l.t.Helper()
 	file := filepath.Join(l.t.TempDir(), "file")
 	args := append([]string{"lock", name, "--endpoints", l.endpoints}, flags...)
@@ -95,7 +95,7 @@ func (p *lockProcess) want(code int, stdout string, stderr ...string) {
 
 func (l *locks) get(name string) sema.Info {
 	l.t.Helper()
-	info, err := l.Get(within(l.t), name)
+	info, err := l.Get(testContext(l.t), name)
 	if err != nil && !errors.Is(err, sema.ErrNotFound) {
 		l.t.Fatal(err)
 	}
@@ -117,7 +117,7 @@ func (l *locks) waiting(name string, n int) {
 // acquire acquires a lock for another client, with the owner "somebody".
 func (l *locks) acquire(name string) sema.Info {
 	l.t.Helper()
-	info, err := l.Acquire(within(l.t), name, "somebody", time.Hour)
+	info, err := l.Acquire(testContext(l.t), name, "somebody", time.Hour)
 	if err != nil || info.Status != sema.Acquired {
 		l.t.Fatal(info, err)
 	}
@@ -126,7 +126,7 @@ func (l *locks) acquire(name string) sema.Info {
 
 // The command starts at the first word after the lock name that is not a flag. All later words are its
 // arguments.
-func TestLockCommandLine(t *testing.T) {
+func TestLockSeparatesFlagsFromCommand(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	for _, tc := range []struct{ args, want string }{
@@ -151,7 +151,7 @@ func TestLockCommandLine(t *testing.T) {
 }
 
 // The command receives the lock's name, owner and token, and semanode exits with its exit code.
-func TestLockCommand(t *testing.T) {
+func TestLockRunsCommandAndReleases(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	before := l.get("command").Token
@@ -172,7 +172,7 @@ func TestLockCommand(t *testing.T) {
 }
 
 // A misspelled command is reported before semanode joins the queue.
-func TestLockNoCommand(t *testing.T) {
+func TestLockRejectsMissingProgram(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	held := l.acquire("no command")
@@ -190,7 +190,7 @@ func TestLockNoCommand(t *testing.T) {
 	l.wantFree("no interpreter")
 }
 
-func TestLockNotAcquired(t *testing.T) {
+func TestLockGivesUpAfterWait(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 300*time.Millisecond, 4*time.Second, func(t testing.TB, wait time.Duration) {
 		l := startLocks(t)
@@ -212,7 +212,7 @@ func TestLockNotAcquired(t *testing.T) {
 
 // Waiters report that they are queued and are served in FIFO order. A lock that is free causes no
 // message.
-func TestLockInLine(t *testing.T) {
+func TestLockServesWaitersInOrder(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	first := l.lock("line", []string{"--owner", "the first"}, "echo $SEMA_TOKEN; "+waitForFile+"exit 3")
@@ -239,7 +239,7 @@ func TestLockInLine(t *testing.T) {
 }
 
 // An interrupted waiter leaves the queue.
-func TestLockInterruptedInLine(t *testing.T) {
+func TestLockLeavesQueueOnSignal(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
@@ -276,7 +276,7 @@ func TestLockRenewsWhileCommandRuns(t *testing.T) {
 
 // SIGINT is forwarded to the command, which decides when and how to exit. The lock is released only
 // after that.
-func TestLockInterruptedAtWork(t *testing.T) {
+func TestLockForwardsInterruptToCommand(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	p := l.lock("work", nil, `trap 'n=$((n+1)); echo interrupted $n' INT; `+waitForFile+"exit 5")
@@ -302,10 +302,10 @@ func TestLockInterruptedAtWork(t *testing.T) {
 }
 
 // If semanode lock was started with SIGHUP ignored, so is its command.
-func TestLockNohup(t *testing.T) {
+func TestLockKeepsSIGHUPIgnored(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
-	p := l.lockBy([]string{"sh", "-c", `trap "" HUP; exec "$@"`, "sh"}, "nohup", nil, "kill -HUP $$; "+waitForFile+"exit 6")
+	p := l.lockVia([]string{"sh", "-c", `trap "" HUP; exec "$@"`, "sh"}, "nohup", nil, "kill -HUP $$; "+waitForFile+"exit 6")
 	p.waitForStdout("ready\n")
 	p.signal(syscall.SIGHUP)
 	p.createFile()
@@ -313,13 +313,13 @@ func TestLockNohup(t *testing.T) {
 }
 
 // A force-release stops the command.
-func TestLockForced(t *testing.T) {
+func TestLockStopsCommandAfterForceRelease(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, 2*time.Second, 16*time.Second, func(t testing.TB, ttl time.Duration) {
 		l := startLocks(t)
 		p := l.lock("forced", []string{"--timeout", ttl.String(), "--wind-down", (ttl / 2).String()}, "trap 'echo terminated; exit 0' TERM; "+waitForFile)
 		p.waitForStdout("ready\n")
-		if _, err := l.ForceRelease(within(t), "forced", l.get("forced").Token); err != nil {
+		if _, err := l.ForceRelease(testContext(t), "forced", l.get("forced").Token); err != nil {
 			t.Fatal(err)
 		}
 		p.want(exitLost, "ready\nterminated\n", `"forced": `+lostLine)
@@ -328,12 +328,12 @@ func TestLockForced(t *testing.T) {
 
 // A force-release that is detected only after the command has exited still counts as a loss, because
 // the command may have overlapped with the next holder.
-func TestLockForcedUnnoticed(t *testing.T) {
+func TestLockReportsLossDetectedAtRelease(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	p := l.lock("unnoticed", []string{"--timeout", "1h"}, waitForFile+"exit 0")
 	p.waitForStdout("ready\n")
-	if _, err := l.ForceRelease(within(t), "unnoticed", l.get("unnoticed").Token); err != nil {
+	if _, err := l.ForceRelease(testContext(t), "unnoticed", l.get("unnoticed").Token); err != nil {
 		t.Fatal(err)
 	}
 	p.createFile()
@@ -342,11 +342,11 @@ func TestLockForcedUnnoticed(t *testing.T) {
 
 // If semanode is suspended for longer than the TTL, it cannot stop its command. When it resumes, it
 // sends SIGKILL without SIGTERM, because another client may hold the lock.
-func TestLockStopped(t *testing.T) {
+func TestLockKillsCommandAfterLongSuspension(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, time.Second, 8*time.Second, func(t testing.TB, ttl time.Duration) {
 		l := startLocks(t)
-		p := l.lock("stopped", []string{"--timeout", ttl.String()}, tree("trap 'echo terminated' TERM"))
+		p := l.lock("stopped", []string{"--timeout", ttl.String()}, processTree("trap 'echo terminated' TERM"))
 		p.waitForStdoutCount("ready\n", 3)
 		token := l.get("stopped").Token
 		p.signal(syscall.SIGSTOP)
@@ -363,7 +363,7 @@ func TestLockStopped(t *testing.T) {
 }
 
 // Usage errors are reported before any request is sent.
-func TestLockWrongUsage(t *testing.T) {
+func TestLockUsageErrors(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		args string

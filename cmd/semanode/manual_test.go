@@ -34,11 +34,11 @@ func pages(t *testing.T) map[string]string {
 }
 
 var (
-	shellBlock = regexp.MustCompile("(?ms)^ *```(?:sh|console)\n(.*?)^ *```")
-	inlineCode = regexp.MustCompile("`(semanode [^`]+)`")
-	callInLine = regexp.MustCompile(`(?:^|[ (]|(?:^|\s)\./)semanode (.*)`)
-	notOurs    = regexp.MustCompile(`\binstall |\bsystemctl |\bkubectl .* (scale|create) `) // commands in which "semanode" names a file or an object
-	endOfCall  = regexp.MustCompile(` #| ?[|;&)>]|$`)
+	shellBlock   = regexp.MustCompile("(?ms)^ *```(?:sh|console)\n(.*?)^ *```")
+	inlineCode   = regexp.MustCompile("`(semanode [^`]+)`")
+	callInLine   = regexp.MustCompile(`(?:^|[ (]|(?:^|\s)\./)semanode (.*)`)
+	otherProgram = regexp.MustCompile(`\binstall |\bsystemctl |\bkubectl .* (scale|create) `) // commands in which "semanode" names a file or an object
+	endOfCall    = regexp.MustCompile(` #| ?[|;&)>]|$`)
 )
 
 // Every command line in the documentation uses existing commands and flags.
@@ -56,7 +56,7 @@ func TestDocumentedCommandLines(t *testing.T) {
 		}
 		for _, line := range lines {
 			found := callInLine.FindStringSubmatch(strings.ReplaceAll(line, "go run ./cmd/semanode", "semanode"))
-			if found == nil || strings.HasPrefix(strings.TrimSpace(line), "#") || notOurs.MatchString(line) {
+			if found == nil || strings.HasPrefix(strings.TrimSpace(line), "#") || otherProgram.MatchString(line) {
 				continue
 			}
 			call := found[1][:endOfCall.FindStringIndex(found[1])[0]]
@@ -157,16 +157,16 @@ func newDocRunner(t *testing.T) *docRunner {
 	t.Helper()
 	testutil.Slow(t)
 	needPrograms(t, "bash")
-	y := &docRunner{t: t, dir: t.TempDir(), data: filepath.Join(dataDir(t), "data"), addrs: map[string]string{}}
-	y.program("semanode", fmt.Sprintf("%s exec '%s' \"$@\"", asSemanode, os.Args[0]))
-	y.program("backup.sh", `echo "backed up under token $SEMA_TOKEN"`)
-	y.program("export.sh", `echo "exported in slot $SEMA_SLOT"`)
-	y.program("python3", `echo "worked under token $SEMA_TOKEN"`)
-	return y
+	doc := &docRunner{t: t, dir: t.TempDir(), data: filepath.Join(dataDir(t), "data"), addrs: map[string]string{}}
+	doc.program("semanode", fmt.Sprintf("%s exec '%s' \"$@\"", asSemanode, os.Args[0]))
+	doc.program("backup.sh", `echo "backed up under token $SEMA_TOKEN"`)
+	doc.program("export.sh", `echo "exported in slot $SEMA_SLOT"`)
+	doc.program("python3", `echo "worked under token $SEMA_TOKEN"`)
+	return doc
 }
 
-func (y *docRunner) program(name, text string) {
-	writeProgram(y.t, filepath.Join(y.dir, name), "#!/bin/sh\n"+text+"\n")
+func (doc *docRunner) program(name, text string) {
+	writeProgram(doc.t, filepath.Join(doc.dir, name), "#!/bin/sh\n"+text+"\n")
 }
 
 var (
@@ -174,50 +174,50 @@ var (
 	hostOnly = regexp.MustCompile(`\b10\.0\.0\.\d\b`)
 )
 
-// localise replaces the addresses and directories in text with those of this test.
-func (y *docRunner) localise(text string) string {
+// localize replaces the addresses and directories in text with those of this test.
+func (doc *docRunner) localize(text string) string {
 	text = hostPort.ReplaceAllStringFunc(text, func(addr string) string {
-		if y.addrs[addr] == "" {
-			y.addrs[addr] = loopback.FreeAddr()
+		if doc.addrs[addr] == "" {
+			doc.addrs[addr] = loopback.FreeAddr()
 		}
-		return y.addrs[addr]
+		return doc.addrs[addr]
 	})
 	text = hostOnly.ReplaceAllString(text, "127.0.0.1")
-	return strings.NewReplacer("/var/lib/semanode", y.data, "/backup/", y.dir+"/").Replace(text)
+	return strings.NewReplacer("/var/lib/semanode", doc.data, "/backup/", doc.dir+"/").Replace(text)
 }
 
 // block returns the first shell block of a page that contains the given text, localised.
-func (y *docRunner) block(page, with string) string {
-	y.t.Helper()
-	for _, block := range shellBlock.FindAllStringSubmatch(pages(y.t)[page], -1) {
+func (doc *docRunner) block(page, with string) string {
+	doc.t.Helper()
+	for _, block := range shellBlock.FindAllStringSubmatch(pages(doc.t)[page], -1) {
 		if strings.Contains(block[1], with) {
-			return y.localise(block[1])
+			return doc.localize(block[1])
 		}
 	}
-	y.t.Fatalf("%s has no block with %q", page, with)
+	doc.t.Fatalf("%s has no block with %q", page, with)
 	return ""
 }
 
 // begin starts a shell script.
-func (y *docRunner) begin(text string) *process {
-	p := &process{t: y.t, args: text, done: make(chan struct{})}
+func (doc *docRunner) begin(text string) *process {
+	p := &process{t: doc.t, args: text, done: make(chan struct{})}
 	// Programs inherit the shell's stdin, which keeps them running (see childMain).
 	p.cmd = exec.Command("bash", "-c", `trap 'echo "command failed with $?: $BASH_COMMAND" >&2' ERR`+"\n"+text)
-	p.cmd.Dir = y.dir
-	p.cmd.Env = slices.Concat(os.Environ(), []string{"PATH=" + y.dir + ":" + os.Getenv("PATH"), "TMPDIR=" + filepath.Dir(y.data),
-		endpointsEnv + "=" + y.localise("127.0.0.1:7362")}, y.env)
+	p.cmd.Dir = doc.dir
+	p.cmd.Env = slices.Concat(os.Environ(), []string{"PATH=" + doc.dir + ":" + os.Getenv("PATH"), "TMPDIR=" + filepath.Dir(doc.data),
+		endpointsEnv + "=" + doc.localize("127.0.0.1:7362")}, doc.env)
 	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
 	p.begin()
 	return p
 }
 
 // run runs a shell script and returns its stdout. Only commands that contain one of fails may fail.
-func (y *docRunner) run(text string, fails ...string) string {
-	y.t.Helper()
-	r := y.begin(text).result()
+func (doc *docRunner) run(text string, fails ...string) string {
+	doc.t.Helper()
+	r := doc.begin(text).result()
 	for line := range strings.Lines(r.stderr) {
 		if strings.HasPrefix(line, "command failed") && !slices.ContainsFunc(fails, func(f string) bool { return f != "" && strings.Contains(line, f) }) {
-			y.t.Errorf("%s\nstdout:\n%sstderr:\n%s", text, r.stdout, r.stderr)
+			doc.t.Errorf("%s\nstdout:\n%sstderr:\n%s", text, r.stdout, r.stderr)
 			break
 		}
 	}
@@ -225,44 +225,44 @@ func (y *docRunner) run(text string, fails ...string) string {
 }
 
 // The documented commands create certificates, start three nodes with TLS and use them.
-func TestTypeThreeNodes(t *testing.T) {
+func TestDocumentedTLSClusterSetup(t *testing.T) {
 	t.Parallel()
-	y := newDocRunner(t)
-	y.run(y.block("security.md", "cert ca"))
-	first := y.block("README.md", "serve --id n1")
-	if same := y.block("security.md", "serve --id n1"); first != same {
+	doc := newDocRunner(t)
+	doc.run(doc.block("security.md", "cert ca"))
+	first := doc.block("README.md", "serve --id n1")
+	if same := doc.block("security.md", "serve --id n1"); first != same {
 		t.Errorf("README.md starts a node with\n%sbut security.md with\n%s", first, same)
 	}
 	var nodes []*process
 	for i := range 3 {
 		id := localID(i)
-		own := strings.NewReplacer("--id n1", "--id "+id, "n1.pem", id+".pem", "n1-key.pem", id+"-key.pem", y.data, y.data+"-"+id,
-			"--raft-addr "+y.localise("10.0.0.1:7373"), "--raft-addr "+y.localise(fmt.Sprintf("10.0.0.%d:7373", i+1)),
-			"--grpc-addr "+y.localise("10.0.0.1:7362"), "--grpc-addr "+y.localise(fmt.Sprintf("10.0.0.%d:7362", i+1)))
-		nodes = append(nodes, y.begin("exec "+own.Replace(strings.TrimSpace(first))))
+		own := strings.NewReplacer("--id n1", "--id "+id, "n1.pem", id+".pem", "n1-key.pem", id+"-key.pem", doc.data, doc.data+"-"+id,
+			"--raft-addr "+doc.localize("10.0.0.1:7373"), "--raft-addr "+doc.localize(fmt.Sprintf("10.0.0.%d:7373", i+1)),
+			"--grpc-addr "+doc.localize("10.0.0.1:7362"), "--grpc-addr "+doc.localize(fmt.Sprintf("10.0.0.%d:7362", i+1)))
+		nodes = append(nodes, doc.begin("exec "+own.Replace(strings.TrimSpace(first))))
 	}
 	for _, node := range nodes {
 		node.waitForStdout("is ready")
 	}
-	said := y.run(y.block("cli.md", "export SEMANODE_ENDPOINTS"), "--token 42") // the example's token is not valid here
-	expectContains(t, said, "leader", "follower", "backed up under token", "exported in slot 0", "status:   ACQUIRED", "nightly-backup  ")
+	printed := doc.run(doc.block("cli.md", "export SEMANODE_ENDPOINTS"), "--token 42") // the example's token is not valid here
+	expectContains(t, printed, "leader", "follower", "backed up under token", "exported in slot 0", "status:   ACQUIRED", "nightly-backup  ")
 }
 
 // The access control quick start grants a lock to the permitted identity and denies other requests.
-func TestTypeAccessControl(t *testing.T) {
+func TestDocumentedAccessControlSetup(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "sha256sum")
-	y := newDocRunner(t)
-	y.run(y.block("security.md", "token new"))
-	node := y.begin("exec " + strings.TrimSpace(y.block("security.md", "--access-file access.yaml")))
+	doc := newDocRunner(t)
+	doc.run(doc.block("security.md", "token new"))
+	node := doc.begin("exec " + strings.TrimSpace(doc.block("security.md", "--access-file access.yaml")))
 	node.waitForStdout("is ready")
-	expectContains(t, y.run(y.block("security.md", "--token-file billing.token")), "ACQUIRED")
-	expectContains(t, y.run("semanode acquire billing/2 2>&1", "billing/2"), "token")
-	expectContains(t, y.run("semanode acquire other --token-file billing.token 2>&1", "other"), "acquire")
+	expectContains(t, doc.run(doc.block("security.md", "--token-file billing.token")), "ACQUIRED")
+	expectContains(t, doc.run("semanode acquire billing/2 2>&1", "billing/2"), "token")
+	expectContains(t, doc.run("semanode acquire other --token-file billing.token 2>&1", "other"), "acquire")
 }
 
 // The examples that assume a running cluster work.
-func TestTypeCommands(t *testing.T) {
+func TestDocumentedClientExamples(t *testing.T) {
 	t.Parallel()
 	endpoints := startEmbeddedNode(t).GRPCAddr()
 	for _, b := range []struct {
@@ -281,16 +281,16 @@ func TestTypeCommands(t *testing.T) {
 	} {
 		t.Run(b.page+" "+b.with, func(t *testing.T) {
 			needPrograms(t, strings.Fields(b.needs)...)
-			y := newDocRunner(t)
-			y.env = []string{endpointsEnv + "=" + endpoints}
+			doc := newDocRunner(t)
+			doc.env = []string{endpointsEnv + "=" + endpoints}
 			if b.page == "backup.md" {
-				y.run("semanode snapshot save sema.backup")
+				doc.run("semanode snapshot save sema.backup")
 			}
-			text := strings.ReplaceAll(y.block(b.page, b.with), "…", "")
+			text := strings.ReplaceAll(doc.block(b.page, b.with), "…", "")
 			if b.with == "--holds" {
 				text = "rm sema.backup\n" + text
 			}
-			expectContains(t, y.run(text, b.fails), b.want)
+			expectContains(t, doc.run(text, b.fails), b.want)
 		})
 	}
 }

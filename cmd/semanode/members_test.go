@@ -12,10 +12,10 @@ import (
 
 // A cluster grows from one node to three, transfers leadership and shrinks again. A removed node exits
 // with instructions for rejoining.
-func TestMembersFromOneToThreeAndBack(t *testing.T) {
+func TestMembersJoinAndLeave(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1)
-	ask := []string{"--endpoints", c.endpoints()}
+	endpointFlags := []string{"--endpoints", c.endpoints()}
 	join := func(id string) *process {
 		t.Helper()
 		grpc := loopback.FreeAddr()
@@ -27,7 +27,7 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 	n2, n3 := join("n2"), join("n3")
 	members := func() (all membersJSON) {
 		t.Helper()
-		if err := json.Unmarshal([]byte(semanode(t, append([]string{"members", "-o", "json"}, ask...)...).mustSucceed(t)), &all); err != nil {
+		if err := json.Unmarshal([]byte(semanode(t, append([]string{"members", "-o", "json"}, endpointFlags...)...).mustSucceed(t)), &all); err != nil {
 			t.Fatal(err)
 		}
 		return all
@@ -36,18 +36,18 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 		all := members().Members
 		return len(all) == 3 && all[0].Voter && all[1].Voter && all[2].Voter
 	})
-	expectContains(t, semanode(t, append([]string{"members"}, ask...)...).mustSucceed(t), "ID  ", "VOTE", "n1  ", "n2  ", "n3  ", "yes")
+	expectContains(t, semanode(t, append([]string{"members"}, endpointFlags...)...).mustSucceed(t), "ID  ", "VOTE", "n1  ", "n2  ", "n3  ", "yes")
 
 	testutil.Until(t, "the transfer succeeds", func() bool { // it times out if the machine stalls
-		return strings.Contains(semanode(t, append([]string{"transfer-leadership", "n2"}, ask...)...).stdout, "node n2 is the leader")
+		return strings.Contains(semanode(t, append([]string{"transfer-leadership", "n2"}, endpointFlags...)...).stdout, "node n2 is the leader")
 	})
-	if text := semanode(t, append([]string{"transfer-leadership", "n2", "-o", "json"}, ask...)...).mustSucceed(t); text != `{"leader":"n2"}`+"\n" {
+	if text := semanode(t, append([]string{"transfer-leadership", "n2", "-o", "json"}, endpointFlags...)...).mustSucceed(t); text != `{"leader":"n2"}`+"\n" {
 		t.Errorf("got %q", text)
 	}
-	expectContains(t, semanode(t, append([]string{"transfer-leadership", "n7"}, ask...)...).mustFail(t, exitFailed), `"n7" is not a member`, "semanode members")
-	expectContains(t, semanode(t, append([]string{"remove", "n7"}, ask...)...).mustFail(t, exitFailed), `"n7" is not a member`)
+	expectContains(t, semanode(t, append([]string{"transfer-leadership", "n7"}, endpointFlags...)...).mustFail(t, exitFailed), `"n7" is not a member`, "semanode members")
+	expectContains(t, semanode(t, append([]string{"remove", "n7"}, endpointFlags...)...).mustFail(t, exitFailed), `"n7" is not a member`)
 
-	expectContains(t, semanode(t, append([]string{"remove", "n2"}, ask...)...).mustSucceed(t), "node n2 was removed")
+	expectContains(t, semanode(t, append([]string{"remove", "n2"}, endpointFlags...)...).mustSucceed(t), "node n2 was removed")
 	r := n2.result()
 	if r.code != exitRemoved || !strings.Contains(r.stderr, "removed from the cluster") || !strings.Contains(r.stderr, "--join") {
 		t.Errorf("the removed node exited with %d and %q", r.code, r.stderr)
@@ -58,23 +58,23 @@ func TestMembersFromOneToThreeAndBack(t *testing.T) {
 		t.Errorf("the restarted removed node exited with %d and %q", r.code, r.stderr)
 	}
 
-	expectContains(t, semanode(t, append([]string{"remove", "n3"}, ask...)...).mustSucceed(t), "node n3 was removed")
+	expectContains(t, semanode(t, append([]string{"remove", "n3"}, endpointFlags...)...).mustSucceed(t), "node n3 was removed")
 	if r := n3.result(); r.code != exitRemoved {
 		t.Errorf("the removed node exited with %d, want 4", r.code)
 	}
-	expectContains(t, semanode(t, append([]string{"remove", "n1"}, ask...)...).mustFail(t, exitFailed), "the only voter")
-	semanode(t, append([]string{"acquire", "a"}, ask...)...).mustSucceed(t)
+	expectContains(t, semanode(t, append([]string{"remove", "n1"}, endpointFlags...)...).mustFail(t, exitFailed), "the only voter")
+	semanode(t, append([]string{"acquire", "a"}, endpointFlags...)...).mustSucceed(t)
 }
 
-func TestMembersRefusesWrongUse(t *testing.T) {
+func TestMembersUsageErrors(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{{"remove"}, {"remove", "a", "b"}, {"transfer-leadership", "a", "b"}, {"members", "a"}} {
 		if r := semanode(t, args...); r.code != exitUsage {
 			t.Errorf("semanode %v: exit code %d, %s", args, r.code, r.stderr)
 		}
 	}
-	stranger := runInProcess(t, nil, "serve", "--id", "n2", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--peers", "n1=127.0.0.1:7373", "--log-level", "warn")
-	expectContains(t, stranger.mustFail(t, exitUsage), `a list that includes this node ("n2")`)
-	any := runInProcess(t, nil, "serve", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--join", "nowhere")
-	expectContains(t, any.mustFail(t, exitUsage), "nowhere", "HOST:PORT")
+	notAPeer := runInProcess(t, nil, "serve", "--id", "n2", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--peers", "n1=127.0.0.1:7373", "--log-level", "warn")
+	expectContains(t, notAPeer.mustFail(t, exitUsage), `a list that includes this node ("n2")`)
+	badJoin := runInProcess(t, nil, "serve", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--join", "nowhere")
+	expectContains(t, badJoin.mustFail(t, exitUsage), "nowhere", "HOST:PORT")
 }

@@ -11,20 +11,20 @@ import (
 
 // If no endpoint accepts connections, commands explain early how to start a cluster instead of staying
 // silent until --rpc-timeout.
-func TestNobodyListens(t *testing.T) {
+func TestCommandsReportMissingListener(t *testing.T) {
 	t.Parallel()
 	dead := loopback.FreeAddr()
 	var waiting []*process
 	for _, args := range [][]string{{"get", "a"}, {"touch", "a", "--token", "1"}, {"lock", "a", "--", "true"}} { // with explicit endpoints, these keep trying
 		waiting = append(waiting, start(t, append([]string{args[0], "--endpoints", dead}, args[1:]...)...))
 	}
-	misspelt := startEnv(t, []string{"SEMANODE_ENDPOINT=" + dead}, "status", "--endpoints", dead) // a common misspelling
-	patient := start(t, "get", "a", "--endpoints", dead, "--rpc-timeout", "2s")                   // an explicit timeout is used in full
+	misspelled := startEnv(t, []string{"SEMANODE_ENDPOINT=" + dead}, "status", "--endpoints", dead) // a common misspelling
+	patient := start(t, "get", "a", "--endpoints", dead, "--rpc-timeout", "2s")                     // an explicit timeout is used in full
 	// This name is invalid, so it is never sent to a DNS server.
 	invalid := start(t, "status", "--endpoints", "no..host:7362")
 	expectContains(t, semanode(t, "status", "--endpoints", dead).mustFail(t, exitFailed), "no node is listening at "+dead, `"semanode dev"`, "$SEMANODE_ENDPOINTS")
 	expectContains(t, invalid.result().mustFail(t, exitFailed), `unknown host "no..host"`)
-	expectContains(t, misspelt.result().mustFail(t, exitFailed), "no node is listening", "did you mean $SEMANODE_ENDPOINTS?")
+	expectContains(t, misspelled.result().mustFail(t, exitFailed), "no node is listening", "did you mean $SEMANODE_ENDPOINTS?")
 	for _, p := range waiting {
 		p.waitForStderr("still trying")
 		expectContains(t, p.stderr.String(), "no node is listening at "+dead, `"semanode dev"`)
@@ -35,7 +35,7 @@ func TestNobodyListens(t *testing.T) {
 	}
 }
 
-func TestFailsFast(t *testing.T) {
+func TestWhichCommandsFailFastWithoutListener(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]bool{
 		"status":                 true,

@@ -147,8 +147,8 @@ func (c *nodes) killAll() {
 	}
 }
 
-// within returns a context that keeps a call from hanging the test.
-func within(t testing.TB) context.Context {
+// testContext returns a context that keeps a call from hanging the test.
+func testContext(t testing.TB) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	t.Cleanup(cancel)
@@ -182,11 +182,11 @@ func startEmbeddedNode(t testing.TB) *cluster.Node {
 	t.Helper()
 	testutil.Slow(t)
 	addr := loopback.FreeAddr()
-	node, err := cluster.Open(within(t), cluster.Config{ID: "n1", DataDir: dataDir(t), RaftAddr: addr, GRPCAddr: loopback.FreeAddr(),
+	node, err := cluster.Open(testContext(t), cluster.Config{ID: "n1", DataDir: dataDir(t), RaftAddr: addr, GRPCAddr: loopback.FreeAddr(),
 		Peers: []cluster.Peer{{ID: "n1", Addr: addr}}, LogSegmentSize: 256 << 10})
 	must(t, err)
 	t.Cleanup(func() { node.Close() })
-	must(t, node.WaitReady(within(t)))
+	must(t, node.WaitReady(testContext(t)))
 	return node
 }
 

@@ -10,7 +10,7 @@ import (
 
 // A node warns at startup if its open file limit is too low for its connection limit. Only the hard
 // limit matters, because Go raises the soft limit.
-func TestFewFilesAreWarnedOf(t *testing.T) {
+func TestServeWarnsAboutLowOpenFileLimit(t *testing.T) {
 	t.Parallel()
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Cur < 12_000 {
@@ -21,10 +21,10 @@ func TestFewFilesAreWarnedOf(t *testing.T) {
 		t.Run(limit, func(t *testing.T) {
 			p := startWith(t, []string{"sh", "-c", limit + ` && exec "$0" "$@"`}, []string{skipTuningEnv + "="}, serveArgs(t)...)
 			p.waitForStdout("is ready")
-			if said := p.stop().stderr; strings.Contains(said, warning) != warned {
+			if printed := p.stop().stderr; strings.Contains(printed, warning) != warned {
 				t.Errorf("warned: %v, want %v", !warned, warned)
-			} else if warned && !strings.Contains(said, "limit=500 recommended=13000") {
-				t.Errorf("the warning lacks the limits:\n%s", said)
+			} else if warned && !strings.Contains(printed, "limit=500 recommended=13000") {
+				t.Errorf("the warning lacks the limits:\n%s", printed)
 			}
 		})
 	}

@@ -16,7 +16,7 @@ import (
 
 // "semanode status --data-dir" reaches the local node through its Unix socket, although the client port
 // requires certificates. It distinguishes a node that is starting, unresponsive or not running.
-func TestStatusOfOwnNode(t *testing.T) {
+func TestStatusUsesSocketInDataDir(t *testing.T) {
 	t.Parallel()
 	files := t.TempDir()
 	for _, args := range [][]string{{"ca"}, {"node", "n1", "--host", "127.0.0.1"}} {
@@ -27,25 +27,25 @@ func TestStatusOfOwnNode(t *testing.T) {
 	addr, other := loopback.FreeAddr(), loopback.FreeAddr()
 	serve := []string{"serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0",
 		"--tls-cert", file("n1.pem"), "--tls-key", file("n1-key.pem"), "--tls-client-ca", file("ca.pem")}
-	ask := func(more ...string) result {
+	status := func(more ...string) result {
 		return semanode(t, append([]string{"status", "--data-dir", dir, "--rpc-timeout", "1m"}, more...)...)
 	}
-	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
+	expectContains(t, status().mustFail(t, exitFailed), "no node is running in "+dir)
 
 	joining := start(t, append(serve, "--join", other)...) // nothing listens there, so the node keeps trying
 	testutil.Until(t, "status reports that the node is starting", func() bool {
-		r := ask()
+		r := status()
 		return r.code == exitFailed && strings.Contains(r.stderr, "the node is starting")
 	})
 	joining.kill()
-	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
+	expectContains(t, status().mustFail(t, exitFailed), "no node is running in "+dir)
 
 	p := start(t, append(serve, "--peers", "n1="+addr)...) // replaces the stale socket of the killed node
 	p.waitForStdout("is ready")
-	expectContains(t, ask("--ready").mustSucceed(t), "n1", "leader", addr)
+	expectContains(t, status("--ready").mustSucceed(t), "n1", "leader", addr)
 	second := semanode(t, append(serve, "--raft-addr", other, "--log-level", "off")...)
 	expectContains(t, second.mustFail(t, exitFailed), "is in use by another process")
-	ask("--ready").mustSucceed(t)
+	status("--ready").mustSucceed(t)
 
 	mine := map[string]string{"SEMANODE_DATA_DIR": dir}
 	elsewhere := map[string]string{"SEMANODE_DATA_DIR": dir, endpointsEnv: other}
@@ -60,21 +60,21 @@ func TestStatusOfOwnNode(t *testing.T) {
 
 	testutil.Until(t, "status reports that the node is not responding", func() bool { // SIGSTOP is repeated because another test may resume the process group
 		p.signal(syscall.SIGSTOP)
-		r := ask("--rpc-timeout", "200ms")
+		r := status("--rpc-timeout", "200ms")
 		return r.code == exitFailed && strings.Contains(r.stderr, "is not responding")
 	})
 	p.signal(syscall.SIGCONT)
-	testutil.Until(t, "the node responds again", func() bool { return ask().code == exitDone })
+	testutil.Until(t, "the node responds again", func() bool { return status().code == exitOK })
 	p.stop()
 	if _, err := os.Lstat(filepath.Join(dir, nodesocket.Name)); !os.IsNotExist(err) {
 		t.Errorf("the socket was not removed: %v", err)
 	}
-	expectContains(t, ask().mustFail(t, exitFailed), "no node is running in "+dir)
+	expectContains(t, status().mustFail(t, exitFailed), "no node is running in "+dir)
 	expectContains(t, with(elsewhere, "--ready").mustFail(t, exitFailed), "no node is running in "+dir) // no fallback to --endpoints
 }
 
 // A node that cannot create its status socket logs one warning and keeps running.
-func TestNoSocketForOwnNode(t *testing.T) {
+func TestServeRunsWithoutStatusSocket(t *testing.T) {
 	t.Parallel()
 	dir, addr := dataDir(t), loopback.FreeAddr()
 	p := start(t, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0", "--peers", "n1="+addr)
@@ -85,7 +85,7 @@ func TestNoSocketForOwnNode(t *testing.T) {
 	p = start(t, "serve", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.1:0")
 	p.waitForStdout("is ready")
 	p.signal(syscall.SIGTERM)
-	if r := p.result(); r.code != exitDone || strings.Count(r.stderr, "cannot create the status socket") != 1 {
+	if r := p.result(); r.code != exitOK || strings.Count(r.stderr, "cannot create the status socket") != 1 {
 		t.Errorf("unexpected result: %+v", r)
 	}
 	if text, err := os.ReadFile(filepath.Join(dir, nodesocket.Name)); string(text) != "mine" {

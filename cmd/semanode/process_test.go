@@ -198,22 +198,22 @@ func (p *process) kill() {
 // waitForStdout waits until the process has written text to stdout.
 func (p *process) waitForStdout(text string) {
 	p.t.Helper()
-	p.writes(&p.stdout, text, 1)
+	p.waitForOutput(&p.stdout, text, 1)
 }
 
 // waitForStderr waits until the process has written text to stderr.
 func (p *process) waitForStderr(text string) {
 	p.t.Helper()
-	p.writes(&p.stderr, text, 1)
+	p.waitForOutput(&p.stderr, text, 1)
 }
 
 // waitForStdoutCount waits until the process has written text to stdout n times.
 func (p *process) waitForStdoutCount(text string, n int) {
 	p.t.Helper()
-	p.writes(&p.stdout, text, n)
+	p.waitForOutput(&p.stdout, text, n)
 }
 
-func (p *process) writes(to *testutil.Buffer, text string, n int) {
+func (p *process) waitForOutput(to *testutil.Buffer, text string, n int) {
 	p.t.Helper()
 	testutil.Until(p.t, "semanode "+p.args+" prints "+text, func() bool {
 		select {
@@ -246,7 +246,7 @@ func (p *process) stop() result {
 	p.t.Helper()
 	p.signal(syscall.SIGTERM)
 	r := p.result()
-	if r.code != exitDone {
+	if r.code != exitOK {
 		p.t.Errorf("exit code after SIGTERM is %d, want 0", r.code)
 	}
 	return r
@@ -278,7 +278,7 @@ func (r result) mustFail(t testing.TB, code int) string {
 // mustSucceed checks that a command succeeded with nothing on stderr, and returns its output.
 func (r result) mustSucceed(t testing.TB) string {
 	t.Helper()
-	if r.code != exitDone || r.stderr != "" {
+	if r.code != exitOK || r.stderr != "" {
 		t.Fatalf("want exit code 0 and nothing on stderr, got code %d, stdout %q, stderr %q", r.code, r.stdout, r.stderr)
 	}
 	return r.stdout

@@ -48,7 +48,7 @@ func TestPrometheusRules(t *testing.T) {
 	t.Parallel()
 	promtool := findPrometheusProgram(t, "promtool")
 	for _, args := range [][]string{{"check", "rules", alertsFile}, {"test", "rules", alertsTests}} {
-		if out, err := exec.CommandContext(within(t), promtool, args...).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(testContext(t), promtool, args...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
@@ -69,7 +69,7 @@ func TestPrometheusRules(t *testing.T) {
 
 // Prometheus scrapes a real cluster: every dashboard panel has data, no alert fires, and a killed node
 // raises one.
-func TestPrometheusWatchesACluster(t *testing.T) {
+func TestDashboardAndAlertsOnRealCluster(t *testing.T) {
 	t.Parallel()
 	binary := findPrometheusProgram(t, "prometheus")
 	c := newNodes(t, 3)
@@ -81,8 +81,8 @@ func TestPrometheusWatchesACluster(t *testing.T) {
 	cl := c.client()
 	leader := c.leader(cl)
 	startPrometheusLoad(t, cl)
-	p.showsAll(t)
-	p.raisesNothing(t)
+	p.checkDashboard(t)
+	p.checkNoAlerts(t)
 
 	victim := (leader + 1) % len(c.processes)
 	c.processes[victim].kill()
@@ -184,38 +184,38 @@ func startPrometheus(t *testing.T, binary string, nodes []string) *prometheusSer
 	return p
 }
 
-// ask requests data from the HTTP API.
-func (p *prometheusServer) ask(t *testing.T, path string, query url.Values, data any) error {
+// get requests data from the HTTP API.
+func (p *prometheusServer) get(t *testing.T, path string, query url.Values, data any) error {
 	t.Helper()
-	req, err := http.NewRequestWithContext(within(t), http.MethodGet, "http://"+p.addr+"/api/v1/"+path+"?"+query.Encode(), nil)
+	req, err := http.NewRequestWithContext(testContext(t), http.MethodGet, "http://"+p.addr+"/api/v1/"+path+"?"+query.Encode(), nil)
 	must(t, err)
 	resp, err := http.DefaultClient.Do(req)
 	must(t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	must(t, err)
-	answer := struct {
+	response := struct {
 		Status, Error string
 		Data          any
 	}{Data: data}
-	if err := json.Unmarshal(body, &answer); err != nil {
+	if err := json.Unmarshal(body, &response); err != nil {
 		return fmt.Errorf("%s: %w: %.200s", path, err, body)
 	}
-	if answer.Status != "success" {
-		return errors.New(answer.Error)
+	if response.Status != "success" {
+		return errors.New(response.Error)
 	}
 	return nil
 }
 
-// shows reports whether a panel's query has data for the last 30 seconds. It uses a range query, as
+// hasData reports whether a panel's query has data for the last 30 seconds. It uses a range query, as
 // Grafana does.
-func (p *prometheusServer) shows(t *testing.T, expr string) (bool, error) {
+func (p *prometheusServer) hasData(t *testing.T, expr string) (bool, error) {
 	t.Helper()
 	now := time.Now().Unix()
 	var found struct {
 		Result []struct{ Values [][2]any }
 	}
-	if err := p.ask(t, "query_range", url.Values{"query": {expr}, "step": {"1"},
+	if err := p.get(t, "query_range", url.Values{"query": {expr}, "step": {"1"},
 		"start": {strconv.FormatInt(now-30, 10)}, "end": {strconv.FormatInt(now, 10)}}, &found); err != nil {
 		return false, err
 	}
@@ -233,8 +233,8 @@ func (p *prometheusServer) shows(t *testing.T, expr string) (bool, error) {
 	return false, nil
 }
 
-// showsAll checks that every query of the dashboard has data, with variables substituted as in Grafana.
-func (p *prometheusServer) showsAll(t *testing.T) {
+// checkDashboard checks that every query of the dashboard has data, with variables substituted as in Grafana.
+func (p *prometheusServer) checkDashboard(t *testing.T) {
 	t.Helper()
 	var d struct {
 		Templating struct {
@@ -252,7 +252,7 @@ func (p *prometheusServer) showsAll(t *testing.T) {
 	fill := []string{"$__rate_interval", "5s", ":15s]", ":1s]"}
 	for _, v := range d.Templating.List {
 		if v.Type == "query" {
-			fill = append(fill, "$"+v.Name, p.choice(t, v.Definition))
+			fill = append(fill, "$"+v.Name, p.variableValue(t, v.Definition))
 		}
 	}
 	queries := 0
@@ -264,7 +264,7 @@ func (p *prometheusServer) showsAll(t *testing.T) {
 				t.Errorf("%q uses an undefined variable: %s", panel.Title, expr)
 			}
 			testutil.Until(t, fmt.Sprintf("%q has data: %s", panel.Title, expr), func() bool {
-				ok, err := p.shows(t, expr)
+				ok, err := p.hasData(t, expr)
 				if err != nil {
 					t.Fatalf("%q: %v: %s", panel.Title, err, expr)
 				}
@@ -277,8 +277,8 @@ func (p *prometheusServer) showsAll(t *testing.T) {
 	}
 }
 
-// choice returns the only value of a variable that is defined by label_values(metric, label).
-func (p *prometheusServer) choice(t *testing.T, definition string) (value string) {
+// variableValue returns the only value of a variable that is defined by label_values(metric, label).
+func (p *prometheusServer) variableValue(t *testing.T, definition string) (value string) {
 	t.Helper()
 	inner, ok := strings.CutPrefix(definition, "label_values(")
 	metric, label, two := strings.Cut(strings.TrimSuffix(inner, ")"), ", ")
@@ -287,7 +287,7 @@ func (p *prometheusServer) choice(t *testing.T, definition string) (value string
 	}
 	testutil.Until(t, definition+" has one value", func() bool {
 		var values []string
-		must(t, p.ask(t, "label/"+label+"/values", url.Values{"match[]": {metric}}, &values))
+		must(t, p.get(t, "label/"+label+"/values", url.Values{"match[]": {metric}}, &values))
 		if len(values) == 1 {
 			value = values[0]
 		}
@@ -307,15 +307,15 @@ func (p *prometheusServer) alerts(t *testing.T) (all []alert) {
 			State  string
 		}
 	}
-	must(t, p.ask(t, "alerts", nil, &found))
+	must(t, p.get(t, "alerts", nil, &found))
 	for _, a := range found.Alerts {
 		all = append(all, alert{a.Labels["alertname"], a.Labels["instance"], a.State})
 	}
 	return all
 }
 
-// raisesNothing waits until all rules have been evaluated, and checks that no alert is active.
-func (p *prometheusServer) raisesNothing(t *testing.T) {
+// checkNoAlerts waits until all rules have been evaluated, and checks that no alert is active.
+func (p *prometheusServer) checkNoAlerts(t *testing.T) {
 	t.Helper()
 	began := time.Now()
 	testutil.Until(t, "all rules have been evaluated", func() bool {
@@ -327,7 +327,7 @@ func (p *prometheusServer) raisesNothing(t *testing.T) {
 				}
 			}
 		}
-		must(t, p.ask(t, "rules", nil, &found))
+		must(t, p.get(t, "rules", nil, &found))
 		for _, g := range found.Groups {
 			for _, r := range g.Rules {
 				if r.LastError != "" {

@@ -209,7 +209,7 @@ func TestWebUIBehindPlainNginx(t *testing.T) {
 }
 
 // A client keeps its queue position when it splits a wait as docs/http.md describes.
-func TestLongWaitInPieces(t *testing.T) {
+func TestSplitHTTPWaitKeepsQueuePosition(t *testing.T) {
 	t.Parallel()
 	node := httpEndpoint{t, startEmbeddedNode(t).GRPCAddr()}
 	const first = `"name":"job","owner":"first","attempt":"6f1c"`

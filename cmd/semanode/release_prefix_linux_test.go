@@ -7,18 +7,18 @@ import (
 )
 
 // On a terminal, the command prompts for confirmation and releases nothing unless the reply is yes.
-func TestReleasePrefixAsks(t *testing.T) {
+func TestReleasePrefixPromptsOnTerminal(t *testing.T) {
 	t.Parallel()
 	n, endpoint := serveMany(t)
 	for _, tc := range []struct {
 		typed string
 		code  int
 		left  uint64
-	}{{"\n", exitFailed, 100}, {"no\n", exitFailed, 100}, {"\x04", exitUsage, 100}, {"Yes\n", exitDone, 0}} {
+	}{{"\n", exitFailed, 100}, {"no\n", exitFailed, 100}, {"\x04", exitUsage, 100}, {"Yes\n", exitOK, 0}} {
 		keyboard, screen := openTerminalPair(t)
 		ended := make(chan result, 1)
 		go func() {
-			r := runHere(t.Context(), screen, screen, "release", "--endpoints", endpoint, "--force", "--prefix", "jobs/")
+			r := runWithStreams(t.Context(), screen, screen, "release", "--endpoints", endpoint, "--force", "--prefix", "jobs/")
 			screen.Close()
 			ended <- r
 		}()

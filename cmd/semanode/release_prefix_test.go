@@ -15,21 +15,21 @@ import (
 	"github.com/semanode/sema/transport"
 )
 
-// manyHolds is a fake node with 100 locks. Each EndHolds call releases ten.
-type manyHolds struct {
+// manyLocks is a fake node with 100 locks. Each EndHolds call releases ten.
+type manyLocks struct {
 	fakenode.Node
 	mu    sync.Mutex
 	left  uint64
 	onEnd func(left uint64) // called before each response
 }
 
-func (n *manyHolds) CountHolds(context.Context, transport.HoldsRequest) (transport.HoldsPage, error) {
+func (n *manyLocks) CountHolds(context.Context, transport.HoldsRequest) (transport.HoldsPage, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return transport.HoldsPage{Holds: n.left, UpTo: 100}, nil
 }
 
-func (n *manyHolds) EndHolds(context.Context, transport.HoldsRequest) (transport.HoldsPage, error) {
+func (n *manyLocks) EndHolds(context.Context, transport.HoldsRequest) (transport.HoldsPage, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.left -= min(n.left, 10)
@@ -39,22 +39,22 @@ func (n *manyHolds) EndHolds(context.Context, transport.HoldsRequest) (transport
 	return transport.HoldsPage{Holds: 10, Next: "jobs/x", More: n.left > 0, UpTo: 100}, nil
 }
 
-func (n *manyHolds) remain() uint64 {
+func (n *manyLocks) remain() uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.left
 }
 
-// serveMany serves a [manyHolds] on loopback.
-func serveMany(t *testing.T) (n *manyHolds, endpoint string) {
+// serveMany serves a [manyLocks] on loopback.
+func serveMany(t *testing.T) (n *manyLocks, endpoint string) {
 	t.Helper()
-	n = &manyHolds{left: 100}
+	n = &manyLocks{left: 100}
 	endpoint, _ = serveBackend(t, "127.0.0.1:0", n)
 	return n, endpoint
 }
 
-// runHere runs a command in the test process with the given context, stdin and stderr.
-func runHere(ctx context.Context, stdin io.Reader, stderr io.Writer, args ...string) (r result) {
+// runWithStreams runs a command in the test process with the given context, stdin and stderr.
+func runWithStreams(ctx context.Context, stdin io.Reader, stderr io.Writer, args ...string) (r result) {
 	var stdout testutil.Buffer
 	r.code = cli.Run(ctx, append([]string{"semanode"}, args...), stdin, &stdout, stderr, func(string) string { return "" })
 	r.stdout = stdout.String()
@@ -65,11 +65,11 @@ func runHere(ctx context.Context, stdin io.Reader, stderr io.Writer, args ...str
 }
 
 // Without a terminal, --yes is required. Otherwise the command only prints the number of locks.
-func TestReleasePrefixInScripts(t *testing.T) {
+func TestReleasePrefixRequiresYesWithoutTerminal(t *testing.T) {
 	t.Parallel()
 	n, endpoint := serveMany(t)
 	release := func(more ...string) result {
-		return runHere(t.Context(), strings.NewReader("y\n"), new(testutil.Buffer), append([]string{"release", "--endpoints", endpoint}, more...)...)
+		return runWithStreams(t.Context(), strings.NewReader("y\n"), new(testutil.Buffer), append([]string{"release", "--endpoints", endpoint}, more...)...)
 	}
 	expectContains(t, release("--force", "--prefix", "jobs/").mustFail(t, exitUsage), `there are 100 locks with prefix "jobs/"`, "--yes")
 	expectContains(t, release("--force", "--prefix", "").mustFail(t, exitUsage), `100 locks in the cluster, and an empty prefix matches every name`, "--yes")
@@ -78,9 +78,9 @@ func TestReleasePrefixInScripts(t *testing.T) {
 	expectContains(t, release("--force", "--prefix", "jobs/", "job").mustFail(t, exitUsage), `remove "job"`)
 	expectContains(t, release("--force", "--prefix", "jobs/", "--token", "4").mustFail(t, exitUsage), "--token")
 	expectContains(t, release("--force", "job", "--yes").mustFail(t, exitUsage), "--prefix")
-	asked := release("--force", "--prefix", "jobs/", "-o", "json")
-	if want := `{"prefix":"jobs/","holds":100,"ended":0,"atLeast":false,"done":false}` + "\n"; asked.code != exitUsage || asked.stdout != want {
-		t.Errorf("code %d, %s", asked.code, asked.stdout)
+	unconfirmed := release("--force", "--prefix", "jobs/", "-o", "json")
+	if want := `{"prefix":"jobs/","holds":100,"ended":0,"atLeast":false,"done":false}` + "\n"; unconfirmed.code != exitUsage || unconfirmed.stdout != want {
+		t.Errorf("code %d, %s", unconfirmed.code, unconfirmed.stdout)
 	}
 	if got := release("--force", "--prefix", "jobs/", "--dry-run").mustSucceed(t); got != "there are 100 locks with prefix \"jobs/\"\n" {
 		t.Errorf("unexpected output: %s", got)
@@ -98,7 +98,7 @@ func TestReleasePrefixInScripts(t *testing.T) {
 
 // After an interrupt, the command reports how many locks it released, including those of the call in
 // flight.
-func TestReleasePrefixIsInterrupted(t *testing.T) {
+func TestReleasePrefixReportsProgressAfterInterrupt(t *testing.T) {
 	t.Parallel()
 	testutil.Slow(t)
 	for _, format := range []string{"text", "json"} {
@@ -110,7 +110,7 @@ func TestReleasePrefixIsInterrupted(t *testing.T) {
 				time.Sleep(50 * time.Millisecond) // a client that abandons the call would miss this response
 			}
 		}
-		r := runHere(ctx, strings.NewReader(""), new(testutil.Buffer), "release", "--endpoints", endpoint, "--force", "--prefix", "jobs/", "--yes", "-o", format)
+		r := runWithStreams(ctx, strings.NewReader(""), new(testutil.Buffer), "release", "--endpoints", endpoint, "--force", "--prefix", "jobs/", "--yes", "-o", format)
 		expectContains(t, r.mustFail(t, exitFailed), "30 of 100 locks", "run the command again to release the rest", "interrupted")
 		if want := `{"prefix":"jobs/","holds":100,"ended":30,"atLeast":false,"done":false}` + "\n"; format == "json" && r.stdout != want {
 			t.Errorf("unexpected output: %s", r.stdout)

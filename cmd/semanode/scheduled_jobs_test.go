@@ -15,7 +15,7 @@ import (
 
 // The crontab entries and systemd units in docs/recipes.md and docs/cli.md behave as documented when
 // three hosts run them in turn.
-func TestScheduledJobsPage(t *testing.T) {
+func TestDocumentedScheduledJobs(t *testing.T) {
 	t.Parallel()
 	docs := pages(t)
 	page := docs["recipes.md"] + docs["cli.md"]

@@ -20,8 +20,8 @@ import (
 	"github.com/semanode/sema/internal/text/secret"
 )
 
-// secretsOf returns secrets that must never be shown, by kind.
-func secretsOf(t testing.TB) map[string]string {
+// sampleSecrets returns secrets that must never be shown, by kind.
+func sampleSecrets(t testing.TB) map[string]string {
 	t.Helper()
 	token := secret.NewToken(sha256.Sum256([]byte("the same in each run"))) // a random token might happen to contain a word
 	from, to := pki.Valid(time.Hour)
@@ -63,11 +63,11 @@ func mustHide(t testing.TB, where, secret, text string) {
 
 // A secret passed as any node setting is never printed, whether it comes from a flag, a variable or a
 // file.
-func TestMisplacedSecretsOfNodes(t *testing.T) {
+func TestSecretsInNodeSettingsAreRedacted(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	base := []string{"config", "check", "--id", "n1", "--data-dir", "d", "--raft-addr", "127.0.0.1:1", "--grpc-addr", "127.0.0.1:2", "--peers", "n1=127.0.0.1:1"}
-	secrets := secretsOf(t)
+	secrets := sampleSecrets(t)
 	for kind, what := range slices.Sorted(maps.Keys(secrets)) {
 		secret, n := secrets[what], 0
 		servecmd.NewServe().Flags().VisitAll(func(f *pflag.Flag) {
@@ -105,11 +105,11 @@ func TestMisplacedSecretsOfNodes(t *testing.T) {
 }
 
 // Errors quote unknown arguments, unless they are secrets. None of these commands sends a request.
-func TestMisplacedSecretsOnTheCommandLine(t *testing.T) {
+func TestSecretsInArgumentsAreRedacted(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	env := map[string]string{endpointsEnv: loopback.FreeAddr()}
-	for what, secret := range secretsOf(t) {
+	for what, secret := range sampleSecrets(t) {
 		for _, args := range [][]string{
 			{secret}, {"help", secret}, {"status", secret}, {"--" + secret}, {"get", "x", "--" + secret + "=1"}, {"get", "x", "-Z" + secret},
 			{"get", "x", "--rpc-timeout", secret}, {"acquire", "x", "--wait=" + secret}, {"release", "x", "--token", secret},
@@ -118,7 +118,7 @@ func TestMisplacedSecretsOnTheCommandLine(t *testing.T) {
 		} {
 			got := runInProcess(t, env, args...)
 			mustHide(t, what+" in "+args[0], secret, got.stdout+got.stderr)
-			if got.code == exitDone {
+			if got.code == exitOK {
 				t.Errorf("%s in %s was accepted", what, strings.Join(args[:len(args)-1], " "))
 			}
 		}
@@ -127,8 +127,8 @@ func TestMisplacedSecretsOnTheCommandLine(t *testing.T) {
 
 // A token passed in place of a name is rejected before anything is sent or created, and the error
 // explains where tokens belong.
-func TestMisplacedTokenIsRefused(t *testing.T) {
-	token := secretsOf(t)["token"]
+func TestMisplacedTokenIsRejected(t *testing.T) {
+	token := sampleSecrets(t)["token"]
 	for want, args := range map[string][]string{
 		"pass the name of a FILE that contains it, or set $SEMANODE_AUTH_TOKEN": {"get", "x", "--token-file", token},
 		"invalid tls-key (not shown)":                                           {"get", "x", "--tls-key", token},

@@ -10,7 +10,7 @@ import (
 
 // A command that would wait for a lock held by an enclosing semanode lock fails with a deadlock error,
 // at any nesting depth. Other locks, and enclosing locks that are no longer held, do not count.
-func TestLockWithinItself(t *testing.T) {
+func TestNestedLockDetectsDeadlock(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	self := `S="` + os.Args[0] + `"; export ` + asSemanode + ` SEMANODE_ENDPOINTS="` + l.endpoints + `"; `
@@ -23,7 +23,7 @@ func TestLockWithinItself(t *testing.T) {
 		{"without waiting", `"$S" lock without-waiting --wait 0 -q true`, exitSelfDeadlock},
 		{"nested three deep", `"$S" lock another -- "$S" lock 'and/a third' -- "$S" lock nested-three-deep true`, exitSelfDeadlock},
 		{"acquire with a wait", `"$S" acquire acquire-with-a-wait --wait 1h`, exitSelfDeadlock},
-		{"acquire without a wait", `"$S" acquire acquire-without-a-wait`, exitOtherwise},
+		{"acquire without a wait", `"$S" acquire acquire-without-a-wait`, exitBusy},
 		{"different lock", `"$S" lock yet-another -- sh -c 'exit 5'`, 5},
 		{"no longer held", `"$S" release --force no-longer-held >/dev/null; "$S" lock no-longer-held -- sh -c 'exit 6'`, exitLost},
 	} {

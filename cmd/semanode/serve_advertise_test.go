@@ -23,7 +23,7 @@ func TestCertificateMatchesTheAdvertisedAddress(t *testing.T) {
 	check := func() string {
 		r := semanode(t, "config", "check", "--id", "n1", "--data-dir", dir, "--raft-addr", addr, "--grpc-addr", "127.0.0.2:7362", "--peers", "n1="+addr,
 			"--tls-cert", filepath.Join(dir, "n1.pem"), "--tls-key", filepath.Join(dir, "n1-key.pem"))
-		if r.code != exitDone {
+		if r.code != exitOK {
 			t.Fatalf("exit code is %d, want 0: %s", r.code, r.stderr)
 		}
 		return r.stderr
@@ -34,8 +34,8 @@ func TestCertificateMatchesTheAdvertisedAddress(t *testing.T) {
 		t.Fatal("the warning suggests no command")
 	}
 	semanode(t, append(strings.Fields(strings.ReplaceAll(command, "'", "")), "--dir", dir)...).mustSucceed(t)
-	if said := check(); strings.Contains(said, "not valid for the advertised address") {
-		t.Errorf("the warning remains: %s", said)
+	if printed := check(); strings.Contains(printed, "not valid for the advertised address") {
+		t.Errorf("the warning remains: %s", printed)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "n1.pem")); err != nil {
 		t.Error(err)

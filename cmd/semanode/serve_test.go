@@ -19,9 +19,9 @@ import (
 )
 
 // A node that cannot start reports the cause in one line and changes no files.
-func TestServeCannotStart(t *testing.T) {
+func TestServeStartupErrorsChangeNoFiles(t *testing.T) {
 	t.Parallel()
-	dir := oneNode(t)
+	dir := stoppedNodeDir(t)
 	const peers = "n1=127.0.0.1:7001"
 	serve := func(dataDir string, more ...string) []string {
 		return append([]string{"serve", "--id", "n1", "--data-dir", dataDir, "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--peers", peers, "--log-level", "warn"}, more...)
@@ -33,10 +33,10 @@ func TestServeCannotStart(t *testing.T) {
 	t.Cleanup(func() { taken.Close() })
 
 	for _, tc := range []struct {
-		name string
-		harm func(t *testing.T, dir string)
-		args []string // additional flags, which override earlier ones
-		want []string
+		name   string
+		damage func(t *testing.T, dir string)
+		args   []string // additional flags, which override earlier ones
+		want   []string
 	}{
 		{"raft address in use", nil, []string{"--raft-addr", taken.Addr().String()}, []string{"raft address", taken.Addr().String(), "address already in use"}},
 		{"grpc address in use", nil, []string{"--grpc-addr", taken.Addr().String()}, []string{"grpc address", taken.Addr().String(), "address already in use"}},
@@ -73,13 +73,13 @@ func TestServeCannotStart(t *testing.T) {
 			t.Parallel()
 			copied := filepath.Join(dataDir(t), "n1")
 			must(t, os.CopyFS(copied, os.DirFS(dir)))
-			if tc.harm != nil {
-				tc.harm(t, copied)
+			if tc.damage != nil {
+				tc.damage(t, copied)
 			}
 			before := contents(t, copied)
 			r := semanode(t, serve(copied, tc.args...)...)
 			expectContains(t, r.mustFail(t, exitFailed), tc.want...)
-			unchanged(t, before, contents(t, copied))
+			expectUnchanged(t, before, contents(t, copied))
 		})
 	}
 
@@ -97,12 +97,12 @@ func TestServeCannotStart(t *testing.T) {
 	})
 }
 
-// oneNode returns the data directory of a stopped node n1, with a snapshot and later entries.
-func oneNode(t *testing.T) string {
+// stoppedNodeDir returns the data directory of a stopped node n1, with a snapshot and later entries.
+func stoppedNodeDir(t *testing.T) string {
 	t.Helper()
 	testutil.Slow(t)
 	dir := filepath.Join(dataDir(t), "n1")
-	ctx := within(t)
+	ctx := testContext(t)
 	node, err := cluster.Open(ctx, cluster.Config{ID: "n1", DataDir: dir, RaftAddr: "127.0.0.1:0", Peers: []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:7001"}},
 		LogSegmentSize: 256 << 10, SnapshotInterval: 10 * time.Millisecond, SnapshotThreshold: 100, TrailingLogs: 10})
 	must(t, err)
@@ -159,7 +159,7 @@ func contents(t testing.TB, dir string) map[string]string {
 	return files
 }
 
-func unchanged(t *testing.T, before, after map[string]string) {
+func expectUnchanged(t *testing.T, before, after map[string]string) {
 	t.Helper()
 	for path := range maps.Keys(before) {
 		if data, ok := after[path]; !ok || data != before[path] {
@@ -181,7 +181,7 @@ func must(t testing.TB, err error) {
 }
 
 // A single node prints one line, stops on SIGTERM and SIGINT, and restarts without --peers.
-func TestServeAlone(t *testing.T) {
+func TestServeSingleNodeStopsAndRestarts(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 1)
 	if out := c.processes[0].stdout.String(); out != "node n1 is ready: clients at "+c.grpc[0]+", nodes at "+c.raft[0]+"\n" {
@@ -190,7 +190,7 @@ func TestServeAlone(t *testing.T) {
 	sh := shell{t, c.endpoints()}
 	_, mine := sh.json("acquire", "a", "--timeout", "1h")
 	c.processes[0].signal(syscall.SIGTERM)
-	if r := c.processes[0].result(); r.code != exitDone || r.stderr != "" {
+	if r := c.processes[0].result(); r.code != exitOK || r.stderr != "" {
 		t.Errorf("after SIGTERM: %+v", r)
 	}
 
@@ -202,7 +202,7 @@ func TestServeAlone(t *testing.T) {
 	}
 	again.signal(syscall.SIGINT)
 	r := again.result()
-	if r.code != exitDone {
+	if r.code != exitOK {
 		t.Errorf("after SIGINT: %+v", r)
 	}
 	for line := range strings.Lines(r.stderr) {
@@ -212,7 +212,7 @@ func TestServeAlone(t *testing.T) {
 }
 
 // A second signal exits immediately instead of waiting for a graceful shutdown.
-func TestSecondSignal(t *testing.T) {
+func TestServeExitsOnSecondSignal(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3)
 	leader := c.leader(c.client())
@@ -225,7 +225,7 @@ func TestSecondSignal(t *testing.T) {
 	p.signal(sigStop) // so that both signals arrive together
 	p.signal(syscall.SIGTERM)
 	p.signal(syscall.SIGINT)
-	p.signal(sigGoOn)
+	p.signal(sigCont)
 	if r := p.result(); r.code != exitFailed {
 		t.Errorf("after two signals: %+v", r)
 	}
@@ -247,7 +247,7 @@ func TestServeWithoutQuorum(t *testing.T) {
 	expectContains(t, r.stdout, "\nn1  ", "\nn2  unreachable")
 	expectTimeout(t, []string{"get", "a", "--endpoints", c.endpoints()}, "no leader", c.grpc[0], c.grpc[1])
 	c.processes[0].signal(syscall.SIGTERM)
-	if r := c.processes[0].result(); r.code != exitDone || r.stdout != "" {
+	if r := c.processes[0].result(); r.code != exitOK || r.stdout != "" {
 		t.Errorf("without a leader: %+v", r)
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // Paths and addresses are normalized in the same way in flags, variables, files and arguments.
-func TestPathsAndAddressesOfEverySource(t *testing.T) {
+func TestPathsAndAddressesAreNormalized(t *testing.T) {
 	home := t.TempDir()
 	env := func(more ...string) map[string]string {
 		e := map[string]string{"HOME": home, "SEMANODE_ID": `"n1"`, "SEMANODE_RAFT_ADDR": "'localhost:7373'", "SEMANODE_GRPC_ADDR": "http://localhost:7362/",
@@ -22,10 +22,10 @@ func TestPathsAndAddressesOfEverySource(t *testing.T) {
 	}
 	file := configFile(t, "data-dir: ~/x\n")
 	for name, got := range map[string]map[string]settingJSON{
-		"flag":     checked(t, env(), "--data-dir=~/x"),
-		"variable": checked(t, env("SEMANODE_DATA_DIR", "~/x ")),
-		"file":     checked(t, env(), "--config", file),
-		"argument": checked(t, env("HOME", filepath.Dir(file)), "~/"+filepath.Base(file)),
+		"flag":     checkedSettings(t, env(), "--data-dir=~/x"),
+		"variable": checkedSettings(t, env("SEMANODE_DATA_DIR", "~/x ")),
+		"file":     checkedSettings(t, env(), "--config", file),
+		"argument": checkedSettings(t, env("HOME", filepath.Dir(file)), "~/"+filepath.Base(file)),
 	} {
 		want := home + "/x"
 		if name == "argument" {
@@ -57,11 +57,11 @@ func TestPathsAndAddressesOfEverySource(t *testing.T) {
 }
 
 // A relative data directory that does not exist yet causes a warning that gives its absolute path.
-func TestANewDirectoryIsRelative(t *testing.T) {
+func TestNewRelativeDataDirCausesWarning(t *testing.T) {
 	t.Chdir(t.TempDir())
 	check := func(dir string) string {
 		r := runInProcess(t, nil, "config", "check", "--id", "n1", "--raft-addr", "127.0.0.1:1", "--grpc-addr", "127.0.0.1:2", "--peers", "n1=127.0.0.1:1", "--data-dir", dir)
-		if r.code != exitDone {
+		if r.code != exitOK {
 			t.Fatalf("exit code is %d, want 0: %s", r.code, r.stderr)
 		}
 		return r.stderr
@@ -69,8 +69,8 @@ func TestANewDirectoryIsRelative(t *testing.T) {
 	expectContains(t, check("data"), "/data so that it is found from any directory")
 	must(t, os.Mkdir("data", 0o700))
 	for _, dir := range []string{"data", filepath.Join(t.TempDir(), "data")} {
-		if said := check(dir); strings.Contains(said, "new directory") {
-			t.Errorf("%s: unexpected warning %q", dir, said)
+		if printed := check(dir); strings.Contains(printed, "new directory") {
+			t.Errorf("%s: unexpected warning %q", dir, printed)
 		}
 	}
 }

@@ -30,25 +30,25 @@ func configFile(t testing.TB, text string) string {
 	return path
 }
 
-// checked runs "config check" and returns its settings by key.
-func checked(t testing.TB, env map[string]string, args ...string) map[string]settingJSON {
+// checkedSettings runs "config check" and returns its settings by key.
+func checkedSettings(t testing.TB, env map[string]string, args ...string) map[string]settingJSON {
 	t.Helper()
-	var answer struct {
+	var response struct {
 		OK       bool
 		Settings []settingJSON
 	}
-	must(t, json.Unmarshal([]byte(runInProcess(t, env, append([]string{"config", "check", "-o", "json"}, args...)...).mustSucceed(t)), &answer))
-	if !answer.OK {
+	must(t, json.Unmarshal([]byte(runInProcess(t, env, append([]string{"config", "check", "-o", "json"}, args...)...).mustSucceed(t)), &response))
+	if !response.OK {
 		t.Error("config check did not report ok")
 	}
 	settings := map[string]settingJSON{}
-	for _, s := range answer.Settings {
+	for _, s := range response.Settings {
 		settings[s.Key] = s
 	}
 	return settings
 }
 
-const wholeConfig = `# a node
+const sampleConfig = `# a node
 id: n1
 data-dir: /nowhere/semanode
 raft-addr: 127.0.0.1:7373
@@ -63,10 +63,10 @@ log-format: json
 
 // The order of precedence is flag, variable, file, default. config check shows the source of each
 // value.
-func TestPrecedence(t *testing.T) {
-	path := configFile(t, wholeConfig)
+func TestSettingsPrecedence(t *testing.T) {
+	path := configFile(t, sampleConfig)
 	env := map[string]string{"SEMANODE_CLUSTER_NAME": "from-variable", "SEMANODE_ELECTION_TIMEOUT": "2s", "SEMANODE_LOG_FORMAT": "", "SEMANODE_CONFIG": path}
-	got := checked(t, env, "--cluster-name", "from-flag")
+	got := checkedSettings(t, env, "--cluster-name", "from-flag")
 	for _, want := range []settingJSON{
 		{"cluster-name", "from-flag", "flag"},
 		{"election-timeout", "2s", "$SEMANODE_ELECTION_TIMEOUT"},
@@ -91,10 +91,10 @@ func TestEveryFlagHasAVariable(t *testing.T) {
 		cmd.SetContext(t.Context())
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			if f.Name == settings.ConfigFlag {
-				return // covered by TestPrecedence
+				return // covered by TestSettingsPrecedence
 			}
 			seen++
-			value := other(t, f)
+			value := otherValue(t, f)
 			env := func(name string) string { return map[string]string{settings.EnvName(f.Name): value}[name] }
 			before := f.Value.String()
 			must(t, settings.Load(cmd, env))
@@ -112,8 +112,8 @@ func TestEveryFlagHasAVariable(t *testing.T) {
 	}
 }
 
-// other returns a valid value that differs from the flag's current one.
-func other(t *testing.T, f *pflag.Flag) string {
+// otherValue returns a valid value that differs from the flag's current one.
+func otherValue(t *testing.T, f *pflag.Flag) string {
 	if c, ok := f.Value.(*settings.Choice); ok {
 		for _, word := range c.Words {
 			if word != c.Value {
@@ -140,7 +140,7 @@ func other(t *testing.T, f *pflag.Flag) string {
 
 // Invalid variables are all reported at once, by name, before any request is sent. A flag overrides an
 // invalid variable.
-func TestBadVariables(t *testing.T) {
+func TestInvalidVariablesAreNamed(t *testing.T) {
 	env := map[string]string{"SEMANODE_RPC_TIMEOUT": "soon", "SEMANODE_OUTPUT": "xml", "SEMANODE_LINE": "many", "SEMANODE_ENDPOINTS": "127.0.0.1:1"}
 	expectContains(t, runInProcess(t, env, "get", "a").mustFail(t, exitUsage),
 		`$SEMANODE_RPC_TIMEOUT: invalid rpc-timeout "soon"`, `$SEMANODE_OUTPUT: invalid output "xml": want text or json`, `$SEMANODE_LINE: invalid line "many"`)

@@ -7,6 +7,6 @@ import "syscall"
 // These signals do not exist on this system. Tests that use them compile, but fail when they send one.
 const (
 	sigStop = syscall.Signal(-1 - iota)
-	sigGoOn
+	sigCont
 	sigUser
 )

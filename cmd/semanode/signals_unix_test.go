@@ -7,6 +7,6 @@ import "syscall"
 // Signals that tests send to the processes that they start.
 const (
 	sigStop = syscall.SIGSTOP
-	sigGoOn = syscall.SIGCONT
+	sigCont = syscall.SIGCONT
 	sigUser = syscall.SIGUSR1
 )

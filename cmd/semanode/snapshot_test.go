@@ -33,7 +33,7 @@ func (c *nodes) restore(file string, more ...string) *nodes {
 }
 
 // A backup can be saved, inspected and restored from the command line.
-func TestSnapshot(t *testing.T) {
+func TestSnapshotSaveInspectRestore(t *testing.T) {
 	t.Parallel()
 	_, endpoints := startDev(t)
 	file := filepath.Join(t.TempDir(), "sema.backup")
@@ -47,11 +47,11 @@ func TestSnapshot(t *testing.T) {
 	}
 	expectContains(t, semanode(t, save...).mustFail(t, exitUsage), file+" already exists", "--force")
 	semanode(t, append(save, "--force")...).mustSucceed(t)
-	onlyFile(t, file)
+	expectOnlyFile(t, file)
 
 	piped := semanode(t, "snapshot", "save", "-", "--endpoints", strings.Split(endpoints, ",")[1], "-o", "json")
-	var told backupJSON
-	if err := json.Unmarshal([]byte(piped.stderr), &told); err != nil || told.Holds != 2 || told.Bytes != int64(len(piped.stdout)) || piped.code != 0 {
+	var summary backupJSON
+	if err := json.Unmarshal([]byte(piped.stderr), &summary); err != nil || summary.Holds != 2 || summary.Bytes != int64(len(piped.stdout)) || piped.code != 0 {
 		t.Errorf("to stdout: code %d, %d bytes, %q, %v", piped.code, len(piped.stdout), piped.stderr, err)
 	}
 
@@ -84,8 +84,8 @@ func TestSnapshot(t *testing.T) {
 	expectContains(t, semanode(t, "acquire", "job", "--endpoints", again.endpoints(), "-o", "json").mustSucceed(t), fmt.Sprintf(`"token":"%d"`, 2<<44+1))
 }
 
-// onlyFile checks that file is the only entry in its directory.
-func onlyFile(t testing.TB, file string) {
+// expectOnlyFile checks that file is the only entry in its directory.
+func expectOnlyFile(t testing.TB, file string) {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Dir(file))
 	if err != nil || len(entries) != 1 {
@@ -95,7 +95,7 @@ func onlyFile(t testing.TB, file string) {
 
 // Two of three nodes are lost with their disks. The procedure in docs/backup.md recovers every
 // acknowledged lock, and tokens keep increasing.
-func TestQuorumIsLost(t *testing.T) {
+func TestSnapshotRecoversFromQuorumLoss(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3)
 	cl := c.client()
@@ -103,7 +103,7 @@ func TestQuorumIsLost(t *testing.T) {
 	var highest uint64
 	for i := range 50 {
 		name := "job/" + strconv.Itoa(i)
-		info, err := cl.Acquire(within(t), name, "alice", time.Hour)
+		info, err := cl.Acquire(testContext(t), name, "alice", time.Hour)
 		if err != nil || info.Status != sema.Acquired {
 			t.Fatalf("%+v, %v", info, err)
 		}
@@ -125,7 +125,7 @@ func TestQuorumIsLost(t *testing.T) {
 	expectContains(t, semanode(t, "snapshot", "save", file, "--data-dir", filepath.Join(c.dir, "n3")).mustSucceed(t), "(directory)", "50")
 	fresh := newNodes(t, 3).restore(file)
 	fc := fresh.client()
-	page, err := fc.List(within(t), transport.ListRequest{Limit: transport.MaxPageSize})
+	page, err := fc.List(testContext(t), transport.ListRequest{Limit: transport.MaxPageSize})
 	if err != nil || len(page.Infos) != len(held) {
 		t.Fatalf("%d of %d locks were restored: %v", len(page.Infos), len(held), err)
 	}
@@ -134,16 +134,16 @@ func TestQuorumIsLost(t *testing.T) {
 			t.Errorf("%s has token %d, had %d", info.Name, info.Token, held[info.Name])
 		}
 	}
-	if info, err := fc.Acquire(within(t), "next", "bob", time.Minute); err != nil || info.Token <= highest {
+	if info, err := fc.Acquire(testContext(t), "next", "bob", time.Minute); err != nil || info.Token <= highest {
 		t.Errorf("token %d after %d, %v", info.Token, highest, err)
 	}
-	if _, err := fc.TouchToken(within(t), "job/7", held["job/7"]); err != nil {
+	if _, err := fc.TouchToken(testContext(t), "job/7", held["job/7"]); err != nil {
 		t.Errorf("a holder's touch: %v", err)
 	}
 }
 
 // inspect and restore reject damaged and incomplete backups, and give the reason.
-func TestSnapshotRefused(t *testing.T) {
+func TestSnapshotRejectsDamagedBackups(t *testing.T) {
 	t.Parallel()
 	endpoint := startEmbeddedNode(t).GRPCAddr()
 	dir := t.TempDir()
@@ -185,7 +185,7 @@ func TestSnapshotRefused(t *testing.T) {
 
 // A failed backup leaves no file, whether the cluster is unreachable, the connection breaks or the user
 // presses Ctrl-C.
-func TestSnapshotBreaksOff(t *testing.T) {
+func TestFailedSnapshotSaveLeavesNoFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "sema.backup")
@@ -194,16 +194,16 @@ func TestSnapshotBreaksOff(t *testing.T) {
 	endpoint := startEmbeddedNode(t).GRPCAddr()
 	cl := newClient(t, endpoint)
 	for i := range 700 { // about 200 KB
-		if _, err := cl.Acquire(within(t), fmt.Sprintf("job/%d", i), strings.Repeat("o", 256), time.Hour); err != nil {
+		if _, err := cl.Acquire(testContext(t), fmt.Sprintf("job/%d", i), strings.Repeat("o", 256), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, how := range []string{"connection lost", "Ctrl-C"} {
-		stops := newThrottlingProxy(t, endpoint, 100<<10)
-		p := start(t, "snapshot", "save", file, "--endpoints", stops.addr)
+		proxy := newThrottlingProxy(t, endpoint, 100<<10)
+		p := start(t, "snapshot", "save", file, "--endpoints", proxy.addr)
 		testutil.Until(t, "part of the backup has been written", func() bool {
 			parts, err := filepath.Glob(file + ".tmp-*")
-			if err != nil || len(parts) != 1 || !stops.full() {
+			if err != nil || len(parts) != 1 || !proxy.full() {
 				return false
 			}
 			info, err := os.Stat(parts[0])
@@ -213,7 +213,7 @@ func TestSnapshotBreaksOff(t *testing.T) {
 			p.signal(syscall.SIGINT)
 			expectContains(t, p.result().mustFail(t, exitFailed), "interrupted")
 		} else {
-			stops.cut()
+			proxy.cut()
 			expectContains(t, p.result().mustFail(t, exitFailed), "backup incomplete after", "try again")
 		}
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
@@ -221,7 +221,7 @@ func TestSnapshotBreaksOff(t *testing.T) {
 		}
 	}
 	semanode(t, "snapshot", "save", file, "--endpoints", endpoint).mustSucceed(t)
-	onlyFile(t, file)
+	expectOnlyFile(t, file)
 }
 
 // throttlingProxy forwards a given number of response bytes at full speed, and then one byte at a time
@@ -255,15 +255,15 @@ func newThrottlingProxy(t testing.TB, to string, most int64) *throttlingProxy {
 		defer up.Close()
 		server <- down
 		server <- up
-		asked := make(chan struct{})
-		go func() { defer close(asked); _, _ = io.Copy(up, down) }()
+		clientDone := make(chan struct{})
+		go func() { defer close(clientDone); _, _ = io.Copy(up, down) }()
 		_, _ = io.CopyN(down, up, most)
 		close(v.closed)
 		drip := time.NewTicker(50 * time.Millisecond)
 		defer drip.Stop()
 		for {
 			select {
-			case <-asked: // closed when either connection is
+			case <-clientDone: // closed when either connection is
 				return
 			case <-drip.C:
 				_, _ = io.CopyN(down, up, 1)

@@ -54,22 +54,22 @@ func holder() int {
 	for range signals {
 		if os.Getenv(holderEnv) == careful && lock.Context().Err() != nil {
 			fmt.Println("stopped:", context.Cause(lock.Context()))
-			return exitDone
+			return exitOK
 		}
-		answer, err := write(os.Getenv(resourceEnv), lock.Token())
+		response, err := write(os.Getenv(resourceEnv), lock.Token())
 		if err != nil {
 			fmt.Println(err)
 			return exitFailed
 		}
-		if fmt.Println(answer); answer != "accepted" {
-			return exitDone
+		if fmt.Println(response); response != "accepted" {
+			return exitOK
 		}
 	}
-	return exitDone
+	return exitOK
 }
 
 // write sends one write with a token, and returns the result.
-func write(url string, token uint64) (answer string, err error) {
+func write(url string, token uint64) (response string, err error) {
 	req, err := http.NewRequest(http.MethodPut, url, nil)
 	if err != nil {
 		return "", err
@@ -116,7 +116,7 @@ func startResource(t testing.TB) *resource {
 // A holder's process is suspended for longer than the TTL. If it checks its context afterwards, it
 // detects the loss before its next write. Otherwise the resource rejects the write, because it has seen
 // the next holder's token.
-func TestStalledHolder(t *testing.T) {
+func TestFencingStopsSuspendedHolder(t *testing.T) {
 	t.Parallel()
 	tryFastFirst(t, time.Second, 8*time.Second, func(t testing.TB, ttl time.Duration) {
 		endpoint := startEmbeddedNode(t).GRPCAddr()
@@ -141,16 +141,16 @@ func TestStalledHolder(t *testing.T) {
 			h.signal(sigStop)
 		}
 		for how, h := range holders {
-			next, err := c.Lock(within(t), how, client.LockOptions{Owner: "next"})
+			next, err := c.Lock(testContext(t), how, client.LockOptions{Owner: "next"})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer next.Unlock(t.Context())
-			if answer, err := write(h.to.URL, next.Token()); answer != "accepted" {
-				t.Fatalf("the next holder's write: %s, %v", answer, err)
+			if response, err := write(h.to.URL, next.Token()); response != "accepted" {
+				t.Fatalf("the next holder's write: %s, %v", response, err)
 			}
 			h.signal(sigUser) // it writes as soon as it resumes
-			h.signal(sigGoOn)
+			h.signal(sigCont)
 			h.waitForStdout(h.end)
 			h.to.mu.Lock()
 			defer h.to.mu.Unlock()
@@ -166,12 +166,12 @@ func TestStalledHolder(t *testing.T) {
 
 // The leader is suspended, so its connections stay open. Its waiters move to another node and keep
 // their queue positions, long before gRPC would detect that the connection is dead.
-func TestWaitersOutliveAStoppedLeader(t *testing.T) {
+func TestQueueSurvivesSuspendedLeader(t *testing.T) {
 	t.Parallel()
 	nodes := startNodes(t, 3)
 	admin := nodes.client()
 	holding := nodes.client()
-	lock, err := holding.Lock(within(t), "a", client.LockOptions{Owner: "holder"})
+	lock, err := holding.Lock(testContext(t), "a", client.LockOptions{Owner: "holder"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ func TestWaitersOutliveAStoppedLeader(t *testing.T) {
 	nodes.processes[leader].signal(sigStop)
 	stopped := time.Now()
 	for w := range waiters {
-		if err := lock.Unlock(within(t)); err != nil && !errors.Is(err, sema.ErrLost) {
+		if err := lock.Unlock(testContext(t)); err != nil && !errors.Is(err, sema.ErrLost) {
 			t.Fatal(err)
 		}
 		got := testutil.Receive(t, "the next grant", grants)
@@ -221,14 +221,14 @@ func TestWaitersOutliveAStoppedLeader(t *testing.T) {
 		}
 		lock = got.lock
 	}
-	if err := lock.Unlock(within(t)); err != nil {
+	if err := lock.Unlock(testContext(t)); err != nil {
 		t.Error(err)
 	}
-	nodes.processes[leader].signal(sigGoOn)
+	nodes.processes[leader].signal(sigCont)
 }
 
 // Waiters are served in FIFO order although the leader is killed twice.
-func TestLineOutlivesTwoKilledLeaders(t *testing.T) {
+func TestQueueSurvivesTwoKilledLeaders(t *testing.T) {
 	t.Parallel()
 	nodes := startNodes(t, 3)
 	admin := nodes.client()

@@ -12,7 +12,7 @@ import (
 )
 
 // A node keeps running after the reader of its log has exited.
-func TestServeAfterItsLogReaderHasGone(t *testing.T) {
+func TestServeRunsWithBrokenStderr(t *testing.T) {
 	t.Parallel()
 	p := prepare(t, nil, nil, serveArgs(t)...)
 	p.cmd.Stderr = brokenPipe(t)
@@ -22,7 +22,7 @@ func TestServeAfterItsLogReaderHasGone(t *testing.T) {
 }
 
 // A command group without a subcommand is a usage error, not a request for help.
-func TestGroupsNeedACommand(t *testing.T) {
+func TestCommandGroupsRequireSubcommand(t *testing.T) {
 	t.Parallel()
 	for _, cmd := range cli.NewRoot("semanode").Commands() {
 		if cmd.HasSubCommands() {
@@ -34,20 +34,20 @@ func TestGroupsNeedACommand(t *testing.T) {
 }
 
 // config check detects missing files, invalid ports and misspelled variables.
-func TestConfigCheckFindsMore(t *testing.T) {
+func TestConfigCheckValidatesFilesPortsAndVariables(t *testing.T) {
 	base := []string{"config", "check", "--id", "n1", "--data-dir", "d", "--raft-addr", "127.0.0.1:1", "--grpc-addr", "127.0.0.1:2", "--peers", "n1=127.0.0.1:1"}
 	for _, more := range [][]string{{"--tls-cert", "/nowhere.pem", "--tls-key", "/nowhere-key.pem"}, {"--access-file", "/nowhere.yaml"},
 		{"--metrics-addr", "127.0.0.1:seven"}, {"--metrics-addr", "127.0.0.1:99999"}, {"--pprof-addr", "127.0.0.1:x"}} {
 		runInProcess(t, nil, append(base[:len(base):len(base)], more...)...).mustFail(t, exitUsage)
 	}
 	t.Setenv("SEMANODE_ELECTON_TIMEOUT", "1s")
-	if r := runInProcess(t, nil, base...); r.code != exitDone || !strings.Contains(r.stderr, "SEMANODE_ELECTION_TIMEOUT") {
+	if r := runInProcess(t, nil, base...); r.code != exitOK || !strings.Contains(r.stderr, "SEMANODE_ELECTION_TIMEOUT") {
 		t.Errorf("with a misspelled variable: %+v", r)
 	}
 }
 
 // Variables for other commands neither prevent a backup nor change its source.
-func TestVariablesLeaveBackupsAlone(t *testing.T) {
+func TestSnapshotSaveIgnoresUnrelatedVariables(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
@@ -68,7 +68,7 @@ func TestVariablesLeaveBackupsAlone(t *testing.T) {
 
 // Until its peers are running, the first node logs which ones it is waiting for, without noise from
 // Raft.
-func TestTheFirstNodeWaits(t *testing.T) {
+func TestServeLogsMissingInitialMembers(t *testing.T) {
 	t.Parallel()
 	c := newNodes(t, 3, "--log-level", "info", "--election-timeout", "100ms") // several election attempts per second
 	c.start(0)

@@ -9,7 +9,7 @@ import (
 )
 
 // Commands and flags from similar tools, and common misspellings, result in a suggestion.
-func TestUsualSpellings(t *testing.T) {
+func TestUnknownCommandsAndFlagsGetSuggestions(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
 		"ls":               "Did you mean this? list;",

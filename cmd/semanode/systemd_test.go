@@ -29,9 +29,9 @@ func listenAsManager(t *testing.T, path string) serviceManager {
 }
 
 // nextMessage returns the next message, or "" if none comes in time.
-func (m serviceManager) nextMessage(within time.Duration) string {
+func (m serviceManager) nextMessage(timeout time.Duration) string {
 	m.t.Helper()
-	must(m.t, m.conn.SetReadDeadline(time.Now().Add(within)))
+	must(m.t, m.conn.SetReadDeadline(time.Now().Add(timeout)))
 	buf := make([]byte, 1024)
 	n, err := m.conn.Read(buf)
 	if err != nil && !os.IsTimeout(err) {
@@ -41,7 +41,7 @@ func (m serviceManager) nextMessage(within time.Duration) string {
 }
 
 // A node sends READY only when it has caught up with a leader, and STOPPING when it receives SIGTERM.
-func TestServeNotifies(t *testing.T) {
+func TestServeNotifiesSystemd(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "sema") // t.TempDir() may be too long for a socket's path
 	must(t, err)
@@ -69,7 +69,7 @@ func TestServeNotifies(t *testing.T) {
 			if stopping := m.nextMessage(testutil.Timeout); !strings.HasPrefix(stopping, "STOPPING=1\n") {
 				t.Fatalf("got %q after SIGTERM, want STOPPING=1", stopping)
 			}
-			if r := first.result(); r.code != exitDone {
+			if r := first.result(); r.code != exitOK {
 				t.Errorf("ended with %+v", r)
 			}
 		})
@@ -77,7 +77,7 @@ func TestServeNotifies(t *testing.T) {
 }
 
 // If the notification socket does not exist, the node logs an error and keeps serving.
-func TestServeCannotNotify(t *testing.T) {
+func TestServeRunsWithoutNotifySocket(t *testing.T) {
 	t.Parallel()
 	p := startEnv(t, []string{"NOTIFY_SOCKET=/nowhere/notify"}, serveArgs(t, "--log-level", "error")...)
 	p.waitForStdout("is ready")

@@ -16,7 +16,7 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-func TestPermits(t *testing.T) {
+func TestCommandsShowPermitsAndSlots(t *testing.T) {
 	t.Parallel()
 	sh := shell{t, startEmbeddedNode(t).GRPCAddr()}
 	acquire := func(owner string, flags ...string) (int, map[string]any) {
@@ -29,7 +29,7 @@ func TestPermits(t *testing.T) {
 	if text := describeJSON(ann["slots"], bob["slots"], ann["fence"], bob["fence"], bob["holding"]); text != "[0] [1 2] "+first+" "+second+","+first+" 2" {
 		t.Errorf("slots, fences and holder count are %s", text)
 	}
-	if code, _ := acquire("cleo", "--permits", "4", "--weight", "2"); code != exitOtherwise {
+	if code, _ := acquire("cleo", "--permits", "4", "--weight", "2"); code != exitBusy {
 		t.Errorf("acquire beyond the permit limit exited with %d, want 3", code)
 	}
 	if _, alone := sh.json("acquire", "alone", "--permits", "1"); describeJSON(alone["slots"], alone["fence"]) != "[0] "+alone["token"].(string) {
@@ -53,7 +53,7 @@ func TestPermits(t *testing.T) {
 	expectContains(t, semanode(t, "snapshot", "inspect", file, "--holds").mustSucceed(t), "TERMS", "\ngpu ", " ann ", "\n  and ", " bob ", "2 of 4 permits  1,2\n")
 	expectContains(t, semanode(t, "snapshot", "inspect", file, "--holds", "-o", "json").mustSucceed(t), `"holders":[{"owner":"ann",`, `{"owner":"bob",`, `"weight":2,"permits":4,"slots":[1,2],`)
 
-	which := sh.run("release", "gpu", "--force").mustFail(t, exitOtherwise)
+	which := sh.run("release", "gpu", "--force").mustFail(t, exitBusy)
 	expectContains(t, which, `2 clients hold "gpu": use --token to choose which one to release; `+first+" (ann, 1 of 4 permits, slot 0, until 20", "; "+second+" (bob, ")
 	sh.run("release", "gpu", "--force", "--token", second).mustSucceed(t)
 	sh.run("release", "gpu", "--force").mustSucceed(t)
@@ -63,35 +63,35 @@ func describeJSON(values ...any) string {
 	return strings.TrimSpace(fmt.Sprintln(values...))
 }
 
-func TestLockEnvironment(t *testing.T) {
+func TestLockExportsSlotsAndFence(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
-	tell := `echo "${SEMA_SLOT-none} ${SEMA_SLOTS-none} $([ "$SEMA_FENCE" = "$SEMA_TOKEN" ] && echo alone)"`
+	printSlots := `echo "${SEMA_SLOT-none} ${SEMA_SLOTS-none} $([ "$SEMA_FENCE" = "$SEMA_TOKEN" ] && echo alone)"`
 	self := `S="` + os.Args[0] + `"; export S ` + asSemanode + ` SEMANODE_ENDPOINTS="` + l.endpoints + `"; `
-	l.lock("env", nil, tell).want(exitDone, "0 0 alone\n")
-	l.lock("env", []string{"--permits", "4", "--weight", "2"}, tell).want(exitDone, "0 0,1 alone\n")
-	l.lock("env", []string{"--permits", "4"}, self+`"$S" lock env --permits 4 -- sh -c '`+tell+`' </dev/stdin`).want(exitDone, "1 1 \n")
-	l.lock("env", []string{"--permits", "4"}, self+`"$S" lock env --permits 4 -- sh -c '"$S" get env | grep "token:  $SEMA_TOKEN" | wc -l' </dev/stdin`).want(exitDone, "1\n")
-	l.lock("env", nil, self+`"$S" lock env/read --shared -- sh -c '`+tell+`' </dev/stdin`).want(exitDone, "none none alone\n")
+	l.lock("env", nil, printSlots).want(exitOK, "0 0 alone\n")
+	l.lock("env", []string{"--permits", "4", "--weight", "2"}, printSlots).want(exitOK, "0 0,1 alone\n")
+	l.lock("env", []string{"--permits", "4"}, self+`"$S" lock env --permits 4 -- sh -c '`+printSlots+`' </dev/stdin`).want(exitOK, "1 1 \n")
+	l.lock("env", []string{"--permits", "4"}, self+`"$S" lock env --permits 4 -- sh -c '"$S" get env | grep "token:  $SEMA_TOKEN" | wc -l' </dev/stdin`).want(exitOK, "1\n")
+	l.lock("env", nil, self+`"$S" lock env/read --shared -- sh -c '`+printSlots+`' </dev/stdin`).want(exitOK, "none none alone\n")
 }
 
 // The job finishes before a host with a slower clock starts it. The minimum hold time keeps that host
 // from running it again.
-func TestAtLeast(t *testing.T) {
+func TestMinimumHoldTimeBlocksNextRun(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	sh := shell{t, l.endpoints}
 	once := []string{"--wait", "0", "--at-least", "1h", "--owner", "first"}
-	l.lock("report", once, "echo ran").want(exitDone, "ran\n")
+	l.lock("report", once, "echo ran").want(exitOK, "ran\n")
 	l.lock("report", once, "echo ran").want(exitNotAcquired, "", `not acquired: "report" was released by first but stays locked until `)
 	l.lock("report", append(once, "--quiet"), "echo ran").want(exitNotAcquired, "")
 	expectContains(t, sh.run("get", "report").mustSucceed(t), "finished, kept until 20")
 	expectContains(t, sh.run("list", "report").mustSucceed(t), "finished, kept until 20")
 	sh.run("release", "report", "--force").mustSucceed(t)
-	l.lock("report", once, "echo ran").want(exitDone, "ran\n")
+	l.lock("report", once, "echo ran").want(exitOK, "ran\n")
 }
 
-func TestExpiredAndUsage(t *testing.T) {
+func TestCommandsShowExpiryAndPermitsInUse(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	sh := shell{t, l.endpoints}
@@ -121,7 +121,7 @@ func TestExpiredAndUsage(t *testing.T) {
 	if l.get("old/mutex").Token == 0 {
 		t.Error("watch reclaimed the lock")
 	}
-	if r := sh.run("watch", "old/pool", "--until-free", "--wait", "0"); r.code != exitOtherwise {
+	if r := sh.run("watch", "old/pool", "--until-free", "--wait", "0"); r.code != exitBusy {
 		t.Errorf("watch of a pool with a live holder exited with %d", r.code)
 	}
 	if _, reclaimed := sh.json("acquire", "old/mutex"); reclaimed["status"] != "FORCED_RELEASED" || reclaimed["expired"] != nil {
@@ -130,19 +130,19 @@ func TestExpiredAndUsage(t *testing.T) {
 }
 
 // The minimum hold time is longer than the TTL, and the next run must be able to acquire the lock.
-func TestUntilFreeAtLeast(t *testing.T) {
+func TestWatchUntilFreeWaitsForMinimumHoldTime(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	sh := shell{t, l.endpoints}
 	sh.run("acquire", "minimum", "--ttl", "100ms", "--at-least", "700ms").mustSucceed(t)
-	if r := sh.run("watch", "minimum", "--until-free"); r.code != exitDone {
+	if r := sh.run("watch", "minimum", "--until-free"); r.code != exitOK {
 		t.Fatalf("watch exited with %d: %s", r.code, r.stderr)
 	}
-	l.lock("minimum", []string{"--wait", "0"}, "echo ran").want(exitDone, "ran\n")
+	l.lock("minimum", []string{"--wait", "0"}, "echo ran").want(exitOK, "ran\n")
 }
 
 // The minimum hold time applies only if the command was executed, whatever its exit code.
-func TestAtLeastWithoutCommand(t *testing.T) {
+func TestMinimumHoldTimeAppliesOnlyIfCommandStarted(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	sh := shell{t, l.endpoints}
@@ -180,12 +180,12 @@ func TestCommandDoesNotStartAfterInterrupt(t *testing.T) {
 
 // A nested semanode lock can share the enclosing lock, unless there are too few permits or a writer is
 // queued in between.
-func TestSharedWithinItself(t *testing.T) {
+func TestNestedLockSharesEnclosingLock(t *testing.T) {
 	t.Parallel()
 	l := startLocks(t)
 	self := `S="` + os.Args[0] + `"; export S ` + asSemanode + ` SEMANODE_ENDPOINTS="` + l.endpoints + `"; `
 	nested := func(flags string) string { return self + `"$S" lock nested ` + flags + ` -- echo ran </dev/stdin` }
-	l.lock("nested", []string{"--shared"}, nested("--shared")).want(exitDone, "ran\n")
+	l.lock("nested", []string{"--shared"}, nested("--shared")).want(exitOK, "ran\n")
 	l.lock("nested", []string{"--permits", "2"}, nested("--permits 2 --weight 2")).want(exitSelfDeadlock, "", "waiting would deadlock")
 
 	reader := l.lock("nested", []string{"--shared", "--owner", "reader"}, waitForFile+nested("--shared"))
@@ -194,5 +194,5 @@ func TestSharedWithinItself(t *testing.T) {
 	l.waiting("nested", 1)
 	reader.createFile()
 	reader.want(exitSelfDeadlock, "ready\n", `"nested" is held by reader in an enclosing "semanode lock", and writer is queued for its release: waiting would deadlock`)
-	writer.want(exitDone, "")
+	writer.want(exitOK, "")
 }

@@ -27,7 +27,7 @@ type tlsCluster struct {
 	dir string // contains ca.pem, node.pem, client.pem and their keys
 }
 
-func startSecured(t *testing.T, n int) *tlsCluster {
+func startTLSCluster(t *testing.T, n int) *tlsCluster {
 	t.Helper()
 	s := &tlsCluster{dir: t.TempDir()}
 	semanode(t, "cert", "ca", "--dir", s.dir).mustSucceed(t)
@@ -78,9 +78,9 @@ func (s *tlsCluster) open() (*tlsfiles.Files, func() *client.Client) {
 
 // The certificates and then the CA of three nodes are replaced under load, without a restart or a
 // failed request.
-func TestRotation(t *testing.T) {
+func TestCertificateRotationUnderLoad(t *testing.T) {
 	t.Parallel()
-	s := startSecured(t, 3)
+	s := startTLSCluster(t, 3)
 	files, dial := s.open()
 	progress, stop := s.work(dial)
 	before := t.TempDir() // certificates of the first CA
@@ -138,9 +138,9 @@ func (s *tlsCluster) connectNewClients(dial func() *client.Client) {
 	for i := range testutil.Scale(2, 5) {
 		c := dial()
 		name := fmt.Sprint("crowd/", i)
-		_, err := c.Acquire(within(s.t), name, "me", time.Minute)
+		_, err := c.Acquire(testContext(s.t), name, "me", time.Minute)
 		must(s.t, err)
-		must(s.t, c.Release(within(s.t), name))
+		must(s.t, c.Release(testContext(s.t), name))
 		must(s.t, c.Close())
 	}
 }
@@ -198,7 +198,7 @@ func (s *tlsCluster) work(dial func() *client.Client) (progress func(), stop fun
 // Commands accept TLS settings from flags and variables, and explain each kind of mismatch.
 func TestCommandsOverTLS(t *testing.T) {
 	t.Parallel()
-	s := startSecured(t, 1)
+	s := startTLSCluster(t, 1)
 	expectContains(t, semanode(t, append([]string{"acquire", "a"}, s.tlsFlags()...)...).mustSucceed(t), "ACQUIRED")
 	env := []string{"SEMANODE_TLS_CA=" + s.path("ca.pem"), "SEMANODE_TLS_CERT=" + s.path("client.pem"), "SEMANODE_TLS_KEY=" + s.path("client-key.pem")}
 	expectContains(t, startEnv(t, env, "status", "--endpoints", s.endpoints()).result().mustSucceed(t), "leader")
@@ -221,7 +221,7 @@ func TestCommandsOverTLS(t *testing.T) {
 
 // A client that uses TLS for a plaintext node, or that connects to the Raft port, gets an error that
 // names the mistake.
-func TestTLSToPlainText(t *testing.T) {
+func TestProtocolMismatchIsExplained(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	semanode(t, "cert", "ca", "--dir", dir).mustSucceed(t)
@@ -233,7 +233,7 @@ func TestTLSToPlainText(t *testing.T) {
 
 // With --keep, a container can run cert at every start: valid files are kept, and expiring certificates
 // are renewed.
-func TestCertKeepsWhatIsThere(t *testing.T) {
+func TestCertKeepPreservesValidFiles(t *testing.T) {
 	testutil.Slow(t)
 	t.Parallel()
 	ca, dir := t.TempDir(), filepath.Join(t.TempDir(), "nodes")
@@ -280,7 +280,7 @@ func TestCertKeepsWhatIsThere(t *testing.T) {
 	expectContains(t, runInProcess(t, nil, without...).mustFail(t, exitUsage), "ca.pem already exists and differs from the CA in ")
 }
 
-func TestCert(t *testing.T) {
+func TestCertCreatesAndShowsCertificates(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "made", "by cert")
 	in := func(args ...string) []string { return append(append([]string{"cert"}, args...), "--dir", dir) }
@@ -315,7 +315,7 @@ func TestCert(t *testing.T) {
 	must(t, os.Mkdir(filepath.Join(dir, "blocked-key.pem"), 0o700)) // a directory, so that the key cannot be written
 	semanode(t, in("client", "blocked", "--force")...).mustFail(t, exitFailed)
 	must(t, os.Remove(filepath.Join(dir, "blocked-key.pem")))
-	unchanged(t, before, contents(t, dir))
+	expectUnchanged(t, before, contents(t, dir))
 	semanode(t, in("node", "n1", "--force")...).mustSucceed(t)
 	semanode(t, in("node", "n2", "--host", "*.example.com,::1", "--validity", "10m")...).mustSucceed(t)
 	expectContains(t, semanode(t, in("client", "long", "--validity", "200000h")...).stderr, "when its CA expires")

@@ -11,7 +11,7 @@ import (
 
 // A new token grants access once its printed hash is in the access file. Requests without it, or
 // outside its rules, are denied.
-func TestTokens(t *testing.T) {
+func TestAccessTokenGrantsAccess(t *testing.T) {
 	t.Parallel()
 	made := semanode(t, "token", "new", "worker")
 	token, err := access.ParseToken(strings.TrimSpace(made.stdout))

@@ -19,10 +19,10 @@ import (
 // With an OTLP endpoint in the environment, a node exports spans for traced calls.
 func TestServeSendsSpans(t *testing.T) {
 	t.Parallel()
-	came := make(chan string, 100)
+	paths := make(chan string, 100)
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		select {
-		case came <- r.URL.Path:
+		case paths <- r.URL.Path:
 		default:
 		}
 	}))
@@ -35,20 +35,20 @@ func TestServeSendsSpans(t *testing.T) {
 	c, err := client.New(client.Config{Endpoints: []string{grpcAddr}, TracerProvider: provider})
 	must(t, err)
 	defer c.Close()
-	_, err = c.Acquire(within(t), "a", "owner", time.Minute)
+	_, err = c.Acquire(testContext(t), "a", "owner", time.Minute)
 	must(t, err)
-	if got := testutil.Receive(t, "a span", came); got != "/v1/traces" {
+	if got := testutil.Receive(t, "a span", paths); got != "/v1/traces" {
 		t.Errorf("spans were sent to %s, want /v1/traces", got)
 	}
 	p.stop()
 }
 
 // If the collector rejects spans, the node logs rate-limited errors in its own format.
-func TestServeTellsThatTracingFails(t *testing.T) {
+func TestServeLogsTracingFailures(t *testing.T) {
 	t.Parallel()
-	var asked atomic.Int64
+	var exports atomic.Int64
 	collector := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		asked.Add(1)
+		exports.Add(1)
 		w.WriteHeader(http.StatusForbidden)
 	}))
 	defer collector.Close()
@@ -60,24 +60,24 @@ func TestServeTellsThatTracingFails(t *testing.T) {
 	must(t, err)
 	defer c.Close()
 	testutil.Until(t, "the collector has rejected five batches", func() bool {
-		_, err := c.Acquire(within(t), "a", "owner", time.Minute)
+		_, err := c.Acquire(testContext(t), "a", "owner", time.Minute)
 		must(t, err)
-		return asked.Load() >= 5
+		return exports.Load() >= 5
 	})
 	p.waitForStderr("tracing failed")
 	p.stop()
-	told := 0
+	logged := 0
 	for line := range strings.Lines(p.stderr.String()) {
 		var entry map[string]any
 		if err := json.Unmarshal([]byte(line), &entry); err != nil {
 			t.Errorf("log line is not JSON: %q", line)
 		}
 		if entry["@message"] == "tracing failed" {
-			told++
+			logged++
 			expectContains(t, line, "403")
 		}
 	}
-	if told < 1 || told > 2 {
-		t.Errorf("got %d log entries for %d rejected exports, want 1 or 2", told, asked.Load())
+	if logged < 1 || logged > 2 {
+		t.Errorf("got %d log entries for %d rejected exports, want 1 or 2", logged, exports.Load())
 	}
 }

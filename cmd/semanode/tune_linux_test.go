@@ -10,7 +10,7 @@ import (
 )
 
 // serve raises its timer slack, which saves CPU time and disk syncs.
-func TestServeHasLateTimers(t *testing.T) {
+func TestServeRaisesTimerSlack(t *testing.T) {
 	t.Parallel()
 	p := startEnv(t, []string{skipTuningEnv + "="}, serveArgs(t)...)
 	p.waitForStdout("is ready")

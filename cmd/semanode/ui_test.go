@@ -49,9 +49,9 @@ var uiAddress = regexp.MustCompile(`(http://127\.0\.0\.1:\d+/)#(\S+)`)
 // "semanode ui" proxies a cluster that requires client certificates, only for requests with the secret
 // from the printed URL. The browser is started with a one-time code instead, because other users can
 // read command lines.
-func TestUI(t *testing.T) {
+func TestUIRequiresSecret(t *testing.T) {
 	t.Parallel()
-	s := startSecured(t, 1)
+	s := startTLSCluster(t, 1)
 	desktop := t.TempDir()
 	opened := filepath.Join(desktop, "opened")
 	for _, opener := range []string{"xdg-open", "open"} {
@@ -90,7 +90,7 @@ func TestUI(t *testing.T) {
 	page.want(http.StatusUnauthorized, "POST", "secret", code)
 
 	p.signal(syscall.SIGINT)
-	if r := p.result(); r.code != exitDone || r.stderr != "" {
+	if r := p.result(); r.code != exitOK || r.stderr != "" {
 		t.Errorf("after Ctrl-C: %+v", r)
 	}
 
@@ -99,7 +99,7 @@ func TestUI(t *testing.T) {
 }
 
 // A node on loopback serves the web UI unless --page is off.
-func TestPageOfANode(t *testing.T) {
+func TestServePageFlagControlsWebUI(t *testing.T) {
 	t.Parallel()
 	for setting, status := range map[string]int{"local": http.StatusOK, "on": http.StatusOK, "off": http.StatusNotFound} {
 		node := startNodes(t, 1, "--page", setting)

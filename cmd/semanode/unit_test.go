@@ -34,7 +34,7 @@ func unit(t *testing.T) map[string]string {
 }
 
 // The unit's command line is valid, and its restart rules match the program's exit codes.
-func TestUnitMatchesTheProgram(t *testing.T) {
+func TestSystemdUnitMatchesProgram(t *testing.T) {
 	u := unit(t)
 	line := strings.Fields(u["ExecStart"])
 	cmd, rest, err := cli.NewRoot("semanode").Find(line[1:])
@@ -64,7 +64,7 @@ func TestUnitMatchesTheProgram(t *testing.T) {
 
 // After a panic or SIGQUIT, Go exits with the same code as for a usage error. With the unit's
 // environment it dies from a signal instead, so systemd restarts the node.
-func TestCrashIsNotWrongUsage(t *testing.T) {
+func TestSystemdUnitDistinguishesCrashFromUsageError(t *testing.T) {
 	t.Parallel()
 	must(t, syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{})) // no core dumps from this process and its children
 	for env, want := range map[string]int{"": exitUsage, unit(t)["Environment"]: -1} {
@@ -78,7 +78,7 @@ func TestCrashIsNotWrongUsage(t *testing.T) {
 }
 
 // systemd-analyze accepts the unit and gives it a low exposure score.
-func TestUnitBySystemd(t *testing.T) {
+func TestSystemdAcceptsUnit(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const analyze = "systemd-analyze"

@@ -6,7 +6,7 @@ import (
 )
 
 // A usage error is reported in one line with exit code 2, before anything is sent or created.
-func TestWrongUsage(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", 513)
 	serve := []string{"serve", "--id", "n1", "--data-dir", t.TempDir() + "/never-made", "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0", "--log-level", "warn"}
@@ -109,7 +109,7 @@ func TestWrongUsage(t *testing.T) {
 	}
 }
 
-func TestHelp(t *testing.T) {
+func TestHelpAndCompletion(t *testing.T) {
 	t.Parallel()
 	help := semanode(t, "--help").mustSucceed(t)
 	expectContains(t, help, "Use a cluster:", "acquire", "Run a cluster:", "demo", "Exit codes: 0 success")

@@ -18,7 +18,7 @@ func TestVersion(t *testing.T) {
 }
 
 // A release uses the version set at link time. Other builds use the one that the Go tool recorded.
-func TestBuildOf(t *testing.T) {
+func TestVersionPrefersLinkedValues(t *testing.T) {
 	recorded := &debug.BuildInfo{Main: debug.Module{Version: "v0.1.0"}, Settings: []debug.BuildSetting{
 		{Key: "vcs.revision", Value: "abc"}, {Key: "vcs.time", Value: "2026-01-02T03:04:05Z"}, {Key: "vcs.modified", Value: "true"}}}
 	for _, tc := range []struct {

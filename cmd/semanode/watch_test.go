@@ -47,7 +47,7 @@ func serveBackend(t *testing.T, addr string, backend transport.Backend) (endpoin
 	return lis.Addr().String(), stop
 }
 
-func TestWatchForPeople(t *testing.T) {
+func TestWatchPrintsEventsAcrossReconnect(t *testing.T) {
 	t.Parallel()
 	_, c, endpoint, stop := serveFake(t, "127.0.0.1:0")
 	hold, err := c.Acquire(t.Context(), "job/a", "alice", time.Minute)
@@ -69,12 +69,12 @@ func TestWatchForPeople(t *testing.T) {
 	p.waitForStderr("reconnected")
 	p.signal(syscall.SIGINT)
 	r := p.result()
-	if r.code != exitDone || strings.Count(r.stdout, "\n") != 4 || strings.Contains(r.stdout, "else") {
+	if r.code != exitOK || strings.Count(r.stdout, "\n") != 4 || strings.Contains(r.stdout, "else") {
 		t.Errorf("want exit code 0 and four events, got %d and\n%s%s", r.code, r.stdout, r.stderr)
 	}
 }
 
-func TestWatchForPrograms(t *testing.T) {
+func TestWatchPrintsJSON(t *testing.T) {
 	t.Parallel()
 	_, c, endpoint, _ := serveFake(t, "127.0.0.1:0")
 	hold, err := c.Acquire(t.Context(), "a", "alice", time.Minute)
@@ -106,26 +106,26 @@ func TestWatchForPrograms(t *testing.T) {
 func TestWatchUntilFree(t *testing.T) {
 	t.Parallel()
 	_, c, endpoint, _ := serveFake(t, "127.0.0.1:0")
-	if r := semanode(t, "watch", "a", "--until-free", "--endpoints", endpoint); r.code != exitDone || r.stdout != "\"a\" is free\n" {
+	if r := semanode(t, "watch", "a", "--until-free", "--endpoints", endpoint); r.code != exitOK || r.stdout != "\"a\" is free\n" {
 		t.Errorf("watch of a free lock: %+v", r)
 	}
 	_, err := c.Acquire(t.Context(), "a", "alice", time.Hour)
 	must(t, err)
 	tryFastFirst(t, 50*time.Millisecond, 4*time.Second, func(t testing.TB, wait time.Duration) {
 		r := semanode(t, "watch", "a", "--until-free", "--wait", wait.String(), "--endpoints", endpoint)
-		if r.code != exitOtherwise || !strings.Contains(r.stderr, "held by alice") || !strings.Contains(r.stderr, "still held after "+wait.String()) {
+		if r.code != exitBusy || !strings.Contains(r.stderr, "held by alice") || !strings.Contains(r.stderr, "still held after "+wait.String()) {
 			t.Errorf("watch of a held lock: %+v", r)
 		}
 	})
 	p := start(t, "watch", "a", "--until-free", "--endpoints", endpoint)
 	p.waitForStderr("waiting until it is free")
 	must(t, c.Release(t.Context(), "a"))
-	if r := p.result(); r.code != exitDone || r.stdout != "\"a\" is free\n" {
+	if r := p.result(); r.code != exitOK || r.stdout != "\"a\" is free\n" {
 		t.Errorf("after the release: %+v", r)
 	}
 }
 
-func TestWatchRefusesWrongUsage(t *testing.T) {
+func TestWatchUsageErrors(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{{"a", "--until-free", "--wait", "-1s"}, {"--until-free"}, {"a", "b"}} {
 		semanode(t, append([]string{"watch"}, args...)...).mustFail(t, exitUsage)
@@ -133,7 +133,7 @@ func TestWatchRefusesWrongUsage(t *testing.T) {
 }
 
 // watch exits when the reader of its output does, even if there is nothing to print.
-func TestWatchEndsWithItsReader(t *testing.T) {
+func TestWatchExitsWhenReaderExits(t *testing.T) {
 	t.Parallel()
 	_, _, endpoint, _ := serveFake(t, "127.0.0.1:0")
 	p := prepare(t, nil, nil, "watch", "--endpoints", endpoint)
@@ -145,7 +145,7 @@ func TestWatchEndsWithItsReader(t *testing.T) {
 	_, err = reader.Read(make([]byte, 1))
 	must(t, err)
 	must(t, reader.Close())
-	if r := p.result(); r.code != exitDone || r.stderr != "" {
+	if r := p.result(); r.code != exitOK || r.stderr != "" {
 		t.Errorf("exit code is %d, want 0: %s", r.code, r.stderr)
 	}
 }
