@@ -107,3 +107,43 @@ func TestConfigExampleIsCompleteAndValid(t *testing.T) {
 		t.Error("the example contains a tab")
 	}
 }
+
+// A path that cannot be a config file is rejected without being read in full.
+func TestServeRejectsUnreadableConfigFile(t *testing.T) {
+	big := filepath.Join(t.TempDir(), "big.yaml")
+	must(t, os.WriteFile(big, []byte("#"+strings.Repeat("x", maxConfigBytes)), 0o600))
+	for path, want := range map[string]string{
+		big:                   "the limit is 1048576 bytes",
+		t.TempDir():           "is a directory",
+		big + ".not":          "no such file",
+		"/dev/zero":           "the limit is 1048576 bytes",
+		filepath.Dir(big):     "cannot read the config file",
+		configFile(t, "x: 1"): `unknown key "x"`,
+	} {
+		expectContains(t, runInProcess(t, nil, "serve", "--config", path).mustFail(t, exitUsage), want, path)
+	}
+}
+
+// config check detects missing files, invalid ports and misspelled variables.
+func TestConfigCheckValidatesFilesPortsAndVariables(t *testing.T) {
+	base := []string{"config", "check", "--id", "n1", "--data-dir", "d", "--raft-addr", "127.0.0.1:1", "--grpc-addr", "127.0.0.1:2", "--peers", "n1=127.0.0.1:1"}
+	for _, more := range [][]string{{"--tls-cert", "/nowhere.pem", "--tls-key", "/nowhere-key.pem"}, {"--access-file", "/nowhere.yaml"},
+		{"--metrics-addr", "127.0.0.1:seven"}, {"--metrics-addr", "127.0.0.1:99999"}, {"--pprof-addr", "127.0.0.1:x"}} {
+		runInProcess(t, nil, append(base[:len(base):len(base)], more...)...).mustFail(t, exitUsage)
+	}
+	t.Setenv("SEMANODE_ELECTON_TIMEOUT", "1s")
+	if r := runInProcess(t, nil, base...); r.code != exitOK || !strings.Contains(r.stderr, "SEMANODE_ELECTION_TIMEOUT") {
+		t.Errorf("with a misspelled variable: %+v", r)
+	}
+}
+
+// config check reports errors in the access file.
+func TestConfigCheckReadsTheAccessFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "access.yaml")
+	if err := os.WriteFile(file, []byte("identities: []\nrulse: []\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := semanode(t, "config", "check", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0",
+		"--peers", "n1=127.0.0.1:7373", "--access-file", file)
+	expectContains(t, r.mustFail(t, exitUsage), "access.yaml", "rulse")
+}

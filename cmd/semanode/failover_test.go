@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/internal/testutil"
+	"github.com/semanode/sema/internal/testutil/fairness"
 )
 
 var kills = flag.Int("kills", testutil.Scale(1, 3), "how many leaders TestLocksSurviveKilledLeader kills")
@@ -280,4 +283,90 @@ func TestCommandsFailWithoutQuorum(t *testing.T) {
 	r := sh.run("status")
 	expectContains(t, r.mustFail(t, exitFailed), "no leader", c.grpc[leader])
 	expectContains(t, r.stdout, "unreachable", "\n"+localID(leader)+"  ")
+}
+
+// The leader is suspended, so its connections stay open. Its waiters move to another node and keep
+// their queue positions, long before gRPC would detect that the connection is dead.
+func TestQueueSurvivesSuspendedLeader(t *testing.T) {
+	t.Parallel()
+	nodes := startNodes(t, 3)
+	admin := nodes.client()
+	holding := nodes.client()
+	lock, err := holding.Lock(testContext(t), "a", client.LockOptions{Owner: "holder"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	leader := nodes.leader(admin)
+	type grant struct {
+		waiter int
+		lock   *client.Lock
+		err    error
+	}
+	const waiters = 5
+	grants := make(chan grant, waiters)
+	for w := range waiters {
+		c, err := client.New(client.Config{Endpoints: []string{nodes.grpc[leader], nodes.grpc[(leader+1)%3], nodes.grpc[(leader+2)%3]}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { c.Close() })
+		queued := make(chan struct{})
+		go func() {
+			l, err := c.Lock(t.Context(), "a", client.LockOptions{Owner: strconv.Itoa(w), Notify: func(p sema.Place) {
+				select {
+				case <-queued:
+				default:
+					close(queued)
+				}
+			}})
+			grants <- grant{w, l, err}
+		}()
+		testutil.Receive(t, "a queue position", queued)
+	}
+	nodes.processes[leader].signal(sigStop)
+	stopped := time.Now()
+	for w := range waiters {
+		if err := lock.Unlock(testContext(t)); err != nil && !errors.Is(err, sema.ErrLost) {
+			t.Fatal(err)
+		}
+		got := testutil.Receive(t, "the next grant", grants)
+		if got.err != nil || got.waiter != w {
+			t.Fatalf("waiter %d was granted, want %d: %v", got.waiter, w, got.err)
+		}
+		if w == 0 {
+			const limit = 15 * time.Second // over ten times the usual delay, but less than gRPC's keepalive needs
+			took := time.Since(stopped)
+			if t.Logf("leader stopped to next grant: %v", took); took > limit {
+				t.Errorf("the next grant took %v, want at most %v", took, limit)
+			}
+		}
+		lock = got.lock
+	}
+	if err := lock.Unlock(testContext(t)); err != nil {
+		t.Error(err)
+	}
+	nodes.processes[leader].signal(sigCont)
+}
+
+// Waiters are served in FIFO order although the leader is killed twice.
+func TestQueueSurvivesTwoKilledLeaders(t *testing.T) {
+	t.Parallel()
+	nodes := startNodes(t, 3)
+	admin := nodes.client()
+	waiters := testutil.Scale(8, 64)
+	all := waiters * testutil.Scale(9, 20)
+	killed := 0
+	taken := fairness.TakeTurns(t, nodes.client(), "a", waiters, all, func(n int) { // runs while the lock is held
+		if n == all/3 || n == all*2/3 {
+			leader := nodes.leader(admin)
+			nodes.processes[leader].kill()
+			nodes.leader(admin)
+			nodes.start(leader)
+			killed++
+		}
+	})
+	if killed != 2 {
+		t.Errorf("%d leaders were killed, want 2", killed)
+	}
+	fairness.CheckOrder(t, taken)
 }

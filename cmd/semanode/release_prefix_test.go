@@ -2,13 +2,11 @@ package main
 
 import (
 	"context"
-	"io"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/cmd/semanode/internal/exit"
 	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/testutil"
@@ -51,17 +49,6 @@ func serveMany(t *testing.T) (n *manyLocks, endpoint string) {
 	n = &manyLocks{left: 100}
 	endpoint, _ = serveBackend(t, "127.0.0.1:0", n)
 	return n, endpoint
-}
-
-// runWithStreams runs a command in the test process with the given context, stdin and stderr.
-func runWithStreams(ctx context.Context, stdin io.Reader, stderr io.Writer, args ...string) (r result) {
-	var stdout testutil.Buffer
-	r.code = cli.Run(ctx, append([]string{"semanode"}, args...), stdin, &stdout, stderr, func(string) string { return "" })
-	r.stdout = stdout.String()
-	if text, ok := stderr.(*testutil.Buffer); ok {
-		r.stderr = text.String()
-	}
-	return r
 }
 
 // Without a terminal, --yes is required. Otherwise the command only prints the number of locks.

@@ -3,18 +3,13 @@ package main
 import (
 	"bytes"
 	"context"
-	"io/fs"
-	"maps"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
-	"github.com/semanode/sema"
-	"github.com/semanode/sema/cluster"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -97,31 +92,6 @@ func TestServeStartupErrorsChangeNoFiles(t *testing.T) {
 	})
 }
 
-// stoppedNodeDir returns the data directory of a stopped node n1, with a snapshot and later entries.
-func stoppedNodeDir(t *testing.T) string {
-	t.Helper()
-	testutil.Slow(t)
-	dir := filepath.Join(dataDir(t), "n1")
-	ctx := testContext(t)
-	node, err := cluster.Open(ctx, cluster.Config{ID: "n1", DataDir: dir, RaftAddr: "127.0.0.1:0", Peers: []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:7001"}},
-		LogSegmentSize: 256 << 10, SnapshotInterval: 10 * time.Millisecond, SnapshotThreshold: 100, TrailingLogs: 10})
-	must(t, err)
-	must(t, node.WaitLeader(ctx))
-	owner := strings.Repeat("o", sema.MaxOwnerBytes)
-	testutil.Until(t, "a snapshot is written", func() bool {
-		_, err := node.Acquire(ctx, "a", owner, time.Hour)
-		must(t, err)
-		must(t, node.Release(ctx, "a"))
-		found, err := filepath.Glob(filepath.Join(dir, "snapshots", "*-*-*[0-9]", "state.bin"))
-		must(t, err)
-		return len(found) > 0
-	})
-	_, err = node.Acquire(ctx, "a", owner, time.Hour)
-	must(t, err)
-	must(t, node.Close())
-	return dir
-}
-
 // damageFiles returns a function that rewrites the files that match pattern in a data directory.
 func damageFiles(pattern string, replace func([]byte) []byte) func(t *testing.T, dir string) {
 	return func(t *testing.T, dir string) {
@@ -142,42 +112,6 @@ func damageFiles(pattern string, replace func([]byte) []byte) func(t *testing.T,
 func flip(data []byte) []byte {
 	data[len(data)/2] ^= 1
 	return data
-}
-
-// contents returns the contents of all files under dir, by relative path.
-func contents(t testing.TB, dir string) map[string]string {
-	t.Helper()
-	files := map[string]string{}
-	must(t, fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		data, err := os.ReadFile(filepath.Join(dir, path))
-		files[path] = string(data)
-		return err
-	}))
-	return files
-}
-
-func expectUnchanged(t *testing.T, before, after map[string]string) {
-	t.Helper()
-	for path := range maps.Keys(before) {
-		if data, ok := after[path]; !ok || data != before[path] {
-			t.Errorf("%s was changed or removed", path)
-		}
-	}
-	for path := range maps.Keys(after) {
-		if _, ok := before[path]; !ok {
-			t.Errorf("%s was created", path)
-		}
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // A single node prints one line, stops on SIGTERM and SIGINT, and restarts without --peers.
@@ -250,4 +184,22 @@ func TestServeWithoutQuorum(t *testing.T) {
 	if r := c.processes[0].result(); r.code != exitOK || r.stdout != "" {
 		t.Errorf("without a leader: %+v", r)
 	}
+}
+
+// Until its peers are running, the first node logs which ones it is waiting for, without noise from
+// Raft.
+func TestServeLogsMissingInitialMembers(t *testing.T) {
+	t.Parallel()
+	c := newNodes(t, 3, "--log-level", "info", "--election-timeout", "100ms") // several election attempts per second
+	c.start(0)
+	first := c.processes[0]
+	first.waitForStderr("waiting to join the cluster")
+	expectContains(t, first.stderr.String(), "the node at "+c.raft[1]+" is unreachable", "bootstrapping requires all initial members", c.peers())
+	c.start(1)
+	first.waitForStderr("the node at " + c.raft[2] + " is unreachable")
+	if text := first.stderr.String(); strings.Contains(text, "[ERROR]") || strings.Contains(text, "starting election") {
+		t.Errorf("unexpected errors or elections in the log:\n%s", text)
+	}
+	c.start(2)
+	first.waitForStdout("is ready")
 }

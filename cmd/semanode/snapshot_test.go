@@ -293,3 +293,23 @@ func (v *throttlingProxy) full() bool {
 		return false
 	}
 }
+
+// Variables for other commands neither prevent a backup nor change its source.
+func TestSnapshotSaveIgnoresUnrelatedVariables(t *testing.T) {
+	testutil.Slow(t)
+	t.Parallel()
+	dir := t.TempDir()
+	file := filepath.Join(dir, "x")
+	r := runInProcess(t, map[string]string{"SEMANODE_ENDPOINTS": loopback.FreeAddr()}, "snapshot", "save", file, "--data-dir", filepath.Join(dir, "n"))
+	if text := r.mustFail(t, exitFailed); strings.Contains(text, "--data-dir cannot be combined") {
+		t.Errorf("unexpected output: %s", text)
+	}
+	lis, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never responds
+	must(t, err)
+	defer lis.Close()
+	r = runInProcess(t, map[string]string{"SEMANODE_DATA_DIR": filepath.Join(dir, "n")}, "snapshot", "save", file, "--rpc-timeout", "100ms", "--endpoints", lis.Addr().String())
+	if text := r.mustFail(t, exitFailed); strings.Contains(text, dir+"/n") {
+		t.Errorf("unexpected output: %s", text)
+	}
+	expectContains(t, runInProcess(t, nil, "snapshot", "save", file, "--data-dir", dir, "--endpoints", "a:1").mustFail(t, exitUsage), "--data-dir cannot be combined")
+}

@@ -51,14 +51,3 @@ func TestAccessTokenGrantsAccess(t *testing.T) {
 		t.Errorf("with an invalid name: %+v", r)
 	}
 }
-
-// config check reports errors in the access file.
-func TestConfigCheckReadsTheAccessFile(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "access.yaml")
-	if err := os.WriteFile(file, []byte("identities: []\nrulse: []\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	r := semanode(t, "config", "check", "--id", "n1", "--data-dir", t.TempDir(), "--raft-addr", "127.0.0.1:0", "--grpc-addr", "127.0.0.1:0",
-		"--peers", "n1=127.0.0.1:7373", "--access-file", file)
-	expectContains(t, r.mustFail(t, exitUsage), "access.yaml", "rulse")
-}

@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/semanode/sema/cmd/semanode/internal/cli"
 )
 
 // A usage error is reported in one line with exit code 2, before anything is sent or created.
@@ -109,30 +111,14 @@ func TestUsageErrors(t *testing.T) {
 	}
 }
 
-func TestHelpAndCompletion(t *testing.T) {
+// A command group without a subcommand is a usage error, not a request for help.
+func TestCommandGroupsRequireSubcommand(t *testing.T) {
 	t.Parallel()
-	help := semanode(t, "--help").mustSucceed(t)
-	expectContains(t, help, "Use a cluster:", "acquire", "Run a cluster:", "demo", "Exit codes: 0 success")
-	if alone := semanode(t).mustSucceed(t); alone != help {
-		t.Errorf("without arguments, got %q, want the help", alone)
-	}
-	for _, cmd := range []string{"acquire", "touch", "release", "get", "list", "status", "bench", "serve", "dev", "demo", "version", "config check", "config example",
-		"snapshot", "snapshot save", "snapshot inspect", "snapshot restore", "members", "remove", "transfer-leadership", "cert"} {
-		help := semanode(t, append(strings.Fields(cmd), "--help")...).mustSucceed(t)
-		expectContains(t, help, "Examples:\n  semanode "+cmd, "Flags:")
-		text, _, _ := strings.Cut(help, "\nFlags:")
-		for line := range strings.Lines(text) {
-			if len(line) > 81 && !strings.HasPrefix(line, "  semanode ") { // examples are not wrapped, so that they can be copied
-				t.Errorf("help has a line of %d columns: %q", len(line)-1, line)
+	for _, cmd := range cli.NewRoot("semanode").Commands() {
+		if cmd.HasSubCommands() {
+			for _, args := range [][]string{{cmd.Name()}, {cmd.Name(), "nonesuch", "x"}} {
+				runInProcess(t, nil, args...).mustFail(t, exitUsage)
 			}
 		}
-	}
-	expectContains(t, semanode(t, "version").mustSucceed(t), "semanode ", " go1.")
-	expectContains(t, semanode(t, "completion", "bash").mustSucceed(t), "__start_semanode")
-	expectContains(t, semanode(t, "__complete", "get", "a", "-o", "").stdout, "text\njson\n")
-	expectContains(t, semanode(t, "__complete", "lock", "a", "--wi").stdout, "--wind-down")
-	expectContains(t, semanode(t, "__complete", "lock", "a", "--permits", "4", "--sh").stdout, "--shared")
-	for _, command := range []string{"./", "ls -"} { // completion of a command under a lock is left to the shell
-		expectContains(t, semanode(t, append([]string{"__complete", "lock", "a", "--wait", "5s"}, strings.Fields(command)...)...).stdout, ":0\n")
 	}
 }

@@ -1,51 +1,13 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
-	"net"
 	"os"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/semanode/sema/client"
-	"github.com/semanode/sema/internal/fakenode"
-	"github.com/semanode/sema/transport"
 )
-
-// serveFake serves a fake node at addr and returns a client for it.
-func serveFake(t *testing.T, addr string) (node *fakenode.Node, c *client.Client, endpoint string, stop func()) {
-	t.Helper()
-	node = new(fakenode.Node)
-	endpoint, stop = serveBackend(t, addr, node)
-	c, err := client.New(client.Config{Endpoints: []string{endpoint}})
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Close()) })
-	return node, c, endpoint, stop
-}
-
-// serveBackend serves a backend at addr until stop is called or the test ends.
-func serveBackend(t *testing.T, addr string, backend transport.Backend) (endpoint string, stop func()) {
-	t.Helper()
-	lis, err := net.Listen("tcp", addr)
-	must(t, err)
-	server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: backend})
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = server.Serve(lis)
-	}()
-	stop = func() {
-		now, cancel := context.WithCancel(context.Background())
-		cancel()
-		server.Stop(now)
-		<-done
-	}
-	t.Cleanup(stop)
-	return lis.Addr().String(), stop
-}
 
 func TestWatchPrintsEventsAcrossReconnect(t *testing.T) {
 	t.Parallel()

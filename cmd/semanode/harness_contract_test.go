@@ -1,16 +1,12 @@
 package main
 
 import (
-	"errors"
-	"os"
 	"regexp"
-	"strconv"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/semanode/sema/internal/load"
-	"github.com/semanode/sema/transport"
 )
 
 // The tests spell out the exit codes, limits and JSON fields that scripts rely on, so that a change in the program
@@ -56,22 +52,4 @@ var flagInText = regexp.MustCompile(`--[a-z][a-z-]*[a-z]`)
 func flagNames(cmd *cobra.Command) (names []string) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	return names
-}
-
-// localID returns the ID of the node with index i.
-func localID(i int) string { return "n" + strconv.Itoa(i+1) }
-
-// leaderOf returns the leader with the highest term, or nil.
-func leaderOf(st transport.ClusterStatus) (leader *transport.NodeStatus) {
-	for i, n := range st.Nodes {
-		if n.Leader && (leader == nil || n.Term > leader.Term) {
-			leader = &st.Nodes[i]
-		}
-	}
-	return leader
-}
-
-// writeWhole replaces a file atomically, so that a node never reloads half of it.
-func writeWhole(path string, data []byte, mode os.FileMode) error {
-	return errors.Join(os.WriteFile(path+".new", data, mode), os.Rename(path+".new", path))
 }

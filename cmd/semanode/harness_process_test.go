@@ -1,18 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"io"
 	"os"
 	"os/exec"
-	"os/signal"
-	"regexp"
-	"runtime"
-	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,84 +15,6 @@ import (
 	"github.com/semanode/sema/cmd/semanode/internal/cli"
 	"github.com/semanode/sema/internal/testutil"
 )
-
-// asSemanode is an environment entry that makes the test binary run as semanode. Tests thus start real
-// processes with the code under test, including the race detector, without building anything.
-const asSemanode = "SEMA_TEST_PROCESS=1"
-
-// endpointsEnv is spelled out because scripts rely on the name.
-const endpointsEnv = "SEMANODE_ENDPOINTS"
-
-func TestMain(m *testing.M) {
-	if key, value, _ := strings.Cut(asSemanode, "="); os.Getenv(key) == value {
-		os.Exit(childMain())
-	}
-	flag.Parse()
-	unignoreSignals()
-	setParallelism()
-	setEnvironment()
-	debug.SetGCPercent(400) // commands that run in this process allocate a lot and keep little
-	os.Exit(m.Run())
-}
-
-// childMain replaces main in a process that a test has started.
-func childMain() int {
-	go func() { // stdin is a pipe from the test process, so the child never outlives the tests
-		_, _ = io.Copy(io.Discard, os.Stdin)
-		os.Exit(exitFailed)
-	}()
-	if os.Getenv(holderEnv) != "" {
-		return holder()
-	}
-	args := append([]string{"semanode"}, os.Args[1:]...)
-	if os.Getenv(skipTuningEnv) == "" {
-		cli.Tune(args)
-	}
-	return cli.Run(context.Background(), args, strings.NewReader(""), os.Stdout, os.Stderr, os.Getenv)
-}
-
-// skipTuningEnv keeps a child process from executing itself a second time to set its timer slack.
-const skipTuningEnv = "SEMA_TEST_SKIP_TUNING"
-
-// setEnvironment prepares the environment that child processes inherit.
-func setEnvironment() {
-	// The developer's own settings must not change the results or direct commands to a real cluster.
-	inherited := regexp.MustCompile(`^(SEMANODE_\w+|SEMA_(NAME|OWNER|TOKEN|FENCE|SLOTS?|HOLDS)|OTEL_\w+|NOTIFY_SOCKET|(?i:(https?|all)_proxy))=`)
-	for _, entry := range os.Environ() {
-		if m := inherited.FindStringSubmatch(entry); m != nil {
-			os.Unsetenv(m[1])
-		}
-	}
-	os.Setenv("GORACE", "atexit_sleep_ms=0") // by default, the race detector delays every exit by a second
-	if !testutil.LongEnabled() && !benchmarking() {
-		// Most of the CPU time of these tests is spent on starting processes.
-		os.Setenv(skipTuningEnv, "1")
-		os.Setenv("GOMAXPROCS", "1")
-	}
-}
-
-func benchmarking() bool { return flag.Lookup("test.bench").Value.String() != "" }
-
-// setParallelism raises the default of -parallel, because most tests wait for a process, an election or a TTL. Under
-// the race detector they are CPU-bound instead.
-func setParallelism() {
-	keep := testutil.RaceEnabled
-	flag.Visit(func(f *flag.Flag) { keep = keep || f.Name == "test.parallel" })
-	if !keep {
-		_ = flag.Set("test.parallel", strconv.Itoa(max(12, runtime.GOMAXPROCS(0)))) // the flag exists
-	}
-}
-
-// unignoreSignals keeps child processes from inheriting ignored signals. The test binary ignores
-// SIGINT, for example, if a script starts it in the background. Ignored signals are inherited and
-// handled ones are not, so it installs a handler that does nothing.
-func unignoreSignals() {
-	for _, sig := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT} {
-		if signal.Ignored(sig) {
-			signal.Notify(make(chan os.Signal, 1), sig)
-		}
-	}
-}
 
 // process is a running semanode.
 type process struct {
@@ -263,37 +180,6 @@ func semanode(t testing.TB, args ...string) result {
 	return runInProcess(t, nil, args...)
 }
 
-// mustFail checks that a command failed with this exit code and one line on stderr. It returns that
-// line without its prefix.
-func (r result) mustFail(t testing.TB, code int) string {
-	t.Helper()
-	line, rest, ended := strings.Cut(r.stderr, "\n")
-	text, ok := strings.CutPrefix(line, "semanode: ")
-	if r.code != code || !ok || !ended || rest != "" {
-		t.Fatalf("want exit code %d and one line that starts with \"semanode: \", got code %d and %q", code, r.code, r.stderr)
-	}
-	return text
-}
-
-// mustSucceed checks that a command succeeded with nothing on stderr, and returns its output.
-func (r result) mustSucceed(t testing.TB) string {
-	t.Helper()
-	if r.code != exitOK || r.stderr != "" {
-		t.Fatalf("want exit code 0 and nothing on stderr, got code %d, stdout %q, stderr %q", r.code, r.stdout, r.stderr)
-	}
-	return r.stdout
-}
-
-// expectContains checks that text has each of the parts.
-func expectContains(t testing.TB, text string, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if !strings.Contains(text, part) {
-			t.Errorf("want %q in %q", part, text)
-		}
-	}
-}
-
 // needPrograms skips the test if one of the programs is not installed.
 func needPrograms(t testing.TB, names ...string) {
 	t.Helper()
@@ -304,11 +190,29 @@ func needPrograms(t testing.TB, names ...string) {
 	}
 }
 
-// writeProgram writes an executable file.
-func writeProgram(t testing.TB, path, text string) {
+// runInProcess runs a command in the test process, with env as its environment.
+func runInProcess(t testing.TB, env map[string]string, args ...string) result {
 	t.Helper()
-	// A child that another test forks now would inherit the open file, and executing it would fail with ETXTBSY.
-	syscall.ForkLock.RLock()
-	defer syscall.ForkLock.RUnlock()
-	must(t, os.WriteFile(path, []byte(text), 0o700))
+	var stdout, stderr bytes.Buffer
+	code := cli.Run(t.Context(), append([]string{"semanode"}, args...), strings.NewReader(""), &stdout, &stderr, func(name string) string { return env[name] })
+	return result{code, stdout.String(), stderr.String()}
+}
+
+// runWithStreams runs a command in the test process with the given context, stdin and stderr.
+func runWithStreams(ctx context.Context, stdin io.Reader, stderr io.Writer, args ...string) (r result) {
+	var stdout testutil.Buffer
+	r.code = cli.Run(ctx, append([]string{"semanode"}, args...), stdin, &stdout, stderr, func(string) string { return "" })
+	r.stdout = stdout.String()
+	if text, ok := stderr.(*testutil.Buffer); ok {
+		r.stderr = text.String()
+	}
+	return r
+}
+
+// testContext returns a context that keeps a call from hanging the test.
+func testContext(t testing.TB) context.Context {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
+	t.Cleanup(cancel)
+	return ctx
 }

@@ -20,68 +20,6 @@ import (
 	"github.com/semanode/sema/internal/testutil"
 )
 
-// startDev starts semanode dev and returns the value for --endpoints.
-func startDev(t testing.TB, args ...string) (p *process, endpoints string) {
-	t.Helper()
-	p = start(t, append([]string{"dev"}, args...)...)
-	p.waitForStdout("release printer --force")
-	var all []string
-	for _, m := range regexp.MustCompile(`(?m)^  n\d  (\S+)$`).FindAllStringSubmatch(p.stdout.String(), -1) {
-		all = append(all, m[1])
-	}
-	return p, strings.Join(all, ",")
-}
-
-// shell runs commands against one cluster.
-type shell struct {
-	t         testing.TB
-	endpoints string
-}
-
-func (s shell) run(args ...string) result {
-	s.t.Helper()
-	return semanode(s.t, append(args, "--endpoints", s.endpoints)...)
-}
-
-// json runs a command with --output json. It returns the exit code and the output, which must be one
-// object on one line.
-func (s shell) json(args ...string) (int, map[string]any) {
-	s.t.Helper()
-	r := s.run(append(args, "--output", "json")...)
-	var response map[string]any
-	if err := json.Unmarshal([]byte(r.stdout), &response); err != nil || strings.Count(r.stdout, "\n") != 1 {
-		s.t.Fatalf("semanode %s printed no JSON on one line: %q, %q", strings.Join(args, " "), r.stdout, r.stderr)
-	}
-	return r.code, response
-}
-
-// want runs a command and checks its exit code and JSON output, which must have exactly the given
-// fields. A *regexp.Regexp value matches a string field.
-func (s shell) want(code int, response map[string]any, args ...string) map[string]any {
-	s.t.Helper()
-	gotCode, got := s.json(args...)
-	command := "semanode " + strings.Join(args, " ")
-	if gotCode != code {
-		s.t.Errorf("%s exited with %d, want %d: %v", command, gotCode, code, got)
-	}
-	if gotKeys, keys := slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(response)); !slices.Equal(gotKeys, keys) {
-		s.t.Errorf("%s printed the fields %v, want %v", command, gotKeys, keys)
-	}
-	for key, want := range response {
-		switch want := want.(type) {
-		case *regexp.Regexp:
-			if text, ok := got[key].(string); !ok || !want.MatchString(text) {
-				s.t.Errorf("%s: %s is %v, want a match of %s", command, key, got[key], want)
-			}
-		default:
-			if got[key] != want {
-				s.t.Errorf("%s: %s is %v, want %v", command, key, got[key], want)
-			}
-		}
-	}
-	return got
-}
-
 var (
 	anyToken = regexp.MustCompile(`^[1-9]\d*$`)
 	anyTime  = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z$`)

@@ -2,15 +2,20 @@ package main
 
 import (
 	"context"
-	"os"
+	"net"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/semanode/sema"
 	"github.com/semanode/sema/client"
 	"github.com/semanode/sema/cluster"
+	"github.com/semanode/sema/internal/fakenode"
 	"github.com/semanode/sema/internal/network/loopback"
 	"github.com/semanode/sema/internal/testutil"
 	"github.com/semanode/sema/transport"
@@ -147,28 +152,6 @@ func (c *nodes) killAll() {
 	}
 }
 
-// testContext returns a context that keeps a call from hanging the test.
-func testContext(t testing.TB) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// dataDir returns a temporary directory for the data of nodes. If possible it is in memory, where fsync is free: these
-// tests kill processes but never cut the power. Programs may not be executable there. Benchmarks get a real disk.
-func dataDir(t testing.TB) string {
-	t.Helper()
-	parent := memoryDir()
-	if parent == "" || benchmarking() {
-		return t.TempDir()
-	}
-	dir, err := os.MkdirTemp(parent, "semanode-test-")
-	must(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	return dir
-}
-
 // serveArgs returns the command line of a new single-node cluster. Later flags override earlier ones.
 func serveArgs(t testing.TB, flags ...string) []string {
 	addr := loopback.FreeAddr()
@@ -197,4 +180,86 @@ func newClient(t testing.TB, endpoints ...string) *client.Client {
 	must(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
+}
+
+// localID returns the ID of the node with index i.
+func localID(i int) string { return "n" + strconv.Itoa(i+1) }
+
+// leaderOf returns the leader with the highest term, or nil.
+func leaderOf(st transport.ClusterStatus) (leader *transport.NodeStatus) {
+	for i, n := range st.Nodes {
+		if n.Leader && (leader == nil || n.Term > leader.Term) {
+			leader = &st.Nodes[i]
+		}
+	}
+	return leader
+}
+
+// startDev starts semanode dev and returns the value for --endpoints.
+func startDev(t testing.TB, args ...string) (p *process, endpoints string) {
+	t.Helper()
+	p = start(t, append([]string{"dev"}, args...)...)
+	p.waitForStdout("release printer --force")
+	var all []string
+	for _, m := range regexp.MustCompile(`(?m)^  n\d  (\S+)$`).FindAllStringSubmatch(p.stdout.String(), -1) {
+		all = append(all, m[1])
+	}
+	return p, strings.Join(all, ",")
+}
+
+// stoppedNodeDir returns the data directory of a stopped node n1, with a snapshot and later entries.
+func stoppedNodeDir(t *testing.T) string {
+	t.Helper()
+	testutil.Slow(t)
+	dir := filepath.Join(dataDir(t), "n1")
+	ctx := testContext(t)
+	node, err := cluster.Open(ctx, cluster.Config{ID: "n1", DataDir: dir, RaftAddr: "127.0.0.1:0", Peers: []cluster.Peer{{ID: "n1", Addr: "127.0.0.1:7001"}},
+		LogSegmentSize: 256 << 10, SnapshotInterval: 10 * time.Millisecond, SnapshotThreshold: 100, TrailingLogs: 10})
+	must(t, err)
+	must(t, node.WaitLeader(ctx))
+	owner := strings.Repeat("o", sema.MaxOwnerBytes)
+	testutil.Until(t, "a snapshot is written", func() bool {
+		_, err := node.Acquire(ctx, "a", owner, time.Hour)
+		must(t, err)
+		must(t, node.Release(ctx, "a"))
+		found, err := filepath.Glob(filepath.Join(dir, "snapshots", "*-*-*[0-9]", "state.bin"))
+		must(t, err)
+		return len(found) > 0
+	})
+	_, err = node.Acquire(ctx, "a", owner, time.Hour)
+	must(t, err)
+	must(t, node.Close())
+	return dir
+}
+
+// serveFake serves a fake node at addr and returns a client for it.
+func serveFake(t *testing.T, addr string) (node *fakenode.Node, c *client.Client, endpoint string, stop func()) {
+	t.Helper()
+	node = new(fakenode.Node)
+	endpoint, stop = serveBackend(t, addr, node)
+	c, err := client.New(client.Config{Endpoints: []string{endpoint}})
+	must(t, err)
+	t.Cleanup(func() { must(t, c.Close()) })
+	return node, c, endpoint, stop
+}
+
+// serveBackend serves a backend at addr until stop is called or the test ends.
+func serveBackend(t *testing.T, addr string, backend transport.Backend) (endpoint string, stop func()) {
+	t.Helper()
+	lis, err := net.Listen("tcp", addr)
+	must(t, err)
+	server := transport.NewServer(transport.ServerConfig{NodeID: "n1", Backend: backend})
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = server.Serve(lis)
+	}()
+	stop = func() {
+		now, cancel := context.WithCancel(context.Background())
+		cancel()
+		server.Stop(now)
+		<-done
+	}
+	t.Cleanup(stop)
+	return lis.Addr().String(), stop
 }

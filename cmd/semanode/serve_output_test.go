@@ -62,3 +62,13 @@ func TestServeRunsWithBlockedOutput(t *testing.T) {
 		})
 	}
 }
+
+// A node keeps running after the reader of its log has exited.
+func TestServeRunsWithBrokenStderr(t *testing.T) {
+	t.Parallel()
+	p := prepare(t, nil, nil, serveArgs(t)...)
+	p.cmd.Stderr = brokenPipe(t)
+	p.begin()
+	p.waitForStdout("is ready")
+	p.stop()
+}

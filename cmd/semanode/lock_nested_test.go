@@ -42,3 +42,22 @@ func TestNestedLockDetectsDeadlock(t *testing.T) {
 		})
 	}
 }
+
+// A nested semanode lock can share the enclosing lock, unless there are too few permits or a writer is
+// queued in between.
+func TestNestedLockSharesEnclosingLock(t *testing.T) {
+	t.Parallel()
+	l := startLocks(t)
+	self := `S="` + os.Args[0] + `"; export S ` + asSemanode + ` SEMANODE_ENDPOINTS="` + l.endpoints + `"; `
+	nested := func(flags string) string { return self + `"$S" lock nested ` + flags + ` -- echo ran </dev/stdin` }
+	l.lock("nested", []string{"--shared"}, nested("--shared")).want(exitOK, "ran\n")
+	l.lock("nested", []string{"--permits", "2"}, nested("--permits 2 --weight 2")).want(exitSelfDeadlock, "", "waiting would deadlock")
+
+	reader := l.lock("nested", []string{"--shared", "--owner", "reader"}, waitForFile+nested("--shared"))
+	reader.waitForStdout("ready")
+	writer := l.lock("nested", []string{"--owner", "writer", "--quiet"}, "true")
+	l.waiting("nested", 1)
+	reader.createFile()
+	reader.want(exitSelfDeadlock, "ready\n", `"nested" is held by reader in an enclosing "semanode lock", and writer is queued for its release: waiting would deadlock`)
+	writer.want(exitOK, "")
+}

@@ -3,16 +3,13 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 
-	"github.com/semanode/sema/cmd/semanode/internal/child"
 	"github.com/semanode/sema/internal/testutil"
 )
 
@@ -163,36 +160,4 @@ func TestMinimumHoldTimeAppliesOnlyIfCommandStarted(t *testing.T) {
 			t.Errorf("%s: exit code %d, lock kept: %v; want %d, %v\n%s", name, r.code, kept, tc.code, tc.kept, r.stderr)
 		}
 	}
-}
-
-// A signal that arrives between the grant and exec keeps the command from starting.
-func TestCommandDoesNotStartAfterInterrupt(t *testing.T) {
-	t.Parallel()
-	signals := make(chan os.Signal, 2)
-	signals <- syscall.SIGWINCH
-	signals <- syscall.SIGTERM
-	c := child.Command{Path: "/no/such/program", Args: []string{"program"}}
-	_, err := c.Run(&fakeLease{ctx: t.Context()}, signals)
-	if want := (child.Interruption{Signal: syscall.SIGTERM}); !errors.Is(err, want) || c.Started {
-		t.Errorf("got %v, started: %v; want %v", err, c.Started, want)
-	}
-}
-
-// A nested semanode lock can share the enclosing lock, unless there are too few permits or a writer is
-// queued in between.
-func TestNestedLockSharesEnclosingLock(t *testing.T) {
-	t.Parallel()
-	l := startLocks(t)
-	self := `S="` + os.Args[0] + `"; export S ` + asSemanode + ` SEMANODE_ENDPOINTS="` + l.endpoints + `"; `
-	nested := func(flags string) string { return self + `"$S" lock nested ` + flags + ` -- echo ran </dev/stdin` }
-	l.lock("nested", []string{"--shared"}, nested("--shared")).want(exitOK, "ran\n")
-	l.lock("nested", []string{"--permits", "2"}, nested("--permits 2 --weight 2")).want(exitSelfDeadlock, "", "waiting would deadlock")
-
-	reader := l.lock("nested", []string{"--shared", "--owner", "reader"}, waitForFile+nested("--shared"))
-	reader.waitForStdout("ready")
-	writer := l.lock("nested", []string{"--owner", "writer", "--quiet"}, "true")
-	l.waiting("nested", 1)
-	reader.createFile()
-	reader.want(exitSelfDeadlock, "ready\n", `"nested" is held by reader in an enclosing "semanode lock", and writer is queued for its release: waiting would deadlock`)
-	writer.want(exitOK, "")
 }

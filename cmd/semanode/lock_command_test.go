@@ -357,3 +357,16 @@ func TestSignalsAreForwardedToCommand(t *testing.T) {
 func loopForever(traps string) string {
 	return traps + "; echo ready; while :; do sleep 0.05; done"
 }
+
+// A signal that arrives between the grant and exec keeps the command from starting.
+func TestCommandDoesNotStartAfterInterrupt(t *testing.T) {
+	t.Parallel()
+	signals := make(chan os.Signal, 2)
+	signals <- syscall.SIGWINCH
+	signals <- syscall.SIGTERM
+	c := child.Command{Path: "/no/such/program", Args: []string{"program"}}
+	_, err := c.Run(&fakeLease{ctx: t.Context()}, signals)
+	if want := (child.Interruption{Signal: syscall.SIGTERM}); !errors.Is(err, want) || c.Started {
+		t.Errorf("got %v, started: %v; want %v", err, c.Started, want)
+	}
+}
