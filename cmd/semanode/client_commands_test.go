@@ -111,7 +111,7 @@ func testExpiredLock(t *testing.T, sh shell) {
 	sh.want(exitOK, lockFields(sema.Acquired, "o", "bob", "30s", anyToken), "acquire", "o", "--owner", "bob")
 }
 
-// If the token of a new hold cannot be printed, because the disk is full or the reader of the pipe
+// If the token of a new lock cannot be printed, because the disk is full or the reader of the pipe
 // has gone, the lock is freed regardless of its minimum hold time.
 func testUnprintableResult(t *testing.T, sh shell) {
 	p := prepare(t, nil, nil, "acquire", "u", "--at-least", "1h", "--endpoints", sh.endpoints)

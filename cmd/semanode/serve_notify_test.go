@@ -70,7 +70,7 @@ func TestServeNotifiesSystemd(t *testing.T) {
 				t.Fatalf("got %q after SIGTERM, want STOPPING=1", stopping)
 			}
 			if r := first.result(); r.code != exitOK {
-				t.Errorf("ended with %+v", r)
+				t.Errorf("unexpected result: %+v", r)
 			}
 		})
 	}

@@ -84,7 +84,7 @@ func TestEveryFlagHasAVariable(t *testing.T) {
 			must(t, settings.Load(cmd, env))
 			switch set := f.Changed && strings.Trim(f.Value.String(), "[]") == value; { // lists have brackets
 			case set != (settings.FlagOnly(cmd, f.Name) == ""):
-				t.Errorf("%s --%s: set by $%s to %q: %v, but flagOnly says %q", cmd.CommandPath(), f.Name, settings.EnvName(f.Name), f.Value, set, settings.FlagOnly(cmd, f.Name))
+				t.Errorf("%s --%s: set by $%s to %q: %v, but the flag-only reason is %q", cmd.CommandPath(), f.Name, settings.EnvName(f.Name), f.Value, set, settings.FlagOnly(cmd, f.Name))
 			case !set && f.Value.String() != before:
 				t.Errorf("%s --%s went from %q to %q", cmd.CommandPath(), f.Name, before, f.Value)
 			}
