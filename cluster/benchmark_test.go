@@ -14,7 +14,7 @@ import (
 // BenchmarkBlockingCycle acquires and releases through the blocking methods of a single node, with 64 goroutines per
 // CPU. Set TMPDIR to a RAM disk to measure the leader's CPU cost instead of the disk.
 func BenchmarkBlockingCycle(b *testing.B) {
-	backend := startRealHarness(b, 1, defaultSegments).leader().Backend()
+	backend := startRealHarness(b, 1, benchmarkConfig).leader().Backend()
 	ctx := b.Context()
 	var workers atomic.Uint32
 	b.SetParallelism(64)
@@ -41,7 +41,7 @@ func BenchmarkBlockingCycle(b *testing.B) {
 
 // BenchmarkRejectionFromMemory polls a busy lock with a new attempt each time.
 func BenchmarkRejectionFromMemory(b *testing.B) {
-	leader := startRealHarness(b, 1, defaultSegments).leader()
+	leader := startRealHarness(b, 1, benchmarkConfig).leader()
 	acquire(b, leader, "job", "holder", time.Hour)
 	backend, ctx := leader.Backend(), b.Context()
 	req := transport.AcquireRequest{Name: "job", Owner: "owner", Timeout: time.Minute}
@@ -56,6 +56,7 @@ func BenchmarkRejectionFromMemory(b *testing.B) {
 	}
 }
 
-func defaultSegments(cfg *cluster.Config) {
+// benchmarkConfig restores the default segment size, which the harness reduces.
+func benchmarkConfig(cfg *cluster.Config) {
 	cfg.LogSegmentSize, cfg.ElectionTimeout = 0, 50*time.Millisecond
 }

@@ -30,9 +30,9 @@ func TestMain(m *testing.M) {
 	if what := os.Getenv(convertEnv); what != "" {
 		runConvert(what)
 	}
+	debug.SetGCPercent(400) // The tests start hundreds of nodes, each with large buffers.
 	// Tests that use real files or sockets mostly wait, so run more of them at once. The -parallel flag
 	// is parsed later and overrides this.
-	debug.SetGCPercent(400) // The tests start hundreds of nodes, each with large buffers.
 	testsPerCPU := 4
 	if testutil.RaceEnabled {
 		testsPerCPU = 2

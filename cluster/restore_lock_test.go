@@ -58,6 +58,7 @@ func singleNodeBackup(t *testing.T) (file []byte, cfg cluster.Config, rc cluster
 func TestRestoreLocksDirectory(t *testing.T) {
 	t.Parallel()
 	file, cfg, rc := singleNodeBackup(t)
+	rc.LogStore = cheapStore
 	_, err := cluster.Restore(t.Context(), rc, &hookedReader{bytes.NewReader(file), func() {
 		if _, err := cluster.Restore(t.Context(), rc, bytes.NewReader(file)); err == nil || !strings.Contains(err.Error(), "another backup is being restored") {
 			t.Errorf("concurrent Restore: got %v, want an error about the first", err)
